@@ -38,7 +38,7 @@
 #   make dist     build archives and packages for all SYSTEMS into OUT (dist/out), with
 #                 checksums; make dist-check: install them in a fresh Debian, as root
 #   make image    build a container image with buildah, podman or docker
-#   make lint     run gofmt, vet and staticcheck
+#   make lint     run gofmt, vet and staticcheck; Prettier, ESLint and TypeScript
 #   make vuln     run govulncheck
 #   make proto    generate the protocol code; make proto-check: check that it is current
 
@@ -203,10 +203,20 @@ bench-go:
 # these calls, or the caller can't react.
 unchecked = ^(Close|Set(Read|Write)?Deadline|Pause|Sweep|Release)$$
 
-lint: fmt-check
+lint: js-lint fmt-check
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 	$(GO) tool errcheck -ignoretests -exclude .ci/errcheck -ignore '$(unchecked)' ./...
+
+# Prettier, ESLint and TypeScript only check: no JavaScript is built. "npm run format"
+# formats the files.
+.PHONY: js-lint js-tools
+js-lint: js-tools
+	npm run --silent lint
+
+js-tools: node_modules/.package-lock.json
+node_modules/.package-lock.json: package-lock.json
+	npm ci --ignore-scripts --no-audit --no-fund
 
 fmt-check:
 	@files=$$(git ls-files '*.go'); test -n "$$files" || { echo "git lists no Go files" >&2; exit 1; }; \

@@ -1,0 +1,23 @@
+import js from '@eslint/js'
+import { defineConfig, globalIgnores } from 'eslint/config'
+import globals from 'globals'
+
+export default defineConfig([
+  globalIgnores(['server/page/', '**/testdata/', 'dist/out/']),
+  js.configs.recommended,
+  {
+    rules: {
+      eqeqeq: ['error', 'smart'],
+      'no-var': 'error',
+      'prefer-const': 'error',
+    },
+  },
+  {
+    files: ['clients/js/doozer.js'],
+    languageOptions: { globals: globals['shared-node-browser'] },
+  },
+  {
+    files: ['clients/js/test/**', 'test/**'],
+    languageOptions: { globals: globals.node },
+  },
+])
