@@ -153,14 +153,27 @@ func (c *Command) validate(o Options) *Error {
 			return &Error{Code: TooLarge, Path: op.Path, Index: i, Op: true,
 				Msg: "the value has more than " + strconv.Itoa(o.MaxValue) + " bytes"}
 		}
-		if err := checkLimitsFile(&c.Ops[i]); err != nil {
-			return &Error{Code: BadRequest, Path: LimitsFile, Index: i, Op: true, Msg: err.Error()}
+		if err := checkSetting(&c.Ops[i]); err != nil {
+			return &Error{Code: BadRequest, Path: strings.Clone(c.Ops[i].Path), Index: i, Op: true, Msg: err.Error()}
 		}
 	}
 	if c.size() > o.MaxCommand {
 		return &Error{Code: TooLarge, Msg: "the write has more than " + strconv.Itoa(o.MaxCommand) + " bytes"}
 	}
 	return nil
+}
+
+// checkSetting returns an error if op would write a file of settings that is not
+// well formed. Only Validate calls it, because older versions accept any text.
+func checkSetting(op *Op) (err error) {
+	switch {
+	case op.Del:
+	case op.Path == LimitsFile:
+		_, err = parseLimits(string(op.Value))
+	case op.Path == MaxClientsFile:
+		_, err = ParseMaxClients(string(op.Value))
+	}
+	return err
 }
 
 // check returns an error if Apply would reject c in every state. The result depends

@@ -59,6 +59,13 @@ const (
 // files, so their number does not affect its cost.
 const MaxLimits = 1000
 
+// Limits of the number in MaxClientsFile. Validate rejects other numbers. The store
+// keeps the last result of each client, so the maximum is well below MaxResults.
+const (
+	minWantedClients = 10
+	maxWantedClients = MaxResults / 2
+)
+
 // Sizes that count toward the limits of directories. They affect the results of
 // Apply, like the limits above.
 const (

@@ -85,16 +85,6 @@ func parseLimits(text string) (map[string]int64, error) {
 	return limits, nil
 }
 
-// checkLimitsFile returns an error if op would write a file of limits that is not
-// well formed. Only Validate calls it, because older versions accept any text.
-func checkLimitsFile(op *Op) error {
-	if op.Del || op.Path != LimitsFile {
-		return nil
-	}
-	_, err := parseLimits(string(op.Value))
-	return err
-}
-
 // loadLimits sets the limits of all directories, as Config.Size and LimitsFile
 // define them. A file that is not well formed limits nothing.
 func (s *Store) loadLimits() {

@@ -101,6 +101,15 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "Directory {{ $labels.dir }} uses {{ $value | humanizePercentage }} of its limit: delete files, or raise the limit in /ctl/cluster/limits"}
+      - alert: DoozerClientsFull
+        expr: |
+          max by (job, cluster_id) (
+            doozer_clients / doozer_clients_limit
+              * on (job, instance) group_left (cluster_id) doozer_history_info
+          ) > 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "The table of writing clients is {{ $value | humanizePercentage }} full: raise the limit in /ctl/cluster/max-clients"}
       - alert: DoozerBehind
         expr: |
           doozer_history_info

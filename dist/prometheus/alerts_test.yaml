@@ -195,7 +195,18 @@ tests:
       - {series: 'doozer_directory_limit_bytes{job="doozer",instance="a",dir="/team"}', values: "100x18"}
       - {series: 'doozer_directory_bytes{job="doozer",instance="b",dir="/team"}', values: "90x18"}
       - {series: 'doozer_directory_limit_bytes{job="doozer",instance="b",dir="/team"}', values: "100x18"}
+      - {series: 'doozer_clients{job="doozer",instance="a"}', values: "7000x8 9000x9"}
+      - {series: 'doozer_clients_limit{job="doozer",instance="a"}', values: "10000x18"}
+      - {series: 'doozer_clients{job="doozer",instance="b"}', values: "7000x8 9000x9"}
+      - {series: 'doozer_clients_limit{job="doozer",instance="b"}', values: "10000x18"}
     alert_rule_test:
+      - eval_time: 80s
+        alertname: DoozerClientsFull
+      - eval_time: 3m
+        alertname: DoozerClientsFull
+        exp_alerts:
+          - exp_labels: {severity: warning, job: doozer, cluster_id: c1}
+            exp_annotations: {summary: "The table of writing clients is 90% full: raise the limit in /ctl/cluster/max-clients"}
       - eval_time: 2m
         alertname: DoozerStoreFull
         exp_alerts:

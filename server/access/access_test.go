@@ -171,6 +171,8 @@ func TestCheck(t *testing.T) {
 		{"b", "", "/ctl/node/1/addr", "belongs to doozer itself"},
 		{"a", "", "/ctl/cluster/limits", "may not change rules"},
 		{"b", "", "/ctl/cluster/limits", ""},
+		{"a", "", "/ctl/cluster/max-clients", "may not change rules"},
+		{"b", "", "/ctl/cluster/max-clients", ""},
 		{"b", "", "/ctl/cluster/limits /ctl/access/new", ""},
 		{"b", "", "/ctl/cluster/limits /ctl/node/1/addr", "not both"},
 	} {
@@ -179,7 +181,11 @@ func TestCheck(t *testing.T) {
 			c.Conds = append(c.Conds, store.Condition{Path: path, Kind: store.Missing})
 		}
 		for _, path := range strings.Fields(row.ops) {
-			c.Ops = append(c.Ops, store.Op{Path: path})
+			op := store.Op{Path: path}
+			if path == store.MaxClientsFile {
+				op.Value = []byte("20000")
+			}
+			c.Ops = append(c.Ops, op)
 		}
 		p := tab.Permit(NewCaller("", Shown{Key: key(row.who)}, ""))
 		p.Sign(&c)

@@ -12,20 +12,23 @@ import (
 func IsRule(path string) bool { return path == Dir || strings.HasPrefix(path, Dir+"/") }
 
 // isSetting reports whether path is a file below /ctl that administrators can
-// write: a rule, or the limits of directories.
-func isSetting(path string) bool { return IsRule(path) || path == store.LimitsFile }
+// write: a rule, or a file of limits.
+func isSetting(path string) bool { return IsRule(path) || isLimit(path) }
+
+// isLimit reports whether path is a file of limits.
+func isLimit(path string) bool { return path == store.LimitsFile || path == store.MaxClientsFile }
 
 // Sign sets the author of c and the rev of the rules that Check will use. If c
 // changes settings, Sign also makes it a System command. Call Validate after Sign,
 // and then Check. A Nop has no author. In a cluster without keys, a Register has
-// none either, and the only setting is the file of limits.
+// none either, and the only settings are the files of limits.
 func (p Permit) Sign(c *store.Command) {
 	if c.Kind == store.Nop || p.level == open && c.Kind == store.Register {
 		return
 	}
 	c.Author = p.who
 	if p.level == open {
-		if len(c.Ops) == 1 && c.Ops[0].Path == store.LimitsFile {
+		if len(c.Ops) == 1 && isLimit(c.Ops[0].Path) {
 			c.Kind = store.System
 		}
 		return

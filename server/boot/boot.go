@@ -324,6 +324,7 @@ func (n *Node) serve() {
 	n.cancel = cancel
 	n.group = &errgroup.Group{}
 	n.metrics.Registry().MustRegister(newSizeMetrics(n.member))
+	gauge(n.metrics, "doozer_clients_limit", "Limit of doozer_clients. Beyond it, the cluster forgets the client that has been idle longest.", n.clientsLimit)
 	n.transport.Start()
 	n.group.Go(func() error { return n.failOn(n.server.Serve(n.clientLis)) })
 	if n.web != nil {
@@ -352,7 +353,7 @@ func (n *Node) serve() {
 
 // warnings returns all problems that the status should report to the operator.
 func (n *Node) warnings() string {
-	all := []string{n.advice(), n.clocks.warning(), n.sizeWarning()}
+	all := []string{n.advice(), n.clocks.warning(), n.sizeWarning(), n.clientsWarning()}
 	return strings.Join(slices.DeleteFunc(all, func(w string) bool { return w == "" }), "; ")
 }
 

@@ -88,8 +88,8 @@ func diskWarning(dir string, free, reserve int64) string {
 
 // watchDisk stops the node if its files are deleted, moved or unmounted. Writes to the
 // open files would still succeed, and be lost with the process. watchDisk also measures
-// the free space, and logs warnings about it, about a full store and about keys that
-// expire soon. It returns when ctx is done.
+// the free space, and logs warnings about it, about a full store or table of clients,
+// and about keys that expire soon. It returns when ctx is done.
 func (n *Node) watchDisk(ctx context.Context) {
 	ticker := time.NewTicker(checkFilesInterval)
 	defer ticker.Stop()
@@ -98,6 +98,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 		space.last = time.Now() // logKeyWarnings has just logged it
 	}
 	size := reminder{log: n.cfg.Logger, every: diskWarningInterval}
+	clients := reminder{log: n.cfg.Logger, every: diskWarningInterval}
 	access := reminder{log: n.cfg.Logger, every: accessWarningInterval}
 	for {
 		select {
@@ -112,6 +113,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 		n.disk.measure()
 		space.remind(n.disk.warning)
 		size.remind(n.sizeWarning)
+		clients.remind(n.clientsWarning)
 		access.remind(n.accessWarning)
 	}
 }

@@ -117,7 +117,7 @@ func (r *registrar) register(ctx context.Context) error {
 }
 
 // configure proposes an id for a new cluster, and the settings of this node's flags
-// if they differ from the cluster's.
+// and of the files in /ctl/cluster if they differ from the cluster's.
 func (r *registrar) configure(ctx context.Context) error {
 	now := r.settings()
 	want := now
@@ -126,7 +126,10 @@ func (r *registrar) configure(ctx context.Context) error {
 		want.Epoch = 1
 	}
 	want.History, want.Volatile = r.cfg.History, r.cfg.volatile()
-	r.machine.View(func(st *store.Store) { ctl.SetSizes(st, &want) })
+	r.machine.View(func(st *store.Store) {
+		ctl.SetSizes(st, &want)
+		want.MaxClients = ctl.MaxClients(st)
+	})
 	if want == now {
 		return nil
 	}
