@@ -2,10 +2,8 @@
 // programs. A test reads files and commands from the page, so the page can't be out
 // of date. It only replaces addresses and directories (see page_test.go).
 //
-// .ci/setup installs HAProxy, nginx, Prometheus and Celery. The tests of the other
-// programs are skipped if the program is missing, even with DOOZER_TEST_REQUIRE=all.
-// Debian has Ansible (ansible-core) and Laravel (php-cli, php-laravel-framework), and
-// conda-forge has CoreDNS and Traefik.
+// .ci/setup installs the programs: from Debian, and through ./install from
+// conda-forge. Neither has Envoy, so its test checks only the rendered file.
 //
 // Each program that a test starts is stopped after the test.
 package recipes

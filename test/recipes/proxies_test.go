@@ -1,6 +1,8 @@
 package recipes
 
 import (
+	"fmt"
+	"net"
 	"strings"
 	"testing"
 
@@ -38,7 +40,7 @@ func TestNginx(t *testing.T) {
 }
 
 func TestTraefik(t *testing.T) {
-	program(t, "traefik")
+	need.Program(t, "traefik")
 	s := newStage(t)
 	addr := loopback.Addr(t)
 	r := s.open("Traefik", ":80\"", addr+"\"")
@@ -47,6 +49,26 @@ func TestTraefik(t *testing.T) {
 		s.start(r.commands[0])
 		s.start("traefik --configFile=etc/traefik/traefik.yml")
 	})
+}
+
+// TestEnvoy checks the rendered file without Envoy. Envoy reads the file again only
+// if another file is renamed to its name.
+func TestEnvoy(t *testing.T) {
+	s := newStage(t)
+	r := s.open("Envoy")
+	const name = "etc/envoy/web.yaml"
+	if !strings.Contains(s.read("etc/envoy/envoy.yaml")(), "path: "+s.dir+"/"+name+"}") {
+		t.Errorf("envoy.yaml does not name %s", name)
+	}
+	s.start(r.commands[0])
+	s.until("lb_endpoints: [\n    ]", s.read(name))
+	s.run("ln " + name + " before")
+	addr, _ := s.join()
+	host, port, _ := net.SplitHostPort(addr)
+	s.until(fmt.Sprintf("{address: %q, port_value: %s }", host, port), s.read(name))
+	if strings.Contains(s.read("before")(), host) {
+		t.Error("the file was changed in place")
+	}
 }
 
 // balance checks a proxy at addr, which start starts when two instances of the

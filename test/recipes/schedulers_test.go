@@ -39,9 +39,9 @@ app.conf.beat_schedule = {'tick': {'task': 'tick', 'schedule': 0.1, 'args': ['%s
 
 // TestLaravel runs the worker of Laravel without an application.
 func TestLaravel(t *testing.T) {
-	program(t, "php")
+	need.Program(t, "php")
 	if err := exec.Command("php", "-r", "require 'Illuminate/autoload.php';").Run(); err != nil {
-		t.Skipf("Debian's php-laravel-framework is missing: %v", err)
+		need.Skip(t, "Debian's php-laravel-framework is missing: "+err.Error())
 	}
 	s := newStage(t)
 	for _, machine := range []string{"first", "second"} {

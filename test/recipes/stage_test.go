@@ -1,6 +1,7 @@
 package recipes
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"io"
@@ -31,11 +32,18 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	os.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin") // for nginx and HAProxy; not every user has it
+	os.Setenv("PATH", os.Getenv("PATH")+":"+installed())
 	flag.Parse()
-	flag.Set("test.parallel", "10") // the tests mostly wait
+	flag.Set("test.parallel", "16") // the tests mostly wait
 	code := m.Run()
 	os.RemoveAll(built)
 	os.Exit(code)
+}
+
+// installed returns the directory of the programs that ./install has installed.
+func installed() string {
+	cache := cmp.Or(os.Getenv("XDG_CACHE_HOME"), filepath.Join(os.Getenv("HOME"), ".cache"))
+	return filepath.Join(cache, "doozer-test/recipes/bin")
 }
 
 // built is the directory of the programs that build has built, or empty.
@@ -88,14 +96,6 @@ func newStage(t *testing.T) *stage {
 	}
 	s.setup = fmt.Sprintf("cd %s; export HOME=%[1]s DOOZER_URI=%[2]s PATH=%[1]s/bin:%[3]s:$PATH\n", s.dir, s.node.Addr(), bin)
 	return s
-}
-
-// program skips the test if the named program is missing.
-func program(t *testing.T, name string) {
-	t.Helper()
-	if _, err := exec.LookPath(name); err != nil {
-		t.Skip(err)
-	}
 }
 
 // run runs a command until it exits, and returns its output.

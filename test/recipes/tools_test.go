@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 func TestCoreDNS(t *testing.T) {
-	program(t, "coredns")
+	need.Program(t, "coredns")
 	s := newStage(t)
 	addr := loopback.Addr(t)
 	host, port, err := net.SplitHostPort(addr)
@@ -41,7 +42,7 @@ func TestCoreDNS(t *testing.T) {
 // TestTerraform changes a resource that needs no provider, twice. The second run must
 // find the state of the first one. After a revert, it must make the same change again.
 func TestTerraform(t *testing.T) {
-	program(t, "terraform")
+	need.Program(t, "terraform")
 	s := newStage(t)
 	s.setup += "export CHECKPOINT_DISABLE=1\n" // disables the search for updates
 	r := s.open("Terraform")
@@ -68,7 +69,7 @@ func TestTerraform(t *testing.T) {
 }
 
 func TestAnsible(t *testing.T) {
-	program(t, "ansible-playbook")
+	need.Program(t, "ansible-playbook")
 	s := newStage(t)
 	s.setup += "export ANSIBLE_REMOTE_TEMP=$PWD/ansible\n" // by default it is in the home directory
 	addr, _ := s.join()
