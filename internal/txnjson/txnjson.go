@@ -109,10 +109,15 @@ func Parse(input []byte, note func(string)) (*Txn, error) {
 	return t, nil
 }
 
-// typeError describes a wrong type in JSON terms.
+const example = `{"if": [{"path": "/a", "rev": 7}], "do": [{"set": "/a", "value": "1"}, {"del": "/b"}]}`
+
+// typeError describes a wrong type or an unknown member in JSON terms.
 func typeError(err error) error {
 	var wrong *json.UnmarshalTypeError
 	if !errors.As(err, &wrong) {
+		if strings.HasPrefix(err.Error(), "json: unknown field") { // the error has no type of its own
+			return fmt.Errorf("%w: a transaction has conditions in if, and set and del in do: %s", err, example)
+		}
 		return err
 	}
 	name, want := wrong.Field, "a string"

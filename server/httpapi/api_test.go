@@ -1,6 +1,7 @@
 package httpapi_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -136,14 +137,19 @@ func (n *node) checkResponse(r *http.Response, method, path string, body []byte)
 	}
 	schema := asMap(content[kind])["schema"]
 	if schema == nil {
-		return
+		n.t.Errorf("%s %s: the document has no schema for %s", method, path, kind)
 	}
-	var v any
-	if err := json.Unmarshal(body, &v); err != nil {
-		n.t.Errorf("%s %s: %v: %s", method, path, err, body)
-		return
+	if n.follow(schema)["type"] == "string" || n.follow(schema)["type"] == nil {
+		return // a value, or events
 	}
-	n.checkSchema(method+" "+path, v, schema)
+	for dec := json.NewDecoder(bytes.NewReader(body)); dec.More(); { // JSON lines have several values
+		var v any
+		if err := dec.Decode(&v); err != nil {
+			n.t.Errorf("%s %s: %v: %s", method, path, err, body)
+			return
+		}
+		n.checkSchema(method+" "+path, v, schema)
+	}
 }
 
 func asMap(v any) map[string]any {
@@ -180,13 +186,17 @@ func (n *node) checkSchema(where string, v, schema any) {
 		if s["type"] != "object" {
 			wrong()
 		}
-		for _, name := range s["required"].([]any) {
+		required, _ := s["required"].([]any)
+		for _, name := range required {
 			if _, ok := v[name.(string)]; !ok {
 				n.t.Errorf("%s has no %s", where, name)
 			}
 		}
 		for name, x := range v {
 			member := asMap(s["properties"])[name]
+			if s["properties"] == nil {
+				continue // any object
+			}
 			if member == nil {
 				n.t.Errorf("%s: the document has no member %s", where, name)
 				continue
@@ -247,8 +257,10 @@ func TestRequests(t *testing.T) {
 		{"POST", "/v1/txn", "", `{"if":[{"path":"/app/a","exists":true},{"path":"/app/a","rev":14}],"do":[{"del":"/app/a"}]}`, 412, []string{`"index":1`, `"path":"/app/a"`, `Etag: "13"`}},
 		{"PUT", f + "/app/a", "If-None-Match: *", "x", 412, []string{`Etag: "13"`}},
 		{"PUT", f + "/app/b", "If-Match: *", "x", 412, []string{`"code":"REV_MISMATCH"`, "there is no such file"}},
-		{"PUT", f + "/app/a", "If-Unmodified-Since: Wed, 21 Oct 2015 07:28:00 GMT", "x", 400, []string{"If-Match"}},
-		{"DELETE", f + "/app/a", "If-Unmodified-Since: Wed, 21 Oct 2015 07:28:00 GMT", "-", 400, []string{"If-Match"}},
+		{"PUT", f + "/app/a", "If-Unmodified-Since: Wed, 21 Oct 2015 07:28:00 GMT", "x", 412, []string{`Etag: "13"`}},
+		{"DELETE", f + "/app/a", "If-Unmodified-Since: Wed, 21 Oct 2015 07:28:00 GMT", "-", 412, []string{`Etag: "13"`}},
+		{"PUT", f + "/app/b", "Content-Type: multipart/form-data; boundary=x", "--x--", 415, []string{"use -T"}},
+		{"POST", "/v1/txn", "Content-Type: Multipart/Form-Data", "--x--", 415, []string{"use -T"}},
 		{"PUT", f + "/app/b", "Content-Encoding: gzip", "x", 415, []string{"Accept-Encoding: identity"}},
 		{"PUT", f + "/app/b", "If-None-Match: *", "", 200, []string{`{"rev":14}`}},
 		{"PUT", f + "/app/b", "Content-Range: bytes 0-1/2", "x", 400, []string{"partial writes"}},

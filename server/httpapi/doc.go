@@ -8,7 +8,9 @@
 //     responses. routes.go has the table of its routes.
 //   - Node is the part of package server that a Handler needs. Its calls run the same
 //     code as gRPC calls, with the same guard, access rules and limits.
-//   - problem is an error response.
+//   - preconditions are the conditional headers of a request.
+//   - problem is an error response. hints.go adds the fix for common mistakes.
+//   - compressor compresses lists.
 //   - events writes a watch as server-sent events.
 //
 // # Browsers
@@ -33,6 +35,6 @@
 // # Errors
 //
 // errors.go maps doozer's codes to HTTP status codes. If an error occurs after a
-// part of the response was sent, the Handler closes the connection, so that the
+// part of the response was sent, the Handler aborts the response, so that the
 // client can't mistake the part for the whole response.
 package httpapi

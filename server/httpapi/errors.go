@@ -60,6 +60,9 @@ type problem struct {
 // Error implements error.
 func (p *problem) Error() string { return p.Detail }
 
+// is reports whether p has the code.
+func (p *problem) is(code doozerpb.Code) bool { return p.Code == code.String() }
+
 // newProblem returns an error that this package has detected.
 func newProblem(status int, code doozerpb.Code, format string, args ...any) *problem {
 	return &problem{Title: http.StatusText(status), Status: status, Code: code.String(), Detail: fmt.Sprintf(format, args...)}
@@ -86,7 +89,7 @@ func problemOf(err error) *problem {
 			p := newProblem(statuses[e.Code], e.Code, "%s", e.Message)
 			p.Path, p.Rev, p.index, p.op, p.RetryMs = e.Path, e.Rev, e.Index, e.Op, e.RetryMs
 			if e.Code == doozerpb.Code_REV_MISMATCH {
-				p.Detail = mismatch(e)
+				p.Detail = mismatch(e.Path, e.Rev)
 			}
 			return p
 		}
@@ -94,12 +97,20 @@ func problemOf(err error) *problem {
 	return newProblem(http.StatusInternalServerError, doozerpb.Code_INTERNAL, "%s", st.Message())
 }
 
+// conditionFailed returns the error for a failed condition on the file at path. rev
+// is the file's rev, or 0 if it does not exist.
+func conditionFailed(path string, rev int64) *problem {
+	p := newProblem(http.StatusPreconditionFailed, doozerpb.Code_REV_MISMATCH, "%s", mismatch(path, rev))
+	p.Path, p.Rev = path, rev
+	return p
+}
+
 // mismatch describes the current state of the file in a failed condition.
-func mismatch(e *doozerpb.Error) string {
-	if e.Rev == 0 {
-		return fmt.Sprintf("%q: the condition failed: there is no such file", e.Path)
+func mismatch(path string, rev int64) string {
+	if rev == 0 {
+		return fmt.Sprintf("%q: the condition failed: there is no such file", path)
 	}
-	return fmt.Sprintf("%q: the condition failed: the file is at rev %d", e.Path, e.Rev)
+	return fmt.Sprintf("%q: the condition failed: the file is at rev %d", path, rev)
 }
 
 func (p *problem) write(w http.ResponseWriter) {

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/doozer-store/doozer/internal/txnjson"
@@ -25,7 +24,7 @@ func (h *Handler) get(w http.ResponseWriter, r *request) error {
 	value := m.File.GetValue()
 	w.Header().Set("Content-Type", contentType(value, r.Header.Get("Accept")))
 	w.Header().Set("Vary", "Accept")
-	done, err := r.writeFileHeader(w, m.Header, m.File)
+	done, err := h.writeFileHeader(w, r, m.Header, m.File)
 	if done || err != nil {
 		return err
 	}
@@ -48,38 +47,31 @@ func (h *Handler) stat(w http.ResponseWriter, r *request) error {
 		p.Path = r.path
 		return p
 	}
-	_, err = r.writeFileHeader(w, m.Header, m.File)
+	_, err = h.writeFileHeader(w, r, m.Header, m.File)
 	return err
 }
 
 // writeFileHeader sets the response headers for f and checks the conditions of the
 // request. It returns done if it has sent a response without a value.
-func (r *request) writeFileHeader(w http.ResponseWriter, from *doozerpb.Header, f *doozerpb.File) (done bool, err error) {
+func (h *Handler) writeFileHeader(w http.ResponseWriter, r *request, from *doozerpb.Header, f *doozerpb.File) (done bool, err error) {
 	setHeader(w, from, from.GetRev())
-	if tag, has := header(r.Header, "If-Match"); has && tag != "*" && !containsRev(tag, f.Rev) {
-		p := newProblem(http.StatusPreconditionFailed, doozerpb.Code_REV_MISMATCH, "%s has rev %d, not %s", f.Path, f.Rev, tag)
-		p.Path, p.Rev = f.Path, f.Rev
-		return true, p
+	p, _ := preconditionsOf(r.Header) // in a read, a malformed tag matches nothing
+	status, err := h.evaluate(r, p, f)
+	if err != nil {
+		return true, err
+	}
+	if status == http.StatusPreconditionFailed {
+		return true, conditionFailed(f.Path, f.Rev)
 	}
 	w.Header().Set("ETag", etag(f.Rev))
-	w.Header().Set("Last-Modified", time.Unix(0, f.Time).UTC().Format(http.TimeFormat))
-	if tag, has := header(r.Header, "If-None-Match"); has && (tag == "*" || containsRev(tag, f.Rev)) {
+	w.Header().Set("Last-Modified", lastModified(f.Time).Format(http.TimeFormat))
+	if status == http.StatusNotModified {
 		w.Header().Del("Content-Type")
-		w.WriteHeader(http.StatusNotModified)
+		w.WriteHeader(status)
 		return true, nil
 	}
 	w.Header().Set("Content-Length", strconv.FormatInt(f.Len, 10))
 	return false, nil
-}
-
-// containsRev reports whether rev is in a list of ETags.
-func containsRev(tags string, rev int64) bool {
-	for tag := range strings.SplitSeq(tags, ",") {
-		if n, ok := parseETag(tag); ok && n == rev {
-			return true
-		}
-	}
-	return false
 }
 
 // contentType returns the type of a value. Some programs, such as Prometheus, accept
@@ -116,7 +108,7 @@ func (h *Handler) set(w http.ResponseWriter, r *request) error {
 	if r.Header.Get("Content-Range") != "" {
 		return badRequest("partial writes are not supported: remove Content-Range")
 	}
-	cond, err := r.condition()
+	p, err := preconditionsOf(r.Header)
 	if err != nil {
 		return err
 	}
@@ -129,7 +121,8 @@ func (h *Handler) set(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	defer release()
-	if err := h.checkRevs(r, &doozerpb.Condition{Path: r.path, If: cond}); err != nil {
+	cond, err := h.condition(r, p)
+	if err != nil {
 		return err
 	}
 	m, err := h.cfg.Node.Set(r.ctx, &doozerpb.SetRequest{Path: r.path, Value: value, If: cond, Id: id, Message: r.query.Get("message")})
@@ -143,18 +136,19 @@ func (h *Handler) set(w http.ResponseWriter, r *request) error {
 }
 
 func (h *Handler) del(w http.ResponseWriter, r *request) error {
-	cond, err := r.condition()
+	p, err := preconditionsOf(r.Header)
 	if err != nil {
 		return err
 	}
-	if cond.GetKind() == doozerpb.If_MISSING {
+	if p.noneMatch.all() {
 		return badRequest("If-None-Match: *: a file that does not exist can't be deleted")
 	}
 	id, err := r.writeID()
 	if err != nil {
 		return err
 	}
-	if err := h.checkRevs(r, &doozerpb.Condition{Path: r.path, If: cond}); err != nil {
+	cond, err := h.condition(r, p)
+	if err != nil {
 		return err
 	}
 	m, err := h.cfg.Node.Del(r.ctx, &doozerpb.DelRequest{Path: r.path, If: cond, Id: id, Message: r.query.Get("message")})

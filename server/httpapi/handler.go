@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -49,6 +50,8 @@ type Handler struct {
 	requests    usage // requests in progress, without watches
 	watches     usage
 	bodies      usage // bytes of request bodies in memory
+	compressing usage // responses that are being compressed
+	gzipWriters sync.Pool
 }
 
 // New returns a Handler.
@@ -56,6 +59,7 @@ func New(cfg Config) *Handler {
 	return &Handler{
 		cfg: cfg, crossOrigin: http.NewCrossOriginProtection(),
 		requests: usage{limit: maxRequests}, watches: usage{limit: maxWatches}, bodies: usage{limit: maxBodies},
+		compressing: usage{limit: maxCompressing},
 	}
 }
 
@@ -73,7 +77,11 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if no, ok := errors.AsType[*notAllowed](err); ok {
 		head.Set("Allow", strings.Join(no.allow, ", "))
 	}
-	problemOf(err).write(w)
+	p := problemOf(err)
+	if fix := hint(r, p); fix != "" {
+		p.Detail += "; " + fix
+	}
+	p.write(w)
 }
 
 // serve handles r. It returns an error only if no response has been sent yet.
@@ -105,7 +113,9 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	identity := h.cfg.Node.Identity(req.ctx)
 	if !in.add(identity, 1) {
-		w.Header().Set("Connection", "close") // make room for other clients
+		if r.ProtoMajor == 1 {
+			w.Header().Set("Connection", "close") // make room for other clients
+		}
 		return overloaded(what)
 	}
 	defer in.add(identity, -1)

@@ -103,15 +103,18 @@ func setHeader(w http.ResponseWriter, h *doozerpb.Header, rev int64) {
 // array or as JSON lines. It sends the response in parts.
 type array struct {
 	w       http.ResponseWriter
+	body    *compressor
 	lines   bool
 	buf     bytes.Buffer
 	n       int  // number of elements
 	started bool // a part has been sent
 }
 
-func newArray(w http.ResponseWriter, r *request) *array {
+// newArray returns an array. The caller must call end.
+func (h *Handler) newArray(w http.ResponseWriter, r *request) *array {
 	accept := r.Header.Get("Accept")
-	return &array{w: w, lines: strings.Contains(accept, "jsonl") || strings.Contains(accept, "ndjson")}
+	w.Header().Add("Vary", "Accept")
+	return &array{w: w, body: h.compressor(w, r), lines: strings.Contains(accept, "jsonl") || strings.Contains(accept, "ndjson")}
 }
 
 // begin writes the text before the first element.
@@ -140,18 +143,22 @@ func (a *array) flush() error {
 	if a.buf.Len() < maxGap {
 		return nil
 	}
-	return a.send()
+	if err := a.send(); err != nil {
+		return err
+	}
+	return a.body.Flush()
 }
 
 func (a *array) send() error {
 	a.started = true
-	_, err := a.buf.WriteTo(a.w)
+	_, err := a.buf.WriteTo(a.body)
 	return err
 }
 
 // end writes the text after the last element and sends the rest. If err is not nil,
 // end returns it if no part has been sent yet, and otherwise aborts the response.
 func (a *array) end(text string, err error) error {
+	defer a.body.release()
 	if err != nil {
 		if a.started {
 			panic(http.ErrAbortHandler) // the client must not mistake this part for the whole response
@@ -161,6 +168,8 @@ func (a *array) end(text string, err error) error {
 	if !a.lines {
 		a.buf.WriteString(text)
 	}
-	_ = a.send() // fails only if the client has disconnected
+	if a.send() == nil {
+		_ = a.body.Close() // fails only if the client has disconnected
+	}
 	return nil
 }

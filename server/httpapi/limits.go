@@ -9,7 +9,7 @@ const (
 	maxRequests = 1000
 	// maxWatches is the maximum number of concurrent watches. One identity can use
 	// half of them. Further watches get OVERLOADED. With maxRequests, this leaves 200
-	// of the 10,000 connections of package web to probes and metrics.
+	// of the 10,000 connections of package web to probes, metrics and the page.
 	maxWatches = 8800
 	// maxValue is the maximum size of the body of a PUT, in bytes. It equals the
 	// largest value of any store. maxTxn is the maximum for a transaction, and
@@ -20,6 +20,12 @@ const (
 	// the log, in bytes. It equals the limit for gRPC writes. Further requests get
 	// OVERLOADED.
 	maxBodies = 128 << 20
+	// maxCompressing is the maximum number of responses that are compressed at the
+	// same time. Each needs about 1 MiB. Further responses are sent uncompressed.
+	maxCompressing = 32
+	// minCompressed is the size from which a response is compressed, in bytes. A
+	// smaller one fits in a packet anyway.
+	minCompressed = 1024
 	// retryOverloaded is the time after which a client should retry a request that
 	// got OVERLOADED.
 	retryOverloaded = 100 * time.Millisecond

@@ -227,14 +227,19 @@ func TestEventSource(t *testing.T) {
 	}
 }
 
-// deadlines records the read deadlines that a handler sets.
+// deadlines records the deadlines that a handler sets.
 type deadlines struct {
 	*httptest.ResponseRecorder
-	set []time.Time
+	read, write []time.Time
+}
+
+func (d *deadlines) SetWriteDeadline(t time.Time) error {
+	d.write = append(d.write, t)
+	return nil
 }
 
 func (d *deadlines) SetReadDeadline(t time.Time) error {
-	d.set = append(d.set, t)
+	d.read = append(d.read, t)
 	return nil
 }
 
@@ -252,8 +257,8 @@ func TestSlowAnswers(t *testing.T) {
 		r.Host = "h"
 		w := &deadlines{ResponseRecorder: httptest.NewRecorder()}
 		h.ServeHTTP(w, r)
-		if len(w.set) != 1 || !w.set[0].IsZero() {
-			t.Errorf("%s: %d, with deadlines %v", r.Method, w.Code, w.set)
+		if len(w.read) != 1 || !w.read[0].IsZero() {
+			t.Errorf("%s: %d, with deadlines %v", r.Method, w.Code, w.read)
 		}
 	}
 }
@@ -295,5 +300,18 @@ func TestSharesOfRequests(t *testing.T) {
 		if used.total != int64(most) {
 			t.Errorf("%s: %d are still counted", path, used.total)
 		}
+	}
+}
+
+// TestIdleWatchHasNoDeadline checks that a watch has no write deadline between events.
+// Over HTTP/2, the deadline would end the watch.
+func TestIdleWatchHasNoDeadline(t *testing.T) {
+	w := &deadlines{ResponseRecorder: httptest.NewRecorder()}
+	e := &events{w: w, control: http.NewResponseController(w)}
+	if err := e.send(&doozerpb.WatchResponse{Kind: doozerpb.WatchResponse_PROGRESS, Rev: 1}); err != nil {
+		t.Fatal(err)
+	}
+	if len(w.write) != 2 || w.write[0].IsZero() || !w.write[1].IsZero() {
+		t.Errorf("the write deadlines are %v", w.write)
 	}
 }

@@ -23,7 +23,7 @@ func (h *Handler) list(w http.ResponseWriter, r *request) error {
 	if req.After != "" && req.After[0] != '/' {
 		return badRequest("after=%s: use a complete path from the list", req.After)
 	}
-	a, more := newArray(w, r), false
+	a, more := h.newArray(w, r), false
 	err := h.cfg.Node.List(r.ctx, req, func(m *doozerpb.ListResponse) error {
 		if a.n == 0 && !a.started && a.buf.Len() == 0 {
 			setHeader(w, m.Header, m.Rev)
@@ -48,7 +48,7 @@ func (h *Handler) log(w http.ResponseWriter, r *request) error {
 	if r.err != nil {
 		return r.err
 	}
-	a := newArray(w, r)
+	a := h.newArray(w, r)
 	err := h.cfg.Node.Log(r.ctx, req, func(m *doozerpb.LogResponse) error {
 		if a.n == 0 && !a.started && a.buf.Len() == 0 {
 			setHeader(w, m.Header, m.Header.GetRev())
@@ -142,8 +142,12 @@ func (h *Handler) status(w http.ResponseWriter, r *request) error {
 var openAPI []byte
 
 // openAPI returns the OpenAPI document.
-func (h *Handler) openAPI(w http.ResponseWriter, _ *request) error {
+func (h *Handler) openAPI(w http.ResponseWriter, r *request) error {
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(openAPI) // fails only if the client has disconnected
+	body := h.compressor(w, r)
+	defer body.release()
+	if _, err := body.Write(openAPI); err == nil {
+		_ = body.Close() // fails only if the client has disconnected
+	}
 	return nil
 }

@@ -80,47 +80,6 @@ func (r *request) fail(err error) {
 	}
 }
 
-func etag(rev int64) string { return `"` + strconv.FormatInt(rev, 10) + `"` }
-
-// parseETag returns the rev in an ETag. It accepts weak ETags, because proxies that
-// compress a response mark them as weak. It also accepts ETags without quotes,
-// because shells remove them.
-func parseETag(tag string) (int64, bool) {
-	tag = strings.TrimPrefix(strings.TrimSpace(tag), "W/")
-	if len(tag) > 1 && tag[0] == '"' && tag[len(tag)-1] == '"' {
-		tag = tag[1 : len(tag)-1]
-	}
-	rev, err := strconv.ParseInt(tag, 10, 64)
-	return rev, err == nil && rev > 0
-}
-
-// condition returns the condition that the headers of a write contain for its file.
-func (r *request) condition() (*doozerpb.If, error) {
-	if _, has := header(r.Header, "If-Unmodified-Since"); has {
-		return nil, badRequest("If-Unmodified-Since: a file can change more than once per second: use If-Match with its ETag")
-	}
-	match, has := header(r.Header, "If-Match")
-	none, hasNone := header(r.Header, "If-None-Match")
-	switch {
-	case has && hasNone:
-		return nil, badRequest("If-Match and If-None-Match contradict each other")
-	case hasNone && none != "*":
-		return nil, badRequest("If-None-Match: %s: a write supports only *, for a file that must not exist", none)
-	case hasNone:
-		return &doozerpb.If{Kind: doozerpb.If_MISSING}, nil
-	case !has:
-		return nil, nil
-	case match == "*":
-		return &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: math.MaxInt64}, nil
-	}
-	rev, ok := parseETag(match)
-	if !ok {
-		return nil, badRequest(`If-Match: %s: use a single rev in quotes, as in an ETag, such as "812"`, match)
-	}
-	rev = min(rev, math.MaxInt64-1) // the maximum stands for *
-	return &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: rev}, nil
-}
-
 // header returns all values of a header field. has reports whether the field
 // exists, even if it is empty.
 func header(h http.Header, name string) (text string, has bool) {

@@ -80,41 +80,6 @@ func TestHosts(t *testing.T) {
 	}
 }
 
-func TestConditions(t *testing.T) {
-	for _, c := range []struct{ match, none, want string }{
-		{"-", "-", ""},
-		{`"812"`, "-", "kind:UNCHANGED rev:812"},
-		{`W/"812"`, "-", "kind:UNCHANGED rev:812"},
-		{"812", "-", "kind:UNCHANGED rev:812"},
-		{"*", "-", "kind:UNCHANGED rev:9223372036854775807"},
-		{`"9223372036854775807"`, "-", "kind:UNCHANGED rev:9223372036854775806"},
-		{"-", "*", "kind:MISSING"},
-		{"", "-", "use a single rev in quotes"},
-		{`""`, "-", "use a single rev in quotes"},
-		{`"0"`, "-", "use a single rev in quotes"},
-		{`"1", "2"`, "-", "use a single rev in quotes"},
-		{"-", `"812"`, "supports only *"},
-		{"*", "*", "contradict"},
-	} {
-		r := &request{Request: &http.Request{Header: http.Header{}}}
-		for name, v := range map[string]string{"If-Match": c.match, "If-None-Match": c.none} {
-			if v != "-" {
-				r.Header.Set(name, v)
-			}
-		}
-		got, err := r.condition()
-		text := ""
-		if err != nil {
-			text = err.Error()
-		} else if got != nil {
-			text = strings.Join(strings.Fields(got.String()), " ")
-		}
-		if !strings.Contains(text, c.want) || c.want == "" && text != "" {
-			t.Errorf("If-Match %s, If-None-Match %s: %s, want %s", c.match, c.none, text, c.want)
-		}
-	}
-}
-
 func TestEventIDs(t *testing.T) {
 	for _, c := range []struct {
 		text string

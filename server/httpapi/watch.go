@@ -34,6 +34,7 @@ func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 		req.From, req.Snapshot, e.last = id.rev+1, false, id
 	}
 	e.snapshot = req.Snapshot
+	defer func() { e.setDeadline(time.Now().Add(eventTimeout)) }() // for the end of the response
 	err := h.cfg.Node.Watch(r.ctx, req, e.send)
 	if e.otherStore && r.ctx.Err() == nil {
 		// The rev in the id is meaningless in this store, so start with a snapshot.
@@ -181,9 +182,14 @@ func (e *events) flush() error {
 			return err
 		}
 	}
-	_ = e.control.SetWriteDeadline(time.Now().Add(eventTimeout)) // fails only if deadlines are not supported
+	e.setDeadline(time.Now().Add(eventTimeout))
+	defer e.setDeadline(time.Time{}) // HTTP/2 resets a stream at its deadline, even if it is idle
 	if _, err := e.buf.WriteTo(e.w); err != nil {
 		return err
 	}
 	return e.control.Flush()
+}
+
+func (e *events) setDeadline(t time.Time) {
+	_ = e.control.SetWriteDeadline(t) // fails only if deadlines are not supported
 }
