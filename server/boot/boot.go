@@ -309,11 +309,11 @@ func (n *Node) openServer() (err error) {
 	if err != nil || n.webLis == nil {
 		return err
 	}
-	surplus := n.webLis.(*port).refusedSurplus // before secureWeb wraps the listener
+	secure, admit := n.secureWeb()
 	n.web, err = web.New(web.Config{
-		Surplus: surplus,
+		Surplus: n.webLis.(*port).refusedSurplus,
 		Name:    n.id.Name, Metrics: n.metrics.Registry(), Ready: n.server.Ready, Live: n.machine.Live, Log: n.cfg.Logger,
-		Admit: n.secureWeb(), API: n.webAPI(), Page: page.Handler(),
+		TLS: secure, Admit: admit, API: n.webAPI(), Page: page.Handler(),
 	})
 	return err
 }

@@ -22,15 +22,15 @@ func (n *Node) webAPI() *httpapi.Handler {
 	return httpapi.New(httpapi.Config{Node: n.server.Local(), Caller: n.security.webCaller, Hosts: hosts})
 }
 
-// secureWeb enables TLS on the web port if other machines can reach it. It returns
-// a function that checks who may see more than the probes; nil means everyone.
-func (n *Node) secureWeb() func(*http.Request) error {
+// secureWeb returns the TLS configuration of the web port, and a function that checks
+// who may see more than the probes. Both are nil unless the node has a key and other
+// machines can reach the port.
+func (n *Node) secureWeb() (*tls.Config, func(*http.Request) error) {
 	k := n.security.keys
 	if k == nil || n.security.insecure || address.IsLoopback(n.webLis.Addr().String()) {
-		return nil
+		return nil, nil
 	}
-	n.webLis = tls.NewListener(n.webLis, k.Web())
-	return func(r *http.Request) error {
+	return k.Web(), func(r *http.Request) error {
 		who := access.NewCaller(r.RemoteAddr, n.security.shown(k.WebClient(r.TLS)), gate.Token(r.Header.Get("Authorization")))
 		may := n.machine.Permit(who)
 		denied := may.Admin()

@@ -61,7 +61,8 @@ func TestWebTokens(t *testing.T) {
 		}
 		_, port, _ := net.SplitHostPort(n.WebAddr())
 		// The tests of package keys check the node's certificate.
-		browser := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}}
+		browser := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true}}
+		defer browser.CloseIdleConnections()
 		for _, c := range []struct {
 			method, path, token string
 			status              int
@@ -91,6 +92,9 @@ func TestWebTokens(t *testing.T) {
 			}
 			body, err := io.ReadAll(r.Body)
 			_ = r.Body.Close()
+			if (r.ProtoMajor == 2) != (scheme == "https") {
+				t.Errorf("%s uses %s", scheme, r.Proto)
+			}
 			if err != nil || r.StatusCode != c.status || !strings.Contains(string(body), c.want) {
 				t.Errorf("%s: %s %s with the token %q: %s, %s, %v", scheme, c.method, c.path, c.token, r.Status, body, err)
 			}

@@ -16,12 +16,14 @@ type conns struct {
 	limit   int
 	surplus func(conns int) // called for each closed connection; may be nil
 
-	mu   sync.Mutex // guards the fields below
-	open map[net.Conn]*openConn
-	idle list.List // of net.Conn, without a request in progress, longest first
+	mu    sync.Mutex // guards the fields below
+	http2 int        // open connections that may use HTTP/2
+	open  map[net.Conn]*openConn
+	idle  list.List // of net.Conn, without a request in progress, longest first
 }
 
 type openConn struct {
+	http2    bool
 	requests int
 	idle     *list.Element // nil while requests > 0
 }
@@ -74,10 +76,26 @@ func (s *conns) add(c net.Conn) (closed net.Conn) {
 func (s *conns) remove(c net.Conn) {
 	if o := s.open[c]; o != nil {
 		delete(s.open, c)
+		if o.http2 {
+			s.http2--
+		}
 		if o.idle != nil {
 			s.idle.Remove(o.idle)
 		}
 	}
+}
+
+// reserveHTTP2 reports whether c may use HTTP/2. If so, c counts against
+// maxHTTP2Conns until it is closed.
+func (s *conns) reserveHTTP2(c net.Conn) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.open[c]
+	if o != nil && !o.http2 && s.http2 < maxHTTP2Conns {
+		o.http2 = true
+		s.http2++
+	}
+	return o != nil && o.http2
 }
 
 // begin records that a request has begun. The caller must call end after it.

@@ -18,5 +18,5 @@
 //
 // # Limits
 //
-// The limits are constants in web.go. Excess probes fail with 503.
+// The limits are constants in web.go and http2.go. Excess probes fail with 503.
 package web

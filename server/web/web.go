@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -42,8 +43,8 @@ const (
 	// maxConns is the default of Config.Conns. A connection needs about 20 KiB. The
 	// API leaves some of them to probes (package httpapi, limits.go).
 	maxConns = 10_000
-	// maxPages is the maximum number of requests for Page in progress. Further ones
-	// fail with 503. Slow readers could otherwise use all connections.
+	// maxPages is the maximum number of HTTP/1 requests for Page in progress. Further
+	// ones fail with 503. Slow readers could otherwise use all connections.
 	maxPages = 64
 	// shortTimeout closes a connection that doesn't read the response of a probe, the
 	// metrics or a page.
@@ -72,6 +73,8 @@ type Config struct {
 	// Page serves / and the paths below /page/. It must not reveal anything about
 	// the node. If it is nil, / lists the other paths.
 	Page http.Handler
+	// TLS enables HTTPS, with HTTP/2. Nil means plain HTTP/1.1.
+	TLS *tls.Config
 	// Conns is the maximum number of open connections (default 10,000). Each further
 	// one replaces the connection that has been without a request for the longest
 	// time, or is closed if all have requests. Surplus, if not nil, is called for each
@@ -123,6 +126,7 @@ func New(cfg Config) (*Server, error) {
 		WriteTimeout:      writeTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeader,
+		HTTP2:             http2Config(),
 		ConnState:         s.conns.change,
 		ConnContext:       withConn,
 		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelWarn),
@@ -132,6 +136,9 @@ func New(cfg Config) (*Server, error) {
 
 // Serve accepts connections on lis until Close, and then returns nil.
 func (s *Server) Serve(lis net.Listener) error {
+	if s.cfg.TLS != nil {
+		lis = tls.NewListener(lis, s.negotiate(s.cfg.TLS))
+	}
 	if err := s.http.Serve(lis); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("web: serve %v: %w", lis.Addr(), err)
 	}
@@ -201,13 +208,7 @@ func (s *Server) Handler() http.Handler {
 		}
 		switch {
 		case s.cfg.Page != nil && (path == "/" || strings.HasPrefix(path, "/page/")):
-			select {
-			case s.pages <- struct{}{}:
-				defer func() { <-s.pages }()
-				s.cfg.Page.ServeHTTP(w, r)
-			default:
-				http.Error(w, "too many requests for pages", http.StatusServiceUnavailable)
-			}
+			s.servePage(w, r)
 			return
 		case s.cfg.Admit == nil || path == "/livez" || path == "/readyz":
 		default:
@@ -218,6 +219,21 @@ func (s *Server) Handler() http.Handler {
 		}
 		mux.ServeHTTP(w, r)
 	})
+}
+
+// servePage serves a file of Page. Over HTTP/2, a browser requests all files at once,
+// and they occupy no further connections, so maxPages does not apply.
+func (s *Server) servePage(w http.ResponseWriter, r *http.Request) {
+	if r.ProtoMajor == 1 {
+		select {
+		case s.pages <- struct{}{}:
+			defer func() { <-s.pages }()
+		default:
+			http.Error(w, "too many requests for pages", http.StatusServiceUnavailable)
+			return
+		}
+	}
+	s.cfg.Page.ServeHTTP(w, r)
 }
 
 // probe responds with 200 if check succeeds within timeout, and otherwise with 503
