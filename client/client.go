@@ -52,6 +52,12 @@ type Client struct {
 //     _doozer._tcp.NAME, or of NAME itself if NAME begins with an underscore.
 //   - cluster is the cluster's id in 32 hex digits. The client then accepts nodes
 //     of that cluster only.
+//   - stay keeps all calls and watches away from the leader, at a node that
+//     forwards them. With stay=named, the client uses only the nodes of the target,
+//     even if all of them are down. With stay=nearest, it uses the member with the
+//     shortest round trip. Reads remain linearizable. A key file can have the line
+//     "stay named" or "stay nearest" instead. Status, Backup and changes of the
+//     members still contact any node.
 //
 // Names are looked up again when no node responds. Changed key files are reloaded.
 //

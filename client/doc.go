@@ -41,7 +41,8 @@
 // the client can't reach the leader, they go to another node, which forwards them.
 // Local reads, watches and logs go to any node or, with WithTargetFirst, to a node
 // of the target. The option Served reports which node replied and how current its
-// state is.
+// state is. With the parameter stay of Open, the client does not follow the leader,
+// so that standbys can carry the connections of many programs.
 //
 // The client leaves a node at once if its connection fails, and after 0.8 seconds
 // if requests are pending and the node doesn't respond to a ping either. Pending

@@ -371,6 +371,10 @@ func (s *fakeService) Status(context.Context, *doozerpb.StatusRequest) (*doozerp
 	return s.n.c.status(s.n), nil
 }
 
+func (s *fakeService) Self(context.Context, *doozerpb.SelfRequest) (*doozerpb.SelfResponse, error) {
+	return &doozerpb.SelfResponse{Header: s.n.c.lockedHeader(s.n)}, nil
+}
+
 func (s *fakeService) Do(stream doozerpb.Doozer_DoServer) error {
 	n, c := s.n, s.n.c
 	n.dos.Add(1)

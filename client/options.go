@@ -70,7 +70,7 @@ func WithoutWait() Option { return func(c *config) { c.noWait = true } }
 // logs) to a node of the target while one can be reached, and otherwise to any
 // other node that the client knows. Use it with a single address to inspect the
 // state of a particular node. By default, these requests go to a node that the
-// client is already connected to.
+// client is already connected to. The option has no effect if the target has stay.
 func WithTargetFirst() Option { return func(c *config) { c.targetFirst = true } }
 
 // dialOptions returns the options for all connections to nodes. The caller's

@@ -153,7 +153,7 @@ func nodesLine(addrs []string) string { return "nodes   " + strings.Join(addrs, 
 
 // UpdateClient writes the current addresses of the nodes whose files are in dir to
 // the key file of a client. It reports whether the file has changed. A file that is
-// missing or belongs to another cluster stays as it is.
+// missing, belongs to another cluster or has StayNamed stays as it is.
 func UpdateClient(dir, path string) (changed bool, err error) {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -173,7 +173,7 @@ func UpdateClient(dir, path string) (changed bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if client.pki || !client.trusts(known) {
+	if client.pki || !client.trusts(known) || client.Stay == StayNamed {
 		return false, nil
 	}
 	others, err := nodeFiles(dir)

@@ -28,6 +28,8 @@ type File struct {
 	// Nodes lists the addresses at which clients find the cluster; nil if the file
 	// does not contain them.
 	Nodes []string
+	// Stay selects the nodes at which a client keeps its calls.
+	Stay Stay
 
 	admins map[string]string // names by fingerprint
 	cert   tls.Certificate
@@ -136,7 +138,7 @@ func (f *File) readFile(path string) error {
 
 // setting parses a line of a key file. Its error does not contain the line, which
 // might be a misplaced part of the secret key.
-func (f *File) setting(words []string) error {
+func (f *File) setting(words []string) (err error) {
 	if len(words) == 0 || strings.HasPrefix(words[0], "#") {
 		return nil
 	}
@@ -146,12 +148,14 @@ func (f *File) setting(words []string) error {
 		*one = words[1]
 	case words[0] == "nodes" && len(words) == 2:
 		f.Nodes = strings.Split(words[1], ",")
+	case words[0] == "stay":
+		f.Stay, err = ParseStay(words[1:])
 	case words[0] == "admin" && len(words) == 3 && strings.HasPrefix(words[2], "sha256:"):
 		f.admins[words[2]] = words[1]
 	default:
-		return errors.New("not a line of a key file, which starts with name, cluster, join, listen, web, nodes or admin")
+		return errors.New("not a line of a key file, which starts with name, cluster, join, listen, web, nodes, stay or admin")
 	}
-	return nil
+	return err
 }
 
 // certificates returns the certificates in PEM data. It skips those that can't be

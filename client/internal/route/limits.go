@@ -28,6 +28,15 @@ const (
 	// staleAge bounds the time without contact to a leader. After that, calls go to
 	// another node.
 	staleAge = time.Second
+	// The pause between two searches for the nearest node doubles from
+	// searchPauseMin to searchPauseMax. A search sends searchPings requests to each
+	// node; the first one includes the time to connect.
+	searchPauseMin = time.Second
+	searchPauseMax = 10 * time.Minute
+	searchPings    = 4
+	// A node is nearer than another if twice its round trip plus nearMargin is less
+	// than the other's round trip. All nodes of one data center are equally near.
+	nearMargin = 2 * time.Millisecond
 	// maxNodes limits the table of addresses. Further members are ignored.
 	maxNodes = 64
 )

@@ -42,6 +42,8 @@ type Node struct {
 // for concurrent use.
 type Nodes struct {
 	dial []grpc.DialOption
+	// namedOnly limits calls and watches to the addresses of the target.
+	namedOnly bool
 
 	mu     sync.Mutex
 	all    []*Node
@@ -55,6 +57,12 @@ func newNodes(addrs []string, dial []grpc.DialOption) *Nodes {
 		t.all = append(t.all, &Node{Addr: a, inTarget: true})
 	}
 	return t
+}
+
+// candidates returns a copy of the nodes that calls and watches may use. The caller
+// holds t.mu.
+func (t *Nodes) candidates() []*Node {
+	return slices.DeleteFunc(slices.Clone(t.all), func(n *Node) bool { return t.namedOnly && !n.inTarget })
 }
 
 // TargetAddrs returns the addresses of the target.
@@ -190,7 +198,7 @@ func (t *Nodes) order(prefer uint64, now time.Time) []*Node {
 			rank[n] = 2
 		}
 	}
-	list := slices.Clone(t.all)
+	list := t.candidates()
 	rand.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	slices.SortStableFunc(list, func(a, b *Node) int { return rank[a] - rank[b] })
 	return list
@@ -242,9 +250,16 @@ func (t *Nodes) Addresses() []Address {
 func (t *Nodes) close() {
 	t.mu.Lock()
 	t.closed = true
+	t.mu.Unlock()
+	t.closeOthers(nil)
+}
+
+// closeOthers closes the connections to all nodes except keep.
+func (t *Nodes) closeOthers(keep *Node) {
+	t.mu.Lock()
 	var conns []*grpc.ClientConn
 	for _, n := range t.all {
-		if n.conn != nil {
+		if n.conn != nil && n != keep {
 			conns = append(conns, n.conn)
 			n.conn = nil
 		}
@@ -265,7 +280,7 @@ func (t *Nodes) Describe() error {
 	foreign, denial, alive := 0, error(nil), 0
 	var reasons []string
 	is := []error{ErrUnreachable}
-	for _, n := range t.all {
+	for _, n := range t.candidates() {
 		reason := "not tried yet"
 		if n.err != nil {
 			reason = StreamText(n.err)
@@ -287,7 +302,7 @@ func (t *Nodes) Describe() error {
 		return denial
 	}
 	text := strings.Join(reasons, "; ")
-	if foreign == len(t.all) {
+	if foreign == len(reasons) {
 		return &Causes{Text: text, Is: is[1:]}
 	}
 	return &Causes{Text: ErrUnreachable.Error() + ": " + text, Is: is}

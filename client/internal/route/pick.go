@@ -18,10 +18,18 @@ type Link struct {
 	conn *grpc.ClientConn
 	// lacksMajority is set when the node failed a call that needs a majority.
 	lacksMajority atomic.Bool
+	// rtt is the shortest round trip that was measured, or 0. Only search uses it.
+	rtt time.Duration
 }
 
 // Stale reports whether the node has lost contact with the majority.
-func (l *Link) Stale() bool { return l.Age.Load() >= uint64(staleAge.Milliseconds()) }
+func (l *Link) Stale() bool { return isStale(l.Age.Load()) }
+
+// isStale reports whether the age in a header is too high.
+func isStale(ageMs uint64) bool { return ageMs >= uint64(staleAge.Milliseconds()) }
+
+// hasMajority reports whether the node is in contact with a leader.
+func (l *Link) hasMajority() bool { return l.Leader.Load() != 0 && !l.Stale() }
 
 // wait returns when ready returns true, or with an error if the client is closed or
 // waiting would not help. With patient, it continues to wait after a round in which

@@ -108,6 +108,9 @@ func (t *Nodes) setResolved(addrs []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.all = slices.DeleteFunc(t.all, func(n *Node) bool {
+		if t.namedOnly && !n.inTarget {
+			return true // a member that the target may name now
+		}
 		return n.resolved && n.conn == nil && !slices.Contains(addrs, n.Addr)
 	})
 	for _, addr := range addrs {

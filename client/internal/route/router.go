@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/internal/keys"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -26,7 +27,8 @@ type Config struct {
 	// Dial has the options for all connections to nodes.
 	Dial []grpc.DialOption
 	Log  *slog.Logger
-	// TargetFirst sends requests that any node can serve to a node of the target.
+	// TargetFirst sends requests that any node can serve to a node of the target. It
+	// has no effect if the target has Stay.
 	TargetFirst bool
 	// Members reads the addresses of the members from the cluster.
 	Members func(ctx context.Context) (map[uint64]string, error)
@@ -44,7 +46,8 @@ type Config struct {
 // can't be reached, any node. Local reads go to near, or to main if there is no
 // near. With TargetFirst, near is a node of the target. Local reads then go to main
 // only if main is also a node of the target, or if no node of the target can be
-// reached (targetDown).
+// reached (targetDown). If the target has Stay, everything goes to main, which does
+// not follow the leader (stay.go).
 type Router struct {
 	Config
 	Nodes   *Nodes
@@ -91,19 +94,24 @@ type Router struct {
 	refreshDue  time.Time // latest next refresh
 	nextNear    time.Time // next search for a near while targetDown is set
 	refreshing  atomic.Bool
+	nearest     nearest
 }
 
 // New returns a router that connects to nodes after Start. ctx ends all of its
 // goroutines.
 func New(ctx context.Context, cfg Config) *Router {
 	now := time.Now()
+	cfg.TargetFirst = cfg.TargetFirst && cfg.Target.Stay == ""
+	nodes := newNodes(cfg.Target.Addrs, cfg.Dial)
+	nodes.namedOnly = cfg.Target.Stay == keys.StayNamed
 	return &Router{
-		Config: cfg, Nodes: newNodes(cfg.Target.Addrs, cfg.Dial), names: newNames(cfg.Target), ctx: ctx,
+		Config: cfg, Nodes: nodes, names: newNames(cfg.Target), ctx: ctx,
 		Cluster: &Cluster{
 			id: cfg.Target.Cluster, Pinned: cfg.Target.Cluster != nil,
 			log: cfg.Log, onRestore: cfg.OnRestore, restored: make(chan struct{}),
 		},
 		recheck: make(chan struct{}, 1), changed: make(chan struct{}), nextRefresh: now, refreshDue: now,
+		nearest: nearest{done: make(chan searchResult, 1)},
 	}
 }
 
@@ -199,7 +207,7 @@ func (r *Router) run() {
 //   - connects main if necessary
 //   - replaces a main whose node is shutting down
 //   - replaces a main that has no majority
-//   - moves main to the leader
+//   - moves main to the leader or, with Stay, to the nearest node
 //   - finds a near if local reads can't use main
 func (r *Router) reconcile() time.Duration {
 	for r.ctx.Err() == nil {
@@ -234,7 +242,9 @@ func (r *Router) reconcileMain(main *Link, now time.Time) (bool, time.Duration) 
 	case main.GoingAway.Load():
 		find = r.findOther
 	case main.lacksMajority.Load() || main.Stale():
-	case leader != 0 && leader != main.NodeID.Load():
+	case r.Target.Stay == keys.StayNearest:
+		return r.findNearest(main, now)
+	case r.Target.Stay == "" && leader != 0 && leader != main.NodeID.Load():
 		return r.findLeader(main, leader)
 	default:
 		return false, refreshInterval
@@ -250,11 +260,6 @@ func (r *Router) reconcileMain(main *Link, now time.Time) (bool, time.Duration) 
 // better node would only prolong the outage. If no node responds, findAny returns
 // how long to pause.
 func (r *Router) findAny() (time.Duration, bool) {
-	var prefer uint64
-	old := r.main.Load()
-	if old != nil {
-		prefer = old.Leader.Load()
-	}
 	if near := r.near.Load(); near != nil && near.Usable() {
 		// near is already connected, and its headers name the leader.
 		r.near.Store(nil)
@@ -268,7 +273,7 @@ func (r *Router) findAny() (time.Duration, bool) {
 	if err := r.lookUp(); err != nil {
 		return r.roundFailed(err), false
 	}
-	l := r.race(r.Nodes.order(prefer, now), nil, nil)
+	l := r.race(r.Nodes.order(r.preferred(r.main.Load()), now), nil, nil)
 	if l == nil {
 		return r.roundFailed(r.Nodes.Describe()), false
 	}
@@ -314,18 +319,23 @@ func (r *Router) findOther(main *Link) (bool, time.Duration) {
 func (r *Router) findLed(main *Link) (bool, time.Duration) {
 	main.lacksMajority.Store(false)
 	r.lastLeave = time.Now()
-	l := r.race(r.others(main), func() bool { return main.Usable() },
-		func(l *Link) bool { return l.Leader.Load() != 0 && !l.Stale() })
+	l := r.race(r.others(main), main.Usable, (*Link).hasMajority)
 	if l == nil {
 		r.leavePause = min(max(2*r.leavePause, dialStagger), roundPauseMax)
 		return false, refreshInterval
 	}
 	r.leavePause = dialStagger
-	r.setMain(l)
 	// The node's data is out of date, so it isn't suitable for local reads either.
+	r.replaceMain(main, l)
+	return true, 0
+}
+
+// replaceMain makes l the main link and closes the previous one. Calls that are
+// pending there are sent again.
+func (r *Router) replaceMain(main, l *Link) {
+	r.setMain(l)
 	r.near.CompareAndSwap(main, nil)
 	main.Close(errLeft)
-	return true, 0
 }
 
 // findLeader moves main to the leader. If that fails, it returns when to try again.
@@ -367,10 +377,19 @@ func (r *Router) findLeader(main *Link, leader uint64) (bool, time.Duration) {
 	return true, 0
 }
 
+// preferred returns the id of the node to try first after l, which may be nil: the
+// leader, unless the target has Stay. Zero means any node.
+func (r *Router) preferred(l *Link) uint64 {
+	if l == nil || r.Target.Stay != "" {
+		return 0
+	}
+	return l.Leader.Load()
+}
+
 // others returns all nodes except l's, in the order to try them.
 func (r *Router) others(l *Link) []*Node {
 	var list []*Node
-	for _, n := range r.Nodes.order(l.Leader.Load(), time.Now()) {
+	for _, n := range r.Nodes.order(r.preferred(l), time.Now()) {
 		if n != l.Node {
 			list = append(list, n)
 		}
@@ -399,6 +418,9 @@ func (r *Router) setMain(l *Link) {
 // startRefresh reads the members' addresses in a separate goroutine if it is time
 // to do so. It returns the time until the next refresh.
 func (r *Router) startRefresh(now time.Time, main *Link) time.Duration {
+	if r.Nodes.namedOnly {
+		return refreshInterval
+	}
 	due := r.refreshDue
 	if l := main.Leader.Load(); l != 0 && r.Nodes.byID(l) == nil {
 		due = now

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -22,12 +23,13 @@ type Target struct {
 	Cluster []byte
 	SRV     []string
 	Key     string
+	Stay    keys.Stay
 }
 
 // ParseTarget parses a target, which is the path of a key file, a comma-separated
 // list of host:port, or a URI:
 //
-//	doozer:?ca=host:port&ca=host:port&srv=name&cluster=id&key=file
+//	doozer:?ca=host:port&ca=host:port&srv=name&cluster=id&key=file&stay=named
 //
 // The parameters are escaped as in any URI. Without ca and srv, key is required and
 // Open uses the addresses in the key file. There is no default port, because a
@@ -69,8 +71,8 @@ func isFile(target string) bool {
 	return err == nil || strings.Contains(target, "/")
 }
 
-// Open reads the target's key, if it has one. It uses the addresses in the key file
-// if the target has none.
+// Open reads the target's key, if it has one. It uses the addresses and the value
+// of stay in the key file if the target has none.
 func (t *Target) Open(log *slog.Logger) (*keys.Keys, error) {
 	if t.Key == "" {
 		return nil, nil
@@ -84,6 +86,7 @@ func (t *Target) Open(log *slog.Logger) (*keys.Keys, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBadTarget, err)
 	}
+	t.Stay = cmp.Or(t.Stay, k.File().Stay)
 	return k, nil
 }
 
@@ -136,6 +139,10 @@ func (t *Target) uri(rest string) (addrs []string, err error) {
 		case "key":
 			if t.Key = list[0]; t.Key == "" || len(list) > 1 {
 				return nil, fmt.Errorf("key must be one file, or a directory with tls.crt, tls.key and ca.crt")
+			}
+		case "stay":
+			if t.Stay, err = keys.ParseStay(list); err != nil {
+				return nil, err
 			}
 		default:
 			return nil, fmt.Errorf("unknown parameter %q", name)

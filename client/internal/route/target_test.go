@@ -4,6 +4,7 @@ import (
 	"errors"
 	"log/slog"
 	"net/url"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -39,6 +40,47 @@ func TestNodesOfKeyFile(t *testing.T) {
 	}
 }
 
+// The line stay of a key file applies unless the target has its own. An update of
+// the key file must not add nodes to those that the user named.
+func TestStayOfKeyFile(t *testing.T) {
+	dir := t.TempDir()
+	file := filepath.Join(dir, "web.key")
+	if err := keys.Init(dir, file, []keys.Member{{Name: "n1", Host: "h1", Client: "h1:8046", Peer: "h1:8047"}}); err != nil {
+		t.Fatal(err)
+	}
+	key, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range []struct {
+		line, params string
+		want         keys.Stay
+		bad          string
+	}{
+		{line: "", want: ""},
+		{line: "stay", bad: "line 1: stay must be either named or nearest"},
+		{line: "stay here", bad: "named or nearest"},
+		{line: "stay nearest", want: keys.StayNearest},
+		{line: "stay named", params: "&stay=nearest", want: keys.StayNearest},
+		{line: "stay named", params: "&ca=h2:1", want: keys.StayNamed},
+	} {
+		text := row.line + "\n" + strings.Replace(string(key), "h1:8046", "standby:8046", 1)
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		got, err := ParseTarget("doozer:?key=" + url.QueryEscape(file) + row.params)
+		if err == nil {
+			_, err = got.Open(slog.New(slog.DiscardHandler))
+		}
+		if got.Stay != row.want || (err != nil) != (row.bad != "") || err != nil && !strings.Contains(err.Error(), row.bad) {
+			t.Errorf("%+v: stay %q, %v", row, got.Stay, err)
+		}
+	}
+	if changed, err := keys.UpdateClient(dir, file); changed || err != nil {
+		t.Errorf("update of a file with named nodes: changed %v, %v", changed, err)
+	}
+}
+
 func TestParseTarget(t *testing.T) {
 	for _, test := range []struct {
 		target  string
@@ -67,6 +109,9 @@ func TestParseTarget(t *testing.T) {
 		{target: "doozer:?cn=x&ca=a:1", bad: `unknown parameter "cn"`},
 		{target: "doozer:?srv=example.com"}, {target: "doozer:?srv=x&ca=a:1", want: []string{"a:1"}},
 		{target: "doozer:?srv=", bad: "SRV records"}, {target: "doozer:?srv=h:1", bad: "without a port"},
+		{target: "doozer:?ca=a:1&stay=named", want: []string{"a:1"}},
+		{target: "doozer:?ca=a:1&stay=yes", bad: "named or nearest"}, {target: "doozer:?ca=a:1&stay", bad: "named or nearest"},
+		{target: "doozer:?ca=a:1&stay=named&stay=nearest", bad: "named or nearest"},
 		{target: "doozer:?ca=%zz", bad: "escape"},
 		{target: "a", bad: `"a" is not host:port`},
 		{target: "a:1,b", bad: `"b" is not host:port`},

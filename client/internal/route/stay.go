@@ -1,0 +1,137 @@
+package route
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"google.golang.org/grpc"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
+)
+
+// A client that stays does not follow the leader. Its node forwards writes, and asks
+// the leader to confirm linearizable reads, so the guarantees are the same. The
+// client still leaves a node that fails or has no majority.
+//
+// With keys.StayNamed, Nodes offers only the addresses of the target. With
+// keys.StayNearest, the client starts at any node, and then looks for a nearer one
+// in the background. It looks again with growing pauses, so that it returns to a
+// near node that was down.
+
+// nearest is the state of the search for the nearest node. Only run uses it.
+type nearest struct {
+	// from is the main for which the search is scheduled.
+	from  *Link
+	next  time.Time
+	pause time.Duration
+	// running reports that a search will send its result to done.
+	running bool
+	done    chan searchResult
+}
+
+// searchResult is the result of a search for a node that is nearer than from.
+type searchResult struct {
+	from *Link
+	// best is from's own node if no other is nearer, and nil if from did not respond.
+	best *Node
+}
+
+// findNearest starts a search if one is due, and follows the result of the last
+// search. If it does not move main, it returns when to call it again.
+func (r *Router) findNearest(main *Link, now time.Time) (bool, time.Duration) {
+	s := &r.nearest
+	if s.from != main { // the previous main has failed
+		s.from, s.pause, s.next = main, searchPauseMin, now.Add(jitter(searchPauseMin))
+	}
+	select {
+	case res := <-s.done:
+		s.running = false
+		if res.from != main {
+			break
+		}
+		s.pause = min(2*s.pause, searchPauseMax)
+		s.next = now.Add(jitter(s.pause))
+		if res.best != nil && r.settleAt(res.best, main) {
+			return true, 0
+		}
+	default:
+	}
+	if s.running {
+		return false, refreshInterval
+	}
+	if wait := s.next.Sub(now); wait > 0 {
+		return false, wait
+	}
+	s.running = true
+	r.wg.Go(func() {
+		s.done <- searchResult{main, r.search(main)}
+		r.notify()
+	})
+	return false, refreshInterval
+}
+
+// settleAt moves calls and watches to n, and reports whether main has changed.
+func (r *Router) settleAt(n *Node, main *Link) bool {
+	moves := n != main.Node
+	if moves {
+		l := r.race([]*Node{n}, main.Usable, (*Link).hasMajority)
+		if l == nil {
+			return false
+		}
+		r.nearest.from = l // the pauses continue to grow, so the client can't move often
+		r.replaceMain(main, l)
+	}
+	r.Nodes.closeOthers(n) // their watches resume at main
+	return moves
+}
+
+// search returns the nearest node that has a majority, or nil if main has none. It
+// measures one node at a time, and stops as soon as no node can be clearly nearer.
+// So a client in the network of its node connects to no other node.
+func (r *Router) search(main *Link) *Node {
+	rtt, ok := roundTripTime(r.ctx, main.conn)
+	if !ok {
+		return nil
+	}
+	// A busy node responds late, but is not farther away.
+	if main.rtt == 0 || rtt < main.rtt {
+		main.rtt = rtt
+	}
+	best, least := main.Node, main.rtt
+	for _, n := range r.others(main) {
+		if least <= nearMargin {
+			break
+		}
+		conn, err := r.Nodes.Dial(n.Addr)
+		if err != nil {
+			continue
+		}
+		rtt, ok := roundTripTime(r.ctx, conn)
+		conn.Close()
+		if ok && 2*rtt+nearMargin < least {
+			best, least = n, rtt
+		}
+	}
+	return best
+}
+
+// roundTripTime returns the shortest time of a few requests on conn. It returns
+// false if the node does not respond or has no majority.
+func roundTripTime(ctx context.Context, conn *grpc.ClientConn) (time.Duration, bool) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	least := dialTimeout
+	for range searchPings {
+		start := time.Now()
+		res, err := doozerpb.NewDoozerClient(conn).Self(ctx, &doozerpb.SelfRequest{})
+		if h := res.GetHeader(); err != nil || h.GetLeader() == 0 || isStale(h.GetAgeMs()) {
+			return 0, false
+		}
+		least = min(least, time.Since(start))
+	}
+	return max(least, 1), true
+}
+
+// jitter returns a random time between half of d and d.
+func jitter(d time.Duration) time.Duration { return d - rand.N(d/2+1) }
