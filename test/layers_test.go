@@ -109,6 +109,7 @@ var layers = []layer{
 	{"test/child", []string{"server/boot"}, "nodes and processes for the tests of any package"},
 	{"test/loopback", nil, "addresses for the tests of any package"},
 	{"test/clients", nil, "its tests run programs in other languages"},
+	{"test/clients/godriver", []string{"client", "client/..."}, "a driver uses the client as a program does"},
 	{"test/recipes", nil, "its tests check only what users of other programs can see"},
 	{"test/memnet", nil, "a network for the tests of any package"},
 	{"test/need", nil, "requirements of the tests of any package"},

@@ -20,14 +20,14 @@ func TestMain(m *testing.M) {
 // built is the directory of the programs, or empty. TestMain removes it.
 var built string
 
-// programs builds doozer and doozerd once, and returns their directory.
+// programs builds doozer, doozerd and godriver once, and returns their directory.
 var programs = sync.OnceValues(func() (string, error) {
 	dir, err := os.MkdirTemp("", "doozer-clients-")
 	if err != nil {
 		return "", err
 	}
 	built = dir
-	args := []string{"build", "-o", dir + "/", "github.com/doozer-store/doozer/cmd/doozer", "github.com/doozer-store/doozer/cmd/doozerd"}
+	args := []string{"build", "-o", dir + "/", "github.com/doozer-store/doozer/cmd/doozer", "github.com/doozer-store/doozer/cmd/doozerd", "./godriver"}
 	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
 		return "", fmt.Errorf("go %v: %w\n%s", args, err, out)
 	}

@@ -1,0 +1,117 @@
+package clients_test
+
+import (
+	"net"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
+)
+
+// concurrentRuns limits the scenarios that run at the same time. They mostly wait, so
+// the limit of t.Parallel, the number of processors, would be too low.
+const concurrentRuns = 12
+
+// TestScenarios runs every scenario with every driver that has the features for it.
+func TestScenarios(t *testing.T) {
+	need.NoRace(t, "the clients run in other processes")
+	selected := selectedDrivers()
+	if len(selected) == 0 {
+		t.Fatalf("-client %s: drivers_test.go has no such driver", *onlyClients)
+	}
+	shared := startSite(t, nil)
+	files, _ := filepath.Glob("scenarios/*.txt") // the pattern is valid
+	slots := make(chan struct{}, concurrentRuns)
+	var running sync.WaitGroup
+	defer running.Wait()
+	launch := func(name string, sc *scenario, d driver) {
+		slots <- struct{}{}
+		running.Go(func() {
+			defer func() { <-slots }()
+			t.Run(name, func(t *testing.T) { newRun(t, sc, d, shared).steps(sc.steps) })
+		})
+	}
+	for _, file := range files {
+		scenarios, err := readScenarios(file)
+		if err != nil {
+			t.Error(err)
+		}
+		for _, sc := range scenarios {
+			name := strings.TrimSuffix(filepath.Base(file), ".txt") + "/" + sc.title
+			for _, d := range selected {
+				if sc.once {
+					launch(name, sc, d)
+					break
+				}
+				if d.has(sc.needs...) {
+					launch(name+"/"+d.name, sc, d)
+				}
+			}
+		}
+	}
+}
+
+// site is a cluster on which scenarios run.
+type site struct {
+	*cluster.Cluster
+	store    *client.Client
+	programs string // directory of the programs
+	dir      string // directory of the cluster's files
+	keys     bool
+}
+
+// startSite starts a cluster with the options of a scenario.
+func startSite(t *testing.T, options fields) *site {
+	t.Helper()
+	dir, err := programs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &site{programs: dir, dir: t.TempDir(), keys: options["keys"] != ""}
+	s.Cluster = cluster.Start(t, cluster.Options{
+		Binary: filepath.Join(dir, "doozerd"), Dir: s.dir, Keys: s.keys, NoStart: true,
+		Nodes: options.number("nodes", 3), History: int64(options.number("history", 0)),
+	})
+	for _, n := range s.Nodes() {
+		if s.keys {
+			s.startWithTLS(t, n)
+		} else {
+			n.Start()
+		}
+	}
+	for _, n := range s.Nodes() {
+		if !s.keys {
+			n.WaitReady()
+		}
+	}
+	s.store = s.Client(client.WithTimeout(patience))
+	return s
+}
+
+// startWithTLS starts a node whose web port uses TLS. A port on loopback does not.
+func (s *site) startWithTLS(t *testing.T, n *cluster.Node) {
+	t.Helper()
+	_, port, _ := net.SplitHostPort(n.WebAddr())
+	p, err := cluster.StartProcess(n.LogPath(), filepath.Join(s.programs, "doozerd"), n.Args("--web", ":"+port)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.Kill)
+	cluster.Eventually(t, cluster.StartLimit, "the node is ready", func() (bool, string) {
+		out, err := s.doozer("get", "/ctl/cluster/id").CombinedOutput()
+		return err == nil, string(out) + n.Tail(5)
+	})
+}
+
+// doozer returns a command of the program doozer for this cluster.
+func (s *site) doozer(args ...string) *exec.Cmd {
+	cmd := exec.Command(filepath.Join(s.programs, "doozer"), args...)
+	cmd.Env = append(cmd.Environ(), "DOOZER_URI="+s.URI())
+	cmd.Dir = s.dir
+	return cmd
+}

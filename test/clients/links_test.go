@@ -1,0 +1,83 @@
+package clients_test
+
+import (
+	"errors"
+	"net/url"
+	"testing"
+
+	"github.com/doozer-store/doozer/drill/proxy"
+	"github.com/doozer-store/doozer/test/loopback"
+)
+
+// links are the connections of one actor to the nodes. Their faults affect no other
+// actor.
+type links struct {
+	site      *site
+	grpc, web []*proxy.Link // by node
+	gateway   *gateway      // between web and the nodes; unused with TLS
+}
+
+func newLinks(t *testing.T, s *site) *links {
+	l := &links{site: s, gateway: newGateway(t)}
+	link := func(target string) *proxy.Link {
+		// Not 127.0.0.1 where possible, so the address is in no certificate.
+		link, err := proxy.New(target, proxy.Options{Addr: loopback.Addr(t)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(link.Close)
+		return link
+	}
+	for _, n := range s.Nodes() {
+		target := n.WebAddr()
+		if !s.keys {
+			target = l.gateway.serve(target)
+		}
+		web := link(target)
+		l.gateway.rename(n.WebAddr(), web.Addr())
+		l.grpc, l.web = append(l.grpc, link(n.Addr())), append(l.web, web)
+	}
+	return l
+}
+
+// target returns the fields of the request open that lead to the links. With nodes=N
+// it names only the first N nodes.
+func (l *links) target(args fields) map[string]any {
+	scheme := "http://"
+	if l.site.keys {
+		scheme = "https://"
+	}
+	nodes, routes, query := []string{}, map[string]string{}, url.Values{}
+	for i, n := range l.site.Nodes() {
+		routes[n.Addr()] = l.grpc[i].Addr()
+		if i < args.number("nodes", len(l.web)) {
+			nodes = append(nodes, scheme+l.web[i].Addr())
+			query.Add("ca", n.Addr())
+		}
+	}
+	if key := args["key"]; key != "" {
+		query.Set("key", key)
+	}
+	return map[string]any{"nodes": nodes, "routes": routes, "uri": "doozer:?" + query.Encode()}
+}
+
+// step performs a step. It returns errors.ErrUnsupported if links have no such verb.
+func (l *links) step(verb string, args fields) (fields, error) {
+	change := map[string]func(*proxy.Link) error{
+		"cut":         func(k *proxy.Link) error { return k.Cut(proxy.Both) },
+		"cut-replies": func(k *proxy.Link) error { return k.Cut(proxy.Back) },
+		"refuse":      func(k *proxy.Link) error { defer k.Reset(); return k.Gone() },
+		"reset":       func(k *proxy.Link) error { k.Reset(); return nil },
+		"heal":        func(k *proxy.Link) error { k.Heal(); return k.There() },
+	}[verb]
+	if change == nil {
+		return l.gateway.step(verb, args)
+	}
+	var err error
+	for i := range l.web {
+		if args.number("node", i+1) == i+1 {
+			err = errors.Join(err, change(l.web[i]), change(l.grpc[i]))
+		}
+	}
+	return nil, err
+}
