@@ -148,6 +148,29 @@ func TestStayNamed(t *testing.T) {
 	})
 }
 
+// A program that only watches also leaves a node without a majority, but only if
+// another node has one.
+func TestStayWatchLeavesStaleNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, d := newCluster(t, 3), newDialer()
+		cl := openTarget(t, c.stayTarget("named", 1, 2), d.option())
+		first := c.nodeOf(t, cl)
+		change := follow(t, cl)
+		c.set(func() { c.age = 5000 })
+		time.Sleep(10 * time.Second)
+		if _, open := d.count(first); open != 1 {
+			t.Errorf("the client left its node, although no other has a majority")
+		}
+		first.age.Store(5000)
+		c.set(func() { c.age = 0 })
+		time.Sleep(3 * watchProgress)
+		if _, open := d.count(first); open != 0 {
+			t.Errorf("the watch is still at the node without a majority")
+		}
+		change()
+	})
+}
+
 // A client with stay=nearest finds the nearest member, leaves it while it is down,
 // and returns. Its watch moves with it.
 func TestStayNearest(t *testing.T) {

@@ -150,7 +150,7 @@ func (x *watchSet) receive(ctx context.Context) error {
 	for {
 		m, err := stream.Recv()
 		if err == nil {
-			err = x.c.router.Cluster.Check(m.GetHeader())
+			err = x.c.router.CheckWatch(x.conn, m.GetHeader())
 		}
 		if err != nil {
 			return err

@@ -19,6 +19,28 @@ import (
 // in the background. It looks again with growing pauses, so that it returns to a
 // near node that was down.
 
+// CheckWatch processes the header of a message that watches received on conn. It
+// returns an error if they must move to another node.
+//
+// A program may only watch, and then learns in no other way that its node has lost
+// the majority. With Stay, main first moves to a node that has one, and the watches
+// follow with the next message.
+func (r *Router) CheckWatch(conn *grpc.ClientConn, h *doozerpb.Header) error {
+	if err := r.Cluster.Check(h); err != nil || r.Target.Stay == "" {
+		return err
+	}
+	switch main := r.main.Load(); {
+	case main == nil || !main.Usable():
+	case main.conn == conn:
+		if main.Age.Store(h.GetAgeMs()); main.Stale() {
+			r.notify()
+		}
+	case isStale(h.GetAgeMs()) && main.hasMajority():
+		return errLeft
+	}
+	return nil
+}
+
 // nearest is the state of the search for the nearest node. Only run uses it.
 type nearest struct {
 	// from is the main for which the search is scheduled.
