@@ -153,6 +153,7 @@ func (w *watch) fill() (*waiter, error) {
 	default:
 		for _, ev := range s.log[w.at:] {
 			if ev.Rev > w.pos && w.glob.Match(ev.Path) {
+				ev.More = false // the rest of its transaction may not match
 				w.queue = append(w.queue, ev)
 			}
 		}
