@@ -2,13 +2,13 @@ package election
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/leader"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 )
@@ -23,21 +23,6 @@ var (
 	// ErrBadName means that the name is not valid for an election.
 	ErrBadName = line.ErrBadName
 )
-
-const (
-	mode = "election"
-	// valueVersion is the version of the format of value.
-	valueVersion = 1
-)
-
-// value is the content of the file that names the leader.
-type value struct {
-	V     int    `json:"v"`
-	Term  int64  `json:"term"`
-	Value string `json:"value"`
-}
-
-func valuePath(name string) string { return line.Root + "/" + name + "/val" }
 
 // Leadership represents one term of the caller as leader. It is safe for concurrent
 // use.
@@ -64,7 +49,7 @@ func Try(ctx context.Context, s *session.Session, name, text string) (*Leadershi
 func compete(ctx context.Context, s *session.Session, name, text string,
 	enter func(context.Context, *session.Session, line.Spec) (*line.Place, error)) (*Leadership, error) {
 	for {
-		p, err := enter(ctx, s, line.Spec{Name: name, Mode: mode, Why: text})
+		p, err := enter(ctx, s, line.Spec{Name: name, Mode: leader.Mode, Why: text})
 		if err != nil {
 			return nil, fmt.Errorf("election %s: %w", name, err)
 		}
@@ -97,11 +82,7 @@ func (l *Leadership) announce(ctx context.Context, text string) error {
 
 // Proclaim replaces the published text for the rest of the term.
 func (l *Leadership) Proclaim(ctx context.Context, text string) error {
-	file, err := json.Marshal(value{V: valueVersion, Term: l.Term(), Value: text})
-	if err != nil {
-		return l.wrap(err)
-	}
-	_, err = l.Set(ctx, valuePath(l.name), file)
+	_, err := l.Set(ctx, leader.Path(l.name), leader.Encode(l.Term(), text))
 	return err
 }
 
@@ -155,7 +136,7 @@ func (l *Leadership) Txn(ctx context.Context, t client.Txn) (int64, error) {
 // If the leadership was already lost, the error wraps session.ErrLost. After any
 // other error Resign is retried in the background.
 func (l *Leadership) Resign(ctx context.Context) error {
-	return l.wrap(l.place.Release(ctx, client.DelOp(valuePath(l.name))))
+	return l.wrap(l.place.Release(ctx, client.DelOp(leader.Path(l.name))))
 }
 
 func (l *Leadership) wrap(err error) error {
@@ -284,14 +265,14 @@ func (o *observer) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f, err := o.st.Get(ctx, valuePath(o.name))
+	f, err := o.st.Get(ctx, leader.Path(o.name))
 	if err != nil && !errors.Is(err, client.ErrNotExist) {
 		return err
 	}
 	if err := o.report(leaderOf(f)); err != nil {
 		return err
 	}
-	for ev, err := range o.st.Watch(ctx, valuePath(o.name), client.From(from+1), client.NoResync()) {
+	for ev, err := range o.st.Watch(ctx, leader.Path(o.name), client.From(from+1), client.NoResync()) {
 		if err != nil {
 			return err
 		}
@@ -320,9 +301,9 @@ func (o *observer) report(now Leader) error {
 // leaderOf decodes the file that names the leader. It returns no leader if the file
 // is missing or invalid.
 func leaderOf(f client.File) Leader {
-	var v value
-	if len(f.Value) == 0 || json.Unmarshal(f.Value, &v) != nil || v.V != valueVersion {
+	term, text := leader.Decode(f.Value)
+	if term == 0 {
 		return Leader{}
 	}
-	return Leader{Value: v.Value, Term: v.Term, Since: f.Time}
+	return Leader{Value: text, Term: term, Since: f.Time}
 }

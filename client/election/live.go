@@ -2,7 +2,6 @@ package election
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/leader"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 )
@@ -107,7 +107,7 @@ func entryOf(ctx context.Context, st session.Store, name string, term int64) (li
 // endTerm waits until the leader of a term has died. Then it deletes the leader's
 // entry and value, unless another client has done so.
 func endTerm(ctx context.Context, st session.Store, name string, term int64) error {
-	path := valuePath(name)
+	path := leader.Path(name)
 	for {
 		e, err := entryOf(ctx, st, name, term)
 		if err == nil && e.Path != "" {
@@ -117,8 +117,7 @@ func endTerm(ctx context.Context, st session.Store, name string, term int64) err
 		if err == nil {
 			f, err = st.Get(ctx, path)
 		}
-		var v value
-		if errors.Is(err, client.ErrNotExist) || err == nil && (json.Unmarshal(f.Value, &v) != nil || v.Term != term) {
+		if errors.Is(err, client.ErrNotExist) || err == nil && leaderOf(f).Term != term {
 			return nil
 		}
 		if err == nil {

@@ -1,4 +1,4 @@
-package registry
+package registry_test
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/registry"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/test/child"
 )
@@ -27,10 +28,10 @@ func instance() {
 	if err != nil {
 		panic(err)
 	}
-	if _, err := Join(ctx, s, "web", Instance{Addr: os.Args[1]}); err != nil {
+	if _, err := registry.Join(ctx, s, "web", registry.Instance{Addr: os.Args[1]}); err != nil {
 		panic(err)
 	}
-	for set, err := range Watch(ctx, c, "web") {
+	for set, err := range registry.Watch(ctx, c, "web") {
 		fmt.Println(len(set), err)
 	}
 }

@@ -43,6 +43,15 @@ type Instance struct {
 // empty if the instance was registered by hand.
 func (in Instance) Session() string { return owned.SessionOf(in.Path) }
 
+// Encode returns the content of the instance's file, which Instances decodes. If
+// Addr is not host:port, the error wraps ErrBadAddr.
+func (in Instance) Encode() ([]byte, error) {
+	if err := checkAddr(in.Addr); err != nil {
+		return nil, err
+	}
+	return json.Marshal(record{V: recordVersion, Addr: in.Addr, Meta: in.Meta})
+}
+
 // record is the content of an instance's file.
 type record struct {
 	V    int               `json:"v"`
@@ -75,10 +84,7 @@ func Join(ctx context.Context, s *session.Session, name string, in Instance) (*M
 	if err := owned.CheckName(name); err != nil {
 		return nil, fmt.Errorf("join: %w", err)
 	}
-	if err := checkAddr(in.Addr); err != nil {
-		return nil, fmt.Errorf("join %s: %w", name, err)
-	}
-	value, err := json.Marshal(record{V: recordVersion, Addr: in.Addr, Meta: in.Meta})
+	value, err := in.Encode()
 	if err != nil {
 		return nil, fmt.Errorf("join %s: %w", name, err)
 	}
@@ -113,7 +119,7 @@ func (m *Member) run(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	wg.Go(func() {
-		g := owned.NewGuard(m.s.Store(), m.s.ID, (&brake{}).wait)
+		g := owned.NewGuard(m.s.Store(), m.s.ID, new(owned.Brake).Wait)
 		defer g.Close()
 		for files, err := range owned.Follow(ctx, m.s.Store(), dirOf(m.name)+"/*") {
 			if err != nil {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 )
@@ -170,7 +171,7 @@ func TestBrake(t *testing.T) {
 			if n := count(); !slices.Contains(c.soon, n) {
 				t.Errorf("%d instances remain, want %v: %q", n, c.soon, w)
 			}
-			time.Sleep(removalWindow + ttl)
+			time.Sleep(owned.RemovalWindow + ttl)
 			if n := count(); n != 3 {
 				t.Errorf("%d instances remain, want 3: %q", n, w)
 			}
@@ -256,7 +257,7 @@ func TestRestored(t *testing.T) {
 		w.expect(t, "1 3 4")
 		dies.Client.Cut()
 		st.Restore(backup)
-		if took := w.expect(t, "3 4"); took > 2*ttl+removalWindow {
+		if took := w.expect(t, "3 4"); took > 2*ttl+owned.RemovalWindow {
 			t.Error("it took", took)
 		}
 	})

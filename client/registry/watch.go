@@ -25,7 +25,7 @@ func Watch(ctx context.Context, st session.Store, name string) iter.Seq2[[]Insta
 			yield(nil, fmt.Errorf("watch: %w", err))
 			return
 		}
-		g := owned.NewGuard(st, noSession, (&brake{}).wait)
+		g := owned.NewGuard(st, noSession, new(owned.Brake).Wait)
 		defer g.Close()
 		for files, err := range owned.Follow(ctx, st, dirOf(name)+"/*") {
 			if err != nil {

@@ -41,6 +41,10 @@ func (r *Record) TTL() time.Duration {
 	return min(max(time.Duration(min(r.TTLms, int64(MaxTTL/time.Millisecond)))*time.Millisecond, MinTTL), MaxTTL)
 }
 
+// Lasts returns how long the owner may rely on the session after it has sent a
+// heartbeat that is acknowledged. It is the TTL less a safety margin.
+func (r *Record) Lasts() time.Duration { return r.TTL() - safetyMargin(r.TTL()) }
+
 // Kept reports whether the session is kept, so that it never expires.
 func (r *Record) Kept() bool { return r.TTLms == 0 }
 

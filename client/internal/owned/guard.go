@@ -3,6 +3,7 @@ package owned
 import (
 	"context"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -29,6 +30,8 @@ type Guard struct {
 	files   []client.File
 	dead    map[string]bool               // sessions that no longer exist, by file version
 	watched map[string]context.CancelFunc // by file version
+	// represented has the time until which the Guard acts for each session.
+	represented map[string]time.Time
 }
 
 // NewGuard returns a Guard. self returns the current session of this program, or ""
@@ -36,7 +39,10 @@ type Guard struct {
 // and can delay the deletion. Its argument files returns the current number of
 // files.
 func NewGuard(st session.Store, self func() string, hold func(ctx context.Context, files func() int) error) *Guard {
-	return &Guard{st: st, self: self, hold: hold, dead: make(map[string]bool), watched: make(map[string]context.CancelFunc)}
+	return &Guard{
+		st: st, self: self, hold: hold,
+		dead: make(map[string]bool), watched: make(map[string]context.CancelFunc), represented: make(map[string]time.Time),
+	}
 }
 
 // Update sets the current files, in order of their revs.
@@ -44,7 +50,20 @@ func (g *Guard) Update(files []client.File) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.files = files
+	maps.DeleteFunc(g.represented, func(_ string, until time.Time) bool { return time.Now().After(until) })
 	g.updateWatches()
+}
+
+// Represent makes g act for the session id during d, because its owner runs no
+// Guard. If that session owns the oldest file, g watches all sessions.
+func (g *Guard) Represent(id string, d time.Duration) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	_, known := g.represented[id]
+	g.represented[id] = time.Now().Add(d)
+	if !known {
+		g.updateWatches()
+	}
 }
 
 // updateWatches starts and stops goroutines to watch the right files. The caller
@@ -61,7 +80,7 @@ func (g *Guard) updateWatches() {
 		case oldest == "":
 			oldest = id
 			want[versionOf(f)] = id != self
-		case oldest == self:
+		case oldest == self || !g.represented[oldest].IsZero():
 			want[versionOf(f)] = id != self
 		}
 	}

@@ -61,7 +61,7 @@ func TestSweep(t *testing.T) {
 		if _, err := Create(t.Context(), p.Session, Services+"/z", nil); err != nil {
 			t.Fatal(err)
 		}
-		if err := deleteOrphans(t.Context(), p.Client); err != nil {
+		if err := DeleteOrphans(t.Context(), p.Client); err != nil {
 			t.Fatal(err)
 		}
 		if n := len(st.Files(Services + "/x/*")); n != 5 { // a third of six files is deleted, and the live session's file remains

@@ -33,18 +33,18 @@ func sweep(ctx context.Context, st session.Store) {
 		sessions, err := list(ctx, st, session.Dir+"/*")
 		if err == nil && len(sessions) <= 2*known { // otherwise the last pause was too short for this many sessions
 			session.Sweep(ctx, st)
-			_ = deleteOrphans(ctx, st)
+			_ = DeleteOrphans(ctx, st)
 		}
 		known = min(max(len(sessions), 1), 10_000)
 	}
 }
 
-// deleteOrphans deletes files in directories where no file has a live session.
+// DeleteOrphans deletes files in directories where no file has a live session.
 // Guards take care of other directories. It deletes only a third of the files in a
 // directory, because a network problem may expire many sessions at once; the next
 // sweeps delete the rest. Files below Seen have no guards, and each describes only
 // its own session, so all orphans there are deleted at once.
-func deleteOrphans(ctx context.Context, st session.Store) error {
+func DeleteOrphans(ctx context.Context, st session.Store) error {
 	dirs := make(map[string][]client.File)
 	for _, root := range []string{Services, Barriers, Seen} {
 		files, err := list(ctx, st, root+"/*/*")

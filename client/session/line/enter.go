@@ -46,6 +46,7 @@ func (sp *Spec) check() error {
 
 func (sp *Spec) root() string     { return Root + "/" + sp.Name }
 func (sp *Spec) confPath() string { return sp.root() + "/conf" }
+func (sp *Spec) conf() Conf       { return Conf{V: entryVersion, Mode: sp.Mode, Limit: sp.Limit} }
 
 // Enter adds an entry to the queue and waits until it holds the lock. If ctx is
 // done first, Enter withdraws the entry and returns ctx's error. If the session is
@@ -211,7 +212,7 @@ func (q *waiter) create(ctx context.Context) error {
 		case err == nil:
 			q.entry.Rev, q.justCreated, q.createdFirst = rev, true, first
 			if len(confOps) > 0 {
-				q.cached.conf, q.cached.rev = Conf{V: entryVersion, Mode: q.sp.Mode, Limit: q.sp.Limit}, rev
+				q.cached.conf, q.cached.rev = q.sp.conf(), rev
 				q.remember()
 			}
 			return nil
@@ -272,12 +273,21 @@ func (q *waiter) resolveCreation(ctx context.Context, unknown error) error {
 // If the queue is not in use, it also returns the write that creates the
 // configuration.
 func (q *waiter) checkConf(ctx context.Context) (client.Cond, []client.Op, error) {
-	want := Conf{V: entryVersion, Mode: q.sp.Mode, Limit: q.sp.Limit}
-	path := q.sp.confPath()
-	if q.cached.rev != 0 && q.cached.conf == want {
-		return client.Unchanged(path, q.cached.rev), nil, nil
+	if q.cached.rev != 0 && q.cached.conf == q.sp.conf() {
+		return client.Unchanged(q.sp.confPath(), q.cached.rev), nil, nil
 	}
-	f, err := q.st.Get(ctx, path)
+	cond, ops, err := q.sp.matchConf(ctx, q.st)
+	if err == nil && len(ops) == 0 {
+		q.cached.conf, q.cached.rev = q.sp.conf(), cond.Rev
+		q.remember()
+	}
+	return cond, ops, err
+}
+
+// matchConf is checkConf without the cache.
+func (sp *Spec) matchConf(ctx context.Context, st session.Store) (client.Cond, []client.Op, error) {
+	want, path := sp.conf(), sp.confPath()
+	f, err := st.Get(ctx, path)
 	if errors.Is(err, client.ErrNotExist) {
 		return client.Missing(path), []client.Op{client.SetOp(path, encode(want))}, nil
 	}
@@ -292,8 +302,6 @@ func (q *waiter) checkConf(ctx context.Context) (client.Cond, []client.Op, error
 		}
 		return client.Cond{}, nil, fmt.Errorf("%w: %s contains %s, not %v; acquire the lock as its other clients do, or delete the file if it has none", ErrConf, path, says, want)
 	}
-	q.cached.conf, q.cached.rev = have, f.Rev
-	q.remember()
 	return client.Unchanged(path, f.Rev), nil, nil
 }
 

@@ -67,11 +67,17 @@ const sharedSuffix = "-r"
 // newEntry returns an entry that is yet to be created in the store.
 func newEntry(sp *Spec, id string) Entry {
 	e := Entry{Session: id, Shared: sp.Shared, body: body{V: entryVersion, Nonce: nonce(), Why: sp.Why}}
-	e.Path = sp.root() + "/e/" + id + "-" + e.Nonce[:8]
-	if e.Shared {
-		e.Path += sharedSuffix
-	}
+	e.Path = sp.entryPath(id, e.Nonce[:8])
 	return e
+}
+
+// entryPath returns the path of an entry. n distinguishes the entries of one session.
+func (sp *Spec) entryPath(id, n string) string {
+	path := sp.root() + "/e/" + id + "-" + n
+	if sp.Shared {
+		path += sharedSuffix
+	}
+	return path
 }
 
 // parseEntry decodes the name of an entry, and its content if f has any.
@@ -119,8 +125,13 @@ func ValidName(name string) bool { return checkName(name) == nil }
 
 // entries lists the entries of a queue in order, without their content.
 func entries(ctx context.Context, st session.Store, name string, opts ...client.ReadOption) ([]Entry, error) {
+	return readEntries(ctx, st, Root+"/"+name+"/e/*", append(opts, client.NoValues())...)
+}
+
+// readEntries returns the entries that match glob, in order of their revs.
+func readEntries(ctx context.Context, st session.Store, glob string, opts ...client.ReadOption) ([]Entry, error) {
 	var list []Entry
-	for f, err := range st.Walk(ctx, Root+"/"+name+"/e/*", append(opts, client.NoValues())...) {
+	for f, err := range st.Walk(ctx, glob, opts...) {
 		if err != nil {
 			return nil, err
 		}

@@ -17,11 +17,11 @@ func ReadConf(ctx context.Context, st session.Store, name string) (Conf, error) 
 	return conf, err
 }
 
-func readConf(ctx context.Context, st session.Store, name string) (conf Conf, rev int64, err error) {
+func readConf(ctx context.Context, st session.Store, name string, opts ...client.ReadOption) (conf Conf, rev int64, err error) {
 	if err := checkName(name); err != nil {
 		return Conf{}, 0, err
 	}
-	f, err := st.Get(ctx, Root+"/"+name+"/conf")
+	f, err := st.Get(ctx, Root+"/"+name+"/conf", opts...)
 	if err != nil {
 		return Conf{}, 0, err
 	}
