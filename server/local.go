@@ -5,8 +5,10 @@ import (
 	"net"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
+	"github.com/doozer-store/doozer/store"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/mem"
@@ -37,6 +39,23 @@ func WithCaller(ctx context.Context, addr net.Addr, info credentials.AuthInfo, a
 // no keys.
 func (l Local) Identity(ctx context.Context) string {
 	return l.s.machine.Permit(l.s.gate.Caller(ctx)).Identity()
+}
+
+// Authorize returns the caller's Identity if check accepts the caller's rights. It
+// is for requests that the node then executes under its own identity. In a cluster
+// with keys it asks a majority first, so that it never uses an outdated rule.
+func (l Local) Authorize(ctx context.Context, check func(access.Permit) *store.Error) (identity string, err error) {
+	_, err = callUnary(ctx, l.s, doozerpb.Doozer_Txn_FullMethodName, new(doozerpb.TxnRequest), func(ctx context.Context, _ *doozerpb.TxnRequest) (*doozerpb.TxnResponse, error) {
+		if l.Identity(ctx) != "" {
+			if e := l.s.readIndex(ctx); e != nil {
+				return nil, wire.Status(e)
+			}
+		}
+		permit := l.s.machine.Permit(l.s.gate.Caller(ctx))
+		identity = permit.Identity()
+		return new(doozerpb.TxnResponse), wire.Status(wire.ErrorOf(check(permit)))
+	})
+	return identity, err
 }
 
 // Get reads a file.

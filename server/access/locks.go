@@ -82,6 +82,24 @@ func (r *Rule) isEntry(path string) bool {
 	return false
 }
 
+// Session returns nil if a node may keep a session for the caller. A caller that can
+// write nothing has no use for one.
+func (p Permit) Session() *store.Error {
+	if p.level > byRule || p.level == byRule && (p.rule.hasSessions() || len(p.rule.Write) > 0) {
+		return nil
+	}
+	return p.denied("have a session", "")
+}
+
+// Hold returns nil if a node may put the caller into the queue of a lock, with the
+// entry at path.
+func (p Permit) Hold(path string) *store.Error {
+	if p.level == byRule && p.rule.isEntry(path) || p.Write(path) == nil {
+		return nil
+	}
+	return p.denied("hold this lock", path)
+}
+
 // State gives Check access to the current files.
 type State interface {
 	// FileAt returns the file at path. It describes one state of the tree.

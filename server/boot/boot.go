@@ -62,6 +62,7 @@ type Node struct {
 	follower   *follower
 	seeker     *seeker
 	server     *server.Server
+	sessions   *webSessions // nil without a web port
 	web        *web.Server
 	newLeaders chan struct{} // notifies server of a possible new leader
 
@@ -309,6 +310,8 @@ func (n *Node) openServer() (err error) {
 	if err != nil || n.webLis == nil {
 		return err
 	}
+	// The machine itself may be unable to reach the advertised address.
+	n.sessions = newWebSessions(n.server.Local(), n.security, n.addrs.Advertise, n.clientLis.Addr().String())
 	secure, admit := n.secureWeb()
 	n.web, err = web.New(web.Config{
 		Surplus: n.webLis.(*port).refusedSurplus,
@@ -424,6 +427,9 @@ func (n *Node) stop(ctx context.Context, transfer bool) {
 			}
 		}
 		n.cancel()
+		if n.sessions != nil {
+			n.sessions.close()
+		}
 		hangUp := context.AfterFunc(ctx, n.clientLis.(*port).callers.close)
 		n.server.Stop(ctx)
 		hangUp()

@@ -19,7 +19,7 @@ func (n *Node) webAPI() *httpapi.Handler {
 	if name, err := os.Hostname(); err == nil {
 		hosts = append(hosts, name)
 	}
-	return httpapi.New(httpapi.Config{Node: n.server.Local(), Caller: n.security.webCaller, Hosts: hosts})
+	return httpapi.New(httpapi.Config{Node: n.server.Local(), Sessions: n.sessions, Caller: n.security.webCaller, Hosts: hosts})
 }
 
 // secureWeb returns the TLS configuration of the web port, and a function that checks

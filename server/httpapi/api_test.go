@@ -102,8 +102,10 @@ func (n *node) request(method, path, head, body string) (r *http.Response, answe
 func (n *node) checkResponse(r *http.Response, method, path string, body []byte) {
 	n.t.Helper()
 	path, _, _ = strings.Cut(path, "?")
-	if strings.HasPrefix(path, "/v1/files/") {
-		path = "/v1/files/{path}"
+	for pattern := range asMap(n.doc["paths"]) {
+		if prefix, _, ok := strings.Cut(pattern, "{"); ok && strings.HasPrefix(path, prefix) {
+			path = pattern
+		}
 	}
 	op, ok := n.at("paths", path, strings.ToLower(method)).(map[string]any)
 	if !ok && method == "HEAD" { // every GET also supports HEAD
@@ -138,6 +140,11 @@ func (n *node) checkResponse(r *http.Response, method, path string, body []byte)
 	schema := asMap(content[kind])["schema"]
 	if schema == nil {
 		n.t.Errorf("%s %s: the document has no schema for %s", method, path, kind)
+	}
+	if choices, ok := asMap(schema)["oneOf"].([]any); ok { // the first required member tells them apart
+		schema = choices[slices.IndexFunc(choices, func(s any) bool {
+			return bytes.HasPrefix(body, fmt.Appendf(nil, "{%q", n.follow(s)["required"].([]any)[0]))
+		})]
 	}
 	if n.follow(schema)["type"] == "string" || n.follow(schema)["type"] == nil {
 		return // a value, or events
@@ -328,6 +335,7 @@ func TestRequests(t *testing.T) {
 		}
 	}
 	n.exactlyOnce()
+	n.sessions()
 	n.request("GET", "/v1/watch?glob=x", "", "-")
 	for path, methods := range asMap(n.doc["paths"]) {
 		for method := range asMap(methods) {

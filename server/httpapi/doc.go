@@ -9,6 +9,8 @@
 //   - Node is the part of package server that a Handler needs. Its calls run the same
 //     code as gRPC calls, with the same guard, access rules and limits.
 //   - preconditions are the conditional headers of a request.
+//   - Sessions executes the requests for sessions, locks and services. The Handler
+//     applies its checks and limits to them, and passes them on.
 //   - problem is an error response. hints.go adds the fix for common mistakes.
 //   - compressor compresses lists.
 //   - events writes a watch as server-sent events.

@@ -32,9 +32,10 @@ type Node interface {
 	Watch(context.Context, *doozerpb.WatchRequest, func(*doozerpb.WatchResponse) error) error
 }
 
-// Config contains the settings of a Handler. Node and Caller are required.
+// Config contains the settings of a Handler. Only Hosts is optional.
 type Config struct {
-	Node Node
+	Node     Node
+	Sessions Sessions
 	// Caller authenticates a request and returns the context for its calls. It
 	// returns an error if the caller has no access.
 	Caller func(*http.Request) (context.Context, error)
@@ -109,7 +110,7 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 	}
 	in, what := &h.requests, "requests"
 	if route.stream {
-		in, what = &h.watches, "watches"
+		in, what = &h.watches, "watches and waits for locks"
 	}
 	identity := h.cfg.Node.Identity(req.ctx)
 	if !in.add(identity, 1) {

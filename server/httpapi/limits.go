@@ -7,8 +7,8 @@ const (
 	// is half the maximum number of RPCs on one gRPC connection. One identity can
 	// use half of them. Further requests get OVERLOADED.
 	maxRequests = 1000
-	// maxWatches is the maximum number of concurrent watches. One identity can use
-	// half of them. Further watches get OVERLOADED. With maxRequests, this leaves 200
+	// maxWatches is the maximum number of concurrent watches and requests that may
+	// wait for a lock. One identity can use half of them. Further ones get OVERLOADED. With maxRequests, this leaves 200
 	// of the 10,000 connections of package web to probes, metrics and the page.
 	maxWatches = 8800
 	// maxValue is the maximum size of the body of a PUT, in bytes. It equals the
@@ -16,6 +16,8 @@ const (
 	// equals the largest gRPC message. Larger bodies get TOO_LARGE.
 	maxValue = 1 << 20
 	maxTxn   = 16 << 20
+	// maxSessionBody is the maximum size of a request for a session, lock or service.
+	maxSessionBody = 64 << 10
 	// maxBodies is the maximum size of all bodies that are being read or written to
 	// the log, in bytes. It equals the limit for gRPC writes. Further requests get
 	// OVERLOADED.

@@ -11,10 +11,10 @@ import (
 // route is an HTTP method for a path.
 type route struct {
 	method string
-	path   string // as in openapi.json; {path} stands for the rest
+	path   string // as in openapi.json; a name in braces stands for the rest
 	query  []string
 	serve  func(*Handler, http.ResponseWriter, *request) error
-	stream bool // has no end and does not count as a request in progress
+	stream bool // may wait for long, and does not count as a request in progress
 }
 
 // filesPath is the prefix of the path of a file.
@@ -31,22 +31,29 @@ var routes = []route{
 	{method: "POST", path: "/v1/clients", serve: (*Handler).register},
 	{method: "GET", path: "/v1/status", serve: (*Handler).status},
 	{method: "GET", path: "/v1/watch", query: []string{"glob", "snapshot", "from", "values", "store", "limit", "progress_ms"}, serve: (*Handler).watch, stream: true},
+	{method: "POST", path: "/v1/sessions", serve: (*Handler).forward},
+	{method: "PUT", path: "/v1/sessions/{id}", serve: (*Handler).forward},
+	{method: "DELETE", path: "/v1/sessions/{id}", serve: (*Handler).forward},
+	{method: "GET", path: "/v1/locks/{name}", query: []string{"session", "place", "wait_ms"}, serve: (*Handler).forward, stream: true},
+	{method: "PUT", path: "/v1/locks/{name}", serve: (*Handler).forward, stream: true},
+	{method: "DELETE", path: "/v1/locks/{name}", query: []string{"session", "place", "mark", "after"}, serve: (*Handler).forward},
+	{method: "GET", path: "/v1/services/{name}", serve: (*Handler).forward},
+	{method: "PUT", path: "/v1/services/{name}", serve: (*Handler).forward},
+	{method: "DELETE", path: "/v1/services/{name}", query: []string{"session", "place", "mark", "after"}, serve: (*Handler).forward},
 	{method: "GET", path: "/v1/openapi.json", serve: (*Handler).openAPI},
 }
 
 // find returns the route of a request. A HEAD without its own route uses the route
 // of GET.
 func find(method, path string) (*route, error) {
-	name := path
-	if strings.HasPrefix(path, filesPath+"/") {
-		name = filesPath + "/{path}"
-	}
+	var name string
 	var allow []string
 	for i := range routes {
 		r := &routes[i]
-		if r.path != name {
+		if !r.matches(path) {
 			continue
 		}
+		name = r.path
 		allow = append(allow, r.method)
 		if r.method == http.MethodGet && !r.stream && name != filesPath+"/{path}" {
 			allow = append(allow, http.MethodHead)
@@ -69,6 +76,14 @@ type notAllowed struct {
 
 // Unwrap makes the problem visible to problemOf.
 func (n *notAllowed) Unwrap() error { return n.problem }
+
+// matches reports whether r is a route for path.
+func (r *route) matches(path string) bool {
+	if prefix, _, ok := strings.Cut(r.path, "{"); ok {
+		return strings.HasPrefix(path, prefix)
+	}
+	return path == r.path
+}
 
 // hasParam reports whether r has the query parameter.
 func (r *route) hasParam(name string) bool { return slices.Contains(r.query, name) }

@@ -28,6 +28,16 @@ func lockMutations() []mutation {
 			pkg:   "./client/lock", run: "TestTurnOfTheDead", caught: `two clients hold the lock`, short: true,
 		},
 		{
+			name: "web-turn-of-the-dead", bug: "a node grants a lock to an HTTP client whose session has expired",
+			edits: []edit{{"client/session/web/turn.go", "f, err := c.readSession()\n", "f := new(sessionFile)\n"}},
+			pkg:   "./client/session/web", run: "TestExpiredSessionGetsNoLock", caught: `Held:true`,
+		},
+		{
+			name: "web-late-request", bug: "a node applies a request of an HTTP client after a later one",
+			edits: []edit{{"client/session/web/change.go", "case !slices.Contains(c.After, f.Mark):", "case !slices.Contains(c.After, f.Mark) && false:"}},
+			pkg:   "./client/session/web", run: "TestModel$", caught: `has the mark`,
+		},
+		{
 			name: "late-beat-loses", bug: "a session is deleted although a heartbeat arrived before the deletion",
 			edits: []edit{{"client/session/challenge.go", "		If:      []client.Cond{client.Unchanged(path, rev)},\n", ""}},
 			pkg:   "./client/session", run: "TestBeatOvertakesDeletion", caught: `attempts that came after a heartbeat`,

@@ -1,0 +1,247 @@
+package web
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doozer-store/doozer/client/election"
+	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/lock"
+	"github.com/doozer-store/doozer/client/session"
+	doozerpb "github.com/doozer-store/doozer/proto"
+)
+
+func goSession(t *testing.T, st *fakestore.Store) *session.Session {
+	t.Helper()
+	s, err := session.Open(t.Context(), st.Client())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.Close() })
+	return s
+}
+
+func TestModes(t *testing.T) {
+	const mutex, read, write, two = `"why":"x"`, `"mode":"read"`, `"mode":"write"`, `"limit":2`
+	for _, c := range []struct {
+		places []string
+		// holders has the places that hold the lock: first all, then after each release
+		// in turn.
+		holders string
+	}{
+		{[]string{mutex, mutex, mutex}, "[1] [2] [3] "},
+		{[]string{two, two, two, two}, "[1 2] [2 3] [3 4] [4] "},
+		{[]string{read, read, write, read, read}, "[1 2] [2] [3] [4 5] [5] "},
+	} {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			n := startNode(t, st)
+			id := n.open(t)
+			for i, fields := range c.places {
+				n.send(t.Context(), `PUT /v1/locks/a/b {"session":%q,"place":%d,%s}`, id, i+1, fields)
+			}
+			got := ""
+			for first := 1; first <= len(c.places); first++ {
+				var holders []int
+				listed := n.want(t, 200, "GET /v1/locks/a/b").Places
+				for place := first; place <= len(c.places); place++ {
+					r := n.send(t.Context(), "GET /v1/locks/a/b?session=%s&place=%d", id, place)
+					if r.Held {
+						holders = append(holders, place)
+					}
+					if l := listed[place-first]; l.Holds != r.Held || l.Token != r.Token || r.Held != (r.status == 200) || r.LastsMs != 0 {
+						t.Errorf("%v: place %d is %+v, and listed as %+v", c.places, place, r, l)
+					}
+				}
+				got += fmt.Sprint(holders, " ")
+				n.want(t, 200, "DELETE /v1/locks/a/b?session=%s&place=%d", id, first)
+			}
+			if got != c.holders {
+				t.Errorf("%v: the holders are %s, want %s", c.places, got, c.holders)
+			}
+		})
+	}
+}
+
+// Go programs and HTTP programs take turns in one queue, and a release wakes the
+// next one at once.
+func TestSharedWithGo(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n, s := startNode(t, st), goSession(t, st)
+		id, _ := n.live(t)
+		first, err := lock.Acquire(t.Context(), s, "a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		second := n.want(t, 202, `PUT /v1/locks/a {"session":%q}`, id)
+		time.AfterFunc(3*ttl, func() { first.Release(t.Context()) })
+		if took := n.await(t, "a", id); took != 3*ttl || second.Ahead != 1 {
+			t.Errorf("%+v held the lock after %v", second, took)
+		}
+		if _, err := lock.Try(t.Context(), s, "a"); !errors.Is(err, lock.ErrHeld) {
+			t.Errorf("Try: %v", err)
+		}
+		start := time.Now()
+		time.AfterFunc(3*ttl, func() { n.send(t.Context(), "DELETE /v1/sessions/%s", id) })
+		third, err := lock.Acquire(t.Context(), s, "a")
+		if err != nil || time.Since(start) != 3*ttl || first.Token() >= second.Token || second.Token >= third.Token() {
+			t.Errorf("after %v: %v", time.Since(start), err)
+		}
+		r := n.fails(t, doozerpb.Code_REV_MISMATCH, `PUT /v1/locks/a {"session":%q,"limit":2}`, n.open(t))
+		if r.Path != "/lock/a/conf" {
+			t.Errorf("another limit: %+v", r)
+		}
+	})
+}
+
+// The sessions of dead programs expire together, although no request waits for as
+// long as a TTL.
+func TestDeadProgramsAhead(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n := startNode(t, st)
+		for range 20 {
+			n.send(t.Context(), `PUT /v1/locks/a {"session":%q}`, n.open(t))
+		}
+		other := startNode(t, st)
+		n.Close()
+		id, _ := other.live(t)
+		other.want(t, 202, `PUT /v1/locks/a {"session":%q}`, id)
+		if took := other.await(t, "a", id); took < ttl || took > ttl+time.Second {
+			t.Errorf("held after %v", took)
+		}
+	})
+}
+
+// The entry of a session may remain for a while after the session has expired. It
+// must not get the lock.
+func TestExpiredSessionGetsNoLock(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n := startNode(t, st)
+		holder, waiter := n.open(t), n.open(t)
+		n.want(t, 200, `PUT /v1/locks/a {"session":%q}`, holder)
+		n.want(t, 202, `PUT /v1/locks/a {"session":%q}`, waiter)
+		time.AfterFunc(time.Second, func() {
+			st.Del(session.PathOf(waiter))
+			n.send(t.Context(), "DELETE /v1/locks/a?session=%s", holder)
+		})
+		r := n.fails(t, doozerpb.Code_NOENT, "GET /v1/locks/a?session=%s&wait_ms=5000", waiter)
+		if r.Path != session.PathOf(waiter) {
+			t.Errorf("%+v", r)
+		}
+	})
+}
+
+func TestEntryDeletedByHand(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n := startNode(t, st)
+		id := n.open(t)
+		n.want(t, 200, `PUT /v1/locks/a {"session":%q}`, id)
+		path := n.want(t, 202, `PUT /v1/locks/a {"session":%q,"place":10}`, id).Path
+		start := time.Now()
+		time.AfterFunc(time.Second, func() { st.Del(path) })
+		if r := n.fails(t, doozerpb.Code_NOENT, "GET /v1/locks/a?session=%s&place=10&wait_ms=5000", id); r.Path != path || time.Since(start) != time.Second {
+			t.Errorf("%+v after %v", r, time.Since(start))
+		}
+		n.want(t, 200, "DELETE /v1/locks/a?session=%s&place=10", id)
+		n.want(t, 200, "GET /v1/locks/a?session=%s", id)
+	})
+}
+
+// A script that only repeats its PUT keeps its session and its place, whatever
+// wait_ms is.
+func TestRepeatedPut(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n := startNode(t, st)
+		holder, _ := n.live(t)
+		n.want(t, 200, `PUT /v1/locks/a {"session":%q}`, holder)
+		id, tokens := n.open(t), map[int64]bool{}
+		for range 100 {
+			start := time.Now()
+			tokens[n.want(t, 202, `PUT /v1/locks/a {"session":%q,"wait_ms":9000000000000000000}`, id).Token] = true
+			if took := time.Since(start); took != ttl/3 || len(tokens) != 1 {
+				t.Fatalf("waited for %v, with the tokens %v", took, tokens)
+			}
+		}
+	})
+}
+
+func TestElection(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n := startNode(t, st)
+		var leaders []string
+		go func() {
+			for l, err := range election.Observe(t.Context(), st.Client(), "e") {
+				if err == nil {
+					leaders = append(leaders, l.Value)
+				}
+			}
+		}()
+		synctest.Wait()
+		a, b, c := n.open(t), n.open(t), n.open(t)
+		const put = `PUT /v1/locks/e {"session":%q,"mode":"election","value":%q}`
+		n.want(t, 200, put, a, "a")
+		n.want(t, 202, put, b, "b")
+		n.want(t, 202, put, c, "c")
+		n.want(t, 200, "DELETE /v1/locks/e?session=%s", b) // a candidate must not delete the value
+		n.want(t, 200, "GET /v1/locks/e?session=%s", a)
+		n.want(t, 200, "DELETE /v1/locks/e?session=%s", a)
+		n.await(t, "e", c)
+		n.want(t, 200, "DELETE /v1/sessions/%s", c)
+		synctest.Wait()
+		if got := fmt.Sprintf("%q", leaders); got != `["" "a" "" "c" ""]` || len(st.Files("/lock/**")) > 0 {
+			t.Errorf("the leaders were %s; %v remain", got, st.Files("/lock/**"))
+		}
+	})
+}
+
+// A write that was applied must not be reported with a code that means that nothing
+// was done.
+func TestOutageAfterTheWrite(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n := startNode(t, st)
+		id := n.open(t)
+		n.client.Fault(func(op, _ string) fakestore.Fault {
+			if op == "rev" {
+				return fakestore.LoseRequest
+			}
+			return fakestore.None
+		})
+		n.fails(t, doozerpb.Code_UNKNOWN_OUTCOME, `PUT /v1/locks/a {"session":%q}`, id)
+		n.fails(t, doozerpb.Code_NO_QUORUM, "GET /v1/locks/a?session=%s", id)
+	})
+}
+
+func TestCloseEndsWaits(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n := startNode(t, st)
+		id := n.open(t)
+		n.want(t, 200, `PUT /v1/locks/a {"session":%q}`, id)
+		n.want(t, 202, `PUT /v1/locks/a {"session":%q,"place":2}`, id)
+		time.AfterFunc(time.Second, n.Close)
+		n.fails(t, doozerpb.Code_STOPPING, "GET /v1/locks/a?session=%s&place=2&wait_ms=5000", id)
+		n.fails(t, doozerpb.Code_STOPPING, "POST /v1/sessions")
+		startNode(t, st).want(t, 200, "GET /v1/locks/a?session=%s", id)
+	})
+}
+
+// A caller that loses its right while it waits does not get the lock.
+func TestRightWithdrawnWhileWaiting(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n := startNode(t, st)
+		id := n.open(t)
+		holder := n.want(t, 200, `PUT /v1/locks/a {"session":%q}`, id)
+		n.want(t, 202, `PUT /v1/locks/a {"session":%q,"place":2}`, id)
+		withdrawn := time.Now().Add(time.Second)
+		n.cfg.Authorize = func(context.Context, Right, string) (string, error) {
+			if time.Now().After(withdrawn) {
+				return "", newError(doozerpb.Code_DENIED, "", "no")
+			}
+			return "", nil
+		}
+		time.AfterFunc(2*time.Second, func() { st.Del(holder.Path) })
+		n.fails(t, doozerpb.Code_DENIED, "GET /v1/locks/a?session=%s&place=2&wait_ms=5000", id)
+	})
+}
