@@ -35,7 +35,7 @@ func lockMutations() []mutation {
 		{
 			name: "web-late-request", bug: "a node applies a request of an HTTP client after a later one",
 			edits: []edit{{"client/session/web/change.go", "case !slices.Contains(c.After, f.Mark):", "case !slices.Contains(c.After, f.Mark) && false:"}},
-			pkg:   "./client/session/web", run: "TestModel$", caught: `has the mark`,
+			pkg:   "./client/session/web", run: "TestModel", caught: `has the mark`,
 		},
 		{
 			name: "late-beat-loses", bug: "a session is deleted although a heartbeat arrived before the deletion",
