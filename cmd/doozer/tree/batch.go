@@ -2,6 +2,8 @@ package tree
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/doozer-store/doozer/client"
 )
@@ -59,6 +61,7 @@ func (b *batch) flush(ctx context.Context) error {
 	if b.steps == 0 {
 		return nil
 	}
+	b.txn.If = slices.DeleteFunc(b.txn.If, b.replacesDir)
 	rev, err := b.send(ctx, b.txn)
 	if err != nil {
 		return err
@@ -66,4 +69,15 @@ func (b *batch) flush(ctx context.Context) error {
 	b.done = Done{Files: b.done.Files + b.steps, Rev: rev}
 	b.txn.If, b.txn.Do, b.steps, b.bytes = nil, nil, 0, 0
 	return nil
+}
+
+// replacesDir reports whether c requires that there is no file where the transaction
+// deletes files of a directory. The store would reject c, because it checks conditions
+// while the directory still exists. The conditions of the deletions already ensure
+// that there is no file.
+func (b *batch) replacesDir(c client.Cond) bool {
+	dir := c.Path + "/"
+	return c.Kind == client.CondMissing && slices.ContainsFunc(b.txn.Do, func(op client.Op) bool {
+		return op.Del && strings.HasPrefix(op.Path, dir)
+	})
 }
