@@ -17,6 +17,10 @@ var helpLines = []helpLine{
 	{line: "doozer find '/app/*' --values -o json", out: `\{"path":"/app/config",.*"value":"limit=20"\}\n`},
 	{line: "doozer dump '/app/**' >app.jsonl", after: `grep '"value":"limit=20"' app.jsonl`},
 	{line: "doozer dump --plain '/**' | doozer -a 10.0.0.9 load -", swap: [2]string{"10.0.0.9", "$DOOZER_URI"}, out: `\d+\n`},
+	{
+		line: "doozer dump --follow '/app/**' | doozer -a 10.0.0.9 load -", swap: [2]string{"-a 10.0.0.9 load -", "load - --under /copy 2>&1"},
+		during: "true", out: `.*following\n.*`, after: `[ "$(doozer get /copy/app/config)" = limit=20 ]`,
+	},
 	{line: "doozer load app.jsonl -m 'as in git'", out: `\d+\n`},
 	{line: "doozer load app.jsonl --under /staging   # /app/limit becomes /staging/app/limit", out: `\d+\n`, after: `[ "$(doozer get /staging/app/config)" = limit=20 ]`},
 	{line: "doozer load app.jsonl --overwrite --dry-run", out: `would write 0 files; .*\n`},

@@ -1,5 +1,10 @@
 // Package archive has the verbs that copy files through time or between clusters: dump
 // and load for text, revert for an earlier rev, archive for continuous archiving.
 //
-// Only the verb archive starts goroutines.
+// dump --follow prints a stream of steps (steps.go), which load applies to a copy
+// (copy.go). Neither keeps state: after a restart, the stream begins with all files,
+// and load writes the differences.
+//
+// The verb archive starts goroutines. So does load, to read its input and to serve
+// metrics.
 package archive

@@ -15,10 +15,11 @@ import (
 
 // dumpFlags are the flags of dump.
 type dumpFlags struct {
-	rev   cli.RevFlag
-	local bool
-	plain bool
-	live  bool
+	rev    cli.RevFlag
+	local  bool
+	plain  bool
+	live   bool
+	follow bool
 }
 
 // fileJSON is a line of a dump. Load needs only path and value. The other fields
@@ -26,8 +27,21 @@ type dumpFlags struct {
 type fileJSON struct {
 	Path string `json:"path"`
 	cli.ValueJSON
-	Rev  int64  `json:"rev,omitempty"`
-	Time string `json:"time,omitempty"`
+	Deleted bool   `json:"deleted,omitempty"` // only with --follow
+	Rev     int64  `json:"rev,omitempty"`
+	Time    string `json:"time,omitempty"`
+}
+
+// lineOf returns the line for a file, or for its deletion.
+func lineOf(ev client.Event, plain bool) fileJSON {
+	line := fileJSON{Path: ev.Path, Deleted: ev.Del}
+	if !ev.Del {
+		line.ValueJSON = cli.NewValueJSON(ev.Value)
+	}
+	if !plain {
+		line.Rev, line.Time = ev.Rev, cli.StampJSON(ev.Time)
+	}
+	return line
 }
 
 func (c *command) addDump(root *cobra.Command) {
@@ -49,10 +63,14 @@ history; use 'doozer backup' for that.
 Dump omits doozer's own files below /ctl, and live state: files by which running programs
 coordinate, such as locks, services, jobs and sequences. Another cluster would treat them
 as its own programs. They are included if GLOB begins with their directory, or with
---live-state.`,
+--live-state.
+
+With --follow, dump then prints every change until it is interrupted. Piped into
+'doozer load -', this keeps a copy of the files in another cluster.`,
 		Examples: []string{
 			"doozer dump '/app/**' >app.jsonl",
 			"doozer dump --plain '/**' | doozer -a 10.0.0.9 load -",
+			"doozer dump --follow '/app/**' | doozer -a 10.0.0.9 load -",
 		},
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 && strings.ContainsAny(args[0], "*?") { // without * or ?, the shell has expanded GLOB
@@ -60,12 +78,15 @@ as its own programs. They are included if GLOB begins with their directory, or w
 			}
 			return cli.Args("GLOB")(cmd, args)
 		},
-		Exit: `  0   done
+		Exit: `  0   done; with --follow, interrupted
   2   any error; the dump is incomplete
   3   no file matches
   64  usage`,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
+			if flags.follow {
+				return c.dumpFollow(ctx, args[0], &flags)
+			}
 			return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
 				return c.dump(ctx, db, args[0], &flags)
 			})
@@ -74,6 +95,7 @@ as its own programs. They are included if GLOB begins with their directory, or w
 	cmd.Flags().Var(&flags.rev, "rev", "export the files in their state at this rev")
 	cmd.Flags().BoolVar(&flags.local, "local", false, "read from one node without a majority; the data may be outdated")
 	cmd.Flags().BoolVar(&flags.plain, "plain", false, "omit rev and time")
+	cmd.Flags().BoolVarP(&flags.follow, "follow", "f", false, "continue with every later change, for a copy in another cluster")
 	addLiveState(cmd, &flags.live)
 }
 
@@ -100,11 +122,7 @@ func (c *command) dump(ctx context.Context, db *client.Client, glob string, flag
 		if selected.omits(f.Path) {
 			continue
 		}
-		line := fileJSON{Path: f.Path, ValueJSON: cli.NewValueJSON(f.Value)}
-		if !flags.plain {
-			line.Rev, line.Time = f.Rev, cli.StampJSON(f.Time)
-		}
-		if err := cli.PrintJSON(c.Stdout, line); err != nil {
+		if err := cli.PrintJSON(c.Stdout, lineOf(client.Event{File: f}, flags.plain)); err != nil {
 			return noRoom(err)
 		}
 		files, bytes = files+1, bytes+f.Len

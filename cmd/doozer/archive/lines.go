@@ -25,9 +25,17 @@ type entry struct {
 // in any encoding that cli.TextReader supports, with objects that span several
 // lines, or as one JSON array.
 type entries struct {
-	in   *lineReader
-	dec  *json.Decoder
-	list bool // the dump is a JSON array
+	in     *lineReader
+	dec    *json.Decoder
+	list   bool    // the dump is a JSON array
+	closed bool    // the end of the array has been read
+	peeked *object // the next object, if peek has read it
+}
+
+// object is a JSON value in a dump, and the line on which it ends.
+type object struct {
+	text json.RawMessage
+	line int
 }
 
 func newEntries(r io.Reader) (*entries, error) {
@@ -66,33 +74,56 @@ func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\
 
 // next returns the next file, or io.EOF after the last one. Errors name the line.
 func (e *entries) next() (entry, error) {
-	if e.list && !e.dec.More() {
-		_, err := e.dec.Token()
-		if err != nil {
-			return entry{}, e.jsonError(err)
-		}
-		return entry{}, io.EOF
-	}
-	var object json.RawMessage
-	if err := e.dec.Decode(&object); err == io.EOF {
-		return entry{}, err
-	} else if err != nil {
-		return entry{}, e.jsonError(err)
-	}
-	line := e.in.lineAt(e.dec.InputOffset())
-	f, err := parseFile(object)
+	o, err := e.read()
 	if err != nil {
-		return entry{}, fmt.Errorf("line %d: %w", line, err)
+		return entry{}, err
 	}
-	return entry{f, line}, nil
+	f, err := parseFile(o.text)
+	if err != nil {
+		return entry{}, fmt.Errorf("line %d: %w", o.line, err)
+	}
+	return entry{f, o.line}, nil
 }
+
+// peek is like read, but doesn't consume the object.
+func (e *entries) peek() (o *object, err error) {
+	e.peeked, err = e.read()
+	return e.peeked, err
+}
+
+// read returns the next object, or io.EOF after the last one.
+func (e *entries) read() (*object, error) {
+	if o := e.peeked; o != nil {
+		e.peeked = nil
+		return o, nil
+	}
+	if e.closed {
+		return nil, io.EOF
+	}
+	if e.list && !e.dec.More() {
+		if _, err := e.dec.Token(); err != nil {
+			return nil, e.jsonError(err)
+		}
+		e.closed = true
+		return nil, io.EOF
+	}
+	var text json.RawMessage
+	if err := e.dec.Decode(&text); err == io.EOF {
+		return nil, err
+	} else if err != nil {
+		return nil, e.jsonError(err)
+	}
+	return &object{text, e.in.lineAt(e.dec.InputOffset())}, nil
+}
+
+var errTruncated = errors.New("the dump is truncated: it ends in the middle of a file")
 
 // jsonError adds the line to a JSON error.
 func (e *entries) jsonError(err error) error {
 	var syntax *json.SyntaxError
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
-		return fmt.Errorf("line %d: the dump is truncated: it ends in the middle of a file", e.in.last())
+		return fmt.Errorf("line %d: %w", e.in.last(), errTruncated)
 	case errors.As(err, &syntax):
 		return fmt.Errorf("line %d is not JSON: %w", e.in.lineAt(e.begin()+1), err)
 	}

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,7 @@ type loadFlags struct {
 	dryRun    bool
 	live      bool
 	message   string
+	web       string
 }
 
 // existing returns what to do with files that exist with another value.
@@ -65,7 +67,12 @@ files.
 Load omits live state, such as locks, services, jobs and sequences, unless you use
 --live-state. It never replaces a sequence, which would give out numbers twice.
 
-Each object needs "path", and "value" or "value_base64". Rev and time are ignored.`,
+Each object needs "path", and "value" or "value_base64". Rev and time are ignored.
+
+With the output of 'doozer dump --follow', load runs until it is interrupted, and keeps
+the files that match the glob equal to the source. It then also deletes files. At the
+start, it changes nothing if it would replace or delete a file that was not copied from
+that cluster, unless you use --overwrite.`,
 		Examples: []string{
 			"doozer load app.jsonl -m 'as in git'",
 			"doozer load app.jsonl --under /staging   # /app/limit becomes /staging/app/limit",
@@ -74,7 +81,8 @@ Each object needs "path", and "value" or "value_base64". Rev and time are ignore
 		Args: cli.Args("FILE"),
 		Exit: `  0   done
   1   files exist with other values; nothing was changed
-  2   any other error; the message reports whether some files were written
+  2   any other error; the message reports whether some files were written. Also
+      if the output of dump --follow ends
   64  usage, or a syntax error in the dump`,
 		Writes: true,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
@@ -87,14 +95,7 @@ Each object needs "path", and "value" or "value_base64". Rev and time are ignore
 			} else if flags.under != "" && flags.under[0] != '/' {
 				return cli.Usagef("--under must be a directory that begins with a slash")
 			}
-			in, err := c.openDump(args[0])
-			if err != nil {
-				return err
-			}
-			defer in.Close()
-			return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
-				return c.load(ctx, db, in, &flags)
-			})
+			return c.runLoad(ctx, args[0], &flags)
 		},
 	})
 	cmd.ValidArgsFunction = nil
@@ -102,23 +103,71 @@ Each object needs "path", and "value" or "value_base64". Rev and time are ignore
 	cmd.Flags().BoolVar(&flags.overwrite, "overwrite", false, "replace files that exist with other values")
 	cmd.Flags().BoolVar(&flags.missing, "if-missing", false, "write only files that do not exist")
 	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "check the dump and print what would be written, without writing it")
+	cmd.Flags().StringVar(&flags.web, "web", "", "`address` at which to serve /metrics, with the lag behind dump --follow")
 	addLiveState(cmd, &flags.live)
 	cli.AddMessage(cmd, &flags.message)
 }
 
-func (c *command) openDump(name string) (io.ReadCloser, error) {
+// runLoad loads the named dump. Its first line shows whether it comes from dump
+// --follow.
+func (c *command) runLoad(ctx context.Context, name string, flags *loadFlags) error {
+	in, err := c.openDump(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	metrics := newCopyMetrics()
+	if flags.web != "" { // already now, since the lag also grows while dump waits for its store
+		stop, err := metrics.serve(flags.web)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
+	list, err := newEntries(in)
+	var first *object
+	if err == nil {
+		first, err = list.peek()
+	}
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err != nil && err != io.EOF:
+		return cli.AsUsage(err)
+	case err == nil && startOf(first) != nil:
+		return c.loadFollow(ctx, &stepReader{list: list, in: in, under: flags.under}, flags, metrics)
+	case flags.web != "" && err == io.EOF:
+		return errEnded
+	case flags.web != "":
+		return cli.Usagef("--web needs the output of 'doozer dump --follow'")
+	}
+	return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
+		return c.load(ctx, db, list, flags)
+	})
+}
+
+// openDump opens the named file, or stdin for "-". A pending Read of stdin returns when
+// the result is closed or ctx is done.
+func (c *command) openDump(ctx context.Context, name string) (io.ReadCloser, error) {
 	if name != "-" {
 		return os.Open(name)
 	}
 	if cli.IsTerminal(c.Stdin) {
 		fmt.Fprintln(c.Stderr, "reading the dump from the terminal; end it with Ctrl-D")
 	}
-	return io.NopCloser(c.Stdin), nil
+	r, w := io.Pipe()
+	stop := context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
+	go func() { // nobody waits for it, because a read of stdin can't be interrupted
+		defer stop()
+		_, err := io.Copy(w, c.Stdin)
+		w.CloseWithError(err)
+	}()
+	return r, nil
 }
 
-func (c *command) load(ctx context.Context, db *client.Client, in io.Reader, flags *loadFlags) error {
+func (c *command) load(ctx context.Context, db *client.Client, list *entries, flags *loadFlags) error {
 	plan := checker{db: db, flags: flags, lines: map[string]int{}, selected: newSelection("", flags.live)}
-	if err := c.check(ctx, in, &plan); err != nil {
+	if err := c.check(ctx, list, &plan); err != nil {
 		return err
 	}
 	c.warnOmitted(plan.selected)
@@ -145,11 +194,7 @@ func (c *command) load(ctx context.Context, db *client.Client, in io.Reader, fla
 func (c *command) printLoaded(text string, result loadedJSON) error { return c.Print(text, result) }
 
 // check reads and checks the whole dump.
-func (c *command) check(ctx context.Context, in io.Reader, plan *checker) error {
-	list, err := newEntries(in)
-	if err != nil {
-		return cli.AsUsage(err)
-	}
+func (c *command) check(ctx context.Context, list *entries, plan *checker) error {
 	progress := c.NewProgress(false)
 	defer progress.End()
 	for {
@@ -158,7 +203,7 @@ func (c *command) check(ctx context.Context, in io.Reader, plan *checker) error 
 			return plan.finish(ctx)
 		}
 		if err != nil {
-			return cli.AsUsage(err)
+			return cmp.Or(ctx.Err(), cli.AsUsage(err))
 		}
 		e.Path = plan.flags.under + e.Path
 		if err := plan.add(ctx, e); err != nil {

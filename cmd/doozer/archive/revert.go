@@ -172,7 +172,7 @@ func neverReverted(path string) bool {
 // keepLiveState removes the changes that the user did not select. It also removes
 // changes of sequences that exist, since they would give out numbers twice. A
 // deleted sequence gets the last number that it had in db.
-func (c *command) keepLiveState(ctx context.Context, db *client.Client, plan tree.Reversal, selected *selection) (tree.Reversal, error) {
+func (c *command) keepLiveState(ctx context.Context, db *client.Client, plan tree.Plan, selected *selection) (tree.Plan, error) {
 	kept := plan[:0]
 	for _, d := range plan {
 		if selected.omits(d.Name) {
@@ -211,7 +211,7 @@ func anyFile(ctx context.Context, db *client.Client, glob string, rev int64, whe
 }
 
 // printPlan prints a line or a JSON object for each file.
-func (c *command) printPlan(plan tree.Reversal) error {
+func (c *command) printPlan(plan tree.Plan) error {
 	for _, d := range plan {
 		kind := "set"
 		if d.A == nil {

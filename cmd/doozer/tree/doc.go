@@ -1,5 +1,5 @@
 // Package tree implements operations on whole directories of a store, for the verbs
-// of packages files and archive: remove, copy, move, compare, load and revert.
+// of packages files and archive: remove, copy, move, compare, load, revert and follow.
 //
 // A transaction holds at most 128 changes, so a large directory takes several. Each
 // transaction is atomic. For every file that it replaces or deletes, it has a

@@ -76,7 +76,7 @@ func TestRevert(t *testing.T) {
 		if _, err := db.Txn(ctx, client.Txn{Do: []client.Op{client.DelOp("/x"), client.SetOp("/x/y", []byte("a directory"))}}); err != nil {
 			t.Fatal(err)
 		}
-		plan := func() Reversal {
+		plan := func() Plan {
 			t.Helper()
 			now, err := db.Rev(ctx)
 			if err != nil {

@@ -1,0 +1,211 @@
+package archive
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/tree"
+	"github.com/doozer-store/doozer/internal/livestate"
+)
+
+const (
+	// maxSteps is the number of steps that load reads ahead, to write them in one
+	// transaction. After that, dump waits.
+	maxSteps = 128
+	// maxConflicts limits how often a step is planned again because another client
+	// has written one of its files. After that, load fails.
+	maxConflicts = 16
+)
+
+// loadFollow applies the output of dump --follow until ctx is done or the output ends.
+// It waits for a store that can't be reached.
+func (c *command) loadFollow(ctx context.Context, r *stepReader, flags *loadFlags, metrics *copyMetrics) error {
+	if flags.missing || flags.live {
+		return cli.Usagef("--if-missing and --live-state can't be used with the output of dump --follow")
+	}
+	steps, stop := readAhead(ctx, r)
+	k := &copier{command: c, flags: flags, metrics: metrics}
+	err := c.UntilReachable(ctx, func() error {
+		return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
+			k.db = db
+			return k.run(ctx, steps)
+		})
+	})
+	readErr := stop()
+	switch {
+	case ctx.Err() != nil:
+		return nil
+	case errors.Is(err, errEnded):
+		return readErr
+	}
+	return err
+}
+
+// readAhead reads steps in a goroutine, and closes the channel after the last one.
+// stop ends the goroutine and returns its error.
+func readAhead(ctx context.Context, r *stepReader) (_ <-chan *step, stop func() error) {
+	ctx, cancel := context.WithCancel(ctx)
+	steps := make(chan *step, maxSteps)
+	var wg sync.WaitGroup
+	var err error
+	wg.Go(func() {
+		defer close(steps)
+		for {
+			var s *step
+			if s, err = r.next(); err != nil {
+				return
+			}
+			select {
+			case steps <- s:
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return steps, func() error {
+		cancel()
+		_ = r.in.Close() // it was only read
+		wg.Wait()
+		return err
+	}
+}
+
+// copier applies steps to the copy.
+type copier struct {
+	*command
+	db      *client.Client
+	flags   *loadFlags
+	metrics *copyMetrics
+	source  *startJSON
+}
+
+// run applies the steps in order. It merges those that are waiting, so that a distant
+// or slow store keeps up. It returns errEnded after the last step.
+func (k *copier) run(ctx context.Context, steps <-chan *step) error {
+	var next *step // received, but it didn't fit into the previous transaction
+	for {
+		s := next
+		if next = nil; s == nil {
+			select {
+			case s = <-steps:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		if s == nil {
+			return errEnded
+		}
+		for range len(steps) {
+			if next = <-steps; !s.merge(next) {
+				break
+			}
+			next = nil
+		}
+		err := k.UntilReachable(ctx, func() error {
+			err := k.apply(ctx, s)
+			if errors.Is(err, context.DeadlineExceeded) && !cli.IsUnreachable(err) {
+				return fmt.Errorf("%w: %w", client.ErrUnreachable, err) // --timeout has expired for one call
+			}
+			return err
+		})
+		if err != nil || k.flags.dryRun {
+			return err
+		}
+		k.metrics.reached(s.endJSON)
+	}
+}
+
+// apply writes the changes of s that the copy doesn't have. It can be repeated after
+// any error. Each write has a condition, so a late attempt can't undo a later step.
+func (k *copier) apply(ctx context.Context, s *step) error {
+	for range maxConflicts {
+		plan, err := k.plan(ctx, s)
+		if err != nil {
+			return err
+		}
+		if k.flags.dryRun {
+			return k.printDryRun(plan)
+		}
+		message := fmt.Sprintf("%s, rev %d", k.origin(), s.Complete)
+		if k.flags.message != "" {
+			message = k.flags.message + "; " + message
+		}
+		done, err := plan.Do(ctx, k.db, message)
+		k.metrics.changes.Add(float64(done.Files))
+		if err == nil && s.start != nil {
+			k.Warn(fmt.Sprintf("the copy has rev %d of the source (files changed: %d); following", s.Complete, len(plan)))
+		}
+		if !errors.Is(err, client.ErrRevMismatch) {
+			return err
+		}
+	}
+	return fmt.Errorf("gave up after %d attempts: other clients keep changing the copy", maxConflicts)
+}
+
+// origin is part of the message of each change. By this text, a later run recognizes
+// the files that were copied.
+func (k *copier) origin() string { return "copied from cluster " + k.source.Cluster }
+
+func (k *copier) plan(ctx context.Context, s *step) (tree.Plan, error) {
+	if s.start == nil {
+		return s.changes.Plan(ctx, k.db)
+	}
+	k.source = s.start
+	if err := k.checkLoop(ctx); err != nil {
+		return nil, err
+	}
+	// A file that dump omits is not missing from the source.
+	under, dumped := k.flags.under, newSelection(k.source.Follow, false)
+	plan, err := s.changes.PlanAll(ctx, k.db, under+k.source.Follow, func(path string) bool {
+		return dumped.omits(path[len(under):]) || livestate.KindOf(path) != livestate.None
+	})
+	if err != nil || k.flags.overwrite {
+		return plan, err
+	}
+	for _, d := range plan {
+		if d.B != nil && !strings.Contains(d.B.Message, k.origin()) {
+			return nil, cli.Exit(cli.StatusCondition, fmt.Errorf(
+				"%s differs from the source and was not copied from there; nothing was written: replace or delete such files with --overwrite", d.Name))
+		}
+	}
+	return plan, nil
+}
+
+// checkLoop returns an error if dump could see the changes that load makes.
+func (k *copier) checkLoop(ctx context.Context) error {
+	self, err := k.db.Self(ctx)
+	if err != nil {
+		return err
+	}
+	prefix := k.source.Follow
+	if i := strings.IndexAny(prefix, "*?"); i >= 0 {
+		prefix = prefix[:i]
+	}
+	// A cluster that was restored from a backup of the source has another epoch.
+	if hex.EncodeToString(self.ClusterID) == k.source.Cluster && self.Epoch == k.source.Epoch && strings.HasPrefix(k.flags.under+prefix, prefix) {
+		return cli.Usagef("the copy would overlap its source: name another cluster with -a, or another directory with --under")
+	}
+	return nil
+}
+
+// printDryRun prints the result of --dry-run.
+func (k *copier) printDryRun(plan tree.Plan) error {
+	var result struct {
+		Written int `json:"written"`
+		Deleted int `json:"deleted"`
+	}
+	for _, d := range plan {
+		if d.A == nil {
+			result.Deleted++
+		} else {
+			result.Written++
+		}
+	}
+	return k.Print(fmt.Sprintf("would write %d files and delete %d", result.Written, result.Deleted), result)
+}

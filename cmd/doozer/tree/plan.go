@@ -1,0 +1,65 @@
+package tree
+
+import (
+	"context"
+
+	"github.com/doozer-store/doozer/client"
+)
+
+// Plan lists the changes that bring files into a given state. In each Difference, Name
+// is the path, A is the file in that state, and B is the current file without its
+// value.
+type Plan []Difference
+
+// plan compares the wanted files with the current ones.
+func plan(want, now source) (Plan, error) {
+	var p Plan
+	for d, err := range compare(want, now) {
+		if err != nil {
+			return nil, err
+		}
+		if d.B != nil {
+			d.B.Value = nil
+		}
+		p = append(p, d)
+	}
+	return p, nil
+}
+
+// Transactions returns the number of transactions that the plan needs.
+func (p Plan) Transactions() (n int) {
+	b := &batch{send: func(context.Context, client.Txn) (int64, error) { n++; return 0, nil }}
+	_ = p.add(context.Background(), b) // nothing is sent
+	return n
+}
+
+// Do makes the changes. It stops with an error at a file that has changed since the
+// plan was made.
+func (p Plan) Do(ctx context.Context, db *client.Client, message string) (Done, error) {
+	b := newBatch(db, message)
+	err := p.add(ctx, b)
+	return b.done, err
+}
+
+// add adds the deletions first, because a file may replace a directory, or vice
+// versa.
+func (p Plan) add(ctx context.Context, b *batch) error {
+	for _, deletions := range []bool{true, false} {
+		for _, d := range p {
+			if (d.A == nil) != deletions {
+				continue
+			}
+			cond, op := client.Missing(d.Name), client.DelOp(d.Name)
+			if d.B != nil {
+				cond = client.Unchanged(d.Name, d.B.Rev)
+			}
+			if d.A != nil {
+				op = client.SetOp(d.Name, d.A.Value)
+			}
+			if err := b.add(ctx, []client.Cond{cond}, op); err != nil {
+				return err
+			}
+		}
+	}
+	return b.flush(ctx)
+}
