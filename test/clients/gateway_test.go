@@ -3,6 +3,7 @@ package clients_test
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"log"
@@ -21,25 +22,25 @@ import (
 // unknownClient is a client id that no cluster has assigned.
 const unknownClient = "999999999999"
 
-// gateway is an HTTP proxy that injects faults into selected requests. It replaces the
-// nodes' addresses in their status, so that a client can't bypass its links.
+// gateway is an HTTP proxy that injects faults into selected requests. It advertises the
+// links as the nodes' addresses. The nodes themselves advertise no loopback address.
 type gateway struct {
 	t         *testing.T
 	transport *http.Transport
 
 	mu         sync.Mutex
-	names      []string        // guarded by mu; pairs of a node's address and its replacement
-	faults     []fault         // guarded by mu; each applies to one request
-	delayed    []func()        // guarded by mu; each sends a request
-	expired    map[string]bool // guarded by mu; has all client ids that were seen
-	discovered bool            // guarded by mu
+	links      map[string]string // guarded by mu; addresses by name of the node
+	faults     []fault           // guarded by mu; each applies to one request
+	delayed    []func()          // guarded by mu; each sends a request
+	expired    map[string]bool   // guarded by mu; has all client ids that were seen
+	discovered bool              // guarded by mu
 }
 
 // fault applies the verb kind to the next request that begins with prefix.
 type fault struct{ kind, prefix string }
 
 func newGateway(t *testing.T) *gateway {
-	g := &gateway{t: t, transport: &http.Transport{}, expired: map[string]bool{}}
+	g := &gateway{t: t, transport: &http.Transport{}, links: map[string]string{}, expired: map[string]bool{}}
 	t.Cleanup(g.transport.CloseIdleConnections)
 	return g
 }
@@ -49,7 +50,7 @@ func (g *gateway) serve(node string) string {
 	forward := &httputil.ReverseProxy{
 		Rewrite:        func(r *httputil.ProxyRequest) { r.SetURL(&url.URL{Scheme: "http", Host: node}) },
 		Transport:      g.transport,
-		ModifyResponse: g.hideNodes,
+		ModifyResponse: g.rewriteStatus,
 		ErrorHandler:   func(http.ResponseWriter, *http.Request, error) { panic(http.ErrAbortHandler) },
 		ErrorLog:       log.New(io.Discard, "", 0),
 	}
@@ -60,24 +61,34 @@ func (g *gateway) serve(node string) string {
 	return ln.Addr().String()
 }
 
-func (g *gateway) rename(node, link string) {
+// advertise sets the web address of a node in responses.
+func (g *gateway) advertise(node, link string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.names = append(g.names, strconv.Quote(node), strconv.Quote(link))
+	g.links[node] = link
 }
 
-func (g *gateway) hideNodes(resp *http.Response) error {
-	if resp.Request.URL.Path != "/v1/status" {
+// rewriteStatus puts the addresses of the links into the status of a node.
+func (g *gateway) rewriteStatus(resp *http.Response) error {
+	if resp.Request.URL.Path != "/v1/status" || resp.StatusCode != http.StatusOK {
 		return nil
 	}
-	body, err := io.ReadAll(resp.Body)
+	var status map[string]any
+	err := json.NewDecoder(resp.Body).Decode(&status)
 	resp.Body.Close()
+	if err != nil {
+		return err
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	text := strings.NewReplacer(g.names...).Replace(string(body))
-	g.discovered = g.discovered || text != string(body)
-	resp.Body = io.NopCloser(strings.NewReader(text))
-	resp.Header.Set("Content-Length", strconv.Itoa(len(text)))
+	members, _ := status["members"].([]any)
+	for _, m := range members {
+		member := m.(map[string]any)
+		member["web"], g.discovered = g.links[member["name"].(string)], true
+	}
+	body, err := json.Marshal(status)
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+	resp.Header.Set("Content-Length", strconv.Itoa(len(body)))
 	return err
 }
 

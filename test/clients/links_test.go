@@ -34,7 +34,7 @@ func newLinks(t *testing.T, s *site) *links {
 			target = l.gateway.serve(target)
 		}
 		web := link(target)
-		l.gateway.rename(n.WebAddr(), web.Addr())
+		l.gateway.advertise(n.Name, web.Addr())
 		l.grpc, l.web = append(l.grpc, link(n.Addr())), append(l.web, web)
 	}
 	return l

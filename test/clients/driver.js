@@ -1,0 +1,83 @@
+// Makes the calls of the JavaScript client for the scenarios. doc.go describes the input and output.
+
+import { createInterface } from 'node:readline'
+import { Client, DoozerError, NotFoundError } from 'doozer'
+
+let client
+const objects = new Map() // locks, registrations and watches by request id
+const controllers = new Map() // of pending locks, by request id
+
+const decode = (base64) => Buffer.from(base64, 'base64')
+const encode = (file) => Buffer.from(file.value).toString('base64')
+const mapValues = (entries, convert) => Object.fromEntries([...entries].map(([key, value]) => [key, convert(value)]))
+const condition = (ifRev) => (ifRev === undefined ? {} : { ifRev })
+const written = async (rev) => ({ rev: await rev })
+
+async function keep(id, promise) {
+  objects.set(id, await promise)
+  return { token: objects.get(id).token }
+}
+
+function fail() {
+  throw new Error('the callback fails on purpose')
+}
+
+const verbs = {
+  open({ nodes, key, token, ca, ttl_ms: ttl, timeout_ms: timeout }) {
+    client = new Client(nodes, { key, token, ca, ttl, timeout })
+  },
+  async get({ path }) {
+    const file = await client.get(path)
+    if (!file) throw new NotFoundError(path)
+    return { value: encode(file), rev: file.rev }
+  },
+  set: ({ path, value, if_rev }) => written(client.set(path, decode(value), condition(if_rev))),
+  delete: ({ path, if_rev }) => written(client.delete(path, condition(if_rev))),
+  update: ({ path }) => written(client.update(path, (file) => Number(file?.text ?? 0) + 1)),
+  txn: ({ set = {}, delete: paths, unchanged }) =>
+    written(client.txn({ set: mapValues(Object.entries(set), decode), delete: paths, unchanged })),
+  watch: ({ id, glob }) => keep(id, client.watch(glob)),
+  async next({ of }) {
+    const { files, changed } = (await objects.get(of).next()).value
+    return { files: mapValues(files, encode), changed }
+  },
+  follow: ({ id, glob, fail: fails }) => keep(id, client.follow(glob, { onChange: fails && fail })),
+  view: ({ of }) => ({ files: mapValues(objects.get(of), encode) }),
+  lock({ id, name, mode, limit, wait_ms: wait }) {
+    controllers.set(id, new AbortController())
+    return keep(id, client.lock(name, { mode, limit, wait, signal: controllers.get(id).signal }))
+  },
+  lead: ({ id, name, addr }) => keep(id, client.lead(name, addr)),
+  join: ({ id, name, addr }) => keep(id, client.join(name, addr)),
+  members: async ({ name }) => ({ members: (await client.members(name)).map(({ addr }) => addr) }),
+  held({ of }) {
+    const { held, signal } = objects.get(of)
+    if (held === signal.aborted) throw new Error(`held and signal.aborted are both ${held}`)
+    return { held }
+  },
+  'lock-set': ({ of, path, value }) => written(objects.get(of).set(path, decode(value))),
+  release: ({ of }) => objects.get(of)[Symbol.asyncDispose](),
+  cancel: ({ of }) => controllers.get(of).abort(),
+  block: ({ for_ms: duration }) => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, duration),
+  close: () => client.close(),
+}
+
+function failure(error) {
+  const { name, message, path, rev } = error
+  if (name === 'AbortError') return { error: 'Cancelled', message }
+  if (!(error instanceof DoozerError)) throw error
+  return { error: name === 'DoozerError' ? 'Error' : name.replace(/Error$/, ''), message, path, rev }
+}
+
+// At the end of the input there is nothing to do: the client releases its locks when the event loop is empty.
+const lines = createInterface({ input: process.stdin })
+lines.on('line', async (line) => {
+  const request = JSON.parse(line)
+  const response = await Promise.resolve(request).then(verbs[request.do]).catch(failure)
+  console.log(JSON.stringify({ id: request.id, ...response }))
+})
+
+process.once('SIGINT', async () => {
+  await client.close()
+  process.exit(130)
+})
