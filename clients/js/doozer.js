@@ -16,7 +16,7 @@ const MAX_TIMER = 2 ** 31 - 1 // setTimeout fires at once beyond this
 const MAX_MARKS = 16 // unconfirmed requests of a session that fit into a URL
 
 // Bundlers and browsers don't see modules that are loaded in this way.
-const nodejs = globalThis.process?.getBuiltinModule ? globalThis.process : undefined
+const nodejs = typeof globalThis.process?.getBuiltinModule === 'function' ? globalThis.process : undefined
 
 // Errors
 
@@ -427,7 +427,7 @@ function fetchAdapter(fetch) {
   /** @param {Response} response */
   async function* chunksOf({ body }) {
     const reader = body?.getReader() // Safari can't iterate over a stream
-    for (let next; (next = await reader?.read().catch(fail)) && !next.done; ) yield next.value
+    for (let next; (next = await reader?.read().catch(fail)) && !next.done;) yield next.value
   }
   return {
     async send(url, init) {
@@ -493,9 +493,13 @@ function nodeAdapter(nodejs, paths) {
           resolve({ status: response.statusCode ?? 0, etag: response.headers.etag, chunks: chunksOf(response) })
         })
         /** @param {Error & { code?: string }} cause */
-        const fail = (cause) => reject(new RetryableError(cause.message || `${cause.code}`, { rejected: !connected, cause }))
+        const fail = (cause) =>
+          reject(new RetryableError(cause.message || `${cause.code}`, { rejected: !connected, cause }))
         request.on('error', fail)
-        request.on('close', onAbort([signal], () => request.destroy()))
+        request.on(
+          'close',
+          onAbort([signal], () => request.destroy()),
+        )
         request.end(body)
       }),
     close() {
@@ -808,7 +812,8 @@ async function* applyEvents(events, files) {
     /** @type {Map<string, StoredFile | undefined>} */
     const changes = new Map()
     if (type === 'changes') {
-      for (const change of data.changes) changes.set(change.path, change.kind === 'del' ? undefined : StoredFile.from(change))
+      for (const change of data.changes)
+        changes.set(change.path, change.kind === 'del' ? undefined : StoredFile.from(change))
     } else if (type === 'snapshot') {
       if (data.first) incoming = new Map()
       for (const file of data.files) incoming.set(file.path, StoredFile.from(file))
@@ -896,7 +901,9 @@ class Session {
     const host = nodejs?.getBuiltinModule('node:os').hostname()
     const body = jsonBody({ ttl_ms: this.#ttl, mark: this.#marks[0], who, host })
     const sent = now()
-    const reply = (await this.#transport.request({ method: 'POST', route: '/v1/sessions', ...body, signals: [signal] })).json()
+    const reply = (
+      await this.#transport.request({ method: 'POST', route: '/v1/sessions', ...body, signals: [signal] })
+    ).json()
     this.#id = reply.session
     closeOnExit(this)
     this.#renew(sent, reply.lasts_ms)
@@ -1087,7 +1094,7 @@ class Lock {
   static async acquire(owner, name, fields, { wait = Infinity, signal }) {
     if (typeof wait !== 'number' || !(wait >= 0)) throw new TypeError(`wait must be milliseconds from 0, not ${wait}`)
     const [route, deadline, signals] = [nameRoute('locks', name), new Deadline(wait), [signal, owner.closed]]
-    for (let hasQueued = false; ; ) {
+    for (let hasQueued = false; ;) {
       throwIfAborted(signals)
       let place
       try {
@@ -1351,7 +1358,11 @@ export class Client {
 
   /** @type {api.Client['txn']} */
   async txn(transaction, options = {}) {
-    const { set = {}, delete: deletions = [], unchanged = {} } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
+    const {
+      set = {},
+      delete: deletions = [],
+      unchanged = {},
+    } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
     const { message } = checkOptions(options, ['message', 'signal'])
     if (!Array.isArray(deletions)) throw new TypeError('delete must be an array of paths')
     const conditions = entriesOf(unchanged).map(([path, rev]) =>
