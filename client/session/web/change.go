@@ -53,7 +53,7 @@ func (c *call) readFile() (*sessionFile, error) {
 	return f, nil
 }
 
-// readSession is like readFile, but fails with NOENT if the session has ended.
+// readSession is like readFile, but fails with NOENT if the session is lost.
 func (c *call) readSession() (*sessionFile, error) {
 	f, err := c.readFile()
 	switch {
@@ -66,7 +66,7 @@ func (c *call) readSession() (*sessionFile, error) {
 }
 
 func (c *call) sessionLost(why string) error {
-	return newError(doozerpb.Code_NOENT, session.PathOf(c.Session), "the session is lost, with all that it held: %s", why)
+	return newError(doozerpb.Code_NOENT, session.PathOf(c.Session), "the session and its locks are lost: %s", why)
 }
 
 // change applies the request at most once, together with a heartbeat, and returns

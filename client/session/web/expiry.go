@@ -11,7 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/session/line"
 )
 
-// monitor waits until a session has ended, and then deletes its queue entries.
+// monitor waits until a session is gone, and then deletes its queue entries.
 type monitor struct {
 	st session.Store
 	id string

@@ -24,7 +24,7 @@ const (
 	maxInstances = 64
 
 	// watchedWaiters is the number of waiters at the front of a queue whose sessions
-	// are watched, in addition to those of the holders. Their expiry timeouts run
+	// are watched, in addition to the holders' sessions. Their expiry timeouts run
 	// concurrently. Later waiters are watched when they have moved up.
 	watchedWaiters = 128
 	// maxTasks is the number of watched sessions, and also of guarded services. A
