@@ -24,6 +24,7 @@ type driver struct {
 
 var drivers = []driver{
 	{"go", []string{"godriver"}, []string{"cancel"}},
+	{"js", []string{"node", "driver.js"}, []string{"http", "cancel", "loop"}},
 }
 
 // commandDriver acquires locks with "doozer lock". It runs only in scenarios that name it.
