@@ -9,6 +9,9 @@
 //		return send(ctx, job.Body)
 //	})
 //
+// c is a *client.Client from client.Open, and s a session from session.Open(ctx, c).
+// A program needs one of each.
+//
 // Reserve and the methods of Job do the same in single steps. If a signal cancels
 // ctx, call Done with another context, such as context.WithoutCancel(ctx).
 // Otherwise Done fails, and another worker processes the job again.
@@ -62,6 +65,13 @@
 // Waiting workers queue for the lock queue/<name>. The session that holds the lock
 // queue/<name>/keeper makes reserved and delayed jobs ready again when they are
 // due.
+//
+// # Access rights
+//
+// In a cluster with keys, programs need these flags of 'doozer access add':
+//
+//	--write '/queue/NAME/**'                       all programs
+//	--lock queue/NAME --lock queue/NAME/keeper     workers
 //
 // # Goroutines
 //

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -45,8 +46,21 @@ type owner struct {
 
 // Reserve waits for a job and reserves it until the caller calls Done, Release or
 // Bury, or loses the job. The job belongs to the session s. ctx applies only to the
-// wait.
+// wait. If the caller lacks one of a worker's access rights, the error wraps
+// client.ErrDenied.
 func (q *Queue) Reserve(ctx context.Context, s *session.Session) (*Job, error) {
+	// Without a keeper, delayed and failed jobs would never become ready.
+	ctx, cancel := context.WithCancelCause(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel(nil)
+	wg.Go(func() {
+		select {
+		case err := <-q.denied:
+			cancel(err)
+		case <-ctx.Done():
+		}
+	})
 	s.Background(q.lockName(), func(ctx context.Context) { q.runKeeper(ctx, s) })
 	for {
 		job, err := q.grab(ctx, s)
@@ -60,6 +74,8 @@ func (q *Queue) Reserve(ctx context.Context, s *session.Session) (*Job, error) {
 			err = line.Pause(ctx)
 		}
 		switch {
+		case errors.Is(context.Cause(ctx), client.ErrDenied):
+			return nil, q.wrap(context.Cause(ctx))
 		case ctx.Err() != nil:
 			return nil, q.wrap(ctx.Err())
 		case err != nil && !errors.Is(err, session.ErrLost) && !errors.Is(err, client.ErrNotExist):

@@ -2,6 +2,7 @@ package queue
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -27,6 +28,12 @@ func (q *Queue) runKeeper(ctx context.Context, s *session.Session) {
 		if err == nil {
 			q.followAll(ctx, lk)
 			lk.Release(ctx) // if ctx is done, the session releases the lock
+		}
+		if errors.Is(err, client.ErrDenied) {
+			select {
+			case q.denied <- err:
+			default: // no worker waits; the next attempt reports it
+			}
 		}
 		line.Pause(ctx)
 	}

@@ -18,6 +18,9 @@ import (
 // can therefore finish its job. Work then returns ctx's error. It also returns if
 // the session is closed or the store rejects a request. While the store is
 // unreachable, Work retries.
+//
+// Work does not extend the job's time to run. If fn can take longer, it must call
+// Job.Touch.
 func (q *Queue) Work(ctx context.Context, s *session.Session, pause time.Duration,
 	fn func(ctx context.Context, job *Job) error) error {
 	for {

@@ -3,10 +3,12 @@ package queue
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
@@ -92,5 +94,35 @@ func TestWorkAfterClose(t *testing.T) {
 			t.Error(err)
 		}
 		reserve(t, q, sessiontest.Start(t, st), "a", time.Minute)
+	})
+}
+
+// withoutKeeper is a client that may not hold the lock of the keeper.
+type withoutKeeper struct{ *fakestore.Client }
+
+func (c withoutKeeper) Txn(ctx context.Context, t client.Txn) (int64, error) {
+	for _, op := range t.Do {
+		if strings.Contains(op.Path, "/keeper/") {
+			return 0, &client.OpError{Op: "txn", Path: op.Path, Err: client.ErrDenied}
+		}
+	}
+	return c.Client.Txn(ctx, t)
+}
+
+// A worker that can't make delayed jobs ready reports that, instead of waiting for
+// them forever.
+func TestKeeperIsDenied(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		c := withoutKeeper{st.Client()}
+		s, err := session.Open(t.Context(), c)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := open(t, c).Reserve(ctx, s); !errors.Is(err, client.ErrDenied) || !strings.Contains(err.Error(), "/keeper/") {
+			t.Error(err)
+		}
 	})
 }
