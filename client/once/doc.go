@@ -7,6 +7,9 @@
 //		return sendReport(ctx)
 //	})
 //
+// s is a session from session.Open(ctx, c), with a *client.Client c. A program needs
+// only one.
+//
 // Run does the same for a schedule, such as a time of day:
 //
 //	nightly, err := once.At("02:30", berlin)
@@ -30,6 +33,12 @@
 //
 // The clocks of the machines should agree. If the last run is recorded in the
 // future, the next one is due as if it had just taken place.
+//
+// # Access rights
+//
+// In a cluster with keys, Run and Every need these flags of 'doozer access add':
+//
+//	--write /once/NAME --lock once/NAME
 //
 // # Files
 //

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/client/election"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
@@ -191,6 +192,23 @@ func TestNow(t *testing.T) {
 	})
 }
 
+// Now waits for a first leader that has not created the job's file yet.
+func TestNowAtStart(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		first, err := election.Campaign(t.Context(), sessiontest.Start(t, st).Session, lockName("x"), "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := &runs{began: time.Now()}
+		daily, err := At("02:30", time.UTC)
+		defer r.job(t, st, "a", Job{Schedule: schedule(t, daily, err)})()
+		time.AfterFunc(time.Second, func() { first.Resign(t.Context()) })
+		if s, err := Now(t.Context(), st.Client(), "x"); err != nil || s.Output != "the end" {
+			t.Errorf("%+v, %v", s, err)
+		}
+	})
+}
+
 // The file of an older release determines when the next run is due. A run that is
 // recorded in the future delays the next one by at most a period, even if the
 // programs restart more often.
@@ -221,6 +239,15 @@ func TestBadInput(t *testing.T) {
 			t.Error(err)
 		}
 		if err := Every(t.Context(), p.Session, "a", time.Millisecond, nil); !errors.Is(err, ErrBadPeriod) {
+			t.Error(err)
+		}
+		if err := Run(t.Context(), p.Session, "a", Job{}); !errors.Is(err, ErrBadSchedule) {
+			t.Error(err)
+		}
+		if err := Run(t.Context(), p.Session, "a", Job{Schedule: period(time.Hour)}); err == nil {
+			t.Error("a job without a function is accepted")
+		}
+		if _, err := At("02:30", nil); !errors.Is(err, ErrBadSchedule) {
 			t.Error(err)
 		}
 	})

@@ -173,13 +173,18 @@ func now(ctx context.Context, st session.Store, name string) (Status, error) {
 
 // request adds the request to the file, and returns the rev of the change.
 func request(ctx context.Context, st session.Store, name string) (rev int64, err error) {
-	if n, err := programs(ctx, st, name); err != nil {
-		return 0, err
-	} else if n == 0 {
-		return 0, ErrNoProgram
-	}
 	for {
+		if n, err := programs(ctx, st, name); err != nil {
+			return 0, err
+		} else if n == 0 {
+			return 0, ErrNoProgram
+		}
 		f, err := st.Get(ctx, pathOf(name))
+		if errors.Is(err, client.ErrNotExist) { // the first leader is about to create it
+			if err = line.Pause(ctx); err == nil {
+				continue
+			}
+		}
 		if err != nil {
 			return 0, err
 		}

@@ -80,6 +80,12 @@ func Run(ctx context.Context, s *session.Session, name string, job Job) error {
 	if err := owned.CheckLockName(name); err != nil {
 		return fmt.Errorf("once: %w", err)
 	}
+	if job.Schedule == nil {
+		return fmt.Errorf("once %s: %w: Job.Schedule is nil; use Period, At or Cron", name, ErrBadSchedule)
+	}
+	if job.Run == nil {
+		return fmt.Errorf("once %s: Job.Run is nil", name)
+	}
 	host, err := os.Hostname()
 	if err != nil {
 		host = "unknown"

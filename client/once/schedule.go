@@ -64,6 +64,9 @@ func At(clock string, zone *time.Location) (Schedule, error) {
 // twice, a run is due the first time. If the hour field is *, runs follow real time
 // instead, so they take place in both hours.
 func Cron(expr string, zone *time.Location) (Schedule, error) {
+	if zone == nil {
+		return nil, fmt.Errorf("%w: the zone is nil; use time.UTC, time.Local or time.LoadLocation", ErrBadSchedule)
+	}
 	if strings.Contains(expr, "TZ=") || strings.Contains(expr, "@every") {
 		return nil, fmt.Errorf("%w: %q: TZ= and @every are not supported", ErrBadSchedule, expr)
 	}
