@@ -2,6 +2,9 @@
 //
 //	err := barrier.Wait(ctx, s, "phase-2", 5) // returns when five programs have called it
 //
+// s is a session from session.Open(ctx, c), with a *client.Client c. A program needs
+// only one.
+//
 // A name can be reused: the barrier opens again when the next five programs have
 // called Wait.
 //
@@ -12,6 +15,12 @@
 // same machine, and otherwise after the TTL. The other programs wait for a
 // replacement, such as the same program after a restart. Programs that die after
 // the barrier has opened have no effect on it.
+//
+// # Access rights
+//
+// In a cluster with keys, a program needs these flags of 'doozer access add':
+//
+//	--write '/barrier/NAME/*' --session
 //
 // # Files
 //

@@ -14,6 +14,9 @@
 //		return write(ctx)
 //	})
 //
+// c is a *client.Client from client.Open.
+// Flags have a session of their own.
+//
 // A flag is a file, /flag/<name>, that contains its value as text: on, 12, 1.5,
 // 30s. If the file doesn't exist, the flag has the default value that the program
 // defines. If the text is not valid for the flag's type, the flag keeps its
@@ -50,6 +53,12 @@
 // program starts, Open reads the values from the local copy in Config.Snapshot.
 // Flags with WhenCutOff switch to their safe values when the TTL of the session has
 // passed.
+//
+// # Access rights
+//
+// In a cluster with keys, a program needs these flags of 'doozer access add':
+//
+//	--read '/flag/*' --write '/flag-seen/GROUP/*' --session
 //
 // # Costs
 //

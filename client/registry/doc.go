@@ -1,11 +1,14 @@
 // Package registry lets clients find the instances of a service.
 //
 //	m, err := registry.Join(ctx, s, "web", registry.Instance{Addr: "10.0.0.7:8080"})
-//	defer m.Leave(ctx)
+//	defer m.Leave(context.WithoutCancel(ctx)) // also after a signal has cancelled ctx
 //
 //	for set, err := range registry.Watch(ctx, c, "web") {
 //		use(set) // all instances, sorted by address
 //	}
+//
+// c is a *client.Client from client.Open, and s a session from session.Open(ctx, c).
+// A program needs one of each.
 //
 // An instance is a file, /service/<name>/<session>-<n>, that contains
 // {"v":1,"addr":..,"meta":..}. It exists as long as the session of the program that
@@ -29,6 +32,15 @@
 // broken programs. Therefore expired sessions cause the removal of at most a third
 // of the instances per minute, but at least of one. The others remain listed in the
 // meantime, so clients should try another instance if one does not respond.
+//
+// # Access rights
+//
+// In a cluster with keys, programs need these flags of 'doozer access add':
+//
+//	--write '/service/NAME/*' --session     Join
+//	--read '/service/NAME/*'                Watch
+//
+// With only the right to read, Watch leaves dead instances to the other instances.
 //
 // # Costs
 //

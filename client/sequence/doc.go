@@ -3,6 +3,8 @@
 //	seq, err := sequence.Open(c, "order", 1000)
 //	id, err := seq.Next(ctx)
 //
+// c is a *client.Client from client.Open.
+//
 // Each program reserves a block of numbers in the store, here 1000, and returns
 // them from memory. So a thousand ids cost one write. Within one program the
 // numbers increase. Across programs they are not in order: a higher number may have
@@ -12,6 +14,12 @@
 //
 // If a program exits, the remaining numbers of its block are never used. If the
 // reply to a reservation is lost, the whole block is never used.
+//
+// # Access rights
+//
+// In a cluster with keys, a program needs these flags of 'doozer access add':
+//
+//	--write /sequence/NAME
 //
 // # Files
 //
