@@ -2,11 +2,13 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"strconv"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
@@ -69,6 +71,7 @@ func (h *hook) call(ctx context.Context, v *failover.View) {
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
+	cmd.WaitDelay = time.Second // a daemon that the command starts may keep its output open
 	role := "replica"
 	if v.Register.Node == h.cfg.Name {
 		role = "master"
@@ -78,7 +81,7 @@ func (h *hook) call(ctx context.Context, v *failover.View) {
 		"DOOZER_REDIS_GROUP="+v.Group, "DOOZER_REDIS_NODE="+h.cfg.Name, "DOOZER_REDIS_ROLE="+role,
 		"DOOZER_REDIS_STATE="+string(r.State), "DOOZER_REDIS_EPOCH="+strconv.FormatInt(v.Epoch, 10),
 		"DOOZER_REDIS_MASTER="+r.Node, "DOOZER_REDIS_ADDR="+r.Addr, "DOOZER_REDIS_PREV="+r.Prev, "DOOZER_REDIS_WHY="+r.Why)
-	if out, err := cmd.CombinedOutput(); err != nil {
+	if out, err := cmd.CombinedOutput(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		h.log.Warn("the hook failed", "command", argv[0], "error", err, "output", string(out[:min(len(out), 1000)]))
 	}
 }

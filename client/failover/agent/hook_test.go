@@ -1,6 +1,10 @@
 package agent
 
 import (
+	"bytes"
+	"log/slog"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -15,5 +19,24 @@ func TestHookHasItsView(t *testing.T) {
 	v.Register.Node = "b"
 	if h.next.Register.Node != "a" {
 		t.Errorf("the hook has %+v", h.next.Register)
+	}
+}
+
+// A daemon that the command has started does not block the next call, although it has
+// inherited the command's output.
+func TestHookStartsDaemon(t *testing.T) {
+	t.Parallel()
+	alive := filepath.Join(t.TempDir(), "alive")
+	if err := os.WriteFile(alive, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var log bytes.Buffer
+	h := newHook(&env{
+		cfg: Config{OnChange: []string{"sh", "-c", `while [ -e "$0" ]; do sleep 0.1; done &`, alive}},
+		log: slog.New(slog.NewTextHandler(&log, nil)),
+	})
+	h.call(t.Context(), &failover.View{})
+	if log.Len() > 0 {
+		t.Error(&log)
 	}
 }
