@@ -32,6 +32,7 @@ var layers = []layer{
 	{"consensus/transport", []string{"proto/peerpb"}, "boot connects the parts of a node; they don't import each other"},
 	{"internal/wholefile", nil, "it replaces files atomically, whatever they contain"},
 	{"internal/livestate", nil, "it classifies paths, which all programs can see"},
+	{"internal/sleep", nil, "any package may have to wait"},
 	{"internal/man", nil, "its callers pass the commands that it documents"},
 	{"internal/keys", []string{"internal/wholefile"}, "clients and servers both use keys, so keys depend on neither"},
 	{"internal/backup", []string{"internal/wholefile"}, "nodes, clients and doozerd share the backup format, so it depends on none of them"},
@@ -39,16 +40,16 @@ var layers = []layer{
 	{"client/internal/pipe", []string{"proto"}, "it sends calls to one node, and decides nothing about the others"},
 	{"client/internal/route", []string{"client/internal/pipe", "internal/keys", "proto"}, "it chooses a node without knowing the calls"},
 	{"client", []string{"client/internal/pipe", "client/internal/route", "internal/keys", "proto"}, "a client needs only the protocol and its key"},
-	{"client/fakestore", []string{"client", "store"}, "an in-memory store for tests of packages above client; it uses the real store to respond like a node"},
-	{"client/archive", []string{"proto", "store", "client", "internal/backup", "internal/wholefile"}, "an archiver is an ordinary client; a store replays what it archived"},
+	{"client/fakestore", []string{"client", "store", "internal/sleep"}, "an in-memory store for tests of packages above client; it uses the real store to respond like a node"},
+	{"client/archive", []string{"proto", "store", "client", "internal/backup", "internal/wholefile", "internal/sleep"}, "an archiver is an ordinary client; a store replays what it archived"},
 	{"client/session/sessiontest", []string{"client/fakestore", "client/session"}, "sessions for tests of packages above client/session"},
 	{"client/session", []string{"client"}, "a recipe is an ordinary client; the other recipes build on sessions"},
-	{"client/session/line", []string{"client", "client/session"}, "the queue that locks and elections share is below both"},
+	{"client/session/line", []string{"client", "client/session", "internal/sleep"}, "the queue that locks and elections share is below both"},
 	{"client/internal/leader", []string{"client/session/line"}, "elections in Go and over HTTP share the format of the leader's file"},
 	{"client/session/web", []string{"client", "client/internal/leader", "client/internal/owned", "client/registry", "client/session", "client/session/line", "proto"}, "it uses the recipes for HTTP clients, as an ordinary client of the store"},
 	{"client/lock", []string{"client", "client/session", "client/session/line"}, "recipes don't import each other"},
 	{"client/election", []string{"client", "client/internal/leader", "client/session", "client/session/line"}, "recipes don't import each other"},
-	{"client/internal/owned", []string{"client", "client/session", "client/session/line", "internal/livestate"}, "files that are deleted with their session; registrations and barriers share them"},
+	{"client/internal/owned", []string{"client", "client/session", "client/session/line", "internal/livestate", "internal/sleep"}, "files that are deleted with their session; registrations and barriers share them"},
 	{"client/registry", []string{"client", "client/internal/owned", "client/session", "client/session/line"}, "recipes don't import each other"},
 	{"client/registry/grpcresolver", []string{"client/registry", "client/session"}, "only programs that dial services by name need grpc's resolver"},
 	{"client/once", []string{"client", "client/internal/owned", "client/session", "client/session/line", "client/lock", "client/election"}, "it selects one of many by a lock or an election"},
@@ -89,7 +90,7 @@ var layers = []layer{
 	{"server/httpapi", []string{"proto", "internal/txnjson"}, "the HTTP API calls the server's methods and has no other access to the store"},
 	{"cmd/doozerd", []string{"internal/keys", "internal/man", "internal/wholefile", "server/boot", "server/datadir", "server/restore"}, "the program starts nodes through boot, and creates the data directories of restored ones"},
 	{"cmd/doozer", []string{"client", "internal/man", "cmd/doozer/..."}, "the program only combines the verbs"},
-	{"cmd/doozer/cli", []string{"client", "client/session", "internal/keys"}, "code that all verbs share doesn't depend on any of them"},
+	{"cmd/doozer/cli", []string{"client", "client/session", "internal/keys", "internal/sleep"}, "code that all verbs share doesn't depend on any of them"},
 	{"cmd/doozer/clitest", []string{"client", "proto", "cmd/doozer/cli", "test/memnet", "test/watches", "test/output"}, "it runs the verbs that a test passes"},
 	{"cmd/doozer/tree", []string{"client"}, "the verbs decide what it does with directories"},
 	{"cmd/doozer/archive", []string{"client", "client/archive", "internal/livestate", "internal/wholefile", "cmd/doozer/cli", "cmd/doozer/tree"}, "groups of verbs don't import each other"},
@@ -128,9 +129,9 @@ type pkg struct {
 	Imports    []string
 }
 
-// TestFloors checks the layers: imports point down, siblings don't import each
+// TestLayers checks the layers: imports point down, siblings don't import each
 // other, and every package has a layer.
-func TestFloors(t *testing.T) {
+func TestLayers(t *testing.T) {
 	for _, p := range listPackages(t) {
 		path := strings.TrimPrefix(strings.TrimPrefix(p.ImportPath, module), "/")
 		r := layerOf(path)

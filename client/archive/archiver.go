@@ -17,6 +17,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/backup"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/internal/wholefile"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -96,21 +97,10 @@ func (a *Archiver) Run(ctx context.Context) error {
 				text += ": free some space there"
 			}
 			a.log <- text + "; trying again"
-			if !pause(ctx, wait) {
+			if sleep.For(ctx, wait) != nil {
 				return nil
 			}
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }
 
@@ -349,7 +339,7 @@ func (a *Archiver) backups(ctx context.Context, first int64) error {
 			}
 		}
 		if wait > 0 {
-			if !pause(ctx, wait) {
+			if sleep.For(ctx, wait) != nil {
 				return ctx.Err()
 			}
 			continue // another archiver may have made a backup
@@ -359,7 +349,7 @@ func (a *Archiver) backups(ctx context.Context, first int64) error {
 				return ctx.Err()
 			}
 			a.log <- "backup failed: " + err.Error() + "; trying again"
-			if !pause(ctx, again) {
+			if sleep.For(ctx, again) != nil {
 				return ctx.Err()
 			}
 			again = min(2*again, maxRetryAfter)

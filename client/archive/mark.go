@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/internal/backup"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
@@ -80,7 +81,7 @@ func isPart(name string) bool {
 // all changes up to that rev are in the archive. If the request fails, there is no
 // new mark, and the archive still ends at the last one.
 func (r *recorder) confirm(ctx context.Context) error {
-	for pause(ctx, markEvery) {
+	for sleep.For(ctx, markEvery) == nil {
 		if r.a.clock.isOld() {
 			_ = r.a.readClock(ctx) // if it fails, the clock continues from its last reading
 		}

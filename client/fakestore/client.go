@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // callLimit limits calls whose context has no deadline, like the default timeout of
@@ -145,7 +146,7 @@ func (c *Client) call(ctx context.Context, k call, fn func(ctx context.Context) 
 	delay := c.delay
 	c.mu.Unlock()
 	if delay > 0 {
-		if err := sleep(ctx, delay); err != nil {
+		if err := sleep.For(ctx, delay); err != nil {
 			return errorOf(k.verb, k.path, err)
 		}
 	}
@@ -182,15 +183,4 @@ func (c *Client) call(ctx context.Context, k call, fn func(ctx context.Context) 
 		}
 	}
 	return errorOf(k.verb, k.path, err)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

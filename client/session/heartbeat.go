@@ -38,7 +38,7 @@ func (l *Life) sendHeartbeats(ctx context.Context, stop <-chan struct{}) error {
 			return err
 		default:
 			if ctx.Err() == nil {
-				cfg.log.Warn("session heartbeat failed", "session", l.id, "error", err)
+				cfg.log.Warn("session heartbeat failed", "session", l.id, "err", err)
 			}
 			t.Reset(retryDelay(cfg.ttl))
 		}

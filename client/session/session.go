@@ -179,7 +179,7 @@ func (s *Session) run(l *Life) {
 			err = errRestored
 			l.Attach(l.path) // the backup may contain the session file
 		}
-		s.cfg.log.Warn("session lost", "session", l.id, "error", err)
+		s.cfg.log.Warn("session lost", "session", l.id, "err", err)
 		l.end(err)
 		l.discardAttached()
 		if l = s.createNext(); l == nil {

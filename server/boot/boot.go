@@ -14,7 +14,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/credentials"
 
@@ -71,7 +70,7 @@ type Node struct {
 	err      error // set before failed is closed
 
 	cancel   context.CancelFunc // stops the goroutines of group
-	group    *errgroup.Group
+	group    sync.WaitGroup
 	stopOnce sync.Once
 }
 
@@ -325,27 +324,25 @@ func (n *Node) openServer() (err error) {
 func (n *Node) serve() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
-	n.group = &errgroup.Group{}
 	n.metrics.Registry().MustRegister(newSizeMetrics(n.member))
 	gauge(n.metrics, "doozer_clients_limit", "Limit of doozer_clients. Beyond it, the cluster forgets the client that has been idle longest.", n.clientsLimit)
 	n.transport.Start()
-	n.group.Go(func() error { return n.failOn(n.server.Serve(n.clientLis)) })
+	n.group.Go(func() { n.failOn(n.server.Serve(n.clientLis)) })
 	if n.web != nil {
-		n.group.Go(func() error { return n.failOn(n.web.Serve(n.webLis)) })
+		n.group.Go(func() { n.failOn(n.web.Serve(n.webLis)) })
 	}
 	for _, run := range []func(context.Context){
 		n.registrar.run, n.follower.run, n.seeker.run, n.control.run, n.verifier.run, n.clocks.run, n.founding.run, n.refusals.run, n.watchDisk, n.logProgress, n.notifyCaughtUp,
 	} {
-		n.group.Go(func() error { run(ctx); return nil })
+		n.group.Go(func() { run(ctx) })
 	}
-	n.group.Go(func() error { return n.failOn(n.rivals.watch(ctx)) })
-	n.group.Go(func() error {
+	n.group.Go(func() { n.failOn(n.rivals.watch(ctx)) })
+	n.group.Go(func() {
 		select {
 		case <-n.consensus.Done():
 			n.consensusStopped(ctx, n.consensus.Err())
 		case <-ctx.Done():
 		}
-		return nil
 	})
 	n.logMove()
 	n.logNewStore()
@@ -435,7 +432,7 @@ func (n *Node) stop(ctx context.Context, transfer bool) {
 		hangUp()
 		end()
 		n.close()
-		_ = n.group.Wait() // errors were reported by fail
+		n.group.Wait()
 	})
 }
 

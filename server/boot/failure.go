@@ -73,11 +73,10 @@ func (n *Node) consensusStopped(ctx context.Context, err error) {
 const divergedGrace = time.Second
 
 // failOn stops the node if a listener returned an error.
-func (n *Node) failOn(err error) error {
+func (n *Node) failOn(err error) {
 	if err != nil {
 		n.fail(err)
 	}
-	return err
 }
 
 func (n *Node) fail(err error) {

@@ -24,7 +24,7 @@ func lockMutations() []mutation {
 		},
 		{
 			name: "turn-of-the-dead", bug: "a client acquires a lock although its entry was deleted",
-			edits: []edit{{"client/session/line/turn.go", "exists(q.life.Path())},\n", "exists(q.life.Path())}[:0],\n"}},
+			edits: []edit{{"client/session/line/turn.go", "client.Exists(q.life.Path())},\n", "client.Exists(q.life.Path())}[:0],\n"}},
 			pkg:   "./client/lock", run: "TestTurnOfTheDead", caught: `two clients hold the lock`, short: true,
 		},
 		{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // closeGrace is the time for a closed session to delete its own files. After that,
@@ -139,13 +140,4 @@ func (g *Guard) Close() {
 }
 
 // Pause waits for d. It returns the error of ctx if ctx is done first.
-func Pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
+func Pause(ctx context.Context, d time.Duration) error { return sleep.For(ctx, d) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // MaxLimit is the highest Limit of a queue. Enter rejects higher values.
@@ -341,15 +342,4 @@ const retryDelay = 250 * time.Millisecond
 
 // Pause waits before a retry after a transient error. It returns ctx's error if ctx
 // is done first.
-func Pause(ctx context.Context) error { return pause(ctx, retryDelay) }
-
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
+func Pause(ctx context.Context) error { return sleep.For(ctx, retryDelay) }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // monitors watch the sessions ahead of an entry in order to notice when they
@@ -112,7 +113,7 @@ func (m *monitors) watchOnly(list []Entry, after time.Duration) {
 }
 
 func (m *monitors) watch(ctx context.Context, id string, after time.Duration) {
-	if after > 0 && pause(ctx, after) != nil {
+	if after > 0 && sleep.For(ctx, after) != nil {
 		return
 	}
 	if session.AwaitOwner(ctx, m.st, id, func(alive bool) {

@@ -4,12 +4,12 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"math"
 	"math/rand/v2"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // sweepInterval is the average time between two sweeps by all sessions together.
@@ -22,7 +22,7 @@ func sweep(ctx context.Context, st session.Store) {
 	known := 1 // number of sessions at the last sweep
 	for {
 		wait := time.Duration(float64(known) * (0.5 + rand.Float64()) * float64(sweepInterval))
-		if pause(ctx, wait) != nil {
+		if sleep.For(ctx, wait) != nil {
 			return
 		}
 		n := 0
@@ -102,13 +102,13 @@ func tidy(ctx context.Context, st session.Store, name string) error {
 	conf, val := root+"/conf", root+"/val"
 	unused := client.Missing(root + "/e") // a directory exists only while it contains files
 	_, err := st.Txn(ctx, client.Txn{
-		If: []client.Cond{unused, client.Missing(val), exists(conf)},
+		If: []client.Cond{unused, client.Missing(val), client.Exists(conf)},
 		Do: []client.Op{client.DelOp(conf)},
 	})
 	var mismatch *client.RevMismatchError
 	if errors.As(err, &mismatch) && mismatch.Path == val {
 		_, err = st.Txn(ctx, client.Txn{
-			If: []client.Cond{unused, exists(val), exists(conf)},
+			If: []client.Cond{unused, client.Exists(val), client.Exists(conf)},
 			Do: []client.Op{client.DelOp(val), client.DelOp(conf)},
 		})
 	}
@@ -117,6 +117,3 @@ func tidy(ctx context.Context, st session.Store, name string) error {
 	}
 	return err
 }
-
-// exists returns the condition that there is a file at path.
-func exists(path string) client.Cond { return client.Unchanged(path, math.MaxInt64) }

@@ -65,7 +65,7 @@ func (q *waiter) await(ctx context.Context, known string, wait time.Duration) (c
 	a, err := q.st.Await(ctx, client.Await{
 		Glob:   q.sp.root() + "/e/*",
 		Before: q.entry.Rev,
-		If:     []client.Cond{client.Unchanged(q.entry.Path, q.entry.Rev), exists(q.life.Path())},
+		If:     []client.Cond{client.Unchanged(q.entry.Path, q.entry.Rev), client.Exists(q.life.Path())},
 		Known:  known,
 		For:    wait,
 	})

@@ -3,6 +3,8 @@ package cli
 import (
 	"context"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Backoff computes the delay before the next attempt. The delay starts at First and
@@ -25,13 +27,4 @@ func (b *Backoff) Next(ran time.Duration, random float64) time.Duration {
 }
 
 // Pause waits for d. It returns false if ctx is done first.
-func Pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func Pause(ctx context.Context, d time.Duration) bool { return sleep.For(ctx, d) == nil }

@@ -27,7 +27,7 @@ func reloading[T any](log *slog.Logger, file string, read func() (T, error)) (fu
 		if err == nil {
 			last = value
 		} else {
-			log.Warn("can't read a file; keeping its previous contents", "file", file, "error", err)
+			log.Warn("can't read a file; keeping its previous contents", "file", file, "err", err)
 		}
 		return last
 	}, nil

@@ -1,0 +1,19 @@
+// Package sleep pauses a goroutine in a way that a context can interrupt.
+package sleep
+
+import (
+	"context"
+	"time"
+)
+
+// For waits for d. It returns the error of ctx if ctx is done first.
+func For(ctx context.Context, d time.Duration) error {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
