@@ -1,5 +1,5 @@
-// Package flags provides settings that programs read from memory and that can be
-// changed while the programs run.
+// Package flags provides settings that can be changed while programs run. The
+// programs read them from memory.
 //
 //	f, err := flags.Open(ctx, c, "web", flags.Config{Snapshot: "/var/cache/web/flags"})
 //	defer f.Close()

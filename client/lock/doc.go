@@ -1,6 +1,6 @@
-// Package lock provides distributed locks: a mutex, a read-write lock and a
-// semaphore. The locks are stored in doozer. Waiters acquire a lock in the order in
-// which they asked for it.
+// Package lock provides distributed locks. It has a mutex, a read-write lock and a
+// semaphore, all stored in doozer. Waiters acquire a lock in the order in which they
+// asked for it.
 //
 //	err := lock.Do(ctx, s, "db/migrate", func(ctx context.Context, lk *lock.Lock) error {
 //		_, err := lk.Set(ctx, "/db/version", []byte("7"))

@@ -1,5 +1,5 @@
-// Package transport carries Raft messages, forwarded commands, state hashes and
-// snapshots between the nodes of a cluster. It uses grpc on a separate port.
+// Package transport connects the nodes of a cluster. It carries Raft messages,
+// forwarded commands, state hashes and snapshots. It uses grpc on a separate port.
 //
 // # Types
 //

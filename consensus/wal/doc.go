@@ -1,5 +1,5 @@
-// Package wal stores the Raft log on disk: entries and HardState in segment files,
-// with one write and one fdatasync per batch.
+// Package wal stores the Raft log on disk. It keeps entries and HardState in segment
+// files, with one write and one fdatasync per batch.
 //
 // Log is the package's main type, and Open returns it. Its main methods are Append,
 // Compact, Reset, CheckFiles, Close and the methods of raft.Storage that read

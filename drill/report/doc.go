@@ -1,4 +1,5 @@
-// Package report formats the results of drills as text for a terminal and as JSON.
+// Package report formats the results of drills. It writes text for a terminal, or
+// JSON.
 //
 // Text and JSON write one format each. Save writes both to a directory. Judge
 // returns the verdict, which is the same in both formats.

@@ -1,5 +1,5 @@
-// Package backup reads and writes backup files. A file gets its final name only
-// when it is complete.
+// Package backup implements the format of backup files. A file gets its final name
+// only when it is complete.
 //
 // # Format
 //

@@ -1,5 +1,5 @@
-// Package keys implements the keys by which nodes and clients recognize each other.
-// It has their files, and makes TLS credentials from them.
+// Package keys implements the keys that authenticate both ends of a connection. It
+// has their files, and makes TLS credentials from them.
 //
 // # Files
 //

@@ -1,5 +1,5 @@
-// Package txnjson parses transactions in JSON, as accepted by "doozer txn --json"
-// and POST /v1/txn.
+// Package txnjson parses transactions in JSON. "doozer txn --json" and POST /v1/txn
+// accept this format.
 package txnjson
 
 import (

@@ -1,4 +1,4 @@
-// Package access implements the access rules, independent of connections and
+// Package access implements the access rules. It does not depend on connections or
 // requests.
 //
 // # Types

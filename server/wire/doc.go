@@ -1,5 +1,5 @@
-// Package wire converts requests and results between the store's types and the
-// messages of the client protocol.
+// Package wire implements the messages of the client protocol. It converts requests
+// to the store's types, and results to responses.
 //
 // # Types
 //

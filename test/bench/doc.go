@@ -1,5 +1,5 @@
-// Command bench runs the same measurements, called works, on doozer, etcd, NATS and
-// ZooKeeper, and compares the results.
+// Command bench compares the speed of doozer with other stores. It runs the same
+// measurements, called works, on doozer, etcd, NATS and ZooKeeper.
 //
 //	make bench-quick                                the main figures, in minutes
 //	make bench                                      all works, in hours

@@ -1,4 +1,4 @@
-// Package canary breaks doozer on purpose and checks that its tests notice.
+// Package canary checks that doozer's tests detect deliberate bugs.
 //
 // A test that has never failed proves nothing. docs/testing.md lists bugs that
 // similar systems have had. For each of them there is a mutation, which replaces a

@@ -1,3 +1,3 @@
-// Package output captures the output of programs and loggers. Tests can read the
+// Package output captures the output of programs or loggers. Tests can read the
 // output while the programs are still running.
 package output

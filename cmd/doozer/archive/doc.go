@@ -1,5 +1,6 @@
-// Package archive has the verbs that copy files through time or between clusters: dump
-// and load for text, revert for an earlier rev, archive for continuous archiving.
+// Package archive has the verbs that copy files through time or between clusters.
+// They are dump and load for text, revert for an earlier rev, and archive for
+// continuous archiving.
 //
 // dump --follow prints a stream of steps (steps.go), which load applies to a copy
 // (copy.go). Neither keeps state: after a restart, the stream begins with all files,

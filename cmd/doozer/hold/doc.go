@@ -1,5 +1,5 @@
-// Package hold has the verbs that run a command while they hold a lock, a
-// leadership or a slot: lock, elect and run. Its verb locks shows the holders.
+// Package hold has the verbs that run a command while they hold a lock, a leadership
+// or a slot. They are lock, elect and run. The verb locks shows the holders.
 //
 // holder.go has the code that these verbs share. Package runner runs the command,
 // and stops it before the lock can pass to another client. run_keep.go has the

@@ -1,5 +1,5 @@
-// Package services has the verbs for the packages that docs/services.md describes:
-// registry, once, queue, barrier, sequence and flag.
+// Package services has the verbs for the packages that docs/services.md describes.
+// They are registry, once, queue, barrier, sequence and flag.
 //
 // services.go has the code that they share. Package runner runs their commands.
 // once runs its command under a lock, and queue work while its job is reserved, so

@@ -1,5 +1,6 @@
-// Package tree implements operations on whole directories of a store, for the verbs
-// of packages files and archive: remove, copy, move, compare, load, revert and follow.
+// Package tree implements operations on whole directories of a store. The verbs of
+// packages files and archive use it to remove, copy, move, compare, load, revert and
+// mirror directories.
 //
 // A transaction holds at most 128 changes, so a large directory takes several. Each
 // transaction is atomic. For every file that it replaces or deletes, it has a
