@@ -17,7 +17,7 @@ import (
 //
 // Nodes that don't respond are included in the result, with the reason in Err.
 // Nodes of another cluster are also included, with their own ClusterID. If the
-// target names the cluster, such nodes instead have an Err that matches
+// target has a cluster id, such nodes instead have an Err that matches
 // ErrWrongCluster.
 //
 // If the leader doesn't respond directly but other nodes know it, Status asks these

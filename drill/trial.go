@@ -126,8 +126,8 @@ func (t *trial) warmUp(x *scene) bool {
 	return true
 }
 
-// injectFaults runs the drill's steps and holds the faults. Writes must continue
-// while a majority of nodes is connected.
+// injectFaults runs the drill's steps, and leaves the faults in place for Hold.
+// Writes must continue while a majority of nodes is connected.
 func (t *trial) injectFaults(x *scene) {
 	t.run.Harmed = t.meter.now()
 	for _, s := range t.drill.steps {
@@ -206,7 +206,7 @@ func (t *trial) judge(x *scene, observers []*observer, w *watchers) {
 		e.trees[n.Name], e.windows[n.Name] = stateOf(x.c, w.libOf(n), e.rev)
 	}
 	e.watched = w.finish(e.rev)
-	top := max(e.rev, newest(e.watched)) // a change after the status is not an error
+	top := max(e.rev, newest(e.watched)) // the cluster may have written since e.rev was read
 	x.await("the observers have received all committed changes", func() bool {
 		for _, o := range observers {
 			if slices.Contains(x.c.Nodes(), o.node) && o.markedRev() < top {

@@ -15,8 +15,9 @@ func (s *nodeSet) union(o *nodeSet) {
 // none is the index that means no node.
 const none = -1
 
-// pool is a set of nodes that keys are distributed to. It ranks them for each part
-// (hrw, slots) or position on the circle (md5). It is immutable.
+// pool is a set of nodes that keys are distributed to. With hrw and slots, it ranks
+// the nodes for each part. With md5, it ranks them for each position on the circle.
+// It is immutable.
 type pool struct {
 	// serving is the set of members.
 	serving nodeSet
@@ -29,8 +30,9 @@ type pool struct {
 	// zones contains, for each node, the nodes in its zone. It is nil unless copies
 	// are spread over zones.
 	zones []nodeSet
-	// owners contains, for each slot, the node that ranks first regardless of its
-	// hash, or none. It is nil unless the algorithm is slots.
+	// owners contains, for each slot, the node that the slot is assigned to, or
+	// none. That node always ranks first. owners is nil unless the algorithm is
+	// slots.
 	owners []int
 	// circle contains the points of an md5 ring. It is nil for other algorithms.
 	circle []point
@@ -77,8 +79,8 @@ func zonesOf(nodes []Node) []nodeSet {
 }
 
 // ranks contains a value for each node, by node index. If all weights are equal,
-// this is the draw, and the node with the largest draw is the best. Otherwise it is
-// the cost, and the node with the smallest cost/weight is the best.
+// the value is the result of draw, and the largest one wins. Otherwise the value is
+// a cost, and the smallest cost/weight wins.
 type ranks [MaxNodes]uint64
 
 // rank computes the ranks of the given members for a part.
@@ -132,8 +134,8 @@ func (p *pool) beats(part, i, j int, r *ranks) bool {
 type walk struct {
 	p     *pool
 	place int
-	// members are the nodes to rank: the whole pool, or a subset that is
-	// sufficient.
+	// members are the nodes to rank: the whole pool, or a subset that contains
+	// all owners that will be requested.
 	members []int
 	// taken contains the nodes that were returned. without contains these nodes and
 	// all nodes in the zones that were used in this round.

@@ -12,7 +12,8 @@ import (
 )
 
 // Twenty programs with four callers each get different numbers, even if replies are
-// lost. Each caller's numbers increase, and blocks save writes.
+// lost. Each caller's numbers increase, and reserving blocks of numbers needs fewer
+// writes.
 func TestNext(t *testing.T) {
 	const programs, callers, each = 20, 4, 250
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {

@@ -142,7 +142,7 @@ func minority(t *testing.T, target string, third *realNode) {
 	t.Helper()
 	const timeout = 2 * time.Second
 	who := `no majority: node \d \(` + regexp.QuoteMeta(third.addr) + `\) last heard from a leader [0-9.m]+s ago; `
-	const reads = `see 'doozer status', or read from one node with --local \(get, stat, ls, find, log, backup\)`
+	const reads = `see 'doozer status', or read from one node with --local \(get, stat, ls, find, log, rev, dump, backup\)`
 	for _, s := range []step{
 		{line: "set /a x", stderr: `doozer: set /a: ` + who + `nothing was changed; see 'doozer status'\n`},
 		{line: "get /a", stderr: `doozer: get /a: ` + who + reads + `\n`},

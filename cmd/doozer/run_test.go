@@ -293,9 +293,9 @@ func TestNoMajority(t *testing.T) {
 		who := "no majority: node 1 (" + n.Addr + ") last heard from a leader 5.2s ago; "
 		for line, want := range map[string]string{
 			"set /a x": "doozer: set /a: " + who + "nothing was changed; see 'doozer status'\n",
-			"get /a":   "doozer: get /a: " + who + "see 'doozer status', or read from one node with --local (get, stat, ls, find, log, backup)\n",
-			"nop":      "doozer: nop: " + who + "see 'doozer status', or read from one node with --local (get, stat, ls, find, log, backup)\n",
-			"log /a":   "doozer: log /a: " + who + "see 'doozer status', or read from one node with --local (get, stat, ls, find, log, backup)\n",
+			"get /a":   "doozer: get /a: " + who + "see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)\n",
+			"nop":      "doozer: nop: " + who + "see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)\n",
+			"log /a":   "doozer: log /a: " + who + "see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)\n",
 		} {
 			begun := time.Now()
 			inv := doozer(t, n, "", strings.Fields(line+" --timeout 2s")...)

@@ -116,8 +116,7 @@ func (e *Export) Measure(look func(k, v []byte)) (int64, error) {
 	}
 }
 
-// Read implements io.Reader. Other errors than io.EOF are *CorruptError and
-// ErrClosed.
+// Read implements io.Reader. Its errors are io.EOF, *CorruptError and ErrClosed.
 func (e *Export) Read(p []byte) (int, error) {
 	if err := e.fill(); err != nil {
 		return 0, err

@@ -10,8 +10,7 @@ import (
 	"github.com/doozer-store/doozer/drill"
 )
 
-// maxLines limits the printed lines of a failed check. The other formats have all
-// lines.
+// maxLines limits the printed lines of a failed check. The JSON report has all lines.
 const maxLines = 12
 
 // Text writes r for a terminal: the verdict, a row for each drill, the failed

@@ -40,7 +40,8 @@ func wake(all ...chan struct{}) {
 	}
 }
 
-// registrar publishes this node in /ctl, and on the leader also the cluster.
+// registrar writes this node's files in /ctl. On the leader, it also writes the
+// cluster's files.
 type registrar struct {
 	*member
 	cfg   *Config
@@ -116,8 +117,8 @@ func (r *registrar) register(ctx context.Context) error {
 	return r.submit(ctx, "node "+r.id.Name, func(st *store.Store) *store.Command { return ctl.RaiseNew(st, len(r.id.Voters()), newestLevel) })
 }
 
-// configure proposes an id for a new cluster, and the settings of this node's flags
-// and of the files in /ctl/cluster if they differ from the cluster's.
+// configure proposes the store's settings if they have changed. They come from this
+// node's flags and from the files in /ctl/cluster. A new cluster also gets its id.
 func (r *registrar) configure(ctx context.Context) error {
 	now := r.settings()
 	want := now

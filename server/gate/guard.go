@@ -14,13 +14,13 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// entry is the set of callers that may call a method. Which files a response may
-// contain is checked later, by the code that reads the state.
+// entry is the set of callers that may call a method. The code that reads the state
+// checks the rights to individual files later.
 type entry uint8
 
 const (
 	closed         entry = iota // nobody: the method is missing in entries
-	known                       // callers with an access rule, and founders
+	known                       // callers with an access rule, and the admins that the node's configuration names
 	connect                     // like known, but exempt from the rate limit, because clients connect with it
 	admins                      // admins; in a cluster without keys, all callers
 	joiners                     // admins, and nodes that are not members

@@ -319,15 +319,15 @@ func (n *node) checkHeld() {
 // Bounds that follow from the limits. For each batch that a node receives, a
 // message is queued until the batch is stored. Followers receive up to
 // InflightMessages batches at once. An entry that counts towards raft's limit
-// contains at least one command, and so entryLeast bytes.
+// contains at least one command, so it has at least entryLeast bytes.
 const (
 	entryLeast = 16
 	maxEntries = 64
 	maxQueue   = 4096
 )
 
-// hasResponses and send act as the goroutine that sends responses on Do streams,
-// hasWatchMessages and deliver as the goroutine that sends watch messages.
+// hasResponses and send act as the goroutine that sends responses on Do streams.
+// hasWatchMessages and deliver act as the goroutine that sends watch messages.
 func (n *node) hasResponses() bool {
 	for _, s := range n.sessions {
 		if s.do.Waiting() {

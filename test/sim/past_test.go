@@ -134,10 +134,9 @@ func (p *historyTwin) forgottenBy(e *store.Event, rev int64) bool {
 	return at != 0 && at <= rev
 }
 
-// mayShow reports whether a node may return, for the file at path as of rev, a
-// version for which the function is returns true. The node was at some rev from lo
-// to hi. It must return the newest version up to rev that it had not dropped by
-// then.
+// mayShow reports whether a read of path at rev may return a version that satisfies
+// the predicate. The node was at some rev from lo to hi. It must return the newest
+// version up to rev that it had not dropped by then.
 func (p *historyTwin) mayShow(path string, rev, lo, hi int64, is func(*store.Event) bool) bool {
 	vs := p.t.files[path]
 	for i := len(vs) - 1; i >= 0; i-- {

@@ -161,7 +161,7 @@ func (c *Env) remedy(err error) string {
 	case errors.Is(err, client.ErrNoQuorum) && c.Writes:
 		return "; nothing was changed; see 'doozer status'"
 	case errors.Is(err, client.ErrNoQuorum):
-		return "; see 'doozer status', or read from one node with --local (get, stat, ls, find, log, backup)"
+		return "; see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)"
 	case errors.Is(err, client.ErrOverloaded):
 		return "; nothing was done; try again later"
 	case errors.Is(err, client.ErrIsDir):

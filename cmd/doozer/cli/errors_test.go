@@ -29,7 +29,7 @@ func TestDescribe(t *testing.T) {
 		{Usagef("no"), "no", StatusUsage},
 		{errNoVerb, "", StatusUsage},
 		{op(&client.TooLateError{Oldest: 9}), "rev is older than the history: the oldest is 9; 'doozer log' shows the history that is kept", StatusError},
-		{op(client.ErrNoQuorum), "no majority; see 'doozer status', or read from one node with --local (get, stat, ls, find, log, backup)", StatusError},
+		{op(client.ErrNoQuorum), "no majority; see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)", StatusError},
 		{op(client.ErrOverloaded), "overloaded; nothing was done; try again later", StatusError},
 		{op(client.ErrIsDir), "is a directory; doozer ls lists it", StatusError},
 		{op(client.ErrBadPath), "bad path", StatusError},

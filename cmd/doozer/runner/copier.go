@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// copier copies a command's output to the output of the guard, and keeps its end.
+// copier copies a command's output to the output of the guard, and keeps the last
+// bytes.
 type copier struct {
 	limit  int
 	theirs []*os.File // the command's ends of the pipes

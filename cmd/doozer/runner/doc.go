@@ -16,5 +16,5 @@
 // One goroutine reads the reports of the guard. It stops when the guard exits, and
 // Guard.Close waits for that. In the guard process, the goroutine of watchdog.run
 // owns all state. One goroutine reads orders for it, another starts the command and
-// waits for it, and two copy the command's output if doozer asked for its end.
+// waits for it, and two copy the command's output if doozer needs its last lines.
 package runner
