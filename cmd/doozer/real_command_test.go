@@ -225,6 +225,8 @@ func TestRealGrace(t *testing.T) {
 	}{
 		{[]string{"lock", "a"}, 128 + int(syscall.SIGKILL)}, {[]string{"elect", "b"}, 128 + int(syscall.SIGKILL)},
 		{[]string{"run", "--count", "1", "c"}, 0}, {[]string{"once", "--every", "1h", "d"}, 0},
+		{[]string{"registry", "join", "e", "h:1"}, 128 + int(syscall.SIGKILL)},
+		{[]string{"render", os.DevNull, filepath.Join(t.TempDir(), "f")}, 0},
 	} {
 		t.Run(verb.args[0], func(t *testing.T) {
 			t.Parallel()
@@ -233,7 +235,7 @@ func TestRealGrace(t *testing.T) {
 			if verb.args[0] == "run" {
 				log += "-1" // the number of its slot
 			}
-			h := startHolder(t, c.target(), file, "deaf", append(verb.args, "--grace", "10ms")...)
+			h := startHolder(t, c.target(), file, "deaf", append(verb.args, "--grace", "1s")...)
 			awaitLog(t, log, "begin", 1, h)
 			h.signal(syscall.SIGTERM)
 			if status := h.status(t); status != verb.status {

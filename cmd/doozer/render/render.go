@@ -33,6 +33,7 @@ type command struct {
 	argv        []string      // the command and its arguments; empty if there is none
 	check       string        // shell command that accepts or rejects the new text; may be empty
 	commandTime time.Duration // limit for the command and the check
+	grace       time.Duration // time between SIGTERM and SIGKILL for both
 	collect     time.Duration // pause after a change
 	// pending is set if the text has changed since the command last succeeded.
 	pending bool
@@ -81,13 +82,14 @@ FILE keeps its owner, group and mode. A new file gets the mode that the umask al
 	cmd.Flags().BoolVar(&once, "once", false, "write FILE once, and exit")
 	cmd.Flags().StringVar(&c.check, "check", "", "replace FILE only if this shell `command` succeeds; {} is the path of the new text")
 	cmd.Flags().DurationVar(&c.commandTime, "command-timeout", defaultCommandTime, "stop COMMAND and the check after this time")
+	cmd.Flags().DurationVar(&c.grace, "grace", cli.ChildGrace, "time between SIGTERM and SIGKILL when COMMAND or the check is stopped")
 	cmd.Flags().DurationVar(&c.collect, "collect", 0, "after a change, wait this long for further changes")
 }
 
 func (c *command) run(ctx context.Context, args []string, once bool) error {
 	c.Subject, c.file, c.argv = args[0], args[1], args[2:]
-	if c.commandTime <= 0 || c.collect < 0 {
-		return cli.Usagef("--command-timeout must be more than 0, and --collect not less than 0")
+	if c.commandTime <= 0 || c.collect < 0 || c.grace < 0 {
+		return cli.Usagef("--command-timeout must be more than 0, and --collect and --grace not less than 0")
 	}
 	if err := checkTarget(c.file); err != nil {
 		return err
@@ -194,7 +196,7 @@ func (c *command) exec(ctx context.Context, cmd runner.Command) error {
 		c.Warn(fmt.Sprintf("%s is still running after %v; later changes wait until it exits", cmd.Args[0], slowCommand))
 	})
 	defer slow.Stop()
-	cmd.Grace = cli.ChildGrace
+	cmd.Grace = c.grace
 	err := runner.Run(limited, c.Env, nil, false, cmd)
 	if err != nil && limited.Err() != nil && ctx.Err() == nil {
 		return fmt.Errorf("stopped after %v, the limit of --command-timeout", c.commandTime)

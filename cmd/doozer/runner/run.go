@@ -25,7 +25,6 @@ type Command struct {
 	Input    []byte
 	HasInput bool
 	// Grace is the time between SIGTERM and SIGKILL when doozer stops the command.
-	// Zero means cli.ChildGrace.
 	Grace time.Duration
 	// Clean kills the processes that the command leaves behind when it exits. They
 	// are always killed if the command had to be stopped.
@@ -138,8 +137,5 @@ func (g *Guard) launch(j Job) *launch {
 	l.Env = append(slices.Clone(g.environ), j.Env...)
 	l.Term, l.Kill = margins(j.TTL)
 	l.Foreground = !j.HasInput && foreground(g.cmd.Stdin)
-	if l.Grace == 0 {
-		l.Grace = cli.ChildGrace
-	}
 	return l
 }

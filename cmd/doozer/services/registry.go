@@ -3,6 +3,7 @@ package services
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/registry"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/runner"
 )
 
 // instanceJSON is an instance of a service in JSON output.
@@ -51,7 +53,7 @@ client/registry/grpcresolver).`,
 
 func (c *command) addJoin(root *cobra.Command) {
 	var meta map[string]string
-	var ttl time.Duration
+	var ttl, grace time.Duration
 	cmd := c.Add(root, cli.Verb{
 		Use:   "join NAME ADDR -- COMMAND [ARG]...",
 		Short: "Run a command as an instance of a service",
@@ -61,7 +63,7 @@ store that is not running yet. If the store fails later, the command continues. 
 may see the instance shortly before the command listens.
 
 On SIGTERM or Ctrl-C, join first removes the instance, then sends SIGTERM to the
-command, and SIGKILL 5 s later. If doozer is killed, the command gets SIGTERM too.`,
+command, and SIGKILL after --grace. If doozer is killed, the command gets SIGTERM too.`,
 		Examples: []string{
 			"doozer registry join web 10.0.0.7:8080 -- ./server --port 8080",
 			"doozer registry join web \"$(hostname):8080\" --meta zone=a -- ./server --port 8080",
@@ -70,6 +72,9 @@ command, and SIGKILL 5 s later. If doozer is killed, the command gets SIGTERM to
 		Exit: "  0   the command succeeded; otherwise its own exit status, or one of these:\n  2   any other error\n  64  usage\n  126, 127  the command can't be executed, or was not found",
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
+			if grace < 0 {
+				return cli.Usagef("--grace must not be negative")
+			}
 			path, err := cli.FindProgram(args[2])
 			if err != nil {
 				return err
@@ -87,14 +92,18 @@ command, and SIGKILL 5 s later. If doozer is killed, the command gets SIGTERM to
 				running, end := context.WithCancel(context.WithoutCancel(ctx))
 				defer end()
 				defer context.AfterFunc(ctx, func() { leave(); end() })()
-				err = c.child(running, path, args[2:], c.Stdin)
+				err = runner.Run(running, c.Env, c.Stdin, true, runner.Command{Path: path, Args: args[2:], Grace: grace})
 				leave()
+				if err != nil {
+					err = fmt.Errorf("%s: %w", args[2], err)
+				}
 				return statusOf(err)
 			})
 		},
 	})
 	cmd.Flags().StringToStringVar(&meta, "meta", nil, "additional information for clients, such as `zone=a`; can be repeated")
 	cmd.Flags().Lookup("meta").DefValue = "" // hides the default in the help
+	cmd.Flags().DurationVar(&grace, "grace", cli.ChildGrace, "time between SIGTERM and SIGKILL when join is stopped")
 	ttlFlag(cmd, &ttl)
 }
 

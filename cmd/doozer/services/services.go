@@ -3,8 +3,6 @@ package services
 import (
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -81,16 +79,6 @@ func withCommand(names ...string) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, given []string) error {
 		return cli.ArgsAndCommand(cmd, given, false, names...)
 	}
-}
-
-// child runs a command with the streams and the environment of this process. When
-// ctx is done, the command gets SIGTERM and, cli.ChildGrace later, SIGKILL.
-func (c *command) child(ctx context.Context, path string, argv []string, stdin io.Reader, env ...string) error {
-	err := runner.Run(ctx, c.Env, stdin, true, runner.Command{Path: path, Args: argv, Env: env, Grace: cli.ChildGrace})
-	if err != nil {
-		return fmt.Errorf("%s: %w", argv[0], err)
-	}
-	return nil
 }
 
 // statusOf returns an error with the exit status of the command that failed with
