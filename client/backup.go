@@ -49,6 +49,8 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...ReadOption) er
 		err = ErrClosed
 	case ctx.Err() != nil:
 		err = ctx.Err()
+	case errors.Is(err, ErrDenied):
+		return &OpError{Op: "backup", Path: "/**", Err: err}
 	}
 	return &OpError{Op: "backup", Err: err}
 }

@@ -18,13 +18,13 @@ import (
 	"github.com/doozer-store/doozer/test/loopback"
 )
 
-// startKeyed starts three nodes with keys in dir. It returns the cluster and the
-// admin's key.
-func startKeyed(t *testing.T, dir string) (*realCluster, string) {
+// startKeyed starts the named nodes with keys in dir. It returns the cluster and
+// the admin's key.
+func startKeyed(t *testing.T, dir string, names ...string) (*realCluster, string) {
 	t.Helper()
 	bin := buildServer(t)
 	var members []keys.Member
-	for _, name := range []string{"a", "b", "c"} {
+	for _, name := range names {
 		m := keys.Member{Name: name, Client: loopback.Addr(t), Peer: loopback.Addr(t)}
 		m.Host, _, _ = net.SplitHostPort(m.Client)
 		members = append(members, m)
@@ -55,7 +55,7 @@ func startKeyed(t *testing.T, dir string) (*realCluster, string) {
 func TestRealAccess(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, admin := startKeyed(t, dir)
+	c, admin := startKeyed(t, dir, "a", "b", "c")
 	web, ops := filepath.Join(dir, "web.key"), filepath.Join(dir, "ops.key")
 	as := map[string]string{"admin": admin, "web": web, "ops": ops, "plain": c.target()}
 	const denied = `denied: web may not `

@@ -42,6 +42,7 @@ func root(c *cli.Env) *cobra.Command {
 			}
 		}
 	}
+	describeRights(root)
 	root.SetHelpCommandGroupID(groups[len(groups)-1].id)
 	return root
 }

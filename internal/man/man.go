@@ -25,6 +25,9 @@ func Write(root *cobra.Command, dir, version string, date time.Time) error {
 // prepare converts the texts to Markdown, which the generator expects.
 func prepare(cmd *cobra.Command) {
 	cmd.Long = markdown(cmd.Long)
+	if rights := cmd.Annotations["rights"]; rights != "" {
+		cmd.Long += "\n\nAccess rights, as flags of 'doozer access add':\n\n" + indent(rights)
+	}
 	if exit := cmd.Annotations["exit"]; exit != "" {
 		cmd.Long += "\n\nExit status:\n\n" + indent(exit)
 	}

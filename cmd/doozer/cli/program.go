@@ -14,7 +14,7 @@ const rootExit = `  0   done
   64  usage`
 
 // helpTemplate and usageTemplate are shorter versions of cobra's templates, with
-// the exit statuses at the end.
+// the access rights and the exit statuses at the end.
 const helpTemplate = `{{with (or .Long .Short)}}{{. | trimTrailingWhitespaces}}
 
 {{end}}{{.UsageString}}`
@@ -41,7 +41,10 @@ Flags:
 {{.LocalFlags.FlagUsages | trimTrailingWhitespaces}}{{end}}{{if .HasAvailableInheritedFlags}}
 
 Global flags:
-{{.InheritedFlags.FlagUsages | trimTrailingWhitespaces}}{{end}}{{with .Annotations.exit}}
+{{.InheritedFlags.FlagUsages | trimTrailingWhitespaces}}{{end}}{{with .Annotations.rights}}
+
+Access rights, as flags of 'doozer access add':
+{{.}}{{end}}{{with .Annotations.exit}}
 
 Exit status:
 {{.}}{{end}}{{if .HasAvailableSubCommands}}
