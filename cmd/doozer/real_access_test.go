@@ -18,11 +18,14 @@ import (
 	"github.com/doozer-store/doozer/test/loopback"
 )
 
-// startKeyed starts the named nodes with keys in dir. It returns the cluster and
-// the admin's key.
+// startKeyed starts the named nodes, or a, b and c, with keys in dir. It returns the
+// cluster and the admin's key.
 func startKeyed(t *testing.T, dir string, names ...string) (*realCluster, string) {
 	t.Helper()
 	bin := buildServer(t)
+	if len(names) == 0 {
+		names = []string{"a", "b", "c"}
+	}
 	var members []keys.Member
 	for _, name := range names {
 		m := keys.Member{Name: name, Client: loopback.Addr(t), Peer: loopback.Addr(t)}
@@ -55,7 +58,7 @@ func startKeyed(t *testing.T, dir string, names ...string) (*realCluster, string
 func TestRealAccess(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, admin := startKeyed(t, dir, "a", "b", "c")
+	c, admin := startKeyed(t, dir)
 	web, ops := filepath.Join(dir, "web.key"), filepath.Join(dir, "ops.key")
 	as := map[string]string{"admin": admin, "web": web, "ops": ops, "plain": c.target()}
 	const denied = `denied: web may not `

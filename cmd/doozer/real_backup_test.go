@@ -186,7 +186,7 @@ func TestRealBackupFails(t *testing.T) {
 func TestRealBackupWithKeys(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, admin := startKeyed(t, dir, "a", "b", "c")
+	c, admin := startKeyed(t, dir)
 	file, restored := filepath.Join(dir, "b"), filepath.Join(dir, "restored")
 	step{line: "set /a x", stdout: `\d+\n`}.check(t, admin)
 	some := filepath.Join(dir, "some.key")

@@ -15,7 +15,7 @@ import (
 func TestRealSharing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, admin := startKeyed(t, dir, "a", "b", "c")
+	c, admin := startKeyed(t, dir)
 	as := map[string]string{"admin": admin}
 	run := func(rows []sharingRow) {
 		t.Helper()
