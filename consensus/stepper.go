@@ -13,7 +13,7 @@ import (
 // other methods, such as Propose, ReadIndex and Receive, work as usual. Any step
 // may make the node fail: see Node.Done. ChangeMembers, CheckpointNow,
 // TransferLeadership and Node.Stop wait for goroutines and can't be used: see
-// Change, AskCheckpoint, Transfer and Stop.
+// Change, Transfer and Stop.
 type Stepper struct {
 	*Node
 	writer  writer
@@ -139,10 +139,6 @@ func (s *Stepper) Checkpoint() {
 func (s *Stepper) Change(c Change) (index uint64, err error) {
 	return s.proposeChange(func(core *core) (uint64, error) { return core.change(c) })
 }
-
-// AskCheckpoint requests a checkpoint of the state applied so far, unless one is in
-// progress.
-func (s *Stepper) AskCheckpoint() { s.applies.put(applyJob{checkpoint: s.Applied()}) }
 
 // Transfer asks raft to transfer leadership. It returns the id of the next leader,
 // or 0 if no node can take over.
