@@ -37,8 +37,8 @@
 //
 // In a cluster with keys, programs need these flags of 'doozer access add':
 //
-//	--write '/service/NAME/*' --session     Join
-//	--read '/service/NAME/*'                Watch
+//	--write '/service/NAME/*' --session              Join
+//	--read '/service/NAME/*' --read '/session/*'     Watch
 //
 // With only the right to read, Watch leaves dead instances to the other instances.
 //
