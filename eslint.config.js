@@ -20,4 +20,8 @@ export default defineConfig([
     files: ['clients/js/test/**', 'test/**'],
     languageOptions: { globals: globals.node },
   },
+  {
+    files: ['clients/js/test/browser.js'],
+    languageOptions: { globals: globals.browser },
+  },
 ])

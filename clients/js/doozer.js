@@ -15,6 +15,9 @@ const DISCOVERY_INTERVAL = 30_000
 const MAX_TIMER = 2 ** 31 - 1 // setTimeout fires at once beyond this
 const MAX_MARKS = 16 // unconfirmed requests of a session that fit into a URL
 
+// Codes of Node.js for a handshake with a port that has no TLS.
+const NOT_TLS = ['EPROTO', 'ERR_SSL_WRONG_VERSION_NUMBER', 'ERR_SSL_PACKET_LENGTH_TOO_LONG']
+
 // Bundlers and browsers don't see modules that are loaded in this way.
 const nodejs = typeof globalThis.process?.getBuiltinModule === 'function' ? globalThis.process : undefined
 
@@ -24,7 +27,10 @@ const nodejs = typeof globalThis.process?.getBuiltinModule === 'function' ? glob
 export class DoozerError extends Error {
   name = 'DoozerError'
 
-  /** @param {string} message @param {api.ErrorDetails} [details] */
+  /**
+   * @param {string} message
+   * @param {api.ErrorDetails} [details]
+   */
   constructor(message, { code = '', path = '', rev = 0, cause } = {}) {
     super(message, cause === undefined ? {} : { cause })
     this.code = code
@@ -63,7 +69,10 @@ export class BusyError extends DoozerError {
 
 /** A failed attempt that another node may serve. It never reaches the caller. */
 class RetryableError extends Error {
-  /** @param {string} message @param {{ rejected?: boolean, timedOut?: boolean, delay?: number, cause?: unknown }} details */
+  /**
+   * @param {string} message
+   * @param {{ rejected?: boolean, timedOut?: boolean, delay?: number, cause?: unknown }} details
+   */
   constructor(message, { rejected = false, timedOut = false, delay, cause }) {
     super(message, cause === undefined ? {} : { cause })
     /** Whether the attempt certainly changed nothing. */
@@ -83,7 +92,11 @@ function errorFromProblem({ status, code, detail, path, rev, retry_ms: delay }) 
   return new RetryableError(detail, { rejected: status === 429 || status === 503, delay, cause: error })
 }
 
-/** @param {number} status @param {Uint8Array} body @param {string} url */
+/**
+ * @param {number} status
+ * @param {Uint8Array} body
+ * @param {string} url
+ */
 function errorFromResponse(status, body, url) {
   const text = new TextDecoder().decode(body)
   try {
@@ -98,7 +111,10 @@ function errorFromResponse(status, body, url) {
   return new DoozerError(`${url}: ${message}: check that this is the web port of a node`)
 }
 
-/** @param {unknown} error @param {string} code */
+/**
+ * @param {unknown} error
+ * @param {string} code
+ */
 const hasCode = (error, code) => error instanceof DoozerError && error.code === code
 
 // Time and cancellation
@@ -143,7 +159,8 @@ function throwIfAborted(signals) {
 /**
  * Calls a listener when a signal aborts, until the returned function is called. `AbortSignal.any` would do, but it
  * leaks memory in Node.js 20 if a signal lives long.
- * @param {Signals} signals @param {(reason: unknown) => void} listener
+ * @param {Signals} signals
+ * @param {(reason: unknown) => void} listener
  */
 function onAbort(signals, listener) {
   const check = () => {
@@ -157,7 +174,10 @@ function onAbort(signals, listener) {
 
 /**
  * Waits for a promise until a signal aborts or the timeout passes. The work behind the promise continues.
- * @template T @param {Promise<T>} promise @param {Signals} signals @returns {Promise<T>}
+ * @template T
+ * @param {Promise<T>} promise
+ * @param {Signals} signals
+ * @returns {Promise<T>}
  */
 function waitFor(promise, signals, timeout = Infinity) {
   let cleanUp = noop
@@ -165,12 +185,18 @@ function waitFor(promise, signals, timeout = Infinity) {
     const expire = () => reject(new UnavailableError(`no node responded within ${timeout} ms`))
     const timer = timeout <= MAX_TIMER ? setTimeout(expire, timeout) : undefined
     const stopListening = onAbort(signals, reject)
-    cleanUp = () => (clearTimeout(timer), stopListening())
+    cleanUp = () => {
+      clearTimeout(timer)
+      stopListening()
+    }
     promise.then(resolve, reject)
   }).finally(() => cleanUp())
 }
 
-/** @param {number} duration @param {Signals} signals */
+/**
+ * @param {number} duration
+ * @param {Signals} signals
+ */
 async function sleep(duration, signals, { ref = true } = {}) {
   /** @type {NodeJS.Timeout | undefined} */
   let timer
@@ -179,7 +205,10 @@ async function sleep(duration, signals, { ref = true } = {}) {
   await waitFor(elapsed, signals).finally(() => clearTimeout(timer))
 }
 
-/** Returns a random delay that grows with the number of failures. @param {number} failures */
+/**
+ * Returns a random delay that grows with the number of failures.
+ * @param {number} failures
+ */
 const backoff = (failures) => Math.min(20 * 1.3 ** failures, 500) * (0.5 + Math.random())
 
 /** Runs tasks one at a time, in order. */
@@ -191,7 +220,10 @@ class Queue {
 
   /**
    * The task gets a deadline. Its time in the queue counts, unless the tasks before it make progress.
-   * @template T @param {(deadline: Deadline) => Promise<T>} task @param {Signals} [signals] @returns {Promise<T>}
+   * @template T
+   * @param {(deadline: Deadline) => Promise<T>} task
+   * @param {Signals} [signals]
+   * @returns {Promise<T>}
    */
   async run(task, signals = [], timeout = Infinity) {
     const deadline = new Deadline(timeout)
@@ -222,7 +254,11 @@ const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 /** @implements {api.StoredFile} */
 class StoredFile {
-  /** @param {string} path @param {number} rev @param {Uint8Array} value */
+  /**
+   * @param {string} path
+   * @param {number} rev
+   * @param {Uint8Array} value
+   */
   constructor(path, rev, value) {
     this.path = path
     this.rev = rev
@@ -252,11 +288,18 @@ class StoredFile {
   }
 }
 
-/** @param {StoredFile | undefined} a @param {StoredFile | undefined} b */
+/**
+ * @param {StoredFile | undefined} a
+ * @param {StoredFile | undefined} b
+ */
 const sameFile = (a, b) =>
   a && b && a.rev === b.rev && a.value.length === b.value.length && a.value.every((byte, i) => byte === b.value[i])
 
-/** Returns a copy of the bytes to store. @param {unknown} value @returns {Uint8Array<ArrayBuffer>} */
+/**
+ * Returns a copy of the bytes to store.
+ * @param {unknown} value
+ * @returns {Uint8Array<ArrayBuffer>}
+ */
 function toBytes(value) {
   if (value instanceof StoredFile) return toBytes(value.value)
   if (value instanceof ArrayBuffer) return new Uint8Array(value.slice(0))
@@ -278,13 +321,21 @@ function toBase64(bytes) {
   return btoa(binary)
 }
 
-/** @param {unknown} value @param {string} name @returns {string} */
+/**
+ * @param {unknown} value
+ * @param {string} name
+ * @returns {string}
+ */
 function checkString(value, name) {
   if (typeof value !== 'string') throw new TypeError(`${name} must be a string, not ${typeof value}`)
   return value
 }
 
-/** @param {unknown} value @param {string} name @returns {number} */
+/**
+ * @param {unknown} value
+ * @param {string} name
+ * @returns {number}
+ */
 function checkInteger(value, name, min = 0, max = Number.MAX_SAFE_INTEGER) {
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
   const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`
@@ -293,7 +344,10 @@ function checkInteger(value, name, min = 0, max = Number.MAX_SAFE_INTEGER) {
 
 /**
  * Rejects unknown options, because a misspelled condition would make a write unconditional.
- * @template {object} T @param {T} options @param {(keyof T & string)[]} known @returns {T}
+ * @template {object} T
+ * @param {T} options
+ * @param {(keyof T & string)[]} known
+ * @returns {T}
  */
 function checkOptions(options, known) {
   const expected = `an object with ${known.join(', ')}`
@@ -303,10 +357,17 @@ function checkOptions(options, known) {
   return options
 }
 
-/** Like `Object.entries`, which would silently find nothing in a Map. @template T @param {Record<string, T>} record */
+/**
+ * Like `Object.entries`, which would silently find nothing in a Map.
+ * @template T
+ * @param {Record<string, T>} record
+ */
 const entriesOf = (record) => (record instanceof Map ? [...record] : Object.entries(record))
 
-/** Encodes a path or name for a URL, which would resolve the names "." and "..". @param {string} path */
+/**
+ * Encodes a path or name for a URL, which would resolve the names "." and "..".
+ * @param {string} path
+ */
 function encodePath(path) {
   const names = path.split('/')
   if (names.includes('.') || names.includes('..') || /\p{Surrogate}/u.test(path)) {
@@ -322,7 +383,10 @@ function fileRoute(path) {
   throw new DoozerError(`${JSON.stringify(path)}: bad path: it must begin with a slash`, { code: 'BAD_PATH', path })
 }
 
-/** @param {'locks' | 'services'} kind @param {string} name */
+/**
+ * @param {'locks' | 'services'} kind
+ * @param {string} name
+ */
 const nameRoute = (kind, name) => `/v1/${kind}/${encodePath(checkString(name, 'name'))}`
 
 /**
@@ -339,7 +403,11 @@ function requiredRev(options) {
 
 /** @typedef {{ url: string, mayBePlain?: boolean }} Endpoint */
 
-/** Returns the addresses and the key file that a URI names. @param {unknown} uri @returns {[string[], string?]} */
+/**
+ * Returns the addresses and the key file that a URI names.
+ * @param {unknown} uri
+ * @returns {[string[], string?]}
+ */
 function splitUri(uri) {
   if (Array.isArray(uri)) return [uri.map(String)]
   const text = uri instanceof URL ? uri.href : checkString(uri, 'uri')
@@ -368,7 +436,11 @@ function defaultUri() {
   return nodejs.env.DOOZER_URI || (isFile(key) ? key : '127.0.0.1')
 }
 
-/** @param {string} address @param {boolean} secure whether an address without a scheme uses TLS @returns {Endpoint} */
+/**
+ * @param {string} address
+ * @param {boolean} secure whether an address without a scheme uses TLS
+ * @returns {Endpoint}
+ */
 function parseAddress(address, secure) {
   const bare = !address.includes('://')
   // DOOZER_URI is shared with the command line, so it may have the default port of gRPC.
@@ -392,7 +464,10 @@ function readPem(path) {
   return text.replace(/^\ufeff/, '')
 }
 
-/** Reads the TLS options for a key and a certificate. @param {{ key?: string, ca?: string }} paths */
+/**
+ * Reads the TLS options for a key and a certificate.
+ * @param {{ key?: string, ca?: string }} paths
+ */
 function readCredentials({ key, ca }) {
   if (!key) return ca ? { ca: readPem(ca) } : {}
   const isDirectory = !key.includes('-----BEGIN') && nodejs?.getBuiltinModule('node:fs').statSync(key).isDirectory()
@@ -400,7 +475,10 @@ function readCredentials({ key, ca }) {
   return { ca: ca ? readPem(ca) : part('ca.crt'), cert: part('tls.crt'), key: part('tls.key') }
 }
 
-/** Returns the addresses of the web ports that a key file lists. @param {string} key */
+/**
+ * Returns the addresses of the web ports that a key file lists.
+ * @param {string} key
+ */
 function addressesIn(key) {
   const header = isFile(key) ? readPem(key).split('-----BEGIN')[0] : ''
   const setting = (/** @type {string} */ name) => header.match(new RegExp(`^${name}\\s+(\\S+)`, 'm'))?.[1].split(',')
@@ -418,16 +496,26 @@ function addressesIn(key) {
  *   sends one request, and reports failures of the network as a RetryableError
  */
 
-/** @param {NonNullable<api.ClientOptions['fetch']>} fetch @returns {Adapter} */
+/**
+ * @param {NonNullable<api.ClientOptions['fetch']>} fetch
+ * @returns {Adapter}
+ */
 function fetchAdapter(fetch) {
-  /** @param {unknown} cause @returns {never} */
+  /**
+   * @param {unknown} cause
+   * @returns {never}
+   */
   const fail = (cause) => {
     throw cause instanceof TypeError ? new RetryableError(cause.message, { cause }) : cause
   }
   /** @param {Response} response */
   async function* chunksOf({ body }) {
     const reader = body?.getReader() // Safari can't iterate over a stream
-    for (let next; (next = await reader?.read().catch(fail)) && !next.done;) yield next.value
+    while (reader) {
+      const { done, value } = await reader.read().catch(fail)
+      if (done) return
+      yield value
+    }
   }
   return {
     async send(url, init) {
@@ -440,7 +528,11 @@ function fetchAdapter(fetch) {
   }
 }
 
-/** `fetch` accepts no certificates. @param {NodeJS.Process} nodejs @param {{ key?: string, ca?: string }} paths */
+/**
+ * `fetch` accepts no certificates.
+ * @param {NodeJS.Process} nodejs
+ * @param {{ key?: string, ca?: string }} paths
+ */
 function tlsAgent(nodejs, paths) {
   const https = nodejs.getBuiltinModule('node:https')
   const tls = nodejs.getBuiltinModule('node:tls')
@@ -465,7 +557,11 @@ function tlsAgent(nodejs, paths) {
   return agent
 }
 
-/** @param {NodeJS.Process} nodejs @param {{ key?: string, ca?: string }} paths @returns {Adapter} */
+/**
+ * @param {NodeJS.Process} nodejs
+ * @param {{ key?: string, ca?: string }} paths
+ * @returns {Adapter}
+ */
 function nodeAdapter(nodejs, paths) {
   const http = nodejs.getBuiltinModule('node:http')
   const plain = new http.Agent({ keepAlive: true })
@@ -496,10 +592,8 @@ function nodeAdapter(nodejs, paths) {
         const fail = (cause) =>
           reject(new RetryableError(cause.message || `${cause.code}`, { rejected: !connected, cause }))
         request.on('error', fail)
-        request.on(
-          'close',
-          onAbort([signal], () => request.destroy()),
-        )
+        const stopListening = onAbort([signal], () => request.destroy())
+        request.on('close', stopListening)
         request.end(body)
       }),
     close() {
@@ -514,7 +608,11 @@ async function readAll(chunks) {
   const parts = []
   for await (const chunk of chunks) parts.push(chunk)
   const bytes = new Uint8Array(parts.reduce((length, part) => length + part.length, 0))
-  parts.reduce((offset, part) => (bytes.set(part, offset), offset + part.length), 0)
+  let offset = 0
+  for (const part of parts) {
+    bytes.set(part, offset)
+    offset += part.length
+  }
   return bytes
 }
 
@@ -543,7 +641,10 @@ class Transport {
   #nextDiscovery
   #closed = sharedController()
 
-  /** @param {unknown} uri @param {api.ClientOptions & { timeout: number }} options */
+  /**
+   * @param {unknown} uri
+   * @param {api.ClientOptions & { timeout: number }} options
+   */
   constructor(uri, { key, ca, token = nodejs?.env.DOOZER_TOKEN, fetch, timeout, discover = Boolean(nodejs) }) {
     const [given, keyOfUri] = uri === undefined && key ? [[]] : splitUri(uri ?? defaultUri())
     key ??= keyOfUri
@@ -563,7 +664,10 @@ class Transport {
     this.timeout = timeout
   }
 
-  /** Repeats a request until a node serves it or the deadline passes. @param {Call} call */
+  /**
+   * Repeats a request until a node serves it or the deadline passes.
+   * @param {Call} call
+   */
   async request(call) {
     const { signals, deadline = new Deadline(this.timeout) } = call
     const retrier = this.retrier(call.patience ?? ATTEMPT_TIMEOUT)
@@ -590,7 +694,10 @@ class Transport {
     }
   }
 
-  /** Returns the state of a series of attempts. @param {number} patience */
+  /**
+   * Returns the state of a series of attempts.
+   * @param {number} patience
+   */
   retrier(patience) {
     let [endpoint, failures, timeouts] = [this.#current, 0, 0]
     /** @type {RetryableError | undefined} */
@@ -603,7 +710,11 @@ class Transport {
         // If all nodes time out, they may be slow rather than dead.
         return this.#attempt(endpoint, call, patience * 2 ** Math.min(timeouts / this.#endpoints.length, 4))
       },
-      /** Prepares the next attempt, or throws if there must be none. @param {unknown} error @param {Signals} signals */
+      /**
+       * Prepares the next attempt, or throws if there must be none.
+       * @param {unknown} error
+       * @param {Signals} signals
+       */
       recover: async (error, signals, deadline = new Deadline(Infinity)) => {
         throwIfAborted(signals)
         if (!(error instanceof RetryableError)) throw error
@@ -624,7 +735,10 @@ class Transport {
 
   /**
    * Sends a request once. The caller must iterate over the chunks of the response.
-   * @param {Endpoint} endpoint @param {Call} call @param {number} patience @returns {Promise<Incoming>}
+   * @param {Endpoint} endpoint
+   * @param {Call} call
+   * @param {number} patience
+   * @returns {Promise<Incoming>}
    */
   async #attempt(endpoint, { route, method = 'GET', query = {}, headers, body, signals, deadline }, patience) {
     const params = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, `${value}`]]))
@@ -633,7 +747,10 @@ class Transport {
     const { signal } = controller
     const stopListening = onAbort(signals, () => controller.abort())
 
-    /** @template T @param {Promise<T>} promise */
+    /**
+     * @template T
+     * @param {Promise<T>} promise
+     */
     const guard = async (promise) => {
       const limit = Math.min(patience, deadline?.remaining ?? Infinity)
       const timer = setTimeout(() => controller.abort(), limit)
@@ -669,9 +786,12 @@ class Transport {
     return { ...response, chunks: chunks() }
   }
 
-  /** @param {Endpoint} endpoint @param {RetryableError} error */
+  /**
+   * @param {Endpoint} endpoint
+   * @param {RetryableError} error
+   */
   #leave(endpoint, error) {
-    if (endpoint.mayBePlain && Object(error.cause).code === 'EPROTO') {
+    if (endpoint.mayBePlain && NOT_TLS.includes(Object(error.cause).code)) {
       endpoint.url = endpoint.url.replace('https:', 'http:')
     } else if (endpoint === this.#current) {
       this.#current = this.#endpoints[(this.#endpoints.indexOf(endpoint) + 1) % this.#endpoints.length]
@@ -709,13 +829,19 @@ class Writer {
   #queue = new Queue()
   #clientId = 0
   #sequence = 0
+  // The store forgets an idle id. If the first attempt with such an id got lost, its outcome would be unknown.
+  #stale = new Deadline(0)
 
   /** @param {Transport} transport */
   constructor(transport) {
     this.#transport = transport
   }
 
-  /** Resolves to the rev of the change. @param {Call} call @returns {Promise<number>} */
+  /**
+   * Resolves to the rev of the change.
+   * @param {Call} call
+   * @returns {Promise<number>}
+   */
   write(call) {
     return this.#queue.run((deadline) => this.#send({ ...call, deadline }), call.signals, this.#transport.timeout)
   }
@@ -723,18 +849,22 @@ class Writer {
   /** @param {Call} call */
   async #send(call) {
     for (;;) {
-      if (!this.#clientId) {
+      if (this.#stale.passed) {
         const registration = { method: 'POST', route: '/v1/clients', signals: call.signals, deadline: call.deadline }
-        this.#clientId = (await this.#transport.request(registration)).json().client
+        const { client, ttl_ms: ttl } = (await this.#transport.request(registration)).json()
+        this.#clientId = client
         this.#sequence = 0
+        this.#stale = new Deadline(ttl / 2)
       }
       const headers = { ...call.headers, 'doozer-write-id': `${this.#clientId}-${++this.#sequence}` }
       try {
-        return (await this.#transport.request({ ...call, headers, reportUnknown: true })).json().rev
+        const reply = await this.#transport.request({ ...call, headers, reportUnknown: true })
+        this.#stale = new Deadline(this.#stale.duration)
+        return reply.json().rev
       } catch (error) {
-        // This code reaches here only if no attempt can have been applied.
+        // If an attempt may have been applied, the error is an UnknownOutcomeError instead.
         if (!hasCode(error, 'CLIENT_EXPIRED')) throw error
-        this.#clientId = 0
+        this.#stale = new Deadline(0)
       }
     }
   }
@@ -742,7 +872,10 @@ class Writer {
 
 // Watches
 
-/** Parses server-sent events as doozer writes them. @param {AsyncIterable<Uint8Array>} chunks */
+/**
+ * Parses server-sent events as doozer writes them.
+ * @param {AsyncIterable<Uint8Array>} chunks
+ */
 async function* parseEvents(chunks) {
   const streamDecoder = new TextDecoder()
   /** @type {Record<string, string>} */
@@ -767,7 +900,10 @@ async function* parseEvents(chunks) {
 /**
  * Yields the events of a watch, and resumes it on another node after a failure. It gives up at the timeout only if it
  * has not begun.
- * @param {Transport} transport @param {string} glob @param {Signals} signals @param {(error: unknown) => void} report
+ * @param {Transport} transport
+ * @param {string} glob
+ * @param {Signals} signals
+ * @param {(error: unknown) => void} report
  */
 async function* watchEvents(transport, glob, signals, report) {
   const query = { glob: checkString(glob, 'glob'), snapshot: true, store: true, progress_ms: WATCH_PROGRESS }
@@ -802,7 +938,8 @@ async function* watchEvents(transport, glob, signals, report) {
 
 /**
  * Applies the events of a watch to files, and yields what each has changed.
- * @param {ReturnType<typeof watchEvents>} events @param {Map<string, StoredFile>} files
+ * @param {ReturnType<typeof watchEvents>} events
+ * @param {Map<string, StoredFile>} files
  */
 async function* applyEvents(events, files) {
   /** @type {Map<string, StoredFile>} */
@@ -832,7 +969,10 @@ async function* applyEvents(events, files) {
   }
 }
 
-/** @extends {Map<string, StoredFile>} @implements {api.LiveFiles} */
+/**
+ * @extends {Map<string, StoredFile>}
+ * @implements {api.LiveFiles}
+ */
 class LiveFiles extends Map {
   #controller
 
@@ -864,7 +1004,10 @@ function closeSessions(event) {
   for (const session of openSessions) session.close(new LockLostError('the program exits', { code: 'CLOSED' }))
 }
 
-/** Closes the session when the program exits. @param {Session} session */
+/**
+ * Closes the session when the program exits.
+ * @param {Session} session
+ */
 function closeOnExit(session) {
   openSessions.add(session)
   if (!nodejs) globalThis.addEventListener?.('pagehide', closeSessions)
@@ -888,7 +1031,11 @@ class Session {
   #deleted = Promise.resolve()
   #places = 0
 
-  /** @param {Transport} transport @param {number} ttl @param {(error: unknown) => void} report */
+  /**
+   * @param {Transport} transport
+   * @param {number} ttl
+   * @param {(error: unknown) => void} report
+   */
   constructor(transport, ttl, report) {
     this.#transport = transport
     this.#ttl = ttl
@@ -929,7 +1076,9 @@ class Session {
   /**
    * Sends a request that changes something, after all earlier ones. It is repeated for as long as the session lasts.
    * So a release always follows its acquisition, and is never given up.
-   * @param {'PUT' | 'DELETE'} method @param {string} route @param {object} [fields]
+   * @param {'PUT' | 'DELETE'} method
+   * @param {string} route
+   * @param {object} [fields]
    */
   change(method, route, fields) {
     return this.#queue.run(async () => {
@@ -938,7 +1087,11 @@ class Session {
     })
   }
 
-  /** @param {'PUT' | 'DELETE'} method @param {string} route @param {object} [fields] */
+  /**
+   * @param {'PUT' | 'DELETE'} method
+   * @param {string} route
+   * @param {object} [fields]
+   */
   async #send(method, route, fields) {
     const [mark, after] = [randomMark(), this.#marks]
     this.#marks = [...after, mark]
@@ -957,7 +1110,13 @@ class Session {
     return reply
   }
 
-  /** Waits until a place holds its lock. @param {string} route @param {number} place @param {number} duration @param {Signals} signals */
+  /**
+   * Waits until a place holds its lock.
+   * @param {string} route
+   * @param {number} place
+   * @param {number} duration
+   * @param {Signals} signals
+   */
   poll(route, place, duration, signals) {
     const query = { session: this.#id, place, wait_ms: Math.ceil(duration) }
     const deadline = new Deadline(duration + this.#transport.timeout)
@@ -976,7 +1135,10 @@ class Session {
     throw this.signal.reason
   }
 
-  /** @param {ReturnType<typeof now>} sent @param {number} lasts */
+  /**
+   * @param {ReturnType<typeof now>} sent
+   * @param {number} lasts
+   */
   #renew(sent, lasts) {
     this.#deadline = new Deadline(lasts, sent)
     this.#nextHeartbeat = new Deadline(this.#ttl / 3, sent)
@@ -1005,7 +1167,10 @@ class Session {
     this.#report(error)
   }
 
-  /** Ends the session, and deletes it so that others need not wait for its TTL. @param {LockLostError} reason */
+  /**
+   * Ends the session, and deletes it so that others need not wait for its TTL.
+   * @param {LockLostError} reason
+   */
   close(reason) {
     if (this.signal.aborted) return this.#deleted
     clearTimeout(this.#timer)
@@ -1023,7 +1188,10 @@ class Place {
   #number
   #confirmed = false
 
-  /** @param {Session} session @param {string} route */
+  /**
+   * @param {Session} session
+   * @param {string} route
+   */
   constructor(session, route) {
     this.session = session
     this.#route = route
@@ -1037,7 +1205,10 @@ class Place {
     return reply
   }
 
-  /** @param {number} duration @param {Signals} signals */
+  /**
+   * @param {number} duration
+   * @param {Signals} signals
+   */
   poll(duration, signals) {
     return this.session.poll(this.#route, this.#number, duration, signals)
   }
@@ -1065,7 +1236,11 @@ class Place {
  * @property {number} timeout
  */
 
-/** Waits until a place is gone, but leaves it to the background during an outage. @param {Place} place @param {Owner} owner */
+/**
+ * Waits until a place is gone, but leaves it to the background during an outage.
+ * @param {Place} place
+ * @param {Owner} owner
+ */
 const leavePlace = (place, owner) => waitFor(place.leave(), [], owner.timeout).catch(noop)
 
 /** @implements {api.Lock} */
@@ -1077,7 +1252,12 @@ class Lock {
   #stopListening
   #released = false
 
-  /** @param {Owner} owner @param {string} name @param {Place} place @param {{ token: number, path: string }} entry */
+  /**
+   * @param {Owner} owner
+   * @param {string} name
+   * @param {Place} place
+   * @param {{ token: number, path: string }} entry
+   */
   constructor(owner, name, place, { token, path }) {
     this.name = name
     this.token = token
@@ -1089,11 +1269,15 @@ class Lock {
 
   /**
    * Joins the queue and waits. After a lost session it joins again, at the end.
-   * @param {Owner} owner @param {string} name @param {object} fields @param {api.LeadOptions} options
+   * @param {Owner} owner
+   * @param {string} name
+   * @param {object} fields
+   * @param {api.LeadOptions} options
    */
   static async acquire(owner, name, fields, { wait = Infinity, signal }) {
     if (typeof wait !== 'number' || !(wait >= 0)) throw new TypeError(`wait must be milliseconds from 0, not ${wait}`)
     const [route, deadline, signals] = [nameRoute('locks', name), new Deadline(wait), [signal, owner.closed]]
+    const lastTry = new Deadline(wait + owner.timeout)
     for (let hasQueued = false; ;) {
       throwIfAborted(signals)
       let place
@@ -1115,7 +1299,7 @@ class Lock {
         throwIfAborted(signals)
         const lostPlace = error instanceof LockLostError || (error instanceof NotFoundError && error.path)
         const mayWait = hasQueued && error instanceof UnavailableError && !deadline.passed
-        if (!lostPlace && !mayWait) throw error
+        if ((!lostPlace && !mayWait) || lastTry.passed) throw error
         await sleep(backoff(0), signals)
       }
     }
@@ -1170,7 +1354,11 @@ class Lock {
   }
 }
 
-/** Calls the callback with a lock and then releases it. @param {Lock} lock @param {(lock: Lock) => unknown} callback */
+/**
+ * Calls the callback with a lock and then releases it.
+ * @param {Lock} lock
+ * @param {(lock: Lock) => unknown} callback
+ */
 async function hold(lock, callback) {
   // The callback may only wait for the signal, which does not keep Node.js running.
   const keepAlive = setInterval(noop, MAX_TIMER)
@@ -1194,7 +1382,11 @@ class Registration {
   #place
   #stopListening = noop
 
-  /** @param {Owner} owner @param {string} name @param {object} fields */
+  /**
+   * @param {Owner} owner
+   * @param {string} name
+   * @param {object} fields
+   */
   constructor(owner, name, fields) {
     this.#owner = owner
     this.#route = nameRoute('services', name)
@@ -1256,14 +1448,20 @@ export class Client {
   /** @type {Owner} */
   #owner
   #closed = sharedController()
-  /** Updates of one file take turns, because they would only conflict. @type {Map<string, Queue>} */
+  /**
+   * Updates of one file take turns, because they would only conflict.
+   * @type {Map<string, Queue>}
+   */
   #updates = new Map()
   /** @type {Session | undefined} */
   #session
   /** @type {Promise<Session> | undefined} */
   #opening
 
-  /** @param {unknown} [uri] @param {api.ClientOptions} [options] */
+  /**
+   * @param {unknown} [uri]
+   * @param {api.ClientOptions} [options]
+   */
   constructor(uri, options) {
     if (!options && Object.prototype.toString.call(uri) === '[object Object]') [uri, options] = [undefined, Object(uri)]
     options = checkOptions(options ?? {}, ['key', 'token', 'ca', 'timeout', 'ttl', 'discover', 'onError', 'fetch'])
@@ -1281,7 +1479,10 @@ export class Client {
     }
   }
 
-  /** @param {api.Abortable} options @returns {Signals} */
+  /**
+   * @param {api.Abortable} options
+   * @returns {Signals}
+   */
   #signals({ signal }) {
     return [signal, this.#closed.signal]
   }
@@ -1292,7 +1493,10 @@ export class Client {
     return this.#get(path, { query: { rev }, signals: this.#signals(options) })
   }
 
-  /** @param {string} path @param {Omit<Call, 'route'>} call */
+  /**
+   * @param {string} path
+   * @param {Omit<Call, 'route'>} call
+   */
   async #get(path, call) {
     try {
       const { body, etag } = await this.#transport.request({ ...call, route: fileRoute(path) })
@@ -1324,7 +1528,12 @@ export class Client {
     return this.#writeFile('DELETE', path, undefined, options)
   }
 
-  /** @param {string} method @param {string} path @param {Call['body']} body @param {api.WriteOptions} options */
+  /**
+   * @param {string} method
+   * @param {string} path
+   * @param {Call['body']} body
+   * @param {api.WriteOptions} options
+   */
   #writeFile(method, path, body, options) {
     const rev = requiredRev(options)
     /** @type {Record<string, string>} */
@@ -1415,7 +1624,11 @@ export class Client {
     return files
   }
 
-  /** @param {string} name @param {any[]} rest @returns {Promise<any>} */
+  /**
+   * @param {string} name
+   * @param {any[]} rest
+   * @returns {Promise<any>}
+   */
   async lock(name, ...rest) {
     const [options = {}, callback] = typeof rest[0] === 'function' ? [{}, rest[0]] : rest
     const { mode, limit, why } = checkOptions(options, ['mode', 'limit', 'why', 'wait', 'signal'])
@@ -1425,7 +1638,12 @@ export class Client {
     return callback ? hold(lock, callback) : lock
   }
 
-  /** @param {string} name @param {string} value @param {any[]} rest @returns {Promise<any>} */
+  /**
+   * @param {string} name
+   * @param {string} value
+   * @param {any[]} rest
+   * @returns {Promise<any>}
+   */
   async lead(name, value, ...rest) {
     const [options = {}, callback] = typeof rest[0] === 'function' ? [{}, rest[0]] : rest
     const fields = { mode: 'election', value: checkString(value, 'value') }

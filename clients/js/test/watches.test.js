@@ -1,0 +1,77 @@
+import assert from 'node:assert/strict'
+import { describe, it } from 'node:test'
+import { DeniedError, UnavailableError } from 'doozer'
+import { problem, setUp, until } from './helpers.js'
+
+/** Returns a response with a complete snapshot, in chunks of one byte. */
+function snapshot(rev, files) {
+  const text = `id: ${rev}\nevent: snapshot\ndata: ${JSON.stringify({ rev, first: true, last: true, files })}\n\n`
+  return new Response(ReadableStream.from([...Buffer.from(text)].map((byte) => Uint8Array.of(byte))))
+}
+
+describe('watch', () => {
+  it('does not change the files that it has yielded', async (t) => {
+    const { store, path } = setUp(t)
+    const watch = store.watch(path)
+    const { value: before } = await watch.next()
+    const rev = await store.set(path, 1)
+    const { value: after } = await watch.next()
+    assert.deepEqual([before.files.size, after.files.size, after.rev], [0, 1, rev])
+  })
+
+  it('rejects when its signal aborts or the client closes', async (t) => {
+    const { store, path } = setUp(t)
+    const controller = new AbortController()
+    const watches = [store.watch(path, { signal: controller.signal }), store.watch(path)]
+    await Promise.all(watches.map((watch) => watch.next()))
+    const [aborted, closed] = watches.map((watch) => watch.next())
+    controller.abort()
+    await assert.rejects(aborted, { name: 'AbortError' })
+    await Promise.all([assert.rejects(closed, { code: 'CLOSED' }), store.close()])
+  })
+
+  it('gives up if it never began', async (t) => {
+    const { store } = setUp(t, { timeout: 50, fetch: async () => problem(503, 'NO_QUORUM') })
+    await assert.rejects(store.watch('/a').next(), { name: 'UnavailableError', code: 'NO_QUORUM' })
+  })
+
+  it('notices another value at the same rev, as in a replaced store', async (t) => {
+    const replies = ['ä', 'ö'].map((value) => snapshot(5, [{ path: '/a', rev: 5, value }]))
+    const watch = setUp(t, { discover: false, fetch: async () => replies.shift() }).store.watch('/a')
+    assert.equal((await watch.next()).value.files.get('/a').text, 'ä')
+    assert.equal((await watch.next()).value.files.get('/a').text, 'ö')
+  })
+})
+
+describe('follow', () => {
+  it('reports the errors of onChange, and calls it again', async (t) => {
+    const { store, errors, path } = setUp(t)
+    await store.follow(path, { onChange: ({ files }) => Promise.reject(files.size) })
+    await store.set(path, 1)
+    await until(t, () => errors.length === 2)
+    assert.deepEqual(errors, [0, 1])
+  })
+
+  it('keeps its files, reports the problem and recovers', async (t) => {
+    let reply = () => snapshot(5, [{ path: '/a', rev: 5, value: 'old' }])
+    const { store, errors } = setUp(t, { timeout: 50, discover: false, fetch: async () => reply() })
+    const files = await store.follow('/a')
+    reply = () => problem(503, 'NO_QUORUM')
+    await until(t, () => errors.some((error) => error instanceof UnavailableError))
+    reply = () => problem(403, 'DENIED')
+    await until(t, () => errors.some((error) => error instanceof DeniedError))
+    assert.equal(files.get('/a').text, 'old')
+    reply = () => snapshot(6, [])
+    await until(t, () => files.size === 0)
+  })
+
+  it('closes its connection', async (t) => {
+    const send = t.mock.fn(fetch)
+    const { store, errors, path } = setUp(t, { discover: false, fetch: send })
+    const files = await store.follow(path)
+    files[Symbol.dispose]()
+    assert.ok(send.mock.calls.every((call) => call.arguments[1].signal.aborted))
+    await store.set(path, 1)
+    assert.deepEqual([files.size, errors], [0, []])
+  })
+})
