@@ -29,8 +29,8 @@ const (
 // restorePoint holds the lowest numbers for a history that begins at a certain
 // time.
 type restorePoint struct {
-	epoch, client uint64
-	rev           int64
+	client uint64 // its epoch is client/epochClients
+	rev    int64
 }
 
 // pointAt returns the restorePoint of a time in nanoseconds since 1970.
@@ -43,7 +43,6 @@ func pointAt(now int64) restorePoint {
 		epoch, rest, unit = slowEpoch+slow/hour, slow%hour, hour
 	}
 	return restorePoint{
-		epoch:  uint64(epoch),
 		client: uint64(epoch)*epochClients + uint64(rest)*epochClients/uint64(unit),
 		rev:    ms/minute*revsPerMinute + ms%minute*revsPerMinute/minute,
 	}
@@ -52,19 +51,26 @@ func pointAt(now int64) restorePoint {
 // raise moves m to a new history. It returns the number that was added to all revs.
 // The whole restored history is then newer than every rev of the old history, so
 // conditions and cached files from the old history can't match.
+//
+// The numbers of the backup may be close to those of the current time or beyond them,
+// because its cluster was restored a moment ago or with a wrong clock. They then rise
+// by a minimum and by the age of the backup, so a later restore still gets higher ones.
 func (r *Restore) raise(m *meta) (shift int64) {
 	now := r.Now
-	if now < m.time { // a machine whose clock is not set, for example
-		now = m.time + int64(r.Salt%clockJitter)*1e6
+	if earliest := max(m.time, epochZero); now < earliest { // a machine whose clock is not set, for example
+		now = earliest + int64(r.Salt%clockJitter)*1e6
 	}
-	p := pointAt(now)
-	shift = max(p.rev-m.rev, 2*(m.rev-m.oldest), restoreRise)
+	p, saved := pointAt(now), pointAt(m.time)
+	if m.time < epochZero { // the age of the backup is unknown
+		saved = p
+	}
+	shift = max(p.rev-m.rev, max(2*(m.rev-m.oldest), restoreRise)+p.rev-saved.rev)
 	shift = (shift + restoreStep - 1) / restoreStep * restoreStep
 	m.rev, m.oldest = m.rev+shift, m.oldest+shift
 	if m.complete > 0 {
 		m.complete += shift
 	}
-	m.config.Epoch = max(p.epoch, m.config.Epoch+1)
-	m.lastClient = max(p.client, m.config.Epoch*epochClients, m.lastClient+epochClients)
+	m.lastClient = max(p.client, m.lastClient+epochClients+p.client-saved.client)
+	m.config.Epoch = m.lastClient / epochClients
 	return shift
 }

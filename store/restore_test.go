@@ -143,17 +143,51 @@ func TestRestoreEpoch(t *testing.T) {
 // TestRestoreClockNotSet checks that two restores differ even if the clock shows a
 // time before the backup.
 func TestRestoreClockNotSet(t *testing.T) {
-	r := newRig(t)
-	r.now = epochZero + 30*24*3600e9
-	r.write("/a=1")
-	d := snapshot(t, r.s)
-	seen := map[int64]bool{}
-	for salt := range uint64(100) {
-		s, err := d.restored(t, Restore{Salt: salt * 9_876_543_210_123})
-		if err != nil || seen[s.Rev()] || s.Oldest() < r.s.Rev() {
-			t.Fatalf("salt %d: %v, revs %d to %d, seen before: %v", salt, err, s.Oldest(), s.Rev(), seen[s.Rev()])
+	for _, saved := range []int64{epochZero + 30*24*3600e9, 1e9} { // the cluster's clock may be unset too
+		r := newRig(t)
+		r.now = saved
+		r.write("/a=1")
+		d := snapshot(t, r.s)
+		seen := map[int64]bool{}
+		for salt := range uint64(100) {
+			s, err := d.restored(t, Restore{Now: 2e9, Salt: salt * 9_876_543_210_123})
+			if err != nil || seen[s.Rev()] || s.Oldest() < r.s.Rev() {
+				t.Fatalf("salt %d: %v, revs %d to %d, seen before: %v", salt, err, s.Oldest(), s.Rev(), seen[s.Rev()])
+			}
+			seen[s.Rev()] = true
 		}
-		seen[s.Rev()] = true
+	}
+}
+
+// TestRestoreOfRestored checks that a later restore gets higher revs and client ids,
+// even if an earlier restore has raised the backup's numbers to the current time or
+// beyond it.
+func TestRestoreOfRestored(t *testing.T) {
+	const saved = epochZero + 30*24*3600e9
+	for name, first := range map[string]Restore{
+		"a moment ago":  {Now: saved},
+		"clock not set": {Salt: clockJitter - 1},
+		"clock ahead":   {Now: saved + 365*24*3600e9},
+	} {
+		r := newRig(t)
+		r.now = saved - 1e9
+		r.write("/a=1")
+		old, err := snapshot(t, r.s).restored(t, first)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, rev, client := snapshot(t, old), old.Rev(), old.register("")
+		for seconds := range int64(5) {
+			s, err := d.restored(t, Restore{Now: saved + seconds*20e9})
+			if err != nil {
+				t.Fatal(err)
+			}
+			id := s.register("")
+			if s.Oldest() < rev+1e6 || id < client+1e6 || s.Config().Epoch <= old.Config().Epoch {
+				t.Errorf("%s, restore %d: revs from %d after %d, client %d after %d, epoch %d", name, seconds, s.Oldest(), rev, id, client, s.Config().Epoch)
+			}
+			rev, client = s.Rev(), id
+		}
 	}
 }
 
