@@ -253,3 +253,27 @@ func TestWriterKeepsItsFile(t *testing.T) {
 	}
 	w.close()
 }
+
+// TestCheckOrigin: an archiver continues after a restore, but not after a return to
+// the history that the restore has replaced.
+func TestCheckOrigin(t *testing.T) {
+	dir := t.TempDir()
+	record(t, dir, "old", 11, 14)
+	record(t, dir, "restored", 1001, 1004)
+	d := open(t, dir, 10, 1000)
+	d.Backups[0].Epoch, d.Backups[1].Epoch = 1, 2
+	for _, c := range []struct {
+		rev   int64
+		epoch uint64
+		want  string
+	}{
+		{1004, 2, "<nil>"},
+		{5000, 3, "<nil>"},
+		{20, 1, "restored history (epoch 2, up to rev 1004), but the store has an older one (epoch 1, rev 20)"},
+		{1002, 2, "replaced without a restore"},
+	} {
+		if err := d.checkOrigin(c.rev, c.epoch); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("a store at rev %d of epoch %d: %v, want %q", c.rev, c.epoch, err, c.want)
+		}
+	}
+}

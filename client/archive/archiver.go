@@ -157,16 +157,31 @@ func (a *Archiver) resumeRev(ctx context.Context) (int64, error) {
 	if len(d.Backups) == 0 {
 		return 0, nil
 	}
+	if err := d.checkOrigin(now, a.DB.Epoch()); err != nil {
+		return 0, &FinalError{err}
+	}
 	to := d.resumeAfter(oldest)
-	switch {
-	case to > now:
-		return 0, &FinalError{fmt.Errorf("the archive has rev %d, but the store is only at rev %d: the store's data was replaced without a restore; use another directory", to, now)}
-	case to < oldest:
+	if to < oldest {
 		a.log <- fmt.Sprintf("the store's history begins after rev %d, but the archive ends at rev %d: the changes in between are missing; starting a new backup", oldest, to)
 		return 0, nil
 	}
 	a.log <- fmt.Sprintf("continuing after rev %d", to)
 	return to + 1, nil
+}
+
+// checkOrigin returns an error if the archive, which must have a backup, has later revs
+// than a store that is at rev now. Each restore raises the revs, so the archive then has
+// another history. A restore from the archive would use that one.
+func (d *Dir) checkOrigin(now int64, epoch uint64) error {
+	b, _ := d.newest()
+	to, _ := d.end(b.Rev)
+	switch {
+	case to <= now:
+		return nil
+	case b.Epoch != epoch:
+		return fmt.Errorf("the archive continues with a restored history (epoch %d, up to rev %d), but the store has an older one (epoch %d, rev %d); use another directory", b.Epoch, to, epoch, now)
+	}
+	return fmt.Errorf("the archive has rev %d, but the store is only at rev %d: the store's data was replaced without a restore; use another directory", to, now)
 }
 
 // otherCluster returns a file of a cluster other than the given one, or "".

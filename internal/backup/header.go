@@ -30,6 +30,9 @@ type Header struct {
 	Format  int    `json:"doozer_backup"`
 	Cluster string `json:"cluster"` // its id, in hex
 	Epoch   uint64 `json:"epoch"`
+	// History is the random id of the cluster's history, in hex. Backups of older
+	// versions lack it.
+	History string `json:"history,omitempty"`
 	// Rev is the last rev in the backup. Oldest is the first rev that can be
 	// restored.
 	Rev    int64 `json:"rev"`
