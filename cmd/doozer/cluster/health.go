@@ -31,6 +31,7 @@ type health struct {
 	voters    map[uint64]bool
 	reachable int
 	majority  bool // a majority of the voters responded
+	wide      bool // print adds the free disk space
 }
 
 // newHealth derives the health of a cluster from the result of Client.Status. It
@@ -219,7 +220,7 @@ func (h *health) print(out *bufio.Writer) error {
 	if _, err := out.WriteString(h.summary() + "\n\n"); err != nil {
 		return err
 	}
-	t := cli.NewTable(out, ">ID", "NAME", "ROLE", "ADDRESS", ">REV", ">LAG", ">AGE", ">DB", ">LOG", "VERSION", "REACHABLE")
+	t := cli.NewTable(out, h.columns(">ID", "NAME", "ROLE", "ADDRESS", ">REV", ">LAG", ">AGE", ">DB", ">LOG", ">FREE", "VERSION", "REACHABLE")...)
 	for _, n := range h.nodes {
 		id, name, addr := idText(n.ID), cli.OrDash(cli.Plain(n.Name)), cli.OrDash(cli.Plain(n.Addr))
 		note := cli.Plain(h.reportedTrouble(n))
@@ -230,20 +231,34 @@ func (h *health) print(out *bufio.Writer) error {
 			note = "; no member has this address"
 		}
 		if !n.Reachable {
-			t.Add(id, name, h.role(n), addr, "-", "-", "-", "-", "-", "-", "no: "+cli.Plain(trouble(n))+note)
+			t.Add(h.columns(id, name, h.role(n), addr, "-", "-", "-", "-", "-", "-", "-", "no: "+cli.Plain(trouble(n))+note)...)
 			continue
 		}
 		yes := "yes"
 		if why := trouble(n); why != "" {
 			yes += ", not ready: " + cli.Plain(why)
 		}
-		t.Add(id, name, h.role(n), addr, strconv.FormatInt(n.Rev, 10), strconv.FormatInt(h.lag(n), 10),
-			cli.Span(n.Age), cli.Size(n.DBSize), cli.Size(n.LogSize), cli.OrDash(cli.Plain(n.Version)), yes+note)
+		free := "-" // older nodes don't report it
+		if n.DiskFree > 0 {
+			free = cli.Size(n.DiskFree)
+		}
+		t.Add(h.columns(id, name, h.role(n), addr, strconv.FormatInt(n.Rev, 10), strconv.FormatInt(h.lag(n), 10),
+			cli.Span(n.Age), cli.Size(n.DBSize), cli.Size(n.LogSize), free, cli.OrDash(cli.Plain(n.Version)), yes+note)...)
 	}
 	if err := t.Flush(); err != nil {
 		return err
 	}
 	return h.warn(out)
+}
+
+// columns returns a row of the table. It omits FREE unless h.wide is set, because
+// scripts count the columns.
+func (h *health) columns(row ...string) []string {
+	const free = 9
+	if h.wide {
+		return row
+	}
+	return slices.Delete(row, free, free+1)
 }
 
 // warn writes the warnings of all nodes, each text once. A warning asks the

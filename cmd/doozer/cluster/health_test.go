@@ -294,3 +294,21 @@ func TestMemberState(t *testing.T) {
 		}
 	}
 }
+
+func TestHealthWide(t *testing.T) {
+	h := newHealth([]client.NodeStatus{
+		with(up(1, client.RoleLeader, 120), func(n *client.NodeStatus) { n.DiskFree = 5 << 30 }),
+		down(2, "refused"), up(3, client.RoleFollower, 120),
+	})
+	h.wide = true
+	const want = `cluster abcd, epoch 1, 2 of 3 reachable, leader n1 (1)
+
+ID  NAME  ROLE      ADDRESS        REV  LAG   AGE       DB       LOG     FREE  VERSION  REACHABLE
+ 1  n1    leader*   10.0.0.1:8046  120    0  0.0s  3.0 MiB  64.0 MiB  5.0 GiB  v1.2.3   yes
+ 2  n2    -         10.0.0.2:8046    -    -     -        -         -        -  -        no: refused
+ 3  n3    follower  10.0.0.3:8046  120    0  0.0s  3.0 MiB  64.0 MiB        -  v1.2.3   yes
+`
+	if got := output.Written(t, h.print); got != want {
+		t.Errorf("got\n%swant\n%s", got, want)
+	}
+}

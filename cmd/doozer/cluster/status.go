@@ -15,7 +15,7 @@ import (
 // it must also report that none does. It queries every node over a separate
 // connection, and prints the table whatever the exit status is.
 func (c *command) addStatus(root *cobra.Command) {
-	var watch bool
+	var watch, wide bool
 	cmd := c.Add(root, cli.Verb{
 		Use:      "status",
 		Synonyms: []string{"health"},
@@ -37,13 +37,15 @@ it shows each cluster and fails.`,
   2   otherwise, and for any error
   64  usage`,
 		Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
+			show := func(ctx context.Context, db *client.Client) error { return c.status(ctx, db, wide) }
 			if watch {
-				return c.repeat(ctx, c.status)
+				return c.repeat(ctx, show)
 			}
-			return c.WithClient(ctx, c.status, client.WithoutWait())
+			return c.WithClient(ctx, show, client.WithoutWait())
 		},
 	})
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "update the output every second, until interrupted")
+	cmd.Flags().BoolVar(&wide, "wide", false, "also show the free space on each node's disk")
 }
 
 // repeat calls show every second, with a new client each time because the set of
@@ -69,12 +71,15 @@ func (c *command) repeat(ctx context.Context, show func(context.Context, *client
 	}
 }
 
-func (c *command) status(ctx context.Context, db *client.Client) error {
+func (c *command) status(ctx context.Context, db *client.Client, wide bool) error {
 	nodes, err := db.Status(ctx)
 	if err != nil {
 		return err
 	}
 	found := newClusters(nodes)
+	for _, h := range found {
+		h.wide = wide
+	}
 	if c.Format == cli.FormatJSON {
 		err = cli.PrintJSON(c.Stdout, found.json())
 	} else {
