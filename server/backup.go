@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/internal/backup"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
 	"google.golang.org/grpc"
@@ -49,16 +50,15 @@ func (s *Server) backup(req *doozerpb.BackupRequest, stream grpc.ServerStreaming
 	if err := permit.Find(everything); err != nil {
 		return wire.ErrorOf(err)
 	}
-	if s.backups.Add(1) > int32(s.limits.Backups) {
-		s.backups.Add(-1)
-		return wire.Errorf(doozerpb.Code_OVERLOADED, "node %s is already sending %d backups: wait for one to finish, or use another node", s.cfg.Name, s.limits.Backups)
-	}
-	b := &backupSender{s: s, stream: stream}
+	b := &backupSender{s: s, stream: stream, share: s.shares.Of(permit)}
 	if permit.Whole(everything) != nil {
 		b.omit = permit.Hides
 	}
+	if e := b.reserve(); e != nil {
+		return e
+	}
 	if e := b.open(ctx); e != nil {
-		s.backups.Add(-1)
+		b.release()
 		return e
 	}
 	return b.run(ctx)
@@ -79,10 +79,51 @@ func (s *Server) readIndexBefore(ctx context.Context) *doozerpb.Error {
 type backupSender struct {
 	s      *Server
 	stream grpc.ServerStreamingServer[doozerpb.BackupResponse]
+	share  *quota.Share
 	omit   func(path string) bool // reports files that the caller may not read; nil if it may read all
 	export io.ReadCloser
 	head   []byte
 	sent   atomic.Int64 // number of messages
+}
+
+// reserve counts the backup against the limits of the caller and of the node.
+func (b *backupSender) reserve() *doozerpb.Error {
+	s := b.s
+	if e := b.share.Reserve(quota.Backups, 1); e != nil {
+		return e
+	}
+	var e *doozerpb.Error
+	if s.backups.Add(1) > int32(s.limits.Backups) {
+		e = wire.Errorf(doozerpb.Code_OVERLOADED, "node %s is already sending %d backups: wait for one to finish, or use another node", s.cfg.Name, s.limits.Backups)
+	} else if b.omit != nil {
+		e = s.reserveCopy()
+	}
+	if e != nil {
+		s.backups.Add(-1)
+		b.share.Release(quota.Backups, 1)
+	}
+	return e
+}
+
+// reserveCopy reserves the memory for a backup that omits files, which needs a second
+// copy of the state.
+func (s *Server) reserveCopy() *doozerpb.Error {
+	if !s.machine.FitsTwice() {
+		return wire.Errorf(doozerpb.Code_TOO_LARGE, "a backup without excepted files needs a second copy of the store, and the nodes have too little memory for it: use a key without exceptions")
+	}
+	if s.copying.Swap(true) {
+		return wire.Errorf(doozerpb.Code_OVERLOADED, "node %s is already sending a backup without excepted files: wait for it to finish, or use another node", s.cfg.Name)
+	}
+	return nil
+}
+
+// release undoes reserve.
+func (b *backupSender) release() {
+	if b.omit != nil {
+		b.s.copying.Store(false)
+	}
+	b.share.Release(quota.Backups, 1)
+	b.s.backups.Add(-1)
 }
 
 func (b *backupSender) open(ctx context.Context) *doozerpb.Error {
@@ -121,7 +162,10 @@ func (s *Server) backupHeader(export io.Reader) ([]byte, error) {
 	if !ok {
 		return nil, errors.New("server: the size of this snapshot is unknown")
 	}
-	h := backup.Header{Taken: s.now().UTC(), Node: s.cfg.Name, Version: s.cfg.Version, Keyed: s.gate.Keyed()}
+	h := backup.Header{
+		History: hex.EncodeToString(s.cfg.History), Taken: s.now().UTC(),
+		Node: s.cfg.Name, Version: s.cfg.Version, Keyed: s.gate.Keyed(),
+	}
 	var found bool
 	size, err := m.Measure(func(k, v []byte) {
 		sum, ok := store.Summarize(k, v)
@@ -150,8 +194,9 @@ func (s *Server) backupHeader(export io.Reader) ([]byte, error) {
 func (b *backupSender) run(ctx context.Context) *doozerpb.Error {
 	done := make(chan error, 1)
 	b.s.wg.Go(func() {
-		defer b.s.backups.Add(-1)
-		done <- errors.Join(b.send(), b.export.Close())
+		err := errors.Join(b.send(), b.export.Close())
+		b.release() // first, so that the caller can start its next backup at once
+		done <- err
 	})
 	tick := time.NewTicker(b.s.limits.BackupStall)
 	defer tick.Stop()

@@ -20,6 +20,7 @@ import (
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
 )
 
 // CheckpointNow imitates the method of consensus.Node.
@@ -50,7 +51,8 @@ func loadBytes(b []byte) (backup.Header, *store.Store, error) {
 }
 
 func TestBackup(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(c *Config) { c.History = []byte{0xab, 0xcd} })
+	ctx := testContext(t)
 	for i := range 200 {
 		n.set(t, fmt.Sprintf("/%d", i%70), strings.Repeat("v", i))
 	}
@@ -62,7 +64,7 @@ func TestBackup(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if have := n.machine.Stats(); h.Rev != have.Rev || h.Files != have.Files || st.Hash() != have.Hash || len(h.Nodes) != 1 {
+	if have := n.machine.Stats(); h.Rev != have.Rev || h.Files != have.Files || st.Hash() != have.Hash || len(h.Nodes) != 1 || h.History != "abcd" {
 		t.Errorf("%+v, hash %x; the node has %+v", h, st.Hash(), have)
 	}
 

@@ -9,6 +9,7 @@ import (
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
@@ -40,6 +41,7 @@ type doStream struct {
 
 	// Owned by the sender.
 	out     outMessage
+	outRoom *quota.Reservation           // for out; nil in a cluster without keys
 	results *[readsPerLock]wire.Response // scratch space of writeReads
 }
 
@@ -51,6 +53,7 @@ func (s *Server) Do(stream grpc.BidiStreamingServer[doozerpb.DoRequest, doozerpb
 			s: s, stream: stream, ctx: ctx, who: s.gate.Caller(ctx),
 			wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
 			parked: map[*parkedRead]struct{}{}, results: new([readsPerLock]wire.Response),
+			outRoom: quota.ReservationOf(ctx),
 		}
 		s.wg.Go(d.receive) // exits when this handler returns, or earlier
 		defer d.close()
@@ -253,6 +256,11 @@ type outMessage struct {
 // message when it is full.
 func (d *doStream) add(a *wire.Response, now int64) error {
 	o := &d.out
+	if d.outRoom != nil && d.outRoom.Empty() {
+		if err := d.awaitRoom(a); err != nil {
+			return err
+		}
+	}
 	if o.buf == nil {
 		o.buf = mem.DefaultBufferPool().Get(max(4<<10, o.last+o.last/4))
 		*o.buf = (*o.buf)[:0]
@@ -270,17 +278,40 @@ func (d *doStream) add(a *wire.Response, now int64) error {
 	return nil
 }
 
+// awaitRoom reserves room for a full message if a makes the message large.
+func (d *doStream) awaitRoom(a *wire.Response) error {
+	size := a.EncodedSize()
+	if d.out.buf != nil {
+		size += len(*d.out.buf)
+	}
+	if size < quota.SmallResponse {
+		return nil
+	}
+	// The response that fills a message can be as large as the message.
+	return d.outRoom.Await(d.ctx, max(size, 2*d.s.limits.MessageBytes))
+}
+
 // flush sends the message. It creates the header last, so that the header's rev is
 // not older than the content.
 func (d *doStream) flush() error {
 	o := &d.out
-	head := d.s.appendHeader(make([]byte, 0, 64), wire.FieldDoHeader)
+	var small []byte
+	if o.buf != nil {
+		o.last = min(len(*o.buf), d.s.limits.MessageBytes)
+		if d.outRoom != nil && d.outRoom.Empty() {
+			small = *o.buf
+		}
+	}
+	head := d.s.appendHeader(make([]byte, 0, 64+len(small)), wire.FieldDoHeader)
 	if o.goingAway {
 		head = wire.AppendUint(head, wire.FieldDoGoingAway, 1)
 	}
-	parts := mem.BufferSlice{mem.SliceBuffer(head)}
-	if o.buf != nil {
-		o.last = min(len(*o.buf), d.s.limits.MessageBytes)
+	parts := mem.BufferSlice{mem.SliceBuffer(append(head, small...))}
+	if small != nil {
+		// grpc queues a thousand small messages for a caller that doesn't read. They
+		// are not counted, so they must not keep a large buffer each.
+		mem.DefaultBufferPool().Put(o.buf)
+	} else if o.buf != nil {
 		parts = append(parts, mem.NewBuffer(o.buf, mem.DefaultBufferPool()))
 	}
 	requests, bytes := o.requests, o.bytes

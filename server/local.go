@@ -125,7 +125,9 @@ func callUnary[Req, Resp any](ctx context.Context, s *Server, method string, req
 
 func callStream[Req, Resp any](ctx context.Context, s *Server, method string, req *Req, fn func(*Req, grpc.ServerStreamingServer[Resp]) error, send func(*Resp) error) error {
 	info := &grpc.StreamServerInfo{FullMethod: method, IsServerStream: true}
-	stream := &localStream[Resp]{ctx: ctx, send: send, share: s.shares.Of(s.machine.Permit(s.gate.Caller(ctx)))}
+	room := s.gate.NewReservation(ctx)
+	defer room.Release()
+	stream := &localStream[Resp]{ctx: quota.WithReservation(ctx, room), send: send, room: room}
 	return s.gate.Stream(s, stream, info, func(any, grpc.ServerStream) error { return fn(req, stream) })
 }
 
@@ -135,7 +137,7 @@ type localStream[M any] struct {
 	grpc.ServerStream // nil; its other methods are not called
 	ctx               context.Context
 	send              func(*M) error
-	share             *quota.Share // of the caller
+	room              *quota.Reservation
 }
 
 // Context implements grpc.ServerStream.
@@ -149,10 +151,10 @@ func (l *localStream[M]) Send(m *M) error {
 // sendCounted calls send for a message of size bytes. The copies that send makes count
 // as unread until it returns.
 func (l *localStream[M]) sendCounted(size int, send func() error) error {
-	if err := l.share.AwaitResponse(l.ctx, size); err != nil {
+	if err := l.room.Await(l.ctx, size); err != nil {
 		return err
 	}
-	defer l.share.ReleaseResponse(size)
+	defer l.room.Release()
 	return send()
 }
 

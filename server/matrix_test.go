@@ -152,6 +152,7 @@ func TestEveryLimit(t *testing.T) {
 		"Watchers":         limitWatchers,
 		"GlobCost":         TestShareOfGlobs,
 		"ResponseBytes":    TestUnreadResponses,
+		"ResponseStall":    TestStalledConnection,
 		"Proposals":        TestShares,
 		"ProposalBytes":    TestShareOfBytes,
 		"Backups":          limitBackups,

@@ -1,10 +1,12 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
 
+	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
 )
@@ -42,4 +44,39 @@ func TestBackupWithExceptions(t *testing.T) {
 			n.set(t, "/s/x", "value of s")
 		}
 	}
+}
+
+// TestSharesOfBackups checks that one identity can't use all backups of a node, and
+// that a node makes at most one copy of its state, and only if it has the memory.
+func TestSharesOfBackups(t *testing.T) {
+	n := startKeyed(t, quota.Limits{}, map[string]string{"all": "read /**", "ops": "admin", "page": pageRule, "page2": pageRule})
+	for i := range 8 { // more than the buffers between node and client
+		n.set(t, fmt.Sprintf("/%d", i), string(fill(1<<20)))
+	}
+	ctx, cancel := context.WithCancel(testContext(t))
+	for _, who := range []string{"all", "all", "page"} {
+		idle, err := doozerpb.NewOperatorClient(n.slowAs(who)).Backup(ctx, &doozerpb.BackupRequest{})
+		if err == nil {
+			_, err = idle.Recv()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	fetch := func(who string, want doozerpb.Code) {
+		t.Helper()
+		_, err := fetchBackup(testContext(t), n.as(who))
+		if code, _ := codeOf(err); code != want {
+			t.Errorf("a backup by %s: %v, want %v", who, err, want)
+		}
+	}
+	fetch("all", doozerpb.Code_OVERLOADED)
+	fetch("page2", doozerpb.Code_OVERLOADED)
+	fetch("ops", doozerpb.Code_OK)
+	cancel()
+	waitFor(t, "the backups to end", func() bool { return n.backups.Load() == 0 })
+	fetch("page2", doozerpb.Code_OK)
+	n.configure(t, store.Config{Size: 12 << 20})
+	fetch("page", doozerpb.Code_TOO_LARGE)
+	fetch("all", doozerpb.Code_OK)
 }

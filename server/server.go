@@ -97,6 +97,7 @@ type Server struct {
 	shares    *quota.Shares
 	gate      *gate.Gate
 	backups   atomic.Int32 // in progress
+	copying   atomic.Bool  // one of them omits files
 
 	status statusCache
 	grpc   *grpc.Server

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"net"
 	"testing"
 	"time"
 
@@ -10,7 +9,6 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/server/quota"
-	"google.golang.org/grpc"
 )
 
 // openDoAs is like openDo, with the token of name.
@@ -167,64 +165,6 @@ func TestShareOfGlobs(t *testing.T) {
 		_, err := watch("web", "/a/**z")
 		return err == nil
 	})
-}
-
-// TestUnreadResponses: responses that an identity doesn't read delay only its own
-// further responses, until it cancels or reads them.
-func TestUnreadResponses(t *testing.T) {
-	n := startKeyed(t, quota.Limits{ResponseBytes: 300 << 10}, map[string]string{"web": "write /**", "api": "write /**"})
-	n.set(t, "/a", string(make([]byte, 200<<10)))
-	clients := map[string]doozerpb.DoozerClient{"web": n.clientAs("web"), "api": n.clientAs("api")}
-	get := func(name string, limit time.Duration) error {
-		ctx, cancel := context.WithTimeout(t.Context(), limit)
-		defer cancel()
-		_, err := clients[name].Get(ctx, &doozerpb.GetRequest{Path: "/a"})
-		return err
-	}
-	dial := func() *grpc.ClientConn {
-		// With a fixed window, the client receives only a part of an unread response.
-		return n.dial(grpc.WithPerRPCCredentials(secret("web")), grpc.WithStaticStreamWindowSize(64<<10))
-	}
-	read := func(ctx context.Context, conn *grpc.ClientConn) {
-		st, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, doozerpb.Doozer_Get_FullMethodName)
-		if err == nil {
-			err = st.SendMsg(&doozerpb.GetRequest{Path: "/a"})
-		}
-		if err == nil {
-			err = st.CloseSend()
-		}
-		if err != nil {
-			t.Error(err)
-		}
-	}
-	for name, begin := range map[string]func(context.Context) (end func()){
-		"canceled call":     func(ctx context.Context) func() { read(ctx, dial()); return func() {} },
-		"closed connection": func(ctx context.Context) func() { c := dial(); read(t.Context(), c); return func() { c.Close() } },
-		"call on another port": func(ctx context.Context) func() {
-			ctx = WithCaller(ctx, &net.TCPAddr{}, nil, "Bearer web")
-			done := make(chan error)
-			go func() {
-				done <- n.Local().List(ctx, &doozerpb.ListRequest{Glob: "/**", Values: true}, func(*doozerpb.ListResponse) error {
-					<-ctx.Done()
-					return ctx.Err()
-				})
-			}()
-			return func() { <-done }
-		},
-	} {
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		end := begin(ctx)
-		waitFor(t, "a further response to wait", func() bool { return get("web", 100*time.Millisecond) != nil })
-		if err := get("api", time.Minute); err != nil {
-			t.Errorf("%s: another identity: %v", name, err)
-		}
-		cancel()
-		end()
-		if err := get("web", time.Minute); err != nil {
-			t.Errorf("after a %s: %v", name, err)
-		}
-	}
 }
 
 // TestLimit: the rate limit of a rule applies to Do and unary calls together, and

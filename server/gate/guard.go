@@ -124,7 +124,9 @@ func (g *Gate) Stream(srv any, stream grpc.ServerStream, info *grpc.StreamServer
 		stream = checkedStream{stream}
 	}
 	if err == nil {
-		err = next(srv, g.limitStream(stream, info.FullMethod))
+		limited, room := g.limitStream(stream)
+		err = next(srv, limited)
+		room.Release()
 	}
 	g.deniedError(stream.Context(), info.FullMethod, err)
 	return err

@@ -3,6 +3,7 @@ package gate
 import (
 	"context"
 	"sync"
+	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
@@ -15,10 +16,10 @@ import (
 // it. A client that doesn't read could fill the node's memory with the responses to a
 // few thousand requests. Large responses therefore wait, before they are encoded, until
 // the responses of the same identity need less than Limits.ResponseBytes.
-
-// smallResponse is the size in bytes below which a response is not counted. The number
-// of calls on a connection bounds small ones.
-const smallResponse = 4 << 10
+//
+// Many programs can share an identity, and one of them must not block the others
+// forever. So a connection is closed if it leaves a response unread for
+// Limits.ResponseStall while other responses wait.
 
 // unread contains the counted responses that grpc has not sent completely on one
 // connection.
@@ -31,10 +32,10 @@ type unread struct {
 // response is the buffer pool of the last buffer of a response. grpc calls Put after
 // sending or dropping the response, but not always if the connection breaks.
 type response struct {
-	in    *unread
-	share *quota.Share
-	size  int
-	last  mem.Buffer // the original buffer
+	conn  *countedConn
+	room  *quota.Reservation
+	last  mem.Buffer  // the original buffer
+	stall *time.Timer // set under unread.mu
 }
 
 // Get implements mem.BufferPool. It is not called.
@@ -43,13 +44,46 @@ func (r *response) Get(n int) *[]byte { b := make([]byte, n); return &b }
 // Put implements mem.BufferPool.
 func (r *response) Put(*[]byte) {
 	r.last.Free()
-	r.in.mu.Lock()
-	_, ok := r.in.pending[r]
-	delete(r.in.pending, r)
-	r.in.mu.Unlock()
+	u := &r.conn.unread
+	u.mu.Lock()
+	_, ok := u.pending[r]
+	delete(u.pending, r)
+	u.mu.Unlock()
 	if ok {
-		r.share.ReleaseResponse(r.size)
+		r.release()
 	}
+}
+
+func (r *response) release() {
+	r.stall.Stop()
+	r.room.Release()
+}
+
+// add makes r pending. Once r has been pending for stall, its connection is closed as
+// soon as r blocks other responses.
+func (u *unread) add(r *response, stall time.Duration) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.closed {
+		r.room.Release()
+		return
+	}
+	if u.pending == nil {
+		u.pending = map[*response]struct{}{}
+	}
+	u.pending[r] = struct{}{}
+	r.stall = time.AfterFunc(stall, func() {
+		u.mu.Lock()
+		_, pending := u.pending[r]
+		blocks := pending && r.room.Blocks()
+		if pending && !blocks {
+			r.stall.Reset(stall / 5)
+		}
+		u.mu.Unlock()
+		if blocks {
+			r.conn.Close()
+		}
+	})
 }
 
 // close releases all pending responses.
@@ -59,40 +93,34 @@ func (u *unread) close() {
 	u.pending, u.closed = nil, true
 	u.mu.Unlock()
 	for r := range pending {
-		r.share.ReleaseResponse(r.size)
+		r.release()
 	}
 }
 
-// encode encodes m, which has about size bytes. It waits until the caller's share has
-// room for m.
-func (u *unread) encode(ctx context.Context, h *quota.Share, m any, size int) (any, error) {
-	if err := h.AwaitResponse(ctx, size); err != nil {
-		return nil, err
+// encode encodes m. It moves the bytes that room has reserved for m to the result,
+// until grpc has sent it. If room is empty, encode returns m.
+func (g *Gate) encode(conn *countedConn, room *quota.Reservation, m any) (any, error) {
+	if room.Empty() {
+		return m, nil
 	}
 	parts, err := wire.NewCodec().Marshal(m)
 	if err != nil || len(parts) == 0 {
-		h.ReleaseResponse(size)
+		room.Release()
 		return m, err
 	}
-	r := &response{in: u, share: h, size: size, last: parts[len(parts)-1]}
+	r := &response{conn: conn, room: room.Detach(parts.Len()), last: parts[len(parts)-1]}
 	data := r.last.ReadOnlyData()
 	if mem.IsBelowBufferPoolingThreshold(cap(data)) { // NewBuffer would ignore the pool
-		data = append(make([]byte, 0, smallResponse), data...)
+		data = append(make([]byte, 0, quota.SmallResponse), data...)
 	}
-	u.mu.Lock()
-	closed := u.closed
-	if !closed {
-		if u.pending == nil {
-			u.pending = map[*response]struct{}{}
-		}
-		u.pending[r] = struct{}{}
-	}
-	u.mu.Unlock()
-	if closed {
-		h.ReleaseResponse(size)
-	}
+	conn.unread.add(r, g.cfg.Limits.ResponseStall)
 	parts[len(parts)-1] = mem.NewBuffer(&data, r)
 	return &wire.Encoded{Parts: parts}, nil
+}
+
+// NewReservation returns an empty reservation in the share of the caller.
+func (g *Gate) NewReservation(ctx context.Context) *quota.Reservation {
+	return g.cfg.Shares.Of(g.cfg.Machine.Permit(g.Caller(ctx))).NewReservation()
 }
 
 // limitResponse returns out, the response of a unary call, in a form that counts against
@@ -100,50 +128,64 @@ func (u *unread) encode(ctx context.Context, h *quota.Share, m any, size int) (a
 func (g *Gate) limitResponse(ctx context.Context, out any) (any, error) {
 	get, ok := out.(*doozerpb.GetResponse)
 	conn := connOf(ctx)
-	if !ok || conn == nil || len(get.GetFile().GetValue()) < smallResponse {
+	if !ok || conn == nil || len(get.GetFile().GetValue()) < quota.SmallResponse {
 		return out, nil
 	}
-	h := g.cfg.Shares.Of(g.cfg.Machine.Permit(g.Caller(ctx)))
-	return conn.unread.encode(ctx, h, out, len(get.File.Value))
-}
-
-// limitStream is limitResponse for streams. Only the messages of List and Log count.
-func (g *Gate) limitStream(stream grpc.ServerStream, method string) grpc.ServerStream {
-	conn := connOf(stream.Context())
-	if conn == nil || method != doozerpb.Doozer_List_FullMethodName && method != doozerpb.Doozer_Log_FullMethodName {
-		return stream
+	room := g.NewReservation(ctx)
+	if err := room.Await(ctx, len(get.File.Value)); err != nil {
+		return nil, err
 	}
-	return limitedStream{stream, g, conn}
+	return g.encode(conn, room, out)
 }
 
-// limitedStream counts the messages of List and Log.
+// limitStream is limitResponse for streams. The caller must release the reservation
+// when the handler has returned. Handlers that encode their messages themselves find
+// it in the stream's context, and reserve before they encode.
+func (g *Gate) limitStream(stream grpc.ServerStream) (grpc.ServerStream, *quota.Reservation) {
+	ctx := stream.Context()
+	conn := connOf(ctx)
+	if conn == nil {
+		return stream, nil
+	}
+	room := g.NewReservation(ctx)
+	return &limitedStream{stream, quota.WithReservation(ctx, room), g, conn, room}, room
+}
+
+// limitedStream counts the large messages of a stream.
 type limitedStream struct {
 	grpc.ServerStream
+	ctx  context.Context
 	g    *Gate
 	conn *countedConn
+	room *quota.Reservation
 }
 
+// Context implements grpc.ServerStream.
+func (s *limitedStream) Context() context.Context { return s.ctx }
+
 // SendMsg implements grpc.ServerStream.
-func (s limitedStream) SendMsg(m any) error {
+func (s *limitedStream) SendMsg(m any) error {
 	size := 0
 	switch m := m.(type) {
+	case *doozerpb.BackupResponse:
+		// Limits.Backups bounds these. They are sent on a goroutine that outlives
+		// the handler, and so must not use room.
+		return s.ServerStream.SendMsg(m)
 	case *doozerpb.ListResponse:
 		for _, f := range m.Files {
-			size += len(f.Path) + len(f.Value)
+			size += len(f.Path) + len(f.Value) + len(f.Message)
 		}
 	case *doozerpb.LogResponse:
 		for _, e := range m.Events {
-			size += len(e.Path) + len(e.Value)
+			size += len(e.Path) + len(e.Value) + len(e.Message)
 		}
 	}
-	if size >= smallResponse {
-		ctx := s.Context()
-		h := s.g.cfg.Shares.Of(s.g.cfg.Machine.Permit(s.g.Caller(ctx)))
-		out, err := s.conn.unread.encode(ctx, h, m, size)
-		if err != nil {
-			return err
-		}
-		m = out
+	if err := s.room.Await(s.ctx, size); err != nil {
+		return err
+	}
+	m, err := s.g.encode(s.conn, s.room, m)
+	if err != nil {
+		return err
 	}
 	return s.ServerStream.SendMsg(m)
 }

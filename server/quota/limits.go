@@ -84,16 +84,20 @@ type Limits struct {
 	MinWatchProgress time.Duration
 
 	// Backups is the maximum number of backups that this node sends at once (4,
-	// because each reads the whole database). Further backups fail with OVERLOADED.
+	// because each reads the whole database). One identity can use half of them, and
+	// only one can omit files. Further backups fail with OVERLOADED.
 	// A backup that makes no progress for BackupStall (1 min) is aborted, because
 	// the database grows during a backup.
 	Backups     int
 	BackupStall time.Duration
 
-	// ResponseBytes bounds the responses to Get, List and Log of one identity that its
-	// clients have not read yet, and the messages of its watches over HTTP (64 MiB).
-	// Further responses wait until the clients read or cancel earlier ones.
+	// ResponseBytes bounds the large responses and watch messages of one identity that
+	// its clients have not read yet (64 MiB). Further ones wait until the clients read
+	// or cancel earlier ones. While some wait, a connection to the client port is
+	// closed if it has not read a message for ResponseStall (5 s: a third of the
+	// default TTL of sessions, whose heartbeats may be queued behind a waiting response).
 	ResponseBytes int
+	ResponseStall time.Duration
 
 	// Conns is the maximum number of connections to the client port in a cluster
 	// with keys (20,000, at about 100 KiB each, or 2 GB in total). One identity can
@@ -151,6 +155,7 @@ func (l Limits) OrDefault() Limits {
 	def(&l.Backups, 4)
 	def(&l.BackupStall, time.Minute)
 	def(&l.ResponseBytes, 64<<20)
+	def(&l.ResponseStall, 5*time.Second)
 	def(&l.Conns, 20_000)
 	def(&l.Handshakes, 1000)
 	def(&l.ConnStreams, 2000)

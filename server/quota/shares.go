@@ -21,10 +21,11 @@ const (
 	Proposals
 	ProposalBytes
 	Conns
+	Backups
 	resources
 )
 
-var resourceNames = [resources]string{"watches", "requests that wait for a future rev", "pending writes", "bytes of pending writes", "connections"}
+var resourceNames = [resources]string{"watches", "requests that wait for a future rev", "pending writes", "bytes of pending writes", "connections", "backups"}
 
 // Shares tracks how much of each resource every identity uses. One identity can use
 // up to half of each limit. In a cluster without keys, callers have no identity,
@@ -49,6 +50,8 @@ type Share struct {
 	nextArrival atomic.Int64
 	globs       globs
 	responses   *semaphore.Weighted // bytes; see Limits.ResponseBytes
+	// responseWaiters is the number of calls that wait for responses.
+	responseWaiters atomic.Int64
 }
 
 // NewShares returns Shares of l. clock returns a monotonic time in nanoseconds.
@@ -126,5 +129,5 @@ func (h *Share) Request(rate int) *doozerpb.Error {
 
 // capacity returns the limit of t for all callers together.
 func (l *Limits) capacity(t Resource) int {
-	return [resources]int{l.Watchers, l.RevWaiters, l.Proposals, l.ProposalBytes, l.Conns}[t]
+	return [resources]int{l.Watchers, l.RevWaiters, l.Proposals, l.ProposalBytes, l.Conns, l.Backups}[t]
 }

@@ -21,6 +21,17 @@ type Redacted struct {
 	done chan struct{}
 }
 
+// FitsTwice reports whether the memory is enough for OpenRedacted. The default limit
+// of the store is about half of the memory, and a fifth remains for garbage. Without
+// that limit, the memory is unknown, and FitsTwice returns true.
+func (m *Machine) FitsTwice() (fits bool) {
+	m.View(func(st *store.Store) {
+		half := st.Config().Size
+		fits = half == 0 || st.Size()+st.HistoryBytes() <= half-half/5
+	})
+	return fits
+}
+
 // OpenRedacted returns the last durable checkpoint without the files for which omit
 // returns true, and without their history.
 func (m *Machine) OpenRedacted(omit func(path string) bool) (*Redacted, error) {

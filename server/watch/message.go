@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -37,10 +38,7 @@ func (b *watchesResponse) add(x *message) error {
 		ids += protowire.SizeVarint(id)
 	}
 	n := wire.BytesSize(ids) + wire.UintSize(uint64(x.kind)) + wire.UintSize(uint64(x.rev))
-	events := 0
-	for _, e := range x.events {
-		events += e.buffer().Len()
-	}
+	events := eventBytes(x.events)
 	var why []byte
 	if x.err != nil {
 		// Can't fail, because all strings were checked for valid UTF-8 when
@@ -50,6 +48,11 @@ func (b *watchesResponse) add(x *message) error {
 	}
 	if b.size > 0 && b.size+n+events > b.t.hub.Limits.MessageBytes {
 		if err := b.flush(); err != nil {
+			return err
+		}
+	}
+	if b.size+n+events >= quota.SmallResponse {
+		if err := b.t.reserved.Await(b.t.ctx, max(n+events, b.t.hub.Limits.MessageBytes)); err != nil {
 			return err
 		}
 	}
@@ -83,6 +86,9 @@ func (b *watchesResponse) flush() error {
 
 // sendAlone sends x as a WatchResponse.
 func (t *watchSet) sendAlone(x *message) error {
+	if err := t.reserved.Await(t.ctx, eventBytes(x.events)); err != nil {
+		return err
+	}
 	head := t.hub.AppendHeader(make([]byte, 0, 96), wire.FieldWatchHeader)
 	head = wire.AppendUint(head, wire.FieldWatchKind, uint64(x.kind))
 	head = wire.AppendUint(head, wire.FieldWatchRev, uint64(x.rev))
@@ -92,4 +98,12 @@ func (t *watchSet) sendAlone(x *message) error {
 		parts = append(parts, e.buffer())
 	}
 	return t.stream.SendMsg(&wire.Encoded{Parts: parts})
+}
+
+// eventBytes returns the length of the events' buffers, without encoding them.
+func eventBytes(events []*sharedEvent) (n int) {
+	for _, e := range events {
+		n += wire.BytesSize(e.size)
+	}
+	return n
 }

@@ -9,6 +9,7 @@ import (
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
 	"google.golang.org/grpc"
@@ -55,6 +56,13 @@ type watchSet struct {
 	// closed means that the handler is returning, so no more goroutines may start.
 	closed bool
 
+	// turns has a token for each watch that has read a message from the store and not
+	// yet added it to outbox. So thousands of watches that wait for a slow caller don't
+	// hold a message each.
+	turns chan struct{}
+
+	// reserved is the room for the next message. It is owned by the sender.
+	reserved *quota.Reservation
 	// Owned by the sender: empty slices whose memory the next delivery reuses.
 	spareReady []*watcher
 	spareList  []message
@@ -72,9 +80,11 @@ type message struct {
 // outboxBytes is the size of outbox at which watches that catch up must wait, and the
 // receiver too.
 // markBytes is the approximate size of a message without events.
+// maxTurns is the number of watches of a set that read from the store at once.
 const (
 	outboxBytes = 1 << 20
 	markBytes   = 64
+	maxTurns    = 4
 )
 
 // Watch serves a Watch call. It returns the error that ended the watch, or nil if
@@ -100,6 +110,7 @@ func (h *Hub) newSet(stream grpc.ServerStream, who access.Caller) *watchSet {
 	t := &watchSet{
 		hub: h, who: who, stream: stream, wake: make(chan struct{}, 1),
 		open: map[uint64]*watcher{}, room: make(chan struct{}), minInterval: h.Limits.WatchProgress,
+		turns: make(chan struct{}, maxTurns), reserved: quota.ReservationOf(stream.Context()),
 	}
 	t.ctx, t.cancel = context.WithCancel(stream.Context())
 	return t

@@ -198,7 +198,7 @@ func (w *watcher) catchUp() error {
 			w.sub.onWake()
 			return nil
 		}
-		err := w.readHistory(end)
+		err := w.inTurn(func() error { return w.readHistory(end) })
 		if errors.Is(err, errTooLate) {
 			return w.resync()
 		}
@@ -298,25 +298,47 @@ func (w *watcher) sendFiles(rev int64) error {
 	}
 	scan := store.Scan{Rev: rev}
 	for more := true; more; {
-		var events []*sharedEvent
-		var e *store.Error
-		events, more, e = w.readFiles(&scan)
-		if e != nil && e.Code == store.TooLate {
-			return errTooLate
-		}
-		if e != nil {
-			return &wireError{wire.ErrorOf(e)}
-		}
-		if len(events) > 0 {
-			if err := w.send(doozerpb.WatchResponse_SNAPSHOT, rev, events); err != nil {
-				return err
-			}
-		}
-		if err := w.interrupted(); err != nil {
+		err := w.inTurn(func() (err error) {
+			more, err = w.sendPage(&scan, rev)
+			return err
+		})
+		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// sendPage sends the next files of a snapshot at rev.
+func (w *watcher) sendPage(scan *store.Scan, rev int64) (more bool, err error) {
+	events, more, e := w.readFiles(scan)
+	if e != nil && e.Code == store.TooLate {
+		return false, errTooLate
+	}
+	if e != nil {
+		return false, &wireError{wire.ErrorOf(e)}
+	}
+	if len(events) > 0 {
+		if err := w.send(doozerpb.WatchResponse_SNAPSHOT, rev, events); err != nil {
+			return false, err
+		}
+	}
+	return more, w.interrupted()
+}
+
+// inTurn calls fn, which reads a message from the store and sends it, once fewer than
+// maxTurns watches of the set do so.
+func (w *watcher) inTurn(fn func() error) error {
+	if w.set.single {
+		return fn()
+	}
+	select {
+	case w.set.turns <- struct{}{}:
+	case <-w.ctx.Done():
+		return w.ctx.Err()
+	}
+	defer func() { <-w.set.turns }()
+	return fn()
 }
 
 // readFiles acquires the lock once and reads the next files, for one message.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"testing"
 
-	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
 	"google.golang.org/grpc"
@@ -20,7 +19,7 @@ func TestRevLeavesTheHistory(t *testing.T) {
 		write("/a", "v")
 	}
 	g, _ := store.CompileGlob("/**")
-	w := &watcher{hub: h, set: &watchSet{who: access.Anybody("")}, glob: g, ctx: t.Context()}
+	w := &watcher{hub: h, set: h.Step(emptyStream{}).t, glob: g, ctx: t.Context()}
 	if err := w.sendFiles(h.Machine.Oldest() - 1); err != errTooLate {
 		t.Errorf("snapshot: %v", err)
 	}

@@ -125,6 +125,19 @@ type Response struct {
 	Msg   proto.Message // all others, without a header; nil for an empty message
 }
 
+// EncodedSize returns about as many bytes as AppendResponse appends for a.
+func (a *Response) EncodedSize() int {
+	switch {
+	case a.Err != nil:
+		return proto.Size(a.Err)
+	case a.Event != nil:
+		return fileSize(a.Event)
+	case a.Msg != nil:
+		return proto.Size(a.Msg)
+	}
+	return 0
+}
+
 // appendResponse appends a, encoded as a `responses` field of a DoResponse.
 func AppendResponse(b []byte, a *Response) []byte {
 	head := UintSize(a.Tag)
