@@ -275,7 +275,18 @@ func (n *Node) Wipe() {
 // RSS returns the resident memory of the process in bytes.
 func (n *Node) RSS() int64 {
 	n.c.t.Helper()
-	b, err := n.process().RSS()
+	return n.memory("VmRSS:")
+}
+
+// PeakRSS returns the highest RSS since the last start.
+func (n *Node) PeakRSS() int64 {
+	n.c.t.Helper()
+	return n.memory("VmHWM:")
+}
+
+func (n *Node) memory(field string) int64 {
+	n.c.t.Helper()
+	b, err := n.process().memory(field)
 	if err != nil {
 		n.c.t.Fatalf("memory of node %s: %v", n.Name, err)
 	}

@@ -6,22 +6,27 @@ import (
 	"crypto/tls"
 	"encoding/base64"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 )
 
-// oneClientMemory is the resident memory that a node may use while one client exceeds
-// a limit.
-const oneClientMemory = 700 << 20
+const (
+	// oneClientMemory is the resident memory that a node may use at any moment while one
+	// client exceeds a limit.
+	oneClientMemory = 700 << 20
+	// oneClientHistory is the length of the history in revs.
+	oneClientHistory = 2000
+	// largeFile is one of eight files with 1 MiB.
+	largeFile = "/app/large/0"
+)
 
 // token is a secret that is sent with each call.
 type token string
@@ -34,9 +39,10 @@ func (token) RequireTransportSecurity() bool { return true }
 
 // heavyClient uses as much of a node as its access rule permits.
 type heavyClient struct {
-	t    *testing.T
-	n    *cluster.Node
-	name token
+	t     *testing.T
+	n     *cluster.Node
+	name  token
+	admin *client.Client
 }
 
 func (c heavyClient) dial() doozerpb.DoozerClient { return doozerpb.NewDoozerClient(c.connect()) }
@@ -70,155 +76,57 @@ func (c heavyClient) send(request string) net.Conn {
 	return conn
 }
 
-// watchGlobs opens watches of different globs until the node rejects one.
-func (c heavyClient) watchGlobs(t *testing.T) {
-	ctx, cancel := context.WithCancel(within(t, cluster.RecoverLimit))
-	t.Cleanup(cancel)
-	set, err := c.dial().Watches(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := range 6 {
-		m := &doozerpb.WatchesRequest{}
-		for k := range 1000 {
-			id := uint64(i*1000 + k + 1)
-			m.Open = append(m.Open, &doozerpb.WatchesRequest_Open{Id: id, Watch: &doozerpb.WatchRequest{Glob: fmt.Sprintf("/app/**service-%d*", id)}})
-		}
-		if err := set.Send(m); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for {
-		m, err := set.Recv()
-		if err != nil {
-			t.Fatalf("no watch was rejected: %v", err)
-		}
-		for _, x := range m.Told {
-			if x.Error.GetCode() == doozerpb.Code_OVERLOADED {
-				return
-			}
-		}
-	}
-}
-
-// ignoreErrors opens invalid watches without reading their errors, until the node no
-// longer reads.
-func (c heavyClient) ignoreErrors(t *testing.T) {
-	ctx, cancel := context.WithCancel(context.Background())
-	t.Cleanup(cancel)
-	set, err := c.dial().Watches(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := &doozerpb.WatchesRequest{Open: make([]*doozerpb.WatchesRequest_Open, 20_000)}
-	for i := range m.Open {
-		m.Open[i] = &doozerpb.WatchesRequest_Open{Id: 1, Watch: &doozerpb.WatchRequest{Glob: "invalid"}}
-	}
-	sent := make(chan int)
-	go func() {
-		defer close(sent)
-		for i := 0; set.Send(m) == nil; i++ {
-			select {
-			case sent <- i:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	for {
-		select {
-		case n := <-sent:
-			if n > 500 { // 300 MB
-				t.Fatal("the node reads without limit")
-			}
-		case <-time.After(time.Second):
-			return
-		}
-	}
-}
-
-// ignoreResponses reads a large file on many streams, but not the responses.
-func (c heavyClient) ignoreResponses(t *testing.T) {
-	conn := c.connect()
-	api := doozerpb.NewDoozerClient(conn)
-	if _, err := api.Set(within(t, cluster.RecoverLimit), &doozerpb.SetRequest{Path: "/app/large", Value: make([]byte, 1<<20)}); err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	for range 1500 {
-		st, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true}, doozerpb.Doozer_Get_FullMethodName)
-		if err == nil {
-			err = st.SendMsg(&doozerpb.GetRequest{Path: "/app/large"})
-		}
-		if err == nil {
-			err = st.CloseSend()
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	get := func(limit time.Duration) (bool, string) {
-		_, err := api.Get(within(t, limit), &doozerpb.GetRequest{Path: "/app/large"})
-		return err == nil, fmt.Sprint(err)
-	}
-	cluster.Eventually(t, cluster.RecoverLimit, "further responses wait", func() (bool, string) {
-		ok, text := get(time.Second)
-		return !ok, text
-	})
-	t.Cleanup(func() { // after the check of the other clients
-		cancel()
-		cluster.Eventually(t, cluster.RecoverLimit, "the client can read again", func() (bool, string) { return get(time.Second) })
-	})
-}
-
-// watchOverHTTP opens more watches than the share, each on its own connection.
-func (c heavyClient) watchOverHTTP(t *testing.T) {
-	for range 4400 {
-		c.send("GET /v1/watch?glob=/app/** HTTP/1.1\n%s\n\n")
-	}
-	cluster.Eventually(t, cluster.RecoverLimit, "a watch is rejected", func() (bool, string) {
-		line := make([]byte, len("HTTP/1.1 429"))
-		_, err := io.ReadFull(c.send("GET /v1/watch?glob=/app/** HTTP/1.1\n%s\n\n"), line)
-		return string(line) == "HTTP/1.1 429", fmt.Sprintf("%s, %v", line, err)
-	})
-}
-
-// keepIdle opens more connections than the web port permits, without sending requests.
-func (c heavyClient) keepIdle(t *testing.T) {
-	for range 10_100 {
-		c.send("GET /v1/status HTTP/1.1\n%s\n\n")
-	}
-}
-
-// sendHalf starts writes of which the last byte never arrives.
-func (c heavyClient) sendHalf(*testing.T) {
-	for range 70 {
-		c.send("PUT /v1/files/app/a HTTP/1.1\n%s\nContent-Length: 1048576\n\n" + strings.Repeat("x", 1<<20-1))
-	}
-}
-
 // TestOneClient: a client that reaches a limit does not prevent other clients from
 // reading and writing, nor probes. docs/limits.md has the same rows.
 func TestOneClient(t *testing.T) {
-	c := start(t, cluster.Options{Nodes: 1, Keys: true})
+	c := start(t, cluster.Options{Nodes: 1, Keys: true, History: oneClientHistory})
 	n, admin := c.Nodes()[0], c.Client()
-	for name, rule := range map[string]string{"heavy": "write /app/**", "other": "write /other/**"} {
+	allow := func(name token, rule string) {
 		hash := sha256.Sum256([]byte(name))
-		mustSet(t, admin, "/ctl/access/"+name, "token sha256:"+base64.RawURLEncoding.EncodeToString(hash[:])+"\n"+rule)
+		mustSet(t, admin, "/ctl/access/"+string(name), "token sha256:"+base64.RawURLEncoding.EncodeToString(hash[:])+"\n"+rule)
 	}
-	for _, row := range []struct {
+	allow("other", "write /other/**")
+	allow("slow", "limit 1/s")
+	for i := range 8 {
+		mustSet(t, admin, fmt.Sprint("/app/large/", i), strings.Repeat("x", 1<<20))
+	}
+	cluster.Eventually(t, cluster.RecoverLimit, "the store has a limit", func() (bool, string) {
+		metrics := n.Metrics()
+		return metrics != "" && !strings.Contains(metrics, `doozer_directory_limit_bytes{dir="/"} +Inf`), "it is infinite"
+	})
+	get, snapshot := &doozerpb.GetRequest{Path: largeFile}, &doozerpb.WatchRequest{Glob: largeFile, Snapshot: true}
+	for i, row := range []struct {
 		name string
 		use  func(heavyClient, *testing.T)
 	}{
-		{"different globs", heavyClient.watchGlobs},
+		{"unread Get", leaveUnread(doozerpb.Doozer_Get_FullMethodName, get)},
+		{"unread List", leaveUnread(doozerpb.Doozer_List_FullMethodName, &doozerpb.ListRequest{Glob: largeFile, Values: true})},
+		{"unread Log", leaveUnread(doozerpb.Doozer_Log_FullMethodName, &doozerpb.LogRequest{Glob: largeFile})},
+		{"unread Do", leaveUnread(doozerpb.Doozer_Do_FullMethodName, &doozerpb.DoRequest{Requests: []*doozerpb.Request{{Op: &doozerpb.Request_Get{Get: get}}}})},
+		{"unread Watch", leaveUnread(doozerpb.Doozer_Watch_FullMethodName, snapshot)},
+		{"unread Watches", leaveUnread(doozerpb.Doozer_Watches_FullMethodName, &doozerpb.WatchesRequest{Open: []*doozerpb.WatchesRequest_Open{{Id: 1, Watch: snapshot}}})},
+		{"unread watches over HTTP", heavyClient.leaveUnreadOverHTTP},
+		{"unread snapshots", heavyClient.watchSnapshots},
 		{"unread errors", heavyClient.ignoreErrors},
-		{"unread responses", heavyClient.ignoreResponses},
+		{"watches", heavyClient.watchAll},
+		{"different globs", heavyClient.watchGlobs},
+		{"future revs", heavyClient.awaitRevs},
+		{"pending writes", heavyClient.flood},
+		{"requests per second", heavyClient.exceedRate},
+		{"backups", heavyClient.holdBackups},
+		{"full store", fill("/")},
+		{"full directory", fill("/app")},
+		{"history", heavyClient.rewrite},
+		{"stranger", heavyClient.sendAsStranger},
 		{"watches over HTTP", heavyClient.watchOverHTTP},
 		{"idle web connections", heavyClient.keepIdle},
+		{"HTTP requests", heavyClient.holdRequests},
 		{"unfinished HTTP writes", heavyClient.sendHalf},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			row.use(heavyClient{t, n, "heavy"}, t)
+			name := token(fmt.Sprint("heavy", i)) // the previous row may still use its share
+			allow(name, "read /**\nwrite /app/**")
+			row.use(heavyClient{t, n, name, admin}, t)
 			expectService(t, n)
 		})
 	}
@@ -228,7 +136,7 @@ func TestOneClient(t *testing.T) {
 // that the node uses little memory.
 func expectService(t *testing.T, n *cluster.Node) {
 	t.Helper()
-	other := heavyClient{t, n, "other"}.dial()
+	other := heavyClient{t: t, n: n, name: "other"}.dial()
 	ctx := within(t, cluster.RecoverLimit)
 	if _, err := other.Set(ctx, &doozerpb.SetRequest{Path: "/other/a", Value: []byte("v")}); err != nil {
 		t.Errorf("another client can't write: %v", err)
@@ -257,9 +165,9 @@ func expectService(t *testing.T, n *cluster.Node) {
 			t.Errorf("%s: %d, %.200s", path, code, body)
 		}
 	}
-	if used := n.RSS(); used > oneClientMemory {
-		t.Errorf("the node uses %d MB of memory", used>>20)
+	if used := n.PeakRSS(); used > oneClientMemory {
+		t.Errorf("the node has used %d MB of memory", used>>20)
 	} else {
-		t.Logf("the node uses %d MB of memory", used>>20)
+		t.Logf("the node has used at most %d MB of memory", used>>20)
 	}
 }
