@@ -165,8 +165,9 @@ func (l *localStream[M]) SendMsg(m any) error {
 	return l.sendCounted(parts.Len(), func() error {
 		out := new(M)
 		b := parts.MaterializeToBuffer(mem.DefaultBufferPool())
-		defer b.Free()
-		if err := proto.Unmarshal(b.ReadOnlyData(), any(out).(proto.Message)); err != nil {
+		err := proto.Unmarshal(b.ReadOnlyData(), any(out).(proto.Message))
+		b.Free() // before send, which can block
+		if err != nil {
 			return err
 		}
 		return l.send(out)

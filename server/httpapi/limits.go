@@ -39,6 +39,9 @@ const (
 	// eventTimeout is the maximum time for sending an event. After that, the watch
 	// is closed. The client can resume it at the same position.
 	eventTimeout = time.Minute
+	// maxKept is the size of the largest buffer that a watch keeps for its next event,
+	// in bytes. Thousands of watches must not keep the buffer of a large snapshot.
+	maxKept = 16 << 10
 	// retryWatch is the time after which a browser reopens a closed watch.
 	retryWatch = time.Second
 	// maxGap is the size at which a buffered response is sent, in bytes. Most

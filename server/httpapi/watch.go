@@ -187,6 +187,9 @@ func (e *events) flush() error {
 	if _, err := e.buf.WriteTo(e.w); err != nil {
 		return err
 	}
+	if e.buf.Cap() > maxKept {
+		e.buf = bytes.Buffer{}
+	}
 	return e.control.Flush()
 }
 
