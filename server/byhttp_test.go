@@ -44,7 +44,9 @@ func byHTTP(ctx context.Context, conn from, m protoreflect.MethodDescriptor, req
 	for name, value := range head {
 		r.Header.Set(name, value)
 	}
-	if conn.token != "" {
+	if conn.basic {
+		r.SetBasicAuth("ignored", conn.token)
+	} else if conn.token != "" {
 		r.Header.Set("Authorization", "Bearer "+conn.token)
 	}
 	w := &firstEvent{httptest.NewRecorder(), cancel}

@@ -14,6 +14,7 @@ import (
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/store"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -138,8 +139,10 @@ func pageMay(need, what string) bool {
 }
 
 var (
-	somePaths = []string{"/app", "/app/r/x", "/app/w/x", "/app/w/y", "/app/w", "/s/x", "/s/y", "/s", "/ctl/access/none", "/appx"}
-	someGlobs = []string{"/app/**", "/app/w/*", "/app/r/x", "/app/w/?", "/**", "/*", "/s/*", "/s/x", "/app*/**", "/*/x", "/ctl/access/*"}
+	somePaths = []string{"/app", "/app/r/x", "/app/w/x", "/app/w/y", "/app/w", "/s/x", "/s/y", "/s", "/ctl/access/none", "/appx",
+		"/lock/x/conf", "/lock/y/conf", othersEntry, othersSession, store.LimitsFile}
+	someGlobs = []string{"/app/**", "/app/w/*", "/app/r/x", "/app/w/?", "/**", "/*", "/s/*", "/s/x", "/app*/**", "/*/x", "/ctl/access/*",
+		"/lock/x/**", "/lock/**", "/session/*"}
 )
 
 // randomFields fills m with random options and with paths and globs that may be
@@ -215,9 +218,10 @@ type from struct {
 	*grpc.ClientConn
 	n     *node
 	token string
+	basic bool // over HTTP, the token is a password
 }
 
-func (n *node) from(name string) from { return from{n.as(name), n, name} }
+func (n *node) from(name string) from { return from{ClientConn: n.as(name), n: n, token: name} }
 
 // byCall sends a request with its own RPC.
 func byCall(ctx context.Context, conn from, m protoreflect.MethodDescriptor, req proto.Message) ([]proto.Message, doozerpb.Code) {
@@ -314,56 +318,6 @@ func newRequest(r *rand.Rand, m protoreflect.MethodDescriptor) (req proto.Messag
 		a.Before = 1 // an existing rev
 	}
 	return msg.Interface(), asked
-}
-
-// TestEveryMethodChecks sends random requests in every way and as every kind of
-// caller. It compares the rejections with needs, webMay and pageMay.
-func TestEveryMethodChecks(t *testing.T) {
-	const seed = 24
-	r := rand.New(rand.NewPCG(seed, 0))
-	ctx := testContext(t)
-	n := startKeyed(t, quota.Limits{}, map[string]string{"web": webRule, "page": pageRule, "ops": "admin"})
-	// No request deletes /app/z and /s/z, so /app and /s remain directories.
-	for _, path := range []string{"/app/r/x", "/app/w/x", "/app/z", "/s/x", "/s/y", "/s/z"} {
-		n.set(t, path, "v")
-	}
-	rights := map[string]func(need, what string) bool{"web": webMay, "page": pageMay, "ops": func(string, string) bool { return true }}
-	conns := map[string]from{"web": n.from("web"), "page": n.from("page"), "ops": n.from("ops"), "unknown": n.from("unknown"), "": n.from("")}
-	denied := map[string]int{}
-	for range 150 {
-		for _, m := range requestsOf() {
-			req, asked := newRequest(r, m)
-			for name, by := range ways {
-				for who, conn := range conns {
-					may := rights[who] != nil
-					for need := range asked {
-						need, what, _ := strings.Cut(need, " ")
-						may = may && rights[who](need, what)
-					}
-					answers, code := by(ctx, conn, m, proto.Clone(req))
-					if code < 0 {
-						continue
-					}
-					if code == doozerpb.Code_DENIED {
-						denied[string(m.Name())+" by "+name]++
-					}
-					if ill := code == doozerpb.Code_BAD_REQUEST || code == doozerpb.Code_READ_ONLY ||
-						code == doozerpb.Code_NOENT && m.Name() == "Stat"; may && code == doozerpb.Code_DENIED || !may && code != doozerpb.Code_DENIED && !ill {
-						t.Fatalf("seed %d: %s by %s, as %q: %v returned %v with code %v, allowed: %v", seed, m.Name(), name, who, req, answers, code, may)
-					}
-				}
-			}
-		}
-	}
-	t.Log(denied)
-	for _, m := range requestsOf() {
-		if denied[string(m.Name())+" by call"] < 100 {
-			t.Errorf("%s had too few rejections, so the test proves little", m.Name())
-		}
-		if overHTTP[string(m.Name())] && denied[string(m.Name())+" by HTTP"] < 50 {
-			t.Errorf("%s by HTTP had too few rejections, so the test proves little", m.Name())
-		}
-	}
 }
 
 // TestNoOtherWayIn: all code that handles requests reads the state through a
