@@ -153,6 +153,7 @@ func TestEveryLimit(t *testing.T) {
 		"GlobCost":         TestShareOfGlobs,
 		"ResponseBytes":    TestUnreadResponses,
 		"ResponseStall":    TestStalledConnection,
+		"RequestBytes":     TestUnfinishedRequests,
 		"Proposals":        TestShares,
 		"ProposalBytes":    TestShareOfBytes,
 		"Backups":          limitBackups,

@@ -43,3 +43,26 @@ func TestUnknownCallers(t *testing.T) {
 		t.Errorf("a large message with an unknown key: %v", err)
 	}
 }
+
+// TestUnfinishedRequests: complete messages don't add up, however they are sent. A
+// connection whose unfinished ones exceed the limit is closed, which frees the share.
+func TestUnfinishedRequests(t *testing.T) {
+	n, ctx := startKeyed(t, quota.Limits{RequestBytes: 500 << 10}, map[string]string{"web": "write /**"}), testContext(t)
+	web, d := n.clientAs("web"), openDoAs(t, n, "web")
+	write := func() {
+		t.Helper()
+		for range 10 {
+			if _, err := web.Set(ctx, &doozerpb.SetRequest{Path: "/a", Value: fill(300 << 10)}); err != nil {
+				t.Fatal(err)
+			}
+			if e := d.do(setReq(1, "/a", string(fill(300<<10))))[0].GetError(); e != nil {
+				t.Fatal(e)
+			}
+		}
+	}
+	write()
+	if _, err := n.clientAs("web").Set(ctx, &doozerpb.SetRequest{Path: "/a", Value: fill(1 << 20)}); status.Code(err) != codes.Unavailable {
+		t.Errorf("a message beyond the limit: %v", err)
+	}
+	write()
+}

@@ -7,6 +7,9 @@
 //     message.
 //   - Unary and Stream, before the method runs: whether the caller may call it.
 //
+// It also bounds the memory that grpc uses for each identity: for responses that were
+// not read, and for messages that have not arrived completely.
+//
 // Which files a response may contain is checked later, by the code that reads the
 // state. Package access decides about rights.
 package gate

@@ -88,6 +88,10 @@ func (g handshaker) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 		g.conns.Add(-1)
 	})}
 	counted.known.Store(known)
+	counted.unfinished.frames.skip = prefaceBytes
+	if known {
+		counted.unfinished.countAgainst(h)
+	}
 	counted.left.Store(maxUnknownBytes)
 	return counted, connInfo{info, counted}, nil
 }

@@ -38,12 +38,14 @@ type countedConn struct {
 	left       atomic.Int64
 	incomplete atomic.Int64
 	unread     unread
+	unfinished unfinished
 }
 
 // Close implements net.Conn.
 func (c *countedConn) Close() error {
 	c.closed()
 	c.unread.close()
+	c.unfinished.close()
 	return c.Conn.Close()
 }
 
@@ -54,6 +56,10 @@ func (c *countedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if !c.known.Load() && c.left.Add(-int64(n)) < 0 {
 		return 0, errUnknownBytes // grpc closes the connection
+	}
+	if err := c.unfinished.read(p[:n]); err != nil {
+		c.unfinished.close() // at once, so that the identity's other connections survive
+		return 0, err
 	}
 	return n, err
 }
@@ -126,10 +132,12 @@ func (g *Gate) Tap(ctx context.Context, call *tap.Info) (context.Context, error)
 		return conn.accept(ctx), nil
 	}
 	who := g.Caller(ctx)
-	err := g.cfg.Machine.Permit(who).KnownOrJoin()
+	permit := g.cfg.Machine.Permit(who)
+	err := permit.KnownOrJoin()
 	switch {
 	case err == nil:
 		conn.known.Store(true)
+		conn.unfinished.countAgainst(g.cfg.Shares.Of(permit))
 		return ctx, nil
 	case who.Shows():
 		return conn.accept(ctx), nil // this node may not have applied the caller's rule yet

@@ -151,7 +151,7 @@ func (g *Gate) limitStream(stream grpc.ServerStream) (grpc.ServerStream, *quota.
 	return &limitedStream{stream, quota.WithReservation(ctx, room), g, conn, room}, room
 }
 
-// limitedStream counts the large messages of a stream.
+// limitedStream counts the messages of a stream.
 type limitedStream struct {
 	grpc.ServerStream
 	ctx  context.Context
@@ -162,6 +162,15 @@ type limitedStream struct {
 
 // Context implements grpc.ServerStream.
 func (s *limitedStream) Context() context.Context { return s.ctx }
+
+// RecvMsg implements grpc.ServerStream.
+func (s *limitedStream) RecvMsg(m any) error {
+	err := s.ServerStream.RecvMsg(m)
+	if err == nil {
+		s.conn.unfinished.received(m)
+	}
+	return err
+}
 
 // SendMsg implements grpc.ServerStream.
 func (s *limitedStream) SendMsg(m any) error {

@@ -4,7 +4,6 @@ import (
 	"sync"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/server/wire"
 )
 
@@ -30,7 +29,7 @@ func (h *Share) ReserveWatch(glob string, cost int) *doozerpb.Error {
 	if g.watches[glob] == 0 {
 		if g.cost+cost > most {
 			h.Release(Watches, 1)
-			h.of.audit.Limited(audit.Notice{Why: audit.Share, Identity: h.identity})
+			h.Refused()
 			return wire.Overloaded("%s watches too many different globs that are slow to match (%d); use globs like /app/NAME/*, /app/NAME/** or /app/**/NAME, whose text around the wildcards identifies them", h.identity, len(g.watches))
 		}
 		g.cost += cost

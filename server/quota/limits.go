@@ -98,6 +98,11 @@ type Limits struct {
 	// default TTL of sessions, whose heartbeats may be queued behind a waiting response).
 	ResponseBytes int
 	ResponseStall time.Duration
+	// RequestBytes bounds the received parts of one identity's gRPC messages that are
+	// not complete yet (256 MiB, four times its share of ProposalBytes, so that
+	// concurrent large writes get OVERLOADED first). Beyond it, a connection that adds
+	// to them is closed, unless it has only small messages.
+	RequestBytes int
 
 	// Conns is the maximum number of connections to the client port in a cluster
 	// with keys (20,000, at about 100 KiB each, or 2 GB in total). One identity can
@@ -156,6 +161,7 @@ func (l Limits) OrDefault() Limits {
 	def(&l.BackupStall, time.Minute)
 	def(&l.ResponseBytes, 64<<20)
 	def(&l.ResponseStall, 5*time.Second)
+	def(&l.RequestBytes, 256<<20)
 	def(&l.Conns, 20_000)
 	def(&l.Handshakes, 1000)
 	def(&l.ConnStreams, 2000)

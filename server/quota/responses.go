@@ -1,10 +1,6 @@
 package quota
 
-import (
-	"context"
-
-	"github.com/doozer-store/doozer/server/audit"
-)
+import "context"
 
 // SmallResponse is the size in bytes below which a message does not count against
 // Limits.ResponseBytes. Such messages never wait, so heartbeats get their responses.
@@ -91,6 +87,6 @@ func (r *Reservation) Blocks() bool {
 	if h.responseWaiters.Load() == 0 {
 		return false
 	}
-	h.of.audit.Limited(audit.Notice{Why: audit.Share, Identity: h.identity})
+	h.Refused()
 	return true
 }

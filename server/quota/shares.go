@@ -52,6 +52,7 @@ type Share struct {
 	responses   *semaphore.Weighted // bytes; see Limits.ResponseBytes
 	// responseWaiters is the number of calls that wait for responses.
 	responseWaiters atomic.Int64
+	unfinished      atomic.Int64 // bytes; see Limits.RequestBytes
 }
 
 // NewShares returns Shares of l. clock returns a monotonic time in nanoseconds.
@@ -90,8 +91,17 @@ func (h *Share) Reserve(t Resource, n int) *doozerpb.Error {
 		return nil
 	}
 	h.Release(t, n)
-	h.of.audit.Limited(audit.Notice{Why: audit.Share, Identity: h.identity})
+	h.Refused()
 	return wire.Overloaded("%s has reached its share of this node's %s, %d, which is half of the limit for all clients; use several identities for more", h.identity, resourceNames[t], most)
+}
+
+// Refused logs and counts that h's identity has reached a limit.
+func (h *Share) Refused() { h.of.audit.Limited(audit.Notice{Why: audit.Share, Identity: h.identity}) }
+
+// AddUnfinished adds n, which may be negative, to the bytes of h's unfinished messages.
+// It reports whether they exceed Limits.RequestBytes.
+func (h *Share) AddUnfinished(n int) (exceeded bool) {
+	return h.unfinished.Add(int64(n)) > int64(h.of.limits.RequestBytes)
 }
 
 // Release ends the use of n of t.

@@ -1,0 +1,127 @@
+package gate
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/server/wire"
+	"google.golang.org/protobuf/proto"
+)
+
+// grpc keeps the parts of a message until it is complete, on any number of calls. It
+// has no limit for their sum, and doesn't report it. So a countedConn adds up the
+// payload that it reads, and subtracts each message that reaches a handler. The parts of
+// canceled messages remain counted until the connection is closed.
+
+const (
+	// An HTTP/2 client sends a preface and then frames (RFC 9113, sections 3.4 and 4.1).
+	// The header of a frame begins with the length (3 bytes) and the type.
+	prefaceBytes     = 24
+	frameHeaderBytes = 9
+	frameData        = 0
+	// messagePrefix is the number of bytes that gRPC sends before each message.
+	messagePrefix = 5
+	// smallRequests is the number of bytes that a connection can always have in
+	// unfinished messages. So heartbeats don't suffer from other programs' writes.
+	smallRequests = 64 << 10
+)
+
+// frames finds the payload of DATA frames in the bytes from a client.
+type frames struct {
+	skip   int  // remaining bytes of the preface or of a payload
+	isData bool // skip belongs to a DATA frame
+	header [frameHeaderBytes]byte
+	filled int // bytes in header
+}
+
+// payload returns how many of the next bytes are payload of DATA frames.
+func (f *frames) payload(next []byte) (n int) {
+	for len(next) > 0 {
+		if f.skip > 0 {
+			k := min(f.skip, len(next))
+			if f.isData {
+				n += k
+			}
+			f.skip, next = f.skip-k, next[k:]
+			continue
+		}
+		k := copy(f.header[f.filled:], next)
+		if f.filled, next = f.filled+k, next[k:]; f.filled == len(f.header) {
+			h := &f.header
+			f.skip, f.isData, f.filled = int(h[0])<<16|int(h[1])<<8|int(h[2]), h[3] == frameData, 0
+		}
+	}
+	return n
+}
+
+// unfinished counts the bytes of a connection's messages that no handler has received.
+type unfinished struct {
+	frames frames // owned by the goroutine that reads from the connection
+
+	mu     sync.Mutex   // guards the fields below
+	share  *quota.Share // nil while the caller is unknown
+	bytes  int          // counted against share
+	closed bool
+}
+
+var errUnfinished = errors.New("server: the unfinished messages of an identity exceed its limit")
+
+// countAgainst makes further bytes count against h, unless u already has a share.
+func (u *unfinished) countAgainst(h *quota.Share) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.share == nil {
+		u.share = h
+	}
+}
+
+// read counts the next bytes from the client. It returns an error if the connection
+// must be closed.
+func (u *unfinished) read(next []byte) error {
+	n := u.frames.payload(next)
+	if n == 0 {
+		return nil
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.share == nil || u.closed {
+		return nil
+	}
+	u.bytes += n
+	if u.share.AddUnfinished(n) && u.bytes > smallRequests {
+		u.share.Refused()
+		return errUnfinished
+	}
+	return nil
+}
+
+// received subtracts a message that has reached its handler.
+func (u *unfinished) received(m any) {
+	n := messagePrefix
+	switch m := m.(type) {
+	case *wire.RawDoRequest:
+		n += len(m.Bytes())
+	case proto.Message:
+		n += proto.Size(m)
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.release(min(n, u.bytes)) // its first bytes may have arrived before the caller was known
+}
+
+// close releases all bytes.
+func (u *unfinished) close() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.release(u.bytes)
+	u.closed = true
+}
+
+// release subtracts n bytes. The caller holds u.mu.
+func (u *unfinished) release(n int) {
+	if n > 0 {
+		u.bytes -= n
+		u.share.AddUnfinished(-n)
+	}
+}
