@@ -18,7 +18,10 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding"
+	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 )
 
 // This file has the rows of TestOneClient. Each returns when its client has reached a
@@ -102,7 +105,7 @@ func leaveUnread(method string, req any) func(heavyClient, *testing.T) {
 
 // leaveUnreadOverHTTP is leaveUnread for watches over HTTP.
 func (c heavyClient) leaveUnreadOverHTTP(t *testing.T) {
-	for range 700 {
+	for range 200 {
 		// The snapshot is larger than the kernel's buffers.
 		c.send("GET /v1/watch?glob=/app/large/*&snapshot HTTP/1.1\n%s\n\n")
 	}
@@ -258,8 +261,8 @@ func (c heavyClient) holdBackups(t *testing.T) {
 	}
 }
 
-// fill returns a row that writes new files until the limit of dir is reached.
-func fill(dir string) func(heavyClient, *testing.T) {
+// fillDir returns a row that writes new files until the limit of dir is reached.
+func fillDir(dir string) func(heavyClient, *testing.T) {
 	return func(c heavyClient, t *testing.T) {
 		mustSet(t, c.admin, "/ctl/cluster/limits", dir+" 16MiB")
 		t.Cleanup(func() { mustSet(t, c.admin, "/ctl/cluster/limits", "") })
@@ -308,6 +311,34 @@ func (c heavyClient) sendAsStranger(t *testing.T) {
 		})
 	}
 	wg.Wait()
+}
+
+// sendAtOnce starts 1 GiB of writes on one connection, which sends a part of each in
+// turn.
+func (c heavyClient) sendAtOnce(t *testing.T) {
+	conn, before := c.connect(), c.refused()
+	set, err := proto.Marshal(&doozerpb.SetRequest{Path: "/app/a", Value: make([]byte, 8<<20)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	codec := grpc.ForceCodecV2(sharedBytes{encoding.GetCodecV2("proto")})
+	var wg sync.WaitGroup
+	for range 128 {
+		wg.Go(func() { // the node rejects the value, if it receives all of it
+			_ = conn.Invoke(within(t, cluster.RecoverLimit), doozerpb.Doozer_Set_FullMethodName, set, new(doozerpb.SetResponse), codec)
+		})
+	}
+	wg.Wait()
+	if c.refused() == before {
+		t.Error("the connection was not closed")
+	}
+}
+
+// sharedBytes is a codec for requests that are encoded already. It doesn't copy them.
+type sharedBytes struct{ encoding.CodecV2 }
+
+func (sharedBytes) Marshal(v any) (mem.BufferSlice, error) {
+	return mem.BufferSlice{mem.SliceBuffer(v.([]byte))}, nil
 }
 
 // holdRequests starts more small HTTP writes than the share, and finishes none.

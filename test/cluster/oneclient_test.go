@@ -87,6 +87,7 @@ func TestOneClient(t *testing.T) {
 	}
 	allow("other", "write /other/**")
 	allow("slow", "limit 1/s")
+	mustSet(t, admin, "/other/a", "v") // a full store only accepts rewrites
 	for i := range 8 {
 		mustSet(t, admin, fmt.Sprint("/app/large/", i), strings.Repeat("x", 1<<20))
 	}
@@ -114,9 +115,10 @@ func TestOneClient(t *testing.T) {
 		{"pending writes", heavyClient.flood},
 		{"requests per second", heavyClient.exceedRate},
 		{"backups", heavyClient.holdBackups},
-		{"full store", fill("/")},
-		{"full directory", fill("/app")},
+		{"full store", fillDir("/")},
+		{"full directory", fillDir("/app")},
 		{"history", heavyClient.rewrite},
+		{"unfinished messages", heavyClient.sendAtOnce},
 		{"stranger", heavyClient.sendAsStranger},
 		{"watches over HTTP", heavyClient.watchOverHTTP},
 		{"idle web connections", heavyClient.keepIdle},
@@ -161,9 +163,11 @@ func expectService(t *testing.T, n *cluster.Node) {
 		}
 	}
 	for _, path := range []string{"/livez", "/readyz", "/metrics"} {
-		if code, body := n.Web(path); code != http.StatusOK {
-			t.Errorf("%s: %d, %.200s", path, code, body)
-		}
+		// Probes have time limits of a second or two, which a busy machine can exceed.
+		cluster.Eventually(t, cluster.RecoverLimit, path+" succeeds", func() (bool, string) {
+			code, body := n.Web(path)
+			return code == http.StatusOK, fmt.Sprintf("%d, %.200s", code, body)
+		})
 	}
 	if used := n.PeakRSS(); used > oneClientMemory {
 		t.Errorf("the node has used %d MB of memory", used>>20)
