@@ -48,7 +48,10 @@ class Patience {
 
   renew() {
     this.end()
-    this.timer = setTimeout(() => this.control.abort(new Refusal(0, '', { detail: 'The node does not respond.' })), this.ms)
+    this.timer = setTimeout(
+      () => this.control.abort(new Refusal(0, '', { detail: 'The node does not respond.' })),
+      this.ms,
+    )
   }
 
   end() {
@@ -56,14 +59,22 @@ class Patience {
   }
 }
 
-async function call(path, { query = {}, headers = {}, token = kept.getItem('doozer.token'), patience = new Patience(answers), ...options } = {}) {
+async function call(
+  path,
+  { query = {}, headers = {}, token = kept.getItem('doozer.token'), patience = new Patience(answers), ...options } = {},
+) {
   const given = Object.entries(query).filter(([, v]) => v)
   const { signal } = patience.control
   const answer = await fetch(path + (given.length ? `?${new URLSearchParams(given)}` : ''), {
-    cache: 'no-store', headers: { ...headers, ...(token && { Authorization: `Bearer ${token}` }) }, signal, ...options,
-  }).catch(() => {
-    throw signal.reason ?? new Refusal(0, '', { detail: 'The node can’t be reached.' })
-  }).finally(() => patience.end())
+    cache: 'no-store',
+    headers: { ...headers, ...(token && { Authorization: `Bearer ${token}` }) },
+    signal,
+    ...options,
+  })
+    .catch(() => {
+      throw signal.reason ?? new Refusal(0, '', { detail: 'The node can’t be reached.' })
+    })
+    .finally(() => patience.end())
   setClock(answer.headers.get('Date'))
   if (answer.ok) return answer
   throw new Refusal(answer.status, answer.headers.get('Doozer-Code'), await answer.json().catch(() => null))
@@ -72,14 +83,20 @@ async function call(path, { query = {}, headers = {}, token = kept.getItem('dooz
 export const hasToken = () => Boolean(kept.getItem('doozer.token'))
 
 // text returns the text of another page on this port, or the error message.
-export const text = (path) => call(path).then((answer) => answer.text(), (error) => error.message)
+export const text = (path) =>
+  call(path).then(
+    (answer) => answer.text(),
+    (error) => error.message,
+  )
 
 const json = async (path, options) => (await call(path, options)).json()
 
 // Without a leader, a node can't contact a majority, but it can still return its
 // own state.
 let alone = false
-export const setAlone = (value) => { alone = value }
+export const setAlone = (value) => {
+  alone = value
+}
 const present = () => ({ local: alone && 'true' })
 
 const pathOf = (path) => `/v1/files${path.split('/').map(encodeURIComponent).join('/')}`
@@ -96,22 +113,33 @@ export async function read(path, { at }) {
 
 // exists returns whether there is a file or directory at path.
 export const exists = (path) =>
-  call(pathOf(path), { method: 'HEAD' }).then(() => true, (error) => error.code !== 'NOENT')
+  call(pathOf(path), { method: 'HEAD' }).then(
+    () => true,
+    (error) => error.code !== 'NOENT',
+  )
 
 const condition = (rev) => (rev ? { 'If-Match': `"${rev}"` } : { 'If-None-Match': '*' })
 
 // write sets a file if its current rev is rev. If rev is 0, the file must not
 // exist.
 export const write = (path, bytes, { rev, message }) =>
-  call(pathOf(path), { method: 'PUT', body: bytes, query: { message }, headers: { 'Content-Type': 'application/octet-stream', ...condition(rev) } })
+  call(pathOf(path), {
+    method: 'PUT',
+    body: bytes,
+    query: { message },
+    headers: { 'Content-Type': 'application/octet-stream', ...condition(rev) },
+  })
 
-export const remove = (path, { rev, message }) => call(pathOf(path), { method: 'DELETE', query: { message }, headers: condition(rev) })
+export const remove = (path, { rev, message }) =>
+  call(pathOf(path), { method: 'DELETE', query: { message }, headers: condition(rev) })
 
 // list yields pages of a directory, or of the files that match a glob. All pages
 // have the same rev.
 export async function* list({ dir, glob, at, values }) {
   for (let after = '', more = true; more;) {
-    const page = await json('/v1/list', { query: { dir, glob, values, after, limit: values ? 1000 : pageSize, ...(at ? { rev: at } : present()) } })
+    const page = await json('/v1/list', {
+      query: { dir, glob, values, after, limit: values ? 1000 : pageSize, ...(at ? { rev: at } : present()) },
+    })
     at = page.rev
     after = page.files.at(-1)?.path
     more = page.more
@@ -149,9 +177,17 @@ export const status = () => json('/v1/status', { patience: new Patience(4000) })
 export async function* watch(glob, last, silence = beats) {
   const patience = new Patience(silence)
   const { signal } = patience.control
-  document.addEventListener('visibilitychange', () => document.hidden && patience.control.abort(new Refusal(0, '', { detail: 'The page is hidden.' })), { signal })
+  document.addEventListener(
+    'visibilitychange',
+    () => document.hidden && patience.control.abort(new Refusal(0, '', { detail: 'The page is hidden.' })),
+    { signal },
+  )
   try {
-    const answer = await call('/v1/watch', { query: { glob, values: 'false', store: 'true' }, headers: last ? { 'Last-Event-ID': last } : {}, patience })
+    const answer = await call('/v1/watch', {
+      query: { glob, values: 'false', store: 'true' },
+      headers: last ? { 'Last-Event-ID': last } : {},
+      patience,
+    })
     patience.renew()
     const text = answer.body.pipeThrough(new TextDecoderStream()).getReader()
     let rest = ''
@@ -189,7 +225,21 @@ export async function nodes() {
     const behind = last && m.match ? Math.max(0, last - m.match) : null
     const role = m.id === own.leader ? 'leader' : m.voter ? 'follower' : 'learner'
     const silent = m.silent_ms > silentFrom && `It has not responded to the leader for ${span(m.silent_ms)}`
-    const wrong = m.trouble || (self && own.not_ready) || silent || (self || m.connected ? '' : `${own.name} has no connection to it`)
-    return { ...(self ? { ...own, self } : {}), id: m.id, name: m.name, addr: m.addr, version: m.version, role: self ? own.role : role, wrong, behind, term: own.term }
+    const wrong =
+      m.trouble ||
+      (self && own.not_ready) ||
+      silent ||
+      (self || m.connected ? '' : `${own.name} has no connection to it`)
+    return {
+      ...(self ? { ...own, self } : {}),
+      id: m.id,
+      name: m.name,
+      addr: m.addr,
+      version: m.version,
+      role: self ? own.role : role,
+      wrong,
+      behind,
+      term: own.term,
+    }
   })
 }

@@ -26,7 +26,11 @@ export function changesOf(dir) {
   function add(change, fresh) {
     if (!loud(dir, change)) return
     const last = lines.at(-1)
-    const again = last?.path === change.path && host(last.author) === host(change.author) && last.del === change.del && last.message === change.message
+    const again =
+      last?.path === change.path &&
+      host(last.author) === host(change.author) &&
+      last.del === change.del &&
+      last.message === change.message
     if (again) lines.pop()
     lines.push({ ...change, fresh, first: again ? last.first : change.rev, times: again ? last.times + 1 : 1 })
     if (lines.length > most) lines.shift()
@@ -51,7 +55,10 @@ export function changesOf(dir) {
     if (!lines.length) tell('The history has no changes here.')
   }
   start().catch((error) => tell(error.message))
-  return { element: h('div.part', null, said, box), apply: (change) => (early ? early.push(change) : add(change, true)) }
+  return {
+    element: h('div.part', null, said, box),
+    apply: (change) => (early ? early.push(change) : add(change, true)),
+  }
 }
 
 // host returns an author without the port, which differs for each connection.
@@ -69,9 +76,18 @@ function drawRow(row, change) {
   row.className = `row${change.del ? ' del' : ''}${change.fresh ? ' fresh' : ''}`
   row.href = link({ path: change.path, tab: change.del ? 'history' : '' })
   const [time, date] = clock(change.time).split(' ').reverse()
-  fill(row,
+  fill(
+    row,
     h('time.when', { datetime: change.time, title: stamp(change.time) }, time, date && h('span.date', null, date)),
-    tail(change.path, 'span.what'), h('span.rev', null, `rev ${change.rev}`),
-    h('span.why', null, change.del ? 'deleted by ' : 'by ', name(change.author), change.times > 1 && `, ${number(change.times)} times`,
-      change.message && [' · ', name(change.message)]))
+    tail(change.path, 'span.what'),
+    h('span.rev', null, `rev ${change.rev}`),
+    h(
+      'span.why',
+      null,
+      change.del ? 'deleted by ' : 'by ',
+      name(change.author),
+      change.times > 1 && `, ${number(change.times)} times`,
+      change.message && [' · ', name(change.message)],
+    ),
+  )
 }

@@ -46,7 +46,8 @@ export class Collection {
     if (!this.shown || place.at || !this.matchers.some((matches) => matches(change.path))) return
     const known = this.files.get(change.path)
     // Heartbeats rewrite each session file every few seconds. Only its time and rev change.
-    if (known && !change.del && change.path.startsWith('/session/')) return void Object.assign(known, { time: change.time, rev: change.rev })
+    if (known && !change.del && change.path.startsWith('/session/'))
+      return void Object.assign(known, { time: change.time, rev: change.rev })
     this.stale.add(change.path)
     this.refresh()
   }
@@ -55,14 +56,16 @@ export class Collection {
     const paths = [...this.stale]
     this.stale.clear()
     if (paths.length > 50) return this.load()
-    await Promise.all(paths.map(async (path) => {
-      try {
-        const file = await api.read(path, {})
-        this.files.set(path, file)
-      } catch (error) {
-        if (error.code === 'NOENT' || error.code === 'ISDIR') this.files.delete(path)
-      }
-    }))
+    await Promise.all(
+      paths.map(async (path) => {
+        try {
+          const file = await api.read(path, {})
+          this.files.set(path, file)
+        } catch (error) {
+          if (error.code === 'NOENT' || error.code === 'ISDIR') this.files.delete(path)
+        }
+      }),
+    )
     this.changed()
   }
 

@@ -13,7 +13,11 @@ export function diffView(before, after) {
   const texts = [textOf(before), textOf(after)]
   if (texts.includes(null)) {
     const same = before.length === after.length && before.every((b, i) => b === after[i])
-    return h('p.note', null, same ? 'The values are identical.' : 'The values differ, and at least one of them is not text.')
+    return h(
+      'p.note',
+      null,
+      same ? 'The values are identical.' : 'The values differ, and at least one of them is not text.',
+    )
   }
   const [a, b] = readable(...texts)
   if (texts[0] === texts[1]) return h('p.note', null, 'The values are identical.')
@@ -76,8 +80,13 @@ const kinds = { '-': 'div.less', '+': 'div.more', ' ': 'div' }
 function row({ op, text }, middle) {
   const ends = text.endsWith('\n')
   const line = ends ? text.slice(0, -1) : text
-  const parts = middle && middle.head + middle.tail > 0
-    ? [text.slice(0, middle.head), h('mark', null, text.slice(middle.head, text.length - middle.tail).replace(/\n$/, '')), text.slice(text.length - middle.tail).replace(/\n$/, '')]
-    : line
+  const parts =
+    middle && middle.head + middle.tail > 0
+      ? [
+          text.slice(0, middle.head),
+          h('mark', null, text.slice(middle.head, text.length - middle.tail).replace(/\n$/, '')),
+          text.slice(text.length - middle.tail).replace(/\n$/, ''),
+        ]
+      : line
   return h(kinds[op], { 'data-op': op }, parts, !ends && h('span.dim', null, ' (no newline at the end)'))
 }

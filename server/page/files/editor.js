@@ -14,7 +14,11 @@ const drafts = new Map() // path: {rev, text, message, note}
 
 // A draft is not based on any version in another store. With rev 0, a write is
 // rejected if the file exists, and the editor shows both versions.
-on('store', () => drafts.forEach((draft) => { draft.rev = 0 }))
+on('store', () =>
+  drafts.forEach((draft) => {
+    draft.rev = 0
+  }),
+)
 
 export const hasDraft = (path) => drafts.has(path)
 
@@ -37,21 +41,49 @@ function linesOf(bytes) {
   return { text: text.replaceAll('\r\n', '\n'), ends }
 }
 
-const draftOf = (file) => ({ rev: file?.rev ?? 0, message: '', ...(linesOf(file?.bytes ?? new Uint8Array()) ?? { text: null }) })
+const draftOf = (file) => ({
+  rev: file?.rev ?? 0,
+  message: '',
+  ...(linesOf(file?.bytes ?? new Uint8Array()) ?? { text: null }),
+})
 
 const bytesOf = (draft, text) => new TextEncoder().encode(text.replaceAll('\n', draft.ends ?? '\n'))
 
 export function editorOf(path, file) {
   const draft = drafts.get(path) ?? draftOf(file)
-  const element = h('form.editor', { onsubmit: (e) => { e.preventDefault(); save() } })
+  const element = h('form.editor', {
+    onsubmit: (e) => {
+      e.preventDefault()
+      save()
+    },
+  })
   const note = h('div', { role: 'alert' })
-  const text = h('textarea', { 'aria-label': `Value of ${path}`, spellcheck: 'false', autocapitalize: 'off', oninput: keep, value: draft.text ?? '' })
-  const message = h('input', { type: 'text', placeholder: 'Reason for the change (optional)', 'aria-label': 'Message', maxlength: 1000, value: draft.message, oninput: keep })
+  const text = h('textarea', {
+    'aria-label': `Value of ${path}`,
+    spellcheck: 'false',
+    autocapitalize: 'off',
+    oninput: keep,
+    value: draft.text ?? '',
+  })
+  const message = h('input', {
+    type: 'text',
+    placeholder: 'Reason for the change (optional)',
+    'aria-label': 'Message',
+    maxlength: 1000,
+    value: draft.message,
+    oninput: keep,
+  })
   const button = h('button.main', { title: 'Ctrl+Enter' }, draft.rev || file ? 'Save' : 'Create')
-  const upload = h('input', { type: 'file', hidden: true, onchange: () => upload.files[0]?.arrayBuffer().then((b) => write(new Uint8Array(b))) })
+  const upload = h('input', {
+    type: 'file',
+    hidden: true,
+    onchange: () => upload.files[0]?.arrayBuffer().then((b) => write(new Uint8Array(b))),
+  })
 
   const flaw = h('p.dim', { role: 'status' })
-  const check = () => { flaw.textContent = flawOf(text.value) }
+  const check = () => {
+    flaw.textContent = flawOf(text.value)
+  }
 
   function keep() {
     check()
@@ -96,27 +128,81 @@ export function editorOf(path, file) {
       fill(note)
       text.focus()
     }
-    fill(note, h('div.note.past', null, h('b', null, result, who, ' while you were editing.'), ' Differences from their version to yours:'),
+    fill(
+      note,
+      h(
+        'div.note.past',
+        null,
+        h('b', null, result, who, ' while you were editing.'),
+        ' Differences from their version to yours:',
+      ),
       diffView(theirs?.bytes ?? new Uint8Array(), bytesOf(draft, text.value)),
-      h('div.foot', null,
-        h('button', { type: 'button', onclick: () => { base(); save() } }, 'Overwrite with mine'),
+      h(
+        'div.foot',
+        null,
+        h(
+          'button',
+          {
+            type: 'button',
+            onclick: () => {
+              base()
+              save()
+            },
+          },
+          'Overwrite with mine',
+        ),
         h('button', { type: 'button', onclick: leave }, 'Take theirs'),
-        h('button.quiet', { type: 'button', onclick: () => { base(); keep() } }, 'Keep editing mine')))
+        h(
+          'button.quiet',
+          {
+            type: 'button',
+            onclick: () => {
+              base()
+              keep()
+            },
+          },
+          'Keep editing mine',
+        ),
+      ),
+    )
   }
 
   text.addEventListener('keydown', (e) => {
     if (e.key === 'Enter' && (e.ctrlKey || e.metaKey)) element.requestSubmit()
   })
   const whole = draft.text === null
-  fill(element, note, whole ? h('p.note', null, 'This value can’t be edited as text without changing other parts of it. Upload a file to replace it.') : [text, flaw],
-    h('div.foot', null, message, h('button.quiet', { type: 'button', onclick: leave }, 'Cancel'),
-      h('button', { type: 'button', onclick: () => upload.click() }, 'Upload a file'), !whole && button), upload)
+  fill(
+    element,
+    note,
+    whole
+      ? h(
+          'p.note',
+          null,
+          'This value can’t be edited as text without changing other parts of it. Upload a file to replace it.',
+        )
+      : [text, flaw],
+    h(
+      'div.foot',
+      null,
+      message,
+      h('button.quiet', { type: 'button', onclick: leave }, 'Cancel'),
+      h('button', { type: 'button', onclick: () => upload.click() }, 'Upload a file'),
+      !whole && button,
+    ),
+    upload,
+  )
   check()
   requestAnimationFrame(() => text.focus())
   return {
     element,
-    apply: (change) => change.path === path && change.rev > draft.rev && !button.disabled &&
-      api.read(path, {}).then((theirs) => conflict(theirs), () => conflict(null)),
+    apply: (change) =>
+      change.path === path &&
+      change.rev > draft.rev &&
+      !button.disabled &&
+      api.read(path, {}).then(
+        (theirs) => conflict(theirs),
+        () => conflict(null),
+      ),
   }
 }
 

@@ -33,10 +33,11 @@ function say(state, why = '') {
 }
 
 // seen waits until the tab is visible.
-const seen = () => new Promise((done) => {
-  if (document.hidden) document.addEventListener('visibilitychange', done, { once: true })
-  else done()
-})
+const seen = () =>
+  new Promise((done) => {
+    if (document.hidden) document.addEventListener('visibilitychange', done, { once: true })
+    else done()
+  })
 
 // follow watches a glob until the page closes or access is denied. After a broken
 // connection, it resumes after the last event.
@@ -72,7 +73,10 @@ export async function follow(glob) {
 export async function heed() {
   for (let old = false; ;) {
     await seen()
-    const leader = await api.status().then((node) => node.leader, () => null) // follow reports the error
+    const leader = await api.status().then(
+      (node) => node.leader,
+      () => null,
+    ) // follow reports the error
     const alone = leader === 0
     if (alone !== feed.alone) {
       feed.alone = alone

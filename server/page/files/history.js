@@ -12,7 +12,11 @@ const most = 500
 export function historyOf(path) {
   const element = h('div.history', null, h('p.dim', null, 'Reading …'))
   const state = { path, element, versions: [], from: null, to: null }
-  const load = () => versionsOf(path).then((versions) => show(state, versions), (error) => fill(element, h('p.note.bad', null, error.message)))
+  const load = () =>
+    versionsOf(path).then(
+      (versions) => show(state, versions),
+      (error) => fill(element, h('p.note.bad', null, error.message)),
+    )
   load()
   return { element, apply: (change) => change.path === path && load() }
 }
@@ -50,9 +54,15 @@ function draw(state) {
     draw(state)
     state.element.querySelector('[aria-current]')?.focus()
   }
-  const rows = versions.map((v) => h('a', { href: '', 'aria-current': v === state.to && 'true', onclick: pick(v) },
-    h('time.when', { datetime: v.time, title: stamp(v.time) }, clock(v.time)), h('span.dim.number', null, `rev ${v.rev}`),
-    h('span.why', null, v.del ? 'deleted by ' : 'by ', name(v.author), v.message && [' · ', name(v.message)])))
+  const rows = versions.map((v) =>
+    h(
+      'a',
+      { href: '', 'aria-current': v === state.to && 'true', onclick: pick(v) },
+      h('time.when', { datetime: v.time, title: stamp(v.time) }, clock(v.time)),
+      h('span.dim.number', null, `rev ${v.rev}`),
+      h('span.why', null, v.del ? 'deleted by ' : 'by ', name(v.author), v.message && [' · ', name(v.message)]),
+    ),
+  )
   const compared = h('div.compared')
   const top = state.element.firstChild?.scrollTop ?? 0
   fill(state.element, h('nav.revs', { 'aria-label': 'Versions' }, rows), compared)
@@ -66,20 +76,30 @@ async function compare(state, element) {
     state[side] = state.versions.find((v) => String(v.rev) === e.target.value) ?? null
     draw(state)
   }
-  const options = (chosen) => [h('option', { value: '', selected: !chosen }, 'nothing'),
-    state.versions.map((v) => h('option', { value: v.rev, selected: v === chosen }, `rev ${v.rev}, ${clock(v.time)}`))]
+  const options = (chosen) => [
+    h('option', { value: '', selected: !chosen }, 'nothing'),
+    state.versions.map((v) => h('option', { value: v.rev, selected: v === chosen }, `rev ${v.rev}, ${clock(v.time)}`)),
+  ]
   const [a, b] = await Promise.all([valueOf(path, from), valueOf(path, to)]).catch((error) => [error])
   if (a instanceof Error) return fill(element, h('p.note.bad', null, a.message))
   const old = to && !to.del && to !== state.versions[0]
-  fill(element,
-    h('div.choice', null,
+  fill(
+    element,
+    h(
+      'div.choice',
+      null,
       h('label', null, 'From ', h('select', { onchange: choose('from') }, options(from))),
       h('label', null, 'to ', h('select', { onchange: choose('to') }, options(to))),
       h('span.dim.number', null, to && !to.del && size(to.len)),
-      old && !place.at && h('button', { onclick: () => editText(path, b, `as it was at rev ${to.rev}`) }, 'Restore this version')),
-    diffView(a, b))
+      old &&
+        !place.at &&
+        h('button', { onclick: () => editText(path, b, `as it was at rev ${to.rev}`) }, 'Restore this version'),
+    ),
+    diffView(a, b),
+  )
 }
 
 const nothing = new Uint8Array()
 
-const valueOf = async (path, version) => (!version || version.del ? nothing : (await api.read(path, { at: version.rev })).bytes)
+const valueOf = async (path, version) =>
+  !version || version.del ? nothing : (await api.read(path, { at: version.rev })).bytes

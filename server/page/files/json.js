@@ -79,9 +79,19 @@ function row(item, depth, last) {
     return h('div.leaf', null, key, h(`span.${value.kind ?? 'mark'}`, null, text), comma)
   }
   const body = h('div.members')
-  const details = h('details', { ontoggle: () => details.open && !body.firstChild && more(body, value.items, 0, depth + 1) },
-    h('summary', null, key, value.open, h('span.folded', null, ` ${number(value.items.length)} … ${value.close}${comma}`)),
-    body, h('div.closing', null, value.close + comma))
+  const details = h(
+    'details',
+    { ontoggle: () => details.open && !body.firstChild && more(body, value.items, 0, depth + 1) },
+    h(
+      'summary',
+      null,
+      key,
+      value.open,
+      h('span.folded', null, ` ${number(value.items.length)} … ${value.close}${comma}`),
+    ),
+    body,
+    h('div.closing', null, value.close + comma),
+  )
   if (depth < openDepth && value.items.length <= chunk) {
     details.open = true
     more(body, value.items, 0, depth + 1)
@@ -94,6 +104,15 @@ function more(body, items, from, depth) {
   const to = Math.min(from + chunk, items.length)
   for (let i = from; i < to; i++) body.append(row(items[i], depth, i === items.length - 1))
   if (to === items.length) return
-  const rest = h('button.link', { onclick: () => { rest.remove(); more(body, items, to, depth) } }, `${number(items.length - to)} more`)
+  const rest = h(
+    'button.link',
+    {
+      onclick: () => {
+        rest.remove()
+        more(body, items, to, depth)
+      },
+    },
+    `${number(items.length - to)} more`,
+  )
   body.append(rest)
 }

@@ -8,7 +8,8 @@ import { now } from './format.js'
 // files is a map by path.
 export function linesOf(files) {
   const lines = new Map()
-  const of = (name) => lines.get(name) ?? lines.set(name, { name, mode: '', limit: 1, leader: null, places: [] }).get(name)
+  const of = (name) =>
+    lines.get(name) ?? lines.set(name, { name, mode: '', limit: 1, leader: null, places: [] }).get(name)
   for (const [path, file] of files) {
     const { name, part } = partOf(path)
     if (part === 'e') of(name).places.push(placeOf(file, files))
@@ -39,7 +40,14 @@ function placeOf(file, files) {
   const name = file.path.split('/').at(-1)
   const shared = name.endsWith('-r')
   const id = name.replace(/-r$/, '').replace(/-[^-]*$/, '')
-  return { path: file.path, token: file.rev, since: file.time, shared, why: objectOf(file).why, owner: ownerOf(files.get(`/session/${id}`)) }
+  return {
+    path: file.path,
+    token: file.rev,
+    since: file.time,
+    shared,
+    why: objectOf(file).why,
+    owner: ownerOf(files.get(`/session/${id}`)),
+  }
 }
 
 // ownerOf describes a session. The session is silent if its last heartbeat is older
@@ -49,7 +57,13 @@ export function ownerOf(file) {
   const r = objectOf(file)
   const kept = !r.ttl_ms
   const silent = !kept && now() - Date.parse(file.time) > r.ttl_ms
-  return { who: r.who, host: r.host, pid: r.procs?.[0]?.pid, beat: file.time, state: kept ? 'kept' : silent ? 'silent' : 'alive' }
+  return {
+    who: r.who,
+    host: r.host,
+    pid: r.procs?.[0]?.pid,
+    beat: file.time,
+    state: kept ? 'kept' : silent ? 'silent' : 'alive',
+  }
 }
 
 // settle separates holders from waiters. Holders are the first positions, as long

@@ -49,7 +49,9 @@ function arrive(before) {
   for (const a of document.querySelectorAll('.views a')) {
     if (a.dataset.view === place.view) a.setAttribute('aria-current', 'page')
     else a.removeAttribute('aria-current')
-    a.href = link(a.dataset.view === 'files' ? { path: place.view === 'files' ? '/' : place.path } : { view: a.dataset.view })
+    a.href = link(
+      a.dataset.view === 'files' ? { path: place.view === 'files' ? '/' : place.path } : { view: a.dataset.view },
+    )
   }
   document.title = `${place.view === 'files' ? place.path : place.view} · doozer`
   if (view === shown && view.moved) return view.moved(before)
@@ -62,7 +64,11 @@ function arrive(before) {
 }
 
 const states = {
-  connecting: () => 'Connecting', live: () => `rev ${number(feed.rev)}`, lost: () => 'No connection', denied: () => 'Not allowed', alone: () => 'No leader, read only',
+  connecting: () => 'Connecting',
+  live: () => `rev ${number(feed.rev)}`,
+  lost: () => 'No connection',
+  denied: () => 'Not allowed',
+  alone: () => 'No leader, read only',
 }
 
 function tellState() {

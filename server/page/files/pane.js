@@ -19,7 +19,9 @@ export class Pane {
     this.part = null // the content of the pane; it may have an apply method for changes
     this.asked = 0
     on('change', (change) => !place.at && this.apply(change))
-    on('store', () => { this.key = '' }) // the next reset also replaces the editor, which keeps only drafts
+    on('store', () => {
+      this.key = ''
+    }) // the next reset also replaces the editor, which keeps only drafts
     on('reset', () => {
       if (place.tab !== 'edit') this.key = '' // the part may have missed changes too
       this.show()
@@ -87,8 +89,15 @@ export class Pane {
 
   file(key, { path, tab, file }) {
     if (!file) return this.fill(key('gone'), [this.title(path), this.missing()], () => historyOf(path))
-    const tabs = [['', 'Value'], ['history', 'History']]
-    const bar = h('nav.tabs', { 'aria-label': 'Parts' }, tabs.map(([id, text]) => h('a', { href: link({ tab: id }), 'aria-current': id === tab && 'page' }, text)))
+    const tabs = [
+      ['', 'Value'],
+      ['history', 'History'],
+    ]
+    const bar = h(
+      'nav.tabs',
+      { 'aria-label': 'Parts' },
+      tabs.map(([id, text]) => h('a', { href: link({ tab: id }), 'aria-current': id === tab && 'page' }, text)),
+    )
     const head = [this.title(path, file), this.about(file), bar]
     if (tab === 'history') return this.fill(key('history'), head, () => historyOf(path))
     this.fill('', head, () => this.value(file, bar))
@@ -98,26 +107,62 @@ export class Pane {
     const parts = path.split('/').slice(1)
     const words = parts.map((part, i) => {
       const whole = `/${parts.slice(0, i + 1).join('/')}`
-      return [h('span.slash', null, '/'), i === parts.length - 1 ? name(part) : h('a', { href: link({ path: whole }) }, name(part))]
+      return [
+        h('span.slash', null, '/'),
+        i === parts.length - 1 ? name(part) : h('a', { href: link({ path: whole }) }, name(part)),
+      ]
     })
-    const buttons = file && !place.at && place.tab !== 'edit' && h('div.buttons', null,
-      h('button', { title: 'Edit (e)', onclick: () => go({ tab: 'edit' }) }, hasDraft(path) ? 'Continue editing' : 'Edit'),
-      h('button.danger', { onclick: () => confirmDelete(file) }, 'Delete'))
-    return h('div.title', null,
-      h('button.quiet.square.back', { 'aria-label': 'Back to the tree', onclick: () => go({ path: '/' }) }, icon('back')),
-      h('h1', null, path === api.root() ? 'Latest changes' : words), buttons)
+    const buttons =
+      file &&
+      !place.at &&
+      place.tab !== 'edit' &&
+      h(
+        'div.buttons',
+        null,
+        h(
+          'button',
+          { title: 'Edit (e)', onclick: () => go({ tab: 'edit' }) },
+          hasDraft(path) ? 'Continue editing' : 'Edit',
+        ),
+        h('button.danger', { onclick: () => confirmDelete(file) }, 'Delete'),
+      )
+    return h(
+      'div.title',
+      null,
+      h(
+        'button.quiet.square.back',
+        { 'aria-label': 'Back to the tree', onclick: () => go({ path: '/' }) },
+        icon('back'),
+      ),
+      h('h1', null, path === api.root() ? 'Latest changes' : words),
+      buttons,
+    )
   }
 
   about(file) {
-    return h('div', null, h('div.about', null,
-      h('time', { datetime: file.time, title: stamp(file.time) }), h('span', null, 'by ', name(file.author)),
-      h('span', null, `rev ${file.rev}`), h('span', null, size(file.bytes.length)),
-      file.message && name(file.message, 'span.said')))
+    return h(
+      'div',
+      null,
+      h(
+        'div.about',
+        null,
+        h('time', { datetime: file.time, title: stamp(file.time) }),
+        h('span', null, 'by ', name(file.author)),
+        h('span', null, `rev ${file.rev}`),
+        h('span', null, size(file.bytes.length)),
+        file.message && name(file.message, 'span.said'),
+      ),
+    )
   }
 
   missing() {
-    return h('p.note', null, place.at ? `There was no such file at rev ${place.at}.` : 'There is no such file.', ' ',
-      !place.at && h('button.link', { onclick: () => go({ tab: 'edit' }) }, 'Create it'))
+    return h(
+      'p.note',
+      null,
+      place.at ? `There was no such file at rev ${place.at}.` : 'There is no such file.',
+      ' ',
+      !place.at && h('button.link', { onclick: () => go({ tab: 'edit' }) }, 'Create it'),
+    )
   }
 
   value(file, bar) {
@@ -129,8 +174,22 @@ export class Pane {
       fill(element, chosen.show())
       for (const b of buttons.children) b.setAttribute('aria-pressed', b.textContent === chosen.name)
     }
-    const buttons = h('div.forms', { role: 'group', 'aria-label': 'Shown as' },
-      forms.map((f) => h('button.quiet', { onclick: () => { form = f.name; show(f) } }, f.name)))
+    const buttons = h(
+      'div.forms',
+      { role: 'group', 'aria-label': 'Shown as' },
+      forms.map((f) =>
+        h(
+          'button.quiet',
+          {
+            onclick: () => {
+              form = f.name
+              show(f)
+            },
+          },
+          f.name,
+        ),
+      ),
+    )
     bar.append(buttons)
     show(forms.find((f) => f.name === form) ?? forms[0])
     return { element }

@@ -15,31 +15,73 @@ export function ringsView() {
   function draw() {
     const rings = [...files.files.values()].sort((a, b) => order(a.path, b.path))
     view.title(rings.length ? count(rings.length, 'ring') : 'Rings')
-    view.fill(files.error, rings.length ? h('div.cards', null, rings.map(card)) : !files.error && emptyView('There is no ring',
-      ['A ring distributes keys over nodes, in the same way for all programs: ', h('code', null, 'doozer ring NAME new'), '.']))
+    view.fill(
+      files.error,
+      rings.length
+        ? h('div.cards', null, rings.map(card))
+        : !files.error &&
+            emptyView('There is no ring', [
+              'A ring distributes keys over nodes, in the same way for all programs: ',
+              h('code', null, 'doozer ring NAME new'),
+              '.',
+            ]),
+    )
   }
-  return { element: view.element, show: () => files.load(), hide: () => { files.shown = false } }
+  return {
+    element: view.element,
+    show: () => files.load(),
+    hide: () => {
+      files.shown = false
+    },
+  }
 }
 
 function card(file) {
   const ring = objectOf(file)
   const nodes = sharesOf(ring)
-  const strip = h('div.strip', { 'aria-hidden': 'true' }, nodes.filter((n) => n.share).map((n) => {
-    const part = h(`i.colour${n.colour}`, { title: n.name })
-    part.style.flexGrow = n.share
-    return part
-  }))
-  return h('article.card', null,
-    h('header', null, h('h2', null, h('a', { href: link({ path: file.path }) }, name(base(file.path)))),
-      h('span.tag', null, String(ring.algo ?? 'hrw')), ring.copies > 1 && h('span.tag', null, `${ring.copies} copies`)),
+  const strip = h(
+    'div.strip',
+    { 'aria-hidden': 'true' },
+    nodes
+      .filter((n) => n.share)
+      .map((n) => {
+        const part = h(`i.colour${n.colour}`, { title: n.name })
+        part.style.flexGrow = n.share
+        return part
+      }),
+  )
+  return h(
+    'article.card',
+    null,
+    h(
+      'header',
+      null,
+      h('h2', null, h('a', { href: link({ path: file.path }) }, name(base(file.path)))),
+      h('span.tag', null, String(ring.algo ?? 'hrw')),
+      ring.copies > 1 && h('span.tag', null, `${ring.copies} copies`),
+    ),
     h('p.dim.number', null, `epoch ${file.rev}, changed ${ago(file.time)}`),
     nodes.length > 0 && strip,
-    h('table', null, h('tbody', null, nodes.map((n) => h('tr', null,
-      h('td', null, h(`i.swatch.colour${n.colour}`), name(n.name)),
-      h('td.mono', null, name(n.addr)),
-      h('td', null, n.state !== 'up' && h(`span.tag.${n.state === 'down' ? 'bad' : 'past'}`, null, n.state)),
-      h('td.number', null, n.share ? `${(n.share * 100).toFixed(1)} %` : '–'))))),
-    !nodes.length && h('p.dim', null, 'It has no nodes.'))
+    h(
+      'table',
+      null,
+      h(
+        'tbody',
+        null,
+        nodes.map((n) =>
+          h(
+            'tr',
+            null,
+            h('td', null, h(`i.swatch.colour${n.colour}`), name(n.name)),
+            h('td.mono', null, name(n.addr)),
+            h('td', null, n.state !== 'up' && h(`span.tag.${n.state === 'down' ? 'bad' : 'past'}`, null, n.state)),
+            h('td.number', null, n.share ? `${(n.share * 100).toFixed(1)} %` : '–'),
+          ),
+        ),
+      ),
+    ),
+    !nodes.length && h('p.dim', null, 'It has no nodes.'),
+  )
 }
 
 // sharesOf returns the nodes with their shares of the keys. With slots, a share is
@@ -52,7 +94,11 @@ function sharesOf(ring) {
   const owns = ([id, n]) => (without.includes(n.state) ? 0 : slots ? slotsOf(ring.slots?.[id]) : (n.weight ?? 1))
   const total = nodes.reduce((sum, n) => sum + owns(n), 0)
   return nodes.map((n, i) => ({
-    name: n[0], addr: String(n[1].addr ?? n[1].ref ?? ''), state: String(n[1].state ?? 'up'), colour: i % colours, share: total ? owns(n) / total : 0,
+    name: n[0],
+    addr: String(n[1].addr ?? n[1].ref ?? ''),
+    state: String(n[1].state ?? 'up'),
+    colour: i % colours,
+    share: total ? owns(n) / total : 0,
   }))
 }
 

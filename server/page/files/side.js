@@ -17,20 +17,47 @@ export class Side {
     this.fresh = new Map() // time of the last change by path
     this.here = 0 // index of the row with the keyboard focus
     this.input = h('input', {
-      type: 'search', placeholder: 'Find files: config, /app/**', 'aria-label': 'Find files by a part of their path, or a glob',
-      spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off', value: place.find,
+      type: 'search',
+      placeholder: 'Find files: config, /app/**',
+      'aria-label': 'Find files by a part of their path, or a glob',
+      spellcheck: 'false',
+      autocapitalize: 'off',
+      autocomplete: 'off',
+      value: place.find,
       oninput: late(160, () => go({ find: this.input.value.trim() }, { replace: true })),
       onkeydown: (e) => this.keyInSearch(e),
     })
     this.said = h('p.found', { role: 'status', hidden: true })
-    this.box = h('div.tree', { role: 'tree', tabindex: 0, 'aria-label': 'Files', onkeydown: (e) => this.key(e), onclick: (e) => this.pick(this.list.rowOf(e), Boolean(e.target.closest('.turn'))) })
+    this.box = h('div.tree', {
+      role: 'tree',
+      tabindex: 0,
+      'aria-label': 'Files',
+      onkeydown: (e) => this.key(e),
+      onclick: (e) => this.pick(this.list.rowOf(e), Boolean(e.target.closest('.turn'))),
+    })
     this.latest = h('a.latest', { href: '#/?tab=changes' }, icon('clock'), 'Latest changes')
-    this.element = h('section.side', { 'aria-label': 'Tree' },
-      h('div.search', { role: 'search' }, this.input, icon('search'), h('kbd', { 'aria-hidden': 'true' }, '/'),
-        h('button.quiet.square', { title: 'New file', 'aria-label': 'New file', onclick: create }, icon('plus'))),
-      this.said, this.box, this.latest)
+    this.element = h(
+      'section.side',
+      { 'aria-label': 'Tree' },
+      h(
+        'div.search',
+        { role: 'search' },
+        this.input,
+        icon('search'),
+        h('kbd', { 'aria-hidden': 'true' }, '/'),
+        h('button.quiet.square', { title: 'New file', 'aria-label': 'New file', onclick: create }, icon('plus')),
+      ),
+      this.said,
+      this.box,
+      this.latest,
+    )
     this.element.querySelector('.icon').classList.add('glass')
-    this.list = new List(this.box, { size: () => this.rows().length, key: (i) => this.keyOf(this.rows()[i]), make: () => h('div.row', { role: 'treeitem' }), draw: (i, row) => this.drawRow(i, row) })
+    this.list = new List(this.box, {
+      size: () => this.rows().length,
+      key: (i) => this.keyOf(this.rows()[i]),
+      make: () => h('div.row', { role: 'treeitem' }),
+      draw: (i, row) => this.drawRow(i, row),
+    })
     this.changed = soon(() => {
       this.keepHere()
       this.list.changed()
@@ -50,7 +77,10 @@ export class Side {
   // rows stay visible until then.
   async load() {
     const tree = new Tree({
-      root: api.root(), at: place.at, opened: this.opened, changed: () => tree === this.tree && this.changed(),
+      root: api.root(),
+      at: place.at,
+      opened: this.opened,
+      changed: () => tree === this.tree && this.changed(),
       list: (dir, at) => api.list({ dir, at }),
     })
     this.tree ??= tree
@@ -95,7 +125,12 @@ export class Side {
     row.classList.toggle('here', i === this.here)
     row.classList.toggle('note', Boolean(note))
     if (note) delete row.dataset.label
-    if (note) return fill(row, h('span.label', null, note), dir.error && h('button.link', { onclick: () => this.tree.read(dir) }, 'Again'))
+    if (note)
+      return fill(
+        row,
+        h('span.label', null, note),
+        dir.error && h('button.link', { onclick: () => this.tree.read(dir) }, 'Again'),
+      )
     const open = entry.dir && this.opened.has(entry.path)
     if (entry.dir) row.setAttribute('aria-expanded', open)
     else row.removeAttribute('aria-expanded')
@@ -128,7 +163,8 @@ export class Side {
   // a closed directory.
   shownAs(path) {
     if (this.found) return path
-    for (let i = path.indexOf('/', 1); i > 0; i = path.indexOf('/', i + 1)) if (!this.opened.has(path.slice(0, i))) return path.slice(0, i)
+    for (let i = path.indexOf('/', 1); i > 0; i = path.indexOf('/', i + 1))
+      if (!this.opened.has(path.slice(0, i))) return path.slice(0, i)
     return path
   }
 
@@ -204,7 +240,9 @@ export class Side {
     const rows = this.rows()
     const { entry, depth } = rows[this.here] ?? {}
     const open = entry?.dir && this.opened.has(entry.path) && !this.found
-    const up = () => { for (let i = this.here; i >= 0; i--) if (rows[i].depth < depth) return this.move(i) }
+    const up = () => {
+      for (let i = this.here; i >= 0; i--) if (rows[i].depth < depth) return this.move(i)
+    }
     const keys = {
       ArrowDown: () => this.move(this.here + 1),
       ArrowUp: () => (this.here === 0 ? this.input.focus() : this.move(this.here - 1)),

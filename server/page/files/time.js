@@ -8,11 +8,26 @@ import { ago, clock } from './format.js'
 import { go, onPlace, place } from './place.js'
 
 const bar = document.querySelector('.time')
-const range = h('input', { type: 'range', min: 0, max: 0, value: 0, 'aria-label': 'Rev', oninput: () => move(Number(range.value)) })
+const range = h('input', {
+  type: 'range',
+  min: 0,
+  max: 0,
+  value: 0,
+  'aria-label': 'Rev',
+  oninput: () => move(Number(range.value)),
+})
 const marks = h('div.marks', { 'aria-hidden': 'true' })
 const said = h('span.said', { role: 'status' })
-const back = h('button.quiet.square', { title: 'Previous change ([)', 'aria-label': 'Previous change', onclick: () => step(-1) }, icon('back'))
-const forth = h('button.quiet.square', { title: 'Next change (])', 'aria-label': 'Next change', onclick: () => step(1) }, icon('forth'))
+const back = h(
+  'button.quiet.square',
+  { title: 'Previous change ([)', 'aria-label': 'Previous change', onclick: () => step(-1) },
+  icon('back'),
+)
+const forth = h(
+  'button.quiet.square',
+  { title: 'Next change (])', 'aria-label': 'Next change', onclick: () => step(1) },
+  icon('forth'),
+)
 const present = h('button.now', { title: 'n', onclick: () => go({ at: 0 }) }, 'Back to now')
 
 // settle shows the tree when the slider has stopped moving.
@@ -41,10 +56,13 @@ export async function step(direction) {
 async function nextChange(rev, direction) {
   const back = direction < 0
   for (let most = 100; back ? rev > 1 : rev < feed.rev; most *= 4) {
-    const changes = await api.log({ glob: api.scope(), ...(back ? { to: rev - 1, limit: most } : { from: rev + 1, to: rev + most }) })
+    const changes = await api.log({
+      glob: api.scope(),
+      ...(back ? { to: rev - 1, limit: most } : { from: rev + 1, to: rev + most }),
+    })
     const worth = changes.filter((change) => loud('/', change))
     if (worth.length) return worth.at(back ? -1 : 0).rev
-    rev = back ? changes[0]?.rev ?? 0 : rev + most
+    rev = back ? (changes[0]?.rev ?? 0) : rev + most
   }
   return back ? 0 : feed.rev
 }
@@ -70,8 +88,12 @@ async function tell() {
   if (!at) return
   const [change] = await api.log({ glob: api.scope(), to: at, limit: 1 }).catch(() => [])
   if (!change || place.at !== at) return
-  fill(said, h('b', null, `As it was at ${clock(change.time)}`), `, ${ago(change.time)} · rev ${at}`,
-    change.rev === at && [` · ${change.del ? 'deleted' : 'set'} `, name(change.path)])
+  fill(
+    said,
+    h('b', null, `As it was at ${clock(change.time)}`),
+    `, ${ago(change.time)} · rev ${at}`,
+    change.rev === at && [` · ${change.del ? 'deleted' : 'set'} `, name(change.path)],
+  )
 }
 
 // mark shows the changes of the selected file on the slider.
@@ -80,11 +102,14 @@ async function mark() {
   const changes = view === 'files' && path !== '/' ? await api.log({ glob: path, limit: 200 }).catch(() => []) : []
   if (place.path !== path) return
   const width = feed.rev - feed.oldest || 1
-  fill(marks, changes.map((c) => {
-    const line = h('i')
-    line.style.left = `${((c.rev - feed.oldest) / width) * 100}%`
-    return line
-  }))
+  fill(
+    marks,
+    changes.map((c) => {
+      const line = h('i')
+      line.style.left = `${((c.rev - feed.oldest) / width) * 100}%`
+      return line
+    }),
+  )
 }
 
 // measure reads the start of the history, which moves with each write.
@@ -96,7 +121,10 @@ async function measure() {
 
 export function startTime() {
   fill(bar, back, h('div.track', null, marks, range), forth, said, present)
-  on('rev', soon(() => !place.at && draw()))
+  on(
+    'rev',
+    soon(() => !place.at && draw()),
+  )
   const again = paced(500, mark)
   on('change', (change) => change.path === place.path && again())
   on('reset', () => measure().then(again))

@@ -50,7 +50,9 @@ export class Tree {
     } finally {
       if (--this.readers === 0) this.arrived = []
     }
-    await Promise.all(dir.entries.filter((e) => e.dir && !e.entries && this.opened.has(e.path)).map((e) => this.read(e)))
+    await Promise.all(
+      dir.entries.filter((e) => e.dir && !e.entries && this.opened.has(e.path)).map((e) => this.read(e)),
+    )
   }
 
   // readPages shows each page as it arrives, unless the directory already has
@@ -184,9 +186,10 @@ export class Tree {
 
 const fileOf = ({ rev, time, len }) => ({ rev, time, len })
 
-const entryOf = (f) => (f.dir
-  ? { path: f.path, name: base(f.path), dir: true, len: f.len, ...unread() }
-  : { path: f.path, name: base(f.path), dir: false, ...fileOf(f) })
+const entryOf = (f) =>
+  f.dir
+    ? { path: f.path, name: base(f.path), dir: true, len: f.len, ...unread() }
+    : { path: f.path, name: base(f.path), dir: false, ...fileOf(f) }
 
 // find returns the index of name, or the index at which to insert it.
 function find(entries, name) {

@@ -23,7 +23,10 @@ export function formsOf(bytes) {
   const hex = { name: 'Hex', show: () => hexView(bytes) }
   if (text === null) return [hex]
   const flaw = flawOf(text)
-  const plain = { name: 'Text', show: () => [flaw && h('p.note', null, flaw), h('pre.text', { dir: 'auto', tabindex: 0 }, text)] }
+  const plain = {
+    name: 'Text',
+    show: () => [flaw && h('p.note', null, flaw), h('pre.text', { dir: 'auto', tabindex: 0 }, text)],
+  }
   if (!text.trim()) return [hex, plain]
   const tree = parse(text)
   return tree ? [{ name: 'JSON', show: () => jsonView(tree) }, plain, hex] : [plain, hex]
@@ -36,7 +39,9 @@ function hexView(bytes) {
     size: () => Math.ceil(bytes.length / width),
     key: (i) => i,
     make: () => h('div.row'),
-    draw: (i, row) => { row.textContent = hexRow(bytes, i * width, width) },
+    draw: (i, row) => {
+      row.textContent = hexRow(bytes, i * width, width)
+    },
   })
   list.changed()
   return box
