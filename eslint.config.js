@@ -3,7 +3,7 @@ import { defineConfig, globalIgnores } from 'eslint/config'
 import globals from 'globals'
 
 export default defineConfig([
-  globalIgnores(['server/page/', '**/testdata/', 'dist/out/']),
+  globalIgnores(['**/testdata/', 'dist/out/']),
   js.configs.recommended,
   {
     rules: {
@@ -15,6 +15,10 @@ export default defineConfig([
   {
     files: ['clients/js/doozer.js'],
     languageOptions: { globals: globals['shared-node-browser'] },
+  },
+  {
+    files: ['server/page/files/**'],
+    languageOptions: { globals: globals.browser },
   },
   {
     files: ['clients/js/test/**', 'test/**'],

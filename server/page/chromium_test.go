@@ -3,12 +3,12 @@ package page_test
 import (
 	"bufio"
 	"bytes"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -26,6 +26,7 @@ type browser struct {
 	t       *testing.T
 	out     io.Writer
 	session string
+	clicks  int // calls of click
 
 	mu        sync.Mutex // guards the fields below
 	last      int
@@ -106,6 +107,7 @@ func (b *browser) attach() {
 	b.must("Page.enable", nil, nil)
 	b.must("Runtime.enable", nil, nil)
 	b.must("Log.enable", nil, nil)
+	b.resize(1280, 800)
 }
 
 type object map[string]any
@@ -259,11 +261,38 @@ func (b *browser) shows(selector string, texts ...string) {
 	}
 }
 
-// click clicks the first visible element that contains the text.
+// lacks waits until no element that matches selector contains the text.
+func (b *browser) lacks(selector, text string) {
+	b.t.Helper()
+	b.until(fmt.Sprintf("![...document.querySelectorAll(%s)].some(e => e.textContent.includes(%s))", quote(selector), quote(text)))
+}
+
+// click clicks the first visible element that contains the text. It waits until the
+// element is enabled and no other element covers it.
 func (b *browser) click(selector, text string) {
 	b.t.Helper()
-	b.shows(selector, text)
-	b.do(fmt.Sprintf("[...document.querySelectorAll(%s)].find(e => e.checkVisibility() && e.textContent.includes(%s)).click()", quote(selector), quote(text)))
+	b.clicks++
+	b.until(fmt.Sprintf(`(() => {
+		const e = [...document.querySelectorAll(%s)].find(e => e.checkVisibility() && e.textContent.includes(%s))
+		if (!e || e.disabled) return false
+		e.scrollIntoView({ block: 'nearest' })
+		const box = e.getClientRects()[0]
+		if (!e.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2))) return false
+		e.click()
+		return true
+	})()`, quote(selector), quote(text)))
+}
+
+// resize sets the size of the window.
+func (b *browser) resize(width, height int) {
+	b.t.Helper()
+	b.must("Emulation.setDeviceMetricsOverride", object{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false}, nil)
+}
+
+// prefer sets a media feature, such as prefers-color-scheme.
+func (b *browser) prefer(feature, value string) {
+	b.t.Helper()
+	b.must("Emulation.setEmulatedMedia", object{"features": []object{{"name": feature, "value": value}}}, nil)
 }
 
 // typeText inserts text at the focus, like a keyboard. press presses a single key.
@@ -285,22 +314,27 @@ func (b *browser) press(key string) {
 	b.must("Input.dispatchKeyEvent", object{"type": "keyUp", "key": key, "code": key}, nil)
 }
 
-// screenshot writes a screenshot to the directory DOOZER_SCREENSHOTS, if that is
-// set.
-func (b *browser) screenshot(name string) {
+// screenshots writes screenshots in dark colors, in phone width and in light colors to
+// the directory DOOZER_SCREENSHOTS, if that is set.
+func (b *browser) screenshots(name string) {
 	b.t.Helper()
 	dir := os.Getenv("DOOZER_SCREENSHOTS")
 	if dir == "" {
 		return
 	}
-	var shot struct{ Data string }
-	b.must("Page.captureScreenshot", object{"format": "png"}, &shot)
-	png, err := base64.StdEncoding.DecodeString(shot.Data)
-	if err == nil {
-		err = os.WriteFile(dir+"/"+name+".png", png, 0o644)
-	}
-	if err != nil {
-		b.t.Fatal(err)
+	for _, look := range []struct {
+		name, colors string
+		width        int
+	}{{"dark", "dark", 1280}, {"phone", "light", 390}, {"light", "light", 1280}} {
+		b.prefer("prefers-color-scheme", look.colors)
+		b.resize(look.width, 800)
+		b.until("!document.querySelector('#main').textContent.includes('…')")
+		b.until("true") // one more frame
+		var shot struct{ Data []byte }
+		b.must("Page.captureScreenshot", object{"format": "png"}, &shot)
+		if err := os.WriteFile(filepath.Join(dir, name+"-"+look.name+".png"), shot.Data, 0o644); err != nil {
+			b.t.Fatal(err)
+		}
 	}
 }
 

@@ -1,22 +1,36 @@
-// Package page provides the web page that a node serves on its web port. It shows
-// live changes, the tree at any rev in the history, files with their past versions,
-// nodes, locks, rings and Redis groups. The page consists of HTML, style sheets and
-// ES modules. They are embedded from files/ without a build step, and load nothing
-// from other sites.
+// Package page provides the web page that a node serves on its web port. docs/page.md
+// describes what it shows. The page consists of HTML, style sheets and ES modules. They
+// are embedded from files/ without a build step, and load nothing from other sites.
 //
-// Handler serves these files, which contain no data. The page reads all data from
-// the HTTP API. It uses the token that the user enters, so it shows only what that
-// token may read.
+// Handler serves these files, which contain no data. It joins the modules and the
+// style sheets, so that a browser needs one request for each (bundle.go). The page
+// reads all data from the HTTP API, by relative URLs. It uses the token that the user
+// enters, so it shows only what that token may read.
+//
+// # Modules
+//
+// main.js connects these parts:
+//
+//   - Data: api.js is the client. feed.js has the only watch. collection.js, tree.js
+//     and journal.js keep files, directories and transactions up to date with it.
+//   - State: place.js keeps the view, the path and the rev in the address.
+//   - Views: overview.js, changes.js, change.js, pane.js, nodes.js, locks.js,
+//     services.js, redis.js and rings.js, with side.js and time.js around them.
+//   - Writes: editor.js saves, restore.js plans an undo, and undo.js confirms it.
+//     Every write has a condition on each file that it changes.
+//
+// A view builds its whole content for each update. The function patch of dom.js then
+// changes only the nodes that differ, so readers keep their selection and focus.
 //
 // # Stored data
 //
-// Names and values are added to the document only as text (files/dom.js). The
-// page's Content-Security-Policy forbids inline scripts and styles, other origins,
-// and markup created from strings.
+// Names and values are added to the document only as text (dom.js). The page's
+// Content-Security-Policy forbids inline scripts and styles, other origins, and markup
+// created from strings.
 //
 // # Tests
 //
-// page_test.go runs a node and controls the page in headless Chromium, using the
-// DevTools protocol over a pipe (chromium_test.go). If DOOZER_SCREENSHOTS is set to
-// a directory, the test writes screenshots there.
+// The tests run nodes and control the page in headless Chromium, using the DevTools
+// protocol over a pipe (chromium_test.go). If DOOZER_SCREENSHOTS is set to a
+// directory, they write screenshots there: dark, light and in phone width.
 package page

@@ -2,14 +2,15 @@ package page
 
 import (
 	"bytes"
+	"compress/gzip"
 	"crypto/sha256"
 	"embed"
 	"encoding/hex"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"path"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -36,14 +37,20 @@ var types = map[string]string{
 // file is an embedded file, ready to be served.
 type file struct {
 	content           []byte
-	contentType, etag string
+	compressed        func() []byte
+	contentType, hash string
 }
 
 // Handler serves the page at / and its files below Prefix. The files contain no
 // data, so callers need no key.
 func Handler() http.Handler {
-	served := load()
+	loaded := sync.OnceValues(load) // most nodes never serve the page
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		served, err := loaded()
+		if err != nil {
+			http.Error(w, "page: embedded files: "+err.Error(), http.StatusInternalServerError)
+			return
+		}
 		name := strings.TrimPrefix(r.URL.Path, Prefix)
 		if r.URL.Path == "/" {
 			name = "index.html"
@@ -66,31 +73,59 @@ func Handler() http.Handler {
 		header.Set("Cross-Origin-Opener-Policy", "same-origin")
 		// A node of another version may serve different files under the same names.
 		header.Set("Cache-Control", "no-cache")
-		header.Set("ETag", f.etag)
-		http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(f.content))
+		header.Set("Vary", "Accept-Encoding")
+		content, tag := f.content, f.hash
+		if acceptsGzip(r) {
+			content, tag = f.compressed(), f.hash+"-gzip"
+			header.Set("Content-Encoding", "gzip")
+		}
+		header.Set("ETag", `"`+tag+`"`)
+		http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(content))
 	})
 }
 
-func load() map[string]file {
+// acceptsGzip reports whether the client accepts a compressed response.
+func acceptsGzip(r *http.Request) bool {
+	for coding := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
+		if name, weight, _ := strings.Cut(strings.ReplaceAll(coding, " ", ""), ";q="); name == "gzip" {
+			return weight == "" || strings.Trim(weight, "0.") != ""
+		}
+	}
+	return false
+}
+
+// load returns the embedded files, and all.js and all.css, which join them.
+func load() (map[string]file, error) {
+	entries, err := files.ReadDir("files")
+	if err != nil {
+		return nil, err
+	}
+	sources := map[string][]byte{}
+	for _, e := range entries {
+		if sources[e.Name()], err = files.ReadFile("files/" + e.Name()); err != nil {
+			return nil, err
+		}
+	}
+	if sources["all.js"], err = joinModules(sources); err != nil {
+		return nil, err
+	}
+	sources["all.css"] = joinStyles(sources)
 	served := map[string]file{}
-	err := fs.WalkDir(files, "files", func(name string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		content, err := files.ReadFile(name)
-		if err != nil {
-			return err
-		}
+	for name, content := range sources {
 		contentType := types[path.Ext(name)]
 		if contentType == "" {
-			return fmt.Errorf("%s has no content type", name)
+			return nil, fmt.Errorf("%s has no content type", name)
 		}
 		sum := sha256.Sum256(content)
-		served[strings.TrimPrefix(name, "files/")] = file{content, contentType, `"` + hex.EncodeToString(sum[:8]) + `"`}
-		return nil
-	})
-	if err != nil {
-		panic(fmt.Sprintf("page: embedded files: %v", err))
+		served[name] = file{content, sync.OnceValue(func() []byte { return compress(content) }), contentType, hex.EncodeToString(sum[:8])}
 	}
-	return served
+	return served, nil
+}
+
+func compress(content []byte) []byte {
+	var b bytes.Buffer
+	w := gzip.NewWriter(&b)
+	_, _ = w.Write(content) // writes to a buffer don't fail
+	_ = w.Close()
+	return b.Bytes()
 }

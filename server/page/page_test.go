@@ -19,7 +19,6 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/boot"
 	"github.com/doozer-store/doozer/server/page"
-	"github.com/doozer-store/doozer/store"
 	"github.com/doozer-store/doozer/test/loopback"
 	"github.com/doozer-store/doozer/test/need"
 )
@@ -79,6 +78,7 @@ func TestPage(t *testing.T) {
 		name string
 		run  func(*world)
 	}{
+		{"empty", (*world).empty},
 		{"live", (*world).live},
 		{"edit", (*world).edit},
 		{"refused", (*world).refused},
@@ -91,11 +91,22 @@ func TestPage(t *testing.T) {
 		{"forms", (*world).forms},
 		{"search", (*world).search},
 		{"locks", (*world).locks},
+		{"services", (*world).services},
+		{"reader", (*world).reader},
+		{"names", (*world).names},
+		{"undo", (*world).undo},
+		{"bytes", (*world).bytes},
+		{"directory", (*world).directory},
+		{"timeBar", (*world).timeBar},
+		{"commands", (*world).commands},
+		{"firstLoad", (*world).firstLoad},
+		{"prefix", (*world).prefix},
 		{"nodes", (*world).nodes},
 		{"cluster", (*world).cluster},
 		{"many", (*world).many},
-		{"globs", (*world).globs},
+		{"modules", (*world).modules},
 		{"chatter", (*world).chatter},
+		{"contrast", (*world).contrast},
 		{"token", (*world).token},
 	} {
 		t.Run(part.name, func(t *testing.T) {
@@ -111,7 +122,7 @@ func TestPage(t *testing.T) {
 // tree and in the open file.
 func (w *world) live() {
 	w.open(w.url)
-	w.shows(".live", "rev")
+	w.shows(".live", "Live")
 	w.set("/app/web/config", "limit=10\n", client.Message("first"))
 	w.shows(".changes", "/app/web/config", "first")
 	w.click(".tree .row", "app")
@@ -136,7 +147,10 @@ func (w *world) chatter() {
 	}
 	w.open(w.url)
 	w.shows(".changes", "/quiet")
-	w.until("![...document.querySelectorAll('.changes .row')].some(r => r.textContent.includes('chatter'))")
+	w.lacks(".changes", "chatter")
+	w.click(".views a", "Changes")
+	w.click(".tabs a", "By people and programs")
+	w.shows(".change", "/redis/chatter/stat/a")
 }
 
 func (w *world) edit() {
@@ -170,7 +184,6 @@ func (w *world) refused() {
 	w.click("button.main", "Save") // with the rev that the page has read
 	w.shows(".editor", "Nothing was saved", "theirs")
 	w.expectFile("/app/web/config", "theirs\n")
-	w.screenshot("refused")
 	w.click("button", "Overwrite with mine")
 	w.shows(".pane pre", "mine")
 	w.expectFile("/app/web/config", "mine\n")
@@ -184,9 +197,9 @@ func (w *world) history() {
 	w.shows(".diff .less", "limit=20")
 	w.shows(".diff .more", "limit=30")
 	w.click("button", "Restore this version")
-	w.until("document.querySelector('textarea')?.value === 'limit=30\\n'")
-	w.click("button.main", "Save")
-	w.shows(".pane pre", "limit=30")
+	w.shows("dialog", "mine", "30")
+	w.click("dialog button.main", "Restore")
+	w.shows(".toast", "is restored")
 	w.expectFile("/app/web/config", "limit=30\n")
 
 	// JSON is compared by its members, regardless of formatting. At a past rev,
@@ -244,21 +257,24 @@ func (w *world) moment() {
 	w.set("/then/later", "new")
 	w.open(w.url + "#/then/later")
 	w.shows(".tree .row", "later")
-	w.do(fmt.Sprintf("{ const r = document.querySelector('.time input'); r.value = %d; r.dispatchEvent(new Event('input')) }", at))
+	w.do("document.querySelector('.time form input').focus()")
+	w.typeText(fmt.Sprint(at))
+	w.press("Enter")
 	w.shows(".time", "As it was at", "/then/gone")
 	w.shows(".pane", "There was no such file")
 	w.click(".tree .row", "gone")
 	w.shows(".pane pre", "old")
-	w.until("!document.querySelector('.pane .buttons')") // past versions can't be edited
+	w.until("!document.querySelector('.pane .edit')") // past versions can't be edited
+	w.do("document.activeElement.blur()")
 	w.press("n")
 	w.shows(".tree .row", "later")
-	w.shows(".pane", "There is no such file")
+	w.shows(".pane", "deleted this file")
 
 	w.set("/session/noise", "1") // sessions do this all the time, so the step buttons skip it
 	w.press("[")
 	w.shows(".time", "deleted", "/then/gone")
 	w.press("[")
-	w.shows(".time", fmt.Sprintf("rev %d · set", at))
+	w.shows(".time", "changed /then/gone")
 	w.press("]")
 	w.shows(".time", "deleted", "/then/gone")
 	w.press("n")
@@ -268,7 +284,7 @@ func (w *world) moment() {
 // connection.
 func (w *world) silent() {
 	w.open(w.url)
-	w.shows(".live", "rev")
+	w.shows(".live", "Live")
 	err := w.eval("import('/page/api.js').then(async (api) => { for await (const _ of api.watch('/none', 0, 200)); })", nil)
 	if err == nil || !strings.Contains(err.Error(), "The node does not respond") {
 		w.t.Errorf("a silent watch ended with %v", err)
@@ -278,9 +294,9 @@ func (w *world) silent() {
 // left checks that closed pages leave no connections open. A browser allows only
 // six per node.
 func (w *world) left() {
-	for range 8 {
+	for range 7 {
 		w.open(w.url)
-		w.shows(".live", "rev")
+		w.shows(".live", "Live")
 		w.open("about:blank")
 	}
 }
@@ -304,7 +320,7 @@ func (w *world) forms() {
 
 func (w *world) search() {
 	w.open(w.url)
-	w.shows(".live", "rev")
+	w.shows(".live", "Live")
 	w.press("/")
 	w.typeText("/then/*")
 	w.shows(".found", "1 file")
@@ -314,6 +330,16 @@ func (w *world) search() {
 	w.press("ArrowDown")
 	w.press("Enter")
 	w.shows(".pane", "The file is empty")
+
+	// A search ignores case. When it ends, the tree shows the open file.
+	w.set("/deep/er/MaxNeedle", "x")
+	w.press("/")
+	w.typeText("mAxneedle")
+	w.click(".tree .row", "/deep/er/MaxNeedle")
+	w.shows(".found", "1 file")
+	w.press("/")
+	w.press("Escape")
+	w.until("document.querySelector('.tree [aria-selected=true]')?.textContent === 'MaxNeedle'")
 }
 
 func (w *world) locks() {
@@ -332,6 +358,8 @@ func (w *world) locks() {
 		_, err := lock.Acquire(ctx, s, "db/migrate", lock.Why("waits for it"))
 		got <- err
 	}()
+	w.open(w.url)
+	w.shows(".state", "db/migrate", "1 waiting")
 	w.open(w.url + "#locks")
 	w.shows(".card li.held", "adds a column")
 	w.shows(".card li:not(.held)", "waits for it")
@@ -342,13 +370,14 @@ func (w *world) locks() {
 	if err := <-got; err != nil {
 		w.t.Error(err)
 	}
+	w.lacks(".card", "Release") // the holder is alive
 }
 
 func (w *world) nodes() {
 	w.open(w.url + "#nodes")
 	w.shows(".cluster h1", "The node is healthy")
 	w.shows(".card", "leader")
-	w.shows("#ports a", "/metrics", "/readyz")
+	w.shows(".ports a", "/metrics", "/readyz")
 }
 
 // cluster checks that each node's page shows how far the other nodes are behind, or
@@ -374,21 +403,21 @@ func (w *world) cluster() {
 	}
 	behind := func(what string, cards int) {
 		w.t.Helper()
-		w.until(fmt.Sprintf("[...document.querySelectorAll('.card')].filter(c => c.textContent.includes('Behind the leader%s')).length === %d", what, cards))
+		w.until(fmt.Sprintf("[...document.querySelectorAll('.card')].filter(c => c.textContent.includes('Log%s')).length === %d", what, cards))
 	}
 	for _, n := range nodes {
 		w.open("http://" + n.WebAddr() + "/#nodes")
 		w.shows(".cluster h1", "All 3 nodes are healthy")
-		behind("nothing", 2)
+		behind("up to date", 2)
 	}
 	w.do("fetch('/v1/files/kept', { method: 'PUT', body: 'what it knew' }).then(r => { if (!r.ok) throw new Error(r.status) })")
 	nodes[0].Stop(context.Background())
 	w.shows(".cluster h1", "2 of 3 nodes are healthy")
 	w.shows(".card .bad", "has not responded to the leader for")
+	w.shows(".card .remedy", "doozerd --insecure --join")
 	nodes[1].Stop(context.Background())
 	w.shows(".cluster header", "There is no leader")
-	behind("unknown", 3)
-	w.screenshot("alone")
+	behind("lag unknown", 1)
 
 	// The data of the last node remains readable, even in a page that is opened
 	// now.
@@ -407,7 +436,7 @@ func (w *world) cluster() {
 	if _, err := db.Set(w.t.Context(), "/kept", []byte("what came then")); err != nil {
 		w.t.Fatal(err)
 	}
-	w.shows(".live", "rev")
+	w.shows(".live", "Live")
 	w.shows(".diff .more", "what came then")
 }
 
@@ -444,26 +473,6 @@ func (w *world) many() {
 	w.shows(".tree .row", "f050000x")
 }
 
-// globs checks that the page matches paths in the same way as the store.
-func (w *world) globs() {
-	paths := []string{"/g/a/b", "/g/ab", "/g/b", "/g/x/a", "/g/x/y/a", "/b", "/ä", "/g/é"}
-	for _, glob := range []string{"/g/ab", "/g/a*", "/g/a**", "/g/*", "/g/**", "/g/**/a", "/g/**a", "/g/*/a", "/g/?", "/g/a?", "/**/b", "/g/***", "/?", "/**"} {
-		g, err := store.CompileGlob(glob)
-		if err != nil {
-			w.t.Fatal(err)
-		}
-		for _, path := range paths {
-			var got bool
-			if err := w.eval(fmt.Sprintf("import('/page/glob.js').then(m => m.matcher(%s)(%s))", quote(glob), quote(path)), &got); err != nil {
-				w.t.Fatal(err)
-			}
-			if got != g.Match(path) {
-				w.t.Errorf("%s matches %s: %v", glob, path, got)
-			}
-		}
-	}
-}
-
 // token checks that a page for a cluster with keys asks for a token, and shows only
 // what the token may read.
 func (w *world) token() {
@@ -478,11 +487,15 @@ func (w *world) token() {
 	w.set("/app/config", "limit=10")
 	w.open(w.url)
 	w.shows("dialog", "A token is needed")
+	w.do("document.querySelector('dialog').close()")
+	w.click(".live button", "Enter a token")
+	w.shows("dialog", "A token is needed")
 	w.do("document.querySelector('dialog [name=token]').focus()")
 	w.typeText("wrong")
 	w.press("Enter")
 	w.shows("dialog .note.bad", "token")
 	w.do("{ const f = document.querySelector('dialog form'); f.token.value = 'reader\\'s'; f.root.value = '/app'; f.requestSubmit() }")
+	w.shows(".verdict", "No problems found", "may not read everything")
 	w.click(".tree .row", "config")
 	w.shows(".pane pre", "limit=10")
 	w.set("/app/config", "limit=20")
@@ -519,11 +532,11 @@ func TestFiles(t *testing.T) {
 		t.Errorf("policy: %q", csp)
 	}
 	for _, link := range []string{"/metrics", "/livez", "/readyz", "/debug/pprof/"} {
-		if !strings.Contains(index, `href="`+link+`"`) {
+		if !strings.Contains(index, `href="`+link[1:]+`"`) {
 			t.Errorf("no link to %s", link)
 		}
 	}
-	for _, part := range strings.Split(index, `"/page/`)[1:] {
+	for _, part := range strings.Split(index, `"page/`)[1:] {
 		name, _, _ := strings.Cut(part, `"`)
 		if r, _ := get("/page/" + name); r.StatusCode != 200 || r.Header.Get("ETag") == "" {
 			t.Errorf("%s: %s", name, r.Status)

@@ -117,7 +117,7 @@ func TestPageAtOtherStore(t *testing.T) {
 	b.click("button", "Continue editing") // the draft is based on a file of the old store
 	b.click("button.main", "Save")
 	b.shows(".editor", "Nothing was saved", "mine", "/app/both")
-	b.click("button", "Take theirs")
+	b.click("button", "Discard mine")
 	b.shows(".pane pre", "/app/both")
 
 	b.press("[")
@@ -125,5 +125,7 @@ func TestPageAtOtherStore(t *testing.T) {
 	a.serve(old)
 	tree("app both old")
 	b.until("!document.querySelector('.time').textContent.includes('As it was at')")
-	b.until("/^rev [0-9]{1,2}$/.test(document.querySelector('.live').textContent)") // the store that was just replaced is past rev 100
+	b.click(".views a", "Overview")
+	b.shows(".changes", "/app/old")
+	b.lacks(".changes", "/app/new")
 }

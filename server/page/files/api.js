@@ -1,6 +1,7 @@
-// The client for the HTTP API. docs/http.md describes the API.
+// The client for the HTTP API. docs/http.md describes the API. All URLs are relative,
+// so that a proxy can serve the page below a path.
 
-import { setClock, span } from './format.js'
+import { setClock } from './format.js'
 
 // Refusal is an error response of the node, with doozer's code. If there was no
 // response, status is 0.
@@ -14,7 +15,6 @@ class Refusal extends Error {
 const pageSize = 10000 // entries per request of a list
 const answers = 12000 // milliseconds to wait for a response; a node gives up after 10 s
 const beats = 20000 // maximum silence of a watch, in milliseconds; a node sends progress every 15 s
-const silentFrom = 2000 // milliseconds; the leader sends several heartbeats a second
 
 // The token and the directory that it may read are kept until the tab is closed.
 const kept = sessionStorage
@@ -24,12 +24,13 @@ if (brought) {
   history.replaceState(null, '', '#/')
 }
 export const root = () => kept.getItem('doozer.root') || '/'
-export const scope = () => (root() === '/' ? '/**' : `${root()}/**`)
+export const globBelow = (dir) => (dir === '/' ? '/**' : `${dir}/**`)
+export const scope = () => globBelow(root())
 
 // setToken stores a token if it may read dir. dir need not exist yet.
 export async function setToken(token, dir) {
   dir = dir.replace(/\/+$/, '') || '/'
-  await json('/v1/list', { query: { dir, limit: 1 }, token }).catch((error) => {
+  await json('v1/list', { query: { dir, limit: 1 }, token }).catch((error) => {
     if (error.code !== 'NOENT') throw error
   })
   kept.setItem('doozer.token', token)
@@ -59,7 +60,31 @@ class Patience {
   }
 }
 
-async function call(
+// The first reads don't wait for the watch, so they may be older than its start.
+let early = []
+
+// firstRev returns the lowest rev of the reads so far. It works only once.
+export async function firstRev() {
+  const answers = early
+  early = null
+  const revs = await Promise.all(
+    answers.map((answer) =>
+      answer.then(
+        (a) => Number(a.headers.get('Doozer-Rev') ?? Infinity),
+        () => Infinity,
+      ),
+    ),
+  )
+  return Math.min(...revs)
+}
+
+function call(path, options) {
+  const answer = send(path, options)
+  if (path === 'v1/list' || path === 'v1/log') early?.push(answer)
+  return answer
+}
+
+async function send(
   path,
   { query = {}, headers = {}, token = kept.getItem('doozer.token'), patience = new Patience(answers), ...options } = {},
 ) {
@@ -99,16 +124,23 @@ export const setAlone = (value) => {
 }
 const present = () => ({ local: alone && 'true' })
 
-const pathOf = (path) => `/v1/files${path.split('/').map(encodeURIComponent).join('/')}`
+const moment = (at) => (at ? { rev: at } : present())
+
+const pathOf = (path) => `v1/files${path.split('/').map(encodeURIComponent).join('/')}`
 
 // read returns a file with its value as bytes. Names can't contain wildcards, so
 // each path is also a valid glob.
 export async function read(path, { at }) {
-  const moment = at ? { rev: at } : present()
-  const { files } = await json('/v1/list', { query: { glob: path, values: 'true', ...moment } })
-  if (files.length) return fileOf(files[0])
-  await call(pathOf(path), { query: moment }) // throws the error that explains why the file can't be read
+  const file = await find(path, at)
+  if (file) return file
+  await call(pathOf(path), { query: moment(at) }) // throws the error that explains why the file can't be read
   throw new Refusal(0, '', { detail: 'The file changes too fast to be read.' })
+}
+
+// find is like read, but returns null if there is no file.
+export async function find(path, at) {
+  const { files } = await json('v1/list', { query: { glob: path, values: 'true', ...moment(at) } })
+  return files.length ? fileOf(files[0]) : null
 }
 
 // exists returns whether there is a file or directory at path.
@@ -121,9 +153,9 @@ export const exists = (path) =>
 const condition = (rev) => (rev ? { 'If-Match': `"${rev}"` } : { 'If-None-Match': '*' })
 
 // write sets a file if its current rev is rev. If rev is 0, the file must not
-// exist.
+// exist. Like remove and txn, it returns {rev}.
 export const write = (path, bytes, { rev, message }) =>
-  call(pathOf(path), {
+  json(pathOf(path), {
     method: 'PUT',
     body: bytes,
     query: { message },
@@ -131,15 +163,26 @@ export const write = (path, bytes, { rev, message }) =>
   })
 
 export const remove = (path, { rev, message }) =>
-  call(pathOf(path), { method: 'DELETE', query: { message }, headers: condition(rev) })
+  json(pathOf(path), { method: 'DELETE', query: { message }, headers: condition(rev) })
+
+// txn applies all steps {path, rev, bytes}, or none. rev is a condition as for write.
+// A step without bytes deletes its file. conditions may name further files.
+export function txn(steps, message, conditions = steps) {
+  const body = {
+    if: conditions.map(({ path, rev }) => (rev ? { path, rev } : { path, missing: true })),
+    do: steps.map(({ path, bytes }) => (bytes ? { set: path, value_base64: base64(bytes) } : { del: path })),
+    message,
+  }
+  return json('v1/txn', { method: 'POST', body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } })
+}
+
+const base64 = (bytes) => btoa(Array.from(bytes, (b) => String.fromCharCode(b)).join(''))
 
 // list yields pages of a directory, or of the files that match a glob. All pages
 // have the same rev.
-export async function* list({ dir, glob, at, values }) {
+export async function* list({ dir, glob, at, values, limit = values ? 1000 : pageSize }) {
   for (let after = '', more = true; more;) {
-    const page = await json('/v1/list', {
-      query: { dir, glob, values, after, limit: values ? 1000 : pageSize, ...(at ? { rev: at } : present()) },
-    })
+    const page = await json('v1/list', { query: { dir, glob, values, after, limit, ...moment(at) } })
     at = page.rev
     after = page.files.at(-1)?.path
     more = page.more
@@ -162,12 +205,12 @@ const changeOf = (change) => ({ ...change, del: change.kind === 'del' })
 // log returns changes without values, starting with the oldest. oldest is the
 // lowest rev at which the tree can be read.
 export async function log({ glob, from, to, limit }) {
-  const { changes, oldest } = await json('/v1/log', { query: { glob, from, to, limit, ...present() } })
+  const { changes, oldest } = await json('v1/log', { query: { glob, from, to, limit, ...present() } })
   return Object.assign(changes.map(changeOf), { oldest })
 }
 
 // status returns quickly, regardless of the other nodes.
-export const status = () => json('/v1/status', { patience: new Patience(4000) })
+export const status = () => json('v1/status', { patience: new Patience(4000) })
 
 // watch yields {kind, id, rev, changes} for the changes after the event with the id
 // last, or from now on if last is empty. If last is from another store, it yields a
@@ -183,7 +226,7 @@ export async function* watch(glob, last, silence = beats) {
     { signal },
   )
   try {
-    const answer = await call('/v1/watch', {
+    const answer = await call('v1/watch', {
       query: { glob, values: 'false', store: 'true' },
       headers: last ? { 'Last-Event-ID': last } : {},
       patience,
@@ -212,34 +255,4 @@ function messageOf(event) {
   const data = JSON.parse(fields.data || '{}')
   if (fields.event === 'problem') throw new Refusal(data.status, data.code, data)
   return { kind: fields.event, id: fields.id, rev: data.rev ?? 0, changes: (data.changes ?? []).map(changeOf) }
-}
-
-// nodes returns {name, role, addr, version, wrong, behind} for each node, and the
-// complete status of this node. behind is the number of missing log entries, or
-// null if it is unknown.
-export async function nodes() {
-  const own = await status()
-  const last = own.members.find((m) => m.id === own.leader)?.match
-  return own.members.map((m) => {
-    const self = m.id === own.id
-    const behind = last && m.match ? Math.max(0, last - m.match) : null
-    const role = m.id === own.leader ? 'leader' : m.voter ? 'follower' : 'learner'
-    const silent = m.silent_ms > silentFrom && `It has not responded to the leader for ${span(m.silent_ms)}`
-    const wrong =
-      m.trouble ||
-      (self && own.not_ready) ||
-      silent ||
-      (self || m.connected ? '' : `${own.name} has no connection to it`)
-    return {
-      ...(self ? { ...own, self } : {}),
-      id: m.id,
-      name: m.name,
-      addr: m.addr,
-      version: m.version,
-      role: self ? own.role : role,
-      wrong,
-      behind,
-      term: own.term,
-    }
-  })
 }

@@ -1,93 +1,119 @@
-// The latest changes in a directory, starting with the newest. Consecutive changes
-// of the same file share a line.
+// The list of changes in a directory, starting with the newest.
 
 import * as api from './api.js'
-import { fill, h, name, tail } from './dom.js'
-import { below, clock, number, stamp } from './format.js'
-import { List } from './list.js'
+import { card } from './cards.js'
+import { h, paced, patch, soon } from './dom.js'
+import { on } from './feed.js'
+import { who } from './format.js'
+import { Journal, people } from './journal.js'
+import { byPeople, onlyPrograms } from './livestate.js'
 import { link, place } from './place.js'
+import { heading } from './view.js'
 
-const most = 2000 // lines
-const enough = 100 // number of interesting changes to load at first
+const step = 25 // cards
+const longestRun = 3 // similar transactions that get a card each
 
-export function changesOf(dir) {
-  const lines = [] // starts with the oldest; each line is its newest change, with first, times and fresh
-  const line = (i) => lines[lines.length - 1 - i]
-  let early = [] // changes that arrive before the history was read; null afterwards
-  const box = h('div.changes', { tabindex: 0, 'aria-label': 'Changes, starting with the newest' })
-  const said = h('p.note', { hidden: true })
-  const list = new List(box, {
-    size: () => lines.length,
-    key: (i) => `${line(i).first} ${line(i).path}`,
-    make: () => h('a.row'),
-    draw: (i, row) => drawRow(row, line(i)),
-  })
+// similar reports whether two transactions look like a program rewriting its file.
+const similar = (a, b) =>
+  a.changes.length === 1 &&
+  b.changes.length === 1 &&
+  a.changes[0].path === b.changes[0].path &&
+  !a.changes[0].del &&
+  !b.changes[0].del &&
+  who(a.author) === who(b.author) &&
+  a.message === b.message
 
-  function add(change, fresh) {
-    if (!loud(dir, change)) return
-    const last = lines.at(-1)
-    const again =
-      last?.path === change.path &&
-      host(last.author) === host(change.author) &&
-      last.del === change.del &&
-      last.message === change.message
-    if (again) lines.pop()
-    lines.push({ ...change, fresh, first: again ? last.first : change.rev, times: again ? last.times + 1 : 1 })
-    if (lines.length > most) lines.shift()
-    said.hidden = true
-    list.changed()
+// cardsOf returns the cards of the newest transactions up to the selected rev, and
+// whether the journal has more.
+export function cardsOf({ txns }, most, redraw) {
+  const cards = []
+  let i = txns.findLastIndex((txn) => !place.at || txn.rev <= place.at)
+  while (i >= 0 && cards.length < most) {
+    let run = 1
+    while (i - run >= 0 && similar(txns[i], txns[i - run])) run++
+    if (run <= longestRun) run = 1
+    cards.push(card(txns[i], run - 1, redraw))
+    i -= run
+  }
+  return { cards, more: i >= 0 }
+}
+
+let shown = null // the list that receives changes
+on('change', (change) => shown?.own && shown.journal.apply(change))
+on('reset', () => shown?.own && shown.journal.load())
+on('status', () => shown?.draw())
+
+// Changes is the list for one directory. With all, or in a directory of programs, it
+// includes the changes by programs.
+export class Changes {
+  constructor(dir, all) {
+    all ||= onlyPrograms(dir)
+    this.own = all || dir !== api.root()
+    this.journal = this.own
+      ? new Journal({ dir, keep: all ? () => true : byPeople, to: place.at, wanted: step })
+      : people
+    this.element = h('div.changes')
+    this.most = step
+    this.draw = soon(() => patch(this.element, this.content()))
+    this.changed = all ? paced(1000, this.draw) : this.draw // programs write faster than people read
+    shown?.close()
+    shown = this
+    this.journal.listeners.add(this.changed)
+    if (this.own) this.journal.load().then(this.draw)
+    this.draw()
   }
 
-  function tell(text) {
-    said.hidden = false
-    fill(said, text)
+  close() {
+    this.journal.listeners.delete(this.changed)
+    if (this.own) this.journal.run = null
+    if (shown === this) shown = null
   }
 
-  async function start() {
-    let changes
-    for (let limit = 500; limit < 10000; limit *= 4) {
-      changes = await api.log({ glob: dir === '/' ? '/**' : `${dir}/**`, to: place.at, limit })
-      if (changes.length < limit || changes.filter((change) => loud(dir, change)).length >= enough) break
+  content() {
+    const { journal } = this
+    const { cards, more } = cardsOf(journal, this.most, this.draw)
+    if (cards.length < this.most) journal.want(journal.txns.length + 1)
+    const older = () => {
+      this.most += step
+      this.draw()
     }
-    for (const change of changes) add(change, false)
-    for (const change of early) if (change.rev > (changes.at(-1)?.rev ?? 0)) add(change, true)
-    early = null
-    if (!lines.length) tell('The history has no changes here.')
-  }
-  start().catch((error) => tell(error.message))
-  return {
-    element: h('div.part', null, said, box),
-    apply: (change) => (early ? early.push(change) : add(change, true)),
+    return [
+      journal.error && h('p.note.bad', null, journal.error.message),
+      cards.length
+        ? h('div.list', null, cards)
+        : !journal.error && h('p.empty', null, journal.complete ? 'The history has no changes here.' : 'Reading …'),
+      cards.length === this.most &&
+        (more || !journal.complete) &&
+        h('button.older', { onclick: older }, 'Show older changes'),
+    ]
   }
 }
 
-// host returns an author without the port, which differs for each connection.
-const host = (author) => author.replace(/:\d+$/, '')
-
-// loud returns whether a change is interesting. Sessions and the status files of
-// Redis agents are not, because they are rewritten every few seconds.
-export const loud = (dir, { path }) => below(dir, path) && (chatter.test(dir) || !chatter.test(path))
-const chatter = /^\/(session|redis\/[^/]+\/stat)(\/|$)/
-
-function drawRow(row, change) {
-  const id = `${change.rev} ${change.path}`
-  if (row.dataset.id === id) return
-  row.dataset.id = id
-  row.className = `row${change.del ? ' del' : ''}${change.fresh ? ' fresh' : ''}`
-  row.href = link({ path: change.path, tab: change.del ? 'history' : '' })
-  const [time, date] = clock(change.time).split(' ').reverse()
-  fill(
-    row,
-    h('time.when', { datetime: change.time, title: stamp(change.time) }, time, date && h('span.date', null, date)),
-    tail(change.path, 'span.what'),
-    h('span.rev', null, `rev ${change.rev}`),
-    h(
-      'span.why',
-      null,
-      change.del ? 'deleted by ' : 'by ',
-      name(change.author),
-      change.times > 1 && `, ${number(change.times)} times`,
-      change.message && [' · ', name(change.message)],
-    ),
+// authorTabs lets the user include the changes by programs.
+export function authorTabs() {
+  const tab = (id, text, title) =>
+    h('a', { href: link({ tab: id }), title, 'aria-current': (place.tab === 'all') === (id === 'all') && 'page' }, text)
+  return h(
+    'nav.tabs',
+    { 'aria-label': 'Changes to show' },
+    tab('', 'By people'),
+    tab('all', 'By people and programs', 'Includes sessions, locks, queues and the cluster’s own files'),
   )
+}
+
+export function changesView() {
+  const head = h('div')
+  const body = h('div')
+  let list = null
+  const show = () => {
+    patch(head, heading('Changes'), authorTabs())
+    list = new Changes(api.root(), place.tab === 'all')
+    body.replaceChildren(list.element)
+  }
+  return {
+    element: h('section.cluster.narrow', null, head, body),
+    show,
+    moved: (before) => (place.at !== before.at || place.tab !== before.tab) && show(),
+    hide: () => list.close(),
+  }
 }

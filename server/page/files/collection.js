@@ -1,87 +1,121 @@
-// Collection holds the files that match some globs, with their values, and keeps
-// them up to date. The views of locks, rings and Redis groups use it.
+// Collection holds the files that match a glob, and keeps them up to date while a view
+// shows them.
 
 import * as api from './api.js'
+import { objectOf } from './bytes.js'
 import { paced } from './dom.js'
 import { feed, on } from './feed.js'
+import { order } from './format.js'
 import { matcher } from './glob.js'
 import { place } from './place.js'
-
-const most = 20000 // files; a longer view would be useless
+import { version } from './versions.js'
 
 export class Collection {
-  constructor(globs, changed) {
-    Object.assign(this, { globs, changed, files: new Map(), error: null, cut: false, loading: 0, shown: false })
-    this.matchers = globs.map(matcher)
-    this.stale = new Set()
-    this.refresh = paced(150, () => this.readStale())
-    on('change', (change) => this.apply(change))
-    on('reset', () => this.shown && this.load())
-    on('state', () => feed.state === 'live' && this.shown && this.error && this.load())
+  // most limits the number of files. A view does not wait for an optional collection.
+  constructor(glob, { values = true, most = 20000, optional = false } = {}) {
+    Object.assign(this, { glob, values, most, optional, files: new Map(), error: null, cut: false, ready: false })
+    this.changed = null // the function that draws the view, while it is shown
+    this.loading = null // identifies the read in progress
+    this.pending = new Map() // the last change of each file that is not applied yet
+    this.refresh = paced(150, () => this.applyPending())
+    const matches = matcher(glob)
+    on('change', (change) => this.changed && !place.at && matches(change.path) && this.note(change))
+    on('reset', () => this.changed && this.load())
+    on(
+      'state',
+      () => feed.state === 'live' && this.changed && this.error && this.error.code !== 'DENIED' && this.load(),
+    )
+  }
+
+  open(changed) {
+    this.ready &&= Boolean(this.changed) // files from an earlier visit are outdated
+    this.changed = changed
+    this.load()
+  }
+
+  close() {
+    this.changed = this.loading = null
   }
 
   // load reads all files as of the selected rev.
   async load() {
-    this.shown = true
-    const loading = ++this.loading
-    const files = new Map()
-    let error = null
-    this.cut = false
-    for (const glob of this.globs) {
-      try {
-        for await (const page of api.list({ glob, at: place.at, values: true })) {
-          for (const file of page.files) files.set(file.path, file)
-          if ((this.cut = files.size > most)) break
-        }
-      } catch (e) {
-        error ??= e
+    const loading = (this.loading = {})
+    const result = { files: new Map(), error: null, cut: false, ready: true }
+    this.pending.clear()
+    try {
+      for await (const page of api.list({
+        glob: this.glob,
+        at: place.at,
+        values: this.values,
+        limit: Math.min(this.most, this.values ? 1000 : 10000),
+      })) {
+        for (const file of page.files) result.files.set(file.path, file)
+        result.cut = result.files.size >= this.most && !page.last
+        if (result.cut) break
       }
+    } catch (error) {
+      result.error = error
     }
-    if (loading !== this.loading) return
-    Object.assign(this, { files, error })
-    this.changed()
+    this.finish(loading, () => Object.assign(this, result))
   }
 
-  apply(change) {
-    if (!this.shown || place.at || !this.matchers.some((matches) => matches(change.path))) return
+  finish(loading, update) {
+    if (loading !== this.loading) return
+    this.loading = null
+    update()
+    this.changed()
+    if (this.pending.size) this.refresh()
+  }
+
+  note(change) {
     const known = this.files.get(change.path)
-    // Heartbeats rewrite each session file every few seconds. Only its time and rev change.
-    if (known && !change.del && change.path.startsWith('/session/'))
-      return void Object.assign(known, { time: change.time, rev: change.rev })
-    this.stale.add(change.path)
+    // Heartbeats rewrite each session file every few seconds. The view needs only their time and rev.
+    if (!change.del && change.path.startsWith('/session/')) {
+      if (!known)
+        this.files.set(change.path, change) // so that its locks don't look abandoned until it is read
+      else if (known.bytes?.length === change.len && !this.loading)
+        return void Object.assign(known, { time: change.time, rev: change.rev })
+    }
+    this.pending.set(change.path, change)
     this.refresh()
   }
 
-  async readStale() {
-    const paths = [...this.stale]
-    this.stale.clear()
-    if (paths.length > 50) return this.load()
-    await Promise.all(
-      paths.map(async (path) => {
-        try {
-          const file = await api.read(path, {})
-          this.files.set(path, file)
-        } catch (error) {
-          if (error.code === 'NOENT' || error.code === 'ISDIR') this.files.delete(path)
-        }
+  async applyPending() {
+    if (this.loading || !this.changed) return
+    const changes = [...this.pending.values()]
+    if (this.values && changes.filter((change) => !change.del).length > 50) return this.load()
+    const loading = (this.loading = {})
+    this.pending.clear()
+    const read = (change) =>
+      change.del ? null : this.values ? version(change.path, 0).catch(() => this.files.get(change.path)) : change
+    const files = await Promise.all(changes.map(read))
+    this.finish(loading, () =>
+      changes.forEach(({ path }, i) => {
+        if (!files[i]) this.files.delete(path)
+        else if (this.files.has(path) || this.files.size < this.most) this.files.set(path, files[i])
+        else this.cut = true
       }),
     )
-    this.changed()
   }
 
-  // json returns the object in a file, or {} if there is no valid one.
+  // all returns the files, sorted by path.
+  all() {
+    return [...this.files.values()].sort((a, b) => order(a.path, b.path))
+  }
+
+  // groups returns [name, files] for each name at the second level, such as the queue
+  // in /queue/NAME/ready/JOB.
+  groups() {
+    const groups = new Map()
+    for (const file of this.all()) {
+      const name = file.path.split('/')[2]
+      if (!groups.has(name)) groups.set(name, [])
+      groups.get(name).push(file)
+    }
+    return [...groups]
+  }
+
   json(path) {
     return objectOf(this.files.get(path))
-  }
-}
-
-const decoder = new TextDecoder()
-
-export function objectOf(file) {
-  try {
-    const value = JSON.parse(decoder.decode(file.bytes))
-    return value && typeof value === 'object' ? value : {}
-  } catch {
-    return {}
   }
 }

@@ -1,18 +1,18 @@
 // The dialogs. Each is created when it opens, and removed when it closes.
 
 import * as api from './api.js'
-import { h, name } from './dom.js'
-import { on } from './feed.js'
-import { go, place } from './place.js'
+import { h } from './dom.js'
+import { feed, on } from './feed.js'
+import { go, place, titles } from './place.js'
 
 // ask shows a form. It closes when submit succeeds. Otherwise it stays open and
 // shows the error.
-function ask({ title, body, action, kind = '', submit }) {
+export function ask({ title, body, action, kind = '', submit }) {
   const wrong = h('p.note.bad', { role: 'alert', hidden: true })
   const form = h(
     'form',
     { method: 'dialog', onsubmit: send },
-    h('h2', null, title),
+    h('h2', { id: 'question' }, title),
     body,
     wrong,
     h(
@@ -24,11 +24,18 @@ function ask({ title, body, action, kind = '', submit }) {
   )
   const dialog = h(
     'dialog',
-    { onclose: () => dialog.remove(), onclick: (e) => e.target === dialog && dialog.close() },
+    {
+      'aria-labelledby': 'question',
+      onclose: () => dialog.remove(),
+      onclick: (e) => e.target === dialog && dialog.close(),
+    },
     form,
   )
+  let sending = false
   async function send(e) {
     e.preventDefault()
+    if (sending) return
+    sending = true
     try {
       await submit(new FormData(form))
       dialog.close()
@@ -36,13 +43,14 @@ function ask({ title, body, action, kind = '', submit }) {
       wrong.textContent = error.message
       wrong.hidden = false
     }
+    sending = false
   }
   document.body.append(dialog)
   dialog.showModal()
   return dialog
 }
 
-const field = (label, props) =>
+export const field = (label, props) =>
   h(
     'label',
     null,
@@ -50,8 +58,11 @@ const field = (label, props) =>
     h('input', { type: 'text', spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off', ...props }),
   )
 
+on('store', () => document.querySelector('dialog:not(.token)')?.close()) // another store has other files
+
 export function askPath() {
-  const dir = place.path === '/' ? '/' : `${place.path.slice(0, place.path.lastIndexOf('/'))}/`
+  const dir =
+    place.path === '/' ? `${api.root().replace(/\/$/, '')}/` : `${place.path.slice(0, place.path.lastIndexOf('/'))}/`
   ask({
     title: 'New file',
     body: [
@@ -63,29 +74,14 @@ export function askPath() {
   })
 }
 
-export function confirmDelete(file) {
-  ask({
-    title: 'Delete this file?',
-    body: [
-      h('p.mono', null, name(file.path)),
-      h('p.dim', null, 'Its versions stay in the history for a while.'),
-      field('Reason for the change (optional)', { name: 'message', maxlength: 1000 }),
-    ],
-    action: 'Delete',
-    kind: '.danger',
-    submit: (data) => api.remove(file.path, { rev: file.rev, message: data.get('message') }),
-  }).classList.add('delete')
-}
-
-on('store', () => document.querySelector('dialog.delete')?.close()) // another store has another file, or none
-
 // askToken asks for a token. It reloads the page after the token was accepted.
-export function askToken(why) {
+export function askToken() {
   if (document.querySelector('dialog.token')) return
+  const denied = feed.state === 'denied'
   const dialog = ask({
-    title: 'A token is needed',
+    title: denied ? 'A token is needed' : 'Use another token',
     body: [
-      api.hasToken() && h('p.dim', null, why),
+      denied && api.hasToken() && h('p.dim', null, feed.why),
       field('Token', { name: 'token', type: 'password', required: true }),
       field('Directory that the token may read', { name: 'root', value: api.root(), pattern: '/.*' }),
       h(
@@ -109,21 +105,22 @@ export const showText = (title, text) =>
   ask({ title, body: h('pre.page', { tabindex: 0 }, text) }).classList.add('wide')
 
 const keys = [
-  ['/', 'Find files'],
+  ['Ctrl K', 'Search for files, views, times and actions'],
   ['↑ ↓ ← →', 'Move in the tree, open and close'],
   ['Enter', 'Show what is selected'],
   ['e', 'Edit the file'],
   ['h', 'Show its history'],
+  ['Ctrl Enter', 'Save'],
+  ['u', 'Undo what you just did'],
   ['[ ]', 'Previous and next change'],
   ['n', 'Back to now'],
-  ['Ctrl Enter', 'Save'],
-  ['1 – 5', 'Files, nodes, locks, rings, Redis'],
+  ['1 – 7', Object.values(titles).join(', ')],
 ]
 
 export function showKeys() {
   if (document.querySelector('dialog')) return
   ask({
-    title: 'Keys',
+    title: 'Keyboard shortcuts',
     body: h(
       'dl.keys',
       null,

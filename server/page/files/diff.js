@@ -5,10 +5,11 @@
 // part is shown as replaced.
 const maxEdits = 1500
 
-// diff returns [{op, text}], where op is ' ', '-' or '+'.
-export function diff(before, after) {
-  const a = lines(before)
-  const b = lines(after)
+// diff returns [{op, text}], where op is ' ', '-' or '+'. split cuts a text into the
+// parts that are compared.
+export function diff(before, after, split = lines) {
+  const a = split(before)
+  const b = split(after)
   let head = 0
   while (head < a.length && head < b.length && a[head] === b[head]) head++
   let tail = 0
@@ -20,7 +21,7 @@ export function diff(before, after) {
 
 // lines keeps the newline of each line, so that a missing last newline counts as a
 // difference.
-const lines = (text) => text.match(/[^\n]*\n|[^\n]+$/g) ?? []
+export const lines = (text) => text.match(/[^\n]*\n|[^\n]+$/g) ?? []
 
 function edits(a, b) {
   const trace = a.length && b.length ? search(a, b) : null

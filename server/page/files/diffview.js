@@ -4,25 +4,30 @@ import { diff, middleOf } from './diff.js'
 import { h } from './dom.js'
 import { count } from './format.js'
 import { parse, pretty } from './json.js'
-import { textOf } from './value.js'
+import { same, textOf } from './bytes.js'
 
 const context = 3
 const most = 2000 // lines
 
+// diffView compares two values. A missing value counts as empty.
 export function diffView(before, after) {
+  before ??= new Uint8Array()
+  after ??= new Uint8Array()
   const texts = [textOf(before), textOf(after)]
   if (texts.includes(null)) {
-    const same = before.length === after.length && before.every((b, i) => b === after[i])
     return h(
       'p.note',
       null,
-      same ? 'The values are identical.' : 'The values differ, and at least one of them is not text.',
+      same(before, after) ? 'The values are identical.' : 'The values differ, and at least one of them is not text.',
     )
   }
   const [a, b] = readable(...texts)
   if (texts[0] === texts[1]) return h('p.note', null, 'The values are identical.')
   if (a === b) return h('p.note', null, 'The JSON is identical except for whitespace.')
-  return h('div.diff', { tabindex: 0, 'aria-label': 'Difference' }, folded(diff(a, b)))
+  // The last newline is worth a remark only if it is new or gone.
+  const end =
+    [a, b].some((text) => text.endsWith('\n')) && a && b ? (text) => text : (text) => text.replace(/(?<=[^\n])$/, '\n')
+  return h('div.diff', { tabindex: 0, role: 'group', 'aria-label': 'Difference' }, folded(diff(end(a), end(b))))
 }
 
 // readable formats both texts as JSON if one of them is on a single line.

@@ -1,8 +1,9 @@
-// Functions that create elements. Only this module adds stored names and values to
-// the document. It adds them as text nodes and attribute values, and never parses
-// them as markup.
+// Functions that create and update elements. Only this module adds stored names and
+// values to the document. It adds them as text nodes and attribute values, and never
+// parses them as markup.
 
 const svg = 'http://www.w3.org/2000/svg'
+const listeners = new WeakMap() // the listeners of an element by name, such as onclick
 
 // h creates an element. spec is a tag with classes, such as "button.quiet". props
 // contains attributes, and listeners if the name starts with "on". Attributes and
@@ -11,20 +12,29 @@ export function h(spec, props, ...children) {
   const [tag, ...classes] = spec.split('.')
   const element = document.createElement(tag || 'div')
   if (classes.length) element.className = classes.join(' ')
-  set(element, props)
-  element.append(...children.flat(Infinity).filter(present))
+  for (const [name, value] of Object.entries(props ?? {})) {
+    if (present(value)) set(element, name, value)
+  }
+  for (const node of nodesOf(children)) element.append(node)
   return element
 }
 
 const present = (child) => child !== false && child !== null && child !== undefined
 
-function set(element, props) {
-  for (const [name, value] of Object.entries(props ?? {})) {
-    if (!present(value)) continue
-    if (name.startsWith('on')) element.addEventListener(name.slice(2), value)
-    else if (name === 'value') element.value = value
-    else element.setAttribute(name, value === true ? '' : value)
-  }
+const nodesOf = (children) =>
+  children
+    .flat(Infinity)
+    .filter((child) => present(child) && child !== '')
+    .map((child) => (child instanceof Node ? child : new Text(child)))
+
+function set(element, name, value) {
+  if (name.startsWith('on')) {
+    element[name] = (e) => void value(e) // a result of false would cancel the event
+    listeners.set(element, { ...listeners.get(element), [name]: value })
+  } else if (name === 'value' && element.matches('input, textarea')) element.value = value
+  else if (name === 'style')
+    element.style.cssText = value // the page's policy forbids the attribute
+  else element.setAttribute(name, value === true ? '' : value)
 }
 
 // icon returns one of the drawings from the end of index.html.
@@ -40,42 +50,97 @@ export function icon(name) {
 
 // fill replaces the children of element.
 export function fill(element, ...children) {
-  element.replaceChildren(...children.flat(Infinity).filter(present))
+  element.replaceChildren(...nodesOf(children))
   return element
 }
 
-// name wraps user text within a sentence, so that its writing direction does not
+// patch gives element the same content as fill, but keeps the existing nodes where
+// it can. Readers therefore keep their selection, focus and scroll position. A node
+// is reused for a new one with the same tag and the same data-key or first class.
+// The new one is then discarded, so listeners must not refer to it.
+export function patch(element, ...children) {
+  const unused = new Map()
+  for (const node of [...element.childNodes].reverse()) {
+    if (!unused.has(keyOf(node))) unused.set(keyOf(node), [])
+    unused.get(keyOf(node)).push(node)
+  }
+  const nodes = nodesOf(children).map((node) => update(unused.get(keyOf(node))?.pop(), node))
+  for (const node of [...unused.values()].flat()) node.remove()
+  let next = element.firstChild
+  for (const node of nodes) {
+    if (node === next) next = node.nextSibling
+    else element.insertBefore(node, next)
+  }
+  return element
+}
+
+const keyOf = (node) => `${node.nodeName} ${node.dataset?.key ?? node.classList?.[0]}`
+
+function update(old, node) {
+  if (!old || old === node) return node
+  if (old instanceof Text) {
+    if (old.data !== node.data) old.data = node.data
+    return old
+  }
+  for (const name of old.getAttributeNames()) if (!node.hasAttribute(name)) old.removeAttribute(name)
+  for (const { name, value } of node.attributes) if (old.getAttribute(name) !== value) set(old, name, value)
+  for (const name in listeners.get(old)) old[name] = null
+  listeners.delete(old)
+  for (const [name, fn] of Object.entries(listeners.get(node) ?? {})) set(old, name, fn)
+  const { value } = node
+  patch(old, [...node.childNodes])
+  if (old instanceof HTMLSelectElement) old.value = value
+  return old
+}
+
+// prose wraps user text within a sentence, so that its writing direction does not
 // affect the rest.
-export const name = (text, spec = 'bdi') => h(spec, { dir: 'auto' }, text)
+export const prose = (text, spec = 'bdi') => h(spec, { dir: 'auto' }, String(text))
+
+// unseen matches characters that a reader would miss: spaces at the start or end of a
+// name, repeated and unusual spaces, and characters without a shape. Emoji use two of
+// the latter.
+const unseen =
+  /((?<=^|[ /]) | (?=$|[ /])|(?! |(?<=\p{Extended_Pictographic}\ufe0f?)(?:\u200d|\ufe0f))[\p{Z}\p{Cc}\p{Cf}\p{Default_Ignorable_Code_Point}])/u
+
+// name is like prose, but for names and paths. Names that differ look different:
+// unseen characters, and accents that are stored apart from their letter, appear as
+// signs.
+export function name(text, spec = 'bdi') {
+  text = String(text)
+  const pattern = text === text.normalize() ? unseen : new RegExp(`(${unseen.source.slice(1, -1)}|\\p{M})`, 'u')
+  return h(
+    spec,
+    { dir: 'auto' },
+    text.split(pattern).map((part, i) => (i % 2 ? sign(part) : part)),
+  )
+}
+
+function sign(c) {
+  const code = `U+${c.codePointAt(0).toString(16).toUpperCase().padStart(4, '0')}`
+  return h('span.unseen', { title: c === ' ' ? 'a space' : `the character ${code}` }, c === ' ' ? '␣' : code)
+}
 
 // tail shows a path. If there is not enough room, the end stays visible.
 export const tail = (path, spec) => h(`${spec}.tail`, null, name(path))
 
 // soon returns a function that schedules draw for the next frame. Several calls
 // cause a single draw.
-export function soon(draw) {
-  let waits = false
-  return () => {
-    if (waits) return
-    waits = true
-    requestAnimationFrame(() => {
-      waits = false
-      draw()
-    })
-  }
-}
+export const soon = (draw) => once(requestAnimationFrame, draw)
 
 // paced returns a function that calls fn after ms milliseconds. Further calls in
 // the meantime have no effect.
-export function paced(ms, fn) {
-  let waits = false
+export const paced = (ms, fn) => once((run) => setTimeout(run, ms), fn)
+
+function once(schedule, fn) {
+  let pending = false
   return () => {
-    if (waits) return
-    waits = true
-    setTimeout(() => {
-      waits = false
+    if (pending) return
+    pending = true
+    schedule(() => {
+      pending = false
       fn()
-    }, ms)
+    })
   }
 }
 

@@ -3,26 +3,30 @@
 import * as api from './api.js'
 
 const pauses = [200, 500, 1000, 2000, 5000] // before a retry, in milliseconds
-const glance = 4000 // between two checks for a leader, in milliseconds
+const glance = 2000 // between two requests for the node's status, in milliseconds
 
 export const feed = {
   rev: 0, // all changes up to this rev were delivered
-  oldest: 0, // the lowest rev at which the tree can be read
   state: 'connecting', // or live, lost, denied
   why: '',
   alone: false, // the node knows no leader: its state may be outdated, and it accepts no writes
+  status: null, // the last response to /v1/status
+  statusError: null, // set if the last request for the status failed
 }
 
 let last = '' // id of the last event: its rev, and a fraction that identifies the store
 let store = '' // that fraction
 let missed = false // whether the views may have missed changes
 
-const listeners = { change: [], store: [], reset: [], state: [], rev: [] }
+const listeners = { change: [], store: [], reset: [], state: [], status: [] }
 
 // on registers fn for an event: a change, another store at this address, a reset
-// after missed changes, a new state, or a higher rev. A reset follows each change of
+// after missed changes, a new state, or a new status. A reset follows each change of
 // the store.
 export const on = (kind, fn) => listeners[kind].push(fn)
+
+// current reports whether the page has all changes up to now.
+export const current = () => feed.state === 'live' && !feed.alone
 
 const tell = (kind, ...args) => listeners[kind].forEach((fn) => fn(...args))
 
@@ -32,18 +36,14 @@ function say(state, why = '') {
   tell('state')
 }
 
-// seen waits until the tab is visible.
-const seen = () =>
-  new Promise((done) => {
-    if (document.hidden) document.addEventListener('visibilitychange', done, { once: true })
-    else done()
-  })
+// visible waits until a hidden tab is shown.
+const visible = () => new Promise((done) => document.addEventListener('visibilitychange', done, { once: true }))
 
 // follow watches a glob until the page closes or access is denied. After a broken
 // connection, it resumes after the last event.
 export async function follow(glob) {
-  for (let failed = 0; ; failed++) {
-    await seen()
+  for (let failed = 0, begun = false; ; failed++) {
+    if (document.hidden) await visible()
     try {
       for await (const message of api.watch(glob, last)) {
         // The next changes have left the store's history, or this is another store, so
@@ -55,6 +55,8 @@ export async function follow(glob) {
           break
         }
         failed = 0
+        if (!begun) catchUp(message.rev)
+        begun = true
         take(message)
         if (missed) tell('reset')
         missed = false
@@ -68,23 +70,34 @@ export async function follow(glob) {
   }
 }
 
-// heed checks whether the node has a leader, until the page closes. When there is a
-// leader again, the views reload.
+// catchUp makes the views reload if they have read a rev before the start of the watch.
+async function catchUp(start) {
+  if ((await api.firstRev()) < start) tell('reset')
+}
+
+// heed reads the status of the node, until the page closes. When there is a leader
+// again, the views reload.
 export async function heed() {
   for (let old = false; ;) {
-    await seen()
-    const leader = await api.status().then(
-      (node) => node.leader,
-      () => null,
-    ) // follow reports the error
+    if (document.hidden) await visible()
+    Object.assign(
+      feed,
+      await api.status().then(
+        (status) => ({ status, statusError: null }),
+        (statusError) => ({ statusError }),
+      ),
+    )
+    const leader = feed.statusError ? null : feed.status.leader
     const alone = leader === 0
     if (alone !== feed.alone) {
       feed.alone = alone
       api.setAlone(alone)
       missed ||= alone && !feed.rev
       tell('state')
+      if (alone) tell('reset') // reads that wait for a leader would fail
     }
     if (old && leader) tell('reset')
+    tell('status')
     old = leader ? false : old || alone
     await new Promise((done) => setTimeout(done, glance))
   }
@@ -96,9 +109,6 @@ function take({ id, rev, changes }) {
   store = id.split('.')[1] ?? before // a node that is starting may not know its store yet
   if (before && store !== before) tell('store')
   for (const change of changes) tell('change', change)
-  if (rev > feed.rev) {
-    feed.rev = rev
-    tell('rev')
-  }
+  feed.rev = Math.max(feed.rev, rev)
   say('live')
 }

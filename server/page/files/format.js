@@ -35,9 +35,20 @@ export function span(ms) {
 }
 
 export function ago(time) {
-  const ms = now() - Date.parse(time)
-  return ms < 1000 ? 'now' : `${span(ms)} ago`
+  const ms = now() - new Date(time)
+  return ms < 1000 ? 'just now' : `${span(ms)} ago`
 }
+
+// roughlyAgo is like ago, but does not count seconds.
+export const roughlyAgo = (time) => (now() - new Date(time) < 60000 ? 'just now' : ago(time))
+
+export const took = (ms) => (ms < 1000 ? `${ms} ms` : ms < 60000 ? `${(ms / 1000).toFixed(1)} s` : span(ms))
+
+// who returns an author without the port, which differs for each connection.
+export const who = (author) => author.replace(/:\d+$/, '') || 'doozer'
+
+// word quotes text for a shell, if necessary.
+export const word = (text) => (/^[\w/.:@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`)
 
 const two = (n) => String(n).padStart(2, '0')
 
@@ -48,7 +59,9 @@ export function clock(time) {
   return t.toDateString() === new Date(now()).toDateString() ? hours : `${date(t)} ${hours}`
 }
 
-const date = (t) => `${t.getFullYear()}-${two(t.getMonth() + 1)}-${two(t.getDate())}`
+export const minute = (t) => `${two(t.getHours())}:${two(t.getMinutes())}`
+
+export const date = (t) => `${t.getFullYear()}-${two(t.getMonth() + 1)}-${two(t.getDate())}`
 
 // stamp formats a time with all details, for tooltips.
 export function stamp(time) {
@@ -59,6 +72,14 @@ export function stamp(time) {
 export const parent = (path) => path.slice(0, path.lastIndexOf('/')) || '/'
 export const base = (path) => path.slice(path.lastIndexOf('/') + 1)
 export const below = (dir, path) => dir === '/' || path.startsWith(`${dir}/`)
+
+// common returns the deepest directory that contains all paths.
+export const common = (paths) =>
+  paths.reduce((dir, path) => {
+    while (!below(dir, path)) dir = parent(dir)
+    return dir
+  }, parent(paths[0]))
+
 export const join = (dir, name) => (dir === '/' ? `/${name}` : `${dir}/${name}`)
 
 // order compares strings as the store does, by their UTF-8 bytes. Surrogates

@@ -44,3 +44,24 @@ export function globOf(text) {
   if (!text.startsWith('/')) return /[*?]/.test(text) ? `/**${text}` : `/**${text}**`
   return /[*?]/.test(text) ? text : `${text}**`
 }
+
+const byFrequency = 'etaoinsrcldpmuhgfbvwykxjqz'
+
+// anyCase returns up to eight globs. Together they match all paths that glob matches
+// if case is ignored, and some more. Globs can't ignore case, so the three rarest
+// letters appear in all combinations of cases, and the other letters become "?".
+export function anyCase(glob) {
+  const chars = [...glob].map((c) =>
+    [...new Set([c, c.toLowerCase(), c.toUpperCase()])].filter((form) => [...form].length === 1),
+  )
+  const rarity = (i) => byFrequency.indexOf(chars[i][0].toLowerCase()) >>> 0 // other alphabets count as rare
+  const rarest = [...chars.keys()]
+    .filter((i) => chars[i].length === 2)
+    .sort((a, b) => rarity(b) - rarity(a))
+    .slice(0, 3)
+  return chars.reduce(
+    (globs, forms, i) =>
+      (forms.length === 1 || rarest.includes(i) ? forms : ['?']).flatMap((c) => globs.map((g) => g + c)),
+    [''],
+  )
+}

@@ -1,105 +1,134 @@
 // The versions of a file, and a comparison of any two.
 
 import * as api from './api.js'
-import { fill, h, name } from './dom.js'
 import { diffView } from './diffview.js'
-import { editText } from './editor.js'
-import { clock, size, stamp } from './format.js'
-import { place } from './place.js'
+import { h, name, patch, prose } from './dom.js'
+import { clock, stamp, who } from './format.js'
+import { link, place } from './place.js'
+import { askRestore } from './undo.js'
+import { version } from './versions.js'
 
 const most = 500
 
-export function historyOf(path) {
-  const element = h('div.history', null, h('p.dim', null, 'Reading …'))
-  const state = { path, element, versions: [], from: null, to: null }
-  const load = () =>
-    versionsOf(path).then(
-      (versions) => show(state, versions),
-      (error) => fill(element, h('p.note.bad', null, error.message)),
+export class History {
+  constructor(path) {
+    Object.assign(this, { path, versions: [], from: null, to: null, loads: 0 })
+    this.revs = h('nav.revs', { 'aria-label': 'Versions' })
+    this.compared = h('div.compared', null, h('p.dim', null, 'Reading …'))
+    this.element = h('div.history', null, this.revs, this.compared)
+    this.load()
+  }
+
+  apply(change) {
+    if (change.path === this.path) this.load()
+  }
+
+  async load() {
+    const load = ++this.loads
+    try {
+      const versions = await versionsOf(this.path)
+      if (load === this.loads) this.show(versions)
+    } catch (error) {
+      patch(this.compared, h('p.note.bad', null, error.message))
+    }
+  }
+
+  // show selects the newest version, unless the user has chosen or is reading another.
+  show(versions) {
+    const reading =
+      this.chosen ||
+      this.compared.contains(getSelection().anchorNode) ||
+      this.compared.querySelector('.diff')?.scrollTop > 0
+    const find = (old) => versions.find((v) => v.rev === old?.rev)
+    this.versions = versions
+    if (!versions.length) return patch(this.compared, h('p.dim', null, 'The history has no versions of this file.'))
+    if (reading && find(this.to)) this.choose(find(this.from) ?? null, find(this.to))
+    else this.choose(versions[1] ?? null, versions[0])
+  }
+
+  async choose(from, to) {
+    Object.assign(this, { from, to })
+    const pick = (i) => (e) => {
+      if (e.ctrlKey || e.metaKey) return // opens the change in another tab
+      e.preventDefault()
+      this.chosen = true
+      this.choose(this.versions[i + 1] ?? null, this.versions[i])
+    }
+    patch(
+      this.revs,
+      this.versions.map((v, i) =>
+        h(
+          'a',
+          { href: link({ rev: v.rev }), 'data-key': v.rev, 'aria-current': v === to && 'true', onclick: pick(i) },
+          h('span.who', null, name(who(v.author)), v.del && ' deleted it'),
+          h('time.dim.number', { datetime: v.time, title: `${stamp(v.time)}, rev ${v.rev}` }, clock(v.time)),
+          v.message && prose(v.message, 'span.why'),
+        ),
+      ),
     )
-  load()
-  return { element, apply: (change) => change.path === path && load() }
+    const values = await Promise.all(
+      [from, to].map((v) => (v && !v.del ? version(this.path, v.base ?? v.rev) : null)),
+    ).catch((error) => error)
+    if (this.from !== from || this.to !== to) return
+    patch(
+      this.compared,
+      values instanceof Error
+        ? h('p.note.bad', null, values.message)
+        : [this.choice(), diffView(values[0]?.bytes, values[1]?.bytes)],
+    )
+  }
+
+  choice() {
+    const { from, to, path } = this
+    const select = (selected, choose) =>
+      h(
+        'select',
+        {
+          onchange: (e) => {
+            this.chosen = true
+            choose(this.versions.find((v) => String(v.rev) === e.target.value) ?? null)
+          },
+        },
+        h('option', { value: '', selected: !selected }, 'nothing'),
+        this.versions.map((v) =>
+          h('option', { value: v.rev, 'data-key': v.rev, selected: v === selected }, `${clock(v.time)}, rev ${v.rev}`),
+        ),
+      )
+    const old = to && !to.del && (place.at || to !== this.versions[0])
+    return h(
+      'div.choice',
+      null,
+      h(
+        'label',
+        null,
+        'From ',
+        select(from, (v) => this.choose(v, to)),
+      ),
+      h(
+        'label',
+        null,
+        'to ',
+        select(to, (v) => this.choose(from, v)),
+      ),
+      to && !to.base && h('a', { href: link({ rev: to.rev }) }, 'Open this change'),
+      old &&
+        h(
+          'button',
+          { onclick: () => askRestore({ path, at: to.base ?? to.rev, time: to.time }) },
+          'Restore this version',
+        ),
+    )
+  }
 }
 
 // versionsOf returns the changes of a file, starting with the newest. The last one
 // may be older than the history: it is the version that the file had when the
-// history began.
+// history began, and its field base is the rev at which it can be read.
 async function versionsOf(path) {
   const versions = (await api.log({ glob: path, to: place.at, limit: most })).reverse()
   const { oldest } = versions
   if (!oldest || versions.length === most || versions.at(-1)?.rev <= oldest) return versions
-  const first = await api.read(path, { at: oldest }).catch(() => null)
-  if (first && !versions.some((v) => v.rev === first.rev)) versions.push({ ...first, len: first.bytes.length })
+  const first = await api.find(path, oldest).catch(() => null)
+  if (first && !versions.some((v) => v.rev === first.rev)) versions.push({ ...first, base: oldest })
   return versions
 }
-
-function show(state, versions) {
-  const newest = state.versions[0]
-  const follows = !state.to || state.to === newest // if the newest version was shown, continue to show the newest
-  state.versions = versions
-  const same = (version) => versions.find((v) => v.rev === version?.rev)
-  state.to = follows ? versions[0] : (same(state.to) ?? versions[0])
-  state.from = (!follows && same(state.from)) || before(state, state.to)
-  if (!versions.length) return fill(state.element, h('p.empty', null, 'The history has no versions of this file.'))
-  draw(state)
-}
-
-const before = (state, version) => state.versions[state.versions.indexOf(version) + 1] ?? null
-
-function draw(state) {
-  const { versions } = state
-  const pick = (version) => (e) => {
-    e.preventDefault()
-    Object.assign(state, { to: version, from: before(state, version) })
-    draw(state)
-    state.element.querySelector('[aria-current]')?.focus()
-  }
-  const rows = versions.map((v) =>
-    h(
-      'a',
-      { href: '', 'aria-current': v === state.to && 'true', onclick: pick(v) },
-      h('time.when', { datetime: v.time, title: stamp(v.time) }, clock(v.time)),
-      h('span.dim.number', null, `rev ${v.rev}`),
-      h('span.why', null, v.del ? 'deleted by ' : 'by ', name(v.author), v.message && [' · ', name(v.message)]),
-    ),
-  )
-  const compared = h('div.compared')
-  const top = state.element.firstChild?.scrollTop ?? 0
-  fill(state.element, h('nav.revs', { 'aria-label': 'Versions' }, rows), compared)
-  state.element.firstChild.scrollTop = top
-  compare(state, compared)
-}
-
-async function compare(state, element) {
-  const { from, to, path } = state
-  const choose = (side) => (e) => {
-    state[side] = state.versions.find((v) => String(v.rev) === e.target.value) ?? null
-    draw(state)
-  }
-  const options = (chosen) => [
-    h('option', { value: '', selected: !chosen }, 'nothing'),
-    state.versions.map((v) => h('option', { value: v.rev, selected: v === chosen }, `rev ${v.rev}, ${clock(v.time)}`)),
-  ]
-  const [a, b] = await Promise.all([valueOf(path, from), valueOf(path, to)]).catch((error) => [error])
-  if (a instanceof Error) return fill(element, h('p.note.bad', null, a.message))
-  const old = to && !to.del && to !== state.versions[0]
-  fill(
-    element,
-    h(
-      'div.choice',
-      null,
-      h('label', null, 'From ', h('select', { onchange: choose('from') }, options(from))),
-      h('label', null, 'to ', h('select', { onchange: choose('to') }, options(to))),
-      h('span.dim.number', null, to && !to.del && size(to.len)),
-      old &&
-        !place.at &&
-        h('button', { onclick: () => editText(path, b, `as it was at rev ${to.rev}`) }, 'Restore this version'),
-    ),
-    diffView(a, b),
-  )
-}
-
-const nothing = new Uint8Array()
-
-const valueOf = async (path, version) =>
-  !version || version.del ? nothing : (await api.read(path, { at: version.rev })).bytes

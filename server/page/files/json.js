@@ -64,55 +64,45 @@ export function pretty(node, indent = '') {
 const openDepth = 3
 const chunk = 200
 
-// view returns the elements for a tree. The members of a node are created when it
-// is expanded.
-export function view(node) {
-  return h('div.json', null, row({ value: node }, 0, true))
-}
+// view returns the elements for a tree. Only open nodes have elements for their
+// members. The map shown has the number of visible members of each node that the
+// user has opened or closed, so that a new version of the value looks the same.
+export const view = (node, shown, redraw) => h('div.json', null, row({ value: node }, [], '', { shown, redraw }))
 
-function row(item, depth, last) {
+// row returns a member. path has the keys or indexes that lead to it.
+function row(item, path, comma, state) {
   const key = item.key && [h('span.key', null, item.key), ': ']
   const { value } = item
-  const comma = last ? '' : ','
-  if (!value.items?.length) {
-    const text = value.items ? value.open + value.close : value.raw
-    return h('div.leaf', null, key, h(`span.${value.kind ?? 'mark'}`, null, text), comma)
+  const { items } = value
+  if (!items?.length) {
+    const text = items ? value.open + value.close : value.raw
+    return h('div.leaf', { 'data-key': item.key }, key, h(`span.${value.kind ?? 'mark'}`, null, text), comma)
   }
-  const body = h('div.members')
-  const details = h(
+  const id = path.join()
+  const n = state.shown.get(id) ?? (path.length < openDepth && items.length <= chunk ? chunk : 0)
+  const show = (members) => (e) => {
+    e.preventDefault()
+    state.shown.set(id, members)
+    state.redraw()
+  }
+  return h(
     'details',
-    { ontoggle: () => details.open && !body.firstChild && more(body, value.items, 0, depth + 1) },
+    { open: n > 0, 'data-key': item.key },
     h(
       'summary',
-      null,
+      { onclick: show(n ? 0 : chunk) },
       key,
       value.open,
-      h('span.folded', null, ` ${number(value.items.length)} … ${value.close}${comma}`),
+      h('span.folded', null, ` ${number(items.length)} … ${value.close}${comma}`),
     ),
-    body,
+    h(
+      'div.members',
+      null,
+      items
+        .slice(0, n)
+        .map((member, i) => row(member, [...path, member.key ?? i], i < items.length - 1 ? ',' : '', state)),
+      n > 0 && n < items.length && h('button.link', { onclick: show(n + chunk) }, `${number(items.length - n)} more`),
+    ),
     h('div.closing', null, value.close + comma),
   )
-  if (depth < openDepth && value.items.length <= chunk) {
-    details.open = true
-    more(body, value.items, 0, depth + 1)
-  }
-  return details
-}
-
-// more adds a chunk of members, starting at index from.
-function more(body, items, from, depth) {
-  const to = Math.min(from + chunk, items.length)
-  for (let i = from; i < to; i++) body.append(row(items[i], depth, i === items.length - 1))
-  if (to === items.length) return
-  const rest = h(
-    'button.link',
-    {
-      onclick: () => {
-        rest.remove()
-        more(body, items, to, depth)
-      },
-    },
-    `${number(items.length - to)} more`,
-  )
-  body.append(rest)
 }

@@ -1,22 +1,29 @@
 // Locks and elections are queues, in which each position belongs to a session. This
 // module reads their files in the same way as client/session/line.
 
-import { objectOf } from './collection.js'
-import { now } from './format.js'
+import { objectOf } from './bytes.js'
+import { current } from './feed.js'
+import { now, order } from './format.js'
+import { place } from './place.js'
+
+const clockError = 2000 // milliseconds by which the page's clock may differ from the leader's
 
 // linesOf returns {name, mode, limit, leader, holders, waiting} for each queue.
-// files is a map by path.
-export function linesOf(files) {
+// files and sessions are maps by path.
+export function linesOf(files, sessions) {
   const lines = new Map()
   const of = (name) =>
     lines.get(name) ?? lines.set(name, { name, mode: '', limit: 1, leader: null, places: [] }).get(name)
   for (const [path, file] of files) {
     const { name, part } = partOf(path)
-    if (part === 'e') of(name).places.push(placeOf(file, files))
+    if (part === 'e') of(name).places.push(placeOf(file, sessions))
     else if (part === 'conf') Object.assign(of(name), pick(objectOf(file)))
     else if (part === 'val') of(name).leader = objectOf(file)
   }
-  return [...lines.values()].filter((l) => l.places.length).map(settle)
+  return [...lines.values()]
+    .filter((l) => l.places.length)
+    .map(settle)
+    .sort((a, b) => order(a.name, b.name))
 }
 
 const pick = ({ mode = '', limit = 1 }) => ({ mode: String(mode), limit: Number(limit) || 1 })
@@ -36,7 +43,7 @@ function partOf(path) {
   return {}
 }
 
-function placeOf(file, files) {
+function placeOf(file, sessions) {
   const name = file.path.split('/').at(-1)
   const shared = name.endsWith('-r')
   const id = name.replace(/-r$/, '').replace(/-[^-]*$/, '')
@@ -46,18 +53,21 @@ function placeOf(file, files) {
     since: file.time,
     shared,
     why: objectOf(file).why,
-    owner: ownerOf(files.get(`/session/${id}`)),
+    session: `/session/${id}`,
+    owner: ownerOf(sessions.get(`/session/${id}`)),
   }
 }
 
 // ownerOf describes a session. The session is silent if its last heartbeat is older
-// than its TTL.
+// than its TTL. Without a connection, the page can't know that.
 export function ownerOf(file) {
   if (!file) return { state: 'ended' }
+  if (!file.bytes) return { state: 'alive' } // it has just begun
   const r = objectOf(file)
   const kept = !r.ttl_ms
-  const silent = !kept && now() - Date.parse(file.time) > r.ttl_ms
+  const silent = !kept && current() && now() - Date.parse(file.time) > Number(r.ttl_ms) + clockError
   return {
+    rev: file.rev,
     who: r.who,
     host: r.host,
     pid: r.procs?.[0]?.pid,
@@ -65,6 +75,9 @@ export function ownerOf(file) {
     state: kept ? 'kept' : silent ? 'silent' : 'alive',
   }
 }
+
+// gone reports whether the program of a session no longer runs.
+export const gone = (owner) => !place.at && (owner.state === 'ended' || owner.state === 'silent')
 
 // settle separates holders from waiters. Holders are the first positions, as long
 // as fewer than limit positions block them. Shared positions don't block each

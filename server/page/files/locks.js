@@ -1,59 +1,54 @@
 // The view of locks and elections: holders, leaders, and waiters in their order.
 
+import * as api from './api.js'
 import { Collection } from './collection.js'
-import { fill, h, icon, name, soon } from './dom.js'
-import { ago, clock, count, order, stamp } from './format.js'
-import { linesOf } from './lines.js'
-import { emptyView, page } from './page.js'
+import { ask } from './dialogs.js'
+import { h, icon, name, prose } from './dom.js'
+import { clock, count, now, span, stamp } from './format.js'
+import { gone, linesOf } from './lines.js'
 import { link, place } from './place.js'
+import { toast } from './toast.js'
+import { emptyView, heading, problems, view } from './view.js'
 
 export function locksView() {
-  const files = new Collection(
-    ['/lock/**', '/session/*'],
-    soon(() => draw()),
-  )
-  const view = page()
-  setInterval(() => view.element.isConnected && !view.element.matches(':focus-within') && draw(), 2000)
-
-  function draw() {
-    const lines = linesOf(files.files).sort((a, b) => order(a.name, b.name))
+  const files = new Collection('/lock/**')
+  const sessions = new Collection('/session/*')
+  return view([files, sessions], () => {
+    const lines = linesOf(files.files, sessions.files)
     const waiting = lines.reduce((n, l) => n + l.waiting.length, 0)
     const led = lines.filter((l) => l.mode === 'election').length
-    view.title(
-      [lines.length > led && count(lines.length - led, 'lock'), led > 0 && count(led, 'election')]
-        .filter(Boolean)
-        .join(', ') || 'Locks and elections',
-      lines.length ? (waiting ? `${count(waiting, 'waiter')}` : 'No waiters') : '',
-    )
-    view.fill(
-      files.error,
+    const title = [lines.length > led && count(lines.length - led, 'lock'), led > 0 && count(led, 'election')]
+      .filter(Boolean)
+      .join(', ')
+    return [
+      title ? heading(title, waiting ? count(waiting, 'waiter') : 'No waiters') : heading('Locks and elections'),
+      problems(files, sessions),
       lines.length
-        ? h('div.cards', null, lines.map(card))
+        ? h(
+            'div.cards',
+            null,
+            lines.map((line) => card(line, !sessions.error && !sessions.cut)),
+          )
         : !files.error &&
-            emptyView('Nothing is locked', [
-              'Programs acquire locks and elect leaders with ',
-              h('code', null, 'client/lock'),
-              ' or ',
-              h('code', null, 'doozer lock NAME COMMAND'),
-              '.',
-            ]),
-    )
-  }
-  return {
-    element: view.element,
-    show: () => files.load(),
-    hide: () => {
-      files.shown = false
-    },
-  }
+          emptyView(
+            'Nothing is locked',
+            'Programs acquire locks and elect leaders with ',
+            h('code', null, 'client/lock'),
+            ' or ',
+            h('code', null, 'doozer lock NAME -- COMMAND'),
+            '.',
+          ),
+    ]
+  })
 }
 
-function card(line) {
+// card shows a queue. known is false if the page could not read all sessions.
+function card(line, known) {
   const election = line.mode === 'election'
   const mode = line.limit > 1 ? `${line.mode} of ${line.limit}` : line.mode
   return h(
     'article.card',
-    null,
+    { 'data-key': line.name },
     h(
       'header',
       null,
@@ -61,47 +56,91 @@ function card(line) {
       h('h2', null, h('a', { href: link({ path: `/lock/${line.name}` }) }, name(line.name))),
       mode && h('span.tag', null, mode),
     ),
-    election && line.leader?.value && h('p.value', null, name(String(line.leader.value))),
+    election && line.leader?.value && h('p.value', null, prose(line.leader.value)),
     h(
       'ol.places',
       null,
-      line.holders.map((p) => row(p, held(line, p))),
-      line.waiting.map((p, i) => row(p, `${i + 1}`)),
+      line.holders.map((p) => row(line, p, known)),
+      line.waiting.map((p) => row(line, p, known)),
     ),
   )
 }
 
-// held returns a verb for a holder.
-const held = ({ mode }, { shared }) =>
+// verb describes a holder.
+const verb = ({ mode }, { shared }) =>
   mode === 'election' ? 'leads' : mode !== 'rw' ? 'holds' : shared ? 'reads' : 'writes'
 
-const states = { ended: ['bad', 'gone'], silent: ['bad', 'silent'], kept: ['', 'kept'] }
+export const ownerView = ({ owner }) => [
+  name(owner.who || 'a program', 'bdi.who'),
+  owner.host && [' on ', name(owner.host)],
+]
 
-function row(p, what) {
-  const held = Number.isNaN(Number(what))
-  const { who, host, pid, state } = p.owner
-  const [colour, word] = (!place.at && states[state]) || []
+// absence says why a holder may never release its lock. It returns '' for a live holder.
+export function absence({ owner }) {
+  if (gone(owner))
+    return owner.beat ? `Its last heartbeat was ${span(now() - Date.parse(owner.beat))} ago.` : 'Its session has ended.'
+  return owner.state === 'kept' && !place.at ? 'It was acquired with --keep, so it never expires.' : ''
+}
+
+function row(line, p, known) {
+  const held = line.holders.includes(p)
+  const absent = known && absence(p)
   return h(
     `li${held ? '.held' : ''}`,
-    null,
-    h(`span.tag${held ? '.good' : ''}`, { title: held ? `token ${p.token}` : 'queue position' }, what),
+    { 'data-key': p.path },
+    h(
+      `span.tag${held ? '.good' : ''}`,
+      { title: held ? `token ${p.token}` : 'queue position' },
+      held ? verb(line, p) : line.waiting.indexOf(p) + 1,
+    ),
     h(
       'div',
       null,
-      h(
-        'div',
-        null,
-        name(who || p.path.split('/').at(-1), 'bdi.who'),
-        host && h('span.dim', null, ' on ', name(host)),
-        pid && h('span.dim', null, `, pid ${pid}`),
-        word && h(`span.tag${colour && `.${colour}`}`, null, word),
-      ),
-      p.why && h('div.why', null, name(p.why)),
+      h('div', null, ownerView(p), p.owner.pid && h('span.dim', null, `, pid ${p.owner.pid}`)),
+      p.why && prose(p.why, 'div.why'),
+      absent && h(`div.why${gone(p.owner) ? '.wrong' : ''}`, null, absent),
+      absent && held && releaseButton(line, p),
     ),
     h(
       'time.dim.number',
       { datetime: p.since, title: `since ${stamp(p.since)}` },
-      place.at ? clock(p.since) : ago(p.since),
+      place.at ? clock(p.since) : `for ${span(now() - Date.parse(p.since))}`,
     ),
   )
+}
+
+export const releaseButton = (line, holder) =>
+  h('button.small', { onclick: () => askRelease(line, holder) }, 'Release the lock')
+
+// askRelease deletes a holder's entry and its session. The write fails if the session
+// has sent another heartbeat since the user saw it.
+function askRelease(line, holder) {
+  const entry = { path: holder.path, rev: holder.token }
+  const session = { path: holder.session, rev: holder.owner.rev }
+  ask({
+    title: ['Release ', name(line.name), '?'],
+    body: [
+      h('p', null, 'The holder is ', ownerView(holder), '. ', absence(holder)),
+      h(
+        'p.dim',
+        null,
+        gone(holder.owner)
+          ? 'This ends its session, so it loses its other locks too. '
+          : 'Make sure that its work has ended. ',
+        line.waiting.length
+          ? ['Next in the queue is ', ownerView(line.waiting[0]), '.']
+          : 'Nobody is waiting for the lock.',
+      ),
+    ],
+    action: 'Release',
+    kind: '.danger',
+    submit: async () => {
+      await api.txn(session.rev ? [entry, session] : [entry], 'released by hand', [entry, session]).catch((error) => {
+        throw error.code === 'REV_MISMATCH'
+          ? new Error('Nothing was changed: the holder is back, or no longer has the lock.')
+          : error
+      })
+      toast([name(line.name), ' is released.'])
+    },
+  })
 }

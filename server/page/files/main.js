@@ -2,115 +2,128 @@
 // the keyboard.
 
 import * as api from './api.js'
-import { askPath, askToken, showKeys } from './dialogs.js'
-import { fill, h, soon } from './dom.js'
+import { changeView } from './change.js'
+import { changesView } from './changes.js'
+import { askToken, showKeys } from './dialogs.js'
+import { fill, h, patch } from './dom.js'
 import { feed, follow, heed, on } from './feed.js'
-import { number } from './format.js'
+import { people } from './journal.js'
 import { locksView } from './locks.js'
 import { nodesView } from './nodes.js'
+import { overview } from './overview.js'
 import { Pane } from './pane.js'
-import { go, link, onPlace, place } from './place.js'
+import { go, link, onPlace, place, titles } from './place.js'
 import { redisView } from './redis.js'
 import { ringsView } from './rings.js'
+import { servicesView } from './services.js'
 import { Side } from './side.js'
 import { startTime, step } from './time.js'
+import { undoLast } from './toast.js'
 
 const main = document.getElementById('main')
-const makers = { files: filesView, nodes: nodesView, locks: locksView, rings: ringsView, redis: redisView }
+const makers = {
+  overview,
+  file: () => new Pane(),
+  changes: changesView,
+  change: changeView,
+  nodes: nodesView,
+  locks: locksView,
+  services: servicesView,
+  redis: redisView,
+  rings: ringsView,
+}
 const views = {} // views that have been opened
+const side = new Side()
 let shown = null
 
-function filesView() {
-  const side = new Side({ create: askPath })
-  const pane = new Pane()
-  const element = h('div.files', null, side.element, pane.element)
-  const narrow = () => element.classList.toggle('detail', place.path !== '/' || place.tab === 'changes')
-  return {
-    element,
-    side,
-    show: () => {
-      narrow()
-      side.load()
-      pane.show()
-    },
-    moved: (before) => {
-      narrow()
-      if (place.at !== before.at) side.load()
-      else if (place.find !== before.find) side.find(place.find)
-      else if (place.path !== before.path) side.reveal(place.path)
-      side.select()
-      if (place.at !== before.at || place.path !== before.path || place.tab !== before.tab) pane.show()
-    },
-  }
-}
-
 function arrive(before) {
-  const view = (views[place.view] ??= makers[place.view]())
+  const id = place.view === 'tree' ? 'overview' : place.view
+  const view = (views[id] ??= makers[id]())
+  const tab = { file: 'tree', change: 'changes' }[place.view] ?? place.view
   for (const a of document.querySelectorAll('.views a')) {
-    if (a.dataset.view === place.view) a.setAttribute('aria-current', 'page')
+    if (a.dataset.view === tab) a.setAttribute('aria-current', 'page')
     else a.removeAttribute('aria-current')
-    a.href = link(
-      a.dataset.view === 'files' ? { path: place.view === 'files' ? '/' : place.path } : { view: a.dataset.view },
-    )
+    a.href = link({ view: a.dataset.view })
   }
-  document.title = `${place.view === 'files' ? place.path : place.view} · doozer`
-  if (view === shown && view.moved) return view.moved(before)
-  if (view !== shown) {
-    shown?.hide?.()
-    shown = view
-    fill(main, view.element)
-  } else if (place.at === before.at) return
+  document.body.dataset.view = place.view
+  document.title = `${titles[id] ?? (place.rev ? `Change ${place.rev}` : place.path)} · doozer`
+  if (view === shown) return view.moved(before)
+  const focused = main.contains(document.activeElement)
+  shown?.hide?.()
+  shown = view
+  fill(main, view.element)
+  if (focused) main.focus()
   view.show()
 }
 
-const states = {
-  connecting: () => 'Connecting',
-  live: () => `rev ${number(feed.rev)}`,
-  lost: () => 'No connection',
-  denied: () => 'Not allowed',
-  alone: () => 'No leader, read only',
+function moveSide(before) {
+  if (place.at !== before.at) side.load()
+  else if (place.find !== before.find) side.find(place.find)
+  else if (place.path !== before.path) side.reveal(place.path)
+  side.select()
 }
 
-function tellState() {
+const states = {
+  connecting: 'Connecting',
+  live: 'Live',
+  lost: 'No connection',
+  denied: 'Not allowed. Enter a token',
+  alone: 'No leader, read only',
+}
+
+// showState shows the state of the connection. Screen readers announce each change of it.
+function showState() {
   const live = document.querySelector('.live')
   const state = feed.alone && feed.state !== 'denied' ? 'alone' : feed.state
+  if (state === 'denied' && live.dataset.state !== state) askToken()
   live.dataset.state = state
   live.title = state === 'alone' ? 'This node has no majority. Its data may be outdated.' : feed.why
-  live.querySelector('.said').textContent = states[state]()
-  if (feed.state === 'denied') askToken(feed.why)
+  patch(
+    live.querySelector('.said'),
+    state === 'denied' ? h('button.link', { onclick: askToken }, states.denied) : states[state],
+  )
+}
+
+function search() {
+  if (!side.input.offsetParent) go({ view: 'tree' })
+  side.input.focus()
+  side.input.select()
 }
 
 function key(e) {
-  if (e.ctrlKey || e.metaKey || e.altKey || e.target.closest('input, textarea, select, dialog')) return
-  const file = place.view === 'files' && place.path !== '/'
-  const keys = {
-    '/': () => {
-      go({ view: 'files' })
-      views.files.side.input.focus()
-    },
+  const modified = e.ctrlKey || e.metaKey
+  const file = place.view === 'file'
+  const plain = {
+    '/': search,
     '?': showKeys,
     '[': () => step(-1),
     ']': () => step(1),
     n: () => go({ at: 0 }),
+    u: undoLast,
     e: () => file && !place.at && go({ tab: 'edit' }),
     h: () => file && go({ tab: 'history' }),
-    ...Object.fromEntries(Object.keys(makers).map((view, i) => [i + 1, () => go({ view })])),
+    ...Object.fromEntries(Object.keys(titles).map((view, i) => [i + 1, () => go({ view })])),
   }
-  if (!keys[e.key]) return
+  const run = modified
+    ? e.key.toLowerCase() === 'k' && search
+    : !e.target.closest('input:not([type=range]), textarea, select') && plain[e.key]
+  if (!run || e.altKey || e.target.closest('dialog')) return
   e.preventDefault()
-  keys[e.key]()
+  run()
 }
 
 document.getElementById('help').addEventListener('click', showKeys)
 document.addEventListener('keydown', key)
-on('state', tellState)
-on('rev', soon(tellState))
-onPlace((_, before) => arrive(before))
+main.before(side.element)
+on('state', showState)
+onPlace(arrive)
+onPlace(moveSide)
 
-// The feed starts before the views read any data, so they miss no changes.
-const begun = new Promise((done) => on('state', done))
+// No request waits for another, so the first screen needs a single round trip. The
+// most important ones come first, because a browser sends only six at a time.
 follow(api.scope())
 heed()
-await begun
-startTime()
+side.load()
+people.load()
 arrive(place)
+startTime()

@@ -3,48 +3,49 @@
 import * as api from './api.js'
 import { showText } from './dialogs.js'
 import { h, icon, name } from './dom.js'
+import { feed } from './feed.js'
 import { count, now, number, size, span } from './format.js'
-import { page } from './page.js'
+import { lagOf, margin, membersOf, remedy } from './members.js'
+import { heading, view } from './view.js'
 
-const pause = 2000
+export const nodesView = () =>
+  view([], () => [
+    feed.statusError
+      ? [heading('Nodes'), h('p.note.bad', null, feed.statusError.message)]
+      : feed.status && cluster(feed.status),
+    ports(),
+  ])
 
-export function nodesView() {
-  const view = page()
-  const ports = h(
+export function health(members) {
+  const well = members.filter((m) => !m.wrong).length
+  if (well < members.length) return `${well} of ${count(members.length, 'node')} ${well === 1 ? 'is' : 'are'} healthy`
+  return well > 1 ? `All ${well} nodes are healthy` : 'The node is healthy'
+}
+
+function cluster(own) {
+  const members = membersOf(own)
+  const leader = members.find((m) => m.role === 'leader')
+  const state = members.some((m) => m.down)
+    ? margin(members)
+    : [name(leader?.name), ` is the leader in term ${own.term}`]
+  return [
+    heading(health(members), leader ? state : 'There is no leader, so writes are not possible'),
+    h(
+      'div.cards',
+      null,
+      members.map((m) => card(m, own)),
+    ),
+  ]
+}
+
+function ports() {
+  const links = [...document.getElementById('ports').children].map((element) => element.cloneNode(true))
+  return h(
     'section.ports',
     null,
     h('h2', null, 'Other endpoints of this node'),
-    document.getElementById('ports'),
+    h('nav', { onclick: openWithToken }, links),
   )
-  view.element.append(ports)
-  ports.addEventListener('click', openWithToken)
-  let timer
-
-  async function ask() {
-    clearTimeout(timer)
-    try {
-      const nodes = await api.nodes()
-      draw(nodes)
-    } catch (error) {
-      view.title('Nodes')
-      view.fill(error)
-    }
-    timer = setTimeout(ask, pause)
-  }
-
-  function draw(nodes) {
-    const well = nodes.filter((n) => !n.wrong).length
-    const leader = nodes.find((n) => n.role === 'leader')
-    const all = nodes.length > 1 ? `All ${nodes.length} nodes are healthy` : 'The node is healthy'
-    view.title(
-      well === nodes.length ? all : `${well} of ${count(nodes.length, 'node')} ${well === 1 ? 'is' : 'are'} healthy`,
-      leader
-        ? [name(leader.name), ` is the leader in term ${leader.term}`]
-        : 'There is no leader, so writes are not possible',
-    )
-    view.fill(null, h('div.cards', null, nodes.map(card)))
-  }
-  return { element: view.element, show: ask, hide: () => clearTimeout(timer) }
 }
 
 // openWithToken shows the target of a link in a dialog. A plain link would fail,
@@ -53,46 +54,41 @@ async function openWithToken(e) {
   const path = e.target.closest('a')?.getAttribute('href')
   if (!path || !api.hasToken()) return
   e.preventDefault()
-  showText(path, await api.text(path === '/debug/pprof/' ? '/debug/pprof/goroutine?debug=1' : path))
+  showText(`/${path}`, await api.text(path === 'debug/pprof/' ? 'debug/pprof/goroutine?debug=1' : path))
 }
 
-function card(n) {
-  const leads = n.role === 'leader'
+function card(m, own) {
+  const leads = m.role === 'leader'
   return h(
-    `article.card${leads ? '.leader' : ''}`,
-    null,
+    'article.card',
+    { 'data-key': m.id },
     h(
       'header',
       null,
       icon(leads ? 'crown' : 'nodes'),
-      h('h2', null, name(n.name), n.self && h('span.dim', null, ' (this page)')),
-      h(`span.tag.${n.wrong ? 'bad' : 'good'}`, null, n.wrong ? 'trouble' : n.role),
+      h('h2', null, name(m.name), m.self && h('span.dim', null, ' (this page)')),
+      h(`span.tag.${m.wrong ? 'bad' : 'good'}`, null, m.down ? 'down' : m.wrong ? 'trouble' : m.role),
     ),
-    n.wrong && h('p.note.bad', null, n.wrong),
-    n.warning && h('p.note.past', null, n.warning),
+    m.wrong && h('p.note.bad', null, m.wrong),
+    m.self && own.warning && h('p.note.past', null, own.warning),
+    m.down && remedy(m, own),
     h(
       'dl.facts',
       null,
-      fact(
-        'Behind the leader',
-        !leads && (n.behind === null ? 'unknown' : n.behind ? count(n.behind, 'log entry', 'log entries') : 'nothing'),
-      ),
-      fact(
-        'Last contact with the leader',
-        n.self && !leads && (n.age_ms < 1000 ? `${n.age_ms} ms ago` : `${span(n.age_ms)} ago`),
-      ),
-      fact('Address for clients', n.addr),
-      fact('Version', n.version),
-      n.self && [
-        fact('Rev', number(n.rev)),
-        fact('Files', number(n.files)),
-        fact('Uptime', span(now() - Date.parse(n.started))),
-        fact('Watches', number(n.watchers)),
-        fact('Database', size(n.db_size)),
-        fact('Log', size(n.log_size)),
+      fact('Address for clients', m.addr),
+      fact('Version', m.version),
+      fact('Log', !leads && !m.down && lagOf(m)),
+      m.self && [
+        fact('Last contact with the leader', !leads && `${span(own.age_ms)} ago`),
+        fact('Rev', number(own.rev)),
+        fact('Files', number(own.files)),
+        fact('Uptime', span(now() - Date.parse(own.started))),
+        fact('Watches', number(own.watchers)),
+        fact('Size of the database', size(own.db_size)),
+        fact('Size of the log', size(own.log_size)),
       ],
     ),
   )
 }
 
-const fact = (what, value) => value && h('div', null, h('dt', null, what), h('dd', null, value))
+const fact = (what, value) => value && h('div', { 'data-key': what }, h('dt', null, what), h('dd', null, value))

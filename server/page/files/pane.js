@@ -1,202 +1,230 @@
 // The pane shows the selected file, or the changes in the selected directory.
 
 import * as api from './api.js'
-import { changesOf } from './changes.js'
-import { fill, h, icon, name } from './dom.js'
-import { editorOf, hasDraft } from './editor.js'
+import { authorTabs, Changes } from './changes.js'
+import { fill, h, icon, name, paced, patch, prose } from './dom.js'
+import { Editor, hasDraft } from './editor.js'
 import { feed, on } from './feed.js'
-import { ago, join, size, stamp } from './format.js'
-import { historyOf } from './history.js'
-import { go, link, place } from './place.js'
-import { confirmDelete } from './dialogs.js'
-import { formsOf } from './value.js'
+import { below, clock, roughlyAgo, size, stamp, who } from './format.js'
+import { History } from './history.js'
+import { byPeople, onlyPrograms, viewOf } from './livestate.js'
+import { go, link, place, titles } from './place.js'
+import { moment } from './time.js'
+import { askBack, askDelete, askRestore } from './undo.js'
+import { Value } from './value.js'
 
-let form = '' // the last form in which a value was shown; also used for the next value
+const deletionGap = 60000 // deletions within this many milliseconds of each other belong together
 
 export class Pane {
   constructor() {
-    this.element = h('section.pane', { 'aria-label': 'Selected', tabindex: -1 })
-    this.part = null // the content of the pane; it may have an apply method for changes
+    this.head = h('header')
+    this.body = h('div.body')
+    this.element = h('section.pane', { 'aria-label': 'Selected', tabindex: -1 }, this.head, this.body)
+    this.part = null // the content of the body. It may have the methods apply, load and close
+    this.key = '' // identifies the part
     this.asked = 0
-    on('change', (change) => !place.at && this.apply(change))
+    const again = paced(200, () => this.element.isConnected && this.show())
+    on('change', (change) => {
+      if (!this.element.isConnected || place.at) return
+      this.part?.apply?.(change)
+      const affected =
+        change.path === place.path || (below(place.path, change.path) && (change.del || !this.shown?.dir))
+      if (affected && place.tab !== 'edit') again()
+    })
     on('store', () => {
       this.key = ''
     }) // the next reset also replaces the editor, which keeps only drafts
     on('reset', () => {
-      if (place.tab !== 'edit') this.key = '' // the part may have missed changes too
+      if (!this.element.isConnected) return
+      this.part?.load?.()
       this.show()
     })
-    on('state', () => feed.state === 'live' && this.failed && this.show())
-    setInterval(() => this.tick(), 1000)
+    on('state', () => feed.state === 'live' && this.shown?.error && again())
+    on('status', () => this.element.isConnected && this.shown?.path === place.path && this.drawHead())
   }
 
-  // apply handles a change. If it affects the selected file, the pane reads the
-  // file again, unless the user is editing it.
-  apply(change) {
-    this.part?.apply?.(change)
-    if (change.path === place.path && place.tab !== 'edit') this.show()
+  moved(before) {
+    if (['at', 'path', 'tab'].some((key) => place[key] !== before[key])) this.show()
+  }
+
+  hide() {
+    this.asked++
+    this.use('', () => null)
+    fill(this.head)
+    this.shown = null
   }
 
   async show() {
     const asked = ++this.asked
-    const { at, tab } = place
-    const path = place.path === '/' ? api.root() : place.path
-    let file = null
-    let error = null
-    if (path !== api.root()) {
-      try {
-        file = await api.read(path, { at })
-      } catch (e) {
-        error = e
-      }
-    }
+    const shown = await inspect(place.path, place.at)
     if (asked !== this.asked) return // another file was selected in the meantime
-    this.failed = error?.status === 0
-    this.draw({ path, at, tab, file, error })
-  }
-
-  draw(shown) {
-    const { path, tab, file, error } = shown
-    const key = (what) => `${what} ${path} ${shown.at}`
-    const directory = path === api.root() || error?.code === 'ISDIR'
-    if (directory) {
-      this.fill(key('changes'), [this.title(path)], () => changesOf(path))
-    } else if (error && error.code !== 'NOENT') {
-      this.fill('', [this.title(path)], () => ({ element: h('p.note.bad', null, error.message) }))
-    } else if (tab === 'edit' && !place.at) {
-      this.fill(key('editor'), [this.title(path)], () => editorOf(path, file))
-    } else {
-      this.file(key, shown)
-    }
-  }
-
-  // fill replaces the part, unless it is already the right one and handles changes
-  // itself.
-  fill(key, head, make) {
-    const header = h('header', null, head)
     const focused = this.element.contains(document.activeElement)
-    if (key && key === this.key && this.part.apply) {
-      this.element.firstChild.replaceWith(header)
-    } else {
-      this.part = make()
-      this.key = key
-      fill(this.element, header, h('div.body', null, this.part.element))
-      this.element.scrollTop = 0
-    }
+    this.shown = shown
+    this.drawHead()
+    this.drawBody()
     if (focused && !this.element.contains(document.activeElement)) this.element.focus({ preventScroll: true }) // so that keyboard navigation continues
-    this.tick()
   }
 
-  file(key, { path, tab, file }) {
-    if (!file) return this.fill(key('gone'), [this.title(path), this.missing()], () => historyOf(path))
-    const tabs = [
-      ['', 'Value'],
-      ['history', 'History'],
-    ]
-    const bar = h(
-      'nav.tabs',
-      { 'aria-label': 'Parts' },
-      tabs.map(([id, text]) => h('a', { href: link({ tab: id }), 'aria-current': id === tab && 'page' }, text)),
-    )
-    const head = [this.title(path, file), this.about(file), bar]
-    if (tab === 'history') return this.fill(key('history'), head, () => historyOf(path))
-    this.fill('', head, () => this.value(file, bar))
+  drawBody() {
+    const { path, file, dir, deleted, error } = this.shown
+    if (editing() && (this.key === this.keyOf('editor') || (!dir && !error)))
+      this.use('editor', () => new Editor(path, file))
+    else if (error) this.use(`error ${error.message}`, () => ({ element: h('p.note.bad', null, error.message) }))
+    else if (dir || deleted?.dir) this.use(`changes ${place.tab}`, () => new Changes(path, place.tab === 'all'))
+    else if (!file || place.tab === 'history') this.use('history', () => new History(path))
+    else this.use('value', () => new Value()).show(file)
   }
 
-  title(path, file) {
-    const parts = path.split('/').slice(1)
-    const words = parts.map((part, i) => {
-      const whole = `/${parts.slice(0, i + 1).join('/')}`
-      return [
-        h('span.slash', null, '/'),
-        i === parts.length - 1 ? name(part) : h('a', { href: link({ path: whole }) }, name(part)),
-      ]
-    })
-    const buttons =
-      file &&
-      !place.at &&
-      place.tab !== 'edit' &&
+  // A value stays in place when the rev changes, so that its versions are easy to compare.
+  keyOf(kind) {
+    return `${kind} ${place.path} ${kind === 'value' ? '' : place.at}`
+  }
+
+  // use replaces the part, unless it is already of the right kind.
+  use(kind, make) {
+    if (this.key === this.keyOf(kind)) return this.part
+    this.part?.close?.()
+    this.key = this.keyOf(kind)
+    this.part = make()
+    fill(this.body, this.part?.element)
+    this.element.scrollTop = 0
+    return this.part
+  }
+
+  drawHead() {
+    const { path, file, dir, error } = this.shown
+    const view = viewOf(path)
+    const tab = (id, text) =>
       h(
-        'div.buttons',
+        'a',
+        { href: link({ tab: id }), 'aria-current': (id === 'history') === (place.tab === 'history') && 'page' },
+        text,
+      )
+    patch(
+      this.head,
+      h(
+        'div.title',
         null,
         h(
-          'button',
-          { title: 'Edit (e)', onclick: () => go({ tab: 'edit' }) },
-          hasDraft(path) ? 'Continue editing' : 'Edit',
+          'button.quiet.square.back',
+          { 'aria-label': 'Back to the tree', onclick: () => go({ view: 'tree' }) },
+          icon('back'),
         ),
-        h('button.danger', { onclick: () => confirmDelete(file) }, 'Delete'),
-      )
-    return h(
-      'div.title',
-      null,
-      h(
-        'button.quiet.square.back',
-        { 'aria-label': 'Back to the tree', onclick: () => go({ path: '/' }) },
-        icon('back'),
+        h('h1', null, crumbs(path)),
+        !editing() &&
+          h(
+            'div.buttons',
+            null,
+            view && h('a.button', { href: link({ view }) }, `Show in ${titles[view]}`),
+            buttons(this.shown),
+          ),
       ),
-      h('h1', null, path === api.root() ? 'Latest changes' : words),
-      buttons,
+      !editing() && [
+        file && [about(file), h('nav.tabs', { 'aria-label': 'Parts' }, tab('', 'Value'), tab('history', 'History'))],
+        dir && !onlyPrograms(path) && authorTabs(),
+        !file && !dir && !error && missing(this.shown),
+      ],
     )
   }
+}
 
-  about(file) {
+const editing = () => place.tab === 'edit' && !place.at
+
+// inspect returns what is at a path: {file}, {dir}, {error}, or {deleted} if nothing is.
+async function inspect(path, at) {
+  try {
+    return { path, file: await api.read(path, { at }) }
+  } catch (error) {
+    if (error.code === 'ISDIR' || path === api.root()) return { path, dir: true }
+    if (error.code !== 'NOENT') return { path, error }
+    return { path, deleted: await deletionOf(path, at).catch(() => null) }
+  }
+}
+
+// deletionOf returns the last change of a missing file or directory, with the rev at
+// before its deletion. A directory may have been deleted in several steps.
+async function deletionOf(path, to) {
+  const [own, inside] = await Promise.all([
+    api.log({ glob: path, to, limit: 1 }),
+    api.log({ glob: `${path}/**`, to, limit: 2500 }),
+  ])
+  const dir = (inside.at(-1)?.rev ?? 0) > (own[0]?.rev ?? 0)
+  const changes = dir ? inside : own
+  let first = changes.length - 1
+  while (changes[first - 1]?.del && Date.parse(changes[first].time) - Date.parse(changes[first - 1].time) < deletionGap)
+    first--
+  return changes.at(-1)?.del ? { ...changes.at(-1), dir, at: changes[first].rev - 1 } : null
+}
+
+function crumbs(path) {
+  const parts = path.split('/').slice(1)
+  return parts.map((part, i) => [
+    h('span.slash', null, '/'),
+    i === parts.length - 1
+      ? name(part)
+      : h('a', { href: link({ path: `/${parts.slice(0, i + 1).join('/')}` }) }, name(part)),
+  ])
+}
+
+const restorable = (path, dir) => (dir ? !onlyPrograms(path) : byPeople(path))
+
+function buttons({ path, file, dir }) {
+  if (!file && !dir) return null
+  if (place.at) {
+    const restore = () => askRestore({ path, dir, at: place.at, time: moment() })
+    return (
+      restorable(path, dir) &&
+      h('button.restore', { onclick: restore }, dir ? 'Restore this directory' : 'Restore this file')
+    )
+  }
+  return (
+    file && [
+      h(
+        'button.edit',
+        { title: 'Edit (e)', onclick: () => go({ tab: 'edit' }) },
+        hasDraft(path) ? 'Continue editing' : 'Edit',
+      ),
+      h('button.danger', { onclick: () => askDelete(file) }, 'Delete'),
+    ]
+  )
+}
+
+const about = (file) =>
+  h(
+    'p.about',
+    null,
+    h('b', { title: file.author }, name(who(file.author))),
+    ' ',
+    h(
+      'a',
+      { href: link({ rev: file.rev }), title: stamp(file.time) },
+      place.at ? clock(file.time) : roughlyAgo(file.time),
+    ),
+    ` · rev ${file.rev} · ${size(file.bytes.length)}`,
+    file.message && [' · ', h('span', { title: file.message }, prose(file.message, 'bdi.message'))],
+  )
+
+function missing({ path, deleted }) {
+  const create =
+    !place.at && h('button.quiet', { onclick: () => go({ tab: 'edit' }) }, deleted ? 'Create a new file' : 'Create it')
+  if (!deleted)
     return h(
+      'div.missing',
+      null,
+      h('p', null, place.at ? 'There was no such file at that time.' : 'There is no such file.'),
+      create,
+    )
+  const { dir, at, author, time, message } = deleted
+  return h(
+    'div.missing',
+    null,
+    h(
       'div',
       null,
-      h(
-        'div.about',
-        null,
-        h('time', { datetime: file.time, title: stamp(file.time) }),
-        h('span', null, 'by ', name(file.author)),
-        h('span', null, `rev ${file.rev}`),
-        h('span', null, size(file.bytes.length)),
-        file.message && name(file.message, 'span.said'),
-      ),
-    )
-  }
-
-  missing() {
-    return h(
-      'p.note',
-      null,
-      place.at ? `There was no such file at rev ${place.at}.` : 'There is no such file.',
-      ' ',
-      !place.at && h('button.link', { onclick: () => go({ tab: 'edit' }) }, 'Create it'),
-    )
-  }
-
-  value(file, bar) {
-    if (!file.bytes.length) return { element: h('p.empty', null, 'The file is empty.') }
-    const forms = formsOf(file.bytes)
-    const element = h('div')
-    element.className = 'value'
-    const show = (chosen) => {
-      fill(element, chosen.show())
-      for (const b of buttons.children) b.setAttribute('aria-pressed', b.textContent === chosen.name)
-    }
-    const buttons = h(
-      'div.forms',
-      { role: 'group', 'aria-label': 'Shown as' },
-      forms.map((f) =>
-        h(
-          'button.quiet',
-          {
-            onclick: () => {
-              form = f.name
-              show(f)
-            },
-          },
-          f.name,
-        ),
-      ),
-    )
-    bar.append(buttons)
-    show(forms.find((f) => f.name === form) ?? forms[0])
-    return { element }
-  }
-
-  // tick updates relative times such as "3 s ago".
-  tick() {
-    for (const time of this.element.querySelectorAll('.about time')) time.textContent = ago(time.dateTime)
-  }
+      h('p', null, h('b', null, name(who(author))), ` deleted this ${dir ? 'directory' : 'file'} at ${clock(time)}.`),
+      message && prose(message, 'p.message'),
+    ),
+    !dir && create,
+    restorable(path, dir) && h('button.main', { onclick: () => askBack({ path, dir, at }) }, 'Bring it back'),
+  )
 }

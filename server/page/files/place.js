@@ -1,26 +1,43 @@
 // The place is the current state of the page. All of it is in the address after the #, so
 // links, reloads and the browser's back button work for every view:
 //
+//	#/                                the overview
 //	#/app/config?tab=history&at=812   a file, with the tree as of rev 812
+//	#change/812                       the change with rev 812
 //	#locks                            another view
 
-const views = ['nodes', 'locks', 'rings', 'redis']
-const listeners = []
-let last = '/' // the selected path in the view of files
+// titles has the views that the top bar and the search offer. Small screens show the
+// tree as a view of its own.
+export const titles = {
+  overview: 'Overview',
+  changes: 'Changes',
+  nodes: 'Nodes',
+  locks: 'Locks',
+  services: 'Services',
+  redis: 'Redis',
+  rings: 'Rings',
+}
 
-export let place = read()
+const listeners = []
+const whole = (text) => Math.max(0, Math.trunc(Number(text)) || 0)
+
+export const place = read()
 
 function read() {
-  const [path, query] = location.hash.slice(1).split('?')
+  const [target, query] = location.hash.slice(1).split('?')
   const given = new URLSearchParams(query)
-  const view = views.includes(path) ? path : 'files'
-  if (view === 'files') last = decode(path)
+  const rev = whole(/^change\/(\d+)$/.exec(target)?.[1])
+  const named = rev ? 'change' : (Object.hasOwn(titles, target) || target === 'tree') && target
+  const path = named ? '/' : decode(target)
+  const tab = given.get('tab') ?? ''
   return {
-    view,
-    path: last,
-    tab: given.get('tab') ?? '',
+    view: named || (path !== '/' ? 'file' : tab === 'changes' ? tab : 'overview'),
+    path,
+    rev,
+    tab,
     find: given.get('find') ?? '',
-    at: Math.max(0, Math.trunc(Number(given.get('at'))) || 0),
+    at: whole(given.get('at')),
+    time: whole(given.get('time')), // the time that the user chose for at, in milliseconds
   }
 }
 
@@ -36,17 +53,16 @@ function decode(path) {
 
 const encode = (path) => path.split('/').map(encodeURIComponent).join('/')
 
-// link returns the address of the current place with some changes. The tab is reset
-// if the path or the view changes.
+// link returns the address of the current place with some changes. path implies the
+// view of a file, and rev the view of a change. Another view resets the tab.
 export function link(changes) {
-  const to = { ...place, ...('path' in changes || 'view' in changes ? { tab: '' } : {}), ...changes }
-  if ('path' in changes) to.view = 'files'
-  const query = new URLSearchParams()
-  if (to.tab) query.set('tab', to.tab)
-  if (to.find && to.view === 'files') query.set('find', to.find)
-  if (to.at) query.set('at', to.at)
-  const text = query.toString()
-  return `#${to.view === 'files' ? encode(to.path) : to.view}${text && `?${text}`}`
+  const view = 'path' in changes ? 'file' : 'rev' in changes ? 'change' : changes.view
+  const to = { ...place, ...(view && { view, tab: '' }), ...('at' in changes && { time: 0 }), ...changes }
+  const query = String(
+    new URLSearchParams(['tab', 'find', 'at', 'time'].filter((key) => to[key]).map((key) => [key, to[key]])),
+  )
+  const target = { overview: '/', file: encode(to.path), change: `change/${to.rev}` }[to.view] ?? to.view
+  return `#${target}${query && `?${query}`}`
 }
 
 // go changes the place. With replace, the back button skips the previous place.
@@ -58,12 +74,12 @@ export function go(changes, { replace = false } = {}) {
 }
 
 function arrive() {
-  const before = place
-  place = read()
-  for (const fn of listeners) fn(place, before)
+  const before = { ...place }
+  Object.assign(place, read())
+  for (const fn of listeners) fn(before)
 }
 
-// onPlace registers fn(place, before), which is called after each change.
+// onPlace registers fn(before), which is called after each change of the place.
 export const onPlace = (fn) => listeners.push(fn)
 
 addEventListener('popstate', arrive)

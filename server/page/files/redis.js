@@ -1,68 +1,60 @@
 // The view of Redis groups, with masters, replicas and recent failovers.
 
+import { objectOf } from './bytes.js'
 import { Collection } from './collection.js'
-import { h, icon, name, soon } from './dom.js'
-import { clock, count, now, order, span } from './format.js'
-import { ownerOf } from './lines.js'
-import { emptyView, page } from './page.js'
-import { link, place } from './place.js'
+import { h, icon, name, prose } from './dom.js'
+import { clock, count, roughlyAgo, span, took } from './format.js'
+import { gone, ownerOf } from './lines.js'
+import { link } from './place.js'
+import { emptyView, heading, problems, view } from './view.js'
 
 const failovers = 3
 
 export function redisView() {
-  const files = new Collection(
-    ['/redis/**', '/session/*'],
-    soon(() => draw()),
-  )
-  const view = page()
-
-  function draw() {
-    const groups = [
-      ...new Set([...files.files.keys()].filter((p) => p.startsWith('/redis/')).map((p) => p.split('/')[2])),
-    ].sort(order)
-    const without = groups.filter((g) => !writable(files.json(`/redis/${g}/master`))).length
-    view.title(
-      groups.length ? count(groups.length, 'Redis group') : 'Redis groups',
-      groups.length &&
-        (without ? `${without} without a master` : groups.length > 1 ? 'Each has a master' : 'It has a master'),
-    )
-    view.fill(
-      files.error,
+  const files = new Collection('/redis/**')
+  const sessions = new Collection('/session/*')
+  return view([files, sessions], () => {
+    const groups = files.groups().map(([group]) => group)
+    const without = groups.filter((group) => !writable(files.json(`/redis/${group}/master`))).length
+    const masters = without
+      ? `${without} without a master`
+      : groups.length > 1
+        ? 'Each has a master'
+        : 'It has a master'
+    return [
+      groups.length ? heading(count(groups.length, 'Redis group'), masters) : heading('Redis groups'),
+      problems(files, sessions),
       groups.length
         ? h(
             'div.cards',
             null,
-            groups.map((g) => card(files, g)),
+            groups.map((group) => card({ files, sessions }, group)),
           )
         : !files.error &&
-            emptyView('There is no Redis group', [
-              'An agent next to each Redis server makes sure that there is one master: ',
-              h('code', null, 'doozer redis agent'),
-              '.',
-            ]),
-    )
-  }
-  setInterval(() => view.element.isConnected && draw(), 5000)
-  return {
-    element: view.element,
-    show: () => files.load(),
-    hide: () => {
-      files.shown = false
-    },
-  }
+          emptyView(
+            'There is no Redis group',
+            'An agent next to each Redis server makes sure that there is one master: ',
+            h('code', null, 'doozer redis agent'),
+            '.',
+          ),
+    ]
+  })
 }
 
-const writable = (register) => register.state === 'running' || register.state === 'switching'
+export const writable = (register) => register.state === 'running' || register.state === 'switching'
 
-function card(files, group) {
+function card({ files, sessions }, group) {
   const register = files.json(`/redis/${group}/master`)
   const conf = files.json(`/redis/${group}/conf`)
   const epoch = files.files.get(`/redis/${group}/master`)?.rev
-  const nodes = [...files.files.keys()].filter((p) => p.startsWith(`/redis/${group}/node/`)).sort(order)
+  const nodes = files
+    .all()
+    .map((file) => file.path)
+    .filter((p) => p.startsWith(`/redis/${group}/node/`))
   const state = register.state ?? 'no register'
   return h(
     'article.card',
-    null,
+    { 'data-key': group },
     h(
       'header',
       null,
@@ -80,24 +72,23 @@ function card(files, group) {
     h(
       'ol.places',
       null,
-      nodes.map((p) => node(files, group, p.split('/').at(-1), register)),
+      nodes.map((p) => node({ files, sessions }, group, p.split('/').at(-1), register)),
     ),
     historyOf(files, group),
   )
 }
 
-function node(files, group, id, register) {
+function node({ files, sessions }, group, id, register) {
   const about = files.json(`/redis/${group}/node/${id}`)
   const stat = files.json(`/redis/${group}/stat/${id}`)
   const master = register.node === id && writable(register)
-  const agent = ownerOf(files.files.get(`/session/${about.session}`))
-  const gone = !place.at && ['ended', 'silent'].includes(agent.state)
+  const silent = !sessions.error && gone(ownerOf(sessions.files.get(`/session/${about.session}`)))
   const role = master ? 'master' : String(stat.role ?? 'unknown')
   const lag = role === 'replica' && stat.lag_ms > 1000 ? `, ${span(stat.lag_ms)} behind` : ''
   return h(
     `li${master ? '.held' : ''}`,
-    null,
-    h(`span.tag${master ? '.good' : role === 'down' || gone ? '.bad' : ''}`, null, master && icon('crown'), role),
+    { 'data-key': id },
+    h(`span.tag${master ? '.good' : role === 'down' || silent ? '.bad' : ''}`, null, master && icon('crown'), role),
     h(
       'div',
       null,
@@ -114,41 +105,44 @@ function node(files, group, id, register) {
           stat.link === 'down' && ', no link to its master',
         ),
       ),
-      gone && h('div.why.wrong', null, 'Its agent sends no heartbeats'),
-      [stat.note, stat.warning].filter(Boolean).map((text) => h('div.why', null, name(String(text)))),
+      silent && h('div.why.wrong', null, 'Its agent sends no heartbeats'),
+      [stat.note, stat.warning].filter(Boolean).map((text) => h('div.why', null, prose(text))),
     ),
   )
 }
 
-const took = (ms) => (ms < 1000 ? `${ms} ms` : `${(ms / 1000).toFixed(1)} s`)
-
-function historyOf(files, group) {
-  const past = [...files.files.keys()]
-    .filter((p) => p.startsWith(`/redis/${group}/hist/`))
-    .map((p) => files.json(p))
+// failoversOf returns the completed failovers among some files, starting with the newest.
+export const failoversOf = (files) =>
+  files
+    .filter((file) => file.path.split('/')[3] === 'hist')
+    .map((file) => ({ ...objectOf(file), group: file.path.split('/')[2] }))
     .filter((f) => f.ended)
     .sort((a, b) => b.began - a.began)
+
+export const failoverView = (f) => [
+  name(f.from || 'none'),
+  ' → ',
+  name(f.to),
+  h('span.dim', null, ` in ${took(f.ended - f.began)} · `, prose(f.why)),
+]
+
+function historyOf(files, group) {
+  const past = failoversOf(files.all())
+    .filter((f) => f.group === group)
     .slice(0, failovers)
-  if (!past.length) return null
-  return h(
-    'div.past-list',
-    null,
-    h('h3', null, 'Last failovers'),
+  return (
+    past.length > 0 &&
     h(
-      'ul',
+      'div.past-list',
       null,
-      past.map((f) =>
-        h(
-          'li',
-          { title: `${span(now() - f.began)} ago` },
-          h('span.number.dim', null, clock(f.began)),
-          ' ',
-          name(String(f.from || 'none')),
-          ' → ',
-          name(String(f.to)),
-          h('span.dim', null, ` in ${took(f.ended - f.began)} · `, name(String(f.why))),
+      h('h3', null, 'Last failovers'),
+      h(
+        'ul',
+        null,
+        past.map((f) =>
+          h('li', { title: roughlyAgo(f.began) }, h('span.number.dim', null, clock(f.began)), ' ', failoverView(f)),
         ),
       ),
-    ),
+    )
   )
 }

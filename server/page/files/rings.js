@@ -1,39 +1,32 @@
 // The view of rings, with the nodes of each and their share of the keys.
 
-import { Collection, objectOf } from './collection.js'
-import { fill, h, name, soon } from './dom.js'
+import { objectOf } from './bytes.js'
+import { Collection } from './collection.js'
+import { h, name } from './dom.js'
 import { ago, base, count, order } from './format.js'
-import { emptyView, page } from './page.js'
 import { link } from './place.js'
+import { emptyView, heading, problems, view } from './view.js'
 
 const colours = 8
 
 export function ringsView() {
-  const files = new Collection(['/ring/*'], soon(draw))
-  const view = page()
-
-  function draw() {
-    const rings = [...files.files.values()].sort((a, b) => order(a.path, b.path))
-    view.title(rings.length ? count(rings.length, 'ring') : 'Rings')
-    view.fill(
-      files.error,
+  const files = new Collection('/ring/*')
+  return view([files], () => {
+    const rings = files.all()
+    return [
+      heading(rings.length ? count(rings.length, 'ring') : 'Rings'),
+      problems(files),
       rings.length
         ? h('div.cards', null, rings.map(card))
         : !files.error &&
-            emptyView('There is no ring', [
-              'A ring distributes keys over nodes, in the same way for all programs: ',
-              h('code', null, 'doozer ring NAME new'),
-              '.',
-            ]),
-    )
-  }
-  return {
-    element: view.element,
-    show: () => files.load(),
-    hide: () => {
-      files.shown = false
-    },
-  }
+          emptyView(
+            'There is no ring',
+            'A ring distributes keys over nodes, in the same way for all programs: ',
+            h('code', null, 'doozer ring NAME new'),
+            '.',
+          ),
+    ]
+  })
 }
 
 function card(file) {
@@ -44,15 +37,11 @@ function card(file) {
     { 'aria-hidden': 'true' },
     nodes
       .filter((n) => n.share)
-      .map((n) => {
-        const part = h(`i.colour${n.colour}`, { title: n.name })
-        part.style.flexGrow = n.share
-        return part
-      }),
+      .map((n) => h(`i.colour${n.colour}`, { title: n.name, style: `flex-grow:${Number(n.share)}` })),
   )
   return h(
     'article.card',
-    null,
+    { 'data-key': file.path },
     h(
       'header',
       null,
@@ -88,7 +77,9 @@ function card(file) {
 // the number of slots that a node owns. Otherwise, it is proportional to the
 // weights of the nodes that are up or joining.
 function sharesOf(ring) {
-  const nodes = Object.entries(ring.nodes ?? {}).sort(([a], [b]) => order(a, b))
+  const nodes = Object.entries(ring.nodes ?? {})
+    .filter(([, n]) => n)
+    .sort(([a], [b]) => order(a, b))
   const slots = ring.algo === 'slots'
   const without = slots ? ['down'] : ['down', 'draining'] // other nodes have their keys
   const owns = ([id, n]) => (without.includes(n.state) ? 0 : slots ? slotsOf(ring.slots?.[id]) : (n.weight ?? 1))
@@ -105,8 +96,10 @@ function sharesOf(ring) {
 // slotsOf returns the number of slots in a text such as "0-4,9".
 function slotsOf(text) {
   if (!text) return 0
-  return text.split(',').reduce((sum, range) => {
-    const [from, to = from] = range.split('-').map(Number)
-    return sum + to - from + 1
-  }, 0)
+  return String(text)
+    .split(',')
+    .reduce((sum, range) => {
+      const [from, to = from] = range.split('-').map(Number)
+      return sum + to - from + 1
+    }, 0)
 }

@@ -1,9 +1,9 @@
 // The results of a search, kept up to date. They have the same format as the rows
-// of a tree without directories.
+// of a tree without directories. A search ignores case.
 
 import * as api from './api.js'
 import { count, number, order } from './format.js'
-import { globOf, matcher } from './glob.js'
+import { anyCase, globOf, matcher } from './glob.js'
 
 const most = 20000
 
@@ -12,7 +12,8 @@ const rowOf = ({ path }) => ({ entry: { path, name: path, dir: false }, depth: 0
 export class Found {
   constructor(text) {
     this.glob = globOf(text)
-    this.matches = matcher(this.glob)
+    const matches = matcher(this.glob.toLowerCase())
+    this.matches = (path) => matches(path.toLowerCase())
     this.arrived = [] // changes since read began; null when it has finished
     Object.assign(this, { found: [], more: false, error: null })
   }
@@ -20,19 +21,22 @@ export class Found {
   // read finds the files as of a rev, or the current files if at is 0. It never
   // throws.
   async read(at) {
-    try {
-      for await (const page of api.list({ glob: this.glob, at })) {
-        this.found = this.found.concat(page.files.map(rowOf))
-        this.more = this.found.length >= most
-        if (this.more) break
-      }
-    } catch (error) {
-      this.error = error
-    }
+    const results = await Promise.allSettled(anyCase(this.glob).map((glob) => this.readGlob(glob, at)))
+    this.error = results.find((result) => result.reason)?.reason ?? null
+    // A path can match several of the globs.
+    this.found = [...new Set(this.found.map((file) => file.path))].sort(order).map((path) => rowOf({ path }))
     const { arrived } = this
     this.arrived = null
     for (const change of arrived) this.apply(change)
     return this
+  }
+
+  async readGlob(glob, at) {
+    for await (const page of api.list({ glob, at })) {
+      this.found = this.found.concat(page.files.filter((file) => this.matches(file.path)))
+      this.more ||= this.found.length >= most && !page.last
+      if (this.more) break
+    }
   }
 
   apply(change) {
@@ -52,7 +56,7 @@ export class Found {
   // said returns a summary of the results.
   said() {
     if (this.error) return this.error.message
-    if (!this.found.length) return `No file matches ${this.glob}`
-    return this.more ? `The first ${number(this.found.length)} files` : count(this.found.length, 'file')
+    if (!this.found.length) return 'No file matches'
+    return this.more ? `More than ${number(most)} files` : count(this.found.length, 'file')
   }
 }

@@ -1,10 +1,13 @@
-// The side shows the tree, or the results of a search.
+// The side has the search, and shows the tree or the results of the search.
 
 import * as api from './api.js'
-import { fill, h, icon, late, name, paced, soon, tail } from './dom.js'
+import { commandsFor } from './commands.js'
+import { askPath, askToken } from './dialogs.js'
+import { fill, h, icon, late, name, paced, patch, soon, tail } from './dom.js'
 import { feed, on } from './feed.js'
 import { below } from './format.js'
 import { List } from './list.js'
+import { byPeople } from './livestate.js'
 import { go, place } from './place.js'
 import { Found } from './search.js'
 import { Tree } from './tree.js'
@@ -12,19 +15,29 @@ import { Tree } from './tree.js'
 const freshFor = 2000 // milliseconds for which a changed row is highlighted
 
 export class Side {
-  constructor({ create }) {
+  constructor() {
     this.opened = new Set()
     this.fresh = new Map() // time of the last change by path
     this.here = 0 // index of the row with the keyboard focus
+    const search = late(160, () => this.search())
+    this.commands = h('div.commands', {
+      role: 'group',
+      'aria-label': 'Views, times and actions',
+      onkeydown: (e) => this.keyInCommands(e),
+    })
     this.input = h('input', {
       type: 'search',
-      placeholder: 'Find files: config, /app/**',
-      'aria-label': 'Find files by a part of their path, or a glob',
+      placeholder: 'Search',
+      'aria-label': 'Search for files, views, times and actions',
       spellcheck: 'false',
       autocapitalize: 'off',
       autocomplete: 'off',
       value: place.find,
-      oninput: late(160, () => go({ find: this.input.value.trim() }, { replace: true })),
+      oninput: () => {
+        this.offer()
+        search()
+      },
+      onfocus: () => this.offer(),
       onkeydown: (e) => this.keyInSearch(e),
     })
     this.said = h('p.found', { role: 'status', hidden: true })
@@ -35,7 +48,6 @@ export class Side {
       onkeydown: (e) => this.key(e),
       onclick: (e) => this.pick(this.list.rowOf(e), Boolean(e.target.closest('.turn'))),
     })
-    this.latest = h('a.latest', { href: '#/?tab=changes' }, icon('clock'), 'Latest changes')
     this.element = h(
       'section.side',
       { 'aria-label': 'Tree' },
@@ -44,12 +56,12 @@ export class Side {
         { role: 'search' },
         this.input,
         icon('search'),
-        h('kbd', { 'aria-hidden': 'true' }, '/'),
-        h('button.quiet.square', { title: 'New file', 'aria-label': 'New file', onclick: create }, icon('plus')),
+        h('kbd', { 'aria-hidden': 'true' }, navigator.platform.startsWith('Mac') ? '⌘ K' : 'Ctrl K'),
+        h('button.quiet.square', { title: 'New file', 'aria-label': 'New file', onclick: askPath }, icon('plus')),
       ),
+      this.commands,
       this.said,
       this.box,
-      this.latest,
     )
     this.element.querySelector('.icon').classList.add('glass')
     this.list = new List(this.box, {
@@ -63,7 +75,7 @@ export class Side {
       this.list.changed()
       this.seek()
       this.said.hidden = !this.found
-      this.said.textContent = this.found?.said() ?? ''
+      patch(this.said, this.found?.said())
     })
     this.doubted = new Set() // directories that may have disappeared
     this.asked = new Set() // directories that askDoubted is checking
@@ -95,10 +107,34 @@ export class Side {
     this.reveal(place.path)
   }
 
+  search() {
+    go({ find: this.input.value.trim() }, { replace: true })
+  }
+
+  // offer lists the views, times and actions that match the text of the search.
+  offer() {
+    const run = (command) => () => {
+      this.input.value = ''
+      this.search()
+      this.offer()
+      document.getElementById('main').focus()
+      command.run()
+    }
+    patch(
+      this.commands,
+      commandsFor(this.input.value.trim()).map((command) =>
+        h('button.quiet', { onclick: run(command) }, icon(command.icon), h('span', null, command.label)),
+      ),
+    )
+  }
+
   // find replaces the tree with the results of a search. If text is empty, it shows
   // the tree.
   async find(text) {
-    if (this.input.value.trim() !== text) this.input.value = text
+    const typing = document.activeElement === this.input && this.input.value.trim() !== this.text
+    if (!typing && this.input.value.trim() !== text) this.input.value = text
+    this.text = text
+    this.offer()
     const { at } = place
     this.coming = text ? new Found(text) : null
     const found = await this.coming?.read(at)
@@ -108,6 +144,7 @@ export class Side {
     if (other) {
       this.setHere(0)
       this.box.scrollTop = 0
+      if (!found) this.reveal(place.path)
     }
     this.changed()
   }
@@ -129,11 +166,13 @@ export class Side {
       return fill(
         row,
         h('span.label', null, note),
-        dir.error && h('button.link', { onclick: () => this.tree.read(dir) }, 'Again'),
+        dir.error &&
+          h('button.link', { onclick: () => (feed.state === 'denied' ? askToken() : this.tree.read(dir)) }, 'Again'),
       )
     const open = entry.dir && this.opened.has(entry.path)
     if (entry.dir) row.setAttribute('aria-expanded', open)
     else row.removeAttribute('aria-expanded')
+    row.classList.toggle('programs', !byPeople(entry.dir ? `${entry.path}/conf` : entry.path))
     row.setAttribute('aria-level', depth + 1)
     row.setAttribute('aria-selected', entry.path === place.path)
     const lit = this.fresh.get(entry.path)
@@ -155,7 +194,7 @@ export class Side {
     }
     if (this.doubted.size) this.settle()
     if (!change.del) for (const path of this.asked) if (below(path, change.path)) this.asked.delete(path)
-    if (!change.path.startsWith('/session/')) this.light(this.shownAs(change.path))
+    if (byPeople(change.path)) this.light(this.shownAs(change.path))
     this.changed()
   }
 
@@ -245,7 +284,7 @@ export class Side {
     }
     const keys = {
       ArrowDown: () => this.move(this.here + 1),
-      ArrowUp: () => (this.here === 0 ? this.input.focus() : this.move(this.here - 1)),
+      ArrowUp: () => (this.here === 0 ? (this.commands.lastChild ?? this.input).focus() : this.move(this.here - 1)),
       PageDown: () => this.move(this.here + this.list.page()),
       PageUp: () => this.move(this.here - this.list.page()),
       Home: () => this.move(0),
@@ -260,16 +299,34 @@ export class Side {
     keys[e.key]()
   }
 
-  keyInSearch(e) {
-    if (e.key === 'Escape') {
-      this.input.value = ''
-      go({ find: '' }, { replace: true })
-      this.box.focus()
-    } else if (e.key === 'ArrowDown' || e.key === 'Enter') {
-      e.preventDefault()
-      this.box.focus()
-      this.move(0)
-    }
+  // keyInSearch handles a key in the search field. Enter chooses the first result.
+  async keyInSearch(e) {
+    const first = this.commands.firstChild
+    if (e.key === 'Escape') return this.clear()
+    if (e.key !== 'ArrowDown' && e.key !== 'Enter') return
+    e.preventDefault()
+    if (first) return e.key === 'Enter' ? first.click() : first.focus()
+    this.search()
+    this.box.focus()
+    if (e.key === 'Enter') await this.find(place.find)
+    this.move(0)
+    if (e.key === 'Enter' && this.found) this.pick(0)
+  }
+
+  keyInCommands(e) {
+    if (e.key === 'Escape') return this.clear()
+    const next = { ArrowDown: e.target.nextSibling ?? this.box, ArrowUp: e.target.previousSibling ?? this.input }[e.key]
+    if (!next) return
+    e.preventDefault()
+    next.focus()
+    if (next === this.box) this.move(0)
+  }
+
+  clear() {
+    this.input.value = ''
+    this.search()
+    this.offer()
+    this.box.focus()
   }
 }
 

@@ -1,23 +1,52 @@
-// The bar at the bottom selects the rev at which the tree is shown.
+// The bar at the bottom shows when people made changes, and selects the time at which
+// the store is shown.
 
 import * as api from './api.js'
-import { loud } from './changes.js'
-import { fill, h, icon, late, name, paced, soon } from './dom.js'
+import { Axis } from './axis.js'
+import { headline } from './cards.js'
+import { fill, h, icon, late, name, paced, patch, soon } from './dom.js'
 import { feed, on } from './feed.js'
-import { ago, clock } from './format.js'
+import { below, clock, count, now } from './format.js'
+import { people } from './journal.js'
 import { go, onPlace, place } from './place.js'
+import { toast } from './toast.js'
+import { parseWhen, revAt } from './when.js'
+
+const steps = 2000 // positions of the slider
+const thumb = 8 // pixels between the ends of the slider and those of the axis
 
 const bar = document.querySelector('.time')
 const range = h('input', {
   type: 'range',
   min: 0,
-  max: 0,
-  value: 0,
-  'aria-label': 'Rev',
-  oninput: () => move(Number(range.value)),
+  max: steps,
+  value: steps,
+  'aria-label': 'Time',
+  oninput: slide,
+  onkeydown: key,
 })
-const marks = h('div.marks', { 'aria-hidden': 'true' })
-const said = h('span.said', { role: 'status' })
+const drawing = h('div.axis', { 'aria-hidden': 'true' })
+const hint = h('div.hint', { hidden: true })
+const track = h(
+  'div.track',
+  {
+    onpointermove: point,
+    onpointerleave: () => {
+      hint.hidden = true
+    },
+  },
+  drawing,
+  range,
+  hint,
+)
+const typed = h('input', {
+  type: 'text',
+  placeholder: 'Go to 14:05',
+  'aria-label': 'Go to a time',
+  autocomplete: 'off',
+  oninput: () => typed.setCustomValidity(''),
+})
+const said = h('p.said', { role: 'status' })
 const back = h(
   'button.quiet.square',
   { title: 'Previous change ([)', 'aria-label': 'Previous change', onclick: () => step(-1) },
@@ -28,115 +57,130 @@ const forth = h(
   { title: 'Next change (])', 'aria-label': 'Next change', onclick: () => step(1) },
   icon('forth'),
 )
-const present = h('button.now', { title: 'n', onclick: () => go({ at: 0 }) }, 'Back to now')
+const banner = h(
+  'div.banner',
+  null,
+  said,
+  h('button.now', { title: 'Back to now (n)', onclick: () => go({ at: 0 }) }, 'Back to now'),
+)
 
-// settle shows the tree when the slider has stopped moving.
-const settle = late(90, (rev) => go({ at: rev >= feed.rev ? 0 : rev }, { replace: Boolean(place.at) }))
+let axis = null
+let last = null // the last change up to the selected rev
+let sliding = 0 // counts moves of the slider; 0 once the last one has taken effect
 
-function move(rev) {
-  draw(rev >= feed.rev ? 0 : rev)
-  settle(rev)
-}
+// moment returns the selected time, or 0 if it is the present or not known yet.
+export const moment = () => place.time || (last?.at === place.at && Date.parse(last.time)) || 0
 
-// step goes to the previous or next change.
-export async function step(direction) {
+const visit = (at, time = 0) => go({ at, time }, { replace: Boolean(place.at) })
+
+// travel shows the store as it was at a result of parseWhen.
+export async function travel({ rev, time }) {
   try {
-    let rev = place.at || feed.rev
-    if (direction < 0) rev = await nextChange(rev + 1, direction) // the change that is shown
-    rev = await nextChange(rev, direction)
-    if (rev) go({ at: rev >= feed.rev ? 0 : rev }, { replace: Boolean(place.at) })
-  } catch {
-    // This is the end of the history, or the node can't be reached. Other parts of
-    // the page show that error.
+    if (rev > feed.rev) throw new Error(`There is no rev ${rev} yet. The newest is ${feed.rev}.`)
+    if (time > now() + 1000) throw new Error(`${clock(time)} is in the future.`)
+    visit(rev ?? (await revAt(time, feed.rev)), time)
+  } catch (error) {
+    toast(error.message)
   }
 }
 
-// nextChange returns the rev of the next interesting change, or 0 if there is no
-// earlier one. Each further request covers four times as many changes.
-async function nextChange(rev, direction) {
-  const back = direction < 0
-  for (let most = 100; back ? rev > 1 : rev < feed.rev; most *= 4) {
-    const changes = await api.log({
-      glob: api.scope(),
-      ...(back ? { to: rev - 1, limit: most } : { from: rev + 1, to: rev + most }),
-    })
-    const worth = changes.filter((change) => loud('/', change))
-    if (worth.length) return worth.at(back ? -1 : 0).rev
-    rev = back ? (changes[0]?.rev ?? 0) : rev + most
-  }
-  return back ? 0 : feed.rev
+// step goes to the previous or next change by people.
+export function step(direction) {
+  const { txns } = people
+  const shown = txns.findLastIndex((txn) => !place.at || txn.rev <= place.at)
+  const to = txns[shown + direction]
+  if (to || direction > 0) visit(to?.rev ?? 0)
 }
 
-function draw(at = place.at) {
-  bar.hidden = place.view === 'nodes' || !feed.rev
+function key(e) {
+  const direction = { ArrowLeft: -1, ArrowDown: -1, ArrowRight: 1, ArrowUp: 1 }[e.key]
+  if (!direction) return
+  e.preventDefault()
+  step(direction)
+}
+
+function slide() {
+  settle(range.value / steps, ++sliding)
+}
+
+// settle selects a position when the slider has stopped. It snaps to a nearby change.
+const settle = late(90, async (share, move) => {
+  const time = axis.time(share)
+  const near = axis.near(share).at(-1)
+  const rev = share === 1 ? 0 : (near?.rev ?? (await revAt(time, feed.rev).catch(() => people.txns[0]?.rev ?? 0)))
+  if (move !== sliding) return
+  sliding = 0
+  visit(rev, rev && !near && rev !== people.txns[0]?.rev ? time : 0)
+  draw()
+})
+
+// point shows who changed what at the time under the pointer.
+function point(e) {
+  const box = drawing.getBoundingClientRect()
+  const share = Math.max(0, Math.min(1, (e.clientX - box.left) / box.width))
+  const txns = axis.near(share)
+  const line = (txn) => h('p', null, h('span.dim.number', null, clock(txn.time)), ' ', headline(txn, { show: name }))
+  patch(
+    hint,
+    txns.length ? txns.slice(-4).reverse().map(line) : h('p.number', null, clock(axis.time(share))),
+    txns.length > 4 && h('p.dim', null, `and ${count(txns.length - 4, 'more change')}`),
+  )
+  hint.hidden = false
+  hint.style.left = `${Math.max(8, Math.min(e.clientX - hint.offsetWidth / 2, innerWidth - hint.offsetWidth - 8))}px`
+}
+
+function submit(e) {
+  e.preventDefault()
+  const when = parseWhen(typed.value)
+  typed.setCustomValidity(when ? '' : 'Type a time such as 14:05, yesterday 14:05, 2026-12-23 14:05 or 10m.')
+  if (!typed.reportValidity()) return
+  typed.value = ''
+  travel(when)
+}
+
+const draw = soon(() => {
+  const { at, path } = place
+  bar.hidden = place.view === 'nodes' || feed.state === 'denied'
   document.documentElement.classList.toggle('past', Boolean(at))
-  bar.classList.toggle('moved', Boolean(at))
-  range.min = feed.oldest
-  range.max = Math.max(feed.rev, feed.oldest)
-  range.value = at || feed.rev
-  present.hidden = !at
+  banner.hidden = !at
   forth.disabled = !at
-  range.setAttribute('aria-valuetext', at ? `rev ${at}` : 'now')
-  if (!at) fill(said, 'Now')
-  else if (said.dataset.rev !== String(at)) fill(said, h('b', null, `rev ${at}`))
-  said.dataset.rev = at
-}
-
-// tell shows the time of the selected rev, and the change that it made.
-async function tell() {
-  const { at } = place
-  if (!at) return
-  const [change] = await api.log({ glob: api.scope(), to: at, limit: 1 }).catch(() => [])
-  if (!change || place.at !== at) return
-  fill(
+  const txn = at && people.txns.findLast((t) => t.rev === at)
+  patch(
     said,
-    h('b', null, `As it was at ${clock(change.time)}`),
-    `, ${ago(change.time)} · rev ${at}`,
-    change.rev === at && [` · ${change.del ? 'deleted' : 'set'} `, name(change.path)],
+    at > 0 && [
+      h('b', null, moment() ? `As it was at ${clock(moment())}` : `As it was at rev ${at}`),
+      txn && [', after ', headline(txn, { show: name })],
+    ],
   )
-}
-
-// mark shows the changes of the selected file on the slider.
-async function mark() {
-  const { path, view } = place
-  const changes = view === 'files' && path !== '/' ? await api.log({ glob: path, limit: 200 }).catch(() => []) : []
-  if (place.path !== path) return
-  const width = feed.rev - feed.oldest || 1
-  fill(
-    marks,
-    changes.map((c) => {
-      const line = h('i')
-      line.style.left = `${((c.rev - feed.oldest) / width) * 100}%`
-      return line
-    }),
+  range.setAttribute('aria-valuetext', at ? said.textContent : 'now')
+  if (sliding) return
+  axis = new Axis(people.txns, now(), track.clientWidth - 2 * thumb)
+  patch(
+    drawing,
+    axis.bars((t) => t.changes.some((change) => change.path === path || below(path, change.path))),
+    axis.ticks(),
   )
-}
+  if (!at || moment()) range.value = at ? Math.min(axis.share(moment()) * steps, steps - 1) : steps
+})
 
-// measure reads the start of the history, which moves with each write.
-async function measure() {
-  const { oldest } = await api.status().catch(() => feed)
-  feed.oldest = oldest
+// readMoment finds the time of the selected rev.
+async function readMoment() {
+  const { at } = place
+  const [change] = at ? await api.log({ glob: api.scope(), to: at, limit: 1 }).catch(() => []) : []
+  if (change && at === place.at) last = { ...change, at }
   draw()
 }
 
 export function startTime() {
-  fill(bar, back, h('div.track', null, marks, range), forth, said, present)
-  on(
-    'rev',
-    soon(() => !place.at && draw()),
-  )
-  const again = paced(500, mark)
-  on('change', (change) => change.path === place.path && again())
-  on('reset', () => measure().then(again))
+  fill(bar, banner, back, track, forth, h('form', { onsubmit: submit }, typed))
+  people.listeners.add(paced(250, draw))
+  new ResizeObserver(draw).observe(track)
+  on('status', () => !track.matches(':hover') && draw())
+  on('state', draw)
   on('store', () => go({ at: 0 }, { replace: true })) // the revs of another store have other meanings
-  range.addEventListener('pointerdown', measure)
-  range.addEventListener('focus', measure)
-  onPlace((to, before) => {
+  onPlace((before) => {
+    if (place.at !== before.at) readMoment()
     draw()
-    if (to.at !== before.at) tell()
-    if (to.path !== before.path || to.view !== before.view) mark()
   })
-  draw()
-  measure().then(mark)
-  tell()
+  readMoment()
 }

@@ -1,50 +1,66 @@
-// The different views of a value: text, collapsible JSON, or hex.
+// The value of a file, as text, collapsible JSON, or hex.
 
-import { h } from './dom.js'
+import { textOf } from './bytes.js'
+import { h, patch } from './dom.js'
+import { highlight } from './highlight.js'
 import { flawOf, parse, view as jsonView } from './json.js'
 import { List } from './list.js'
 
-const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-const control = /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f]/
+let preferred = '' // the form that the user chose last; also used for the next file
 
-// textOf returns the bytes as text, or null if they are binary data.
-export function textOf(bytes) {
-  try {
-    const text = decoder.decode(bytes)
-    return control.test(text) ? null : text
-  } catch {
-    return null
+// Value shows the successive versions of one file, and keeps the reader's place.
+export class Value {
+  constructor() {
+    this.content = h('div')
+    this.buttons = h('div.forms', { role: 'group', 'aria-label': 'Shown as' })
+    this.element = h('div.value', null, this.buttons, this.content)
+    this.shown = new Map() // the open members of JSON
   }
-}
 
-// formsOf returns the possible views of a value, starting with the best.
-export function formsOf(bytes) {
-  const text = textOf(bytes)
-  const hex = { name: 'Hex', show: () => hexView(bytes) }
-  if (text === null) return [hex]
-  const flaw = flawOf(text)
-  const plain = {
-    name: 'Text',
-    show: () => [flaw && h('p.note', null, flaw), h('pre.text', { dir: 'auto', tabindex: 0 }, text)],
+  show(file) {
+    this.file = file
+    const forms = this.forms()
+    const chosen = Object.hasOwn(forms, preferred) ? preferred : Object.keys(forms)[0]
+    const choose = (form) => () => {
+      preferred = form
+      this.show(this.file)
+    }
+    patch(
+      this.buttons,
+      file.bytes.length > 0 &&
+        Object.keys(forms).map((form) =>
+          h('button.quiet', { 'aria-pressed': String(form === chosen), onclick: choose(form) }, form),
+        ),
+    )
+    patch(this.content, file.bytes.length ? forms[chosen]() : h('p.empty', null, 'The file is empty.'))
   }
-  if (!text.trim()) return [hex, plain]
-  const tree = parse(text)
-  return tree ? [{ name: 'JSON', show: () => jsonView(tree) }, plain, hex] : [plain, hex]
-}
 
-function hexView(bytes) {
-  const width = matchMedia('(max-width: 760px)').matches ? 8 : 16
-  const box = h('div.hex', { tabindex: 0 })
-  const list = new List(box, {
-    size: () => Math.ceil(bytes.length / width),
-    key: (i) => i,
-    make: () => h('div.row'),
-    draw: (i, row) => {
-      row.textContent = hexRow(bytes, i * width, width)
-    },
-  })
-  list.changed()
-  return box
+  // forms returns the possible views of the value, starting with the best.
+  forms() {
+    const text = textOf(this.file.bytes)
+    const Hex = () => this.hex()
+    if (text === null) return { Hex }
+    const flaw = flawOf(text)
+    const Text = () => [
+      flaw && h('p.note', null, flaw),
+      h('pre.text', { dir: 'auto', tabindex: 0 }, highlight(this.file.path, text) ?? text),
+    ]
+    if (!text.trim()) return { Hex, Text }
+    const tree = parse(text)
+    return tree ? { JSON: () => jsonView(tree, this.shown, () => this.show(this.file)), Text, Hex } : { Text, Hex }
+  }
+
+  hex() {
+    const width = matchMedia('(max-width: 760px)').matches ? 8 : 16
+    this.list ??= new List(h('div.hex', { tabindex: 0 }), {
+      size: () => Math.ceil(this.file.bytes.length / width),
+      key: (i) => i,
+      make: () => h('div.row'),
+      draw: (i, row) => patch(row, hexRow(this.file.bytes, i * width, width)),
+    })
+    this.list.changed()
+    return this.list.box
+  }
 }
 
 function hexRow(bytes, from, width) {

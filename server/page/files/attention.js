@@ -1,0 +1,114 @@
+// The problems that need a person. Each is {key, title, text, action}, and severe if
+// the cluster itself is affected.
+
+import { objectOf } from './bytes.js'
+import { h, name, prose } from './dom.js'
+import { feed } from './feed.js'
+import { base, count, number, word } from './format.js'
+import { gone } from './lines.js'
+import { absence, ownerView, releaseButton } from './locks.js'
+import { margin, membersOf, remedy } from './members.js'
+import { link } from './place.js'
+import { writable } from './redis.js'
+import { kick } from './services.js'
+import { command } from './view.js'
+
+const farBehind = 10000 // log entries
+
+const show = (view, label) => h('a.button.small', { href: link({ view }) }, label)
+
+export function nodeProblems() {
+  const own = feed.status
+  if (feed.statusError) {
+    const denied = feed.statusError.code === 'DENIED'
+    return denied
+      ? []
+      : [
+          {
+            key: 'page',
+            severe: true,
+            title: 'This page has lost its node',
+            text: [feed.statusError.message, ' What you see may be outdated. Open the page of another node.'],
+          },
+        ]
+  }
+  if (!own) return []
+  const members = membersOf(own)
+  const node = (m, what) => ['Node ', name(m.name), what]
+  return [
+    !own.leader && {
+      key: 'leader',
+      severe: true,
+      title: 'There is no leader',
+      text: 'Writes fail until a majority of the nodes can reach each other.',
+    },
+    ...members.map((m) => {
+      if (m.down)
+        return {
+          key: m.id,
+          severe: true,
+          title: node(m, ' is down'),
+          text: [m.down, ' ', own.leader > 0 && margin(members)],
+          more: remedy(m, own),
+        }
+      if (m.wrong && own.leader)
+        return { key: m.id, severe: true, title: node(m, ' has a problem'), text: prose(m.wrong) }
+      return (
+        m.behind > farBehind && {
+          key: m.id,
+          title: node(m, ' is lagging'),
+          text: `It is ${number(m.behind)} log entries behind the leader. Check its disk and its network.`,
+        }
+      )
+    }),
+    own.warning && { key: 'warning', title: node(own, ' warns'), text: prose(own.warning) },
+  ].filter(Boolean)
+}
+
+// lockProblems returns the locks whose holders are gone, and kept locks with waiters.
+export const lockProblems = (lines) =>
+  lines.flatMap((line) =>
+    line.holders
+      .filter((p) => gone(p.owner) || (absence(p) && line.waiting.length))
+      .map((p) => ({
+        key: p.path,
+        title: gone(p.owner)
+          ? ['The holder of the lock ', name(line.name), ' is gone']
+          : ['The lock ', name(line.name), ' blocks ', count(line.waiting.length, 'program')],
+        text: ['It is held by ', ownerView(p), '. ', absence(p)],
+        action: releaseButton(line, p),
+      })),
+  )
+
+export const redisProblems = (masters) =>
+  masters
+    .all()
+    .filter((file) => !writable(objectOf(file)))
+    .map(({ path }) => ({
+      key: path,
+      severe: true,
+      title: ['The Redis group ', name(path.split('/')[2]), ' has no master'],
+      text: 'Its clients can’t write.',
+      action: show('redis', 'Show the group'),
+    }))
+
+export const runProblems = (runs) =>
+  runs
+    .all()
+    .filter((file) => objectOf(file).error)
+    .map((file) => ({
+      key: file.path,
+      title: ['The cron job ', name(base(file.path)), ' failed'],
+      text: [prose(objectOf(file).error), '. To run it again:'],
+      more: command(`doozer once --now ${word(base(file.path))}`),
+      action: show('services', 'Show its output'),
+    }))
+
+export const queueProblems = (buried) =>
+  buried.groups().map(([queue, jobs]) => ({
+    key: `/queue/${queue}`,
+    title: ['The queue ', name(queue), ` has ${count(jobs.length, 'buried job')}`],
+    text: 'Workers gave up. To try again:',
+    more: command(kick(queue, jobs.length)),
+    action: show('services', 'Show why'),
+  }))

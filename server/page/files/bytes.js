@@ -1,0 +1,37 @@
+// Values are bytes. These functions convert and compare them.
+
+const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const control = /(?![\t\n\r\u0080-\u009f])\p{Cc}/u
+
+// textOf returns the bytes as text, or null if they are binary data.
+export function textOf(bytes) {
+  try {
+    const text = decoder.decode(bytes)
+    return control.test(text) ? null : text
+  } catch {
+    return null
+  }
+}
+
+export const bytesOf = (text) => new TextEncoder().encode(text)
+
+// same reports whether two values are equal, or both missing.
+export const same = (a, b) => (a && b ? a.length === b.length && a.every((x, i) => x === b[i]) : !a && !b)
+
+const objects = new WeakMap()
+
+// objectOf returns the JSON object in a file, or {} if there is no valid one.
+export function objectOf(file) {
+  if (!file?.bytes) return {}
+  if (!objects.has(file)) objects.set(file, parseObject(textOf(file.bytes)))
+  return objects.get(file)
+}
+
+export function parseObject(text) {
+  try {
+    const value = JSON.parse(text)
+    return value && typeof value === 'object' ? value : {}
+  } catch {
+    return {}
+  }
+}

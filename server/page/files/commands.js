@@ -1,0 +1,92 @@
+// The results of the search that are not files: views, times, actions and deleted files.
+
+import * as api from './api.js'
+import { askPath, askToken, showKeys } from './dialogs.js'
+import { name } from './dom.js'
+import { clock } from './format.js'
+import { people } from './journal.js'
+import { go, place, titles } from './place.js'
+import { travel } from './time.js'
+import { askUndo } from './undo.js'
+import { parseWhen } from './when.js'
+
+const mostDeleted = 3
+
+// topics has other words for each view.
+const topics = {
+  overview: 'home health status',
+  changes: 'history log',
+  nodes: 'cluster members leader metrics',
+  locks: 'elections',
+  services: 'registry queues flags cron jobs',
+  redis: 'failover',
+  rings: 'hashing',
+}
+
+// commandsFor returns {icon, label, run} for each result of a search.
+export function commandsFor(text) {
+  if (!text) return []
+  const words = text.toLowerCase().split(/\s+/)
+  const matches = (command) =>
+    words.every((word) =>
+      `${command.label} ${command.topics ?? ''}`
+        .toLowerCase()
+        .split(' ')
+        .some((own) => own.startsWith(word)),
+    )
+  const views = Object.entries(titles).map(([view, label]) => ({
+    icon: view,
+    label,
+    topics: topics[view],
+    run: () => go({ view }),
+  }))
+  return [...times(text), ...[...views, ...actions()].filter(matches), ...deleted(text.toLowerCase())]
+}
+
+function times(text) {
+  const when = parseWhen(text)
+  if (!when) return []
+  return [
+    when.rev && { icon: 'changes', label: `Show the change with rev ${when.rev}`, run: () => go({ rev: when.rev }) },
+    { icon: 'clock', label: `Go back to ${when.rev ? `rev ${when.rev}` : clock(when.time)}`, run: () => travel(when) },
+  ].filter(Boolean)
+}
+
+function actions() {
+  const last = people.txns.at(-1)
+  const button = (selector, label) => {
+    const element = document.querySelector(`.pane .buttons ${selector}`)
+    return element && { icon: 'file', label, run: () => element.click() }
+  }
+  return [
+    { icon: 'plus', label: 'New file', topics: 'create add', run: askPath },
+    button('.edit', 'Edit this file'),
+    button('.danger', 'Delete this file'),
+    button('.restore', 'Restore what is shown'),
+    last && !place.at && { icon: 'undo', label: 'Undo the last change', topics: 'revert', run: () => askUndo(last) },
+    place.at && { icon: 'clock', label: 'Back to now', run: () => go({ at: 0 }) },
+    api.hasToken() && { icon: 'locks', label: 'Use another token', run: askToken },
+    { icon: 'keys', label: 'Keyboard shortcuts', topics: 'keys help', run: showKeys },
+  ].filter(Boolean)
+}
+
+// deleted finds deleted files whose path contains text. If the text is in the name of
+// a directory, the result is that directory.
+function deleted(text) {
+  const seen = new Set()
+  const found = new Map()
+  for (let i = people.txns.length - 1; i >= 0 && found.size < mostDeleted && text.length > 2 && !place.at; i--) {
+    for (const { path, del } of people.txns[i].changes) {
+      const start = path.toLowerCase().lastIndexOf(text)
+      if (start < 0 || seen.has(path)) continue
+      seen.add(path)
+      const end = path.indexOf('/', start + text.length - 1)
+      if (del) found.set(end > 0 ? path.slice(0, end) : path, end > 0)
+    }
+  }
+  return [...found].slice(0, mostDeleted).map(([path, dir]) => ({
+    icon: 'undo',
+    label: [dir ? 'Deleted in ' : 'Deleted: ', name(path)],
+    run: () => go({ path }),
+  }))
+}

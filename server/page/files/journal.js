@@ -1,0 +1,106 @@
+// A journal has the transactions in a directory, and keeps them up to date. The log
+// can't omit the files of programs, so a journal reads it backwards in pages and
+// filters them.
+
+import * as api from './api.js'
+import { feed, on } from './feed.js'
+import { below } from './format.js'
+import { byPeople } from './livestate.js'
+
+const pages = { first: 500, later: 10000 } // changes per request; more than any transaction has
+const most = 50000 // transactions that a journal keeps
+
+export class Journal {
+  // keep(path) selects the files. The journal starts at the rev to, or at the present
+  // if that is 0. It reads until it has at least wanted transactions.
+  constructor({ dir, keep, to = 0, wanted }) {
+    Object.assign(this, { dir, keep, to, wanted, listeners: new Set() })
+    this.txns = [] // {rev, time, author, message, changes}, starting with the oldest
+    this.ready = false // the first page has arrived
+    this.complete = false // there are no older transactions
+    this.trimmed = false // the store has dropped the start of its history
+    this.error = null
+    this.run = null // the current load: {next, busy, early}
+  }
+
+  // load reads the journal from the start. The previous transactions remain until
+  // the first page arrives.
+  load() {
+    this.run = { next: this.to, busy: false, early: [] }
+    this.complete = false
+    return this.extend()
+  }
+
+  // want reads older transactions until there are n.
+  want(n) {
+    this.wanted = Math.max(this.wanted, n)
+    if (!this.error) this.extend()
+  }
+
+  async extend() {
+    const { run } = this
+    if (!run || run.busy) return
+    run.busy = true
+    try {
+      while (run === this.run && (run.early || (!this.complete && this.txns.length < Math.min(this.wanted, most))))
+        await this.readPage(run)
+    } catch (error) {
+      if (run === this.run) Object.assign(this, { error, ready: true }).changed()
+    }
+    run.busy = false
+  }
+
+  async readPage(run) {
+    const limit = run.early ? pages.first : pages.later
+    const page = await api.log({ glob: api.globBelow(this.dir), to: run.next, limit })
+    if (run !== this.run) return
+    const complete = page.length < limit
+    run.next = page[0]?.rev // a full page may lack a part of its first transaction
+    const txns = []
+    for (const change of page) if ((complete || change.rev > run.next) && this.keep(change.path)) append(txns, change)
+    if (run.early) {
+      for (const change of run.early) if (change.rev > (page.at(-1)?.rev ?? 0)) append(txns, change)
+      run.early = null
+      this.txns = txns
+    } else this.txns = txns.concat(this.txns)
+    Object.assign(this, { complete, trimmed: page.oldest > 1, ready: true, error: null }).changed()
+  }
+
+  apply(change) {
+    if (this.to || !this.run || !below(this.dir, change.path) || !this.keep(change.path)) return
+    if (this.run.early) return void this.run.early.push(change)
+    const last = this.txns.at(-1)
+    if (
+      last &&
+      (change.rev < last.rev || (change.rev === last.rev && last.changes.some((c) => c.path === change.path)))
+    )
+      return // the log was faster
+    append(this.txns, change)
+    if (this.txns.length > most * 1.2) {
+      this.txns = this.txns.slice(-most)
+      this.run = { next: this.txns[0].rev - 1, busy: false, early: null }
+      this.complete = false
+    }
+    this.changed()
+  }
+
+  changed() {
+    for (const fn of this.listeners) fn()
+  }
+}
+
+function append(txns, change) {
+  const { rev, time, author, message } = change
+  if (txns.at(-1)?.rev === rev) txns.at(-1).changes.push(change)
+  else txns.push({ rev, time, author, message, changes: [change] })
+}
+
+// people has the changes by people in the whole store.
+export const people = new Journal({ dir: api.root(), keep: byPeople, wanted: most })
+
+on('change', (change) => people.apply(change))
+on('reset', () => people.load())
+on('state', () => feed.state === 'live' && people.error && people.load())
+on('store', () => {
+  people.txns = []
+})

@@ -1,0 +1,83 @@
+// The nodes of the cluster, as the status of this node describes them.
+
+import { h, name } from './dom.js'
+import { count, span, word } from './format.js'
+import { command } from './view.js'
+
+const silentFrom = 2000 // milliseconds; the leader sends several heartbeats a second
+
+// membersOf returns the members with their role and state. down says why a node can't
+// be reached, and wrong names any problem. behind is the number of missing log
+// entries, or null if it is unknown.
+export function membersOf(own) {
+  const last = own.members.find((m) => m.id === own.leader)?.match
+  return own.members.map((m) => {
+    const self = m.id === own.id
+    const down =
+      m.silent_ms > silentFrom
+        ? `It has not responded to the leader for ${span(m.silent_ms)}.`
+        : self || m.connected
+          ? ''
+          : `${own.name} has no connection to it.`
+    return {
+      ...m,
+      self,
+      down,
+      role: m.id === own.leader ? 'leader' : m.voter ? 'follower' : 'standby',
+      wrong: down || m.trouble || (self && own.not_ready) || '',
+      behind: last && m.match ? Math.max(0, last - m.match) : null,
+    }
+  })
+}
+
+// lagOf describes how far a node is behind the leader.
+export const lagOf = (m) =>
+  m.behind === null ? 'lag unknown' : m.behind ? `${count(m.behind, 'entry', 'entries')} behind` : 'up to date'
+
+// margin says how many more voters the cluster can lose.
+export function margin(members) {
+  const voters = members.filter((m) => m.voter)
+  const spare = voters.filter((m) => !m.down).length - Math.floor(voters.length / 2) - 1
+  if (spare < 0) return 'Writes fail until a majority of the nodes is back.'
+  return spare
+    ? `The cluster works, and can lose ${count(spare, 'more node')}.`
+    : 'The cluster still works, but stops if another node fails.'
+}
+
+// remedy says what to do about a node that is down.
+export function remedy(m, own) {
+  const host = m.addr.replace(/:\d+$/, '')
+  const file = word(`${m.name}.node`)
+  const others = membersOf(own)
+    .filter((other) => !other.down)
+    .map((other) => other.addr)
+    .join()
+  const keys = /^[^:]+$/.test(own.identity) // without keys, a caller is known by its address
+  const replace = keys
+    ? [
+        command(`rm ${file}; doozerd init --add ${word(`${m.name}=NEW_HOST`)}`),
+        h('p', null, 'Then copy ', name(`${m.name}.node`), ' to the new machine, and start the node there:'),
+        command(`doozerd --node ${file} --data-dir /var/lib/doozer`),
+      ]
+    : command(
+        `doozerd --insecure --join ${word(others)} --name ${word(m.name)} --listen NEW_HOST:8046 --data-dir /var/lib/doozer`,
+      )
+  return h(
+    'ol.remedy',
+    null,
+    h('li', null, h('p', null, 'Start doozerd on ', name(host || m.name), ' again. It catches up by itself.')),
+    own.leader > 0 &&
+      h(
+        'li',
+        null,
+        h(
+          'p',
+          null,
+          keys
+            ? 'If the machine is lost, create a key for a new one. Run this in the directory with cluster.key:'
+            : 'If the machine is lost, run this on a new one:',
+        ),
+        replace,
+      ),
+  )
+}

@@ -1,0 +1,88 @@
+// A three-way merge: it combines two versions of a text that have a common base.
+
+import { diff, lines } from './diff.js'
+import { parse } from './json.js'
+
+// members cuts JSON after each comma and bracket, and between a value and the next one.
+const members = (text) => text.match(/(?:"(?:[^"\\]|\\.)*"|[^"{}[\],])+|[^]/g) ?? []
+
+// merge returns {text, clean}. If both versions changed the same lines, clean is
+// false, and text has both versions of these lines between markers. JSON on a single
+// line is merged by its members.
+export function merge(base, mine, theirs) {
+  const json = [base, mine, theirs].every(parse)
+  const split = json && !base.trim().includes('\n') ? members : lines
+  const parts = split(base)
+  const all = [mine, theirs].flatMap((text, side) => editsOf(diff(base, text, split), side))
+  let text = ''
+  let clean = true
+  let done = 0
+  for (const group of overlapping(all)) {
+    const [a, b] = [0, 1].map((side) => group.edits.filter((edit) => edit.side === side))
+    const [left, right] = [a, b].map((edits) => apply(parts, group, edits))
+    const fits = !a.length || !b.length || left === right
+    clean &&= fits
+    text += parts.slice(done, group.from).join('')
+    text = fits
+      ? text + (a.length ? left : right)
+      : `${line(text)}<<<<<<< mine\n${line(left)}=======\n${line(right)}>>>>>>> theirs\n`
+    done = group.to
+  }
+  text += parts.slice(done).join('')
+  return {
+    text,
+    clean:
+      clean &&
+      (!json ||
+        (Boolean(parse(text)) &&
+          duplicates(parse(text)) <= Math.max(duplicates(parse(mine)), duplicates(parse(theirs))))),
+  }
+}
+
+export const hasMarkers = (text) => /^<{7} mine$/m.test(text)
+
+const line = (text) => text.replace(/(?<=[^\n])$/, '\n')
+
+// duplicates counts repeated keys. They appear if both versions add the same key.
+const duplicates = ({ open, items = [] }) =>
+  items.reduce(
+    (n, item) => n + duplicates(item.value),
+    open === '{' ? items.length - new Set(items.map((item) => item.key)).size : 0,
+  )
+
+// editsOf converts a diff to edits. Each replaces the parts from..to of the base.
+function editsOf(steps, side) {
+  const edits = []
+  let at = 0
+  let edit = null
+  for (const { op, text } of steps) {
+    if (op === ' ') edit = null
+    else if (!edit) edits.push((edit = { from: at, to: at, text: '', side }))
+    if (op === '+') edit.text += text
+    else at++
+    if (edit) edit.to = at
+  }
+  return edits
+}
+
+// overlapping groups edits that replace the same parts, or insert at the same place.
+function overlapping(edits) {
+  const groups = []
+  for (const edit of edits.sort((a, b) => a.from - b.from || a.to - b.to)) {
+    const last = groups.at(-1)
+    if (last && (edit.from < last.to || edit.to === last.from)) {
+      last.edits.push(edit)
+      last.to = Math.max(last.to, edit.to)
+    } else groups.push({ from: edit.from, to: edit.to, edits: [edit] })
+  }
+  return groups
+}
+
+function apply(parts, { from, to }, edits) {
+  let text = ''
+  for (const edit of edits) {
+    text += parts.slice(from, edit.from).join('') + edit.text
+    from = edit.to
+  }
+  return text + parts.slice(from, to).join('')
+}

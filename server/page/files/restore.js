@@ -1,0 +1,82 @@
+// Plans that return files to earlier values, and their execution. A plan is a list of
+// steps {path, rev, now, bytes}: the file has the value now at rev, and gets the value
+// bytes. A missing value is a missing file. Plans omit the files of programs.
+
+import * as api from './api.js'
+import { bytesOf, same, textOf } from './bytes.js'
+import { count, number, word } from './format.js'
+import { byPeople } from './livestate.js'
+import { merge } from './merge.js'
+import { sidesOf, version } from './versions.js'
+
+const mostFiles = 2000 // in a plan
+const txnLimit = { steps: 128, bytes: 6 << 20 }
+
+const stepOf = (path, file, bytes) => ({ path, rev: file?.rev ?? 0, now: file?.bytes, bytes })
+const needed = (step) => !same(step.now, step.bytes)
+
+// planUndo returns the plan that undoes a transaction. If a file has changed again,
+// its step has the later version as kept, or as lost if the two can't be merged.
+export async function planUndo(txn) {
+  const steps = await Promise.all(
+    txn.changes
+      .filter((change) => byPeople(change.path))
+      .map(async (change) => {
+        const [{ before, after }, file] = await Promise.all([sidesOf(change), version(change.path, 0)])
+        if (same(file?.bytes, after)) return stepOf(change.path, file, before)
+        if (same(before, after)) return stepOf(change.path, file, file?.bytes)
+        const texts = [after, before, file?.bytes].map((bytes) => (bytes ? textOf(bytes) : null))
+        const merged = !texts.includes(null) && merge(...texts)
+        if (merged.clean) return { ...stepOf(change.path, file, bytesOf(merged.text)), kept: file }
+        return { ...stepOf(change.path, file, before), lost: file ?? { del: true } }
+      }),
+  )
+  return steps.filter(needed)
+}
+
+// planFile returns the plan that gives a file the value that it had at a rev.
+export async function planFile(path, at) {
+  const [then, file] = await Promise.all([version(path, at), version(path, 0)])
+  return [stepOf(path, file, then?.bytes)].filter(needed)
+}
+
+// planDir returns the plan that returns a directory to its state at a rev.
+export async function planDir(dir, at) {
+  const [then, now] = await Promise.all([revsOf(dir, at), revsOf(dir, 0)])
+  const paths = [...new Set([...then.keys(), ...now.keys()])].filter((path) => then.get(path) !== now.get(path))
+  if (paths.length > mostFiles) {
+    throw new Error(
+      `${number(paths.length)} files differ, and the page restores at most ${number(mostFiles)}. Run: doozer revert ${word(api.globBelow(dir))} --to ${at}`,
+    )
+  }
+  return (await Promise.all(paths.map((path) => planFile(path, at)))).flat()
+}
+
+async function revsOf(dir, at) {
+  const revs = new Map()
+  for await (const page of api.list({ glob: api.globBelow(dir), at })) {
+    for (const file of page.files) if (byPeople(file.path)) revs.set(file.path, file.rev)
+  }
+  return revs
+}
+
+// execute applies a plan in as few transactions as possible, and returns their revs.
+// Deletions come first, because a file may replace a directory.
+export async function execute(plan, message) {
+  const steps = [...plan.filter((step) => !step.bytes), ...plan.filter((step) => step.bytes)]
+  const revs = []
+  for (let done = 0; done < steps.length;) {
+    let bytes = 0
+    const batch = steps
+      .slice(done, done + txnLimit.steps)
+      .filter((step) => (bytes += step.bytes?.length ?? 0) <= txnLimit.bytes)
+    try {
+      revs.push((await api.txn(batch, message)).rev)
+    } catch (error) {
+      if (done) error.progress = `${number(done)} of ${count(steps.length, 'file')} were restored.`
+      throw error
+    }
+    done += batch.length
+  }
+  return revs
+}

@@ -1,0 +1,87 @@
+// The difference between two values in a few words, such as "workers 12 → 20".
+
+import { same, textOf } from './bytes.js'
+import { h, name, prose } from './dom.js'
+import { count, size } from './format.js'
+import { parse } from './json.js'
+
+const longest = 80 // characters of a value
+
+// secret matches paths and keys whose values should not appear on a shared screen
+// unless the user opens them.
+export const secret = /secret|passw|token|credential|private|api[-_]?key|\.(key|pem)$/i
+
+// summarize returns the differences as rows {key, before, after}, or as a sentence.
+// A missing file is undefined.
+export function summarize(before, after) {
+  if (same(before, after)) return 'written again with the same value'
+  const texts = [before, after].map((bytes) => (bytes ? textOf(bytes) : ''))
+  if (texts.includes(null))
+    return (
+      [before, after]
+        .filter(Boolean)
+        .map((bytes) => size(bytes.length))
+        .join(' → ') + ' of binary data'
+    )
+  const [a, b] = texts.map(settingsOf)
+  const rows = [...new Set([...b.keys(), ...a.keys()])]
+    .filter((id) => a.get(id)?.value !== b.get(id)?.value)
+    .map((id) => ({ key: (a.get(id) ?? b.get(id)).key, before: a.get(id)?.value, after: b.get(id)?.value }))
+  return rows.length ? rows : before && after ? 'only spacing or order changed' : 'empty'
+}
+
+// settingsOf returns the settings {key, value} in a text, by an id that other
+// versions share.
+function settingsOf(text) {
+  const settings = new Map()
+  const seen = new Map()
+  const add = (key, value, id = key) => {
+    seen.set(id, (seen.get(id) ?? 0) + 1)
+    settings.set(`${seen.get(id)} ${id}`, { key, value })
+  }
+  const tree = parse(text)
+  if (tree) addMembers(tree, '', add)
+  else addLines(text.trimEnd().split(/\r?\n/), add)
+  return settings
+}
+
+function addMembers(node, key, add) {
+  if (!node.items?.length) return add(key, node.raw ?? node.open + node.close)
+  node.items.forEach((item, i) => {
+    if (item.key) addMembers(item.value, `${key}${key && '.'}${item.key.slice(1, -1)}`, add)
+    else if (item.value.items) addMembers(item.value, `${key}[${i}]`, add)
+    else add(key, item.value.raw, `${key}\n${item.value.raw}`) // an element of a list is added or removed
+  })
+}
+
+// addLines reads "key: value" and "key=value". Indented lines belong to the key above.
+function addLines(lines, add) {
+  const parents = []
+  for (const line of lines.filter((text) => text.trim())) {
+    const indent = line.length - line.trimStart().length
+    while (parents.at(-1)?.indent >= indent) parents.pop()
+    const path = parents.map((parent) => parent.key)
+    const [, key, value] = /^([\w./-]+)(?::(?=\s|$)| *=)\s*(.*)$/.exec(line.trim()) ?? []
+    if (!key) add(path.join('.'), line.trim(), lines.length > 1 ? `${path}\n${line.trim()}` : '')
+    else if (value || !line.trimEnd().endsWith(':')) add([...path, key].join('.'), value || '""')
+    else parents.push({ indent, key })
+  }
+}
+
+const cut = (text) => (text.length > longest ? `${text.slice(0, longest)}…` : text)
+
+function row({ key, before, after }) {
+  const label = key && [name(cut(key), 'bdi.setting'), ' ']
+  if (secret.test(key)) return h('div', null, label, h('span.dim', null, 'value hidden'))
+  if (before === undefined) return h('div', null, h('ins.added', null, label, prose(cut(after))))
+  if (after === undefined) return h('div', null, h('del.removed', null, label, prose(cut(before))))
+  return h('div', null, label, prose(cut(before), 'del'), ' → ', prose(cut(after), 'ins'))
+}
+
+// summaryView shows a result of summarize, with at most the given number of rows.
+export function summaryView(summary, most = 3) {
+  if (typeof summary === 'string') return h('div.summary', null, h('div.dim', null, summary))
+  const shown = summary.length > most + 1 ? summary.slice(0, most) : summary
+  const rest = summary.length - shown.length
+  return h('div.summary', null, shown.map(row), rest > 0 && h('div.dim', null, `and ${count(rest, 'more setting')}`))
+}

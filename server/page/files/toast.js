@@ -1,0 +1,34 @@
+// A toast confirms an action of the user, and may offer to undo it.
+
+import { fill, h, icon } from './dom.js'
+import { on } from './feed.js'
+
+const lifetime = 12000 // milliseconds
+const element = document.querySelector('.toast')
+let timer
+
+const close = () => fill(element)
+
+// closeLater keeps the toast while the user points at it.
+function closeLater() {
+  clearTimeout(timer)
+  timer = setTimeout(() => (element.matches(':hover, :focus-within') ? closeLater() : close()), lifetime)
+}
+
+export function toast(text, undo) {
+  const run = () => {
+    close()
+    undo().catch((error) => toast(`The undo failed. ${error.message}`))
+  }
+  fill(
+    element,
+    h('span', null, text),
+    undo && h('button.undo', { title: 'Undo (u)', onclick: run }, 'Undo'),
+    h('button.square', { 'aria-label': 'Close', onclick: close }, icon('close')),
+  )
+  closeLater()
+}
+
+export const undoLast = () => element.querySelector('.undo')?.click()
+
+on('store', close) // the rev to undo has another meaning now

@@ -1,0 +1,130 @@
+// Undo and restore. Each shows what it will change before it writes, and can itself be
+// undone.
+
+import * as api from './api.js'
+import { ask, field } from './dialogs.js'
+import { fill, h, name } from './dom.js'
+import { clock, count, who } from './format.js'
+import { go, place } from './place.js'
+import { execute, planDir, planFile, planUndo } from './restore.js'
+import { summarize, summaryView } from './summary.js'
+import { toast } from './toast.js'
+
+const listed = 50 // files in a preview
+
+export const askUndo = (txn) =>
+  confirm({
+    title: ['Undo this change by ', name(who(txn.author)), '?'],
+    action: 'Undo',
+    done: 'The change is undone.',
+    message: `undo rev ${txn.rev}${txn.message && `: ${txn.message.slice(0, 200)}`}`,
+    plan: () => planUndo(txn),
+  })
+
+// askRestore offers to return a file or directory to its state at the rev at.
+export const askRestore = ({ path, dir, at, time }) =>
+  confirm({
+    title: ['Restore ', name(path), time ? ` as it was at ${clock(time)}?` : ` as it was at rev ${at}?`],
+    action: 'Restore',
+    done: [name(path), ' is restored.'],
+    message: `as it was at rev ${at}`,
+    plan: () => (dir ? planDir : planFile)(path, at),
+  })
+
+export const askBack = ({ path, dir, at }) =>
+  confirm({
+    title: ['Bring back ', name(path), '?'],
+    action: 'Bring it back',
+    done: [name(path), ' is back.'],
+    message: `brought back as it was at rev ${at}`,
+    plan: () => (dir ? planDir : planFile)(path, at),
+  })
+
+export function askDelete(file) {
+  ask({
+    title: ['Delete ', name(file.path), '?'],
+    body: [
+      h('p.dim', null, 'You can bring it back while it is in the history.'),
+      field('Reason (optional)', { name: 'message', maxlength: 1000 }),
+    ],
+    action: 'Delete',
+    kind: '.danger',
+    submit: async (data) => {
+      const { rev } = await api.remove(file.path, { rev: file.rev, message: data.get('message') })
+      offerUndo([name(file.path), ' is deleted.'], rev)
+    },
+  })
+}
+
+// offerUndo reports a write of the user, with a button that undoes it. The button
+// asks first only if someone has changed the files again.
+export function offerUndo(text, rev) {
+  toast(text, async () => {
+    const changes = await api.log({ glob: api.scope(), from: rev, to: rev })
+    const txn = { ...changes[0], changes }
+    const plan = await planUndo(txn)
+    if (!plan.length || plan.some((step) => step.kept || step.lost)) return askUndo(txn)
+    await execute(plan, `undo rev ${rev}`)
+    toast('The change is undone.')
+  })
+}
+
+// confirm shows a plan, and executes it if the user agrees. If files change in the
+// meantime, it shows a new plan.
+function confirm({ title, action, done, message, plan }) {
+  const body = h('div.plan', null, h('p.dim', null, 'Comparing …'))
+  let steps = []
+  const dialog = ask({ title, body, action, submit })
+  const button = dialog.querySelector('button.main')
+
+  async function preview() {
+    button.disabled = true
+    steps = await plan().catch((error) => void fill(body, h('p.note.bad', null, error.message)))
+    if (!steps) return
+    fill(
+      body,
+      steps.slice(0, listed).map(stepView),
+      steps.length > listed && h('p.dim', null, `and ${count(steps.length - listed, 'more file')}`),
+      !steps.length && h('p', null, 'There is nothing to do: the files already have these values.'),
+    )
+    button.disabled = !steps.length
+    if (!steps.some((step) => step.lost)) button.focus()
+  }
+
+  async function submit() {
+    const revs = await execute(steps, message).catch(async (error) => {
+      await preview()
+      const why =
+        error.code === 'REV_MISMATCH'
+          ? 'Someone has just changed one of the files. Check the list again.'
+          : error.message
+      throw new Error([error.progress, why].filter(Boolean).join(' '))
+    })
+    if (place.at) go({ at: 0 })
+    if (revs.length === 1) offerUndo(done, revs[0])
+    else toast(done)
+  }
+  preview()
+}
+
+function stepView({ path, now, bytes, kept, lost }) {
+  const later = (file) =>
+    file.del
+      ? 'This file was deleted later.'
+      : [name(who(file.author)), ` changed this file again at ${clock(file.time)}.`]
+  return h(
+    'div.step',
+    null,
+    h(
+      'p',
+      null,
+      name(path, 'bdi.path'),
+      ' ',
+      !bytes && h('span.tag.bad', null, 'will be deleted'),
+      !now && h('span.tag.good', null, 'comes back'),
+    ),
+    now && bytes && summaryView(summarize(now, bytes), 8),
+    kept && h('p.dim', null, later(kept), ' That change stays.'),
+    lost && h('p.note.past', null, later(lost), ' That will be undone too.'),
+  )
+}

@@ -1,0 +1,63 @@
+// The common parts of the views. A view is {element, show, moved, hide}; main.js calls
+// these functions when the place changes.
+
+import { h, patch, soon } from './dom.js'
+import { on } from './feed.js'
+import { place } from './place.js'
+import { toast } from './toast.js'
+
+// view returns a view whose content is render(redraw). It is drawn again when one of
+// the collections changes, and every few seconds for texts such as "3 s ago".
+export function view(collections, render, spec = 'section.cluster') {
+  const element = h(spec)
+  const draw = soon(
+    () =>
+      element.isConnected &&
+      patch(element, collections.every((files) => files.ready || files.optional) && render(draw)),
+  )
+  const show = () => {
+    for (const files of collections) files.open(draw)
+    draw()
+  }
+  on('status', draw)
+  on('state', draw)
+  return {
+    element,
+    draw,
+    show,
+    moved: (before) => (place.at === before.at ? draw() : show()),
+    hide: () => collections.forEach((files) => files.close()),
+  }
+}
+
+export const heading = (title, more) => h('header', null, h('h1', null, title), more && h('p.dim', null, more))
+
+// problems returns notes about collections that are incomplete.
+export const problems = (...collections) => [
+  [...new Set(collections.map((files) => files.error?.message))]
+    .filter(Boolean)
+    .slice(0, 1)
+    .map((text) => h('p.note.bad', null, text)),
+  collections.some((files) => files.cut) &&
+    h('p.note', null, 'There are too many files for this view, so it is incomplete.'),
+]
+
+export const emptyView = (title, ...text) => h('div.empty', null, h('h2', null, title), h('p', null, text))
+
+export function copyButton(text, label = 'Copy') {
+  const copy = async (e) => {
+    try {
+      await navigator.clipboard.writeText(text)
+      toast('Copied.')
+    } catch {
+      // Browsers offer the clipboard only over HTTPS and on loopback.
+      const code = e.target.closest('.command')?.firstChild
+      if (code) getSelection().selectAllChildren(code)
+      toast(code ? 'Press Ctrl C to copy the command.' : 'Copy the link from the address bar.')
+    }
+  }
+  return h('button.quiet', { onclick: copy }, label)
+}
+
+// command shows a command line that the user can copy.
+export const command = (text) => h('div.command', null, h('code', null, text), copyButton(text))

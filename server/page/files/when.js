@@ -1,0 +1,51 @@
+// Times that people type, and the revs that belong to them.
+
+import * as api from './api.js'
+import { clock, now } from './format.js'
+
+const units = { s: 1000, m: 60000, h: 3600000, d: 86400000 }
+const duration = /^(\d+(?:\.\d+)?) ?(s|secs?|seconds?|m|mins?|minutes?|h|hours?|d|days?)(?: ago)?$/
+const local = /^(?:(today|yesterday)|(\d{4})-(\d\d?)-(\d\d?))?(?:(?:^|[ t])(\d\d?):(\d\d)(?::(\d\d))?)?$/
+
+// parseWhen returns {rev} or {time} for a text such as "rev 812", "10m", "14:05",
+// "yesterday 14:05" or "2026-12-23 14:05". It returns null for any other text.
+export function parseWhen(text, present = now()) {
+  text = text.trim().toLowerCase().replace(/\s+/g, ' ')
+  const rev = /^(?:rev ?)?([1-9]\d{0,14})$/.exec(text)
+  if (rev) return { rev: Number(rev[1]) }
+  const before = duration.exec(text)
+  if (before) return valid(Math.round(present - before[1] * units[before[2][0]]))
+  if (/^\d{4}-.*:.*(z|[+-]\d\d:?\d\d)$/.test(text)) return valid(Date.parse(text.toUpperCase()) + 999)
+  const [all, day, year, month, date, hours = 0, minutes = 0, seconds] = local.exec(text) ?? []
+  if (!all || hours > 23 || minutes > 59 || seconds > 59) return null
+  const t = year ? new Date(year, month - 1, date) : new Date(present)
+  if (year && (t.getMonth() !== month - 1 || t.getDate() !== Number(date))) return null
+  t.setHours(hours, minutes, seconds ?? 0, seconds ? 999 : 0) // a time with seconds includes that second
+  if (day === 'yesterday' || (!day && !year && t - present > 999)) t.setDate(t.getDate() - 1)
+  return valid(t.getTime())
+}
+
+const valid = (time) => (time > 0 ? { time } : null)
+
+// revAt returns the rev of the store at a time. Times never decrease with the rev, so
+// it bisects the log. It throws if the history starts later.
+export async function revAt(time, newest) {
+  const upTo = (to) => api.log({ glob: api.scope(), to, limit: 1 })
+  let low = Math.max((await upTo(0)).oldest, 0) // the result is between low and high
+  let high = newest
+  let found = false
+  let next = null // the first known change after the time
+  while (low < high) {
+    const middle = Math.ceil((low + high) / 2)
+    const [change] = await upTo(middle)
+    if (change && Date.parse(change.time) > time) {
+      next = change
+      high = change.rev - 1
+    } else {
+      found ||= Boolean(change)
+      low = middle
+    }
+  }
+  if (!found) throw new Error(next ? `The history starts later, at ${clock(next.time)}.` : 'The history is empty.')
+  return low
+}

@@ -1,0 +1,121 @@
+package page_test
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+)
+
+// replaceText waits for the editor, and replaces its text.
+func (w *world) replaceText(text string) {
+	w.t.Helper()
+	w.until("document.activeElement.matches('textarea')")
+	w.do("document.activeElement.select()")
+	w.typeText(text)
+}
+
+func (w *world) txn(message string, ops ...client.Op) int64 {
+	w.t.Helper()
+	rev, err := w.db.Txn(w.t.Context(), client.Txn{Do: ops, Message: message})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return rev
+}
+
+func (w *world) expectMissing(path string) {
+	w.t.Helper()
+	if f, err := w.db.Get(w.t.Context(), path); !errors.Is(err, client.ErrNotExist) {
+		w.t.Errorf("%s is %q, %v; want no file", path, f.Value, err)
+	}
+}
+
+// undo opens the address of a change, and undoes it. A later change of another line
+// and the files of programs stay. A later change of the same line needs a warning.
+func (w *world) undo() {
+	set := func(path, value string) client.Op { return client.SetOp(path, []byte(value)) }
+	w.txn("", set("/undo/a", "x: 1\ny: 1\n"), set("/undo/b", "1"), set("/undo/gone", "old"))
+	rev := w.txn("many at once", set("/undo/a", "x: 2\ny: 1\n"), set("/undo/b", "2"), client.DelOp("/undo/gone"), set("/undo/new", "new"), set("/sequence/undo", "7"))
+	w.txn("", set("/undo/a", "x: 2\ny: 3\n"), set("/undo/b", "3"))
+	w.open(fmt.Sprintf("%s#change/%d", w.url, rev))
+	w.shows(".txn", "5 files", "many at once")
+	w.shows(".diff .less", "x: 1", "old")
+	w.shows(".diff .more", "x: 2", "new")
+	w.click("button", "Undo this")
+	w.shows("dialog", "That change stays", "That will be undone too", "comes back", "will be deleted")
+
+	w.set("/undo/b", "4") // after the preview
+	w.click("dialog button.main", "Undo")
+	w.shows("dialog", "Someone has just changed", "4 → 1")
+	w.expectFile("/undo/new", "new")
+	w.click("dialog button.main", "Undo")
+	w.shows(".toast", "undone")
+	w.expectFile("/undo/a", "x: 1\ny: 3\n")
+	w.expectFile("/undo/b", "1")
+	w.expectFile("/undo/gone", "old")
+	w.expectFile("/sequence/undo", "7")
+	w.expectMissing("/undo/new")
+
+	w.open(w.url + "#/undo/b")
+	w.click(".pane button", "Delete")
+	w.click("dialog button.main", "Delete")
+	w.shows(".missing", "deleted this file")
+	w.click(".toast button", "Undo")
+	w.shows(".pane pre", "1")
+
+	w.open(fmt.Sprintf("%s#change/%d", w.url, rev+1_000_000))
+	w.shows(".empty", "There is no change")
+}
+
+// bytes restores values that the editor can't represent.
+func (w *world) bytes() {
+	for _, value := range []string{"PNG\x00\xff", "a\r\nb\nc\r", ""} {
+		path := fmt.Sprintf("/bytes/%d", len(value))
+		w.set(path, value, client.Message("wanted"))
+		w.set(path, "other")
+		w.open(w.url + "#" + path + "?tab=history")
+		w.shows(".pane h1", path)
+		w.click(".revs a", "wanted")
+		w.click("button", "Restore this version")
+		w.click("dialog button.main", "Restore")
+		w.shows(".toast", path+" is restored")
+		w.expectFile(path, value)
+	}
+}
+
+// directory restores a directory as it was at a typed time. That takes more than one
+// transaction.
+func (w *world) directory() {
+	const files = 130
+	for _, value := range []string{"old", "new"} {
+		for from := 0; from < files; from += files / 2 {
+			var ops []client.Op
+			for i := range files / 2 {
+				ops = append(ops, client.SetOp(fmt.Sprintf("/dir/f%03d", from+i), []byte(value)))
+			}
+			w.txn("", ops...)
+		}
+		if value == "old" { // typed times have whole seconds
+			last := w.expectFile("/dir/f129", "old").Time
+			for time.Now().Unix() <= last.Unix() {
+				w.until("true")
+			}
+			w.open(w.url + "#/dir")
+			w.until("!document.querySelector('.time').hidden")
+			w.do("document.querySelector('.time form input').focus()")
+			w.typeText(last.UTC().Format(time.RFC3339))
+		}
+	}
+	w.set("/dir/later", "x")
+	w.shows(".change", "/dir/later")
+	w.press("Enter")
+	w.click("button", "Restore this directory")
+	w.shows("dialog", "new → old", "and 81 more files")
+	w.click("dialog button.main", "Restore")
+	w.shows(".toast", "/dir is restored")
+	w.expectFile("/dir/f000", "old")
+	w.expectFile("/dir/f129", "old")
+	w.expectMissing("/dir/later")
+}
