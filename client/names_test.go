@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,6 +22,22 @@ type nameServer struct {
 	mu    sync.Mutex
 	srv   map[string]netip.AddrPort // all records point to host.test
 	hosts map[string][]netip.Addr
+}
+
+// nameServerAddr is the address of the running nameServer, or nil.
+var nameServerAddr atomic.Pointer[string]
+
+// TestMain replaces the resolver once. A test can't do that, because gRPC reads the
+// variable on goroutines that no test can wait for.
+func TestMain(m *testing.M) {
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		addr := nameServerAddr.Load()
+		if addr == nil {
+			return nil, errors.New("the test has no name server")
+		}
+		return new(net.Dialer).DialContext(ctx, "udp", *addr)
+	}}
+	m.Run()
 }
 
 func startNameServer(t *testing.T) *nameServer {
@@ -40,15 +57,10 @@ func startNameServer(t *testing.T) *nameServer {
 			conn.WriteTo(s.answer(buf[:n]), from)
 		}
 	}()
-	old := net.DefaultResolver
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		// Use a separate resolver. net.DefaultResolver may already be restored,
-		// since a canceled lookup continues for a moment.
-		d := net.Dialer{Resolver: new(net.Resolver)}
-		return d.DialContext(ctx, "udp", conn.LocalAddr().String())
-	}}
+	addr := conn.LocalAddr().String()
+	nameServerAddr.Store(&addr)
 	t.Cleanup(func() {
-		net.DefaultResolver = old
+		nameServerAddr.Store(nil)
 		conn.Close()
 		<-done
 	})
