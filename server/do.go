@@ -49,6 +49,9 @@ type doStream struct {
 func (s *Server) Do(stream grpc.BidiStreamingServer[doozerpb.DoRequest, doozerpb.DoResponse]) error {
 	ctx := stream.Context()
 	return s.stream(ctx, wire.VerbDo, func() *doozerpb.Error {
+		if e := s.gate.Shed(ctx); e != nil {
+			return e
+		}
 		d := &doStream{
 			s: s, stream: stream, ctx: ctx, who: s.gate.Caller(ctx),
 			wake: make(chan struct{}, 1), room: make(chan struct{}, 1),

@@ -10,6 +10,8 @@
 // It also bounds the memory that grpc uses for each identity: for responses that were
 // not read, and for messages that have not arrived completely.
 //
+// A busy node also asks new clients to come back later (Shed).
+//
 // Which files a response may contain is checked later, by the code that reads the
 // state. Package access decides about rights.
 package gate

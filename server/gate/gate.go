@@ -41,10 +41,17 @@ type Gate struct {
 	cfg        Config
 	conns      atomic.Int64  // to the client port, in a cluster with keys
 	handshakes chan struct{} // has a token for each handshake in progress
+	// arrivals maps each identity to the *quota.Pacer of its new Do streams. The
+	// number of access rules bounds it.
+	arrivals sync.Map
+	started  time.Time
+	behind   func() bool // tests replace it
 }
 
 // New returns a Gate.
-func New(c Config) *Gate { return &Gate{cfg: c, handshakes: make(chan struct{}, c.Limits.Handshakes)} }
+func New(c Config) *Gate {
+	return &Gate{cfg: c, handshakes: make(chan struct{}, c.Limits.Handshakes), started: time.Now(), behind: processorsBehind}
+}
 
 // Keyed reports whether the cluster has keys.
 func (g *Gate) Keyed() bool { return g.cfg.Identify != nil }

@@ -3,7 +3,6 @@ package quota
 import (
 	"sync"
 	"sync/atomic"
-	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
@@ -42,14 +41,12 @@ type Shares struct {
 
 // Share is the usage of one identity. A nil Share has no limits.
 type Share struct {
-	of       *Shares
-	identity string
-	used     [resources]atomic.Int64
-	// nextArrival is the time, by Shares.clock, at which the next request is due if
-	// all requests arrive evenly at the identity's rate limit.
-	nextArrival atomic.Int64
-	globs       globs
-	responses   *semaphore.Weighted // bytes; see Limits.ResponseBytes
+	of        *Shares
+	identity  string
+	used      [resources]atomic.Int64
+	requests  Pacer
+	globs     globs
+	responses *semaphore.Weighted // bytes; see Limits.ResponseBytes
 	// responseWaiters is the number of calls that wait for responses.
 	responseWaiters atomic.Int64
 	unfinished      atomic.Int64 // bytes; see Limits.RequestBytes
@@ -121,20 +118,14 @@ func (h *Share) Request(rate int) *doozerpb.Error {
 	if rate == 0 {
 		return nil
 	}
-	second := int64(time.Second)
-	for {
-		now, next := h.of.clock(), h.nextArrival.Load()
-		due := max(next, now-second) + second/int64(rate)
-		if due > now {
-			h.of.audit.Limited(audit.Notice{Why: audit.Limit, Identity: h.identity})
-			e := wire.Overloaded("%s exceeds the limit of %d requests per second in its access rule", h.identity, rate)
-			e.RetryMs = uint32(time.Duration(due-now).Milliseconds()) + 1
-			return e
-		}
-		if h.nextArrival.CompareAndSwap(next, due) {
-			return nil
-		}
+	delay := h.requests.Delay(h.of.clock(), rate)
+	if delay == 0 {
+		return nil
 	}
+	h.of.audit.Limited(audit.Notice{Why: audit.Limit, Identity: h.identity})
+	e := wire.Overloaded("%s exceeds the limit of %d requests per second in its access rule", h.identity, rate)
+	e.RetryMs = uint32(delay.Milliseconds()) + 1
+	return e
 }
 
 // capacity returns the limit of t for all callers together.
