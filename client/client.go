@@ -62,8 +62,9 @@ type Client struct {
 // Names are looked up again when no node responds. Changed key files are reloaded.
 //
 // Open returns when a node has responded. If none does, the error is ErrUnreachable
-// and gives the reason for each address. If the target is invalid, the error is
-// ErrBadTarget.
+// and gives the reason for each address. While a node is only busy, Open waits until
+// ctx is done or the limit of WithTimeout has passed. If the target is invalid, the
+// error is ErrBadTarget.
 //
 // A client uses only one cluster. If the addresses belong to several clusters, the
 // error is ErrWrongCluster and names them, unless the target has a cluster id.
@@ -83,7 +84,7 @@ func Open(ctx context.Context, target string, opts ...Option) (*Client, error) {
 	c.sets.by = map[*grpc.ClientConn]*watchSet{}
 	c.ids.register = c.register
 	c.router = route.New(c.life, route.Config{
-		Target: parsed, Dial: cfg.dialOptions(), Log: cfg.log, TargetFirst: cfg.targetFirst,
+		Target: parsed, Creds: cfg.credentials(), Dial: cfg.dialOptions(), Log: cfg.log, TargetFirst: cfg.targetFirst,
 		Members: c.readMembers, OnRestore: c.ids.forget, NodeError: errorOf,
 	})
 	c.router.Start()
@@ -267,7 +268,7 @@ func (c *Client) prepare(ctx context.Context, k *call, l *route.Link, v verdict)
 	if !v.pause {
 		return nil
 	}
-	pause := min(max(c.backoff(k.attempts), v.minPause), time.Until(k.Deadline))
+	pause := min(v.minPause+c.backoff(k.attempts)*c.router.Patience.Factor(), time.Until(k.Deadline))
 	if err := c.sleep(ctx, pause, moved); err != nil {
 		return c.abortError(k, err)
 	}

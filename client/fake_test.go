@@ -16,10 +16,12 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client/internal/route"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/wire"
 )
 
 // fakeCluster is an in-memory store with one mutex. Several fake nodes serve it
@@ -57,6 +59,8 @@ type fakeNode struct {
 	hook atomic.Pointer[func(*doozerpb.Request) fault]
 	// stopping sets going_away in the next messages.
 	stopping atomic.Bool
+	// shedding rejects new Do streams, as a busy node does.
+	shedding atomic.Bool
 	// cutErr, if set, is the error of a Do stream that is cut.
 	cutErr atomic.Pointer[error]
 	// leader and age, if not 0, replace the cluster's values in responses.
@@ -378,6 +382,9 @@ func (s *fakeService) Self(context.Context, *doozerpb.SelfRequest) (*doozerpb.Se
 func (s *fakeService) Do(stream doozerpb.Doozer_DoServer) error {
 	n, c := s.n, s.n.c
 	n.dos.Add(1)
+	if n.shedding.Load() && len(metadata.ValueFromIncomingContext(stream.Context(), doozerpb.CanWaitHeader)) > 0 {
+		return wire.Status(&doozerpb.Error{Code: doozerpb.Code_OVERLOADED, Message: "busy", RetryMs: 500})
+	}
 	for {
 		req, err := stream.Recv()
 		if err != nil {

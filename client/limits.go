@@ -4,7 +4,8 @@ import "time"
 
 // The limits of the client, and what happens when they are reached. The timeouts for
 // nodes that don't respond are in internal/pipe/limits.go, and the timeouts for
-// connecting in internal/route/limits.go.
+// connecting in internal/route/limits.go. While the cluster is busy, route.Patience
+// scales the backoff, and the timeouts and pauses of watches.
 const (
 	// defaultTimeout limits calls whose context has no deadline.
 	defaultTimeout = 10 * time.Second
@@ -24,6 +25,9 @@ const (
 	// not read. Together with two messages, it bounds the memory of a slow watch.
 	streamWindow = 1 << 20
 	connWindow   = 4 << 20
+	// A connection without streams is closed after idleConnTimeout. Otherwise each
+	// search for a node would cost descriptors at both ends for good.
+	idleConnTimeout = 5 * time.Second
 	// listPage is the page size of List and Walk, in entries.
 	listPage = 1000
 
@@ -56,8 +60,10 @@ const (
 	// the consumer falls further behind, the watch gets its own set.
 	maxQueued      = 1024
 	maxQueuedBytes = 4 << 20
-	// watchStartTimeout limits the wait for the first message of a watch.
+	// watchStartTimeout limits the wait for the first message of a watch. It doubles
+	// after every second attempt in a row that times out, up to watchStartMax.
 	watchStartTimeout = time.Second
+	watchStartMax     = 4 * time.Second
 	// watchPauseMax is the maximum pause between two attempts of a watch.
 	watchPauseMax = time.Second
 )

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/doozer-store/doozer/internal/keys"
@@ -73,18 +74,21 @@ func WithoutWait() Option { return func(c *config) { c.noWait = true } }
 // client is already connected to. The option has no effect if the target has stay.
 func WithTargetFirst() Option { return func(c *config) { c.targetFirst = true } }
 
+// credentials returns the credentials for all connections to nodes.
+func (c *config) credentials() credentials.TransportCredentials {
+	if c.keys == nil {
+		return insecure.NewCredentials()
+	}
+	return c.keys.Dial()
+}
+
 // dialOptions returns the options for all connections to nodes. The caller's
 // options come last, so they override the others.
 func (c *config) dialOptions() []grpc.DialOption {
-	creds := insecure.NewCredentials()
-	if c.keys != nil {
-		creds = c.keys.Dial()
-	}
 	opts := []grpc.DialOption{
-		grpc.WithTransportCredentials(creds),
 		grpc.WithInitialWindowSize(streamWindow),
 		grpc.WithInitialConnWindowSize(connWindow),
-		grpc.WithIdleTimeout(0),
+		grpc.WithIdleTimeout(idleConnTimeout),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDisableRetry(),
 		grpc.WithNoProxy(),

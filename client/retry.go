@@ -23,7 +23,7 @@ type verdict struct {
 	// retry: make another attempt before the deadline. Otherwise the result of this
 	// attempt is the result of the call.
 	retry bool
-	// pause: wait for a backoff before the next attempt, and at least for minPause.
+	// pause: wait for minPause and a backoff before the next attempt.
 	pause    bool
 	minPause time.Duration
 	// unknown: this attempt may have been applied.
@@ -120,6 +120,15 @@ func Retryable(err error) bool {
 		}
 	}
 	return false
+}
+
+// watchPause returns the pause after attempt n of a watch. It grows faster and
+// further than backoff, because a watch has no deadline.
+func watchPause(n int) time.Duration {
+	if d := backoff(n) << min(n/2, 4); d < watchPauseMax {
+		return d
+	}
+	return watchPauseMax - rand.N(watchPauseMax/2)
 }
 
 // backoff returns the pause after attempt n, with n >= 1. The nominal pause doubles

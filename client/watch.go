@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"iter"
 	"sync"
+	"time"
 
+	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
 )
 
@@ -69,13 +71,14 @@ type Watcher struct {
 	life context.Context
 	stop context.CancelFunc
 
-	queue   *watchQueue // nil between two nodes
-	unwatch func() bool // stops the effect of life on queue
-	started bool        // queue had a message
-	avoid   *route.Node // the node that failed last
-	tries   int         // since the last received message
-	own     bool        // don't share a set any more
-	err     error       // final
+	queue    *watchQueue // nil between two nodes
+	unwatch  func() bool // stops the effect of life on queue
+	started  bool        // queue had a message
+	avoid    *route.Node // the node that failed last
+	tries    int         // since the last received message
+	timeouts int         // attempts since then at which the node was silent
+	own      bool        // don't share a set any more
+	err      error       // final
 
 	// watchedDone is the Done channel of the context whose end wakes queue.
 	watchedDone <-chan struct{}
@@ -184,7 +187,7 @@ func (w *Watcher) advance(ctx context.Context) error {
 		// The first message proves that the node works, so the failures before it
 		// are forgotten.
 		first := !w.started
-		w.started, w.tries, w.avoid = true, 0, nil
+		w.started, w.tries, w.timeouts, w.avoid = true, 0, 0, nil
 		m.err = w.view.handle(m.res, first)
 	}
 	if m.err != nil {
@@ -240,6 +243,9 @@ func (w *Watcher) disconnect(err error) error {
 	}
 	w.view.abort(v.resync)
 	w.avoid = q.n
+	if err == pipe.ErrSilent && !w.started {
+		w.timeouts++
+	}
 	w.c.cfg.log.Info("watch moves to another node", "glob", w.glob, "addr", q.n.Addr, "reason", err)
 	if e == nil && v.resync == viewChanges {
 		w.c.router.ReportBroken(q.n, q.conn, err)
@@ -251,12 +257,15 @@ func (w *Watcher) disconnect(err error) error {
 // failed.
 func (w *Watcher) connect(ctx context.Context) error {
 	if w.tries > 0 {
-		pause := min(backoff(w.tries)<<min(w.tries/2, 4), watchPauseMax)
+		pause := watchPause(w.tries) * w.c.router.Patience.Factor()
 		if err := w.c.sleep(ctx, pause, w.life.Done()); err != nil {
 			return err
 		}
 	}
 	if err := w.c.router.AwaitCluster(ctx); err != nil {
+		return err
+	}
+	if err := w.awaitMain(ctx); err != nil {
 		return err
 	}
 	w.tries++
@@ -265,11 +274,31 @@ func (w *Watcher) connect(ctx context.Context) error {
 		return err
 	}
 	req := w.view.request(w.glob, w.cfg)
-	q, err := w.c.openWatch(n, conn, req, w.own || req.Snapshot)
-	if err != nil {
+	q := newWatchQueue(n, conn, w.startTimeout())
+	if err := w.c.openWatch(q, req, w.own || req.Snapshot); err != nil {
 		return err
 	}
 	w.queue, w.started = q, false
 	w.unwatch = context.AfterFunc(w.life, func() { q.close(); q.wake() })
 	return nil
+}
+
+// awaitMain waits until the client has chosen a node for its calls.
+func (w *Watcher) awaitMain(ctx context.Context) error {
+	if w.avoid == nil && w.c.router.Choose(false) != nil {
+		return nil
+	}
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(w.life, cancel)()
+	w.c.router.AwaitMain(waiting, w.avoid)
+	if w.life.Err() != nil {
+		return ErrClosed
+	}
+	return ctx.Err()
+}
+
+// startTimeout returns how long the next attempt waits for its first message.
+func (w *Watcher) startTimeout() time.Duration {
+	return min((watchStartTimeout<<min(w.timeouts/2, 8))*w.c.router.Patience.Factor(), watchStartMax)
 }

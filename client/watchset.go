@@ -51,6 +51,8 @@ type sharedSets struct {
 type watchQueue struct {
 	n    *route.Node
 	conn *grpc.ClientConn
+	// startTimeout limits the wait for the first message.
+	startTimeout time.Duration
 	// signal has a token when the queue changed or the consumer must stop waiting.
 	signal chan struct{}
 	// consumed has a token when the queue became empty.
@@ -76,25 +78,29 @@ type protoError struct{ e *doozerpb.Error }
 
 func (r *protoError) Error() string { return r.e.GetMessage() }
 
-// openWatch opens a watch on the shared set of conn or, with own, on a new set.
-func (c *Client) openWatch(n *route.Node, conn *grpc.ClientConn, req *doozerpb.WatchRequest, own bool) (*watchQueue, error) {
-	q := &watchQueue{n: n, conn: conn, signal: make(chan struct{}, 1), consumed: make(chan struct{}, 1)}
+func newWatchQueue(n *route.Node, conn *grpc.ClientConn, startTimeout time.Duration) *watchQueue {
+	return &watchQueue{n: n, conn: conn, startTimeout: startTimeout, signal: make(chan struct{}, 1), consumed: make(chan struct{}, 1)}
+}
+
+// openWatch opens a watch on the shared set of q's connection or, with own, on a new
+// set.
+func (c *Client) openWatch(q *watchQueue, req *doozerpb.WatchRequest, own bool) error {
 	if own {
-		x, err := c.newWatchSet(conn, q)
+		x, err := c.newWatchSet(q.conn, q)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		x.add(q, req)
 		q.close = x.cancel
-		return q, nil
+		return nil
 	}
-	x, err := c.sharedSet(conn)
+	x, err := c.sharedSet(q.conn)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	id := x.add(q, req)
 	q.close = func() { x.close(id) }
-	return q, nil
+	return nil
 }
 
 // sharedSet returns the shared set of conn.
@@ -122,7 +128,7 @@ func (c *Client) newWatchSet(conn *grpc.ClientConn, only *watchQueue) (*watchSet
 // add opens a watch and returns its id.
 func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
 	q.mu.Lock() // the timer may fire before start is set
-	q.start = time.AfterFunc(watchStartTimeout, func() { q.push(watchMsg{err: pipe.ErrSilent}) })
+	q.start = time.AfterFunc(q.startTimeout, func() { q.push(watchMsg{err: pipe.ErrSilent}) })
 	q.mu.Unlock()
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -208,7 +214,7 @@ func (x *watchSet) silenceLeft() time.Duration {
 	if len(x.open) == 0 || x.waitsSince.IsZero() {
 		return watchSilence // the node has nothing to send, or the client does not read
 	}
-	return watchSilence - time.Since(x.waitsSince)
+	return watchSilence*x.c.router.Patience.Factor() - time.Since(x.waitsSince)
 }
 
 // handle processes a message.

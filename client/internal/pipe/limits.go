@@ -20,15 +20,18 @@ const (
 	keepBuffer = 64 << 10
 
 	// If requests are pending and a node is silent, the client sends a ping after
-	// pingAfter and leaves the node after leaveAfter.
+	// pingAfter and leaves the node after leaveAfter. A response after lateAfter
+	// raises the client's Patience, which scales all three.
 	pingAfter  = 400 * time.Millisecond
+	lateAfter  = 600 * time.Millisecond
 	leaveAfter = 800 * time.Millisecond
 	// supersededGrace is the time for a former leader to respond to pending calls
 	// after new calls go to the new leader. The pending calls are then sent to the
 	// new leader.
 	supersededGrace = 200 * time.Millisecond
 	// patrolInterval is the time between two checks of a pipe. The checks pause
-	// after the pipe has been idle for patrolIdle, until the next call.
+	// after the pipe has been idle for patrolIdle, until the next call. It is short,
+	// so that the heartbeat of a session wakes its program only a few times.
 	patrolInterval = 50 * time.Millisecond
-	patrolIdle     = 2 * time.Second
+	patrolIdle     = 100 * time.Millisecond
 )

@@ -2,6 +2,14 @@ package pipe
 
 import "time"
 
+// Patience is the client's knowledge of the load on its cluster.
+type Patience interface {
+	// Factor returns the number by which to multiply the timeouts for silence.
+	Factor() time.Duration
+	// Raise records that a node has responded late.
+	Raise()
+}
+
 // patrol monitors the pipe while calls are pending. It fails calls whose deadline
 // has passed, pings a silent node, and closes the pipe if the node doesn't respond.
 // This way, calls need no timers.
@@ -22,7 +30,14 @@ func (p *Pipe) patrol() {
 			idleSince = now
 		}
 		heard := p.start.Add(time.Duration(p.lastReceived.Load()))
+		if busy && p.Patience != nil {
+			w.factor = p.Patience.Factor()
+		}
 		switch w.check(now, busy, heard, busySince) {
+		case watchLate:
+			if p.Patience != nil {
+				p.Patience.Raise()
+			}
 		case watchPing:
 			p.ping()
 		case watchLeave:
@@ -39,7 +54,7 @@ func (p *Pipe) patrol() {
 		case <-p.unpark:
 		}
 		idleSince = time.Now()
-		w = watchdog{}
+		w = watchdog{last: idleSince, grace: idleSince}
 		tick.Reset(patrolInterval)
 	}
 }
@@ -100,6 +115,11 @@ type watchdog struct {
 	last   time.Time // time of the previous check
 	grace  time.Time // silence before this time is ignored
 	pinged bool      // since the last message from the node
+	// factor scales the timeouts. Zero means 1.
+	factor time.Duration
+	// late is the time of the previous check if the silence had then lasted for
+	// lateAfter. Otherwise it is zero.
+	late time.Time
 }
 
 type watchVerdict uint8
@@ -108,13 +128,14 @@ const (
 	watchFine watchVerdict = iota
 	watchPing
 	watchLeave
+	watchLate // the node has responded, but only just in time
 )
 
 // check must be called about every patrolInterval. If it is called much later, this
 // process itself was suspended, and the silence may not be the node's fault.
 func (w *watchdog) check(now time.Time, busy bool, heard, busySince time.Time) watchVerdict {
 	if !w.last.IsZero() && now.Sub(w.last) > 4*patrolInterval {
-		w.grace, w.pinged = now, false
+		w.grace, w.pinged, w.late = now, false, time.Time{}
 	}
 	w.last = now
 	since := heard
@@ -123,8 +144,16 @@ func (w *watchdog) check(now time.Time, busy bool, heard, busySince time.Time) w
 			since = t
 		}
 	}
-	quiet := now.Sub(since)
+	quiet := now.Sub(since) / max(1, w.factor)
+	responded := !w.late.IsZero() && !heard.Before(w.late)
+	w.late = time.Time{}
+	if busy && w.pinged && quiet >= lateAfter {
+		w.late = now
+	}
 	switch {
+	case responded:
+		w.pinged = false
+		return watchLate
 	case !busy || quiet < pingAfter:
 		w.pinged = false
 		return watchFine

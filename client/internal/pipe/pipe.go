@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
@@ -42,6 +43,8 @@ type Pipe struct {
 	// mu and with a nil error, when the node announces its shutdown.
 	OnHeader func(*doozerpb.Header) error
 	OnDown   func(error)
+	// Patience scales the time for which the node may be silent. It may be nil.
+	Patience Patience
 
 	start time.Time
 	// gone is closed when the pipe has closed.
@@ -102,7 +105,7 @@ func Open(ctx, life context.Context, conn *grpc.ClientConn, pool *Buffers) (*Pip
 	life, cancel := context.WithCancel(life)
 	stop := context.AfterFunc(ctx, cancel)
 	desc := &grpc.StreamDesc{StreamName: "Do", ServerStreams: true, ClientStreams: true}
-	stream, err := conn.NewStream(life, desc, doozerpb.Doozer_Do_FullMethodName, grpc.ForceCodecV2(rawCodec{pool: pool}))
+	stream, err := conn.NewStream(metadata.AppendToOutgoingContext(life, doozerpb.CanWaitHeader, "1"), desc, doozerpb.Doozer_Do_FullMethodName, grpc.ForceCodecV2(rawCodec{pool: pool}))
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}

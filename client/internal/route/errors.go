@@ -2,10 +2,14 @@ package route
 
 import (
 	"errors"
+	"fmt"
 	"strings"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // These errors are part of the API of package client, which documents them.
@@ -16,6 +20,40 @@ var (
 	ErrClosed       = errors.New("client is closed")
 	ErrBadTarget    = errors.New("bad target")
 )
+
+// errBusy matches the errors of nodes that may be alive but busy. It is never
+// returned alone.
+var errBusy = errors.New("busy")
+
+// noAnswerError returns the error of an attempt to connect that timed out. accepted
+// reports whether the node's kernel accepted the connection.
+func noAnswerError(timeout time.Duration, accepted bool) error {
+	e := &Causes{Text: fmt.Sprintf("no answer within %v", timeout)}
+	if accepted {
+		e.Is = []error{errBusy}
+	}
+	return e
+}
+
+// shedError is the error of a node that rejected a new stream because it is busy.
+type shedError struct {
+	text  string
+	pause time.Duration // after which to come back
+}
+
+func (e *shedError) Error() string { return e.text }
+func (e *shedError) Unwrap() error { return errBusy }
+
+// asShed returns a shedError if a stream failed with OVERLOADED, and nil otherwise.
+func asShed(err error) *shedError {
+	for _, d := range status.Convert(err).Details() {
+		if e, ok := d.(*doozerpb.Error); ok && e.GetCode() == doozerpb.Code_OVERLOADED {
+			pause := time.Duration(e.GetRetryMs()) * time.Millisecond
+			return &shedError{text: e.GetMessage(), pause: min(max(pause, dialStagger), maxComeBack)}
+		}
+	}
+	return nil
+}
 
 // Causes is an error that wraps several errors but has its own text.
 type Causes struct {

@@ -4,8 +4,11 @@ import "time"
 
 // The limits of the search for nodes, and what happens when they are reached.
 const (
-	// dialStagger is the time between two connection attempts that run in parallel.
+	// dialStagger is the time after which a second connection attempt starts beside
+	// an unanswered one. If two are unanswered, the cluster is more likely busy than
+	// broken, and each further attempt waits for slowStagger.
 	dialStagger = 50 * time.Millisecond
+	slowStagger = 250 * time.Millisecond
 	// dialTimeout limits one attempt to connect to a node.
 	dialTimeout = 2 * time.Second
 	// lookupTimeout limits DNS lookups. The client then tries the nodes that it
@@ -21,6 +24,16 @@ const (
 	roundPauseMax = 500 * time.Millisecond
 	// After a node has failed, it is tried last for suspectFor.
 	suspectFor = 2 * time.Second
+	// If a node responds within falseAlarm after the client has left it for its
+	// silence, it was only busy.
+	falseAlarm = 5 * time.Second
+	// Patience doubles the staggers, dialTimeout and the pauses up to maxPatience
+	// times. Without new evidence of load, it halves them after each
+	// patienceHalfLife.
+	maxPatience      = 2
+	patienceHalfLife = 10 * time.Second
+	// maxComeBack limits the pause that a busy node can request.
+	maxComeBack = 5 * time.Second
 	// refreshInterval is the time between two reads of the members' addresses.
 	refreshInterval = 30 * time.Second
 	// refreshPause is the minimum time between two such reads.

@@ -9,18 +9,21 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/client/internal/pipe"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // Node is one address and what is known about it. Addr, inTarget and resolved never
-// change. Nodes.mu guards all other fields.
+// change. Nodes.mu guards all other fields, except accepted.
 type Node struct {
 	Addr string
 	// inTarget: the address comes from the target and is never removed, unless
@@ -33,6 +36,8 @@ type Node struct {
 	id uint64
 	// conn is shared by the node's pipe and watches. It may be nil.
 	conn *grpc.ClientConn
+	// accepted reports whether conn has reached the node's kernel.
+	accepted atomic.Bool
 	// suspect is the time until which the node is tried last. err is the reason.
 	suspect time.Time
 	err     error
@@ -41,7 +46,8 @@ type Node struct {
 // Nodes is the table of addresses, from the target and from the cluster. It is safe
 // for concurrent use.
 type Nodes struct {
-	dial []grpc.DialOption
+	creds credentials.TransportCredentials
+	dial  []grpc.DialOption
 	// namedOnly limits calls and watches to the addresses of the target.
 	namedOnly bool
 
@@ -51,8 +57,8 @@ type Nodes struct {
 }
 
 // newNodes returns a table with the target's addresses.
-func newNodes(addrs []string, dial []grpc.DialOption) *Nodes {
-	t := &Nodes{dial: dial}
+func newNodes(addrs []string, creds credentials.TransportCredentials, dial []grpc.DialOption) *Nodes {
+	t := &Nodes{creds: creds, dial: dial}
 	for _, a := range addrs {
 		t.all = append(t.all, &Node{Addr: a, inTarget: true})
 	}
@@ -88,7 +94,8 @@ func (t *Nodes) conn(n *Node) (*grpc.ClientConn, error) {
 	if n.conn != nil {
 		return n.conn, nil
 	}
-	conn, err := t.Dial(n.Addr)
+	n.accepted.Store(false)
+	conn, err := t.Dial(n.Addr, grpc.WithTransportCredentials(acceptNotifier{t.creds, &n.accepted}))
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +106,8 @@ func (t *Nodes) conn(n *Node) (*grpc.ClientConn, error) {
 // Dial returns a separate connection to addr, which the caller must close. It does
 // not wait until the connection is ready.
 func (t *Nodes) Dial(addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///"+addr, slices.Concat(opts, t.dial)...)
+	creds := []grpc.DialOption{grpc.WithTransportCredentials(t.creds)}
+	return grpc.NewClient("passthrough:///"+addr, slices.Concat(creds, opts, t.dial)...)
 }
 
 // Status requests the status of one node over a separate connection.
@@ -152,11 +160,27 @@ func (t *Nodes) markSuspect(n *Node, err error) {
 	n.suspect, n.err = time.Now().Add(suspectFor), err
 }
 
-// markAlive records that the node responded, and its id.
-func (t *Nodes) markAlive(n *Node, id uint64) {
+// markShed records that the node asked the client to come back later. It keeps the
+// connection, so that coming back is cheap. If the node does so twice in a row, it
+// becomes a suspect.
+func (t *Nodes) markShed(n *Node, err *shedError) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	if _, again := n.err.(*shedError); again {
+		n.suspect = time.Now().Add(suspectFor + err.pause)
+	}
+	n.err = err
+}
+
+// markAlive records that the node responded, and its id. It reports whether the
+// client has just left the node for its silence.
+func (t *Nodes) markAlive(n *Node, id uint64) (wasBusy bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	left := n.suspect.Add(-suspectFor)
+	wasBusy = errors.Is(n.err, pipe.ErrSilent) && time.Since(left) < falseAlarm
 	n.id, n.err, n.suspect = id, nil, time.Time{}
+	return wasBusy
 }
 
 // byID returns the node with an id, or nil if its address is not known.

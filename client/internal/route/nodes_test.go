@@ -7,7 +7,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
@@ -16,7 +15,7 @@ import (
 )
 
 func newTable(addrs ...string) *Nodes {
-	return newNodes(addrs, []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())})
+	return newNodes(addrs, insecure.NewCredentials(), nil)
 }
 
 func addrsOf(list []*Node) string {

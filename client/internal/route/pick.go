@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 )
@@ -33,14 +34,14 @@ func (l *Link) hasMajority() bool { return l.Leader.Load() != 0 && !l.Stale() }
 
 // wait returns when ready returns true, or with an error if the client is closed or
 // waiting would not help. With patient, it continues to wait after a round in which
-// no node responded.
+// no node responded. It always continues if a node is only busy.
 func (r *Router) wait(ctx context.Context, patient bool, ready func() bool) error {
 	for {
 		changed, failed := r.round() // before ready, so that no change is missed
 		switch {
 		case ready():
 			return nil
-		case failed != nil && !patient, errors.Is(failed, errClusters):
+		case failed != nil && !patient && !errors.Is(failed, errBusy), errors.Is(failed, errClusters):
 			return failed
 		case r.ctx.Err() != nil:
 			return ErrClosed
@@ -65,6 +66,22 @@ func (r *Router) round() (changed chan struct{}, failed error) {
 // AwaitNode waits until a node has responded or all of them have failed.
 func (r *Router) AwaitNode(ctx context.Context) error {
 	return r.wait(ctx, false, func() bool { return r.main.Load() != nil })
+}
+
+// AwaitMain waits while the router looks for a node, so that a watch can use the same
+// connection as calls, and adds no load to a busy cluster. It returns early if ctx is
+// done or no node can be reached. left is the node at which the watch has just
+// failed, or nil.
+func (r *Router) AwaitMain(ctx context.Context, left *Node) {
+	if main := r.main.Load(); main != nil && main.Node == left && main.conn.GetState() != connectivity.Ready {
+		// The connection has broken, but the pipe may not have noticed yet.
+		select {
+		case <-r.moved(main):
+		case <-time.After(dialStagger):
+		case <-ctx.Done():
+		}
+	}
+	_ = r.wait(ctx, false, func() bool { return r.Choose(false) != nil }) // the watch gets its own error
 }
 
 // AwaitCluster waits until the target's cluster is known. Calls on a link don't need

@@ -3,7 +3,7 @@ package route
 import (
 	"context"
 	"errors"
-	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc"
@@ -20,15 +20,18 @@ type attempt struct {
 }
 
 // race connects to nodes in parallel and returns a link to the first node that
-// responds and is accepted by accept. It starts the next attempt after dialStagger,
-// or as soon as an attempt fails. It returns nil if no node qualifies. After each
+// responds and is accepted by accept. It starts the next attempt after a stagger, or
+// as soon as an attempt fails. It returns nil if no node qualifies. After each
 // notification, race calls wanted, and also returns nil if wanted returns false.
 // wanted and accept may be nil.
+//
+// If a node asks the client to come back later, race starts no further attempt, and
+// sets r.comeBack.
 //
 // Attempts that are still running when race returns are canceled. A separate
 // goroutine cleans them up, so an unreachable address delays no caller.
 func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool) *Link {
-	ctx, cancel := context.WithTimeout(r.ctx, dialTimeout+time.Duration(len(list))*dialStagger)
+	ctx, cancel := context.WithCancel(r.ctx)
 	results := make(chan attempt, len(list))
 	pending := 0
 	defer func() {
@@ -43,7 +46,7 @@ func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool)
 			list = list[1:]
 			pending++
 			r.wg.Go(func() { results <- r.try(ctx, n) })
-			next.Reset(dialStagger)
+			next.Reset(r.stagger(pending))
 			due = false
 		}
 		select {
@@ -57,6 +60,10 @@ func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool)
 			if a.l != nil {
 				a.l.Close(errLeft)
 			}
+			if shed, ok := a.err.(*shedError); ok {
+				list = nil
+				r.comeBack = time.Now().Add(shed.pause + rand.N(shed.pause*r.Patience.Factor()))
+			}
 			due = true
 		case <-r.recheck:
 			if wanted != nil && !wanted() {
@@ -68,6 +75,15 @@ func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool)
 		}
 	}
 	return nil
+}
+
+// stagger returns the time until the next attempt, while pending attempts are
+// unanswered.
+func (r *Router) stagger(pending int) time.Duration {
+	if pending > 1 {
+		return slowStagger * r.Patience.Factor()
+	}
+	return dialStagger * r.Patience.Factor()
 }
 
 // reap closes the links of attempts that lost the race.
@@ -88,20 +104,31 @@ func (r *Router) try(ctx context.Context, n *Node) attempt {
 	if err != nil {
 		return attempt{n: n, err: err}
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	timeout := dialTimeout * r.Patience.Factor()
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	l, err := r.open(ctx, n, conn)
 	if err == nil {
 		err = r.handshake(ctx, l)
 	}
 	if err == nil {
-		r.Nodes.markAlive(n, l.NodeID.Load())
+		if r.Nodes.markAlive(n, l.NodeID.Load()) {
+			r.Patience.Raise()
+		}
 		return attempt{l: l, n: n}
 	}
 	if l != nil {
 		l.Close(errLeft)
 	}
-	switch {
+	if err == errNoAnswer {
+		err = noAnswerError(timeout, n.accepted.Load())
+	}
+	switch shed := asShed(err); {
+	case shed != nil:
+		r.Log.Debug("node is busy", "addr", n.Addr, "pause", shed.pause)
+		r.Patience.Raise()
+		r.Nodes.markShed(n, shed)
+		err = shed
 	case errors.Is(ctx.Err(), context.Canceled):
 		r.Nodes.closeUnready(n, conn)
 	case errors.Is(err, ErrWrongCluster):
@@ -127,11 +154,13 @@ func (r *Router) open(ctx context.Context, n *Node, conn *grpc.ClientConn) (*Lin
 	l := &Link{Pipe: p, Node: n, conn: conn}
 	l.OnHeader = func(h *doozerpb.Header) error { return r.handleHeader(l, h) }
 	l.OnDown = func(cause error) { r.linkDown(l, cause) }
+	l.Patience = &r.Patience
 	l.Run(&r.wg)
 	return l, nil
 }
 
-var errNoAnswer = fmt.Errorf("no answer within %v", dialTimeout)
+// errNoAnswer means that an attempt timed out. try replaces it with a noAnswerError.
+var errNoAnswer = errors.New("no answer")
 
 // handshake requests the node's identity. The response's header has the cluster,
 // the epoch and the leader. The client therefore knows about a restore before it

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/keys"
@@ -24,9 +25,11 @@ var (
 // Config configures a Router.
 type Config struct {
 	Target Target
-	// Dial has the options for all connections to nodes.
-	Dial []grpc.DialOption
-	Log  *slog.Logger
+	// Creds and Dial are for all connections to nodes. Credentials in Dial replace
+	// Creds.
+	Creds credentials.TransportCredentials
+	Dial  []grpc.DialOption
+	Log   *slog.Logger
 	// TargetFirst sends requests that any node can serve to a node of the target. It
 	// has no effect if the target has Stay.
 	TargetFirst bool
@@ -50,9 +53,10 @@ type Config struct {
 // not follow the leader (stay.go).
 type Router struct {
 	Config
-	Nodes   *Nodes
-	Cluster *Cluster
-	buffers pipe.Buffers
+	Nodes    *Nodes
+	Cluster  *Cluster
+	Patience Patience
+	buffers  pipe.Buffers
 
 	// ctx is canceled when the client closes. wg counts all goroutines of the
 	// client.
@@ -83,13 +87,14 @@ type Router struct {
 
 	// Only run uses the remaining fields, except that the refresh goroutine resets
 	// refreshing.
-	lastLeave   time.Time // last search for another main
+	nextLeave   time.Time // earliest next search for another main
 	leavePause  time.Duration
 	triedLeader uint64 // the leader that was last tried
 	chasePause  time.Duration
 	nextChase   time.Time // earliest next move to a leader, after the new main named another leader
 	roundPause  time.Duration
 	nextRound   time.Time // earliest next round, after a round without a response
+	comeBack    time.Time // earliest next search for a main, after a busy node asked for a pause
 	nextRefresh time.Time // earliest next refresh
 	refreshDue  time.Time // latest next refresh
 	nextNear    time.Time // next search for a near while targetDown is set
@@ -102,7 +107,7 @@ type Router struct {
 func New(ctx context.Context, cfg Config) *Router {
 	now := time.Now()
 	cfg.TargetFirst = cfg.TargetFirst && cfg.Target.Stay == ""
-	nodes := newNodes(cfg.Target.Addrs, cfg.Dial)
+	nodes := newNodes(cfg.Target.Addrs, cfg.Creds, cfg.Dial)
 	nodes.namedOnly = cfg.Target.Stay == keys.StayNamed
 	return &Router{
 		Config: cfg, Nodes: nodes, names: newNames(cfg.Target), ctx: ctx,
@@ -172,6 +177,7 @@ func (r *Router) handleHeader(l *Link, h *doozerpb.Header) error {
 func (r *Router) linkDown(l *Link, cause error) {
 	switch {
 	case cause == nil || errors.Is(cause, pipe.ErrDrained) || errors.Is(cause, errLeft) || r.ctx.Err() != nil:
+	case asShed(cause) != nil: // try handles it
 	default:
 		r.Log.Info("disconnected from node", "addr", l.Node.Addr, "reason", cause)
 		r.Nodes.markFailed(l.Node, l.conn, cause)
@@ -236,6 +242,9 @@ func (r *Router) reconcile() time.Duration {
 // reconcileMain moves main, which is usable, to a better node if there is one. If
 // it does not move main, it returns when to try again.
 func (r *Router) reconcileMain(main *Link, now time.Time) (bool, time.Duration) {
+	if wait := r.comeBack.Sub(now); wait > 0 {
+		return false, wait
+	}
 	leader := main.Leader.Load()
 	find := r.findLed
 	switch {
@@ -249,7 +258,7 @@ func (r *Router) reconcileMain(main *Link, now time.Time) (bool, time.Duration) 
 	default:
 		return false, refreshInterval
 	}
-	if wait := r.lastLeave.Add(r.leavePause).Sub(now); wait > 0 {
+	if wait := r.nextLeave.Sub(now); wait > 0 {
 		return false, wait
 	}
 	return find(main)
@@ -267,7 +276,7 @@ func (r *Router) findAny() (time.Duration, bool) {
 		return 0, true
 	}
 	now := time.Now()
-	if wait := r.nextRound.Sub(now); wait > 0 {
+	if wait := max(r.nextRound.Sub(now), r.comeBack.Sub(now)); wait > 0 {
 		return wait, false // a waiting call has notified run before the pause was over
 	}
 	if err := r.lookUp(); err != nil {
@@ -275,7 +284,11 @@ func (r *Router) findAny() (time.Duration, bool) {
 	}
 	l := r.race(r.Nodes.order(r.preferred(r.main.Load()), now), nil, nil)
 	if l == nil {
-		return r.roundFailed(r.Nodes.Describe()), false
+		why := r.Nodes.Describe()
+		if errors.Is(why, errBusy) {
+			r.Patience.Raise()
+		}
+		return r.roundFailed(why), false
 	}
 	if err := r.checkTarget(l); err != nil {
 		l.Close(errLeft)
@@ -292,22 +305,29 @@ func (r *Router) findAny() (time.Duration, bool) {
 // pause.
 func (r *Router) roundFailed(why error) time.Duration {
 	r.roundPause = min(max(2*r.roundPause, roundPauseMin), roundPauseMax)
-	r.nextRound = time.Now().Add(r.roundPause)
+	pause := r.spread(r.roundPause)
+	r.nextRound = time.Now().Add(pause)
 	r.announce(why)
-	return r.roundPause
+	return pause
+}
+
+// spread returns the actual length of a pause. It is random, so that clients don't
+// return together, and longer while the cluster is busy.
+func (r *Router) spread(pause time.Duration) time.Duration {
+	return jitter(pause * r.Patience.Factor())
 }
 
 // findOther replaces main because its node is shutting down. That node may still be
 // the leader, so it is marked as suspect to keep calls from returning to it at
 // once. If there is no other node, findOther returns when to try again.
 func (r *Router) findOther(main *Link) (bool, time.Duration) {
-	r.lastLeave = time.Now()
-	l := r.race(r.others(main), func() bool { return main.Usable() }, nil)
+	began := time.Now()
+	l := r.race(r.others(main), main.Usable, nil)
 	if l == nil {
-		r.leavePause = min(max(2*r.leavePause, dialStagger), roundPauseMax)
-		return false, r.leavePause
+		r.pauseLeaving(began, max(2*r.leavePause, dialStagger))
+		return false, time.Until(r.nextLeave)
 	}
-	r.leavePause = 0
+	r.pauseLeaving(began, 0)
 	r.Nodes.markSuspect(main.Node, errAway)
 	r.setMain(l)
 	return true, 0
@@ -318,16 +338,23 @@ func (r *Router) findOther(main *Link) (bool, time.Duration) {
 // no such node, run searches again after the next failed call.
 func (r *Router) findLed(main *Link) (bool, time.Duration) {
 	main.lacksMajority.Store(false)
-	r.lastLeave = time.Now()
+	began := time.Now()
 	l := r.race(r.others(main), main.Usable, (*Link).hasMajority)
 	if l == nil {
-		r.leavePause = min(max(2*r.leavePause, dialStagger), roundPauseMax)
+		r.pauseLeaving(began, max(2*r.leavePause, dialStagger))
 		return false, refreshInterval
 	}
-	r.leavePause = dialStagger
+	r.pauseLeaving(began, dialStagger)
 	// The node's data is out of date, so it isn't suitable for local reads either.
 	r.replaceMain(main, l)
 	return true, 0
+}
+
+// pauseLeaving sets the pause between the search for another main that began at the
+// given time and the next one.
+func (r *Router) pauseLeaving(began time.Time, pause time.Duration) {
+	r.leavePause = min(pause, roundPauseMax)
+	r.nextLeave = began.Add(r.spread(r.leavePause))
 }
 
 // replaceMain makes l the main link and closes the previous one. Calls that are
@@ -356,7 +383,7 @@ func (r *Router) findLeader(main *Link, leader uint64) (bool, time.Duration) {
 	r.triedLeader = leader
 	l := r.race([]*Node{n}, func() bool { return main.Usable() && main.Leader.Load() == leader }, nil)
 	if l == nil {
-		return false, roundPauseMax
+		return false, r.spread(roundPauseMax)
 	}
 	// Two nodes may each believe that the other is the leader until both have
 	// caught up.

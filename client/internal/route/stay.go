@@ -2,7 +2,6 @@ package route
 
 import (
 	"context"
-	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc"
@@ -85,6 +84,9 @@ func (r *Router) findNearest(main *Link, now time.Time) (bool, time.Duration) {
 	if wait := s.next.Sub(now); wait > 0 {
 		return false, wait
 	}
+	if r.Patience.Factor() > 1 { // a busy cluster needs no further connections
+		return false, patienceHalfLife
+	}
 	s.running = true
 	r.wg.Go(func() {
 		s.done <- searchResult{main, r.search(main)}
@@ -154,6 +156,3 @@ func roundTripTime(ctx context.Context, conn *grpc.ClientConn) (time.Duration, b
 	}
 	return max(least, 1), true
 }
-
-// jitter returns a random time between half of d and d.
-func jitter(d time.Duration) time.Duration { return d - rand.N(d/2+1) }

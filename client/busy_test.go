@@ -1,0 +1,235 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+)
+
+// atLeader returns a client whose calls go to node 1, and which knows all members.
+func (c *fakeCluster) atLeader(t *testing.T, opts ...Option) *Client {
+	t.Helper()
+	cl := openTarget(t, c.target(0), opts...)
+	mustSet(t, cl, "/x", "1")
+	time.Sleep(time.Second)
+	return cl
+}
+
+// stall freezes nodes for d, in the background.
+func stall(d time.Duration, nodes ...*fakeNode) {
+	for _, n := range nodes {
+		n.lis.freeze()
+		time.AfterFunc(d, n.lis.thaw)
+	}
+}
+
+// timeOfSet returns the duration of a write.
+func timeOfSet(t *testing.T, cl *Client) time.Duration {
+	t.Helper()
+	start := time.Now()
+	mustSet(t, cl, "/x", "1")
+	return time.Since(start)
+}
+
+// Failures of nodes don't slow down the next failover, even if two of five nodes
+// hang at once.
+func TestFailoverStaysFast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 5)
+		cl := c.atLeader(t)
+		c.nodes[0].lis.freeze()
+		c.nodes[1].lis.freeze()
+		c.set(func() { c.leader = 3 })
+		if d := timeOfSet(t, cl); d > 900*time.Millisecond {
+			t.Errorf("a write took %v after two nodes hung", d)
+		}
+		eventually(t, "at the leader", func() bool { return c.nodeOf(t, cl).id == 3 })
+		c.nodes[1].kill()
+		c.nodes[2].lis.freeze()
+		c.set(func() { c.leader = 4 })
+		if d := timeOfSet(t, cl); d > 900*time.Millisecond {
+			t.Errorf("a write took %v after the next leader hung", d)
+		}
+		if f := cl.router.Patience.Factor(); f != 1 {
+			t.Errorf("patience %d, want 1", f)
+		}
+	})
+}
+
+// A client stays at a node whose responses get later and later. Some time after the
+// load is over, it leaves a hung node as quickly as before.
+func TestLateResponses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, d := newCluster(t, 3), newDialer()
+		cl := c.atLeader(t, d.option())
+		for _, ms := range []time.Duration{720, 1420, 2500, 2500} {
+			stall(ms*time.Millisecond, c.nodes...)
+			mustSet(t, cl, "/x", "1")
+			time.Sleep(time.Second)
+		}
+		if dials, _ := d.count(c.nodes...); dials != 1 {
+			t.Errorf("%d connections, want only the first", dials)
+		}
+		time.Sleep(20 * time.Second)
+		c.nodes[0].lis.freeze()
+		c.set(func() { c.leader = 2 })
+		if d := timeOfSet(t, cl); d > 900*time.Millisecond {
+			t.Errorf("a write took %v after the leader hung", d)
+		}
+	})
+}
+
+// A cluster that suddenly responds late to everything gets few new connections from
+// each client, and gets them only at first.
+func TestNoStampede(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, d := newCluster(t, 7), newDialer()
+		cl := c.atLeader(t, d.option())
+		change := follow(t, cl)
+		var dials []int
+		for range 8 {
+			stall(1200*time.Millisecond, c.nodes...)
+			change()
+			time.Sleep(500 * time.Millisecond)
+			n, _ := d.count(c.nodes...)
+			dials = append(dials, n)
+		}
+		if dials[0] > 5 || dials[7] != dials[2] {
+			t.Errorf("total connections after each stall: %v", dials)
+		}
+		time.Sleep(3 * idleConnTimeout)
+		if _, open := d.count(c.nodes...); open > 2 {
+			t.Errorf("%d connections remain open", open)
+		}
+	})
+}
+
+// Open waits for nodes that accept connections, but not for unreachable ones.
+func TestOpenWaitsForBusyNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, d := newCluster(t, 3), newDialer()
+		blackhole := func(ctx context.Context, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		start := time.Now()
+		_, err := Open(t.Context(), c.target(), WithDialOptions(grpc.WithContextDialer(blackhole)))
+		if took := time.Since(start); !errors.Is(err, ErrUnreachable) || took > 3*time.Second {
+			t.Errorf("open of unreachable nodes = %v after %v", err, took)
+		}
+
+		stall(19*time.Second, c.nodes...)
+		if _, err := Open(t.Context(), c.target(), onFakeNet()); !isAll(err, ErrUnreachable, context.DeadlineExceeded) {
+			t.Errorf("open of nodes that are silent until the deadline = %v", err)
+		}
+		mustSet(t, c.open(t, d.option()), "/x", "1")
+		if dials, _ := d.count(c.nodes...); dials > 9 {
+			t.Errorf("%d connections while the nodes were busy", dials)
+		}
+	})
+}
+
+// Clients that are shed wait as long as the node says, and then longer and longer.
+// They don't come back together, and they reuse their connections.
+func TestShedClientsComeBackLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const clients = 20
+		c, d := newCluster(t, 1), newDialer()
+		n := c.nodes[0]
+		n.shedding.Store(true)
+		var mu sync.Mutex
+		var opened []time.Duration
+		var wg sync.WaitGroup
+		start := time.Now()
+		for range clients {
+			wg.Go(func() {
+				cl, err := Open(t.Context(), c.target(), d.option())
+				if err != nil {
+					t.Error(err)
+					return
+				}
+				cl.Close()
+				mu.Lock()
+				defer mu.Unlock()
+				opened = append(opened, time.Since(start))
+			})
+		}
+		time.Sleep(499 * time.Millisecond)
+		if got := n.dos.Load(); got != clients {
+			t.Errorf("%d streams before the time that the node named, want %d", got, clients)
+		}
+		time.Sleep(4500 * time.Millisecond)
+		n.shedding.Store(false)
+		if got := n.dos.Load(); got > 6*clients {
+			t.Errorf("%d streams of %d clients in five seconds", got, clients)
+		}
+		wg.Wait()
+		if dials, _ := d.count(n); dials != clients {
+			t.Errorf("%d connections of %d clients", dials, clients)
+		}
+		if len(opened) > 0 && slices.Max(opened)-slices.Min(opened) < 500*time.Millisecond {
+			t.Errorf("the clients came back together: %v", opened)
+		}
+	})
+}
+
+// A client stays at a follower while the leader sheds it.
+func TestShedByTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		leader := c.nodes[0]
+		leader.shedding.Store(true)
+		cl := c.open(t)
+		for range 100 {
+			if d := timeOfSet(t, cl); d > 0 {
+				t.Fatalf("a write took %v", d)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		if got := leader.dos.Load(); got > 10 {
+			t.Errorf("%d streams to the leader in ten seconds", got)
+		}
+		leader.shedding.Store(false)
+		eventually(t, "at the leader", func() bool { return c.nodeOf(t, cl) == leader })
+	})
+}
+
+// After a failure, a watch goes to the same node as the calls.
+func TestWatchFollowsCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, d := newCluster(t, 7), newDialer()
+		cl := openTarget(t, c.stayTarget("named"), d.option())
+		change := follow(t, cl)
+		for range 4 {
+			c.nodeOf(t, cl).kill()
+			time.Sleep(time.Second)
+			change()
+			if _, open := d.count(c.nodes...); open != 1 {
+				t.Fatalf("%d connections after a failure, want 1", open)
+			}
+		}
+	})
+}
+
+// A watch that waits for a busy cluster can be closed.
+func TestCloseWatchWhileBusy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2)
+		cl := c.atLeader(t)
+		c.nodes[1].shedding.Store(true)
+		c.nodes[0].kill()
+		time.Sleep(time.Second)
+		w := cl.Watcher("/x")
+		time.AfterFunc(time.Second, func() { w.Close() })
+		if err := w.Start(t.Context()); !errors.Is(err, ErrClosed) {
+			t.Errorf("start = %v", err)
+		}
+	})
+}
