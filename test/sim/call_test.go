@@ -39,6 +39,8 @@ type call struct {
 	cond  *doozerpb.If
 	conds []*doozerpb.Condition
 	ops   []*doozerpb.Op
+	// maxDelayMs is the time for which a transaction may wait for other writes.
+	maxDelayMs uint32
 	// client and seq are the write's ID. If withoutID is set, the write has none
 	// and is not sent again once an attempt may have been applied.
 	client, seq uint64
@@ -65,6 +67,10 @@ func (c *client) drawCall() *call {
 	k := &call{path: c.drawPath()}
 	if w.chance(w.set.heartbeats) {
 		k.kind, k.path, k.value = callSet, sessionOf(c.id), c.drawValue()
+		if w.set.delays {
+			k.kind, k.ops = callTxn, []*doozerpb.Op{{Path: k.path, Value: k.value}}
+			k.maxDelayMs = pick[uint32](w, 1, 30, 333, 2000)
+		}
 		return k
 	}
 	if w.set.keyed && w.chance(0.05) {
@@ -212,7 +218,7 @@ func (k *call) request(tag uint64, timeout uint32) *doozerpb.Request {
 	case callDel:
 		r.Op = &doozerpb.Request_Del{Del: &doozerpb.DelRequest{Path: k.path, If: k.cond, Id: id, Message: k.name}}
 	case callTxn:
-		r.Op = &doozerpb.Request_Txn{Txn: &doozerpb.TxnRequest{Conditions: k.conds, Ops: k.ops, Id: id, Message: k.name}}
+		r.Op = &doozerpb.Request_Txn{Txn: &doozerpb.TxnRequest{Conditions: k.conds, Ops: k.ops, Id: id, Message: k.name, MaxDelayMs: k.maxDelayMs}}
 	case callNop:
 		r.Op = &doozerpb.Request_Nop{Nop: &doozerpb.NopRequest{}}
 	case callGet, callLocal:
@@ -274,6 +280,9 @@ func (k *call) check(h *doozerpb.Header, r *doozerpb.Response) {
 		if e != nil {
 			k.checkRejection(e)
 			return
+		}
+		if k.maxDelayMs > 0 {
+			w.result.Delayed++
 		}
 		k.checkWrite(max(r.GetSet().GetRev(), r.GetDel().GetRev(), r.GetTxn().GetRev()))
 		if w.histories != nil {

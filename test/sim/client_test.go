@@ -75,7 +75,7 @@ func (c *client) connect() *session {
 	if c.sess != nil {
 		return c.sess
 	}
-	n := c.w.nodes[c.w.rng.IntN(len(c.w.nodes))]
+	n := c.w.drawNode()
 	if !n.up || !n.serving {
 		return nil
 	}
@@ -154,6 +154,9 @@ func (s *session) receive(message []byte) {
 			if k := s.c.byTag[r.Tag]; k != nil && k.sent == s && k.tag == r.Tag {
 				delete(s.c.byTag, r.Tag)
 				k.sent = nil
+				if r.GetError() == nil && s.c.w.isStandby(s.n) {
+					s.c.w.result.AtStandbys++
+				}
 				k.handleResponse(m.Header, r)
 			}
 		}

@@ -72,6 +72,7 @@ type Result struct {
 
 	Writes, Reads, Unknown int // client calls; Unknown counts those without a definite outcome
 	Retries                int // attempts beyond the first
+	AtStandbys, Delayed    int // calls that a standby completed; completed heartbeats that could wait
 	WatchEvents            int
 	Resyncs                int
 	Forgotten, LeftOut     int // rewrites of volatile files: dropped by the store; skipped by resumed watches
@@ -99,6 +100,9 @@ type settings struct {
 	keyed bool
 	// membersChange is set if nodes join and leave.
 	membersChange bool
+	// stay is set if clients and watches stay at standbys. delays is set if their
+	// heartbeats may wait for other writes.
+	stay, delays bool
 	// restores is set if operators restore and recover the cluster after the first
 	// recovery.
 	restores bool
@@ -167,6 +171,10 @@ func (w *world) drawSettings() {
 	if s.membersChange = w.cfg.Seed%5 < 2; s.membersChange {
 		kinds = numFaults
 	}
+	if s.delays = w.cfg.Seed%5 == 0; s.delays {
+		s.heartbeats = max(s.heartbeats, 0.2)
+	}
+	s.stay = s.delays && w.cfg.Seed%20 < 10
 	s.restores = w.cfg.Seed%5 > 2
 	for k := range kinds {
 		if w.chance(0.6) {

@@ -43,6 +43,10 @@
 // remove, demote and move nodes. A removed node may lose its disk while all others
 // lose power. IDs are never reused.
 //
+// In one of five seeds, heartbeats may wait for other writes that share their entry.
+// In half of these seeds, two standbys join at the start, and all clients and
+// watches stay at standbys.
+//
 // In two of five seeds, operators then restore backups of the cluster, and recover
 // it from the disks of its nodes. They do so on several machines at the same time,
 // with wrong clocks, while old nodes run, and during partitions. They stop and

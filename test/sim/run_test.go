@@ -68,6 +68,7 @@ func (w *world) begin() {
 		n.start()
 	}
 	startOperator(w)
+	w.addStandbys()
 	for id := range w.set.clients {
 		w.clients = append(w.clients, newClient(w, id+1))
 	}

@@ -22,6 +22,8 @@ func (t *totals) add(r Result) {
 	s.Reads += r.Reads
 	s.Unknown += r.Unknown
 	s.Retries += r.Retries
+	s.AtStandbys += r.AtStandbys
+	s.Delayed += r.Delayed
 	s.WatchEvents += r.WatchEvents
 	s.Resyncs += r.Resyncs
 	s.Forgotten += r.Forgotten
@@ -54,6 +56,7 @@ func (t *totals) report(took, used time.Duration) string {
 	ops := s.Writes + s.Reads + s.Unknown
 	fmt.Fprintf(&b, "%d operations, %d a seed: %d writes, %d reads, %d of unknown outcome; %d retries; %d watched changes, %d resyncs\n",
 		ops, ops/max(t.runs, 1), s.Writes, s.Reads, s.Unknown, s.Retries, s.WatchEvents, s.Resyncs)
+	fmt.Fprintf(&b, "%d calls completed by standbys, %d heartbeats that could wait\n", s.AtStandbys, s.Delayed)
 	fmt.Fprintf(&b, "%d rewrites of volatile files forgotten, %d of them left out of watches that resumed\n", s.Forgotten, s.LeftOut)
 	fmt.Fprintf(&b, "%d restores and %d recoveries; %d nodes exited because of a newer history\n", s.Restores, s.Recoveries, s.Superseded)
 	n := 0

@@ -90,7 +90,7 @@ func (v *watch) due() bool { return v.ws != nil && v.ws.Waiting() && v.w.now >= 
 
 // connect starts a stream on a random node, if that node serves clients.
 func (v *watch) connect() {
-	n := v.w.nodes[v.w.rng.IntN(len(v.w.nodes))]
+	n := v.w.drawNode()
 	if !n.up || !n.serving {
 		return
 	}
