@@ -28,6 +28,7 @@
 //
 // The steps are in these files: steps.go (processes and data directories), cuts.go
 // and shapes.go (the network), disks.go, members.go and joining.go (membership),
+// standbys.go (clients that stay at standbys),
 // upgrade.go (programs of another version), restore.go, archive.go, beside.go and
 // recover.go (backups), and histories.go (several restores of one cluster).
 // company.go has programs that use the cluster during a restore.
@@ -38,8 +39,9 @@
 // delete files with and without conditions, run transactions, read with
 // linearizable and local gets, and list files at current, past and future revs. In
 // addition, each node has a reader that never uses another node. 3 more callers
-// rewrite sessions, for which nodes keep no history. Some calls have such short
-// timeouts that they expire during an outage. This produces unknown outcomes.
+// rewrite sessions, for which nodes keep no history. Some of these rewrites may wait
+// for other writes, as heartbeats do. Some calls have such short timeouts that they
+// expire during an outage. This produces unknown outcomes.
 //
 // 8 watchers (watchers.go) use one node after another, through the protocol or the
 // client library. Their watches begin with a snapshot, near the current rev, or

@@ -62,6 +62,7 @@ var table = []Drill{
 	{Name: "wiped-majority", Summary: "a majority's data is wiped while the others are down: they must not form a new cluster", steps: []step{wipedMajority}, setUp: longHistory},
 	{Name: "bounce", Summary: "kill -9 one node after another and start it again immediately: all remain voters", steps: []step{bounce}, setUp: swapLate},
 	{Name: "swap-kill", Summary: "a standby replaces one voter after another, and the leader is killed each time", steps: []step{swapKill}, setUp: swapSoon},
+	{Name: "standby-clients", Summary: "clients stay at two standbys while the leader is killed, and their standby hangs and is killed", steps: []step{atStandbys}, setUp: swapLate},
 	{Name: "join-wrong", Summary: "nodes that use a taken name or a wrong address can't join", steps: []step{joinWrong}, setUp: swapSoon},
 	{Name: "move-all", Summary: "every node gets a new address, first one by one, then all at once", steps: []step{moveAll}, setUp: swapLate},
 	{Name: "comes-back", Summary: "a removed node and a replaced node return, and are rejected", steps: []step{comesBack}, setUp: swapSoon},

@@ -28,8 +28,10 @@ const (
 	// session. Nodes keep no history of these files.
 	sessionWriters = 3
 	sessionPause   = 25 * time.Millisecond
-	sessionDir     = "/session"
-	sessionGlob    = sessionDir + "/*"
+	// sessionDelay is the time for which some rewrites may wait for other writes.
+	sessionDelay = 20 * time.Millisecond
+	sessionDir   = "/session"
+	sessionGlob  = sessionDir + "/*"
 )
 
 // timeouts are the timeouts of calls. Some expire during an outage, which produces
@@ -48,6 +50,9 @@ type load struct {
 	// clients are the clients that can use any node.
 	clients []*client.Client
 
+	started int // number of callers
+
+	ctx       context.Context
 	stop      context.CancelFunc
 	running   sync.WaitGroup
 	written   atomic.Int64 // successful writes
@@ -59,7 +64,8 @@ type load struct {
 	fresh     atomic.Int64
 }
 
-// caller makes one call after another. Only the caller's goroutine uses its fields.
+// caller makes one call after another. Only the caller's goroutine uses its fields,
+// except for c and written.
 type caller struct {
 	l        *load
 	id       int
@@ -70,31 +76,35 @@ type caller struct {
 	readOnly bool             // only reads
 	session  bool             // mostly rewrites its session
 	known    map[string]int64 // the last known rev of each path
+	written  atomic.Int64     // successful writes
 }
 
 func startLoad(c *cluster.Cluster, m *meter, r *rand.Rand, keep int64) *load {
 	ctx, cancel := context.WithCancel(context.Background())
-	l := &load{history: check.NewHistory(), meter: m, keptRevs: keep, stop: cancel}
+	l := &load{history: check.NewHistory(), meter: m, keptRevs: keep, ctx: ctx, stop: cancel}
 	c.TB().Cleanup(func() { l.finish() })
-	start := func(k *caller) {
-		k.l, k.r, k.known = l, rand.New(rand.NewPCG(r.Uint64(), r.Uint64())), map[string]int64{}
-		l.running.Go(func() { k.run(ctx) })
-	}
 	anywhere := func() *client.Client {
 		l.clients = append(l.clients, c.Client())
 		return l.clients[len(l.clients)-1]
 	}
-	for i := range callers {
-		start(&caller{id: i, c: anywhere(), pause: callPause})
+	for range callers {
+		l.start(&caller{c: anywhere(), pause: callPause}, r)
 	}
 	l.readers = len(c.Nodes())
-	for i, n := range c.Nodes() {
-		start(&caller{id: callers + i, c: c.ClientAt(n), pause: readPause, readOnly: true})
+	for _, n := range c.Nodes() {
+		l.start(&caller{c: c.ClientAt(n), pause: readPause, readOnly: true}, r)
 	}
-	for i := range sessionWriters {
-		start(&caller{id: callers + len(c.Nodes()) + i, c: anywhere(), pause: sessionPause, session: true})
+	for range sessionWriters {
+		l.start(&caller{c: anywhere(), pause: sessionPause, session: true}, r)
 	}
 	return l
+}
+
+// start gives k the next id and runs it until the load stops.
+func (l *load) start(k *caller, r *rand.Rand) {
+	k.l, k.id, k.r, k.known = l, l.started, rand.New(rand.NewPCG(r.Uint64(), r.Uint64())), map[string]int64{}
+	l.started++
+	l.running.Go(func() { k.run(l.ctx) })
 }
 
 // finish waits until every caller has finished its call, and returns all
@@ -151,6 +161,9 @@ func (k *caller) call() {
 	op = cluster.Call(k.l.history, k.c, timeouts[k.r.IntN(len(timeouts))], op)
 	k.l.record(op)
 	k.remember(op)
+	if op.Writes() && op.Outcome == check.OK {
+		k.written.Add(1)
+	}
 }
 
 func (k *caller) choose() check.Op {
@@ -210,6 +223,8 @@ func (k *caller) chooseForSession() check.Op {
 		return check.Op{Kind: check.Read, Path: path}
 	case n < 26:
 		return check.Op{Kind: check.Local, Path: path}
+	case n < 60:
+		return check.Op{Kind: check.Write, Path: path, Value: k.value(), MaxDelay: sessionDelay}
 	}
 	return check.Op{Kind: check.Write, Path: path, Value: k.value()}
 }

@@ -46,6 +46,7 @@ type recording struct {
 	check.Recording
 	who    string
 	mirror bool
+	whole  bool   // the watch lasts until the end of the run, not for a turn
 	epoch  uint64 // epoch that the client knew at the start; 0 without the client library
 	err    error  // why it ended, if that was not expected
 }
@@ -272,25 +273,33 @@ func (w *watchers) recordLibrary(r *rand.Rand, name string) bool {
 	if r.IntN(3) == 0 {
 		opts = append(opts, client.Local())
 	}
-	return w.record(r, rec, opts, false)
+	return w.record(r, w.anyLib(r), rec, opts)
 }
 
 // recordMirror records one watch of the client library that begins with a snapshot.
 // It lasts for a turn, or until the end of the run if whole is true.
 func (w *watchers) recordMirror(r *rand.Rand, name string, whole bool) bool {
-	rec := recording{who: name, mirror: true}
+	rec := recording{who: name, mirror: true, whole: whole}
 	rec.Glob, rec.Snapshot = watchGlobs[r.IntN(len(watchGlobs))], true
-	return w.record(r, rec, []client.WatchOption{client.Snapshot()}, whole)
+	return w.record(r, w.anyLib(r), rec, []client.WatchOption{client.Snapshot()})
 }
 
-// record records a watch of the client library. It lasts for a turn, or until the
-// end of the run if whole is true.
-func (w *watchers) record(r *rand.Rand, rec recording, opts []client.WatchOption, whole bool) bool {
-	cl := w.libs[r.IntN(len(w.libs))]
+// startMirror records a watch of all files through cl, until the end of the run.
+func (w *watchers) startMirror(cl *client.Client, name string, seed uint64) {
+	rec := recording{who: name, mirror: true, whole: true}
+	rec.Glob, rec.Snapshot = everything, true
+	w.running.Go(func() { w.record(rand.New(rand.NewPCG(seed, seed)), cl, rec, []client.WatchOption{client.Snapshot()}) })
+}
+
+// anyLib returns the client of a random node.
+func (w *watchers) anyLib(r *rand.Rand) *client.Client { return w.libs[r.IntN(len(w.libs))] }
+
+// record records a watch through cl.
+func (w *watchers) record(r *rand.Rand, cl *client.Client, rec recording, opts []client.WatchOption) bool {
 	rec.epoch = cl.Epoch()
 	ctx, cancel, until := w.newTurn(r)
 	defer cancel()
-	if whole {
+	if rec.whole {
 		ctx, until = w.ctx, time.Now().Add(time.Hour)
 	}
 	mark, done := int64(0), false

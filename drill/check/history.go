@@ -75,6 +75,8 @@ type Op struct {
 	Files []Event // List only
 	Parts []Part  // Txn only
 	Index int     // Txn only: the part whose condition failed
+	// MaxDelay is the time for which a Write may wait for others, as a heartbeat does.
+	MaxDelay time.Duration
 	// Call and Return are times since the start of the history, from a monotonic
 	// clock.
 	Call, Return time.Duration

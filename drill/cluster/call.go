@@ -43,6 +43,9 @@ func execute(ctx context.Context, cl *client.Client, op *check.Op) (rev int64, e
 		}
 		return 0, nil
 	case check.Write:
+		if op.MaxDelay > 0 {
+			return cl.Txn(ctx, client.Txn{Do: []client.Op{client.SetOp(op.Path, []byte(op.Value))}, Message: op.ID, MaxDelay: op.MaxDelay})
+		}
 		return cl.Set(ctx, op.Path, []byte(op.Value), msg)
 	case check.CAS:
 		return cl.Set(ctx, op.Path, []byte(op.Value), msg, condition(op.If))

@@ -40,6 +40,7 @@ var shortDrills = []struct {
 	{"wiped", 3},
 	{"swapped", 3},
 	{"swap-kill", 3},
+	{"standby-clients", 3},
 	{"join-wrong", 3},
 	{"move-all", 3},
 	{"comes-back", 5},
