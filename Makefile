@@ -38,7 +38,8 @@
 #   make dist     build archives and packages for all SYSTEMS into OUT (dist/out), with
 #                 checksums; make dist-check: install them in a fresh Debian, as root
 #   make image    build a container image with buildah, podman or docker
-#   make lint     run gofmt, vet and staticcheck; Prettier, ESLint and TypeScript
+#   make lint     run gofmt, vet and staticcheck; Prettier, ESLint and TypeScript;
+#                 Black, Flake8 and mypy
 #   make vuln     run govulncheck
 #   make proto    generate the protocol code; make proto-check: check that it is current
 
@@ -203,7 +204,7 @@ bench-go:
 # these calls, or the caller can't react.
 unchecked = ^(Close|Set(Read|Write)?Deadline|Pause|Sweep|Release)$$
 
-lint: js-lint fmt-check
+lint: python-lint js-lint fmt-check
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 	$(GO) tool errcheck -ignoretests -exclude .ci/errcheck -ignore '$(unchecked)' ./...
@@ -217,6 +218,15 @@ js-lint: js-tools
 js-tools: node_modules/.package-lock.json
 node_modules/.package-lock.json: package-lock.json
 	npm ci --ignore-scripts --no-audit --no-fund
+
+# The Python tools are Debian's packages, which only the system's interpreter finds.
+export PYTHON ?= /usr/bin/python3
+python-sources = . ../../examples/python ../../test/clients/python
+.PHONY: python-lint
+python-lint:
+	cd clients/python && $(PYTHON) -m black --quiet --check --diff $(python-sources)
+	cd clients/python && $(PYTHON) -m flake8 $(python-sources)
+	cd clients/python && $(PYTHON) -m mypy $(python-sources)
 
 fmt-check:
 	@files=$$(git ls-files '*.go'); test -n "$$files" || { echo "git lists no Go files" >&2; exit 1; }; \

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/doozer-store/doozer/clients"
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/consensus/transport"
@@ -315,7 +316,7 @@ func (n *Node) openServer() (err error) {
 	n.web, err = web.New(web.Config{
 		Surplus: n.webLis.(*port).refusedSurplus,
 		Name:    n.id.Name, Metrics: n.metrics.Registry(), Ready: n.server.Ready, Live: n.machine.Live, Log: n.cfg.Logger,
-		TLS: secure, Admit: admit, API: n.webAPI(), Page: page.Handler(),
+		TLS: secure, Admit: admit, API: n.webAPI(), Page: clients.Handler(page.Handler()),
 	})
 	return err
 }

@@ -5,6 +5,7 @@
 // Server has these paths:
 //
 //	/              the page from Config, or an index of the other paths
+//	/doozer.*      the clients for other languages, also from Config.Page
 //	/v1/           the HTTP API from Config (package httpapi)
 //	/metrics       metrics
 //	/livez         200 if the process can acquire its own locks, otherwise 503

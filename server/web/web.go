@@ -70,7 +70,7 @@ type Config struct {
 	// API serves the paths below /v1/ and does its own authorization. Nil disables
 	// them.
 	API http.Handler
-	// Page serves / and the paths below /page/. It must not reveal anything about
+	// Page serves /, /page/* and /doozer.*. It must not reveal anything about
 	// the node. If it is nil, / lists the other paths.
 	Page http.Handler
 	// TLS enables HTTPS, with HTTP/2. Nil means plain HTTP/1.1.
@@ -207,7 +207,7 @@ func (s *Server) Handler() http.Handler {
 			_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(shortTimeout)) // fails only if deadlines are not supported
 		}
 		switch {
-		case s.cfg.Page != nil && (path == "/" || strings.HasPrefix(path, "/page/")):
+		case s.cfg.Page != nil && (path == "/" || strings.HasPrefix(path, "/page/") || strings.HasPrefix(path, "/doozer.")):
 			s.servePage(w, r)
 			return
 		case s.cfg.Admit == nil || path == "/livez" || path == "/readyz":

@@ -50,6 +50,8 @@
 //	release   of                                unlocks, resigns or leaves; LockLost if it was lost
 //	cancel    of                                cancels a pending lock, which fails with Cancelled
 //	block     for_ms                            computes without yielding to the event loop
+//	fork                                        a forked child responds from now on
+//	end-child                                   the child exits, and the parent responds again
 //	close                                       closes the client
 //
 // A failed request has the fields error and message. error is the class: NotFound,

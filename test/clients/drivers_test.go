@@ -19,12 +19,16 @@ type driver struct {
 	//	http    the client uses the HTTP API
 	//	cancel  the driver has the verb cancel
 	//	loop    heartbeats share an event loop with the program; the driver has the verb block
+	//	fork    the driver has the verbs fork and end-child
 	features []string
 }
 
 var drivers = []driver{
 	{"go", []string{"godriver"}, []string{"cancel"}},
 	{"js", []string{"node", "driver.js"}, []string{"http", "cancel", "loop"}},
+	{"python", []string{interpreter, "python/blocking.py"}, []string{"http", "fork"}},
+	{"asyncio", []string{interpreter, "python/asynchronous.py"}, []string{"http", "cancel"}},
+	{"gevent", []string{interpreter, "python/green.py"}, []string{"http", "cancel", "loop", "fork"}},
 }
 
 // commandDriver acquires locks with "doozer lock". It runs only in scenarios that name it.

@@ -1,0 +1,53 @@
+"""Settings, locks, elections and service discovery with doozer.
+
+    import doozer
+
+    store = doozer.Client()                 # $DOOZER_URI, or the local node
+    store.set("/app/limit", 10)
+    settings = store.follow("/app/**")      # a mapping that stays up to date
+
+    with store.lock("nightly") as lock:     # one holder among all machines
+        lock.set("/reports/limit", int(settings["/app/limit"]))
+
+`doozer.aio` has the same client for asyncio, and `doozer.ring` consistent hashing.
+The manual is https://github.com/doozer-store/doozer/blob/main/docs/python.md.
+"""
+
+from . import aio, ring
+from ._client import Client
+from ._errors import (
+    Busy,
+    Closed,
+    Conflict,
+    Denied,
+    Error,
+    LockLost,
+    NotFound,
+    Unavailable,
+    UnknownOutcome,
+)
+from ._file import File
+from ._follow import Follower
+from ._lock import Lock
+from ._registry import Registration
+from ._watch import Update
+
+__all__ = [
+    "Busy",
+    "Client",
+    "Closed",
+    "Conflict",
+    "Denied",
+    "Error",
+    "File",
+    "Follower",
+    "Lock",
+    "LockLost",
+    "NotFound",
+    "Registration",
+    "Unavailable",
+    "UnknownOutcome",
+    "Update",
+    "aio",
+    "ring",
+]

@@ -1,0 +1,61 @@
+"""Calls from asyncio into blocking code."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import suppress
+
+from ._runtime import T, now, spawn
+
+
+def in_thread(function: Callable[[], T]) -> Future[T]:
+    """Run a call that may wait forever. A pool would fill up, and delay the exit."""
+    future: Future[T] = Future()
+    future.set_running_or_notify_cancel()
+
+    def run() -> None:
+        try:
+            future.set_result(function())
+        except BaseException as error:
+            future.set_exception(error)
+
+    spawn("wait", run)
+    return future
+
+
+async def result_or_undo(future: Future[T], undo: Callable[[T], object]) -> T:
+    """Await a result. If the task is cancelled, pass the result to `undo` instead."""
+
+    def discard(future: Future[T]) -> None:
+        if not future.cancelled() and not future.exception():
+            undo(future.result())
+
+    try:
+        return await asyncio.wrap_future(future)
+    except asyncio.CancelledError:
+        future.add_done_callback(discard)
+        raise
+
+
+def call_in_loop(
+    loop: asyncio.AbstractEventLoop, callback: Callable[..., object], *args: object
+) -> None:
+    with suppress(RuntimeError):  # The loop is closed.
+        loop.call_soon_threadsafe(callback, *args)
+
+
+async def acquire_until(gate: asyncio.Lock, deadline: float) -> bool:
+    """Acquire a lock. Before Python 3.12, `wait_for` can leak it when cancelled."""
+    if deadline == math.inf:
+        return await gate.acquire()
+    task = asyncio.ensure_future(gate.acquire())
+    try:
+        await asyncio.wait([task], timeout=max(deadline - now(), 0))
+    except asyncio.CancelledError:
+        if not task.cancel() and not task.cancelled():
+            gate.release()
+        raise
+    return not task.cancel()

@@ -1,0 +1,60 @@
+"""Files, and how values are encoded."""
+
+from __future__ import annotations
+
+import base64
+import json
+from dataclasses import dataclass
+from typing import Any
+
+
+@dataclass(frozen=True)
+class File:
+    """A file as it was at one rev.
+
+    `int(file)`, `float(file)`, `str(file)` and `bytes(file)` convert its value.
+    A file is always true, even if it is empty.
+    """
+
+    path: str
+    value: bytes
+    rev: int
+
+    @property
+    def text(self) -> str:
+        """The value, decoded as UTF-8."""
+        return self.value.decode()
+
+    def json(self) -> Any:
+        """Return the value, parsed as JSON."""
+        return json.loads(self.value)
+
+    def __bytes__(self) -> bytes:
+        return self.value
+
+    def __str__(self) -> str:
+        return self.value.decode(errors="backslashreplace")
+
+    def __int__(self) -> int:
+        return int(self.text)
+
+    def __float__(self) -> float:
+        return float(self.text)
+
+
+def decode_file(item: dict[str, Any]) -> File:
+    """Convert an element of a list or watch response."""
+    if "value_base64" in item:
+        return File(item["path"], base64.b64decode(item["value_base64"]), item["rev"])
+    return File(item["path"], item["value"].encode(), item["rev"])
+
+
+def encode_value(value: object) -> bytes:
+    """Encode bytes and text unchanged, and anything else as JSON."""
+    if value is None:
+        raise TypeError("a value can't be None: use delete() to remove a file")
+    if isinstance(value, (bytes, bytearray, memoryview, File)):
+        return bytes(value)
+    if isinstance(value, str):
+        return value.encode()
+    return json.dumps(value, ensure_ascii=False, allow_nan=False).encode()

@@ -1,0 +1,144 @@
+"""A mapping that stays up to date."""
+
+from __future__ import annotations
+
+import functools
+import os
+import threading
+from collections.abc import Callable, ItemsView, Iterator, KeysView, Mapping, ValuesView
+from contextlib import suppress
+
+from ._connection import Cancelled, Scope
+from ._errors import Closed, Error
+from ._file import File
+from ._runtime import PerProcess, logger, now, process_mutex, spawn
+from ._transport import ATTEMPT_TIMEOUT, Transport
+from ._watch import Update, Watcher
+
+OnChange = Callable[[Mapping[str, File], frozenset[str]], object]
+
+# Seconds before a watch that a node has rejected is opened again.
+REOPEN_DELAY = 5.0
+
+
+class Follower(Mapping[str, File]):
+    """A read-only mapping from paths to files, which a thread keeps up to date.
+
+    Reading it sends no request. During an outage it keeps the last known files.
+    """
+
+    def __init__(
+        self,
+        transport: PerProcess[Transport],
+        glob: str,
+        on_change: OnChange | None,
+        required: bool = True,
+    ) -> None:
+        self._transport = transport
+        self._on_change = on_change
+        self._closed = False
+        self._pid = os.getpid()
+        self._scope = Scope()
+        self._watcher = self._new_watcher(glob, None)
+        self._thread: threading.Thread | None = None
+        self._restart = process_mutex()
+        updates = self._watcher.updates(self._scope)
+        try:
+            self._notify(next(updates))
+        except Error as error:
+            if required:
+                raise
+            logger.error("can't follow %s: %s", glob, error)
+        self._start(updates)
+
+    def snapshot(self) -> Mapping[str, File]:
+        """Return the current files, all from one rev. The result never changes."""
+        if self._pid != os.getpid() and not self._closed:
+            self._resume_after_fork()
+        return self._watcher.files or {}
+
+    @property
+    def age(self) -> float:
+        """Seconds since a node last confirmed the files; about 1 at most if healthy."""
+        self.snapshot()
+        return now() - self._watcher.last_contact
+
+    def close(self) -> None:
+        """Stop following. The mapping keeps its last content."""
+        self._closed = True
+        if self._pid == os.getpid():
+            self._scope.cancel()
+
+    def __getitem__(self, path: str) -> File:
+        return self.snapshot()[path]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self.snapshot())
+
+    def __len__(self) -> int:
+        return len(self.snapshot())
+
+    # The inherited views would fail if a file is deleted during an iteration.
+
+    def keys(self) -> KeysView[str]:
+        return self.snapshot().keys()
+
+    def values(self) -> ValuesView[File]:
+        return self.snapshot().values()
+
+    def items(self) -> ItemsView[str, File]:
+        return self.snapshot().items()
+
+    def __enter__(self) -> Follower:
+        return self
+
+    def __exit__(self, *exc_info: object) -> None:
+        self.close()
+
+    def __repr__(self) -> str:
+        return f"<Follower of {self._watcher.glob!r}>"
+
+    def _new_watcher(self, glob: str, files: Mapping[str, File] | None) -> Watcher:
+        # A greenlet survives a fork. The parent's transport ends its copy with Closed.
+        transport = self._transport.get()
+        return Watcher(lambda: transport, glob, files)
+
+    def _start(self, updates: Iterator[Update]) -> None:
+        run = functools.partial(self._run, self._watcher, self._scope, updates)
+        spawn(f"follow {self._watcher.glob}", run)
+
+    def _run(self, watcher: Watcher, scope: Scope, updates: Iterator[Update]) -> None:
+        self._thread = threading.current_thread()
+        with suppress(Cancelled, Closed):
+            while True:
+                try:
+                    for update in updates:
+                        self._notify(update)
+                except Closed:
+                    raise
+                except Error as error:
+                    logger.error("can't follow %s: %s", watcher.glob, error)
+                scope.sleep(REOPEN_DELAY)
+                updates = watcher.updates(scope)
+
+    def _notify(self, update: Update) -> None:
+        try:
+            if self._on_change:
+                self._on_change(*update)
+        except Exception:
+            logger.exception("on_change of %s failed", self._watcher.glob)
+
+    def _resume_after_fork(self) -> None:
+        """Start a thread in this process, and wait briefly for current files."""
+        if threading.current_thread() is self._thread:
+            return  # on_change reads the mapping.
+        with self._restart.get():
+            if self._pid == os.getpid():
+                return
+            old = self._watcher
+            self._watcher = self._new_watcher(old.glob, old.files)
+            self._watcher.last_contact = old.last_contact
+            self._scope = Scope()
+            self._start(self._watcher.updates(self._scope))
+            self._watcher.synced.wait(ATTEMPT_TIMEOUT)
+            self._pid = os.getpid()

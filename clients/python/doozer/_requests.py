@@ -1,0 +1,52 @@
+"""Requests that change files."""
+
+from __future__ import annotations
+
+import base64
+import json
+from collections.abc import Iterable
+
+from ._errors import Error
+from ._file import encode_value
+from ._transport import Request
+
+
+def file_url(path: str) -> str:
+    if not path.startswith("/"):
+        raise Error(f"bad path {path!r}: it must begin with /", "BAD_PATH", path)
+    return f"/v1/files{path}"
+
+
+def file_request(
+    method: str, path: str, body: bytes | None, if_rev: int | None, message: str
+) -> Request:
+    headers = {}
+    if if_rev == 0:
+        headers["If-None-Match"] = "*"
+    elif if_rev is not None:
+        headers["If-Match"] = f'"{if_rev:d}"'
+    params = {"message": message} if message else {}
+    return Request(method, file_url(path), params, body, headers)
+
+
+def txn_request(
+    changes: Iterable[tuple[str, object]],
+    unchanged: Iterable[tuple[str, int]],
+    message: str,
+) -> Request:
+    conditions = [
+        {"path": path, "missing": True} if rev == 0 else {"path": path, "rev": rev}
+        for path, rev in unchanged
+    ]
+    operations = []
+    for change in changes:
+        if not isinstance(change, (tuple, list)) or len(change) != 2:
+            raise TypeError("each change must be a (path, value) pair")
+        path, value = change
+        if value is None:
+            operations.append({"del": path})
+        else:
+            encoded = base64.b64encode(encode_value(value)).decode()
+            operations.append({"set": path, "value_base64": encoded})
+    body = {"if": conditions, "do": operations, "message": message}
+    return Request("POST", "/v1/txn", body=json.dumps(body).encode())

@@ -1,0 +1,187 @@
+"""Addresses and credentials of a cluster."""
+
+from __future__ import annotations
+
+import http.client
+import ipaddress
+import os
+import socket
+import ssl
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Union
+from urllib.parse import parse_qs, urlsplit
+
+StrPath = Union[str, "os.PathLike[str]"]
+
+WEB_PORT = 8000
+GRPC_PORT = 8046
+DEFAULT_KEY = "~/.config/doozer/key"
+# Every node certificate from `doozerd init` is valid for this name.
+ANY_NODE = "doozer"
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """The web port of a node. Without a scheme, the credentials decide on TLS."""
+
+    scheme: str
+    host: str
+    port: int
+    prefix: str = ""
+
+    @classmethod
+    def parse(cls, address: str) -> Endpoint:
+        try:
+            url = urlsplit(address if "://" in address else f"//{address}")
+            port = url.port
+        except ValueError as error:
+            raise ValueError(f"bad address {address!r}: {error}") from None
+        if url.username is not None:
+            raise ValueError("an address can't contain a password: use token=")
+        if (
+            url.scheme not in ("", "http", "https")
+            or not url.hostname
+            or url.hostname.isdigit()
+            or len(address.split()) > 1
+        ):
+            raise ValueError(f"bad address {address!r}: use http://HOST:{WEB_PORT}")
+        if url.scheme:
+            port = port or (443 if url.scheme == "https" else 80)
+        elif port is None or port == GRPC_PORT:
+            # DOOZER_URI is shared with the command line, which uses gRPC.
+            port = WEB_PORT
+        return cls(url.scheme, url.hostname, port, url.path.rstrip("/"))
+
+    @property
+    def is_loopback(self) -> bool:
+        try:
+            return ipaddress.ip_address(self.host).is_loopback
+        except ValueError:
+            return self.host == "localhost"
+
+    def __str__(self) -> str:
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{host}:{self.port}"
+
+
+class Target:
+    """Where a cluster is, and how to authenticate to it."""
+
+    def __init__(
+        self,
+        uri: StrPath | Iterable[str] | None = None,
+        key: StrPath | None = None,
+        token: str | None = None,
+        ca: StrPath | None = None,
+    ) -> None:
+        if uri is None and key is None:
+            uri = os.environ.get("DOOZER_URI") or _default_uri()
+        addresses, uri_key = _split_uri(uri) if uri is not None else ([], None)
+        key = key or uri_key
+        self.key = Path(key).expanduser().absolute() if key else None
+        self.ca = Path(ca).expanduser().absolute() if ca else None
+        self.token = (token or os.environ.get("DOOZER_TOKEN") or "").strip()
+        if not (self.token.isascii() and self.token.isprintable()):
+            raise ValueError("bad token: use the output of 'doozer access add --token'")
+        if self.key or self.ca:
+            self._ssl_context()  # Report a bad file now, not at the first request.
+        if not addresses and self.key and self.key.is_file():
+            addresses = _addresses_in(self.key)
+        if not addresses:
+            raise ValueError(f"no address of a node: pass http://HOST:{WEB_PORT}")
+        self.endpoints = list(dict.fromkeys(map(Endpoint.parse, addresses)))
+
+    @property
+    def has_credentials(self) -> bool:
+        return bool(self.key or self.ca or self.token)
+
+    def connect(self, node: Endpoint, timeout: float) -> http.client.HTTPConnection:
+        connection = http.client.HTTPConnection(node.host, node.port)
+        connection.auto_open = False
+        if node.scheme == "http" or not (node.scheme or self.has_credentials):
+            connection.sock = _dial(node, timeout)
+            return connection
+        try:
+            connection.sock = self._dial_tls(node, timeout)
+        except ssl.SSLError as error:
+            # A web port on loopback has no TLS, even in a cluster with keys.
+            unverified = isinstance(error, ssl.SSLCertVerificationError)
+            if unverified or node.scheme or not node.is_loopback:
+                raise
+            connection.sock = _dial(node, timeout)
+        return connection
+
+    def _dial_tls(self, node: Endpoint, timeout: float) -> socket.socket:
+        # Reading the files for each connection picks up rotated keys.
+        context = self._ssl_context()
+
+        def handshake(name: str) -> socket.socket:
+            with _dial(node, timeout) as sock:
+                return context.wrap_socket(sock, server_hostname=name)
+
+        try:
+            return handshake(node.host)
+        except ssl.SSLCertVerificationError:
+            if not any(path and path.is_file() for path in (self.key, self.ca)):
+                raise
+            return handshake(ANY_NODE)
+
+    def _ssl_context(self) -> ssl.SSLContext:
+        ca, cert, secret = self.key, self.key, self.key
+        if self.key and self.key.is_dir():
+            ca, cert, secret = (self.key / n for n in ("ca.crt", "tls.crt", "tls.key"))
+        ca = self.ca or ca
+        for path in filter(None, (ca, cert, secret)):
+            path.open().close()  # The errors of ssl don't name the file.
+        try:
+            context = ssl.create_default_context(cafile=ca)
+            if cert:
+                context.load_cert_chain(cert, secret)
+        except ssl.SSLError as error:
+            raise ValueError(
+                f"{self.key or ca} is not a key file or certificate, or is damaged"
+            ) from error
+        return context
+
+
+def _dial(node: Endpoint, timeout: float) -> socket.socket:
+    sock = socket.create_connection((node.host, node.port), timeout)
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    return sock
+
+
+def _default_uri() -> str:
+    key = os.path.expanduser(DEFAULT_KEY)
+    return key if os.path.exists(key) else "127.0.0.1"
+
+
+def _split_uri(uri: StrPath | Iterable[str]) -> tuple[list[str], str | None]:
+    """Return the addresses and the key file that `uri` names."""
+    if isinstance(uri, os.PathLike):
+        return [], os.fspath(uri)
+    if not isinstance(uri, str):
+        return list(uri), None
+    if "-----BEGIN" in uri:
+        raise ValueError("this is the content of a key file: pass the file's name")
+    if uri.startswith("doozer:?"):
+        query = parse_qs(uri.partition("?")[2])
+        for name in query.keys() - {"ca", "key"}:
+            raise ValueError(f"{name}= is not supported over HTTP: list the nodes")
+        return query.get("ca", []), query["key"][0] if "key" in query else None
+    is_path = "/" in uri or uri.endswith((".key", ".node")) or os.path.isfile(uri)
+    if is_path and "://" not in uri:
+        return [], uri
+    return [address.strip() for address in uri.split(",") if address.strip()], None
+
+
+def _addresses_in(key: Path) -> list[str]:
+    """Return the web addresses of the nodes in a key file."""
+    header = key.read_text(encoding="utf-8-sig").partition("-----BEGIN")[0]
+    lines = (line.split() for line in header.splitlines())
+    settings = {words[0]: words[1].split(",") for words in lines if len(words) == 2}
+    # In a node's file, web is the address on which that node listens.
+    if "web" in settings and "name" not in settings:
+        return settings["web"]
+    return [address.rpartition(":")[0] for address in settings.get("nodes", [])]

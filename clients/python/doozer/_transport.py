@@ -1,0 +1,335 @@
+"""Requests: the choice of a node, retries, and writes that are applied once."""
+
+from __future__ import annotations
+
+import http.client
+import itertools
+import json
+import os
+import ssl
+import threading
+import weakref
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Any
+from urllib.parse import quote, urlencode
+
+from ._connection import NETWORK_ERRORS, Connection, Scope
+from ._errors import (
+    Closed,
+    Conflict,
+    Denied,
+    Error,
+    NotFound,
+    Unavailable,
+    UnknownOutcome,
+)
+from ._runtime import backoff, logger, now
+from ._target import WEB_PORT, Endpoint, Target
+
+# Seconds that a node has to respond before the client tries the next one.
+ATTEMPT_TIMEOUT = 2.0
+# Seconds between requests for the list of nodes.
+DISCOVERY_INTERVAL = 300.0
+DISCOVERY_RETRY_DELAY = 10.0
+MAX_IDLE_CONNECTIONS = 16
+
+RETRY_STATUSES = (429, 503, 504)
+ERROR_CLASSES = {
+    "NOENT": NotFound,
+    "REV_MISMATCH": Conflict,
+    "DENIED": Denied,
+    "READ_ONLY": Denied,
+}
+
+
+@dataclass(frozen=True)
+class Request:
+    method: str
+    path: str
+    params: Mapping[str, object] = field(default_factory=dict)
+    body: bytes | None = None
+    headers: Mapping[str, str] = field(default_factory=dict)
+    timeout: float = ATTEMPT_TIMEOUT  # for each attempt
+    stream: bool = False
+
+    @property
+    def url(self) -> str:
+        query = urlencode(self.params)
+        return quote(self.path) + (f"?{query}" if query else "")
+
+
+@dataclass(frozen=True)
+class Response:
+    """A response. For a stream, `body` is empty and the caller owns `connection`."""
+
+    connection: Connection
+    raw: http.client.HTTPResponse
+    body: bytes
+
+    @property
+    def etag(self) -> int:
+        # A proxy that compresses the body marks the tag as weak.
+        return int(self.raw.headers["ETag"].strip('W/"'))
+
+    def json(self) -> Any:
+        return json.loads(self.body)
+
+
+class AttemptFailed(Exception):
+    """An attempt failed in a way that another attempt might not.
+
+    `sent` means that the node may have executed the request. `permanent` means
+    that only another node can do better.
+    """
+
+    def __init__(
+        self,
+        reason: object,
+        *,
+        sent: bool = False,
+        delay: float = 0,
+        permanent: bool = False,
+    ) -> None:
+        super().__init__(str(reason) or type(reason).__name__)
+        self.sent = sent
+        self.delay = delay
+        self.permanent = permanent
+
+
+@dataclass
+class Writer:
+    """A source of write IDs. One write at a time uses it, as the API requires."""
+
+    client: int
+    lifetime: float
+    last_used: float
+    numbers: Iterator[int] = field(default_factory=lambda: itertools.count(1))
+
+
+def problem_error(problem: dict[str, Any]) -> Exception:
+    """Convert an error response of a node."""
+    if problem["status"] in RETRY_STATUSES:
+        delay = problem.get("retry_ms", 0) / 1000
+        sent = problem["status"] == 504
+        return AttemptFailed(problem["detail"], sent=sent, delay=delay)
+    code, path, rev = problem["code"], problem.get("path", ""), problem.get("rev", 0)
+    return ERROR_CLASSES.get(code, Error)(problem["detail"], code, path, rev)
+
+
+class Transport:
+    """The connections of one client in one process. It is thread-safe."""
+
+    def __init__(self, target: Target, timeout: float, discover: bool) -> None:
+        self.timeout = timeout
+        self.reached = False  # whether a node has ever responded
+        self._target = target
+        self._pid = os.getpid()
+        self._closed = False
+        self._mutex = threading.Lock()  # guards the attributes below
+        self._nodes = list(target.endpoints)  # the first is in use
+        self._next_discovery = 0.0 if discover else float("inf")
+        self._idle: list[Connection] = []
+        self._open: weakref.WeakSet[Connection] = weakref.WeakSet()
+        self._writers: list[Writer] = []
+
+    @property
+    def inherited(self) -> bool:
+        """Whether the transport belongs to the parent of this process."""
+        return self._pid != os.getpid()
+
+    def send(
+        self,
+        request: Request,
+        deadline: float | None = None,
+        scope: Scope | None = None,
+    ) -> Response:
+        """Send a request that is safe to repeat, until a node responds to it."""
+        deadline = deadline or now() + self.timeout
+        scope = scope or Scope()
+        is_write = "Doozer-Write-Id" in request.headers
+        uncertain = False
+        failures: dict[Endpoint, AttemptFailed] = {}
+        for attempt in itertools.count():
+            node = self._nodes[0]
+            timeout = min(request.timeout, max(deadline - now(), 0.01))
+            try:
+                response = self._attempt(node, request, timeout, scope)
+            except AttemptFailed as failure:
+                scope.check()
+                logger.debug("%s %s: %s", request.method, node, failure)
+                self.avoid(node)
+                failures[node] = failure
+                uncertain |= is_write and failure.sent
+                delay = failure.delay or backoff(attempt // len(self._nodes))
+            except Error as error:
+                # Only errors of the store itself repeat the first attempt's result.
+                before_store = ("", "CLIENT_EXPIRED", "DENIED", "INTERNAL")
+                if uncertain and error.code in before_store:
+                    raise _unknown_outcome(error) from error
+                raise
+            else:
+                self.reached = True
+                self._discover(node)
+                return response
+            hopeless = all(n in failures and failures[n].permanent for n in self._nodes)
+            if hopeless or now() + delay >= deadline:
+                break
+            scope.sleep(delay)
+        reasons = "; ".join(f"{node}: {why}" for node, why in failures.items())
+        if uncertain:
+            raise _unknown_outcome(reasons)
+        if hopeless:
+            raise Error(reasons)
+        if not self.reached:
+            reasons += f" (from other machines, nodes need --web :{WEB_PORT})"
+        raise Unavailable(f"no node is available: {reasons}")
+
+    def write(self, request: Request) -> int:
+        """Apply a write at most once, and return its rev."""
+        deadline = now() + self.timeout
+        while True:
+            writer = self._idle_writer() or self._new_writer(deadline)
+            write_id = f"{writer.client}-{next(writer.numbers)}"
+            headers = {**request.headers, "Doozer-Write-Id": write_id}
+            try:
+                response = self.send(replace(request, headers=headers), deadline)
+            except (Conflict, NotFound):
+                self._keep_writer(writer)
+                raise
+            except Error as error:
+                if error.code != "CLIENT_EXPIRED":
+                    raise
+            else:
+                writer.last_used = now()
+                self._keep_writer(writer)
+                return int(response.json()["rev"])
+
+    def avoid(self, node: Endpoint) -> None:
+        """Continue with the next node if `node` is in use."""
+        if self.inherited:
+            return
+        with self._mutex:
+            if self._nodes[0] == node:
+                self._nodes = [*self._nodes[1:], node]
+
+    def close(self) -> None:
+        with self._mutex:
+            self._closed = True
+            idle, self._idle = self._idle, []
+            connections = list(self._open)
+        for connection in connections:
+            connection.interrupt()
+        for connection in idle:
+            connection.close()
+
+    def _attempt(
+        self, node: Endpoint, request: Request, timeout: float, scope: Scope
+    ) -> Response:
+        connection = self._connect(node, min(timeout, ATTEMPT_TIMEOUT))
+        headers = dict(request.headers)
+        if self._target.token:
+            headers["Authorization"] = f"Bearer {self._target.token}"
+        try:
+            with scope.using(connection):
+                connection.set_timeout(timeout)
+                raw = connection.request(
+                    request.method, request.url, request.body, headers
+                )
+                if request.stream and raw.status == 200:
+                    return Response(connection, raw, b"")
+                response = Response(connection, raw, raw.read())
+        except BaseException as error:
+            connection.close()
+            if isinstance(error, NETWORK_ERRORS):
+                raise AttemptFailed(error, sent=True) from error
+            raise
+        self._keep_connection(connection)
+        if raw.status < 300:
+            return response
+        if raw.getheader("Doozer-Code"):
+            raise problem_error(response.json())
+        # The response is from a proxy, or from another kind of server.
+        reason = f"HTTP {raw.status} {response.body[:100].decode(errors='replace')!r}"
+        if raw.status >= 500 or raw.status in (408, 429):
+            raise AttemptFailed(reason, sent=True)
+        raise AttemptFailed(reason, permanent=True)
+
+    def _connect(self, node: Endpoint, timeout: float) -> Connection:
+        if self._closed or self.inherited:
+            raise Closed("the client is closed")
+        while connection := self._idle_connection():
+            if connection.node == node and connection.is_reusable():
+                return connection
+            connection.close()
+        try:
+            connection = Connection(self._target, node, timeout)
+        except ssl.SSLCertVerificationError as error:
+            reason = f"{error.verify_message}: pass this cluster's key file or ca="
+            raise AttemptFailed(reason, permanent=True) from error
+        except ssl.SSLError as error:
+            if error.reason == "WRONG_VERSION_NUMBER":
+                reason = f"the port has no TLS: use http://{node}"
+                raise AttemptFailed(reason, permanent=True) from error
+            raise AttemptFailed(error) from error
+        except (OSError, ValueError) as error:  # The key file may be half written.
+            raise AttemptFailed(error) from error
+        with self._mutex:
+            if not self._closed and not self.inherited:
+                self._open.add(connection)
+                return connection
+        connection.close()
+        raise Closed("the client is closed")
+
+    def _idle_connection(self) -> Connection | None:
+        with self._mutex:
+            return self._idle.pop() if self._idle else None
+
+    def _keep_connection(self, connection: Connection) -> None:
+        with self._mutex:
+            if not self._closed and len(self._idle) < MAX_IDLE_CONNECTIONS:
+                self._idle.append(connection)
+                return
+        connection.close()
+
+    def _idle_writer(self) -> Writer | None:
+        with self._mutex:
+            while self._writers:
+                writer = self._writers.pop()
+                if now() - writer.last_used < writer.lifetime / 2:
+                    return writer
+        return None
+
+    def _new_writer(self, deadline: float) -> Writer:
+        client = self.send(Request("POST", "/v1/clients"), deadline).json()
+        return Writer(client["client"], client["ttl_ms"] / 1000, now())
+
+    def _keep_writer(self, writer: Writer) -> None:
+        with self._mutex:
+            self._writers.append(writer)
+
+    def _discover(self, node: Endpoint) -> None:
+        """Learn the addresses of the other nodes from `node`, if that is due."""
+        with self._mutex:
+            if now() < self._next_discovery:
+                return
+            self._next_discovery = now() + DISCOVERY_INTERVAL
+        request = Request("GET", "/v1/status")
+        try:
+            status = self._attempt(node, request, request.timeout, Scope()).json()
+        except (AttemptFailed, Error):
+            self._next_discovery = now() + DISCOVERY_RETRY_DELAY
+            return
+        # Credentials are never sent in plain text to a discovered address.
+        scheme = "" if self._target.has_credentials else node.scheme
+        addresses = [m["web"] for m in status["members"] if m.get("web")]
+        found = [replace(Endpoint.parse(a), scheme=scheme) for a in addresses]
+        nodes: dict[str, Endpoint] = {}
+        with self._mutex:
+            for known in (self._nodes[0], *self._target.endpoints, *found):
+                nodes.setdefault(f"{known}{known.prefix}", known)
+            self._nodes = list(nodes.values())
+
+
+def _unknown_outcome(reason: object) -> UnknownOutcome:
+    return UnknownOutcome(f"the write may or may not have been applied: {reason}")

@@ -1,0 +1,1 @@
+"""Tests of the package and its examples. They need doozerd and doozer on $PATH."""

@@ -1,0 +1,102 @@
+from __future__ import annotations
+
+import queue
+import shutil
+import threading
+from collections.abc import Mapping
+from pathlib import Path
+
+import pytest
+
+import doozer
+
+from .support import PATIENCE, Doozerd, eventually
+
+
+def texts(files: Mapping[str, doozer.File]) -> dict[str, str]:
+    return {path: file.text for path, file in files.items()}
+
+
+def test_watch(store: doozer.Client, name: str) -> None:
+    a, b = f"/{name}/a", f"/{name}/b"
+    watch = store.watch(f"/{name}/*")
+    assert next(watch) == doozer.Update({}, frozenset())
+    store.set(a, 1)
+    store.txn((a, None), (b, 2))
+    first, second = next(watch), next(watch)
+    assert texts(first.files) == {a: "1"} and first.changed == {a}
+    assert texts(second.files) == {b: "2"} and second.changed == {a, b}
+    watch.close()
+
+
+def test_bad_glob(store: doozer.Client) -> None:
+    with pytest.raises(doozer.Error) as caught:
+        store.follow("relative/*")
+    assert caught.value.code == "BAD_GLOB"
+
+
+def test_watch_reports_what_differs_in_a_new_store(
+    own_node: Doozerd, tmp_path: Path
+) -> None:
+    with doozer.Client(own_node.url, timeout=PATIENCE) as store:
+        store.txn(("/w/changed", "old"), ("/w/gone", ""))
+        watch = store.watch("/w/*")
+        next(watch)
+        own_node.kill()
+        shutil.rmtree(tmp_path / "data")
+        own_node.start()
+        with doozer.Client(own_node.url, timeout=PATIENCE) as writer:
+            writer.set("/w/changed", "new")
+        files, changed = next(watch)
+        assert texts(files) == {"/w/changed": "new"}
+        assert changed == {"/w/changed", "/w/gone"}
+
+
+def test_follow_outlasts_an_outage(own_node: Doozerd) -> None:
+    with doozer.Client(own_node.url, timeout=PATIENCE) as store:
+        store.set("/f", 1)
+        files = store.follow("/f")
+        own_node.kill()
+        eventually(lambda: files.age > 0.2)
+        assert int(files["/f"]) == 1
+        own_node.start()
+        store.set("/f", 2)
+        eventually(lambda: int(files["/f"]) == 2)
+
+
+def test_failing_callback_is_logged_and_called_again(
+    store: doozer.Client, name: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    calls: queue.Queue[dict[str, str]] = queue.Queue()
+
+    def on_change(files: Mapping[str, doozer.File], changed: frozenset[str]) -> None:
+        calls.put(texts(files))
+        raise KeyError("a bug")
+
+    with store.follow(f"/{name}", on_change):
+        assert calls.get_nowait() == {}
+        for value in "12":
+            store.set(f"/{name}", value)
+            assert calls.get(timeout=PATIENCE) == {f"/{name}": value}
+    assert "a bug" in caplog.text
+
+
+def test_iteration_is_safe_during_changes(store: doozer.Client, name: str) -> None:
+    store.txn((f"/{name}/a", 1), (f"/{name}/b", 2))
+    with store.follow(f"/{name}/*") as files:
+        values = iter(files.values())
+        store.txn((f"/{name}/a", None), (f"/{name}/b", None))
+        eventually(lambda: not files)
+        assert sorted(map(int, values)) == [1, 2]
+
+
+def test_close_ends_the_threads(store: doozer.Client, name: str) -> None:
+    def threads() -> int:
+        return sum(name in thread.name for thread in threading.enumerate())
+
+    first, _ = store.follow(f"/{name}"), store.follow(f"/{name}")
+    assert threads() == 2
+    first.close()
+    eventually(lambda: threads() == 1)
+    store.close()
+    eventually(lambda: threads() == 0)
