@@ -1,0 +1,48 @@
+package clients_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/doozer-store/doozer/test/need"
+)
+
+// TestPackages installs the packages of "make dist" without a registry, and the npm
+// package also from git. The tests of the Python client install it from git.
+func TestPackages(t *testing.T) {
+	needPython(t)
+	need.Program(t, "npm")
+	t.Parallel()
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("bash", "-euxc", `
+"$ROOT/dist/clients" out v1.2.4-0.20260102030405-0123456789ab+dirty
+
+"$PYTHON" -m pip --isolated install --no-index --no-compile --target site \
+	out/doozer-1.2.4.dev20260102030405+g0123456789ab.dirty-py3-none-any.whl
+PYTHONPATH=site "$PYTHON" -c 'import doozer.aio; print(doozer.Client("h1"))'
+
+mkdir -p repo/clients
+cp "$ROOT"/package*.json repo/
+cp -r "$ROOT/clients/js" repo/clients/
+git -C repo init -q
+git -C repo add .
+git -C repo -c user.name=test -c user.email=test@example.com commit -qm test
+for source in "$PWD"/out/doozer-1.2.4-*.tgz "git+file://$PWD/repo"; do (
+	cd "$(mktemp -d "$PWD/app.XXXX")"
+	echo {} >package.json
+	npm install --offline --no-audit --no-fund "$source"
+	test -f node_modules/doozer/clients/js/doozer.d.ts
+	node --input-type=module -e 'import { Client } from "doozer"; console.log(Client.name)'
+) done
+`)
+	cmd.Dir = t.TempDir()
+	cmd.Env = append(os.Environ(), "ROOT="+root, "PYTHON="+interpreter, "npm_config_cache="+t.TempDir(), "npm_config_update_notifier=false")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
