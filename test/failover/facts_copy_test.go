@@ -12,6 +12,7 @@ import (
 // master exits during the copy. An incomplete copy never passes for the master's
 // data, even if the copy uses a separate connection.
 func TestFactCopy(t *testing.T) {
+	t.Parallel()
 	for name, settings := range map[string][]string{
 		"one connection": nil,
 		"Redis 8":        {"repl-rdb-channel"},

@@ -43,6 +43,7 @@ func trio(t *testing.T, conf ...string) (a, b, c *server) {
 // starts read-only, answers reads, and has no link. Other servers can't copy its
 // empty data, so its replicas keep theirs.
 func TestFactBootFence(t *testing.T) {
+	t.Parallel()
 	a, b, _ := trio(t)
 	set(t, a, "k", 100)
 	b.AwaitLink(a)
@@ -79,6 +80,7 @@ func TestFactBootFence(t *testing.T) {
 // TestFactUnfencedEmptyMaster: Without the fence, by contrast, an empty master
 // makes its replicas empty.
 func TestFactUnfencedEmptyMaster(t *testing.T) {
+	t.Parallel()
 	s := servers(t, []string{"a", "b"})
 	a, b := s[0], s[1]
 	b.ReplicaOf(a.Addr)
@@ -97,6 +99,7 @@ func TestFactUnfencedEmptyMaster(t *testing.T) {
 // servers continue with a partial resync if they have no more data than the new
 // master had at its promotion. That applies to replicas and to the old master.
 func TestFactFreeze(t *testing.T) {
+	t.Parallel()
 	a, b, c := trio(t)
 	set(t, a, "k", 100)
 	b.AwaitLink(a)
@@ -145,6 +148,7 @@ func TestFactFreeze(t *testing.T) {
 // TestFactAheadIsFull: A server with more data than the new master had at its
 // promotion gets a full resync, and loses that data.
 func TestFactAheadIsFull(t *testing.T) {
+	t.Parallel()
 	a, b, c := trio(t)
 	set(t, a, "k", 100)
 	b.AwaitLink(a)
@@ -172,6 +176,7 @@ func TestFactAheadIsFull(t *testing.T) {
 // It sends the commands only after it has become a master again, with its gate
 // closed.
 func TestFactLostTail(t *testing.T) {
+	t.Parallel()
 	a, b, _ := trio(t)
 	set(t, a, "k", 100)
 	b.AwaitLink(a)

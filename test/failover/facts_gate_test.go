@@ -65,6 +65,7 @@ func backlog(t *testing.T, r *server) {
 // stays 0, and any PSYNC makes it fork for a full resync. Changing its role with
 // REPLICAOF does not create a backlog.
 func TestFactNoBacklog(t *testing.T) {
+	t.Parallel()
 	a := servers(t, []string{"a"}, redistest.Fence)[0]
 	a.Master()
 	a.Freeze()
@@ -87,6 +88,7 @@ func TestFactNoBacklog(t *testing.T) {
 // TestFactBacklogWithoutFork: An agent can create a backlog on a master that never
 // had a replica, and attach to it, without a fork.
 func TestFactBacklogWithoutFork(t *testing.T) {
+	t.Parallel()
 	b := servers(t, []string{"b"}, redistest.Fence)[0]
 	b.Master()
 	set(t, b, "k", 10)
@@ -103,6 +105,7 @@ func TestFactBacklogWithoutFork(t *testing.T) {
 // TestFactFullAttach: PSYNC ? -1 forks. With rdb-filter-only "" the copy is empty,
 // but Redis still forks.
 func TestFactFullAttach(t *testing.T) {
+	t.Parallel()
 	a := servers(t, []string{"a"}, redistest.Fence)[0]
 	a.Master()
 	set(t, a, "k", 1000)
@@ -223,6 +226,7 @@ func TestFactRealReplicasHoldTheGate(t *testing.T) {
 // that acknowledge 0 don't count, except if WAIT runs on a connection that has not
 // written anything.
 func TestFactWait(t *testing.T) {
+	t.Parallel()
 	a, b, c := trio(t)
 	p := attach(t, a)
 	ack(t, p)
@@ -253,6 +257,7 @@ func TestFactWait(t *testing.T) {
 
 // TestFactGateRefuses shows which commands a closed gate rejects.
 func TestFactGateRefuses(t *testing.T) {
+	t.Parallel()
 	a, b, _ := trio(t)
 	a.Do("SET", "x", "1", "PX", "300")
 	c := a.Conn()

@@ -10,6 +10,7 @@ import (
 // master and has not executed REPLICAOF. With an RDB file it continues the history
 // in that file. With an append-only file it has all keys, but a new history.
 func TestFactRestart(t *testing.T) {
+	t.Parallel()
 	for name, conf := range map[string]string{"RDB": "appendonly no", "AOF": "appendonly yes"} {
 		t.Run(name, func(t *testing.T) {
 			a, b, _ := trio(t, conf, "appendfsync always")
@@ -48,6 +49,7 @@ func TestFactRestart(t *testing.T) {
 // old one, without any later writes. (Valkey 9 makes the copy the start of the file
 // at once.)
 func TestFactFileAfterCopy(t *testing.T) {
+	t.Parallel()
 	s := servers(t, []string{"a", "b"}, redistest.Fence, "appendonly yes", "appendfsync always")
 	a, b := s[0], s[1]
 	b.Master()

@@ -13,6 +13,7 @@ import (
 // a simulated replica that acknowledges offset 0. Meanwhile it can become a replica
 // without losing that connection. When the connection closes, it exits.
 func TestFactShutdown(t *testing.T) {
+	t.Parallel()
 	a, b, _ := trio(t, "shutdown-timeout 3600")
 	set(t, a, "k", 10)
 	p := attach(t, a)

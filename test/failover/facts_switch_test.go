@@ -52,6 +52,7 @@ func awaitRole(t *testing.T, r *server, role string) time.Time {
 // simulated replicas attached. Their connections are closed. Under load, FAILOVER
 // waits for the replica's next acknowledgement, which is sent once a second.
 func TestFactFailover(t *testing.T) {
+	t.Parallel()
 	a, b, c := trio(t)
 	p := []*conn{attach(t, a), attach(t, a), attach(t, a)}
 	ack(t, p...)
@@ -93,6 +94,7 @@ func TestFactFailover(t *testing.T) {
 // until the replica has all data, make the old master a replica, and promote the
 // new one. No write is lost, and there are never two masters.
 func TestFactSwitch(t *testing.T) {
+	t.Parallel()
 	a, b, c := trio(t)
 	p := []*conn{attach(t, a), attach(t, a), attach(t, a)}
 	ack(t, p...)
@@ -135,6 +137,7 @@ func TestFactSwitch(t *testing.T) {
 // that dies during a pause does no harm. If the server was fenced in the meantime,
 // the write is rejected.
 func TestFactPauseEnds(t *testing.T) {
+	t.Parallel()
 	a, _, _ := trio(t)
 	w := a.Conn()
 	a.Do("CLIENT", "PAUSE", "200", "WRITE")
@@ -162,6 +165,7 @@ func TestFactPauseEnds(t *testing.T) {
 // TestFactClientKill: CLIENT KILL TYPE normal disconnects clients, but not the
 // caller and no real or simulated replicas.
 func TestFactClientKill(t *testing.T) {
+	t.Parallel()
 	a, b, _ := trio(t)
 	p, w := attach(t, a), a.Conn()
 	if _, err := w.Do("SET", "x", "1"); err != nil {
@@ -183,6 +187,7 @@ func TestFactClientKill(t *testing.T) {
 // TestFactAnnounce: A master lists replicas by the address that they announce, and
 // FAILOVER TO needs that address.
 func TestFactAnnounce(t *testing.T) {
+	t.Parallel()
 	s := servers(t, []string{"a", "b"}, redistest.Fence, "replica-announce-ip 127.0.0.9", "replica-announce-port 7")
 	a, b := s[0], s[1]
 	a.Master()
@@ -199,6 +204,7 @@ func TestFactAnnounce(t *testing.T) {
 // disk keeps its history, whether it was a replica or a master. It can then
 // continue with a partial resync.
 func TestFactReplicaKeepsHistory(t *testing.T) {
+	t.Parallel()
 	a, b, _ := trio(t)
 	set(t, a, "k", 100)
 	b.AwaitLink(a)

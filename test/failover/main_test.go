@@ -3,6 +3,7 @@ package failover
 import (
 	"bufio"
 	"context"
+	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -25,6 +26,8 @@ func TestMain(m *testing.M) {
 	case len(os.Args) > 1 && os.Args[1] == mortalAgent:
 		err = runMortal(context.Background(), os.Args[2:])
 	default:
+		// The facts mostly wait. Tests with agents depend on timeouts, so they run alone.
+		flag.Set("test.parallel", "4")
 		code := m.Run()
 		if err := os.RemoveAll(programDir()); err != nil {
 			fmt.Fprintln(os.Stderr, err)
