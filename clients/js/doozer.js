@@ -1074,7 +1074,7 @@ class Session {
   }
 
   /**
-   * Sends a request that changes something, after all earlier ones. It is repeated for as long as the session lasts.
+   * Sends a request that changes something, after all earlier ones. It is repeated while the session is alive.
    * So a release always follows its acquisition, and is never given up.
    * @param {'PUT' | 'DELETE'} method
    * @param {string} route
@@ -1344,7 +1344,7 @@ class Lock {
     this.#controller.abort()
     await leavePlace(this.#place, this.#owner)
     if (loss) throw loss
-    // A node may report only now that the session had ended.
+    // The response to the release may be the first sign that the session had expired.
     const { reason } = this.#place.session.signal
     if (hasCode(reason, 'NOENT')) throw reason
   }

@@ -216,7 +216,7 @@ func (a *actor) do(verb string, args fields) (fields, error) {
 	return got, err
 }
 
-// control pauses, resumes or ends the process.
+// control pauses, resumes or stops the process.
 func (a *actor) control(verb string) error {
 	if a.cmd == nil {
 		return errors.New("the process has not started")

@@ -96,7 +96,7 @@
 //	~> ...          like ->, but the step is repeated until the response matches
 //	&               don't wait for the response
 //
-// times=N repeats a step. The runner moves paths and names to a place of their own, so
+// times=N repeats a step. The runner gives the paths and names of each run a prefix, so
 // that scenarios can share a cluster. It also checks that the tokens of a mutex rise.
 //
 // These lines come before the steps:

@@ -21,7 +21,7 @@ const (
 	defaultTTL = 10 * time.Minute
 )
 
-// runs counts the runs, to give each a place of its own in the store.
+// runs counts the runs, to give each a separate place in the store.
 var runs atomic.Int64
 
 // run is the state of one scenario with one driver. Only the goroutine of t changes it.
@@ -103,8 +103,8 @@ func (r *run) perform(s step, args fields) (fields, error) {
 	return got, err
 }
 
-// checkToken checks that the token for a request is larger than that of the previous
-// holder. Readers and the holders of a semaphore have no order.
+// checkToken checks that the token for a request is larger than the previous
+// holder's. Readers and the holders of a semaphore have no order.
 func (r *run) checkToken(request fields, token int) error {
 	if request["mode"] == "read" || request["limit"] != "" {
 		return nil

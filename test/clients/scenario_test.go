@@ -175,7 +175,7 @@ func unquote(word string) (string, error) {
 	return strings.Repeat(text, count), err
 }
 
-// number returns a numeric field, or absent if there is none.
+// number returns a numeric field, or absent if the field is missing.
 func (f fields) number(name string, absent int) int {
 	if n, err := strconv.Atoi(f[name]); err == nil {
 		return n
