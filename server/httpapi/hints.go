@@ -79,7 +79,7 @@ func queryHint(name string, query url.Values, p *problem) string {
 	return ""
 }
 
-// selectURL returns the URL with which the named route selects a path or glob.
+// selectURL returns a URL of the named route that selects a path or glob.
 func selectURL(name, path string) string {
 	param := "glob"
 	if name == "list" && !strings.ContainsAny(path, "*?") {

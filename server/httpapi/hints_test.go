@@ -64,8 +64,21 @@ func TestRepeatWithListOfTags(t *testing.T) {
 			t.Errorf("write %d: %s, %s", write.seq, r.Status, body)
 		}
 	}
-	r, _ := n.request("GET", "/v1/files/start", "", "-")
-	if r, body := n.request("GET", "/v1/files/start", "If-Modified-Since: "+r.Header.Get("Last-Modified"), "-"); r.StatusCode != 200 && r.StatusCode != 304 {
-		t.Errorf("the date of the last change: %s, %s", r.Status, body) // 200 if both writes were in one second
+}
+
+// TestLastModified checks that the date of a file works as a condition.
+func TestLastModified(t *testing.T) {
+	t.Parallel()
+	n := start(t)
+	n.request("PUT", "/v1/files/a", "", "x")
+	r, _ := n.request("GET", "/v1/files/a", "", "-")
+	date := r.Header.Get("Last-Modified")
+	if r, body := n.request("GET", "/v1/files/a", "If-Modified-Since: "+date, "-"); r.StatusCode != 304 {
+		t.Errorf("a read: %s, %s", r.Status, body)
+	}
+	for _, want := range []int{200, 412} { // whether or not the first write is in the same second
+		if r, body := n.request("PUT", "/v1/files/a", "If-Unmodified-Since: "+date, "y"); r.StatusCode != want {
+			t.Errorf("a write: %s, want %d: %s", r.Status, want, body)
+		}
 	}
 }

@@ -22,7 +22,7 @@ func TestLoadFollow(t *testing.T) {
 		a, b     = `{"path":"/app/a","value":"1"}` + "\n", `{"path":"/app/b","value":"2"}` + "\n"
 		deleteA  = `{"path":"/app/a","deleted":true}` + "\n"
 		complete = `{"complete":7}` + "\n"
-		ended    = "has ended"
+		ended    = "dump has stopped"
 		before   = "/app/mine /lock/a/entry /other"
 	)
 	for _, c := range []struct {

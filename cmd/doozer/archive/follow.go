@@ -131,7 +131,7 @@ func (f *follower) endStep(ctx context.Context, rev int64) error {
 }
 
 // probe asks for the current rev, unless it has just done so. If the store doesn't
-// respond, the lag of the copy grows, which is how the failure is reported.
+// respond, the growing lag of the copy reports the failure.
 func (f *follower) probe(ctx context.Context) {
 	if time.Since(f.probed) < probeEvery {
 		return

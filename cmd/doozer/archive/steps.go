@@ -71,7 +71,7 @@ func (s *step) merge(next *step) bool {
 	return true
 }
 
-var errEnded = cli.Exit(cli.StatusError, errors.New("the output of dump has ended: start both commands again to continue the copy"))
+var errEnded = cli.Exit(cli.StatusError, errors.New("dump has stopped: start both commands again to continue the copy"))
 
 // stepReader reads the output of dump --follow. It must begin with a startJSON.
 type stepReader struct {
