@@ -24,13 +24,15 @@ func TestHAProxy(t *testing.T) {
 	})
 }
 
+// nginxHTTP begins the http block of an nginx.conf. Only root can use the default
+// directories for logs and large bodies.
+const nginxHTTP = "http { access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;"
+
 func TestNginx(t *testing.T) {
 	need.Program(t, "nginx")
 	s := newStage(t)
 	addr := loopback.Addr(t)
-	// Only root can use the directories that nginx has for logs and large bodies.
-	own := "http { access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;"
-	r := s.open("nginx", "listen 80", "listen "+addr, "http {\n", own+"\n")
+	r := s.open("nginx", "listen 80", "listen "+addr, "http {\n", nginxHTTP+"\n")
 	s.manage("kill -HUP $MAINPID")
 	s.balance(addr, func() {
 		s.start(r.commands[0])
