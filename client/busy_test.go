@@ -63,6 +63,25 @@ func TestFailoverStaysFast(t *testing.T) {
 	})
 }
 
+// A hung node doesn't delay the return to nodes that were down.
+func TestHungNodeAmongDeadOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		cl := c.atLeader(t)
+		c.nodes[2].lis.freeze()
+		c.nodes[1].kill()
+		c.nodes[0].kill()
+		time.Sleep(time.Minute)
+		if f := cl.router.Patience.Factor(); f != 1 {
+			t.Errorf("patience %d, want 1", f)
+		}
+		c.nodes[0].serve(c.nodes[0].addr())
+		if d := timeOfSet(t, cl); d > 2600*time.Millisecond {
+			t.Errorf("a write took %v after the leader returned", d)
+		}
+	})
+}
+
 // A client stays at a node whose responses get later and later. Some time after the
 // load is over, it leaves a hung node as quickly as before.
 func TestLateResponses(t *testing.T) {

@@ -183,6 +183,20 @@ func (t *Nodes) markAlive(n *Node, id uint64) (wasBusy bool) {
 	return wasBusy
 }
 
+// mostlyBusy reports whether most nodes were busy at their last attempt. One hung
+// node among dead ones is no sign of load.
+func (t *Nodes) mostlyBusy() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	list, busy := t.candidates(), 0
+	for _, n := range list {
+		if errors.Is(n.err, errBusy) {
+			busy++
+		}
+	}
+	return 2*busy > len(list)
+}
+
 // byID returns the node with an id, or nil if its address is not known.
 func (t *Nodes) byID(id uint64) *Node {
 	t.mu.Lock()

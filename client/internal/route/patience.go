@@ -19,7 +19,7 @@ import (
 //
 //   - A node responds just before the client would have left it.
 //   - A node that the client has just left for its silence responds again.
-//   - Nodes accept connections, but none responds.
+//   - Most nodes accept connections, but none responds.
 //   - A node rejects a new stream as overloaded.
 //
 // The failure of a node is no such evidence. Patience is safe for concurrent use.

@@ -284,11 +284,10 @@ func (r *Router) findAny() (time.Duration, bool) {
 	}
 	l := r.race(r.Nodes.order(r.preferred(r.main.Load()), now), nil, nil)
 	if l == nil {
-		why := r.Nodes.Describe()
-		if errors.Is(why, errBusy) {
+		if r.Nodes.mostlyBusy() {
 			r.Patience.Raise()
 		}
-		return r.roundFailed(why), false
+		return r.roundFailed(r.Nodes.Describe()), false
 	}
 	if err := r.checkTarget(l); err != nil {
 		l.Close(errLeft)
