@@ -187,6 +187,21 @@ func (w *world) refused() {
 	w.click("button", "Overwrite with mine")
 	w.shows(".pane pre", "mine")
 	w.expectFile("/app/web/config", "mine\n")
+
+	// Changes of the same line are merged by hand. The markers can't be saved.
+	w.set("/app/web/merged", "a: 1\n")
+	w.open(w.url + "#/app/web/merged?tab=edit")
+	w.replaceText("a: 2\n")
+	w.set("/app/web/merged", "a: 3\n")
+	w.click("button.main", "Save")
+	w.click("button.main", "Merge by hand")
+	w.shows(".code", "<<<<<<< mine\na: 2\n=======\na: 3\n>>>>>>> theirs")
+	w.click("button.main", "Save")
+	w.replaceText("a: ")
+	w.press("5")
+	w.click("button.main", "Save")
+	w.shows(".toast", "/app/web/merged is saved")
+	w.expectFile("/app/web/merged", "a: 5")
 }
 
 func (w *world) history() {
@@ -371,6 +386,22 @@ func (w *world) locks() {
 		w.t.Error(err)
 	}
 	w.lacks(".card", "Release") // the holder is alive
+
+	// A kept lock never expires, so its waiter needs a person.
+	keeper := w.session()
+	_, err = lock.Acquire(ctx, keeper, "deploy")
+	w.check(err)
+	w.check(keeper.Keep(ctx))
+	go func() {
+		_, err := lock.Acquire(ctx, s, "deploy")
+		got <- err
+	}()
+	w.open(w.url)
+	w.shows(".problem", "The lock deploy blocks 1 program")
+	w.click(".problem button", "Release the lock")
+	w.click("dialog button.main", "Release")
+	w.shows(".toast", "deploy is released")
+	w.check(<-got)
 }
 
 func (w *world) nodes() {

@@ -86,6 +86,7 @@ function deleted(text) {
   }
   return [...found].slice(0, mostDeleted).map(([path, dir]) => ({
     icon: 'undo',
+    deleted: true,
     label: [dir ? 'Deleted in ' : 'Deleted: ', name(path)],
     run: () => go({ path }),
   }))

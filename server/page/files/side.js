@@ -123,7 +123,12 @@ export class Side {
     patch(
       this.commands,
       commandsFor(this.input.value.trim()).map((command) =>
-        h('button.quiet', { onclick: run(command) }, icon(command.icon), h('span', null, command.label)),
+        h(
+          `button.quiet${command.deleted ? '.deleted' : ''}`,
+          { onclick: run(command) },
+          icon(command.icon),
+          h('span', null, command.label),
+        ),
       ),
     )
   }
@@ -299,18 +304,22 @@ export class Side {
     keys[e.key]()
   }
 
-  // keyInSearch handles a key in the search field. Enter chooses the first result.
+  // keyInSearch handles a key in the search field. Enter chooses the first result,
+  // but prefers an existing file to a deleted one.
   async keyInSearch(e) {
     const first = this.commands.firstChild
     if (e.key === 'Escape') return this.clear()
     if (e.key !== 'ArrowDown' && e.key !== 'Enter') return
     e.preventDefault()
-    if (first) return e.key === 'Enter' ? first.click() : first.focus()
+    if (first && e.key === 'ArrowDown') return first.focus()
+    if (first && !first.matches('.deleted')) return first.click()
     this.search()
     this.box.focus()
     if (e.key === 'Enter') await this.find(place.find)
     this.move(0)
-    if (e.key === 'Enter' && this.found) this.pick(0)
+    if (e.key !== 'Enter' || !this.found) return
+    if (this.rows().length) this.pick(0)
+    else first?.click()
   }
 
   keyInCommands(e) {
