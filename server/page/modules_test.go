@@ -13,7 +13,7 @@ import (
 
 // The tests in this file call single modules of the page.
 
-// modules runs them in a document without scripts of its own.
+// modules runs them in a document that has no other scripts.
 func (w *world) modules() {
 	w.open(w.url + "livez")
 	w.until("location.pathname === '/livez'")

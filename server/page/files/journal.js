@@ -11,7 +11,7 @@ const pages = { first: 500, later: 10000 } // changes per request; more than any
 const most = 50000 // transactions that a journal keeps
 
 export class Journal {
-  // keep(path) selects the files. The journal starts at the rev to, or at the present
+  // keep(path) selects the files. The journal starts at the rev to, or at the current rev
   // if that is 0. It reads until it has at least wanted transactions.
   constructor({ dir, keep, to = 0, wanted }) {
     Object.assign(this, { dir, keep, to, wanted, listeners: new Set() })

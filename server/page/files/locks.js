@@ -75,7 +75,7 @@ export const ownerView = ({ owner }) => [
   owner.host && [' on ', name(owner.host)],
 ]
 
-// absence says why a holder may never release its lock. It returns '' for a live holder.
+// absence describes why a holder may never release its lock. It returns '' for a live holder.
 export function absence({ owner }) {
   if (gone(owner))
     return owner.beat ? `Its last heartbeat was ${span(now() - Date.parse(owner.beat))} ago.` : 'Its session has ended.'

@@ -6,7 +6,7 @@ import { command } from './view.js'
 
 const silentFrom = 2000 // milliseconds; the leader sends several heartbeats a second
 
-// membersOf returns the members with their role and state. down says why a node can't
+// membersOf returns the members with their role and state. down describes why a node can't
 // be reached, and wrong names any problem. behind is the number of missing log
 // entries, or null if it is unknown.
 export function membersOf(own) {
@@ -34,7 +34,7 @@ export function membersOf(own) {
 export const lagOf = (m) =>
   m.behind === null ? 'lag unknown' : m.behind ? `${count(m.behind, 'entry', 'entries')} behind` : 'up to date'
 
-// margin says how many more voters the cluster can lose.
+// margin reports how many more voters the cluster can lose.
 export function margin(members) {
   const voters = members.filter((m) => m.voter)
   const spare = voters.filter((m) => !m.down).length - Math.floor(voters.length / 2) - 1
@@ -44,7 +44,7 @@ export function margin(members) {
     : 'The cluster still works, but stops if another node fails.'
 }
 
-// remedy says what to do about a node that is down.
+// remedy describes what to do about a node that is down.
 export function remedy(m, own) {
   const host = m.addr.replace(/:\d+$/, '')
   const file = word(`${m.name}.node`)

@@ -130,7 +130,7 @@ function changes(redraw) {
   return group('Latest changes', 'changes', 'All changes', cards.length ? h('div.changes.list', null, cards) : none)
 }
 
-// firstSteps returns three commands for a store that nobody has written to.
+// firstSteps returns three commands for an empty store.
 function firstSteps() {
   const dir = api.root() === '/' ? '/app' : api.root()
   const step = (text, line) => h('li', null, h('p', null, text), command(line))

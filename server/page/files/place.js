@@ -7,7 +7,7 @@
 //	#locks                            another view
 
 // titles has the views that the top bar and the search offer. Small screens show the
-// tree as a view of its own.
+// tree as a separate view.
 export const titles = {
   overview: 'Overview',
   changes: 'Changes',

@@ -68,7 +68,7 @@ let axis = null
 let last = null // the last change up to the selected rev
 let sliding = 0 // counts moves of the slider; 0 once the last one has taken effect
 
-// moment returns the selected time, or 0 if it is the present or not known yet.
+// moment returns the selected time, or 0 if no past rev is selected or its time is unknown.
 export const moment = () => place.time || (last?.at === place.at && Date.parse(last.time)) || 0
 
 const visit = (at, time = 0) => go({ at, time }, { replace: Boolean(place.at) })

@@ -7,7 +7,7 @@ const parallel = 4
 const waiting = []
 let running = 0
 
-// version returns the file at a rev, or null if there was none. Rev 0 is the present.
+// version returns the file at a rev, or null if it was missing. Rev 0 is the current rev.
 export async function version(path, rev) {
   if (running < parallel) running++
   else await new Promise((start) => waiting.push(start))
