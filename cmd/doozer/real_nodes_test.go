@@ -69,6 +69,7 @@ func localAge(t *testing.T, n *realNode, line string) float64 {
 // majority within the timeout, and continues to serve local reads with the age of
 // its data.
 func TestRealMinority(t *testing.T) {
+	t.Parallel()
 	for _, how := range []struct {
 		name        string
 		signal      syscall.Signal

@@ -17,6 +17,7 @@ import (
 // client/failover/agent test real agents. revert-time.txt contains times of the
 // fake clock.
 func TestRealTranscripts(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) < 4 {
 		t.Fatalf("transcripts: %v, %v", files, err)
@@ -86,6 +87,7 @@ var masks = []struct {
 	{regexp.MustCompile(`"(name|version|identity|cluster)":"[^"]*"`), `"$1":""`},
 	{regexp.MustCompile(`(?m)^(.*( |":"))?/ctl/.*\n`), ""},
 	{regexp.MustCompile(`(?m)^(.* )?ctl/\n`), ""},
+	{regexp.MustCompile(`(?m)^(! .*\{"if": \[.*"rev": )\d+`), "${1}N"}, // an example, which shift must not change
 	{regexp.MustCompile(`(?m)^ +`), ""},
 	{regexp.MustCompile(`  +`), "  "},
 }
