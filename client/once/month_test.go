@@ -101,7 +101,7 @@ func (m *month) start(i int) {
 	}
 }
 
-// kill replaces machine i, which can't tell the store that it stops.
+// kill replaces machine i, which stops without contact to the store.
 func (m *month) kill(i int, _ time.Duration) {
 	m.logf("machine %d dies and is replaced", i)
 	m.programs[i].Client.Cut()

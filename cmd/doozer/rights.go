@@ -9,7 +9,7 @@ import (
 // verbRights lists the access rights that some verbs need in a cluster with keys.
 type verbRights struct {
 	// verbs is a list with commas. A verb with subcommands stands for those that have
-	// no row of their own.
+	// no row.
 	verbs string
 	// when limits the row to one use of the verbs, or is empty.
 	when string
