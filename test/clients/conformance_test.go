@@ -42,13 +42,14 @@ func TestScenarios(t *testing.T) {
 			t.Error(err)
 		}
 		for _, sc := range scenarios {
-			name := strings.TrimSuffix(filepath.Base(file), ".txt") + "/" + sc.title
+			group := strings.TrimSuffix(filepath.Base(file), ".txt")
+			name := group + "/" + sc.title
 			for _, d := range selected {
 				if sc.once {
 					launch(name, sc, d)
 					break
 				}
-				if d.has(sc.needs...) {
+				if d.has(sc.needs...) && d.runs(group) {
 					launch(name+"/"+d.name, sc, d)
 				}
 			}

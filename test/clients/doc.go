@@ -2,7 +2,7 @@
 // runs the code of the documentation, and one set of scenarios that every client must
 // pass:
 //
-//	go test ./test/clients -run TestScenarios                    all clients
+//	go test ./test/clients -run TestScenarios                    all clients; see usualGroups
 //	go test ./test/clients -run TestScenarios -client js         one client
 //	go test ./test/clients -run TestScenarios/locks/order -v     one scenario, with its log
 //

@@ -31,6 +31,13 @@ var drivers = []driver{
 	{"gevent", []string{interpreter, "python/green.py"}, []string{"http", "cancel", "loop", "fork"}},
 }
 
+// usualGroups limits two drivers to some files of scenarios, unless -client names them.
+// They share their code for requests with the driver python, which runs all files.
+var usualGroups = map[string][]string{
+	"asyncio": {"files", "locks", "services", "watches"},
+	"gevent":  {"forks", "locks", "tls"},
+}
+
 // commandDriver acquires locks with "doozer lock". It runs only in scenarios that name it.
 var commandDriver = driver{name: "command", command: []string{"godriver", "-command"}}
 
@@ -39,6 +46,12 @@ func selectedDrivers() []driver {
 	return slices.DeleteFunc(slices.Clone(drivers), func(d driver) bool {
 		return *onlyClients != "" && !slices.Contains(strings.Split(*onlyClients, ","), d.name)
 	})
+}
+
+// runs reports whether the driver runs the scenarios of a file.
+func (d driver) runs(group string) bool {
+	groups, limited := usualGroups[d.name]
+	return !limited || *onlyClients != "" || slices.Contains(groups, group)
 }
 
 // has reports whether the driver has all the features.

@@ -26,6 +26,7 @@ class Connection:
         self._pid = os.getpid()
         self._http = target.connect(node, timeout)
         self._sock: socket.socket = self._http.sock
+        self.has_tls = hasattr(self._sock, "cipher")
         _connections.add(self)
 
     def request(

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ._connection import Scope
-from ._errors import LockLost, NotFound, Unavailable
+from ._errors import Closed, LockLost, NotFound, Unavailable
 from ._runtime import PerProcess, backoff, logger, now
 from ._session import Entry, Sessions
 from ._transport import ATTEMPT_TIMEOUT, Request
@@ -57,8 +57,11 @@ class Claim:
                 raise LockLost("the session has ended")
             if state["held"]:
                 return entry
-        except BaseException:
+        except BaseException as error:
             session.abandon(entry)
+            if session.closed and isinstance(error, LockLost):
+                # Don't open another session while the program exits.
+                raise Closed("the client is closed") from error
             raise
         session.abandon(entry)
         entry.removed.wait(sessions.transport.timeout)
@@ -77,11 +80,12 @@ def _wait_for_turn(entry: Entry, deadline: float, scope: Scope) -> Any:
         "wait_ms": math.ceil(wait * 1000),
     }
     timeout = wait + ATTEMPT_TIMEOUT
-    request = Request("GET", entry.url, params, timeout=timeout)
+    # The caller retries, because the next attempt may have less time to wait.
+    request = Request("GET", entry.url, params, timeout=timeout, retry=False)
     try:
-        # One attempt at a time, because the next one has less time to wait.
         return session.transport.send(request, now() + timeout, scope).json()
     except Unavailable:
+        scope.sleep(backoff(2))
         return {"held": False}
     except NotFound as error:
         raise LockLost(str(error)) from error

@@ -34,6 +34,10 @@ DISCOVERY_INTERVAL = 300.0
 DISCOVERY_RETRY_DELAY = 10.0
 MAX_IDLE_CONNECTIONS = 16
 
+KEY_NEEDS_TLS = (
+    " (the key was not used, because this web port has no TLS:"
+    f" set DOOZER_TOKEN, or start the node with --web :{WEB_PORT})"
+)
 RETRY_STATUSES = (429, 503, 504)
 ERROR_CLASSES = {
     "NOENT": NotFound,
@@ -52,6 +56,7 @@ class Request:
     headers: Mapping[str, str] = field(default_factory=dict)
     timeout: float = ATTEMPT_TIMEOUT  # for each attempt
     stream: bool = False
+    retry: bool = True
 
     @property
     def url(self) -> str:
@@ -173,7 +178,7 @@ class Transport:
                 self._discover(node)
                 return response
             hopeless = all(n in failures and failures[n].permanent for n in self._nodes)
-            if hopeless or now() + delay >= deadline:
+            if hopeless or not request.retry or now() + delay >= deadline:
                 break
             scope.sleep(delay)
         reasons = "; ".join(f"{node}: {why}" for node, why in failures.items())
@@ -248,7 +253,10 @@ class Transport:
         if raw.status < 300:
             return response
         if raw.getheader("Doozer-Code"):
-            raise problem_error(response.json())
+            problem = response.json()
+            if raw.status == 403 and self._target.key and not connection.has_tls:
+                problem["detail"] += KEY_NEEDS_TLS
+            raise problem_error(problem)
         # The response is from a proxy, or from another kind of server.
         reason = f"HTTP {raw.status} {response.body[:100].decode(errors='replace')!r}"
         if raw.status >= 500 or raw.status in (408, 429):

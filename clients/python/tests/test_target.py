@@ -117,6 +117,12 @@ def test_key(secured: Secured, tmp_path: Path) -> None:
         doozer.Client(f"http://{secured.address}").get("/app/a")
 
 
+@pytest.mark.parametrize("secured", ["loopback"], indirect=True)
+def test_key_without_tls(secured: Secured) -> None:
+    with pytest.raises(doozer.Denied, match="set DOOZER_TOKEN"):
+        doozer.Client(secured.address, key=secured.key).get("/app/a")
+
+
 def test_https_never_falls_back(node: Doozerd) -> None:
     with pytest.raises(doozer.Error, match="no TLS"):
         doozer.Client(f"https://{node.web}").get("/a")
