@@ -2,7 +2,6 @@
 
 from contextlib import suppress
 from datetime import datetime
-from typing import Any
 
 from celery.beat import ScheduleEntry, Scheduler
 
@@ -14,7 +13,7 @@ store = doozer.Client()
 class OneOfMany(Scheduler):  # type: ignore[misc]
     leader = store.lead("celery-beat")
 
-    def tick(self) -> Any:
+    def tick(self) -> object:
         if not self.leader.held():
             self.leader = store.lead("celery-beat")
             self.leader.acquire()
@@ -24,7 +23,8 @@ class OneOfMany(Scheduler):  # type: ignore[misc]
             self.populate_heap()
         return super().tick()
 
-    def apply_entry(self, entry: ScheduleEntry, producer: Any = None) -> None:
-        with suppress(doozer.LockLost):  # Another scheduler leads, and sends the task.
+    def apply_entry(self, entry: ScheduleEntry, producer: object = None) -> None:
+        # If this run is not recorded, the next leader sends the task.
+        with suppress(doozer.LockLost, doozer.Unavailable, doozer.UnknownOutcome):
             self.leader.set(f"/celery-beat/{entry.name}", self.app.now().isoformat())
             super().apply_entry(entry, producer)

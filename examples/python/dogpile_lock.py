@@ -1,6 +1,9 @@
 """One process regenerates a cached value, while the others serve the old one.
 
 Use: make_region().configure("dogpile.cache.memcached", ..., wrap=[DoozerLocks])
+
+While no node is reachable, expired values raise doozer.Unavailable, and missing
+ones wait.
 """
 
 import hashlib
