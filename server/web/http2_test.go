@@ -2,12 +2,11 @@ package web
 
 import (
 	"crypto/tls"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"testing"
 	"time"
-
-	"golang.org/x/net/http2"
 )
 
 // serveTLS runs a server with TLS, and returns a configuration for its clients.
@@ -17,29 +16,38 @@ func serveTLS(t *testing.T, change func(*Config)) (addr string, clients *tls.Con
 	defer example.Close()
 	_, addr = serve(t, change, func(c *Config) { c.TLS = &tls.Config{Certificates: example.TLS.Certificates} })
 	clients = example.Client().Transport.(*http.Transport).TLSClientConfig.Clone()
-	clients.NextProtos = []string{"h2", "http/1.1"}
 	return addr, clients
 }
 
-// dialTLS connects to addr, and returns a client if the server has chosen HTTP/2.
-func dialTLS(t *testing.T, addr string, cfg *tls.Config) *http2.ClientConn {
+// dialTLS connects to addr and sends a probe. It returns the major version of HTTP
+// that the server has chosen.
+func dialTLS(t *testing.T, addr string, cfg *tls.Config) (c *http.ClientConn, version int) {
 	t.Helper()
-	conn, err := tls.Dial("tcp", addr, cfg)
+	browser := &http.Transport{TLSClientConfig: cfg.Clone(), ForceAttemptHTTP2: true}
+	c, err := browser.NewClientConn(t.Context(), "https", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { conn.Close() })
-	if conn.ConnectionState().NegotiatedProtocol != "h2" {
-		return nil
+	t.Cleanup(func() { c.Close() })
+	r, err := roundTrip(t, c, "https://"+addr+"/livez")
+	if err != nil || r.StatusCode != http.StatusOK {
+		t.Fatalf("the probe: %v, %v", r, err)
 	}
-	c, err := new(http2.Transport).NewClientConn(conn)
-	if err == nil {
-		err = c.Ping(t.Context()) // the settings have arrived
-	}
-	if err != nil {
+	defer r.Body.Close()
+	if _, err := io.ReadAll(r.Body); err != nil {
 		t.Fatal(err)
 	}
-	return c
+	return c, r.ProtoMajor
+}
+
+// eventually waits until ok returns true.
+func eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("not within a minute: %s", what)
+		}
+	}
 }
 
 func roundTrip(t *testing.T, c http.RoundTripper, url string) (*http.Response, error) {
@@ -52,7 +60,9 @@ func roundTrip(t *testing.T, c http.RoundTripper, url string) (*http.Response, e
 
 // endless responds with a header, and then waits for the client to leave.
 func endless(w http.ResponseWriter, r *http.Request) {
-	http.NewResponseController(w).Flush()
+	control := http.NewResponseController(w)
+	control.SetWriteDeadline(time.Time{})
+	control.Flush()
 	<-r.Context().Done()
 }
 
@@ -63,7 +73,7 @@ func TestHTTP2Streams(t *testing.T) {
 	addr, cfg := serveTLS(t, func(c *Config) {
 		c.Conns, c.API, c.Page = 2, http.HandlerFunc(endless), http.HandlerFunc(endless)
 	})
-	busy := dialTLS(t, addr, cfg)
+	busy, _ := dialTLS(t, addr, cfg)
 	for i := range maxStreams {
 		path := "/v1/watch"
 		if i <= maxPages {
@@ -73,17 +83,13 @@ func TestHTTP2Streams(t *testing.T) {
 			t.Fatalf("request %d: %v, %v", i, r, err)
 		}
 	}
-	if got := busy.State().MaxConcurrentStreams; got != maxStreams {
-		t.Errorf("the server allows %d streams", got)
+	if n := busy.Available(); n != 0 {
+		t.Errorf("the server allows %d more streams", n)
 	}
-	idle := dialTLS(t, addr, cfg)
-	if r, err := roundTrip(t, dialTLS(t, addr, cfg), "https://"+addr+"/livez"); err != nil || r.StatusCode != http.StatusOK {
-		t.Errorf("a probe above the limit of connections: %v, %v", r, err)
-	}
-	if idle.Ping(t.Context()) == nil {
-		t.Error("the idle connection is still open")
-	}
-	if err := busy.Ping(t.Context()); err != nil {
+	idle, _ := dialTLS(t, addr, cfg)
+	dialTLS(t, addr, cfg) // above the limit of connections
+	eventually(t, "the idle connection is closed", func() bool { return idle.Err() != nil })
+	if err := busy.Err(); err != nil {
 		t.Errorf("the connection with requests: %v", err)
 	}
 }
@@ -93,23 +99,19 @@ func TestHTTP2Streams(t *testing.T) {
 func TestHTTP2Conns(t *testing.T) {
 	t.Parallel()
 	addr, cfg := serveTLS(t, func(*Config) {})
-	var last *http2.ClientConn
-	for i := range maxHTTP2Conns {
-		if last = dialTLS(t, addr, cfg); last == nil {
-			t.Fatalf("connection %d has no HTTP/2", i)
+	var first *http.ClientConn
+	for i := range maxHTTP2Conns + 1 {
+		c, version := dialTLS(t, addr, cfg)
+		if (version == 2) != (i < maxHTTP2Conns) {
+			t.Fatalf("connection %d has HTTP/%d", i, version)
+		}
+		if i == 0 {
+			first = c
 		}
 	}
-	browser := &http.Transport{TLSClientConfig: cfg.Clone(), ForceAttemptHTTP2: true}
-	defer browser.CloseIdleConnections()
-	r, err := roundTrip(t, browser, "https://"+addr+"/livez")
-	if err != nil || r.StatusCode != http.StatusOK || r.ProtoMajor != 1 {
-		t.Fatalf("above the limit: %v, %v", r, err)
-	}
-	r.Body.Close()
-	last.Close()
-	for deadline := time.Now().Add(time.Minute); dialTLS(t, addr, cfg) == nil; time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("a closed connection still counts")
-		}
-	}
+	first.Close()
+	eventually(t, "a closed connection no longer counts", func() bool {
+		_, version := dialTLS(t, addr, cfg)
+		return version == 2
+	})
 }
