@@ -130,19 +130,19 @@ func TestNoStampede(t *testing.T) {
 	})
 }
 
-// Open waits for nodes that accept connections, but not for unreachable ones.
+// Open waits for nodes that accept no connections, or don't respond on them.
 func TestOpenWaitsForBusyNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, d := newCluster(t, 3), newDialer()
-		blackhole := func(ctx context.Context, _ string) (net.Conn, error) {
-			<-ctx.Done()
-			return nil, ctx.Err()
-		}
 		start := time.Now()
-		_, err := Open(t.Context(), c.target(), WithDialOptions(grpc.WithContextDialer(blackhole)))
-		if took := time.Since(start); !errors.Is(err, ErrUnreachable) || took > 3*time.Second {
-			t.Errorf("open of unreachable nodes = %v after %v", err, took)
+		fullQueue := func(ctx context.Context, addr string) (net.Conn, error) {
+			if time.Since(start) < 5*time.Second {
+				<-ctx.Done()
+				return nil, ctx.Err()
+			}
+			return network.Dial(ctx, addr)
 		}
+		c.open(t, WithDialOptions(grpc.WithContextDialer(fullQueue))).Close()
 
 		stall(19*time.Second, c.nodes...)
 		if _, err := Open(t.Context(), c.target(), onFakeNet()); !isAll(err, ErrUnreachable, context.DeadlineExceeded) {

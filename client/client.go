@@ -62,9 +62,9 @@ type Client struct {
 // Names are looked up again when no node responds. Changed key files are reloaded.
 //
 // Open returns when a node has responded. If none does, the error is ErrUnreachable
-// and gives the reason for each address. While a node is only busy, Open waits until
-// ctx is done or the limit of WithTimeout has passed. If the target is invalid, the
-// error is ErrBadTarget.
+// and gives the reason for each address. A node that is silent may only be busy, so
+// Open then waits until ctx is done or the limit of WithTimeout has passed. If the
+// target is invalid, the error is ErrBadTarget.
 //
 // A client uses only one cluster. If the addresses belong to several clusters, the
 // error is ErrWrongCluster and names them, unless the target has a cluster id.

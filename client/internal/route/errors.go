@@ -21,16 +21,23 @@ var (
 	ErrBadTarget    = errors.New("bad target")
 )
 
-// errBusy matches the errors of nodes that may be alive but busy. It is never
-// returned alone.
-var errBusy = errors.New("busy")
+// errBusy matches the errors of nodes that are probably alive but busy. errTimedOut
+// matches those of all attempts that timed out: a full accept queue, or a busy
+// machine of the client, looks like an unreachable node. Neither is returned alone.
+var (
+	errBusy     = errors.New("busy")
+	errTimedOut = errors.New("timed out")
+)
+
+// mayBeBusy reports whether a round may have failed only because of load.
+func mayBeBusy(err error) bool { return errors.Is(err, errBusy) || errors.Is(err, errTimedOut) }
 
 // noAnswerError returns the error of an attempt to connect that timed out. accepted
 // reports whether the node's kernel accepted the connection.
 func noAnswerError(timeout time.Duration, accepted bool) error {
-	e := &Causes{Text: fmt.Sprintf("no answer within %v", timeout)}
+	e := &Causes{Text: fmt.Sprintf("no answer within %v", timeout), Is: []error{errTimedOut}}
 	if accepted {
-		e.Is = []error{errBusy}
+		e.Is = append(e.Is, errBusy)
 	}
 	return e
 }

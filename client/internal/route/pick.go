@@ -34,14 +34,14 @@ func (l *Link) hasMajority() bool { return l.Leader.Load() != 0 && !l.Stale() }
 
 // wait returns when ready returns true, or with an error if the client is closed or
 // waiting would not help. With patient, it continues to wait after a round in which
-// no node responded. It always continues if a node is only busy.
+// no node responded. It always continues if a node may only be busy.
 func (r *Router) wait(ctx context.Context, patient bool, ready func() bool) error {
 	for {
 		changed, failed := r.round() // before ready, so that no change is missed
 		switch {
 		case ready():
 			return nil
-		case failed != nil && !patient && !errors.Is(failed, errBusy), errors.Is(failed, errClusters):
+		case failed != nil && !patient && !mayBeBusy(failed), errors.Is(failed, errClusters):
 			return failed
 		case r.ctx.Err() != nil:
 			return ErrClosed
