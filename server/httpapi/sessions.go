@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+
+	"google.golang.org/grpc/status"
 )
 
 // Sessions executes the requests for sessions, locks and services. The Service of
@@ -23,13 +25,15 @@ func (h *Handler) forward(w http.ResponseWriter, r *request) error {
 		}
 		defer release()
 	}
-	status, response, err := h.cfg.Sessions.Serve(r.ctx, r.Method, r.URL.Path, r.query, body)
+	code, response, err := h.cfg.Sessions.Serve(r.ctx, r.Method, r.URL.Path, r.query, body)
 	if err != nil {
-		return err
+		p := problemOf(err)
+		p.Detail = status.Convert(err).Message() // a 412 is about the kind of lock, not about a rev
+		return p
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
-	w.WriteHeader(status)
+	w.WriteHeader(code)
 	sendJSON(w, response)
 	return nil
 }

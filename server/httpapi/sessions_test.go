@@ -31,6 +31,7 @@ func (n *node) sessions() {
 		{"PUT", "/v1/locks/db/%C3%A4%3Fx", "", `{"session":"ID"}`, 400, "glob character"},
 		{"PUT", "/v1/locks/db/a%20b", "", `{"session":"ID","why":"x"}`, 200, `"path":"/lock/db/a b/e/ID-1"`},
 		{"PUT", "/v1/locks/db/a%20b", "", `{"session":"ID","place":2,"mark":"m1"}`, 202, `"ahead":1`},
+		{"PUT", "/v1/locks/db/a%20b", "", `{"session":"ID","place":3,"limit":2}`, 412, "acquire the lock as its other clients do"},
 		{"PUT", "/v1/locks/db/a%20b", "", `{"session":"ID","place":3,"limit":2}`, 412, `"path":"/lock/db/a b/conf"`},
 		{"GET", "/v1/locks/db/a%20b?session=ID&place=2&wait_ms=10", "", "-", 202, `"held":false`},
 		{"GET", "/v1/locks/db/a%20b", "", "-", 200, `"who":"test"`},
