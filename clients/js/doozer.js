@@ -1030,6 +1030,7 @@ class Session {
   #ended = sharedController()
   #deleted = Promise.resolve()
   #places = 0
+  #patience = 0
 
   /**
    * @param {Transport} transport
@@ -1103,7 +1104,7 @@ class Session {
       ...(method === 'PUT' ? jsonBody(all) : { query: all }),
       signals: [],
       deadline: new Deadline(Infinity),
-      patience: Math.min(ATTEMPT_TIMEOUT, this.#ttl / 5),
+      patience: this.#patience,
     })
     this.#marks = [mark]
     this.#renew(sent, reply.lasts_ms)
@@ -1142,6 +1143,9 @@ class Session {
   #renew(sent, lasts) {
     this.#deadline = new Deadline(lasts, sent)
     this.#nextHeartbeat = new Deadline(this.#ttl / 3, sent)
+    // There must be time to try other nodes, but a slow cluster needs the time for one attempt.
+    const latency = now().monotonic - sent.monotonic
+    this.#patience = Math.max(Math.min(ATTEMPT_TIMEOUT, this.#ttl / 5), Math.min(3 * latency, this.#ttl / 2))
     this.#tick()
   }
 
