@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -175,7 +176,12 @@ func (a *actor) send(verb string, args fields) (*call, error) {
 		args = maps.Clone(args)
 		delete(args, "nodes")
 	}
-	maps.Copy(req, a.r.place.request(args))
+	for name, value := range a.r.place.request(args) {
+		if ms, ok := value.(int64); ok && strings.HasSuffix(name, "_ms") {
+			value = ms * a.r.slowness()
+		}
+		req[name] = value
+	}
 	if earlier := a.labels[args["of"]]; earlier != nil {
 		req["of"] = earlier.id
 	}

@@ -134,5 +134,6 @@
 // those of everyone.
 //
 // Scenarios wait for states, never for time. A short TTL or timeout can pass at any
-// moment on a busy machine, so no step may rely on it to last.
+// moment on a busy machine, so no step may rely on it to last. If the store is slow, the
+// runner multiplies all durations of a scenario by the same factor.
 package clients

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -35,6 +36,8 @@ type run struct {
 	vars    fields
 	tokens  map[string]int // the last token of each mutex
 	contest *contest
+	// slowness returns the factor for all durations of the scenario.
+	slowness func() int64
 }
 
 func newRun(t *testing.T, sc *scenario, d driver, shared *site) *run {
@@ -46,7 +49,25 @@ func newRun(t *testing.T, sc *scenario, d driver, shared *site) *run {
 	if !r.shared {
 		r.site = startSite(t, sc.cluster)
 	}
+	r.slowness = sync.OnceValue(r.measureSlowness)
 	return r
+}
+
+// measureSlowness returns 1 unless the machine is overloaded. Then a client could not
+// even acquire a lock within a short TTL.
+func (r *run) measureSlowness() int64 {
+	const (
+		writes = 3
+		usual  = 30 * time.Millisecond // for each write
+		limit  = 5                     // beyond it, scenarios would exceed patience
+	)
+	start := time.Now()
+	for range writes {
+		if err := r.site.store.Nop(r.t.Context()); err != nil {
+			r.t.Error(err)
+		}
+	}
+	return min(1+int64(time.Since(start)/(writes*usual)), limit)
 }
 
 func (r *run) steps(steps []step) {
