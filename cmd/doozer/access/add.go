@@ -141,11 +141,20 @@ func (c *command) add(ctx context.Context, db *client.Client, path, name string,
 	if err != nil { // after an unknown outcome, the rule may exist
 		return errors.Join(withoutKeys(err), show(f.out != "" && errors.Is(err, client.ErrUnknownOutcome)))
 	}
+	if f.writesSessions() {
+		c.Warn("with --write for /session, " + name + " can end the locks of all clients; --lock NAME or --session is enough to hold its own")
+	}
 	if secret == nil || f.out != "" {
 		return errors.Join(show(true), c.PrintRev(rev))
 	}
 	c.Done = fmt.Sprintf("the rule was written, at rev %d", rev)
 	return show(true)
+}
+
+// writesSessions reports whether the flags give the right to write all sessions, which
+// clients with locks needed in earlier versions.
+func (f *addFlags) writesSessions() bool {
+	return slices.Contains(f.write, "/session/**") || slices.Contains(f.write, "/session/*")
 }
 
 // missing returns those lines that text does not contain.

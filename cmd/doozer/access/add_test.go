@@ -25,3 +25,11 @@ func TestIsShared(t *testing.T) {
 		t.Error("a buffer is shared")
 	}
 }
+
+func TestWritesSessions(t *testing.T) {
+	for glob, want := range map[string]bool{"/session/**": true, "/session/*": true, "/sessions/**": false, "/app/**": false} {
+		if f := (addFlags{write: []string{"/lock/a/**", glob}}); f.writesSessions() != want {
+			t.Errorf("--write %s: %v", glob, !want)
+		}
+	}
+}
