@@ -15,6 +15,7 @@ import (
 // TestStopWithoutAMajority checks that a stopping node without reachable peers does
 // not wait for pending requests, and does not report them as failed.
 func TestStopWithoutAMajority(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.set("c", "/x", "1")

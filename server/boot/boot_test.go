@@ -159,6 +159,7 @@ func (c *testCluster) settled() {
 }
 
 func TestClusterServesAndRestarts(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.set("b", "/x", "1")
@@ -182,6 +183,7 @@ func TestClusterServesAndRestarts(t *testing.T) {
 }
 
 func TestOneNodeDown(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.set("a", "/x", "1")
@@ -207,6 +209,7 @@ func TestOneNodeDown(t *testing.T) {
 }
 
 func TestWipedNodeIsRefused(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.set("a", "/x", "1")
@@ -228,6 +231,7 @@ func TestWipedNodeIsRefused(t *testing.T) {
 }
 
 func TestStartRefusals(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	used, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -284,6 +288,7 @@ func flip(t *testing.T, path string, at int64) {
 // TestDivergedNodeIsQuarantined changes the state of one node without going through
 // the log. The node must find and name the difference, and stop serving.
 func TestDivergedNodeIsQuarantined(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()

@@ -58,6 +58,7 @@ func (c *testCluster) restored(t *testing.T, names ...string) []Config {
 // TestRestoreEverywhere restores a backup on all machines and starts the nodes at
 // the same time. One of them serves. The others give up for good.
 func TestRestoreEverywhere(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()
@@ -112,6 +113,7 @@ func TestRestoreEverywhere(t *testing.T) {
 // again when the majority is stopped. Afterwards the old nodes must not serve any
 // more.
 func TestRestoreBesideOldNodes(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	old := map[string]Config{}
 	for _, name := range []string{"a", "b", "c"} {
@@ -168,6 +170,7 @@ func TestRestoreBesideOldNodes(t *testing.T) {
 // first restored cluster returns beside the second one. Of the two, the node with
 // the older history exits, although the histories may have the same epoch.
 func TestJoinedNodeMeetsAnotherHistory(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()

@@ -114,6 +114,7 @@ func (c *testCluster) waitLog(text string) {
 // TestWrongClock checks that a leader whose clock differs from the others warns,
 // and that its changes get the time of the others.
 func TestWrongClock(t *testing.T) {
+	t.Parallel()
 	const year = 365 * 24 * time.Hour
 	c := newTestCluster(t)
 	clocks := map[string]*movableClock{"a": {}, "b": {}, "c": {}}
@@ -159,6 +160,7 @@ func TestWrongClock(t *testing.T) {
 // TestLastChangeInFuture checks the warning of a single node whose clock was ahead,
 // and that its backup can't be restored to a time.
 func TestLastChangeInFuture(t *testing.T) {
+	t.Parallel()
 	c, clock := newTestCluster(t), &movableClock{}
 	c.spec = ""
 	clock.setTo(time.Hour)

@@ -60,6 +60,7 @@ func TestDataDirDeleted(t *testing.T) {
 
 // TestDiskWarning checks that a node measures its disk, and warns before it is full.
 func TestDiskWarning(t *testing.T) {
+	t.Parallel()
 	n, err := Start(Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: "false"})
 	if err != nil {
 		t.Fatal(err)

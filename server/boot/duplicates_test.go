@@ -45,6 +45,7 @@ func TestTwins(t *testing.T) {
 // peers that it met before the founding. Otherwise it would reject the real
 // members.
 func TestForeignPeersBeforeTheFounding(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("c")
 	c.stop("c")

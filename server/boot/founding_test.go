@@ -12,6 +12,7 @@ import (
 // TestFoundingNeedsAll checks that two of three first members wait for the third
 // one, and report that.
 func TestFoundingNeedsAll(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b")
 	a := c.nodes["a"]
@@ -34,6 +35,7 @@ func TestFoundingNeedsAll(t *testing.T) {
 // TestWrongAddressOfTheLeader covers a node that the leader can reach, but that has
 // a wrong address for the leader.
 func TestWrongAddressOfTheLeader(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.set("a", "/x", "1")
@@ -62,6 +64,7 @@ func TestWrongAddressOfTheLeader(t *testing.T) {
 // TestNotTaken checks the status of an admitted node to which the leader has not
 // sent anything yet.
 func TestNotTaken(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a") // without a leader
 	a := c.nodes["a"]

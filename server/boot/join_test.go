@@ -80,6 +80,7 @@ func (c *testCluster) wish(at string, r *doozerpb.WishRequest) error {
 // TestReplaceDeadNode checks that a new node with a dead node's name replaces it,
 // and that the old node is refused for good.
 func TestReplaceDeadNode(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.startImpatient("a", "b", "c")
 	c.set("a", "/x", "1")
@@ -126,6 +127,7 @@ func TestReplaceDeadNode(t *testing.T) {
 // TestWipedMemberJoins checks that a first member without its data is refused, and
 // that it can return by adding only --join.
 func TestWipedMemberJoins(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.startImpatient("a", "b", "c")
 	c.settled()
@@ -158,6 +160,7 @@ func TestWipedMemberJoins(t *testing.T) {
 // first members. The list does not contain the new node, or contains the address of
 // the node that it replaces.
 func TestJoinWithCluster(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.startImpatient("a", "b", "c")
 	cfg := c.joining("d", "d", c.nodes["a"].Addr())
@@ -182,6 +185,7 @@ func TestJoinWithCluster(t *testing.T) {
 // TestJoinRefusals checks that nothing is written until the new node was reached at
 // both of its addresses.
 func TestJoinRefusals(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.startImpatient("a", "b", "c")
 	c.settled()
@@ -246,6 +250,7 @@ func TestJoinByNewcomer(t *testing.T) {
 // files in /ctl yet. A node that is admitted then must receive all members, and
 // must not treat any of them as removed.
 func TestAdmittedEarly(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()
@@ -358,6 +363,7 @@ func (p *stallingProxy) reset() {
 // TestRemovedStandby suspends the connections of a standby while it is removed. The
 // standby never forgets its leader, but must exit when the connections are back.
 func TestRemovedStandby(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	toA, toD := newStallingProxy(t), newStallingProxy(t)
 	a := c.config("a")
@@ -391,6 +397,7 @@ func TestRemovedStandby(t *testing.T) {
 // TestWhoRemoved checks that a removed node reports who removed it, and that a
 // refused node learns how to join.
 func TestWhoRemoved(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()

@@ -14,6 +14,7 @@ import (
 // TestNewerLevel checks that a node does not start if it does not support the level
 // of its cluster.
 func TestNewerLevel(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()
@@ -41,6 +42,7 @@ func TestNewerLevel(t *testing.T) {
 // TestJoinSpeaksLevel checks that a node that does not support the cluster's level
 // is rejected before anything is written, and that the error has a remedy.
 func TestJoinSpeaksLevel(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()
@@ -79,6 +81,7 @@ func TestJoinSpeaksLevel(t *testing.T) {
 // TestFirstVersionAfterJoin checks that a node that returns to the first version is
 // refused once nodes have joined.
 func TestFirstVersionAfterJoin(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()

@@ -16,6 +16,7 @@ import (
 // is started without --cluster, which it would not need if its directory were
 // there. It must not create a new store, and must continue when the disk is back.
 func TestNoSecondStoreInPlaceOfAMember(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.set("a", "/x", "1")
@@ -37,6 +38,7 @@ func TestNoSecondStoreInPlaceOfAMember(t *testing.T) {
 // TestNewStoreSaysSo checks that a new store of one node is logged at its first
 // start only.
 func TestNewStoreSaysSo(t *testing.T) {
+	t.Parallel()
 	var logs output.Buffer
 	cfg := Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: loopback.Addr(t), Web: "false", Logger: slog.New(slog.NewTextHandler(&logs, nil))}
 	for range 2 {

@@ -17,6 +17,7 @@ import (
 // applied after the new process has checked its files. The next check, which
 // follows immediately, must correct it.
 func TestOwnFilesAreMended(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()
@@ -36,6 +37,7 @@ func TestOwnFilesAreMended(t *testing.T) {
 // TestWebAddresses checks that each node reports the web addresses that other
 // machines can dial, and removes the address of a node whose web port has closed.
 func TestWebAddresses(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	start := func(name, web, host string) {
 		t.Helper()

@@ -61,6 +61,7 @@ func (c *testCluster) alone(t *testing.T, dir string) *Node {
 // TestRestoredNode restores a backup to each of several revs, once as a copy, and
 // starts nodes on the results with the flags of the old cluster.
 func TestRestoredNode(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()
@@ -126,6 +127,7 @@ func TestRestoredNode(t *testing.T) {
 // TestLeftBehind recovers a cluster from one node. The two lost nodes return
 // together and must exit. They can start again only after Reopen.
 func TestLeftBehind(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()
@@ -170,6 +172,7 @@ func TestLeftBehind(t *testing.T) {
 // TestRecoverNothing checks that a node that has never had the data of its cluster
 // can't begin a new one.
 func TestRecoverNothing(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("c")
 	c.stop("c")

@@ -19,6 +19,7 @@ import (
 // TestAllMove gives all nodes new addresses at once. Each node gets one of them
 // with --join.
 func TestAllMove(t *testing.T) {
+	t.Parallel()
 	names := []string{"a", "b", "c"}
 	for _, row := range []struct {
 		name    string
@@ -75,6 +76,7 @@ func TestAllMove(t *testing.T) {
 // TestTwoSwapPlaces makes two nodes swap their addresses. They learn the new ones
 // from the third node.
 func TestTwoSwapPlaces(t *testing.T) {
+	t.Parallel()
 	for _, row := range []struct {
 		name string
 		// The third node is stopped first, so that it can't become the leader. Its
@@ -139,6 +141,7 @@ func (c *testCluster) waitKnown(names []string) {
 // TestJoinWithOtherData checks that a node that already has a store keeps it, and
 // warns that it did not join the cluster in --join.
 func TestJoinWithOtherData(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()
@@ -157,6 +160,7 @@ func TestJoinWithOtherData(t *testing.T) {
 
 // TestNotReached checks that a node learns from its peers that they can't reach it.
 func TestNotReached(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()
@@ -182,6 +186,7 @@ func TestNotReached(t *testing.T) {
 // TestSameCluster checks that a node accepts addresses only from members of the
 // same cluster.
 func TestSameCluster(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()

@@ -15,6 +15,7 @@ import (
 // TestFullStore fills a directory and then the whole store of a new cluster. All
 // nodes must reject new data, and still accept rewrites, deletions and heartbeats.
 func TestFullStore(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.settled()

@@ -12,6 +12,7 @@ import (
 // TestLeaderNotReached checks that a client that can't reach the leader learns from
 // the other nodes who leads, and how far the members are.
 func TestLeaderNotReached(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t)
 	cfg := c.config("a")
 	cfg.Advertise = loopback.Addr(t) // nothing listens there
