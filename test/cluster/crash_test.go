@@ -16,6 +16,7 @@ func sleepRandom(r *rand.Rand, most time.Duration) { time.Sleep(time.Duration(r.
 // TestCrashDuringSnapshot repeatedly kills a follower while it receives and
 // installs a snapshot.
 func TestCrashDuringSnapshot(t *testing.T) {
+	t.Parallel()
 	r := cluster.Rand(t)
 	c := start(t, cluster.Options{CheckpointBytes: 1 << 20, History: 1000})
 	cl := c.Client()

@@ -17,5 +17,6 @@
 //	DOOZER_TEST_KEEP=dir after a failure, save logs, goroutines and metrics there
 //
 // The tests print times, such as the duration of a failover, but don't check them.
-// Their time limits are so long that only a hang exceeds them.
+// Their time limits are so long that only a hang exceeds them. Most tests
+// mainly wait, so they run in parallel, one per processor; -parallel 1 prevents that.
 package cluster

@@ -73,7 +73,11 @@ func TestDrills(t *testing.T) {
 		return
 	}
 	for _, d := range shortDrills {
-		t.Run(d.name, func(t *testing.T) { drillOnce(t, bin, d.name, d.nodes, r.Uint64()|1) })
+		seed := r.Uint64() | 1
+		t.Run(d.name, func(t *testing.T) {
+			t.Parallel() // a drill mostly waits
+			drillOnce(t, bin, d.name, d.nodes, seed)
+		})
 	}
 }
 

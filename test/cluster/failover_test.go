@@ -19,6 +19,7 @@ const saneGap = 30 * time.Second
 const history = 5_000_000
 
 func TestLeaderKill(t *testing.T) {
+	t.Parallel()
 	kill := func(leader *cluster.Node) { leader.Kill() }
 	for _, n := range []int{1, 12} {
 		t.Run(fmt.Sprintf("clients=%d", n), func(t *testing.T) { stopLeaders(t, cluster.Options{}, n, "kill -9", kill) })
@@ -27,6 +28,7 @@ func TestLeaderKill(t *testing.T) {
 }
 
 func TestLeaderTerm(t *testing.T) {
+	t.Parallel()
 	stopLeaders(t, cluster.Options{}, 4, "SIGTERM", func(leader *cluster.Node) {
 		if code := leader.Term(); code != 0 {
 			t.Errorf("leader %s exited with status %d:\n%s", leader.Name, code, leader.Tail(20))
@@ -48,6 +50,7 @@ func stopLeaders(t *testing.T, o cluster.Options, clientCount int, what string, 
 
 // TestKillAll repeatedly kills all nodes at the same time and starts them again.
 func TestKillAll(t *testing.T) {
+	t.Parallel()
 	stopNodes(t, cluster.Options{}, 3, "kill -9 of all nodes", func(c *cluster.Cluster) func() {
 		for _, n := range c.Nodes() {
 			n.Signal(syscall.SIGKILL)

@@ -62,6 +62,7 @@ func expectSnapshot(t *testing.T, n *cluster.Node) {
 // snapshot. The watches must still receive every change once and in order, from the
 // history in the snapshot.
 func TestWatchAcrossSnapshot(t *testing.T) {
+	t.Parallel()
 	c := start(t, cluster.Options{CheckpointBytes: 1 << 20, History: history})
 	cl := c.Client()
 	slow := c.Others(c.Leader())[0]

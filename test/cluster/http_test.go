@@ -53,6 +53,7 @@ var variableParts = regexp.MustCompile(`"(time|author)":"[^"]+"|(id: \d+\.)\d{6}
 // and compares the output. It stops a command that runs forever (curl -N) after the
 // output in the document.
 func TestHTTPDocument(t *testing.T) {
+	t.Parallel()
 	need.Program(t, "curl")
 	need.Program(t, "jq")
 	c := start(t, cluster.Options{Nodes: 1})
@@ -129,6 +130,7 @@ func TestHTTPDocument(t *testing.T) {
 // another node with the last event ID, as browsers do. It must receive each change
 // once and in order.
 func TestHTTPWatchOverKilledNode(t *testing.T) {
+	t.Parallel()
 	c := start(t, cluster.Options{})
 	const writes, perKill = 300, 100
 	revs := make(chan int64, writes) // changes that the watch has received
@@ -197,6 +199,7 @@ func TestHTTPWatchOverKilledNode(t *testing.T) {
 // TestHTTPTagOfAnotherNode updates a file at each node in turn, with the ETag that
 // the previous node has just returned. The next node may not know that rev yet.
 func TestHTTPTagOfAnotherNode(t *testing.T) {
+	t.Parallel()
 	c := start(t, cluster.Options{})
 	ctx := within(t, 2*cluster.RecoverLimit)
 	tag := "*"

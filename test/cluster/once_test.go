@@ -68,6 +68,7 @@ func fields(msg []byte, fn func(num protowire.Number, value []byte)) {
 }
 
 func TestTellsOfSet(t *testing.T) {
+	t.Parallel()
 	message := func(result protowire.Number) []byte {
 		r := protowire.AppendTag(nil, 1, protowire.VarintType)
 		r = protowire.AppendVarint(r, 7)
@@ -113,6 +114,7 @@ func (c *manualDeadline) Err() error {
 // TestLostReplyWithoutRetry checks the error that a caller gets if its deadline
 // expires after the reply to a successful write was lost.
 func TestLostReplyWithoutRetry(t *testing.T) {
+	t.Parallel()
 	lose := atomic.Bool{}
 	ctx := &manualDeadline{Context: t.Context(), done: make(chan struct{})}
 	c := start(t, cluster.Options{LoseReply: func(frame []byte) bool {

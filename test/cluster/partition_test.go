@@ -154,6 +154,7 @@ func indexOf(c *cluster.Cluster, n *cluster.Node) int {
 // connected. The majority must continue, and no client may read stale data, in
 // particular not from the old leader.
 func TestPartition(t *testing.T) {
+	t.Parallel()
 	r := cluster.Rand(t)
 	c := start(t, cluster.Options{Proxy: true})
 	g := startRegisters(r, partitionCallers(c, 3))
@@ -193,6 +194,7 @@ func TestPartition(t *testing.T) {
 // TestSlowLinks sets a random delay for every link. The cluster must work and keep
 // its leader.
 func TestSlowLinks(t *testing.T) {
+	t.Parallel()
 	r := cluster.Rand(t)
 	c := start(t, cluster.Options{Proxy: true})
 	g := startRegisters(r, partitionCallers(c, 1))

@@ -21,6 +21,7 @@ func TestNoMajority(t *testing.T) {
 	} {
 		for _, leaderStays := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, leader stays %v", way.name, leaderStays), func(t *testing.T) {
+				t.Parallel()
 				noMajority(t, leaderStays, way.stop, way.revive)
 			})
 		}

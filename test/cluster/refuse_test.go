@@ -58,6 +58,7 @@ func checkRefusal(t *testing.T, status int, out string, words ...string) {
 }
 
 func TestRefusals(t *testing.T) {
+	t.Parallel()
 	c := start(t, cluster.Options{})
 	a, b := c.Node("a"), c.Node("b")
 	load := startLoad(loadOptions{writers: 4, clients: clients(c, 1)})
@@ -136,6 +137,7 @@ func killedUnderLoad(t *testing.T, c *cluster.Cluster) (*load, *cluster.Node, *s
 }
 
 func TestDamagedLog(t *testing.T) {
+	t.Parallel()
 	c := start(t, cluster.Options{})
 	load, n, log := killedUnderLoad(t, c)
 	at := log.used / 2
@@ -155,6 +157,7 @@ func TestDamagedLog(t *testing.T) {
 // the leader. But in this test, the node may have synced and acknowledged them. In
 // that case it must detect the loss and refuse to continue.
 func TestTornLog(t *testing.T) {
+	t.Parallel()
 	const sector = 512
 	c := start(t, cluster.Options{})
 	load, n, log := killedUnderLoad(t, c)

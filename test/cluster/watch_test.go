@@ -168,6 +168,7 @@ func resume(t *testing.T, r *rand.Rand, cs []*client.Client, log []check.Event) 
 // history. The events that the watcher then delivers must lead to the current
 // files.
 func TestWatchResync(t *testing.T) {
+	t.Parallel()
 	r := cluster.Rand(t)
 	c := start(t, cluster.Options{History: 100})
 	cl := c.Client()
