@@ -32,7 +32,7 @@ type caller struct {
 	basic bool          // over HTTP, the token is a password
 	shown access.Shown  // by its connection
 
-	// may implements its rights as simply as possible. It is nil if there are none.
+	// may implements its rights as simply as possible. It is nil for a caller without rights.
 	may func(need, what string) bool
 	// operator lists the methods of the Operator service that it may call.
 	operator string

@@ -52,7 +52,7 @@ func pointAt(now int64) restorePoint {
 // The whole restored history is then newer than every rev of the old history, so
 // conditions and cached files from the old history can't match.
 //
-// The numbers of the backup may be close to those of the current time or beyond them,
+// The numbers of the backup may be close to the current restorePoint or beyond it,
 // because its cluster was restored a moment ago or with a wrong clock. They then rise
 // by a minimum and by the age of the backup, so a later restore still gets higher ones.
 func (r *Restore) raise(m *meta) (shift int64) {
