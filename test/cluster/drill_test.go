@@ -75,7 +75,11 @@ func TestDrills(t *testing.T) {
 	for _, d := range shortDrills {
 		seed := r.Uint64() | 1
 		t.Run(d.name, func(t *testing.T) {
-			t.Parallel() // a drill mostly waits
+			// A drill mostly waits. But the links of all drills run in this process,
+			// and five nodes have so many that a busy machine starves them.
+			if d.nodes == 3 {
+				t.Parallel()
+			}
 			drillOnce(t, bin, d.name, d.nodes, seed)
 		})
 	}
