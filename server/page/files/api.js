@@ -60,6 +60,14 @@ class Patience {
   }
 }
 
+// A browser may keep a page that the user has left, for the back button. The requests
+// of that page would occupy connections that the next page needs.
+let visit = new AbortController()
+addEventListener('pagehide', () => {
+  visit.abort(new Refusal(0, '', { detail: 'The page is hidden.' }))
+  visit = new AbortController()
+})
+
 // The first reads don't wait for the watch, so they may be older than its start.
 let early = []
 
@@ -89,7 +97,7 @@ async function send(
   { query = {}, headers = {}, token = kept.getItem('doozer.token'), patience = new Patience(answers), ...options } = {},
 ) {
   const given = Object.entries(query).filter(([, v]) => v)
-  const { signal } = patience.control
+  const signal = AbortSignal.any([patience.control.signal, visit.signal])
   const answer = await fetch(path + (given.length ? `?${new URLSearchParams(given)}` : ''), {
     cache: 'no-store',
     headers: { ...headers, ...(token && { Authorization: `Bearer ${token}` }) },
