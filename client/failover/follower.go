@@ -151,7 +151,7 @@ func (f *Follower) watch() {
 		if f.ctx.Err() != nil {
 			return
 		}
-		f.log.Warn("the watch of the group failed; starting it again", "error", err)
+		f.log.Warn("the watch of the group failed; starting it again", "err", err)
 		wait.Sleep(f.ctx, freshInterval(f.View().Conf.TTL()))
 	}
 }

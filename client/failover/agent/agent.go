@@ -228,10 +228,10 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.f.Close()
 	a.redis.close()
 	if closeErr != nil {
-		a.log.Warn("closing the session failed", "error", closeErr)
+		a.log.Warn("closing the session failed", "err", closeErr)
 	}
 	if err := a.id.close(); err != nil {
-		a.log.Warn("releasing the agent's directory failed", "error", err)
+		a.log.Warn("releasing the agent's directory failed", "err", err)
 	}
 	return err
 }

@@ -60,7 +60,7 @@ func (c *fullCopy) read() string {
 
 func (c *fullCopy) write(text string) {
 	if err := writeFile(c.file(), []byte(text)); err != nil {
-		c.log.Warn("can't record that a copy is incomplete", "error", err)
+		c.log.Warn("can't record that a copy is incomplete", "err", err)
 	}
 }
 

@@ -45,7 +45,7 @@ func (e *env) commit(ctx context.Context, t client.Txn) (rev int64, err error) {
 	if err := e.f.Catch(ctx, rev); err != nil {
 		// If the next action is chosen for the old view, its conditions don't hold, and
 		// it fails.
-		e.log.Warn("the view does not include the last write yet", "rev", rev, "error", err)
+		e.log.Warn("the view does not include the last write yet", "rev", rev, "err", err)
 	}
 	return rev, nil
 }
@@ -53,9 +53,6 @@ func (e *env) commit(ctx context.Context, t client.Txn) (rev int64, err error) {
 // setWhile writes a file if the session with the given id is
 // alive. The state of an agent that was declared dead is outdated.
 func (e *env) setWhile(ctx context.Context, id, path string, value []byte) error {
-	_, err := e.txn(ctx, client.Txn{If: []client.Cond{exists(session.PathOf(id))}, Do: []client.Op{client.SetOp(path, value)}})
+	_, err := e.txn(ctx, client.Txn{If: []client.Cond{client.Exists(session.PathOf(id))}, Do: []client.Op{client.SetOp(path, value)}})
 	return err
 }
-
-// exists returns the condition that a file exists.
-func exists(path string) client.Cond { return client.Unchanged(path, 1<<63-1) }

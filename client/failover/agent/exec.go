@@ -62,7 +62,7 @@ func (a *Agent) write(ctx context.Context, v *failover.View, act failover.Action
 		t.If = append(t.If, client.Unchanged(a.paths.Register(), v.Epoch))
 	}
 	for _, id := range act.Live {
-		t.If = append(t.If, exists(session.PathOf(id)))
+		t.If = append(t.If, client.Exists(session.PathOf(id)))
 	}
 	for _, id := range act.Gone {
 		t.If = append(t.If, client.Missing(session.PathOf(id)))
@@ -130,7 +130,7 @@ func (a *Agent) bid(ctx context.Context, v *failover.View) error {
 		Live: o.Live || o.RunID == v.Register.PrevRunID, Log: o.Log, Old: o.Old, HeldID: o.HeldID, HeldOffset: o.HeldOffset,
 	}
 	_, err := a.commit(ctx, client.Txn{
-		If: []client.Cond{client.Unchanged(a.paths.Register(), v.Epoch), exists(session.PathOf(id))},
+		If: []client.Cond{client.Unchanged(a.paths.Register(), v.Epoch), client.Exists(session.PathOf(id))},
 		Do: []client.Op{client.SetOp(a.paths.Bid(v.Epoch, a.cfg.Name), b.Encode())},
 	})
 	if err == nil {
@@ -187,7 +187,7 @@ func (a *Agent) fenceFollowers(ctx context.Context, v *failover.View) {
 				return
 			}
 			if err := s.fence(ctx); err != nil {
-				a.log.Warn("can't keep a replica from copying this Redis", "replica", n.Name, "error", err)
+				a.log.Warn("can't keep a replica from copying this Redis", "replica", n.Name, "err", err)
 			}
 		})
 	}
@@ -223,7 +223,7 @@ func (a *Agent) replicate(ctx context.Context, v *failover.View, addr string) er
 	a.state.expire()
 	if turned {
 		if err := a.redis.killClients(ctx); err != nil {
-			a.log.Warn("disconnecting the clients of the old master failed", "error", err)
+			a.log.Warn("disconnecting the clients of the old master failed", "err", err)
 		}
 	}
 	return nil
@@ -263,7 +263,7 @@ func (a *Agent) clean(epoch int64) {
 		ctx, cancel := context.WithTimeout(context.Background(), callLimit)
 		defer cancel()
 		if err := failover.Clean(ctx, a.cfg.Store, a.cfg.Group, epoch); err != nil {
-			a.log.Debug("deleting old files failed", "error", err)
+			a.log.Debug("deleting old files failed", "err", err)
 		}
 	})
 }

@@ -39,7 +39,7 @@ func (f *fenceCheck) check(ctx context.Context, v *failover.View, joined bool) s
 	if text := fmt.Sprint(err); text != f.readErr {
 		f.readErr = text
 		if err != nil {
-			f.log.Warn("can't read the configuration of Redis; make sure that it has 'replicaof 127.0.0.1 0'", "error", err)
+			f.log.Warn("can't read the configuration of Redis; make sure that it has 'replicaof 127.0.0.1 0'", "err", err)
 		}
 	}
 	if err != nil && c.files == 1 {
@@ -84,7 +84,7 @@ func (f *fenceCheck) startedFenced(ctx context.Context) bool {
 		return false
 	}
 	if err := writeFile(path, []byte(f.state.own.RunID)); err != nil {
-		f.log.Warn("can't record that Redis started fenced", "error", err)
+		f.log.Warn("can't record that Redis started fenced", "err", err)
 	}
 	return true
 }

@@ -53,7 +53,7 @@ func (k *gatekeeper) shut(ctx context.Context, why string) {
 	ctx, cancel := context.WithTimeout(ctx, shutLimit)
 	defer cancel()
 	if err := k.redis.rejectWrites(ctx); err != nil {
-		k.log.Warn("redis has not confirmed that it rejects writes", "error", err)
+		k.log.Warn("redis has not confirmed that it rejects writes", "err", err)
 	}
 }
 

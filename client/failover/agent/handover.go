@@ -65,7 +65,7 @@ type handover struct {
 // this Redis is still the master.
 func (h *handover) fail(epoch int64, addr string, err error) {
 	h.epoch, h.at, h.why = epoch, time.Now(), err.Error()
-	h.log.Warn("the switch failed", "to", addr, "error", err)
+	h.log.Warn("the switch failed", "to", addr, "err", err)
 }
 
 // failure reports whether a switch has failed recently, and why a switch failed in
@@ -82,13 +82,13 @@ func (h *handover) failure(epoch int64, now time.Time) (recent bool, why string)
 func (h *handover) resume(ctx context.Context, over bool) {
 	h.state.expire()
 	if err := h.redis.do(ctx, "CLIENT", "UNPAUSE"); err != nil {
-		h.log.Warn("ending the pause of writes failed", "error", err)
+		h.log.Warn("ending the pause of writes failed", "err", err)
 	}
 	if !over {
 		return
 	}
 	if err := h.redis.killClients(ctx); err != nil {
-		h.log.Warn("disconnecting the clients of the old master failed", "error", err)
+		h.log.Warn("disconnecting the clients of the old master failed", "err", err)
 	}
 }
 
@@ -135,7 +135,7 @@ func (h *handover) transfer(ctx context.Context, target *server, cantSave bool) 
 	if cantSave {
 		// By default, a replica that can't save its data exits at the next write.
 		if err := h.redis.set(ctx, "replica-ignore-disk-write-errors", "yes"); err != nil {
-			h.log.Warn("the old master can't save its data, and may exit", "error", err)
+			h.log.Warn("the old master can't save its data, and may exit", "err", err)
 		}
 	}
 	if at, err = h.redis.then(ctx, "REPLICAOF", host, port); err != nil {

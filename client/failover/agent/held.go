@@ -93,7 +93,7 @@ func (s *state) reportHeld(v *failover.View, session string) {
 	h := failover.Held{Instance: s.instance, ReplID: p.replID, Offset: p.offset}
 	s.wg.Go(func() {
 		if err := s.setWhile(context.Background(), session, s.paths.Held(s.cfg.Name), h.Encode()); err != nil {
-			s.log.Debug("publishing the position of Redis failed", "error", err)
+			s.log.Debug("publishing the position of Redis failed", "err", err)
 		}
 	})
 }

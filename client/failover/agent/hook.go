@@ -82,6 +82,6 @@ func (h *hook) call(ctx context.Context, v *failover.View) {
 		"DOOZER_REDIS_STATE="+string(r.State), "DOOZER_REDIS_EPOCH="+strconv.FormatInt(v.Epoch, 10),
 		"DOOZER_REDIS_MASTER="+r.Node, "DOOZER_REDIS_ADDR="+r.Addr, "DOOZER_REDIS_PREV="+r.Prev, "DOOZER_REDIS_WHY="+r.Why)
 	if out, err := cmd.CombinedOutput(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		h.log.Warn("the hook failed", "command", argv[0], "error", err, "output", string(out[:min(len(out), 1000)]))
+		h.log.Warn("the hook failed", "command", argv[0], "err", err, "output", string(out[:min(len(out), 1000)]))
 	}
 }

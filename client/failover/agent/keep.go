@@ -134,6 +134,6 @@ func (c *copies) makeRoom(ctx context.Context) error {
 
 func (c *copies) remove(path string) {
 	if err := os.Remove(path); err != nil {
-		c.log.Warn("deleting an old copy failed", "error", err)
+		c.log.Warn("deleting an old copy failed", "err", err)
 	}
 }

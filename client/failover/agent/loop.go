@@ -86,7 +86,7 @@ func (a *Agent) retry(ctx context.Context, changed <-chan struct{}, act failover
 	a.state.expire()
 	pause, news := a.failures.add(err)
 	if news {
-		a.log.Warn("action failed", "action", act.Kind, "error", err)
+		a.log.Warn("action failed", "action", act.Kind, "err", err)
 	}
 	if errors.Is(err, client.ErrRevMismatch) {
 		a.awaitNewView(ctx, changed)
@@ -225,7 +225,7 @@ func (a *Agent) look(ctx context.Context, v *failover.View) {
 		return
 	}
 	if err := a.state.reread(ctx, v); err != nil {
-		a.log.Debug("Redis did not respond", "error", err)
+		a.log.Debug("Redis did not respond", "err", err)
 		a.state.silence(wait.Reason(err))
 		return
 	}
@@ -236,7 +236,7 @@ func (a *Agent) look(ctx context.Context, v *failover.View) {
 	}
 	a.setup.run(ctx, v, a.gate.isOpen())
 	if err := a.gate.check(ctx, v); err != nil {
-		a.log.Warn("checking min-replicas-to-write failed", "error", err)
+		a.log.Warn("checking min-replicas-to-write failed", "err", err)
 	}
 	a.state.catchUp(ctx, v)
 	id, _ := a.tracker.current()

@@ -40,7 +40,7 @@ func (o *oldMaster) shutOff(ctx context.Context, v *failover.View, addr string) 
 		old := o.redis.at(addr)
 		defer old.close()
 		if err := old.shutOff(ctx); err != nil {
-			o.log.Info("can't reach the old master", "addr", addr, "error", err)
+			o.log.Info("can't reach the old master", "addr", addr, "err", err)
 			return
 		}
 		close(done)

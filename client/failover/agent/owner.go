@@ -104,7 +104,7 @@ func (o *ownership) other(ctx context.Context, v *failover.View) (string, error)
 func (o *ownership) confirm(ctx context.Context, rev int64) error {
 	other, err := o.otherNode(ctx)
 	if err != nil {
-		o.log.Warn("can't find out whether Redis belongs to another group", "error", err)
+		o.log.Warn("can't find out whether Redis belongs to another group", "err", err)
 		return nil
 	}
 	if other == nil || other.Rev > rev {
@@ -112,7 +112,7 @@ func (o *ownership) confirm(ctx context.Context, rev int64) error {
 	}
 	path := o.paths.Node(o.cfg.Name)
 	if _, err := o.txn(ctx, client.Txn{If: []client.Cond{client.Unchanged(path, rev)}, Do: []client.Op{client.DelOp(path)}}); err != nil {
-		o.log.Warn("removing the node failed", "error", err)
+		o.log.Warn("removing the node failed", "err", err)
 	}
 	return fmt.Errorf("%w: %s", ErrTaken, other.conflict())
 }

@@ -62,7 +62,7 @@ func (k *gatekeeper) prepareForSwitch(ctx context.Context, v *failover.View) {
 	}
 	k.prepared = v.Epoch
 	if err := k.redis.blockWrites(ctx, v); err != nil {
-		k.log.Debug("preparing a gate failed", "error", err)
+		k.log.Debug("preparing a gate failed", "err", err)
 		return
 	}
 	k.prepare(ctx, v, func(ctx context.Context, g *replica.Gate) error {
@@ -111,7 +111,7 @@ func (k *gatekeeper) prepare(ctx context.Context, v *failover.View, attach func(
 			}
 		}
 		if err != nil {
-			k.log.Debug("attaching a gate ahead of time failed", "error", err)
+			k.log.Debug("attaching a gate ahead of time failed", "err", err)
 			return
 		}
 		r.gate, r.at = g, time.Now()

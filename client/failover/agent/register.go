@@ -88,11 +88,11 @@ func (r *registration) update(ctx context.Context, v *failover.View, want failov
 		r.promises.Reset()
 	}
 	rev, err := r.commit(ctx, client.Txn{
-		If: []client.Cond{cond, exists(session.PathOf(want.Session))},
+		If: []client.Cond{cond, client.Exists(session.PathOf(want.Session))},
 		Do: []client.Op{client.SetOp(r.paths.Node(want.Name), want.Encode())},
 	})
 	if err != nil {
-		r.log.Warn("registering the node failed", "error", err)
+		r.log.Warn("registering the node failed", "err", err)
 		return nil
 	}
 	if old.Addr != want.Addr {

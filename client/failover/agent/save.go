@@ -66,10 +66,10 @@ func (r *rescue) saveCommands(ctx context.Context, v *failover.View, h *failover
 			return err
 		}
 		if r.state.own.Keys > 0 {
-			r.log.Info("the commands that only this Redis had are no longer available; saving all its data instead", "epoch", h.Epoch, "error", err)
+			r.log.Info("the commands that only this Redis had are no longer available; saving all its data instead", "epoch", h.Epoch, "err", err)
 			return r.copies.save(ctx, v, h.Epoch)
 		}
-		r.log.Error("saving the data that only this Redis had failed", "epoch", h.Epoch, "error", err)
+		r.log.Error("saving the data that only this Redis had failed", "epoch", h.Epoch, "err", err)
 		lost = failover.Lost{Bytes: r.state.own.Offset - h.Offset, Commands: -1, Why: err.Error()}
 	}
 	if lost.Commands == 0 {

@@ -39,7 +39,7 @@ func (s *setup) run(ctx context.Context, v *failover.View, gated bool) {
 		s.rights.check(ctx)
 	}
 	if err := s.setMasterAuth(ctx); err != nil {
-		s.log.Warn("setting the password for the master failed", "error", err)
+		s.log.Warn("setting the password for the master failed", "err", err)
 	}
 }
 

@@ -81,7 +81,7 @@ func (s *state) catchUp(ctx context.Context, v *failover.View) {
 		if s.need == 0 {
 			in, err := s.redis.infoAt(ctx, r.Addr, "replication")
 			if err != nil {
-				s.log.Debug("the master did not respond", "error", err)
+				s.log.Debug("the master did not respond", "err", err)
 				return
 			}
 			s.need = max(1, in.int("master_repl_offset"))
@@ -98,7 +98,7 @@ func (s *state) catchUp(ctx context.Context, v *failover.View) {
 func (s *state) recordPosition(v *failover.View, session string) {
 	rewriting := s.info["aof_rewrite_in_progress"] == "1" || s.info["aof_rewrite_scheduled"] == "1"
 	if err := s.positions.update(&s.own, rewriting); err != nil {
-		s.log.Warn("recording the position of Redis failed", "error", err)
+		s.log.Warn("recording the position of Redis failed", "err", err)
 	}
 	s.reportHeld(v, session)
 }

@@ -88,7 +88,7 @@ func (w *stats) run(ctx context.Context) {
 			continue
 		}
 		if err := w.publish(ctx, s, id); err != nil && ctx.Err() == nil {
-			w.log.Debug("writing the state failed", "error", err)
+			w.log.Debug("writing the state failed", "err", err)
 			wait.Sleep(ctx, retryAfter)
 			w.retry(s, id)
 		}

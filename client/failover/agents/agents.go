@@ -118,7 +118,7 @@ func serve(cfg *Config, runners []*runner) (close func(), err error) {
 		}
 		wg.Go(func() {
 			if err := s.Serve(cfg.Sentinel); !errors.Is(err, sentinel.ErrClosed) {
-				cfg.Logger.Error("the Sentinel port stopped", "error", err)
+				cfg.Logger.Error("the Sentinel port stopped", "err", err)
 			}
 		})
 		stops = append(stops, s.Close)
@@ -135,7 +135,7 @@ func serve(cfg *Config, runners []*runner) (close func(), err error) {
 		s.Handler = mux
 		wg.Go(func() {
 			if err := s.Serve(cfg.Web); !errors.Is(err, http.ErrServerClosed) {
-				cfg.Logger.Error("the HTTP port stopped", "error", err)
+				cfg.Logger.Error("the HTTP port stopped", "err", err)
 			}
 		})
 		stops = append(stops, s.Close)
@@ -143,7 +143,7 @@ func serve(cfg *Config, runners []*runner) (close func(), err error) {
 	return func() {
 		for _, stop := range stops {
 			if err := stop(); err != nil {
-				cfg.Logger.Warn("closing a port failed", "error", err)
+				cfg.Logger.Warn("closing a port failed", "err", err)
 			}
 		}
 		wg.Wait()
@@ -190,7 +190,7 @@ func await(ctx context.Context, log *slog.Logger, fn func() error) error {
 		case !away:
 			return err
 		case !logged:
-			log.Warn("waiting for the store", "error", err)
+			log.Warn("waiting for the store", "err", err)
 		}
 		wait.Sleep(ctx, storePause)
 	}

@@ -126,7 +126,7 @@ func (s *runner) keepRunning(ctx context.Context) error {
 			return err
 		}
 		if err != nil && ctx.Err() == nil {
-			s.log.Error("the agent stopped; restarting it", "after", restartPause, "error", err)
+			s.log.Error("the agent stopped; restarting it", "after", restartPause, "err", err)
 		}
 		wait.Sleep(ctx, restartPause)
 	}

@@ -44,7 +44,7 @@ func (c *conn) failover(g *groupState, v view) {
 		ctx, cancel := context.WithTimeout(c.s.life, switchLimit)
 		defer cancel()
 		if err := wait(ctx); err != nil {
-			log.Warn("sentinel port: the switch failed", "error", err)
+			log.Warn("sentinel port: the switch failed", "err", err)
 		}
 	})
 	c.out.status("OK")

@@ -1,5 +1,5 @@
-// Package web is an agent's HTTP server for load balancers and Prometheus. It
-// reports the state of the agent's Redis from a failover.ViewSource.
+// Package web reports the state of an agent's Redis over HTTP. It reads that state
+// from a failover.ViewSource, for load balancers and Prometheus.
 //
 //	srv := web.NewServer(web.Config{Source: agent, Self: "n1"})
 //	go srv.Serve(lis)
