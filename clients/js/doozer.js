@@ -404,18 +404,18 @@ function requiredRev(options) {
 /** @typedef {{ url: string, mayBePlain?: boolean }} Endpoint */
 
 /**
- * Returns the addresses and the key file that a URI names.
+ * Returns the addresses, the key file and the option stay of a URI.
  * @param {unknown} uri
- * @returns {[string[], string?]}
+ * @returns {[string[], string?, string?]}
  */
 function splitUri(uri) {
   if (Array.isArray(uri)) return [uri.map(String)]
   const text = uri instanceof URL ? uri.href : checkString(uri, 'uri')
   if (text.startsWith('doozer:?')) {
     const query = new URLSearchParams(text.slice('doozer:?'.length))
-    const unsupported = [...query.keys()].find((name) => name !== 'ca' && name !== 'key')
+    const unsupported = [...query.keys()].find((name) => !['ca', 'key', 'stay'].includes(name))
     if (unsupported) throw new TypeError(`${unsupported}= is not supported over HTTP: list the nodes`)
-    return [query.getAll('ca'), query.get('key') ?? undefined]
+    return [query.getAll('ca'), query.get('key') ?? undefined, query.get('stay') ?? undefined]
   }
   if (!text.includes('://')) {
     if (!nodejs && text.startsWith('/')) return [[new URL(text, globalThis.location.href).href]]
@@ -476,12 +476,21 @@ function readCredentials({ key, ca }) {
 }
 
 /**
+ * Returns the value of a line above the certificates of a key file.
+ * @param {string} key
+ * @param {string} name
+ */
+function settingIn(key, name) {
+  const header = isFile(key) ? readPem(key).split('-----BEGIN')[0] : ''
+  return header.match(new RegExp(`^${name}\\s+(\\S+)`, 'm'))?.[1]
+}
+
+/**
  * Returns the addresses of the web ports that a key file lists.
  * @param {string} key
  */
 function addressesIn(key) {
-  const header = isFile(key) ? readPem(key).split('-----BEGIN')[0] : ''
-  const setting = (/** @type {string} */ name) => header.match(new RegExp(`^${name}\\s+(\\S+)`, 'm'))?.[1].split(',')
+  const setting = (/** @type {string} */ name) => settingIn(key, name)?.split(',')
   // In the file of a node, web is the address on which that node listens.
   const web = setting('name') ? undefined : setting('web')
   return web ?? setting('nodes')?.map((address) => address.replace(/:\d+$/, '')) ?? []
@@ -646,7 +655,7 @@ class Transport {
    * @param {api.ClientOptions & { timeout: number }} options
    */
   constructor(uri, { key, ca, token = nodejs?.env.DOOZER_TOKEN, fetch, timeout, discover = Boolean(nodejs) }) {
-    const [given, keyOfUri] = uri === undefined && key ? [[]] : splitUri(uri ?? defaultUri())
+    const [given, keyOfUri, stay] = uri === undefined && key ? [[]] : splitUri(uri ?? defaultUri())
     key ??= keyOfUri
     if ((key || ca) && (fetch || !nodejs)) throw new TypeError("fetch can't use a key or ca: use a token")
     this.#adapter = nodejs && !fetch ? nodeAdapter(nodejs, { key, ca }) : fetchAdapter(fetch ?? globalThis.fetch)
@@ -660,7 +669,8 @@ class Transport {
     if (addresses.length === 0) throw new TypeError('no address of a node: pass http://HOST:8000')
     this.#endpoints = this.#seeds = addresses.map((address) => parseAddress(address, this.#secure))
     this.#current = this.#seeds[Math.floor(Math.random() * this.#seeds.length)]
-    this.#nextDiscovery = new Deadline(discover ? 0 : Infinity)
+    const namedOnly = (stay ?? (key && settingIn(key, 'stay'))) === 'named'
+    this.#nextDiscovery = new Deadline(discover && !namedOnly ? 0 : Infinity)
     this.timeout = timeout
   }
 

@@ -179,6 +179,15 @@ describe('addresses', () => {
     })
   }
 
+  it('asks for no other nodes with stay=named', async (t) => {
+    for (const [stay, asks] of Object.entries({ named: false, nearest: true })) {
+      const fetch = t.mock.fn(async () => new Response('{}', { headers: { etag: '"1"' } }))
+      await new Client(`doozer:?ca=h1&stay=${stay}`, { fetch }).get('/a')
+      const urls = fetch.mock.calls.map((call) => call.arguments[0])
+      assert.equal(urls.includes('http://h1:8000/v1/status'), asks)
+    }
+  })
+
   it('uses no TLS on loopback if the port has none', async (t) => {
     const store = new Client(new URL(uri).host, { token: 'secret', timeout: 60_000 })
     t.after(() => store.close())

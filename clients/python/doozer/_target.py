@@ -78,8 +78,8 @@ class Target:
     ) -> None:
         if uri is None and key is None:
             uri = os.environ.get("DOOZER_URI") or _default_uri()
-        addresses, uri_key = _split_uri(uri) if uri is not None else ([], None)
-        key = key or uri_key
+        addresses, options = _split_uri(uri) if uri is not None else ([], {})
+        key = key or options.get("key")
         self.key = Path(key).expanduser().absolute() if key else None
         self.ca = Path(ca).expanduser().absolute() if ca else None
         self.token = (token or os.environ.get("DOOZER_TOKEN") or "").strip()
@@ -87,8 +87,9 @@ class Target:
             raise ValueError("bad token: use the output of 'doozer access add --token'")
         if self.key or self.ca:
             self._ssl_context()  # Report a bad file now, not at the first request.
-        if not addresses and self.key and self.key.is_file():
-            addresses = _addresses_in(self.key)
+        settings = _settings_in(self.key) if self.key and self.key.is_file() else {}
+        addresses = addresses or _addresses_in(settings)
+        self.named_only = options.get("stay", settings.get("stay")) == "named"
         if not addresses:
             raise ValueError(f"no address of a node: pass http://HOST:{WEB_PORT}")
         self.endpoints = list(dict.fromkeys(map(Endpoint.parse, addresses)))
@@ -157,31 +158,36 @@ def _default_uri() -> str:
     return key if os.path.exists(key) else "127.0.0.1"
 
 
-def _split_uri(uri: StrPath | Iterable[str]) -> tuple[list[str], str | None]:
-    """Return the addresses and the key file that `uri` names."""
+def _split_uri(uri: StrPath | Iterable[str]) -> tuple[list[str], dict[str, str]]:
+    """Return the addresses in `uri`, and its options key and stay."""
     if isinstance(uri, os.PathLike):
-        return [], os.fspath(uri)
+        return [], {"key": os.fspath(uri)}
     if not isinstance(uri, str):
-        return list(uri), None
+        return list(uri), {}
     if "-----BEGIN" in uri:
         raise ValueError("this is the content of a key file: pass the file's name")
     if uri.startswith("doozer:?"):
         query = parse_qs(uri.partition("?")[2])
-        for name in query.keys() - {"ca", "key"}:
+        for name in query.keys() - {"ca", "key", "stay"}:
             raise ValueError(f"{name}= is not supported over HTTP: list the nodes")
-        return query.get("ca", []), query["key"][0] if "key" in query else None
+        return query.pop("ca", []), {name: values[0] for name, values in query.items()}
     is_path = "/" in uri or uri.endswith((".key", ".node")) or os.path.isfile(uri)
     if is_path and "://" not in uri:
-        return [], uri
-    return [address.strip() for address in uri.split(",") if address.strip()], None
+        return [], {"key": uri}
+    return [address.strip() for address in uri.split(",") if address.strip()], {}
 
 
-def _addresses_in(key: Path) -> list[str]:
-    """Return the web addresses of the nodes in a key file."""
+def _settings_in(key: Path) -> dict[str, str]:
+    """Return the lines above the certificates of a key file."""
     header = key.read_text(encoding="utf-8-sig").partition("-----BEGIN")[0]
     lines = (line.split() for line in header.splitlines())
-    settings = {words[0]: words[1].split(",") for words in lines if len(words) == 2}
+    return {words[0]: words[1] for words in lines if len(words) == 2}
+
+
+def _addresses_in(settings: dict[str, str]) -> list[str]:
+    """Return the web addresses of the nodes in the settings of a key file."""
     # In a node's file, web is the address on which that node listens.
     if "web" in settings and "name" not in settings:
-        return settings["web"]
-    return [address.rpartition(":")[0] for address in settings.get("nodes", [])]
+        return settings["web"].split(",")
+    nodes = filter(None, settings.get("nodes", "").split(","))
+    return [address.rpartition(":")[0] for address in nodes]

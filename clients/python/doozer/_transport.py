@@ -133,6 +133,7 @@ class Transport:
         self._closed = False
         self._mutex = threading.Lock()  # guards the attributes below
         self._nodes = list(target.endpoints)  # the first is in use
+        discover = discover and not target.named_only
         self._next_discovery = 0.0 if discover else float("inf")
         self._idle: list[Connection] = []
         self._open: weakref.WeakSet[Connection] = weakref.WeakSet()

@@ -129,3 +129,10 @@ def test_other_nodes_are_tried_and_discovered(serve: Serve) -> None:
     listed.members = [listed.address, "", discovered.address]
     assert doozer.Client([free_address(), listed.address]).set("/a", 1) == 7
     assert discovered.write_ids == ["1-1"]
+
+
+def test_stay_named_uses_no_other_node(serve: Serve) -> None:
+    listed, other = serve(problem(503, "STOPPING"), OK), serve(OK)
+    listed.members = [listed.address, other.address]
+    assert doozer.Client(f"doozer:?ca={listed.address}&stay=named").set("/a", 1) == 7
+    assert other.write_ids == []
