@@ -11,6 +11,7 @@ import { highlight } from './highlight.js'
 import { flawOf } from './json.js'
 import { hasMarkers } from './merge.js'
 import { go, place } from './place.js'
+import { closeToast } from './toast.js'
 import { offerUndo } from './undo.js'
 
 // Drafts are kept when the editor closes, so that users can look at another file.
@@ -36,6 +37,7 @@ function linesOf(bytes) {
 
 export class Editor {
   constructor(path, file) {
+    closeToast() // it could cover the buttons
     this.path = path
     const draft = (this.draft = drafts.get(path) ?? {
       rev: file?.rev ?? 0,

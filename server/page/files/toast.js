@@ -7,28 +7,28 @@ const lifetime = 12000 // milliseconds
 const element = document.querySelector('.toast')
 let timer
 
-const close = () => fill(element)
+export const closeToast = () => fill(element)
 
 // closeLater keeps the toast while the user points at it.
 function closeLater() {
   clearTimeout(timer)
-  timer = setTimeout(() => (element.matches(':hover, :focus-within') ? closeLater() : close()), lifetime)
+  timer = setTimeout(() => (element.matches(':hover, :focus-within') ? closeLater() : closeToast()), lifetime)
 }
 
 export function toast(text, undo) {
   const run = () => {
-    close()
+    closeToast()
     undo().catch((error) => toast(`The undo failed. ${error.message}`))
   }
   fill(
     element,
     h('span', null, text),
     undo && h('button.undo', { title: 'Undo (u)', onclick: run }, 'Undo'),
-    h('button.square', { 'aria-label': 'Close', onclick: close }, icon('close')),
+    h('button.square', { 'aria-label': 'Close', onclick: closeToast }, icon('close')),
   )
   closeLater()
 }
 
 export const undoLast = () => element.querySelector('.undo')?.click()
 
-on('store', close) // the rev to undo has another meaning now
+on('store', closeToast) // the rev to undo has another meaning now
