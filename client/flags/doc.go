@@ -15,7 +15,7 @@
 //	})
 //
 // c is a *client.Client from client.Open.
-// Flags have a session of their own.
+// Flags opens its own session.
 //
 // A flag is a file, /flag/<name>, that contains its value as text: on, 12, 1.5,
 // 30s. If the file doesn't exist, the flag has the default value that the program

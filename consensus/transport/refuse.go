@@ -67,8 +67,8 @@ func (t *Transport) checkEpoch(h *peerpb.Hello) error {
 	if was == 0 || was >= is || len(id) == 0 || !bytes.Equal(id, h.GetClusterId()) {
 		return nil
 	}
-	return t.refusal(h, fmt.Errorf("the cluster continued from a backup, or from one node of a lost majority, without node %s: its epoch is %d, but the node's data has %d; "+
-		"to join again, the node needs an empty data directory and --join", h.GetName(), is, was))
+	return t.refusal(h, fmt.Errorf("the cluster continued from a backup or a recovery without node %s (epoch %d, not %d): "+
+		"start that node with an empty data directory and --join", h.GetName(), is, was))
 }
 
 // refusedError converts the grpc status of a refusal to a RefusedError.

@@ -39,12 +39,12 @@ func (n *Node) checkNewStore() error {
 		if lis, err := net.Listen("tcp", addr); err == nil {
 			h := awaitHello(lis, memberCallWait)
 			if h != nil && h.GetFrom() == 0 {
-				return fmt.Errorf("data directory %s is empty, but a node with a key calls %s as a member of its cluster: mount the disk; "+
-					"for a new member, add --node FILE; for a separate store, change --peer-listen", c.DataDir, addr)
+				return fmt.Errorf("data directory %s is empty, but a node with a key calls %s: "+
+					"mount the disk, add --node FILE to join, or change --peer-listen", c.DataDir, addr)
 			}
 			if h != nil {
-				return fmt.Errorf("data directory %s is empty, but node %s calls %s as node %d of its cluster: mount the disk; "+
-					"for a new member, add --cluster; for a separate store, change --peer-listen", c.DataDir, h.GetName(), addr, h.GetTo())
+				return fmt.Errorf("data directory %s is empty, but node %s calls %s as node %d of its cluster: "+
+					"mount the disk, add --cluster, or change --peer-listen", c.DataDir, h.GetName(), addr, h.GetTo())
 			}
 		}
 	}

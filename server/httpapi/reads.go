@@ -67,7 +67,7 @@ func (h *Handler) log(w http.ResponseWriter, r *request) error {
 type nodeStatus struct {
 	Cluster    string   `json:"cluster"`
 	Epoch      uint64   `json:"epoch"`
-	Identity   string   `json:"identity"` // of the caller; "" in a cluster without keys
+	Identity   string   `json:"identity"` // of the caller; its address in a cluster without keys
 	ID         uint64   `json:"id"`
 	Name       string   `json:"name"`
 	Role       string   `json:"role"`

@@ -22,8 +22,8 @@ var (
 )
 
 // errBusy matches the errors of nodes that are probably alive but busy. errTimedOut
-// matches those of all attempts that timed out: a full accept queue, or a busy
-// machine of the client, looks like an unreachable node. Neither is returned alone.
+// matches the errors of all attempts that timed out. A full accept queue, or a busy
+// client machine, looks like an unreachable node. Neither error is returned alone.
 var (
 	errBusy     = errors.New("busy")
 	errTimedOut = errors.New("timed out")

@@ -57,7 +57,7 @@ func (p *Patience) current() int {
 func jitter(d time.Duration) time.Duration { return d - rand.N(d/2+1) }
 
 // acceptNotifier sets accepted when a connection has been established. A node whose
-// kernel accepts connections may be busy; one whose kernel doesn't is unreachable.
+// kernel accepts connections may be busy. Otherwise the node is unreachable.
 type acceptNotifier struct {
 	credentials.TransportCredentials
 	accepted *atomic.Bool
