@@ -97,6 +97,11 @@ race:
 	$(racing) $$($(packages) | grep -vE '$(timely)')
 	$(racing) -p 1 $$($(packages) | grep -E '$(timely)' | grep -vE "/test/(failover|recipes|clients)")
 
+# Compiles the packages for race into the build cache.
+.PHONY: race-build
+race-build:
+	$(GO) list -race -test -export $$($(packages)) >/dev/null
+
 # These run alone, because they start tests and processes themselves.
 .PHONY: canaries canaries-short
 canaries-short:
