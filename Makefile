@@ -97,9 +97,10 @@ race:
 	$(racing) $$($(packages) | grep -vE '$(timely)')
 	$(racing) -p 1 $$($(packages) | grep -E '$(timely)' | grep -vE "/test/(failover|recipes|clients)")
 
-# Compiles the packages for race into the build cache.
-.PHONY: race-build
-race-build:
+# Fills the build cache for release-check, which trims paths, and for race.
+.PHONY: prebuild
+prebuild:
+	$(GO) list -trimpath -export ./cmd/... >/dev/null
 	$(GO) list -race -test -export $$($(packages)) >/dev/null
 
 # These run alone, because they start tests and processes themselves.
