@@ -108,9 +108,13 @@ func TestPageAtOtherStore(t *testing.T) {
 	b.click(".tree .row", "old")
 	b.shows(".pane pre", "/app/old")
 	tree("app both old")
+	b.shows(".live", "Live")
 
 	a.serve(next)
 	tree("app both new")
+	// The views may reload before the watch has reconnected. Only the watch detects the
+	// new store.
+	b.shows(".live", "Live")
 	b.shows(".pane", "There is no such file")
 	b.click(".tree .row", "both")
 	b.shows(".pane pre", "/app/both")
