@@ -1,7 +1,9 @@
 package loopback
 
 import (
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"sync"
@@ -10,45 +12,58 @@ import (
 	"time"
 )
 
+// reserved holds the ports that Addr has returned. Their users may stop listening for
+// a while, so the system could give such a port to another test.
+var reserved = struct {
+	sync.Mutex
+	ports map[int]bool
+}{ports: make(map[int]bool)}
+
 // Listen listens on a free port of the process's own address.
 func Listen(t testing.TB) net.Listener {
 	t.Helper()
-	pid := os.Getpid()
-	lis, err := net.Listen("tcp", fmt.Sprintf("127.%d.%d.%d:0", 1+pid>>16&0x7f, pid>>8&0xff, pid&0xff))
-	if err != nil {
-		lis, err = net.Listen("tcp", "127.0.0.1:0")
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return lis
+	reserved.Lock()
+	defer reserved.Unlock()
+	return listen(t)
 }
 
-// returned holds the addresses that Addr has returned.
-var returned sync.Map
-
-// Addr returns an address without a listener. It returns each address only once.
+// Addr returns an address without a listener. Neither Addr nor Listen uses it again.
 func Addr(t testing.TB) string {
 	t.Helper()
-	for range 1000 {
-		addr := unused(t)
-		if _, twice := returned.LoadOrStore(addr, true); !twice {
-			return addr
-		}
-	}
-	t.Fatal("no port is free")
-	return ""
-}
-
-// unused returns an address without a listener. No process may start meanwhile: it
-// would inherit the listener and keep the port in use until it runs its program.
-func unused(t testing.TB) string {
-	t.Helper()
+	reserved.Lock()
+	defer reserved.Unlock()
+	// No process may start meanwhile: it would inherit the listener and keep the port
+	// in use until it runs its program.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	lis := Listen(t)
+	lis := listen(t)
 	lis.Close()
+	reserved.ports[lis.Addr().(*net.TCPAddr).Port] = true
 	return lis.Addr().String()
+}
+
+// listen listens on a port that is not reserved. Like Linux, it chooses an odd port
+// from 32769 to 60999. The caller has locked reserved.
+func listen(t testing.TB) net.Listener {
+	t.Helper()
+	pid := os.Getpid()
+	host := fmt.Sprintf("127.%d.%d.%d", 1+pid>>16&0x7f, pid>>8&0xff, pid&0xff)
+	var err error
+	for range 1000 {
+		port := 32769 + 2*rand.N(14116)
+		if reserved.ports[port] {
+			continue
+		}
+		var lis net.Listener
+		if lis, err = net.Listen("tcp", fmt.Sprint(host, ":", port)); err == nil {
+			return lis
+		}
+		if errors.Is(err, syscall.EADDRNOTAVAIL) {
+			host = "127.0.0.1"
+		}
+	}
+	t.Fatalf("no port is free: %v", err)
+	return nil
 }
 
 // startTimeout bounds the start of a program. Only a program that never listens
