@@ -2,7 +2,7 @@
 #
 #   make build    build both programs into bin/
 #   make demo     start a three-node cluster on loopback
-#   make test     install missing tools, then run the tests that take a few minutes:
+#   make test     install missing tools, then run the quicker tests:
 #                 all packages except the slow ones, and a smoke test of the programs
 #   make test-all run test and the slower targets: slow (packages that run programs
 #                 or simulate disk faults), canaries-short, cluster-short and
