@@ -189,7 +189,7 @@ func (q *waiter) create(ctx context.Context) error {
 		return err
 	}
 	name, st := q.sp.Name, q.st
-	q.s.AtClose(q.sp.root(), func(ctx context.Context) { _ = tidy(ctx, st, name) })
+	q.s.AtClose(q.sp.root(), func(ctx context.Context) { _ = Tidy(ctx, st, name) })
 	q.s.Background("sweep", func(ctx context.Context) { sweep(ctx, st) })
 	for {
 		conf, confOps, err := q.checkConf(ctx)

@@ -84,6 +84,3 @@ func RemoveEntries(ctx context.Context, st session.Store, id string) error {
 	}
 	return err
 }
-
-// Tidy deletes the remaining files of a queue if it has no entries.
-func Tidy(ctx context.Context, st session.Store, name string) error { return tidy(ctx, st, name) }

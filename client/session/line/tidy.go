@@ -79,7 +79,7 @@ func deleteUnused(ctx context.Context, st session.Store) error {
 		if left > 0 || l.Conf.V != entryVersion {
 			continue
 		}
-		if err := tidy(ctx, st, l.Name); err != nil {
+		if err := Tidy(ctx, st, l.Name); err != nil {
 			return err
 		}
 	}
@@ -93,11 +93,11 @@ func generatedName(e Entry) bool {
 	return err == nil && len(id) == 16
 }
 
-// tidy deletes the configuration of an empty queue, and the value that a dead
+// Tidy deletes the configuration of an empty queue, and the value that a dead
 // leader has left behind. The next users of the queue write them again. If there
 // are files below val, tidy keeps everything: "doozer run" uses them to show what
 // ran last.
-func tidy(ctx context.Context, st session.Store, name string) error {
+func Tidy(ctx context.Context, st session.Store, name string) error {
 	root := Root + "/" + name
 	conf, val := root+"/conf", root+"/val"
 	unused := client.Missing(root + "/e") // a directory exists only while it contains files
