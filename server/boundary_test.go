@@ -48,8 +48,8 @@ func TestARevIsNeverSplit(t *testing.T) {
 func TestQueueAndWindowOverlap(t *testing.T) {
 	n := start(t, quota.Limits{MessageBytes: 1, WatchEvents: 4})
 	req := &doozerpb.WatchRequest{Glob: "/**"}
-	rec, sent, meanwhile := newRecording(t, n, req), 0, 0
-	var delivered atomic.Int64
+	rec, sent := newRecording(t, n, req), 0
+	var delivered, meanwhile atomic.Int64
 	var sending sync.Mutex // held by the test while it overflows the queue
 	d := runDirect(t, n, req)
 	receive := func(m *doozerpb.WatchResponse) {
@@ -59,7 +59,7 @@ func TestQueueAndWindowOverlap(t *testing.T) {
 		if sent++; sent%10 == 3 { // the queue receives events again by now
 			for range 3 {
 				n.set(t, "/b", fmt.Sprint(sent))
-				meanwhile++
+				meanwhile.Add(1)
 			}
 		}
 		delivered.Store(max(rec.mark, rec.sent))
@@ -69,7 +69,8 @@ func TestQueueAndWindowOverlap(t *testing.T) {
 			receive(m)
 		}
 	}()
-	for range 5 {
+	// A round causes no overflow if the watch is still reading the history.
+	for meanwhile.Load() < 10 || n.metrics.watches.Lags.Load() < 5 {
 		sending.Lock()
 		for range 10 { // more than the capacity of the queue
 			n.set(t, "/a", "v")
@@ -80,7 +81,4 @@ func TestQueueAndWindowOverlap(t *testing.T) {
 	sending.Lock()
 	defer sending.Unlock()
 	rec.reliable()
-	if meanwhile < 10 || n.metrics.watches.Lags.Load() < 5 {
-		t.Errorf("only %d changes during sends and %d lags, so the test proves nothing", meanwhile, n.metrics.watches.Lags.Load())
-	}
 }
