@@ -33,6 +33,7 @@ func TestPrivateUsers(t *testing.T) {
 		t.Skip("only root can start a process in a namespace that belongs to another user")
 	}
 	need.Program(t, "redis-server")
+	need.Program(t, "redis-cli")
 	addr := loopback.Addr(t)
 	host, port, _ := net.SplitHostPort(addr)
 	ids := []syscall.SysProcIDMap{{ContainerID: user, HostID: user, Size: 1}}
@@ -50,6 +51,11 @@ func TestPrivateUsers(t *testing.T) {
 		redis.Wait()
 	}()
 	loopback.Await(t, addr)
+	// Redis listens before it puts the port into its title, but responds only afterwards.
+	// An agent also looks for the process only after a response.
+	if out, err := exec.Command("redis-cli", "-h", host, "-p", port, "PING").CombinedOutput(); err != nil {
+		t.Fatalf("PING: %v, %s", err, out)
+	}
 	agent := exec.Command("/proc/self/exe", "-test.run=^TestPrivateUsers$")
 	agent.SysProcAttr = &syscall.SysProcAttr{Credential: as}
 	agent.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d", variable, addr, redis.Process.Pid))
