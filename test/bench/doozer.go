@@ -77,6 +77,26 @@ func (d *doozer) start(bin, dir string, n int) error {
 	return d.serves()
 }
 
+// join starts a standby, and waits until it has all data.
+func (d *doozer) join() error {
+	if d.keys {
+		return errNotDone
+	}
+	addrs, err := freeAddrs(3)
+	if err != nil {
+		return err
+	}
+	first, i := d.nodes()[0], len(d.addrs)
+	name, dir := fmt.Sprintf("n%d", i), filepath.Dir(first.dir)
+	err = d.run(dir, name, first.argv[0], "--name", name, "--data-dir", filepath.Join(dir, name), "--listen", addrs[0],
+		"--peer-listen", addrs[1], "--web", addrs[2], "--join", d.addrs[0])
+	if err != nil {
+		return err
+	}
+	d.addrs = append(d.addrs, addrs[0])
+	return awaitCaughtUp(d, i)
+}
+
 // makeKeys creates the key files of nodes and clients. addrs are the addresses that
 // start chose.
 func (d *doozer) makeKeys(bin, dir string, addrs []string) (err error) {

@@ -1,21 +1,28 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"time"
+
+	"github.com/doozer-store/doozer/client"
 )
 
 // Works that show how cost grows with one number. Their figures are named after the
 // operation, because each work runs several operations.
 
 // growthNames are the names of these works for -work.
-var growthNames = []string{"grow-files", "grow-watchers", "grow-nodes", "grow-values", "grow-dirs", "grow-callers"}
+var growthNames = []string{
+	"grow-files", "grow-store", "grow-watchers", "grow-nodes", "grow-values", "grow-dirs", "grow-callers", "grow-programs", "grow-standbys",
+}
 
-// growthOf returns the works of a name. If quick is set, they are smaller and
-// fewer.
-func growthOf(name string, quick bool) []*work {
+// growthOf returns the works of a name, one for each size.
+func (c *choice) growthOf(name string) []*work {
 	pick := func(all, few []int) []int {
-		if quick {
+		switch {
+		case c.sizes != nil:
+			return c.sizes
+		case c.quick:
 			return few
 		}
 		return all
@@ -28,7 +35,7 @@ func growthOf(name string, quick bool) []*work {
 	case "grow-watchers":
 		out = worksForEach(pick([]int{1, 10, 100, 1000, 10_000}, []int{1, 100, 1000}), "%d watchers", "", growWatchers)
 	case "grow-nodes":
-		out = worksForEach([]int{1, 3, 5}, "%d nodes", "", growNodes)
+		out = worksForEach(pick([]int{1, 3, 5}, []int{1, 3, 5}), "%d nodes", "", growNodes)
 		for _, w := range out {
 			w.nodes, w.needsFiles = w.x, true
 		}
@@ -41,9 +48,29 @@ func growthOf(name string, quick bool) []*work {
 		for _, w := range out {
 			w.needsFiles = true
 		}
+	case "grow-store":
+		out = doozerWorks(pick([]int{1_000_000, 10_000_000}, []int{100_000}), "%d small files", 1, growStore)
+	case "grow-programs":
+		out = doozerWorks(pick([]int{2000, 4000, 6000, 8000}, []int{500}), "%d programs", 3, growPrograms)
+	case "grow-standbys":
+		out = doozerWorks(pick([]int{8000, 16_000, 24_000}, []int{500}), "%d programs at standbys", 3, growStandbys)
 	}
 	for _, w := range out {
 		w.group, w.series = name, name
+	}
+	return out
+}
+
+// doozerWorks returns a work for each size. Only doozer can do them, and each begins
+// with a new cluster of the given number of nodes.
+func doozerWorks(sizes []int, title string, nodes int, do func(context.Context, *doozer, *client.Client, *options, int) (figures, error)) []*work {
+	out := worksForEach(sizes, title, "", func(s system, o *options, n int) (figures, error) {
+		return recipe(func(ctx context.Context, d *doozer, c *client.Client, o *options) (figures, error) {
+			return do(ctx, d, c, o, n)
+		})(s, o)
+	})
+	for _, w := range out {
+		w.nodes, w.alone = nodes, true
 	}
 	return out
 }

@@ -42,6 +42,12 @@ func main() {
 		fmt.Fprintln(os.Stderr, "bench:", runChild(os.Args[2:]))
 		os.Exit(2)
 	}
+	if len(os.Args) == 4 && os.Args[1] == programsArg {
+		if runPrograms(os.Args[2], os.Args[3]) != nil {
+			os.Exit(2) // the parent reports the error
+		}
+		return
+	}
 	o, err := parse(os.Args[1:])
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -65,6 +71,7 @@ func parse(args []string) (*options, error) {
 	watchers := fs.String("watchers", "1,100,1000,10000", "`list` of numbers of watchers")
 	waiters := fs.String("waiters", "1,10,100", "`list` of numbers of waiters for a lock")
 	rates := fs.String("rates", "1000,5000,20000", "`list` of rates for open-loop works, in calls per second")
+	sizes := fs.String("sizes", "", "`list` of numbers that replace the sizes of the growth works")
 	fs.BoolVar(&c.quick, "quick", false, "use fewer and smaller sizes to show how cost grows")
 	fs.IntVar(&o.rounds, "rounds", 5, "number of times that each system runs all works")
 	fs.IntVar(&o.nodes, "nodes", 3, "number of servers of each system")
@@ -98,7 +105,10 @@ func parse(args []string) (*options, error) {
 	for _, l := range []struct {
 		flag, text string
 		to         *[]int
-	}{{"watchers", *watchers, &c.watchers}, {"waiters", *waiters, &c.waiters}, {"rates", *rates, &c.rates}} {
+	}{{"watchers", *watchers, &c.watchers}, {"waiters", *waiters, &c.waiters}, {"rates", *rates, &c.rates}, {"sizes", *sizes, &c.sizes}} {
+		if l.flag == "sizes" && l.text == "" {
+			continue
+		}
 		var err error
 		if *l.to, err = numbers(l.text); err != nil {
 			return nil, fmt.Errorf("-%s: %w", l.flag, err)

@@ -53,8 +53,11 @@ func (s servers) stop() {
 }
 
 // cpu returns the processor time that the server has used.
-func (p *process) cpu() (time.Duration, error) {
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.Pid()))
+func (p *process) cpu() (time.Duration, error) { return cpuOf(p.Pid()) }
+
+// cpuOf returns the processor time that a process has used.
+func cpuOf(pid int) (time.Duration, error) {
+	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		return 0, err
 	}

@@ -141,7 +141,8 @@ func (r *results) summary() string {
 // growthAxis names the number that a series varies.
 var growthAxis = map[string]string{
 	"grow-files": "files", "grow-watchers": "watchers", "grow-nodes": "nodes", "grow-values": "bytes of a value",
-	"grow-dirs": "entries of the directory", "grow-callers": "callers",
+	"grow-dirs": "entries of the directory", "grow-callers": "callers", "grow-store": "small files",
+	"grow-programs": "programs", "grow-standbys": "programs at standbys",
 }
 
 // growthTable has a row for each figure and a column for each number. Latencies are

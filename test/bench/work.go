@@ -11,6 +11,8 @@ type work struct {
 	// Works of the same group use the same servers.
 	group string
 	do    func(s system, o *options) (figures, error)
+	// alone is set if the work needs servers that no other work has used.
+	alone bool
 	// needsFiles is set if the work needs the files of throughput works.
 	needsFiles bool
 	// nodes is the number of servers; 0 means the value of -nodes.
@@ -39,7 +41,9 @@ var groupOf = map[string]string{
 type choice struct {
 	pairs                    [][2]int
 	watchers, waiters, rates []int
-	quick                    bool
+	// sizes replace the sizes of growth works, and quick selects smaller ones.
+	sizes []int
+	quick bool
 }
 
 // works returns the works of a list of names, in the order of workNames.
@@ -62,7 +66,7 @@ func (c *choice) works(list string) ([]*work, error) {
 	}
 	for _, n := range growthNames {
 		if want[n] || want["growth"] {
-			out = append(out, growthOf(n, c.quick)...)
+			out = append(out, c.growthOf(n)...)
 		}
 		delete(want, n)
 	}
@@ -144,11 +148,11 @@ func (c *choice) throughputWorks(name string) []*work {
 }
 
 // groupWorks splits works where the servers must restart: between groups or, if
-// whole is set, only where the number of servers changes.
+// whole is set, only where the number of servers changes or a work must be alone.
 func groupWorks(works []*work, whole bool) [][]*work {
 	var out [][]*work
 	for i, w := range works {
-		if i == 0 || w.nodes != works[i-1].nodes || (!whole && w.group != works[i-1].group) {
+		if i == 0 || w.alone || works[i-1].alone || w.nodes != works[i-1].nodes || (!whole && w.group != works[i-1].group) {
 			out = append(out, nil)
 		}
 		out[len(out)-1] = append(out[len(out)-1], w)

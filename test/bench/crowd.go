@@ -1,0 +1,120 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+)
+
+// programsPerProcess limits the programs of one process. A program can have a
+// connection to each of three nodes, and a process has a limit of descriptors.
+const programsPerProcess = 4000
+
+// crowd is a number of programs in child processes; see program.go. The first
+// failure of any program ends the measurement.
+type crowd struct {
+	ctx    context.Context
+	writer *client.Client
+	parts  []*crowdPart
+}
+
+// crowdPart is one process of a crowd.
+type crowdPart struct {
+	cmd *exec.Cmd
+	in  io.Writer
+	out *bufio.Reader
+}
+
+// startCrowd starts the processes of n programs that will connect to target. They
+// are killed when ctx is done. The caller must call stop, even after an error.
+func startCrowd(ctx context.Context, writer *client.Client, target string, n int) (*crowd, error) {
+	c := &crowd{ctx: ctx, writer: writer}
+	if _, err := writer.Set(ctx, crowdFile, nil); err != nil {
+		return c, err
+	}
+	for ; n > 0; n -= programsPerProcess {
+		cmd := exec.CommandContext(ctx, "/proc/self/exe", programsArg, target, strconv.Itoa(min(n, programsPerProcess)))
+		cmd.Stderr = os.Stderr
+		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+		in, err1 := cmd.StdinPipe()
+		out, err2 := cmd.StdoutPipe()
+		if err := errors.Join(err1, err2); err != nil {
+			return c, err
+		}
+		if err := cmd.Start(); err != nil {
+			return c, err
+		}
+		c.parts = append(c.parts, &crowdPart{cmd, in, bufio.NewReader(out)})
+	}
+	return c, nil
+}
+
+func (c *crowd) stop() {
+	for _, p := range c.parts {
+		_ = p.cmd.Process.Kill() // it may have failed and exited
+		_ = p.cmd.Wait()
+	}
+}
+
+// run makes all processes run each of the commands, and waits until they are done.
+func (c *crowd) run(commands ...string) error {
+	for _, command := range commands {
+		for _, p := range c.parts {
+			if _, err := fmt.Fprintln(p.in, command); err != nil {
+				return err
+			}
+		}
+		for _, p := range c.parts {
+			switch line, err := p.out.ReadString('\n'); {
+			case err != nil:
+				return fmt.Errorf("%s: %w", command, errors.Join(err, c.ctx.Err()))
+			case line != "ok\n":
+				return fmt.Errorf("%s: %s", command, strings.TrimSpace(line))
+			}
+		}
+	}
+	return nil
+}
+
+// change writes crowdFile, and waits until every program has received the change.
+func (c *crowd) change() error {
+	if _, err := c.writer.Set(c.ctx, crowdFile, nil); err != nil {
+		return err
+	}
+	return c.run("await")
+}
+
+// reach returns the median time that a change takes to reach all programs, in seconds.
+func (c *crowd) reach() (float64, error) {
+	times := make([]float64, 5)
+	for i := range times {
+		time.Sleep(300 * time.Millisecond)
+		start := time.Now()
+		if err := c.change(); err != nil {
+			return 0, err
+		}
+		times[i] = time.Since(start).Seconds()
+	}
+	slices.Sort(times)
+	return times[len(times)/2], nil
+}
+
+// pids returns the ids of the processes.
+func (c *crowd) pids() []int {
+	var list []int
+	for _, p := range c.parts {
+		list = append(list, p.cmd.Process.Pid)
+	}
+	return list
+}

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session"
+)
+
+// programsArg as the first argument makes the process a part of a crowd.
+const programsArg = "-programs"
+
+// crowdFile is the file that all programs watch.
+const crowdFile = "/crowd"
+
+// A process starts startWidth programs at a time, and lets readWidth of them read.
+const startWidth, readWidth = 32, 512
+
+// program stands for a user's program: it has its own client and connections.
+type program struct {
+	client *client.Client
+	span   context.Context // of its session, or nil
+}
+
+// programs are the programs of one process.
+type programs struct {
+	target string
+	list   []program
+	// ctx is canceled when a watch fails.
+	ctx  context.Context
+	fail context.CancelCauseFunc
+	// events counts the changes that the programs have received. reached gets a
+	// token each time all programs have received one more.
+	events  atomic.Int64
+	reached chan struct{}
+}
+
+// runPrograms is the main function of a process of a crowd. It reads commands from
+// standard input, one in each line, and responds to each with "ok".
+func runPrograms(target, count string) error {
+	n, err := strconv.Atoi(count)
+	if err != nil {
+		return err
+	}
+	ps := &programs{target: target, list: make([]program, n), reached: make(chan struct{}, 1)}
+	ps.ctx, ps.fail = context.WithCancelCause(context.Background())
+	commands := map[string]func() error{
+		"watch":   func() error { return ps.each(startWidth, ps.watch) },
+		"session": func() error { return ps.each(startWidth, ps.openSession) },
+		"read":    func() error { return ps.each(readWidth, ps.read) },
+		"await":   ps.awaitChange,
+		"check":   ps.check,
+	}
+	in := bufio.NewScanner(os.Stdin)
+	for in.Scan() {
+		if err := commands[in.Text()](); err != nil {
+			fmt.Println(strings.ReplaceAll(err.Error(), "\n", " "))
+			return err
+		}
+		fmt.Println("ok")
+	}
+	return in.Err()
+}
+
+// each calls fn for every program, with up to width calls at a time.
+func (ps *programs) each(width int, fn func(*program) error) error {
+	var g errgroup.Group
+	g.SetLimit(width)
+	for i := range ps.list {
+		g.Go(func() error { return fn(&ps.list[i]) })
+	}
+	return g.Wait()
+}
+
+// watch opens p's client, and returns when p has the current value of crowdFile.
+func (ps *programs) watch(p *program) (err error) {
+	if p.client, err = client.Open(ps.ctx, ps.target); err != nil {
+		return err
+	}
+	w := p.client.Watcher(crowdFile, client.Snapshot())
+	if _, err := w.Next(ps.ctx); err != nil {
+		return err
+	}
+	go func() {
+		for {
+			if _, err := w.Next(ps.ctx); err != nil {
+				ps.fail(err)
+				return
+			}
+			if ps.events.Add(1)%int64(len(ps.list)) == 0 {
+				ps.reached <- struct{}{}
+			}
+		}
+	}()
+	return nil
+}
+
+func (ps *programs) openSession(p *program) error {
+	s, err := session.Open(ps.ctx, p.client)
+	if err != nil {
+		return err
+	}
+	life, err := s.Life(ps.ctx)
+	if err != nil {
+		return err
+	}
+	p.span, err = life.Span(ps.ctx)
+	return err
+}
+
+func (ps *programs) read(p *program) error {
+	_, err := p.client.Get(ps.ctx, crowdFile)
+	return err
+}
+
+// awaitChange waits until all programs have received the next change.
+func (ps *programs) awaitChange() error {
+	select {
+	case <-ps.reached:
+		return nil
+	case <-ps.ctx.Done():
+		return context.Cause(ps.ctx)
+	}
+}
+
+// check returns an error if a watch has failed, or if a program would have had to
+// give up its locks.
+func (ps *programs) check() error {
+	lost := 0
+	for _, p := range ps.list {
+		if p.span != nil && p.span.Err() != nil {
+			lost++
+		}
+	}
+	if lost > 0 {
+		return fmt.Errorf("%d of %d sessions missed their deadline", lost, len(ps.list))
+	}
+	return context.Cause(ps.ctx)
+}
