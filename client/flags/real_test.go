@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -14,22 +16,51 @@ import (
 
 func TestMain(m *testing.M) { child.Main(m, map[string]func(){"server": server}) }
 
-// server prints its read-only mode after each change.
+// server prints its process id, and then its read-only mode after each change.
 func server() {
+	fmt.Println("pid", os.Getpid())
 	c, err := client.Open(context.Background(), os.Getenv("DOOZER_URI"))
 	if err != nil {
 		panic(err)
 	}
-	f, err := Open(context.Background(), c, "web", Config{TTL: 2 * time.Second})
+	st := &printingStore{Client: c}
+	f, err := Open(context.Background(), st, "web", Config{TTL: 2 * time.Second})
 	if err != nil {
 		panic(err)
 	}
-	readOnly := f.Bool("read-only", false).WhenCutOff(true)
-	for last := ""; ; time.Sleep(time.Millisecond) {
-		if now := fmt.Sprint("read-only ", readOnly.Get()); now != last {
-			fmt.Println(now)
-			last = now
-		}
+	st.readOnly.Store(f.Bool("read-only", false).WhenCutOff(true))
+	for {
+		st.printMode()
+		time.Sleep(time.Millisecond)
+	}
+}
+
+// printingStore prints a changed mode before each transaction. A program needs a
+// transaction to connect again, so it prints even the shortest time in its safe mode.
+type printingStore struct {
+	*client.Client
+	readOnly atomic.Pointer[Flag[bool]] // nil until Open has returned
+
+	mu   sync.Mutex // guards last
+	last string     // the line that was printed last
+}
+
+func (s *printingStore) Txn(ctx context.Context, t client.Txn) (int64, error) {
+	s.printMode()
+	return s.Client.Txn(ctx, t)
+}
+
+// printMode prints the mode if it has changed.
+func (s *printingStore) printMode() {
+	readOnly := s.readOnly.Load()
+	if readOnly == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now := fmt.Sprint("read-only ", readOnly.Get()); now != s.last {
+		fmt.Println(now)
+		s.last = now
 	}
 }
 
@@ -42,8 +73,12 @@ func TestProcesses(t *testing.T) {
 	}
 	defer c.Close()
 	var list []*child.Process
-	for range 3 {
+	var pids [3]int
+	for i := range pids {
 		p := child.Start(t, "server")
+		if _, err := fmt.Sscanf(p.Expect("pid"), "pid %d", &pids[i]); err != nil {
+			t.Fatal(err)
+		}
 		p.Expect("read-only false")
 		list = append(list, p)
 	}
@@ -58,13 +93,20 @@ func TestProcesses(t *testing.T) {
 		}
 	}
 	change("on", 3)
-	change("off", 3)
 	for _, p := range list {
 		p.Expect("read-only true")
+	}
+	change("off", 3)
+	for _, p := range list {
 		p.Expect("read-only false")
 	}
 	list[0].Signal(syscall.SIGKILL)
 	list[1].Signal(syscall.SIGSTOP)
+	// The threads of a process continue to run until one of them handles the signal.
+	var status syscall.WaitStatus
+	if _, err := syscall.Wait4(pids[1], &status, syscall.WUNTRACED, nil); err != nil || !status.Stopped() {
+		t.Fatalf("the program did not stop: status %#x, %v", status, err)
+	}
 	change("on", 1)
 	change("off", 1)
 	list[1].Signal(syscall.SIGCONT)
