@@ -115,7 +115,7 @@ func Start(c *cli.Env, stdin io.Reader) (*Guard, error) {
 // inheritable lets the next process that is started inherit f, and returns the
 // number of the descriptor, which is the same in that process. exec.Cmd.ExtraFiles
 // would renumber it, and could replace descriptors that the shell opened for the
-// command.
+// command. A process that another goroutine starts before f is closed inherits it too.
 func inheritable(f *os.File) string {
 	fd := f.Fd()
 	_, _ = unix.FcntlInt(fd, unix.F_SETFD, 0)
@@ -195,10 +195,15 @@ func (g *Guard) Close() {
 		g.to.Close()
 	}
 	g.mu.Unlock()
-	for range g.reports {
-	}
+	// The pipe may outlive the guard: see inheritable.
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for range g.reports {
+		}
+	})
 	_ = g.cmd.Wait()
 	g.from.Close()
+	wg.Wait()
 }
 
 // SessionOptions returns options for a session that the Holds of commands depend

@@ -79,10 +79,10 @@ func TestCommands(t *testing.T) {
 	}
 }
 
-// fixed is a Hold that is never extended.
-type fixed time.Duration
+// rolling is a Hold that ends this long after its last extension.
+type rolling time.Duration
 
-func (f fixed) Deadline() time.Duration { return time.Duration(f) }
+func (r rolling) Deadline() time.Duration { return session.BootTime() + time.Duration(r) }
 
 // A command that has to stop leaves no process behind, even in another session. A
 // daemon of an earlier command survives.
@@ -98,6 +98,7 @@ func TestStop(t *testing.T) {
 			if n, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
 				return n
 			}
+			g.Extend() // a Hold must last until the command has started its processes
 			time.Sleep(time.Millisecond)
 		}
 	}
@@ -108,17 +109,17 @@ func TestStop(t *testing.T) {
 	defer syscall.Kill(daemon, syscall.SIGKILL)
 	for name, job := range map[string]Job{
 		"stopped": {},
-		"late":    {Hold: fixed(session.BootTime() + time.Second), TTL: time.Second},
+		"late":    {Hold: rolling(2 * time.Second), TTL: time.Second},
 	} {
 		job.Command = shell(t, "trap '' TERM; "+leave(name)+"wait; wait")
 		job.Grace = 10 * time.Millisecond
+		started := make(chan struct{})
+		go func() {
+			pid(name)
+			close(started)
+		}()
 		if name == "stopped" {
-			stop := make(chan struct{})
-			job.Stop = stop
-			go func() {
-				pid(name)
-				close(stop)
-			}()
+			job.Stop = started
 		}
 		exit, err := g.Run(job)
 		if err != nil || exit.Signal != syscall.SIGKILL || exit.Lost != (name == "late") {
@@ -131,6 +132,49 @@ func TestStop(t *testing.T) {
 	if err := syscall.Kill(daemon, 0); err != nil {
 		t.Error("the daemon of an earlier command was killed:", err)
 	}
+}
+
+// If the guard is suspended, doozer kills the command at the deadline. The guard still
+// reports that the Hold was lost.
+func TestGuardSuspended(t *testing.T) {
+	g, _, _ := start(t)
+	for range 10 { // the guard may notice the exit or the time first
+		exit, err := g.Run(Job{
+			Command: shell(t, "exec sleep 100"), Hold: rolling(100 * time.Millisecond), TTL: 100 * time.Millisecond,
+			Started: func(int) { g.cmd.Process.Signal(syscall.SIGSTOP) },
+		})
+		g.cmd.Process.Signal(syscall.SIGCONT) // the guard may have finished before it was suspended
+		if err != nil || !exit.Lost {
+			t.Fatalf("%+v, %v", exit, err)
+		}
+	}
+}
+
+// Close returns although another process has inherited the pipe for reports.
+func TestCloseWithInheritedPipe(t *testing.T) {
+	g, _, closeGuard := start(t)
+	w, err := os.OpenFile("/proc/self/fd/"+fdOf(t, g.from), os.O_WRONLY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer w.Close()
+	hang := time.AfterFunc(time.Minute, func() { w.Close() })
+	if closeGuard(); !hang.Stop() {
+		t.Error("Close has waited for the end of the pipe")
+	}
+}
+
+// fdOf returns the descriptor of f. Unlike f.Fd, it leaves f nonblocking.
+func fdOf(t *testing.T, f *os.File) (number string) {
+	t.Helper()
+	raw, err := f.SyscallConn()
+	if err == nil {
+		err = raw.Control(func(fd uintptr) { number = strconv.Itoa(int(fd)) })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return number
 }
 
 // A command that kills its parent process kills the guard.

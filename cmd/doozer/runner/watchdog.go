@@ -82,6 +82,7 @@ func (w *watchdog) run() int {
 				w.signal(syscall.SIGTERM)
 			}
 		case e := <-w.exits:
+			w.checkDeadlines(session.BootTime()) // doozer kills the command if the guard is late
 			w.reportExit(e)
 			if orders == nil {
 				return cli.StatusDone
