@@ -2,15 +2,19 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/flags"
+	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
 )
 
@@ -107,10 +111,19 @@ func TestRealQueueWork(t *testing.T) {
 	put("kill -9 $PPID; sleep 1000")
 	worker = work()
 	var list string
-	c.until("all jobs are buried", func() (bool, string) {
-		list = doozerAt(c.target(), "", "queue", "ls", "q", "--state", "buried").Stdout.String()
-		return strings.Count(list, "\n") == 4, list
-	})
+	awaitBuried := func(jobs int) {
+		c.until("all jobs are buried", func() (bool, string) {
+			list = doozerAt(c.target(), "", "queue", "ls", "q", "--state", "buried").Stdout.String()
+			return strings.Count(list, "\n") == 1+jobs, list
+		})
+	}
+	awaitBuried(3)
+	// The worker has a third of the time to run to extend its reservation. If the
+	// machine is too slow for that, the worker loses the job and records no reason.
+	for jobs, ttr := 4, 3*time.Second; !strings.Contains(list, "time to run was over") && ttr < late; jobs, ttr = jobs+1, 3*ttr {
+		put("sleep 1000", "--ttr", ttr.String())
+		awaitBuried(jobs)
+	}
 	stop(worker)
 	for _, reason := range []string{"time to run was over", "sh: exit status 3", "guard process was killed"} {
 		if !strings.Contains(list, reason) {
@@ -158,14 +171,35 @@ func TestRealFlag(t *testing.T) {
 	}
 	defer f.Close()
 	on := f.Bool("on", false)
+	c.until("the flag is used", func() (bool, string) {
+		used, err := flags.Used(t.Context(), db, "web", "on")
+		return used, fmt.Sprint(err)
+	})
 	step{line: "flag set on yes --wait web", stdout: `\d+\n`}.check(t, c.target())
 	on.Do(t.Context(), func(_ context.Context, value bool) error {
 		if !value {
 			t.Error("the program does not use the new value")
 		}
-		step{line: "flag set on no --wait web --timeout 200ms", status: 2, stderr: `doozer: set on: the flag was changed at rev \d+, but after 200ms .*pid \d+\n`}.check(t, c.target())
+		awaitFlagTimeout(t, c)
 		return nil
 	})
 	step{line: "flag rm on --wait web", stdout: `\d+\n`}.check(t, c.target())
 	step{line: "flag set on maybe --wait web", status: 2, stderr: `.*value refused by .*: "maybe" is neither on nor off\n`}.check(t, c.target())
+}
+
+// awaitFlagTimeout changes the flag "on" while a program keeps using its earlier value.
+// The timeout also limits the requests before the wait, so it grows until it expires
+// during the wait.
+func awaitFlagTimeout(t *testing.T, c *realCluster) {
+	t.Helper()
+	for timeout := 200 * time.Millisecond; ; timeout *= 2 {
+		inv := doozerAt(c.target(), "", "flag", "set", "on", "no", "--wait", "web", "--timeout", timeout.String())
+		want := regexp.MustCompile(`(?m)^doozer: set on: the flag was changed at rev \d+, but after ` + timeout.String() + ` .*pid \d+\n\z`)
+		if inv.Status != cli.StatusError || inv.Stdout.Len() > 0 || timeout > late {
+			t.Fatalf("--timeout %v: status %d, stdout %q, stderr %q, want %s", timeout, inv.Status, &inv.Stdout, &inv.Stderr, want)
+		}
+		if want.MatchString(inv.Stderr.String()) {
+			return
+		}
+	}
 }
