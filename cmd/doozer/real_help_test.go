@@ -31,7 +31,7 @@ type helpLine struct {
 	// to the output before the interrupt.
 	out string
 	// during is a script for examples that run until they are interrupted. The test
-	// repeats the script until the output matches out.
+	// runs the script at least once, and repeats it until the output matches out.
 	during string
 	// after is a script that succeeds if the example had the documented effect.
 	after string
@@ -183,10 +183,10 @@ func (sh *shell) try(e helpLine) {
 	if err := cmd.Start(); err != nil {
 		sh.t.Fatal(err)
 	}
-	for e.during != "" && !want.MatchString(stdout.String()) && ctx.Err() == nil {
-		sh.must(e.during)
-	}
 	if e.during != "" {
+		for done := false; !done; done = want.MatchString(stdout.String()) || ctx.Err() != nil {
+			sh.must(e.during)
+		}
 		syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
 	}
 	err := cmd.Wait()
