@@ -43,8 +43,10 @@ func setDurable(t *testing.T, c *cluster.Cluster, path, value string) {
 	cl := c.Client()
 	mustSet(t, cl, path, value)
 	for range 5 {
+		c.WaitEqual(cluster.RecoverLimit) // a write succeeds without the slowest node
 		mustSet(t, cl, "/more", value)
 	}
+	c.WaitEqual(cluster.RecoverLimit)
 }
 
 func startAll(c *cluster.Cluster) {

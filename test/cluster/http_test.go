@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -237,11 +238,19 @@ func TestHTTPStatusOfMembers(t *testing.T) {
 		Members   []member
 	}
 	ask := func(n *cluster.Node) (s status, body string) {
-		code, body := n.Web("/v1/status")
-		if err := json.Unmarshal([]byte(body), &s); err != nil || code != http.StatusOK {
-			t.Fatal(code, body, err)
+		r, err := (&http.Client{Timeout: cluster.RecoverLimit}).Get("http://" + n.WebAddr() + "/v1/status")
+		if err != nil {
+			t.Fatal(err)
 		}
-		return s, body
+		defer r.Body.Close()
+		text, err := io.ReadAll(r.Body)
+		if err == nil {
+			err = json.Unmarshal(text, &s)
+		}
+		if err != nil || r.StatusCode != http.StatusOK {
+			t.Fatal(r.Status, string(text), err)
+		}
+		return s, string(text)
 	}
 	for _, n := range c.Nodes() {
 		cluster.Eventually(t, cluster.RecoverLimit, n.Name+" reports that all members are up to date", func() (bool, string) {

@@ -152,6 +152,7 @@ func expectService(t *testing.T, n *cluster.Node) {
 			t.Fatal(err)
 		}
 		r.Header.Set("Authorization", "Bearer other")
+		r.Close = true // the node may close an idle connection while the next request is sent
 		resp, err := http.DefaultClient.Do(r)
 		if err != nil {
 			t.Errorf("another client's %s: %v", method, err)
