@@ -2,6 +2,7 @@ package release
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -24,7 +25,7 @@ func pages(t *testing.T, c *cluster.Cluster) []string {
 		"/", "/metrics", "/livez", "/readyz", "/debug/pprof/", "/debug/pprof/cmdline", "/debug/pprof/symbol",
 		"/debug/pprof/profile?seconds=1", "/debug/pprof/trace?seconds=0.1", "/debug/pprof/heap", "/debug/pprof/goroutine?debug=2",
 	} {
-		code, _ := c.Nodes()[0].Web(path)
+		code, _ := page(t, c.Nodes()[0], path)
 		lines = append(lines, fmt.Sprintf("doozerd GET %s %d", path, code))
 	}
 	for _, node := range []string{"n1", "n2"} {
@@ -36,6 +37,26 @@ func pages(t *testing.T, c *cluster.Cluster) []string {
 		}
 	}
 	return lines
+}
+
+// page returns a page of a node. Unlike Node.Web, it waits for a slow response.
+func page(t *testing.T, n *cluster.Node, path string) (code int, body string) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(testContext(t), http.MethodGet, "http://"+n.WebAddr()+path, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	req.Close = true
+	r, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	text, err := io.ReadAll(r.Body)
+	if err != nil {
+		t.Fatalf("%s: %v", path, err)
+	}
+	return r.StatusCode, string(text)
 }
 
 // agent sends a request to the HTTP handler of a node's Redis agent.
@@ -61,7 +82,8 @@ func metrics(t *testing.T, c *cluster.Cluster) []string {
 	t.Helper()
 	text := agent("n1", "GET", "/metrics").Body.String()
 	for _, n := range c.Nodes() {
-		text += "\n" + n.Metrics()
+		_, body := page(t, n, "/metrics")
+		text += "\n" + body
 	}
 	var lines []string
 	for _, found := range seriesLine.FindAllStringSubmatch(text, -1) {
