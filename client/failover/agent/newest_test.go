@@ -71,8 +71,11 @@ func TestOldFile(t *testing.T) {
 		return n.Held.Offset >= at
 	})
 	for _, n := range g.others(old) {
-		n.redis.Kill()
+		if n != m {
+			n.redis.Kill()
+		}
 	}
+	m.redis.Kill() // last, so that the other replica does not take over
 	old.redis.Run()
 	g.awaitStuck(v.Epoch, old)
 	for _, n := range g.others(old) {

@@ -41,6 +41,15 @@ func (n *node) awaitFile() {
 	})
 }
 
+// killAll kills all servers. The master m is the last, so that no replica takes over
+// in between.
+func (g *group) killAll(m *node) {
+	for _, o := range g.others(m) {
+		o.redis.Kill()
+	}
+	m.redis.Kill()
+}
+
 // TestRestartOfAll simulates a power cut of all servers. The old master has the
 // newest data and returns last. The group must wait for it and make it the master
 // again, and the data of the others must be saved.
@@ -83,10 +92,7 @@ func TestRestartOfAll(t *testing.T) {
 			if tt.saves && !tt.log {
 				m.redis.Save()
 			}
-			// The replicas must not get any more data from the master.
-			for _, n := range g.nodes {
-				n.redis.Kill()
-			}
+			g.killAll(m)
 			for _, o := range g.others(m) {
 				o.redis.Run()
 			}
