@@ -280,10 +280,7 @@ func TestPause(t *testing.T) {
 	g := newGroup(t, 3, nil)
 	m, v := g.awaitMaster(0)
 	g.awaitReady(m)
-	if _, err := failover.SetConf(t.Context(), m.st, "g", func(c *failover.Conf) error { c.Paused = true; return nil }); err != nil {
-		t.Fatal(err)
-	}
-	g.await("paused", func(v failover.View) bool { return v.Conf.Paused })
+	g.change(func(c *failover.Conf) { c.Paused = true })
 	m.redis.Kill()
 	v2 := g.await("the master is down", func(v failover.View) bool {
 		n, _ := v.Node(m.name)
