@@ -19,11 +19,12 @@ func TestChangedOutlivesAgent(t *testing.T) {
 	r.cfg.Store = store.Client()
 	for range 2 {
 		changed := r.Changed()
-		stopped := make(chan error)
-		r.cfg.Step = func(act failover.Action) error { return agent.ErrTaken } // stops the agent
+		stop, stopped := make(chan struct{}), make(chan error)
+		r.cfg.Step = func(act failover.Action) error { <-stop; return agent.ErrTaken } // stops the agent
 		go func() { stopped <- r.run(t.Context()) }()
 		<-changed
 		changed = r.Changed()
+		close(stop)
 		if err := <-stopped; err == nil {
 			t.Error("the agent was not stopped")
 		}
