@@ -150,7 +150,13 @@ func TestSentinelFailover(t *testing.T) {
 	}
 	c := redis.NewSentinelClient(&redis.Options{Addr: lis.Addr().String(), MaxRetries: -1})
 	defer c.Close()
-	if text, err := c.Failover(ctx, "g").Result(); err != nil || text != "OK" {
+	// The port uses the view of its agent, which may be older than v.
+	text, err := c.Failover(ctx, "g").Result()
+	for redis.HasErrorPrefix(err, "NOGOODSLAVE") && ctx.Err() == nil {
+		time.Sleep(5 * time.Millisecond)
+		text, err = c.Failover(ctx, "g").Result()
+	}
+	if err != nil || text != "OK" {
 		t.Fatal(text, err)
 	}
 	after, err := f.Wait(ctx, func(now failover.View) bool { return now.Epoch > v.Epoch && now.Register.State == failover.Running })
