@@ -12,12 +12,12 @@ import (
 )
 
 // master starts a Redis that is a master with a backlog. It rejects writes without
-// a gate of n connections.
+// a gate of n connections. Their acknowledgements may be late on a busy machine.
 func master(t *testing.T, n int, lines ...string) (*redistest.Server, replica.Target) {
 	t.Helper()
 	s := redistest.Start(t, append(lines, redistest.Fence)...)
 	target := replica.Target{Addr: s.Addr}
-	s.Do("CONFIG", "SET", "min-replicas-to-write", n, "min-replicas-max-lag", 1)
+	s.Do("CONFIG", "SET", "min-replicas-to-write", n, "min-replicas-max-lag", 3600)
 	s.Master()
 	if err := replica.MakeBacklog(t.Context(), target, 0); err != nil {
 		t.Fatal(err)

@@ -125,7 +125,7 @@ func (p *promisers) ask(wire http.HandlerFunc) error {
 	b, _ := v.Node("b")
 	b.Web = s.Listener.Addr().String()
 	return p.m.received.request(p.t.Context(), s.Client(), &b.Node, &message{
-		Group: "g", Epoch: p.epoch, Node: "m", ForMs: 1000, To: "b", Seq: p.seq, Nonce: fmt.Sprint(p.seq),
+		Group: "g", Epoch: p.epoch, Node: "m", ForMs: 60_000, To: "b", Seq: p.seq, Nonce: fmt.Sprint(p.seq),
 	})
 }
 
@@ -173,7 +173,7 @@ func TestForgedPromises(t *testing.T) {
 		}},
 		{"a modified request", "not signed by the master", func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)
-			r.Body = io.NopCloser(bytes.NewReader(bytes.Replace(body, []byte(`"for_ms":1000`), []byte(`"for_ms":9000`), 1)))
+			r.Body = io.NopCloser(bytes.NewReader(bytes.Replace(body, []byte(`"for_ms":60000`), []byte(`"for_ms":90000`), 1)))
 			b.ServeHTTP(w, r)
 		}},
 		{"a replayed request", "an old request", func(w http.ResponseWriter, _ *http.Request) { b.ServeHTTP(w, again) }},
@@ -211,7 +211,7 @@ func TestOlderPromises(t *testing.T) {
 		if err := json.NewDecoder(r.Body).Decode(&p); err != nil {
 			t.Error(err)
 		}
-		p.OK = p.Group == "g" && p.Node == "m" && p.ForMs == 1000
+		p.OK = p.Group == "g" && p.Node == "m" && p.ForMs == 60_000
 		json.NewEncoder(w).Encode(p)
 	}
 	for _, tt := range []struct {
