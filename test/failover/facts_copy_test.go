@@ -34,8 +34,12 @@ func TestFactCopy(t *testing.T) {
 				a.Master()
 				set(t, a, "k", 40)
 				a.Do("CONFIG", "SET", "rdb-key-save-delay", "10000") // in microseconds
-				copyTo(t, a, b, false)
-				copyTo(t, a, b, true)
+				for _, cut := range []bool{false, true} {
+					// On a busy machine, a whole copy can pass between two polls.
+					cluster.Eventually(t, cluster.RecoverLimit, "a copy was seen", func() (bool, string) {
+						return copyTo(t, a, b, cut), "no copy was seen"
+					})
+				}
 			})
 		}
 	}
@@ -43,8 +47,9 @@ func TestFactCopy(t *testing.T) {
 
 // copyTo sends a full copy of a's 40 keys to b, which has other data. If cut is
 // true, it kills a during the copy. If the copy has a separate connection, a's
-// child process may still send all of it.
-func copyTo(t *testing.T, a, b *server, cut bool) {
+// child process may still send all of it. copyTo reports whether it saw the copy in
+// progress. If not, a is still running.
+func copyTo(t *testing.T, a, b *server, cut bool) (began bool) {
 	t.Helper()
 	b.Master()
 	set(t, b, "own", 10)
@@ -52,7 +57,6 @@ func copyTo(t *testing.T, a, b *server, cut bool) {
 	at := func(i map[string]string) string { return i["master_replid"] + ":" + i["master_repl_offset"] }
 	before := at(b.Section("replication"))
 	b.ReplicaOf(a.Addr)
-	began := false
 	cluster.Eventually(t, cluster.RecoverLimit, "the copy has ended", func() (bool, string) {
 		i := b.Section("replication")
 		up, copying := i["master_link_status"] == "up", i["master_sync_in_progress"] == "1"
@@ -66,14 +70,15 @@ func copyTo(t *testing.T, a, b *server, cut bool) {
 			a.Kill()
 		}
 		began = began || copying
-		return up && !cut || cut && began && !copying, at(i)
+		if cut && began {
+			return !copying, at(i)
+		}
+		return up, at(i)
 	})
-	if !began {
-		t.Error("no copy was seen")
-	}
 	b.Freeze()
 	i, n := b.Section("replication"), b.Do("DBSIZE")
 	if whole := n == "40"; whole != (at(i) != before) || !cut && !whole {
 		t.Errorf("after the copy it has %s keys and reports %v; its position before was %s", n, i, before)
 	}
+	return began
 }
