@@ -291,41 +291,57 @@ func TestFactGateRefuses(t *testing.T) {
 	t.Logf("expiry and PUBLISH move the offset behind a closed gate: from %d to %d", at, a.Offset())
 }
 
-// TestFactHungRedis: When a stopped server resumes, it executes the commands that
-// are waiting in its sockets before it checks its clock. So its agent must kill the
-// server before it resumes, or at least close the gate's connections. Otherwise
+// TestFactHungRedis: When a stopped server resumes, it usually executes the commands
+// that are waiting in its sockets before it checks its clock. So its agent must kill
+// the server before it resumes, or at least close the gate's connections. Otherwise
 // acknowledgements that are waiting too would keep the gate open.
 func TestFactHungRedis(t *testing.T) {
 	t.Parallel()
 	for _, how := range []string{"acknowledgements wait", "connections closed"} {
-		a, _, _ := trio(t, "min-replicas-max-lag 1")
-		a.Do("CONFIG", "SET", "min-replicas-to-write", "3")
-		p := []*conn{attach(t, a), attach(t, a), attach(t, a)}
-		w := a.Conn()
-		open(t, w, p...)
-		a.Signal(syscall.SIGSTOP)
-		w.Send("SET", "first", "1")
-		if how == "connections closed" {
-			for _, c := range p {
-				c.Close()
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			a, _, _ := trio(t, "min-replicas-max-lag 1")
+			a.Do("CONFIG", "SET", "min-replicas-to-write", "3")
+			// If the stop interrupts its wait for sockets, Redis first runs its next tick.
+			// Only every tenth tick counts the replicas, so it must not be the next one.
+			awaitReplicationTick(a)
+			p := []*conn{attach(t, a), attach(t, a), attach(t, a)}
+			w := a.Conn()
+			open(t, w, p...)
+			a.Signal(syscall.SIGSTOP)
+			w.Send("SET", "first", "1")
+			if how == "connections closed" {
+				for _, c := range p {
+					c.Close()
+				}
+			} else {
+				ack(t, p...)
 			}
-		} else {
-			ack(t, p...)
-		}
-		time.Sleep(4 * time.Second)
-		w2 := a.Conn()
-		w2.Send("SET", "second", "1")
-		a.Signal(syscall.SIGCONT)
-		_, err := w.Receive()
-		_, err2 := w2.Receive()
-		began := time.Now()
-		took := untilRefused(t, w2, began)
-		if err != nil {
-			t.Errorf("%s: a write sent before: %v", how, err)
-		}
-		if how == "connections closed" && !refused(err2, "NOREPLICAS") {
-			t.Errorf("%s: a write that came later: %v", how, err2)
-		}
-		t.Logf("%s: a write sent before: %v, one sent 4 s later: %v; then accepted for %v", how, err, err2, took)
+			time.Sleep(4 * time.Second)
+			w2 := a.Conn()
+			w2.Send("SET", "second", "1")
+			a.Signal(syscall.SIGCONT)
+			_, err := w.Receive()
+			_, err2 := w2.Receive()
+			began := time.Now()
+			took := untilRefused(t, w2, began)
+			if err != nil {
+				t.Errorf("%s: a write sent before: %v", how, err)
+			}
+			if how == "connections closed" && !refused(err2, "NOREPLICAS") {
+				t.Errorf("%s: a write that came later: %v", how, err2)
+			}
+			t.Logf("%s: a write sent before: %v, one sent 4 s later: %v; then accepted for %v", how, err, err2, took)
+		})
 	}
+}
+
+// awaitReplicationTick waits until a master with replicas has run its periodic
+// replication tasks, which it does once a second. One of them is to send a ping.
+func awaitReplicationTick(r *server) {
+	r.t.Helper()
+	at := r.Offset()
+	r.Do("CONFIG", "SET", "repl-ping-replica-period", "1")
+	r.Until("it has sent a ping", func() bool { return r.Offset() > at })
+	r.Do("CONFIG", "SET", "repl-ping-replica-period", "3600")
 }
