@@ -127,7 +127,8 @@ func beginBackup(ctx context.Context, t *testing.T, n *node) grpc.ServerStreamin
 	if err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the backup to begin", func() bool { return n.backups.Load() == 1 })
+	// The checkpoint shows that the backup was counted, even after it was aborted.
+	waitFor(t, "the backup to begin", func() bool { return n.db.Meta().Index > 0 })
 	return idle
 }
 
