@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -116,7 +117,9 @@ func TestWatchesRules(t *testing.T) {
 }
 
 // TestWatchesTogether: equal messages for several watches are sent once.
-func TestWatchesTogether(t *testing.T) {
+func TestWatchesTogether(t *testing.T) { synctest.Test(t, testWatchesTogether) }
+
+func testWatchesTogether(t *testing.T) {
 	n := start(t, quota.Limits{})
 	c := openSet(t, n)
 	var reqs []*doozerpb.WatchRequest
@@ -125,6 +128,7 @@ func TestWatchesTogether(t *testing.T) {
 	}
 	c.open(n, reqs...)
 	c.recvUntil(0)
+	synctest.Wait() // a watch becomes live after its first message
 	n.set(t, "/a/b", "v")
 	for {
 		m, err := c.stream.Recv()
