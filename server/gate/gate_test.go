@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/consensus/checkpoint"
@@ -101,7 +102,9 @@ func (s slow) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, err
 
 // TestGateHandshakes: a connection above Limits.Handshakes waits, but not longer
 // than HandshakeTimeout.
-func TestGateHandshakes(t *testing.T) {
+func TestGateHandshakes(t *testing.T) { synctest.Test(t, testGateHandshakes) }
+
+func testGateHandshakes(t *testing.T) {
 	creds := slow{insecure.NewCredentials(), make(chan struct{}, 2), make(chan struct{})}
 	g, connect, _ := openGate(t, quota.Limits{Handshakes: 1, HandshakeTimeout: 20 * time.Millisecond}, creds)
 	done := make(chan error, 1)
