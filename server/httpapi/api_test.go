@@ -8,6 +8,7 @@ import (
 	"io"
 	"mime"
 	"net/http"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -44,7 +45,12 @@ func start(t *testing.T, change ...func(*boot.Config)) *node {
 	if err := json.NewDecoder(r.Body).Decode(&n.doc); err != nil {
 		t.Fatal(err)
 	}
-	for _, own := range []string{"node/1/addr", "cal/0"} { // files that the node writes some time after its start
+	// The node writes these files some time after its start. Each write uses a rev.
+	files := []string{"node/1/addr", "cal/0", "cluster/level"}
+	if runtime.GOOS == "linux" { // elsewhere the memory is unknown, so the store has no limit
+		files = append(files, "cluster/usage")
+	}
+	for _, own := range files {
 		for n.send("GET", "/v1/files/ctl/"+own, "", "").StatusCode != http.StatusOK {
 			time.Sleep(time.Millisecond)
 		}
