@@ -74,6 +74,24 @@ func (c *testCluster) leader() (name string) {
 	return name
 }
 
+// waitConnected waits until each node knows a leader and is connected to all others.
+func (c *testCluster) waitConnected() {
+	c.t.Helper()
+	eventually(c.t, "all nodes are connected", func() error {
+		for name, n := range c.nodes {
+			if n.consensus.Leader() == 0 {
+				return fmt.Errorf("%s knows no leader", name)
+			}
+			for peer, p := range c.nodes {
+				if p != n && !n.transport.Connected(p.id.ID) {
+					return fmt.Errorf("%s is not connected to %s", name, peer)
+				}
+			}
+		}
+		return nil
+	})
+}
+
 // checkTime writes through a node and checks the time of the change.
 func (c *testCluster) checkTime(name, what string) {
 	c.t.Helper()
@@ -139,6 +157,9 @@ func TestWrongClock(t *testing.T) {
 	c.stop(leader)
 	clocks[leader].setTo(year)
 	c.startWithClocks(map[string]*movableClock{leader: clocks[leader]})
+	// A transfer during a reconnect can leave the cluster without a leader for an
+	// election timeout.
+	c.waitConnected()
 	eventually(t, leader+" leads", func() error {
 		other := c.leader()
 		if other == leader {
