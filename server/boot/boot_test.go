@@ -14,6 +14,7 @@ import (
 	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
@@ -60,9 +61,12 @@ func newTestCluster(t *testing.T) *testCluster {
 	return c
 }
 
+// config returns the configuration of a first member. Each call chooses a new client
+// address. The address is reserved, because other nodes dial it or listen at it after
+// the node has stopped.
 func (c *testCluster) config(name string) Config {
 	return Config{
-		Name: name, DataDir: filepath.Join(c.dir, name), Listen: "127.0.0.1:0", Web: "false", Cluster: c.spec, Version: "test",
+		Name: name, DataDir: filepath.Join(c.dir, name), Listen: loopback.Addr(c.t), Web: "false", Cluster: c.spec, Version: "test",
 		ElectionTimeout: 30 * time.Second,
 		Logger:          slog.New(slog.NewTextHandler(&c.logs, nil)).With("at", name), limits: quota.Limits{State: state.Limits{HashEvery: 8}, HandshakeTimeout: patience},
 	}
@@ -142,7 +146,10 @@ func (c *testCluster) get(name, path string) (string, error) {
 // settled waits until /ctl contains all files that the nodes publish.
 func (c *testCluster) settled() {
 	c.t.Helper()
-	paths := []string{"/ctl/cluster/id", "/ctl/cluster/epoch", "/ctl/cal/2"}
+	paths := []string{"/ctl/cluster/id", "/ctl/cluster/epoch", "/ctl/cal/2", "/ctl/cluster/level"}
+	if usableMemory("/") > 0 { // otherwise the store has no limit
+		paths = append(paths, ctl.UsageFile)
+	}
 	for id := 1; id <= 3; id++ {
 		for _, name := range []string{"addr", "peer-addr", "incarnation"} {
 			paths = append(paths, fmt.Sprintf("/ctl/node/%d/%s", id, name))

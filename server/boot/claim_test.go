@@ -17,7 +17,6 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/restore"
-	"github.com/doozer-store/doozer/test/loopback"
 )
 
 // TestJoinDuringClaim checks that a node retries to join a restored node that is
@@ -118,10 +117,7 @@ func TestRestoreBesideOldNodes(t *testing.T) {
 	old := map[string]Config{}
 	for _, name := range []string{"a", "b", "c"} {
 		old[name] = c.config(name)
-		cfg := old[name]
-		cfg.Listen = loopback.Addr(t)
-		old[name] = cfg
-		c.startWith(name, cfg)
+		c.startWith(name, old[name])
 	}
 	c.settled()
 	cfg := c.restored(t, "a")[0]

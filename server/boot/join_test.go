@@ -32,7 +32,7 @@ import (
 func (c *testCluster) joining(name, dir, by string) Config {
 	cfg := c.config(name)
 	cfg.DataDir, cfg.Cluster, cfg.Join = filepath.Join(c.dir, dir), "", by
-	cfg.Listen, cfg.PeerListen = loopback.Addr(c.t), loopback.Addr(c.t)
+	cfg.PeerListen = loopback.Addr(c.t)
 	return cfg
 }
 
