@@ -185,7 +185,7 @@ func (w *world) refused() {
 	w.shows(".editor", "Nothing was saved", "theirs")
 	w.expectFile("/app/web/config", "theirs\n")
 	w.click("button", "Overwrite with mine")
-	w.shows(".pane pre", "mine")
+	w.shows(".pane .value pre", "mine") // the editor has a pre with this text too
 	w.expectFile("/app/web/config", "mine\n")
 
 	// Changes of the same line are merged by hand. The markers can't be saved.
