@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/server/boot"
+	"github.com/doozer-store/doozer/test/loopback"
 )
 
 // address is a web address at which one store can replace another.
@@ -69,7 +70,7 @@ func TestEventSource(t *testing.T) {
 	}
 	b := openBrowser(t)
 	old, next := newStore(t, 1, "/app/old", "/app/both"), newStore(t, 50, "/app/new", "/app/both")
-	a := &address{t: t, web: "127.0.0.1:0"}
+	a := &address{t: t, web: loopback.Addr(t)}
 	a.serve(old)
 	b.open("http://" + a.web + "/livez") // a document without scripts of its own
 	b.until("location.pathname === '/livez'")
@@ -95,7 +96,7 @@ func TestEventSource(t *testing.T) {
 func TestPageAtOtherStore(t *testing.T) {
 	b := openBrowser(t)
 	old, next := newStore(t, 1, "/app/old", "/app/both"), newStore(t, 50, "/app/new", "/app/both")
-	a := &address{t: t, web: "127.0.0.1:0"}
+	a := &address{t: t, web: loopback.Addr(t)}
 	a.serve(old)
 	tree := func(want string) {
 		t.Helper()
