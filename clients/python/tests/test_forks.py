@@ -32,9 +32,10 @@ def test_gunicorn(store: doozer.Client, python: Start, worker: str) -> None:
 
 def test_celery_prefork(store: doozer.Client, python: Start) -> None:
     store.set("/celery/step", 2)
-    options = ["--concurrency=2", "--without-mingle", "--without-gossip"]
-    worker = python("-m", "celery", "--app=tasks", "worker", *options)
+    # The sender finishes first, because a worker would read half-written messages.
     sender = python("-c", "from tasks import add; [add.delay() for _ in range(6)]")
     assert sender.wait() == 0
+    options = ["--concurrency=2", "--without-mingle", "--without-gossip"]
+    worker = python("-m", "celery", "--app=tasks", "worker", *options)
     eventually(lambda: int(store.get("/celery/sum") or 0) == 12)
     assert len(entries(store, f"celery-parent-{worker.pid}")) == 1
