@@ -87,7 +87,8 @@ def test_celery_beat(store: doozer.Client, python: Start, tmp_path: Path) -> Non
     store.set("/celery-beat/daily", two_days_ago.isoformat())
     beat = ["-m", "celery", "--app=schedule", "beat", "-S", "celery_beat:OneOfMany"]
     processes = {process.pid: process for process in (python(*beat), python(*beat))}
-    eventually(lambda: runs("often") and len(entries(store, "celery-beat")) == 2)
+    eventually(lambda: runs("often") and runs("daily"))
+    eventually(lambda: len(entries(store, "celery-beat")) == 2)
     (first,) = set(runs("often"))
 
     processes.pop(first).send_signal(signal.SIGTERM)
