@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/cluster"
@@ -16,7 +17,7 @@ func TestHAProxy(t *testing.T) {
 	s := newStage(t)
 	addr := loopback.Addr(t)
 	r := s.open("HAProxy", "bind :80", "bind "+addr, "    user haproxy\n    group haproxy\n", "") // only root can change the user
-	s.manage("kill -USR2 $MAINPID")
+	s.manage(syscall.SIGUSR2)
 	s.balance(addr, func() {
 		s.start(r.commands[0])
 		s.until("server ", s.read("etc/haproxy/haproxy.cfg"))
@@ -33,7 +34,7 @@ func TestNginx(t *testing.T) {
 	s := newStage(t)
 	addr := loopback.Addr(t)
 	r := s.open("nginx", "listen 80", "listen "+addr, "http {\n", nginxHTTP+"\n")
-	s.manage("kill -HUP $MAINPID")
+	s.manage(syscall.SIGHUP)
 	s.balance(addr, func() {
 		s.start(r.commands[0])
 		s.until("server ", s.read("etc/nginx/nginx.conf"))

@@ -179,11 +179,18 @@ func (s *stage) registered() string {
 }
 
 // manage replaces systemctl by a script. Once serve has started the program of the
-// recipe, the script runs reload, which is the ExecReload of the program's unit in
-// Debian.
-func (s *stage) manage(reload string) {
+// recipe, the script sends it the signal reload, like the ExecReload of its unit in
+// Debian. The script first waits until the program handles the signal. HAProxy ignores
+// it during its start and during a reload, although it accepts connections then.
+func (s *stage) manage(reload syscall.Signal) {
 	s.t.Helper()
-	s.write("bin/systemctl", fmt.Sprintf("#!/bin/sh\nuntil test -e %s/pid; do sleep 0.01; done\nMAINPID=$(cat %[1]s/pid)\n%s\n", s.dir, reload))
+	s.write("bin/systemctl", fmt.Sprintf(`#!/usr/bin/env bash
+until test -e %[1]s/pid; do sleep 0.01; done
+pid=$(cat %[1]s/pid) signal=%[2]d
+in_mask() { (( 0x$(sed -n "s/^$1:\t//p" /proc/$pid/status) >> (signal - 1) & 1 )); }
+while test -e /proc/$pid && { ! in_mask SigCgt || in_mask SigBlk; }; do sleep 0.01; done
+kill -$signal $pid
+`, s.dir, reload))
 }
 
 // serve starts the program of the recipe and waits until it listens at addr.
