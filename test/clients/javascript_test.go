@@ -89,7 +89,7 @@ func openInChromium(t *testing.T, page string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer log.Close()
+	t.Cleanup(func() { log.Close() })
 	args := []string{"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
 		"--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--enable-logging=stderr",
 		"--remote-debugging-pipe", "--user-data-dir=" + dir}
@@ -103,7 +103,10 @@ func openInChromium(t *testing.T, page string) string {
 	}
 	defer in.Close()
 	cmd := exec.Command("chromium", append(args, page)...)
-	cmd.Stderr, cmd.ExtraFiles = log, []*os.File{in, log}
+	cmd.ExtraFiles = []*os.File{in, log}
+	// Chromium's children can write to dir after it has exited. If stderr is not a file,
+	// Wait also waits for them.
+	cmd.Stderr = struct{ io.Writer }{log}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
