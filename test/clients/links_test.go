@@ -3,8 +3,10 @@ package clients_test
 import (
 	"errors"
 	"net/url"
+	"syscall"
 	"testing"
 
+	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/drill/proxy"
 	"github.com/doozer-store/doozer/test/loopback"
 )
@@ -68,7 +70,7 @@ func (l *links) step(verb string, args fields) (fields, error) {
 		"cut-replies": func(k *proxy.Link) error { return k.Cut(proxy.Back) },
 		"refuse":      func(k *proxy.Link) error { defer k.Reset(); return k.Gone() },
 		"reset":       func(k *proxy.Link) error { k.Reset(); return nil },
-		"heal":        func(k *proxy.Link) error { k.Heal(); return k.There() },
+		"heal":        heal,
 	}[verb]
 	if change == nil {
 		return l.gateway.step(verb, args)
@@ -80,4 +82,15 @@ func (l *links) step(verb string, args fields) (fields, error) {
 		}
 	}
 	return nil, err
+}
+
+// heal undoes the faults of a link. It waits until the link's address is free: a process
+// that another run is starting has a copy of the old listener until it runs its program.
+func heal(k *proxy.Link) (err error) {
+	k.Heal()
+	cluster.Poll(patience, func() (bool, string) {
+		err = k.There()
+		return !errors.Is(err, syscall.EADDRINUSE), ""
+	})
+	return err
 }
