@@ -35,13 +35,20 @@ def eventually(condition: Callable[[], T | None]) -> T:
     return result
 
 
+_returned_ports: set[int] = set()
+
+
 def free_address() -> str:
-    """Return an unused address. On Linux its host is this process's own."""
+    """Return an unused address, never twice. On Linux its host is the process's own."""
     pid = os.getpid()
     own = f"127.{1 + (pid >> 16) % 128}.{pid >> 8 & 255}.{pid & 255}"
-    with socket.socket() as sock:
-        sock.bind((own if sys.platform == "linux" else "127.0.0.1", 0))
-        return "{}:{}".format(*sock.getsockname())
+    while True:
+        with socket.socket() as sock:
+            sock.bind((own if sys.platform == "linux" else "127.0.0.1", 0))
+            host, port = sock.getsockname()
+        if port not in _returned_ports:
+            _returned_ports.add(port)
+            return f"{host}:{port}"
 
 
 def listens(address: str) -> bool:
