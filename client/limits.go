@@ -53,8 +53,10 @@ const (
 	statusTimeout = time.Second
 
 	// watchProgress is the interval of progress marks. A watch that receives
-	// nothing for watchSilence moves to another node.
+	// nothing for watchSilence moves to another node. A message after watchLate raises
+	// the client's Patience.
 	watchProgress = time.Second
+	watchLate     = watchSilence * 3 / 4
 	watchSilence  = 3 * time.Second
 	// A watch in a shared set queues up to maxQueued messages or maxQueuedBytes. If
 	// the consumer falls further behind, the watch gets its own set.
@@ -64,6 +66,9 @@ const (
 	// after every second attempt in a row that times out, up to watchStartMax.
 	watchStartTimeout = time.Second
 	watchStartMax     = 4 * time.Second
+	// While the cluster is busy, the wait is at least watchStartBusy, scaled by the
+	// client's Patience. It then equals the time that a new connection may take.
+	watchStartBusy = 2 * time.Second
 	// watchPauseMax is the maximum pause between two attempts of a watch.
 	watchPauseMax = time.Second
 )

@@ -300,5 +300,9 @@ func (w *Watcher) awaitMain(ctx context.Context) error {
 
 // startTimeout returns how long the next attempt waits for its first message.
 func (w *Watcher) startTimeout() time.Duration {
-	return min((watchStartTimeout<<min(w.timeouts/2, 8))*w.c.router.Patience.Factor(), watchStartMax)
+	d := min(watchStartTimeout<<min(w.timeouts/2, 8), watchStartMax)
+	if factor := w.c.router.Patience.Factor(); factor > 1 {
+		return max(d, factor*watchStartBusy)
+	}
+	return d
 }

@@ -221,10 +221,28 @@ func (x *watchSet) silenceLeft() time.Duration {
 func (x *watchSet) handle(m *doozerpb.WatchesResponse) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if x.isLate() {
+		x.c.router.Patience.Raise()
+	}
 	x.waitsSince = time.Time{}
 	for _, t := range m.GetTold() {
 		x.dispatch(m.GetHeader(), t)
 	}
+}
+
+// isLate reports whether a message that arrives now comes just before the watches
+// would have left the node. After an even longer silence, this process itself was
+// suspended. The caller holds x.mu.
+func (x *watchSet) isLate() bool {
+	if len(x.open) == 0 || x.waitsSince.IsZero() {
+		return false
+	}
+	silence := time.Since(x.waitsSince)
+	if silence < watchLate {
+		return false // the usual case needs no lock of Patience
+	}
+	silence /= x.c.router.Patience.Factor()
+	return silence >= watchLate && silence < watchSilence
 }
 
 // dispatch delivers an element of a message to its watches. The caller holds x.mu.

@@ -144,10 +144,11 @@ func (r *Router) checkTarget(l *Link) error {
 }
 
 // memberAddrs requests the addresses of the members from l's node. The result is
-// empty if the node doesn't respond.
+// empty if the node doesn't respond. It waits longer than the survey does, because an
+// empty result makes the client connect to every address of a cluster that is busy.
 func (l *Link) memberAddrs(ctx context.Context) (addrs []string) {
 	now := time.Now()
-	k := &pipe.Call{Verb: pipe.VerbStatus, Deadline: now.Add(surveyTimeout)}
+	k := &pipe.Call{Verb: pipe.VerbStatus, Deadline: now.Add(dialTimeout)}
 	if l.RoundTrip(ctx, k, now) != pipe.Replied {
 		return nil
 	}
