@@ -130,6 +130,44 @@ func TestNoStampede(t *testing.T) {
 	})
 }
 
+// A program that only watches makes no calls whose responses could be late. Late
+// progress marks keep it at its node too.
+func TestLateProgressMarks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, d := newCluster(t, 3), newDialer()
+		change := follow(t, c.atLeader(t, d.option()))
+		for _, ms := range []time.Duration{2300, 4700, 8000} {
+			change() // the silence begins now
+			stall(ms*time.Millisecond, c.nodes...)
+			time.Sleep((ms + 100) * time.Millisecond)
+		}
+		change()
+		if dials, _ := d.count(c.nodes...); dials != 1 {
+			t.Errorf("%d connections, want only the first", dials)
+		}
+	})
+}
+
+// While the cluster is busy, a watch waits for its start at least as long as a call
+// waits for a connection. Otherwise it would connect to one node after another.
+func TestWatchStartsAtBusyNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, d := newCluster(t, 3), newDialer()
+		cl := c.atLeader(t, d.option())
+		w := cl.Watcher("/x")
+		defer w.Close()
+		cl.router.Patience.Raise()
+		cl.router.Patience.Raise()
+		stall(7*time.Second, c.nodes...)
+		if err := w.Start(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if dials, _ := d.count(c.nodes...); dials != 1 {
+			t.Errorf("%d connections, want only the first", dials)
+		}
+	})
+}
+
 // Open waits for nodes that accept no connections, or don't respond on them.
 func TestOpenWaitsForBusyNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -144,12 +182,19 @@ func TestOpenWaitsForBusyNodes(t *testing.T) {
 		}
 		c.open(t, WithDialOptions(grpc.WithContextDialer(fullQueue))).Close()
 
-		stall(19*time.Second, c.nodes...)
+		const busy = 19 * time.Second
+		stall(busy, c.nodes...)
+		// After the stall, the client may connect once more to reach the leader.
+		whileBusy := make(chan int, 1)
+		time.AfterFunc(busy-time.Millisecond, func() {
+			dials, _ := d.count(c.nodes...)
+			whileBusy <- dials
+		})
 		if _, err := Open(t.Context(), c.target(), onFakeNet()); !isAll(err, ErrUnreachable, context.DeadlineExceeded) {
 			t.Errorf("open of nodes that are silent until the deadline = %v", err)
 		}
 		mustSet(t, c.open(t, d.option()), "/x", "1")
-		if dials, _ := d.count(c.nodes...); dials > 9 {
+		if dials := <-whileBusy; dials > 9 {
 			t.Errorf("%d connections while the nodes were busy", dials)
 		}
 	})
