@@ -269,6 +269,9 @@ func (r *Router) reconcileMain(main *Link, now time.Time) (bool, time.Duration) 
 // better node would only prolong the outage. If no node responds, findAny returns
 // how long to pause.
 func (r *Router) findAny() (time.Duration, bool) {
+	if main := r.main.Load(); main != nil {
+		main.AwaitDown() // its node must be a suspect before the nodes are ordered
+	}
 	if near := r.near.Load(); near != nil && near.Usable() {
 		// near is already connected, and its headers name the leader.
 		r.near.Store(nil)
