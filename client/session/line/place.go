@@ -133,7 +133,7 @@ func (p *Place) conditionFailed(err error) bool {
 // that uses Context before you call Release. ctx may be Context or derived from it.
 // Further calls do nothing.
 //
-// If the lock was already lost, the error wraps session.ErrLost, and ops were not
+// If the entry is already gone, the error wraps session.ErrLost, and ops were not
 // executed. After any other error the lock is released in the background, and ops
 // may or may not have been executed.
 func (p *Place) Release(ctx context.Context, ops ...client.Op) error {
