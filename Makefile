@@ -210,10 +210,15 @@ bench-go:
 # these calls, or the caller can't react.
 unchecked = ^(Close|Set(Read|Write)?Deadline|Pause|Sweep|Release)$$
 
-lint: python-lint js-lint fmt-check
+lint: python-lint js-lint fmt-check bench-check
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 	$(GO) tool errcheck -ignoretests -exclude .ci/errcheck -ignore '$(unchecked)' ./...
+
+# test/bench is a separate module, so ./... doesn't include it.
+.PHONY: bench-check
+bench-check:
+	staticcheck=$$($(GO) tool -n staticcheck) && cd test/bench && $(GO) vet ./... && "$$staticcheck" ./... && $(GO) test ./...
 
 # Prettier, ESLint and TypeScript only check: no JavaScript is built. "npm run format"
 # formats the files.
