@@ -89,7 +89,11 @@ func TestWorkAfterClose(t *testing.T) {
 		p := sessiontest.Start(t, st)
 		q := open(t, p.Client)
 		put(t, q, "a")
-		err := q.Work(t.Context(), p.Session, 0, func(context.Context, *Job) error { return p.Close() })
+		err := q.Work(t.Context(), p.Session, 0, func(ctx context.Context, _ *Job) error {
+			err := p.Close()
+			<-ctx.Done() // until then, the job could still be completed
+			return err
+		})
 		if !errors.Is(err, session.ErrClosed) {
 			t.Error(err)
 		}
