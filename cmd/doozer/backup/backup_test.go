@@ -13,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -26,7 +27,9 @@ func (operator) Backup(_ *doozerpb.BackupRequest, stream grpc.ServerStreamingSer
 	if end, ok := stream.Context().Deadline(); ok {
 		timeout = min(timeout, time.Until(end))
 	}
-	time.Sleep(timeout)
+	if err := sleep.For(stream.Context(), timeout); err != nil {
+		return err
+	}
 	st, err := status.New(codes.Unavailable, "no leader").WithDetails(&doozerpb.Error{Code: doozerpb.Code_NO_QUORUM, Message: "no leader"})
 	if err != nil {
 		return err

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/test/watches"
 )
@@ -339,7 +340,9 @@ func (n *Node) Do(stream doozerpb.Doozer_DoServer) error {
 		res := &doozerpb.DoResponse{}
 		for _, r := range req.Requests {
 			if n.Cut && r.GetSelf() == nil && !r.GetGet().GetLocal() && !r.GetList().GetLocal() {
-				time.Sleep(time.Duration(r.TimeoutMs) * time.Millisecond)
+				if err := sleep.For(stream.Context(), time.Duration(r.TimeoutMs)*time.Millisecond); err != nil {
+					return err
+				}
 				res.Responses = append(res.Responses, &doozerpb.Response{Tag: r.Tag, Result: &doozerpb.Response_Error{Error: noQuorum()}})
 				continue
 			}
