@@ -61,7 +61,10 @@ type Client struct {
 	// closed and replaced when it rises.
 	epoch    uint64
 	restored chan struct{}
-	late     sync.WaitGroup
+	// late counts the late writes that are not applied yet, and applied is signaled
+	// when it falls. A WaitGroup would forbid a new write during WaitLate.
+	late    int
+	applied sync.Cond
 }
 
 // Client returns a new client of the store.
@@ -69,6 +72,7 @@ func (s *Store) Client() *Client {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c := &Client{s: s, author: fmt.Sprintf("client%d:0", len(s.clients)+1), epoch: s.tree.Config().Epoch, restored: make(chan struct{})}
+	c.applied.L = &c.mu
 	s.clients = append(s.clients, c)
 	return c
 }
@@ -110,7 +114,27 @@ func (c *Client) Heal() {
 }
 
 // WaitLate waits until all late calls have been applied.
-func (c *Client) WaitLate() { c.late.Wait() }
+func (c *Client) WaitLate() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.late > 0 {
+		c.applied.Wait()
+	}
+}
+
+// applyLate calls write after Lateness, in the background.
+func (c *Client) applyLate(write func()) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.late++
+	time.AfterFunc(Lateness, func() {
+		write()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.late--
+		c.applied.Broadcast()
+	})
+}
 
 // call describes a call to the store.
 type call struct {
@@ -176,10 +200,7 @@ func (c *Client) call(ctx context.Context, k call, fn func(ctx context.Context) 
 	if k.op == write {
 		err = fmt.Errorf("%w: %w", client.ErrUnknownOutcome, lost.Err())
 		if fault == Late {
-			c.late.Go(func() {
-				time.Sleep(Lateness)
-				_ = fn(ctx)
-			})
+			c.applyLate(func() { _ = fn(ctx) })
 		}
 	}
 	return errorOf(k.verb, k.path, err)
