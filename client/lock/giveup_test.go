@@ -71,12 +71,12 @@ func TestCancelAnywhere(t *testing.T) {
 					held = acquire(t, holder, "x", how...)
 				}
 				// Call number step gets the fault, and the context is cancelled
-				// during this call.
+				// during this call. The cleanup after a cancellation gets no fault.
 				step, fault := int64(1+rnd.IntN(6)), fakestore.Fault(rnd.IntN(4))
 				var calls atomic.Int64
 				ctx, cancel := context.WithCancel(t.Context())
 				p.Client.Fault(func(op, path string) fakestore.Fault {
-					if calls.Add(1) != step {
+					if calls.Add(1) != step || ctx.Err() != nil {
 						return fakestore.None
 					}
 					cancel()
