@@ -11,7 +11,7 @@ import (
 // send sends messages until the stream ends.
 func (t *watchSet) send() *doozerpb.Error {
 	every := t.hub.Limits.WatchProgress
-	tick := time.NewTicker(every)
+	tick := time.NewTimer(untilTick(time.Now(), every))
 	defer tick.Stop()
 	for {
 		var now time.Time
@@ -23,6 +23,7 @@ func (t *watchSet) send() *doozerpb.Error {
 				runtime.Gosched()
 			}
 		case now = <-tick.C:
+			tick.Reset(untilTick(time.Now(), every))
 		case <-t.ctx.Done():
 			return nil
 		case <-t.hub.Serving.Done():
@@ -37,13 +38,24 @@ func (t *watchSet) send() *doozerpb.Error {
 		over, e := t.receiveDone && len(t.open) == 0 || t.err != nil, t.err
 		if t.minInterval < every {
 			every = t.minInterval
-			tick.Reset(every)
+			tick.Reset(untilTick(time.Now(), every))
 		}
 		t.mu.Unlock()
 		if over {
 			return e
 		}
 	}
+}
+
+// tickPhases is the number of times in an interval at which streams send their
+// progress marks. Waking a processor costs more than sending a mark, so the streams
+// of a node wake together. With only one such time, the burst would delay calls.
+const tickPhases = 10
+
+// untilTick returns the time from now to the next tick of a stream. It is at most
+// interval.
+func untilTick(now time.Time, interval time.Duration) time.Duration {
+	return interval - time.Duration(now.UnixNano())%max(interval/tickPhases, 1)
 }
 
 // deliver sends all queued messages and events. If now is not zero, it also sends
