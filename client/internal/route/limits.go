@@ -32,6 +32,9 @@ const (
 	// patienceHalfLife.
 	maxPatience      = 2
 	patienceHalfLife = 10 * time.Second
+	// A process with more than behindRunnable waiting goroutines for each processor
+	// reads responses late, so its clients have maxPatience.
+	behindRunnable = 250
 	// maxComeBack limits the pause that a busy node can request.
 	maxComeBack = 5 * time.Second
 	// refreshInterval is the time between two reads of the members' addresses.

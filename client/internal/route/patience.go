@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/credentials"
+
+	"github.com/doozer-store/doozer/internal/runqueue"
 )
 
 // Patience scales the timeouts and pauses of a client while its cluster is busy.
@@ -21,6 +23,7 @@ import (
 //   - A node that the client has just left for its silence responds again.
 //   - Most nodes accept connections, but none responds.
 //   - A node rejects a new stream as overloaded.
+//   - The client's own process is so busy that it reads responses late.
 //
 // The failure of a node is no such evidence. Patience is safe for concurrent use.
 type Patience struct {
@@ -33,8 +36,12 @@ type Patience struct {
 // Factor returns the number by which to multiply timeouts and pauses. It is 1
 // without recent evidence of load.
 func (p *Patience) Factor() time.Duration {
+	behind := runqueue.Exceeds(behindRunnable)
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if behind {
+		p.level, p.raised = maxPatience, time.Now()
+	}
 	return 1 << p.current()
 }
 

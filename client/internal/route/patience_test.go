@@ -1,0 +1,31 @@
+package route
+
+import (
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+)
+
+// A client doesn't take the delays of its own process for the silence of a node.
+func TestPatienceOfBusyProcess(t *testing.T) {
+	var p Patience
+	if f := p.Factor(); f != 1 {
+		t.Errorf("factor %d in an idle process, want 1", f)
+	}
+	var stop atomic.Bool
+	var wg sync.WaitGroup
+	for range 4 * behindRunnable * runtime.GOMAXPROCS(0) {
+		wg.Go(func() {
+			for !stop.Load() {
+				runtime.Gosched()
+			}
+		})
+	}
+	f := p.Factor()
+	stop.Store(true)
+	wg.Wait()
+	if f != 1<<maxPatience {
+		t.Errorf("factor %d in a busy process, want %d", f, 1<<maxPatience)
+	}
+}
