@@ -61,6 +61,8 @@ type fakeNode struct {
 	stopping atomic.Bool
 	// shedding rejects new Do streams, as a busy node does.
 	shedding atomic.Bool
+	// progressMs is the interval of progress marks that the node suggests.
+	progressMs atomic.Uint32
 	// cutErr, if set, is the error of a Do stream that is cut.
 	cutErr atomic.Pointer[error]
 	// leader and age, if not 0, replace the cluster's values in responses.
@@ -279,7 +281,7 @@ func (c *fakeCluster) apply(n *fakeNode, r *doozerpb.Request) *doozerpb.Response
 	case *doozerpb.Request_Await:
 		return c.await(r.GetTag(), op.Await)
 	case *doozerpb.Request_Self:
-		res.Result = &doozerpb.Response_Self{Self: &doozerpb.SelfResponse{Name: fmt.Sprintf("n%d", n.id), Version: "fake", Identity: "me"}}
+		res.Result = &doozerpb.Response_Self{Self: &doozerpb.SelfResponse{Name: fmt.Sprintf("n%d", n.id), Version: "fake", Identity: "me", ProgressMs: n.progressMs.Load()}}
 	case *doozerpb.Request_Nop:
 		res.Result = &doozerpb.Response_Nop{Nop: &doozerpb.NopResponse{}}
 	case *doozerpb.Request_Register:

@@ -58,6 +58,9 @@ const (
 	watchProgress = time.Second
 	watchLate     = watchSilence * 3 / 4
 	watchSilence  = 3 * time.Second
+	// A node with many clients can suggest a longer interval, up to maxWatchProgress.
+	// Each further second adds one and a half to the silence: see watchSet.silence.
+	maxWatchProgress = 5 * time.Second
 	// A watch in a shared set queues up to maxQueued messages or maxQueuedBytes. If
 	// the consumer falls further behind, the watch gets its own set.
 	maxQueued      = 1024

@@ -78,9 +78,9 @@ func (c *dialedConn) Close() error {
 
 // follow watches /x in the background, and returns a function that writes /x and
 // checks that the watch delivers this change next.
-func follow(t *testing.T, cl *Client) (change func()) {
+func follow(t *testing.T, cl *Client, opts ...WatchOption) (change func()) {
 	t.Helper()
-	w := cl.Watcher("/x")
+	w := cl.Watcher("/x", opts...)
 	if err := w.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -274,6 +274,10 @@ func (w *Watcher) connect(ctx context.Context) error {
 		return err
 	}
 	req := w.view.request(w.glob, w.cfg)
+	// Marks also advance the position. An old position may need a resync.
+	if w.cfg.Progress == nil && !w.cfg.NoResync {
+		req.ProgressMs = uint32(min(max(n.Progress(), watchProgress), maxWatchProgress).Milliseconds())
+	}
 	q := newWatchQueue(n, conn, w.startTimeout())
 	if err := w.c.openWatch(q, req, w.own || req.Snapshot); err != nil {
 		return err

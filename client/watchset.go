@@ -53,6 +53,8 @@ type watchQueue struct {
 	conn *grpc.ClientConn
 	// startTimeout limits the wait for the first message.
 	startTimeout time.Duration
+	// progress is the interval of its progress marks; guarded by watchSet.mu.
+	progress time.Duration
 	// signal has a token when the queue changed or the consumer must stop waiting.
 	signal chan struct{}
 	// consumed has a token when the queue became empty.
@@ -136,7 +138,8 @@ func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
 		q.push(watchMsg{err: x.dead})
 		return 0
 	}
-	if len(x.open) == 0 {
+	q.progress = time.Duration(req.GetProgressMs()) * time.Millisecond
+	if len(x.open) == 0 || !x.waitsSince.IsZero() && q.progress < x.progress() {
 		x.waitsSince = time.Now()
 	}
 	x.lastID++
@@ -214,7 +217,27 @@ func (x *watchSet) silenceLeft() time.Duration {
 	if len(x.open) == 0 || x.waitsSince.IsZero() {
 		return watchSilence // the node has nothing to send, or the client does not read
 	}
-	return watchSilence*x.c.router.Patience.Factor() - time.Since(x.waitsSince)
+	// A watch with a shorter interval may be added before the time is over.
+	return min(watchSilence*x.c.router.Patience.Factor()-x.silence(), watchSilence)
+}
+
+// progress returns the shortest interval of progress marks of the open watches. The
+// caller holds x.mu.
+func (x *watchSet) progress() time.Duration {
+	least := maxWatchProgress
+	for _, q := range x.open {
+		if least = min(least, q.progress); least <= watchProgress {
+			break
+		}
+	}
+	return least
+}
+
+// silence returns how long the node has been silent, less the time that a long
+// interval of progress marks explains. A first mark can take one and a half
+// intervals. The caller holds x.mu.
+func (x *watchSet) silence() time.Duration {
+	return time.Since(x.waitsSince) - (x.progress()-watchProgress)*3/2
 }
 
 // handle processes a message.
@@ -234,12 +257,12 @@ func (x *watchSet) handle(m *doozerpb.WatchesResponse) {
 // would have left the node. After an even longer silence, this process itself was
 // suspended. The caller holds x.mu.
 func (x *watchSet) isLate() bool {
-	if len(x.open) == 0 || x.waitsSince.IsZero() {
+	if len(x.open) == 0 || x.waitsSince.IsZero() || time.Since(x.waitsSince) < watchLate {
 		return false
 	}
-	silence := time.Since(x.waitsSince)
+	silence := x.silence()
 	if silence < watchLate {
-		return false // the usual case needs no lock of Patience
+		return false // the usual cases need no lock of Patience
 	}
 	silence /= x.c.router.Patience.Factor()
 	return silence >= watchLate && silence < watchSilence

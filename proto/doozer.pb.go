@@ -2403,7 +2403,10 @@ type SelfResponse struct {
 	Name    string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	// Name of the caller, as in File.author.
-	Identity      string `protobuf:"bytes,4,opt,name=identity,proto3" json:"identity,omitempty"`
+	Identity string `protobuf:"bytes,4,opt,name=identity,proto3" json:"identity,omitempty"`
+	// A node with many clients suggests this WatchRequest.progress_ms for watches
+	// that need progress marks only to detect a dead node. Zero suggests nothing.
+	ProgressMs    uint32 `protobuf:"varint,5,opt,name=progress_ms,json=progressMs,proto3" json:"progress_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2464,6 +2467,13 @@ func (x *SelfResponse) GetIdentity() string {
 		return x.Identity
 	}
 	return ""
+}
+
+func (x *SelfResponse) GetProgressMs() uint32 {
+	if x != nil {
+		return x.ProgressMs
+	}
+	return 0
 }
 
 type NopRequest struct {
@@ -4173,12 +4183,14 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x06newest\x18\x03 \x01(\v2\x0f.doozer.v1.FileR\x06newest\x12\x16\n" +
 	"\x06waited\x18\x04 \x01(\bR\x06waited\x12\x14\n" +
 	"\x05older\x18\x05 \x01(\x04R\x05older\"\r\n" +
-	"\vSelfRequest\"\x83\x01\n" +
+	"\vSelfRequest\"\xa4\x01\n" +
 	"\fSelfResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\tR\aversion\x12\x1a\n" +
-	"\bidentity\x18\x04 \x01(\tR\bidentity\"\f\n" +
+	"\bidentity\x18\x04 \x01(\tR\bidentity\x12\x1f\n" +
+	"\vprogress_ms\x18\x05 \x01(\rR\n" +
+	"progressMs\"\f\n" +
 	"\n" +
 	"NopRequest\"8\n" +
 	"\vNopResponse\x12)\n" +

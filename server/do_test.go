@@ -462,3 +462,25 @@ func TestMaxDelay(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// A node suggests fewer progress marks while it has many clients.
+func TestSuggestedProgress(t *testing.T) {
+	n := start(t, quota.Limits{})
+	suggests := func(ms uint32) {
+		t.Helper()
+		waitFor(t, fmt.Sprint("progress_ms ", ms), func() bool {
+			res, err := n.client.Self(t.Context(), &doozerpb.SelfRequest{})
+			return err == nil && res.ProgressMs == ms
+		})
+	}
+	suggests(0)
+	n.doStreams.Add(2*clientsPerSecond - 1)
+	d := openDo(t, n)
+	suggests(2000)
+	if err := d.stream.CloseSend(); err != nil {
+		t.Fatal(err)
+	}
+	suggests(1000)
+	n.doStreams.Add(100_000)
+	suggests(5000)
+}

@@ -28,3 +28,15 @@ const (
 	// Apply never waits longer than that for them.
 	readsPerLock = 128
 )
+
+// Progress marks are most of what idle clients cost. So a node suggests a second
+// between two marks for every clientsPerSecond clients, up to maxSuggestedProgress.
+const (
+	clientsPerSecond     = 500
+	maxSuggestedProgress = 5 * time.Second
+)
+
+// suggestedProgress returns SelfResponse.progress_ms for a number of clients.
+func suggestedProgress(clients int64) time.Duration {
+	return min(time.Duration(clients/clientsPerSecond)*time.Second, maxSuggestedProgress)
+}

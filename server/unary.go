@@ -200,7 +200,10 @@ func (s *Server) self(who access.Caller) (*doozerpb.SelfResponse, *doozerpb.Erro
 	if err := permit.Known(); err != nil {
 		return nil, wire.ErrorOf(err)
 	}
-	return &doozerpb.SelfResponse{Name: s.cfg.Name, Version: s.cfg.Version, Identity: permit.Who()}, nil
+	return &doozerpb.SelfResponse{
+		Name: s.cfg.Name, Version: s.cfg.Version, Identity: permit.Who(),
+		ProgressMs: uint32(suggestedProgress(s.doStreams.Load()).Milliseconds()),
+	}, nil
 }
 
 // Status implements doozerpb.DoozerServer.

@@ -23,7 +23,7 @@ import (
 )
 
 // Node is one address and what is known about it. Addr, inTarget and resolved never
-// change. Nodes.mu guards all other fields, except accepted.
+// change. Nodes.mu guards all other fields, except the atomic ones.
 type Node struct {
 	Addr string
 	// inTarget: the address comes from the target and is never removed, unless
@@ -38,10 +38,15 @@ type Node struct {
 	conn *grpc.ClientConn
 	// accepted reports whether conn has reached the node's kernel.
 	accepted atomic.Bool
+	// progressMs is SelfResponse.progress_ms of the last handshake.
+	progressMs atomic.Uint32
 	// suspect is the time until which the node is tried last. err is the reason.
 	suspect time.Time
 	err     error
 }
+
+// Progress returns the interval of progress marks that the node has suggested, or 0.
+func (n *Node) Progress() time.Duration { return time.Duration(n.progressMs.Load()) * time.Millisecond }
 
 // Nodes is the table of addresses, from the target and from the cluster. It is safe
 // for concurrent use.

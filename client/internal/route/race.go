@@ -176,7 +176,9 @@ func (r *Router) handshake(ctx context.Context, l *Link) error {
 	default:
 		return errNoAnswer
 	}
-	nodeErr, err := k.Decode(&doozerpb.SelfResponse{})
+	var res doozerpb.SelfResponse
+	nodeErr, err := k.Decode(&res)
+	l.Node.progressMs.Store(res.GetProgressMs())
 	if err == nil && nodeErr != nil {
 		err = r.NodeError(nodeErr)
 	}
