@@ -30,8 +30,9 @@
 #   make bench    run all benchmarks of test/bench on the systems in BENCHED, for ROUNDS
 #                 rounds; takes hours. bench-quick: the main figures, about five minutes;
 #                 bench-growth: how cost grows, an hour; bench-growth-quick: the same
-#                 with small sizes. Results go to OUT; DOCS=docs updates the tables and
-#                 plots in docs/
+#                 with small sizes; bench-scale: thousands of programs and ten million
+#                 files, in 16 GB of memory. Results go to OUT; DOCS=docs updates
+#                 the tables and plots in docs/
 #   make bench-go run the Go benchmarks of the packages, with allocations
 #   make install  install both programs, completions, manual pages and units below
 #                 PREFIX (/usr/local) and DESTDIR
@@ -189,7 +190,7 @@ BENCHED ?= doozer,doozer-unary,etcd,nats,zookeeper,echo,log
 ROUNDS        ?= 5
 BENCH          = cd test/bench && $(GO) run . -out "$(abspath $(or $(OUT),bench-results))" $(if $(DOCS),-docs "$(abspath $(DOCS))")
 
-.PHONY: bench bench-quick bench-growth bench-growth-quick bench-go
+.PHONY: bench bench-quick bench-growth bench-growth-quick bench-scale bench-go
 bench:
 	$(BENCH) -work all -systems "$(BENCHED)" -rounds $(ROUNDS)
 
@@ -202,6 +203,9 @@ bench-growth:
 
 bench-growth-quick:
 	$(BENCH) -work growth -quick -systems doozer -rounds 1 -for 1s -warm 300ms -keys 10000
+
+bench-scale:
+	$(BENCH) -work scale -systems doozer -rounds 1
 
 bench-go:
 	$(GO) test -run '^$$' -bench . -benchmem $$($(GO) list ./... | grep -v /test/)

@@ -10,6 +10,7 @@
 //	go run . -work set -systems doozer=/old/doozerd,doozer=/new/doozerd
 //	go run . -work set,get -systems doozer,doozer-keys,etcd-tls    the cost of keys
 //	go run . -work growth -quick -systems doozer    how cost grows
+//	go run . -work grow-standbys -sizes 20000,50000 -systems doozer -rounds 1
 //	go run . -list
 //
 // Each system runs three servers on loopback, with default settings and its data on
@@ -40,6 +41,7 @@
 //   - work is one measurement. work.go lists all works. growth.go measures how cost
 //     grows, locks.go measures free locks and hand-offs, and recipes.go the
 //     guarantees of doozer's recipes. Each other kind has its own file.
+//   - crowd is thousands of programs in child processes, each with its own client.
 //   - results holds the figures by work, system and round. table.go, page.go and
 //     plots.go present them. progress reports the state of a run.
 //

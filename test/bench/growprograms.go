@@ -35,6 +35,7 @@ func growPrograms(ctx context.Context, d *doozer, c *client.Client, o *options, 
 		}
 		f[stage.name+": start s"], f[stage.name+": change reaches all s"] = m.start, m.reach
 		f[stage.name+": leader idle %"], f[stage.name+": leader MB"] = m.busy[m.leader], m.mb[m.leader]
+		f[stage.name+": all nodes idle %"] = sum(m.busy)
 	}
 	added := (f["with sessions: leader idle %"] - f["watches: leader idle %"]) / 100
 	f["with sessions: leader µs/heartbeat"] = added * float64(heartbeatInterval.Microseconds()) / float64(n)
@@ -119,14 +120,18 @@ func measureCrowd(d *doozer, all *crowd, commands ...string) (m crowdCost, err e
 	if err != nil {
 		return m, err
 	}
-	m.busy = busy[:len(pids)]
-	for _, b := range busy[len(pids):] {
-		m.programsBusy += b
-	}
+	m.busy, m.programsBusy = busy[:len(pids)], sum(busy[len(pids):])
 	if m.leader, err = leading(d); err != nil {
 		return m, err
 	}
 	return m, all.run("check")
+}
+
+func sum(list []float64) (total float64) {
+	for _, v := range list {
+		total += v
+	}
+	return total
 }
 
 // loadOf returns the percentage of a processor that each process uses during span.

@@ -12,9 +12,11 @@ import (
 // operation, because each work runs several operations.
 
 // growthNames are the names of these works for -work.
-var growthNames = []string{
-	"grow-files", "grow-store", "grow-watchers", "grow-nodes", "grow-values", "grow-dirs", "grow-callers", "grow-programs", "grow-standbys",
-}
+var growthNames = append([]string{"grow-files", "grow-watchers", "grow-nodes", "grow-values", "grow-dirs", "grow-callers"}, scaleNames...)
+
+// scaleNames are the works that fill the machine. -work growth leaves them out, and
+// -work scale selects them.
+var scaleNames = []string{"grow-programs", "grow-standbys", "grow-store"}
 
 // growthOf returns the works of a name, one for each size.
 func (c *choice) growthOf(name string) []*work {
@@ -53,7 +55,7 @@ func (c *choice) growthOf(name string) []*work {
 	case "grow-programs":
 		out = doozerWorks(pick([]int{2000, 4000, 6000, 8000}, []int{500}), "%d programs", 3, growPrograms)
 	case "grow-standbys":
-		out = doozerWorks(pick([]int{8000, 16_000, 24_000}, []int{500}), "%d programs at standbys", 3, growStandbys)
+		out = doozerWorks(pick([]int{4000, 8000, 12_000}, []int{500}), "%d programs at standbys", 3, growStandbys)
 	}
 	for _, w := range out {
 		w.group, w.series = name, name

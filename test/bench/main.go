@@ -43,6 +43,7 @@ func main() {
 		os.Exit(2)
 	}
 	if len(os.Args) == 4 && os.Args[1] == programsArg {
+		setGC()
 		if runPrograms(os.Args[2], os.Args[3]) != nil {
 			os.Exit(2) // the parent reports the error
 		}
@@ -66,7 +67,7 @@ func parse(args []string) (*options, error) {
 	o, c := &options{}, &choice{}
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
 	names := fs.String("systems", "doozer,etcd,zookeeper", "`list` of systems to compare: doozer, doozer@REV, doozer=PATH of a doozerd, doozer-keys, doozer-unary, etcd, etcd-spread, etcd-tls, nats, zookeeper, echo, log. Ratios compare the first one with the others")
-	works := fs.String("work", "set,get,localget,mixed", "`list` of works, see -list; all means all except growth, and growth means how cost grows")
+	works := fs.String("work", "set,get,localget,mixed", "`list` of works, see -list; growth means how cost grows, scale means many programs and files, and all means all others")
 	callers := fs.String("callers", "1:1,64:16,1000:100,1000:16", "`list` of callers:connections for throughput works")
 	watchers := fs.String("watchers", "1,100,1000,10000", "`list` of numbers of watchers")
 	waiters := fs.String("waiters", "1,10,100", "`list` of numbers of waiters for a lock")

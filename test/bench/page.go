@@ -57,7 +57,11 @@ func (r *results) show(o *options) error {
 // environment describes the machine, the load and the systems.
 func (r *results) environment() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s. %s. Medians of %d rounds, [least .. greatest].\n\n", r.Machine, strings.ToUpper(r.Load[:1])+r.Load[1:], r.rounds())
+	rounds := "One round"
+	if n := r.rounds(); n > 1 {
+		rounds = fmt.Sprintf("Medians of %d rounds, [least .. greatest]", n)
+	}
+	fmt.Fprintf(&b, "%s. %s. %s.\n\n", r.Machine, strings.ToUpper(r.Load[:1])+r.Load[1:], rounds)
 	for _, s := range r.Systems {
 		fmt.Fprintf(&b, "- %s: %s\n", s, r.Settings[s])
 	}
@@ -103,7 +107,7 @@ func (r *results) updatePage(o *options, page string, drawn []string) error {
 		}
 		text = rest
 		block := strings.Trim(r.block(name), "\n")
-		any = any || (block != "" && name != "machine")
+		any = any || (block != "" && !strings.HasSuffix(name, "machine"))
 		if block == "" {
 			block = strings.Trim(old, "\n")
 		}
@@ -126,10 +130,13 @@ func (r *results) updatePage(o *options, page string, drawn []string) error {
 }
 
 // block returns the text of a block: the machine, the summary, or a growth table.
-// It is "" if there are no results for it.
+// It is "" if there are no results for it. The works of scaleNames have their own
+// block for the machine, because they run separately.
 func (r *results) block(name string) string {
+	atScale := func(w *workInfo) bool { return slices.Contains(scaleNames, w.Series) }
 	switch {
-	case name == "machine":
+	case name == "machine" && slices.ContainsFunc(r.Works, func(w *workInfo) bool { return !atScale(w) }),
+		name == "scale-machine" && slices.ContainsFunc(r.Works, atScale):
 		return r.environment()
 	case name == "summary":
 		return r.summary()

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -65,15 +66,16 @@ func (c *choice) works(list string) ([]*work, error) {
 		delete(want, n)
 	}
 	for _, n := range growthNames {
-		if want[n] || want["growth"] {
+		if scale := slices.Contains(scaleNames, n); want[n] || want["growth"] && !scale || want["scale"] && scale {
 			out = append(out, c.growthOf(n)...)
 		}
 		delete(want, n)
 	}
 	delete(want, "all")
 	delete(want, "growth")
+	delete(want, "scale")
 	for n := range want {
-		return nil, fmt.Errorf("-work: %q is none of %s, all, %s, growth", n, strings.Join(workNames, ", "), strings.Join(growthNames, ", "))
+		return nil, fmt.Errorf("-work: %q is none of %s, all, %s, growth, scale", n, strings.Join(workNames, ", "), strings.Join(growthNames, ", "))
 	}
 	return out, nil
 }
