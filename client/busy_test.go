@@ -207,6 +207,39 @@ func TestSuggestedProgress(t *testing.T) {
 	}
 }
 
+// The clients of a crowded node move to a new leader one by one. Their node forwards
+// their calls meanwhile.
+func TestCrowdMovesSlowly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const clients = 30
+		c := newCluster(t, 2)
+		c.nodes[0].progressMs.Store(5000)
+		var all []*Client
+		for range clients {
+			cl, err := Open(t.Context(), c.target(0), onFakeNet())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer cl.Close()
+			all = append(all, cl)
+		}
+		c.set(func() { c.leader = 2 })
+		for _, cl := range all {
+			if d := timeOfSet(t, cl); d > 0 {
+				t.Errorf("a write took %v", d)
+			}
+		}
+		time.Sleep(3 * time.Second)
+		if moved := c.nodes[1].dos.Load(); moved > clients/2 {
+			t.Errorf("%d of %d clients moved within three seconds", moved, clients)
+		}
+		time.Sleep(2 * time.Minute)
+		if moved := c.nodes[1].dos.Load(); moved != clients {
+			t.Errorf("%d of %d clients moved within two minutes", moved, clients)
+		}
+	})
+}
+
 // Open waits for nodes that accept no connections, or don't respond on them.
 func TestOpenWaitsForBusyNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -2406,6 +2406,7 @@ type SelfResponse struct {
 	Identity string `protobuf:"bytes,4,opt,name=identity,proto3" json:"identity,omitempty"`
 	// A node with many clients suggests this WatchRequest.progress_ms for watches
 	// that need progress marks only to detect a dead node. Zero suggests nothing.
+	// The greater it is, the longer clients should wait before they move to a leader.
 	ProgressMs    uint32 `protobuf:"varint,5,opt,name=progress_ms,json=progressMs,proto3" json:"progress_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

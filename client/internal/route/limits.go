@@ -35,6 +35,11 @@ const (
 	// A process with more than behindRunnable waiting goroutines for each processor
 	// reads responses late, so its clients have maxPatience.
 	behindRunnable = 250
+	// The clients of a crowded node move to the leader at a random time within
+	// chaseSpread times the node's suggested interval of progress marks, which grows
+	// with their number. maxChaseSpread limits that time.
+	chaseSpread    = 24
+	maxChaseSpread = 2 * time.Minute
 	// maxComeBack limits the pause that a busy node can request.
 	maxComeBack = 5 * time.Second
 	// refreshInterval is the time between two reads of the members' addresses.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -100,6 +101,10 @@ type Router struct {
 	nextNear    time.Time // next search for a near while targetDown is set
 	refreshing  atomic.Bool
 	nearest     nearest
+
+	// The client does not move to the leader delayedFor before delayedUntil.
+	delayedFor   uint64
+	delayedUntil time.Time
 }
 
 // New returns a router that connects to nodes after Start. ctx ends all of its
@@ -375,6 +380,9 @@ func (r *Router) findLeader(main *Link, leader uint64) (bool, time.Duration) {
 		r.refreshDue = time.Time{}
 		return false, refreshPause
 	}
+	if wait := r.crowdDelay(main, leader); wait > 0 {
+		return false, wait
+	}
 	// A suspect that has become the leader gets one attempt.
 	if ok, at := r.Nodes.trusted(n, time.Now()); !ok && leader == r.triedLeader {
 		return false, time.Until(at)
@@ -404,6 +412,17 @@ func (r *Router) findLeader(main *Link, leader uint64) (bool, time.Duration) {
 	r.setMain(l)
 	main.Supersede(true)
 	return true, 0
+}
+
+// crowdDelay returns how much longer the client stays at main before it moves to a
+// new leader. If all clients of a crowded node moved at once, the leader would miss
+// its heartbeats, and they would have to move again after the next election.
+func (r *Router) crowdDelay(main *Link, leader uint64) time.Duration {
+	if leader != r.delayedFor {
+		spread := min(chaseSpread*main.Node.Progress(), maxChaseSpread)
+		r.delayedFor, r.delayedUntil = leader, time.Now().Add(rand.N(spread+1))
+	}
+	return time.Until(r.delayedUntil)
 }
 
 // preferred returns the id of the node to try first after l, which may be nil: the
