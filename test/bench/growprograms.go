@@ -37,8 +37,6 @@ func growPrograms(ctx context.Context, d *doozer, c *client.Client, o *options, 
 		f[stage.name+": leader idle %"], f[stage.name+": leader MB"] = m.busy[m.leader], m.mb[m.leader]
 		f[stage.name+": all nodes idle %"] = sum(m.busy)
 	}
-	added := (f["with sessions: leader idle %"] - f["watches: leader idle %"]) / 100
-	f["with sessions: leader µs/heartbeat"] = added * float64(heartbeatInterval.Microseconds()) / float64(n)
 	return f, nil
 }
 
