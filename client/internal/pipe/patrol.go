@@ -8,6 +8,9 @@ type Patience interface {
 	Factor() time.Duration
 	// Raise records that a node has responded late.
 	Raise()
+	// RaiseIfBehind records that a response is overdue, if this process may be the
+	// cause.
+	RaiseIfBehind() bool
 }
 
 // patrol monitors the pipe while calls are pending. It fails calls whose deadline
@@ -31,6 +34,9 @@ func (p *Pipe) patrol() {
 		}
 		heard := p.start.Add(time.Duration(p.lastReceived.Load()))
 		if busy && p.Patience != nil {
+			if w.pinged {
+				p.Patience.RaiseIfBehind()
+			}
 			w.factor = p.Patience.Factor()
 		}
 		switch w.check(now, busy, heard, busySince) {

@@ -23,7 +23,7 @@ import (
 //   - A node that the client has just left for its silence responds again.
 //   - Most nodes accept connections, but none responds.
 //   - A node rejects a new stream as overloaded.
-//   - The client's own process is so busy that it reads responses late.
+//   - A response is overdue, and the client's own process is too busy to read it.
 //
 // The failure of a node is no such evidence. Patience is safe for concurrent use.
 type Patience struct {
@@ -36,12 +36,8 @@ type Patience struct {
 // Factor returns the number by which to multiply timeouts and pauses. It is 1
 // without recent evidence of load.
 func (p *Patience) Factor() time.Duration {
-	behind := runqueue.Exceeds(behindRunnable)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if behind {
-		p.level, p.raised = maxPatience, time.Now()
-	}
 	return 1 << p.current()
 }
 
@@ -50,6 +46,19 @@ func (p *Patience) Raise() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.level, p.raised = min(p.current()+1, maxPatience), time.Now()
+}
+
+// RaiseIfBehind raises the patience to its maximum if the client's own process has
+// fallen behind, and reports whether it has. Call it only when a response is overdue:
+// a short burst of work is no evidence, and must not slow down the next failover.
+func (p *Patience) RaiseIfBehind() bool {
+	if !runqueue.Exceeds(behindRunnable) {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.level, p.raised = maxPatience, time.Now()
+	return true
 }
 
 // current returns the level now. The caller holds p.mu.

@@ -10,8 +10,8 @@ import (
 // A client doesn't take the delays of its own process for the silence of a node.
 func TestPatienceOfBusyProcess(t *testing.T) {
 	var p Patience
-	if f := p.Factor(); f != 1 {
-		t.Errorf("factor %d in an idle process, want 1", f)
+	if p.RaiseIfBehind() || p.Factor() != 1 {
+		t.Errorf("factor %d in an idle process, want 1", p.Factor())
 	}
 	var stop atomic.Bool
 	var wg sync.WaitGroup
@@ -22,10 +22,13 @@ func TestPatienceOfBusyProcess(t *testing.T) {
 			}
 		})
 	}
-	f := p.Factor()
+	if f := p.Factor(); f != 1 {
+		t.Errorf("factor %d before a response is overdue, want 1", f)
+	}
+	behind := p.RaiseIfBehind()
 	stop.Store(true)
 	wg.Wait()
-	if f != 1<<maxPatience {
+	if f := p.Factor(); !behind || f != 1<<maxPatience {
 		t.Errorf("factor %d in a busy process, want %d", f, 1<<maxPatience)
 	}
 }
