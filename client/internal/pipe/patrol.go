@@ -8,8 +8,8 @@ type Patience interface {
 	Factor() time.Duration
 	// Raise records that a node has responded late.
 	Raise()
-	// RaiseIfBehind records that a response is overdue, if this process may be the
-	// cause.
+	// RaiseIfBehind records that a response or timer is overdue, if the load of this
+	// process may be the cause.
 	RaiseIfBehind() bool
 }
 
@@ -34,7 +34,7 @@ func (p *Pipe) patrol() {
 		}
 		heard := p.start.Add(time.Duration(p.lastReceived.Load()))
 		if busy && p.Patience != nil {
-			if w.pinged {
+			if w.pinged || now.Sub(w.last) > 2*patrolInterval { // a response or this tick is overdue
 				p.Patience.RaiseIfBehind()
 			}
 			w.factor = p.Patience.Factor()

@@ -49,7 +49,7 @@ func (p *Patience) Raise() {
 }
 
 // RaiseIfBehind raises the patience to its maximum if the client's own process has
-// fallen behind, and reports whether it has. Call it only when a response is overdue:
+// fallen behind, and reports whether it has. Call it only when something is overdue:
 // a short burst of work is no evidence, and must not slow down the next failover.
 func (p *Patience) RaiseIfBehind() bool {
 	if !runqueue.Exceeds(behindRunnable) {
