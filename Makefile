@@ -31,7 +31,7 @@
 #                 rounds; takes hours. bench-quick: the main figures, about five minutes;
 #                 bench-growth: how cost grows, an hour; bench-growth-quick: the same
 #                 with small sizes; bench-scale: thousands of programs and ten million
-#                 files, in 16 GB of memory. Results go to OUT; DOCS=docs updates
+#                 files, in 24 GB of memory. Results go to OUT; DOCS=docs updates
 #                 the tables and plots in docs/
 #   make bench-go run the Go benchmarks of the packages, with allocations
 #   make install  install both programs, completions, manual pages and units below
