@@ -140,7 +140,9 @@ func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
 		return 0
 	}
 	q.progress = time.Duration(req.GetProgressMs()) * time.Millisecond
-	if len(x.open) == 0 || !x.waitsSince.IsZero() && q.progress < x.progress() {
+	// The first watch with frequent marks must not count the silence before it.
+	first := q.progress <= watchProgress && x.progress() > watchProgress
+	if len(x.open) == 0 || first && !x.waitsSince.IsZero() {
 		x.waitsSince = time.Now()
 	}
 	x.lastID++

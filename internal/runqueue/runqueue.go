@@ -1,4 +1,4 @@
-// Package runqueue tells whether this process has fallen behind with its work.
+// Package runqueue reports whether this process has fallen behind with its work.
 package runqueue
 
 import (

@@ -75,7 +75,7 @@ func (c *choice) works(list string) ([]*work, error) {
 	delete(want, "growth")
 	delete(want, "scale")
 	for n := range want {
-		return nil, fmt.Errorf("-work: %q is none of %s, all, %s, growth, scale", n, strings.Join(workNames, ", "), strings.Join(growthNames, ", "))
+		return nil, fmt.Errorf("-work: %q is not one of %s, all, %s, growth, scale", n, strings.Join(workNames, ", "), strings.Join(growthNames, ", "))
 	}
 	return out, nil
 }

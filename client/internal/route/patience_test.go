@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A client doesn't take the delays of its own process for the silence of a node.
+// A client doesn't take its process's delays for the silence of a node.
 func TestPatienceOfBusyProcess(t *testing.T) {
 	var p Patience
 	if p.RaiseIfBehind() || p.Factor() != 1 {
