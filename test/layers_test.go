@@ -93,7 +93,7 @@ var layers = []layer{
 	{"cmd/doozerd", []string{"internal/keys", "internal/man", "internal/wholefile", "server/boot", "server/datadir", "server/restore"}, "the program starts nodes through boot, and creates the data directories of restored ones"},
 	{"cmd/doozer", []string{"client", "internal/man", "cmd/doozer/..."}, "the program only combines the verbs"},
 	{"cmd/doozer/cli", []string{"client", "client/session", "internal/keys", "internal/sleep"}, "code that all verbs share doesn't depend on any of them"},
-	{"cmd/doozer/clitest", []string{"client", "proto", "cmd/doozer/cli", "test/memnet", "test/watches", "test/output"}, "it runs the verbs that a test passes"},
+	{"cmd/doozer/clitest", []string{"client", "proto", "cmd/doozer/cli", "internal/sleep", "test/memnet", "test/watches", "test/output"}, "it runs the verbs that a test passes"},
 	{"cmd/doozer/tree", []string{"client"}, "the verbs decide what it does with directories"},
 	{"cmd/doozer/archive", []string{"client", "client/archive", "internal/livestate", "internal/wholefile", "cmd/doozer/cli", "cmd/doozer/tree"}, "groups of verbs don't import each other"},
 	{"cmd/doozer/runner", []string{"client/session", "cmd/doozer/cli"}, "verbs of several groups run commands"},
