@@ -281,11 +281,7 @@ func (x *watchSet) isLate() bool {
 	if len(x.open) == 0 || x.waitsSince.IsZero() || time.Since(x.waitsSince) < watchLate {
 		return false
 	}
-	silence := x.silence()
-	if silence < watchLate {
-		return false // the usual cases need no lock of Patience
-	}
-	silence /= x.c.router.Patience.Factor()
+	silence := x.silence() / x.c.router.Patience.Factor()
 	return silence >= watchLate && silence < watchSilence
 }
 
