@@ -26,10 +26,9 @@ func (c *fullCopy) incomplete(in, last info) bool {
 	if last == nil && c.from == "" && c.read() == at {
 		c.from = at // the agent was restarted
 	}
-	const received = "total_net_repl_input_bytes"
 	// A copy can also fail between two checks. If it were complete, Redis would have
 	// a new position.
-	failed := o.Link == "down" && last != nil && at == last.position() && in.int(received) > last.int(received)
+	failed := o.Link == "down" && last != nil && at == last.position() && in.received() > last.received()
 	switch {
 	case o.Link == "sync" || failed:
 		if c.from != at {
@@ -41,6 +40,9 @@ func (c *fullCopy) incomplete(in, last info) bool {
 	}
 	return c.from != ""
 }
+
+// received returns the number of bytes that a process has received from masters.
+func (in info) received() int64 { return in.int("total_net_repl_input_bytes") }
 
 // position identifies a process and its position in a replication history.
 func (in info) position() string {

@@ -134,7 +134,7 @@ func (a *Agent) bid(ctx context.Context, v *failover.View) error {
 		Do: []client.Op{client.SetOp(a.paths.Bid(v.Epoch, a.cfg.Name), b.Encode())},
 	})
 	if err == nil {
-		a.log.Info("bid", "epoch", v.Epoch, "replid", b.ReplID, "offset", b.Offset)
+		a.log.Info("bid", "epoch", v.Epoch, "replid", b.ReplID, "offset", b.Offset, "keys", b.Keys, "aof", b.Log, "aof_outdated", b.Old)
 	}
 	return err
 }

@@ -18,8 +18,9 @@ type positionFile struct {
 	next position // to be written once Redis has surely synced it to disk
 	at   time.Time
 
-	linked link // the link when last checked
-	copied bool // Redis is rewriting its file, perhaps because of a full copy
+	linked link  // the link when last checked
+	input  input // the input when last checked outside a full copy
+	copied bool  // Redis is rewriting its file, perhaps because of a full copy
 
 	held heldReport
 	// origin is the position of a process before a promotion that began a new
@@ -30,6 +31,12 @@ type positionFile struct {
 // link identifies a process that has all data from the server at source, or that is
 // a master if source is empty. The zero link means that the process may lack data.
 type link struct{ runID, source string }
+
+// input is the number of bytes that a process has received from masters.
+type input struct {
+	runID string
+	bytes int64
+}
 
 // position is a position in a replication history.
 type position struct {
@@ -85,16 +92,25 @@ func (m *positionFile) addHeld(o *failover.Own) {
 }
 
 // update records the position of Redis if it has all of its master's data.
-// rewriting reports that Redis is rewriting its append-only file.
-func (m *positionFile) update(o *failover.Own, rewriting bool) error {
+// rewriting reports that Redis is rewriting its append-only file. received is the
+// number of bytes that it has received from masters.
+func (m *positionFile) update(o *failover.Own, rewriting bool, received int64) error {
 	var l link
 	if !o.Loading && (o.Master || o.Link == "up") {
 		l = link{o.RunID, o.Source}
 	}
-	// The agent may miss a full copy, but it sees that the link changed.
+	if m.input.runID != o.RunID {
+		m.input = input{runID: o.RunID}
+	}
+	// The agent may miss a full copy, but it sees that data arrived while the link
+	// changed.
 	promoted := o.Master && m.linked.runID == o.RunID
-	m.copied = rewriting && (m.copied || m.last.Old || l != link{} && l != m.linked && !promoted)
+	sameLink := promoted || l != link{} && l == m.linked
+	m.copied = rewriting && (m.copied || m.last.Old || received != m.input.bytes && !sameLink)
 	m.linked = l
+	if !o.Loading && o.Link != "sync" {
+		m.input.bytes = received
+	}
 	if l == (link{}) || o.Restarted {
 		return nil
 	}

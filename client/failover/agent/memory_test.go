@@ -11,49 +11,64 @@ import (
 func TestMemoryOfCopies(t *testing.T) {
 	const at, other = "host:1", "host:2"
 	type step struct {
-		what            string
-		run, source     string // no source: a master
-		linked, writing bool
-		old             bool
+		what              string
+		run, source, link string // no source: a master
+		received          int64
+		writing, old      bool
 	}
 	for name, steps := range map[string][]step{
 		"a copy": {
-			{"it starts", "1", at, false, false, false},
-			{"it has the copy", "1", at, true, true, true},
-			{"it is promoted", "1", "", true, true, true},
-			{"its file is complete", "1", "", true, false, false},
+			{"it starts", "1", at, "down", 0, false, false},
+			{"it has the copy", "1", at, "up", 100, true, true},
+			{"it is promoted", "1", "", "", 100, true, true},
+			{"its file is complete", "1", "", "", 100, false, false},
+		},
+		"a copy that arrives before it is loaded": {
+			{"it has received the copy", "1", at, "sync", 100, false, false},
+			{"it has loaded the copy", "1", at, "up", 100, true, true},
+		},
+		"a copy between two checks without a link": {
+			{"it starts", "1", at, "down", 0, false, false},
+			{"it has the copy and no link", "1", at, "down", 100, true, false},
+			{"it is promoted", "1", "", "", 100, true, true},
 		},
 		"a copy from another master": {
-			{"a replica", "1", at, true, false, false},
-			{"the other's copy", "1", other, true, true, true},
-			{"the link breaks", "1", other, false, true, true},
-			{"its file is complete", "1", other, true, false, false},
+			{"a replica", "1", at, "up", 100, false, false},
+			{"the other's copy", "1", other, "up", 200, true, true},
+			{"the link breaks", "1", other, "down", 200, true, true},
+			{"its file is complete", "1", other, "up", 200, false, false},
 		},
 		"a rewrite without a copy": {
-			{"a replica", "1", at, true, false, false},
-			{"it rewrites its file", "1", at, true, true, false},
-			{"it is promoted", "1", "", true, true, false},
+			{"a replica", "1", at, "up", 100, false, false},
+			{"it rewrites its file", "1", at, "up", 200, true, false},
+			{"it is promoted", "1", "", "", 300, true, false},
+		},
+		"a rewrite just after the first promotion": {
+			{"it starts", "1", at, "down", 0, false, false},
+			{"it is promoted", "1", "", "", 0, true, false},
+		},
+		"a rewrite just after a failover": {
+			{"a replica", "1", at, "up", 100, false, false},
+			{"its master is lost", "1", at, "down", 200, false, false},
+			{"it is promoted", "1", "", "", 200, true, false},
 		},
 		"no file for a while": {
-			{"a master", "1", "", true, false, false},
-			{"the file is off", "1", "", true, false, true},
-			{"the file is on", "1", "", true, true, true},
-			{"its file is complete", "1", "", true, false, false},
+			{"a master", "1", "", "", 0, false, false},
+			{"the file is off", "1", "", "", 0, false, true},
+			{"the file is on", "1", "", "", 0, true, true},
+			{"its file is complete", "1", "", "", 0, false, false},
 		},
 		"another process": {
-			{"a master", "1", "", true, false, false},
-			{"a replica", "2", at, true, true, true},
+			{"a master", "1", "", "", 100, false, false},
+			{"a replica", "2", at, "up", 100, true, true},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			m := openPositionFile(dir)
 			for _, s := range steps {
-				own := failover.Own{RunID: s.run, Log: s.what != "the file is off", Master: s.source == "", Source: s.source, Link: "down"}
-				if s.linked {
-					own.Link = "up"
-				}
-				if err := m.update(&own, s.writing); err != nil {
+				own := failover.Own{RunID: s.run, Log: s.what != "the file is off", Master: s.source == "", Source: s.source, Link: s.link}
+				if err := m.update(&own, s.writing, s.received); err != nil {
 					t.Fatal(err)
 				}
 				if file := openPositionFile(dir).last; file.Old != s.old || s.old && file.RunID != s.run && file != (position{Old: true}) {

@@ -53,7 +53,7 @@ func (s *state) reread(ctx context.Context, v *failover.View) error {
 	s.own.Problem = s.problem
 	s.own.Partial = s.copied.incomplete(in, last)
 	s.own.Restarted = s.synced != s.own.RunID
-	s.own.Live = !s.own.Partial && in.int("total_net_repl_input_bytes") > 0
+	s.own.Live = !s.own.Partial && in.received() > 0
 	s.positions.addHeld(&s.own)
 	return nil
 }
@@ -97,7 +97,7 @@ func (s *state) catchUp(ctx context.Context, v *failover.View) {
 // publishes it from time to time.
 func (s *state) recordPosition(v *failover.View, session string) {
 	rewriting := s.info["aof_rewrite_in_progress"] == "1" || s.info["aof_rewrite_scheduled"] == "1"
-	if err := s.positions.update(&s.own, rewriting); err != nil {
+	if err := s.positions.update(&s.own, rewriting, s.info.received()); err != nil {
 		s.log.Warn("recording the position of Redis failed", "err", err)
 	}
 	s.reportHeld(v, session)
