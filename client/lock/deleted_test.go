@@ -18,8 +18,13 @@ func TestDeletedByHand(t *testing.T) {
 		a, b := sessiontest.Start(t, st), sessiontest.Start(t, st)
 		lk := acquire(t, a, "x")
 		next := acquireLater(t, b, "x")
-		st.Del(st.Files("/lock/x/e/*")[0].Path)
-		st.Del(st.Files("/lock/x/e/*")[0].Path)
+		entries := st.Files("/lock/x/e/*")
+		if len(entries) != 2 {
+			t.Fatalf("%d entries, want 2", len(entries))
+		}
+		for _, e := range entries {
+			st.Del(e.Path)
+		}
 		time.Sleep(time.Second)
 		st.Set("/lock/x/e/zz", "not an entry")
 		time.Sleep(time.Second)
@@ -29,7 +34,7 @@ func TestDeletedByHand(t *testing.T) {
 		if _, err := lk.Set(t.Context(), "/data", nil); !errors.Is(err, session.ErrLost) {
 			t.Error(err)
 		}
-		_ = next
+		release(t, <-next)
 	})
 }
 
