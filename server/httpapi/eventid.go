@@ -51,12 +51,12 @@ func parseID(text string) (id eventID, ok bool) {
 
 // mayBeOf reports whether the store that sent h can have issued the id. h must be
 // from a watch that has asked a majority. The rev in h is then at least as high as
-// the rev of any event that another node has sent before.
+// the rev of any event that another node has sent before. For the same reason, h
+// lacks a cluster only if the store is new.
 func (id eventID) mayBeOf(h *doozerpb.Header) bool {
-	store, epoch := storeNumber(h), h.GetEpoch()
 	return id.rev <= h.GetRev() &&
-		(id.store == 0 || store == 0 || id.store == store) &&
-		(id.epoch == 0 || epoch == 0 || id.epoch == epoch)
+		(id.store == 0 || id.store == storeNumber(h)) &&
+		(id.epoch == 0 || id.epoch == h.GetEpoch())
 }
 
 // storeNumber returns a number for the cluster and its history. Two stores have the
