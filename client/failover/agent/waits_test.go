@@ -111,14 +111,18 @@ func TestDisklessIsKept(t *testing.T) {
 
 	s := redistest.Start(t, "repl-diskless-sync no", "user few on >x +@all -psync")
 	few := testEnv(t, replica.Target{Addr: s.Addr, User: "few", Password: "x"}).redis
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-	defer cancel()
-	if err := few.makeBacklog(ctx); err == nil {
-		t.Error("a backlog without the right to PSYNC")
-	}
-	for name, want := range map[string]string{"repl-diskless-sync": "no", "repl-diskless-sync-delay": "0"} {
-		if got := s.Do("CONFIG", "GET", name); got != "["+name+" "+want+"]" {
-			t.Error(got)
+	// The timeouts end the attempt at different commands.
+	for timeout := 50 * time.Microsecond; timeout < 50*time.Millisecond; timeout += timeout / 16 {
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		err := few.makeBacklog(ctx)
+		cancel()
+		if err == nil {
+			t.Fatal("a backlog without the right to PSYNC")
+		}
+		for name, want := range map[string]string{"repl-diskless-sync": "no", "repl-diskless-sync-delay": "0"} {
+			if got := s.Do("CONFIG", "GET", name); got != "["+name+" "+want+"]" {
+				t.Fatalf("after a timeout of %v: %s", timeout, got)
+			}
 		}
 	}
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -213,13 +214,16 @@ func MakeBacklog(ctx context.Context, t Target, delay int) (err error) {
 		return err
 	}
 	defer ctl.Close()
-	if _, err := ctl.Do(ctx, "CONFIG", "SET", "repl-diskless-sync", "yes", "repl-diskless-sync-delay", "3600"); err != nil {
+	// If the delay stayed long, replicas would wait an hour for a copy. So ctx interrupts
+	// no command of ctl, and the delay is also reset if its change got no reply.
+	uninterrupted := context.WithoutCancel(ctx)
+	defer func() {
+		_, failed := ctl.Do(uninterrupted, "CONFIG", "SET", "repl-diskless-sync-delay", strconv.Itoa(delay))
+		err = cmp.Or(err, failed)
+	}()
+	if _, err := ctl.Do(uninterrupted, "CONFIG", "SET", "repl-diskless-sync", "yes", "repl-diskless-sync-delay", "3600"); err != nil {
 		return err
 	}
-	defer func() {
-		_, failed := ctl.Do(context.WithoutCancel(ctx), "CONFIG", "SET", "repl-diskless-sync-delay", strconv.Itoa(delay))
-		err = errors.Join(err, failed)
-	}()
 	c, err := Open(ctx, t)
 	if err != nil {
 		return err
@@ -232,7 +236,7 @@ func MakeBacklog(ctx context.Context, t Target, delay int) (err error) {
 		return err
 	}
 	for {
-		info, err := ctl.Do(ctx, "INFO", "replication")
+		info, err := ctl.Do(uninterrupted, "INFO", "replication")
 		if err != nil {
 			return err
 		}
