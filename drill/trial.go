@@ -2,6 +2,7 @@ package drill
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -252,17 +253,29 @@ func stateOf(c *cluster.Cluster, cl *client.Client, rev int64) (files, window []
 		}
 		files = append(files, cluster.FileOf(f))
 	}
+	window, err := historyOf(ctx, cl, rev)
+	for errors.Is(err, client.ErrTooLate) { // such a write has removed the oldest rev
+		window, err = historyOf(ctx, cl, rev)
+	}
+	if err != nil {
+		c.TB().Fatalf("read the history of a node: %v", err)
+	}
+	return files, window
+}
+
+// historyOf reads the history of one node, up to rev.
+func historyOf(ctx context.Context, cl *client.Client, rev int64) (window []check.Event, err error) {
 	oldest, _, err := cl.Window(ctx, client.Local())
 	if err != nil {
-		c.TB().Fatalf("read the range of a node's history: %v", err)
+		return nil, err
 	}
 	for ev, err := range cl.Log(ctx, everything, client.Local(), client.From(oldest+1), client.To(rev)) {
 		if err != nil {
-			c.TB().Fatalf("read the history of a node: %v", err)
+			return nil, err
 		}
 		window = append(window, cluster.EventOf(ev))
 	}
-	return files, window
+	return window, nil
 }
 
 // count adds up what the watches received, and the snapshots that nodes installed.
