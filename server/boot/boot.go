@@ -315,7 +315,7 @@ func (n *Node) openServer() (err error) {
 	secure, admit := n.secureWeb()
 	n.web, err = web.New(web.Config{
 		Surplus: n.webLis.(*port).refusedSurplus,
-		Name:    n.id.Name, Metrics: n.metrics.Registry(), Ready: n.server.Ready, Live: n.machine.Live, Log: n.cfg.Logger,
+		Name:    n.id.Name, Metrics: n.metrics.Registry(), Ready: n.ready, Live: n.machine.Live, Log: n.cfg.Logger,
 		TLS: secure, Admit: admit, API: n.webAPI(), Page: clients.Handler(page.Handler()),
 	})
 	return err

@@ -2,11 +2,25 @@ package boot
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/doozer-store/doozer/server/ctl"
 )
+
+// ready returns nil if this node can serve a linearizable read, and the cluster has
+// its id and settings. The first leader of a new cluster accepts calls a moment
+// before it proposes them.
+func (n *Node) ready(ctx context.Context) error {
+	if err := n.server.Ready(ctx); err != nil {
+		return err
+	}
+	if n.clusterID() == nil {
+		return errors.New("the cluster is still being founded")
+	}
+	return nil
+}
 
 // notifyCaughtUp calls OnCaughtUp when the node has all data that the cluster had
 // when the node began to serve. It returns when ctx is done.
@@ -14,7 +28,7 @@ func (n *Node) notifyCaughtUp(ctx context.Context) {
 	if n.cfg.OnCaughtUp == nil {
 		return
 	}
-	for n.server.Ready(ctx) != nil {
+	for n.ready(ctx) != nil {
 		select {
 		case <-ctx.Done():
 			return
