@@ -214,7 +214,7 @@ func (s *Session) resolveRevs(ctx context.Context, batch []discard, last bool) (
 			live = item.life
 		}
 	}
-	if live != nil && !last && live.Fence(ctx) != nil {
+	if live != nil && !last && s.fenceUntilClose(ctx, live) != nil {
 		return found, unknown
 	}
 	existing, failed := s.readExisting(ctx, unknown)
@@ -222,6 +222,15 @@ func (s *Session) resolveRevs(ctx context.Context, batch []discard, last bool) (
 		failed = unknown
 	}
 	return append(found, existing...), failed
+}
+
+// fenceUntilClose is like l.Fence, but fails as soon as Close stops the heartbeats.
+// Close waits for the caller before it ends the life.
+func (s *Session) fenceUntilClose(ctx context.Context, l *Life) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.heartbeatCtx, cancel)()
+	return l.Fence(ctx)
 }
 
 // readExisting reads the files of list concurrently. It returns those that exist at

@@ -310,6 +310,27 @@ func TestDiscard(t *testing.T) {
 	})
 }
 
+// A file with an unknown rev is deleted after the next heartbeat. Close stops the
+// heartbeats, so it must not wait for that one.
+func TestCloseDuringDiscard(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		c := st.Client()
+		s := open(t, c, TTL(time.Minute))
+		l, _ := span(t, s)
+		st.Set("/lock/a/e/1", "x")
+		c.Fault(first(fakestore.LoseRequest))
+		l.Discard("/lock/a/e/1", 0)
+		synctest.Wait()
+		began := time.Now()
+		if err := s.Close(); err != nil || time.Since(began) > time.Second {
+			t.Errorf("Close took %v: %v", time.Since(began), err)
+		}
+		if left := append(st.Files("/lock/**"), st.Files("/session/*")...); len(left) != 0 {
+			t.Error("files after Close:", left)
+		}
+	})
+}
+
 // Pending deletions don't end the life, but Room blocks callers that would add to
 // them.
 func TestDiscardRoom(t *testing.T) {
