@@ -98,11 +98,12 @@ race:
 	$(racing) $$($(packages) | grep -vE '$(timely)')
 	$(racing) -p 1 $$($(packages) | grep -E '$(timely)' | grep -vE "/test/(failover|recipes|clients)")
 
-# Fills the build cache for release-check, which trims paths, and for race.
+# Fills the build cache for release-check, which trims paths, for race and for fuzz.
 .PHONY: prebuild
 prebuild:
 	$(GO) list -trimpath -export ./cmd/... >/dev/null
 	$(GO) list -race -test -export $$($(packages)) >/dev/null
+	.ci/fuzz build
 
 # These run alone, because they start tests and processes themselves.
 .PHONY: canaries canaries-short
