@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
+	"google.golang.org/protobuf/proto"
 )
 
 // keepStream is a stream that keeps the last message.
@@ -56,6 +58,41 @@ func TestDeliverShares(t *testing.T) {
 		if len(parts) != 2 || &parts[1].ReadOnlyData()[0] != &first[1].ReadOnlyData()[0] {
 			t.Fatalf("message %d has %d parts, or its own copy of the event", i, len(parts))
 		}
+	}
+}
+
+// Watches with the same glob don't share a message if their queues differ.
+func TestDeliverDifferentQueues(t *testing.T) {
+	h, set := openHub(t, quota.Limits{})
+	stream := &keepStream{}
+	s := h.Step(stream)
+	defer s.Close()
+	deliver := func() {
+		if e := s.Deliver(time.Time{}); e != nil {
+			t.Fatal(e)
+		}
+	}
+	s.Open(1, &doozerpb.WatchRequest{Glob: "/a"})
+	deliver()
+	set("/a", "before the second watch")
+	s.Open(2, &doozerpb.WatchRequest{Glob: "/a"})
+	set("/a", "for both")
+	deliver()
+
+	var m doozerpb.WatchesResponse
+	if err := proto.Unmarshal(stream.last.Parts.Materialize(), &m); err != nil {
+		t.Fatal(err)
+	}
+	revs := map[uint64][]int64{}
+	for _, x := range m.Told {
+		for _, id := range x.Ids {
+			for _, e := range x.Events {
+				revs[id] = append(revs[id], e.Rev)
+			}
+		}
+	}
+	if got, want := fmt.Sprint(revs), "map[1:[1 2] 2:[2]]"; got != want {
+		t.Errorf("revs by watch: %s, want %s", got, want)
 	}
 }
 

@@ -55,7 +55,7 @@ func watchMutations() []mutation {
 			name: "together-by-glob", bug: "all watches of a stream with the same glob receive the events of one of them",
 			simulated: `is missing|does not belong|not after`,
 			edits:     []edit{{"server/watch/send.go", "			k := sameEvents{m.glob.String(), events[0], len(events)}\n", "			k := sameEvents{glob: m.glob.String()}\n"}},
-			pkg:       "./server", run: "TestWatchesRules", caught: `FAIL: TestWatchesRules`, tries: 3, short: true,
+			pkg:       "./server/watch", run: "TestDeliverDifferentQueues", caught: `revs by watch`, short: true,
 		},
 		{
 			name: "together-progress-ahead", bug: "a progress mark on a Watches stream covers events that are still queued",
