@@ -77,9 +77,10 @@ func (r *rivals) claim(lis net.Listener, dir string) error {
 }
 
 // serving returns the address of the rival that serves. The rival at addr has
-// precedence over this node, but may itself give up because of another rival.
+// precedence over this node, but may itself give up because of another rival. That
+// one may have started later, and may wait for ClaimPatience before it serves.
 func (r *rivals) serving(addr string) string {
-	for started := time.Now(); time.Since(started) < history.ClaimPatience; time.Sleep(history.ClaimInterval) {
+	for started := time.Now(); time.Since(started) < 2*history.ClaimPatience; time.Sleep(history.ClaimInterval) {
 		for at, rival := range r.ask(context.Background()) {
 			if rival.State == history.Taken && rival.Serves {
 				return at
