@@ -120,7 +120,9 @@ func TestConnectionsUsedUp(t *testing.T) {
 			n, err := strconv.Atoi(o.redis.Info("connected_clients"))
 			return err == nil && n >= want
 		})
-		o.redis.Do("CONFIG", "SET", "maxclients", "1")
+		// No connection can be added. The agent can replace those that it closes, as
+		// it does if attaching a gate takes too long.
+		o.redis.Do("CONFIG", "SET", "maxclients", o.redis.Info("connected_clients"))
 	}
 	m.redis.Kill()
 	g.awaitMaster(v.Epoch)
