@@ -168,28 +168,31 @@ func TestWatchStartsAtBusyNode(t *testing.T) {
 	})
 }
 
-// A watch follows a crowded node's suggestion of fewer progress marks, and leaves a
+// A watch accepts fewer progress marks when its node becomes crowded, and leaves a
 // hung node that much later. One watch that needs its marks keeps the client quick.
-func TestSuggestedProgress(t *testing.T) {
+func TestFewerProgressMarks(t *testing.T) {
 	for _, tt := range []struct {
-		name      string
-		suggested time.Duration
-		opts      []WatchOption // of a second watch
-		min, max  time.Duration // until the watches leave the hung node
+		name         string
+		first, later time.Duration // interval that the node wants
+		opts         []WatchOption // of a second watch
+		min, max     time.Duration // until the watches leave the hung node
 	}{
-		{"none", 0, nil, 2 * time.Second, 3 * time.Second},
-		{"followed", 5 * time.Second, nil, 4 * time.Second, 9 * time.Second},
-		{"too long", time.Hour, nil, 4 * time.Second, 9 * time.Second},
-		{"Progress", 5 * time.Second, []WatchOption{Progress(func(int64) {})}, 2 * time.Second, 3 * time.Second},
-		{"NoResync", 5 * time.Second, []WatchOption{NoResync()}, 2 * time.Second, 3 * time.Second},
+		{"none", 0, 0, nil, 2 * time.Second, 3 * time.Second},
+		{"crowded", 5 * time.Second, 5 * time.Second, nil, 4 * time.Second, 9 * time.Second},
+		{"crowded later", 0, 5 * time.Second, nil, 4 * time.Second, 9 * time.Second},
+		{"no longer crowded", 5 * time.Second, 0, nil, 2 * time.Second, 3 * time.Second},
+		{"too long", 0, time.Hour, nil, 4 * time.Second, 9 * time.Second},
+		{"Progress", 0, 5 * time.Second, []WatchOption{Progress(func(int64) {})}, 2 * time.Second, 3 * time.Second},
+		{"NoResync", 0, 5 * time.Second, []WatchOption{NoResync()}, 2 * time.Second, 3 * time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, d := newCluster(t, 2), newDialer()
-				c.nodes[0].progressMs.Store(uint32(tt.suggested.Milliseconds()))
+				c.nodes[0].progressMs.Store(uint32(tt.first.Milliseconds()))
 				cl := c.atLeader(t, d.option())
 				follow(t, cl)
 				follow(t, cl, tt.opts...)
+				c.nodes[0].progressMs.Store(uint32(tt.later.Milliseconds()))
 				time.Sleep(40 * time.Second) // the next read of the members is 20 s away
 				if dials, _ := d.count(c.nodes...); dials != 1 || cl.router.Patience.Factor() != 1 {
 					t.Fatalf("%d connections and patience %d at a healthy node", dials, cl.router.Patience.Factor())

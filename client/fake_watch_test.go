@@ -76,11 +76,17 @@ type fakeWatch struct {
 	req         *doozerpb.WatchRequest
 	stream      doozerpb.Doozer_WatchServer
 	pos         int64
+	interval    time.Duration // until the next progress mark
 	cut, resync chan struct{}
 }
 
 func (w *fakeWatch) send(kind doozerpb.WatchResponse_Kind, rev int64, events []*doozerpb.Event) error {
-	return w.stream.Send(&doozerpb.WatchResponse{Header: w.s.n.c.lockedHeader(w.s.n), Kind: kind, Rev: rev, Events: events})
+	res := &doozerpb.WatchResponse{Header: w.s.n.c.lockedHeader(w.s.n), Kind: kind, Rev: rev, Events: events}
+	if kind == doozerpb.WatchResponse_PROGRESS {
+		res.ProgressMs = min(w.s.n.progressMs.Load(), w.req.GetMaxProgressMs())
+		w.interval = time.Duration(max(w.req.GetProgressMs(), res.ProgressMs, 1)) * time.Millisecond
+	}
+	return w.stream.Send(res)
 }
 
 // snapshot sends two files per message. The stream can be cut between two messages.
@@ -114,7 +120,7 @@ func (w *fakeWatch) snapshot(resync bool) error {
 
 func (w *fakeWatch) run() error {
 	c := w.s.n.c
-	progress := time.NewTicker(time.Duration(max(w.req.GetProgressMs(), 1)) * time.Millisecond)
+	progress := time.NewTimer(w.interval)
 	defer progress.Stop()
 	for {
 		c.mu.Lock()
@@ -156,6 +162,7 @@ func (w *fakeWatch) run() error {
 			if err := w.send(doozerpb.WatchResponse_PROGRESS, w.pos, nil); err != nil {
 				return err
 			}
+			progress.Reset(w.interval)
 		case <-changed:
 		}
 	}

@@ -58,7 +58,7 @@ const (
 	watchProgress = time.Second
 	watchLate     = watchSilence * 3 / 4
 	watchSilence  = 3 * time.Second
-	// A node with many clients can suggest a longer interval, up to maxWatchProgress.
+	// A node with many watches can announce a longer interval, up to maxWatchProgress.
 	// Each further second adds one and a half to the silence: see watchSet.silence.
 	maxWatchProgress = 5 * time.Second
 	// A watch in a shared set queues up to maxQueued messages or maxQueuedBytes. If

@@ -276,7 +276,7 @@ func (w *Watcher) connect(ctx context.Context) error {
 	req := w.view.request(w.glob, w.cfg)
 	// Marks also advance the position. An old position may need a resync.
 	if w.cfg.Progress == nil && !w.cfg.NoResync {
-		req.ProgressMs = uint32(min(max(n.Progress(), watchProgress), maxWatchProgress).Milliseconds())
+		req.MaxProgressMs = uint32(maxWatchProgress.Milliseconds())
 	}
 	q := newWatchQueue(n, conn, w.startTimeout())
 	if err := w.c.openWatch(q, req, w.own || req.Snapshot); err != nil {

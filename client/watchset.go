@@ -53,7 +53,8 @@ type watchQueue struct {
 	conn *grpc.ClientConn
 	// startTimeout limits the wait for the first message.
 	startTimeout time.Duration
-	// progress is the interval of its progress marks; guarded by watchSet.mu.
+	// progress is the interval that its last progress mark announced. Before the first
+	// mark, it is the longest interval allowed. It is guarded by watchSet.mu.
 	progress time.Duration
 	// signal has a token when the queue changed or the consumer must stop waiting.
 	signal chan struct{}
@@ -139,7 +140,7 @@ func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
 		q.push(watchMsg{err: x.dead})
 		return 0
 	}
-	q.progress = time.Duration(req.GetProgressMs()) * time.Millisecond
+	q.progress = time.Duration(max(req.GetProgressMs(), req.GetMaxProgressMs())) * time.Millisecond
 	// The first watch with frequent marks must not count the silence before it.
 	first := q.progress <= watchProgress && x.progress() > watchProgress
 	if len(x.open) == 0 || first && !x.waitsSince.IsZero() {
@@ -307,6 +308,8 @@ func (x *watchSet) dispatch(h *doozerpb.Header, t *doozerpb.WatchesResponse_Told
 			x.closeLocked(id)
 			q.push(watchMsg{err: errSlow})
 			continue
+		case t.GetKind() == doozerpb.WatchResponse_PROGRESS:
+			q.progress = max(watchProgress, time.Duration(t.GetProgressMs())*time.Millisecond)
 		}
 		q.push(m)
 	}

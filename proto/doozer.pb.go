@@ -2404,9 +2404,9 @@ type SelfResponse struct {
 	Version string `protobuf:"bytes,3,opt,name=version,proto3" json:"version,omitempty"`
 	// Name of the caller, as in File.author.
 	Identity string `protobuf:"bytes,4,opt,name=identity,proto3" json:"identity,omitempty"`
-	// A node with many clients suggests this WatchRequest.progress_ms for watches
-	// that need progress marks only to detect a dead node. Zero suggests nothing.
-	// The greater it is, the longer clients should wait before they move to a leader.
+	// A node with many clients suggests this interval for messages that only prove
+	// that it is alive. Zero suggests nothing. The greater it is, the longer clients
+	// should wait before they move to a leader.
 	ProgressMs    uint32 `protobuf:"varint,5,opt,name=progress_ms,json=progressMs,proto3" json:"progress_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3093,7 +3093,10 @@ type WatchRequest struct {
 	// acknowledged writes. All changes after it are still delivered.
 	Local bool `protobuf:"varint,5,opt,name=local,proto3" json:"local,omitempty"`
 	// Fail with TOO_LATE instead of sending RESYNC.
-	NoResync      bool `protobuf:"varint,6,opt,name=no_resync,json=noResync,proto3" json:"no_resync,omitempty"`
+	NoResync bool `protobuf:"varint,6,opt,name=no_resync,json=noResync,proto3" json:"no_resync,omitempty"`
+	// A node with many watches may lengthen the time between PROGRESS messages up to
+	// this many milliseconds. 0 means that it may not.
+	MaxProgressMs uint32 `protobuf:"varint,7,opt,name=max_progress_ms,json=maxProgressMs,proto3" json:"max_progress_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3170,6 +3173,13 @@ func (x *WatchRequest) GetNoResync() bool {
 	return false
 }
 
+func (x *WatchRequest) GetMaxProgressMs() uint32 {
+	if x != nil {
+		return x.MaxProgressMs
+	}
+	return 0
+}
+
 type WatchResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -3180,8 +3190,11 @@ type WatchResponse struct {
 	// watch starts: from - 1, the snapshot's rev, or the current rev. All changes
 	// made after the client receives it will be delivered. With from, earlier changes
 	// may still follow.
-	Rev           int64    `protobuf:"varint,3,opt,name=rev,proto3" json:"rev,omitempty"`
-	Events        []*Event `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
+	Rev    int64    `protobuf:"varint,3,opt,name=rev,proto3" json:"rev,omitempty"`
+	Events []*Event `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
+	// PROGRESS of a watch with max_progress_ms: the time until the next PROGRESS, in
+	// milliseconds. 0 means WatchRequest.progress_ms.
+	ProgressMs    uint32 `protobuf:"varint,5,opt,name=progress_ms,json=progressMs,proto3" json:"progress_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3242,6 +3255,13 @@ func (x *WatchResponse) GetEvents() []*Event {
 		return x.Events
 	}
 	return nil
+}
+
+func (x *WatchResponse) GetProgressMs() uint32 {
+	if x != nil {
+		return x.ProgressMs
+	}
+	return 0
 }
 
 type Request struct {
@@ -3942,6 +3962,7 @@ type WatchesResponse_Told struct {
 	Events []*Event               `protobuf:"bytes,4,rep,name=events,proto3" json:"events,omitempty"`
 	// If set, the watches have failed with this error and are closed.
 	Error         *Error `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
+	ProgressMs    uint32 `protobuf:"varint,6,opt,name=progress_ms,json=progressMs,proto3" json:"progress_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4009,6 +4030,13 @@ func (x *WatchesResponse_Told) GetError() *Error {
 		return x.Error
 	}
 	return nil
+}
+
+func (x *WatchesResponse_Told) GetProgressMs() uint32 {
+	if x != nil {
+		return x.ProgressMs
+	}
+	return 0
 }
 
 var File_doozer_v1_doozer_proto protoreflect.FileDescriptor
@@ -4141,16 +4169,18 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x05close\x18\x02 \x03(\x04R\x05close\x1aE\n" +
 	"\x04Open\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12-\n" +
-	"\x05watch\x18\x02 \x01(\v2\x17.doozer.v1.WatchRequestR\x05watch\"\xa3\x02\n" +
+	"\x05watch\x18\x02 \x01(\v2\x17.doozer.v1.WatchRequestR\x05watch\"\xc4\x02\n" +
 	"\x0fWatchesResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x123\n" +
-	"\x04told\x18\x02 \x03(\v2\x1f.doozer.v1.WatchesResponse.ToldR\x04told\x1a\xaf\x01\n" +
+	"\x04told\x18\x02 \x03(\v2\x1f.doozer.v1.WatchesResponse.ToldR\x04told\x1a\xd0\x01\n" +
 	"\x04Told\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\x04R\x03ids\x121\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1d.doozer.v1.WatchResponse.KindR\x04kind\x12\x10\n" +
 	"\x03rev\x18\x03 \x01(\x03R\x03rev\x12(\n" +
 	"\x06events\x18\x04 \x03(\v2\x10.doozer.v1.EventR\x06events\x12&\n" +
-	"\x05error\x18\x05 \x01(\v2\x10.doozer.v1.ErrorR\x05error\"\x8d\x01\n" +
+	"\x05error\x18\x05 \x01(\v2\x10.doozer.v1.ErrorR\x05error\x12\x1f\n" +
+	"\vprogress_ms\x18\x06 \x01(\rR\n" +
+	"progressMs\"\x8d\x01\n" +
 	"\n" +
 	"LogRequest\x12\x12\n" +
 	"\x04glob\x18\x01 \x01(\tR\x04glob\x12\x12\n" +
@@ -4250,7 +4280,7 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\n" +
 	"\x06LEADER\x10\x01\x12\r\n" +
 	"\tCANDIDATE\x10\x02\x12\v\n" +
-	"\aLEARNER\x10\x03\"\xa6\x01\n" +
+	"\aLEARNER\x10\x03\"\xce\x01\n" +
 	"\fWatchRequest\x12\x12\n" +
 	"\x04glob\x18\x01 \x01(\tR\x04glob\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x03R\x04from\x12\x1a\n" +
@@ -4258,12 +4288,15 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\vprogress_ms\x18\x04 \x01(\rR\n" +
 	"progressMs\x12\x14\n" +
 	"\x05local\x18\x05 \x01(\bR\x05local\x12\x1b\n" +
-	"\tno_resync\x18\x06 \x01(\bR\bnoResync\"\xf7\x01\n" +
+	"\tno_resync\x18\x06 \x01(\bR\bnoResync\x12&\n" +
+	"\x0fmax_progress_ms\x18\a \x01(\rR\rmaxProgressMs\"\x98\x02\n" +
 	"\rWatchResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x121\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1d.doozer.v1.WatchResponse.KindR\x04kind\x12\x10\n" +
 	"\x03rev\x18\x03 \x01(\x03R\x03rev\x12(\n" +
-	"\x06events\x18\x04 \x03(\v2\x10.doozer.v1.EventR\x06events\"L\n" +
+	"\x06events\x18\x04 \x03(\v2\x10.doozer.v1.EventR\x06events\x12\x1f\n" +
+	"\vprogress_ms\x18\x05 \x01(\rR\n" +
+	"progressMs\"L\n" +
 	"\x04Kind\x12\n" +
 	"\n" +
 	"\x06EVENTS\x10\x00\x12\f\n" +

@@ -463,7 +463,7 @@ func TestMaxDelay(t *testing.T) {
 	}
 }
 
-// A node suggests fewer progress marks while it has many clients.
+// A node tells its clients that it is crowded.
 func TestSuggestedProgress(t *testing.T) {
 	n := start(t, quota.Limits{})
 	suggests := func(ms uint32) {

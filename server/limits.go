@@ -29,8 +29,8 @@ const (
 	readsPerLock = 128
 )
 
-// Progress marks are most of what idle clients cost. So a node suggests a second
-// between two marks for every clientsPerSecond clients, up to maxSuggestedProgress.
+// SelfResponse.progress_ms shows clients how crowded the node is. It is a second for
+// every clientsPerSecond clients, up to maxSuggestedProgress.
 const (
 	clientsPerSecond     = 500
 	maxSuggestedProgress = 5 * time.Second

@@ -37,7 +37,7 @@ var needs = map[string]string{
 	"RevRequest.local":  "",
 	"AwaitRequest.glob": "glob", "AwaitRequest.before": "", "AwaitRequest.known": "", "AwaitRequest.wait_ms": "",
 	"WatchRequest.glob": "glob", "WatchRequest.from": "", "WatchRequest.snapshot": "", "WatchRequest.progress_ms": "",
-	"WatchRequest.local": "", "WatchRequest.no_resync": "",
+	"WatchRequest.local": "", "WatchRequest.no_resync": "", "WatchRequest.max_progress_ms": "",
 	"WatchesRequest.close": "", "Open.id": "",
 	"StatusRequest.ask_leader": "",
 	"Request.tag":              "", "Request.timeout_ms": "",

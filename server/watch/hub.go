@@ -51,6 +51,8 @@ type Hub struct {
 	// queued is the number of bytes in all queues. An event counts once for each
 	// queue.
 	queued atomic.Int64
+	// streams is the number of open Watch and Watches calls.
+	streams atomic.Int64
 
 	mu    sync.Mutex // acquired before the mutex of a subscription
 	index store.Index[*subscription]

@@ -19,12 +19,13 @@ type watchesResponse struct {
 // Field numbers of WatchesResponse and its Told messages. Events have the same
 // number in Told and WatchResponse, so that both can share the encoded bytes.
 const (
-	fieldSetHeader = 1
-	fieldSetTold   = 2
-	fieldToldIDs   = 1
-	fieldToldKind  = 2
-	fieldToldRev   = 3
-	fieldToldError = 5
+	fieldSetHeader    = 1
+	fieldSetTold      = 2
+	fieldToldIDs      = 1
+	fieldToldKind     = 2
+	fieldToldRev      = 3
+	fieldToldError    = 5
+	fieldToldProgress = 6
 )
 
 // add appends x. If the response would become too large, add sends it first. Each
@@ -37,7 +38,7 @@ func (b *watchesResponse) add(x *message) error {
 	for _, id := range x.ids {
 		ids += protowire.SizeVarint(id)
 	}
-	n := wire.BytesSize(ids) + wire.UintSize(uint64(x.kind)) + wire.UintSize(uint64(x.rev))
+	n := wire.BytesSize(ids) + wire.UintSize(uint64(x.kind)) + wire.UintSize(uint64(x.rev)) + wire.UintSize(uint64(x.progressMs))
 	events := eventBytes(x.events)
 	var why []byte
 	if x.err != nil {
@@ -65,6 +66,7 @@ func (b *watchesResponse) add(x *message) error {
 	head = wire.AppendUint(head, fieldToldKind, uint64(x.kind))
 	head = wire.AppendUint(head, fieldToldRev, uint64(x.rev))
 	head = wire.AppendBytes(head, fieldToldError, why)
+	head = wire.AppendUint(head, fieldToldProgress, uint64(x.progressMs))
 	b.parts = append(b.parts, mem.SliceBuffer(head))
 	for _, e := range x.events {
 		b.parts = append(b.parts, e.buffer())
@@ -92,6 +94,7 @@ func (t *watchSet) sendAlone(x *message) error {
 	head := t.hub.AppendHeader(make([]byte, 0, 96), wire.FieldWatchHeader)
 	head = wire.AppendUint(head, wire.FieldWatchKind, uint64(x.kind))
 	head = wire.AppendUint(head, wire.FieldWatchRev, uint64(x.rev))
+	head = wire.AppendUint(head, wire.FieldWatchProgress, uint64(x.progressMs))
 	parts := make(mem.BufferSlice, 1, 1+len(x.events))
 	parts[0] = mem.SliceBuffer(head)
 	for _, e := range x.events {

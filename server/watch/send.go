@@ -36,7 +36,7 @@ func (t *watchSet) send() *doozerpb.Error {
 		}
 		t.mu.Lock()
 		over, e := t.receiveDone && len(t.open) == 0 || t.err != nil, t.err
-		if t.minInterval < every {
+		if t.minInterval != every {
 			every = t.minInterval
 			tick.Reset(untilTick(time.Now(), every))
 		}
@@ -45,17 +45,6 @@ func (t *watchSet) send() *doozerpb.Error {
 			return e
 		}
 	}
-}
-
-// tickPhases is the number of times in an interval at which streams send their
-// progress marks. Waking a processor costs more than sending a mark, so the streams
-// of a node wake together. With only one such time, the burst would delay calls.
-const tickPhases = 10
-
-// untilTick returns the time from now to the next tick of a stream. It is at most
-// interval.
-func untilTick(now time.Time, interval time.Duration) time.Duration {
-	return interval - time.Duration(now.UnixNano())%max(interval/tickPhases, 1)
 }
 
 // deliver sends all queued messages and events. If now is not zero, it also sends
@@ -89,7 +78,7 @@ func (t *watchSet) deliver(now time.Time) error {
 			x.events = x.events[n:]
 		}
 	}
-	for _, x := range progressMarks(live, now) {
+	for _, x := range t.progressMarks(live, now) {
 		if err := b.add(x); err != nil {
 			return err
 		}
@@ -195,31 +184,3 @@ func (m *watcher) startCatchUp() {
 		t.spawn(func() { m.goLive(m.catchUp()) })
 	}
 }
-
-// progressMarks returns the progress marks that are due. Watches at the same rev
-// share one.
-func progressMarks(live []*watcher, now time.Time) []*message {
-	if now.IsZero() {
-		return nil
-	}
-	var list []*message
-	by := map[int64]*message{}
-	for _, m := range live {
-		if !m.isDue(now) {
-			continue
-		}
-		m.nextProgress = now.Add(m.interval)
-		x := by[m.cursor]
-		if x == nil {
-			x = &message{kind: doozerpb.WatchResponse_PROGRESS, rev: m.cursor}
-			by[m.cursor] = x
-			list = append(list, x)
-		}
-		x.ids = append(x.ids, m.id)
-	}
-	return list
-}
-
-// isDue reports whether the next progress mark should be sent at now instead of
-// waiting for the next tick.
-func (m *watcher) isDue(now time.Time) bool { return m.nextProgress.Sub(now) < m.interval/2 }

@@ -95,20 +95,3 @@ func TestDeliverDifferentQueues(t *testing.T) {
 		t.Errorf("revs by watch: %s, want %s", got, want)
 	}
 }
-
-// Streams that start at any time tick at only tickPhases times in each interval, and
-// never later than they should.
-func TestTicksCoincide(t *testing.T) {
-	phases := map[int]bool{}
-	for ms := range 1000 {
-		now := time.Unix(1e9, int64(ms)*1e6+123)
-		d := untilTick(now, time.Second)
-		if d > time.Second || d <= time.Second-time.Second/tickPhases {
-			t.Fatalf("the tick after %v comes after %v", now, d)
-		}
-		phases[now.Add(d).Nanosecond()] = true
-	}
-	if len(phases) != tickPhases {
-		t.Errorf("ticks at %d times in a second, want %d", len(phases), tickPhases)
-	}
-}

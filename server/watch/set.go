@@ -75,6 +75,8 @@ type message struct {
 	rev    int64
 	events []*sharedEvent
 	err    *doozerpb.Error
+	// progressMs is the time until the next progress mark, or 0.
+	progressMs uint32
 }
 
 // outboxBytes is the size of outbox at which watches that catch up must wait, and the
@@ -113,6 +115,7 @@ func (h *Hub) newSet(stream grpc.ServerStream, who access.Caller) *watchSet {
 		turns: make(chan struct{}, maxTurns), reserved: quota.ReservationOf(stream.Context()),
 	}
 	t.ctx, t.cancel = context.WithCancel(stream.Context())
+	h.streams.Add(1)
 	return t
 }
 
@@ -179,7 +182,7 @@ func (t *watchSet) accept(o *doozerpb.WatchesRequest_Open) *watcher {
 	if m.req == nil {
 		m.req = &doozerpb.WatchRequest{}
 	}
-	m.interval = t.hub.Limits.Progress(m.req.ProgressMs)
+	m.interval = t.hub.progressInterval(m.req)
 	m.nextProgress = t.hub.Now().Add(m.interval)
 	m.ctx, m.cancel = context.WithCancel(t.ctx)
 	e := m.parse()
@@ -386,6 +389,9 @@ func notify(c chan struct{}) {
 func (t *watchSet) close() {
 	t.cancel()
 	t.mu.Lock()
+	if !t.closed {
+		t.hub.streams.Add(-1)
+	}
 	t.closed = true
 	ids := make([]uint64, 0, len(t.open))
 	for id := range t.open {

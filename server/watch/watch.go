@@ -45,7 +45,7 @@ type watcher struct {
 	// needs a snapshot.
 	outdated bool
 
-	// Owned by the sender.
+	// Only the sender changes these, and only while the watch is live.
 	interval     time.Duration // between progress marks
 	nextProgress time.Time
 	popped       []*sharedEvent
@@ -370,6 +370,9 @@ func (w *watcher) send(kind doozerpb.WatchResponse_Kind, rev int64, events []*sh
 		w.hub.Counters.Events.Add(uint64(len(events)))
 	}
 	t, m := w.set, message{ids: w.ids, kind: kind, rev: rev, events: events}
+	if kind == doozerpb.WatchResponse_PROGRESS {
+		m.progressMs = w.progressMs()
+	}
 	if t.single {
 		return t.sendAlone(&m)
 	}

@@ -12,17 +12,18 @@ import (
 
 // Field numbers from doozer.proto.
 const (
-	FieldDoHeader    = 1 // DoResponse
-	fieldDoResponses = 2
-	FieldDoGoingAway = 3
-	fieldTag         = 1 // Response
-	fieldError       = 2
-	fieldResultRev   = 2 // SetResponse, DelResponse, TxnResponse, RevResponse
-	fieldGetFile     = 2 // GetResponse
-	FieldWatchHeader = 1 // WatchResponse
-	FieldWatchKind   = 2
-	FieldWatchRev    = 3
-	fieldWatchEvents = 4
+	FieldDoHeader      = 1 // DoResponse
+	fieldDoResponses   = 2
+	FieldDoGoingAway   = 3
+	fieldTag           = 1 // Response
+	fieldError         = 2
+	fieldResultRev     = 2 // SetResponse, DelResponse, TxnResponse, RevResponse
+	fieldGetFile       = 2 // GetResponse
+	FieldWatchHeader   = 1 // WatchResponse
+	FieldWatchKind     = 2
+	FieldWatchRev      = 3
+	fieldWatchEvents   = 4
+	FieldWatchProgress = 5
 )
 
 // appendUint appends a varint field unless v is zero. uintSize returns its length.

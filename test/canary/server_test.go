@@ -9,7 +9,7 @@ func watchMutations() []mutation {
 	return []mutation{
 		{
 			name: "progress-ahead", bug: "a progress mark covers events that are still queued",
-			edits: []edit{{"server/watch/send.go", "			x = &message{kind: doozerpb.WatchResponse_PROGRESS, rev: m.cursor}\n", "			x = &message{kind: doozerpb.WatchResponse_PROGRESS, rev: m.hub.Machine.Rev()}\n"}},
+			edits: []edit{{"server/watch/progress.go", "PROGRESS, rev: k.rev,", "PROGRESS, rev: m.hub.Machine.Rev(),"}},
 			pkg:   "./server", run: "TestWatchRules|TestWatchCuts", caught: `after progress \d+`, tries: 3,
 		},
 		{
@@ -60,7 +60,7 @@ func watchMutations() []mutation {
 		{
 			name: "together-progress-ahead", bug: "a progress mark on a Watches stream covers events that are still queued",
 			simulated: `told PROGRESS of|told EVENTS of rev \d+ .*not after`,
-			edits:     []edit{{"server/watch/send.go", "			x = &message{kind: doozerpb.WatchResponse_PROGRESS, rev: m.cursor}\n", "			x = &message{kind: doozerpb.WatchResponse_PROGRESS, rev: m.hub.Machine.Rev()}\n"}},
+			edits:     []edit{{"server/watch/progress.go", "PROGRESS, rev: k.rev,", "PROGRESS, rev: m.hub.Machine.Rev(),"}},
 			pkg:       "./server", run: "TestWatchesRules", caught: `after progress \d+`, tries: 3,
 		},
 		{
