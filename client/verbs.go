@@ -97,6 +97,7 @@ func (c *Client) Txn(ctx context.Context, t Txn) (int64, error) {
 	if err != nil {
 		return 0, &OpError{Op: "txn", Err: err}
 	}
+	k.Delay = t.MaxDelay
 	req := &doozerpb.TxnRequest{
 		Message: t.Message, Conditions: conds,
 		MaxDelayMs: uint32(min(max(t.MaxDelay, 0), time.Minute) / time.Millisecond),

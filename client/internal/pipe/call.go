@@ -40,6 +40,8 @@ type Call struct {
 	Local bool
 	// Deadline limits all attempts together.
 	Deadline time.Time
+	// Delay is the time for which the node may hold the request on purpose.
+	Delay time.Duration
 	// ID is the id of a write. It is zero until an id is assigned.
 	ID WriteID
 	// msg is the encoded request without its WriteID. For Get and Set, it also
@@ -114,6 +116,15 @@ func (k *Call) timeout(now time.Time) uint32 {
 	left := k.Deadline.Sub(now)
 	left -= min(50*time.Millisecond, left/10)
 	return uint32(min(max(left.Milliseconds(), 1), math.MaxUint32))
+}
+
+// due returns the time from which the node owes a response to a request sent at now.
+// Like the node, it limits the delay to maxDelay and to half of the time left.
+func (k *Call) due(now time.Time) time.Time {
+	if k.Delay <= 0 {
+		return now
+	}
+	return now.Add(max(0, min(k.Delay, maxDelay, k.Deadline.Sub(now)/2)))
 }
 
 // SetDeadline sets the call's deadline to that of ctx, or to now+d if ctx has none.

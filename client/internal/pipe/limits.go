@@ -25,13 +25,14 @@ const (
 	pingAfter  = 400 * time.Millisecond
 	lateAfter  = 600 * time.Millisecond
 	leaveAfter = 800 * time.Millisecond
+	// maxDelay is the longest time for which a node holds a request on purpose.
+	maxDelay = time.Second
 	// supersededGrace is the time for a former leader to respond to pending calls
 	// after new calls go to the new leader. The pending calls are then sent to the
 	// new leader.
 	supersededGrace = 200 * time.Millisecond
 	// patrolInterval is the time between two checks of a pipe. The checks pause
-	// after the pipe has been idle for patrolIdle, until the next call. It is short,
-	// so that the heartbeat of a session wakes its program only a few times.
+	// after the pipe has been idle for patrolIdle, until the next call is due.
 	patrolInterval = 50 * time.Millisecond
 	patrolIdle     = 100 * time.Millisecond
 )

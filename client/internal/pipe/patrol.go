@@ -21,13 +21,20 @@ func (p *Pipe) patrol() {
 	defer tick.Stop()
 	var w watchdog
 	idleSince := time.Now()
-	for {
+	for next := tick.C; ; {
+		var at time.Time
 		select {
 		case <-p.gone:
 			return
-		case <-tick.C:
+		case at = <-next:
 		}
 		now := time.Now()
+		if next != tick.C {
+			p.unpark()
+			idleSince, next = now, tick.C
+			w = watchdog{last: at}
+			tick.Reset(patrolInterval)
+		}
 		busy, busySince := p.expire(now)
 		if busy {
 			idleSince = now
@@ -50,28 +57,28 @@ func (p *Pipe) patrol() {
 			p.Close(ErrSilent)
 			return
 		}
-		if now.Sub(idleSince) < patrolIdle || !p.park() {
-			continue
+		if now.Sub(idleSince) >= patrolIdle && p.park() {
+			tick.Stop()
+			next = p.alarm.C
 		}
-		tick.Stop()
-		select {
-		case <-p.gone:
-			return
-		case <-p.unpark:
-		}
-		idleSince = time.Now()
-		w = watchdog{last: idleSince, grace: idleSince}
-		tick.Reset(patrolInterval)
 	}
 }
 
-// park makes callers wake patrol with their next call. It returns false if calls
-// are pending.
+// park makes the next call set alarm. A call that the node may hold wakes patrol only
+// if its response is overdue. park returns false if calls are pending.
 func (p *Pipe) park() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.parked = p.pending == 0
 	return p.parked
+}
+
+// unpark undoes park.
+func (p *Pipe) unpark() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.parked = false
+	p.alarm.Stop()
 }
 
 // expire fails the calls whose deadline has passed. Once new calls have gone to a

@@ -82,11 +82,12 @@ type Pipe struct {
 	// slot may be free.
 	waiting int
 	room    chan struct{}
-	// busySince is the time at which pending last rose from 0.
+	// busySince is the earliest time at which a call was due, since pending last rose
+	// from 0. It is in the future while the node may hold all pending calls.
 	busySince time.Time
-	// parked: patrol sleeps until it receives from unpark.
+	// parked: patrol sleeps until alarm fires, and no pending call is due.
 	parked bool
-	unpark chan struct{}
+	alarm  *time.Timer
 	// draining: the pipe closes after its last pending call.
 	draining bool
 	// dead is the reason that the pipe closed, or nil while it is open.
@@ -120,8 +121,9 @@ func newPipe(stream grpc.ClientStream, cancel context.CancelFunc, pool *Buffers)
 	p := &Pipe{
 		stream: stream, cancel: cancel, pool: pool,
 		start: time.Now(), gone: make(chan struct{}),
-		room: make(chan struct{}, 1), unpark: make(chan struct{}, 1),
+		room: make(chan struct{}, 1), alarm: time.NewTimer(0),
 	}
+	p.alarm.Stop()
 	p.wake.L = &p.mu
 	return p
 }
@@ -199,10 +201,6 @@ func (p *Pipe) enqueue(ctx context.Context, k *Call, now time.Time) Outcome {
 	*c.buf = appendRequest(*c.buf, k, k.tag, k.timeout(now))
 	c.calls++
 	k.chunk = p.sentChunks + uint64(n-1)
-	if p.parked {
-		p.parked = false
-		p.unpark <- struct{}{}
-	}
 	if p.waiting > 0 && p.pending < maxCalls {
 		p.passRoom()
 	}
@@ -258,8 +256,12 @@ func (p *Pipe) add(k *Call, now time.Time) {
 	p.serial++
 	k.tag = p.serial*maxCalls | uint64(slot)
 	p.slots[slot] = k
-	if p.pending == 0 {
-		p.busySince = now
+	if due := k.due(now); p.pending == 0 || due.Before(p.busySince) {
+		p.busySince = due
+		if p.parked {
+			p.alarm.Reset(due.Sub(now) + patrolInterval)
+			p.parked = due.After(now) // otherwise, each call of a series would set the alarm
+		}
 	}
 	p.pending++
 	p.bytes += k.size
@@ -278,6 +280,9 @@ func (p *Pipe) remove(k *Call) bool {
 	p.bytes -= k.size
 	if p.waiting > 0 {
 		p.passRoom()
+	}
+	if p.pending == 0 && p.parked {
+		p.alarm.Stop()
 	}
 	if p.pending == 0 && p.draining {
 		p.closeLocked(ErrDrained)

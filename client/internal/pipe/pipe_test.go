@@ -308,6 +308,68 @@ func TestPatrolSleeps(t *testing.T) {
 	})
 }
 
+// A node's silence counts from the end of the time for which it may hold a call.
+func TestDelayedCall(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		name           string
+		delay, timeout time.Duration
+		other          bool          // a call without a delay follows
+		due            time.Duration // after which the silence counts
+	}{
+		{"delayed", 500 * ms, time.Minute, false, 500 * ms},
+		{"limit of the node", time.Minute, time.Hour, false, maxDelay},
+		{"half of the timeout", time.Second, 1800 * ms, false, 900 * ms},
+		{"another call", 500 * ms, time.Minute, true, 0},
+	} {
+		for _, idle := range []time.Duration{0, time.Second} {
+			t.Run(fmt.Sprintf("%s, idle for %v", tt.name, idle), func(t *testing.T) {
+				withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
+					time.Sleep(idle)
+					begin, done := time.Now(), make(chan Outcome, 1)
+					k := &Call{Verb: VerbNop, Delay: tt.delay, Deadline: begin.Add(tt.timeout)}
+					go func() { done <- p.RoundTrip(t.Context(), k, begin) }()
+					s.receive(1)
+					if tt.other {
+						start(t.Context(), p, 0, time.Minute)
+						s.receive(1)
+					}
+					ping := s.receive(1)[0]
+					if d := time.Since(begin) - tt.due; ping.GetSelf() == nil || d < pingAfter || d > pingAfter+patrolInterval {
+						t.Errorf("%v after the call was due: %v", d, ping)
+					}
+					got := <-done
+					if d := time.Since(begin) - tt.due; got != Broken || d < leaveAfter || d > leaveAfter+patrolInterval {
+						t.Errorf("%v after the call was due, it returned %d", d, got)
+					}
+				})
+			})
+		}
+	}
+}
+
+// A delayed call that is answered in time does not wake patrol.
+func TestDelayedCallLetsPatrolSleep(t *testing.T) {
+	withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
+		time.Sleep(time.Second)
+		k := &Call{Verb: VerbNop, Delay: 500 * time.Millisecond, Deadline: time.Now().Add(time.Minute)}
+		go p.RoundTrip(t.Context(), k, time.Now())
+		req := s.receive(1)
+		time.Sleep(k.Delay)
+		s.respond(req...)
+		for range 10 {
+			synctest.Wait()
+			p.mu.Lock()
+			parked := p.parked
+			p.mu.Unlock()
+			if !parked {
+				t.Fatal("patrol has woken up")
+			}
+			time.Sleep(patrolInterval / 2)
+		}
+	})
+}
+
 // The client pings a silent node once and then leaves it, in less than a second.
 func TestSilence(t *testing.T) {
 	for _, answers := range []bool{false, true} {
