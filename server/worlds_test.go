@@ -45,8 +45,11 @@ func compareWorlds(t *testing.T, rule string) {
 			n.apply(t, c) // fails on both if there is nothing to delete
 		}
 	}
-	compared := 0
-	for range 150 {
+	compared, rounds := 0, 150
+	if testing.Short() {
+		rounds = 30
+	}
+	for range rounds {
 		change()
 		for _, m := range requestsOf() {
 			req, _ := newRequest(r, m)
@@ -71,7 +74,7 @@ func compareWorlds(t *testing.T, rule string) {
 			}
 		}
 	}
-	if compared < 1000 {
+	if compared < 7*rounds {
 		t.Errorf("only %d responses were compared", compared)
 	}
 }

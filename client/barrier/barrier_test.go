@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 const ttl = sessiontest.TTL
@@ -223,6 +224,7 @@ func TestSessionLostOnTheWay(t *testing.T) {
 
 // A barrier opens for MaxCount callers in one program.
 func TestMaxCount(t *testing.T) {
+	need.NoRace(t, "TestRounds runs the same goroutines with fewer callers")
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		p := sessiontest.Start(t, st)
 		var waiting []<-chan error

@@ -107,7 +107,11 @@ func TestDeadLeaveNothing(t *testing.T) {
 // A program is killed at any step, and its last request or reply may be lost. None
 // of its files remain.
 func TestKilledAnywhere(t *testing.T) {
-	for fault := fakestore.LoseRequest; fault <= fakestore.Late; fault++ {
+	first := fakestore.LoseRequest
+	if testing.Short() {
+		first = fakestore.Late
+	}
+	for fault := first; fault <= fakestore.Late; fault++ {
 		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 			survivor := sessiontest.Start(t, st)
 			if _, err := lock.Acquire(t.Context(), survivor.Session, "busy"); err != nil {

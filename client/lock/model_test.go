@@ -188,7 +188,11 @@ func runModel(t *testing.T, st *fakestore.Store, seed uint64, write func(ctx con
 // holder, whatever messages are lost or late and however long clients pause. And no
 // two contexts are active at the same time.
 func TestModel(t *testing.T) {
-	for seed := range uint64(5) {
+	seeds := uint64(5)
+	if testing.Short() {
+		seeds = 2
+	}
+	for seed := range seeds {
 		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 			h := runModel(t, st, seed, func(ctx context.Context, _ *sessiontest.Program, lk *Lock, value []byte) error {
 				_, err := lk.Set(ctx, "/data", value)

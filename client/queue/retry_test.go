@@ -10,12 +10,14 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // A job that fails, kills its worker or takes too long is buried after its tries,
 // with a pause between them, and the reason is recorded. After a kick it has all
 // its tries again.
 func TestBuryAfter(t *testing.T) {
+	need.NoRace(t, "it is mostly hours of heartbeats")
 	for reason, fail := range map[string]func(*sessiontest.Program, *Job) error{
 		"no paper":                 func(p *sessiontest.Program, j *Job) error { return j.Fail(context.Background(), time.Hour, "no paper") },
 		"its worker died":          func(p *sessiontest.Program, _ *Job) error { p.Client.Cut(); return nil },
