@@ -127,6 +127,15 @@ func (k *Call) due(now time.Time) time.Time {
 	return now.Add(max(0, min(k.Delay, maxDelay, k.Deadline.Sub(now)/2)))
 }
 
+// tolerance returns the number by which to multiply the timeouts for silence while
+// only k is pending. It is above 1 if k has a long delay and much time left.
+func (k *Call) tolerance(now time.Time) time.Duration {
+	if k.Delay <= 0 {
+		return 1
+	}
+	return max(1, min(k.Delay/toleranceDelay, k.Deadline.Sub(now)/toleranceLeft, maxTolerance))
+}
+
 // SetDeadline sets the call's deadline to that of ctx, or to now+d if ctx has none.
 func (k *Call) SetDeadline(ctx context.Context, now time.Time, d time.Duration) {
 	if t, ok := ctx.Deadline(); ok {

@@ -27,12 +27,21 @@ const (
 	leaveAfter = 800 * time.Millisecond
 	// maxDelay is the longest time for which a node holds a request on purpose.
 	maxDelay = time.Second
+	// A call with a delay, such as a heartbeat, is in no hurry. If thousands of them
+	// are late at once, pings and new connections would overload the nodes. So such a
+	// call scales the three timeouts by one for each toleranceDelay of its delay, up to
+	// maxTolerance. Each step also needs toleranceLeft until the call's deadline, so
+	// the timeouts shrink as the deadline approaches.
+	toleranceDelay = 125 * time.Millisecond
+	toleranceLeft  = time.Second
+	maxTolerance   = 4
 	// supersededGrace is the time for a former leader to respond to pending calls
 	// after new calls go to the new leader. The pending calls are then sent to the
 	// new leader.
 	supersededGrace = 200 * time.Millisecond
-	// patrolInterval is the time between two checks of a pipe. The checks pause
-	// after the pipe has been idle for patrolIdle, until the next call is due.
+	// patrolInterval is the time between two checks of a pipe. The tolerance of its
+	// calls scales it too. The checks pause after the pipe has been idle for
+	// patrolIdle, until the next call is due.
 	patrolInterval = 50 * time.Millisecond
 	patrolIdle     = 100 * time.Millisecond
 )

@@ -85,6 +85,9 @@ type Pipe struct {
 	// busySince is the earliest time at which a call was due, since pending last rose
 	// from 0. It is in the future while the node may hold all pending calls.
 	busySince time.Time
+	// tolerance is the lowest tolerance that one of these calls had when it was added.
+	// A call with a lower one starts busySince again.
+	tolerance time.Duration
 	// parked: patrol sleeps until alarm fires, and no pending call is due.
 	parked bool
 	alarm  *time.Timer
@@ -256,13 +259,7 @@ func (p *Pipe) add(k *Call, now time.Time) {
 	p.serial++
 	k.tag = p.serial*maxCalls | uint64(slot)
 	p.slots[slot] = k
-	if due := k.due(now); p.pending == 0 || due.Before(p.busySince) {
-		p.busySince = due
-		if p.parked {
-			p.alarm.Reset(due.Sub(now) + patrolInterval)
-			p.parked = due.After(now) // otherwise, each call of a series would set the alarm
-		}
-	}
+	p.expect(k, now)
 	p.pending++
 	p.bytes += k.size
 }
