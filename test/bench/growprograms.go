@@ -82,7 +82,10 @@ func growStandbys(ctx context.Context, d *doozer, c *client.Client, o *options, 
 	}
 	f["leader killed: then all have read s"] = time.Since(killed).Seconds()
 	time.Sleep(session.DefaultTTL - time.Since(killed)) // by then, a session without heartbeats has noticed
-	return f, all.run("check")
+	if err := all.run("check"); err != nil {
+		return nil, fmt.Errorf("after the kill: %w", err)
+	}
+	return f, nil
 }
 
 // crowdCost is the result of measureCrowd. Times are in seconds, and loads in percent
