@@ -463,7 +463,7 @@ func TestMaxDelay(t *testing.T) {
 	}
 }
 
-// A node tells its clients that it is crowded.
+// Self reports how crowded the node is.
 func TestSuggestedProgress(t *testing.T) {
 	n := start(t, quota.Limits{})
 	suggests := func(ms uint32) {

@@ -28,10 +28,9 @@ const (
 	// maxDelay is the longest time for which a node holds a request on purpose.
 	maxDelay = time.Second
 	// A call with a delay, such as a heartbeat, is in no hurry. If thousands of them
-	// are late at once, pings and new connections would overload the nodes. So such a
-	// call scales the three timeouts by one for each toleranceDelay of its delay, up to
-	// maxTolerance. Each step also needs toleranceLeft until the call's deadline, so
-	// the timeouts shrink as the deadline approaches.
+	// are late at once, pings and new connections would overload the nodes. So the three
+	// timeouts are multiplied by the call's tolerance, which is the lowest of
+	// delay/toleranceDelay, time left/toleranceLeft and maxTolerance.
 	toleranceDelay = 125 * time.Millisecond
 	toleranceLeft  = time.Second
 	maxTolerance   = 4

@@ -112,7 +112,7 @@ func (p *Pipe) expire(now time.Time) (busy bool, since time.Time, tolerance time
 	overtaken := at != 0 && now.Sub(p.start)-time.Duration(at) > supersededGrace
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	tolerance = maxTolerance
+	p.tolerance = maxTolerance
 	for _, k := range p.slots {
 		switch {
 		case k == nil:
@@ -121,13 +121,13 @@ func (p *Pipe) expire(now time.Time) (busy bool, since time.Time, tolerance time
 		case overtaken && !k.Local:
 			p.fail(k, Broken, errSuperseded)
 		default:
-			tolerance = min(tolerance, k.tolerance(now))
+			p.tolerance = min(p.tolerance, k.tolerance(now))
 		}
 	}
 	if p.pending == 0 {
 		return false, p.busySince, 1
 	}
-	return true, p.busySince, tolerance
+	return true, p.busySince, p.tolerance
 }
 
 // fail completes a call that got no response. The caller holds p.mu.

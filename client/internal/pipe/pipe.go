@@ -85,8 +85,8 @@ type Pipe struct {
 	// busySince is the earliest time at which a call was due, since pending last rose
 	// from 0. It is in the future while the node may hold all pending calls.
 	busySince time.Time
-	// tolerance is the lowest tolerance that one of these calls had when it was added.
-	// A call with a lower one starts busySince again.
+	// tolerance is the lowest tolerance of the pending calls, as of the last check.
+	// A new call with a lower one starts busySince again.
 	tolerance time.Duration
 	// parked: patrol sleeps until alarm fires, and no pending call is due.
 	parked bool

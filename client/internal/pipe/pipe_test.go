@@ -371,6 +371,27 @@ func TestDelayedCallNearDeadline(t *testing.T) {
 	})
 }
 
+// The silence that only a delayed call has waited for does not count against a later
+// call, even if another call has completed in between.
+func TestCallAfterTolerantSilence(t *testing.T) {
+	withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
+		k := &Call{Verb: VerbNop, Delay: 500 * time.Millisecond, Deadline: time.Now().Add(time.Minute)}
+		go p.RoundTrip(t.Context(), k, time.Now())
+		s.receive(1)
+		for i := range 2 {
+			time.Sleep(3 * pingAfter)
+			done := start(t.Context(), p, 0, time.Minute)
+			req := s.receive(1)
+			time.Sleep(pingAfter - patrolInterval)
+			if !p.Usable() {
+				t.Fatalf("the client left the node during call %d", i)
+			}
+			s.respond(req...)
+			<-done
+		}
+	})
+}
+
 // A delayed call that is answered in time does not wake patrol.
 func TestDelayedCallLetsPatrolSleep(t *testing.T) {
 	withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
