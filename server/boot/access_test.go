@@ -87,9 +87,10 @@ func TestKeyOfNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer first.Stop(t.Context())
+	target := "doozer:?ca=" + first.Addr() + "&key="
 	open := func(key string) *client.Client {
 		t.Helper()
-		db, err := client.Open(t.Context(), "doozer:?ca="+first.Addr()+"&key="+key, client.WithoutWait())
+		db, err := client.Open(t.Context(), target+key, client.WithoutWait())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -100,15 +101,11 @@ func TestKeyOfNode(t *testing.T) {
 	if _, err := operator.Set(t.Context(), "/secret", []byte("x")); err != nil {
 		t.Fatal(err)
 	}
-	refused := func() error {
-		_, err := b.Get(t.Context(), "/secret")
-		if err == nil || !errors.Is(err, client.ErrDenied) || !strings.Contains(err.Error(), "node b is not a member") {
-			return fmt.Errorf("the key of b reads a file: %v", err)
-		}
-		return nil
+	refused := func(err error) bool {
+		return errors.Is(err, client.ErrDenied) && strings.Contains(err.Error(), "node b is not a member")
 	}
-	if err := refused(); err != nil {
-		t.Error(err)
+	if _, err := client.Open(t.Context(), target+path); !refused(err) {
+		t.Fatalf("the key of b opens a client before b has joined: %v", err)
 	}
 	second, err := Start(Config{NodeFile: path, DataDir: filepath.Join(dir, "b"), PeerListen: "127.0.0.1:0", Web: "false"})
 	if err != nil {
@@ -123,5 +120,10 @@ func TestKeyOfNode(t *testing.T) {
 	}
 	<-second.Done()
 	second.Stop(t.Context())
-	eventually(t, "the key of b is refused", refused)
+	eventually(t, "the key of b is refused", func() error {
+		if _, err := b.Get(t.Context(), "/secret"); !refused(err) {
+			return fmt.Errorf("the key of b reads a file: %v", err)
+		}
+		return nil
+	})
 }

@@ -80,7 +80,7 @@ func Start(cfg Config) (*Node, error) {
 	if err := cfg.prepare(); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, member: &member{log: cfg.Logger}, metrics: server.NewMetrics(), newLeaders: make(chan struct{}, 1), failed: make(chan struct{})}
+	n := &Node{cfg: cfg, member: &member{log: cfg.Logger, peersChanged: make(chan struct{}, 1)}, metrics: server.NewMetrics(), newLeaders: make(chan struct{}, 1), failed: make(chan struct{})}
 	n.audit = newAudit(cfg.Audit, cfg.Logger)
 	n.addrs = address.Own{Listen: cfg.Listen, Advertise: cfg.Advertise, PeerListen: cfg.PeerListen, PeerAdvertise: cfg.PeerAdvertise}
 	n.security = &security{keys: cfg.keys, pki: cfg.TLS != "", insecure: cfg.Insecure}
@@ -206,7 +206,7 @@ func (n *Node) createParts() {
 	})
 	n.control = newController(n.member, &n.cfg)
 	n.registrar = &registrar{member: n.member, cfg: &n.cfg, addrs: &n.addrs, wake: make(chan struct{}, 1)}
-	n.follower = &follower{member: n.member, stop: n, wake: make(chan struct{}, 1)}
+	n.follower = &follower{member: n.member, stop: n}
 	n.seeker = &seeker{member: n.member, security: n.security, join: n.cfg.Join, electionTimeout: n.cfg.ElectionTimeout}
 }
 

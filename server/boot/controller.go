@@ -82,12 +82,15 @@ func (c *controller) step(ctx context.Context) (busy bool) {
 	defer cancel()
 	now := time.Since(c.started)
 	c.tracker.Look(now, c.consensus.Status(), c.timing)
-	m := c.consensus.Members()
-	shown := m.Joint()
-	if !m.Joint() {
-		// When this succeeds, a majority has also stored all earlier changes.
-		shown = c.submit(ctx, "node "+c.id.Name, func(st *store.Store) *store.Command { return ctl.RoleChanges(st, m) }) == nil
-	}
+	var m consensus.Members
+	// When this succeeds, a majority has also stored all earlier changes.
+	shown := c.submit(ctx, "node "+c.id.Name, func(st *store.Store) *store.Command {
+		// If m were older than st, a new member would count as removed.
+		if m = c.consensus.Members(); m.Joint() {
+			return &store.Command{}
+		}
+		return ctl.RoleChanges(st, m)
+	}) == nil
 	s := members.Next(c.view(now, m, shown))
 	c.setReason(s.Reason)
 	var err error
@@ -116,6 +119,9 @@ func (c *controller) view(now time.Duration, m consensus.Members, shown bool) me
 		v.Size = ctl.WantedSize(st, len(c.id.Voters()))
 	})
 	for _, f := range files {
+		if f.IsRemoved(m) {
+			continue // package members would add it again
+		}
 		node := members.Node{ID: f.ID, Name: f.Name, Wish: members.Wish(f.Wish), Replaces: ctl.Replaces(f, files, m)}
 		c.tracker.Fill(now, &node)
 		v.Nodes = append(v.Nodes, node)

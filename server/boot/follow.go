@@ -13,9 +13,9 @@ import (
 // Its data directory is useless, and restarting the node does not help.
 var ErrRemoved = datadir.ErrRemoved
 
-// notifyMembers wakes follow, the controller and the registrar after a possible
+// notifyMembers wakes the follower, the controller and the registrar after a possible
 // change of the files below /ctl/node or of the members. It does not block.
-func (n *Node) notifyMembers() { wake(n.follower.wake, n.control.wake, n.registrar.wake) }
+func (n *Node) notifyMembers() { wake(n.peersChanged, n.control.wake, n.registrar.wake) }
 
 // onMembers is called when the members have changed. It does not block.
 func (n *Node) onMembers(m consensus.Members) {
@@ -28,7 +28,6 @@ func (n *Node) onMembers(m consensus.Members) {
 type follower struct {
 	*member
 	stop stopper
-	wake chan struct{} // wakes run
 }
 
 // run keeps the addresses of the transport's peers up to date with /ctl/node,
@@ -54,7 +53,7 @@ func (f *follower) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-f.wake:
+		case <-f.peersChanged:
 		}
 	}
 }

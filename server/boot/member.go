@@ -28,6 +28,8 @@ type member struct {
 	book    *datadir.Book
 	past    *datadir.Past
 	founded atomic.Bool // the node takes part in consensus; see founding
+	// peersChanged wakes the follower.
+	peersChanged chan struct{}
 
 	machine   *state.Machine
 	transport *transport.Transport
@@ -131,6 +133,7 @@ func (m *member) updatePeer(id uint64, name, addr string) {
 		m.log.Error("can't save the new address of a peer", "peer", id, "err", err)
 	}
 	m.transport.SetPeer(id, to)
+	wake(m.peersChanged) // the report may be about a node that has been removed
 }
 
 func (m *member) setTrouble(id uint64, what string) {

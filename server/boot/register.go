@@ -1,14 +1,10 @@
 package boot
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"strconv"
 	"time"
 
@@ -71,8 +67,6 @@ func (r *registrar) run(ctx context.Context) {
 	}
 }
 
-var errNotMember = errors.New("this node is not a member yet")
-
 func (r *registrar) register(ctx context.Context) error {
 	leader := r.consensus.Leader()
 	if leader == 0 {
@@ -83,9 +77,6 @@ func (r *registrar) register(ctx context.Context) error {
 			return err
 		}
 	}
-	if r.id.Joined() && !ctl.IsMember(r.consensus.Members(), r.id.ID) {
-		return errNotMember // this node lacks data, so clients should not find its address yet
-	}
 	want := map[string]string{
 		ctl.Path(r.id.ID, "name"):          r.id.Name,
 		ctl.Path(r.id.ID, "addr"):          r.addrs.Advertise,
@@ -93,9 +84,6 @@ func (r *registrar) register(ctx context.Context) error {
 		ctl.Path(r.id.ID, "version"):       r.cfg.Version,
 		ctl.Path(r.id.ID, "incarnation"):   r.id.Incarnation,
 		ctl.Path(r.id.ID, ctl.SpeaksField): strconv.Itoa(newestLevel),
-	}
-	if _, ok := r.file(ctl.Path(r.id.ID, "role")); !ok { // the leader maintains it from then on
-		want[ctl.Path(r.id.ID, "role")] = ctl.RoleOf(r.consensus.Members(), r.id.ID)
 	}
 	if _, ok := r.file(ctl.Path(r.id.ID, "web")); ok || r.addrs.Web != "" {
 		want[ctl.Path(r.id.ID, "web")] = r.addrs.Web
@@ -137,16 +125,15 @@ func (r *registrar) configure(ctx context.Context) error {
 	return r.propose(ctx, &store.Command{Kind: store.Configure, Config: &want})
 }
 
-// publish writes the files that differ from want in a single transaction.
+// publish writes the files that differ from want in a single transaction. It writes
+// nothing unless this node is a member: a joining node lacks data, so clients should
+// not find its address yet.
 func (r *registrar) publish(ctx context.Context, want map[string]string) error {
 	return r.submit(ctx, "node "+r.id.Name, func(st *store.Store) *store.Command {
-		cmd := &store.Command{Kind: store.System}
-		for _, path := range slices.Sorted(maps.Keys(want)) {
-			value := want[path]
-			if e, err := st.Get(path, 0); err != nil || !bytes.Equal(e.Value(), []byte(value)) {
-				cmd.Ops = append(cmd.Ops, store.Op{Path: path, Value: []byte(value)})
-			}
+		m := r.consensus.Members() // at least as new as st
+		if !ctl.IsMember(m, r.id.ID) {
+			return &store.Command{}
 		}
-		return cmd
+		return ctl.Registration(st, m, r.id.ID, want)
 	})
 }

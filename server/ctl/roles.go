@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -55,8 +56,10 @@ func Replaces(f *Node, files []*Node, m consensus.Members) (id uint64) {
 	return id
 }
 
-// isRemoved reports whether the node was a member and no longer is.
-func isRemoved(f *Node, m consensus.Members) bool {
+// IsRemoved reports whether the node was a member and no longer is. Its files remain
+// until RoleChanges deletes them. A write that was under way at that moment can
+// leave more files behind, which the next RoleChanges deletes.
+func (f *Node) IsRemoved(m consensus.Members) bool {
 	return !IsMember(m, f.ID) && f.Role != Joining
 }
 
@@ -82,7 +85,7 @@ func (f *Node) removalMessage(files []*Node, m consensus.Members) string {
 // delete a wish that has been fulfilled.
 func (f *Node) roleOps(m consensus.Members) (ops []store.Op) {
 	path := func(field string) string { return Path(f.ID, field) }
-	if isRemoved(f, m) {
+	if f.IsRemoved(m) {
 		for _, p := range f.paths {
 			ops = append(ops, store.Op{Path: p, Del: true})
 		}
@@ -105,11 +108,11 @@ func (f *Node) roleOps(m consensus.Members) (ops []store.Op) {
 // with its name is being removed. An operator who uses the name later may mean the
 // removed node; see checkNamesake.
 func (f *Node) namesakeOps(files []*Node, m consensus.Members) []store.Op {
-	if isRemoved(f, m) {
+	if f.IsRemoved(m) {
 		return nil
 	}
 	for _, old := range slices.Backward(files) {
-		if old.Name == f.Name && isRemoved(old, m) {
+		if old.Name == f.Name && old.IsRemoved(m) {
 			return []store.Op{{Path: Path(f.ID, "namesake"), Value: strconv.AppendUint(nil, old.ID, 10)}}
 		}
 	}
@@ -173,7 +176,7 @@ func RoleChanges(st *store.Store, m consensus.Members) *store.Command {
 	for _, f := range files {
 		cmd.Ops = append(cmd.Ops, f.roleOps(m)...)
 		cmd.Ops = append(cmd.Ops, f.namesakeOps(files, m)...)
-		if isRemoved(f, m) {
+		if f.IsRemoved(m) && f.Name != "" { // files without a name are left over from an earlier removal
 			cmd.Message = strings.TrimPrefix(cmd.Message+"; "+f.removalMessage(files, m), "; ")
 		}
 	}
@@ -206,6 +209,24 @@ func (f *Node) Admission(st *store.Store, m consensus.Members, speaks int) *stor
 		{"incarnation", f.Incarnation}, {"name", f.Name}, {"peer-addr", f.PeerAddr}, {"role", Joining}, {SpeaksField, strconv.Itoa(speaks)},
 	} {
 		cmd.Ops = append(cmd.Ops, store.Op{Path: nodesDir + id + "/" + file[0], Value: []byte(file[1])})
+	}
+	return cmd
+}
+
+// Registration returns the command with which a node updates its own files. want has
+// their values by path. The command has no Ops if all files are up to date. It fails
+// if the node's role changes first, so it can't bring back the files of a removed
+// node.
+func Registration(st *store.Store, m consensus.Members, id uint64, want map[string]string) *store.Command {
+	role := unchanged(st, Path(id, "role"))
+	cmd := &store.Command{Kind: store.System, Conds: []store.Condition{role}}
+	for _, path := range slices.Sorted(maps.Keys(want)) {
+		if e, err := st.Get(path, 0); err != nil || string(e.Value()) != want[path] {
+			cmd.Ops = append(cmd.Ops, store.Op{Path: path, Value: []byte(want[path])})
+		}
+	}
+	if role.Kind == store.Missing { // the leader maintains it from then on
+		cmd.Ops = append(cmd.Ops, store.Op{Path: role.Path, Value: []byte(RoleOf(m, id))})
 	}
 	return cmd
 }

@@ -29,19 +29,27 @@ func TestRemovalMessage(t *testing.T) {
 	}
 }
 
-// TestRoleChanges follows three nodes through their admission, a swap and a removal.
-func TestRoleChanges(t *testing.T) {
+// admitted returns a store that has admitted the nodes a, b and c, and a function
+// that applies a command to it.
+func admitted(t *testing.T) (*store.Store, func(*store.Command) *store.Error) {
+	t.Helper()
 	st, index := store.New(), uint64(0)
-	apply := func(cmd *store.Command) {
-		t.Helper()
+	apply := func(cmd *store.Command) *store.Error {
 		index++
-		if r, _ := st.Apply(index, int64(index), cmd.Append(nil)); r.Err != nil {
-			t.Fatal(r.Err)
-		}
+		r, _ := st.Apply(index, int64(index), cmd.Append(nil))
+		return r.Err
 	}
 	for _, name := range []string{"a", "b", "c"} {
-		apply((&Node{Name: name, PeerAddr: name + ":1"}).Admission(st, consensus.Members{}, 1))
+		if err := apply((&Node{Name: name, PeerAddr: name + ":1"}).Admission(st, consensus.Members{}, 1)); err != nil {
+			t.Fatal(err)
+		}
 	}
+	return st, apply
+}
+
+// TestRoleChanges follows three nodes through their admission, a swap and a removal.
+func TestRoleChanges(t *testing.T) {
+	st, apply := admitted(t)
 	for _, c := range []struct {
 		members consensus.Members
 		want    string // the files that have changed
@@ -61,11 +69,49 @@ func TestRoleChanges(t *testing.T) {
 		if is := strings.Join(got, " "); is != c.want {
 			t.Errorf("%+v: %s, want %s", c.members, is, c.want)
 		}
-		if len(cmd.Ops) > 0 {
-			apply(cmd)
+		if len(cmd.Ops) == 0 {
+			continue
+		}
+		if err := apply(cmd); err != nil {
+			t.Fatal(err)
 		}
 	}
 	if id := LastID(st, Nodes(st), consensus.Members{}); id != 3 {
 		t.Errorf("the next node gets the id after %d, and would be taken for the removed one", id)
+	}
+}
+
+// TestRegistrationDuringRemoval applies a node's update of its files just before
+// and just after the command that deletes them. Neither command has seen the other.
+func TestRegistrationDuringRemoval(t *testing.T) {
+	before := consensus.Members{Voters: []uint64{1}, Learners: []uint64{2, 3}}
+	after := consensus.Members{Voters: []uint64{1}, Learners: []uint64{2}}
+	for _, removalFirst := range []bool{true, false} {
+		st, apply := admitted(t)
+		must := func(cmd *store.Command) {
+			t.Helper()
+			if err := apply(cmd); err != nil {
+				t.Fatal(err)
+			}
+		}
+		must(RoleChanges(st, before))
+		update := Registration(st, before, 3, map[string]string{Path(3, "name"): "c", Path(3, "addr"): "c:2"})
+		removal := RoleChanges(st, after)
+		if removalFirst {
+			must(removal)
+			if apply(update) == nil {
+				t.Error("a removed node has written its files")
+			}
+		} else {
+			must(update)
+			must(removal)
+			must(RoleChanges(st, after))
+		}
+		if files := Nodes(st); len(files) != 2 {
+			t.Errorf("removal first: %v: the files of %d nodes remain, want 2", removalFirst, len(files))
+		}
+		if why := RemovalReason(st, 3); !strings.HasSuffix(why, ": c was replaced") {
+			t.Errorf("removal first: %v: the reason is %q", removalFirst, why)
+		}
 	}
 }

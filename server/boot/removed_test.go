@@ -1,0 +1,42 @@
+package boot
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/consensus/members"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/ctl"
+	"github.com/doozer-store/doozer/test/loopback"
+)
+
+// TestRemovedNodeStaysOut checks that neither the files of a removed node nor a late
+// report of its address bring it back.
+func TestRemovedNodeStaysOut(t *testing.T) {
+	t.Parallel()
+	c := newTestCluster(t)
+	c.startImpatient("a", "b", "c")
+	a := c.nodes["a"]
+	c.startWith("d", c.joining("d", "d", a.Addr()))
+	c.role("a", 4, ctl.Standby)
+
+	withoutD := consensus.Members{Voters: []uint64{1, 2, 3}}
+	if s := members.Next(newController(a.member, &a.cfg).view(0, withoutD, true)); len(s.Change.Add) > 0 {
+		t.Errorf("the step for the files of a removed node is %q", s.Reason)
+	}
+
+	if err := c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Remove{Remove: "d"}}); err != nil {
+		t.Fatal(err)
+	}
+	c.role("a", 4, "")
+	forgotten := func() error {
+		if a.roster.Has("d") {
+			return errors.New("d is in the roster")
+		}
+		return nil
+	}
+	eventually(t, "a forgets d", forgotten)
+	a.updatePeer(4, "d", loopback.Addr(t))
+	eventually(t, "a forgets d again", forgotten)
+}
