@@ -65,6 +65,9 @@ type Node struct {
 	sessions   *webSessions // nil without a web port
 	web        *web.Server
 	newLeaders chan struct{} // notifies server of a possible new leader
+	// snapshotBytes counts the bytes of the latest snapshot from a leader, as they
+	// arrive.
+	snapshotBytes byteCounter
 
 	failOnce sync.Once
 	failed   chan struct{}

@@ -68,7 +68,8 @@ func (h *peerHandler) ReceiveSnapshot(from uint64, m *raftpb.Message, r io.Reade
 	if !h.n.founded.Load() {
 		return errNotFounded
 	}
-	return c.ReceiveSnapshot(from, m, r)
+	h.n.snapshotBytes.Store(0)
+	return c.ReceiveSnapshot(from, m, io.TeeReader(r, &h.n.snapshotBytes))
 }
 
 func (h *peerHandler) PeerUp(id uint64) error {

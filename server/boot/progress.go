@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/doozer-store/doozer/server/ctl"
@@ -42,6 +43,14 @@ func (n *Node) notifyCaughtUp(ctx context.Context) {
 // node.
 const progressInterval = 2 * time.Second
 
+// byteCounter is an io.Writer that only counts the bytes written to it.
+type byteCounter struct{ atomic.Int64 }
+
+func (c *byteCounter) Write(p []byte) (int, error) {
+	c.Add(int64(len(p)))
+	return len(p), nil
+}
+
 // logProgress logs the progress of a node that joined, until the node has caught up
 // or ctx is done.
 func (n *Node) logProgress(ctx context.Context) {
@@ -70,7 +79,8 @@ func (n *Node) logProgress(ctx context.Context) {
 				continue
 			}
 			s := n.consensus.Status()
-			n.cfg.Logger.Info("catching up", "applied", s.Applied, "of", max(s.Commit, s.Last), "log_bytes", s.LogSize, "since", time.Since(start).Round(time.Second))
+			n.cfg.Logger.Info("catching up", "snapshot_bytes", n.snapshotBytes.Load(), "applied", s.Applied, "of", max(s.Commit, s.Last),
+				"log_bytes", s.LogSize, "since", time.Since(start).Round(time.Second))
 		}
 	}
 	n.cfg.Logger.Info("caught up: this node has all data", "node", n.id.Name, "after", time.Since(start).Round(time.Millisecond))
