@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/need"
 )
 
@@ -163,12 +164,14 @@ func TestCut(t *testing.T) {
 		c.say()
 		c.hear(2)
 	}
+	// The processes of a get no replies, so only the link knows that they have sent.
+	cluster.Eventually(t, cluster.RecoverLimit, "the link knows the hosts of all connections", func() (bool, string) {
+		got := n.clientHosts()
+		return slices.Equal(got, []string{"a", "a", "b", "b", outside}), fmt.Sprintf("%q", got)
+	})
 	a.deaf("a")
 	later.deaf("a, later")
 
-	if got := n.clientHosts(); !slices.Equal(got, []string{"a", "a", "b", "b", outside}) {
-		t.Errorf("connections come from %q", got)
-	}
 	n.heal()
 	a.hear(2)
 	later.hear(1)
