@@ -94,6 +94,11 @@ func TestRestartOfAll(t *testing.T) {
 			}
 			g.killAll(m)
 			for _, o := range g.others(m) {
+				// An agent that has not seen the election yet would save one more copy.
+				g.await(o.name+" has seen the election", func(now failover.View) bool {
+					n, _ := now.Node(o.name)
+					return n.Stat.Epoch > v.Epoch
+				})
 				o.redis.Run()
 			}
 			g.await("the group waits for the last master", func(v failover.View) bool {
