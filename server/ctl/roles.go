@@ -213,10 +213,9 @@ func (f *Node) Admission(st *store.Store, m consensus.Members, speaks int) *stor
 	return cmd
 }
 
-// Registration returns the command with which a node updates its own files. want has
-// their values by path. The command has no Ops if all files are up to date. It fails
-// if the node's role changes first, so it can't bring back the files of a removed
-// node.
+// Registration returns the command that updates a node's own files. want has their
+// values by path. The command has no Ops if all files are up to date. It fails if
+// the node's role changes first, so it can't bring back the files of a removed node.
 func Registration(st *store.Store, m consensus.Members, id uint64, want map[string]string) *store.Command {
 	role := unchanged(st, Path(id, "role"))
 	cmd := &store.Command{Kind: store.System, Conds: []store.Condition{role}}
