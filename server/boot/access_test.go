@@ -3,7 +3,6 @@ package boot
 import (
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"net/http"
 	"path/filepath"
@@ -120,10 +119,17 @@ func TestKeyOfNode(t *testing.T) {
 	}
 	<-second.Done()
 	second.Stop(t.Context())
-	eventually(t, "the key of b is refused", func() error {
-		if _, err := b.Get(t.Context(), "/secret"); !refused(err) {
-			return fmt.Errorf("the key of b reads a file: %v", err)
+	eventually(t, "a has removed b", func() error {
+		if first.isMember(second.id.ID) {
+			return errors.New("b is a member")
 		}
 		return nil
 	})
+	// The key must have lost its rights even while b is still in the roster.
+	if _, err := first.roster.SetReported(second.id.ID, "b", second.PeerAddr()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := b.Get(t.Context(), "/secret"); !refused(err) {
+		t.Errorf("the key of b reads a file: %v", err)
+	}
 }

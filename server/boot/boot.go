@@ -86,7 +86,7 @@ func Start(cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg, member: &member{log: cfg.Logger, peersChanged: make(chan struct{}, 1)}, metrics: server.NewMetrics(), newLeaders: make(chan struct{}, 1), failed: make(chan struct{})}
 	n.audit = newAudit(cfg.Audit, cfg.Logger)
 	n.addrs = address.Own{Listen: cfg.Listen, Advertise: cfg.Advertise, PeerListen: cfg.PeerListen, PeerAdvertise: cfg.PeerAdvertise}
-	n.security = &security{keys: cfg.keys, pki: cfg.TLS != "", insecure: cfg.Insecure}
+	n.security = &security{keys: cfg.keys, pki: cfg.TLS != "", insecure: cfg.Insecure, isMember: n.isMember}
 	if err := n.open(); err != nil {
 		n.close()
 		return nil, err

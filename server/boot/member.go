@@ -119,6 +119,9 @@ func (m *member) hasJoinedNodes() bool {
 	return ok
 }
 
+// isMember reports whether a node is a member in the current state.
+func (m *member) isMember(id uint64) bool { return ctl.IsMember(m.consensus.Members(), id) }
+
 // isListed reports whether the files under this node's id have its incarnation. If
 // not, the state is older than this node, and may lack other nodes too.
 func (m *member) isListed(own *ctl.Node) bool {

@@ -31,7 +31,7 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 	}
 	c.role("a", 4, "")
 	forgotten := func() error {
-		if a.roster.Has("d") {
+		if len(a.roster.Find("d")) > 0 {
 			return errors.New("d is in the roster")
 		}
 		return nil

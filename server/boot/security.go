@@ -32,6 +32,9 @@ type security struct {
 	// id and roster are nil until the node has joined a cluster.
 	id     *datadir.Identity
 	roster *datadir.Roster
+	// isMember reports whether a node is a member now. The roster keeps a removed
+	// node a moment longer.
+	isMember func(id uint64) bool
 }
 
 // open checks the node's key against its data directory, and sets who may connect
@@ -106,7 +109,7 @@ func (s *security) shown(c *keys.Client) access.Shown {
 	}
 	if node, ok := strings.CutPrefix(c.Admin, "node "); ok {
 		shown.Member = func() bool {
-			return node == s.id.Name || node == address.Host(s.id.Addresses[s.id.Name]) || s.roster.Has(node)
+			return node == s.id.Name || node == address.Host(s.id.Addresses[s.id.Name]) || slices.ContainsFunc(s.roster.Find(node), s.isMember)
 		}
 	}
 	return shown

@@ -179,16 +179,16 @@ func (r *Roster) Get(id uint64) KnownPeer {
 	return r.known[id]
 }
 
-// Has reports whether another member has this name or host.
-func (r *Roster) Has(nameOrHost string) bool {
+// Find returns the ids of the other nodes that have this name or host.
+func (r *Roster) Find(nameOrHost string) (ids []uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, p := range r.known {
+	for id, p := range r.known {
 		if slices.Contains([]string{p.Name, address.Host(p.Given), address.Host(p.Now)}, nameOrHost) {
-			return true
+			ids = append(ids, id)
 		}
 	}
-	return false
+	return ids
 }
 
 // Name returns the name of a node, or its id if the name is unknown.
