@@ -7,6 +7,7 @@ import (
 	"net"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
 )
@@ -50,6 +51,14 @@ func (c *conn) Write(p []byte) (int, error) {
 	return n, c.reason(err)
 }
 
+// go-redis sets a deadline before each read and write, so these calls may be the
+// first to find the connection dropped.
+
+func (c *conn) SetDeadline(t time.Time) error      { return c.reason(c.Conn.SetDeadline(t)) }
+func (c *conn) SetReadDeadline(t time.Time) error  { return c.reason(c.Conn.SetReadDeadline(t)) }
+func (c *conn) SetWriteDeadline(t time.Time) error { return c.reason(c.Conn.SetWriteDeadline(t)) }
+
+// reason replaces err with errDropped if the connection was dropped.
 func (c *conn) reason(err error) error {
 	if err != nil && c.dropped.Load() {
 		return errDropped

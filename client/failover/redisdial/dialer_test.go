@@ -117,6 +117,15 @@ func TestReigns(t *testing.T) {
 		if _, err := b.Write([]byte("x")); !errors.Is(err, io.EOF) {
 			t.Errorf("%s: a write returned %v", name, err)
 		}
+		for method, set := range map[string]func(time.Time) error{
+			"SetDeadline":      b.SetDeadline,
+			"SetReadDeadline":  b.SetReadDeadline,
+			"SetWriteDeadline": b.SetWriteDeadline,
+		} {
+			if err := set(time.Time{}); !errors.Is(err, io.EOF) {
+				t.Errorf("%s: %s returned %v", name, method, err)
+			}
+		}
 	}
 }
 
