@@ -19,6 +19,26 @@ type lagMeter struct {
 	// complete is the time at which this replica last had all data of its master,
 	// and linked the time at which its link was last up.
 	complete, linked time.Time
+	outage           outage
+}
+
+// outage measures for how long one Redis process has failed to replicate from one
+// master. The lag can't tell: it includes the time before Redis knew the master.
+type outage struct {
+	runID, master string
+	since         time.Time // zero while the link works
+}
+
+// observe records the state of the link, and returns for how long it has been broken.
+func (o *outage) observe(runID, master string, works bool, now time.Time) time.Duration {
+	if works {
+		*o = outage{}
+		return 0
+	}
+	if o.since.IsZero() || o.runID != runID || o.master != master {
+		*o = outage{runID, master, now}
+	}
+	return now.Sub(o.since)
 }
 
 // measure sets the offsets and the lag in s to current values. For a replica, it
@@ -66,11 +86,11 @@ func (m *lagMeter) measure(ctx context.Context, v *failover.View, s *failover.St
 	default:
 		s.LagMs = own.lag().Milliseconds()
 	}
+	works := link == "up" || link == "sync" && (wait.TimedOut(err) || its.copying())
+	broken := m.outage.observe(s.RunID, addr, works, now) >= downAfter
+	silent := link == "up" && s.LagMs >= silentAfter.Milliseconds()
 	s.LinkWhy = ""
-	switch lag := time.Duration(s.LagMs) * time.Millisecond; {
-	case link == "up" && lag < silentAfter, lag < downAfter:
-	case link == "sync" && (wait.TimedOut(err) || its.copying()):
-	default:
+	if broken || silent {
 		s.LinkWhy = linkProblem(addr, link, its, err)
 	}
 	return true

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/drill/proxy"
@@ -108,6 +109,34 @@ func TestLagOfCopy(t *testing.T) {
 		}
 		return n.Stat.Link == "sync" && n.Stat.LagMs > 2000
 	})
+}
+
+// TestOutage checks that an outage begins anew with each Redis process, with each
+// master, and after the link has worked.
+func TestOutage(t *testing.T) {
+	t.Parallel()
+	var o outage
+	now := time.Now()
+	for i, tt := range []struct {
+		runID, master string
+		works         bool
+		want          time.Duration
+	}{
+		{"r1", "m1", false, 0},
+		{"r1", "m1", false, time.Second},
+		{"r1", "m1", false, 2 * time.Second},
+		{"r2", "m1", false, 0},
+		{"r2", "m1", false, time.Second},
+		{"r2", "m2", false, 0},
+		{"r2", "m2", true, 0},
+		{"r2", "m2", false, 0},
+		{"r2", "m2", false, time.Second},
+	} {
+		now = now.Add(time.Second)
+		if got := o.observe(tt.runID, tt.master, tt.works, now); got != tt.want {
+			t.Errorf("observation %d: broken for %v, want %v", i, got, tt.want)
+		}
+	}
 }
 
 // TestLinkProblem checks the reasons for a replica that receives nothing.
