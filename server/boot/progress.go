@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/doozer-store/doozer/server/ctl"
 )
 
 // ready returns nil if this node can serve a linearizable read, and the cluster has
@@ -94,7 +93,7 @@ func (n *Node) notReady() string {
 	if why := n.wrongAddress(n.consensus.Leader()); why != "" {
 		return "can't reach the leader: " + why
 	}
-	if n.id.Joined() && n.consensus.Leader() == 0 && !ctl.IsMember(n.consensus.Members(), n.id.ID) {
+	if n.id.Joined() && n.consensus.Leader() == 0 && !n.isMember(n.id.ID) {
 		return notAdded
 	}
 	return ""

@@ -13,7 +13,6 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/transport"
 	"github.com/doozer-store/doozer/proto/peerpb"
-	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/history"
 )
@@ -113,7 +112,7 @@ func (r *refusals) evaluate() bool {
 			return true
 		}
 		// A node that has never been a member has nothing to lose.
-		if newcomer := !ctl.IsMember(r.consensus.Members(), r.id.ID); strings.Contains(e.Reason, datadir.RemovedText) && (newcomer || r.isFromMember(id, e.By)) {
+		if newcomer := !r.isMember(r.id.ID); strings.Contains(e.Reason, datadir.RemovedText) && (newcomer || r.isFromMember(id, e.By)) {
 			r.stop.failRemoved(e.Reason)
 			return true
 		}
