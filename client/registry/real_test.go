@@ -41,16 +41,17 @@ func instance() {
 func TestProcesses(t *testing.T) {
 	child.Node(t)
 	var list []*child.Process
-	for i := range 4 {
+	// With fewer than six, the brake would delay the second removal by a minute.
+	for i := range 6 {
 		p := child.Start(t, "instance", fmt.Sprintf("10.0.0.%d:80", i+1))
 		p.Expect(fmt.Sprint(i+1, " "))
 		list = append(list, p)
 	}
-	last := list[3]
+	last := list[5]
 	list[0].Signal(syscall.SIGKILL)
-	last.Expect("3 ")
+	last.Expect("5 ")
 	list[1].Signal(syscall.SIGSTOP)
-	last.Expect("2 ")
+	last.Expect("4 ")
 	list[1].Signal(syscall.SIGCONT)
-	last.Expect("3 ")
+	last.Expect("5 ")
 }
