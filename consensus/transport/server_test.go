@@ -251,6 +251,7 @@ func TestConnectionLimit(t *testing.T) {
 		if n, err := second.Read(make([]byte, 1)); n != 0 || err == nil {
 			t.Fatalf("a third connection was served: %v", err)
 		}
+		synctest.Wait() // the listener closes the connection first
 		if surplus.Load() != 2 {
 			t.Error("Surplus was not called for the third connection")
 		}
