@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
-
 )
 
 // ready returns nil if this node can serve a linearizable read, and the cluster has
