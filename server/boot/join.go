@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -69,6 +70,8 @@ func (j *joiner) join() error {
 	r := &doozerpb.JoinRequest{Name: c.Name, Incarnation: incarnation, Version: c.Version, Level: newestLevel, OldestLevel: 1}
 	srv := grpc.NewServer(grpc.Creds(j.security.listen()), grpc.ConnectionTimeout(handshakeTimeout))
 	doozerpb.RegisterOperatorServer(srv, joinServer{incarnation: incarnation})
+	var serving sync.WaitGroup
+	defer serving.Wait() // a Serve that starts after Stop closes its port only then
 	defer srv.Stop()
 	for _, p := range []struct {
 		kind      portKind
@@ -85,7 +88,7 @@ func (j *joiner) join() error {
 		if _, port, _ := net.SplitHostPort(*p.listen); port == "0" { // Start opens the same port again
 			*p.listen = lis.Addr().String()
 		}
-		go func() { _ = srv.Serve(lis) }() // until srv.Stop; a member that can't call back reports why
+		serving.Go(func() { _ = srv.Serve(lis) }) // until srv.Stop; a member that can't call back reports why
 	}
 	resp, err := j.request(r)
 	if err != nil {

@@ -91,7 +91,8 @@ func TestRestoredNode(t *testing.T) {
 			t.Errorf("restored to write %d, the first at rev %d: %+v", i, first, r)
 		}
 		n := c.alone(t, dir)
-		got, err := dial(t, n).Get(t.Context(), &doozerpb.GetRequest{Path: "/x"})
+		db := dial(t, n)
+		got, err := db.Get(t.Context(), &doozerpb.GetRequest{Path: "/x"})
 		if err != nil || string(got.GetFile().GetValue()) != fmt.Sprint(i) || got.GetHeader().GetEpoch() != r.Epoch {
 			t.Errorf("after write %d: %v, %v", i, got, err)
 		}
@@ -99,13 +100,13 @@ func TestRestoredNode(t *testing.T) {
 			t.Errorf("copy: %v, and the cluster is the same: %v", i == 1, same)
 		}
 		eventually(t, "only the new node is in /ctl", func() error {
-			st, err := dial(t, n).Status(t.Context(), &doozerpb.StatusRequest{})
+			st, err := db.Status(t.Context(), &doozerpb.StatusRequest{})
 			if err != nil || len(st.GetMembers()) != 1 || st.GetMembers()[0].GetName() != "a" {
 				return fmt.Errorf("%v, %w", st, err)
 			}
 			return nil
 		})
-		if _, err := dial(t, n).Get(t.Context(), &doozerpb.GetRequest{Path: "/ctl/node/2/name"}); err == nil {
+		if _, err := db.Get(t.Context(), &doozerpb.GetRequest{Path: "/ctl/node/2/name"}); err == nil {
 			t.Error("node 2 of the old cluster is still there")
 		}
 		n.Stop(t.Context())

@@ -154,9 +154,11 @@ func (r *rivals) answer(clients net.Listener) (stop func()) {
 	srv := grpc.NewServer(grpc.Creds(r.security.listen()), grpc.ConnectionTimeout(handshakeTimeout))
 	doozerpb.RegisterOperatorServer(srv, claimServer{response: r.self().Response()})
 	lis := lentListener{clients}
-	go func() { _ = srv.Serve(lis) }() // until srv.Stop, which waits for it
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = srv.Serve(lis) }) // until srv.Stop
 	return func() {
 		srv.Stop()
+		serving.Wait() // a Serve that starts after Stop still closes lis
 		lis.setDeadline(time.Time{})
 	}
 }
