@@ -23,7 +23,8 @@ type lagMeter struct {
 }
 
 // outage measures for how long one Redis process has failed to replicate from one
-// master. The lag can't tell: it includes the time before Redis knew the master.
+// master. The lag is no measure of that: it includes the time before Redis was given
+// the master's address.
 type outage struct {
 	runID, master string
 	since         time.Time // zero while the link works

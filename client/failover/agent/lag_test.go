@@ -111,7 +111,7 @@ func TestLagOfCopy(t *testing.T) {
 	})
 }
 
-// TestOutage checks that an outage begins anew with each Redis process, with each
+// TestOutage checks that an outage begins again with each Redis process, with each
 // master, and after the link has worked.
 func TestOutage(t *testing.T) {
 	t.Parallel()
