@@ -142,7 +142,9 @@ func TestRealRights(t *testing.T) {
 			} else if u.part {
 				fewer = nil
 			}
-			_, errs := r.run(u, fewer)
+			refused := u
+			refused.until = "" // the refusal may follow that output
+			_, errs := r.run(refused, fewer)
 			if !refusal.MatchString(errs) {
 				t.Errorf("%s with %q: no refusal with a path: %q", u.line, fewer, errs)
 			}
