@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"github.com/doozer-store/doozer/client/internal/pipe"
 )
 
 // atLeader returns a client whose calls go to node 1, and which knows all members.
@@ -88,7 +90,7 @@ func TestLateResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, d := newCluster(t, 3), newDialer()
 		cl := c.atLeader(t, d.option())
-		for _, ms := range []time.Duration{720, 1420, 2500, 2500} {
+		for _, ms := range []time.Duration{720, 1420, 1500, 1500} {
 			stall(ms*time.Millisecond, c.nodes...)
 			mustSet(t, cl, "/x", "1")
 			time.Sleep(time.Second)
@@ -371,4 +373,33 @@ func TestCloseWatchWhileBusy(t *testing.T) {
 			t.Errorf("start = %v", err)
 		}
 	})
+}
+
+// A call leaves a hung node within pipe.MaxSilence after its response was due, even if
+// the cluster has just been busy, and doesn't try that node again first.
+func TestMaxSilence(t *testing.T) {
+	for _, busy := range []bool{false, true} {
+		for _, delay := range []time.Duration{0, 500 * time.Millisecond, time.Second} {
+			synctest.Test(t, func(t *testing.T) {
+				c, d := newCluster(t, 3), newDialer()
+				cl := c.atLeader(t, d.option())
+				if busy {
+					cl.router.Patience.Raise()
+					cl.router.Patience.Raise()
+				}
+				c.nodes[0].lis.freeze()
+				c.set(func() { c.leader = 2 })
+				start := time.Now()
+				if _, err := cl.Txn(t.Context(), Txn{Do: []Op{SetOp("/x", nil)}, MaxDelay: delay}); err != nil {
+					t.Fatal(err)
+				}
+				if late := time.Since(start) - delay; late > pipe.MaxSilence {
+					t.Errorf("busy %v, delay %v: the response was %v late", busy, delay, late)
+				}
+				if dials, _ := d.count(c.nodes[0]); dials != 1 {
+					t.Errorf("busy %v, delay %v: %d connections to the hung node", busy, delay, dials)
+				}
+			})
+		}
+	}
 }

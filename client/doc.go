@@ -46,9 +46,8 @@
 //
 // The client leaves a node at once if its connection fails, and after 0.8 seconds
 // if requests are pending and the node doesn't respond to a ping either. Pending
-// requests are then sent to another node. If they all have a long MaxDelay, as
-// heartbeats do, the client waits up to four times as long. When it sees that the
-// cluster is busy rather than broken, it does the same and retries less often,
+// requests are then sent to another node. When the client sees that the cluster is
+// busy rather than broken, it waits twice as long and retries less often,
 // until 10 to 20 seconds after the last such sign.
 //
 // The client talks to one cluster only, the cluster of its target. It determines

@@ -118,22 +118,13 @@ func (k *Call) timeout(now time.Time) uint32 {
 	return uint32(min(max(left.Milliseconds(), 1), math.MaxUint32))
 }
 
-// due returns the time after which the node no longer holds a request sent at now.
+// due returns the time from which the node owes a response to a request sent at now.
 // Like the node, it limits the delay to maxDelay and to half of the time left.
 func (k *Call) due(now time.Time) time.Time {
 	if k.Delay <= 0 {
 		return now
 	}
 	return now.Add(max(0, min(k.Delay, maxDelay, k.Deadline.Sub(now)/2)))
-}
-
-// tolerance returns the number by which to multiply the timeouts for silence while
-// only k is pending. It is above 1 if k has a long delay and much time left.
-func (k *Call) tolerance(now time.Time) time.Duration {
-	if k.Delay <= 0 {
-		return 1
-	}
-	return max(1, min(k.Delay/toleranceDelay, k.Deadline.Sub(now)/toleranceLeft, maxTolerance))
 }
 
 // SetDeadline sets the call's deadline to that of ctx, or to now+d if ctx has none.

@@ -2,6 +2,12 @@ package pipe
 
 import "time"
 
+// MaxSilence bounds how long a pending call stays at a silent node after its response
+// was due, in every state of the client. A response is due at once, or after the
+// call's Delay. The call then goes to another node, and the silent one is tried last.
+// The times of sessions depend on this bound.
+const MaxSilence = 2 * time.Second
+
 // The limits of a pipe, and what happens when they are reached.
 const (
 	// maxCalls and maxBytes limit the number and total size of the pending requests
@@ -21,26 +27,19 @@ const (
 
 	// If requests are pending and a node is silent, the client sends a ping after
 	// pingAfter and leaves the node after leaveAfter. A response after lateAfter
-	// raises the client's Patience, which scales all three.
+	// raises the client's Patience, which scales all three by at most maxFactor.
+	maxFactor  = 2
 	pingAfter  = 400 * time.Millisecond
 	lateAfter  = 600 * time.Millisecond
 	leaveAfter = 800 * time.Millisecond
 	// maxDelay is the longest time for which a node holds a request on purpose.
 	maxDelay = time.Second
-	// A call with a delay, such as a heartbeat, is in no hurry. If thousands of them
-	// are late at once, pings and new connections would overload the nodes. So the three
-	// timeouts are multiplied by the call's tolerance, which is the lowest of
-	// delay/toleranceDelay, time left/toleranceLeft and maxTolerance.
-	toleranceDelay = 125 * time.Millisecond
-	toleranceLeft  = time.Second
-	maxTolerance   = 4
 	// supersededGrace is the time for a former leader to respond to pending calls
 	// after new calls go to the new leader. The pending calls are then sent to the
 	// new leader.
 	supersededGrace = 200 * time.Millisecond
-	// patrolInterval is the time between two checks of a pipe. The tolerance of its
-	// calls scales it too. The checks pause after the pipe has been idle for
-	// patrolIdle, until the next call is due.
+	// patrolInterval is the time between two checks of a pipe. The checks pause
+	// after the pipe has been idle for patrolIdle, until the next call is due.
 	patrolInterval = 50 * time.Millisecond
 	patrolIdle     = 100 * time.Millisecond
 )

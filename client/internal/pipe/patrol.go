@@ -17,9 +17,9 @@ type Patience interface {
 // has passed, pings a silent node, and closes the pipe if the node doesn't respond.
 // This way, calls need no timers.
 func (p *Pipe) patrol() {
-	w := watchdog{tolerance: 1}
-	tick := time.NewTicker(w.interval())
+	tick := time.NewTicker(patrolInterval)
 	defer tick.Stop()
+	var w watchdog
 	idleSince := time.Now()
 	for next := tick.C; ; {
 		var at time.Time
@@ -31,25 +31,22 @@ func (p *Pipe) patrol() {
 		now := time.Now()
 		if next != tick.C {
 			p.unpark()
-			idleSince, next, w = now, tick.C, watchdog{last: at, tolerance: 1}
-			tick.Reset(w.interval())
+			idleSince, next = now, tick.C
+			w = watchdog{last: at}
+			tick.Reset(patrolInterval)
 		}
-		busy, busySince, tolerance := p.expire(now)
+		busy, busySince := p.expire(now)
 		if busy {
 			idleSince = now
 		}
+		heard := p.start.Add(time.Duration(p.lastReceived.Load()))
 		if busy && p.Patience != nil {
-			if w.pinged || now.Sub(w.last) > 2*w.interval() { // a response or this tick is overdue
+			if w.pinged || now.Sub(w.last) > 2*patrolInterval { // a response or this tick is overdue
 				p.Patience.RaiseIfBehind()
 			}
-			w.factor = p.Patience.Factor()
+			w.factor = min(p.Patience.Factor(), maxFactor)
 		}
-		if tolerance != w.tolerance {
-			w.noteSuspension(now) // by the interval that has just passed
-			w.tolerance = tolerance
-			tick.Reset(w.interval())
-		}
-		switch w.check(now, busy, p.start.Add(time.Duration(p.lastReceived.Load())), busySince) {
+		switch w.check(now, busy, heard, busySince) {
 		case watchLate:
 			if p.Patience != nil {
 				p.Patience.Raise()
@@ -64,24 +61,6 @@ func (p *Pipe) patrol() {
 			tick.Stop()
 			next = p.alarm.C
 		}
-	}
-}
-
-// expect records when the response to k is due, before k becomes pending. The caller
-// holds p.mu.
-func (p *Pipe) expect(k *Call, now time.Time) {
-	due, tolerance := k.due(now), k.tolerance(now)
-	switch {
-	case p.pending == 0 || tolerance < p.tolerance:
-		p.busySince, p.tolerance = due, tolerance
-	case due.Before(p.busySince):
-		p.busySince = due
-	default:
-		return
-	}
-	if p.parked {
-		p.alarm.Reset(due.Sub(now) + patrolInterval*p.tolerance)
-		p.parked = due.After(now) // otherwise, each call of a series would set the alarm
 	}
 }
 
@@ -105,14 +84,12 @@ func (p *Pipe) unpark() {
 // expire fails the calls whose deadline has passed. Once new calls have gone to a
 // new leader for supersededGrace, expire also fails all pending calls that are not
 // local: the former leader's disk may have stalled, and the new leader can serve
-// them. expire reports whether calls remain, since when the pipe has been busy, and
-// the tolerance of its calls.
-func (p *Pipe) expire(now time.Time) (busy bool, since time.Time, tolerance time.Duration) {
+// them. expire reports whether calls remain, and since when the pipe has been busy.
+func (p *Pipe) expire(now time.Time) (busy bool, since time.Time) {
 	at := p.supersededAt.Load()
 	overtaken := at != 0 && now.Sub(p.start)-time.Duration(at) > supersededGrace
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.tolerance = maxTolerance
 	for _, k := range p.slots {
 		switch {
 		case k == nil:
@@ -120,14 +97,9 @@ func (p *Pipe) expire(now time.Time) (busy bool, since time.Time, tolerance time
 			p.fail(k, Expired, nil)
 		case overtaken && !k.Local:
 			p.fail(k, Broken, errSuperseded)
-		default:
-			p.tolerance = min(p.tolerance, k.tolerance(now))
 		}
 	}
-	if p.pending == 0 {
-		return false, p.busySince, 1
-	}
-	return true, p.busySince, p.tolerance
+	return p.pending > 0, p.busySince
 }
 
 // fail completes a call that got no response. The caller holds p.mu.
@@ -156,9 +128,8 @@ type watchdog struct {
 	last   time.Time // time of the previous check
 	grace  time.Time // silence before this time is ignored
 	pinged bool      // since the last message from the node
-	// The greater of the client's patience and the calls' tolerance scales the
-	// timeouts. Zero means 1.
-	factor, tolerance time.Duration
+	// factor scales the timeouts. Zero means 1.
+	factor time.Duration
 	// late is the time of the previous check if the silence had then lasted for
 	// lateAfter. Otherwise it is zero.
 	late time.Time
@@ -173,28 +144,20 @@ const (
 	watchLate // the node has responded, but only just in time
 )
 
-// interval returns the time between two checks.
-func (w *watchdog) interval() time.Duration { return patrolInterval * max(1, w.tolerance) }
-
-// noteSuspension records the time of a check. If it is much later than expected, this
+// check must be called about every patrolInterval. If it is called much later, this
 // process itself was suspended, and the silence may not be the node's fault.
-func (w *watchdog) noteSuspension(now time.Time) {
-	if !w.last.IsZero() && now.Sub(w.last) > 4*w.interval() {
+func (w *watchdog) check(now time.Time, busy bool, heard, busySince time.Time) watchVerdict {
+	if !w.last.IsZero() && now.Sub(w.last) > 4*patrolInterval {
 		w.grace, w.pinged, w.late = now, false, time.Time{}
 	}
 	w.last = now
-}
-
-// check must be called about every interval.
-func (w *watchdog) check(now time.Time, busy bool, heard, busySince time.Time) watchVerdict {
-	w.noteSuspension(now)
 	since := heard
 	for _, t := range [...]time.Time{busySince, w.grace} {
 		if t.After(since) {
 			since = t
 		}
 	}
-	quiet := now.Sub(since) / max(1, w.factor, w.tolerance)
+	quiet := now.Sub(since) / max(1, w.factor)
 	responded := !w.late.IsZero() && !heard.Before(w.late)
 	w.late = time.Time{}
 	if busy && w.pinged && quiet >= lateAfter {

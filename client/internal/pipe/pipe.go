@@ -85,9 +85,6 @@ type Pipe struct {
 	// busySince is the earliest time at which a call was due, since pending last rose
 	// from 0. It is in the future while the node may hold all pending calls.
 	busySince time.Time
-	// tolerance is the lowest tolerance of the pending calls, as of the last check.
-	// A new call with a lower one starts busySince again.
-	tolerance time.Duration
 	// parked: patrol sleeps until alarm fires, and no pending call is due.
 	parked bool
 	alarm  *time.Timer
@@ -259,7 +256,13 @@ func (p *Pipe) add(k *Call, now time.Time) {
 	p.serial++
 	k.tag = p.serial*maxCalls | uint64(slot)
 	p.slots[slot] = k
-	p.expect(k, now)
+	if due := k.due(now); p.pending == 0 || due.Before(p.busySince) {
+		p.busySince = due
+		if p.parked {
+			p.alarm.Reset(due.Sub(now) + patrolInterval)
+			p.parked = due.After(now) // otherwise, each call of a series would set the alarm
+		}
+	}
 	p.pending++
 	p.bytes += k.size
 }

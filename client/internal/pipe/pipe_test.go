@@ -308,8 +308,7 @@ func TestPatrolSleeps(t *testing.T) {
 	})
 }
 
-// A node's silence counts from the end of the time for which it may hold a call. A
-// long delay also lengthens the timeouts, unless another call is in a hurry.
+// A node's silence counts from the end of the time for which it may hold a call.
 func TestDelayedCall(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tt := range []struct {
@@ -317,14 +316,11 @@ func TestDelayedCall(t *testing.T) {
 		delay, timeout time.Duration
 		other          bool          // a call without a delay follows
 		due            time.Duration // after which the silence counts
-		factor         time.Duration
 	}{
-		{"short delay", 100 * ms, time.Minute, false, 100 * ms, 1},
-		{"heartbeat", 500 * ms, 8500 * ms, false, 500 * ms, 4},
-		{"half the delay", 250 * ms, 8500 * ms, false, 250 * ms, 2},
-		{"limit of the node", time.Minute, time.Hour, false, maxDelay, 4},
-		{"half of the timeout", time.Second, 1800 * ms, false, 900 * ms, 1},
-		{"another call", 500 * ms, time.Minute, true, 0, 1},
+		{"delayed", 500 * ms, time.Minute, false, 500 * ms},
+		{"limit of the node", time.Minute, time.Hour, false, maxDelay},
+		{"half of the timeout", time.Second, 1800 * ms, false, 900 * ms},
+		{"another call", 500 * ms, time.Minute, true, 0},
 	} {
 		for _, idle := range []time.Duration{0, time.Second} {
 			t.Run(fmt.Sprintf("%s, idle for %v", tt.name, idle), func(t *testing.T) {
@@ -339,57 +335,17 @@ func TestDelayedCall(t *testing.T) {
 						s.receive(1)
 					}
 					ping := s.receive(1)[0]
-					if d := time.Since(begin) - tt.due; ping.GetSelf() == nil || d < tt.factor*pingAfter || d > tt.factor*(pingAfter+patrolInterval) {
+					if d := time.Since(begin) - tt.due; ping.GetSelf() == nil || d < pingAfter || d > pingAfter+patrolInterval {
 						t.Errorf("%v after the call was due: %v", d, ping)
 					}
 					got := <-done
-					if d := time.Since(begin) - tt.due; got != Broken || d < tt.factor*leaveAfter || d > tt.factor*(leaveAfter+patrolInterval) {
+					if d := time.Since(begin) - tt.due; got != Broken || d < leaveAfter || d > leaveAfter+patrolInterval {
 						t.Errorf("%v after the call was due, it returned %d", d, got)
 					}
 				})
 			})
 		}
 	}
-}
-
-// If a node hangs shortly before the deadline of a delayed call, there is still time
-// for another node.
-func TestDelayedCallNearDeadline(t *testing.T) {
-	withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
-		k := &Call{Verb: VerbNop, Delay: 500 * time.Millisecond, Deadline: time.Now().Add(8500 * time.Millisecond)}
-		done := make(chan Outcome, 1)
-		go func() { done <- p.RoundTrip(t.Context(), k, time.Now()) }()
-		s.receive(1)
-		for time.Until(k.Deadline) > 2*time.Second {
-			s.respond(s.receive(1)...) // a ping
-		}
-		hung := time.Now()
-		s.receive(1)
-		if got := <-done; got != Broken || time.Since(hung) > leaveAfter+2*patrolInterval {
-			t.Errorf("%v after the node hung, the call returned %d", time.Since(hung), got)
-		}
-	})
-}
-
-// The silence that only a delayed call has waited for does not count against a later
-// call, even if another call has completed in between.
-func TestCallAfterTolerantSilence(t *testing.T) {
-	withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
-		k := &Call{Verb: VerbNop, Delay: 500 * time.Millisecond, Deadline: time.Now().Add(time.Minute)}
-		go p.RoundTrip(t.Context(), k, time.Now())
-		s.receive(1)
-		for i := range 2 {
-			time.Sleep(3 * pingAfter)
-			done := start(t.Context(), p, 0, time.Minute)
-			req := s.receive(1)
-			time.Sleep(pingAfter - patrolInterval)
-			if !p.Usable() {
-				t.Fatalf("the client left the node during call %d", i)
-			}
-			s.respond(req...)
-			<-done
-		}
-	})
 }
 
 // A delayed call that is answered in time does not wake patrol.
