@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -295,19 +294,6 @@ func players(t *testing.T, st *Store, cfg boot.Config) (fake, node *player) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { c.Close() })
-	// The node accepts calls before it has applied cfg and written its own files.
-	last := "/ctl/cluster/level"
-	if runtime.GOOS == "linux" { // elsewhere the memory is unknown, so the store has no limit
-		last = "/ctl/cluster/usage"
-	}
-	for {
-		if _, err := c.Get(t.Context(), last); err == nil {
-			break
-		} else if !errors.Is(err, client.ErrNotExist) {
-			t.Fatal(err)
-		}
-		time.Sleep(time.Millisecond)
-	}
 	return &player{ctx: t.Context(), c: st.Client()}, &player{ctx: t.Context(), c: c}
 }
 

@@ -145,8 +145,7 @@ func (c *realCluster) target() string {
 	return strings.Join(addrs, ",")
 }
 
-// waitReady waits until every node is ready, and the nodes have finished their own
-// writes.
+// waitReady waits until every node is ready.
 func (c *realCluster) waitReady() {
 	c.t.Helper()
 	c.until("the cluster is ready", func() (bool, string) {
@@ -154,16 +153,6 @@ func (c *realCluster) waitReady() {
 		text := inv.Stdout.String()
 		all := fmt.Sprintf("%d of %[1]d reachable, leader", len(c.nodes))
 		return inv.Status == cli.StatusDone && strings.Contains(text, all) && !strings.Contains(text, "not ready"), text
-	})
-	// The nodes write files about themselves, and the leader then writes the level and
-	// the usage. Each write increases the rev, and tests count revs.
-	c.until("/ctl is complete", func() (bool, string) {
-		inv := doozerAt(c.target(), "", "find", "/ctl/**")
-		text := inv.Stdout.String()
-		nodes := strings.Count(text, "/version\n") == len(c.nodes) && strings.Count(text, "/ctl/cal/") == len(c.nodes)
-		// A store has no limit, and so no usage, if the memory of its nodes is unknown.
-		usage := strings.Contains(text, "/ctl/cluster/usage\n") || !strings.Contains(text, "/memory\n")
-		return nodes && strings.Contains(text, "/ctl/cluster/level\n") && usage, text
 	})
 }
 

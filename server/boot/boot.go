@@ -61,10 +61,11 @@ type Node struct {
 	registrar  *registrar
 	follower   *follower
 	seeker     *seeker
+	waiting    *waitingRoom
 	server     *server.Server
 	sessions   *webSessions // nil without a web port
 	web        *web.Server
-	newLeaders chan struct{} // notifies server of a possible new leader
+	newLeaders chan struct{} // makes server check its health
 	// snapshotBytes counts the bytes of the latest snapshot from a leader, as they
 	// arrive.
 	snapshotBytes byteCounter
@@ -74,6 +75,7 @@ type Node struct {
 	err      error // set before failed is closed
 
 	cancel   context.CancelFunc // stops the goroutines of group
+	stopping <-chan struct{}    // closed by cancel
 	group    sync.WaitGroup
 	stopOnce sync.Once
 }
@@ -304,10 +306,11 @@ func (n *Node) waitApplied(index uint64) error {
 }
 
 func (n *Node) openServer() (err error) {
+	n.waiting = newWaitingRoom(n.consensus, n.isSetUp)
 	n.server, err = server.New(server.Config{
 		Members: memberService{n},
 		Node:    n.id.ID, Name: n.id.Name, Version: n.cfg.Version, History: bytesOf(n.id.BootstrapID()),
-		Machine: n.machine, Consensus: n.consensus, Leaders: n.newLeaders, Limits: n.cfg.limits, Metrics: n.metrics, Log: n.cfg.Logger,
+		Machine: n.machine, Consensus: n.waiting, Leaders: n.newLeaders, Limits: n.cfg.limits, Metrics: n.metrics, Log: n.cfg.Logger,
 		NotReady: n.notReady, Trouble: n.trouble, AskLeader: n.leaderProgress, Warning: n.warnings, DiskFree: n.disk.free, Credentials: n.security.clients(), Audit: n.audit.recorder(),
 	})
 	if err != nil || n.webLis == nil {
@@ -318,7 +321,7 @@ func (n *Node) openServer() (err error) {
 	secure, admit := n.secureWeb()
 	n.web, err = web.New(web.Config{
 		Surplus: n.webLis.(*port).refusedSurplus,
-		Name:    n.id.Name, Metrics: n.metrics.Registry(), Ready: n.ready, Live: n.machine.Live, Log: n.cfg.Logger,
+		Name:    n.id.Name, Metrics: n.metrics.Registry(), Ready: n.server.Ready, Live: n.machine.Live, Log: n.cfg.Logger,
 		TLS: secure, Admit: admit, API: n.webAPI(), Page: clients.Handler(page.Handler()),
 	})
 	return err
@@ -327,7 +330,7 @@ func (n *Node) openServer() (err error) {
 // serve starts the node's goroutines. Nothing in it can fail.
 func (n *Node) serve() {
 	ctx, cancel := context.WithCancel(context.Background())
-	n.cancel = cancel
+	n.cancel, n.stopping = cancel, ctx.Done()
 	n.metrics.Registry().MustRegister(newSizeMetrics(n.member))
 	gauge(n.metrics, "doozer_clients_limit", "Limit of doozer_clients. Beyond it, the cluster forgets the client that has been idle longest.", n.clientsLimit)
 	n.transport.Start()
@@ -336,7 +339,7 @@ func (n *Node) serve() {
 		n.group.Go(func() { n.failOn(n.web.Serve(n.webLis)) })
 	}
 	for _, run := range []func(context.Context){
-		n.registrar.run, n.follower.run, n.seeker.run, n.control.run, n.verifier.run, n.clocks.run, n.founding.run, n.refusals.run, n.watchDisk, n.logProgress, n.notifyCaughtUp,
+		n.waiting.run, n.registrar.run, n.follower.run, n.seeker.run, n.control.run, n.verifier.run, n.clocks.run, n.founding.run, n.refusals.run, n.watchDisk, n.logProgress, n.notifyCaughtUp,
 	} {
 		n.group.Go(func() { run(ctx) })
 	}

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
@@ -143,26 +142,16 @@ func (c *testCluster) get(name, path string) (string, error) {
 	return string(r.GetFile().GetValue()), err
 }
 
-// settled waits until /ctl contains all files that the nodes publish.
-func (c *testCluster) settled() {
+// ready waits until all running nodes are ready.
+func (c *testCluster) ready() {
 	c.t.Helper()
-	paths := []string{"/ctl/cluster/id", "/ctl/cluster/epoch", "/ctl/cal/2", "/ctl/cluster/level"}
-	if usableMemory("/") > 0 { // otherwise the store has no limit
-		paths = append(paths, ctl.UsageFile)
-	}
-	for id := 1; id <= 3; id++ {
-		for _, name := range []string{"addr", "peer-addr", "incarnation"} {
-			paths = append(paths, fmt.Sprintf("/ctl/node/%d/%s", id, name))
+	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
+	defer cancel()
+	for _, n := range c.nodes {
+		if err := n.Ready(ctx); err != nil {
+			c.t.Fatal(err)
 		}
 	}
-	eventually(c.t, "/ctl is complete", func() error {
-		for _, path := range paths {
-			if v, err := c.get("c", path); err != nil || v == "" {
-				return fmt.Errorf("%s: %q, %w", path, v, err)
-			}
-		}
-		return nil
-	})
 }
 
 func TestClusterServesAndRestarts(t *testing.T) {
@@ -175,7 +164,7 @@ func TestClusterServesAndRestarts(t *testing.T) {
 			t.Errorf("get at %s: %q, %v", name, v, err)
 		}
 	}
-	c.settled()
+	c.ready()
 	id, _ := c.get("a", "/ctl/cluster/id")
 	for _, name := range []string{"a", "b", "c"} {
 		c.stop(name)
@@ -220,7 +209,6 @@ func TestWipedNodeIsRefused(t *testing.T) {
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
 	c.set("a", "/x", "1")
-	eventually(t, "c is known", func() error { _, err := c.get("a", "/ctl/node/3/incarnation"); return err })
 	c.stop("c")
 	if err := os.RemoveAll(filepath.Join(c.dir, "c")); err != nil {
 		t.Fatal(err)
@@ -298,7 +286,7 @@ func TestDivergedNodeIsQuarantined(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	c.set("a", "/deep/down/x", "1")
 	c.set("a", "/deep/other", "1")
 	b := c.nodes["b"]

@@ -60,7 +60,7 @@ func TestRestoreEverywhere(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	configs := c.restored(t, "a", "b", "c")
 	for _, name := range []string{"a", "b", "c"} {
 		c.stop(name)
@@ -119,7 +119,7 @@ func TestRestoreBesideOldNodes(t *testing.T) {
 		old[name] = c.config(name)
 		c.startWith(name, old[name])
 	}
-	c.settled()
+	c.ready()
 	cfg := c.restored(t, "a")[0]
 	c.stop("a")
 	if _, err := Start(cfg); err == nil || !strings.Contains(err.Error(), "still serves this cluster") {
@@ -169,7 +169,7 @@ func TestJoinedNodeMeetsAnotherHistory(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	first, second, addr := c.restored(t, "a")[0], c.restored(t, "a")[0], c.nodes["b"].Addr()
 	for _, name := range []string{"a", "b", "c"} {
 		c.stop(name)

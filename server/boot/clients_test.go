@@ -14,7 +14,7 @@ import (
 func TestMaxClients(t *testing.T) {
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	ctx := t.Context()
 	db, err := client.Open(ctx, c.nodes["a"].Addr())
 	if err != nil {

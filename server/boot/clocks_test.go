@@ -138,7 +138,7 @@ func TestWrongClock(t *testing.T) {
 	clocks := map[string]*movableClock{"a": {}, "b": {}, "c": {}}
 	c.startWithClocks(clocks)
 	c.set("a", "/x", "0")
-	c.settled()
+	c.ready()
 
 	// The clock of a leader is set while it runs.
 	leader := c.leader()

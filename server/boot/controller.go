@@ -45,8 +45,8 @@ func newController(m *member, cfg *Config) *controller {
 // run performs steps until ctx is done.
 func (c *controller) run(ctx context.Context) {
 	for {
-		var next <-chan time.Time // nil on followers, which have nothing to check
-		if c.founded.Load() && c.consensus.Leader() == c.id.ID {
+		var next <-chan time.Time // nil if there is nothing to check
+		if c.consensus.Leader() == c.id.ID && c.isSetUp() {
 			wait := controlIdle
 			if c.step(ctx) {
 				wait = controlBusy

@@ -4,7 +4,7 @@
 // Types:
 //
 //   - Config configures a node. It corresponds to the flags of doozerd.
-//   - Node is a running node: Start, Stop, Done, Err.
+//   - Node is a running node: Start, Ready, Stop, Done, Err.
 //
 // A Node consists of parts with their own state, which share a member. Only the types
 // that other packages call (memberService, peerHandler) have a pointer to the Node.
@@ -27,6 +27,12 @@
 //
 // docs/troubleshooting.md has a table of the consequences for directories that were
 // restored, copied, wiped or swapped.
+//
+// # Setup
+//
+// The first leader gives the cluster its id, settings and level, and writes
+// /ctl/cluster/id last; see setUp. Until a node has applied that file, the writes and
+// majority reads of its clients wait in a waitingRoom.
 //
 // # Membership changes
 //
@@ -82,6 +88,7 @@
 //
 //   - publish this node, and on the leader the cluster's id and settings, in /ctl
 //     (registrar);
+//   - let calls pass when the cluster is set up (waitingRoom);
 //   - follow the addresses and roles of the nodes (follower);
 //   - look for the other nodes while there is no leader (seeker);
 //   - change the members while this node leads (controller);

@@ -13,9 +13,10 @@ import (
 // Its data directory is useless, and restarting the node does not help.
 var ErrRemoved = datadir.ErrRemoved
 
-// notifyMembers wakes the follower, the controller and the registrar after a possible
-// change of the files below /ctl/node or of the members. It does not block.
-func (n *Node) notifyMembers() { wake(n.peersChanged, n.control.wake, n.registrar.wake) }
+// notifyMembers wakes the follower, the controller, the registrar and the server's
+// health check after a possible change of the members, or of the files below
+// /ctl/node or /ctl/cluster. It does not block.
+func (n *Node) notifyMembers() { wake(n.peersChanged, n.control.wake, n.registrar.wake, n.newLeaders) }
 
 // onMembers is called when the members have changed. It does not block.
 func (n *Node) onMembers(m consensus.Members) {

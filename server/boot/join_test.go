@@ -84,7 +84,7 @@ func TestReplaceDeadNode(t *testing.T) {
 	c := newTestCluster(t)
 	c.startImpatient("a", "b", "c")
 	c.set("a", "/x", "1")
-	c.settled()
+	c.ready()
 
 	_, err := Start(c.joining("c", "c2", c.nodes["a"].Addr()))
 	if err == nil || !strings.Contains(err.Error(), "c runs at") {
@@ -130,7 +130,7 @@ func TestWipedMemberJoins(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.startImpatient("a", "b", "c")
-	c.settled()
+	c.ready()
 	c.stop("c")
 	cfg := c.config("c")
 	if err := os.RemoveAll(cfg.DataDir); err != nil {
@@ -188,7 +188,7 @@ func TestJoinRefusals(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.startImpatient("a", "b", "c")
-	c.settled()
+	c.ready()
 	by := c.nodes["a"].Addr()
 	for _, row := range []struct {
 		name   string
@@ -253,7 +253,7 @@ func TestAdmittedEarly(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	a := c.nodes["a"]
 	answer := memberService{a}.joinResponse(&ctl.Node{ID: 4}, []*ctl.Node{{ID: 2, Name: "b"}, {ID: 4, Name: "d", PeerAddr: "h4:8056"}})
 	told := map[uint64]string{}
@@ -400,7 +400,7 @@ func TestWhoRemoved(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	a := c.nodes["a"]
 	if err := a.trust.authorize(&peerpb.Hello{Name: "d"}, nil); err == nil || !strings.Contains(err.Error(), "--join "+a.Addr()) {
 		t.Errorf("a node with another --cluster: %v", err)

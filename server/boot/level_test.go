@@ -17,7 +17,7 @@ func TestNewerLevel(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	level := func(n uint32) error {
 		return c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Level{Level: n}})
 	}
@@ -32,7 +32,7 @@ func TestNewerLevel(t *testing.T) {
 	if err := c.nodes["a"].propose(t.Context(), cmd); err != nil {
 		t.Fatal(err)
 	}
-	c.settled()
+	c.ready()
 	c.stop("a")
 	if _, err := Start(c.config("a")); err == nil || !strings.Contains(err.Error(), "the cluster has level 9") {
 		t.Errorf("started in a cluster of level 9: %v", err)
@@ -45,7 +45,7 @@ func TestJoinSpeaksLevel(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	for _, row := range []struct {
 		name           string
 		cluster        int
@@ -84,7 +84,7 @@ func TestFirstVersionAfterJoin(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	a, back := c.nodes["a"], c.nodes["c"].id
 	own := a.id.BootstrapID()
 	cmd := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/last-id", Value: []byte("4")}}}

@@ -208,7 +208,7 @@ func tracedCluster(t *testing.T, dir string) {
 		}
 	}
 	start("a", "b", "c")
-	c.settled()
+	c.ready()
 	write(30, true)
 	last, err := c.nodes["b"].wal.LastIndex()
 	if err != nil {

@@ -8,33 +8,42 @@ import (
 	"time"
 )
 
-// ready returns nil if this node can serve a linearizable read, and the cluster has
-// its id and settings. The first leader of a new cluster accepts calls a moment
-// before it proposes them.
-func (n *Node) ready(ctx context.Context) error {
-	if err := n.server.Ready(ctx); err != nil {
-		return err
+// readyInterval is the interval between the checks of Ready.
+const readyInterval = 20 * time.Millisecond
+
+// Ready waits until the node serves: its cluster has an id, settings and a level, a
+// majority confirms that the node has all acknowledged writes, and the node's own
+// files in /ctl are up to date. If the node fails or stops first, or ctx is done,
+// Ready returns an error with the reason.
+//
+// Clients need not wait for Ready, because their calls wait.
+func (n *Node) Ready(ctx context.Context) error {
+	for {
+		err := n.server.Ready(ctx)
+		if err == nil {
+			if n.registrar.isPublished() {
+				return nil
+			}
+			err = errors.New("its files in /ctl are not up to date")
+		}
+		select {
+		case <-n.failed:
+			return n.err
+		case <-n.stopping:
+			return fmt.Errorf("node %s has stopped", n.id.Name)
+		case <-ctx.Done():
+			return fmt.Errorf("node %s is not ready: %v: %w", n.id.Name, err, ctx.Err())
+		case <-time.After(readyInterval):
+		}
 	}
-	if n.clusterID() == nil {
-		return errors.New("the cluster is still being founded")
-	}
-	return nil
 }
 
 // notifyCaughtUp calls OnCaughtUp when the node has all data that the cluster had
 // when the node began to serve. It returns when ctx is done.
 func (n *Node) notifyCaughtUp(ctx context.Context) {
-	if n.cfg.OnCaughtUp == nil {
-		return
+	if n.cfg.OnCaughtUp != nil && n.Ready(ctx) == nil {
+		n.cfg.OnCaughtUp()
 	}
-	for n.ready(ctx) != nil {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(registerRetry):
-		}
-	}
-	n.cfg.OnCaughtUp()
 }
 
 // progressInterval is the interval between log messages about the progress of a new
@@ -94,6 +103,9 @@ func (n *Node) notReady() string {
 	}
 	if n.id.Joined() && n.consensus.Leader() == 0 && !n.isMember(n.id.ID) {
 		return notAdded
+	}
+	if n.consensus.Leader() != 0 && !n.isSetUp() {
+		return "waiting for the cluster's id and settings"
 	}
 	return ""
 }

@@ -12,7 +12,7 @@ func TestSnapshotProgress(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	restored := c.restored(t, "a")[0]
 	for _, name := range []string{"a", "b", "c"} {
 		c.stop(name)

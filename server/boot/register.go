@@ -4,7 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/hex"
-	"fmt"
+	"errors"
+	"maps"
 	"strconv"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// registerRetry is the delay after a failed attempt of register or notifyCaughtUp.
+// registerRetry is the delay after a failed attempt of register.
 // registerEvery is the interval between checks without a notification. These checks
 // are needed if a leader loses its role before it can write its settings.
 const (
@@ -43,6 +44,10 @@ type registrar struct {
 	cfg   *Config
 	addrs *address.Own
 	wake  chan struct{} // wakes run
+
+	// setUpSince is when this node first tried to set up the cluster. Only the
+	// goroutine of run uses it.
+	setUpSince time.Time
 }
 
 // run keeps this node's files in /ctl up to date and, on the leader, those of
@@ -68,15 +73,27 @@ func (r *registrar) run(ctx context.Context) {
 }
 
 func (r *registrar) register(ctx context.Context) error {
-	leader := r.consensus.Leader()
-	if leader == 0 {
-		return fmt.Errorf("no leader")
+	switch leader := r.consensus.Leader(); {
+	case leader == 0:
+		return errors.New("no leader")
+	case leader != r.id.ID:
+		return r.publish(ctx, r.ownFiles())
+	case !r.isSetUp():
+		return r.setUp(ctx)
 	}
-	if leader == r.id.ID {
-		if err := r.configure(ctx); err != nil {
-			return err
-		}
+	if err := r.configure(ctx); err != nil {
+		return err
 	}
+	want := r.ownFiles()
+	maps.Copy(want, r.clusterFiles())
+	if err := r.publish(ctx, want); err != nil {
+		return err
+	}
+	return r.raiseNew(ctx)
+}
+
+// ownFiles returns the values that this node's files should have, by path.
+func (r *registrar) ownFiles() map[string]string {
 	want := map[string]string{
 		ctl.Path(r.id.ID, "name"):          r.id.Name,
 		ctl.Path(r.id.ID, "addr"):          r.addrs.Advertise,
@@ -91,17 +108,35 @@ func (r *registrar) register(ctx context.Context) error {
 	if memory := usableMemory("/"); memory > 0 {
 		want[ctl.Path(r.id.ID, ctl.MemoryField)] = strconv.FormatInt(memory, 10)
 	}
-	if leader == r.id.ID {
-		c := r.settings()
-		want["/ctl/cluster/id"] = hex.EncodeToString(c.ClusterID[:])
-		want["/ctl/cluster/epoch"] = strconv.FormatUint(c.Epoch, 10)
-		if usage := r.usage(); usage != nil {
-			want[ctl.UsageFile] = ctl.UsageText(usage)
+	return want
+}
+
+// isPublished reports whether this node's files are up to date.
+func (r *registrar) isPublished() bool {
+	for path, want := range r.ownFiles() {
+		if value, ok := r.file(path); !ok || value != want {
+			return false
 		}
 	}
-	if err := r.publish(ctx, want); err != nil || leader != r.id.ID {
-		return err
+	return true
+}
+
+// clusterFiles returns the values that the cluster's files should have, by path.
+func (r *registrar) clusterFiles() map[string]string {
+	c := r.settings()
+	want := map[string]string{
+		idFile:               hex.EncodeToString(c.ClusterID[:]),
+		"/ctl/cluster/epoch": strconv.FormatUint(c.Epoch, 10),
 	}
+	if usage := r.usage(); usage != nil {
+		want[ctl.UsageFile] = ctl.UsageText(usage)
+	}
+	return want
+}
+
+// raiseNew gives a new cluster the newest level, if all first members have published
+// that they support it.
+func (r *registrar) raiseNew(ctx context.Context) error {
 	return r.submit(ctx, "node "+r.id.Name, func(st *store.Store) *store.Command { return ctl.RaiseNew(st, len(r.id.Voters()), newestLevel) })
 }
 

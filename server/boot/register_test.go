@@ -20,7 +20,7 @@ func TestOwnFilesAreMended(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	path, want := ctl.Path(2, "peer-addr"), c.nodes["b"].PeerAddr()
 	wrong := &store.Command{Kind: store.System, Ops: []store.Op{{Path: path, Value: []byte("127.0.0.1:1")}}}
 	if err := c.nodes["a"].propose(context.Background(), wrong); err != nil {

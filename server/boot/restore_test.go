@@ -64,7 +64,7 @@ func TestRestoredNode(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	first := int64(0)
 	for i := range 3 {
 		r, err := dial(t, c.nodes["b"]).Set(t.Context(), &doozerpb.SetRequest{Path: "/x", Value: fmt.Append(nil, i)})
@@ -131,7 +131,7 @@ func TestLeftBehind(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	for _, name := range []string{"a", "b", "c"} {
 		c.stop(name)
 	}

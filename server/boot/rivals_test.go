@@ -14,7 +14,7 @@ func TestPortAfterClaim(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	dir := filepath.Join(t.TempDir(), "new")
 	file := filepath.Join(t.TempDir(), "backup")
 	saveBackup(t, c.nodes["b"], file)

@@ -144,7 +144,7 @@ func TestJoinWithOtherData(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	cfg := c.joining("d", "d", "")
 	c.startWith("d", cfg)
 	c.stop("d")
@@ -163,7 +163,7 @@ func TestNotReached(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	c.stop("c")
 	cfg := c.config("c")
 	cfg.PeerAdvertise = loopback.Addr(t) // nothing listens there
@@ -189,7 +189,7 @@ func TestSameCluster(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	a, b := c.nodes["a"], c.nodes["b"]
 	for _, row := range []struct {
 		name   string

@@ -18,18 +18,8 @@ func TestFullStore(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.start("a", "b", "c")
-	c.settled()
+	c.ready()
 	a := c.nodes["a"]
-	eventually(t, "a new cluster gets a limit", func() error {
-		for _, n := range c.nodes {
-			var cfg store.Config
-			n.machine.View(func(st *store.Store) { cfg = st.Config() })
-			if level, _ := n.file("/ctl/cluster/level"); level != fmt.Sprint(newestLevel) || cfg.Size == 0 || cfg.Reserve == 0 {
-				return fmt.Errorf("node %s: level %q, settings %+v", n.Name(), level, cfg)
-			}
-		}
-		return nil
-	})
 	ctx := t.Context()
 	db, err := client.Open(ctx, "doozer:?ca="+a.Addr())
 	if err != nil {

@@ -18,7 +18,7 @@ func TestLeaderNotReached(t *testing.T) {
 	cfg.Advertise = loopback.Addr(t) // nothing listens there
 	c.startWith("a", cfg)
 	c.start("b", "c")
-	c.settled()
+	c.ready()
 	eventually(t, "a leads", func() error {
 		l := c.nodes["a"].consensus.Leader()
 		if l == 1 {

@@ -31,10 +31,6 @@ func TestWebSessionRights(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer db.Close()
-	eventually(t, "the cluster has an id, which sessions need", func() error {
-		_, err := db.Get(t.Context(), "/ctl/cluster/id")
-		return err
-	})
 	send := func(token, request string) (status int, body []byte) {
 		method, rest, _ := strings.Cut(request, " ")
 		path, content, _ := strings.Cut(rest, " ")

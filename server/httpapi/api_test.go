@@ -8,11 +8,9 @@ import (
 	"io"
 	"mime"
 	"net/http"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/doozer-store/doozer/server/boot"
 )
@@ -45,24 +43,10 @@ func start(t *testing.T, change ...func(*boot.Config)) *node {
 	if err := json.NewDecoder(r.Body).Decode(&n.doc); err != nil {
 		t.Fatal(err)
 	}
-	// The node writes these files some time after its start. Each write uses a rev.
-	files := []string{"node/1/addr", "cal/0", "cluster/level"}
-	if runtime.GOOS == "linux" { // elsewhere the memory is unknown, so the store has no limit
-		files = append(files, "cluster/usage")
+	if tag := n.send("PUT", "/v1/files/start", "", "x").Header.Get("ETag"); tag != `"4"` {
+		t.Fatalf("the first write has the rev %s, want 4", tag)
 	}
-	for _, own := range files {
-		for n.send("GET", "/v1/files/ctl/"+own, "", "").StatusCode != http.StatusOK {
-			time.Sleep(time.Millisecond)
-		}
-	}
-	tag := ""
-	for range 11 { // up to the rev at which the tests start
-		if tag = n.send("PUT", "/v1/files/start", "", "x").Header.Get("ETag"); tag == `"11"` {
-			return n
-		}
-	}
-	t.Fatalf("the node has already used the revs up to %s for its own files", tag)
-	return nil
+	return n
 }
 
 // send sends a request. head contains header lines. If body is "-", the request has
@@ -241,7 +225,7 @@ func (n *node) checkSchema(where string, v, schema any) {
 }
 
 // TestRequests sends a sequence of requests to one node. The first write has rev
-// 12.
+// 5.
 func TestRequests(t *testing.T) {
 	n := start(t)
 	const f = "/v1/files"
@@ -250,73 +234,73 @@ func TestRequests(t *testing.T) {
 		status                   int
 		want                     []string // in the body, or in the header as "Name: value"
 	}{
-		{"PUT", f + "/app/a", "", "one", 200, []string{`{"rev":12}`, `Etag: "12"`, "Doozer-Rev: 12"}},
-		{"GET", f + "/app/a", "", "-", 200, []string{"one", `Etag: "12"`, "Content-Type: text/plain; charset=utf-8", "X-Content-Type-Options: nosniff", "Content-Length: 3"}},
+		{"PUT", f + "/app/a", "", "one", 200, []string{`{"rev":5}`, `Etag: "5"`, "Doozer-Rev: 5"}},
+		{"GET", f + "/app/a", "", "-", 200, []string{"one", `Etag: "5"`, "Content-Type: text/plain; charset=utf-8", "X-Content-Type-Options: nosniff", "Content-Length: 3"}},
 		{"GET", f + "/app/a", "Accept: application/json", "-", 200, []string{"one", "Content-Type: text/plain; charset=utf-8"}},
 		{"GET", f + "/start", "Accept: application/json", "-", 200, []string{"x", "Vary: Accept"}},
 		{"GET", "/v1/watch?glob=/**&limit=0", "", "-", 400, []string{"from 1"}},
-		{"GET", f + "/app/a", `If-None-Match: "11", W/"12"`, "-", 304, []string{`Etag: "12"`}},
-		{"GET", f + "/app/a?local", `If-None-Match: "11"`, "-", 200, []string{"one"}},
-		{"GET", f + "/app/a", `If-Match: "11"`, "-", 412, []string{`Etag: "12"`}},
-		{"HEAD", f + "/app/a", "", "-", 200, []string{`Etag: "12"`, "Content-Length: 3"}},
+		{"GET", f + "/app/a", `If-None-Match: "4", W/"5"`, "-", 304, []string{`Etag: "5"`}},
+		{"GET", f + "/app/a?local", `If-None-Match: "4"`, "-", 200, []string{"one"}},
+		{"GET", f + "/app/a", `If-Match: "4"`, "-", 412, []string{`Etag: "5"`}},
+		{"HEAD", f + "/app/a", "", "-", 200, []string{`Etag: "5"`, "Content-Length: 3"}},
 		{"HEAD", f + "/app", "", "-", 409, []string{"Doozer-Code: ISDIR"}},
 		{"HEAD", f + "/none", "", "-", 404, []string{"Doozer-Code: NOENT"}},
-		{"PUT", f + "/app/a?message=why", `If-Match: "12"`, "two\n", 200, []string{`{"rev":13}`}},
-		{"PUT", f + "/app/a", `If-Match: "12"`, "x", 412, []string{`Etag: "13"`, `"code":"REV_MISMATCH"`, `"rev":13`}},
-		{"PUT", f + "/app/a", `If-Match: "14"`, "x", 412, []string{`Etag: "13"`, `"code":"REV_MISMATCH"`, `"rev":13`}}, // the store has not reached that rev
-		{"PUT", f + "/app/a", `If-Match: "9223372036854775807"`, "x", 412, []string{`Etag: "13"`}},
-		{"PUT", f + "/app/b", `If-Match: "14"`, "x", 412, []string{`"code":"REV_MISMATCH"`, "there is no such file"}},
-		{"DELETE", f + "/app/a", `If-Match: "14"`, "-", 412, []string{`Etag: "13"`}},
-		{"POST", "/v1/txn", "", `{"if":[{"path":"/app/a","exists":true},{"path":"/app/a","rev":14}],"do":[{"del":"/app/a"}]}`, 412, []string{`"index":1`, `"path":"/app/a"`, `Etag: "13"`}},
-		{"PUT", f + "/app/a", "If-None-Match: *", "x", 412, []string{`Etag: "13"`}},
+		{"PUT", f + "/app/a?message=why", `If-Match: "5"`, "two\n", 200, []string{`{"rev":6}`}},
+		{"PUT", f + "/app/a", `If-Match: "5"`, "x", 412, []string{`Etag: "6"`, `"code":"REV_MISMATCH"`, `"rev":6`}},
+		{"PUT", f + "/app/a", `If-Match: "7"`, "x", 412, []string{`Etag: "6"`, `"code":"REV_MISMATCH"`, `"rev":6`}}, // the store has not reached that rev
+		{"PUT", f + "/app/a", `If-Match: "9223372036854775807"`, "x", 412, []string{`Etag: "6"`}},
+		{"PUT", f + "/app/b", `If-Match: "7"`, "x", 412, []string{`"code":"REV_MISMATCH"`, "there is no such file"}},
+		{"DELETE", f + "/app/a", `If-Match: "7"`, "-", 412, []string{`Etag: "6"`}},
+		{"POST", "/v1/txn", "", `{"if":[{"path":"/app/a","exists":true},{"path":"/app/a","rev":7}],"do":[{"del":"/app/a"}]}`, 412, []string{`"index":1`, `"path":"/app/a"`, `Etag: "6"`}},
+		{"PUT", f + "/app/a", "If-None-Match: *", "x", 412, []string{`Etag: "6"`}},
 		{"PUT", f + "/app/b", "If-Match: *", "x", 412, []string{`"code":"REV_MISMATCH"`, "there is no such file"}},
-		{"PUT", f + "/app/a", "If-Unmodified-Since: Wed, 21 Oct 2015 07:28:00 GMT", "x", 412, []string{`Etag: "13"`}},
-		{"DELETE", f + "/app/a", "If-Unmodified-Since: Wed, 21 Oct 2015 07:28:00 GMT", "-", 412, []string{`Etag: "13"`}},
+		{"PUT", f + "/app/a", "If-Unmodified-Since: Wed, 21 Oct 2015 07:28:00 GMT", "x", 412, []string{`Etag: "6"`}},
+		{"DELETE", f + "/app/a", "If-Unmodified-Since: Wed, 21 Oct 2015 07:28:00 GMT", "-", 412, []string{`Etag: "6"`}},
 		{"PUT", f + "/app/b", "Content-Type: multipart/form-data; boundary=x", "--x--", 415, []string{"use -T"}},
 		{"POST", "/v1/txn", "Content-Type: Multipart/Form-Data", "--x--", 415, []string{"use -T"}},
 		{"PUT", f + "/app/b", "Content-Encoding: gzip", "x", 415, []string{"Accept-Encoding: identity"}},
-		{"PUT", f + "/app/b", "If-None-Match: *", "", 200, []string{`{"rev":14}`}},
+		{"PUT", f + "/app/b", "If-None-Match: *", "", 200, []string{`{"rev":7}`}},
 		{"PUT", f + "/app/b", "Content-Range: bytes 0-1/2", "x", 400, []string{"partial writes"}},
 		{"PUT", f + "/app/b", "", strings.Repeat("x", 1<<20+1), 413, []string{`"code":"TOO_LARGE"`}},
 		{"PUT", f + "/app/b/c", "", "x", 409, []string{`"code":"NOTDIR"`}},
 		{"PUT", f + "/ctl/x", "", "x", 403, []string{`"code":"READ_ONLY"`, `"path":"/ctl/x"}`}},
-		{"GET", f + "/app/a?rev=12", "", "-", 200, []string{"one", `Etag: "12"`}},
+		{"GET", f + "/app/a?rev=5", "", "-", 200, []string{"one", `Etag: "5"`}},
 		{"GET", f + "/app/a?rev=0", "", "-", 400, []string{"from 1"}},
 		{"GET", f + "/app/a?local=maybe", "", "-", 400, []string{"true or false"}},
 		{"GET", f + "/app//a", "", "-", 400, []string{`"code":"BAD_PATH"`}},
 		{"GET", f + "/app/../a", "", "-", 400, []string{`"code":"BAD_PATH"`}},
-		{"PUT", f + "/app/d%20%C3%A9%23%25", "", "\x00\xff", 200, []string{`{"rev":15}`}},
+		{"PUT", f + "/app/d%20%C3%A9%23%25", "", "\x00\xff", 200, []string{`{"rev":8}`}},
 		{"GET", f + "/app/d%20%C3%A9%23%25", "", "-", 200, []string{"\x00\xff", "Content-Type: application/octet-stream"}},
 		{"PUT", f + "/app/page.html", "", "<script>alert(1)</script>", 200, nil},
 		{"GET", f + "/app/page.html", "", "-", 200, []string{"<script>alert(1)</script>", "Content-Type: text/plain; charset=utf-8"}},
-		{"GET", "/v1/list?glob=/app/**", "", "-", 200, []string{`{"rev":16,"files":[{"path":"/app/a","rev":13,"len":4,`, `"message":"why"},`, `"more":false}`}},
+		{"GET", "/v1/list?glob=/app/**", "", "-", 200, []string{`{"rev":9,"files":[{"path":"/app/a","rev":6,"len":4,`, `"message":"why"},`, `"more":false}`}},
 		{"GET", "/v1/list?glob=/app/**&values&limit=3", "", "-", 200, []string{`"value":"two\n"`, `"value":""`, `"path":"/app/d é#%"`, `"value_base64":"AP8="`, `"more":true}`}},
 		{"GET", "/v1/list?dir=/", "", "-", 200, []string{`{"path":"/app","dir":true,"rev":0,"len":4,`, `"hash":"`}},
-		{"GET", "/v1/list?dir=/app&rev=12", "Accept: application/jsonl", "-", 200, []string{"{\"path\":\"/app/a\",\"rev\":12,", "}\n", "Doozer-Rev: 12"}},
+		{"GET", "/v1/list?dir=/app&rev=5", "Accept: application/jsonl", "-", 200, []string{"{\"path\":\"/app/a\",\"rev\":5,", "}\n", "Doozer-Rev: 5"}},
 		{"GET", "/v1/list?glob=/none/**", "", "-", 200, []string{`"files":[],"more":false}`}},
 		{"GET", "/v1/list?dir=/none", "", "-", 404, nil},
 		{"GET", "/v1/list", "", "-", 400, []string{"a dir or a glob"}},
 		{"GET", "/v1/list?dir=/app&after=a", "", "-", 400, []string{"a complete path"}},
 		{"GET", "/v1/list?glob=/**&lmit=3", "", "-", 400, []string{`no parameter \"lmit\"`}},
 		{"GET", "/v1/list?glob=/a&glob=/b", "", "-", 400, []string{"2 times"}},
-		{"GET", "/v1/log?glob=/app/a", "", "-", 200, []string{`{"oldest":0,"changes":[{"path":"/app/a","kind":"set","rev":12,`}},
+		{"GET", "/v1/log?glob=/app/a", "", "-", 200, []string{`{"oldest":0,"changes":[{"path":"/app/a","kind":"set","rev":5,`}},
 		{"GET", "/v1/log?glob=/app/*&limit=1&values", "Accept: application/x-ndjson", "-", 200, []string{`"value":"<script>`}},
 		{"GET", "/v1/log?glob=app", "", "-", 400, []string{`"code":"BAD_GLOB"`}},
-		{"POST", "/v1/txn", "", `{"if":[{"path":"/app/a","rev":13},{"path":"/app/b","missing":true}],"do":[{"del":"/app/a"}]}`, 412, []string{`"index":1`, `"path":"/app/b"`, `Etag: "14"`}},
-		{"POST", "/v1/txn", "", `{"if":[{"path":"/app/a","rev":13}],"do":[{"del":"/app/a"},{"set":"/app/c","value":"c"}],"message":"move"}`, 200, []string{`{"rev":17}`}},
+		{"POST", "/v1/txn", "", `{"if":[{"path":"/app/a","rev":6},{"path":"/app/b","missing":true}],"do":[{"del":"/app/a"}]}`, 412, []string{`"index":1`, `"path":"/app/b"`, `Etag: "7"`}},
+		{"POST", "/v1/txn", "", `{"if":[{"path":"/app/a","rev":6}],"do":[{"del":"/app/a"},{"set":"/app/c","value":"c"}],"message":"move"}`, 200, []string{`{"rev":10}`}},
 		{"POST", "/v1/txn", "", `{"do":[{"set":"/app/c"}]}`, 400, []string{"no value"}},
 		{"POST", "/v1/txn", "", `{"do":[{"set":"/app/x","value":""},{"set":"/ctl/x","value":""}]}`, 403, []string{`"index":1,"op":true`}},
 		{"GET", f + "/app/a", "", "-", 404, nil},
-		{"DELETE", f + "/app/c", `If-Match: "16"`, "-", 412, []string{`Etag: "17"`}},
+		{"DELETE", f + "/app/c", `If-Match: "9"`, "-", 412, []string{`Etag: "10"`}},
 		{"DELETE", f + "/app/c", "If-None-Match: *", "-", 400, nil},
-		{"DELETE", f + "/app/c?message=done", `If-Match: "17"`, "-", 200, []string{`{"rev":18}`}},
+		{"DELETE", f + "/app/c?message=done", `If-Match: "10"`, "-", 200, []string{`{"rev":11}`}},
 		{"DELETE", f + "/app/c", "", "-", 404, nil},
-		{"GET", "/v1/log?glob=/app/c", "", "-", 200, []string{`"kind":"del","rev":18,"len":0`, `"message":"done"`}},
+		{"GET", "/v1/log?glob=/app/c", "", "-", 200, []string{`"kind":"del","rev":11,"len":0`, `"message":"done"`}},
 		{"POST", f + "/app/c", "", "x", 405, []string{"Allow: GET, HEAD, PUT, DELETE"}},
 		{"HEAD", "/v1/watch?glob=/**", "", "-", 405, []string{"Allow: GET"}},
 		{"HEAD", "/v1/status", "", "-", 200, nil},
 		{"POST", "/v1/status", "", "", 405, []string{"Allow: GET, HEAD\n"}},
-		{"GET", "/v1/status", "", "-", 200, []string{`"role":"leader"`, `"rev":18`, `"silent_ms":0`}},
+		{"GET", "/v1/status", "", "-", 200, []string{`"role":"leader"`, `"rev":11`, `"silent_ms":0`}},
 		{"GET", "/v1/none", "", "-", 404, []string{"/v1/openapi.json"}},
 		{"GET", "/v1/openapi.json", "", "-", 200, nil},
 		{"GET", "/v1/watch?glob=/**", "Last-Event-ID: x", "-", 400, nil},
@@ -325,7 +309,7 @@ func TestRequests(t *testing.T) {
 		{"GET", f + "/app/a", "Host: doozer.example.com", "-", 421, nil},
 		{"PUT", f + "/app/a", "Sec-Fetch-Site: cross-site", "x", 403, []string{"other sites"}},
 		{"POST", "/v1/txn", "Origin: https://doozer.example.com", `{"do":[{"del":"/app/b"}]}`, 403, []string{"other sites"}},
-		{"PUT", f + "/app/a", "Sec-Fetch-Site: same-origin", "x", 200, []string{`{"rev":19}`}},
+		{"PUT", f + "/app/a", "Sec-Fetch-Site: same-origin", "x", 200, []string{`{"rev":12}`}},
 	} {
 		r, body := n.request(c.method, c.path, c.head, c.body)
 		var all strings.Builder

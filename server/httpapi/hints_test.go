@@ -59,8 +59,8 @@ func TestRepeatWithListOfTags(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, write := range []struct{ seq, status int }{{1, 200}, {1, 200}, {2, 412}} {
-		head := fmt.Sprintf("If-Match: \"3\", \"11\"\nDoozer-Write-Id: %d-%d", c.Client, write.seq)
-		if r, body := n.request("PUT", "/v1/files/start", head, "y"); r.StatusCode != write.status || r.Header.Get("ETag") != `"12"` {
+		head := fmt.Sprintf("If-Match: \"3\", \"4\"\nDoozer-Write-Id: %d-%d", c.Client, write.seq)
+		if r, body := n.request("PUT", "/v1/files/start", head, "y"); r.StatusCode != write.status || r.Header.Get("ETag") != `"5"` {
 			t.Errorf("write %d: %s, %s", write.seq, r.Status, body)
 		}
 	}

@@ -94,32 +94,32 @@ func expect(t *testing.T, next func() event, want ...string) {
 func TestWatch(t *testing.T) {
 	n := start(t, func(c *boot.Config) { c.History = 8 })
 	set := func(path, value string) { n.request("PUT", "/v1/files"+path, "", value) }
-	set("/a/x", "1") // rev 12
+	set("/a/x", "1") // rev 5
 	set("/b", "1")
 	live := n.watch("glob=/a/**", "")
-	expect(t, live, "13 progress 13")
+	expect(t, live, "6 progress 6")
 	whole := n.watch("glob=/a/**&snapshot", "")
-	expect(t, whole, " snapshot 13 true-false /a/x=1", "13 snapshot 13 false-true")
+	expect(t, whole, " snapshot 6 true-false /a/x=1", "6 snapshot 6 false-true")
 	n.request("POST", "/v1/txn", "", `{"do":[{"del":"/a/x"},{"set":"/b","value":"2"},{"set":"/a/y","value":"2"}]}`)
 	set("/a/y", "3")
-	both := []string{"14  14 del/a/x= set/a/y=2", "15  15 set/a/y=3"}
+	both := []string{"7  7 del/a/x= set/a/y=2", "8  8 set/a/y=3"}
 	expect(t, live, both...)
 	expect(t, whole, both...)
-	for _, id := range []string{"12", "13"} { // rev 13 changed nothing in /a
+	for _, id := range []string{"5", "6"} { // rev 6 changed nothing in /a
 		expect(t, n.watch("glob=/a/**&snapshot&from=1", "Last-Event-ID: "+id), append([]string{id + " progress " + id}, both...)...)
 	}
-	expect(t, n.watch("glob=/a/**&from=15&values=false", ""), "14 progress 14", "15  15 set/a/y=")
+	expect(t, n.watch("glob=/a/**&from=8&values=false", ""), "7 progress 7", "8  8 set/a/y=")
 
 	for i := range 20 {
 		set("/b", fmt.Sprint(i))
 	}
 	for _, query := range []string{"glob=/a/**", "glob=/a/**&snapshot"} { // some changes have left the history
-		expect(t, n.watch(query, "Last-Event-ID: 13"), "13 progress 13", " snapshot 35 true-false /a/y=3", "35 snapshot 35 false-true")
+		expect(t, n.watch(query, "Last-Event-ID: 6"), "6 progress 6", " snapshot 28 true-false /a/y=3", "28 snapshot 28 false-true")
 	}
 	// An id from before a restore: its rev is meaningless.
-	expect(t, n.watch("glob=/a/**", "Last-Event-ID: 34-7"), " snapshot 35 true-false /a/y=3", "35 snapshot 35 false-true")
+	expect(t, n.watch("glob=/a/**", "Last-Event-ID: 34-7"), " snapshot 28 true-false /a/y=3", "28 snapshot 28 false-true")
 	set("/a/y", "4")
-	expect(t, live, "36  36 set/a/y=4")
+	expect(t, live, "29  29 set/a/y=4")
 }
 
 // TestWatchLimit checks that a request can wait for one change, and that a client
@@ -127,12 +127,12 @@ func TestWatch(t *testing.T) {
 func TestWatchLimit(t *testing.T) {
 	n := start(t)
 	one := n.watch("glob=/a&limit=1", "")
-	expect(t, one, "11 progress 11")
+	expect(t, one, "4 progress 4")
 	n.request("POST", "/v1/txn", "", `{"do":[{"set":"/a","value":"1"},{"set":"/b","value":"1"}]}`)
 	n.request("PUT", "/v1/files/a", "", "2")
-	expect(t, one, "12  12 set/a=1", " end 0")
-	expect(t, n.watch("glob=/a&from=12&limit=2", ""), "11 progress 11", "12  12 set/a=1", "13  13 set/a=2", " end 0")
-	expect(t, n.watch("glob=/a&progress_ms=1", ""), "13 progress 13", "13 progress 13", "13 progress 13")
+	expect(t, one, "5  5 set/a=1", " end 0")
+	expect(t, n.watch("glob=/a&from=5&limit=2", ""), "4 progress 4", "5  5 set/a=1", "6  6 set/a=2", " end 0")
+	expect(t, n.watch("glob=/a&progress_ms=1", ""), "6 progress 6", "6 progress 6", "6 progress 6")
 }
 
 // TestWatchPlainIDs checks that ids are integers unless the client asks for more.
@@ -155,15 +155,15 @@ func TestWatchPlainIDs(t *testing.T) {
 func TestWatchOtherStore(t *testing.T) {
 	old, n := start(t), start(t)
 	old.request("PUT", "/v1/files/old", "", "1")
-	expect(t, old.watch("glob=/*", ""), "12 progress 12")
+	expect(t, old.watch("glob=/*", ""), "5 progress 5")
 	n.request("PUT", "/v1/files/new", "", "1")
 	n.request("PUT", "/v1/files/new", "", "2")
-	expect(t, n.watch("glob=/new", ""), "13 progress 13")
-	whole := []string{" snapshot 13 true-false /new=2", "13 snapshot 13 false-true"}
+	expect(t, n.watch("glob=/new", ""), "6 progress 6")
+	whole := []string{" snapshot 6 true-false /new=2", "6 snapshot 6 false-true"}
 	for _, query := range []string{"glob=/new", "glob=/new&snapshot", "glob=/new&from=2"} {
-		expect(t, n.watch(query, "Last-Event-ID: 12."+old.store), whole...)
-		expect(t, n.watch(query, "Last-Event-ID: 14"), whole...) // a rev that this store has not reached
-		expect(t, n.watch(query, "Last-Event-ID: 12."+n.store), "12 progress 12", "13  13 set/new=2")
-		expect(t, n.watch(query, "Last-Event-ID: 12"), "12 progress 12", "13  13 set/new=2")
+		expect(t, n.watch(query, "Last-Event-ID: 5."+old.store), whole...)
+		expect(t, n.watch(query, "Last-Event-ID: 7"), whole...) // a rev that this store has not reached
+		expect(t, n.watch(query, "Last-Event-ID: 5."+n.store), "5 progress 5", "6  6 set/new=2")
+		expect(t, n.watch(query, "Last-Event-ID: 5"), "5 progress 5", "6  6 set/new=2")
 	}
 }

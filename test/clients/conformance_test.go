@@ -104,7 +104,7 @@ func (s *site) startWithTLS(t *testing.T, n *cluster.Node) {
 	}
 	t.Cleanup(p.Kill)
 	cluster.Eventually(t, cluster.StartLimit, "the node is ready", func() (bool, string) {
-		out, err := s.doozer("get", "/ctl/cluster/id").CombinedOutput()
+		out, err := s.doozer("rev").CombinedOutput()
 		return err == nil, string(out) + n.Tail(5)
 	})
 }

@@ -59,14 +59,6 @@ func TestHTTPDocument(t *testing.T) {
 	need.Program(t, "jq")
 	c := start(t, cluster.Options{Nodes: 1})
 	n := c.Nodes()[0]
-	for _, own := range []string{"node/1/addr", "cal/0"} {
-		cluster.Eventually(t, cluster.RecoverLimit, "the node has written its files below /ctl", func() (bool, string) {
-			code, body := n.Web("/v1/files/ctl/" + own)
-			return code == http.StatusOK, body
-		})
-	}
-	for cl := c.Client(); mustSet(t, cl, "/start", "") < 11; { // the revs in the document start at 12
-	}
 	shell := exec.Command("bash")
 	shell.Dir = t.TempDir()
 	shell.Stderr = os.Stderr

@@ -39,8 +39,6 @@ def test_watch_reports_what_differs_in_a_new_store(
     own_node: Doozerd, tmp_path: Path
 ) -> None:
     with doozer.Client(own_node.url, timeout=PATIENCE) as store:
-        # A store that has no id yet can't be told from another one.
-        eventually(lambda: store.get("/ctl/cluster/id"))
         store.txn(("/w/changed", "old"), ("/w/gone", ""))
         watch = store.watch("/w/*")
         next(watch)
