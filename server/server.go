@@ -41,6 +41,9 @@ type Config struct {
 	// so that the health service can update its status. It should have a capacity
 	// of 1; a pending value covers all later changes. May be nil.
 	Leaders <-chan struct{}
+	// ElectionTimeout is that of Consensus. If it is above a second, watches wait
+	// longer for a majority before they fail. May be zero.
+	ElectionTimeout time.Duration
 	// NotReady returns why the node can't serve requests, apart from the reasons
 	// that the server checks itself. Trouble describes a problem between this node
 	// and another one. Both return "" if all is well, and both may be nil.
@@ -112,8 +115,8 @@ type Server struct {
 	wg sync.WaitGroup
 }
 
-// New returns a Server that is not listening yet. It starts goroutines for health
-// and the refusal log, which run until Stop.
+// New returns a Server that is not listening yet. It starts goroutines for health,
+// watches and the refusal log, which run until Stop.
 func New(cfg Config) (*Server, error) {
 	if cfg.Machine == nil || cfg.Consensus == nil {
 		return nil, errors.New("server: Config lacks a Machine or a Consensus")
@@ -128,6 +131,7 @@ func New(cfg Config) (*Server, error) {
 	s.metrics.addServer(s)
 	s.setHealth(false)
 	s.wg.Go(func() { s.watchHealth(cfg.Leaders) })
+	s.wg.Go(func() { s.hub.Run(cfg.ElectionTimeout) })
 	s.wg.Go(func() { s.audit.Run(s.serving) })
 	return s, nil
 }

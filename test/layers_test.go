@@ -79,7 +79,7 @@ var layers = []layer{
 	{"server/audit", []string{"store"}, "any port of a node can record callers"},
 	{"server/quota", []string{"proto", "server/access", "server/audit", "server/state", "server/wire"}, "it counts what callers use, whatever they do with it"},
 	{"server/gate", []string{"internal/runqueue", "proto", "server/access", "server/audit", "server/quota", "server/state", "server/wire"}, "it admits callers without knowing what the methods do"},
-	{"server/watch", []string{"proto", "server/access", "server/quota", "server/state", "server/wire", "store"}, "it notifies clients without knowing the other calls"},
+	{"server/watch", []string{"internal/sleep", "proto", "server/access", "server/quota", "server/state", "server/wire", "store"}, "it notifies clients without knowing the other calls"},
 	{"server", []string{"proto", "server/access", "server/audit", "server/gate", "server/quota", "server/state", "server/watch", "server/wire", "store", "consensus", "internal/backup"}, "the server is gRPC on top of state and consensus"},
 	{"server/web", nil, "its caller passes the pages of the web listener"},
 	{"server/page", nil, "the page is static files; it reads the store through the HTTP API, like any browser"},

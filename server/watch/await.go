@@ -26,18 +26,19 @@ type awaiter struct {
 	glob  *store.Glob
 	conds []store.Condition
 
-	wake   chan struct{} // has a token when the state may have changed
-	sub    *subscription // nil until the first wait
-	share  *quota.Share  // share that sub counts against
-	newest *store.Event  // found by the last scan; nil if no older file exists
-	older  uint64        // number of files found by the last scan
-	rev    int64         // last rev at which the conditions held, and newest and older were correct
+	wake   chan struct{}        // has a token when the state may have changed
+	cutOff chan *doozerpb.Error // receives the error of a node that is cut off
+	sub    *subscription        // nil until the first wait
+	share  *quota.Share         // share that sub counts against
+	newest *store.Event         // found by the last scan; nil if no older file exists
+	older  uint64               // number of files found by the last scan
+	rev    int64                // last rev at which the conditions held, and newest and older were correct
 }
 
 // Await waits until the request is satisfied or its time is up. If ctx is canceled
 // earlier, the result is not sent.
 func (h *Hub) Await(ctx context.Context, who access.Caller, req *doozerpb.AwaitRequest) (*doozerpb.AwaitResponse, *doozerpb.Error) {
-	a := &awaiter{h: h, who: who, req: req, wake: make(chan struct{}, 1)}
+	a := &awaiter{h: h, who: who, req: req, wake: make(chan struct{}, 1), cutOff: make(chan *doozerpb.Error, 1)}
 	if e := a.parse(); e != nil {
 		return nil, e
 	}
@@ -71,6 +72,8 @@ func (h *Hub) Await(ctx context.Context, who access.Caller, req *doozerpb.AwaitR
 			return a.response(true), nil
 		case <-ctx.Done():
 			return a.response(true), nil
+		case e := <-a.cutOff:
+			return nil, e
 		case <-h.Serving.Done():
 			return nil, wire.Stopping()
 		case <-h.Machine.QuarantineBegun():
@@ -201,6 +204,7 @@ func (a *awaiter) subscribe() *doozerpb.Error {
 	if a.sub = a.h.subscribe(func() { notify(a.wake) }, true, globs...); a.sub == nil {
 		return wire.Overloaded("the node has reached its limit of %d watches", a.h.Limits.Watchers)
 	}
+	a.sub.onCutOff(func(e *doozerpb.Error) { a.cutOff <- e })
 	return nil
 }
 

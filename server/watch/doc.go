@@ -22,7 +22,8 @@
 // # Goroutines
 //
 // The handler of a call sends. Watches has a second goroutine, which receives, and
-// one for each watch that is starting or catching up.
+// one for each watch that is starting or catching up. Hub.Run checks whether the node
+// is cut off from the majority.
 //
 // # Locks
 //

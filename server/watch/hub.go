@@ -53,10 +53,14 @@ type Hub struct {
 	queued atomic.Int64
 	// streams is the number of open Watch and Watches calls.
 	streams atomic.Int64
+	// newWaiter has a token when waiters has grown.
+	newWaiter chan struct{}
 
 	mu    sync.Mutex // acquired before the mutex of a subscription
 	index store.Index[*subscription]
 	subs  map[*subscription]struct{}
+	// waiters has the subscriptions that end when the node is cut off; see onCutOff.
+	waiters map[*subscription]func(*doozerpb.Error)
 	// touched contains the subscriptions with fresh events. It is scratch space of
 	// publish.
 	touched []*subscription
@@ -105,7 +109,10 @@ type subscription struct {
 
 // New returns a Hub that follows c.Machine.
 func New(c Config) *Hub {
-	h := &Hub{Config: c, subs: map[*subscription]struct{}{}}
+	h := &Hub{
+		Config: c, newWaiter: make(chan struct{}, 1),
+		subs: map[*subscription]struct{}{}, waiters: map[*subscription]func(*doozerpb.Error){},
+	}
 	h.revs.limit = c.Limits.RevWaiters
 	c.Machine.Follow(h)
 	return h
@@ -145,6 +152,7 @@ func (s *subscription) close() {
 	h := s.hub
 	h.mu.Lock()
 	delete(h.subs, s)
+	delete(h.waiters, s)
 	for _, g := range s.globs {
 		h.index.Remove(g, s)
 	}

@@ -266,6 +266,9 @@ func (t *watchSet) start(list []*watcher) {
 			sub.close()
 			continue
 		}
+		if !m.req.Local {
+			sub.onCutOff(func(e *doozerpb.Error) { t.closeWatch(m.id, e) })
+		}
 		if m.req.Snapshot || m.req.From > 0 {
 			t.spawn(func() { m.goLive(m.start()) })
 		} else {
