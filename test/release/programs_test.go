@@ -21,7 +21,7 @@ import (
 const sourceFile = "source.tar.gz"
 
 // excluded matches files that neither released programs nor libraries need.
-var excluded = regexp.MustCompile(`^(test/(bench|canary|cluster|failover|release|sim)|examples|consensus/wal/faultfs|docs|\.ci)/|_test\.go$|(^|/)testdata/`)
+var excluded = regexp.MustCompile(`^(test/(bench|canary|cluster|failover|release|sim)|examples|docs|\.ci)/|_test\.go$|(^|/)testdata/`)
 
 // recordSource stores the source of a revision's programs and libraries. It removes
 // comments, which saves two thirds of the space.
