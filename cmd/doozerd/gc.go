@@ -6,6 +6,8 @@ import (
 	"runtime/metrics"
 	"strings"
 	"sync"
+
+	"github.com/doozer-store/doozer/internal/memory"
 )
 
 // The garbage collector runs when the heap has grown by some percentage of the live
@@ -40,9 +42,19 @@ func gcPercent(live uint64) int {
 	return int(room / live)
 }
 
+// gcCeiling returns the highest percentage for a process that can use the given bytes
+// of memory. Garbage may fill the heap up to half of them. The other half is for
+// buffers that exist only during a checkpoint, and for pages that the runtime has not
+// yet returned.
+func gcCeiling(live, usable uint64) int {
+	return max(gcLargeShare, int((usable/2-min(live, usable/2))*100/max(live, gcMinHeap)))
+}
+
 // gcTuner adjusts the percentage to the live heap after each collection. It needs
 // no goroutine, and does not wake an idle process.
 type gcTuner struct {
+	usable uint64 // bytes of memory; 0 if unknown
+
 	mu       sync.Mutex
 	stopped  bool
 	starting bool
@@ -55,7 +67,7 @@ type gcTuner struct {
 // is about to load. Nearly all memory allocated for them remains in use, so
 // collections during that time would free hardly anything.
 func tuneGC(env []string, reading int64) *gcTuner {
-	g := &gcTuner{starting: true, reading: uint64(reading)}
+	g := &gcTuner{usable: uint64(memory.Usable()), starting: true, reading: uint64(reading)}
 	for _, kv := range env {
 		if strings.HasPrefix(kv, "GOGC=") || strings.HasPrefix(kv, "GOMEMLIMIT=") {
 			g.stopped = true
@@ -104,7 +116,8 @@ func (g *gcTuner) tune() {
 	}
 }
 
-// percent returns gcPercent, or a higher value while the node starts.
+// percent returns gcPercent, a higher value while the node starts, or a lower one if
+// memory is scarce.
 func (g *gcTuner) percent(live uint64) int {
 	p := gcPercent(live)
 	if g.starting {
@@ -112,6 +125,9 @@ func (g *gcTuner) percent(live uint64) int {
 	}
 	if g.reading > live {
 		p = max(p, int((g.reading-live)*100/max(live, gcMinHeap)))
+	}
+	if g.usable > 0 {
+		p = min(p, gcCeiling(live, g.usable))
 	}
 	return p
 }

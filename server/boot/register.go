@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/memory"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
@@ -105,8 +106,8 @@ func (r *registrar) ownFiles() map[string]string {
 	if _, ok := r.file(ctl.Path(r.id.ID, "web")); ok || r.addrs.Web != "" {
 		want[ctl.Path(r.id.ID, "web")] = r.addrs.Web
 	}
-	if memory := usableMemory("/"); memory > 0 {
-		want[ctl.Path(r.id.ID, ctl.MemoryField)] = strconv.FormatInt(memory, 10)
+	if bytes := memory.Usable(); bytes > 0 {
+		want[ctl.Path(r.id.ID, ctl.MemoryField)] = strconv.FormatInt(bytes, 10)
 	}
 	return want
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/memory"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
@@ -55,7 +56,7 @@ func TestFirstWrite(t *testing.T) {
 		t.Errorf("the first write has rev %d, want 6", rev)
 	}
 	n := c.nodes["b"]
-	if s := n.settings(); n.clusterID() == nil || s.History != 5000 || n.level() != newestLevel || (s.Size > 0) != (usableMemory("/") > 0) {
+	if s := n.settings(); n.clusterID() == nil || s.History != 5000 || n.level() != newestLevel || (s.Size > 0) != (memory.Usable() > 0) {
 		t.Errorf("after the first write: level %d, settings %+v", n.level(), s)
 	}
 	c.ready()

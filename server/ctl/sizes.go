@@ -26,6 +26,11 @@ const (
 	fullPercent = 80
 	// minStoreSize is the lowest default for the size of the store.
 	minStoreSize = 64 << 20
+	// minHistoryBytes is the lowest limit for the size of the history. It has room for
+	// the largest transaction.
+	minHistoryBytes = store.DefaultMaxCommand
+	// baseMemory is what a busy node needs besides its files and its history.
+	baseMemory = 128 << 20
 )
 
 // defaultSize returns the default limit for the size of a store whose nodes have
@@ -33,6 +38,13 @@ const (
 // garbage collector, and more memory while it starts.
 func defaultSize(memory int64) int64 {
 	return max(minStoreSize, memory/8, (memory-store.DefaultHistoryBytes)/2)
+}
+
+// historyBytes returns the limit for the size of the history if the nodes have the
+// given memory. The versions in the history need memory in addition to the files, even
+// if a single file is rewritten.
+func historyBytes(memory int64) int64 {
+	return min(max(minHistoryBytes, (memory-baseMemory)/4), store.DefaultHistoryBytes)
 }
 
 // chooseSize returns the limit for a store whose limit is now and whose size is
@@ -49,14 +61,18 @@ func chooseSize(now, used, memory int64) int64 {
 	return used + used/4
 }
 
-// SetSizes sets the settings in c for the size of the store and for shares of the
-// history, if the level of the cluster permits it. They depend only on the state,
-// so all leaders choose the same.
+// SetSizes sets the settings in c for the size of the history and, if the level of the
+// cluster permits it, for the size of the store and for shares of the history. They
+// depend only on the state, so all leaders choose the same.
 func SetSizes(st *store.Store, c *store.Config) {
+	memory := smallestMemory(st)
+	if memory > 0 {
+		c.HistoryBytes = historyBytes(memory)
+	}
 	if Level(st) < sizeLevel {
 		return
 	}
-	if memory := smallestMemory(st); memory > 0 {
+	if memory > 0 {
 		c.Size = chooseSize(c.Size, st.Size(), memory)
 	}
 	if c.History >= minSharedHistory {

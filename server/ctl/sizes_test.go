@@ -28,6 +28,21 @@ func TestChooseSize(t *testing.T) {
 	}
 }
 
+// TestHistoryBytes checks that a full store and a full history leave room on a node.
+func TestHistoryBytes(t *testing.T) {
+	const mib = 1 << 20
+	for memory, want := range map[int64]int64{64 * mib: 8 * mib, 256 * mib: 32 * mib, 1024 * mib: 224 * mib, 2048 * mib: 256 * mib} {
+		if got := historyBytes(memory); got != want {
+			t.Errorf("with %d MiB of memory: %d MiB, want %d", memory/mib, got/mib, want/mib)
+		}
+	}
+	for memory := int64(256 * mib); memory < 1<<40; memory += memory / 8 {
+		if used := defaultSize(memory) + historyBytes(memory); used+baseMemory > memory {
+			t.Errorf("with %d MiB of memory, files and history take %d MiB", memory/mib, used/mib)
+		}
+	}
+}
+
 // TestIsNew checks which clusters get the newest level without an operator.
 func TestIsNew(t *testing.T) {
 	register := []string{"/ctl/node/1/name=a /ctl/node/1/speaks=2", "/ctl/node/2/name=b /ctl/node/2/speaks=2", "/ctl/node/3/name=c /ctl/node/3/speaks=2"}

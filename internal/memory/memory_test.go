@@ -1,4 +1,4 @@
-package boot
+package memory
 
 import (
 	"os"
@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestUsableMemory(t *testing.T) {
+func TestUsable(t *testing.T) {
 	const machine = "MemTotal:       8388608 kB\nMemFree: 1 kB\n"
 	for _, row := range []struct {
 		name  string
@@ -39,16 +39,16 @@ func TestUsableMemory(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := usableMemory(root); got != row.want {
+			if got := usable(root); got != row.want {
 				t.Errorf("%d, want %d", got, row.want)
 			}
 		})
 	}
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 40))
-	if got := usableMemory(t.TempDir()); got != 1<<40 {
+	if got := usable(t.TempDir()); got != 1<<40 {
 		t.Errorf("with GOMEMLIMIT: %d", got)
 	}
-	if usableMemory("/") < 1<<20 {
+	if Usable() < 1<<20 {
 		t.Error("the memory of this machine is unknown")
 	}
 }

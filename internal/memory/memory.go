@@ -1,4 +1,5 @@
-package boot
+// Package memory finds out how much memory this process can use.
+package memory
 
 import (
 	"math"
@@ -9,10 +10,13 @@ import (
 	"strings"
 )
 
-// usableMemory returns the number of bytes of memory that this process can use: the
-// memory of the machine or a lower limit of its control groups or of GOMEMLIMIT. It
-// returns 0 if the memory is unknown. root is "/", except in tests.
-func usableMemory(root string) int64 {
+// Usable returns the number of bytes of memory that this process can use: the memory
+// of the machine or a lower limit of its control groups or of GOMEMLIMIT. It returns 0
+// if the memory is unknown.
+func Usable() int64 { return usable("/") }
+
+// usable is Usable for the file system at root.
+func usable(root string) int64 {
 	memory := debug.SetMemoryLimit(-1) // math.MaxInt64 without a limit
 	if text, err := os.ReadFile(filepath.Join(root, "proc/meminfo")); err == nil {
 		memory = min(memory, totalMemory(string(text)))
