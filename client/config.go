@@ -54,6 +54,8 @@ type LogConfig struct {
 	NoValues bool
 	// Served is the function of the option Served, which describes when to call it.
 	Served func(Header)
+	// Thinned is the function of the option Thinned, which describes when to call it.
+	Thinned func(oldest int64)
 }
 
 // ReadConfigOf returns the values of opts.

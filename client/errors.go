@@ -146,10 +146,17 @@ type TooLateError struct {
 	// Oldest is the oldest rev that can be read. Changes are available from
 	// Oldest+1.
 	Oldest int64
+	// Kept is an earlier rev at which the requested file can still be read, or 0. The
+	// file may have changed between Kept and the requested rev. See Thinned.
+	Kept int64
 }
 
 func (e *TooLateError) Error() string {
-	return fmt.Sprintf("rev is older than the history: the oldest is %d", e.Oldest)
+	text := fmt.Sprintf("rev is older than the history: the oldest is %d", e.Oldest)
+	if e.Kept != 0 {
+		text += fmt.Sprintf(", but this file can still be read at rev %d", e.Kept)
+	}
+	return text
 }
 
 // Is reports whether target is ErrTooLate.
@@ -167,7 +174,7 @@ func errorOf(e *doozerpb.Error) error {
 		}
 		return m
 	case doozerpb.Code_TOO_LATE:
-		return &TooLateError{Oldest: e.GetRev()}
+		return &TooLateError{Oldest: e.GetRev(), Kept: e.GetPresent().GetRev()}
 	case doozerpb.Code_NOENT, doozerpb.Code_ISDIR, doozerpb.Code_NOTDIR:
 		return sentinel
 	case doozerpb.Code_OK:

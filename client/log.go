@@ -18,8 +18,9 @@ import (
 func (c *Client) Log(ctx context.Context, glob string, opts ...LogOption) iter.Seq2[Event, error] {
 	cfg := LogConfigOf(opts...)
 	return func(yield func(Event, error) bool) {
-		p := logPosition{served: cfg.Served, last: cfg.Last, req: &doozerpb.LogRequest{
+		p := logPosition{served: cfg.Served, thinned: cfg.Thinned, last: cfg.Last, req: &doozerpb.LogRequest{
 			Glob: glob, From: cfg.From, To: cfg.To, Limit: uint32(max(cfg.Last, 0)), Local: cfg.Local, NoValues: cfg.NoValues,
+			Thinned: cfg.Thinned != nil,
 		}}
 		err := checkGlob(glob)
 		if err == nil {
@@ -38,8 +39,9 @@ func (c *Client) Log(ctx context.Context, glob string, opts ...LogOption) iter.S
 // logPosition records how far a Log has been read, so that it can continue on
 // another stream.
 type logPosition struct {
-	req    *doozerpb.LogRequest
-	served func(Header)
+	req     *doozerpb.LogRequest
+	served  func(Header)
+	thinned func(oldest int64)
 	// rev is the rev of the last event. count is the number of events delivered
 	// from that rev.
 	rev   int64
@@ -124,6 +126,9 @@ func (c *Client) readStream(ctx context.Context, rpc doozerpb.DoozerClient, p *l
 		}
 		if p.served != nil {
 			p.served(headerOf(res.GetHeader()))
+		}
+		if p.thinned != nil {
+			p.thinned(res.GetOldest())
 		}
 		for _, e := range res.GetEvents() {
 			if e.GetRev() == p.rev && skip > 0 {

@@ -133,6 +133,7 @@ type (
 	progress func(int64)
 	resynced func(from, to int64)
 	served   func(Header)
+	thinned  func(int64)
 )
 
 // AtRev reads the store as it was at rev. If rev is older than the history, the
@@ -201,6 +202,14 @@ func To(rev int64) LogOption { return to(rev) }
 // Last limits a Log to the newest n events.
 func Last(n int) LogOption { return last(n) }
 
+// Thinned makes a Log include what remains of the changes before the history. If one
+// client fills the history, the store drops its oldest changes first, and keeps those
+// of other clients. Each version that remains can be read with AtRev at its own rev.
+//
+// Log calls fn before it yields the changes of a message. The log may lack changes up
+// to the highest rev that fn receives, and none after it.
+func Thinned(fn func(oldest int64)) LogOption { return thinned(fn) }
+
 // Snapshot makes a Watch deliver all matching files first, as events in byte order
 // of their paths, and then every later change. The client remembers the path and
 // rev of each file, which makes a resync exact.
@@ -235,6 +244,7 @@ func (o message) write(c *WriteConfig) { c.Message = string(o) }
 func (o from) watch(c *WatchConfig)    { c.From = int64(o) }
 func (o from) log(c *LogConfig)        { c.From = int64(o) }
 func (o to) log(c *LogConfig)          { c.To = int64(o) }
+func (o thinned) log(c *LogConfig)     { c.Thinned = o }
 func (o last) log(c *LogConfig)        { c.Last = int(o) }
 func (snapshot) watch(c *WatchConfig)  { c.Snapshot = true }
 func (noResync) watch(c *WatchConfig)  { c.NoResync = true }

@@ -495,7 +495,8 @@ type Error struct {
 	// operation that failed.
 	Index uint32 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"`
 	Op    bool   `protobuf:"varint,6,opt,name=op,proto3" json:"op,omitempty"`
-	// REV_MISMATCH: current state of path.
+	// REV_MISMATCH: current state of path. TOO_LATE, for a read of one file: an earlier
+	// version that can still be read at its own rev, without its value, if there is one.
 	Present *File `protobuf:"bytes,7,opt,name=present,proto3" json:"present,omitempty"`
 	// OVERLOADED: milliseconds to wait before a retry.
 	RetryMs       uint32 `protobuf:"varint,8,opt,name=retry_ms,json=retryMs,proto3" json:"retry_ms,omitempty"`
@@ -1949,7 +1950,10 @@ type LogRequest struct {
 	Limit uint32 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`
 	Local bool   `protobuf:"varint,5,opt,name=local,proto3" json:"local,omitempty"`
 	// Omit the values.
-	NoValues      bool `protobuf:"varint,6,opt,name=no_values,json=noValues,proto3" json:"no_values,omitempty"`
+	NoValues bool `protobuf:"varint,6,opt,name=no_values,json=noValues,proto3" json:"no_values,omitempty"`
+	// Include what remains of the changes up to RevResponse.oldest. Some of them are
+	// missing, because a client had more than its share of the history.
+	Thinned       bool `protobuf:"varint,7,opt,name=thinned,proto3" json:"thinned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2026,11 +2030,19 @@ func (x *LogRequest) GetNoValues() bool {
 	return false
 }
 
+func (x *LogRequest) GetThinned() bool {
+	if x != nil {
+		return x.Thinned
+	}
+	return false
+}
+
 type LogResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Events []*Event               `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
-	// RevResponse.oldest at the beginning of the call.
+	// The log lacks no change after this rev. It is RevResponse.oldest at the beginning
+	// of the call. With thinned, a later message may have a higher one.
 	Oldest        int64 `protobuf:"varint,3,opt,name=oldest,proto3" json:"oldest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4180,7 +4192,7 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x06events\x18\x04 \x03(\v2\x10.doozer.v1.EventR\x06events\x12&\n" +
 	"\x05error\x18\x05 \x01(\v2\x10.doozer.v1.ErrorR\x05error\x12\x1f\n" +
 	"\vprogress_ms\x18\x06 \x01(\rR\n" +
-	"progressMs\"\x8d\x01\n" +
+	"progressMs\"\xa7\x01\n" +
 	"\n" +
 	"LogRequest\x12\x12\n" +
 	"\x04glob\x18\x01 \x01(\tR\x04glob\x12\x12\n" +
@@ -4188,7 +4200,8 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x02to\x18\x03 \x01(\x03R\x02to\x12\x14\n" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x14\n" +
 	"\x05local\x18\x05 \x01(\bR\x05local\x12\x1b\n" +
-	"\tno_values\x18\x06 \x01(\bR\bnoValues\"z\n" +
+	"\tno_values\x18\x06 \x01(\bR\bnoValues\x12\x18\n" +
+	"\athinned\x18\a \x01(\bR\athinned\"z\n" +
 	"\vLogResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12(\n" +
 	"\x06events\x18\x02 \x03(\v2\x10.doozer.v1.EventR\x06events\x12\x16\n" +

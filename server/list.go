@@ -81,22 +81,19 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 	if e := s.prepare(ctx, 0, req.Local); e != nil {
 		return e
 	}
-	c := &changeScan{who: s.gate.Caller(ctx), glob: glob, span: store.Span{From: req.From, To: req.To}}
+	c := &changeScan{who: s.gate.Caller(ctx), glob: glob, span: store.Span{From: req.From, To: req.To, Thinned: req.Thinned}}
 	s.machine.ViewFor(c.who, func(v state.View) {
 		c.oldest = v.Oldest()
-		if c.span.From == 0 {
-			c.span.From = c.oldest + 1
-		}
 		if c.span.To == 0 || c.span.To > v.Rev() {
 			c.span.To = v.Rev()
 		}
 	})
 	if req.Limit > 0 {
-		if e := s.skipToNewest(c, int(req.Limit)); e != nil {
+		if e := s.skipToNewest(c, int(min(req.Limit, math.MaxInt32))); e != nil {
 			return e
 		}
 	}
-	for first, more := true, true; more; {
+	for told, more := int64(-1), true; more; {
 		if e := s.unavailable(); e != nil {
 			return e
 		}
@@ -105,10 +102,10 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 		if events, more, e = s.nextChanges(c); e != nil {
 			return e
 		}
-		if len(events) == 0 && !first {
+		if len(events) == 0 && c.oldest == told {
 			continue
 		}
-		first = false
+		told = c.oldest
 		m := &doozerpb.LogResponse{Header: s.header(), Oldest: c.oldest, Events: make([]*doozerpb.Event, len(events))}
 		for i, ev := range events {
 			m.Events[i] = wire.EventOf(ev, !req.NoValues)
@@ -124,9 +121,21 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 type changeScan struct {
 	who    access.Caller
 	glob   *store.Glob
-	span   store.Span // changes that are not yet read
-	oldest int64      // at the beginning of the call, for every message
-	skip   int        // number of matches still to skip
+	span   store.Span   // changes that are not yet read
+	oldest int64        // no change after this rev was missing when it was read
+	first  *store.Event // if not nil, earlier changes of its rev are skipped
+}
+
+// read acquires the lock once and calls fn with the next changes of span.
+func (c *changeScan) read(m *state.Machine, span *store.Span, fn func(*store.Event) bool) (more bool, e *doozerpb.Error) {
+	var err *store.Error
+	m.ViewFor(c.who, func(v state.View) {
+		if span.From <= v.Oldest() {
+			c.oldest = v.Oldest()
+		}
+		more, err = v.Events(c.glob, span, fn)
+	})
+	return more, wire.ErrorOf(err)
 }
 
 // nextChanges acquires the lock once and reads the next changes of c. more is false
@@ -134,39 +143,40 @@ type changeScan struct {
 // continue after the last rev it received without missing a change.
 func (s *Server) nextChanges(c *changeScan) (events []*store.Event, more bool, e *doozerpb.Error) {
 	size := 0
-	var err *store.Error
-	s.machine.ViewFor(c.who, func(v state.View) {
-		more, err = v.Events(c.glob, &c.span, func(ev *store.Event) bool {
-			if c.skip > 0 {
-				c.skip--
-				return true
-			}
-			if size >= s.limits.MessageBytes && ev.Rev != events[len(events)-1].Rev {
-				return false
-			}
-			events = append(events, ev)
-			size += wire.EventSize(ev)
+	more, e = c.read(s.machine, &c.span, func(ev *store.Event) bool {
+		if c.first != nil && ev.Rev == c.first.Rev && ev.Ordinal() < c.first.Ordinal() {
 			return true
-		})
+		}
+		if size >= s.limits.MessageBytes && ev.Rev != events[len(events)-1].Rev {
+			return false
+		}
+		events = append(events, ev)
+		size += wire.EventSize(ev)
+		return true
 	})
-	return events, more, wire.ErrorOf(err)
+	return events, more, e
 }
 
 // skipToNewest makes c skip the oldest matches, so that at most limit matches
-// remain. It has to count the matches first, because the history has no index by
-// path. Collecting them from the end of the history instead would need memory for
-// limit events.
-func (s *Server) skipToNewest(c *changeScan, limit int) *doozerpb.Error {
+// remain. It has to visit all matches, because the history has no index by path. It
+// finds the first one to send. A count of the others would be wrong if the store
+// discarded one of them meanwhile.
+func (s *Server) skipToNewest(c *changeScan, limit int) (e *doozerpb.Error) {
+	var newest []*store.Event // a ring of the last limit matches
 	all := 0
-	for span, more := c.span, true; more; {
-		var err *store.Error
-		s.machine.ViewFor(c.who, func(v state.View) {
-			more, err = v.Events(c.glob, &span, func(*store.Event) bool { all++; return true })
+	for span, more := c.span, true; more && e == nil; {
+		more, e = c.read(s.machine, &span, func(ev *store.Event) bool {
+			if all < limit {
+				newest = append(newest, nil)
+			}
+			newest[all%limit] = ev
+			all++
+			return true
 		})
-		if err != nil {
-			return wire.ErrorOf(err)
-		}
 	}
-	c.skip = max(0, all-min(limit, math.MaxInt32))
-	return nil
+	if all > limit {
+		c.first = newest[all%limit]
+		c.span.From = c.first.Rev
+	}
+	return e
 }

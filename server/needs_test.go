@@ -33,7 +33,7 @@ var needs = map[string]string{
 	"If.kind": "", "If.rev": "", "WriteId.client": "", "WriteId.seq": "", "WriteId.ack": "",
 	"ListRequest.dir": "below", "ListRequest.glob": "glob", "ListRequest.after": "", "ListRequest.limit": "",
 	"ListRequest.rev": "", "ListRequest.local": "", "ListRequest.values": "",
-	"LogRequest.glob": "glob", "LogRequest.from": "", "LogRequest.to": "", "LogRequest.limit": "", "LogRequest.local": "", "LogRequest.no_values": "",
+	"LogRequest.glob": "glob", "LogRequest.from": "", "LogRequest.to": "", "LogRequest.limit": "", "LogRequest.local": "", "LogRequest.no_values": "", "LogRequest.thinned": "",
 	"RevRequest.local":  "",
 	"AwaitRequest.glob": "glob", "AwaitRequest.before": "", "AwaitRequest.known": "", "AwaitRequest.wait_ms": "",
 	"WatchRequest.glob": "glob", "WatchRequest.from": "", "WatchRequest.snapshot": "", "WatchRequest.progress_ms": "",

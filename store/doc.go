@@ -57,11 +57,12 @@
 // With Config.Reserve, a single author can't push the changes of all others out of
 // the history. If an author has more than its share, and the oldest change is
 // another author's, a write first discards what the author rewrote, or created and
-// deleted again. Only the old part of the history loses such changes. Its size is
-// limited by Config.Reserve, and it ends at the rev that Complete returns.
+// deleted again. Only the oldest changes are thinned in this way. The thinned part
+// is limited by Config.Reserve and ends at Oldest, so the bases are older than Oldest.
 //
-// Reads in the old part return the newest remaining version of that author's files,
-// as for volatile files. A file that was created and deleted again may be missing.
+// Nothing records which files have lost versions. Reads in the thinned part therefore
+// fail with TooLate, with two exceptions: Events returns the remaining changes if
+// Span.Thinned is set, and each remaining version of a file can be read at its own rev.
 //
 // # Limits of directories
 //

@@ -105,7 +105,8 @@ type Error struct {
 	Op    bool
 	// Present is the current file for a failed condition, or nil if there is no
 	// file. For a repeated write, it is the file at the first attempt, or nil if
-	// that version has left the history.
+	// that version has left the history. For TooLate, it is an earlier version of
+	// the file that can still be read at its own rev, or nil.
 	Present *Event
 	// Msg has details, if there are any.
 	Msg string
@@ -114,12 +115,12 @@ type Error struct {
 // Error returns a description that starts with the path.
 func (e *Error) Error() string {
 	s := e.Code.sentence()
-	if e.Msg != "" {
-		s += ": " + e.Msg
-	}
 	switch e.Code {
 	case RevMismatch, TooLate:
 		s += " (" + strconv.FormatInt(e.Rev, 10) + ")"
+	}
+	if e.Msg != "" {
+		s += ": " + e.Msg
 	}
 	if e.Path == "" {
 		return s

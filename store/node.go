@@ -9,7 +9,7 @@ import (
 // node represents a path that is a file or a directory, or was one in the history.
 //
 // Invariants: head is the newest version, and past holds the older ones. Only the
-// oldest version may have a rev <= Oldest, and then it is not a deletion. dir is
+// oldest version may have a rev <= Store.oldest, and then it is not a deletion. dir is
 // non-nil if and only if there are nodes below, or for the root. Every node except
 // the root has a head or a dir. At any rev of the history, a node is a file, a
 // directory or neither, but never both.
@@ -30,7 +30,7 @@ type directory struct {
 	bytes    int64     // total size of all files below, at any depth
 	limit    int64     // writes must not grow the directory beyond it; 0 means no limit
 	entries  int64     // number of children that exist now
-	// pastCounts contains the number of entries before each rev > Oldest that
+	// pastCounts contains the number of entries before each rev > Store.oldest that
 	// changed it, in ascending order. A single search finds the number at a past
 	// rev.
 	pastCounts []entryCount

@@ -1,5 +1,10 @@
 package store
 
+import (
+	"cmp"
+	"strconv"
+)
+
 // This file contains the reads of a single path, which take the same time in a tree
 // of any size. Reads of many paths are in scan.go. All results are immutable.
 
@@ -11,10 +16,32 @@ func (s *Store) readableRev(rev int64) (int64, *Error) {
 		return s.rev, nil
 	case rev < 0 || rev > s.rev:
 		return 0, badRequest("the rev is negative or in the future")
-	case rev < s.oldest:
-		return 0, &Error{Code: TooLate, Rev: s.oldest}
+	case rev < s.Oldest():
+		return 0, &Error{Code: TooLate, Rev: s.Oldest()}
 	}
 	return rev, nil
+}
+
+// kept reads the file at path at a rev that readableRev has rejected with err.
+//
+// Thinning leaves no trace of the files that it changed, so the thinned part of the
+// history proves only one thing: each version that remains was current at its own
+// rev. kept returns such a version. Otherwise it returns err, and adds the version
+// before rev if one remains.
+func (s *Store) kept(path string, rev int64, err *Error) (*Event, *Error) {
+	n := s.lookup(path)
+	if err.Code != TooLate || s.Oldest() == s.oldest || n == nil {
+		return nil, err
+	}
+	e := n.fileAt(rev)
+	switch {
+	case e == nil:
+	case e.Rev == rev:
+		return e, nil
+	default:
+		err.Present, err.Msg = e, "this file can still be read at rev "+strconv.FormatInt(e.Rev, 10)
+	}
+	return nil, err
 }
 
 // noEnt returns the error for a path where nothing exists.
@@ -28,18 +55,18 @@ func noEnt(path string) *Error {
 // Get returns the file at path as of rev, where 0 means the latest rev. The error
 // is BadPath, NoEnt, IsDir, TooLate, or BadRequest for a rev in the future.
 func (s *Store) Get(path string, rev int64) (*Event, *Error) {
-	rev, err := s.readableRev(rev)
+	at, err := s.readableRev(rev)
 	if err != nil {
-		return nil, err
+		return s.kept(path, rev, err)
 	}
 	n := s.lookup(path)
 	if n == nil {
 		return nil, noEnt(path)
 	}
-	if e := n.fileAt(rev); e != nil {
+	if e := n.fileAt(at); e != nil {
 		return e, nil
 	}
-	if n.isDirAt(rev) {
+	if n.isDirAt(at) {
 		return nil, &Error{Code: IsDir, Path: path}
 	}
 	return nil, noEnt(path)
@@ -48,21 +75,14 @@ func (s *Store) Get(path string, rev int64) (*Event, *Error) {
 // Stat describes the file or directory at path as of rev, where 0 means the latest
 // rev. It returns the same errors as Get, except IsDir.
 func (s *Store) Stat(path string, rev int64) (Info, *Error) {
-	rev, err := s.readableRev(rev)
-	if err != nil {
-		return Info{}, err
-	}
-	n := s.lookup(path)
-	if n == nil {
-		return Info{}, noEnt(path)
-	}
-	if e := n.fileAt(rev); e != nil {
+	e, err := s.Get(path, rev)
+	switch {
+	case err == nil:
 		return fileInfo(e), nil
+	case err.Code == IsDir:
+		return s.dirInfo(s.lookup(path), cmp.Or(rev, s.rev)), nil
 	}
-	if n.isDirAt(rev) {
-		return s.dirInfo(n, rev), nil
-	}
-	return Info{}, noEnt(path)
+	return Info{}, err
 }
 
 // dirInfo describes the directory at n as of rev.

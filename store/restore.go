@@ -125,6 +125,9 @@ func (r *restorer) finish(s *Store, clients []*client) error {
 		return &ReachError{Oldest: m.firstComplete(), Rev: m.rev, First: r.firstTime}
 	}
 	s.rev, s.time, s.rulesRev = max(r.lastRev, m.oldest)+r.shift, r.lastTime, 0
+	s.raised = r.shift
+	// The last revs of the thinned part may have been discarded or omitted.
+	s.history.old.complete = min(s.history.old.complete, s.rev)
 	if m.rulesRev > 0 {
 		s.rulesRev = s.rev
 	}

@@ -234,9 +234,9 @@ func TestRestoreComplete(t *testing.T) {
 	for i := range 200 {
 		r.writeAs("tool", fmt.Sprintf("/cache=%d", i))
 	}
-	first := r.s.Complete()
-	if r.s.Oldest() != 0 || first == 0 {
-		t.Fatalf("oldest %d, complete from %d", r.s.Oldest(), first)
+	first := r.s.Oldest()
+	if r.s.oldest != 0 || first == 0 {
+		t.Fatalf("oldest %d, complete from %d", r.s.oldest, first)
 	}
 	d := snapshot(t, r.s)
 	for _, rev := range []int64{first - 1, first, first + 1} {

@@ -27,6 +27,9 @@ type Span struct {
 	From, To int64
 	// Visits limits the work of a call, as in Scan. A rev is never split.
 	Visits int
+	// Thinned includes the thinned part of the history, which ends at Oldest. Some
+	// changes of this part are missing.
+	Thinned bool
 }
 
 // meter counts the visits of a call.
@@ -111,18 +114,13 @@ func (s *Store) Each(glob string, fn func(*Event)) {
 // fn returns false. It visits only directories that can contain a match. more has
 // the same meaning as in List. The error is TooLate or BadRequest.
 func (s *Store) Find(g *Glob, sc *Scan, fn func(*Event) bool) (more bool, err *Error) {
+	if g.Exact() {
+		return s.findOne(g.pattern, sc, fn)
+	}
 	if err = s.beginScan(sc); err != nil {
 		return false, err
 	}
 	rev := sc.Rev
-	if g.Exact() {
-		if n := s.lookup(g.pattern); n != nil && g.pattern > sc.After {
-			if e := n.fileAt(rev); e != nil && !fn(e) {
-				return true, nil
-			}
-		}
-		return false, nil
-	}
 	start := s.lookup(g.Literal())
 	if start == nil || start.dir == nil {
 		return false, nil
@@ -153,6 +151,17 @@ func (s *Store) Find(g *Glob, sc *Scan, fn func(*Event) bool) (more bool, err *E
 	return !w.walk(start), nil
 }
 
+// findOne is Find for a glob without wildcards. It can read the same revs as Get.
+func (s *Store) findOne(path string, sc *Scan, fn func(*Event) bool) (more bool, err *Error) {
+	var e *Event
+	if err = s.beginScan(sc); err != nil {
+		e, err = s.kept(path, sc.Rev, err)
+	} else if n := s.lookup(path); n != nil {
+		e = n.fileAt(sc.Rev)
+	}
+	return e != nil && path > sc.After && !fn(e), err
+}
+
 // Events calls fn with the changes of the files that g matches, in order, until fn
 // returns false. If g is nil, it matches all files. more reports whether fn or
 // sp.Visits stopped the call before sp.To. To continue, call Events again with the
@@ -160,13 +169,17 @@ func (s *Store) Find(g *Glob, sc *Scan, fn func(*Event) bool) (more bool, err *E
 // of that rev. The error is TooLate if sp.From is not in the history, which starts
 // after Oldest, or BadRequest for a negative rev.
 func (s *Store) Events(g *Glob, sp *Span, fn func(*Event) bool) (more bool, err *Error) {
+	oldest := s.Oldest()
+	if sp.Thinned {
+		oldest = s.oldest
+	}
 	switch {
 	case sp.From < 0 || sp.To < 0:
 		return false, badRequest("the rev is negative")
 	case sp.From == 0:
-		sp.From = s.oldest + 1
-	case sp.From <= s.oldest:
-		return false, &Error{Code: TooLate, Rev: s.oldest}
+		sp.From = oldest + 1
+	case sp.From <= oldest:
+		return false, &Error{Code: TooLate, Rev: s.Oldest()}
 	}
 	to := sp.To
 	if to == 0 || to > s.rev {

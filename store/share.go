@@ -89,7 +89,7 @@ func (t *authors) isReserved(e *Event) bool {
 	return t.heavy > 0 && !t.isHeavy(t.get(e)) && !strings.HasPrefix(e.Author(), nodeAuthor)
 }
 
-// oldPart is the part of the history up to the rev complete. From complete on, the
+// oldPart is the thinned part of the history, up to the rev complete. From complete on, the
 // history has all changes, except those of volatile files. The old part may lack
 // changes of authors with more than their share.
 type oldPart struct {

@@ -16,6 +16,15 @@ func (r *rig) writeAs(author string, ops ...string) int64 {
 	return res.Rev
 }
 
+// remaining returns all changes that the store has, including the thinned part.
+func (r *rig) remaining() (list []string) {
+	_, _ = r.s.Events(nil, &Span{Thinned: true}, func(e *Event) bool {
+		list = append(list, e.Path()+"="+string(e.Value()))
+		return true
+	})
+	return list
+}
+
 // TestReserve lets one author write so much that it fills the history many times,
 // and checks which changes of others remain.
 func TestReserve(t *testing.T) {
@@ -49,7 +58,7 @@ func TestReserve(t *testing.T) {
 				r.writeAs(author, fmt.Sprintf("/app/cache%d=%0*d", i%row.paths, row.value, i))
 			}
 			checkInvariants(t, r.s)
-			changes := r.changes(r.s.Oldest())
+			changes := r.remaining()
 			if got := slices.Contains(changes, "/pay/limit=100") && slices.Contains(changes, "/pay/limit=9999"); got != row.want {
 				t.Errorf("the other author's changes remain: %v, want %v", got, row.want)
 			}
@@ -60,11 +69,11 @@ func TestReserve(t *testing.T) {
 				t.Error("the first version can't be read")
 			}
 			// The busy author keeps most of the history, and all of it is complete.
-			complete := r.changes(r.s.Complete())
-			if n := r.s.Rev() - r.s.Complete(); int64(len(complete)) != n || len(complete)*2 < len(changes) {
+			complete := r.changes(r.s.Oldest())
+			if n := r.s.Rev() - r.s.Oldest(); int64(len(complete)) != n || len(complete)*2 < len(changes) {
 				t.Errorf("%d of %d changes are in the complete part of %d revs", len(complete), len(changes), n)
 			}
-			for rev := r.s.Complete(); rev <= r.s.Rev(); rev++ {
+			for rev := r.s.Oldest(); rev <= r.s.Rev(); rev++ {
 				i := int(rev-r.s.Rev()) + 999
 				if got := r.valueAt(fmt.Sprintf("/app/cache%d", i%row.paths), rev); got != fmt.Sprintf("%0*d", row.value, i) {
 					t.Fatalf("rev %d has %.20q, want %d", rev, got, i)
@@ -93,11 +102,11 @@ func TestReserveLives(t *testing.T) {
 			}
 		}
 		checkInvariants(t, r.s)
-		if got := r.changes(0)[:2]; got[0] != "/pay/limit=100" || got[1] != "/pay/limit=9999" {
+		if got := r.remaining()[:2]; got[0] != "/pay/limit=100" || got[1] != "/pay/limit=9999" {
 			t.Errorf("%q: the history begins with %q", step, got)
 		}
-		if info, err := r.s.Stat("/", first+1); err != nil || info.Len != 1 {
-			t.Errorf("%q: the root had %d entries, %v", step, info.Len, err)
+		if _, err := r.s.Stat("/l", first+2); err == nil || err.Code != TooLate {
+			t.Errorf("%q: a directory whose files were discarded: %v", step, err)
 		}
 		if n := len(r.s.nodes); n > 10 {
 			t.Errorf("%q: %d nodes", step, n)
@@ -114,8 +123,8 @@ func TestReserveAlone(t *testing.T) {
 	for i := range 1000 {
 		r.writeAs("tool", fmt.Sprintf("/app/cache=%d", i))
 	}
-	if r.s.Complete() != r.s.Oldest() || r.s.Rev()-r.s.Oldest() != 100 {
-		t.Errorf("rev %d, oldest %d, complete from %d", r.s.Rev(), r.s.Oldest(), r.s.Complete())
+	if r.s.oldest != r.s.Oldest() || r.s.Rev()-r.s.Oldest() != 100 {
+		t.Errorf("rev %d, oldest %d, complete from %d", r.s.Rev(), r.s.oldest, r.s.Oldest())
 	}
 }
 
@@ -131,7 +140,7 @@ func TestReserveShared(t *testing.T) {
 		}
 	}
 	tool, ann := 0, 0
-	_, _ = r.s.Events(nil, &Span{}, func(e *Event) bool {
+	_, _ = r.s.Events(nil, &Span{Thinned: true}, func(e *Event) bool {
 		if e.Author() == "ann" {
 			ann++
 		} else {

@@ -8,7 +8,8 @@ type Store struct {
 	index    uint64 // of the last command
 	time     int64  // log time: the highest timestamp of any command
 	rev      int64
-	oldest   int64
+	oldest   int64 // rev of the bases; below Oldest if the history has a thinned part
+	raised   int64 // by the restore that created the store
 	rulesRev int64 // rev of the last change below rulesDir
 	config   Config
 	// volatile is config.Volatile, compiled.
@@ -46,13 +47,18 @@ func New() *Store {
 // Rev returns the rev of the last change, or 0 if nothing has changed yet.
 func (s *Store) Rev() int64 { return s.rev }
 
-// Oldest returns the oldest rev that can be read.
-func (s *Store) Oldest() int64 { return s.oldest }
+// Oldest returns the oldest rev at which the whole tree can be read. The history has
+// all changes after it, except rewrites of volatile files.
+func (s *Store) Oldest() int64 { return max(s.history.old.complete, s.oldest) }
 
-// Complete returns the first rev from which on the history contains all changes,
-// except those of volatile files. It is higher than Oldest if an author had more
-// than its share of the history. See Shares of the history in the package comment.
-func (s *Store) Complete() int64 { return max(s.history.old.complete, s.oldest) }
+// Complete returns the same as Oldest.
+//
+// Deprecated: Use Oldest.
+func (s *Store) Complete() int64 { return s.Oldest() }
+
+// Raised returns the number that a Loader from NewRestorer added to all revs. It is 0
+// for other stores.
+func (s *Store) Raised() int64 { return s.raised }
 
 // Rules returns the rev of the last change to an access rule, which is a file below
 // /ctl/access. It returns 0 if no rule ever changed.

@@ -414,18 +414,19 @@ func runTwin(t *testing.T, r *rand.Rand, steps int, paths []string, first ...Com
 // compareTwin compares the results of all reads at a few revs.
 func compareTwin(t *testing.T, s *Store, w *twin, paths []string, r *rand.Rand) {
 	t.Helper()
-	if s.Rev() != w.rev() || s.Oldest() != w.oldest || s.history.old.complete != w.thinned || s.Config() != w.config || s.Clients() != len(w.clients) {
+	if s.Rev() != w.rev() || s.oldest != w.oldest || s.history.old.complete != w.thinned || s.Config() != w.config || s.Clients() != len(w.clients) {
 		t.Fatalf("rev %d oldest %d clients %d, want %d %d %d", s.Rev(), s.Oldest(), s.Clients(), w.rev(), w.oldest, len(w.clients))
 	}
 	if _, err := s.Get("/a", w.rev()+1); err == nil || err.Code != BadRequest {
 		t.Fatalf("a future rev: %v", err)
 	}
-	if w.oldest > 1 {
-		if _, err := s.Get("/a", w.oldest-1); err == nil || err.Code != TooLate || err.Rev != w.oldest {
+	oldest := max(w.oldest, w.thinned)
+	if oldest > 1 {
+		if _, err := s.Stat("/", oldest-1); err == nil || err.Code != TooLate || err.Rev != oldest {
 			t.Fatalf("a rev below the history: %v", err)
 		}
 	}
-	revs := []int64{w.rev(), w.oldest, w.oldest + r.Int64N(w.rev()-w.oldest+1)}
+	revs := []int64{w.rev(), oldest, oldest + r.Int64N(w.rev()-oldest+1)}
 	for _, rev := range revs {
 		if rev == 0 && w.rev() > 0 {
 			continue // 0 means the current rev
@@ -553,7 +554,7 @@ func compareEvents(t *testing.T, r *rand.Rand, s *Store, w *twin, from, to int64
 	t.Helper()
 	g := mustGlob(t, pattern)
 	var got, want []*Event
-	sp := Span{From: from, To: to}
+	sp := Span{From: from, To: to, Thinned: true}
 	err := inParts(t, r, "events", func(visits int, _ func() bool) (bool, *Error) {
 		sp.Visits = visits
 		return s.Events(g, &sp, func(e *Event) bool { got = append(got, e); return true })
@@ -566,8 +567,13 @@ func compareEvents(t *testing.T, r *rand.Rand, s *Store, w *twin, from, to int64
 	if err != nil || !slices.EqualFunc(got, want, sameEvent) {
 		t.Fatalf("events of %s from %d to %d: %v, got %d, want %d", pattern, from, to, err, len(got), len(want))
 	}
-	_, err = s.Events(nil, &Span{From: w.oldest}, func(*Event) bool { return true })
-	if w.oldest > 0 && (err == nil || err.Code != TooLate || err.Rev != w.oldest) {
-		t.Fatalf("events from oldest %d: %v", w.oldest, err)
+	oldest := max(w.oldest, w.thinned)
+	for _, sp := range []Span{{From: oldest}, {From: w.oldest, Thinned: true}} {
+		if sp.From == 0 {
+			continue
+		}
+		if _, err = s.Events(nil, &sp, func(*Event) bool { return true }); err == nil || err.Code != TooLate || err.Rev != oldest {
+			t.Fatalf("events of %+v: %v", sp, err)
+		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"sort"
 )
 
-// history holds the changes newer than Oldest, ordered by rev and ordinal.
+// history holds the changes newer than the bases, ordered by rev and ordinal.
 type history struct {
 	changes []change // starts at first; earlier slots are empty
 	first   int
@@ -99,7 +99,7 @@ func (h *history) since(rev int64) []change {
 }
 
 // needsTrim reports whether the history exceeds its limits. A large history has
-// some slack, so that several revs are trimmed at once. Records contain Oldest, so
+// some slack, so that several revs are trimmed at once. Records contain s.oldest, so
 // every version of this program must trim at the same rev.
 func (h *history) needsTrim(c *Config) bool {
 	return h.revs > c.History+min(maxSlack, c.History/1024) || h.bytes > c.HistoryBytes
@@ -110,7 +110,7 @@ func (h *history) exceeds(c *Config) bool {
 	return h.revs > c.History || h.bytes > c.HistoryBytes
 }
 
-// trimHistory raises Oldest until the history is within its limits, and deletes
+// trimHistory raises s.oldest until the history is within its limits, and deletes
 // versions that can no longer be read. It always keeps the newest rev, whatever its
 // size. While the oldest change is reserved, trimHistory first visits up to the
 // given number of changes, to discard versions of an author with more than its

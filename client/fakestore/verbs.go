@@ -231,6 +231,7 @@ func (c *Client) Log(ctx context.Context, glob string, opts ...client.LogOption)
 	cfg := client.LogConfigOf(opts...)
 	return func(yield func(client.Event, error) bool) {
 		var list []client.Event
+		var oldest int64
 		err := c.call(ctx, readCall("log", glob), func(context.Context) error {
 			g, err := store.CompileGlob(glob)
 			if err != nil {
@@ -241,6 +242,7 @@ func (c *Client) Log(ctx context.Context, glob string, opts ...client.LogOption)
 			}
 			c.s.mu.Lock()
 			defer c.s.mu.Unlock()
+			oldest = max(c.s.tree.Oldest(), c.s.oldest)
 			list, err = c.s.changes(g, cfg.From, cfg.To)
 			return err
 		})
@@ -253,6 +255,9 @@ func (c *Client) Log(ctx context.Context, glob string, opts ...client.LogOption)
 		}
 		if cfg.Served != nil {
 			cfg.Served(c.header())
+		}
+		if cfg.Thinned != nil {
+			cfg.Thinned(oldest) // this store never thins its history
 		}
 		for _, ev := range list {
 			ev.More = false

@@ -73,7 +73,7 @@ func (h *Handler) modifiedSince(r *request, f *doozerpb.File, date time.Time) (m
 		return last.After(date), nil
 	}
 	// The node has just returned f, so it needs no majority.
-	req := &doozerpb.LogRequest{Glob: f.Path, To: f.Rev, Limit: 2, NoValues: true, Local: true}
+	req := &doozerpb.LogRequest{Glob: f.Path, To: f.Rev, Limit: 2, NoValues: true, Local: true, Thinned: true}
 	err = h.cfg.Node.Log(r.ctx, req, func(m *doozerpb.LogResponse) error {
 		for _, e := range m.Events {
 			modified = modified || e.Rev < f.Rev && lastModified(e.Time).Equal(date)

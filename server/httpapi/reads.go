@@ -43,23 +43,27 @@ func (h *Handler) log(w http.ResponseWriter, r *request) error {
 	values := r.flag("values", false)
 	req := &doozerpb.LogRequest{
 		Glob: r.query.Get("glob"), From: r.rev("from"), To: r.rev("to"), Local: r.flag("local", false),
-		Limit: uint32(r.number("limit", math.MaxInt32)), NoValues: !values,
+		Limit: uint32(r.number("limit", math.MaxInt32)), NoValues: !values, Thinned: r.flag("thinned", false),
 	}
 	if r.err != nil {
 		return r.err
 	}
-	a := h.newArray(w, r)
+	a, end := h.newArray(w, r), "]}\n"
 	err := h.cfg.Node.Log(r.ctx, req, func(m *doozerpb.LogResponse) error {
+		begin := fmt.Sprintf(`{"oldest":%d,"changes":[`, m.Oldest)
+		if req.Thinned { // only the last message has the final oldest
+			begin, end = `{"changes":[`, fmt.Sprintf("],\"oldest\":%d}\n", m.Oldest)
+		}
 		if a.n == 0 && !a.started && a.buf.Len() == 0 {
 			setHeader(w, m.Header, m.Header.GetRev())
-			a.begin(fmt.Sprintf(`{"oldest":%d,"changes":[`, m.Oldest))
+			a.begin(begin)
 		}
 		for _, e := range m.Events {
 			a.add(changeOf(e, kindOf(e), values))
 		}
 		return a.flush()
 	})
-	return a.end("]}\n", err)
+	return a.end(end, err)
 }
 
 // nodeStatus describes a node and, as seen from that node, the other members. It

@@ -26,7 +26,7 @@ var routes = []route{
 	{method: "PUT", path: "/v1/files/{path}", query: []string{"message"}, serve: (*Handler).set},
 	{method: "DELETE", path: "/v1/files/{path}", query: []string{"message"}, serve: (*Handler).del},
 	{method: "GET", path: "/v1/list", query: []string{"dir", "glob", "rev", "local", "values", "after", "limit"}, serve: (*Handler).list},
-	{method: "GET", path: "/v1/log", query: []string{"glob", "from", "to", "limit", "local", "values"}, serve: (*Handler).log},
+	{method: "GET", path: "/v1/log", query: []string{"glob", "from", "to", "limit", "local", "values", "thinned"}, serve: (*Handler).log},
 	{method: "POST", path: "/v1/txn", serve: (*Handler).txn},
 	{method: "POST", path: "/v1/clients", serve: (*Handler).register},
 	{method: "GET", path: "/v1/status", serve: (*Handler).status},

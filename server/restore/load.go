@@ -22,7 +22,6 @@ import (
 type loaded struct {
 	backup.Header
 	store   *store.Store
-	risen   int64     // number by which the restore raised all revs
 	until   time.Time // later changes are missing
 	damaged []error   // files of an archive that were skipped
 }
@@ -66,9 +65,6 @@ func loadFile(ctx context.Context, path, filter string, how *store.Restore) (l l
 	l.until = l.Taken
 	if how != nil && how.Time != 0 && (err == nil || errors.As(err, new(*store.ReachError))) {
 		err = cmp.Or(archive.CheckTime(l.Rev, l.Time, l.Taken), err)
-	}
-	if err == nil {
-		l.risen = l.store.Complete() - l.Oldest
 	}
 	return l, err
 }
@@ -138,10 +134,8 @@ func loadPlan(ctx context.Context, plan *archive.Plan, how *store.Restore) (load
 			return l, err
 		}
 	}
-	now, oldest := *how, l.store.Oldest()
+	now := *how
 	now.Rev, now.Time = 0, 0 // the replay has already stopped at the requested moment
-	if l.store, err = state.LoadRecords(&now, l.store.Index(), l.store.Snapshot); err == nil {
-		l.risen = l.store.Oldest() - oldest
-	}
+	l.store, err = state.LoadRecords(&now, l.store.Index(), l.store.Snapshot)
 	return l, err
 }

@@ -86,13 +86,13 @@ func Recover(ctx context.Context, from, into string, lost []string) (*Recovery, 
 		if err := r.checkLost(lost); err != nil {
 			return err
 		}
-		oldest, now, origin := st.Oldest(), newHistory(), history.OriginOf(st, st.Config().Epoch)
+		now, origin := newHistory(), history.OriginOf(st, st.Config().Epoch)
 		// From here on, memory holds both the old and the new state.
 		st, err = state.LoadRecords(&now, st.Index(), st.Snapshot)
 		if err != nil {
 			return err
 		}
-		r.Restored, err = writeNode(ctx, dir, &datadir.Identity{Name: id.Name, Keyed: id.Keyed, Origin: origin}, st, st.Oldest()-oldest)
+		r.Restored, err = writeNode(ctx, dir, &datadir.Identity{Name: id.Name, Keyed: id.Keyed, Origin: origin}, st)
 		return err
 	})
 	return r, err

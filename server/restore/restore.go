@@ -100,7 +100,7 @@ func FromBackup(ctx context.Context, r Options) (*Restored, error) {
 				return err
 			}
 		}
-		if out, err = writeNode(ctx, dir, id, l.store, l.risen); err == nil {
+		if out, err = writeNode(ctx, dir, id, l.store); err == nil {
 			out.Damaged, out.Until, out.Identities, out.LiveState = l.damaged, l.until, identities, live
 		}
 		return err

@@ -29,11 +29,11 @@ func newHistory() store.Restore {
 // writeNode writes the data directory of a node with the identity id, which is the
 // only voter and has the state st. The log starts after st, so a joining node
 // receives a snapshot. The identity is written last, because no node starts without
-// it. risen is the number by which all revs have increased.
-func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.Store, risen int64) (*Restored, error) {
+// it.
+func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.Store) (*Restored, error) {
 	out := &Restored{
 		Name: id.Name, Rev: st.Rev(), Time: time.Unix(0, st.Time()).UTC(), Files: st.Files(), Epoch: st.Config().Epoch,
-		Risen: risen, History: st.Config().History,
+		Risen: st.Raised(), History: st.Config().History,
 	}
 	meta, err := history.Begin(st, id.Name, id.Origin, time.Now().UnixNano())
 	if err != nil {

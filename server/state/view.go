@@ -44,6 +44,8 @@ func (v View) Stat(path string, rev int64) (store.Info, *store.Error) {
 	}
 	info, err := v.st.Stat(path, rev)
 	switch {
+	case err != nil && err.Present != nil && file != nil:
+		return info, file // the error describes a version of the file
 	case err != nil:
 		return info, err
 	case info.IsDir && dir != nil:

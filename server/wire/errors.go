@@ -90,11 +90,11 @@ func ErrorOf(err error) *doozerpb.Error {
 	if int(e.Code) < len(storeCodes) {
 		out.Code = storeCodes[e.Code]
 	}
-	if e.Code == store.RevMismatch {
+	switch {
+	case e.Present != nil:
+		out.Present = FileOf(e.Present, e.Code == store.RevMismatch)
+	case e.Code == store.RevMismatch:
 		out.Present = &doozerpb.File{Path: out.Path}
-		if e.Present != nil {
-			out.Present = FileOf(e.Present, true)
-		}
 	}
 	return out
 }

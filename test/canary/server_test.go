@@ -25,7 +25,7 @@ func watchMutations() []mutation {
 		{
 			name: "edge-of-the-window", bug: "the newest rev that is no longer in the history counts as readable",
 			edits: []edit{{"server/watch/watch.go", "	case w.cursor < oldest:\n", "	case w.cursor+1 < oldest:\n"},
-				{"store/scan.go", "	case sp.From <= s.oldest:\n", "	case sp.From < s.oldest:\n"}},
+				{"store/scan.go", "	case sp.From <= oldest:\n", "	case sp.From < oldest:\n"}},
 			pkg: "./server", run: "TestWatchBelowTheWindow", caught: `FAIL: TestWatchBelowTheWindow`,
 		},
 		{

@@ -29,6 +29,11 @@ func storeMutations() []mutation {
 			pkg:   "./store", run: "TestConditions", caught: `FAIL: TestConditions`, short: true,
 		},
 		{
+			name: "thinned-past-is-read", bug: "reads and watches treat the thinned part of the history as complete",
+			edits: []edit{{"store/store.go", "return max(s.history.old.complete, s.oldest) }", "return s.oldest }"}},
+			pkg:   "./server", run: "TestExactPast", caught: `at rev \d+, with the oldest rev \d+: got`,
+		},
+		{
 			name: "half-a-transaction", bug: "the operations before a failed one are not undone",
 			edits: []edit{{"store/apply.go", "			s.undo(nodes, events)\n			err.Index,", "			err.Index,"}},
 			pkg:   "./store", run: "TestTwin|TestWrite", caught: `FAIL: Test(Twin|Write)`,

@@ -91,7 +91,7 @@ func TestRestore(t *testing.T) {
 			unpack(t, filepath.Join(release, archiveFile), dir)
 			was := saved(t, release)
 			for _, to := range []string{fmt.Sprint("--to ", was.rev), ""} {
-				cl := restore(t, now, dir, to)
+				cl, _ := restore(t, now, dir, to)
 				is := valuesOf(read(t, cl, 0))
 				if to == "" {
 					for i := range archivedFiles {
@@ -113,8 +113,9 @@ func TestRestore(t *testing.T) {
 	}
 }
 
-// restore creates a node from an archive and returns a client.
-func restore(t *testing.T, now programs, archive, to string) *client.Client {
+// restore creates a node from an archive or a backup. It returns a client and the node's
+// address.
+func restore(t *testing.T, now programs, archive, to string) (*client.Client, string) {
 	t.Helper()
 	dir, addr := t.TempDir(), loopback.Addr(t)
 	if got := play(t, "", now, fmt.Sprintf("doozerd restore --from %s %s --name a --data-dir %s/data", archive, to, dir)); got.status != 0 {
@@ -132,7 +133,7 @@ func restore(t *testing.T, now programs, archive, to string) *client.Client {
 		return err == nil, fmt.Sprint(err, cluster.Tail(filepath.Join(dir, "log"), 5))
 	})
 	t.Cleanup(func() { cl.Close() })
-	return cl
+	return cl, addr
 }
 
 // valuesOf lists users' files without their revs, which a restore changes.

@@ -48,9 +48,10 @@ running programs coordinate, such as locks, services, jobs and sequences. They a
 included if GLOB begins with their directory, or with --live-state. A sequence never goes
 back, but a deleted one returns with its last number.
 
-'doozer log' shows how far back the
-history goes. For an older state, use a backup: 'doozerd look BACKUP' serves it, and
---from copies the files from there, in the last state of the backup or as of --to.`,
+'doozer log' shows how far back the history goes. Where it is not complete, revert one
+file at a time, to a rev that log prints for it. For an older state, use a backup:
+'doozerd look BACKUP' serves it, and --from copies the files from there, in the last
+state of the backup or as of --to.`,
 		Examples: []string{
 			"doozer revert '/app/**' --to 120 --dry-run",
 			"doozer revert '/app/**' --to 10m -m 'the new limits were wrong'",
@@ -133,7 +134,11 @@ func (c *command) revert(ctx context.Context, db, from *client.Client, glob stri
 	if err != nil {
 		return err
 	}
-	if plan, err = c.keepLiveState(ctx, db, plan, newSelection(glob, flags.live)); err != nil {
+	since := rev + 1
+	if from != db {
+		since = 0
+	}
+	if plan, err = c.keepLiveState(ctx, db, plan, newSelection(glob, flags.live), since); err != nil {
 		return err
 	}
 	if len(plan) == 0 {
@@ -171,8 +176,9 @@ func neverReverted(path string) bool {
 
 // keepLiveState removes the changes that the user did not select. It also removes
 // changes of sequences that exist, since they would give out numbers twice. A
-// deleted sequence gets the last number that it had in db.
-func (c *command) keepLiveState(ctx context.Context, db *client.Client, plan tree.Plan, selected *selection) (tree.Plan, error) {
+// deleted sequence gets the last number that it had in db from the rev since on, or
+// in the whole history if since is 0.
+func (c *command) keepLiveState(ctx context.Context, db *client.Client, plan tree.Plan, selected *selection, since int64) (tree.Plan, error) {
 	kept := plan[:0]
 	for _, d := range plan {
 		if selected.omits(d.Name) {
@@ -183,7 +189,7 @@ func (c *command) keepLiveState(ctx context.Context, db *client.Client, plan tre
 				c.Warn(d.Name + " was not changed: a sequence never goes back")
 				continue
 			}
-			for ev, err := range db.Log(ctx, d.Name) {
+			for ev, err := range db.Log(ctx, d.Name, client.From(since)) {
 				if err != nil {
 					return nil, err
 				}

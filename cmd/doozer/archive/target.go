@@ -99,7 +99,7 @@ func (t *targetFlag) revAt(ctx context.Context, db *client.Client, glob string) 
 		if !ev.Time.After(t.Time) {
 			return ev.Rev, nil
 		}
-		return 0, fmt.Errorf("the history starts at %s with rev %d; for an earlier state, use an archive or a backup", cli.Stamp(ev.Time), ev.Rev)
+		return 0, fmt.Errorf("the history starts at %s with rev %d; for an earlier state, use a rev that 'doozer log' shows, an archive or a backup", cli.Stamp(ev.Time), ev.Rev)
 	}
 	return 0, errors.New("the store has no history")
 }

@@ -1,7 +1,9 @@
 package files
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -60,6 +62,9 @@ func (c *command) addLog(root *cobra.Command) {
 kind, path, length and message. It covers the history that the store keeps. To print an
 earlier value, use 'doozer get PATH --rev REV'.
 
+If one client fills the history, the store drops its oldest changes and keeps those of
+other clients. Log prints what remains, and says where the complete part begins.
+
 ` + globHelp,
 		Examples: []string{
 			"doozer log /app/config",
@@ -89,12 +94,15 @@ func (c *command) log(ctx context.Context, db *client.Client, glob string, flags
 	var from localSource
 	t := c.NewList(">", "", "", "", "", ">", "")
 	none := true
-	for ev, err := range db.Log(ctx, glob, flags.options(&from)...) {
+	var oldest int64
+	first := int64(flags.from) // the first rev that was requested or printed
+	opts := append(flags.options(&from), client.Thinned(func(rev int64) { oldest = max(oldest, rev) }))
+	for ev, err := range db.Log(ctx, glob, opts...) {
 		if err != nil {
 			_ = t.Flush()
 			return err
 		}
-		none = false
+		none, first = false, cmp.Or(first, ev.Rev)
 		err := t.Add(logJSON{
 			Rev: ev.Rev, Time: cli.StampJSON(ev.Time), Author: ev.Author, Kind: kindOf(ev), Path: ev.Path, Len: ev.Len, Message: ev.Message,
 		}, strconv.FormatInt(ev.Rev, 10), cli.Stamp(ev.Time), cli.OrDash(cli.Plain(ev.Author)), kindOf(ev),
@@ -107,5 +115,11 @@ func (c *command) log(ctx context.Context, db *client.Client, glob string, flags
 		c.hintDirectory(ctx, db, glob, client.Local())
 	}
 	c.reportAge(&from)
-	return t.Flush()
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	if first = cmp.Or(first, int64(flags.to)); first != 0 && first <= oldest {
+		c.Warn(fmt.Sprintf("the history is complete from rev %d on; before that, get and revert work for one file at a rev that is listed for it", oldest+1))
+	}
+	return nil
 }

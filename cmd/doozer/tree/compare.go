@@ -27,7 +27,7 @@ func (s Side) files(ctx context.Context, db *client.Client) iter.Seq2[client.Fil
 				if err == nil && s.Path == "/" && strings.HasPrefix(f.Path, "/ctl/") {
 					continue
 				}
-				if !yield(f, err) || err != nil {
+				if !yield(f, err) || err != nil || f.Path == s.Path { // nothing is below a file
 					return
 				}
 			}

@@ -211,9 +211,10 @@ function fileOf(f) {
 const changeOf = (change) => ({ ...change, del: change.kind === 'del' })
 
 // log returns changes without values, starting with the oldest. oldest is the
-// lowest rev at which the tree can be read.
-export async function log({ glob, from, to, limit }) {
-  const { changes, oldest } = await json('v1/log', { query: { glob, from, to, limit, ...present() } })
+// lowest rev at which the tree can be read. thinned includes what remains of the
+// changes up to that rev.
+export async function log({ glob, from, to, limit, thinned }) {
+  const { changes, oldest } = await json('v1/log', { query: { glob, from, to, limit, thinned, ...present() } })
   return Object.assign(changes.map(changeOf), { oldest })
 }
 

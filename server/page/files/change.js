@@ -12,7 +12,7 @@ import { copyButton, emptyView } from './view.js'
 
 // txnAt returns the transaction with a rev, or null if the history does not have it.
 export async function txnAt(rev) {
-  const changes = await api.log({ glob: api.scope(), from: rev, to: rev })
+  const changes = await api.log({ glob: api.scope(), from: rev, to: rev, thinned: true })
   return changes.length ? { ...changes[0], changes: [...changes] } : null
 }
 

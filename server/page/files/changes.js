@@ -8,7 +8,7 @@ import { who } from './format.js'
 import { Journal, people } from './journal.js'
 import { byPeople, onlyPrograms } from './livestate.js'
 import { link, place } from './place.js'
-import { heading } from './view.js'
+import { heading, thinnedNote } from './view.js'
 
 const step = 25 // cards
 const longestRun = 3 // similar transactions that get a card each
@@ -23,8 +23,8 @@ const similar = (a, b) =>
   who(a.author) === who(b.author) &&
   a.message === b.message
 
-// cardsOf returns the cards of the newest transactions up to the selected rev, and
-// whether the journal has more.
+// cardsOf returns the cards of the newest transactions up to the selected rev, whether
+// the journal has more, and the index of the oldest transaction that they show.
 export function cardsOf({ txns }, most, redraw) {
   const cards = []
   let i = txns.findLastIndex((txn) => !place.at || txn.rev <= place.at)
@@ -35,7 +35,7 @@ export function cardsOf({ txns }, most, redraw) {
     cards.push(card(txns[i], run - 1, redraw))
     i -= run
   }
-  return { cards, more: i >= 0 }
+  return { cards, more: i >= 0, shownFrom: i + 1 }
 }
 
 let shown = null // the list that receives changes
@@ -71,7 +71,7 @@ export class Changes {
 
   content() {
     const { journal } = this
-    const { cards, more } = cardsOf(journal, this.most, this.draw)
+    const { cards, more, shownFrom } = cardsOf(journal, this.most, this.draw)
     if (cards.length < this.most) journal.want(journal.txns.length + 1)
     const older = () => {
       this.most += step
@@ -82,6 +82,7 @@ export class Changes {
       cards.length
         ? h('div.list', null, cards)
         : !journal.error && h('p.empty', null, journal.complete ? 'The history has no changes here.' : 'Reading …'),
+      journal.txns[shownFrom]?.rev <= journal.oldest && thinnedNote(journal.oldest),
       cards.length === this.most &&
         (more || !journal.complete) &&
         h('button.older', { onclick: older }, 'Show older changes'),

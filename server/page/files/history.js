@@ -7,6 +7,7 @@ import { clock, stamp, who } from './format.js'
 import { link, place } from './place.js'
 import { askRestore } from './undo.js'
 import { version } from './versions.js'
+import { thinnedNote } from './view.js'
 
 const most = 500
 
@@ -70,11 +71,12 @@ export class History {
       [from, to].map((v) => (v && !v.del ? version(this.path, v.base ?? v.rev) : null)),
     ).catch((error) => error)
     if (this.from !== from || this.to !== to) return
+    const thinned = this.versions.some((v) => !v.base && v.rev <= this.versions.oldest)
     patch(
       this.compared,
       values instanceof Error
         ? h('p.note.bad', null, values.message)
-        : [this.choice(), diffView(values[0]?.bytes, values[1]?.bytes)],
+        : [this.choice(), thinned && thinnedNote(this.versions.oldest), diffView(values[0]?.bytes, values[1]?.bytes)],
     )
   }
 
@@ -125,7 +127,7 @@ export class History {
 // may be older than the history: it is the version that the file had when the
 // history began, and its field base is the rev at which it can be read.
 async function versionsOf(path) {
-  const versions = (await api.log({ glob: path, to: place.at, limit: most })).reverse()
+  const versions = (await api.log({ glob: path, to: place.at, limit: most, thinned: true })).reverse()
   const { oldest } = versions
   if (!oldest || versions.length === most || versions.at(-1)?.rev <= oldest) return versions
   const first = await api.find(path, oldest).catch(() => null)

@@ -18,7 +18,7 @@ export class Journal {
     this.txns = [] // {rev, time, author, message, changes}, starting with the oldest
     this.ready = false // the first page has arrived
     this.complete = false // there are no older transactions
-    this.trimmed = false // the store has dropped the start of its history
+    this.oldest = 0 // changes up to this rev may be missing
     this.error = null
     this.run = null // the current load: {next, busy, early}
   }
@@ -52,7 +52,7 @@ export class Journal {
 
   async readPage(run) {
     const limit = run.early ? pages.first : pages.later
-    const page = await api.log({ glob: api.globBelow(this.dir), to: run.next, limit })
+    const page = await api.log({ glob: api.globBelow(this.dir), to: run.next, limit, thinned: true })
     if (run !== this.run) return
     const complete = page.length < limit
     run.next = page[0]?.rev // a full page may lack a part of its first transaction
@@ -63,7 +63,7 @@ export class Journal {
       run.early = null
       this.txns = txns
     } else this.txns = txns.concat(this.txns)
-    Object.assign(this, { complete, trimmed: page.oldest > 1, ready: true, error: null }).changed()
+    Object.assign(this, { complete, oldest: page.oldest, ready: true, error: null }).changed()
   }
 
   apply(change) {

@@ -123,7 +123,7 @@ const group = (title, target, label, ...children) =>
 
 function changes(redraw) {
   const { cards } = cardsOf(people, most.changes, redraw)
-  if (!cards.length && people.complete && !place.at && !people.txns.length && !people.trimmed) return firstSteps()
+  if (!cards.length && people.complete && !place.at && !people.txns.length && people.oldest <= 1) return firstSteps()
   const none = people.error
     ? h('p.note.bad', null, people.error.message)
     : h('p.none.dim', null, people.complete ? 'The history has no changes by people.' : 'Reading …')

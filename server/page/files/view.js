@@ -32,6 +32,10 @@ export function view(collections, render, spec = 'section.cluster') {
 
 export const heading = (title, more) => h('header', null, h('h1', null, title), more && h('p.dim', null, more))
 
+// thinnedNote says that a list has only some of the changes up to the rev oldest.
+export const thinnedNote = (oldest) =>
+  h('p.note', null, `Changes up to rev ${oldest} may be missing, because a busy client has filled the history.`)
+
 // problems returns notes about collections that are incomplete.
 export const problems = (...collections) => [
   [...new Set(collections.map((files) => files.error?.message))]
