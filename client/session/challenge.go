@@ -1,11 +1,13 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // PathOf returns the path of the session file for id.
@@ -141,7 +143,7 @@ const (
 func (w *monitor) report(now time.Time) {
 	state := w.reported
 	switch {
-	case now.Sub(w.unchangedSince) > maxContactGap(w.ttl) && !w.kept:
+	case now.Sub(w.unchangedSince) > w.times().Gap && !w.kept:
 		state = silent
 	case w.revsSeen > 1 || w.kept:
 		state = alive
@@ -163,7 +165,7 @@ func (w *monitor) poll(ctx context.Context) (pause time.Duration, dead bool) {
 		pause = w.untilNoticed(now)
 		return pause, pause <= 0
 	case err != nil:
-		return retryDelay(w.knownTTL()), false
+		return w.times().Retry, false
 	}
 	w.observe(f, now)
 	w.report(now)
@@ -180,32 +182,27 @@ func (w *monitor) poll(ctx context.Context) (pause time.Duration, dead bool) {
 		w.ownerExited, w.exitIgnored = false, true
 		return w.nextPoll(now), false
 	}
-	return retryDelay(w.knownTTL()), false
+	return w.times().Retry, false
 }
 
 // untilNoticed returns how long the owner may still work, although its file is gone
 // since a read just before now. It returns 0 if the owner was not alive.
 func (w *monitor) untilNoticed(now time.Time) time.Duration {
-	silent := w.lastResponse.Sub(w.unchangedSince) > maxContactGap(w.ttl)
+	silent := w.lastResponse.Sub(w.unchangedSince) > w.times().Gap
 	if !w.awaitOwner || w.rev == 0 || w.kept || w.ownerExited || silent {
 		return 0
 	}
 	if w.goneSince.IsZero() {
 		w.goneSince = now // the last heartbeat was not later
 	}
-	return max(0, noticeTimeout(w.ttl)-now.Sub(w.goneSince))
+	return max(0, w.times().Notice-now.Sub(w.goneSince))
 }
 
-// knownTTL returns the session's TTL, or DefaultTTL before the first read.
-func (w *monitor) knownTTL() time.Duration {
-	if w.ttl == 0 {
-		return DefaultTTL
-	}
-	return w.ttl
-}
+// times returns the times of the session, or of DefaultTTL before the first read.
+func (w *monitor) times() timing.Times { return timing.Of(cmp.Or(w.ttl, DefaultTTL)) }
 
 func (w *monitor) read(ctx context.Context) (client.File, error) {
-	ctx, cancel := context.WithTimeout(ctx, maxContactGap(w.knownTTL()))
+	ctx, cancel := context.WithTimeout(ctx, w.times().Timeout)
 	defer cancel()
 	return w.st.Get(ctx, w.path)
 }
@@ -215,7 +212,7 @@ func (w *monitor) read(ctx context.Context) (client.File, error) {
 // the store, because the owner may not have reached the store during the gap
 // either.
 func (w *monitor) observe(f client.File, now time.Time) {
-	if f.Rev != w.rev || now.Sub(w.lastResponse) > maxContactGap(w.knownTTL()) {
+	if f.Rev != w.rev || now.Sub(w.lastResponse) > w.times().Gap {
 		w.unchangedSince = now
 	}
 	w.lastResponse = now
@@ -242,18 +239,18 @@ func (w *monitor) expired(readStart time.Time) bool {
 	case w.ownerExited:
 		return true
 	}
-	return readStart.Sub(w.unchangedSince) >= expiryTimeout(w.ttl)
+	return readStart.Sub(w.unchangedSince) >= w.times().Expiry
 }
 
 func (w *monitor) nextPoll(now time.Time) time.Duration {
 	if w.kept {
-		return pollInterval(DefaultTTL)
+		return timing.Of(DefaultTTL).Poll
 	}
-	return min(pollInterval(w.ttl), max(expiryTimeout(w.ttl)-now.Sub(w.unchangedSince), time.Millisecond))
+	return min(w.times().Poll, max(w.times().Expiry-now.Sub(w.unchangedSince), time.Millisecond))
 }
 
 func (w *monitor) deleteFile(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, maxContactGap(w.knownTTL()))
+	ctx, cancel := context.WithTimeout(ctx, w.times().Timeout)
 	defer cancel()
 	return deleteSession(ctx, w.st, w.path, w.rev)
 }

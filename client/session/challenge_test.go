@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // awaitDeath runs AwaitDeath in the background. The channel receives the time at
@@ -49,7 +50,8 @@ func TestExpiry(t *testing.T) {
 				t.Fatal("the session expired while its owner still relied on it")
 			}
 			at := <-died
-			if d := at.Sub(stopped); d < safetyMargin(s.TTL()) || d > safetyMargin(s.TTL())+time.Second+pollInterval(s.TTL()) {
+			margin := s.TTL() - s.cfg.times.Lasts
+			if d := at.Sub(stopped); d < margin || d > margin+time.Second+s.cfg.times.Poll {
 				t.Errorf("expired %v after its owner stopped", d)
 			}
 			c.Heal()
@@ -118,13 +120,13 @@ func TestPausedChallenger(t *testing.T) {
 			t.Error("the pause counted towards the expiry timeout")
 		}
 		for range 6 {
-			time.Sleep(pollInterval(10 * time.Second))
+			time.Sleep(timing.Of(10 * time.Second).Poll)
 			w.poll(t.Context())
 		}
 		if len(st.Files(PathOf("x"))) == 0 {
 			t.Error("expired before its TTL")
 		}
-		time.Sleep(pollInterval(10 * time.Second))
+		time.Sleep(timing.Of(10 * time.Second).Poll)
 		w.poll(t.Context())
 		if _, dead := w.poll(t.Context()); !dead {
 			t.Error("not expired after its TTL")

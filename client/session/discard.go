@@ -118,7 +118,7 @@ func (s *Session) deleteDiscards() {
 			last = true
 		}
 		for s.deleteAll(last) && !last {
-			t := time.NewTimer(retryDelay(s.cfg.ttl))
+			t := time.NewTimer(s.cfg.times.Retry)
 			select {
 			case <-t.C:
 			case <-s.stop:
@@ -171,7 +171,7 @@ func nextBatch(list []discard) (batch, rest []discard) {
 // deleteBatch deletes files in one transaction. It returns those that may still
 // exist.
 func (s *Session) deleteBatch(batch []discard, last bool) (failed []discard) {
-	ctx, cancel := context.WithTimeout(s.ctx, heartbeatInterval(s.cfg.ttl))
+	ctx, cancel := context.WithTimeout(s.ctx, s.cfg.times.Timeout)
 	defer cancel()
 	list, failed := s.resolveRevs(ctx, batch, last)
 	for len(list) > 0 {

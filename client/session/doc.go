@@ -15,6 +15,9 @@
 // A program needs only one session for all its locks. A thousand clients with a TTL
 // of 15 s send the cluster 200 heartbeats per second, however many locks they hold.
 //
+// With the default TTL, a session outlasts a node that hangs and an election of three
+// seconds. docs/locks.md lists what other TTLs survive.
+//
 // Heartbeats can wait. A node may delay each by up to a tenth of the interval, so
 // that many share a log entry and a sync. The owner's deadline still counts from
 // the moment at which it sent the heartbeat. InStep is for a few sessions that
@@ -73,6 +76,6 @@
 //
 // # Limits
 //
-// The limits, and how a TTL is divided, are in limits.go. heartbeat.go decides when
-// heartbeats are sent.
+// The limits are in limits.go. Package internal/timing derives all times from the
+// TTL, and heartbeat.go decides when heartbeats are sent.
 package session

@@ -26,7 +26,7 @@ func (l *Life) sendHeartbeats(ctx context.Context, stop <-chan struct{}) error {
 		}
 		var maxDelay time.Duration
 		if regular {
-			maxDelay = cfg.maxDelay()
+			maxDelay = cfg.times.Delay
 		}
 		began := time.Now()
 		err := l.tryHeartbeat(ctx, maxDelay)
@@ -40,16 +40,15 @@ func (l *Life) sendHeartbeats(ctx context.Context, stop <-chan struct{}) error {
 			if ctx.Err() == nil {
 				cfg.log.Warn("session heartbeat failed", "session", l.id, "err", err)
 			}
-			t.Reset(retryDelay(cfg.ttl))
+			t.Reset(cfg.times.Retry)
 		}
 	}
 }
 
 // tryHeartbeat sends one heartbeat. It times out at the end of the span, but not
-// before a third of the TTL has passed.
+// before the usual timeout of a call.
 func (l *Life) tryHeartbeat(ctx context.Context, maxDelay time.Duration) error {
-	ttl := l.s.cfg.ttl
-	ctx, cancel := context.WithTimeout(ctx, max(heartbeatInterval(ttl), l.Deadline()-l.s.cfg.clock()))
+	ctx, cancel := context.WithTimeout(ctx, max(l.s.cfg.times.Timeout, l.Deadline()-l.s.cfg.clock()))
 	defer cancel()
 	return l.heartbeat(ctx, maxDelay)
 }
@@ -57,24 +56,15 @@ func (l *Life) tryHeartbeat(ctx context.Context, maxDelay time.Duration) error {
 // nextHeartbeat returns the time from a heartbeat that was sent at the time sent to
 // the next one. With InStep, the sessions of a group send at the same times of the
 // wall clock. If that clock is wrong or changes, they only don't share entries: the
-// result is never longer than the interval and a tenth.
+// result is never longer than the interval and the jitter.
 func (c *config) nextHeartbeat(sent time.Time) time.Duration {
-	interval := heartbeatInterval(c.ttl)
+	interval := c.times.Interval
 	if c.group == "" {
 		return interval
 	}
 	h := fnv.New64a()
 	h.Write([]byte(c.group))
 	phase := int64(h.Sum64()%phases) * int64(interval) / phases
-	latest := interval + interval/10
+	latest := interval + c.times.Jitter
 	return latest - time.Duration((sent.Add(latest).UnixNano()-phase)%int64(interval))
-}
-
-// maxDelay returns how long the node may delay a heartbeat so that it shares a log
-// entry with others.
-func (c *config) maxDelay() time.Duration {
-	if c.group == "" {
-		return heartbeatInterval(c.ttl) / 10
-	}
-	return heartbeatInterval(c.ttl) / 50 // the others are sent at the same time
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // timedStore records when a session writes its file, and how long the node may
@@ -49,7 +50,7 @@ func TestInStep(t *testing.T) {
 				t.Errorf("session %d: %d writes in 30 TTLs", i, n)
 			}
 			for k := 1; k < n; k++ {
-				if d := s.at[k].Sub(s.at[k-1]); d > heartbeatInterval(ttl)*11/10 {
+				if d := s.at[k].Sub(s.at[k-1]); d > ttl/3*11/10 {
 					t.Errorf("session %d: heartbeat %d came after %v", i, k, d)
 				}
 			}
@@ -60,8 +61,8 @@ func TestInStep(t *testing.T) {
 // With a clock that jumps between two heartbeats, the next one is still sent within
 // the interval and a tenth.
 func TestInStepWithAnyClock(t *testing.T) {
-	c := config{ttl: 2 * time.Second, group: "g"}
-	interval := heartbeatInterval(c.ttl)
+	c := config{times: timing.Of(2 * time.Second).InStep(), group: "g"}
+	interval := c.times.Interval
 	for ms := range 2000 {
 		sent := time.Unix(1e9, 0).Add(time.Duration(ms) * time.Millisecond)
 		if d := c.nextHeartbeat(sent); d <= interval/10 || d > interval+interval/10 {
@@ -84,7 +85,7 @@ func TestOnlyRegularHeartbeatsAreDelayed(t *testing.T) {
 		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
-		regular := heartbeatInterval(s.TTL()) / 10
+		regular := s.TTL() / 30
 		for i, want := range []time.Duration{0, regular, 0, regular, 0} {
 			if i >= len(c.delays) || c.delays[i] != want {
 				t.Fatalf("delays %v: number %d should be %v", c.delays, i, want)

@@ -325,7 +325,7 @@ func (l *Life) acknowledge(beat, rev int64, sent time.Duration, kept bool) {
 	l.mu.Lock()
 	l.expireSpan()
 	l.rev, l.lastAcked, l.kept = rev, beat, kept
-	l.deadline = max(l.deadline, sent+l.s.cfg.ttl-safetyMargin(l.s.cfg.ttl))
+	l.deadline = max(l.deadline, sent+l.s.cfg.times.Lasts)
 	deadline := l.deadline
 	if l.span == nil && l.err == nil && l.s.cfg.clock() < deadline {
 		l.span, l.cancelSpan = context.WithCancelCause(context.Background())

@@ -32,49 +32,10 @@ const (
 	maxCached = 1024
 )
 
-// The functions below divide a TTL. The owner stops at least safetyMargin before
-// another client may delete its session. The two clocks must not drift apart by
-// more than safetyMargin during one TTL.
-
-// heartbeatInterval is the time between two heartbeats.
-func heartbeatInterval(ttl time.Duration) time.Duration { return ttl / 3 }
-
 // phases is the number of times in an interval at which the sessions of a group may
 // send their heartbeats. With few, groups share log entries too; with many, a node
 // gets fewer heartbeats at once.
 const phases = 10
-
-// safetyMargin is the time between the owner's deadline and the end of the TTL.
-func safetyMargin(ttl time.Duration) time.Duration { return max(ttl/10, 250*time.Millisecond) }
-
-// deadlineCheckInterval is the interval at which the owner compares its clock with
-// the deadline. A timer alone is not enough, because timers stop while the machine
-// is suspended.
-func deadlineCheckInterval(ttl time.Duration) time.Duration { return safetyMargin(ttl) / 2 }
-
-// retryDelay is the delay before a failed call is retried.
-func retryDelay(ttl time.Duration) time.Duration { return min(ttl/20, 250*time.Millisecond) }
-
-// expiryTimeout is the time without a change after which a waiting client deletes a
-// session.
-func expiryTimeout(ttl time.Duration) time.Duration { return ttl + ttl/50 + 50*time.Millisecond }
-
-// noticeTimeout is the time after a heartbeat in which its owner notices that the
-// file was deleted. The next heartbeat may be late by a tenth of the interval, and
-// a node may delay it by another tenth.
-func noticeTimeout(ttl time.Duration) time.Duration {
-	return heartbeatInterval(ttl)*12/10 + 250*time.Millisecond
-}
-
-// pollInterval is the interval at which a waiting client reads the session file.
-func pollInterval(ttl time.Duration) time.Duration { return ttl / 6 }
-
-// maxContactGap is the longest time between two successful reads that a waiting
-// client counts towards the expiry timeout. After a longer gap the timeout
-// restarts. When an outage begins, at most a third of the owner's TTL has passed
-// since its last heartbeat. So an outage of up to half the TTL does not expire a
-// session, although it counts towards the timeout.
-func maxContactGap(ttl time.Duration) time.Duration { return ttl / 2 }
 
 // closeTimeout bounds the time that Close takes.
 func closeTimeout(ttl time.Duration) time.Duration { return min(ttl, 5*time.Second) }

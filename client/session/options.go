@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // Option configures a session.
@@ -21,12 +23,14 @@ type config struct {
 	pids      []int
 	anonymous bool
 	group     string
+	guarded   bool
+	times     timing.Times // set by newConfig
 }
 
 // TTL sets the time after the last heartbeat at which other clients may end the
 // session. The default is 15 s. When a machine dies, its locks become available
-// after this time. If the store is unreachable for longer than that, all locks are
-// lost.
+// after this time. Locks can be lost if the store is unreachable for about half of
+// it. The default outlasts a node that hangs and an election of three seconds.
 func TTL(d time.Duration) Option { return func(c *config) { c.ttl = d } }
 
 // Who describes the owner in the output of "doozer locks". The default is the
@@ -67,6 +71,11 @@ func Anonymous() Option { return func(c *config) { c.anonymous = true } }
 // log entry and a sync. Use it for a few sessions that exist together.
 func InStep(group string) Option { return func(c *config) { c.group = group } }
 
+// Guarded is for an owner that begins to stop its work up to a third of the TTL
+// before the deadline, as "doozer lock" does with its command. The session sends
+// heartbeats twice as often, which leaves time to outlast the loss of a node.
+func Guarded() Option { return func(c *config) { c.guarded = true } }
+
 func newConfig(opts []Option) (config, error) {
 	cfg := config{ttl: DefaultTTL, log: slog.New(slog.DiscardHandler), clock: BootTime}
 	if inBubble() {
@@ -78,6 +87,13 @@ func newConfig(opts []Option) (config, error) {
 	}
 	if cfg.ttl < MinTTL || cfg.ttl > MaxTTL {
 		return config{}, fmt.Errorf("%w: %v is not between %v and %v", ErrBadTTL, cfg.ttl, MinTTL, MaxTTL)
+	}
+	cfg.times = timing.Of(cfg.ttl)
+	if cfg.guarded {
+		cfg.times = timing.Guarded(cfg.ttl)
+	}
+	if cfg.group != "" {
+		cfg.times = cfg.times.InStep()
 	}
 	return cfg, nil
 }

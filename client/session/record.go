@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // recordVersion is the version of the Record format.
@@ -43,7 +45,7 @@ func (r *Record) TTL() time.Duration {
 
 // Lasts returns how long the owner may rely on the session after it has sent a
 // heartbeat that is acknowledged. It is the TTL less a safety margin.
-func (r *Record) Lasts() time.Duration { return r.TTL() - safetyMargin(r.TTL()) }
+func (r *Record) Lasts() time.Duration { return timing.Of(r.TTL()).Lasts }
 
 // Kept reports whether the session is kept, so that it never expires.
 func (r *Record) Kept() bool { return r.TTLms == 0 }

@@ -42,8 +42,8 @@ type Session struct {
 }
 
 // Open starts a session by creating a file in /session. The session rewrites this
-// file every third of the TTL until Close. If the file can't be created, Open
-// returns the store's error. ctx applies only to the creation.
+// file at least every third of the TTL until Close. If the file can't be created,
+// Open returns the store's error. ctx applies only to the creation.
 func Open(ctx context.Context, st Store, opts ...Option) (*Session, error) {
 	cfg, err := newConfig(opts)
 	if err != nil {
@@ -200,7 +200,7 @@ func (s *Session) createNext() *Life {
 		if err == nil {
 			return l
 		}
-		t := time.NewTimer(retryDelay(s.cfg.ttl))
+		t := time.NewTimer(s.cfg.times.Retry)
 		select {
 		case <-t.C:
 		case <-s.stop:
@@ -252,7 +252,7 @@ func (s *Session) deleteFile(l *Life) error {
 // watchDeadline ends spans at their deadlines, even while the goroutine that sends
 // heartbeats waits for the store.
 func (s *Session) watchDeadline() {
-	t := time.NewTimer(deadlineCheckInterval(s.cfg.ttl))
+	t := time.NewTimer(s.cfg.times.Check)
 	defer t.Stop()
 	for {
 		s.mu.Lock()
@@ -263,7 +263,7 @@ func (s *Session) watchDeadline() {
 		live, left := l.span != nil && !l.kept, l.deadline-s.cfg.clock()
 		l.mu.Unlock()
 		if live {
-			t.Reset(min(left, deadlineCheckInterval(s.cfg.ttl)))
+			t.Reset(min(left, s.cfg.times.Check))
 		}
 		select {
 		case <-t.C:

@@ -144,7 +144,7 @@ func TestSuspend(t *testing.T) {
 		s = open(t, st.Client(), WithClock(clk.now))
 		_, ctx = span(t, s)
 		clk.sleep(time.Hour)
-		time.Sleep(deadlineCheckInterval(s.TTL()))
+		time.Sleep(s.cfg.times.Check)
 		if live(ctx) {
 			t.Error("the span did not end after a suspension")
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 func nonce() string {
@@ -87,7 +88,7 @@ func (q *waiter) await(ctx context.Context, known string, wait time.Duration) (c
 // directly ahead.
 func (q *waiter) awaitTurn(ctx context.Context, known string) error {
 	for {
-		a, err := q.await(ctx, known, max(q.s.TTL()/3, time.Second))
+		a, err := q.await(ctx, known, max(timing.Of(q.s.TTL()).Interval, time.Second))
 		switch {
 		case q.noAwait:
 			return nil
@@ -357,7 +358,7 @@ func (q *waiter) sessionEnded(ctx context.Context, e Entry) (dead bool, err erro
 	}
 	r, err := session.ParseRecord(f.Value)
 	stands := own.Rev > f.Rev && !own.Time.After(f.Time) && own.Time.After(time.Now())
-	if err != nil || r.Kept() || !stands && own.Time.Sub(f.Time) < r.TTL()/2 {
+	if err != nil || r.Kept() || !stands && own.Time.Sub(f.Time) < timing.Of(r.TTL()).Gap {
 		return false, nil
 	}
 	return session.Challenge(ctx, q.st, e.Session)

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/leader"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/internal/timing"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -97,7 +98,7 @@ func (c *call) acquire() (int, any, error) {
 		return 0, nil, err
 	}
 	// A script that only repeats this request must send heartbeats often enough.
-	return c.awaitTurn(c.renewed(f), min(c.wait(), f.TTL()/3))
+	return c.awaitTurn(c.renewed(f), min(c.wait(), timing.Of(f.TTL()).Interval))
 }
 
 // getLock serves GET /v1/locks/NAME. It waits for the lock if the request names a

@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // Owner is a session as the verbs show it: a client that holds a lock, leads, or
@@ -95,9 +96,9 @@ func (all Owners) markSilent(ctx context.Context, st session.Store) error {
 		case s.Ttl == 0: // closed, or without a TTL
 		case age > s.Ttl, age < -clockSkew:
 			silent[id] = s
-			wait = max(wait, min(s.Ttl/3+s.Ttl/10, ListenLimit))
+			wait = max(wait, min(timing.Of(s.Ttl).Notice, ListenLimit))
 			skewed = skewed || age < 0
-		case age < s.Ttl/2:
+		case age < timing.Of(s.Ttl).Gap:
 			fresh = true
 		}
 	}

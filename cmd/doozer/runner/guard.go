@@ -17,6 +17,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // guardArg as the first argument makes the program a guard. The next two arguments
@@ -211,7 +212,9 @@ func (g *Guard) Close() {
 // and the guard have exited, and each heartbeat extends the deadline of the running
 // command.
 func (g *Guard) SessionOptions() []session.Option {
-	return []session.Option{session.Procs(g.cmd.Process.Pid), session.OnBeat(func(string, time.Duration) { g.Extend() })}
+	return []session.Option{
+		session.Guarded(), session.Procs(g.cmd.Process.Pid), session.OnBeat(func(string, time.Duration) { g.Extend() }),
+	}
 }
 
 // Extend passes the current deadline of the running command's Hold to the guard.
@@ -250,7 +253,7 @@ func (g *Guard) Run(j Job) (Exit, error) {
 	pid := 0
 	tick := time.NewTicker(watchdogTick)
 	defer tick.Stop()
-	_, kill := margins(j.TTL)
+	kill := timing.Guarded(j.TTL).Kill
 	for {
 		select {
 		case <-tick.C:

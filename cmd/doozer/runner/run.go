@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // Command describes a command and how to end it.
@@ -109,17 +110,11 @@ func Run(ctx context.Context, env *cli.Env, stdin io.Reader, forward bool, cmd C
 	return exit.Err()
 }
 
-// margins returns the times before the deadline of a Hold at which the command gets
-// SIGTERM and SIGKILL.
-func margins(ttl time.Duration) (term, kill time.Duration) {
-	return min(termBefore, ttl/3), min(killBefore, ttl/15)
-}
-
 // AwaitMargin waits until the deadline of h is far enough away to stop a command
 // before it. It returns false if h was or may have been lost.
 func AwaitMargin(ctx context.Context, s *session.Session, h Hold) (held bool, err error) {
-	term, kill := margins(s.TTL())
-	for h.Deadline()-s.Now() <= term+kill {
+	times := timing.Guarded(s.TTL())
+	for h.Deadline()-s.Now() <= times.Term+times.Kill {
 		l, err := s.Life(ctx)
 		if err == nil {
 			err = l.Fence(ctx)
@@ -135,7 +130,8 @@ func AwaitMargin(ctx context.Context, s *session.Session, h Hold) (held bool, er
 func (g *Guard) launch(j Job) *launch {
 	l := &launch{Command: j.Command, Forever: j.Hold == nil}
 	l.Env = append(slices.Clone(g.environ), j.Env...)
-	l.Term, l.Kill = margins(j.TTL)
+	times := timing.Guarded(j.TTL)
+	l.Term, l.Kill = times.Term, times.Kill
 	l.Foreground = !j.HasInput && foreground(g.cmd.Stdin)
 	return l
 }
