@@ -635,6 +635,7 @@ async function readAll(chunks) {
  * @property {Signals} signals
  * @property {Deadline} [deadline]
  * @property {number} [patience] how long a node may be silent before the next one is tried
+ * @property {{ attempt: number, retry: number }} [times] replace the patience and limit the pauses, for a session
  * @property {boolean} [reportUnknown] whether it matters to the caller that a failed attempt may have been applied
  */
 
@@ -680,7 +681,7 @@ class Transport {
    */
   async request(call) {
     const { signals, deadline = new Deadline(this.timeout) } = call
-    const retrier = this.retrier(call.patience ?? ATTEMPT_TIMEOUT)
+    const retrier = this.retrier(call.patience ?? ATTEMPT_TIMEOUT, call.times)
     let mayBeApplied = false
     try {
       for (;;) {
@@ -707,8 +708,9 @@ class Transport {
   /**
    * Returns the state of a series of attempts.
    * @param {number} patience
+   * @param {Call['times']} [times]
    */
-  retrier(patience) {
+  retrier(patience, times) {
     let [endpoint, failures, timeouts] = [this.#current, 0, 0]
     /** @type {RetryableError | undefined} */
     let last
@@ -718,7 +720,8 @@ class Transport {
       attempt: (call) => {
         endpoint = this.#current
         // If all nodes time out, they may be slow rather than dead.
-        return this.#attempt(endpoint, call, patience * 2 ** Math.min(timeouts / this.#endpoints.length, 4))
+        const limit = times?.attempt ?? patience * 2 ** Math.min(timeouts / this.#endpoints.length, 4)
+        return this.#attempt(endpoint, call, limit)
       },
       /**
        * Prepares the next attempt, or throws if there must be none.
@@ -732,7 +735,8 @@ class Transport {
         if (!last || !deadline.passed) [last, where] = [error, endpoint.url]
         if (error.timedOut) timeouts++
         this.#leave(endpoint, error)
-        await sleep(Math.min(error.delay ?? backoff(failures++), deadline.remaining), signals)
+        const pause = error.delay ?? Math.min(backoff(failures++), times?.retry ?? Infinity)
+        await sleep(Math.min(pause, deadline.remaining), signals)
       },
       reset: () => void (failures = timeouts = 0),
       unavailable: () => {
@@ -1024,11 +1028,28 @@ function closeOnExit(session) {
   else if (!nodejs.listeners('beforeExit').includes(closeSessions)) nodejs.on('beforeExit', closeSessions)
 }
 
+/**
+ * Returns the times that follow from a TTL. The Go package internal/timing has those of other clients.
+ *
+ * A holder with the default TTL must survive a leader that hangs. The other nodes leave it within 2 s, and an election
+ * may take 3 s. After that, the next attempt may go to the node that hangs. So, with the node's lasts_ms:
+ *
+ *     2000 < attempt
+ *     interval + 2000 + 3000 + attempt + 2 * retry < lasts_ms
+ * @param {number} ttl
+ */
+const sessionTimes = (ttl) => ({
+  interval: ttl / 3, // between two heartbeats
+  attempt: Math.min(ttl / 4, 2500), // then the next node is tried
+  retry: Math.min(ttl / 20, 250), // the longest pause between two attempts
+})
+
 /** Proves that this program is alive. Once it has ended, everything that it held is lost. */
 class Session {
   #transport
   #report
   #ttl
+  #times
   #id = ''
   /** Marks of the last request that succeeded, and of all requests since. */
   #marks = [randomMark()]
@@ -1040,7 +1061,6 @@ class Session {
   #ended = sharedController()
   #deleted = Promise.resolve()
   #places = 0
-  #patience = 0
 
   /**
    * @param {Transport} transport
@@ -1050,6 +1070,7 @@ class Session {
   constructor(transport, ttl, report) {
     this.#transport = transport
     this.#ttl = ttl
+    this.#times = sessionTimes(ttl)
     this.#report = report
   }
 
@@ -1114,7 +1135,7 @@ class Session {
       ...(method === 'PUT' ? jsonBody(all) : { query: all }),
       signals: [],
       deadline: new Deadline(Infinity),
-      patience: this.#patience,
+      times: this.#times,
     })
     this.#marks = [mark]
     this.#renew(sent, reply.lasts_ms)
@@ -1152,10 +1173,7 @@ class Session {
    */
   #renew(sent, lasts) {
     this.#deadline = new Deadline(lasts, sent)
-    this.#nextHeartbeat = new Deadline(this.#ttl / 3, sent)
-    // There must be time to try other nodes, but a slow cluster needs the time for one attempt.
-    const latency = now().monotonic - sent.monotonic
-    this.#patience = Math.max(Math.min(ATTEMPT_TIMEOUT, this.#ttl / 5), Math.min(3 * latency, this.#ttl / 2))
+    this.#nextHeartbeat = new Deadline(this.#times.interval, sent)
     this.#tick()
   }
 
@@ -1167,7 +1185,7 @@ class Session {
       this.#queue.run(() => this.#send('PUT', `/v1/sessions/${this.#id}`)).catch((error) => this.lose(error))
     }
     // Timers stand still while the machine is suspended, so none may be long.
-    const delay = Math.min(this.#deadline.remaining, this.#nextHeartbeat.remaining || this.#ttl / 30, 1000)
+    const delay = Math.min(this.#deadline.remaining, this.#nextHeartbeat.remaining || this.#times.retry, 1000)
     this.#timer = setTimeout(() => this.#tick(), Math.ceil(delay))
     this.#timer.unref?.()
   }

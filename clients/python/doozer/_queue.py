@@ -73,7 +73,7 @@ def _wait_for_turn(entry: Entry, deadline: float, scope: Scope) -> Any:
     if not entry.alive:
         raise LockLost("the session has ended")
     # A node that hangs is noticed only when the wait is over.
-    wait = max(min(deadline - now(), session.ttl / 3, MAX_WAIT), 0)
+    wait = max(min(deadline - now(), session.timing.interval, MAX_WAIT), 0)
     params = {
         "session": session.id,
         "place": entry.place,

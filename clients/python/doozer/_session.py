@@ -15,7 +15,8 @@ from contextlib import suppress
 from typing import Any
 
 from ._errors import Closed, Error, LockLost, NotFound, Unavailable
-from ._runtime import backoff, logger, now, spawn
+from ._runtime import logger, now, spawn
+from ._timing import Timing
 from ._transport import ATTEMPT_TIMEOUT, Request, Transport
 
 # Timeouts don't advance during a suspend, so the clock is read this often, in seconds.
@@ -81,6 +82,7 @@ class Session:
         reply = transport.send(request).json()
         self.id: str = reply["session"]
         self.ttl: float = reply["ttl_ms"] / 1000
+        self.timing = Timing(self.ttl)
         self._turn = threading.Lock()  # guards _marks, for the length of a request
         self._marks = [mark]
         self._mutex = threading.Lock()  # guards the attributes below
@@ -171,15 +173,14 @@ class Session:
             params, body = fields, None
         else:
             params, body = {}, json.dumps(fields).encode()
-        # Leave time to try other nodes before the deadline.
-        timeout = min(ATTEMPT_TIMEOUT, self.ttl / 4)
-        request = Request(method, url, params, body, timeout=timeout)
+        timing = self.timing
+        request = Request(method, url, params, body, {}, timing.attempt, timing)
         return self.transport.send(request, deadline).json()
 
     def _keep_alive(self) -> None:
         while self.alive:
             self._wakeup.clear()
-            due = self._renewed + self.ttl / 3 - now()
+            due = self._renewed + self.timing.interval - now()
             try:
                 if due <= 0 or len(self._marks) > MAX_MARKS:
                     self._heartbeat()
@@ -190,7 +191,7 @@ class Session:
             except Error as error:
                 if self.alive:
                     logger.warning("heartbeat of session %s: %s", self.id, error)
-                    self._ended.wait(backoff(8))
+                    self._ended.wait(self.timing.retry)
 
     def _heartbeat(self) -> None:
         if not self._end_if_idle():

@@ -26,6 +26,7 @@ from ._errors import (
 )
 from ._runtime import backoff, logger, now
 from ._target import WEB_PORT, Endpoint, Target
+from ._timing import Timing
 
 # Seconds that a node has to respond before the client tries the next one.
 ATTEMPT_TIMEOUT = 2.0
@@ -55,6 +56,7 @@ class Request:
     body: bytes | None = None
     headers: Mapping[str, str] = field(default_factory=dict)
     timeout: float = ATTEMPT_TIMEOUT  # for each attempt
+    timing: Timing | None = None  # of the session, if the request is a heartbeat
     stream: bool = False
     retry: bool = True
 
@@ -167,7 +169,10 @@ class Transport:
                 self.avoid(node)
                 failures[node] = failure
                 uncertain |= is_write and failure.sent
-                delay = failure.delay or backoff(attempt // len(self._nodes))
+                pause = backoff(attempt // len(self._nodes))
+                if request.timing:
+                    pause = min(pause, request.timing.retry)
+                delay = failure.delay or pause
             except Error as error:
                 # Only errors of the store itself repeat the first attempt's result.
                 before_store = ("", "CLIENT_EXPIRED", "DENIED", "INTERNAL")
@@ -176,7 +181,8 @@ class Transport:
                 raise
             else:
                 self.reached = True
-                self._discover(node)
+                if not (request.timing and failures):  # a late heartbeat has no time
+                    self._discover(node)
                 return response
             hopeless = all(n in failures and failures[n].permanent for n in self._nodes)
             if hopeless or not request.retry or now() + delay >= deadline:
