@@ -24,6 +24,8 @@ import (
 type received struct {
 	cfg    *Config
 	secret *secret
+	// transport is nil except in tests.
+	transport http.RoundTripper
 
 	mu    sync.Mutex // guards the fields below
 	epoch int64
@@ -65,7 +67,7 @@ func (s *received) problem() string {
 // run requests promises while this node is the master of a failsafe group and its
 // session is about to become invalid.
 func (s *received) run(ctx context.Context) {
-	web := &http.Client{Timeout: requestLimit}
+	web := &http.Client{Transport: s.transport, Timeout: requestLimit}
 	defer web.CloseIdleConnections()
 	for ctx.Err() == nil {
 		s.mu.Lock()
