@@ -4,17 +4,19 @@
 //
 // TestDrills runs a selection of drills, with at least one of each kind. To run
 // drills for a longer time, on clusters of 3 and 5 nodes, use make campaign.
+// TestDrillCommands runs commands under "doozer lock" and other verbs while nodes fail.
 //
 // # Running
 //
 // By default the tests run in a short form, which takes a few minutes. These
 // environment variables change that:
 //
-//	DOOZER_TEST_LONG=1   the long form: more kills, more changes, more clients
-//	DOOZER_TEST_SEED=n   the seed of random choices; a failed test prints its seed
-//	DOOZER_TEST_RACE=1   build doozerd with the race detector
-//	DOOZER_TEST_BIN=path use this doozerd program instead of building one
-//	DOOZER_TEST_KEEP=dir after a failure, save logs, goroutines and metrics there
+//	DOOZER_TEST_LONG=1      the long form: more kills, more changes, more clients
+//	DOOZER_TEST_SEED=n      the seed of random choices; a failed test prints its seed
+//	DOOZER_TEST_RACE=1      build the programs with the race detector
+//	DOOZER_TEST_BIN=path    use this doozerd program instead of building one
+//	DOOZER_TEST_CLIENT=path the same for doozer
+//	DOOZER_TEST_KEEP=dir    after a failure, save logs, goroutines and metrics there
 //
 // The tests print times, such as the duration of a failover, but don't check them.
 // Their time limits are so long that only a hang exceeds them. Most tests
