@@ -1,5 +1,5 @@
-// Package timing derives all times of a session from its TTL: those of its owner, of
-// the guard that runs the owner's command, and of the clients that wait for it.
+// Package timing derives all times of a session from its TTL: for the owner, for the
+// guard that runs the owner's command, and for the clients that wait.
 //
 // With the default TTL, in seconds after an acknowledged heartbeat was sent:
 //
