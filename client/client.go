@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
+	"github.com/doozer-store/doozer/internal/keys"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -74,7 +75,9 @@ func Open(ctx context.Context, target string, opts ...Option) (*Client, error) {
 	cfg := newConfig(opts)
 	parsed, err := route.ParseTarget(target)
 	if err == nil {
-		cfg.keys, err = parsed.Open(cfg.log)
+		var k *keys.Keys
+		k, err = parsed.Open(cfg.log)
+		cfg.keys = keys.NewRenewer(k)
 	}
 	if err != nil {
 		return nil, &OpError{Op: "open", Err: err}
@@ -192,6 +195,7 @@ func (c *Client) attempts(ctx context.Context, k *call, res proto.Message, now t
 				return c.idError(k, err)
 			}
 		}
+		key := c.cfg.keys.Generation()
 		l, err := c.router.Pick(ctx, k.Local, k.Deadline)
 		if err != nil {
 			return c.abortError(k, err)
@@ -202,7 +206,9 @@ func (c *Client) attempts(ctx context.Context, k *call, res proto.Message, now t
 		}
 		k.unknown = k.unknown || v.unknown
 		k.lastErr = err
-		if !v.retry {
+		if c.keyRenewed(err, key) {
+			l.Close(errOldKey) // it may not have noticed that its connection is closed
+		} else if !v.retry {
 			return c.finalError(k, err)
 		}
 		if err := c.prepare(ctx, k, l, v); err != nil {

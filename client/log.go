@@ -65,6 +65,7 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 		if err := c.router.AwaitCluster(ctx); err != nil {
 			return err
 		}
+		key := c.cfg.keys.Generation()
 		n, conn, err := c.router.Stream(avoid)
 		if err == nil {
 			err = c.readStream(ctx, doozerpb.NewDoozerClient(conn), p, yield)
@@ -78,7 +79,7 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 			return c.timeoutError(contextErr(ctx), n)
 		}
 		e := protoErrorIn(err)
-		if v := decideWatch(e, err, true); !v.retry {
+		if v := decideWatch(e, err, true); !v.retry && !c.keyRenewed(watchError(e, err), key) {
 			return watchError(e, err)
 		}
 		if e == nil {

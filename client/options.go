@@ -18,7 +18,7 @@ type config struct {
 	log     *slog.Logger
 	timeout time.Duration
 	dial    []grpc.DialOption
-	keys    *keys.Keys // nil: connections are not encrypted
+	keys    *keys.Renewer // nil: connections are not encrypted
 	noWait  bool
 	// status limits how long Status waits for each node.
 	status time.Duration

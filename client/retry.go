@@ -19,6 +19,7 @@ import (
 //     it only once. It can be sent under another id only if no earlier attempt can
 //     have been applied.
 //   - A request that the store rejected because of its content is not sent again.
+//   - A denied request is sent again only if the key file has changed.
 type verdict struct {
 	// retry: make another attempt before the deadline. Otherwise the result of this
 	// attempt is the result of the call.
@@ -97,6 +98,16 @@ func decideWatch(e *doozerpb.Error, err error, noResync bool) verdict {
 		return verdict{}
 	}
 	return verdict{retry: !route.Denied(err)}
+}
+
+// errOldKey is the reason for closing a connection after the key file has changed.
+var errOldKey = errors.New("the key file has changed")
+
+// keyRenewed reports whether err is a denial that another key may avoid, because the
+// key file has changed. generation is that of the key before the attempt. The next
+// attempt then uses a new connection.
+func (c *Client) keyRenewed(err error, generation uint64) bool {
+	return errors.Is(err, ErrDenied) && c.cfg.keys.Renew(generation)
 }
 
 // Retryable reports whether the same call can be made again later: nothing was

@@ -77,6 +77,7 @@ type Watcher struct {
 	avoid    *route.Node // the node that failed last
 	tries    int         // since the last received message
 	timeouts int         // attempts since then at which the node was silent
+	key      uint64      // generation of the key when queue was opened
 	own      bool        // don't share a set any more
 	err      error       // final
 
@@ -237,7 +238,7 @@ func (w *Watcher) disconnect(err error) error {
 	}
 	e := protoErrorIn(err)
 	v := decideWatch(e, err, w.cfg.NoResync)
-	if !v.retry {
+	if !v.retry && !w.c.keyRenewed(watchError(e, err), w.key) {
 		w.err = watchError(e, err)
 		return w.err
 	}
@@ -269,6 +270,7 @@ func (w *Watcher) connect(ctx context.Context) error {
 		return err
 	}
 	w.tries++
+	w.key = w.c.cfg.keys.Generation()
 	n, conn, err := w.c.router.Stream(w.avoid)
 	if err != nil {
 		return err

@@ -75,6 +75,10 @@ type Member struct {
 	cancel context.CancelFunc
 	done   chan struct{} // closed when run returns
 	file   *owned.File   // owned by run; may be read after done is closed
+
+	mu       sync.Mutex // guards the fields below, and is held during onChange
+	onChange func(lost error)
+	lost     error // the last argument of report
 }
 
 // Join adds an instance to a service. The instance is removed when the caller calls
@@ -97,6 +101,27 @@ func Join(ctx context.Context, s *session.Session, name string, in Instance) (*M
 	m.cancel = cancel
 	go m.run(left)
 	return m, nil
+}
+
+// OnChange makes m call fn with the reason when other programs may no longer see the
+// instance, and with nil when it is registered again. If the store rejects
+// the new registration, fn gets that error too. fn must not call methods of m.
+func (m *Member) OnChange(fn func(lost error)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.onChange = fn; fn != nil && m.lost != nil {
+		fn(m.lost)
+	}
+}
+
+// report calls the function of OnChange, unless the instance remains registered.
+func (m *Member) report(lost error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	same := lost == nil && m.lost == nil
+	if m.lost = lost; !same && m.onChange != nil {
+		m.onChange(lost)
+	}
 }
 
 // Leave removes the instance and waits until it is gone. If the store is
@@ -128,21 +153,47 @@ func (m *Member) run(ctx context.Context) {
 			g.Update(files)
 		}
 	})
+	for m.awaitLoss(ctx) && m.rejoin(ctx) {
+	}
+}
+
+// awaitLoss reports the start and end of each span of the file's session. It returns
+// true when the file is lost, and false if ctx is done or the session is closed.
+func (m *Member) awaitLoss(ctx context.Context) bool {
 	for {
+		span, err := m.file.Life().Span(ctx)
+		if err != nil {
+			return ctx.Err() == nil && !errors.Is(err, session.ErrClosed)
+		}
+		m.report(nil)
 		select {
 		case <-ctx.Done():
-			return
-		case <-m.file.Lost():
+			return false
+		case <-span.Done():
 		}
-		for {
-			f, err := owned.Create(ctx, m.s, dirOf(m.name), m.value)
-			if err == nil {
-				m.file = f
-				break
-			}
-			if errors.Is(err, session.ErrClosed) || line.Pause(ctx) != nil {
-				return
-			}
+		if cause := context.Cause(span); !errors.Is(cause, session.ErrClosed) {
+			m.report(cause)
+		}
+	}
+}
+
+// rejoin creates a new file. It returns false if ctx is done or the session is closed
+// first.
+func (m *Member) rejoin(ctx context.Context) bool {
+	for reported := false; ; {
+		f, err := owned.Create(ctx, m.s, dirOf(m.name), m.value)
+		switch {
+		case err == nil:
+			m.file = f
+			return true
+		case errors.Is(err, session.ErrClosed) || ctx.Err() != nil:
+			return false
+		case !reported && !line.Transient(err): // once, because each error names another file
+			reported = true
+			m.report(err)
+		}
+		if line.Pause(ctx) != nil {
+			return false
 		}
 	}
 }

@@ -262,3 +262,33 @@ func TestRestored(t *testing.T) {
 		}
 	})
 }
+
+// TestOnChange checks that a member reports a short outage, in which its file
+// survives, and the end of its session.
+func TestOnChange(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		st := fakestore.New()
+		p := sessiontest.Start(t, st)
+		m := join(t, p, 1)
+		changes := make(chan error, 10)
+		m.OnChange(func(lost error) { changes <- lost })
+		for _, outage := range []struct{ begin, end func() }{
+			{p.Client.Cut, p.Client.Heal},
+			{func() { st.Del(session.PathOf(p.ID())) }, func() {}},
+		} {
+			outage.begin()
+			if err := <-changes; !errors.Is(err, session.ErrLost) {
+				t.Fatalf("got %v, want the loss", err)
+			}
+			outage.end()
+			if err := <-changes; err != nil || len(st.Files(Dir+"/web/"+p.ID()+"-*")) != 1 {
+				t.Fatalf("got %v and the files %v, want a registered instance", err, st.Files(Dir+"/**"))
+			}
+		}
+		p.Close()
+		synctest.Wait()
+		if len(changes) > 0 {
+			t.Errorf("Close was reported: %v", <-changes)
+		}
+	})
+}

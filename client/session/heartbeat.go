@@ -30,6 +30,9 @@ func (l *Life) sendHeartbeats(ctx context.Context, stop <-chan struct{}) error {
 		}
 		began := time.Now()
 		err := l.tryHeartbeat(ctx, maxDelay)
+		l.mu.Lock()
+		l.failure = err
+		l.mu.Unlock()
 		regular = err == nil
 		switch {
 		case err == nil:

@@ -47,6 +47,8 @@ type Life struct {
 	// last heartbeat acknowledged.
 	lastSent, lastAcked int64
 	err                 error // why the life is over, or nil
+	// failure is the error of the last heartbeat, or nil if it was acknowledged.
+	failure error
 	// keepRequested makes the next heartbeat the last one: it marks the session as
 	// kept, so that it never expires. kept is set when that heartbeat is
 	// acknowledged.
@@ -203,7 +205,11 @@ func (l *Life) expireSpan() {
 		return
 	}
 	l.s.cfg.log.Warn("session deadline passed: no heartbeat was acknowledged in time", "session", l.id)
-	l.endSpan(fmt.Errorf("%w: no heartbeat was acknowledged in time", ErrLost))
+	cause := fmt.Errorf("%w: no heartbeat was acknowledged in time", ErrLost)
+	if l.failure != nil {
+		cause = fmt.Errorf("%w: %v", cause, l.failure)
+	}
+	l.endSpan(cause)
 }
 
 // endSpan cancels the current span, if there is one. The caller holds l.mu.

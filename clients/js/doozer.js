@@ -501,7 +501,8 @@ function addressesIn(key) {
 /**
  * @typedef {{ method: string, headers: Record<string, string>, body?: Uint8Array<ArrayBuffer>, signal: AbortSignal }} Init
  * @typedef {{ status: number, etag?: string | null, chunks: AsyncIterable<Uint8Array> }} Incoming
- * @typedef {{ send(url: string, init: Init): Promise<Incoming>, close(): void }} Adapter
+ * @typedef {{ generation: number, renew(generation: number): boolean }} Key
+ * @typedef {{ send(url: string, init: Init): Promise<Incoming>, close(): void, key?: Key }} Adapter
  *   sends one request, and reports failures of the network as a RetryableError
  */
 
@@ -538,15 +539,33 @@ function fetchAdapter(fetch) {
 }
 
 /**
- * `fetch` accepts no certificates.
+ * Returns an agent that uses a key, which `fetch` can't. Each new connection reads the files again. If they are
+ * missing, damaged or of another cluster, the previous ones stay in use.
  * @param {NodeJS.Process} nodejs
  * @param {{ key?: string, ca?: string }} paths
  */
 function tlsAgent(nodejs, paths) {
   const https = nodejs.getBuiltinModule('node:https')
   const tls = nodejs.getBuiltinModule('node:tls')
-  const load = () => tls.createSecureContext(readCredentials(paths))
-  let secureContext = load()
+  /** @param {{ text: string, secureContext: import('node:tls').SecureContext }} [known] */
+  const load = (known) => {
+    const options = readCredentials(paths)
+    const text = JSON.stringify(options)
+    return text === known?.text ? known : { text, secureContext: tls.createSecureContext(options) }
+  }
+  let newest = load()
+  let trusted = newest // the last files that accepted a node
+  let renewed = newest // no connection has older files
+  /** @type {typeof newest | undefined} files that did not accept a node */
+  let foreign
+  const reload = () => {
+    try {
+      newest = load(newest)
+    } catch {
+      // The file is being replaced. The previous key may still be valid.
+    }
+    return newest
+  }
   // The certificates from "doozerd init" are valid for the name doozer, whatever the address.
   const pinned = isFile(paths.ca ?? paths.key ?? '')
   /** @type {typeof tls.checkServerIdentity} */
@@ -556,14 +575,30 @@ function tlsAgent(nodejs, paths) {
   const agent = new https.Agent({ keepAlive: true, checkServerIdentity })
   const connect = agent.createConnection.bind(agent)
   agent.createConnection = (options, callback) => {
-    try {
-      secureContext = load() // the key may have been rotated
-    } catch {
-      // The file is being replaced. The previous key may still be valid.
-    }
-    return connect(Object.assign({ secureContext }, options), callback)
+    const files = reload() === foreign ? trusted : newest
+    const socket = connect(Object.assign({ secureContext: files.secureContext }, options), callback)
+    socket?.once('secureConnect', () => (trusted = files))
+    socket?.once('error', () => {
+      if (Object(socket).authorizationError) foreign = files === trusted ? undefined : files
+    })
+    return socket
   }
-  return agent
+  return Object.assign(agent, {
+    generation: 0,
+    /**
+     * Closes all connections if the files have changed. Reports whether a request that began in the given generation
+     * may have used an old key.
+     * @param {number} generation
+     */
+    renew(generation) {
+      if (reload() !== renewed) {
+        renewed = newest
+        this.generation++
+        agent.destroy()
+      }
+      return this.generation !== generation
+    },
+  })
 }
 
 /**
@@ -585,6 +620,7 @@ function nodeAdapter(nodejs, paths) {
     }
   }
   return {
+    key: secure,
     send: (url, { body, signal, ...options }) =>
       new Promise((resolve, reject) => {
         const agent = url.startsWith('https:') ? (secure ??= tlsAgent(nodejs, paths)) : plain
@@ -715,10 +751,13 @@ class Transport {
     /** @type {RetryableError | undefined} */
     let last
     let where = ''
+    const { key } = this.#adapter
+    let generation = 0
     return {
       /** @param {Call} call */
       attempt: (call) => {
         endpoint = this.#current
+        generation = key?.generation ?? 0
         // If all nodes time out, they may be slow rather than dead.
         const limit = times?.attempt ?? patience * 2 ** Math.min(timeouts / this.#endpoints.length, 4)
         return this.#attempt(endpoint, call, limit)
@@ -730,6 +769,7 @@ class Transport {
        */
       recover: async (error, signals, deadline = new Deadline(Infinity)) => {
         throwIfAborted(signals)
+        if (error instanceof DeniedError && key?.renew(generation)) return
         if (!(error instanceof RetryableError)) throw error
         // The deadline usually cuts the last attempt short, so an earlier error says more.
         if (!last || !deadline.passed) [last, where] = [error, endpoint.url]

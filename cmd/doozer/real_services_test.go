@@ -16,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/client/flags"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/test/output"
 )
 
 // TestRealOnce kills the process that runs a command once per hour. Another process
@@ -202,4 +203,60 @@ func awaitFlagTimeout(t *testing.T, c *realCluster) {
 			return
 		}
 	}
+}
+
+// TestRealExpiredKey checks that join says why it has lost its registration, and
+// continues when the key file is renewed. Once reports the loss of its session too.
+func TestRealExpiredKey(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c, admin := startKeyed(t, dir, "a")
+	key := filepath.Join(dir, "job.key")
+	rev := func(line, stdin string) { step{line: line, stdin: stdin, stdout: `\d+\n`}.check(t, admin) }
+	rev("access add job --lock ** --read /** --write /service/web/* --write /once/** --out "+key, "")
+	start := func(line string) *output.Buffer {
+		cmd, stderr := self(append([]string{"-a", key}, strings.Fields(line)...)...), new(output.Buffer)
+		cmd.Stderr = stderr
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() {
+			cmd.Process.Signal(syscall.SIGTERM)
+			cmd.Wait()
+		})
+		return stderr
+	}
+	says := func(stderr *output.Buffer, pattern string) {
+		t.Helper()
+		c.until(pattern, func() (bool, string) {
+			return regexp.MustCompile(pattern).MatchString(stderr.String()), stderr.String()
+		})
+	}
+	lists := func(line, want string) {
+		t.Helper()
+		c.until(line, func() (bool, string) {
+			text := doozerAt(admin, "", strings.Fields(line)...).Stdout.String()
+			return strings.Contains(text, want), text
+		})
+	}
+	join := start("registry join web h:80 --ttl 3s -- sleep 600")
+	lists("registry ls web", "h:80")
+
+	rule := doozerAt(admin, "", "get", "/ctl/access/job").Stdout.String()
+	rev("set /ctl/access/job", regexp.MustCompile(`(?m)^key +\S+`).ReplaceAllString(rule, "$0 until 2020-01-01T00:00:00Z"))
+	says(join, "join web: lost the registration: .*the key of job expired")
+
+	rev("access add job --new-key --out "+key+".new", "")
+	if err := os.Rename(key+".new", key); err != nil {
+		t.Fatal(err)
+	}
+	says(join, "join web: registered again\n$")
+	lists("registry ls web", "h:80")
+
+	once := start("once job --every 24h --ttl 3s -- true")
+	lists("log /once/**", "/once/job")
+	for _, path := range strings.Fields(doozerAt(admin, "", "find", "/session/*").Stdout.String()) {
+		doozerAt(admin, "", "del", path)
+	}
+	says(once, "once job: waiting for the store: session lost.*\n(.*\n)*.*the session is back\n")
 }

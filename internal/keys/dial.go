@@ -21,17 +21,19 @@ type dialer struct {
 	// plain is nil unless the other node may still have no key. It becomes true
 	// after a failed handshake. Only the next connection then skips TLS.
 	plain *atomic.Bool
+	// renewer is nil except for the connections of a Renewer.
+	renewer *Renewer
 }
 
 // Dial returns the credentials for a client that calls nodes.
 func (k *Keys) Dial() credentials.TransportCredentials {
-	return dialer{credentials.NewTLS(nil), k, (*File).isCluster, nil}
+	return dialer{TransportCredentials: credentials.NewTLS(nil), k: k, check: (*File).isCluster}
 }
 
 // DialPeer returns the credentials for a node that calls the node called name.
 func (k *Keys) DialPeer(name string) credentials.TransportCredentials {
 	check := func(f *File, chain []*x509.Certificate, host string) error { return f.isNode(chain, name, host) }
-	d := dialer{credentials.NewTLS(nil), k, check, nil}
+	d := dialer{TransportCredentials: credentials.NewTLS(nil), k: k, check: check}
 	if k.Open {
 		d.plain = new(atomic.Bool)
 	}
@@ -51,6 +53,14 @@ func (d dialer) ClientHandshake(ctx context.Context, authority string, raw net.C
 	c.ServerName = host
 	c.InsecureSkipVerify = true // check verifies the chain, and can identify nodes by more than their hosts
 	c.VerifyConnection = func(s tls.ConnectionState) error { return d.check(f, s.PeerCertificates, host) }
+	if d.renewer != nil {
+		raw, f = d.renewer.track(raw) // a failed handshake closes raw
+		c.VerifyConnection = func(s tls.ConnectionState) (err error) {
+			f, err = d.renewer.choose(f, s.PeerCertificates, host)
+			return err
+		}
+	}
+	// TLS calls this after VerifyConnection.
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &f.cert, nil }
 	conn, info, err := credentials.NewTLS(c).ClientHandshake(ctx, authority, raw)
 	if err == nil {

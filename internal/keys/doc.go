@@ -29,6 +29,7 @@
 //   - Member describes a node to Init, which creates the files of a cluster.
 //   - Keys is a file or directory in use. After a change, the next handshake reads
 //     it again.
+//   - Renewer moves the connections of a client to a changed file.
 //   - Caller describes the other side of a connection to a node.
 //
 // # Identity

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -33,6 +34,8 @@ import (
 //	clone-session NAME  sends a heartbeat for that session, as a copy of its process would
 //	grant               key, token and ca of an identity that may write only below /app;
 //	                    stranger: a key of another cluster
+//	replace-key         replaces the file of that key with=renewed, half, foreign or nothing
+//	expire-key          lets the oldest valid key of that identity expire
 func (r *run) storeStep(verb string, args fields) (fields, error) {
 	ctx, store := r.t.Context(), r.site.store
 	path, name := r.place.path(args["path"]), r.place.name(args["name"])
@@ -76,6 +79,14 @@ func (r *run) storeStep(verb string, args fields) (fields, error) {
 		return r.sessionStep(verb, name, args)
 	case "grant":
 		return r.grant()
+	case "replace-key":
+		return nil, r.replaceKey(args["with"])
+	case "expire-key":
+		_, err := store.Update(ctx, "/ctl/access/app", func(f client.File) ([]byte, error) {
+			valid := regexp.MustCompile(`(?m)^key +\S+$`).FindString(string(f.Value))
+			return []byte(strings.Replace(string(f.Value), valid, valid+" until 2020-01-01T00:00:00Z", 1)), nil
+		})
+		return nil, err
 	}
 	return nil, fmt.Errorf("the store has no verb %s", verb)
 }
@@ -150,8 +161,37 @@ func (r *run) grant() (fields, error) {
 	if err != nil {
 		return nil, err
 	}
-	n, other := r.site.Nodes()[0], r.t.TempDir()
-	stranger := filepath.Join(other, "key")
-	err = keys.Init(other, stranger, []keys.Member{{Name: n.Name, Host: "127.0.0.1", Client: n.Addr(), Peer: n.PeerListen(), Web: n.WebAddr()}})
+	stranger, err := r.foreignKey()
 	return fields{"key": key, "token": strings.TrimSpace(string(token)), "ca": key, "stranger": stranger}, err
+}
+
+// foreignKey returns a key of another cluster at the same addresses.
+func (r *run) foreignKey() (path string, err error) {
+	n, dir := r.site.Nodes()[0], r.t.TempDir()
+	path = filepath.Join(dir, "key")
+	return path, keys.Init(dir, path, []keys.Member{{Name: n.Name, Host: "127.0.0.1", Client: n.Addr(), Peer: n.PeerListen(), Web: n.WebAddr()}})
+}
+
+// replaceKey replaces the key file that grant has created.
+func (r *run) replaceKey(with string) error {
+	key := filepath.Join(r.site.dir, "app.key")
+	switch with {
+	case "renewed":
+		if out, err := r.site.doozer("access", "add", "app", "--new-key", "--out", key+".new").CombinedOutput(); err != nil {
+			return fmt.Errorf("%w: %s", err, out)
+		}
+		return os.Rename(key+".new", key)
+	case "foreign":
+		foreign, err := r.foreignKey()
+		return errors.Join(err, os.Rename(foreign, key))
+	case "half":
+		info, err := os.Stat(key)
+		if err != nil {
+			return err
+		}
+		return os.Truncate(key, info.Size()/2)
+	case "nothing":
+		return os.Remove(key)
+	}
+	return fmt.Errorf("can't replace a key with %q", with)
 }

@@ -24,6 +24,8 @@ class Connection:
     def __init__(self, target: Target, node: Endpoint, timeout: float) -> None:
         self.node = node
         self._pid = os.getpid()
+        self._target = target
+        self._key_version = target.key_version()
         self._http = target.connect(node, timeout)
         self._sock: socket.socket = self._http.sock
         self.has_tls = hasattr(self._sock, "cipher")
@@ -39,6 +41,10 @@ class Connection:
 
     def set_timeout(self, seconds: float) -> None:
         self._sock.settimeout(seconds)
+
+    def has_old_key(self) -> bool:
+        """Report whether the key's files have changed since the connection began."""
+        return self._key_version != self._target.key_version()
 
     def is_reusable(self) -> bool:
         """Report whether the connection is open and has no unread data."""

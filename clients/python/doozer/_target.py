@@ -8,6 +8,7 @@ import os
 import socket
 import ssl
 from collections.abc import Iterable
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Union
@@ -85,8 +86,9 @@ class Target:
         self.token = (token or os.environ.get("DOOZER_TOKEN") or "").strip()
         if not (self.token.isascii() and self.token.isprintable()):
             raise ValueError("bad token: use the output of 'doozer access add --token'")
-        if self.key or self.ca:
-            self._ssl_context()  # Report a bad file now, not at the first request.
+        # The last files that accepted a node. A bad file is reported now.
+        self._trusted = self._ssl_context() if self.key or self.ca else None
+        self._pinned = any(path and path.is_file() for path in (self.key, self.ca))
         settings = _settings_in(self.key) if self.key and self.key.is_file() else {}
         addresses = addresses or _addresses_in(settings)
         self.named_only = options.get("stay", settings.get("stay")) == "named"
@@ -97,6 +99,17 @@ class Target:
     @property
     def has_credentials(self) -> bool:
         return bool(self.key or self.ca or self.token)
+
+    def key_version(self) -> object:
+        """Return a value that changes when the key's files change."""
+        if not self.key:
+            return None
+        version = []
+        for path in (self.key, self.key / "tls.crt", self.key / "tls.key"):
+            with suppress(OSError):
+                info = path.stat()
+                version.append((info.st_ino, info.st_mtime_ns, info.st_size))
+        return version
 
     def connect(self, node: Endpoint, timeout: float) -> http.client.HTTPConnection:
         connection = http.client.HTTPConnection(node.host, node.port)
@@ -115,9 +128,26 @@ class Target:
         return connection
 
     def _dial_tls(self, node: Endpoint, timeout: float) -> socket.socket:
-        # Reading the files for each connection picks up rotated keys.
-        context = self._ssl_context()
+        # Reading the files for each connection picks up renewed keys. If they are
+        # missing, damaged or of another cluster, the previous ones stay in use.
+        try:
+            context = self._ssl_context()
+        except (OSError, ValueError):
+            if not self._trusted:
+                raise
+            context = self._trusted
+        try:
+            sock = self._handshake(context, node, timeout)
+        except ssl.SSLCertVerificationError:
+            if not self._trusted or self._trusted is context:
+                raise
+            return self._handshake(self._trusted, node, timeout)
+        self._trusted = context
+        return sock
 
+    def _handshake(
+        self, context: ssl.SSLContext, node: Endpoint, timeout: float
+    ) -> socket.socket:
         def handshake(name: str) -> socket.socket:
             with _dial(node, timeout) as sock:
                 return context.wrap_socket(sock, server_hostname=name)
@@ -125,7 +155,7 @@ class Target:
         try:
             return handshake(node.host)
         except ssl.SSLCertVerificationError:
-            if not any(path and path.is_file() for path in (self.key, self.ca)):
+            if not self._pinned:
                 raise
             return handshake(ANY_NODE)
 

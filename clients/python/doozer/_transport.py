@@ -256,6 +256,9 @@ class Transport:
             if isinstance(error, NETWORK_ERRORS):
                 raise AttemptFailed(error, sent=True) from error
             raise
+        if raw.status == 403 and connection.has_old_key():
+            connection.close()
+            return self._attempt(node, request, timeout, scope)
         self._keep_connection(connection)
         if raw.status < 300:
             return response

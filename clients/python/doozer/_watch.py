@@ -10,7 +10,7 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 
 from ._connection import NETWORK_ERRORS, Scope
-from ._errors import Unavailable
+from ._errors import Denied, Unavailable
 from ._file import File, decode_file
 from ._runtime import backoff, logger, now
 from ._transport import AttemptFailed, Request, Response, Transport, problem_error
@@ -68,6 +68,9 @@ class Watcher:
                         scope.check()
                         if transport.inherited:
                             break
+            except Denied:
+                if not connection.has_old_key():
+                    raise
             except (AttemptFailed, *NETWORK_ERRORS) as error:
                 logger.debug("watch of %s on %s: %s", self.glob, connection.node, error)
             scope.check()

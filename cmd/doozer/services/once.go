@@ -199,7 +199,7 @@ func (c *command) once(ctx context.Context, flags *onceFlags, args []string) err
 		}
 		within, cancel := context.WithCancel(ctx)
 		p.restart, p.broken = cancel, false
-		err = c.withSession(within, flags.ttl, func(_ *client.Client, s *session.Session) error {
+		err = c.withReportedSession(within, flags.ttl, func(_ *client.Client, s *session.Session) error {
 			p.s = s
 			return once.Run(within, s, p.name, job)
 		}, p.guard.SessionOptions()...)

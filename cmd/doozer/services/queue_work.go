@@ -84,7 +84,7 @@ func (w *worker) run(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		err = w.withSession(ctx, w.ttl, func(db *client.Client, s *session.Session) error {
+		err = w.withReportedSession(ctx, w.ttl, func(db *client.Client, s *session.Session) error {
 			q, err := queue.Open(db, name)
 			if err != nil {
 				return err

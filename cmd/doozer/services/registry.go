@@ -59,8 +59,9 @@ func (c *command) addJoin(root *cobra.Command) {
 		Short: "Run a command as an instance of a service",
 		Long: `Join registers the instance at ADDR, which is host:port, with the service NAME. It then
 runs the command, and removes the instance when the command exits. Join waits for a
-store that is not running yet. If the store fails later, the command continues. Clients
-may see the instance shortly before the command listens.
+store that is not running yet. Clients may see the instance shortly before the command
+listens. If join loses the registration, for example because the store fails, the command
+continues. Join prints the reason, and another line when it has registered again.
 
 On SIGTERM or Ctrl-C, join first removes the instance, then sends SIGTERM to the
 command, and SIGKILL after --grace. If doozer is killed, the command gets SIGTERM too.`,
@@ -84,6 +85,13 @@ command, and SIGKILL after --grace. If doozer is killed, the command gets SIGTER
 				if err != nil {
 					return err
 				}
+				m.OnChange(func(lost error) {
+					if lost != nil {
+						c.Warn("lost the registration: " + lost.Error())
+					} else {
+						c.Warn("registered again")
+					}
+				})
 				leave := func() {
 					leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 					defer cancel()
