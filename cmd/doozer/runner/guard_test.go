@@ -3,8 +3,13 @@ package runner
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // latePipe accepts a few bytes in each write, after some writes that time out.
@@ -43,4 +48,22 @@ func TestSendOrder(t *testing.T) {
 			t.Errorf("%d timeouts: %v", late, err)
 		}
 	}
+}
+
+// A command is stopped early, so its session needs the frequent heartbeats of
+// timing.Guarded to outlast the loss of a node.
+func TestSessionIsGuarded(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		g := &Guard{cmd: &exec.Cmd{Process: &os.Process{Pid: os.Getpid()}}}
+		s, err := session.Open(t.Context(), st.Client(), g.SessionOptions()...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		opened := st.Count().Txns
+		time.Sleep(10*timing.Guarded(s.TTL()).Interval + time.Millisecond)
+		if n := st.Count().Txns - opened; n != 10 {
+			t.Errorf("%d heartbeats in 10 intervals", n)
+		}
+	})
 }
