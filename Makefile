@@ -2,23 +2,19 @@
 #
 #   make build    build both programs into bin/
 #   make demo     start a three-node cluster on loopback
-#   make test     install missing tools, then run the quicker tests:
-#                 all packages except the slow ones, and a smoke test of the programs
-#   make test-all run test and the slower targets: slow (packages that run programs
-#                 or simulate disk faults), canaries-short, cluster-short and
-#                 release-check. No test runs twice
-#   make unit     run the tests of the packages
-#   make race     run unit tests under the race detector
+#   make test     run the tests that need only Go
+#   make test-all install what is missing, and add the tests with real processes, Redis,
+#                 Python, Node.js, a browser and released versions
+#   make test-long  add random seeds, all drills, canaries, the recipes for other
+#                 programs, fuzzing, and the first tier ten times under load
+#   make race     run the tests of concurrent packages under the race detector
 #   make canaries break doozer on purpose in every known way, and check that the tests
-#                 notice; TestMutations reports how many they caught.
-#                 make canaries-short: only some of them
+#                 notice; TestMutations reports how many they caught
 #   make release-check  check compatibility with every release in testdata/releases:
 #                 data, protocol, API and scripts
 #   make release-snapshot REV=v1.2  record the current tree as a release there
 #   make sim      simulate whole clusters with SEEDS=n seeds from SEED (default: the
 #                 time), in PROCS processes
-#   make cluster  run the fault tests with real processes, in their long form;
-#                 make cluster-short: the short form
 #   make campaign run fire drills FOR=1h, on one cluster of each size in NODES="3 5"
 #                 concurrently; reports go to OUT=dir (default: a temporary directory)
 #   make failover compare Redis failover by doozer and by Redis Sentinel, with TRIALS=30
@@ -48,7 +44,7 @@ SHELL := /bin/bash
 GO    ?= go
 FOR   ?= 60s
 
-.PHONY: build demo setup test unit race cluster fuzz lint fmt-check vuln proto proto-check clean
+.PHONY: build demo setup test test-all test-long race canaries fuzz lint fmt-check vuln proto proto-check clean
 
 build:
 	$(GO) build -o bin/ ./cmd/...
@@ -56,73 +52,42 @@ build:
 demo: build
 	bin/doozerd demo
 
-# Tests need a C compiler for the race detector, strace to inject disk faults, and
-# protoc for proto-check.
 setup:
 	@.ci/setup
 
-test: setup build quick
+# DOOZER_TEST_TIER selects the tests: see test/need. Those of higher tiers run one
+# package at a time, because real processes have real deadlines.
+test:
+	$(GO) test ./...
+	@echo "More: 'make test-all' adds real processes, Redis, Python, Node.js, a browser and upgrades; 'make test-long' adds all drills, canaries and fuzzing."
 
-.PHONY: test-all quick slow
-test-all: test slow canaries-short cluster-short release-check
+test-all: setup
+	DOOZER_TEST_TIER=2 $(GO) test -p 1 -timeout 20m ./...
 
-# Tests that use processes, sockets or disks run alone, one package at a time. The
-# others are pure or use simulated time.
-packages = $(GO) list ./... | grep -vE '/test/(cluster|canary|release)'
-timely   = /(cmd|drill|test/failover)/|/(drill|test/(failover|recipes|clients))$$|/server/(boot|web|page)$$|/consensus/(transport|wal|checkpoint)|/client/(session|lock|election|registry|once|queue|barrier|sequence|flags)
-# These take most of the time: real programs, and a disk fault at each operation.
-long     = /cmd/doozerd?$$|/server/boot$$|/consensus/(wal|checkpoint)|/test/failover
-# The quick tests of the programs. Their other tests are slow.
-programs = ./cmd/doozer ./cmd/doozerd
-brief    = TestVerbs|TestRefusals
+test-long:
+	@.ci/setup long
+	DOOZER_TEST_TIER=3 $(GO) test -count=1 -p 1 -timeout 4h ./...
+	.ci/fuzz $(FOR)
+	.ci/under-load 10
 
-quick:
-	$(GO) test -timeout 15m $$($(packages) | grep -vE '$(timely)')
-	$(GO) test -timeout 15m -p 1 $$($(packages) | grep -E '$(timely)' | grep -vE '$(long)')
-	$(GO) test -timeout 15m -run '^($(brief))$$' $(programs)
-	$(GO) test -timeout 15m -run '^TestSmoke$$' ./test/cluster
-
-# Skips what quick and release-check run.
-slow:
-	$(GO) test -timeout 15m -p 1 -skip '^($(brief)|TestReleased)$$' $(programs)
-	$(GO) test -timeout 15m -p 1 $$($(packages) | grep -E '$(long)' | grep -v /cmd/)
-
-unit:
-	$(GO) test -timeout 15m $$($(packages) | grep -vE '$(timely)')
-	$(GO) test -timeout 15m -p 1 $$($(packages) | grep -E '$(timely)')
-
-# Tests that gain nothing from the race detector skip themselves: see need.NoRace.
-# test/failover is omitted, because it builds its programs without the race detector.
-racing = $(GO) test -race -short -vet=off -timeout 20m
+# The packages that share memory between goroutines. Tests that gain nothing from the
+# race detector skip themselves: see need.NoRace.
+concurrent = ./client/... ./consensus/... ./server/... ./internal/... ./cmd/...
 race:
-	$(racing) $$($(packages) | grep -vE '$(timely)')
-	$(racing) -p 1 $$($(packages) | grep -E '$(timely)' | grep -vE "/test/(failover|recipes|clients)")
+	$(GO) test -race -timeout 20m $(concurrent)
 
-# Fills the build cache for release-check, which trims paths, for race and for fuzz.
+# Fills the build cache for release-check, which trims paths, and for race.
 .PHONY: prebuild
 prebuild:
 	$(GO) list -trimpath -export ./cmd/... >/dev/null
-	$(GO) list -race -test -export $$($(packages)) >/dev/null
-	.ci/fuzz build
-
-# These run alone, because they start tests and processes themselves.
-.PHONY: canaries canaries-short
-canaries-short:
-	$(GO) test -count=1 -timeout 20m ./test/canary
+	$(GO) list -race -test -export $(concurrent) >/dev/null
 
 canaries:
-	DOOZER_TEST_LONG=1 $(GO) test -count=1 -v -timeout 240m ./test/canary
-
-.PHONY: cluster-short
-cluster-short:
-	$(GO) test -count=1 -timeout 20m -skip '^TestSmoke$$' ./test/cluster
-
-cluster:
-	DOOZER_TEST_LONG=1 $(GO) test -count=1 -v -timeout 60m ./test/cluster
+	DOOZER_TEST_TIER=3 $(GO) test -count=1 -v -timeout 4h ./test/canary
 
 # Compatibility with releases: test/release, and TestReleased of both programs.
 .PHONY: release-check release-snapshot
-released = $(GO) test -count=1 -timeout 20m -run
+released = DOOZER_TEST_TIER=2 $(GO) test -count=1 -timeout 20m -run
 release-check:
 	$(released) '^TestReleased$$' ./cmd/doozerd ./cmd/doozer
 	$(released) . ./test/release
@@ -220,6 +185,12 @@ lint: python-lint js-lint fmt-check bench-check
 	$(GO) tool staticcheck ./...
 	$(GO) tool errcheck -ignoretests -exclude .ci/errcheck -ignore '$(unchecked)' ./...
 
+# Nothing here runs on other systems, so check that the code and the tests compile there.
+.PHONY: cross-check
+cross-check:
+	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
+	GOOS=windows $(GO) build ./client
+
 # test/bench is a separate module, so ./... doesn't include it.
 .PHONY: bench-check
 bench-check:
@@ -256,7 +227,7 @@ proto:
 
 proto-check:
 	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && proto/generate.sh "$$tmp" && \
-	for f in doozer.pb.go doozer_grpc.pb.go peerpb/peer.pb.go peerpb/peer_grpc.pb.go; do \
+	for f in $$(cd "$$tmp/proto" && find . -name '*.pb.go'); do \
 		cmp "proto/$$f" "$$tmp/proto/$$f" || { echo "proto/$$f is out of date: run make proto" >&2; exit 1; }; done
 
 clean:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/server/boot"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // nameServer replaces the machine's DNS resolver in a test.
@@ -139,6 +140,7 @@ func TestSRV(t *testing.T) {
 // The client tries all addresses of a name, even if the first one accepts
 // connections but never responds.
 func TestSeveralAddresses(t *testing.T) {
+	need.Linux(t, "more than one loopback address")
 	names := startNameServer(t)
 	n := startNode(t, t.TempDir())
 	port := strconv.Itoa(int(netip.MustParseAddrPort(n.Addr()).Port()))

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -379,9 +378,6 @@ func (b *diskCluster) fault(f func(faultfs.Op) error) {
 	})
 }
 
-// longTests reports whether tests may take minutes.
-func longTests() bool { return os.Getenv("DOOZER_TEST_LONG") != "" }
-
 // TestCrashAtEveryOperation cuts the power of faulty before every operation on its
 // disk, while it appends, starts new segments, votes, replaces entries, makes
 // checkpoints, compacts the log, stages and installs a snapshot and resets the log.
@@ -389,7 +385,7 @@ func longTests() bool { return os.Getenv("DOOZER_TEST_LONG") != "" }
 func TestCrashAtEveryOperation(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	seeds, crashes := uint64(2), uint64(1)
-	if longTests() {
+	if need.AtLeast(need.Long) {
 		seeds, crashes = 40, 4
 	}
 	cuts, kinds := 0, map[string]int{}

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/doozer-store/doozer/test/need"
 )
 
 var (
@@ -24,10 +26,10 @@ var (
 // outcome must not have been applied more than once. All nodes must agree, and no
 // read may have missed a command that was acknowledged before it.
 func TestRandomFaults(t *testing.T) {
-	seeds := []uint64{uint64(time.Now().UnixNano()), 2, 3}
+	seeds := []uint64{need.Seed(), 2, 3}
 	if *seedFlag != 0 {
 		seeds = []uint64{*seedFlag}
-	} else if testing.Short() {
+	} else if need.Quick() {
 		seeds = seeds[:1]
 	}
 	for i, seed := range seeds {

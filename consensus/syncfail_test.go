@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/consensus/wal/faultfs"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // TestEverySyncFails runs a node with all its goroutines on a real log, and fails
@@ -20,7 +21,7 @@ import (
 // all acknowledged commands.
 func TestEverySyncFails(t *testing.T) {
 	count := 40
-	if longTests() {
+	if need.AtLeast(need.Long) {
 		count = 400
 	}
 	for n := 1; n <= count; n++ {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"testing"
 	"testing/cryptotest"
@@ -154,7 +153,7 @@ func TestEveryPartitionOfThree(t *testing.T) {
 }
 
 // TestPartitionsOfFive cuts sets of two-way links between five nodes: all of them
-// with DOOZER_TEST_LONG, otherwise a selection. Then it cuts random sets of one-way
+// in the long tier, otherwise a selection. Then it cuts random sets of one-way
 // links, and finally the named ones.
 func TestPartitionsOfFive(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
@@ -173,7 +172,7 @@ func TestPartitionsOfFive(t *testing.T) {
 		return cut
 	}
 	rng := rand.New(rand.NewPCG(5, 5))
-	long := os.Getenv("DOOZER_TEST_LONG") == "1"
+	long := need.AtLeast(need.Long)
 	runs, led := 0, 0
 	note := func(did bool) {
 		runs++

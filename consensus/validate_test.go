@@ -13,6 +13,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/doozer-store/doozer/test/need"
 )
 
 func entry(index, term uint64) *raftpb.Entry {
@@ -342,10 +344,10 @@ func randomChange(r *rand.Rand, typ raftpb.EntryType) []byte {
 // panic.
 func TestRandomMessages(t *testing.T) {
 	count := uint64(3000)
-	if testing.Short() {
+	if need.Quick() {
 		count = 300
 	}
-	first := uint64(time.Now().UnixNano())
+	first := need.Seed()
 	for seed := first; seed < first+count; seed++ {
 		randomPeer(t, seed)
 	}

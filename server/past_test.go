@@ -22,6 +22,7 @@ import (
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // pastPaths are the files of TestExactPast. /a/x is a file or a directory.
@@ -41,8 +42,12 @@ type past struct {
 // history. Everything that depends on the past must equal the model, or be refused.
 // From the oldest rev on, nothing may be refused.
 func TestExactPast(t *testing.T) {
-	kept := 0
-	for seed := range uint64(4) {
+	kept, seeds := 0, uint64(6)
+	if need.Quick() {
+		seeds = 2
+	}
+	for i := range seeds {
+		seed := need.Seed() + i
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 48))
 			p := newPast(t)

@@ -29,6 +29,7 @@ func python(t *testing.T) string {
 // connections but never responds. The second loses the response to the second
 // write.
 func TestSketch(t *testing.T) {
+	need.Tier(t, need.All)
 	need.Program(t, "protoc")
 	need.Program(t, "grpc_python_plugin")
 	py, dir := python(t), t.TempDir()

@@ -8,6 +8,7 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
+	"github.com/doozer-store/doozer/test/need"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
@@ -46,7 +47,7 @@ func compareWorlds(t *testing.T, rule string) {
 		}
 	}
 	compared, rounds := 0, 150
-	if testing.Short() {
+	if need.Quick() {
 		rounds = 30
 	}
 	for range rounds {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+
+	"github.com/doozer-store/doozer/test/need"
 )
 
 func (r *rig) register() uint64 {
@@ -197,9 +199,8 @@ func TestShareOfClients(t *testing.T) {
 // TestMaxResults checks that idle clients are removed when there are too many
 // results.
 func TestMaxResults(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs a million writes")
-	}
+	need.Tier(t, need.All)
+	need.NoRace(t, "it has one goroutine")
 	s := New()
 	apply := func(c Command) Result {
 		res, _ := s.Apply(s.Index()+1, 1, c.Append(nil))

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // twin is a simple implementation of the store. It keeps a copy of all files for
@@ -352,7 +354,7 @@ func randomCommand(r *rand.Rand, paths []string, w *twin) Command {
 // compares the results of all reads.
 func TestTwin(t *testing.T) {
 	steps, seeds := 400, uint64(6)
-	if testing.Short() {
+	if need.Quick() {
 		steps, seeds = 150, 2
 	}
 	for seed := range seeds {

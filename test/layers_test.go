@@ -113,7 +113,7 @@ var layers = []layer{
 	{"examples/...", []string{"client", "client/..."}, "an example is written like a user's program"},
 	{"test/cluster/...", []string{"client", "proto", "drill/...", "test/cluster/..."}, "tests of processes check only what users can see"},
 	{"test/failover/...", []string{"client", "client/...", "proto", "drill/...", "test/failover/..."}, "tests of processes check only what users can see"},
-	{"test/child", []string{"server/boot"}, "nodes and processes for the tests of any package"},
+	{"test/child", []string{"server/boot", "test/need"}, "nodes and processes for the tests of any package"},
 	{"test/loopback", nil, "addresses for the tests of any package"},
 	{"test/clients", nil, "its tests run programs in other languages"},
 	{"test/clients/godriver", []string{"client", "client/..."}, "a driver uses the client as a program does"},

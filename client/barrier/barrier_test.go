@@ -128,7 +128,7 @@ func TestDeath(t *testing.T) {
 // round opens before all programs have arrived.
 func TestRounds(t *testing.T) {
 	const programs, rounds = 10, 30
-	seed := rand.Uint64()
+	seed := need.Seed()
 	t.Logf("seed %d", seed)
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		var come [rounds]atomic.Int32

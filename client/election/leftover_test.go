@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // paths lists the files of a store, except for those that belong to the given
@@ -108,7 +109,7 @@ func TestDeadLeaveNothing(t *testing.T) {
 // of its files remain.
 func TestKilledAnywhere(t *testing.T) {
 	first := fakestore.LoseRequest
-	if testing.Short() {
+	if need.Quick() {
 		first = fakestore.Late
 	}
 	for fault := first; fault <= fakestore.Late; fault++ {

@@ -22,6 +22,9 @@ func simSeeds(t *testing.T) uint64 {
 		}
 		return n
 	}
+	if need.Quick() {
+		return 20
+	}
 	return 100
 }
 

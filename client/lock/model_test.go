@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // This file contains a model of a mutex with tokens: the tokens of writes to the
@@ -189,7 +190,7 @@ func runModel(t *testing.T, st *fakestore.Store, seed uint64, write func(ctx con
 // two contexts are active at the same time.
 func TestModel(t *testing.T) {
 	seeds := uint64(5)
-	if testing.Short() {
+	if need.Quick() {
 		seeds = 2
 	}
 	for seed := range seeds {

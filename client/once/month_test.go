@@ -157,9 +157,10 @@ func (m *month) victim(rnd *rand.Rand) int {
 // Each night of a month with deaths and pauses of machines, network failures, outages
 // of the store and a clock change has one run, or the log has the reason.
 func TestMonth(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	need.NoRace(t, "it takes long, and the other tests run the same goroutines")
-	seed := rand.Uint64()
+	seed := need.Seed()
 	t.Logf("seed %d", seed)
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	berlin := zone(t, "Europe/Berlin")

@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // ledger counts the results of each job.
@@ -89,7 +90,7 @@ func (l *ledger) work(ctx context.Context, t *testing.T, st *fakestore.Store) {
 // succeeds at most once for each job, and no files remain.
 func TestHundredWorkers(t *testing.T) {
 	const workers, jobs = 100, 1000
-	seed := rand.Uint64()
+	seed := need.Seed()
 	t.Logf("seed %d", seed)
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		l := &ledger{rnd: rand.New(rand.NewPCG(seed, 0)), processed: map[string]int{}, done: map[string]int{}, maybe: map[string]int{}}

@@ -13,7 +13,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/archive"
@@ -21,6 +20,7 @@ import (
 	"github.com/doozer-store/doozer/internal/backup"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
+	"github.com/doozer-store/doozer/test/need"
 	"github.com/doozer-store/doozer/test/output"
 )
 
@@ -34,7 +34,7 @@ type archiving struct {
 
 func newArchiving(t *testing.T, flags ...string) *archiving {
 	t.Helper()
-	seed := uint64(time.Now().UnixNano())
+	seed := need.Seed()
 	t.Logf("seed %d", seed)
 	a := &archiving{realCluster: startReal(t, 1, flags...), dir: filepath.Join(t.TempDir(), "archive"), rnd: rand.New(rand.NewPCG(seed, 0))}
 	var err error

@@ -16,6 +16,7 @@ import (
 
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // lockTTL leaves a second between the end of a command and the time at which
@@ -224,7 +225,7 @@ func (r *relay) copy(to, from net.Conn) {
 // trials returns how often each fault is tested. All trials run concurrently, each
 // with its own lock.
 func trials() int {
-	if os.Getenv("DOOZER_TEST_LONG") != "" {
+	if need.AtLeast(need.Long) {
 		return 100
 	}
 	return 4

@@ -34,6 +34,7 @@ const (
 // It builds the program only once.
 func buildServer(t *testing.T) string {
 	t.Helper()
+	need.Tier(t, need.All)
 	need.NoRace(t, "most of its code runs in other processes")
 	bin, err := serverBinary()
 	if err != nil {

@@ -262,6 +262,7 @@ for options in [], [("grpc.ssl_target_name_override", "doozer")]:
 // TestPython checks that gRPC for another language can use a key file without
 // conversion.
 func TestPython(t *testing.T) {
+	need.Tier(t, need.All)
 	interpreter := ""
 	for _, name := range []string{"python3", "/usr/bin/python3"} {
 		if exec.Command(name, "-c", "import grpc").Run() == nil {

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"go.etcd.io/bbolt"
 
@@ -59,7 +58,7 @@ func checkBlocks(t *testing.T, db *DB) {
 // random order. The blocks must remain valid.
 func TestBlocks(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
-	seed := uint64(time.Now().UnixNano())
+	seed := need.Seed()
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	db := openWith(t, tempPath(t), Options{smallOps: 200, partOps: 150})
 	want := records{}
@@ -148,4 +147,12 @@ func FuzzBlock(f *testing.F) {
 			b = b[end:]
 		}
 	})
+}
+
+// editDB damages a database by a transaction of bbolt.
+func editDB(t *testing.T, db *DB, fn func(tx *bbolt.Tx) error) {
+	t.Helper()
+	if err := db.cur.b.Update(fn); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -17,6 +17,8 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/doozer-store/doozer/test/need"
 )
 
 func TestEmpty(t *testing.T) {
@@ -50,7 +52,7 @@ func TestCommitSurvivesReopen(t *testing.T) {
 // After random commits, failed commits, reopens and reinstallations, the database
 // must have the same records as a map.
 func TestTwin(t *testing.T) {
-	seed := uint64(time.Now().UnixNano())
+	seed := need.Seed()
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	defer func() {
 		if t.Failed() {

@@ -334,14 +334,6 @@ func TestStageWhoseDiskFails(t *testing.T) {
 	check(t, db, 10, numbered(10, "old"))
 }
 
-// editDB damages a database by a transaction of bbolt.
-func editDB(t *testing.T, db *DB, fn func(tx *bbolt.Tx) error) {
-	t.Helper()
-	if err := db.cur.b.Update(fn); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // Damage to an open database is reported by the next read.
 func TestDamageUnderAnOpenDatabase(t *testing.T) {
 	members := binary.BigEndian.AppendUint32(nil, fileFormat)

@@ -92,7 +92,7 @@ func TestRealFaults(t *testing.T) {
 	for _, c := range []struct {
 		large       bool
 		call, fault string
-		short       []int // the values of n, unless DOOZER_TEST_LONG is set
+		short       []int // the values of n, except in the long tier
 	}{
 		{false, "pwrite64", kill, []int{5, 18, 40}}, {false, "fdatasync", kill, []int{4, 13}}, {false, "renameat", kill, []int{2}},
 		{false, "fsync", kill, []int{3}}, {false, "ftruncate", kill, []int{2}},
@@ -106,7 +106,7 @@ func TestRealFaults(t *testing.T) {
 	} {
 		hits := 0
 		for i, n := 0, 0; ; i++ {
-			if n++; os.Getenv("DOOZER_TEST_LONG") == "" {
+			if n++; !need.AtLeast(need.Long) {
 				if i == len(c.short) {
 					break
 				}

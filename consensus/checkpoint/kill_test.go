@@ -11,14 +11,14 @@ import (
 	"testing"
 
 	"google.golang.org/protobuf/proto"
+
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // TestKill kills a committing process at random moments. Each time the database
 // must have one complete commit, which is not older than the last reported one.
 func TestKill(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	need.Tier(t, need.All)
 	for _, large := range []string{"", "1"} {
 		t.Run("large="+large, func(t *testing.T) {
 			t.Setenv(largeEnv, large)

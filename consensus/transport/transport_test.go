@@ -21,6 +21,7 @@ import (
 
 	"github.com/doozer-store/doozer/proto/peerpb"
 	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // longTimeouts sets limits that only a hang exceeds. Tests on TCP use it if no
@@ -214,9 +215,7 @@ func TestOverflow(t *testing.T) {
 // TestKill measures the time until a node detects that the process of a peer was
 // killed.
 func TestKill(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts processes")
-	}
+	need.Tier(t, need.All)
 	lis := loopback.Listen(t)
 	free := loopback.Listen(t)
 	addr := free.Addr().String()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -15,9 +14,6 @@ import (
 	"github.com/doozer-store/doozer/consensus/wal/faultfs"
 	"github.com/doozer-store/doozer/test/need"
 )
-
-// long reports whether tests may take minutes.
-func long() bool { return os.Getenv("DOOZER_TEST_LONG") != "" }
 
 // image is a log of several segments, with its files and its state after each
 // batch.
@@ -51,7 +47,7 @@ func images(t testing.TB) []image {
 		return cs
 	}
 	size := int64(4096)
-	if long() {
+	if need.AtLeast(need.Long) {
 		size = 16 << 10
 	}
 	n := int(size / 400)
@@ -328,7 +324,7 @@ func (im *image) eachTailByte(t *testing.T, c *mutations) {
 	file := im.last()
 	whole := im.content[file]
 	for at := im.tail[0]; at < im.tail[1] && !t.Failed(); at++ {
-		far := !long() && at-im.tail[0] >= 256
+		far := !need.AtLeast(need.Long) && at-im.tail[0] >= 256
 		if far && at-im.tail[0] >= 2048 && at%5 > 0 {
 			continue
 		}
@@ -382,7 +378,7 @@ func (im *image) eachSector(t *testing.T, c *mutations) {
 // byte of the whole log.
 func (im *image) sample(t *testing.T, c *mutations) {
 	n := 600
-	if long() {
+	if need.AtLeast(need.Long) {
 		n = 50_000
 		for _, file := range im.files {
 			for i := range im.content[file] {

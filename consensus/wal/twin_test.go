@@ -65,7 +65,7 @@ func TestTwinOnDisk(t *testing.T) {
 func TestPowerCutAtEveryOperation(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	seeds := uint64(12)
-	if testing.Short() {
+	if need.Quick() {
 		seeds = 3
 	}
 	for seed := range seeds {
@@ -94,7 +94,7 @@ func TestPowerCutAtEveryOperation(t *testing.T) {
 func TestPowerCutThatTearsSectors(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	found, refused, seeds := 0, 0, uint64(2)
-	if long() {
+	if need.AtLeast(need.Long) {
 		seeds = 200
 	}
 	for seed := range seeds {

@@ -45,10 +45,10 @@ func Poll(timeout time.Duration, fn func() (ok bool, state string)) (state strin
 	}
 }
 
-// Long reports whether the long form of the tests is enabled.
-func Long() bool { return os.Getenv("DOOZER_TEST_LONG") == "1" }
+// Long reports whether the long tier of the tests runs.
+func Long() bool { return os.Getenv("DOOZER_TEST_TIER") == "3" }
 
-// Scale returns long in the long form of the tests, and short otherwise.
+// Scale returns long in the long tier of the tests, and short otherwise.
 func Scale(short, long int) int {
 	if Long() {
 		return long
@@ -56,9 +56,13 @@ func Scale(short, long int) int {
 	return short
 }
 
-// Rand returns a random source. If the test fails, its log contains the seed.
+// Rand returns a random source. Only in the long tier does its seed differ from run to
+// run. If the test fails, its log contains the seed.
 func Rand(t TB) *rand.Rand {
-	seed := time.Now().UnixNano()
+	seed := int64(1)
+	if Long() {
+		seed = time.Now().UnixNano()
+	}
 	if s, err := strconv.ParseInt(os.Getenv("DOOZER_TEST_SEED"), 10, 64); err == nil {
 		seed = s
 	}

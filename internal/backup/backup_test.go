@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // sample returns a backup whose state is arbitrary data.
@@ -132,14 +134,17 @@ func TestSaveFails(t *testing.T) {
 			t.Errorf("%s: the file has %q, and the directory %q", what, now, entries(t, dir))
 		}
 	}
-	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer full.Close()
-	if _, err := Write(t.Context(), full, Options{}, inPieces(b, 1000)); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("a full disk: %v", err)
-	}
+	t.Run("full disk", func(t *testing.T) {
+		need.Linux(t, "/dev/full")
+		full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer full.Close()
+		if _, err := Write(t.Context(), full, Options{}, inPieces(b, 1000)); !errors.Is(err, syscall.ENOSPC) {
+			t.Error(err)
+		}
+	})
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

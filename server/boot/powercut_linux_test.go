@@ -46,7 +46,7 @@ func TestPowerCutOfARealNode(t *testing.T) {
 	ops := trace(t, dir)
 	b := filepath.Join(dir, "b")
 	points, crashes := 24, 1
-	if os.Getenv("DOOZER_TEST_LONG") != "" {
+	if need.AtLeast(need.Long) {
 		points, crashes = len(ops), 3
 	}
 	var own []int // indexes of calls that change b's disk

@@ -14,14 +14,14 @@ import (
 // chosen returns the mutations to run.
 func chosen(t *testing.T) []mutation {
 	t.Helper()
-	long, only := os.Getenv("DOOZER_TEST_LONG") == "1", os.Getenv("DOOZER_TEST_CANARY")
+	only := os.Getenv("DOOZER_TEST_CANARY")
 	names, err := regexp.Compile(only)
 	if err != nil {
 		t.Fatalf("DOOZER_TEST_CANARY: %v", err)
 	}
 	var out []mutation
 	for _, m := range all() {
-		if only != "" && names.MatchString(m.name) || only == "" && (m.short || long) {
+		if names.MatchString(m.name) {
 			out = append(out, m)
 		}
 	}
@@ -34,6 +34,7 @@ func chosen(t *testing.T) []mutation {
 // TestMutations applies one mutation after another. They don't run in parallel, because
 // the tests have deadlines.
 func TestMutations(t *testing.T) {
+	need.Tier(t, need.Long)
 	top, err := root()
 	if err != nil {
 		t.Fatal(err)
@@ -67,6 +68,7 @@ func TestMutations(t *testing.T) {
 
 // TestControls checks that the same tests and drills pass without mutations.
 func TestControls(t *testing.T) {
+	need.Tier(t, need.Long)
 	top, err := root()
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,6 @@
 // broken doozerd, or is itself a broken client, and the checks in drill/check must
 // find the bug.
 //
-// By default, only the mutations marked short run. DOOZER_TEST_LONG=1 (make
-// canaries) runs all, and DOOZER_TEST_CANARY=REGEXP those with a matching name.
+// The mutations belong to the long tier. DOOZER_TEST_CANARY=REGEXP selects those with a
+// matching name.
 package canary

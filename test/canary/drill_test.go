@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // drillEnv names the drill that TestDrill runs.
@@ -17,6 +18,7 @@ const drillEnv = "DOOZER_CANARY_DRILL"
 // TestMutations and TestControls start it with the name of a drill. Without a name, it
 // does nothing.
 func TestDrill(t *testing.T) {
+	need.Tier(t, need.Long)
 	name := os.Getenv(drillEnv)
 	if name == "" {
 		return

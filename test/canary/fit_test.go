@@ -10,11 +10,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // TestMutationsFit checks that the lines and tests of every mutation exist, and that
 // docs/testing.md names it.
 func TestMutationsFit(t *testing.T) {
+	need.Tier(t, need.Long)
 	top, err := root()
 	if err != nil {
 		t.Fatal(err)
@@ -48,6 +51,7 @@ func TestMutationsFit(t *testing.T) {
 // exist. The cells of a row are the bug, where it was seen, "`package` Test..., Test..."
 // and the mutations.
 func TestTableOfBugs(t *testing.T) {
+	need.Tier(t, need.Long)
 	top, err := root()
 	if err != nil {
 		t.Fatal(err)

@@ -230,8 +230,8 @@ func goTest(top, flags string, m mutation) (output string, err error) {
 	}
 	cmd := exec.Command("go", args...)
 	cmd.Dir = top
-	// DOOZER_TEST_LONG selects more mutations here, not longer tests.
-	cmd.Env = append(os.Environ(), drillEnv+"="+m.drill, "DOOZER_TEST_LONG=")
+	// The long tier selects the mutations, not longer tests.
+	cmd.Env = append(os.Environ(), drillEnv+"="+m.drill, "DOOZER_TEST_TIER=2")
 	if flags != "" {
 		// As a variable, the flags also apply to programs that the test builds.
 		cmd.Env = append(cmd.Env, "GOFLAGS="+strings.TrimSpace(os.Getenv("GOFLAGS")+" "+flags), "DOOZER_TEST_BIN=")

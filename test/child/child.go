@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/server/boot"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // functionEnv is the environment variable that names a child's function.
@@ -38,6 +39,7 @@ func Main(m *testing.M, functions map[string]func()) {
 // for children.
 func Node(t testing.TB) (addr string) {
 	t.Helper()
+	need.Tier(t, need.All)
 	n, err := boot.Start(boot.Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: "false"})
 	if err != nil {
 		t.Fatal(err)
@@ -58,6 +60,7 @@ type Process struct {
 // Start runs a function of Main in a child process with the arguments args.
 func Start(t *testing.T, function string, args ...string) *Process {
 	t.Helper()
+	need.Tier(t, need.All)
 	p := &Process{t: t, cmd: exec.Command(os.Args[0], args...), lines: make(chan string)}
 	p.cmd.Env = append(os.Environ(), functionEnv+"="+function)
 	p.cmd.Stderr = &p.stderr

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 func TestMain(m *testing.M) {
@@ -38,6 +39,7 @@ var programs = sync.OnceValues(func() (string, error) {
 // doozer, through their environment.
 func start(t *testing.T, o cluster.Options) *cluster.Cluster {
 	t.Helper()
+	need.Tier(t, need.All)
 	dir, err := programs()
 	if err != nil {
 		t.Fatal(err)

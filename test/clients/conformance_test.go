@@ -69,6 +69,7 @@ type site struct {
 // startSite starts a cluster with the options of a scenario.
 func startSite(t *testing.T, options fields) *site {
 	t.Helper()
+	need.Tier(t, need.All)
 	dir, err := programs()
 	if err != nil {
 		t.Fatal(err)

@@ -2,6 +2,7 @@
 // runs the code of the documentation, and one set of scenarios that every client must
 // pass:
 //
+//	export DOOZER_TEST_TIER=2
 //	go test ./test/clients -run TestScenarios                    all clients; see usualGroups
 //	go test ./test/clients -run TestScenarios -client js         one client
 //	go test ./test/clients -run TestScenarios/locks/order -v     one scenario, with its log

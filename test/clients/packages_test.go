@@ -12,6 +12,7 @@ import (
 // TestPackages installs the packages of "make dist" without a registry, and the npm
 // package also from git. The tests of the Python client install it from git.
 func TestPackages(t *testing.T) {
+	need.Tier(t, need.All)
 	needPython(t)
 	need.Program(t, "npm")
 	t.Parallel()

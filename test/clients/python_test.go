@@ -70,7 +70,7 @@ type ringCase struct {
 func TestPythonRings(t *testing.T) {
 	needPython(t)
 	t.Parallel()
-	seed := rand.Uint64()
+	seed := need.Seed()
 	cases := ringCases(rand.New(rand.NewPCG(seed, 0)))
 	var input bytes.Buffer
 	for _, c := range cases {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // sleepRandom sleeps for a random time, so that a crash hits a node at any point in
@@ -16,6 +17,7 @@ func sleepRandom(r *rand.Rand, most time.Duration) { time.Sleep(time.Duration(r.
 // TestCrashDuringSnapshot repeatedly kills a follower while it receives and
 // installs a snapshot.
 func TestCrashDuringSnapshot(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	r := cluster.Rand(t)
 	c := start(t, cluster.Options{CheckpointBytes: 1 << 20, History: 1000})

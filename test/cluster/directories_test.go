@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // copies holds copies of data directories.
@@ -90,6 +91,7 @@ func awaitLine(t *testing.T, n *cluster.Node, words ...string) {
 // TestFounding checks that a cluster starts only when all of its first members are
 // running, and that the nodes report the missing members.
 func TestFounding(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c := start(t, cluster.Options{NoStart: true})
 	a, b, last := c.Node("a"), c.Node("b"), c.Node("c")
@@ -113,6 +115,7 @@ func TestFounding(t *testing.T) {
 // while the node with the data is down. When that node returns, the other two exit
 // and it keeps running.
 func TestMajorityWiped(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c := start(t, cluster.Options{})
 	setDurable(t, c, "/x", "1")
@@ -136,6 +139,7 @@ func TestMajorityWiped(t *testing.T) {
 // rejected, also when it starts again. The other nodes recognize the copy because
 // it lacks later starts of the node.
 func TestOldCopy(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c := start(t, cluster.Options{})
 	n := c.Others(c.Leader())[0]
@@ -168,6 +172,7 @@ func TestOldCopy(t *testing.T) {
 // stopped, restore that state. This works several times, and later writes are
 // durable.
 func TestRestoreOfAll(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c := start(t, cluster.Options{})
 	mustSet(t, c.Client(), "/x", "kept")
@@ -199,6 +204,7 @@ func TestRestoreOfAll(t *testing.T) {
 // valid backup. After they are restored, nodes must refuse to start before they
 // write anything.
 func TestCopiesOfSeveralMoments(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c := start(t, cluster.Options{})
 	backup := newCopies(t)
@@ -227,6 +233,7 @@ func TestCopiesOfSeveralMoments(t *testing.T) {
 // TestForeignDirectory checks that a node with the directory of another cluster
 // exits, and that both clusters still work.
 func TestForeignDirectory(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c, other := start(t, cluster.Options{}), start(t, cluster.Options{})
 	mustSet(t, c.Client(), "/x", "ours")
@@ -260,6 +267,7 @@ func TestForeignDirectory(t *testing.T) {
 // version, which has no record of earlier starts. The third node must not append
 // the new history to its own.
 func TestEntriesThatTheLeaderLacks(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c := start(t, cluster.Options{})
 	killAll(c)

@@ -26,6 +26,7 @@ func inject(t *testing.T, n *cluster.Node, fault string) (undo func()) {
 // TestStalledDisk delays every fdatasync of the leader for many seconds. The leader
 // must give up leadership, and the other nodes must continue.
 func TestStalledDisk(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	const stall = 30 * time.Second
 	c := start(t, cluster.Options{})

@@ -11,7 +11,7 @@
 // By default the tests run in a short form, which takes a few minutes. These
 // environment variables change that:
 //
-//	DOOZER_TEST_LONG=1      the long form: more kills, more changes, more clients
+//	DOOZER_TEST_TIER=3      the long form: more kills, more changes, more clients
 //	DOOZER_TEST_SEED=n      the seed of random choices; a failed test prints its seed
 //	DOOZER_TEST_RACE=1      build the programs with the race detector
 //	DOOZER_TEST_BIN=path    use this doozerd program instead of building one

@@ -12,50 +12,30 @@ import (
 	"github.com/doozer-store/doozer/test/need"
 )
 
-// shortDrills lists one or two drills of every kind, each with the more interesting
-// cluster size.
+// shortDrills are the drills of the second tier: one of each kind of fault that only
+// real processes can have, each with the more interesting cluster size.
 var shortDrills = []struct {
 	name  string
 	nodes int
 }{
 	{"kill-leader", 3},
-	{"kill-minority", 5},
 	{"kill-all", 3},
-	{"crash-loop", 3},
 	{"pause-kill", 3},
-	{"pause-majority", 5},
 	{"partition", 5},
-	{"cut-one-way", 3},
-	{"cut-ring", 5},
-	{"cut-any", 5},
-	{"slow-leader", 3},
-	{"client-resets", 3},
 	{"lost-replies", 3},
-	{"lag", 3},
 	{"lag-install", 3},
-	{"slow-disk", 3},
 	{"bad-disk", 3},
 	{"no-space", 5},
-	{"full-disk", 3},
-	{"wiped", 3},
-	{"swapped", 3},
 	{"swap-kill", 3},
-	{"standby-clients", 3},
-	{"join-wrong", 3},
-	{"move-all", 3},
-	{"comes-back", 5},
 	{"restore", 3},
-	{"restore-everywhere", 3},
-	{"recover-twice", 3},
-	{"old-nodes-return", 3},
 	{"rolling-restart", 3},
-	{"terms", 3},
 	{"random", 5},
 }
 
-// TestDrills runs each of shortDrills once, with a random seed. The long form runs
-// every drill with both cluster sizes.
+// TestDrills runs each of shortDrills once. The long tier runs every drill with both
+// cluster sizes and random seeds.
 func TestDrills(t *testing.T) {
+	need.Tier(t, need.All)
 	bin, err := doozerd()
 	if err != nil {
 		t.Fatal(err)
@@ -88,9 +68,7 @@ func TestDrills(t *testing.T) {
 // TestEveryShape tries all ways to cut links between 3 or 5 nodes. TestDrills tries
 // only some.
 func TestEveryShape(t *testing.T) {
-	if !cluster.Long() {
-		t.Skip("only in the long form: DOOZER_TEST_LONG=1")
-	}
+	need.Tier(t, need.Long)
 	bin, err := doozerd()
 	if err != nil {
 		t.Fatal(err)
@@ -180,6 +158,7 @@ func scratch(t *testing.T, name string) string {
 // TestDrillsAreRefused checks that Conduct rejects invalid options before it starts
 // anything.
 func TestDrillsAreRefused(t *testing.T) {
+	need.Tier(t, need.All)
 	bin, err := doozerd()
 	if err != nil {
 		t.Fatal(err)

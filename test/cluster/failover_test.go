@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // saneGap is not a target for failovers. It is a limit that no working cluster
@@ -19,6 +20,7 @@ const saneGap = 30 * time.Second
 const history = 5_000_000
 
 func TestLeaderKill(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	kill := func(leader *cluster.Node) { leader.Kill() }
 	for _, n := range []int{1, 12} {
@@ -28,6 +30,7 @@ func TestLeaderKill(t *testing.T) {
 }
 
 func TestLeaderTerm(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	stopLeaders(t, cluster.Options{}, 4, "SIGTERM", func(leader *cluster.Node) {
 		if code := leader.Term(); code != 0 {
@@ -50,6 +53,7 @@ func stopLeaders(t *testing.T, o cluster.Options, clientCount int, what string, 
 
 // TestKillAll repeatedly kills all nodes at the same time and starts them again.
 func TestKillAll(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	stopNodes(t, cluster.Options{}, 3, "kill -9 of all nodes", func(c *cluster.Cluster) func() {
 		for _, n := range c.Nodes() {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // fill writes total bytes in files of the given size. Several callers overwrite the
@@ -62,6 +63,7 @@ func expectSnapshot(t *testing.T, n *cluster.Node) {
 // snapshot. The watches must still receive every change once and in order, from the
 // history in the snapshot.
 func TestWatchAcrossSnapshot(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c := start(t, cluster.Options{CheckpointBytes: 1 << 20, History: history})
 	cl := c.Client()
@@ -133,6 +135,7 @@ func stall(t *testing.T, n *cluster.Node, glob string) {
 // TestStalledWatcher checks the limit on the memory that a node uses for watchers
 // that don't read. Without a limit, the node would buffer all writes.
 func TestStalledWatcher(t *testing.T) {
+	need.Tier(t, need.All)
 	const (
 		watchers = 20
 		written  = 96 << 20

@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // nodeFaults are the ways to lose a node. Each returns the function that heals it.
@@ -33,6 +34,7 @@ var nodeFaults = []struct {
 //
 // It does not run in parallel, because a TTL passes even if the machine is overloaded.
 func TestDrillCommands(t *testing.T) {
+	need.Tier(t, need.All)
 	// Only founders have links that can be cut, so two of them become the standbys.
 	c := start(t, cluster.Options{Nodes: 5, Proxy: true, Args: []string{"--swap-after", "10m"}})
 	h := newHolders(t, c)

@@ -54,6 +54,7 @@ var variableParts = regexp.MustCompile(`"(time|author)":"[^"]+"|(id: \d+\.)\d{6}
 // and compares the output. It stops a command that runs forever (curl -N) after the
 // output in the document.
 func TestHTTPDocument(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	need.Program(t, "curl")
 	need.Program(t, "jq")
@@ -123,6 +124,7 @@ func TestHTTPDocument(t *testing.T) {
 // another node with the last event ID, as browsers do. It must receive each change
 // once and in order.
 func TestHTTPWatchOverKilledNode(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c := start(t, cluster.Options{})
 	const writes, perKill = 300, 100
@@ -192,6 +194,7 @@ func TestHTTPWatchOverKilledNode(t *testing.T) {
 // TestHTTPTagOfAnotherNode updates a file at each node in turn, with the ETag that
 // the previous node has just returned. The next node may not know that rev yet.
 func TestHTTPTagOfAnotherNode(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c := start(t, cluster.Options{})
 	ctx := within(t, 2*cluster.RecoverLimit)
@@ -216,6 +219,7 @@ func TestHTTPTagOfAnotherNode(t *testing.T) {
 // of all members, which a follower has to request from the leader. If the leader
 // does not respond, the follower must report soon that the progress is unknown.
 func TestHTTPStatusOfMembers(t *testing.T) {
+	need.Tier(t, need.All)
 	c := start(t, cluster.Options{})
 	leader := c.Leader()
 	last := mustSet(t, c.Client(), "/x", "1")

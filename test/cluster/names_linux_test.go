@@ -48,6 +48,7 @@ exec "$@"`
 // own network, its name resolves late, and its address changes when it is
 // restarted. Clients must keep working all the time.
 func TestPods(t *testing.T) {
+	need.Tier(t, need.All)
 	if os.Getenv(inPods) != "" {
 		replacePods(t)
 		return

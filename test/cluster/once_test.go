@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // These are the numbers of the fields of DoResponse and Response that show a
@@ -68,6 +69,7 @@ func fields(msg []byte, fn func(num protowire.Number, value []byte)) {
 }
 
 func TestTellsOfSet(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	message := func(result protowire.Number) []byte {
 		r := protowire.AppendTag(nil, 1, protowire.VarintType)
@@ -114,6 +116,7 @@ func (c *manualDeadline) Err() error {
 // TestLostReplyWithoutRetry checks the error that a caller gets if its deadline
 // expires after the reply to a successful write was lost.
 func TestLostReplyWithoutRetry(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	lose := atomic.Bool{}
 	ctx := &manualDeadline{Context: t.Context(), done: make(chan struct{})}

@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/test/need"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 )
@@ -79,6 +80,7 @@ func (c heavyClient) send(request string) net.Conn {
 // TestOneClient: a client that reaches a limit does not prevent other clients from
 // reading and writing, nor probes. docs/limits.md has the same rows.
 func TestOneClient(t *testing.T) {
+	need.Tier(t, need.All)
 	c := start(t, cluster.Options{Nodes: 1, Keys: true, History: oneClientHistory})
 	n, admin := c.Nodes()[0], c.Client()
 	allow := func(name token, rule string) {

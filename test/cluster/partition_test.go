@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/check"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // registers runs concurrent callers that read, write, and compare and set a few
@@ -154,6 +155,7 @@ func indexOf(c *cluster.Cluster, n *cluster.Node) int {
 // connected. The majority must continue, and no client may read stale data, in
 // particular not from the old leader.
 func TestPartition(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	r := cluster.Rand(t)
 	c := start(t, cluster.Options{Proxy: true})
@@ -194,6 +196,7 @@ func TestPartition(t *testing.T) {
 // TestSlowLinks sets a random delay for every link. The cluster must work and keep
 // its leader.
 func TestSlowLinks(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	r := cluster.Rand(t)
 	c := start(t, cluster.Options{Proxy: true})

@@ -9,9 +9,11 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 func TestNoMajority(t *testing.T) {
+	need.Tier(t, need.All)
 	for _, way := range []struct {
 		name         string
 		stop, revive func(n *cluster.Node)

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 const refusedStatus = 2
@@ -58,6 +59,7 @@ func checkRefusal(t *testing.T, status int, out string, words ...string) {
 }
 
 func TestRefusals(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c := start(t, cluster.Options{})
 	a, b := c.Node("a"), c.Node("b")
@@ -137,6 +139,7 @@ func killedUnderLoad(t *testing.T, c *cluster.Cluster) (*load, *cluster.Node, *s
 }
 
 func TestDamagedLog(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	c := start(t, cluster.Options{})
 	load, n, log := killedUnderLoad(t, c)
@@ -157,6 +160,7 @@ func TestDamagedLog(t *testing.T) {
 // the leader. But in this test, the node may have synced and acknowledged them. In
 // that case it must detect the loss and refuse to continue.
 func TestTornLog(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	const sector = 512
 	c := start(t, cluster.Options{})

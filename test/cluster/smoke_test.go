@@ -7,6 +7,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // useClient tries most operations of a client below prefix.
@@ -55,9 +56,14 @@ func useClient(t *testing.T, cl *client.Client, prefix string) {
 	w.stop()
 }
 
+// TestSmoke is the first tier's test of real processes. It kills the leader under load,
+// and restarts all nodes.
 func TestSmoke(t *testing.T) {
 	for _, nodes := range []int{1, 3, 5} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
+			if nodes != 3 {
+				need.Tier(t, need.All)
+			}
 			c := start(t, cluster.Options{Nodes: nodes})
 			for _, n := range c.Nodes() {
 				useClient(t, c.ClientAt(n), "/by/"+n.Name)

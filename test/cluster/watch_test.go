@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/check"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // storm runs writers that set and delete the files /s/<0..99>/<0..9>, alone and in
@@ -88,6 +89,7 @@ func stormGlobs() []string {
 }
 
 func TestWatchStorm(t *testing.T) {
+	need.Tier(t, need.All)
 	r := cluster.Rand(t)
 	c := start(t, cluster.Options{History: history})
 	cs := clients(c, 10)
@@ -168,6 +170,7 @@ func resume(t *testing.T, r *rand.Rand, cs []*client.Client, log []check.Event) 
 // history. The events that the watcher then delivers must lead to the current
 // files.
 func TestWatchResync(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	r := cluster.Rand(t)
 	c := start(t, cluster.Options{History: 100})

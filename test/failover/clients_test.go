@@ -7,11 +7,13 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover/viewtest"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // TestOtherClients checks that ioredis and node-redis, which have no support for
 // doozer, continue after a failover and after a switch without a restart.
 func TestOtherClients(t *testing.T) {
+	need.Tier(t, need.All)
 	g := start(t, fault{})
 	t.Setenv("GROUP", groupName)
 	clients := map[string]<-chan string{}

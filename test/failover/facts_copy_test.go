@@ -5,6 +5,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // TestFactCopy: During a full copy, master_sync_in_progress is 1, and the replica
@@ -12,6 +13,7 @@ import (
 // master exits during the copy. An incomplete copy never passes for the master's
 // data, even if the copy uses a separate connection.
 func TestFactCopy(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	for name, settings := range map[string][]string{
 		"one connection": nil,

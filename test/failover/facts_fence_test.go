@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // set writes the keys name0, name1, ... over one connection.
@@ -43,6 +44,7 @@ func trio(t *testing.T, conf ...string) (a, b, c *server) {
 // starts read-only, answers reads, and has no link. Other servers can't copy its
 // empty data, so its replicas keep theirs.
 func TestFactBootFence(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, _ := trio(t)
 	set(t, a, "k", 100)
@@ -80,6 +82,7 @@ func TestFactBootFence(t *testing.T) {
 // TestFactUnfencedEmptyMaster: Without the fence, by contrast, an empty master
 // makes its replicas empty.
 func TestFactUnfencedEmptyMaster(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	s := servers(t, []string{"a", "b"})
 	a, b := s[0], s[1]
@@ -99,6 +102,7 @@ func TestFactUnfencedEmptyMaster(t *testing.T) {
 // servers continue with a partial resync if they have no more data than the new
 // master had at its promotion. That applies to replicas and to the old master.
 func TestFactFreeze(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, c := trio(t)
 	set(t, a, "k", 100)
@@ -148,6 +152,7 @@ func TestFactFreeze(t *testing.T) {
 // TestFactAheadIsFull: A server with more data than the new master had at its
 // promotion gets a full resync, and loses that data.
 func TestFactAheadIsFull(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, c := trio(t)
 	set(t, a, "k", 100)
@@ -176,6 +181,7 @@ func TestFactAheadIsFull(t *testing.T) {
 // It sends the commands only after it has become a master again, with its gate
 // closed.
 func TestFactLostTail(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, _ := trio(t)
 	set(t, a, "k", 100)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // attach connects to r as a replica that has all of its history, so that r sends no
@@ -65,6 +66,7 @@ func backlog(t *testing.T, r *server) {
 // stays 0, and any PSYNC makes it fork for a full resync. Changing its role with
 // REPLICAOF does not create a backlog.
 func TestFactNoBacklog(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a := servers(t, []string{"a"}, redistest.Fence)[0]
 	a.Master()
@@ -88,6 +90,7 @@ func TestFactNoBacklog(t *testing.T) {
 // TestFactBacklogWithoutFork: An agent can create a backlog on a master that never
 // had a replica, and attach to it, without a fork.
 func TestFactBacklogWithoutFork(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	b := servers(t, []string{"b"}, redistest.Fence)[0]
 	b.Master()
@@ -105,6 +108,7 @@ func TestFactBacklogWithoutFork(t *testing.T) {
 // TestFactFullAttach: PSYNC ? -1 forks. With rdb-filter-only "" the copy is empty,
 // but Redis still forks.
 func TestFactFullAttach(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a := servers(t, []string{"a"}, redistest.Fence)[0]
 	a.Master()
@@ -172,6 +176,7 @@ func untilRefused(t *testing.T, c *conn, began time.Time) time.Duration {
 // are attached. When their acknowledgements stop, Redis rejects writes after
 // max-lag to max-lag + 2 s. When their connections close, it rejects them at once.
 func TestFactGate(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, _, _ := trio(t, "min-replicas-max-lag 1")
 	probe := a.Conn()
@@ -213,6 +218,7 @@ func TestFactGate(t *testing.T) {
 // TestFactRealReplicasHoldTheGate: Real replicas count too. So a gate that needs no
 // more connections than there are real replicas never closes.
 func TestFactRealReplicasHoldTheGate(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, _, _ := trio(t, "min-replicas-max-lag 1")
 	a.Do("CONFIG", "SET", "min-replicas-to-write", "1")
@@ -226,6 +232,7 @@ func TestFactRealReplicasHoldTheGate(t *testing.T) {
 // that acknowledge 0 don't count, except if WAIT runs on a connection that has not
 // written anything.
 func TestFactWait(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, c := trio(t)
 	p := attach(t, a)
@@ -257,6 +264,7 @@ func TestFactWait(t *testing.T) {
 
 // TestFactGateRefuses shows which commands a closed gate rejects.
 func TestFactGateRefuses(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, _ := trio(t)
 	a.Do("SET", "x", "1", "PX", "300")
@@ -296,6 +304,7 @@ func TestFactGateRefuses(t *testing.T) {
 // the server before it resumes, or at least close the gate's connections. Otherwise
 // acknowledgements that are waiting too would keep the gate open.
 func TestFactHungRedis(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	for _, how := range []string{"acknowledgements wait", "connections closed"} {
 		t.Run(how, func(t *testing.T) {

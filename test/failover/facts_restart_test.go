@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover/redistest"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // TestFactRestart: INFO shows that a restarted process has not been attached to a
 // master and has not executed REPLICAOF. With an RDB file it continues the history
 // in that file. With an append-only file it has all keys, but a new history.
 func TestFactRestart(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	for name, conf := range map[string]string{"RDB": "appendonly no", "AOF": "appendonly yes"} {
 		t.Run(name, func(t *testing.T) {
@@ -49,6 +51,7 @@ func TestFactRestart(t *testing.T) {
 // old one, without any later writes. (Valkey 9 makes the copy the start of the file
 // at once.)
 func TestFactFileAfterCopy(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	s := servers(t, []string{"a", "b"}, redistest.Fence, "appendonly yes", "appendfsync always")
 	a, b := s[0], s[1]

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // TestFactShutdown: A master that is shut down asks its replicas for an
@@ -13,6 +14,7 @@ import (
 // a simulated replica that acknowledges offset 0. Meanwhile it can become a replica
 // without losing that connection. When the connection closes, it exits.
 func TestFactShutdown(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, _ := trio(t, "shutdown-timeout 3600")
 	set(t, a, "k", 10)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // writeUntilRefused writes f0, f1, ... until a write is rejected. The returned
@@ -52,6 +53,7 @@ func awaitRole(t *testing.T, r *server, role string) time.Time {
 // simulated replicas attached. Their connections are closed. Under load, FAILOVER
 // waits for the replica's next acknowledgement, which is sent once a second.
 func TestFactFailover(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, c := trio(t)
 	p := []*conn{attach(t, a), attach(t, a), attach(t, a)}
@@ -94,6 +96,7 @@ func TestFactFailover(t *testing.T) {
 // until the replica has all data, make the old master a replica, and promote the
 // new one. No write is lost, and there are never two masters.
 func TestFactSwitch(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, c := trio(t)
 	p := []*conn{attach(t, a), attach(t, a), attach(t, a)}
@@ -137,6 +140,7 @@ func TestFactSwitch(t *testing.T) {
 // that dies during a pause does no harm. If the server was fenced in the meantime,
 // the write is rejected.
 func TestFactPauseEnds(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, _, _ := trio(t)
 	w := a.Conn()
@@ -165,6 +169,7 @@ func TestFactPauseEnds(t *testing.T) {
 // TestFactClientKill: CLIENT KILL TYPE normal disconnects clients, but not the
 // caller and no real or simulated replicas.
 func TestFactClientKill(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, _ := trio(t)
 	p, w := attach(t, a), a.Conn()
@@ -187,6 +192,7 @@ func TestFactClientKill(t *testing.T) {
 // TestFactAnnounce: A master lists replicas by the address that they announce, and
 // FAILOVER TO needs that address.
 func TestFactAnnounce(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	s := servers(t, []string{"a", "b"}, redistest.Fence, "replica-announce-ip 127.0.0.9", "replica-announce-port 7")
 	a, b := s[0], s[1]
@@ -204,6 +210,7 @@ func TestFactAnnounce(t *testing.T) {
 // disk keeps its history, whether it was a replica or a master. It can then
 // continue with a partial resync.
 func TestFactReplicaKeepsHistory(t *testing.T) {
+	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, _ := trio(t)
 	set(t, a, "k", 100)

@@ -141,6 +141,7 @@ func newTestNet(t *testing.T) (n *network, front string) {
 // existing and new connections, and no other data. The data must arrive after the
 // cut ends.
 func TestCut(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	n, front := newTestNet(t)
 	a, b, out := process(t, n, "a", front), process(t, n, "b", front), call(t, front)
@@ -190,6 +191,7 @@ func TestCut(t *testing.T) {
 
 // TestCutHidesTheEnd checks that a cut also hides the closing of a connection.
 func TestCutHidesTheEnd(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	n, _ := newTestNet(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -222,6 +224,7 @@ func TestCutHidesTheEnd(t *testing.T) {
 // TestClosedConnection checks that a cut holds back the data of a client that has
 // already closed the connection, since its host can't be found.
 func TestClosedConnection(t *testing.T) {
+	need.Tier(t, need.All)
 	t.Parallel()
 	n, _ := newTestNet(t)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")

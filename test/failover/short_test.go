@@ -7,6 +7,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // patient increases the time after which agents kill a Redis that does not respond,
@@ -38,6 +39,7 @@ var few = []string{
 // writes that asynchronous replication can lose may be lost, and they must be on
 // record. No two servers may accept writes for longer than the gate's bound.
 func TestShort(t *testing.T) {
+	need.Tier(t, need.All)
 	for name, kind := range map[string]fault{"failsafe": {}, "no failsafe": {noMaster: true}} {
 		t.Run(name, func(t *testing.T) {
 			var g *group
@@ -59,6 +61,7 @@ func TestShort(t *testing.T) {
 // TestDeaths kills the agent that writes the register, at each state on the way to
 // a new master. The other agents must continue.
 func TestDeaths(t *testing.T) {
+	need.Tier(t, need.All)
 	for _, f := range faults() {
 		if f.die != "" && (cluster.Long() || f.die == failover.Promoting) {
 			t.Run(f.name, func(t *testing.T) { judge(t, f, start(t, f).run(f, 0)) })
@@ -68,6 +71,7 @@ func TestDeaths(t *testing.T) {
 
 // TestConfirmed checks that writes confirmed by WAIT in sync mode are never lost.
 func TestConfirmed(t *testing.T) {
+	need.Tier(t, need.All)
 	var g *group
 	for _, f := range faults() {
 		if f.wait == 0 || !cluster.Long() && f.name != "wait-kill-redis" && f.name != "wait-cut-master" {
@@ -87,6 +91,7 @@ func TestConfirmed(t *testing.T) {
 // TestKeys checks that the master survives an outage of a store with keys, with
 // agents that have only the permissions they need.
 func TestKeys(t *testing.T) {
+	need.Tier(t, need.All)
 	for _, f := range faults() {
 		if f.keys {
 			judge(t, f, start(t, f).run(f, 0))
@@ -124,9 +129,7 @@ func judge(t *testing.T, f fault, o outcome) {
 // Sentinel does nothing for half a minute at a time (TILT mode), so the test is
 // part of the long form only.
 func TestSentinel(t *testing.T) {
-	if !cluster.Long() {
-		t.Skip("only in the long form")
-	}
+	need.Tier(t, need.Long)
 	g := startSentinel(t, newNetwork(t), time.Second)
 	for _, f := range faults() {
 		if f.name == "kill-redis" {

@@ -78,6 +78,7 @@ func behindNginx(t *testing.T) *visitor {
 }
 
 func TestBehindNginx(t *testing.T) {
+	need.Tier(t, need.Long)
 	v := behindNginx(t)
 	files := regexp.MustCompile(`<(?:script|link)[^>]* (?:src|href)="([^"]+)"`).FindAllStringSubmatch(v.expect(200, "GET", "", ""), -1)
 	if len(files) == 0 {

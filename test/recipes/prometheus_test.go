@@ -8,6 +8,7 @@ import (
 )
 
 func TestPrometheus(t *testing.T) {
+	need.Tier(t, need.Long)
 	need.Program(t, "prometheus")
 	s := newStage(t)
 	addr := loopback.Addr(t)

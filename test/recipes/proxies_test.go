@@ -13,6 +13,7 @@ import (
 )
 
 func TestHAProxy(t *testing.T) {
+	need.Tier(t, need.Long)
 	need.Program(t, "haproxy")
 	s := newStage(t)
 	addr := loopback.Addr(t)
@@ -30,6 +31,7 @@ func TestHAProxy(t *testing.T) {
 const nginxHTTP = "http { access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;"
 
 func TestNginx(t *testing.T) {
+	need.Tier(t, need.Long)
 	need.Program(t, "nginx")
 	s := newStage(t)
 	addr := loopback.Addr(t)
@@ -43,6 +45,7 @@ func TestNginx(t *testing.T) {
 }
 
 func TestTraefik(t *testing.T) {
+	need.Tier(t, need.Long)
 	need.Program(t, "traefik")
 	s := newStage(t)
 	addr := loopback.Addr(t)
@@ -57,6 +60,7 @@ func TestTraefik(t *testing.T) {
 // TestEnvoy checks the rendered file without Envoy. Envoy reads the file again only
 // if another file is renamed to its name.
 func TestEnvoy(t *testing.T) {
+	need.Tier(t, need.Long)
 	s := newStage(t)
 	r := s.open("Envoy")
 	const name = "etc/envoy/web.yaml"

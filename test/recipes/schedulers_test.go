@@ -15,6 +15,7 @@ import (
 
 // TestCeleryBeat recognizes the machine that runs beat by the arguments of its tasks.
 func TestCeleryBeat(t *testing.T) {
+	need.Tier(t, need.Long)
 	need.Program(t, "celery")
 	s := newStage(t)
 	path, _ := exec.LookPath("celery")
@@ -39,6 +40,7 @@ app.conf.beat_schedule = {'tick': {'task': 'tick', 'schedule': 0.1, 'args': ['%s
 
 // TestLaravel runs the worker of Laravel without an application.
 func TestLaravel(t *testing.T) {
+	need.Tier(t, need.Long)
 	need.Program(t, "php")
 	if err := exec.Command("php", "-r", "require 'Illuminate/autoload.php';").Run(); err != nil {
 		need.Skip(t, "Debian's php-laravel-framework is missing: "+err.Error())

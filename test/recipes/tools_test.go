@@ -11,6 +11,7 @@ import (
 )
 
 func TestCoreDNS(t *testing.T) {
+	need.Tier(t, need.Long)
 	need.Program(t, "coredns")
 	s := newStage(t)
 	addr := loopback.Addr(t)
@@ -42,6 +43,7 @@ func TestCoreDNS(t *testing.T) {
 // TestTerraform changes a resource that needs no provider, twice. The second run must
 // find the state of the first one. After a revert, it must make the same change again.
 func TestTerraform(t *testing.T) {
+	need.Tier(t, need.Long)
 	need.Program(t, "terraform")
 	s := newStage(t)
 	s.setup += "export CHECKPOINT_DISABLE=1\n" // disables the search for updates
@@ -69,6 +71,7 @@ func TestTerraform(t *testing.T) {
 }
 
 func TestAnsible(t *testing.T) {
+	need.Tier(t, need.Long)
 	need.Program(t, "ansible-playbook")
 	s := newStage(t)
 	s.setup += "export ANSIBLE_REMOTE_TEMP=$PWD/ansible\n" // by default it is in the home directory

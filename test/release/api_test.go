@@ -9,6 +9,8 @@ import (
 
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/packages"
+
+	"github.com/doozer-store/doozer/test/need"
 )
 
 const module = "github.com/doozer-store/doozer/"
@@ -28,6 +30,7 @@ func isLibrary(path string) bool {
 
 // TestAPI checks that programs written for a release's packages still compile.
 func TestAPI(t *testing.T) {
+	need.Tier(t, need.All)
 	if Recording() != "" {
 		return // the recorded source contains the API
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // keysFile contains the key files of a cluster with one node, and that node's data:
@@ -49,6 +50,7 @@ func recordKeys(t *testing.T, release string, old programs) {
 // TestKeys checks that the key files of each release still work: the keys of the
 // node and the clients, and cluster.key, which creates the file of another node.
 func TestKeys(t *testing.T) {
+	need.Tier(t, need.All)
 	if Recording() != "" {
 		return
 	}

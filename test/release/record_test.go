@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/ring"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 const dataFile = "data.tar.gz"
@@ -27,6 +28,7 @@ func settings(bin string) cluster.Options {
 // TestRecord writes the directory of a release: its source, the data of a cluster
 // of its programs, and the output of its commands.
 func TestRecord(t *testing.T) {
+	need.Tier(t, need.All)
 	dir := Recording()
 	if dir == "" {
 		return // only make release-snapshot records

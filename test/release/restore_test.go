@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // archiveFile contains an archive of a release's data: a backup, and later changes
@@ -31,6 +32,7 @@ func archivedFile(i int) (path, value string) {
 // TestRecordArchive archives a release's data with the programs of this tree. It
 // runs after TestRecord.
 func TestRecordArchive(t *testing.T) {
+	need.Tier(t, need.All)
 	dir := Recording()
 	if dir == "" {
 		return
@@ -77,6 +79,7 @@ func TestRecordArchive(t *testing.T) {
 // TestRestore restores the archive of each release twice: to the recorded rev, and
 // to the end.
 func TestRestore(t *testing.T) {
+	need.Tier(t, need.All)
 	if Recording() != "" {
 		return
 	}

@@ -6,12 +6,14 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // TestThinnedBackup verifies and restores a backup in which one client has filled the
 // history. Another one set /app/limit to 100 and then to 9999, while the busy client
 // counted to 1500 in /hot. The old value of the setting must be found and reverted.
 func TestThinnedBackup(t *testing.T) {
+	need.Tier(t, need.All)
 	if Recording() != "" {
 		return
 	}

@@ -10,10 +10,12 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // TestUpgrade starts the programs of this tree on the data of each release.
 func TestUpgrade(t *testing.T) {
+	need.Tier(t, need.All)
 	if Recording() != "" {
 		return
 	}

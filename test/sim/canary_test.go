@@ -11,6 +11,7 @@ import (
 // that the checks find it within a few seeds. A check that has never failed proves
 // nothing.
 func TestCanaries(t *testing.T) {
+	need.Tier(t, need.All)
 	for _, c := range []struct {
 		name  string
 		wrong Wrong

@@ -47,7 +47,7 @@ func (w *world) leader() *node {
 // leader's disk stalls.
 func TestStalledDiskOfTheLeader(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
-	for seed := range seeds(t, 10) {
+	for seed := range seeds(t, fewer(10)) {
 		w := scenario(t, seed+1, 3+2*int(seed%2))
 		d := w.leader().disk
 		d.stall, d.stallUntil = 20*time.Second, w.now+int64(time.Second)
@@ -68,6 +68,7 @@ func TestStalledDiskOfTheLeader(t *testing.T) {
 // entry that was sent to a node of the majority just before the cut. Then none of
 // them can win an election, and raft doesn't guarantee progress.
 func TestPartialTopologies(t *testing.T) {
+	need.Tier(t, need.All)
 	need.NoRace(t, "it has one goroutine")
 	var cases [][]bool // each element reports whether a directed link is cut
 	for bits := range 1 << 6 {
@@ -201,7 +202,7 @@ func TestReceiverOfASnapshotDies(t *testing.T) {
 // together with the entries that replaced them on the other nodes.
 func TestStalledDiskBesideAnOldLeader(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
-	for seed := range seeds(t, 6) {
+	for seed := range seeds(t, fewer(6)) {
 		seed += 5
 		w := scenario(t, seed, 5)
 		old := w.leader()

@@ -62,7 +62,7 @@ func TestSeeds(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	n, first := *seedsFlag, *seedFlag
 	if n == 0 {
-		n, first = 100, 1
+		n, first = fewer(100), need.Seed()
 	}
 	if *seedsFlag == 0 && *timeFlag == 0 {
 		*timeFlag = maxDuration
@@ -123,10 +123,18 @@ func seeds(t *testing.T, n int) iter.Seq[uint64] {
 	}
 }
 
+// fewer returns n, or a fifth of it if tests should be quick.
+func fewer(n int) int {
+	if need.Quick() {
+		return (n + 4) / 5
+	}
+	return n
+}
+
 // TestReplay checks that a seed always gives the same trace.
 func TestReplay(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
-	for seed := range seeds(t, 20) {
+	for seed := range seeds(t, fewer(20)) {
 		cfg := Config{Seed: 1000 + seed, For: 20 * time.Second}
 		if a, b := mustRun(t, cfg), mustRun(t, cfg); a != b {
 			t.Fatalf("seed %d: results differ: %+v, then %+v", cfg.Seed, a, b)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 const (
@@ -182,7 +183,7 @@ func (m *model) checkMarks(st *fakestore.Store) {
 
 func TestModel(t *testing.T) {
 	seeds, turns := 40, 0
-	if testing.Short() {
+	if need.Quick() {
 		seeds = 4
 	}
 	for seed := range uint64(seeds) {

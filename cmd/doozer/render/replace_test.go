@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/doozer-store/doozer/test/need"
 )
 
 func accept(string) error { return nil }
@@ -84,6 +86,7 @@ func TestReplaceKeepsOwner(t *testing.T) {
 }
 
 func TestCheckTarget(t *testing.T) {
+	need.Linux(t, "/proc")
 	dir := t.TempDir()
 	for link, to := range map[string]string{"out": "/dev/stdout", "fd": "/proc/self/fd/1", "a": "b", "b": "new"} {
 		if err := os.Symlink(to, filepath.Join(dir, link)); err != nil {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // TestMain lets the test binary act as a guard.
@@ -87,6 +88,7 @@ func (r rolling) Deadline() time.Duration { return session.BootTime() + time.Dur
 // A command that has to stop leaves no process behind, even in another session. A
 // daemon of an earlier command survives.
 func TestStop(t *testing.T) {
+	need.Program(t, "setsid")
 	g, _, _ := start(t)
 	dir := t.TempDir()
 	leave := func(name string) string {
@@ -152,6 +154,7 @@ func TestGuardSuspended(t *testing.T) {
 
 // Close returns although another process has inherited the pipe for reports.
 func TestCloseWithInheritedPipe(t *testing.T) {
+	need.Linux(t, "/proc")
 	g, _, closeGuard := start(t)
 	w, err := os.OpenFile("/proc/self/fd/"+fdOf(t, g.from), os.O_WRONLY, 0)
 	if err != nil {

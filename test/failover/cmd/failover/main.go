@@ -27,6 +27,7 @@ func main() {
 	}
 	signal.Notify(make(chan os.Signal, 1), os.Interrupt) // the test handles it
 	cmd := exec.Command("go", append([]string{"test", "-count=1", "-timeout=0", "-v", "-run", "^" + test + "$", "./test/failover", "-args"}, args...)...)
+	cmd.Env = append(os.Environ(), "DOOZER_TEST_TIER=2")
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	if err := cmd.Run(); err != nil {
 		fmt.Fprintln(os.Stderr, "failover:", err)
