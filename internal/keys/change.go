@@ -16,7 +16,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/doozer-store/doozer/internal/wholefile"
 )
@@ -201,11 +200,7 @@ func UpdateClient(dir, path string) (changed bool, err error) {
 	if err := wholefile.Write(path, path+".new", []byte(strings.Join(lines, "")+clientLines(addrs, web)+"-----BEGIN"+keys)); err != nil {
 		return false, err
 	}
-	err = os.Chmod(path, info.Mode().Perm())
-	if owner, ok := info.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 { // with sudo, path may be in the user's home directory
-		err = errors.Join(err, os.Chown(path, int(owner.Uid), int(owner.Gid)))
-	}
-	return true, err
+	return true, errors.Join(os.Chmod(path, info.Mode().Perm()), keepOwner(path, info))
 }
 
 // AddClient creates the key of another client, dir/NAME.key, and adds it to the
