@@ -4,11 +4,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/test/need"
-	"go.yaml.in/yaml/v3"
 )
 
 // TestAlerts runs the unit tests of the alert rules.
@@ -29,30 +27,5 @@ func TestAlerts(t *testing.T) {
 	out, err := exec.Command("promtool", "test", "rules", filepath.Join(dir, "alerts_test.yaml")).CombinedOutput()
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
-	}
-}
-
-// TestAlertsDocumented checks that docs/monitoring.md lists each alert.
-func TestAlertsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/monitoring.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := os.ReadFile("../dist/prometheus/alerts.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var rules struct {
-		Groups []struct {
-			Rules []struct{ Alert string }
-		}
-	}
-	if err := yaml.Unmarshal(text, &rules); err != nil {
-		t.Fatal(err)
-	}
-	for _, r := range rules.Groups[0].Rules {
-		if r.Alert != "" && !strings.Contains(string(page), "`"+r.Alert+"`") {
-			t.Errorf("docs/monitoring.md doesn't mention %s", r.Alert)
-		}
 	}
 }

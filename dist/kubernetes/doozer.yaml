@@ -63,7 +63,7 @@ spec:
       containers:
         - name: doozerd
           image: localhost/doozer:latest
-          imagePullPolicy: IfNotPresent
+          imagePullPolicy: IfNotPresent # the default for "latest" would ask a registry
           args:
             - --node=/nodes/$(POD).node
             - --data-dir=/data/node

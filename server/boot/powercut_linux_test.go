@@ -155,7 +155,7 @@ func trace(t *testing.T, dir string) []faultfs.TraceOp {
 	need.Strace(t)
 	log := filepath.Join(t.TempDir(), "trace")
 	cmd := exec.Command("strace", "-f", "-y", "-xx", "-s", "67108864", "-o", log, "-e", "trace="+faultfs.TraceCalls, "-e", "signal=none",
-		os.Args[0], "-test.run=^TestPowerCutOfARealNode$", "-test.v")
+		os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v")
 	cmd.Env = append(os.Environ(), tracedEnv+"="+dir)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("the traced nodes: %v\n%s", err, out)

@@ -56,7 +56,7 @@ func TestPrivateUsers(t *testing.T) {
 	if out, err := exec.Command("redis-cli", "-h", host, "-p", port, "PING").CombinedOutput(); err != nil {
 		t.Fatalf("PING: %v, %s", err, out)
 	}
-	agent := exec.Command("/proc/self/exe", "-test.run=^TestPrivateUsers$")
+	agent := exec.Command("/proc/self/exe", "-test.run=^"+t.Name()+"$")
 	agent.SysProcAttr = &syscall.SysProcAttr{Credential: as}
 	agent.Env = append(os.Environ(), fmt.Sprintf("%s=%s %d", variable, addr, redis.Process.Pid))
 	out, err := agent.CombinedOutput()
