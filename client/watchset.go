@@ -66,7 +66,6 @@ type watchQueue struct {
 	mu sync.Mutex
 	// start makes the watch leave the node if the first message is late.
 	start *time.Timer
-	heard bool // a message was pushed
 	list  []watchMsg
 	bytes int
 }
@@ -132,7 +131,7 @@ func (c *Client) newWatchSet(conn *grpc.ClientConn, only *watchQueue) (*watchSet
 // add opens a watch and returns its id.
 func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
 	q.mu.Lock() // the timer may fire before start is set
-	q.start = time.AfterFunc(q.startTimeout, func() { x.startOverdue(q) })
+	q.start = time.AfterFunc(q.startTimeout, func() { q.push(watchMsg{err: pipe.ErrSilent}) })
 	q.mu.Unlock()
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -151,20 +150,6 @@ func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
 	x.toOpen = append(x.toOpen, &doozerpb.WatchesRequest_Open{Id: x.lastID, Watch: req})
 	x.signal()
 	return x.lastID
-}
-
-// startOverdue makes a watch leave the node, unless its own process may be the reason
-// that the first message is late.
-func (x *watchSet) startOverdue(q *watchQueue) {
-	if !x.c.router.Patience.RaiseIfBehind() {
-		q.push(watchMsg{err: pipe.ErrSilent})
-		return
-	}
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if !q.heard {
-		q.start = time.AfterFunc(watchStartMax, func() { q.push(watchMsg{err: pipe.ErrSilent}) })
-	}
 }
 
 // receive opens the stream and distributes its messages until it fails.
@@ -236,9 +221,6 @@ func (x *watchSet) silenceLeft() time.Duration {
 		return watchSilence // the node has nothing to send, or the client does not read
 	}
 	silence, patience := x.silence(), &x.c.router.Patience
-	if silence >= watchLate {
-		patience.RaiseIfBehind()
-	}
 	// A watch with a shorter interval may be added before the time is over.
 	return min(watchSilence*patience.Factor()-silence, watchSilence)
 }
@@ -364,7 +346,6 @@ func (q *watchQueue) full(size int) bool {
 func (q *watchQueue) push(m watchMsg) {
 	q.mu.Lock()
 	q.start.Stop()
-	q.heard = true
 	q.list = append(q.list, m)
 	q.bytes += m.size
 	q.mu.Unlock()

@@ -2,9 +2,10 @@ package gate
 
 import (
 	"context"
+	"runtime"
+	"runtime/metrics"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/runqueue"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
@@ -45,4 +46,8 @@ func (g *Gate) Shed(ctx context.Context) *doozerpb.Error {
 
 // processorsBehind reports whether more than shedRunnable goroutines wait for each
 // processor.
-func processorsBehind() bool { return runqueue.Exceeds(shedRunnable) }
+func processorsBehind() bool {
+	s := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	metrics.Read(s)
+	return s[0].Value.Kind() == metrics.KindUint64 && s[0].Value.Uint64() > uint64(shedRunnable*runtime.GOMAXPROCS(0))
+}

@@ -8,9 +8,6 @@ type Patience interface {
 	Factor() time.Duration
 	// Raise records that a node has responded late.
 	Raise()
-	// RaiseIfBehind records that a response or timer is overdue, if the load of this
-	// process may be the cause.
-	RaiseIfBehind() bool
 }
 
 // patrol monitors the pipe while calls are pending. It fails calls whose deadline
@@ -41,9 +38,6 @@ func (p *Pipe) patrol() {
 		}
 		heard := p.start.Add(time.Duration(p.lastReceived.Load()))
 		if busy && p.Patience != nil {
-			if w.pinged || now.Sub(w.last) > 2*patrolInterval { // a response or this tick is overdue
-				p.Patience.RaiseIfBehind()
-			}
 			w.factor = min(p.Patience.Factor(), maxFactor)
 		}
 		switch w.check(now, busy, heard, busySince) {

@@ -32,9 +32,6 @@ const (
 	// patienceHalfLife.
 	maxPatience      = 2
 	patienceHalfLife = 10 * time.Second
-	// A process with more than behindRunnable waiting goroutines for each processor
-	// reads responses late, so its clients have maxPatience.
-	behindRunnable = 250
 	// The clients of a crowded node move to the leader at a random time within
 	// chaseSpread times the node's suggested interval of progress marks, which grows
 	// with their number. maxChaseSpread limits that time.

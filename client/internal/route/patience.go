@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc/credentials"
-
-	"github.com/doozer-store/doozer/internal/runqueue"
 )
 
 // Patience scales the timeouts and pauses of a client while its cluster is busy.
@@ -23,7 +21,6 @@ import (
 //   - A node that the client has just left for its silence responds again.
 //   - Most nodes accept connections, but none responds.
 //   - A node rejects a new stream as overloaded.
-//   - A response is overdue, and the client's own process is too busy to read it.
 //
 // The failure of a node is no such evidence. Patience is safe for concurrent use.
 type Patience struct {
@@ -46,19 +43,6 @@ func (p *Patience) Raise() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.level, p.raised = min(p.current()+1, maxPatience), time.Now()
-}
-
-// RaiseIfBehind raises the patience to its maximum if the client's own process has
-// fallen behind, and reports whether it has. Call it only when something is overdue:
-// a short burst of work is no evidence, and must not slow down the next failover.
-func (p *Patience) RaiseIfBehind() bool {
-	if !runqueue.Exceeds(behindRunnable) {
-		return false
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.level, p.raised = maxPatience, time.Now()
-	return true
 }
 
 // current returns the level now. The caller holds p.mu.

@@ -51,7 +51,6 @@ func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool)
 		}
 		select {
 		case <-next.C:
-			r.Patience.RaiseIfBehind()
 			due = true
 		case a := <-results:
 			pending--
@@ -122,7 +121,6 @@ func (r *Router) try(ctx context.Context, n *Node) attempt {
 		l.Close(errLeft)
 	}
 	if err == errNoAnswer {
-		r.Patience.RaiseIfBehind()
 		err = noAnswerError(timeout, n.accepted.Load())
 	}
 	switch shed := asShed(err); {
