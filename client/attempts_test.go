@@ -332,7 +332,7 @@ func TestDeadlines(t *testing.T) {
 				ctx := &manualContext{Context: t.Context(), done: make(chan struct{})}
 				cl.backoff = func(int) time.Duration {
 					ctx.expire()
-					return backoff(1)
+					return callPause(1)
 				}
 				c.nodes[0].setHook(func(r *doozerpb.Request) fault {
 					if r.GetSet() == nil {

@@ -82,7 +82,7 @@ func Open(ctx context.Context, target string, opts ...Option) (*Client, error) {
 	if err != nil {
 		return nil, &OpError{Op: "open", Err: err}
 	}
-	c := &Client{cfg: cfg, backoff: backoff, awaits: make(chan struct{}, maxAwaits)}
+	c := &Client{cfg: cfg, backoff: callPause, awaits: make(chan struct{}, maxAwaits)}
 	c.life, c.stop = context.WithCancel(context.Background())
 	c.sets.by = map[*grpc.ClientConn]*watchSet{}
 	c.ids.register = c.register
@@ -274,7 +274,7 @@ func (c *Client) prepare(ctx context.Context, k *call, l *route.Link, v verdict)
 	if !v.pause {
 		return nil
 	}
-	pause := min(v.minPause+c.backoff(k.attempts)*c.router.Patience.Factor(), time.Until(k.Deadline))
+	pause := min(v.minPause+c.backoff(k.attempts), time.Until(k.Deadline))
 	if err := c.sleep(ctx, pause, moved); err != nil {
 		return c.abortError(k, err)
 	}

@@ -72,6 +72,7 @@ const (
 	// While the cluster is busy, the wait is at least watchStartBusy, scaled by the
 	// client's Patience. It then equals the time that a new connection may take.
 	watchStartBusy = 2 * time.Second
-	// watchPauseMax is the maximum pause between two attempts of a watch.
+	// watchPauseMin and watchPauseMax bound the pause between two attempts of a watch.
+	watchPauseMin = 10 * time.Millisecond
 	watchPauseMax = time.Second
 )

@@ -86,7 +86,7 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 			c.router.ReportBroken(n, conn, err)
 		}
 		avoid = n
-		if cause := c.sleep(ctx, backoff(tries), nil); cause != nil && cause != ErrClosed {
+		if cause := c.sleep(ctx, callPause(tries), nil); cause != nil && cause != ErrClosed {
 			reason := watchError(e, err)
 			return &route.Causes{Text: route.StreamText(reason), Is: []error{reason, cause}}
 		}

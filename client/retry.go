@@ -3,11 +3,11 @@ package client
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
+	"github.com/doozer-store/doozer/internal/backoff"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -133,21 +133,13 @@ func Retryable(err error) bool {
 	return false
 }
 
-// watchPause returns the pause after attempt n of a watch. It grows faster and
-// further than backoff, because a watch has no deadline.
-func watchPause(n int) time.Duration {
-	if d := backoff(n) << min(n/2, 4); d < watchPauseMax {
-		return d
-	}
-	return watchPauseMax - rand.N(watchPauseMax/2)
+// callPause returns the pause after attempt n of a call or log, with n >= 1.
+func callPause(n int) time.Duration {
+	return backoff.Backoff{Min: backoffMin, Max: backoffMax}.Pause(n)
 }
 
-// backoff returns the pause after attempt n, with n >= 1. The nominal pause doubles
-// with each attempt; the result is a random time between half of it and all of it.
-func backoff(n int) time.Duration {
-	d := backoffMax
-	if n < 6 {
-		d = min(backoffMin<<(n-1), backoffMax)
-	}
-	return d/2 + rand.N(d/2)
+// watchPause returns the pause after attempt n of a watch. It grows further than
+// callPause, because a watch has no deadline.
+func watchPause(n int) time.Duration {
+	return backoff.Backoff{Min: watchPauseMin, Max: watchPauseMax}.Pause(n)
 }

@@ -169,18 +169,6 @@ func TestDecideWatch(t *testing.T) {
 	}
 }
 
-func TestBackoff(t *testing.T) {
-	for n := 1; n < 100; n++ {
-		nominal := backoffMax
-		if n < 6 {
-			nominal = min(backoffMin<<(n-1), backoffMax)
-		}
-		if d := backoff(n); d < nominal/2 || d > nominal {
-			t.Errorf("backoff(%d) = %v, not within %v and %v", n, d, nominal/2, nominal)
-		}
-	}
-}
-
 // An error is retryable only if nothing was done and a later call may succeed.
 func TestRetryable(t *testing.T) {
 	for _, err := range []error{

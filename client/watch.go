@@ -258,8 +258,7 @@ func (w *Watcher) disconnect(err error) error {
 // failed.
 func (w *Watcher) connect(ctx context.Context) error {
 	if w.tries > 0 {
-		pause := watchPause(w.tries) * w.c.router.Patience.Factor()
-		if err := w.c.sleep(ctx, pause, w.life.Done()); err != nil {
+		if err := w.c.sleep(ctx, watchPause(w.tries), w.life.Done()); err != nil {
 			return err
 		}
 	}
