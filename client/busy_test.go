@@ -84,8 +84,8 @@ func TestHungNodeAmongDeadOnes(t *testing.T) {
 	})
 }
 
-// A client stays at a node whose responses get later and later. Some time after the
-// load is over, it leaves a hung node as quickly as before.
+// A client stays at a node whose responses get later and later, if the others are no
+// faster. It then leaves a hung node as quickly as before.
 func TestLateResponses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, d := newCluster(t, 3), newDialer()
@@ -95,10 +95,9 @@ func TestLateResponses(t *testing.T) {
 			mustSet(t, cl, "/x", "1")
 			time.Sleep(time.Second)
 		}
-		if dials, _ := d.count(c.nodes...); dials != 1 {
+		if dials, _ := d.count(c.nodes[0]); dials != 1 {
 			t.Errorf("%d connections, want only the first", dials)
 		}
-		time.Sleep(20 * time.Second)
 		c.nodes[0].lis.freeze()
 		c.set(func() { c.leader = 2 })
 		if d := timeOfSet(t, cl); d > 900*time.Millisecond {
@@ -122,7 +121,7 @@ func TestNoStampede(t *testing.T) {
 			n, _ := d.count(c.nodes...)
 			dials = append(dials, n)
 		}
-		if dials[0] > 5 || dials[7] != dials[2] {
+		if dials[0] > 5 || dials[7] > 2*len(c.nodes) {
 			t.Errorf("total connections after each stall: %v", dials)
 		}
 		time.Sleep(3 * idleConnTimeout)

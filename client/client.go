@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
@@ -84,7 +83,7 @@ func Open(ctx context.Context, target string, opts ...Option) (*Client, error) {
 	}
 	c := &Client{cfg: cfg, backoff: callPause, awaits: make(chan struct{}, maxAwaits)}
 	c.life, c.stop = context.WithCancel(context.Background())
-	c.sets.by = map[*grpc.ClientConn]*watchSet{}
+	c.sets.by = map[*route.Conn]*watchSet{}
 	c.ids.register = c.register
 	c.router = route.New(c.life, route.Config{
 		Target: parsed, Creds: cfg.credentials(), Dial: cfg.dialOptions(), Log: cfg.log, TargetFirst: cfg.targetFirst,

@@ -147,12 +147,12 @@ func TestTargetFirstStreams(t *testing.T) {
 		mustSet(t, cl, "/x", "1")
 		eventually(t, "calls go to the leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 1 })
 		target := c.nodes[2].addr()
-		n, _, err := cl.router.Stream(nil)
-		if err != nil || n.Addr != target {
-			t.Errorf("a watch goes to %s, %v", n.Addr, err)
+		conn, err := cl.router.Stream(nil)
+		if err != nil || conn.Node.Addr != target {
+			t.Fatalf("a watch goes to %+v, %v", conn, err)
 		}
-		if other, _, err := cl.router.Stream(n); err != nil || other == n {
-			t.Errorf("a watch continues at %s, which it should avoid, %v", n.Addr, err)
+		if other, err := cl.router.Stream(conn.Node); err != nil || other == conn {
+			t.Errorf("a watch continues at %s, which it should avoid, %v", target, err)
 		}
 	})
 }

@@ -66,26 +66,27 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 			return err
 		}
 		key := c.cfg.keys.Generation()
-		n, conn, err := c.router.Stream(avoid)
-		if err == nil {
-			err = c.readStream(ctx, doozerpb.NewDoozerClient(conn), p, yield)
+		conn, err := c.router.Stream(avoid)
+		if err != nil {
+			return err
 		}
+		err = c.readStream(ctx, doozerpb.NewDoozerClient(conn), p, yield)
 		switch {
 		case err == nil || errors.Is(err, errStopped):
 			return nil
 		case c.life.Err() != nil:
 			return ErrClosed
 		case contextErr(ctx) != nil:
-			return c.timeoutError(contextErr(ctx), n)
+			return c.timeoutError(contextErr(ctx), conn.Node)
 		}
 		e := protoErrorIn(err)
 		if v := decideWatch(e, err, true); !v.retry && !c.keyRenewed(watchError(e, err), key) {
 			return watchError(e, err)
 		}
 		if e == nil {
-			c.router.ReportBroken(n, conn, err)
+			c.router.ReportBroken(conn, err)
 		}
-		avoid = n
+		avoid = conn.Node
 		if cause := c.sleep(ctx, callPause(tries), nil); cause != nil && cause != ErrClosed {
 			reason := watchError(e, err)
 			return &route.Causes{Text: route.StreamText(reason), Is: []error{reason, cause}}

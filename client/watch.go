@@ -214,7 +214,7 @@ func (w *Watcher) watchContext(ctx context.Context) {
 // contextError returns the error after ctx is done.
 func (w *Watcher) contextError(ctx context.Context) error {
 	if !w.view.started() {
-		return w.c.timeoutError(ctx.Err(), w.queue.n)
+		return w.c.timeoutError(ctx.Err(), w.queue.conn.Node)
 	}
 	return ctx.Err()
 }
@@ -243,13 +243,13 @@ func (w *Watcher) disconnect(err error) error {
 		return w.err
 	}
 	w.view.abort(v.resync)
-	w.avoid = q.n
+	w.avoid = q.conn.Node
 	if err == pipe.ErrSilent && !w.started {
 		w.timeouts++
 	}
-	w.c.cfg.log.Info("watch moves to another node", "glob", w.glob, "addr", q.n.Addr, "reason", err)
+	w.c.cfg.log.Info("watch moves to another node", "glob", w.glob, "addr", q.conn.Node.Addr, "reason", err)
 	if e == nil && v.resync == viewChanges {
-		w.c.router.ReportBroken(q.n, q.conn, err)
+		w.c.router.ReportBroken(q.conn, err)
 	}
 	return nil
 }
@@ -270,7 +270,7 @@ func (w *Watcher) connect(ctx context.Context) error {
 	}
 	w.tries++
 	w.key = w.c.cfg.keys.Generation()
-	n, conn, err := w.c.router.Stream(w.avoid)
+	conn, err := w.c.router.Stream(w.avoid)
 	if err != nil {
 		return err
 	}
@@ -279,7 +279,7 @@ func (w *Watcher) connect(ctx context.Context) error {
 	if w.cfg.Progress == nil && !w.cfg.NoResync {
 		req.MaxProgressMs = uint32(maxWatchProgress.Milliseconds())
 	}
-	q := newWatchQueue(n, conn, w.startTimeout())
+	q := newWatchQueue(conn, w.startTimeout())
 	if err := w.c.openWatch(q, req, w.own || req.Snapshot); err != nil {
 		return err
 	}

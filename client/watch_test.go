@@ -387,7 +387,7 @@ func TestWatchLeavesASilentNode(t *testing.T) {
 		if err := w.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		node := w.queue.n.Addr
+		node := w.queue.conn.Node.Addr
 		for _, n := range c.nodes {
 			if n.addr() == node {
 				n.lis.freeze()

@@ -24,7 +24,7 @@ var errSlow = errors.New("the consumer is too slow")
 // stop with the stream, and Client.Close waits for them.
 type watchSet struct {
 	c      *Client
-	conn   *grpc.ClientConn
+	conn   *route.Conn
 	cancel context.CancelFunc
 	// only is the single watch of the set. It is nil if the set is shared.
 	only *watchQueue
@@ -44,13 +44,12 @@ type watchSet struct {
 // sharedSets holds the shared sets of a client.
 type sharedSets struct {
 	mu sync.Mutex
-	by map[*grpc.ClientConn]*watchSet
+	by map[*route.Conn]*watchSet
 }
 
 // watchQueue has the received messages of one watch.
 type watchQueue struct {
-	n    *route.Node
-	conn *grpc.ClientConn
+	conn *route.Conn
 	// startTimeout limits the wait for the first message.
 	startTimeout time.Duration
 	// progress is the interval that its last progress mark announced. Before the first
@@ -81,8 +80,8 @@ type protoError struct{ e *doozerpb.Error }
 
 func (r *protoError) Error() string { return r.e.GetMessage() }
 
-func newWatchQueue(n *route.Node, conn *grpc.ClientConn, startTimeout time.Duration) *watchQueue {
-	return &watchQueue{n: n, conn: conn, startTimeout: startTimeout, signal: make(chan struct{}, 1), consumed: make(chan struct{}, 1)}
+func newWatchQueue(conn *route.Conn, startTimeout time.Duration) *watchQueue {
+	return &watchQueue{conn: conn, startTimeout: startTimeout, signal: make(chan struct{}, 1), consumed: make(chan struct{}, 1)}
 }
 
 // openWatch opens a watch on the shared set of q's connection or, with own, on a new
@@ -107,7 +106,7 @@ func (c *Client) openWatch(q *watchQueue, req *doozerpb.WatchRequest, own bool) 
 }
 
 // sharedSet returns the shared set of conn.
-func (c *Client) sharedSet(conn *grpc.ClientConn) (x *watchSet, err error) {
+func (c *Client) sharedSet(conn *route.Conn) (x *watchSet, err error) {
 	c.sets.mu.Lock()
 	defer c.sets.mu.Unlock()
 	if x = c.sets.by[conn]; x == nil {
@@ -118,7 +117,7 @@ func (c *Client) sharedSet(conn *grpc.ClientConn) (x *watchSet, err error) {
 	return x, err
 }
 
-func (c *Client) newWatchSet(conn *grpc.ClientConn, only *watchQueue) (*watchSet, error) {
+func (c *Client) newWatchSet(conn *route.Conn, only *watchQueue) (*watchSet, error) {
 	ctx, cancel := context.WithCancel(c.life)
 	x := &watchSet{c: c, conn: conn, cancel: cancel, only: only, wake: make(chan struct{}, 1), open: map[uint64]*watchQueue{}}
 	if !c.router.Go(func() { x.stop(x.receive(ctx)) }) {

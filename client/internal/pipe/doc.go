@@ -1,8 +1,8 @@
 // Package pipe sends calls to one node over one stream.
 //
 // Many goroutines share a Pipe. While one batch of calls is being sent, the next
-// batch gathers, so batching adds no delay. There is no timer per call: patrol.go
-// checks the deadlines of all pending calls, and whether the node still responds.
+// batch gathers, so batching adds no delay. A Monitor checks whether the node still
+// responds.
 //
 // A call that got no response has an Outcome that reports whether the node may have
 // received it. The caller decides whether to send it again.

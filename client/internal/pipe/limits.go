@@ -25,21 +25,15 @@ const (
 	// keepBuffer is the maximum size of a buffer that is kept for the next call.
 	keepBuffer = 64 << 10
 
-	// If requests are pending and a node is silent, the client sends a ping after
-	// pingAfter and leaves the node after leaveAfter. A response after lateAfter
-	// raises the client's Patience, which scales all three by at most maxFactor.
-	maxFactor  = 2
-	pingAfter  = 400 * time.Millisecond
-	lateAfter  = 600 * time.Millisecond
-	leaveAfter = 800 * time.Millisecond
+	// A Monitor pings a node whose message is overdue by pingAfter. If the ping is
+	// unanswered for silentAfter, the client looks for another node. After closeAfter,
+	// it closes the connection even if it has found none: the connection may be at
+	// fault, and not the node. pingAfter + closeAfter must be below MaxSilence.
+	pingAfter   = 400 * time.Millisecond
+	silentAfter = 400 * time.Millisecond
+	closeAfter  = 1500 * time.Millisecond
 	// maxDelay is the longest time for which a node holds a request on purpose.
 	maxDelay = time.Second
-	// supersededGrace is the time for a former leader to respond to pending calls
-	// after new calls go to the new leader. The pending calls are then sent to the
-	// new leader.
-	supersededGrace = 200 * time.Millisecond
-	// patrolInterval is the time between two checks of a pipe. The checks pause
-	// after the pipe has been idle for patrolIdle, until the next call is due.
-	patrolInterval = 50 * time.Millisecond
-	patrolIdle     = 100 * time.Millisecond
+	// expireInterval is the shortest time between two searches for expired calls.
+	expireInterval = 50 * time.Millisecond
 )

@@ -26,9 +26,8 @@ var (
 	errSuperseded = errors.New("it is no longer the leader and has not responded")
 )
 
-// pipe is one Do stream to one node. It has three goroutines: send, receive and
-// patrol (patrol.go). They stop when the pipe closes, and the router that opened
-// the pipe waits for them.
+// Pipe is one Do stream to one node. It has two goroutines, send and receive. They stop
+// when the pipe closes, and the router that opened the pipe waits for them.
 //
 // Any goroutine can make calls with RoundTrip, which appends the encoded request to
 // the last chunk of out. send writes whole chunks, so requests that gather during
@@ -43,23 +42,15 @@ type Pipe struct {
 	// mu and with a nil error, when the node announces its shutdown.
 	OnHeader func(*doozerpb.Header) error
 	OnDown   func(error)
-	// Patience scales the time for which the node may be silent. It may be nil.
-	Patience Patience
 
-	start time.Time
 	// gone is closed when the pipe has closed.
 	gone chan struct{}
 
-	// Fields of the latest header, and the time since start at which the last
-	// message arrived.
+	// Fields of the latest header.
 	NodeID, Leader, Era, Age atomic.Uint64
-	lastReceived             atomic.Int64
 	// GoingAway: the node announced its shutdown. closing: the pipe accepts no new
 	// calls.
 	GoingAway, closing atomic.Bool
-	// supersededAt is the time since start at which calls started to go to a new
-	// leader instead. It is 0 if they still go here.
-	supersededAt atomic.Int64
 
 	mu sync.Mutex
 	// wake wakes send. No other goroutine waits for it.
@@ -82,12 +73,14 @@ type Pipe struct {
 	// slot may be free.
 	waiting int
 	room    chan struct{}
-	// busySince is the earliest time at which a call was due, since pending last rose
-	// from 0. It is in the future while the node may hold all pending calls.
-	busySince time.Time
-	// parked: patrol sleeps until alarm fires, and no pending call is due.
-	parked bool
-	alarm  *time.Timer
+	// due is the time since which the node owes a message, or zero. It is in the future
+	// while the node may hold all pending calls. monitored is nil before Monitor.
+	due       time.Time
+	monitored *Stream
+	// expiry runs expire at expiresAt, so that calls need no timers. expiresAt is zero
+	// if it is stopped.
+	expiry    *time.Timer
+	expiresAt time.Time
 	// draining: the pipe closes after its last pending call.
 	draining bool
 	// dead is the reason that the pipe closed, or nil while it is open.
@@ -120,10 +113,9 @@ func Open(ctx, life context.Context, conn *grpc.ClientConn, pool *Buffers) (*Pip
 func newPipe(stream grpc.ClientStream, cancel context.CancelFunc, pool *Buffers) *Pipe {
 	p := &Pipe{
 		stream: stream, cancel: cancel, pool: pool,
-		start: time.Now(), gone: make(chan struct{}),
-		room: make(chan struct{}, 1), alarm: time.NewTimer(0),
+		gone: make(chan struct{}), room: make(chan struct{}, 1),
 	}
-	p.alarm.Stop()
+	p.expiry = time.AfterFunc(time.Hour, p.expire)
 	p.wake.L = &p.mu
 	return p
 }
@@ -132,7 +124,15 @@ func newPipe(stream grpc.ClientStream, cancel context.CancelFunc, pool *Buffers)
 func (p *Pipe) Run(wg *sync.WaitGroup) {
 	wg.Go(p.send)
 	wg.Go(p.receive)
-	wg.Go(p.patrol)
+}
+
+// Monitor lets m monitor the pipe from its next call on.
+func (p *Pipe) Monitor(m *Monitor) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.dead == nil {
+		p.monitored = m.Add(p.ping, p.Close)
+	}
 }
 
 // Usable reports whether the pipe accepts new calls.
@@ -166,7 +166,7 @@ func (p *Pipe) RoundTrip(ctx context.Context, k *Call, now time.Time) Outcome {
 		}
 	}
 	// Either another goroutine has removed k and is about to signal, or ctx can't
-	// be canceled. patrol enforces the deadline.
+	// be canceled. expire enforces the deadline.
 	<-k.done
 	return k.outcome
 }
@@ -256,13 +256,11 @@ func (p *Pipe) add(k *Call, now time.Time) {
 	p.serial++
 	k.tag = p.serial*maxCalls | uint64(slot)
 	p.slots[slot] = k
-	if due := k.due(now); p.pending == 0 || due.Before(p.busySince) {
-		p.busySince = due
-		if p.parked {
-			p.alarm.Reset(due.Sub(now) + patrolInterval)
-			p.parked = due.After(now) // otherwise, each call of a series would set the alarm
-		}
+	if due := k.due(now); p.due.IsZero() || due.Before(p.due) && now.Before(p.due) {
+		p.due = due
+		p.monitored.Expect(due)
 	}
+	p.expireAt(k.Deadline)
 	p.pending++
 	p.bytes += k.size
 }
@@ -281,9 +279,6 @@ func (p *Pipe) remove(k *Call) bool {
 	if p.waiting > 0 {
 		p.passRoom()
 	}
-	if p.pending == 0 && p.parked {
-		p.alarm.Stop()
-	}
 	if p.pending == 0 && p.draining {
 		p.closeLocked(ErrDrained)
 	}
@@ -292,7 +287,7 @@ func (p *Pipe) remove(k *Call) bool {
 
 // send writes chunks to the stream until the pipe closes. SendMsg blocks if the
 // node does not read. Chunks then gather, up to maxCalls and maxBytes. If this
-// lasts, patrol closes the pipe.
+// lasts, the node counts as silent.
 func (p *Pipe) send() {
 	for {
 		p.mu.Lock()
@@ -343,7 +338,6 @@ func (p *Pipe) receive() {
 	for {
 		err := p.stream.RecvMsg(&in)
 		if err == nil {
-			p.lastReceived.Store(int64(time.Since(p.start)))
 			err = b.parse(in.data)
 		}
 		if err == nil && b.header != nil {
@@ -377,6 +371,12 @@ func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
 		calls = append(calls, k)
 	}
 	p.completed += len(calls)
+	if p.pending == 0 {
+		p.due = time.Time{}
+	} else if now := time.Now(); now.After(p.due) {
+		p.due = now
+	}
+	p.monitored.Expect(p.due)
 	p.mu.Unlock()
 	for i, k := range calls {
 		calls[i] = nil
@@ -399,14 +399,46 @@ func (p *Pipe) readHeader(b []byte) error {
 	return p.OnHeader(&h)
 }
 
-// Supersede records whether new calls go to a new leader instead. Calls that are
-// still pending here then fail if they don't complete soon, so that the caller can
-// send them to the new leader.
-func (p *Pipe) Supersede(superseded bool) {
-	if superseded {
-		p.supersededAt.CompareAndSwap(0, max(1, int64(time.Since(p.start))))
-	} else {
-		p.supersededAt.Store(0)
+// Supersede fails the pending calls that need a leader, so that their callers send
+// them to the new one.
+func (p *Pipe) Supersede() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, k := range p.slots {
+		if k != nil && !k.Local {
+			p.fail(k, Broken, errSuperseded)
+		}
+	}
+}
+
+// expireAt makes expire run at t or earlier. The caller holds p.mu.
+func (p *Pipe) expireAt(t time.Time) {
+	if p.expiresAt.IsZero() || t.Before(p.expiresAt) {
+		p.expiresAt = t
+		p.expiry.Reset(max(time.Until(t), expireInterval))
+	}
+}
+
+// expire fails the calls whose deadline has passed.
+func (p *Pipe) expire() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	now := time.Now()
+	p.expiresAt = time.Time{}
+	for _, k := range p.slots {
+		if k != nil && k.Deadline.After(now) {
+			p.expireAt(k.Deadline)
+		} else if k != nil {
+			p.fail(k, Expired, nil)
+		}
+	}
+}
+
+// fail completes a call that got no response. The caller holds p.mu.
+func (p *Pipe) fail(k *Call, out Outcome, cause error) {
+	if p.remove(k) {
+		k.outcome, k.Cause = out, cause
+		k.done <- struct{}{}
 	}
 }
 
@@ -450,10 +482,22 @@ func (p *Pipe) closeLocked(cause error) {
 		k.done <- struct{}{}
 	}
 	p.slots, p.free, p.pending = nil, nil, 0
+	p.expiry.Stop()
+	p.monitored.Remove()
 	close(p.gone)
 	p.wake.Broadcast()
 	p.cancel()
 	p.OnDown(cause)
+}
+
+// ping requests the node's identity, after all queued requests.
+func (p *Pipe) ping() {
+	c := chunk{buf: p.pool.Get(smallBuffer)}
+	*c.buf = pingFrame(*c.buf)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.out = append(p.out, c)
+	p.wake.Signal()
 }
 
 // pingFrame appends a DoRequest with a Self request to b. No call waits for the

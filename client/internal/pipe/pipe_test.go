@@ -74,6 +74,14 @@ func withPipe(t *testing.T, fn func(t *testing.T, p *Pipe, s *fakeStream)) {
 		p := newPipe(s, cancel, &Buffers{})
 		p.OnHeader = func(*doozerpb.Header) error { return nil }
 		p.OnDown = func(error) {}
+		// As in a client that knows no other node.
+		m := new(Monitor)
+		m.OnSilent = func(final bool) {
+			if final {
+				m.CloseStreams(ErrSilent)
+			}
+		}
+		p.Monitor(m)
 		var wg sync.WaitGroup
 		p.Run(&wg)
 		fn(t, p, s)
@@ -290,20 +298,22 @@ func TestLateAnswers(t *testing.T) {
 	})
 }
 
-// patrol sleeps while the pipe is idle. The next call wakes it and is monitored.
-func TestPatrolSleeps(t *testing.T) {
+// Each call expires at its own deadline, whatever the order of the calls.
+func TestExpiry(t *testing.T) {
 	withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
-		for round := range 3 {
-			time.Sleep(patrolIdle + 10*patrolInterval) // virtual time
-			synctest.Wait()
-			if !p.parked {
-				t.Fatal("patrol does not sleep while the pipe is idle")
+		for range 2 {
+			begin, ends := time.Now(), map[time.Duration]chan Outcome{}
+			for _, ms := range []time.Duration{200, 100, 300} {
+				ends[ms] = start(t.Context(), p, 0, ms*time.Millisecond)
+				s.receive(1)
 			}
-			a := start(t.Context(), p, 0, 300*time.Millisecond)
-			s.receive(1)
-			if got := <-a; got != Expired {
-				t.Errorf("round %d: returned %d", round, got)
+			for _, ms := range []time.Duration{100, 200, 300} {
+				if got, d := <-ends[ms], time.Since(begin); got != Expired || d != ms*time.Millisecond {
+					t.Errorf("the call with %d ms returned %d after %v", ms, got, d)
+				}
 			}
+			s.respond()
+			time.Sleep(time.Minute)
 		}
 	})
 }
@@ -326,21 +336,21 @@ func TestDelayedCall(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, idle for %v", tt.name, idle), func(t *testing.T) {
 				withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
 					time.Sleep(idle)
-					begin, done := time.Now(), make(chan Outcome, 1)
+					begin := time.Now()
 					k := &Call{Verb: VerbNop, Delay: tt.delay, Deadline: begin.Add(tt.timeout)}
-					go func() { done <- p.RoundTrip(t.Context(), k, begin) }()
+					go p.RoundTrip(t.Context(), k, begin)
 					s.receive(1)
 					if tt.other {
 						start(t.Context(), p, 0, time.Minute)
 						s.receive(1)
 					}
 					ping := s.receive(1)[0]
-					if d := time.Since(begin) - tt.due; ping.GetSelf() == nil || d < pingAfter || d > pingAfter+patrolInterval {
+					if d := time.Since(begin) - tt.due; ping.GetSelf() == nil || d != pingAfter {
 						t.Errorf("%v after the call was due: %v", d, ping)
 					}
-					got := <-done
-					if d := time.Since(begin) - tt.due; got != Broken || d < leaveAfter || d > leaveAfter+patrolInterval {
-						t.Errorf("%v after the call was due, it returned %d", d, got)
+					<-p.gone // even if the call has expired meanwhile
+					if d := time.Since(begin) - tt.due; d != pingAfter+closeAfter || !errors.Is(p.dead, ErrSilent) {
+						t.Errorf("%v after the call was due, the pipe closed: %v", d, p.dead)
 					}
 				})
 			})
@@ -348,29 +358,7 @@ func TestDelayedCall(t *testing.T) {
 	}
 }
 
-// A delayed call that is answered in time does not wake patrol.
-func TestDelayedCallLetsPatrolSleep(t *testing.T) {
-	withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
-		time.Sleep(time.Second)
-		k := &Call{Verb: VerbNop, Delay: 500 * time.Millisecond, Deadline: time.Now().Add(time.Minute)}
-		go p.RoundTrip(t.Context(), k, time.Now())
-		req := s.receive(1)
-		time.Sleep(k.Delay)
-		s.respond(req...)
-		for range 10 {
-			synctest.Wait()
-			p.mu.Lock()
-			parked := p.parked
-			p.mu.Unlock()
-			if !parked {
-				t.Fatal("patrol has woken up")
-			}
-			time.Sleep(patrolInterval / 2)
-		}
-	})
-}
-
-// The client pings a silent node once and then leaves it, in less than a second.
+// The client pings a silent node once and then leaves it, within MaxSilence.
 func TestSilence(t *testing.T) {
 	for _, answers := range []bool{false, true} {
 		t.Run(fmt.Sprintf("ping answered: %v", answers), func(t *testing.T) {
@@ -379,7 +367,7 @@ func TestSilence(t *testing.T) {
 				a := start(t.Context(), p, 0, 3*time.Second)
 				s.receive(1)
 				probe := s.receive(1)[0]
-				if d := time.Since(begin); probe.GetSelf() == nil || d < pingAfter || d > pingAfter+2*patrolInterval {
+				if d := time.Since(begin); probe.GetSelf() == nil || d != pingAfter {
 					t.Errorf("after %v: %v", d, probe)
 				}
 				for answers {
@@ -395,7 +383,7 @@ func TestSilence(t *testing.T) {
 					}
 				}
 				got := <-a
-				if d := time.Since(begin); got != Broken || d > leaveAfter+2*patrolInterval || !errors.Is(p.dead, ErrSilent) {
+				if d := time.Since(begin); got != Broken || d >= MaxSilence || !errors.Is(p.dead, ErrSilent) {
 					t.Errorf("after %v the call returned %d: %v", d, got, p.dead)
 				}
 			})

@@ -39,6 +39,9 @@ const (
 	maxChaseSpread = 2 * time.Minute
 	// maxComeBack limits the pause that a busy node can request.
 	maxComeBack = 5 * time.Second
+	// supersededGrace is the time for a former leader to respond to pending calls after
+	// new calls go to the new leader. The pending calls are then sent there too.
+	supersededGrace = 200 * time.Millisecond
 	// refreshInterval is the time between two reads of the members' addresses.
 	refreshInterval = 30 * time.Second
 	// refreshPause is the minimum time between two such reads.

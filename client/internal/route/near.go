@@ -1,10 +1,6 @@
 package route
 
-import (
-	"time"
-
-	"google.golang.org/grpc"
-)
+import "time"
 
 // Any node can serve local reads, watches and logs. Local reads use the link near,
 // or main if near is nil. Watches and logs have their own streams, and streamNode
@@ -57,7 +53,7 @@ func (r *Router) reconcileNear(main *Link, now time.Time) (bool, time.Duration) 
 	}
 	leader := main.Leader.Load()
 	wanted := func() bool {
-		return main.Usable() && !main.GoingAway.Load() && !main.lacksMajority.Load() && main.Leader.Load() == leader
+		return main.responds() && !main.GoingAway.Load() && !main.lacksMajority.Load() && main.Leader.Load() == leader
 	}
 	l := r.race(list, wanted, nil)
 	if l == nil && !wanted() {
@@ -72,15 +68,11 @@ func (r *Router) reconcileNear(main *Link, now time.Time) (bool, time.Duration) 
 	return l != nil, suspectFor
 }
 
-// Stream returns the node for a watch or log, and its connection. It prefers the
+// Stream returns the connection for a watch or log. It prefers the
 // node of near or main if local reads may go to it. With TargetFirst, nodes of the
 // target that are not suspects come next. All other nodes follow, connected ones
 // first. It returns avoid only if there is no other node.
-func (r *Router) Stream(avoid *Node) (*Node, *grpc.ClientConn, error) {
-	n := r.streamNode(avoid)
-	conn, err := r.Nodes.conn(n)
-	return n, conn, err
-}
+func (r *Router) Stream(avoid *Node) (*Conn, error) { return r.Nodes.conn(r.streamNode(avoid)) }
 
 func (r *Router) streamNode(avoid *Node) *Node {
 	for _, l := range [...]*Link{r.near.Load(), r.main.Load()} {
@@ -107,11 +99,11 @@ func (r *Router) streamNode(avoid *Node) *Node {
 
 // ReportBroken records that a watch or log failed on conn. It does nothing if calls
 // use conn, because the router then monitors conn.
-func (r *Router) ReportBroken(n *Node, conn *grpc.ClientConn, err error) {
+func (r *Router) ReportBroken(conn *Conn, err error) {
 	for _, l := range [...]*Link{r.near.Load(), r.main.Load()} {
 		if l != nil && l.Usable() && l.conn == conn {
 			return
 		}
 	}
-	r.Nodes.markFailed(n, conn, err)
+	r.Nodes.markFailed(conn, err)
 }

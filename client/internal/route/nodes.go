@@ -35,7 +35,7 @@ type Node struct {
 	// id is 0 until it is known.
 	id uint64
 	// conn is shared by the node's pipe and watches. It may be nil.
-	conn *grpc.ClientConn
+	conn *Conn
 	// accepted reports whether conn has reached the node's kernel.
 	accepted atomic.Bool
 	// progressMs is SelfResponse.progress_ms of the last handshake.
@@ -48,6 +48,13 @@ type Node struct {
 // Progress returns the interval of progress marks that the node has suggested, or 0.
 func (n *Node) Progress() time.Duration { return time.Duration(n.progressMs.Load()) * time.Millisecond }
 
+// Conn is a connection to a node, with the monitor that its calls and watches share.
+type Conn struct {
+	*grpc.ClientConn
+	pipe.Monitor
+	Node *Node
+}
+
 // Nodes is the table of addresses, from the target and from the cluster. It is safe
 // for concurrent use.
 type Nodes struct {
@@ -55,6 +62,8 @@ type Nodes struct {
 	dial  []grpc.DialOption
 	// namedOnly limits calls and watches to the addresses of the target.
 	namedOnly bool
+	// onSilent is Monitor.OnSilent of all connections.
+	onSilent func(c *Conn, final bool)
 
 	mu     sync.Mutex
 	all    []*Node
@@ -90,7 +99,7 @@ func (t *Nodes) TargetAddrs() (addrs []string) {
 
 // conn returns the node's connection and creates it if necessary. It does not wait
 // until the connection is ready.
-func (t *Nodes) conn(n *Node) (*grpc.ClientConn, error) {
+func (t *Nodes) conn(n *Node) (*Conn, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -104,8 +113,10 @@ func (t *Nodes) conn(n *Node) (*grpc.ClientConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.conn = conn
-	return conn, nil
+	c := &Conn{ClientConn: conn, Node: n}
+	c.OnSilent = func(final bool) { t.onSilent(c, final) }
+	n.conn = c
+	return c, nil
 }
 
 // Dial returns a separate connection to addr, which the caller must close. It does
@@ -128,25 +139,26 @@ func (t *Nodes) Status(ctx context.Context, addr string, req *doozerpb.StatusReq
 // markFailed closes the node's connection, so that the next attempt creates a new
 // one, and marks the node as suspect. It does nothing if the node already has
 // another connection than conn.
-func (t *Nodes) markFailed(n *Node, conn *grpc.ClientConn, err error) {
-	if t.detach(n, conn, err) {
+func (t *Nodes) markFailed(conn *Conn, err error) {
+	if t.detach(conn, err) {
 		conn.Close()
 	}
 }
 
 // closeUnready closes conn unless it is ready. It is called when the attempt that
 // needed conn was canceled.
-func (t *Nodes) closeUnready(n *Node, conn *grpc.ClientConn) {
-	if conn.GetState() != connectivity.Ready && t.detach(n, conn, nil) {
+func (t *Nodes) closeUnready(conn *Conn) {
+	if conn.GetState() != connectivity.Ready && t.detach(conn, nil) {
 		conn.Close()
 	}
 }
 
 // detach removes conn from n, and marks n as suspect unless err is nil. It returns
 // false if n has another connection.
-func (t *Nodes) detach(n *Node, conn *grpc.ClientConn, err error) bool {
+func (t *Nodes) detach(conn *Conn, err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	n := conn.Node
 	if n.conn != conn {
 		return false
 	}
@@ -300,7 +312,7 @@ func (t *Nodes) close() {
 // closeOthers closes the connections to all nodes except keep.
 func (t *Nodes) closeOthers(keep *Node) {
 	t.mu.Lock()
-	var conns []*grpc.ClientConn
+	var conns []*Conn
 	for _, n := range t.all {
 		if n.conn != nil && n != keep {
 			conns = append(conns, n.conn)

@@ -92,12 +92,12 @@ func TestNodeConnections(t *testing.T) {
 	if b, _ := table.conn(n); b != a {
 		t.Error("two connections")
 	}
-	table.markFailed(n, a, status.Error(codes.Unavailable, `connection error: desc = "transport: Error while dialing: no way"`))
+	table.markFailed(a, status.Error(codes.Unavailable, `connection error: desc = "transport: Error while dialing: no way"`))
 	b, _ := table.conn(n)
 	if b == a {
 		t.Error("a failed connection is used again")
 	}
-	table.markFailed(n, a, pipe.ErrSilent)
+	table.markFailed(a, pipe.ErrSilent)
 	if c, _ := table.conn(n); c != b {
 		t.Error("an old failure closed the connection in use")
 	}

@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
@@ -16,12 +15,15 @@ import (
 type Link struct {
 	*pipe.Pipe
 	Node *Node
-	conn *grpc.ClientConn
+	conn *Conn
 	// lacksMajority is set when the node failed a call that needs a majority.
 	lacksMajority atomic.Bool
 	// rtt is the shortest round trip that was measured, or 0. Only search uses it.
 	rtt time.Duration
 }
+
+// responds reports whether l accepts calls and its node is not silent.
+func (l *Link) responds() bool { return l.Usable() && !l.conn.Silent() }
 
 // Stale reports whether the node has lost contact with the majority.
 func (l *Link) Stale() bool { return isStale(l.Age.Load()) }

@@ -6,8 +6,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -51,6 +49,9 @@ func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool)
 		}
 		select {
 		case <-next.C:
+			if wanted != nil && !wanted() {
+				return nil
+			}
 			due = true
 		case a := <-results:
 			pending--
@@ -107,11 +108,12 @@ func (r *Router) try(ctx context.Context, n *Node) attempt {
 	timeout := dialTimeout * r.Patience.Factor()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	l, err := r.open(ctx, n, conn)
+	l, err := r.open(ctx, conn)
 	if err == nil {
 		err = r.handshake(ctx, l)
 	}
 	if err == nil {
+		l.Monitor(&conn.Monitor)
 		if r.Nodes.markAlive(n, l.NodeID.Load()) {
 			r.Patience.Raise()
 		}
@@ -130,31 +132,30 @@ func (r *Router) try(ctx context.Context, n *Node) attempt {
 		r.Nodes.markShed(n, shed)
 		err = shed
 	case errors.Is(ctx.Err(), context.Canceled):
-		r.Nodes.closeUnready(n, conn)
+		r.Nodes.closeUnready(conn)
 	case errors.Is(err, ErrWrongCluster):
 		r.Log.Warn("rejected node", "addr", n.Addr, "reason", err)
-		r.Nodes.markFailed(n, conn, err)
+		r.Nodes.markFailed(conn, err)
 	default:
 		r.Log.Debug("node does not respond", "addr", n.Addr, "err", err)
-		r.Nodes.markFailed(n, conn, err)
+		r.Nodes.markFailed(conn, err)
 	}
 	return attempt{n: n, err: err}
 }
 
 // open opens the stream. ctx limits only the opening, not the stream. If open
 // succeeds, the caller must close the link.
-func (r *Router) open(ctx context.Context, n *Node, conn *grpc.ClientConn) (*Link, error) {
-	p, err := pipe.Open(ctx, r.ctx, conn, &r.buffers)
+func (r *Router) open(ctx context.Context, conn *Conn) (*Link, error) {
+	p, err := pipe.Open(ctx, r.ctx, conn.ClientConn, &r.buffers)
 	if err != nil && ctx.Err() != nil {
 		return nil, errNoAnswer
 	}
 	if err != nil {
 		return nil, err
 	}
-	l := &Link{Pipe: p, Node: n, conn: conn}
+	l := &Link{Pipe: p, Node: conn.Node, conn: conn}
 	l.OnHeader = func(h *doozerpb.Header) error { return r.handleHeader(l, h) }
 	l.OnDown = func(cause error) { r.linkDown(l, cause) }
-	l.Patience = &r.Patience
 	l.Run(&r.wg)
 	return l, nil
 }

@@ -114,7 +114,7 @@ func New(ctx context.Context, cfg Config) *Router {
 	cfg.TargetFirst = cfg.TargetFirst && cfg.Target.Stay == ""
 	nodes := newNodes(cfg.Target.Addrs, cfg.Creds, cfg.Dial)
 	nodes.namedOnly = cfg.Target.Stay == keys.StayNamed
-	return &Router{
+	r := &Router{
 		Config: cfg, Nodes: nodes, names: newNames(cfg.Target), ctx: ctx,
 		Cluster: &Cluster{
 			id: cfg.Target.Cluster, Pinned: cfg.Target.Cluster != nil,
@@ -123,6 +123,8 @@ func New(ctx context.Context, cfg Config) *Router {
 		recheck: make(chan struct{}, 1), changed: make(chan struct{}), nextRefresh: now, refreshDue: now,
 		nearest: nearest{done: make(chan searchResult, 1)},
 	}
+	nodes.onSilent = r.onSilent
+	return r
 }
 
 // Start starts the router's goroutine.
@@ -185,7 +187,17 @@ func (r *Router) linkDown(l *Link, cause error) {
 	case asShed(cause) != nil: // try handles it
 	default:
 		r.Log.Info("disconnected from node", "addr", l.Node.Addr, "reason", cause)
-		r.Nodes.markFailed(l.Node, l.conn, cause)
+		r.Nodes.markFailed(l.conn, cause)
+	}
+	r.notify()
+}
+
+// onSilent closes a silent connection if its calls and watches can continue at main,
+// or if the silence is final. Otherwise run looks for a node that responds.
+func (r *Router) onSilent(c *Conn, final bool) {
+	if main := r.main.Load(); final || main != nil && main.responds() && main.conn != c {
+		c.CloseStreams(pipe.ErrSilent)
+		r.Nodes.markFailed(c, pipe.ErrSilent)
 	}
 	r.notify()
 }
@@ -253,6 +265,8 @@ func (r *Router) reconcileMain(main *Link, now time.Time) (bool, time.Duration) 
 	leader := main.Leader.Load()
 	find := r.findLed
 	switch {
+	case main.conn.Silent():
+		find = r.findResponding
 	case main.GoingAway.Load():
 		find = r.findOther
 	case main.lacksMajority.Load() || main.Stale():
@@ -324,12 +338,28 @@ func (r *Router) spread(pause time.Duration) time.Duration {
 	return jitter(pause * r.Patience.Factor())
 }
 
+// findResponding replaces main because its node is silent. Pending calls stay there
+// until another node responds: if all nodes are late, sending them again would only add
+// to the load.
+func (r *Router) findResponding(main *Link) (bool, time.Duration) {
+	began := time.Now()
+	l := r.race(r.others(main), func() bool { return main.Usable() && main.conn.Silent() }, nil)
+	if l == nil {
+		r.pauseLeaving(began, max(2*r.leavePause, dialStagger))
+		return false, time.Until(r.nextLeave)
+	}
+	r.pauseLeaving(began, 0)
+	r.setMain(l)
+	r.onSilent(main.conn, true)
+	return true, 0
+}
+
 // findOther replaces main because its node is shutting down. That node may still be
 // the leader, so it is marked as suspect to keep calls from returning to it at
 // once. If there is no other node, findOther returns when to try again.
 func (r *Router) findOther(main *Link) (bool, time.Duration) {
 	began := time.Now()
-	l := r.race(r.others(main), main.Usable, nil)
+	l := r.race(r.others(main), main.responds, nil)
 	if l == nil {
 		r.pauseLeaving(began, max(2*r.leavePause, dialStagger))
 		return false, time.Until(r.nextLeave)
@@ -346,7 +376,7 @@ func (r *Router) findOther(main *Link) (bool, time.Duration) {
 func (r *Router) findLed(main *Link) (bool, time.Duration) {
 	main.lacksMajority.Store(false)
 	began := time.Now()
-	l := r.race(r.others(main), main.Usable, (*Link).hasMajority)
+	l := r.race(r.others(main), main.responds, (*Link).hasMajority)
 	if l == nil {
 		r.pauseLeaving(began, max(2*r.leavePause, dialStagger))
 		return false, refreshInterval
@@ -391,7 +421,7 @@ func (r *Router) findLeader(main *Link, leader uint64) (bool, time.Duration) {
 		return false, wait
 	}
 	r.triedLeader = leader
-	l := r.race([]*Node{n}, func() bool { return main.Usable() && main.Leader.Load() == leader }, nil)
+	l := r.race([]*Node{n}, func() bool { return main.responds() && main.Leader.Load() == leader }, nil)
 	if l == nil {
 		return false, r.spread(roundPauseMax)
 	}
@@ -410,7 +440,12 @@ func (r *Router) findLeader(main *Link, leader uint64) (bool, time.Duration) {
 		near.Drain()
 	}
 	r.setMain(l)
-	main.Supersede(true)
+	// The former leader's disk may have stalled, and the new leader can serve its calls.
+	time.AfterFunc(supersededGrace, func() {
+		if r.main.Load() != main {
+			main.Supersede()
+		}
+	})
 	return true, 0
 }
 
@@ -454,7 +489,6 @@ func (r *Router) setMain(l *Link) {
 	if keep {
 		r.near.Store(old)
 	}
-	l.Supersede(false)
 	r.main.Store(l)
 	r.Log.Debug("calls go to node", "addr", l.Node.Addr, "node", l.NodeID.Load(), "leader", l.Leader.Load())
 	r.announce(nil)

@@ -24,7 +24,7 @@ import (
 // A program may only watch, and then learns in no other way that its node has lost
 // the majority. With Stay, main first moves to a node that has one, and the watches
 // follow with the next message.
-func (r *Router) CheckWatch(conn *grpc.ClientConn, h *doozerpb.Header) error {
+func (r *Router) CheckWatch(conn *Conn, h *doozerpb.Header) error {
 	if err := r.Cluster.Check(h); err != nil || r.Target.Stay == "" {
 		return err
 	}
@@ -99,7 +99,7 @@ func (r *Router) findNearest(main *Link, now time.Time) (bool, time.Duration) {
 func (r *Router) settleAt(n *Node, main *Link) bool {
 	moves := n != main.Node
 	if moves {
-		l := r.race([]*Node{n}, main.Usable, (*Link).hasMajority)
+		l := r.race([]*Node{n}, main.responds, (*Link).hasMajority)
 		if l == nil {
 			return false
 		}
@@ -114,7 +114,7 @@ func (r *Router) settleAt(n *Node, main *Link) bool {
 // measures one node at a time, and stops as soon as no node can be clearly nearer.
 // So a client in the network of its node connects to no other node.
 func (r *Router) search(main *Link) *Node {
-	rtt, ok := roundTripTime(r.ctx, main.conn)
+	rtt, ok := roundTripTime(r.ctx, main.conn.ClientConn)
 	if !ok {
 		return nil
 	}

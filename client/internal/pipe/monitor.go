@@ -1,0 +1,130 @@
+package pipe
+
+import (
+	"sync"
+	"time"
+)
+
+// Monitor detects that the node at the other end of a connection is silent. The streams
+// of calls and watches tell it when their next message is due. It pings a stream that is
+// overdue by pingAfter, and times the ping. So the time before the ping, during which
+// this process may have been suspended, never counts against the node.
+//
+// Set OnSilent before use. A Monitor is safe for concurrent use.
+type Monitor struct {
+	// OnSilent is called when a ping has been unanswered for silentAfter, and with
+	// final when it has been unanswered for closeAfter.
+	OnSilent func(final bool)
+
+	mu      sync.Mutex // acquired after the mutex of a stream
+	streams map[*Stream]struct{}
+	timer   *time.Timer // runs check
+	next    time.Time   // when timer fires; zero if it doesn't
+}
+
+// Stream is a monitored stream. The methods of a nil Stream do nothing.
+type Stream struct {
+	m     *Monitor
+	ping  func()
+	close func(cause error)
+	// Guarded by m.mu. due is zero if the node owes nothing. pinged is the time of the
+	// unanswered ping, or zero.
+	due, pinged time.Time
+}
+
+// Add starts to monitor a stream. ping must not block, and its response must lead to a
+// call of Expect.
+func (m *Monitor) Add(ping func(), close func(cause error)) *Stream {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.streams == nil {
+		m.streams = map[*Stream]struct{}{}
+	}
+	s := &Stream{m: m, ping: ping, close: close}
+	m.streams[s] = struct{}{}
+	return s
+}
+
+// Remove stops monitoring s.
+func (s *Stream) Remove() {
+	if s != nil {
+		s.m.mu.Lock()
+		defer s.m.mu.Unlock()
+		delete(s.m.streams, s)
+	}
+}
+
+// Expect records that the node has responded, and when its next message is due. Zero
+// means that it owes none.
+func (s *Stream) Expect(due time.Time) {
+	if s != nil {
+		s.m.mu.Lock()
+		defer s.m.mu.Unlock()
+		if s.due, s.pinged = due, (time.Time{}); !due.IsZero() {
+			s.m.checkAt(due.Add(pingAfter))
+		}
+	}
+}
+
+// Silent reports whether a ping has been unanswered for silentAfter.
+func (m *Monitor) Silent() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for s := range m.streams {
+		if !s.pinged.IsZero() && time.Since(s.pinged) >= silentAfter {
+			return true
+		}
+	}
+	return false
+}
+
+// CloseStreams closes all streams.
+func (m *Monitor) CloseStreams(cause error) {
+	m.mu.Lock()
+	streams := m.streams
+	m.streams = nil
+	m.mu.Unlock()
+	for s := range streams {
+		s.close(cause)
+	}
+}
+
+// checkAt makes check run at t or earlier. The caller holds m.mu.
+func (m *Monitor) checkAt(t time.Time) {
+	switch {
+	case m.timer == nil:
+		m.next, m.timer = t, time.AfterFunc(time.Until(t), m.check)
+	case m.next.IsZero() || t.Before(m.next):
+		m.next = t
+		m.timer.Reset(time.Until(t))
+	}
+}
+
+// check takes the steps that are due, and sets the timer for the next one.
+func (m *Monitor) check() {
+	var steps []func()
+	m.mu.Lock()
+	now := time.Now()
+	m.next = time.Time{}
+	for s := range m.streams {
+		switch waited := now.Sub(s.pinged); {
+		case s.due.IsZero():
+		case now.Sub(s.due) < pingAfter:
+			m.checkAt(s.due.Add(pingAfter))
+		case s.pinged.IsZero():
+			s.pinged, steps = now, append(steps, s.ping)
+			m.checkAt(now.Add(silentAfter))
+		case waited < silentAfter:
+			m.checkAt(s.pinged.Add(silentAfter))
+		case waited < closeAfter:
+			steps = append(steps, func() { m.OnSilent(false) })
+			m.checkAt(s.pinged.Add(closeAfter))
+		default:
+			steps = append(steps, func() { m.OnSilent(true) })
+		}
+	}
+	m.mu.Unlock()
+	for _, step := range steps {
+		step()
+	}
+}

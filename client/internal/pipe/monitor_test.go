@@ -1,0 +1,73 @@
+package pipe
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestMonitor(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		name string
+		run  func(m *Monitor, a, b *Stream)
+		want []string
+	}{
+		{"silent", func(m *Monitor, a, b *Stream) { a.Expect(time.Now()) }, []string{"400ms ping a", "800ms silent", "1.9s final"}},
+		{"in time", func(m *Monitor, a, b *Stream) {
+			a.Expect(time.Now().Add(time.Second))
+			time.Sleep(1399 * ms)
+			a.Expect(time.Time{})
+		}, nil},
+		{"late", func(m *Monitor, a, b *Stream) {
+			a.Expect(time.Now())
+			time.Sleep(1899 * ms)
+			a.Expect(time.Time{})
+		}, []string{"400ms ping a", "800ms silent"}},
+		{"one stream does not speak for another", func(m *Monitor, a, b *Stream) {
+			b.Expect(time.Now().Add(time.Hour))
+			a.Expect(time.Now())
+			time.Sleep(500 * ms)
+			b.Expect(time.Time{})
+		}, []string{"400ms ping a", "800ms silent", "1.9s final"}},
+		{"after a suspension", func(m *Monitor, a, b *Stream) { b.Expect(time.Now().Add(-time.Hour)) }, []string{"0s ping b", "400ms silent", "1.5s final"}},
+		{"removed", func(m *Monitor, a, b *Stream) {
+			a.Expect(time.Now())
+			a.Remove()
+		}, nil},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var mu sync.Mutex
+				var got []string
+				start := time.Now()
+				note := func(what string) {
+					mu.Lock()
+					defer mu.Unlock()
+					got = append(got, fmt.Sprint(time.Since(start), " ", what))
+				}
+				m := new(Monitor)
+				m.OnSilent = func(final bool) {
+					if !m.Silent() {
+						t.Error("Silent is false in OnSilent")
+					}
+					note(map[bool]string{false: "silent", true: "final"}[final])
+					if final {
+						m.CloseStreams(ErrSilent)
+					}
+				}
+				add := func(name string) *Stream { return m.Add(func() { note("ping " + name) }, func(error) {}) }
+				tt.run(m, add("a"), add("b"))
+				time.Sleep(time.Minute)
+				mu.Lock()
+				defer mu.Unlock()
+				if !slices.Equal(got, tt.want) || m.Silent() {
+					t.Errorf("got %q, want %q; silent at the end: %v", got, tt.want, m.Silent())
+				}
+			})
+		})
+	}
+}
