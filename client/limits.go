@@ -52,14 +52,9 @@ const (
 	// WithStatusTimeout is used.
 	statusTimeout = time.Second
 
-	// watchProgress is the interval of progress marks. A watch that receives
-	// nothing for watchSilence moves to another node. A message after watchLate raises
-	// the client's Patience.
-	watchProgress = time.Second
-	watchLate     = watchSilence * 3 / 4
-	watchSilence  = 3 * time.Second
-	// A node with many watches can announce a longer interval, up to maxWatchProgress.
-	// Each further second adds one and a half to the silence: see watchSet.silence.
+	// watchProgress is the interval of progress marks. A node with many watches can
+	// announce a longer interval, up to maxWatchProgress.
+	watchProgress    = time.Second
 	maxWatchProgress = 5 * time.Second
 	// A watch in a shared set queues up to maxQueued messages or maxQueuedBytes. If
 	// the consumer falls further behind, the watch gets its own set.

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/client/internal/pipe"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -400,7 +401,7 @@ func TestWatchLeavesASilentNode(t *testing.T) {
 		if ev, err := nextEvent(t.Context(), w); err != nil || ev.Path != "/x" {
 			t.Fatalf("%+v, %v", ev, err)
 		}
-		if d := time.Since(start); d > watchSilence+2*time.Second {
+		if d := time.Since(start); d > watchProgress*3/2+pipe.MaxSilence {
 			t.Errorf("it took %v", d)
 		}
 	})
@@ -462,7 +463,7 @@ func TestSlowSnapshot(t *testing.T) {
 		}
 		queue := w.queue
 		for i := range files {
-			time.Sleep(2 * watchSilence) // virtual time
+			time.Sleep(2 * (watchProgress + pipe.MaxSilence)) // virtual time
 			synctest.Wait()
 			if n := len(queue.list); n > 1 {
 				t.Fatalf("%d messages are queued", n)

@@ -28,6 +28,8 @@ type watchSet struct {
 	cancel context.CancelFunc
 	// only is the single watch of the set. It is nil if the set is shared.
 	only *watchQueue
+	// monitored is the stream at the monitor of conn.
+	monitored *pipe.Stream
 
 	mu      sync.Mutex
 	wake    chan struct{} // has a token when there is something to send
@@ -35,10 +37,13 @@ type watchSet struct {
 	lastID  uint64
 	toOpen  []*doozerpb.WatchesRequest_Open
 	toClose []uint64
-	// waitsSince is the time since which the node has had to send a message. It is
-	// zero while the client processes a message.
-	waitsSince time.Time
-	dead       error
+	// interval is the shortest interval of progress marks of the open watches.
+	interval time.Duration
+	// due is the time since which the node owes a message, or zero. paused reports that
+	// the stream is not read, because the consumer of the only watch is behind.
+	due    time.Time
+	paused bool
+	dead   error
 }
 
 // sharedSets holds the shared sets of a client.
@@ -120,6 +125,7 @@ func (c *Client) sharedSet(conn *route.Conn) (x *watchSet, err error) {
 func (c *Client) newWatchSet(conn *route.Conn, only *watchQueue) (*watchSet, error) {
 	ctx, cancel := context.WithCancel(c.life)
 	x := &watchSet{c: c, conn: conn, cancel: cancel, only: only, wake: make(chan struct{}, 1), open: map[uint64]*watchQueue{}}
+	x.monitored = conn.Add(func() { c.router.Go(func() { x.ping(ctx) }) }, x.stop)
 	if !c.router.Go(func() { x.stop(x.receive(ctx)) }) {
 		cancel()
 		return nil, ErrClosed
@@ -139,14 +145,13 @@ func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
 		return 0
 	}
 	q.progress = time.Duration(max(req.GetProgressMs(), req.GetMaxProgressMs())) * time.Millisecond
-	// The first watch with frequent marks must not count the silence before it.
-	first := q.progress <= watchProgress && x.progress() > watchProgress
-	if len(x.open) == 0 || first && !x.waitsSince.IsZero() {
-		x.waitsSince = time.Now()
-	}
 	x.lastID++
 	x.open[x.lastID] = q
 	x.toOpen = append(x.toOpen, &doozerpb.WatchesRequest_Open{Id: x.lastID, Watch: req})
+	if x.due.IsZero() || q.progress < x.interval {
+		x.interval = q.progress
+		x.expect()
+	}
 	x.signal()
 	return x.lastID
 }
@@ -169,29 +174,38 @@ func (x *watchSet) receive(ctx context.Context) error {
 		x.handle(m)
 		if x.only != nil {
 			x.only.awaitConsumer(ctx)
+			x.mu.Lock()
+			x.paused = false
+			x.expect()
+			x.mu.Unlock()
 		}
-		x.mu.Lock()
-		x.waitsSince = time.Now()
-		x.mu.Unlock()
 	}
 }
 
-// send sends queued requests. It closes the stream if the node is silent for
-// watchSilence.
+// expect tells the monitor when the next message is due, counting from now. A first
+// progress mark can take one and a half intervals. The caller holds x.mu.
+func (x *watchSet) expect() {
+	x.due = time.Time{}
+	if len(x.open) > 0 && !x.paused {
+		x.due = time.Now().Add(x.interval * 3 / 2)
+	}
+	x.monitored.Expect(x.due)
+}
+
+// ping requests the node's identity, because the stream itself has no request that the
+// node responds to at once. An error is a response too, or it also ends the stream.
+func (x *watchSet) ping(ctx context.Context) {
+	_, _ = doozerpb.NewDoozerClient(x.conn).Self(ctx, &doozerpb.SelfRequest{})
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.expect()
+}
+
+// send sends queued requests.
 func (x *watchSet) send(ctx context.Context, stream grpc.BidiStreamingClient[doozerpb.WatchesRequest, doozerpb.WatchesResponse]) {
-	silence := time.NewTimer(watchSilence)
-	defer silence.Stop()
 	for {
 		select {
 		case <-x.wake:
-		case <-silence.C:
-			left := x.silenceLeft()
-			if left <= 0 {
-				x.stop(pipe.ErrSilent)
-				return
-			}
-			silence.Reset(left)
-			continue
 		case <-ctx.Done():
 			return
 		}
@@ -212,18 +226,6 @@ func (x *watchSet) signal() {
 	}
 }
 
-// silenceLeft returns how much longer the node may be silent.
-func (x *watchSet) silenceLeft() time.Duration {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if len(x.open) == 0 || x.waitsSince.IsZero() {
-		return watchSilence // the node has nothing to send, or the client does not read
-	}
-	silence, patience := x.silence(), &x.c.router.Patience
-	// A watch with a shorter interval may be added before the time is over.
-	return min(watchSilence*patience.Factor()-silence, watchSilence)
-}
-
 // progress returns the shortest interval of progress marks of the open watches. The
 // caller holds x.mu.
 func (x *watchSet) progress() time.Duration {
@@ -236,35 +238,20 @@ func (x *watchSet) progress() time.Duration {
 	return least
 }
 
-// silence returns how long the node has been silent, less the time that a long
-// interval of progress marks explains. A first mark can take one and a half
-// intervals. The caller holds x.mu.
-func (x *watchSet) silence() time.Duration {
-	return time.Since(x.waitsSince) - (x.progress()-watchProgress)*3/2
-}
-
 // handle processes a message.
 func (x *watchSet) handle(m *doozerpb.WatchesResponse) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.isLate() {
-		x.c.router.Patience.Raise()
-	}
-	x.waitsSince = time.Time{}
+	marked := false
 	for _, t := range m.GetTold() {
 		x.dispatch(m.GetHeader(), t)
+		marked = marked || t.GetKind() == doozerpb.WatchResponse_PROGRESS
 	}
-}
-
-// isLate reports whether a message that arrives now comes just before the watches
-// would have left the node. After an even longer silence, this process itself was
-// suspended. The caller holds x.mu.
-func (x *watchSet) isLate() bool {
-	if len(x.open) == 0 || x.waitsSince.IsZero() || time.Since(x.waitsSince) < watchLate {
-		return false
+	if marked {
+		x.interval = x.progress()
 	}
-	silence := x.silence() / x.c.router.Patience.Factor()
-	return silence >= watchLate && silence < watchSilence
+	x.paused = x.only != nil
+	x.expect()
 }
 
 // dispatch delivers an element of a message to its watches. The caller holds x.mu.
@@ -317,6 +304,7 @@ func (x *watchSet) closeLocked(id uint64) {
 // new stream. Further calls of stop do nothing.
 func (x *watchSet) stop(err error) {
 	x.cancel()
+	x.monitored.Remove()
 	x.c.sets.mu.Lock()
 	if x.c.sets.by[x.conn] == x {
 		delete(x.c.sets.by, x.conn)

@@ -55,7 +55,7 @@ func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool)
 			due = true
 		case a := <-results:
 			pending--
-			if a.l != nil && (accept == nil || accept(a.l)) {
+			if a.l != nil && (wanted == nil || wanted()) && (accept == nil || accept(a.l)) {
 				return a.l
 			}
 			if a.l != nil {
