@@ -148,22 +148,46 @@ func TestLateProgressMarks(t *testing.T) {
 	})
 }
 
-// While the cluster is busy, a watch waits for its start at least as long as a call
-// waits for a connection. Otherwise it would connect to one node after another.
+// A watch waits for its start as long as its node responds to pings, also if no node
+// has a majority. It leaves when another node has one.
 func TestWatchStartsAtBusyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, d := newCluster(t, 3), newDialer()
 		cl := c.atLeader(t, d.option())
+		c.nodes[0].holdsWatches.Store(true)
 		w := cl.Watcher("/x")
 		defer w.Close()
-		cl.router.Patience.Raise()
-		cl.router.Patience.Raise()
-		stall(7*time.Second, c.nodes...)
-		if err := w.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		started := make(chan error, 1)
+		go func() { started <- w.Start(t.Context()) }()
+		time.Sleep(7 * time.Second)
 		if dials, _ := d.count(c.nodes...); dials != 1 {
 			t.Errorf("%d connections, want only the first", dials)
+		}
+		c.set(func() { c.age = 5000 })
+		time.Sleep(7 * time.Second)
+		if len(started) > 0 {
+			t.Fatalf("the watch has left its node: %v", <-started)
+		}
+		c.nodes[0].age.Store(5000)
+		c.set(func() { c.age, c.leader = 0, 2 })
+		begin := time.Now()
+		if err := <-started; err != nil || time.Since(begin) > 1500*time.Millisecond {
+			t.Errorf("%v after the other nodes had a majority: %v", time.Since(begin), err)
+		}
+	})
+}
+
+// A watch that starts at a hung node leaves it as quickly as a call.
+func TestWatchStartsAtHungNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		cl := c.atLeader(t)
+		c.nodes[0].lis.freeze()
+		c.set(func() { c.leader = 2 })
+		start := time.Now()
+		follow(t, cl)
+		if d := time.Since(start); d > 900*time.Millisecond {
+			t.Errorf("the watch started after %v", d)
 		}
 	})
 }

@@ -61,6 +61,8 @@ type fakeNode struct {
 	stopping atomic.Bool
 	// shedding rejects new Do streams, as a busy node does.
 	shedding atomic.Bool
+	// holdsWatches makes new watches wait, as for a majority.
+	holdsWatches atomic.Bool
 	// progressMs is the interval of progress marks that the node suggests.
 	progressMs atomic.Uint32
 	// cutErr, if set, is the error of a Do stream that is cut.

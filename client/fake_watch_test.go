@@ -38,6 +38,10 @@ func (s *fakeService) Log(req *doozerpb.LogRequest, stream doozerpb.Doozer_LogSe
 }
 
 func (s *fakeService) Watch(req *doozerpb.WatchRequest, stream doozerpb.Doozer_WatchServer) error {
+	if s.n.holdsWatches.Load() {
+		<-stream.Context().Done()
+		return nil
+	}
 	w := fakeWatch{s: s, req: req, stream: stream}
 	s.n.mu.Lock()
 	w.cut, w.resync = s.n.cut, s.n.resync

@@ -60,13 +60,6 @@ const (
 	// the consumer falls further behind, the watch gets its own set.
 	maxQueued      = 1024
 	maxQueuedBytes = 4 << 20
-	// watchStartTimeout limits the wait for the first message of a watch. It doubles
-	// after every second attempt in a row that times out, up to watchStartMax.
-	watchStartTimeout = time.Second
-	watchStartMax     = 4 * time.Second
-	// While the cluster is busy, the wait is at least watchStartBusy, scaled by the
-	// client's Patience. It then equals the time that a new connection may take.
-	watchStartBusy = 2 * time.Second
 	// watchPauseMin and watchPauseMax bound the pause between two attempts of a watch.
 	watchPauseMin = 10 * time.Millisecond
 	watchPauseMax = time.Second

@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"iter"
 	"sync"
-	"time"
 
-	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
 )
 
@@ -71,15 +69,14 @@ type Watcher struct {
 	life context.Context
 	stop context.CancelFunc
 
-	queue    *watchQueue // nil between two nodes
-	unwatch  func() bool // stops the effect of life on queue
-	started  bool        // queue had a message
-	avoid    *route.Node // the node that failed last
-	tries    int         // since the last received message
-	timeouts int         // attempts since then at which the node was silent
-	key      uint64      // generation of the key when queue was opened
-	own      bool        // don't share a set any more
-	err      error       // final
+	queue   *watchQueue // nil between two nodes
+	unwatch func() bool // stops the effect of life on queue
+	started bool        // queue had a message
+	avoid   *route.Node // the node that failed last
+	tries   int         // since the last received message
+	key     uint64      // generation of the key when queue was opened
+	own     bool        // don't share a set any more
+	err     error       // final
 
 	// watchedDone is the Done channel of the context whose end wakes queue.
 	watchedDone <-chan struct{}
@@ -188,7 +185,7 @@ func (w *Watcher) advance(ctx context.Context) error {
 		// The first message proves that the node works, so the failures before it
 		// are forgotten.
 		first := !w.started
-		w.started, w.tries, w.timeouts, w.avoid = true, 0, 0, nil
+		w.started, w.tries, w.avoid = true, 0, nil
 		m.err = w.view.handle(m.res, first)
 	}
 	if m.err != nil {
@@ -244,9 +241,6 @@ func (w *Watcher) disconnect(err error) error {
 	}
 	w.view.abort(v.resync)
 	w.avoid = q.conn.Node
-	if err == pipe.ErrSilent && !w.started {
-		w.timeouts++
-	}
 	w.c.cfg.log.Info("watch moves to another node", "glob", w.glob, "addr", q.conn.Node.Addr, "reason", err)
 	if e == nil && v.resync == viewChanges {
 		w.c.router.ReportBroken(q.conn, err)
@@ -279,7 +273,7 @@ func (w *Watcher) connect(ctx context.Context) error {
 	if w.cfg.Progress == nil && !w.cfg.NoResync {
 		req.MaxProgressMs = uint32(maxWatchProgress.Milliseconds())
 	}
-	q := newWatchQueue(conn, w.startTimeout())
+	q := newWatchQueue(conn, req.Local)
 	if err := w.c.openWatch(q, req, w.own || req.Snapshot); err != nil {
 		return err
 	}
@@ -301,13 +295,4 @@ func (w *Watcher) awaitMain(ctx context.Context) error {
 		return ErrClosed
 	}
 	return ctx.Err()
-}
-
-// startTimeout returns how long the next attempt waits for its first message.
-func (w *Watcher) startTimeout() time.Duration {
-	d := min(watchStartTimeout<<min(w.timeouts/2, 8), watchStartMax)
-	if factor := w.c.router.Patience.Factor(); factor > 1 {
-		return max(d, factor*watchStartBusy)
-	}
-	return d
 }

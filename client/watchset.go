@@ -31,17 +31,17 @@ type watchSet struct {
 	// monitored is the stream at the monitor of conn.
 	monitored *pipe.Stream
 
-	mu      sync.Mutex
-	wake    chan struct{} // has a token when there is something to send
-	open    map[uint64]*watchQueue
-	lastID  uint64
-	toOpen  []*doozerpb.WatchesRequest_Open
-	toClose []uint64
+	mu       sync.Mutex
+	wake     chan struct{} // has a token when there is something to send
+	open     map[uint64]*watchQueue
+	starting map[uint64]*watchQueue // the open watches that have had no message yet
+	lastID   uint64
+	toOpen   []*doozerpb.WatchesRequest_Open
+	toClose  []uint64
 	// interval is the shortest interval of progress marks of the open watches.
 	interval time.Duration
-	// due is the time since which the node owes a message, or zero. paused reports that
-	// the stream is not read, because the consumer of the only watch is behind.
-	due    time.Time
+	// paused reports that the stream is not read, because the consumer of the only watch
+	// is behind.
 	paused bool
 	dead   error
 }
@@ -55,10 +55,10 @@ type sharedSets struct {
 // watchQueue has the received messages of one watch.
 type watchQueue struct {
 	conn *route.Conn
-	// startTimeout limits the wait for the first message.
-	startTimeout time.Duration
-	// progress is the interval that its last progress mark announced. Before the first
-	// mark, it is the longest interval allowed. It is guarded by watchSet.mu.
+	// local reports that the watch starts without a majority.
+	local bool
+	// progress is the interval that its last progress mark announced, or the longest
+	// one before the first mark. It is guarded by watchSet.mu.
 	progress time.Duration
 	// signal has a token when the queue changed or the consumer must stop waiting.
 	signal chan struct{}
@@ -67,9 +67,7 @@ type watchQueue struct {
 	// close closes the watch.
 	close func()
 
-	mu sync.Mutex
-	// start makes the watch leave the node if the first message is late.
-	start *time.Timer
+	mu    sync.Mutex
 	list  []watchMsg
 	bytes int
 }
@@ -85,8 +83,8 @@ type protoError struct{ e *doozerpb.Error }
 
 func (r *protoError) Error() string { return r.e.GetMessage() }
 
-func newWatchQueue(conn *route.Conn, startTimeout time.Duration) *watchQueue {
-	return &watchQueue{conn: conn, startTimeout: startTimeout, signal: make(chan struct{}, 1), consumed: make(chan struct{}, 1)}
+func newWatchQueue(conn *route.Conn, local bool) *watchQueue {
+	return &watchQueue{conn: conn, local: local, progress: maxWatchProgress, signal: make(chan struct{}, 1), consumed: make(chan struct{}, 1)}
 }
 
 // openWatch opens a watch on the shared set of q's connection or, with own, on a new
@@ -124,7 +122,10 @@ func (c *Client) sharedSet(conn *route.Conn) (x *watchSet, err error) {
 
 func (c *Client) newWatchSet(conn *route.Conn, only *watchQueue) (*watchSet, error) {
 	ctx, cancel := context.WithCancel(c.life)
-	x := &watchSet{c: c, conn: conn, cancel: cancel, only: only, wake: make(chan struct{}, 1), open: map[uint64]*watchQueue{}}
+	x := &watchSet{
+		c: c, conn: conn, cancel: cancel, only: only, wake: make(chan struct{}, 1),
+		open: map[uint64]*watchQueue{}, starting: map[uint64]*watchQueue{},
+	}
 	x.monitored = conn.Add(func() { c.router.Go(func() { x.ping(ctx) }) }, x.stop)
 	if !c.router.Go(func() { x.stop(x.receive(ctx)) }) {
 		cancel()
@@ -135,23 +136,16 @@ func (c *Client) newWatchSet(conn *route.Conn, only *watchQueue) (*watchSet, err
 
 // add opens a watch and returns its id.
 func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
-	q.mu.Lock() // the timer may fire before start is set
-	q.start = time.AfterFunc(q.startTimeout, func() { q.push(watchMsg{err: pipe.ErrSilent}) })
-	q.mu.Unlock()
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if x.dead != nil { // it has just failed
 		q.push(watchMsg{err: x.dead})
 		return 0
 	}
-	q.progress = time.Duration(max(req.GetProgressMs(), req.GetMaxProgressMs())) * time.Millisecond
 	x.lastID++
-	x.open[x.lastID] = q
+	x.open[x.lastID], x.starting[x.lastID] = q, q
 	x.toOpen = append(x.toOpen, &doozerpb.WatchesRequest_Open{Id: x.lastID, Watch: req})
-	if x.due.IsZero() || q.progress < x.interval {
-		x.interval = q.progress
-		x.expect()
-	}
+	x.monitored.Expect(time.Now())
 	x.signal()
 	return x.lastID
 }
@@ -166,7 +160,7 @@ func (x *watchSet) receive(ctx context.Context) error {
 	for {
 		m, err := stream.Recv()
 		if err == nil {
-			err = x.c.router.CheckWatch(x.conn, m.GetHeader())
+			err = x.c.router.CheckWatch(x.conn, m.GetHeader(), false)
 		}
 		if err != nil {
 			return err
@@ -176,29 +170,48 @@ func (x *watchSet) receive(ctx context.Context) error {
 			x.only.awaitConsumer(ctx)
 			x.mu.Lock()
 			x.paused = false
-			x.expect()
+			x.responded()
 			x.mu.Unlock()
 		}
 	}
 }
 
-// expect tells the monitor when the next message is due, counting from now. A first
-// progress mark can take one and a half intervals. The caller holds x.mu.
-func (x *watchSet) expect() {
-	x.due = time.Time{}
-	if len(x.open) > 0 && !x.paused {
-		x.due = time.Now().Add(x.interval * 3 / 2)
+// responded tells the monitor that the node has responded, and when its next message is
+// due. The first message of a watch is due at once, and a progress mark after at most
+// one and a half intervals. The caller holds x.mu.
+func (x *watchSet) responded() {
+	x.monitored.Responded()
+	switch {
+	case len(x.open) == 0 || x.paused:
+	case len(x.starting) > 0:
+		x.monitored.Expect(time.Now())
+	default:
+		x.monitored.Expect(time.Now().Add(x.interval * 3 / 2))
 	}
-	x.monitored.Expect(x.due)
 }
 
-// ping requests the node's identity, because the stream itself has no request that the
-// node responds to at once. An error is a response too, or it also ends the stream.
+// ping requests the node's identity, because the stream has no request that the node
+// responds to at once. An error is a response too, or else it also ends the stream.
+// Watches that wait for a majority at a node without one move to another node.
 func (x *watchSet) ping(ctx context.Context) {
-	_, _ = doozerpb.NewDoozerClient(x.conn).Self(ctx, &doozerpb.SelfRequest{})
+	res, err := doozerpb.NewDoozerClient(x.conn).Self(ctx, &doozerpb.SelfRequest{})
 	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.expect()
+	starting := len(x.starting) > 0
+	x.responded()
+	x.mu.Unlock()
+	if err != nil || !starting {
+		return
+	}
+	if err := x.c.router.CheckWatch(x.conn, res.GetHeader(), true); err != nil {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		for id, q := range x.starting {
+			if !q.local {
+				x.closeLocked(id)
+				q.push(watchMsg{err: err})
+			}
+		}
+	}
 }
 
 // send sends queued requests.
@@ -251,7 +264,7 @@ func (x *watchSet) handle(m *doozerpb.WatchesResponse) {
 		x.interval = x.progress()
 	}
 	x.paused = x.only != nil
-	x.expect()
+	x.responded()
 }
 
 // dispatch delivers an element of a message to its watches. The caller holds x.mu.
@@ -267,6 +280,7 @@ func (x *watchSet) dispatch(h *doozerpb.Header, t *doozerpb.WatchesResponse_Told
 	}
 	for _, id := range t.GetIds() {
 		q := x.open[id]
+		delete(x.starting, id)
 		switch {
 		case q == nil: // already closed
 			continue
@@ -296,6 +310,7 @@ func (x *watchSet) closeLocked(id uint64) {
 		return
 	}
 	delete(x.open, id)
+	delete(x.starting, id)
 	x.toClose = append(x.toClose, id)
 	x.signal()
 }
@@ -319,7 +334,7 @@ func (x *watchSet) stop(err error) {
 	for _, q := range x.open {
 		q.push(watchMsg{err: err})
 	}
-	x.open = nil
+	x.open, x.starting = nil, nil
 }
 
 // full reports whether a shared set must not add another message of this size.
@@ -332,7 +347,6 @@ func (q *watchQueue) full(size int) bool {
 // push queues a message.
 func (q *watchQueue) push(m watchMsg) {
 	q.mu.Lock()
-	q.start.Stop()
 	q.list = append(q.list, m)
 	q.bytes += m.size
 	q.mu.Unlock()

@@ -33,7 +33,7 @@ type Stream struct {
 }
 
 // Add starts to monitor a stream. ping must not block, and its response must lead to a
-// call of Expect.
+// call of Responded.
 func (m *Monitor) Add(ping func(), close func(cause error)) *Stream {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -54,15 +54,24 @@ func (s *Stream) Remove() {
 	}
 }
 
-// Expect records that the node has responded, and when its next message is due. Zero
-// means that it owes none.
+// Expect records that a message is due at the given time, unless one is due earlier.
 func (s *Stream) Expect(due time.Time) {
 	if s != nil {
 		s.m.mu.Lock()
 		defer s.m.mu.Unlock()
-		if s.due, s.pinged = due, (time.Time{}); !due.IsZero() {
+		if s.due.IsZero() || due.Before(s.due) {
+			s.due = due
 			s.m.checkAt(due.Add(pingAfter))
 		}
+	}
+}
+
+// Responded records that the node owes no message until the next call of Expect.
+func (s *Stream) Responded() {
+	if s != nil {
+		s.m.mu.Lock()
+		defer s.m.mu.Unlock()
+		s.due, s.pinged = time.Time{}, time.Time{}
 	}
 }
 

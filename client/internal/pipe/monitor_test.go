@@ -17,21 +17,27 @@ func TestMonitor(t *testing.T) {
 		want []string
 	}{
 		{"silent", func(m *Monitor, a, b *Stream) { a.Expect(time.Now()) }, []string{"400ms ping a", "800ms silent", "1.9s final"}},
+		{"later calls", func(m *Monitor, a, b *Stream) {
+			for range 6 {
+				a.Expect(time.Now())
+				time.Sleep(300 * ms)
+			}
+		}, []string{"400ms ping a", "800ms silent", "1.9s final"}},
 		{"in time", func(m *Monitor, a, b *Stream) {
 			a.Expect(time.Now().Add(time.Second))
 			time.Sleep(1399 * ms)
-			a.Expect(time.Time{})
+			a.Responded()
 		}, nil},
 		{"late", func(m *Monitor, a, b *Stream) {
 			a.Expect(time.Now())
 			time.Sleep(1899 * ms)
-			a.Expect(time.Time{})
+			a.Responded()
 		}, []string{"400ms ping a", "800ms silent"}},
 		{"one stream does not speak for another", func(m *Monitor, a, b *Stream) {
 			b.Expect(time.Now().Add(time.Hour))
 			a.Expect(time.Now())
 			time.Sleep(500 * ms)
-			b.Expect(time.Time{})
+			b.Responded()
 		}, []string{"400ms ping a", "800ms silent", "1.9s final"}},
 		{"after a suspension", func(m *Monitor, a, b *Stream) { b.Expect(time.Now().Add(-time.Hour)) }, []string{"0s ping b", "400ms silent", "1.5s final"}},
 		{"removed", func(m *Monitor, a, b *Stream) {

@@ -73,9 +73,7 @@ type Pipe struct {
 	// slot may be free.
 	waiting int
 	room    chan struct{}
-	// due is the time since which the node owes a message, or zero. It is in the future
-	// while the node may hold all pending calls. monitored is nil before Monitor.
-	due       time.Time
+	// monitored is nil before Monitor.
 	monitored *Stream
 	// expiry runs expire at expiresAt, so that calls need no timers. expiresAt is zero
 	// if it is stopped.
@@ -256,10 +254,7 @@ func (p *Pipe) add(k *Call, now time.Time) {
 	p.serial++
 	k.tag = p.serial*maxCalls | uint64(slot)
 	p.slots[slot] = k
-	if due := k.due(now); p.due.IsZero() || due.Before(p.due) && now.Before(p.due) {
-		p.due = due
-		p.monitored.Expect(due)
-	}
+	p.monitored.Expect(k.due(now))
 	p.expireAt(k.Deadline)
 	p.pending++
 	p.bytes += k.size
@@ -371,12 +366,9 @@ func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
 		calls = append(calls, k)
 	}
 	p.completed += len(calls)
-	if p.pending == 0 {
-		p.due = time.Time{}
-	} else if now := time.Now(); now.After(p.due) {
-		p.due = now
+	if p.monitored.Responded(); p.pending > 0 {
+		p.monitored.Expect(time.Now())
 	}
-	p.monitored.Expect(p.due)
 	p.mu.Unlock()
 	for i, k := range calls {
 		calls[i] = nil

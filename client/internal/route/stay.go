@@ -21,11 +21,11 @@ import (
 // CheckWatch processes the header of a message that watches received on conn. It
 // returns an error if they must move to another node.
 //
-// A program may only watch, and then learns in no other way that its node has lost
-// the majority. With Stay, main first moves to a node that has one, and the watches
-// follow with the next message.
-func (r *Router) CheckWatch(conn *Conn, h *doozerpb.Header) error {
-	if err := r.Cluster.Check(h); err != nil || r.Target.Stay == "" {
+// A watch that is starting needs a majority, and so does every watch of a client that
+// stays. If their node has none, main first moves to a node that has one, and the
+// watches follow with the next message.
+func (r *Router) CheckWatch(conn *Conn, h *doozerpb.Header, starting bool) error {
+	if err := r.Cluster.Check(h); err != nil || r.Target.Stay == "" && !starting {
 		return err
 	}
 	switch main := r.main.Load(); {
