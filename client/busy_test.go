@@ -32,6 +32,12 @@ func stall(d time.Duration, nodes ...*fakeNode) {
 	}
 }
 
+// stallAll freezes all nodes for d. The first one continues a moment before the others.
+func (c *fakeCluster) stallAll(d time.Duration) {
+	stall(d-time.Millisecond, c.nodes[0])
+	stall(d, c.nodes[1:]...)
+}
+
 // timeOfSet returns the duration of a write.
 func timeOfSet(t *testing.T, cl *Client) time.Duration {
 	t.Helper()
@@ -59,9 +65,6 @@ func TestFailoverStaysFast(t *testing.T) {
 		if d := timeOfSet(t, cl); d > 900*time.Millisecond {
 			t.Errorf("a write took %v after the next leader hung", d)
 		}
-		if f := cl.router.Patience.Factor(); f != 1 {
-			t.Errorf("patience %d, want 1", f)
-		}
 	})
 }
 
@@ -74,9 +77,6 @@ func TestHungNodeAmongDeadOnes(t *testing.T) {
 		c.nodes[1].kill()
 		c.nodes[0].kill()
 		time.Sleep(time.Minute)
-		if f := cl.router.Patience.Factor(); f != 1 {
-			t.Errorf("patience %d, want 1", f)
-		}
 		c.nodes[0].serve(c.nodes[0].addr())
 		if d := timeOfSet(t, cl); d > 2600*time.Millisecond {
 			t.Errorf("a write took %v after the leader returned", d)
@@ -91,7 +91,7 @@ func TestLateResponses(t *testing.T) {
 		c, d := newCluster(t, 3), newDialer()
 		cl := c.atLeader(t, d.option())
 		for _, ms := range []time.Duration{720, 1420, 1500, 1500} {
-			stall(ms*time.Millisecond, c.nodes...)
+			c.stallAll(ms * time.Millisecond)
 			mustSet(t, cl, "/x", "1")
 			time.Sleep(time.Second)
 		}
@@ -138,7 +138,7 @@ func TestLateProgressMarks(t *testing.T) {
 		change := follow(t, c.atLeader(t, d.option()))
 		for _, ms := range []time.Duration{2200, 3300} {
 			change() // the silence begins now
-			stall(ms*time.Millisecond, c.nodes...)
+			c.stallAll(ms * time.Millisecond)
 			time.Sleep((ms + 100) * time.Millisecond)
 		}
 		change()
@@ -218,8 +218,8 @@ func TestFewerProgressMarks(t *testing.T) {
 				follow(t, cl, tt.opts...)
 				c.nodes[0].progressMs.Store(uint32(tt.later.Milliseconds()))
 				time.Sleep(40 * time.Second) // the next read of the members is 20 s away
-				if dials, _ := d.count(c.nodes...); dials != 1 || cl.router.Patience.Factor() != 1 {
-					t.Fatalf("%d connections and patience %d at a healthy node", dials, cl.router.Patience.Factor())
+				if dials, _ := d.count(c.nodes...); dials != 1 {
+					t.Fatalf("%d connections at a healthy node", dials)
 				}
 				c.nodes[0].lis.freeze()
 				start := time.Now()
@@ -299,7 +299,7 @@ func TestOpenWaitsForBusyNodes(t *testing.T) {
 	})
 }
 
-// Clients that are shed wait as long as the node says, and then longer and longer.
+// Clients that are shed wait at least as long as the node says.
 // They don't come back together, and they reuse their connections.
 func TestShedClientsComeBackLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -406,8 +406,11 @@ func TestMaxSilence(t *testing.T) {
 				c, d := newCluster(t, 3), newDialer()
 				cl := c.atLeader(t, d.option())
 				if busy {
-					cl.router.Patience.Raise()
-					cl.router.Patience.Raise()
+					for range 3 {
+						c.stallAll(1800 * time.Millisecond)
+						mustSet(t, cl, "/x", "1")
+						time.Sleep(time.Millisecond * 100)
+					}
 				}
 				c.nodes[0].lis.freeze()
 				c.set(func() { c.leader = 2 })

@@ -4,8 +4,7 @@ import "time"
 
 // The limits of the client, and what happens when they are reached. The timeouts for
 // nodes that don't respond are in internal/pipe/limits.go, and the timeouts for
-// connecting in internal/route/limits.go. While the cluster is busy, route.Patience
-// scales the backoff, and the timeouts and pauses of watches.
+// connecting in internal/route/limits.go.
 const (
 	// defaultTimeout limits calls whose context has no deadline.
 	defaultTimeout = 10 * time.Second

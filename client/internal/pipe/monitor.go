@@ -22,7 +22,7 @@ type Monitor struct {
 	next    time.Time   // when timer fires; zero if it doesn't
 }
 
-// Stream is a monitored stream. The methods of a nil Stream do nothing.
+// Stream is a monitored stream.
 type Stream struct {
 	m     *Monitor
 	ping  func()
@@ -47,32 +47,26 @@ func (m *Monitor) Add(ping func(), close func(cause error)) *Stream {
 
 // Remove stops monitoring s.
 func (s *Stream) Remove() {
-	if s != nil {
-		s.m.mu.Lock()
-		defer s.m.mu.Unlock()
-		delete(s.m.streams, s)
-	}
+	s.m.mu.Lock()
+	defer s.m.mu.Unlock()
+	delete(s.m.streams, s)
 }
 
 // Expect records that a message is due at the given time, unless one is due earlier.
 func (s *Stream) Expect(due time.Time) {
-	if s != nil {
-		s.m.mu.Lock()
-		defer s.m.mu.Unlock()
-		if s.due.IsZero() || due.Before(s.due) {
-			s.due = due
-			s.m.checkAt(due.Add(pingAfter))
-		}
+	s.m.mu.Lock()
+	defer s.m.mu.Unlock()
+	if s.due.IsZero() || due.Before(s.due) {
+		s.due = due
+		s.m.checkAt(due.Add(pingAfter))
 	}
 }
 
 // Responded records that the node owes no message until the next call of Expect.
 func (s *Stream) Responded() {
-	if s != nil {
-		s.m.mu.Lock()
-		defer s.m.mu.Unlock()
-		s.due, s.pinged = time.Time{}, time.Time{}
-	}
+	s.m.mu.Lock()
+	defer s.m.mu.Unlock()
+	s.due, s.pinged = time.Time{}, time.Time{}
 }
 
 // Silent reports whether a ping has been unanswered for silentAfter.

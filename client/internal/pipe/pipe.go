@@ -36,6 +36,8 @@ type Pipe struct {
 	stream grpc.ClientStream
 	cancel context.CancelFunc
 	pool   *Buffers
+	// monitored is the stream at the monitor of its connection.
+	monitored *Stream
 	// OnHeader is called with the header of each message before the responses of
 	// that message are delivered. If it returns an error, the pipe closes. OnDown
 	// is called with mu held when the pipe has closed. It is also called, without
@@ -73,8 +75,6 @@ type Pipe struct {
 	// slot may be free.
 	waiting int
 	room    chan struct{}
-	// monitored is nil before Monitor.
-	monitored *Stream
 	// expiry runs expire at expiresAt, so that calls need no timers. expiresAt is zero
 	// if it is stopped.
 	expiry    *time.Timer
@@ -118,19 +118,13 @@ func newPipe(stream grpc.ClientStream, cancel context.CancelFunc, pool *Buffers)
 	return p
 }
 
-// Run starts the pipe's goroutines and adds them to wg.
-func (p *Pipe) Run(wg *sync.WaitGroup) {
+// Run starts the pipe's goroutines and adds them to wg. m monitors the pipe.
+func (p *Pipe) Run(wg *sync.WaitGroup, m *Monitor) {
+	p.mu.Lock() // m may close the pipe at once
+	defer p.mu.Unlock()
+	p.monitored = m.Add(p.ping, p.Close)
 	wg.Go(p.send)
 	wg.Go(p.receive)
-}
-
-// Monitor lets m monitor the pipe from its next call on.
-func (p *Pipe) Monitor(m *Monitor) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.dead == nil {
-		p.monitored = m.Add(p.ping, p.Close)
-	}
 }
 
 // Usable reports whether the pipe accepts new calls.

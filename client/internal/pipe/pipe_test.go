@@ -81,9 +81,8 @@ func withPipe(t *testing.T, fn func(t *testing.T, p *Pipe, s *fakeStream)) {
 				m.CloseStreams(ErrSilent)
 			}
 		}
-		p.Monitor(m)
 		var wg sync.WaitGroup
-		p.Run(&wg)
+		p.Run(&wg, m)
 		fn(t, p, s)
 		p.Close(ErrDrained)
 		wg.Wait()

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -116,7 +115,14 @@ func (r *Router) checkTarget(l *Link) error {
 	if r.targetChecked.Load() || r.Cluster.Pinned || len(target) == 1 || len(own) == 0 {
 		return nil
 	}
-	known := append(l.memberAddrs(r.ctx), l.Node.Addr)
+	// Wait longer for the members than for the survey. Without them, the client connects
+	// to every address of a cluster that is busy.
+	var status doozerpb.StatusResponse
+	_ = r.ask(r.ctx, l, pipe.VerbStatus, &status)
+	known := []string{l.Node.Addr}
+	for _, m := range status.GetMembers() {
+		known = append(known, m.GetAddr())
+	}
 	ctx, cancel := context.WithTimeout(r.ctx, surveyTimeout)
 	defer cancel()
 	others := make([]string, len(target))
@@ -141,23 +147,4 @@ func (r *Router) checkTarget(l *Link) error {
 	r.Cluster.forget()
 	return fmt.Errorf("%w: %s belongs to %x%s; remove the addresses of the other cluster, or specify yours: doozer:?ca=HOST:PORT&cluster=ID",
 		errClusters, l.Node.Addr, own, list)
-}
-
-// memberAddrs requests the addresses of the members from l's node. The result is
-// empty if the node doesn't respond. It waits longer than the survey does, because an
-// empty result makes the client connect to every address of a cluster that is busy.
-func (l *Link) memberAddrs(ctx context.Context) (addrs []string) {
-	now := time.Now()
-	k := &pipe.Call{Verb: pipe.VerbStatus, Deadline: now.Add(dialTimeout)}
-	if l.RoundTrip(ctx, k, now) != pipe.Replied {
-		return nil
-	}
-	var res doozerpb.StatusResponse
-	if _, err := k.Decode(&res); err != nil {
-		return nil
-	}
-	for _, m := range res.GetMembers() {
-		addrs = append(addrs, m.GetAddr())
-	}
-	return addrs
 }

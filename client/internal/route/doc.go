@@ -9,7 +9,6 @@
 //     the leader (router.go), and the node for calls that any node can serve
 //     (near.go). Its goroutine, run, makes all of these decisions. A target can
 //     keep all calls at its own nodes or at the nearest one instead (stay.go).
-//   - Patience makes the client wait longer and retry less while the cluster is busy.
 //
 // A Link is the connection that a call uses. The caller reports what it observes
 // there, such as a node without a majority, and then gets another link.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/client/internal/pipe"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -21,25 +22,14 @@ var (
 	ErrBadTarget    = errors.New("bad target")
 )
 
-// errBusy matches the errors of nodes that are probably alive but busy. errTimedOut
-// matches the errors of all attempts that timed out. A full accept queue, or a busy
-// client machine, looks like an unreachable node. Neither error is returned alone.
-var (
-	errBusy     = errors.New("busy")
-	errTimedOut = errors.New("timed out")
-)
+// errNoAnswer is the error of an attempt to connect that timed out.
+var errNoAnswer = fmt.Errorf("no answer within %v", dialTimeout)
 
-// mayBeBusy reports whether a round may have failed only because of load.
-func mayBeBusy(err error) bool { return errors.Is(err, errBusy) || errors.Is(err, errTimedOut) }
-
-// noAnswerError returns the error of an attempt to connect that timed out. accepted
-// reports whether the node's kernel accepted the connection.
-func noAnswerError(timeout time.Duration, accepted bool) error {
-	e := &Causes{Text: fmt.Sprintf("no answer within %v", timeout), Is: []error{errTimedOut}}
-	if accepted {
-		e.Is = append(e.Is, errBusy)
-	}
-	return e
+// mayBeBusy reports whether a round may have failed only because of load. A full accept
+// queue, or a busy client machine, looks like an unreachable node.
+func mayBeBusy(err error) bool {
+	_, shed := errors.AsType[*shedError](err)
+	return shed || errors.Is(err, errNoAnswer) || errors.Is(err, pipe.ErrSilent)
 }
 
 // shedError is the error of a node that rejected a new stream because it is busy.
@@ -49,7 +39,6 @@ type shedError struct {
 }
 
 func (e *shedError) Error() string { return e.text }
-func (e *shedError) Unwrap() error { return errBusy }
 
 // asShed returns a shedError if a stream failed with OVERLOADED, and nil otherwise.
 func asShed(err error) *shedError {

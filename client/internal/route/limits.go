@@ -9,8 +9,11 @@ const (
 	// broken, and each further attempt waits for slowStagger.
 	dialStagger = 50 * time.Millisecond
 	slowStagger = 250 * time.Millisecond
-	// dialTimeout limits one attempt to connect to a node.
-	dialTimeout = 2 * time.Second
+	// dialTimeout limits one attempt to connect to a node. The next attempt continues
+	// with the same connection until that is connectTimeout old, so that a busy node
+	// need not start its handshakes again.
+	dialTimeout    = 2 * time.Second
+	connectTimeout = 4 * time.Second
 	// lookupTimeout limits DNS lookups. The client then tries the nodes that it
 	// knows.
 	lookupTimeout = time.Second
@@ -24,21 +27,15 @@ const (
 	roundPauseMax = 500 * time.Millisecond
 	// After a node has failed, it is tried last for suspectFor.
 	suspectFor = 2 * time.Second
-	// If a node responds within falseAlarm after the client has left it for its
-	// silence, it was only busy.
-	falseAlarm = 5 * time.Second
-	// Patience doubles the staggers, dialTimeout and the pauses up to maxPatience
-	// times. Without new evidence of load, it halves them after each
-	// patienceHalfLife.
-	maxPatience      = 2
-	patienceHalfLife = 10 * time.Second
 	// The clients of a crowded node move to the leader at a random time within
 	// chaseSpread times the node's suggested interval of progress marks, which grows
 	// with their number. maxChaseSpread limits that time.
 	chaseSpread    = 24
 	maxChaseSpread = 2 * time.Minute
-	// maxComeBack limits the pause that a busy node can request.
+	// maxComeBack limits the pause that a busy node can request. The client adds a random
+	// time of up to shedSpread times that pause.
 	maxComeBack = 5 * time.Second
+	shedSpread  = 3
 	// supersededGrace is the time for a former leader to respond to pending calls after
 	// new calls go to the new leader. The pending calls are then sent there too.
 	supersededGrace = 200 * time.Millisecond

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -23,7 +22,7 @@ import (
 )
 
 // Node is one address and what is known about it. Addr, inTarget and resolved never
-// change. Nodes.mu guards all other fields, except the atomic ones.
+// change. Nodes.mu guards all other fields.
 type Node struct {
 	Addr string
 	// inTarget: the address comes from the target and is never removed, unless
@@ -36,23 +35,17 @@ type Node struct {
 	id uint64
 	// conn is shared by the node's pipe and watches. It may be nil.
 	conn *Conn
-	// accepted reports whether conn has reached the node's kernel.
-	accepted atomic.Bool
-	// progressMs is SelfResponse.progress_ms of the last handshake.
-	progressMs atomic.Uint32
 	// suspect is the time until which the node is tried last. err is the reason.
 	suspect time.Time
 	err     error
 }
 
-// Progress returns the interval of progress marks that the node has suggested, or 0.
-func (n *Node) Progress() time.Duration { return time.Duration(n.progressMs.Load()) * time.Millisecond }
-
 // Conn is a connection to a node, with the monitor that its calls and watches share.
 type Conn struct {
 	*grpc.ClientConn
 	pipe.Monitor
-	Node *Node
+	Node    *Node
+	created time.Time
 }
 
 // Nodes is the table of addresses, from the target and from the cluster. It is safe
@@ -105,15 +98,17 @@ func (t *Nodes) conn(n *Node) (*Conn, error) {
 	if t.closed {
 		return nil, ErrClosed
 	}
-	if n.conn != nil {
+	if n.conn != nil && n.conn.GetState() != connectivity.TransientFailure {
 		return n.conn, nil
 	}
-	n.accepted.Store(false)
-	conn, err := t.Dial(n.Addr, grpc.WithTransportCredentials(acceptNotifier{t.creds, &n.accepted}))
+	if n.conn != nil { // it failed after its attempt was canceled
+		n.conn.Close()
+	}
+	conn, err := t.Dial(n.Addr)
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{ClientConn: conn, Node: n}
+	c := &Conn{ClientConn: conn, Node: n, created: time.Now()}
 	c.OnSilent = func(final bool) { t.onSilent(c, final) }
 	n.conn = c
 	return c, nil
@@ -136,37 +131,15 @@ func (t *Nodes) Status(ctx context.Context, addr string, req *doozerpb.StatusReq
 	return doozerpb.NewDoozerClient(conn).Status(ctx, req)
 }
 
-// markFailed closes the node's connection, so that the next attempt creates a new
-// one, and marks the node as suspect. It does nothing if the node already has
-// another connection than conn.
+// markFailed closes conn, so that the next attempt is not delayed by the backoff of gRPC
+// or TCP, and marks its node as suspect, unless the node already has another connection.
 func (t *Nodes) markFailed(conn *Conn, err error) {
-	if t.detach(conn, err) {
-		conn.Close()
-	}
-}
-
-// closeUnready closes conn unless it is ready. It is called when the attempt that
-// needed conn was canceled.
-func (t *Nodes) closeUnready(conn *Conn) {
-	if conn.GetState() != connectivity.Ready && t.detach(conn, nil) {
-		conn.Close()
-	}
-}
-
-// detach removes conn from n, and marks n as suspect unless err is nil. It returns
-// false if n has another connection.
-func (t *Nodes) detach(conn *Conn, err error) bool {
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	n := conn.Node
-	if n.conn != conn {
-		return false
+	if n := conn.Node; n.conn == conn {
+		n.conn, n.suspect, n.err = nil, time.Now().Add(suspectFor), err
 	}
-	n.conn = nil
-	if err != nil {
-		n.suspect, n.err = time.Now().Add(suspectFor), err
-	}
-	return true
+	t.mu.Unlock()
+	conn.Close()
 }
 
 // markSuspect makes the node one of the last to try. It keeps the connection,
@@ -189,29 +162,11 @@ func (t *Nodes) markShed(n *Node, err *shedError) {
 	n.err = err
 }
 
-// markAlive records that the node responded, and its id. It reports whether the
-// client has just left the node for its silence.
-func (t *Nodes) markAlive(n *Node, id uint64) (wasBusy bool) {
+// markAlive records that the node responded, and its id.
+func (t *Nodes) markAlive(n *Node, id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	left := n.suspect.Add(-suspectFor)
-	wasBusy = errors.Is(n.err, pipe.ErrSilent) && time.Since(left) < falseAlarm
 	n.id, n.err, n.suspect = id, nil, time.Time{}
-	return wasBusy
-}
-
-// mostlyBusy reports whether most nodes were busy at their last attempt. One hung
-// node among dead ones is no sign of load.
-func (t *Nodes) mostlyBusy() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	list, busy := t.candidates(), 0
-	for _, n := range list {
-		if errors.Is(n.err, errBusy) {
-			busy++
-		}
-	}
-	return 2*busy > len(list)
 }
 
 // byID returns the node with an id, or nil if its address is not known.

@@ -18,6 +18,8 @@ type Link struct {
 	conn *Conn
 	// lacksMajority is set when the node failed a call that needs a majority.
 	lacksMajority atomic.Bool
+	// crowding is SelfResponse.progress_ms, which grows with the node's clients.
+	crowding time.Duration
 	// rtt is the shortest round trip that was measured, or 0. Only search uses it.
 	rtt time.Duration
 }

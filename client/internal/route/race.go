@@ -6,6 +6,8 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -13,7 +15,6 @@ import (
 // attempt is the result of connecting to one node.
 type attempt struct {
 	l   *Link
-	n   *Node
 	err error
 }
 
@@ -44,7 +45,9 @@ func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool)
 			list = list[1:]
 			pending++
 			r.wg.Go(func() { results <- r.try(ctx, n) })
-			next.Reset(r.stagger(pending))
+			if next.Reset(dialStagger); pending > 1 {
+				next.Reset(slowStagger)
+			}
 			due = false
 		}
 		select {
@@ -63,7 +66,7 @@ func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool)
 			}
 			if shed, ok := a.err.(*shedError); ok {
 				list = nil
-				r.comeBack = time.Now().Add(shed.pause + rand.N(shed.pause*r.Patience.Factor()))
+				r.comeBack = time.Now().Add(shed.pause + rand.N(shedSpread*shed.pause))
 			}
 			due = true
 		case <-r.recheck:
@@ -78,15 +81,6 @@ func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool)
 	return nil
 }
 
-// stagger returns the time until the next attempt, while pending attempts are
-// unanswered.
-func (r *Router) stagger(pending int) time.Duration {
-	if pending > 1 {
-		return slowStagger * r.Patience.Factor()
-	}
-	return dialStagger * r.Patience.Factor()
-}
-
 // reap closes the links of attempts that lost the race.
 func reap(results chan attempt, pending int) {
 	for range pending {
@@ -96,43 +90,27 @@ func reap(results chan attempt, pending int) {
 	}
 }
 
-// try opens a pipe to n and requests the node's identity. A node counts as alive
-// only after it responds, because a connection only proves that its kernel is
-// running. If the attempt fails, try closes the connection, so that the next
-// attempt is not delayed by the backoff of gRPC or TCP.
+// try connects to n, and records the result in the table of nodes. A node counts as
+// alive only after it responds, because a connection only proves that its kernel is
+// running.
 func (r *Router) try(ctx context.Context, n *Node) attempt {
 	conn, err := r.Nodes.conn(n)
 	if err != nil {
-		return attempt{n: n, err: err}
+		return attempt{err: err}
 	}
-	timeout := dialTimeout * r.Patience.Factor()
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	l, err := r.open(ctx, conn)
-	if err == nil {
-		err = r.handshake(ctx, l)
-	}
-	if err == nil {
-		l.Monitor(&conn.Monitor)
-		if r.Nodes.markAlive(n, l.NodeID.Load()) {
-			r.Patience.Raise()
-		}
-		return attempt{l: l, n: n}
-	}
-	if l != nil {
-		l.Close(errLeft)
-	}
-	if err == errNoAnswer {
-		err = noAnswerError(timeout, n.accepted.Load())
-	}
 	switch shed := asShed(err); {
+	case err == nil:
+		r.Nodes.markAlive(n, l.NodeID.Load())
 	case shed != nil:
 		r.Log.Debug("node is busy", "addr", n.Addr, "pause", shed.pause)
-		r.Patience.Raise()
 		r.Nodes.markShed(n, shed)
 		err = shed
-	case errors.Is(ctx.Err(), context.Canceled):
-		r.Nodes.closeUnready(conn)
+	case errors.Is(ctx.Err(), context.Canceled): // the next search can use the connection
+	case err == errNoAnswer && time.Since(conn.created) < connectTimeout:
+		r.Nodes.markSuspect(n, err)
 	case errors.Is(err, ErrWrongCluster):
 		r.Log.Warn("rejected node", "addr", n.Addr, "reason", err)
 		r.Nodes.markFailed(conn, err)
@@ -140,11 +118,12 @@ func (r *Router) try(ctx context.Context, n *Node) attempt {
 		r.Log.Debug("node does not respond", "addr", n.Addr, "err", err)
 		r.Nodes.markFailed(conn, err)
 	}
-	return attempt{n: n, err: err}
+	return attempt{l, err}
 }
 
-// open opens the stream. ctx limits only the opening, not the stream. If open
-// succeeds, the caller must close the link.
+// open opens a pipe and requests the node's identity. The response's header has the
+// cluster, the epoch and the leader. The client therefore knows about a restore before
+// it sends a write to the restored store. ctx limits only the opening, not the pipe.
 func (r *Router) open(ctx context.Context, conn *Conn) (*Link, error) {
 	p, err := pipe.Open(ctx, r.ctx, conn.ClientConn, &r.buffers)
 	if err != nil && ctx.Err() != nil {
@@ -156,19 +135,20 @@ func (r *Router) open(ctx context.Context, conn *Conn) (*Link, error) {
 	l := &Link{Pipe: p, Node: conn.Node, conn: conn}
 	l.OnHeader = func(h *doozerpb.Header) error { return r.handleHeader(l, h) }
 	l.OnDown = func(cause error) { r.linkDown(l, cause) }
-	l.Run(&r.wg)
+	l.Run(&r.wg, &conn.Monitor)
+	var self doozerpb.SelfResponse
+	if err := r.ask(ctx, l, pipe.VerbSelf, &self); err != nil {
+		l.Close(errLeft)
+		return nil, err
+	}
+	l.crowding = time.Duration(self.GetProgressMs()) * time.Millisecond
 	return l, nil
 }
 
-// errNoAnswer means that an attempt timed out. try replaces it with a noAnswerError.
-var errNoAnswer = errors.New("no answer")
-
-// handshake requests the node's identity. The response's header has the cluster,
-// the epoch and the leader. The client therefore knows about a restore before it
-// sends a write to the restored store.
-func (r *Router) handshake(ctx context.Context, l *Link) error {
+// ask sends a request without arguments to l, and waits for at most dialTimeout.
+func (r *Router) ask(ctx context.Context, l *Link, verb pipe.Verb, res proto.Message) error {
 	now := time.Now()
-	k := &pipe.Call{Verb: pipe.VerbSelf}
+	k := &pipe.Call{Verb: verb}
 	k.SetDeadline(ctx, now, dialTimeout)
 	switch l.RoundTrip(ctx, k, now) {
 	case pipe.Replied:
@@ -177,9 +157,7 @@ func (r *Router) handshake(ctx context.Context, l *Link) error {
 	default:
 		return errNoAnswer
 	}
-	var res doozerpb.SelfResponse
-	nodeErr, err := k.Decode(&res)
-	l.Node.progressMs.Store(res.GetProgressMs())
+	nodeErr, err := k.Decode(res)
 	if err == nil && nodeErr != nil {
 		err = r.NodeError(nodeErr)
 	}

@@ -54,10 +54,9 @@ type Config struct {
 // not follow the leader (stay.go).
 type Router struct {
 	Config
-	Nodes    *Nodes
-	Cluster  *Cluster
-	Patience Patience
-	buffers  pipe.Buffers
+	Nodes   *Nodes
+	Cluster *Cluster
+	buffers pipe.Buffers
 
 	// ctx is canceled when the client closes. wg counts all goroutines of the
 	// client.
@@ -306,9 +305,6 @@ func (r *Router) findAny() (time.Duration, bool) {
 	}
 	l := r.race(r.Nodes.order(r.preferred(r.main.Load()), now), nil, nil)
 	if l == nil {
-		if r.Nodes.mostlyBusy() {
-			r.Patience.Raise()
-		}
 		return r.roundFailed(r.Nodes.Describe()), false
 	}
 	if err := r.checkTarget(l); err != nil {
@@ -326,17 +322,14 @@ func (r *Router) findAny() (time.Duration, bool) {
 // pause.
 func (r *Router) roundFailed(why error) time.Duration {
 	r.roundPause = min(max(2*r.roundPause, roundPauseMin), roundPauseMax)
-	pause := r.spread(r.roundPause)
+	pause := jitter(r.roundPause)
 	r.nextRound = time.Now().Add(pause)
 	r.announce(why)
 	return pause
 }
 
-// spread returns the actual length of a pause. It is random, so that clients don't
-// return together, and longer while the cluster is busy.
-func (r *Router) spread(pause time.Duration) time.Duration {
-	return jitter(pause * r.Patience.Factor())
-}
+// jitter returns a random time between half of d and d.
+func jitter(d time.Duration) time.Duration { return d - rand.N(d/2+1) }
 
 // findResponding replaces main because its node is silent. Pending calls stay there
 // until another node responds: if all nodes are late, sending them again would only add
@@ -391,7 +384,7 @@ func (r *Router) findLed(main *Link) (bool, time.Duration) {
 // given time and the next one.
 func (r *Router) pauseLeaving(began time.Time, pause time.Duration) {
 	r.leavePause = min(pause, roundPauseMax)
-	r.nextLeave = began.Add(r.spread(r.leavePause))
+	r.nextLeave = began.Add(jitter(r.leavePause))
 }
 
 // replaceMain makes l the main link and closes the previous one. Calls that are
@@ -423,7 +416,7 @@ func (r *Router) findLeader(main *Link, leader uint64) (bool, time.Duration) {
 	r.triedLeader = leader
 	l := r.race([]*Node{n}, func() bool { return main.responds() && main.Leader.Load() == leader }, nil)
 	if l == nil {
-		return false, r.spread(roundPauseMax)
+		return false, jitter(roundPauseMax)
 	}
 	// Two nodes may each believe that the other is the leader until both have
 	// caught up.
@@ -454,7 +447,7 @@ func (r *Router) findLeader(main *Link, leader uint64) (bool, time.Duration) {
 // its heartbeats, and they would have to move again after the next election.
 func (r *Router) crowdDelay(main *Link, leader uint64) time.Duration {
 	if leader != r.delayedFor {
-		spread := min(chaseSpread*main.Node.Progress(), maxChaseSpread)
+		spread := min(chaseSpread*main.crowding, maxChaseSpread)
 		r.delayedFor, r.delayedUntil = leader, time.Now().Add(rand.N(spread+1))
 	}
 	return time.Until(r.delayedUntil)

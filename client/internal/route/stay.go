@@ -84,9 +84,6 @@ func (r *Router) findNearest(main *Link, now time.Time) (bool, time.Duration) {
 	if wait := s.next.Sub(now); wait > 0 {
 		return false, wait
 	}
-	if r.Patience.Factor() > 1 { // a busy cluster needs no further connections
-		return false, patienceHalfLife
-	}
 	s.running = true
 	r.wg.Go(func() {
 		s.done <- searchResult{main, r.search(main)}
