@@ -14,6 +14,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -72,8 +73,9 @@ type Router struct {
 	targetChecked atomic.Bool
 	// names are the names in the target, which run looks up.
 	names names
-	// recheck has a token when run must evaluate the situation again.
-	recheck chan struct{}
+	// recheck has a token when run must evaluate the situation again, and needsAddr
+	// when refresh must read the addresses.
+	recheck, needsAddr chan struct{}
 
 	mu sync.Mutex
 	// changed is closed and replaced when main changes or a round of connection
@@ -85,8 +87,7 @@ type Router struct {
 	// a node.
 	failed error
 
-	// Only run uses the remaining fields, except that the refresh goroutine resets
-	// refreshing.
+	// Only run uses the remaining fields.
 	nextLeave   time.Time // earliest next search for another main
 	leavePause  time.Duration
 	triedLeader uint64 // the leader that was last tried
@@ -95,10 +96,7 @@ type Router struct {
 	roundPause  time.Duration
 	nextRound   time.Time // earliest next round, after a round without a response
 	comeBack    time.Time // earliest next search for a main, after a busy node asked for a pause
-	nextRefresh time.Time // earliest next refresh
-	refreshDue  time.Time // latest next refresh
 	nextNear    time.Time // next search for a near while targetDown is set
-	refreshing  atomic.Bool
 	nearest     nearest
 
 	// The client does not move to the leader delayedFor before delayedUntil.
@@ -109,7 +107,6 @@ type Router struct {
 // New returns a router that connects to nodes after Start. ctx ends all of its
 // goroutines.
 func New(ctx context.Context, cfg Config) *Router {
-	now := time.Now()
 	cfg.TargetFirst = cfg.TargetFirst && cfg.Target.Stay == ""
 	nodes := newNodes(cfg.Target.Addrs, cfg.Creds, cfg.Dial)
 	nodes.namedOnly = cfg.Target.Stay == keys.StayNamed
@@ -119,7 +116,7 @@ func New(ctx context.Context, cfg Config) *Router {
 			id: cfg.Target.Cluster, Pinned: cfg.Target.Cluster != nil,
 			log: cfg.Log, onRestore: cfg.OnRestore, restored: make(chan struct{}),
 		},
-		recheck: make(chan struct{}, 1), changed: make(chan struct{}), nextRefresh: now, refreshDue: now,
+		recheck: make(chan struct{}, 1), changed: make(chan struct{}), needsAddr: make(chan struct{}, 1),
 		nearest: nearest{done: make(chan searchResult, 1)},
 	}
 	nodes.onSilent = r.onSilent
@@ -151,9 +148,12 @@ func (r *Router) Close() {
 }
 
 // notify makes run evaluate the situation again.
-func (r *Router) notify() {
+func (r *Router) notify() { signal(r.recheck) }
+
+// signal sends a token to c, unless it has one.
+func signal(c chan struct{}) {
 	select {
-	case r.recheck <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -205,14 +205,7 @@ func (r *Router) onSilent(c *Conn, final bool) {
 // It then closes both pipes.
 func (r *Router) run() {
 	for r.ctx.Err() == nil {
-		again := r.reconcile()
-		wait := time.NewTimer(again)
-		select {
-		case <-r.ctx.Done():
-		case <-r.recheck:
-		case <-wait.C:
-		}
-		wait.Stop()
+		r.idle(r.reconcile(), r.recheck)
 	}
 	for _, l := range [...]*Link{r.main.Load(), r.near.Load()} {
 		if l != nil {
@@ -220,6 +213,15 @@ func (r *Router) run() {
 		}
 	}
 	r.announce(ErrClosed)
+}
+
+// idle waits for d, for a token from c, or until the client is closed.
+func (r *Router) idle(d time.Duration, c chan struct{}) {
+	select {
+	case <-r.ctx.Done():
+	case <-c:
+	case <-time.After(d):
+	}
 }
 
 // reconcile brings main and near into the right state, and returns the maximum time
@@ -242,7 +244,7 @@ func (r *Router) reconcile() time.Duration {
 			}
 			continue
 		}
-		again := r.startRefresh(now, main)
+		again := refreshInterval
 		moved, wait := r.reconcileMain(main, now)
 		if !moved {
 			again = min(again, wait)
@@ -312,7 +314,9 @@ func (r *Router) findAny() (time.Duration, bool) {
 		r.Nodes.markSuspect(l.Node, err) // the next round begins at another node
 		return r.roundFailed(err), false
 	}
-	r.targetChecked.Store(true)
+	if !r.targetChecked.Swap(true) && !r.Nodes.namedOnly {
+		r.wg.Go(r.refresh)
+	}
 	r.roundPause = 0
 	r.setMain(l)
 	return 0, true
@@ -400,7 +404,7 @@ func (r *Router) replaceMain(main, l *Link) {
 func (r *Router) findLeader(main *Link, leader uint64) (bool, time.Duration) {
 	n := r.Nodes.byID(leader)
 	if n == nil {
-		r.refreshDue = time.Time{}
+		signal(r.needsAddr)
 		return false, refreshPause
 	}
 	if wait := r.crowdDelay(main, leader); wait > 0 {
@@ -490,34 +494,19 @@ func (r *Router) setMain(l *Link) {
 	}
 }
 
-// startRefresh reads the members' addresses in a separate goroutine if it is time
-// to do so. It returns the time until the next refresh.
-func (r *Router) startRefresh(now time.Time, main *Link) time.Duration {
-	if r.Nodes.namedOnly {
-		return refreshInterval
+// refresh reads the members' addresses every refreshInterval, and when run needs one
+// that it doesn't know, until the client is closed.
+func (r *Router) refresh() {
+	for {
+		if addrs, err := r.Members(r.ctx); err == nil {
+			r.Nodes.SetMembers(addrs)
+		} else if r.ctx.Err() == nil {
+			r.Log.Debug("failed to read the members", "err", err)
+		}
+		r.notify()
+		if sleep.For(r.ctx, refreshPause) != nil {
+			return
+		}
+		r.idle(refreshInterval-refreshPause, r.needsAddr)
 	}
-	due := r.refreshDue
-	if l := main.Leader.Load(); l != 0 && r.Nodes.byID(l) == nil {
-		due = now
-	}
-	if due.Before(r.nextRefresh) {
-		due = r.nextRefresh
-	}
-	if wait := due.Sub(now); wait > 0 {
-		return wait
-	}
-	r.nextRefresh, r.refreshDue = now.Add(refreshPause), now.Add(refreshInterval)
-	if !r.refreshing.Swap(true) {
-		r.wg.Go(func() {
-			defer r.refreshing.Store(false)
-			addrs, err := r.Members(r.ctx)
-			if err == nil {
-				r.Nodes.SetMembers(addrs)
-				r.notify()
-			} else if r.ctx.Err() == nil {
-				r.Log.Debug("failed to read the members", "err", err)
-			}
-		})
-	}
-	return refreshPause
 }
