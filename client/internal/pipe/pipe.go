@@ -130,13 +130,6 @@ func (p *Pipe) Run(wg *sync.WaitGroup, m *Monitor) {
 // Usable reports whether the pipe accepts new calls.
 func (p *Pipe) Usable() bool { return !p.closing.Load() }
 
-// AwaitDown waits for OnDown to return if the pipe is closing at this moment. Usable
-// returns false before OnDown is called.
-func (p *Pipe) AwaitDown() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-}
-
 // RoundTrip makes one attempt of k. It queues the request and waits for the
 // response, k's deadline or the end of ctx. When it returns, k is no longer
 // registered with the pipe.

@@ -21,17 +21,18 @@ const (
 	// cluster. It bounds the delay that unresponsive addresses can add to the first
 	// call.
 	surveyTimeout = 250 * time.Millisecond
-	// roundPauseMin and roundPauseMax are the minimum and maximum pause after a
-	// round of connection attempts in which no node responded.
-	roundPauseMin = 10 * time.Millisecond
-	roundPauseMax = 500 * time.Millisecond
+	// searchPauseMin and searchPauseMax bound the pause after a search that found no
+	// node, and leaderPauseMax the pause between two attempts to reach the same leader.
+	searchPauseMin = 10 * time.Millisecond
+	searchPauseMax = 500 * time.Millisecond
+	leaderPauseMax = 10 * time.Second
 	// After a node has failed, it is tried last for suspectFor.
 	suspectFor = 2 * time.Second
 	// The clients of a crowded node move to the leader at a random time within
-	// chaseSpread times the node's suggested interval of progress marks, which grows
-	// with their number. maxChaseSpread limits that time.
-	chaseSpread    = 24
-	maxChaseSpread = 2 * time.Minute
+	// crowdSpread times the node's suggested interval of progress marks, which grows
+	// with their number. maxCrowdSpread limits that time.
+	crowdSpread    = 24
+	maxCrowdSpread = 2 * time.Minute
 	// maxComeBack limits the pause that a busy node can request. The client adds a random
 	// time of up to shedSpread times that pause.
 	maxComeBack = 5 * time.Second
@@ -47,11 +48,11 @@ const (
 	// another node.
 	staleAge = time.Second
 	// The pause between two searches for the nearest node doubles from
-	// searchPauseMin to searchPauseMax. A search sends searchPings requests to each
+	// nearestPauseMin to nearestPauseMax. A search sends nearestPings requests to each
 	// node; the first one includes the time to connect.
-	searchPauseMin = time.Second
-	searchPauseMax = 10 * time.Minute
-	searchPings    = 4
+	nearestPauseMin = time.Second
+	nearestPauseMax = 10 * time.Minute
+	nearestPings    = 4
 	// A node is nearer than another if twice its round trip plus nearMargin is less
 	// than the other's round trip. All nodes of one data center are equally near.
 	nearMargin = 2 * time.Millisecond

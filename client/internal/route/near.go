@@ -1,6 +1,9 @@
 package route
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Any node can serve local reads, watches and logs. Local reads use the link near,
 // or main if near is nil. Watches and logs have their own streams, and streamNode
@@ -16,56 +19,45 @@ import "time"
 //     caller wants to see its state. Only main leaves such a node.
 //   - Local reads wait until the client has tried the nodes of the target. If it
 //     can't reach any of them, local reads go to main, and the client tries the
-//     target again every suspectFor.
+//     target again within suspectFor.
 
 // fits reports whether local reads may go to l.
 func (r *Router) fits(l *Link) bool { return !r.TargetFirst || l.Node.inTarget }
 
 // dropNear drops near if it has closed or its node is shutting down.
 func (r *Router) dropNear() {
-	near := r.near.Load()
-	if near == nil || near.Usable() && !near.GoingAway.Load() {
-		return
-	}
-	r.near.Store(nil)
-	if near != r.main.Load() {
+	if near := r.near.Load(); near != nil && (!near.Usable() || near.GoingAway.Load()) {
+		r.near.Store(nil)
 		near.Drain()
 	}
 }
 
-// reconcileNear sets near if it is nil and local reads can't use main. It opens a
-// separate link to the first node of the target that responds. Local reads wait for
-// this attempt. If it fails, they go to main, and the next attempt follows after
-// suspectFor.
-func (r *Router) reconcileNear(main *Link, now time.Time) (bool, time.Duration) {
+// findNear sets near if it is nil and local reads can't use main. It opens a separate
+// link to the first node of the target that responds. Local reads wait for this attempt.
+// If it fails, they go to main.
+func (r *Router) findNear(main *Link) time.Duration {
 	if r.near.Load() != nil || r.fits(main) {
 		r.targetDown.Store(false)
-		return false, refreshInterval
+		return refreshInterval
 	}
-	if wait := r.nextNear.Sub(now); r.targetDown.Load() && wait > 0 {
-		return false, wait
-	}
-	var list []*Node
-	for _, n := range r.Nodes.order(0, now) {
-		if n.inTarget {
-			list = append(list, n)
-		}
+	if wait := r.findingNear.Left(); r.targetDown.Load() && wait > 0 {
+		return wait
 	}
 	leader := main.Leader.Load()
-	wanted := func() bool {
+	wanted := func() bool { // main has priority
 		return main.responds() && !main.GoingAway.Load() && !main.lacksMajority.Load() && main.Leader.Load() == leader
 	}
-	l := r.race(list, wanted, nil)
+	if !wanted() {
+		return dialStagger
+	}
+	l := r.race(slices.DeleteFunc(r.order(nil), func(n *Node) bool { return !n.inTarget }), &r.findingNear, wanted, nil)
 	if l == nil && !wanted() {
-		return false, dialStagger // canceled: main has priority
+		return 0
 	}
-	if l != nil {
-		r.near.Store(l)
-	}
+	r.near.Store(l)
 	r.targetDown.Store(l == nil)
-	r.nextNear = time.Now().Add(suspectFor)
 	r.announce(nil)
-	return l != nil, suspectFor
+	return r.findingNear.Fail()
 }
 
 // Stream returns the connection for a watch or log. It prefers the
@@ -80,17 +72,9 @@ func (r *Router) streamNode(avoid *Node) *Node {
 			return l.Node
 		}
 	}
-	now := time.Now()
-	list := r.Nodes.order(0, now)
-	if r.TargetFirst {
-		for _, n := range list {
-			if ok, _ := r.Nodes.trusted(n, now); ok && n.inTarget && n != avoid {
-				return n
-			}
-		}
-	}
+	list := r.Nodes.order(0, avoid)
 	for _, n := range list {
-		if n != avoid {
+		if r.TargetFirst && n.inTarget && n != avoid && r.Nodes.trusted(n) {
 			return n
 		}
 	}

@@ -182,23 +182,24 @@ func (t *Nodes) byID(id uint64) *Node {
 	return found
 }
 
-// trusted reports whether n is not a suspect. It also returns the time at which n
-// stops being a suspect.
-func (t *Nodes) trusted(n *Node, now time.Time) (bool, time.Time) {
+// trusted reports whether n is not a suspect.
+func (t *Nodes) trusted(n *Node) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return !now.Before(n.suspect), n.suspect
+	return !time.Now().Before(n.suspect)
 }
 
 // order returns the nodes in the order to try them: the preferred node, connected
-// nodes, other nodes, suspects. The order within each group is random.
-func (t *Nodes) order(prefer uint64, now time.Time) []*Node {
+// nodes, other nodes, suspects, and avoid. The order within each group is random.
+func (t *Nodes) order(prefer uint64, avoid *Node) []*Node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	rank := make(map[*Node]int, len(t.all))
 	for _, n := range t.all {
 		switch {
-		case now.Before(n.suspect):
+		case n == avoid:
+			rank[n] = 4
+		case time.Now().Before(n.suspect):
 			rank[n] = 3
 		case prefer != 0 && n.id == prefer:
 			rank[n] = 0

@@ -29,7 +29,6 @@ func addrsOf(list []*Node) string {
 func TestNodeOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := newTable("a:1", "b:1", "c:1", "d:1")
-		now := time.Now()
 		by := make(map[string]*Node)
 		for i, n := range table.all {
 			by[n.Addr] = n
@@ -41,19 +40,23 @@ func TestNodeOrder(t *testing.T) {
 		defer table.close()
 		table.markSuspect(by["b:1"], pipe.ErrSilent)
 		for range 20 {
-			if got := addrsOf(table.order(4, now)); got != "d:1 c:1 a:1 b:1" {
+			if got := addrsOf(table.order(4, nil)); got != "d:1 c:1 a:1 b:1" {
 				t.Fatalf("order %s", got)
 			}
 		}
-		if got := addrsOf(table.order(2, now)); !strings.HasSuffix(got, "b:1") {
+		if got := addrsOf(table.order(2, nil)); !strings.HasSuffix(got, "b:1") {
 			t.Errorf("a suspect is preferred: %s", got)
 		}
-		if got := addrsOf(table.order(2, now.Add(2*suspectFor))); !strings.HasPrefix(got, "b:1 c:1") {
+		if got := addrsOf(table.order(3, by["c:1"])); !strings.HasSuffix(got, "b:1 c:1") {
+			t.Errorf("the node to avoid is not the last: %s", got)
+		}
+		time.Sleep(suspectFor)
+		if got := addrsOf(table.order(2, nil)); !strings.HasPrefix(got, "b:1 c:1") {
 			t.Errorf("still a suspect: %s", got)
 		}
 		firsts := make(map[string]bool)
 		for range 200 {
-			firsts[table.order(0, now)[1].Addr] = true
+			firsts[table.order(0, by["b:1"])[1].Addr] = true
 		}
 		if len(firsts) != 2 {
 			t.Errorf("nodes of equal rank are not shuffled: %v", firsts)

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/internal/backoff"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -19,46 +20,39 @@ type attempt struct {
 }
 
 // race connects to nodes in parallel and returns a link to the first node that
-// responds and is accepted by accept. It starts the next attempt after a stagger, or
-// as soon as an attempt fails. It returns nil if no node qualifies. After each
-// notification, race calls wanted, and also returns nil if wanted returns false.
-// wanted and accept may be nil.
-//
-// If a node asks the client to come back later, race starts no further attempt, and
-// sets r.comeBack.
+// responds and is accepted by accept, which may be nil. It starts the next attempt after
+// a stagger, or as soon as an attempt fails. It returns nil if no node qualifies, or as
+// soon as wanted returns false. If a node asks the client to come back later, race
+// starts no further attempt, and holds pause for that time.
 //
 // Attempts that are still running when race returns are canceled. A separate
 // goroutine cleans them up, so an unreachable address delays no caller.
-func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool) *Link {
+func (r *Router) race(list []*Node, pause *backoff.Backoff, wanted func() bool, accept func(*Link) bool) *Link {
 	ctx, cancel := context.WithCancel(r.ctx)
 	results := make(chan attempt, len(list))
 	pending := 0
 	defer func() {
 		cancel()
 		r.wg.Go(func() { reap(results, pending) })
+		r.notify() // in place of the notifications that race has received
 	}()
-	next := time.NewTimer(dialStagger) // starts the next attempt
-	defer next.Stop()
-	for due := true; len(list) > 0 || pending > 0; {
-		if due && len(list) > 0 {
+	var next <-chan time.Time // starts the next attempt; nil if that is due
+	for (len(list) > 0 || pending > 0) && ctx.Err() == nil && wanted() {
+		if next == nil && len(list) > 0 {
 			n := list[0]
 			list = list[1:]
-			pending++
 			r.wg.Go(func() { results <- r.try(ctx, n) })
-			if next.Reset(dialStagger); pending > 1 {
-				next.Reset(slowStagger)
+			next = time.After(dialStagger)
+			if pending++; pending > 1 {
+				next = time.After(slowStagger)
 			}
-			due = false
 		}
 		select {
-		case <-next.C:
-			if wanted != nil && !wanted() {
-				return nil
-			}
-			due = true
+		case <-next:
+			next = nil
 		case a := <-results:
-			pending--
-			if a.l != nil && (wanted == nil || wanted()) && (accept == nil || accept(a.l)) {
+			pending, next = pending-1, nil
+			if a.l != nil && wanted() && (accept == nil || accept(a.l)) {
 				return a.l
 			}
 			if a.l != nil {
@@ -66,16 +60,9 @@ func (r *Router) race(list []*Node, wanted func() bool, accept func(*Link) bool)
 			}
 			if shed, ok := a.err.(*shedError); ok {
 				list = nil
-				r.comeBack = time.Now().Add(shed.pause + rand.N(shedSpread*shed.pause))
+				pause.Hold(shed.pause + rand.N(shedSpread*shed.pause))
 			}
-			due = true
 		case <-r.recheck:
-			if wanted != nil && !wanted() {
-				r.notify()
-				return nil
-			}
-		case <-r.ctx.Done():
-			return nil
 		}
 	}
 	return nil

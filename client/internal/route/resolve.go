@@ -49,7 +49,7 @@ func (r *Router) lookUp() error {
 	for _, name := range r.names.srv {
 		lookups = append(lookups, func(ctx context.Context) ([]string, error) { return lookUpSRV(ctx, srvName(name)) })
 	}
-	if r.roundPause > 0 { // the last round failed
+	if r.findingAny.Failed() {
 		for _, addr := range r.names.hosts {
 			lookups = append(lookups, func(ctx context.Context) ([]string, error) { return lookUpHost(ctx, addr) })
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/internal/backoff"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -71,6 +73,10 @@ type Router struct {
 	targetDown atomic.Bool
 	// targetChecked reports whether the target's cluster is known. Only run sets it.
 	targetChecked atomic.Bool
+	// nearest is the result of a search for the nearest node, until run follows it.
+	// measuring reports that such a search runs.
+	nearest   atomic.Pointer[Node]
+	measuring atomic.Bool
 	// names are the names in the target, which run looks up.
 	names names
 	// recheck has a token when run must evaluate the situation again, and needsAddr
@@ -87,21 +93,11 @@ type Router struct {
 	// a node.
 	failed error
 
-	// Only run uses the remaining fields.
-	nextLeave   time.Time // earliest next search for another main
-	leavePause  time.Duration
-	triedLeader uint64 // the leader that was last tried
-	chasePause  time.Duration
-	nextChase   time.Time // earliest next move to a leader, after the new main named another leader
-	roundPause  time.Duration
-	nextRound   time.Time // earliest next round, after a round without a response
-	comeBack    time.Time // earliest next search for a main, after a busy node asked for a pause
-	nextNear    time.Time // next search for a near while targetDown is set
-	nearest     nearest
-
-	// The client does not move to the leader delayedFor before delayedUntil.
-	delayedFor   uint64
-	delayedUntil time.Time
+	// Only run uses the remaining fields. The backoffs pace the searches for any main,
+	// for one to replace a failing main, for a better main, and for a near.
+	findingAny, leaving, moving, findingNear backoff.Backoff
+	// leader is the last leader that main has named.
+	leader uint64
 }
 
 // New returns a router that connects to nodes after Start. ctx ends all of its
@@ -117,7 +113,13 @@ func New(ctx context.Context, cfg Config) *Router {
 			log: cfg.Log, onRestore: cfg.OnRestore, restored: make(chan struct{}),
 		},
 		recheck: make(chan struct{}, 1), changed: make(chan struct{}), needsAddr: make(chan struct{}, 1),
-		nearest: nearest{done: make(chan searchResult, 1)},
+		findingAny:  backoff.Backoff{Min: searchPauseMin, Max: searchPauseMax},
+		leaving:     backoff.Backoff{Min: dialStagger, Max: searchPauseMax},
+		moving:      backoff.Backoff{Min: dialStagger, Max: leaderPauseMax},
+		findingNear: backoff.Backoff{Min: suspectFor, Max: suspectFor},
+	}
+	if cfg.Target.Stay == keys.StayNearest {
+		r.moving = backoff.Backoff{Min: nearestPauseMin, Max: nearestPauseMax}
 	}
 	nodes.onSilent = r.onSilent
 	return r
@@ -224,272 +226,176 @@ func (r *Router) idle(d time.Duration, c chan struct{}) {
 	}
 }
 
-// reconcile brings main and near into the right state, and returns the maximum time
-// until the next check. It considers only the current state and not what happened,
-// so merged or duplicate notifications do no harm. In order of priority, it
-//
-//   - connects main if necessary
-//   - replaces a main whose node is shutting down
-//   - replaces a main that has no majority
-//   - moves main to the leader or, with Stay, to the nearest node
-//   - finds a near if local reads can't use main
+// reconcile takes one step toward the right main and near, and returns the maximum time
+// until the next. It considers only the current state and not what happened, so merged
+// or duplicate notifications do no harm. Like the steps, it returns 0 after a change.
 func (r *Router) reconcile() time.Duration {
-	for r.ctx.Err() == nil {
-		r.dropNear()
-		now := time.Now()
-		main := r.main.Load()
-		if main == nil || !main.Usable() {
-			if again, ok := r.findAny(); !ok {
-				return again
-			}
-			continue
+	r.dropNear()
+	main, wait := r.main.Load(), refreshInterval
+	switch {
+	case main == nil || !main.Usable():
+		return r.findAny(main)
+	case main.conn.Silent() || main.GoingAway.Load() || main.lacksMajority.Load() || main.Stale():
+		wait = r.leave(main)
+	case r.Target.Stay == keys.StayNearest:
+		wait = r.findNearest(main)
+	case r.Target.Stay == "":
+		wait = r.findLeader(main)
+	}
+	if wait == 0 {
+		return 0
+	}
+	return min(wait, r.findNear(main))
+}
+
+// findAny replaces main, which is closed or nil, with the first node that responds, even
+// if it knows no leader. During an election no node knows one, and waiting for a better
+// node would only prolong the outage.
+func (r *Router) findAny(main *Link) time.Duration {
+	l := r.near.Swap(nil) // it is already connected, and its headers name the leader
+	if l == nil {
+		if wait := r.findingAny.Left(); wait > 0 {
+			return wait
 		}
-		again := refreshInterval
-		moved, wait := r.reconcileMain(main, now)
-		if !moved {
-			again = min(again, wait)
-			moved, wait = r.reconcileNear(main, now)
-		}
-		if !moved {
-			return min(again, wait)
+		var err error
+		if l, err = r.connect(main); err != nil {
+			r.announce(err)
+			return r.findingAny.Fail()
 		}
 	}
+	r.findingAny.Reset()
+	r.failOver(l)
 	return 0
 }
 
-// reconcileMain moves main, which is usable, to a better node if there is one. If
-// it does not move main, it returns when to try again.
-func (r *Router) reconcileMain(main *Link, now time.Time) (bool, time.Duration) {
-	if wait := r.comeBack.Sub(now); wait > 0 {
-		return false, wait
-	}
-	leader := main.Leader.Load()
-	find := r.findLed
-	switch {
-	case main.conn.Silent():
-		find = r.findResponding
-	case main.GoingAway.Load():
-		find = r.findOther
-	case main.lacksMajority.Load() || main.Stale():
-	case r.Target.Stay == keys.StayNearest:
-		return r.findNearest(main, now)
-	case r.Target.Stay == "" && leader != 0 && leader != main.NodeID.Load():
-		return r.findLeader(main, leader)
-	default:
-		return false, refreshInterval
-	}
-	if wait := r.nextLeave.Sub(now); wait > 0 {
-		return false, wait
-	}
-	return find(main)
-}
-
-// findAny connects to all nodes in parallel and uses the first that responds, even
-// if it knows no leader. During an election no node knows one, and waiting for a
-// better node would only prolong the outage. If no node responds, findAny returns
-// how long to pause.
-func (r *Router) findAny() (time.Duration, bool) {
-	if main := r.main.Load(); main != nil {
-		main.AwaitDown() // its node must be a suspect before the nodes are ordered
-	}
-	if near := r.near.Load(); near != nil && near.Usable() {
-		// near is already connected, and its headers name the leader.
-		r.near.Store(nil)
-		r.setMain(near)
-		return 0, true
-	}
-	now := time.Now()
-	if wait := max(r.nextRound.Sub(now), r.comeBack.Sub(now)); wait > 0 {
-		return wait, false // a waiting call has notified run before the pause was over
-	}
+// connect returns a link to any node of the target's cluster. It tries the node of
+// main, which may be nil, last.
+func (r *Router) connect(main *Link) (*Link, error) {
 	if err := r.lookUp(); err != nil {
-		return r.roundFailed(err), false
+		return nil, err
 	}
-	l := r.race(r.Nodes.order(r.preferred(r.main.Load()), now), nil, nil)
+	l := r.race(r.order(main), &r.findingAny, func() bool { return true }, nil)
 	if l == nil {
-		return r.roundFailed(r.Nodes.Describe()), false
+		return nil, r.Nodes.Describe()
 	}
 	if err := r.checkTarget(l); err != nil {
 		l.Close(errLeft)
 		r.Nodes.markSuspect(l.Node, err) // the next round begins at another node
-		return r.roundFailed(err), false
+		return nil, err
 	}
 	if !r.targetChecked.Swap(true) && !r.Nodes.namedOnly {
 		r.wg.Go(r.refresh)
 	}
-	r.roundPause = 0
-	r.setMain(l)
-	return 0, true
+	return l, nil
 }
 
-// roundFailed records why a round found no usable node, and returns how long to
-// pause.
-func (r *Router) roundFailed(why error) time.Duration {
-	r.roundPause = min(max(2*r.roundPause, roundPauseMin), roundPauseMax)
-	pause := jitter(r.roundPause)
-	r.nextRound = time.Now().Add(pause)
-	r.announce(why)
-	return pause
-}
-
-// jitter returns a random time between half of d and d.
-func jitter(d time.Duration) time.Duration { return d - rand.N(d/2+1) }
-
-// findResponding replaces main because its node is silent. Pending calls stay there
-// until another node responds: if all nodes are late, sending them again would only add
-// to the load.
-func (r *Router) findResponding(main *Link) (bool, time.Duration) {
-	began := time.Now()
-	l := r.race(r.others(main), func() bool { return main.Usable() && main.conn.Silent() }, nil)
-	if l == nil {
-		r.pauseLeaving(began, max(2*r.leavePause, dialStagger))
-		return false, time.Until(r.nextLeave)
+// leave replaces main, whose node is silent, is shutting down, or has no majority.
+// Pending calls stay there until another node is ready: if all nodes are late, or none
+// has a majority, sending them again would only add to the load.
+func (r *Router) leave(main *Link) time.Duration {
+	if wait := r.leaving.Left(); wait > 0 {
+		return wait
 	}
-	r.pauseLeaving(began, 0)
-	r.setMain(l)
-	r.onSilent(main.conn, true)
-	return true, 0
-}
-
-// findOther replaces main because its node is shutting down. That node may still be
-// the leader, so it is marked as suspect to keep calls from returning to it at
-// once. If there is no other node, findOther returns when to try again.
-func (r *Router) findOther(main *Link) (bool, time.Duration) {
-	began := time.Now()
-	l := r.race(r.others(main), main.responds, nil)
-	if l == nil {
-		r.pauseLeaving(began, max(2*r.leavePause, dialStagger))
-		return false, time.Until(r.nextLeave)
+	silent, away, failed := main.conn.Silent(), main.GoingAway.Load(), main.lacksMajority.Swap(false)
+	wanted := func() bool {
+		return main.Usable() && main.conn.Silent() == silent && (silent || away || failed || main.Stale())
 	}
-	r.pauseLeaving(began, 0)
-	r.Nodes.markSuspect(main.Node, errAway)
-	r.setMain(l)
-	return true, 0
-}
-
-// findLed replaces main, which can't serve calls that need a majority, with a node
-// that knows a leader. Calls that are pending at main are sent again. If there is
-// no such node, run searches again after the next failed call.
-func (r *Router) findLed(main *Link) (bool, time.Duration) {
-	main.lacksMajority.Store(false)
-	began := time.Now()
-	l := r.race(r.others(main), main.responds, (*Link).hasMajority)
+	l := r.race(r.others(main), &r.leaving, wanted, func(l *Link) bool { return silent || away || l.hasMajority() })
 	if l == nil {
-		r.pauseLeaving(began, max(2*r.leavePause, dialStagger))
-		return false, refreshInterval
+		return r.leaving.Fail()
 	}
-	r.pauseLeaving(began, dialStagger)
-	// The node's data is out of date, so it isn't suitable for local reads either.
-	r.replaceMain(main, l)
-	return true, 0
+	r.failOver(l)
+	switch {
+	case silent:
+		r.onSilent(main.conn, true)
+	case away:
+		r.Nodes.markSuspect(main.Node, errAway)
+	default:
+		main.Close(errLeft) // its data is too old for local reads too
+	}
+	return 0
 }
 
-// pauseLeaving sets the pause between the search for another main that began at the
-// given time and the next one.
-func (r *Router) pauseLeaving(began time.Time, pause time.Duration) {
-	r.leavePause = min(pause, roundPauseMax)
-	r.nextLeave = began.Add(jitter(r.leavePause))
-}
-
-// replaceMain makes l the main link and closes the previous one. Calls that are
-// pending there are sent again.
-func (r *Router) replaceMain(main, l *Link) {
+// failOver makes l the main link after the previous one has failed.
+func (r *Router) failOver(l *Link) {
+	r.leaving.Reset()
+	r.leaving.Fail() // calls may fail at l too
+	if r.Target.Stay == keys.StayNearest {
+		r.moving.Reset()
+		r.moving.Fail()
+	} else {
+		r.moving.Hold(suspectFor) // l may still name the failed node as the leader
+	}
 	r.setMain(l)
-	r.near.CompareAndSwap(main, nil)
-	main.Close(errLeft)
 }
 
-// findLeader moves main to the leader. If that fails, it returns when to try again.
-// In the meantime, main forwards calls to the leader.
-func (r *Router) findLeader(main *Link, leader uint64) (bool, time.Duration) {
+// findLeader moves main to the leader. Until that succeeds, main forwards calls.
+func (r *Router) findLeader(main *Link) time.Duration {
+	leader := main.Leader.Load()
+	if leader != 0 && leader != r.leader {
+		// If all clients of a crowded node moved at once, the leader would miss its
+		// heartbeats, and they would have to move again after the next election.
+		r.leader = leader
+		r.moving.Reset()
+		r.moving.Hold(rand.N(min(crowdSpread*main.crowding, maxCrowdSpread) + 1))
+	}
+	if leader == 0 || leader == main.NodeID.Load() {
+		return refreshInterval
+	}
 	n := r.Nodes.byID(leader)
 	if n == nil {
 		signal(r.needsAddr)
-		return false, refreshPause
+		return refreshInterval
 	}
-	if wait := r.crowdDelay(main, leader); wait > 0 {
-		return false, wait
+	if wait := r.moving.Left(); wait > 0 {
+		return wait
 	}
-	// A suspect that has become the leader gets one attempt.
-	if ok, at := r.Nodes.trusted(n, time.Now()); !ok && leader == r.triedLeader {
-		return false, time.Until(at)
-	}
-	if wait := time.Until(r.nextChase); wait > 0 {
-		return false, wait
-	}
-	r.triedLeader = leader
-	l := r.race([]*Node{n}, func() bool { return main.responds() && main.Leader.Load() == leader }, nil)
-	if l == nil {
-		return false, jitter(roundPauseMax)
-	}
-	// Two nodes may each believe that the other is the leader until both have
-	// caught up.
-	if l.Leader.Load() == leader {
-		r.chasePause, r.nextChase = 0, time.Time{}
-	} else {
-		r.chasePause = min(max(2*r.chasePause, dialStagger), roundPauseMax)
-		r.nextChase = time.Now().Add(r.chasePause)
-	}
-	// A near that is connected to the same node isn't reused as main: the leader
-	// that it last reported may be out of date, which would move main back.
-	if near := r.near.Load(); near != nil && near.Node == n {
-		r.near.Store(nil)
-		near.Drain()
+	// Two nodes may each believe that the other is the leader until both have caught up.
+	agrees := func(l *Link) bool { return l.Leader.Load() == leader }
+	l := r.race([]*Node{n}, &r.moving, func() bool { return main.responds() && agrees(main) }, agrees)
+	if wait := r.moving.Fail(); l == nil { // a success counts too, in case calls fail there
+		return wait
 	}
 	r.setMain(l)
 	// The former leader's disk may have stalled, and the new leader can serve its calls.
-	time.AfterFunc(supersededGrace, func() {
-		if r.main.Load() != main {
-			main.Supersede()
-		}
-	})
-	return true, 0
+	time.AfterFunc(supersededGrace, main.Supersede)
+	return 0
 }
 
-// crowdDelay returns how much longer the client stays at main before it moves to a
-// new leader. If all clients of a crowded node moved at once, the leader would miss
-// its heartbeats, and they would have to move again after the next election.
-func (r *Router) crowdDelay(main *Link, leader uint64) time.Duration {
-	if leader != r.delayedFor {
-		spread := min(chaseSpread*main.crowding, maxChaseSpread)
-		r.delayedFor, r.delayedUntil = leader, time.Now().Add(rand.N(spread+1))
+// order returns all nodes in the order to try them after l, which may be nil. The first
+// is the leader, unless the target has Stay, and the last is l's own node.
+func (r *Router) order(l *Link) []*Node {
+	switch {
+	case l == nil:
+		return r.Nodes.order(0, nil)
+	case r.Target.Stay != "":
+		return r.Nodes.order(0, l.Node)
 	}
-	return time.Until(r.delayedUntil)
+	return r.Nodes.order(l.Leader.Load(), l.Node)
 }
 
-// preferred returns the id of the node to try first after l, which may be nil: the
-// leader, unless the target has Stay. Zero means any node.
-func (r *Router) preferred(l *Link) uint64 {
-	if l == nil || r.Target.Stay != "" {
-		return 0
-	}
-	return l.Leader.Load()
-}
-
-// others returns all nodes except l's, in the order to try them.
+// others is order without l's node.
 func (r *Router) others(l *Link) []*Node {
-	var list []*Node
-	for _, n := range r.Nodes.order(r.preferred(l), time.Now()) {
-		if n != l.Node {
-			list = append(list, n)
-		}
-	}
-	return list
+	return slices.DeleteFunc(r.order(l), func(n *Node) bool { return n == l.Node })
 }
 
 // setMain makes l the main link. The previous main continues to serve local reads
 // if it is suitable and there is no near. Otherwise it closes after its last call.
 // near is stored before main changes, so that local reads never go to l in between.
 func (r *Router) setMain(l *Link) {
+	if near := r.near.Load(); near != nil && near.Node == l.Node {
+		r.near.Store(nil)
+		near.Drain()
+	}
 	old := r.main.Load()
-	keep := old != nil && old != l && old.Usable() && !old.GoingAway.Load() && r.fits(old) && r.near.Load() == nil
+	keep := old != nil && old.Usable() && !old.GoingAway.Load() && r.fits(old) && r.near.Load() == nil
 	if keep {
 		r.near.Store(old)
 	}
 	r.main.Store(l)
 	r.Log.Debug("calls go to node", "addr", l.Node.Addr, "node", l.NodeID.Load(), "leader", l.Leader.Load())
 	r.announce(nil)
-	if old != nil && old != l && !keep {
+	if old != nil && !keep {
 		old.Drain()
 	}
 }

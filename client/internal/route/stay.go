@@ -40,71 +40,32 @@ func (r *Router) CheckWatch(conn *Conn, h *doozerpb.Header, starting bool) error
 	return nil
 }
 
-// nearest is the state of the search for the nearest node. Only run uses it.
-type nearest struct {
-	// from is the main for which the search is scheduled.
-	from  *Link
-	next  time.Time
-	pause time.Duration
-	// running reports that a search will send its result to done.
-	running bool
-	done    chan searchResult
-}
-
-// searchResult is the result of a search for a node that is nearer than from.
-type searchResult struct {
-	from *Link
-	// best is from's own node if no other is nearer, and nil if from did not respond.
-	best *Node
-}
-
-// findNearest starts a search if one is due, and follows the result of the last
-// search. If it does not move main, it returns when to call it again.
-func (r *Router) findNearest(main *Link, now time.Time) (bool, time.Duration) {
-	s := &r.nearest
-	if s.from != main { // the previous main has failed
-		s.from, s.pause, s.next = main, searchPauseMin, now.Add(jitter(searchPauseMin))
-	}
-	select {
-	case res := <-s.done:
-		s.running = false
-		if res.from != main {
-			break
+// findNearest follows the result of the last search, and starts the next one if it is
+// due. The pauses grow until main fails, so the client can't move often.
+func (r *Router) findNearest(main *Link) time.Duration {
+	if n := r.nearest.Swap(nil); n == main.Node {
+		r.Nodes.closeOthers(n) // their watches resume at main
+	} else if n != nil {
+		if l := r.race([]*Node{n}, &r.moving, main.responds, (*Link).hasMajority); l != nil {
+			r.setMain(l)
+			main.Close(errLeft)
+			r.Nodes.closeOthers(n)
+			return 0
 		}
-		s.pause = min(2*s.pause, searchPauseMax)
-		s.next = now.Add(jitter(s.pause))
-		if res.best != nil && r.settleAt(res.best, main) {
-			return true, 0
-		}
-	default:
 	}
-	if s.running {
-		return false, refreshInterval
+	if wait := r.moving.Left(); wait > 0 {
+		return wait
 	}
-	if wait := s.next.Sub(now); wait > 0 {
-		return false, wait
+	if !r.measuring.Swap(true) {
+		r.wg.Go(func() {
+			if n := r.search(main); r.main.Load() == main {
+				r.nearest.Store(n)
+			}
+			r.measuring.Store(false)
+			r.notify()
+		})
 	}
-	s.running = true
-	r.wg.Go(func() {
-		s.done <- searchResult{main, r.search(main)}
-		r.notify()
-	})
-	return false, refreshInterval
-}
-
-// settleAt moves calls and watches to n, and reports whether main has changed.
-func (r *Router) settleAt(n *Node, main *Link) bool {
-	moves := n != main.Node
-	if moves {
-		l := r.race([]*Node{n}, main.responds, (*Link).hasMajority)
-		if l == nil {
-			return false
-		}
-		r.nearest.from = l // the pauses continue to grow, so the client can't move often
-		r.replaceMain(main, l)
-	}
-	r.Nodes.closeOthers(n) // their watches resume at main
-	return moves
+	return r.moving.Fail()
 }
 
 // search returns the nearest node that has a majority, or nil if main has none. It
@@ -143,7 +104,7 @@ func roundTripTime(ctx context.Context, conn *grpc.ClientConn) (time.Duration, b
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	least := dialTimeout
-	for range searchPings {
+	for range nearestPings {
 		start := time.Now()
 		res, err := doozerpb.NewDoozerClient(conn).Self(ctx, &doozerpb.SelfRequest{})
 		if h := res.GetHeader(); err != nil || h.GetLeader() == 0 || isStale(h.GetAgeMs()) {
