@@ -282,15 +282,16 @@ func (w *Watcher) connect(ctx context.Context) error {
 	return nil
 }
 
-// awaitMain waits until the client has chosen a node for its calls.
+// awaitMain waits until the client has chosen a node for its calls, so that the watch
+// can use the same connection, and adds no load to a busy cluster.
 func (w *Watcher) awaitMain(ctx context.Context) error {
-	if w.avoid == nil && w.c.router.Choose(false) != nil {
+	if w.c.router.Choose(false) != nil {
 		return nil
 	}
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(w.life, cancel)()
-	w.c.router.AwaitMain(waiting, w.avoid)
+	_ = w.c.router.AwaitNode(waiting) // the watch gets its own error
 	if w.life.Err() != nil {
 		return ErrClosed
 	}

@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc/connectivity"
-
 	"github.com/doozer-store/doozer/client/internal/pipe"
 )
 
@@ -67,25 +65,9 @@ func (r *Router) round() (changed chan struct{}, failed error) {
 	return r.changed, r.failed
 }
 
-// AwaitNode waits until a node has responded or all of them have failed.
+// AwaitNode waits until calls have a node, or all nodes have failed.
 func (r *Router) AwaitNode(ctx context.Context) error {
-	return r.wait(ctx, false, func() bool { return r.main.Load() != nil })
-}
-
-// AwaitMain waits while the router looks for a node, so that a watch can use the same
-// connection as calls, and adds no load to a busy cluster. It returns early if ctx is
-// done or no node can be reached. left is the node at which the watch has just
-// failed, or nil.
-func (r *Router) AwaitMain(ctx context.Context, left *Node) {
-	if main := r.main.Load(); main != nil && main.Node == left && main.conn.GetState() != connectivity.Ready {
-		// The connection has broken, but the pipe may not have noticed yet.
-		select {
-		case <-r.moved(main):
-		case <-time.After(dialStagger):
-		case <-ctx.Done():
-		}
-	}
-	_ = r.wait(ctx, false, func() bool { return r.Choose(false) != nil }) // the watch gets its own error
+	return r.wait(ctx, false, func() bool { return r.Choose(false) != nil })
 }
 
 // AwaitCluster waits until the target's cluster is known. Calls on a link don't need
