@@ -112,7 +112,7 @@ var errClusters = fmt.Errorf("%w: the addresses belong to different clusters", E
 // the target.
 func (r *Router) checkTarget(l *Link) error {
 	target, own := r.Nodes.TargetAddrs(), r.Cluster.ID()
-	if r.targetChecked.Load() || r.Cluster.Pinned || len(target) == 1 || len(own) == 0 {
+	if r.main.Load() != nil || r.Cluster.Pinned || len(target) == 1 || len(own) == 0 {
 		return nil
 	}
 	// Wait longer for the members than for the survey. Without them, the client connects

@@ -6,7 +6,7 @@ import (
 )
 
 // Any node can serve local reads, watches and logs. Local reads use the link near,
-// or main if near is nil. Watches and logs have their own streams, and streamNode
+// or main if near is nil. Watches and logs have their own streams, and Stream
 // selects their node. Without TargetFirst, they all go to a node that the client is
 // already connected to, if possible.
 //
@@ -64,30 +64,19 @@ func (r *Router) findNear(main *Link) time.Duration {
 // node of near or main if local reads may go to it. With TargetFirst, nodes of the
 // target that are not suspects come next. All other nodes follow, connected ones
 // first. It returns avoid only if there is no other node.
-func (r *Router) Stream(avoid *Node) (*Conn, error) { return r.Nodes.conn(r.streamNode(avoid)) }
-
-func (r *Router) streamNode(avoid *Node) *Node {
+func (r *Router) Stream(avoid *Node) (*Conn, error) {
 	for _, l := range [...]*Link{r.near.Load(), r.main.Load()} {
 		if l != nil && l.Usable() && !l.GoingAway.Load() && l.Node != avoid && r.fits(l) {
-			return l.Node
+			return r.Nodes.conn(l.Node)
 		}
 	}
-	list := r.Nodes.order(0, avoid)
-	for _, n := range list {
-		if r.TargetFirst && n.inTarget && n != avoid && r.Nodes.trusted(n) {
-			return n
-		}
-	}
-	return list[0]
+	return r.Nodes.conn(r.Nodes.order(avoid, func(n *Node) bool { return r.TargetFirst && n.inTarget })[0])
 }
 
 // ReportBroken records that a watch or log failed on conn. It does nothing if calls
-// use conn, because the router then monitors conn.
+// use conn, because their pipe fails too if conn is at fault.
 func (r *Router) ReportBroken(conn *Conn, err error) {
-	for _, l := range [...]*Link{r.near.Load(), r.main.Load()} {
-		if l != nil && l.Usable() && l.conn == conn {
-			return
-		}
+	if l := r.LinkTo(conn.Node); l == nil || l.conn != conn {
+		r.Nodes.markFailed(conn, err)
 	}
-	r.Nodes.markFailed(conn, err)
 }

@@ -182,16 +182,10 @@ func (t *Nodes) byID(id uint64) *Node {
 	return found
 }
 
-// trusted reports whether n is not a suspect.
-func (t *Nodes) trusted(n *Node) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return !time.Now().Before(n.suspect)
-}
-
-// order returns the nodes in the order to try them: the preferred node, connected
-// nodes, other nodes, suspects, and avoid. The order within each group is random.
-func (t *Nodes) order(prefer uint64, avoid *Node) []*Node {
+// order returns the nodes in the order to try them: preferred nodes, connected nodes,
+// other nodes, suspects, and avoid. The order within each group is random. prefer is
+// called with t.mu held.
+func (t *Nodes) order(avoid *Node, prefer func(*Node) bool) []*Node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	rank := make(map[*Node]int, len(t.all))
@@ -201,7 +195,7 @@ func (t *Nodes) order(prefer uint64, avoid *Node) []*Node {
 			rank[n] = 4
 		case time.Now().Before(n.suspect):
 			rank[n] = 3
-		case prefer != 0 && n.id == prefer:
+		case prefer(n):
 			rank[n] = 0
 		case n.conn != nil:
 			rank[n] = 1

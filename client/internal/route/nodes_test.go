@@ -38,25 +38,28 @@ func TestNodeOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer table.close()
+		order := func(prefer uint64, avoid *Node) []*Node {
+			return table.order(avoid, func(n *Node) bool { return n.id == prefer })
+		}
 		table.markSuspect(by["b:1"], pipe.ErrSilent)
 		for range 20 {
-			if got := addrsOf(table.order(4, nil)); got != "d:1 c:1 a:1 b:1" {
+			if got := addrsOf(order(4, nil)); got != "d:1 c:1 a:1 b:1" {
 				t.Fatalf("order %s", got)
 			}
 		}
-		if got := addrsOf(table.order(2, nil)); !strings.HasSuffix(got, "b:1") {
+		if got := addrsOf(order(2, nil)); !strings.HasSuffix(got, "b:1") {
 			t.Errorf("a suspect is preferred: %s", got)
 		}
-		if got := addrsOf(table.order(3, by["c:1"])); !strings.HasSuffix(got, "b:1 c:1") {
+		if got := addrsOf(order(3, by["c:1"])); !strings.HasSuffix(got, "b:1 c:1") {
 			t.Errorf("the node to avoid is not the last: %s", got)
 		}
 		time.Sleep(suspectFor)
-		if got := addrsOf(table.order(2, nil)); !strings.HasPrefix(got, "b:1 c:1") {
+		if got := addrsOf(order(2, nil)); !strings.HasPrefix(got, "b:1 c:1") {
 			t.Errorf("still a suspect: %s", got)
 		}
 		firsts := make(map[string]bool)
 		for range 200 {
-			firsts[table.order(0, by["b:1"])[1].Addr] = true
+			firsts[order(0, by["b:1"])[1].Addr] = true
 		}
 		if len(firsts) != 2 {
 			t.Errorf("nodes of equal rank are not shuffled: %v", firsts)

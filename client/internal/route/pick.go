@@ -76,7 +76,7 @@ func (r *Router) AwaitCluster(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	err := r.wait(ctx, true, r.targetChecked.Load)
+	err := r.wait(ctx, true, func() bool { return r.main.Load() != nil })
 	if cause := ctx.Err(); err != nil && err == cause {
 		reason := r.Nodes.Describe()
 		return &Causes{Text: reason.Error(), Is: []error{reason, cause}}

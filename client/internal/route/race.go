@@ -25,23 +25,28 @@ type attempt struct {
 // soon as wanted returns false. If a node asks the client to come back later, race
 // starts no further attempt, and holds pause for that time.
 //
-// Attempts that are still running when race returns are canceled. A separate
-// goroutine cleans them up, so an unreachable address delays no caller.
+// Attempts that are still running when race returns are canceled. They clean up after
+// themselves, so an unreachable address delays no caller.
 func (r *Router) race(list []*Node, pause *backoff.Backoff, wanted func() bool, accept func(*Link) bool) *Link {
 	ctx, cancel := context.WithCancel(r.ctx)
-	results := make(chan attempt, len(list))
-	pending := 0
-	defer func() {
-		cancel()
-		r.wg.Go(func() { reap(results, pending) })
-		r.notify() // in place of the notifications that race has received
-	}()
+	defer cancel()
+	defer r.notify() // in place of the notifications that race has received
+	results, pending := make(chan attempt), 0
 	var next <-chan time.Time // starts the next attempt; nil if that is due
 	for (len(list) > 0 || pending > 0) && ctx.Err() == nil && wanted() {
 		if next == nil && len(list) > 0 {
 			n := list[0]
 			list = list[1:]
-			r.wg.Go(func() { results <- r.try(ctx, n) })
+			r.wg.Go(func() {
+				a := r.try(ctx, n)
+				select {
+				case results <- a:
+				case <-ctx.Done():
+					if a.l != nil {
+						a.l.Close(errLeft)
+					}
+				}
+			})
 			next = time.After(dialStagger)
 			if pending++; pending > 1 {
 				next = time.After(slowStagger)
@@ -63,18 +68,10 @@ func (r *Router) race(list []*Node, pause *backoff.Backoff, wanted func() bool, 
 				pause.Hold(shed.pause + rand.N(shedSpread*shed.pause))
 			}
 		case <-r.recheck:
+		case <-ctx.Done():
 		}
 	}
 	return nil
-}
-
-// reap closes the links of attempts that lost the race.
-func reap(results chan attempt, pending int) {
-	for range pending {
-		if a := <-results; a.l != nil {
-			a.l.Close(pipe.ErrDrained)
-		}
-	}
 }
 
 // try connects to n, and records the result in the table of nodes. A node counts as

@@ -11,28 +11,6 @@ import (
 	"sync"
 )
 
-// names are the DNS names in a target. They are looked up whenever the client has
-// no node, because a name may not resolve at first, or may resolve to other
-// addresses later.
-type names struct {
-	// srv contains the names of SRV records, which have a host and a port each.
-	srv []string
-	// hosts contains the host:port entries whose host is a name. The client first
-	// dials the name itself. If no node responds, each address of a name with
-	// several addresses becomes a separate node.
-	hosts []string
-}
-
-func newNames(t Target) names {
-	n := names{srv: t.SRV}
-	for _, addr := range t.Addrs {
-		if host, _, err := net.SplitHostPort(addr); err == nil && net.ParseIP(host) == nil {
-			n.hosts = append(n.hosts, addr)
-		}
-	}
-	return n
-}
-
 // srvName returns the full name of the SRV records. A name that does not begin with
 // an underscore is a domain.
 func srvName(name string) string {
@@ -42,16 +20,20 @@ func srvName(name string) string {
 	return "_doozer._tcp." + name
 }
 
-// lookUp adds the nodes behind the target's names to the table. It returns an error
-// if the table remains empty.
+// lookUp adds the nodes behind the target's DNS names to the table. It returns an error
+// if the table remains empty. It is called whenever the client has no node, because a
+// name may not resolve at first, or may resolve to other addresses later.
+//
+// The client first dials a host name itself. If no node responds, each address of a
+// name with several addresses becomes a separate node.
 func (r *Router) lookUp() error {
-	lookups := make([]func(ctx context.Context) ([]string, error), 0, len(r.names.srv)+len(r.names.hosts))
-	for _, name := range r.names.srv {
+	var lookups []func(ctx context.Context) ([]string, error)
+	for _, name := range r.Target.SRV {
 		lookups = append(lookups, func(ctx context.Context) ([]string, error) { return lookUpSRV(ctx, srvName(name)) })
 	}
-	if r.findingAny.Failed() {
-		for _, addr := range r.names.hosts {
-			lookups = append(lookups, func(ctx context.Context) ([]string, error) { return lookUpHost(ctx, addr) })
+	for _, addr := range r.Target.Addrs {
+		if host, port, err := net.SplitHostPort(addr); err == nil && net.ParseIP(host) == nil && r.findingAny.Failed() {
+			lookups = append(lookups, func(ctx context.Context) ([]string, error) { return lookUpHost(ctx, host, port) })
 		}
 	}
 	if len(lookups) == 0 {
@@ -69,7 +51,7 @@ func (r *Router) lookUp() error {
 	if err == nil || len(slices.Concat(found...)) > 0 {
 		r.Nodes.setResolved(slices.Concat(found...))
 	}
-	if r.Nodes.empty() {
+	if len(r.order(nil)) == 0 {
 		return &Causes{Text: err.Error(), Is: []error{ErrUnreachable, err}}
 	}
 	return nil
@@ -87,11 +69,7 @@ func lookUpSRV(ctx context.Context, name string) (addrs []string, err error) {
 }
 
 // lookUpHost returns the addresses of a host name if it has more than one.
-func lookUpHost(ctx context.Context, addr string) (addrs []string, err error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return nil, err
-	}
+func lookUpHost(ctx context.Context, host, port string) (addrs []string, err error) {
 	ips, err := net.DefaultResolver.LookupHost(ctx, host)
 	if err != nil || len(ips) < 2 {
 		return nil, err
@@ -119,10 +97,4 @@ func (t *Nodes) setResolved(addrs []string) {
 			t.all = append(t.all, &Node{Addr: addr, inTarget: true, resolved: true})
 		}
 	}
-}
-
-func (t *Nodes) empty() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return len(t.all) == 0
 }

@@ -20,11 +20,8 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// Reasons for leaving a node.
-var (
-	errLeft = errors.New("it knows no leader")
-	errAway = errors.New("it is shutting down")
-)
+// errLeft closes a link that the client doesn't want, although its node works.
+var errLeft = errors.New("it knows no leader")
 
 // Config configures a Router.
 type Config struct {
@@ -66,19 +63,16 @@ type Router struct {
 	ctx context.Context
 	wg  sync.WaitGroup
 
+	// main is nil until the target's cluster is known.
 	// Invariant: near is a different link from main and satisfies fits.
 	main, near atomic.Pointer[Link]
 	// targetDown reports whether the last attempt to reach a node of the target
 	// failed. It is used with TargetFirst only. Only run sets it.
 	targetDown atomic.Bool
-	// targetChecked reports whether the target's cluster is known. Only run sets it.
-	targetChecked atomic.Bool
 	// nearest is the result of a search for the nearest node, until run follows it.
 	// measuring reports that such a search runs.
 	nearest   atomic.Pointer[Node]
 	measuring atomic.Bool
-	// names are the names in the target, which run looks up.
-	names names
 	// recheck has a token when run must evaluate the situation again, and needsAddr
 	// when refresh must read the addresses.
 	recheck, needsAddr chan struct{}
@@ -107,7 +101,7 @@ func New(ctx context.Context, cfg Config) *Router {
 	nodes := newNodes(cfg.Target.Addrs, cfg.Creds, cfg.Dial)
 	nodes.namedOnly = cfg.Target.Stay == keys.StayNamed
 	r := &Router{
-		Config: cfg, Nodes: nodes, names: newNames(cfg.Target), ctx: ctx,
+		Config: cfg, Nodes: nodes, ctx: ctx,
 		Cluster: &Cluster{
 			id: cfg.Target.Cluster, Pinned: cfg.Target.Cluster != nil,
 			log: cfg.Log, onRestore: cfg.OnRestore, restored: make(chan struct{}),
@@ -283,7 +277,7 @@ func (r *Router) connect(main *Link) (*Link, error) {
 		r.Nodes.markSuspect(l.Node, err) // the next round begins at another node
 		return nil, err
 	}
-	if !r.targetChecked.Swap(true) && !r.Nodes.namedOnly {
+	if main == nil && !r.Nodes.namedOnly {
 		r.wg.Go(r.refresh)
 	}
 	return l, nil
@@ -305,12 +299,9 @@ func (r *Router) leave(main *Link) time.Duration {
 		return r.leaving.Fail()
 	}
 	r.failOver(l)
-	switch {
-	case silent:
+	if silent {
 		r.onSilent(main.conn, true)
-	case away:
-		r.Nodes.markSuspect(main.Node, errAway)
-	default:
+	} else if !away {
 		main.Close(errLeft) // its data is too old for local reads too
 	}
 	return 0
@@ -365,13 +356,11 @@ func (r *Router) findLeader(main *Link) time.Duration {
 // order returns all nodes in the order to try them after l, which may be nil. The first
 // is the leader, unless the target has Stay, and the last is l's own node.
 func (r *Router) order(l *Link) []*Node {
-	switch {
-	case l == nil:
-		return r.Nodes.order(0, nil)
-	case r.Target.Stay != "":
-		return r.Nodes.order(0, l.Node)
+	if l == nil {
+		return r.Nodes.order(nil, func(*Node) bool { return false })
 	}
-	return r.Nodes.order(l.Leader.Load(), l.Node)
+	leader := l.Leader.Load()
+	return r.Nodes.order(l.Node, func(n *Node) bool { return r.Target.Stay == "" && leader != 0 && n.id == leader })
 }
 
 // others is order without l's node.
