@@ -54,10 +54,6 @@ func TestRequestFrames(t *testing.T) {
 			t.Errorf("%v:\n got %v\nwant %v", test.verb, &got, want)
 		}
 	}
-	var probe doozerpb.DoRequest
-	if err := proto.Unmarshal(pingFrame(nil), &probe); err != nil || len(probe.Requests) != 1 || probe.Requests[0].GetSelf() == nil {
-		t.Errorf("ping = %v, %v", &probe, err)
-	}
 }
 
 func TestVerbsHaveTheProtocolsNumbers(t *testing.T) {

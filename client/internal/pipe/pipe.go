@@ -11,7 +11,6 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -51,7 +50,7 @@ type Pipe struct {
 	// Fields of the latest header.
 	NodeID, Leader, Era, Age atomic.Uint64
 	// GoingAway: the node announced its shutdown. closing: the pipe accepts no new
-	// calls.
+	// calls, and closes after the last one. It is set with mu held.
 	GoingAway, closing atomic.Bool
 
 	mu sync.Mutex
@@ -79,8 +78,6 @@ type Pipe struct {
 	// if it is stopped.
 	expiry    *time.Timer
 	expiresAt time.Time
-	// draining: the pipe closes after its last pending call.
-	draining bool
 	// dead is the reason that the pipe closed, or nil while it is open.
 	dead error
 }
@@ -165,13 +162,13 @@ func (p *Pipe) enqueue(ctx context.Context, k *Call, now time.Time) Outcome {
 	}
 	k.size = k.Length() + writeIDBound
 	p.mu.Lock()
-	for p.dead == nil && !p.draining && (p.pending >= maxCalls || p.pending > 0 && p.bytes+k.size > maxBytes) {
+	for p.Usable() && (p.pending >= maxCalls || p.pending > 0 && p.bytes+k.size > maxBytes) {
 		if out := p.waitRoom(ctx, k); out != Replied {
 			return out
 		}
 		now = time.Now()
 	}
-	if p.dead != nil || p.draining {
+	if !p.Usable() {
 		k.Cause = p.dead
 		p.mu.Unlock()
 		return Unsent
@@ -261,7 +258,7 @@ func (p *Pipe) remove(k *Call) bool {
 	if p.waiting > 0 {
 		p.passRoom()
 	}
-	if p.pending == 0 && p.draining {
+	if p.pending == 0 && !p.Usable() {
 		p.closeLocked(ErrDrained)
 	}
 	return true
@@ -424,10 +421,9 @@ func (p *Pipe) fail(k *Call, out Outcome, cause error) {
 // Drain stops the pipe from accepting calls and closes it after the last pending
 // call.
 func (p *Pipe) Drain() {
-	p.closing.Store(true)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.draining = true
+	p.closing.Store(true)
 	if p.pending == 0 {
 		p.closeLocked(ErrDrained)
 	}
@@ -469,19 +465,12 @@ func (p *Pipe) closeLocked(cause error) {
 	p.OnDown(cause)
 }
 
-// ping requests the node's identity, after all queued requests.
+// ping requests the node's identity, after all queued requests. No call has its tag.
 func (p *Pipe) ping() {
 	c := chunk{buf: p.pool.Get(smallBuffer)}
-	*c.buf = pingFrame(*c.buf)
+	*c.buf = appendRequest(*c.buf, &Call{Verb: VerbSelf}, pingTag, 0)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.out = append(p.out, c)
 	p.wake.Signal()
-}
-
-// pingFrame appends a DoRequest with a Self request to b. No call waits for the
-// response.
-func pingFrame(b []byte) []byte {
-	return protowire.AppendBytes(protowire.AppendTag(b, doRequests, protowire.BytesType),
-		protowire.AppendBytes(protowire.AppendTag(nil, protowire.Number(VerbSelf), protowire.BytesType), nil))
 }
