@@ -86,7 +86,7 @@ func Open(ctx context.Context, target string, opts ...Option) (*Client, error) {
 	c.sets.by = map[*route.Conn]*watchSet{}
 	c.ids.register = c.register
 	c.router = route.New(c.life, route.Config{
-		Target: parsed, Creds: cfg.credentials(), Dial: cfg.dialOptions(), Log: cfg.log, TargetFirst: cfg.targetFirst,
+		Target: parsed, Dial: cfg.dialOptions(), Log: cfg.log, TargetFirst: cfg.targetFirst,
 		Members: c.readMembers, OnRestore: c.ids.forget, NodeError: errorOf,
 	})
 	c.router.Start()

@@ -86,6 +86,7 @@ func (c *config) credentials() credentials.TransportCredentials {
 // options come last, so they override the others.
 func (c *config) dialOptions() []grpc.DialOption {
 	opts := []grpc.DialOption{
+		grpc.WithTransportCredentials(c.credentials()),
 		grpc.WithInitialWindowSize(streamWindow),
 		grpc.WithInitialConnWindowSize(connWindow),
 		grpc.WithIdleTimeout(idleConnTimeout),

@@ -146,7 +146,7 @@ func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
 	x.open[x.lastID], x.starting[x.lastID] = q, q
 	x.toOpen = append(x.toOpen, &doozerpb.WatchesRequest_Open{Id: x.lastID, Watch: req})
 	x.monitored.Expect(time.Now())
-	x.signal()
+	pipe.Signal(x.wake)
 	return x.lastID
 }
 
@@ -232,13 +232,6 @@ func (x *watchSet) send(ctx context.Context, stream grpc.BidiStreamingClient[doo
 	}
 }
 
-func (x *watchSet) signal() {
-	select {
-	case x.wake <- struct{}{}:
-	default:
-	}
-}
-
 // progress returns the shortest interval of progress marks of the open watches. The
 // caller holds x.mu.
 func (x *watchSet) progress() time.Duration {
@@ -312,7 +305,7 @@ func (x *watchSet) closeLocked(id uint64) {
 	delete(x.open, id)
 	delete(x.starting, id)
 	x.toClose = append(x.toClose, id)
-	x.signal()
+	pipe.Signal(x.wake)
 }
 
 // stop closes the stream and stops all of its watches with err. Later watches use a
@@ -353,12 +346,7 @@ func (q *watchQueue) push(m watchMsg) {
 	q.wake()
 }
 
-func (q *watchQueue) wake() {
-	select {
-	case q.signal <- struct{}{}:
-	default:
-	}
-}
+func (q *watchQueue) wake() { pipe.Signal(q.signal) }
 
 // pop removes and returns the next message in the queue.
 func (q *watchQueue) pop() (m watchMsg, ok bool) {
@@ -372,10 +360,7 @@ func (q *watchQueue) pop() (m watchMsg, ok bool) {
 	q.bytes -= m.size
 	if q.list = q.list[1:]; len(q.list) == 0 {
 		q.list = nil
-		select {
-		case q.consumed <- struct{}{}:
-		default:
-		}
+		pipe.Signal(q.consumed)
 	}
 	return m, true
 }

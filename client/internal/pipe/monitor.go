@@ -1,6 +1,7 @@
 package pipe
 
 import (
+	"maps"
 	"sync"
 	"time"
 )
@@ -38,7 +39,7 @@ func (m *Monitor) Add(ping func(), close func(cause error)) *Stream {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.streams == nil {
-		m.streams = map[*Stream]struct{}{}
+		m.streams, m.timer = map[*Stream]struct{}{}, time.AfterFunc(0, m.check)
 	}
 	s := &Stream{m: m, ping: ping, close: close}
 	m.streams[s] = struct{}{}
@@ -84,8 +85,8 @@ func (m *Monitor) Silent() bool {
 // CloseStreams closes all streams.
 func (m *Monitor) CloseStreams(cause error) {
 	m.mu.Lock()
-	streams := m.streams
-	m.streams = nil
+	streams := maps.Clone(m.streams)
+	clear(m.streams)
 	m.mu.Unlock()
 	for s := range streams {
 		s.close(cause)
@@ -94,10 +95,7 @@ func (m *Monitor) CloseStreams(cause error) {
 
 // checkAt makes check run at t or earlier. The caller holds m.mu.
 func (m *Monitor) checkAt(t time.Time) {
-	switch {
-	case m.timer == nil:
-		m.next, m.timer = t, time.AfterFunc(time.Until(t), m.check)
-	case m.next.IsZero() || t.Before(m.next):
+	if m.next.IsZero() || t.Before(m.next) {
 		m.next = t
 		m.timer.Reset(time.Until(t))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -110,7 +111,7 @@ func newPipe(stream grpc.ClientStream, cancel context.CancelFunc, pool *Buffers)
 		stream: stream, cancel: cancel, pool: pool,
 		gone: make(chan struct{}), room: make(chan struct{}, 1),
 	}
-	p.expiry = time.AfterFunc(time.Hour, p.expire)
+	p.expiry = time.AfterFunc(math.MaxInt64, p.expire)
 	p.wake.L = &p.mu
 	return p
 }
@@ -184,7 +185,7 @@ func (p *Pipe) enqueue(ctx context.Context, k *Call, now time.Time) Outcome {
 	c.calls++
 	k.chunk = p.sentChunks + uint64(n-1)
 	if p.waiting > 0 && p.pending < maxCalls {
-		p.passRoom()
+		Signal(p.room)
 	}
 	p.mu.Unlock()
 	p.wake.Signal()
@@ -212,17 +213,17 @@ func (p *Pipe) waitRoom(ctx context.Context, k *Call) Outcome {
 	if out != Replied {
 		k.Cause = errFull
 		if p.waiting > 0 {
-			p.passRoom() // pass on the token that this caller may have missed
+			Signal(p.room) // pass on the token that this caller may have missed
 		}
 		p.mu.Unlock()
 	}
 	return out
 }
 
-// passRoom wakes one waiting caller.
-func (p *Pipe) passRoom() {
+// Signal sends a token to c, unless c is full.
+func Signal(c chan struct{}) {
 	select {
-	case p.room <- struct{}{}:
+	case c <- struct{}{}:
 	default:
 	}
 }
@@ -256,7 +257,7 @@ func (p *Pipe) remove(k *Call) bool {
 	p.pending--
 	p.bytes -= k.size
 	if p.waiting > 0 {
-		p.passRoom()
+		Signal(p.room)
 	}
 	if p.pending == 0 && !p.Usable() {
 		p.closeLocked(ErrDrained)

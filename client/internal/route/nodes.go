@@ -14,10 +14,10 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
-	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/internal/keys"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -51,8 +51,7 @@ type Conn struct {
 // Nodes is the table of addresses, from the target and from the cluster. It is safe
 // for concurrent use.
 type Nodes struct {
-	creds credentials.TransportCredentials
-	dial  []grpc.DialOption
+	dial []grpc.DialOption
 	// namedOnly limits calls and watches to the addresses of the target.
 	namedOnly bool
 	// onSilent is Monitor.OnSilent of all connections.
@@ -64,9 +63,9 @@ type Nodes struct {
 }
 
 // newNodes returns a table with the target's addresses.
-func newNodes(addrs []string, creds credentials.TransportCredentials, dial []grpc.DialOption) *Nodes {
-	t := &Nodes{creds: creds, dial: dial}
-	for _, a := range addrs {
+func newNodes(target Target, dial []grpc.DialOption) *Nodes {
+	t := &Nodes{dial: dial, namedOnly: target.Stay == keys.StayNamed}
+	for _, a := range target.Addrs {
 		t.all = append(t.all, &Node{Addr: a, inTarget: true})
 	}
 	return t
@@ -117,8 +116,7 @@ func (t *Nodes) conn(n *Node) (*Conn, error) {
 // Dial returns a separate connection to addr, which the caller must close. It does
 // not wait until the connection is ready.
 func (t *Nodes) Dial(addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
-	creds := []grpc.DialOption{grpc.WithTransportCredentials(t.creds)}
-	return grpc.NewClient("passthrough:///"+addr, slices.Concat(creds, opts, t.dial)...)
+	return grpc.NewClient("passthrough:///"+addr, slices.Concat(opts, t.dial)...)
 }
 
 // Status requests the status of one node over a separate connection.

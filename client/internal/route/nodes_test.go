@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
@@ -15,7 +16,7 @@ import (
 )
 
 func newTable(addrs ...string) *Nodes {
-	return newNodes(addrs, insecure.NewCredentials(), nil)
+	return newNodes(Target{Addrs: addrs}, []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())})
 }
 
 func addrsOf(list []*Node) string {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/backoff"
@@ -26,11 +25,9 @@ var errLeft = errors.New("it knows no leader")
 // Config configures a Router.
 type Config struct {
 	Target Target
-	// Creds and Dial are for all connections to nodes. Credentials in Dial replace
-	// Creds.
-	Creds credentials.TransportCredentials
-	Dial  []grpc.DialOption
-	Log   *slog.Logger
+	// Dial is for all connections to nodes.
+	Dial []grpc.DialOption
+	Log  *slog.Logger
 	// TargetFirst sends requests that any node can serve to a node of the target. It
 	// has no effect if the target has Stay.
 	TargetFirst bool
@@ -98,10 +95,8 @@ type Router struct {
 // goroutines.
 func New(ctx context.Context, cfg Config) *Router {
 	cfg.TargetFirst = cfg.TargetFirst && cfg.Target.Stay == ""
-	nodes := newNodes(cfg.Target.Addrs, cfg.Creds, cfg.Dial)
-	nodes.namedOnly = cfg.Target.Stay == keys.StayNamed
 	r := &Router{
-		Config: cfg, Nodes: nodes, ctx: ctx,
+		Config: cfg, Nodes: newNodes(cfg.Target, cfg.Dial), ctx: ctx,
 		Cluster: &Cluster{
 			id: cfg.Target.Cluster, Pinned: cfg.Target.Cluster != nil,
 			log: cfg.Log, onRestore: cfg.OnRestore, restored: make(chan struct{}),
@@ -115,7 +110,7 @@ func New(ctx context.Context, cfg Config) *Router {
 	if cfg.Target.Stay == keys.StayNearest {
 		r.moving = backoff.Backoff{Min: nearestPauseMin, Max: nearestPauseMax}
 	}
-	nodes.onSilent = r.onSilent
+	r.Nodes.onSilent = r.onSilent
 	return r
 }
 
@@ -144,15 +139,7 @@ func (r *Router) Close() {
 }
 
 // notify makes run evaluate the situation again.
-func (r *Router) notify() { signal(r.recheck) }
-
-// signal sends a token to c, unless it has one.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (r *Router) notify() { pipe.Signal(r.recheck) }
 
 // announce wakes all callers that wait for a node.
 func (r *Router) announce(failed error) {
@@ -335,7 +322,7 @@ func (r *Router) findLeader(main *Link) time.Duration {
 	}
 	n := r.Nodes.byID(leader)
 	if n == nil {
-		signal(r.needsAddr)
+		pipe.Signal(r.needsAddr)
 		return refreshInterval
 	}
 	if wait := r.moving.Left(); wait > 0 {
