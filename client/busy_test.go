@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // atLeader returns a client whose calls go to node 1, and which knows all members.
@@ -84,49 +86,112 @@ func TestHungNodeAmongDeadOnes(t *testing.T) {
 	})
 }
 
-// A client stays at a node whose responses get later and later, if the others are no
-// faster. It then leaves a hung node as quickly as before.
+// However late all nodes respond, a client sends fewer requests than before, and not
+// more as time passes. It has at most one connection to each node. Unless a node is
+// silent for pipe.MaxSilence, it sends no write twice and keeps its connection.
 func TestLateResponses(t *testing.T) {
+	type load struct{ requests, dials, writes, sent int }
+	for _, ms := range []time.Duration{300, 600, 1200, 1800, 3000, 8000} {
+		late := ms * time.Millisecond
+		synctest.Test(t, func(t *testing.T) {
+			c, d := newCluster(t, 5), newDialer()
+			var sent atomic.Int64
+			for _, n := range c.nodes {
+				n.setHook(func(r *doozerpb.Request) fault {
+					if r.GetSet() != nil {
+						sent.Add(1)
+					}
+					return fault{}
+				})
+			}
+			cl := c.atLeader(t, d.option(), WithTimeout(time.Hour))
+			change := follow(t, cl)
+			total := func() (l load) {
+				for _, n := range c.nodes {
+					l.requests += int(n.calls.Load())
+				}
+				l.dials, _ = d.count(c.nodes...)
+				l.sent = int(sent.Load())
+				return l
+			}
+			// minute writes ten times a second, or as often as the responses allow.
+			minute := func(late time.Duration) load {
+				before, writes := total(), 0
+				for start := time.Now(); time.Since(start) < time.Minute; writes++ {
+					if late > 0 {
+						c.stallAll(late)
+					}
+					change()
+					time.Sleep(100 * time.Millisecond)
+				}
+				after := total()
+				return load{after.requests - before.requests, after.dials - before.dials, writes, after.sent - before.sent}
+			}
+			healthy, first := minute(0), minute(late)
+			minute(late)
+			third := minute(late)
+			t.Logf("late by %v: healthy %+v, first minute %+v, third %+v", late, healthy, first, third)
+			if first.requests > healthy.requests || third.requests > first.requests*5/4 {
+				t.Errorf("late by %v: the requests have grown", late)
+			}
+			if late < pipe.MaxSilence && (first.sent != first.writes || first.dials >= len(c.nodes) || third.dials > 1) {
+				t.Errorf("late by %v: the client has repeated writes or connections", late)
+			}
+			if limit := len(c.nodes) * 60 / 4; max(first.dials, third.dials) > limit {
+				t.Errorf("late by %v: more than one connection to each node in four seconds", late)
+			}
+			if _, open := d.count(c.nodes...); open > len(c.nodes) {
+				t.Errorf("late by %v: %d connections are open", late, open)
+			}
+
+			time.Sleep(3 * idleConnTimeout)
+			if _, open := d.count(c.nodes...); open > 2 {
+				t.Errorf("late by %v: %d connections remain open", late, open)
+			}
+		})
+	}
+}
+
+// A client that has one address for all nodes, as behind a load balancer, connects again
+// within pipe.MaxSilence if its connection hangs.
+func TestHungNodeBehindOneAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, d := newCluster(t, 3), newDialer()
-		cl := c.atLeader(t, d.option())
-		for _, ms := range []time.Duration{720, 1420, 1500, 1500} {
-			c.stallAll(ms * time.Millisecond)
-			mustSet(t, cl, "/x", "1")
-			time.Sleep(time.Second)
+		c := newCluster(t, 2)
+		var behind atomic.Int32
+		balance := func(ctx context.Context, _ string) (net.Conn, error) {
+			return network.Dial(ctx, c.nodes[behind.Load()].addr())
 		}
-		if dials, _ := d.count(c.nodes[0]); dials != 1 {
-			t.Errorf("%d connections, want only the first", dials)
-		}
+		cl := openTarget(t, "doozer:?stay=named&ca=all:1", WithDialOptions(grpc.WithContextDialer(balance)))
+		change := follow(t, cl)
+		change()
 		c.nodes[0].lis.freeze()
-		c.set(func() { c.leader = 2 })
-		if d := timeOfSet(t, cl); d > 900*time.Millisecond {
-			t.Errorf("a write took %v after the leader hung", d)
+		behind.Store(1)
+		start := time.Now()
+		if change(); time.Since(start) > pipe.MaxSilence {
+			t.Errorf("a write and its event took %v", time.Since(start))
 		}
 	})
 }
 
-// A cluster that suddenly responds late to everything gets few new connections from
-// each client, and gets them only at first.
-func TestNoStampede(t *testing.T) {
+// Watches that exceed the streams of one connection go to another node, and leave the
+// other streams alone.
+func TestTooManyStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, d := newCluster(t, 7), newDialer()
+		c, d := newCluster(t, 2), newDialer()
+		n := c.nodes[0]
+		n.kill()
+		n.serve(n.addr(), grpc.MaxConcurrentStreams(3))
 		cl := c.atLeader(t, d.option())
-		change := follow(t, cl)
-		var dials []int
-		for range 8 {
-			stall(1200*time.Millisecond, c.nodes...)
-			change()
-			time.Sleep(500 * time.Millisecond)
-			n, _ := d.count(c.nodes...)
-			dials = append(dials, n)
+		for range 4 {
+			w := cl.Watcher("/x", Snapshot())
+			defer w.Close()
+			if _, err := w.Next(t.Context()); err != nil {
+				t.Fatal(err)
+			}
 		}
-		if dials[0] > 5 || dials[7] > 2*len(c.nodes) {
-			t.Errorf("total connections after each stall: %v", dials)
-		}
-		time.Sleep(3 * idleConnTimeout)
-		if _, open := d.count(c.nodes...); open > 2 {
-			t.Errorf("%d connections remain open", open)
+		time.Sleep(time.Minute)
+		if dials, open := d.count(c.nodes...); dials != 2 || open != 2 {
+			t.Errorf("%d connections, of which %d are open; want one to each node", dials, open)
 		}
 	})
 }

@@ -106,9 +106,9 @@ func newCluster(t testing.TB, n int) *fakeCluster {
 	return c
 }
 
-func (n *fakeNode) serve(addr string) {
+func (n *fakeNode) serve(addr string, opts ...grpc.ServerOption) {
 	n.lis = &fakeListener{Listener: network.ListenAt(addr)}
-	n.srv = grpc.NewServer(grpc.MaxRecvMsgSize(maxMessage), grpc.InitialWindowSize(1<<20), grpc.InitialConnWindowSize(1<<20))
+	n.srv = grpc.NewServer(append(opts, grpc.MaxRecvMsgSize(maxMessage), grpc.InitialWindowSize(1<<20), grpc.InitialConnWindowSize(1<<20))...)
 	doozerpb.RegisterDoozerServer(n.srv, &fakeService{n: n})
 	go n.srv.Serve(n.lis)
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
@@ -20,6 +22,9 @@ import (
 // errSlow removes a watch from a shared set because its consumer is too slow.
 var errSlow = errors.New("the consumer is too slow")
 
+// errNoStream makes watches use another node because of the node's limit of streams.
+var errNoStream = errors.New("the connection has too many streams")
+
 // watchSet is a Watches stream. It has a sending and a receiving goroutine. Both
 // stop with the stream, and Client.Close waits for them.
 type watchSet struct {
@@ -30,6 +35,8 @@ type watchSet struct {
 	only *watchQueue
 	// monitored is the stream at the monitor of conn.
 	monitored *pipe.Stream
+	// opened reports that gRPC has opened the stream.
+	opened atomic.Bool
 
 	mu       sync.Mutex
 	wake     chan struct{} // has a token when there is something to send
@@ -156,6 +163,7 @@ func (x *watchSet) receive(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	x.opened.Store(true)
 	x.c.router.Go(func() { x.send(ctx, stream) })
 	for {
 		m, err := stream.Recv()
@@ -194,6 +202,10 @@ func (x *watchSet) responded() {
 // responds to at once. An error is a response too, or else it also ends the stream.
 // Watches that wait for a majority at a node without one move to another node.
 func (x *watchSet) ping(ctx context.Context) {
+	if !x.opened.Load() && x.conn.GetState() == connectivity.Ready {
+		x.stop(errNoStream) // a ping would wait too, and close the other streams
+		return
+	}
 	res, err := doozerpb.NewDoozerClient(x.conn).Self(ctx, &doozerpb.SelfRequest{})
 	x.mu.Lock()
 	starting := len(x.starting) > 0

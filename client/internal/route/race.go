@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
@@ -85,6 +86,7 @@ func (r *Router) try(ctx context.Context, n *Node) attempt {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	l, err := r.open(ctx, conn)
+	young := time.Since(conn.created) < connectTimeout
 	switch shed := asShed(err); {
 	case err == nil:
 		r.Nodes.markAlive(n, l.NodeID.Load())
@@ -92,8 +94,8 @@ func (r *Router) try(ctx context.Context, n *Node) attempt {
 		r.Log.Debug("node is busy", "addr", n.Addr, "pause", shed.pause)
 		r.Nodes.markShed(n, shed)
 		err = shed
-	case errors.Is(ctx.Err(), context.Canceled): // the next search can use the connection
-	case err == errNoAnswer && time.Since(conn.created) < connectTimeout:
+	case errors.Is(ctx.Err(), context.Canceled) && (young || conn.GetState() == connectivity.Ready): // the next search can use conn
+	case err == errNoAnswer && young:
 		r.Nodes.markSuspect(n, err)
 	case errors.Is(err, ErrWrongCluster):
 		r.Log.Warn("rejected node", "addr", n.Addr, "reason", err)
