@@ -52,8 +52,7 @@ func (s *Server) Do(stream grpc.BidiStreamingServer[doozerpb.DoRequest, doozerpb
 		if e := s.gate.Shed(ctx); e != nil {
 			return e
 		}
-		s.doStreams.Add(1)
-		defer s.doStreams.Add(-1)
+		defer s.hub.CountStream()()
 		d := &doStream{
 			s: s, stream: stream, ctx: ctx, who: s.gate.Caller(ctx),
 			wake: make(chan struct{}, 1), room: make(chan struct{}, 1),

@@ -473,14 +473,19 @@ func TestSuggestedProgress(t *testing.T) {
 			return err == nil && res.ProgressMs == ms
 		})
 	}
+	add := func(streams int) {
+		for range streams {
+			n.hub.CountStream()
+		}
+	}
+	add(1000)
 	suggests(0)
-	n.doStreams.Add(2*clientsPerSecond - 1)
 	d := openDo(t, n)
 	suggests(2000)
 	if err := d.stream.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
-	suggests(1000)
-	n.doStreams.Add(100_000)
+	suggests(0)
+	add(100_000)
 	suggests(5000)
 }

@@ -28,15 +28,3 @@ const (
 	// Apply never waits longer than that for them.
 	readsPerLock = 128
 )
-
-// SelfResponse.progress_ms shows clients how crowded the node is. It is a second for
-// every clientsPerSecond clients, up to maxSuggestedProgress.
-const (
-	clientsPerSecond     = 500
-	maxSuggestedProgress = 5 * time.Second
-)
-
-// suggestedProgress returns SelfResponse.progress_ms for a number of clients.
-func suggestedProgress(clients int64) time.Duration {
-	return min(time.Duration(clients/clientsPerSecond)*time.Second, maxSuggestedProgress)
-}

@@ -101,7 +101,6 @@ type Server struct {
 	gate      *gate.Gate
 	backups   atomic.Int32 // in progress
 	copying   atomic.Bool  // one of them omits files
-	doStreams atomic.Int64 // open
 
 	status statusCache
 	grpc   *grpc.Server

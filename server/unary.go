@@ -202,7 +202,7 @@ func (s *Server) self(who access.Caller) (*doozerpb.SelfResponse, *doozerpb.Erro
 	}
 	return &doozerpb.SelfResponse{
 		Name: s.cfg.Name, Version: s.cfg.Version, Identity: permit.Who(),
-		ProgressMs: uint32(suggestedProgress(s.doStreams.Load()).Milliseconds()),
+		ProgressMs: uint32(s.hub.Crowding().Milliseconds()),
 	}, nil
 }
 

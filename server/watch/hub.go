@@ -51,7 +51,7 @@ type Hub struct {
 	// queued is the number of bytes in all queues. An event counts once for each
 	// queue.
 	queued atomic.Int64
-	// streams is the number of open Watch and Watches calls.
+	// streams is the number of open Watch, Watches and Do calls.
 	streams atomic.Int64
 	// newWaiter has a token when waiters has grown.
 	newWaiter chan struct{}

@@ -6,20 +6,40 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// marksPerSecond is the rate of progress marks above which a node lengthens the
-// intervals of the watches that allow it. Each mark costs a write to a socket, which
-// is most of what an idle watch costs.
-const marksPerSecond = 500
+// A node with more than crowdStreams streams is crowded. A program usually has two: one
+// for its calls, and one for its watches.
+const (
+	crowdStreams = 1000
+	maxCrowding  = 5 * time.Second
+)
 
-// progressInterval returns the time between two progress marks of a watch. On a
-// crowded node, it is a whole number of seconds, so that streams share their ticks.
-func (h *Hub) progressInterval(req *doozerpb.WatchRequest) time.Duration {
-	asked, streams := h.Limits.Progress(req.ProgressMs), h.streams.Load()
-	if streams <= marksPerSecond {
-		return asked
+// CountStream counts a stream toward Crowding until done is called. The hub counts the
+// streams of watches itself.
+func (h *Hub) CountStream() (done func()) {
+	h.streams.Add(1)
+	return func() { h.streams.Add(-1) }
+}
+
+// Crowding returns SelfResponse.progress_ms: zero, or on a crowded node a second for
+// every crowdStreams streams, up to maxCrowding.
+func (h *Hub) Crowding() time.Duration { return min(h.crowdInterval(), maxCrowding) }
+
+// crowdInterval is Crowding without a limit. It is a whole number of seconds, so that
+// streams share their ticks.
+func (h *Hub) crowdInterval() time.Duration {
+	streams := h.streams.Load()
+	if streams <= crowdStreams {
+		return 0
 	}
-	needed := time.Duration((streams+marksPerSecond-1)/marksPerSecond) * time.Second
-	return max(asked, min(needed, time.Duration(req.MaxProgressMs)*time.Millisecond))
+	return time.Duration((streams+crowdStreams-1)/crowdStreams) * time.Second
+}
+
+// progressInterval returns the time between two progress marks of a watch. A crowded
+// node lengthens it if the watch allows that. Each mark costs a write to a socket, which
+// is most of what an idle watch costs.
+func (h *Hub) progressInterval(req *doozerpb.WatchRequest) time.Duration {
+	allowed := time.Duration(req.MaxProgressMs) * time.Millisecond
+	return max(h.Limits.Progress(req.ProgressMs), min(h.crowdInterval(), allowed))
 }
 
 // tickPhases is the number of times in an interval at which streams send their

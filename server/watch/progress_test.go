@@ -23,9 +23,9 @@ func TestProgressInterval(t *testing.T) {
 		ms, maxMs uint32
 		want      time.Duration
 	}{
-		{marksPerSecond, 100, 5000, 100 * time.Millisecond},
-		{marksPerSecond + 1, 1000, 5000, 2 * time.Second},
-		{3 * marksPerSecond, 1000, 5000, 3 * time.Second},
+		{crowdStreams, 100, 5000, 100 * time.Millisecond},
+		{crowdStreams + 1, 1000, 5000, 2 * time.Second},
+		{3 * crowdStreams, 1000, 5000, 3 * time.Second},
 		{100_000, 1000, 5000, 5 * time.Second},
 		{100_000, 1000, 0, time.Second},
 		{100_000, 2000, 1000, 2 * time.Second},
