@@ -44,11 +44,18 @@
 // state is. With the parameter stay of Open, the client does not follow the leader,
 // so that standbys can carry the connections of many programs.
 //
-// The client leaves a node at once if its connection fails, and after 0.8 seconds
-// if requests are pending and the node doesn't respond to a ping either. Pending
-// requests are then sent to another node. When the client sees that the cluster is
-// busy rather than broken, it waits twice as long and retries less often,
-// until 10 to 20 seconds after the last such sign.
+// The client leaves a node at once if its connection fails. For a silent node, each
+// connection has one monitor, which calls and watches share. A response is due at once,
+// or after a transaction's MaxDelay. A progress mark is due after one and a half
+// intervals, usually 1.5 seconds. When a message is overdue by
+//
+//   - 0.4 seconds, the client pings the node, and any response restarts the time;
+//   - 0.8 seconds, it moves the calls and watches to another node, once one responds;
+//   - 1.9 seconds, it closes the connection in any case.
+//
+// These times never change. Pauses between attempts double up to a limit, and are
+// shortened by a random part of up to half. The limit is 0.1 seconds for a call, 0.5 for
+// the search for a node, 1 for a watch, and 10 for the move to the leader.
 //
 // The client talks to one cluster only, the cluster of its target. It determines
 // that cluster before the first call and rejects nodes of any other cluster, whatever
@@ -64,8 +71,8 @@
 //
 // # Goroutines
 //
-// The client runs one goroutine for the router and three for each connection that
-// serves calls (send, receive and patrol). It has one or two of these, and briefly
+// The client runs one goroutine for the router, one that reads the members' addresses,
+// and two for each connection that serves calls. It has one or two of these, and briefly
 // more while calls move to another node. Each attempt to connect to a node has a
 // goroutine. Each watch stream has two. A Watcher with Snapshot has its own stream,
 // and other watches share one. Close stops all goroutines and waits for them.

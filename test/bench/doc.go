@@ -10,7 +10,7 @@
 //	go run . -work set -systems doozer=/old/doozerd,doozer=/new/doozerd
 //	go run . -work set,get -systems doozer,doozer-keys,etcd-tls    the cost of keys
 //	go run . -work growth -quick -systems doozer    how cost grows
-//	go run . -work grow-standbys -sizes 20000,50000 -systems doozer -rounds 1
+//	go run . -work grow-standbys -sizes 1000,3000 -systems doozer -rounds 1
 //	go run . -list
 //
 // Each system runs three servers on loopback, with default settings and its data on

@@ -53,9 +53,9 @@ func (c *choice) growthOf(name string) []*work {
 	case "grow-store":
 		out = doozerWorks(pick([]int{1_000_000, 10_000_000}, []int{100_000}), "%d small files", 1, growStore)
 	case "grow-programs":
-		out = doozerWorks(pick([]int{2000, 4000, 6000, 8000}, []int{500}), "%d programs", 3, growPrograms)
+		out = doozerWorks(pick([]int{2000, 4000}, []int{500}), "%d programs", 3, growPrograms)
 	case "grow-standbys":
-		out = doozerWorks(pick([]int{4000, 6000, 8000}, []int{500}), "%d programs at standbys", 3, growStandbys)
+		out = doozerWorks(pick([]int{2000, 4000}, []int{500}), "%d programs at standbys", 3, growStandbys)
 	}
 	for _, w := range out {
 		w.group, w.series = name, name
