@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/doozer-store/doozer/test/memnet"
+	"github.com/doozer-store/doozer/internal/memnet"
 )
 
 // network is an in-memory network that all tests share. Each test runs in a bubble

@@ -185,7 +185,7 @@ func (m memberService) addrIfRunning(ctx context.Context, f *ctl.Node) string {
 // incarnationAt asks the node at addr for the incarnation of its data directory. If
 // the cluster has keys, the node must have the given name.
 func (m memberService) incarnationAt(ctx context.Context, name, addr string) ([]byte, error) {
-	r, err := whoAt(ctx, addr, m.n.security.dialNode(name))
+	r, err := m.n.network.whoAt(ctx, addr, m.n.security.dialNode(name))
 	return r.GetIncarnation(), err
 }
 

@@ -85,7 +85,7 @@ func Start(cfg Config) (*Node, error) {
 	if err := cfg.prepare(); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, member: &member{log: cfg.Logger, peersChanged: make(chan struct{}, 1)}, metrics: server.NewMetrics(), newLeaders: make(chan struct{}, 1), failed: make(chan struct{})}
+	n := &Node{cfg: cfg, member: &member{log: cfg.Logger, network: network{cfg.Network}, peersChanged: make(chan struct{}, 1)}, metrics: server.NewMetrics(), newLeaders: make(chan struct{}, 1), failed: make(chan struct{})}
 	n.audit = newAudit(cfg.Audit, cfg.Logger)
 	n.addrs = address.Own{Listen: cfg.Listen, Advertise: cfg.Advertise, PeerListen: cfg.PeerListen, PeerAdvertise: cfg.PeerAdvertise}
 	n.security = &security{keys: cfg.keys, pki: cfg.TLS != "", insecure: cfg.Insecure, isMember: n.isMember}
@@ -117,7 +117,7 @@ func (n *Node) openDir() (err error) {
 	if err = n.checkNewStore(); err != nil {
 		return err
 	}
-	if err = (&joiner{&n.cfg, &n.addrs, n.security, n.openPort}).join(); err != nil {
+	if err = (&joiner{&n.cfg, &n.addrs, n.security, n.network, n.openPort}).join(); err != nil {
 		return err
 	}
 	if n.id, err = datadir.OpenIdentity(datadir.Flags{DataDir: n.cfg.DataDir, Name: n.cfg.Name, Cluster: n.cfg.Cluster, PeerListen: n.addrs.PeerListen}); err != nil {
@@ -139,7 +139,7 @@ func (n *Node) openDir() (err error) {
 // listen opens the ports before the state is loaded, because a port in use is the
 // most common mistake and should be reported at once.
 func (n *Node) listen() (err error) {
-	choosePeerListen(&n.addrs, n.id, n.cfg.Cluster)
+	n.network.choosePeerListen(&n.addrs, n.id, n.cfg.Cluster)
 	if n.clientLis, err = n.openPort(clientPort, n.addrs.Listen); err != nil {
 		return err
 	}
@@ -242,7 +242,7 @@ func (n *Node) openConsensus() (err error) {
 	peers := peerHandler{n: n, ready: make(chan struct{})}
 	n.transport, err = transport.New(transport.Config{
 		ID: n.id.ID, Name: n.id.Name, Version: n.cfg.Version,
-		Listener: n.peerLis, Peers: n.roster.Peers(), Advertise: n.addrs.PeerAdvertise, ClientAddr: n.addrs.Advertise,
+		Listener: n.peerLis, Dial: n.network.peerDialer(), Peers: n.roster.Peers(), Advertise: n.addrs.PeerAdvertise, ClientAddr: n.addrs.Advertise,
 		BootstrapID: bytesOf(n.id.BootstrapID()), Incarnation: n.id.IncarnationID(),
 		ClusterID: n.clusterID, Epoch: n.epoch, Past: n.past.Message, Authorize: n.trust.authorize, Unknown: n.trust.authorizeUnknown,
 		// A peer that has moved may be unable to update /ctl before the other nodes can
@@ -317,7 +317,7 @@ func (n *Node) openServer() (err error) {
 		return err
 	}
 	// The machine itself may be unable to reach the advertised address.
-	n.sessions = newWebSessions(n.server.Local(), n.security, n.addrs.Advertise, n.clientLis.Addr().String())
+	n.sessions = newWebSessions(n.server.Local(), n.security, n.network, n.addrs.Advertise, n.clientLis.Addr().String())
 	secure, admit := n.secureWeb()
 	n.web, err = web.New(web.Config{
 		Surplus: n.webLis.(*port).refusedSurplus,

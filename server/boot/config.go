@@ -81,6 +81,8 @@ type Config struct {
 	// OnCaughtUp, if not nil, is called once, when the node has all data that the
 	// cluster had when the node began to serve.
 	OnCaughtUp func()
+	// Network replaces TCP, for tests. Package doozertest uses it.
+	Network Network
 
 	// limits and clock are changed by tests.
 	limits quota.Limits

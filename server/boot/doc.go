@@ -4,6 +4,7 @@
 // Types:
 //
 //   - Config configures a node. It corresponds to the flags of doozerd.
+//   - Network replaces TCP in tests.
 //   - Node is a running node: Start, Ready, Stop, Done, Err.
 //
 // A Node consists of parts with their own state, which share a member. Only the types

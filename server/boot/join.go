@@ -39,6 +39,7 @@ type joiner struct {
 	cfg      *Config
 	addrs    *address.Own // join sets the missing fields that it needs
 	security *security
+	network  network
 	openPort func(kind portKind, addr string) (net.Listener, error)
 }
 
@@ -63,7 +64,7 @@ func (j *joiner) join() error {
 	if err != nil {
 		return err
 	}
-	if err := listenAsFirstMember(j.addrs, c.Cluster, c.Name); err != nil {
+	if err := j.network.listenAsFirstMember(j.addrs, c.Cluster, c.Name); err != nil {
 		return err
 	}
 	j.addrs.DerivePeers()
@@ -161,7 +162,7 @@ func (j *joiner) hint(r *doozerpb.JoinRequest, refused codes.Code) string {
 func (j *joiner) requestAt(ctx context.Context, addr string, r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout/2)
 	defer cancel()
-	who, err := whoAt(ctx, addr, j.security.dial())
+	who, err := j.network.whoAt(ctx, addr, j.security.dial())
 	h := who.GetHeader()
 	switch {
 	case status.Code(err) == codes.Unimplemented:
@@ -175,7 +176,7 @@ func (j *joiner) requestAt(ctx context.Context, addr string, r *doozerpb.JoinReq
 	case h.GetLeader() == 0 && h.GetAgeMs() >= uint64(history.LeaderTimeout.Milliseconds()):
 		return nil, status.Error(codes.Unavailable, "it has no leader: start the voters that are down; if the disks of a majority are lost, see 'doozerd recover --help'")
 	}
-	conn, err := dialOnce(addr, j.security.dial())
+	conn, err := j.network.dialOnce(addr, j.security.dial())
 	if err != nil {
 		return nil, err
 	}
@@ -184,16 +185,16 @@ func (j *joiner) requestAt(ctx context.Context, addr string, r *doozerpb.JoinReq
 }
 
 // dialOnce returns a connection for a single call to a node.
-func dialOnce(addr string, creds credentials.TransportCredentials) (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(creds), grpc.WithNoProxy(),
+func (n network) dialOnce(addr string, creds credentials.TransportCredentials) (*grpc.ClientConn, error) {
+	return grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(creds), grpc.WithNoProxy(), n.dialOption(),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: dialTimeout}))
 }
 
 // whoAt asks the node at addr for its identity. It takes at most whoTimeout.
-func whoAt(ctx context.Context, addr string, creds credentials.TransportCredentials) (*doozerpb.WhoResponse, error) {
+func (n network) whoAt(ctx context.Context, addr string, creds credentials.TransportCredentials) (*doozerpb.WhoResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, whoTimeout)
 	defer cancel()
-	conn, err := dialOnce(addr, creds)
+	conn, err := n.dialOnce(addr, creds)
 	if err != nil {
 		return nil, err
 	}

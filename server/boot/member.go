@@ -23,6 +23,7 @@ import (
 // fields are set in this order while the node starts, before a part uses them.
 type member struct {
 	log     *slog.Logger
+	network network
 	id      *datadir.Identity
 	roster  *datadir.Roster
 	book    *datadir.Book

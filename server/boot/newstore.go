@@ -36,7 +36,7 @@ func (n *Node) checkNewStore() error {
 	}
 	if addr := n.addrs.AsMember(); addr != "" {
 		// If the address can't be used, listen reports the error later.
-		if lis, err := net.Listen("tcp", addr); err == nil {
+		if lis, err := n.network.listen(addr); err == nil {
 			h := awaitHello(lis, memberCallWait)
 			if h != nil && h.GetFrom() == 0 {
 				return fmt.Errorf("data directory %s is empty, but a node with a key calls %s: "+

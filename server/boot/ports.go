@@ -103,7 +103,7 @@ func (c *callers) close() {
 }
 
 func (n *Node) openPort(kind portKind, addr string) (net.Listener, error) {
-	lis, err := net.Listen("tcp", addr)
+	lis, err := n.network.listen(addr)
 	if err != nil {
 		return nil, listenError(kind.flag, addr, err)
 	}
@@ -141,12 +141,12 @@ func dialAddr(given string, lis net.Listener) string {
 // node's address in --cluster. A node that joined, a single node that others may
 // join, and a node that has moved to another machine derive it from their client port
 // instead.
-func choosePeerListen(o *address.Own, id *datadir.Identity, cluster string) {
+func (n network) choosePeerListen(o *address.Own, id *datadir.Identity, cluster string) {
 	own := id.Addresses[id.Name]
 	if id.Joined() {
-		_ = listenAsFirstMember(o, cluster, id.Name) // the list was parsed before
+		_ = n.listenAsFirstMember(o, cluster, id.Name) // the list was parsed before
 	}
-	moved := id.Ready && o.PeerListen == "" && isElsewhere(own)
+	moved := id.Ready && o.PeerListen == "" && n.isElsewhere(own)
 	if o.Listen != DefaultListen && (moved || id.Joined() || cluster == "" && len(id.Members) == 1) {
 		o.DerivePeers()
 	}
@@ -156,12 +156,12 @@ func choosePeerListen(o *address.Own, id *datadir.Identity, cluster string) {
 // listenAsFirstMember sets the PeerListen of a node that joins or has joined, if it
 // is missing. It uses the address that --cluster has for the node's name, unless
 // that belongs to another machine.
-func listenAsFirstMember(o *address.Own, cluster, name string) error {
+func (n network) listenAsFirstMember(o *address.Own, cluster, name string) error {
 	if cluster == "" || o.PeerListen != "" {
 		return nil
 	}
 	members, err := address.ParseCluster(cluster)
-	if addr := address.ByName(members)[name]; addr != "" && !isElsewhere(addr) {
+	if addr := address.ByName(members)[name]; addr != "" && !n.isElsewhere(addr) {
 		o.PeerListen = addr
 	}
 	return err
@@ -180,8 +180,8 @@ func advertise(o *address.Own, id *datadir.Identity, cluster, clients, peers str
 
 // isElsewhere reports whether the host of an address certainly belongs to another
 // machine.
-func isElsewhere(addr string) bool {
-	lis, err := net.Listen("tcp", net.JoinHostPort(address.Host(addr), "0"))
+func (n network) isElsewhere(addr string) bool {
+	lis, err := n.listen(net.JoinHostPort(address.Host(addr), "0"))
 	if err == nil {
 		_ = lis.Close()
 	}

@@ -141,7 +141,7 @@ func TestToldPeers(t *testing.T) {
 				}
 				id.Ready = strings.Contains(id.Addresses["a"], "192.0.2.")
 				o := address.Own{Listen: cfg.Listen, PeerListen: cfg.PeerListen}
-				choosePeerListen(&o, id, cfg.Cluster)
+				network{}.choosePeerListen(&o, id, cfg.Cluster)
 				advertise(&o, id, cfg.Cluster, c.clients, o.PeerListen, slog.New(slog.NewTextHandler(&logs, nil)))
 				return o.PeerAdvertise
 			}
@@ -171,7 +171,7 @@ func (silentMember) Who(context.Context, *doozerpb.WhoRequest) (*doozerpb.WhoRes
 
 func (m silentMember) Join(ctx context.Context, r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, error) {
 	connectSilently(m.t, r.GetAddr())
-	if _, err := whoAt(ctx, r.GetAddr(), insecure.NewCredentials()); err != nil { // now the node has also accepted the silent connection
+	if _, err := (network{}).whoAt(ctx, r.GetAddr(), insecure.NewCredentials()); err != nil { // now the node has also accepted the silent connection
 		return nil, err
 	}
 	return nil, status.Error(codes.InvalidArgument, "rejected by the test")

@@ -123,12 +123,14 @@ func (r *rivals) ask(ctx context.Context) map[string]history.Rival {
 // askOne returns nil if no program listens at addr. A node that is loading its
 // data already listens, and responds later.
 func (r *rivals) askOne(ctx context.Context, addr string) (*doozerpb.WhoResponse, error) {
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", addr)
+	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := r.network.dial(dialing, addr)
 	if err != nil {
 		return nil, nil
 	}
 	_ = conn.Close() // it only had to show that a program listens
-	return whoAt(ctx, addr, r.security.dial())
+	return r.network.whoAt(ctx, addr, r.security.dial())
 }
 
 // claimServer answers rivals while this node claims the cluster.
@@ -173,8 +175,8 @@ func (l lentListener) Close() error {
 }
 
 func (l lentListener) setDeadline(t time.Time) {
-	if tcp, ok := l.Listener.(*port).Listener.(*net.TCPListener); ok {
-		_ = tcp.SetDeadline(t) // fails only if the listener is closed
+	if lis, ok := l.Listener.(*port).Listener.(interface{ SetDeadline(time.Time) error }); ok {
+		_ = lis.SetDeadline(t) // fails only if the listener is closed
 	}
 }
 

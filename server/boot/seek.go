@@ -89,7 +89,7 @@ func (s *seeker) run(ctx context.Context) {
 // the other cluster.
 func (s *seeker) warnOtherCluster(ctx context.Context, given []string) {
 	for _, addr := range given {
-		r, err := whoAt(ctx, addr, s.security.dial())
+		r, err := s.network.whoAt(ctx, addr, s.security.dial())
 		if err != nil || len(r.GetBootstrapId()) == 0 || bytes.Equal(r.GetIncarnation(), s.id.IncarnationID()) {
 			continue
 		}
@@ -128,7 +128,7 @@ func (s *seeker) connectedPeers() (list []string, all bool) {
 // learnFrom asks the node at addr for the addresses of all nodes, and saves them.
 // It trusts only nodes of this node's own cluster.
 func (s *seeker) learnFrom(ctx context.Context, addr string) error {
-	r, err := whoAt(ctx, addr, s.security.dial())
+	r, err := s.network.whoAt(ctx, addr, s.security.dial())
 	if err != nil {
 		return errors.New(plainMessage(err))
 	}

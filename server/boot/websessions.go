@@ -22,12 +22,12 @@ type webSessions struct {
 }
 
 // newWebSessions returns webSessions for a node that serves clients at addrs.
-func newWebSessions(local server.Local, s *security, addrs ...string) *webSessions {
+func newWebSessions(local server.Local, s *security, n network, addrs ...string) *webSessions {
 	w := new(webSessions)
 	w.Service = sessionweb.New(sessionweb.Config{
 		Open: func() (_ session.Store, err error) {
 			target := "doozer:?" + url.Values{"ca": addrs}.Encode()
-			w.client, err = client.Open(context.Background(), target, client.WithoutWait(), client.WithDialOptions(grpc.WithTransportCredentials(s.dial())))
+			w.client, err = client.Open(context.Background(), target, client.WithoutWait(), client.WithDialOptions(grpc.WithTransportCredentials(s.dial()), n.dialOption()))
 			return w.client, err
 		},
 		Authorize: func(ctx context.Context, right sessionweb.Right, path string) (string, error) {

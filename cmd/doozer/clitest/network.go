@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/test/memnet"
+	"github.com/doozer-store/doozer/internal/memnet"
 )
 
 // Network is the network of all tests of verbs. Each node gets a different address.

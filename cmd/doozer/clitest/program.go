@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/test/memnet"
+	"github.com/doozer-store/doozer/internal/memnet"
 	"github.com/doozer-store/doozer/test/output"
 )
 

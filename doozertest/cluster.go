@@ -1,0 +1,227 @@
+package doozertest
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/url"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/server/address"
+	"github.com/doozer-store/doozer/server/boot"
+)
+
+// patience limits every wait of this package. Only a hang exceeds it.
+const patience = 2 * time.Minute
+
+// Options describes a cluster. The zero value is one node without keys.
+type Options struct {
+	// Nodes is the number of first members. They are called a, b, c and so on. Zero
+	// means 1.
+	Nodes int
+	// Keys gives the cluster keys, as "doozerd init" does. The clients of this package
+	// use the administrator's key. The web ports have no TLS, so HTTP requests need a
+	// token.
+	Keys bool
+	// Configure, if not nil, can change the settings of a node before each start. It
+	// must not change Name, Network or the addresses.
+	Configure func(*boot.Config)
+}
+
+// Cluster is a running cluster. Run and Start create it.
+type Cluster struct {
+	t       testing.TB
+	options Options
+	dir     string
+	net     *network
+	nodes   []*Node
+	members string // the value of --cluster
+	log     *slog.Logger
+	logs    bytes.Buffer // written by the handler of log; read after the nodes have stopped
+}
+
+// Run calls f with a new cluster, in simulated time and on a network in memory. All
+// nodes are ready when f begins. f must use its own t, and follow the rules of
+// [synctest.Test].
+func Run(t *testing.T, o Options, f func(t *testing.T, c *Cluster)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) { f(t, start(t, o, inMemory())) })
+}
+
+// Start returns a new cluster that uses real time and TCP. All its nodes are ready.
+func Start(t testing.TB, o Options) *Cluster {
+	t.Helper()
+	return start(t, o, overTCP(t))
+}
+
+func start(t testing.TB, o Options, w wires) *Cluster {
+	t.Helper()
+	if o.Nodes < 0 || o.Nodes > 26 {
+		t.Fatalf("doozertest: can't start %d nodes", o.Nodes)
+	}
+	c := &Cluster{t: t, options: o, dir: t.TempDir(), net: newNetwork(w)}
+	c.log = slog.New(slog.NewTextHandler(&c.logs, nil))
+	t.Cleanup(c.close)
+	var members []keys.Member
+	var list []string
+	for i := range max(o.Nodes, 1) {
+		m := c.add(string(rune('a' + i))).member
+		members, list = append(members, m), append(list, m.Name+"="+m.Peer)
+	}
+	c.members = strings.Join(list, ",")
+	if o.Keys {
+		c.check(keys.Init(c.dir, c.KeyFile(), members))
+	}
+	for _, n := range c.nodes {
+		n.Restart()
+	}
+	for _, n := range c.nodes {
+		n.WaitReady()
+	}
+	return c
+}
+
+// add adds a node that does not run yet.
+func (c *Cluster) add(name string) *Node {
+	m := keys.Member{Name: name, Client: c.net.free(), Peer: c.net.free(), Web: c.net.free()}
+	m.Host = address.Host(m.Client)
+	n := &Node{c: c, member: m}
+	c.net.place(name, m.Client, m.Peer, m.Web)
+	c.nodes = append(c.nodes, n)
+	return n
+}
+
+func (c *Cluster) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatalf("doozertest: %v", err)
+	}
+}
+
+func (c *Cluster) close() {
+	for _, n := range c.nodes {
+		n.Crash() // an orderly stop could wait for clients and peers
+	}
+	c.net.close()
+	if c.t.Failed() {
+		c.t.Logf("logs of the nodes:\n%s", &c.logs)
+	}
+}
+
+// Nodes returns all nodes in the order of their creation, including stopped ones.
+func (c *Cluster) Nodes() []*Node { return slices.Clone(c.nodes) }
+
+// Join starts a new node with an empty directory, and waits until it is ready. It
+// becomes a standby if the cluster has enough voters, which is three by default.
+func (c *Cluster) Join(name string) *Node {
+	c.t.Helper()
+	c.check(address.CheckName(name))
+	if slices.ContainsFunc(c.nodes, func(n *Node) bool { return n.Name() == name }) {
+		c.t.Fatalf("doozertest: there is a node %s already", name)
+	}
+	leader := c.Leader()
+	n := c.add(name)
+	n.join = leader.Addr()
+	if c.options.Keys {
+		_, err := keys.AddNode(c.dir, n.member)
+		c.check(err)
+	}
+	n.Restart()
+	n.WaitReady()
+	return n
+}
+
+// Leader waits until a majority confirms that a node leads, and returns that node.
+func (c *Cluster) Leader() *Node {
+	c.t.Helper()
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+		for _, n := range c.nodes {
+			if n.leads() {
+				return n
+			}
+		}
+	}
+	c.t.Fatalf("doozertest: no node has become the leader within %v", patience)
+	return nil
+}
+
+// Cut silences the connections between two nodes.
+func (c *Cluster) Cut(a, b *Node) {
+	c.CutOneWay(a, b)
+	c.CutOneWay(b, a)
+}
+
+// CutOneWay silences the connections that from opens to the node to, as a firewall
+// does. Nodes send their messages on their own connections, so from still hears to.
+func (c *Cluster) CutOneWay(from, to *Node) { c.net.silence(route{from.Name(), to.Name()}) }
+
+// Heal undoes all calls of Cut, CutOneWay, Isolate and Freeze. It does not wait for
+// the nodes to reconnect.
+func (c *Cluster) Heal() { c.net.heal() }
+
+// KeyFile returns the path of the administrator's key, or "" if the cluster has no
+// keys.
+func (c *Cluster) KeyFile() string {
+	if !c.options.Keys {
+		return ""
+	}
+	return filepath.Join(c.dir, "admin.key")
+}
+
+// URI returns the addresses of all nodes and the administrator's key, as a target for
+// client.Open or DOOZER_URI.
+func (c *Cluster) URI() string { return c.uri(c.nodes...) }
+
+func (c *Cluster) uri(nodes ...*Node) string {
+	var addrs []string
+	for _, n := range nodes {
+		addrs = append(addrs, n.Addr())
+	}
+	if !c.options.Keys {
+		return strings.Join(addrs, ",")
+	}
+	return "doozer:?" + url.Values{"ca": addrs, "key": {c.KeyFile()}}.Encode()
+}
+
+// Client returns a new client of all nodes. It runs on a machine of its own, so no
+// cut affects it.
+func (c *Cluster) Client(opts ...client.Option) *client.Client {
+	c.t.Helper()
+	return c.open(c.URI(), c.Dial, opts)
+}
+
+func (c *Cluster) open(target string, dial dialFunc, opts []client.Option) *client.Client {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	db, err := client.Open(ctx, target, append([]client.Option{client.WithDialOptions(grpc.WithContextDialer(dial))}, opts...)...)
+	c.check(err)
+	c.t.Cleanup(func() { _ = db.Close() })
+	return db
+}
+
+// HTTPClient returns a new client that can reach the URL of each node.
+func (c *Cluster) HTTPClient() *http.Client {
+	t := &http.Transport{DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) { return c.Dial(ctx, addr) }}
+	c.t.Cleanup(t.CloseIdleConnections)
+	return &http.Client{Transport: t}
+}
+
+// Dial connects to a port of a node. Any goroutine may call it. A program under test
+// that opens its own client needs this option in Run:
+//
+//	client.WithDialOptions(grpc.WithContextDialer(c.Dial))
+func (c *Cluster) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return c.net.dial(ctx, addr)
+}

@@ -1,0 +1,139 @@
+package doozertest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"testing"
+
+	"github.com/doozer-store/doozer/internal/memnet"
+	"github.com/doozer-store/doozer/test/loopback"
+)
+
+type dialFunc = func(ctx context.Context, addr string) (net.Conn, error)
+
+// wires is a network without faults.
+type wires struct {
+	free   func() string // returns an unused address
+	listen func(addr string) (net.Listener, error)
+	dial   dialFunc
+}
+
+func inMemory() wires {
+	n := &memnet.Net{Else: func(_ context.Context, addr string) (net.Conn, error) {
+		return nil, fmt.Errorf("dial %s: the address is not in the simulated network", addr)
+	}}
+	return wires{n.Free, func(addr string) (net.Listener, error) { return n.ListenAt(addr), nil }, n.Dial}
+}
+
+func overTCP(t testing.TB) wires {
+	return wires{
+		free:   func() string { return loopback.Addr(t) },
+		listen: func(addr string) (net.Listener, error) { return net.Listen("tcp", addr) },
+		dial: func(ctx context.Context, addr string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		},
+	}
+}
+
+// route stands for the connections that the machine of one node opens to another.
+type route struct{ from, to string }
+
+// anywhere, as the end of a route, stands for all connections of a machine, including
+// those that it accepts.
+const anywhere = "*"
+
+// network adds faults to wires. It relays each connection of a node, and holds its
+// bytes back while its route is silent.
+type network struct {
+	wires
+	ctx    context.Context // done after close
+	cancel context.CancelFunc
+	relays sync.WaitGroup
+
+	mu       sync.Mutex
+	machines map[string]string // names of nodes by address
+	silent   map[route]bool
+	healed   chan struct{} // closed and replaced by heal
+}
+
+func newNetwork(w wires) *network {
+	n := &network{wires: w, machines: map[string]string{}, silent: map[route]bool{}, healed: make(chan struct{})}
+	n.ctx, n.cancel = context.WithCancel(context.Background())
+	return n
+}
+
+// close closes all relayed connections, and waits for their goroutines.
+func (n *network) close() {
+	n.mu.Lock()
+	n.cancel()
+	n.mu.Unlock()
+	n.relays.Wait()
+}
+
+// place records the addresses of a node.
+func (n *network) place(name string, addrs ...string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for _, addr := range addrs {
+		n.machines[addr] = name
+	}
+}
+
+func (n *network) routeTo(from, addr string) route {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return route{from, n.machines[addr]}
+}
+
+func (n *network) silence(r route) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.silent[r] = true
+}
+
+func (n *network) heal() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	clear(n.silent)
+	close(n.healed)
+	n.healed = make(chan struct{})
+}
+
+func (n *network) isSilent(r route) bool { return n.blocker(r) != nil }
+
+// blocker returns nil if r is open, and otherwise a channel that heal closes.
+func (n *network) blocker(r route) <-chan struct{} {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.silent[r] || n.silent[route{r.from, anywhere}] {
+		return n.healed
+	}
+	return nil
+}
+
+// await waits until r is open.
+func (n *network) await(ctx context.Context, r route) error {
+	for healed := n.blocker(r); healed != nil; healed = n.blocker(r) {
+		select {
+		case <-healed:
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-n.ctx.Done():
+			return net.ErrClosed
+		}
+	}
+	return nil
+}
+
+// start runs a relay on a goroutine that close waits for. It returns false after close.
+func (n *network) start(relay func()) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.ctx.Err() != nil {
+		return false
+	}
+	n.relays.Go(relay)
+	return true
+}
