@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -281,26 +282,16 @@ func play(t *testing.T, fake, node *player, calls func(p *player)) {
 }
 
 // players returns one player for a fake and one for a new node.
-func players(t *testing.T, st *Store, cfg boot.Config) (fake, node *player) {
+func players(t *testing.T, st *Store, history int64) (fake, node *player) {
 	t.Helper()
-	cfg.DataDir, cfg.Listen, cfg.PeerListen, cfg.Web = t.TempDir(), "127.0.0.1:0", "127.0.0.1:0", "false"
-	n, err := boot.Start(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { n.Stop(context.Background()) })
-	c, err := client.Open(t.Context(), n.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
+	c := doozertest.Start(t, doozertest.Options{Configure: func(c *boot.Config) { c.History = history }}).Client()
 	return &player{ctx: t.Context(), c: st.Client()}, &player{ctx: t.Context(), c: c}
 }
 
 // TestTwin makes the same calls to a fake and to a node and compares all results. A
 // program that works with the fake therefore works with a cluster.
 func TestTwin(t *testing.T) {
-	fake, node := players(t, New(), boot.Config{})
+	fake, node := players(t, New(), boot.DefaultHistory)
 	for _, c := range calls {
 		t.Run(c.name, func(t *testing.T) { play(t, fake, node, c.play) })
 	}
@@ -309,7 +300,7 @@ func TestTwin(t *testing.T) {
 // TestTwinWindow is like TestTwin, but for history that the store no longer has.
 func TestTwinWindow(t *testing.T) {
 	st := New()
-	fake, node := players(t, st, boot.Config{History: 1})
+	fake, node := players(t, st, 1)
 	play(t, fake, node, func(p *player) {
 		p.set("/a", "1")
 		p.set("/d/2", "2")

@@ -35,7 +35,7 @@ func TestAddress(t *testing.T) {
 // A node whose Ref is the register of a group has the address of the group's
 // master.
 func TestLiveRegister(t *testing.T) {
-	c := startStore(t).client()
+	c := connect(startStore(t))
 	f := &File{}
 	if err := f.Add("G1", Spec{Ref: "/redis/g1/master"}); err != nil {
 		t.Fatal(err)

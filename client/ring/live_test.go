@@ -18,7 +18,7 @@ import (
 
 // A Live sees every epoch in order, and the epoch is the file's rev.
 func TestLiveFollows(t *testing.T) {
-	c := startStore(t).client()
+	c := connect(startStore(t))
 	first := create(t, c, "cache", &File{})
 	var mu sync.Mutex
 	var epochs []int64
@@ -69,7 +69,7 @@ func TestLiveFollows(t *testing.T) {
 
 // An invalid file does not replace a valid ring.
 func TestLiveBadFile(t *testing.T) {
-	c := startStore(t).client()
+	c := connect(startStore(t))
 	first := create(t, c, "cache", &File{})
 	l := open(t, c, "cache", Config{})
 	good, err := c.Get(t.Context(), "/ring/cache")
@@ -103,7 +103,7 @@ func TestLiveBadFile(t *testing.T) {
 
 func TestOpenErrors(t *testing.T) {
 	s := startStore(t)
-	c := s.client()
+	c := connect(s)
 	set(t, c, "/ring/bad", "{}")
 	if _, err := Open(t.Context(), c, "none", Config{}); !errors.Is(err, client.ErrNotExist) {
 		t.Errorf("no ring: %v", err)
@@ -116,7 +116,7 @@ func TestOpenErrors(t *testing.T) {
 			t.Errorf("Open accepted the name %q", name)
 		}
 	}
-	s.stop()
+	s.Nodes()[0].Stop()
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	_, err := Open(ctx, c, "cache", Config{Patience: time.Millisecond})
@@ -128,7 +128,7 @@ func TestOpenErrors(t *testing.T) {
 // Nodes have the addresses from the files that they refer to. A new epoch is
 // published only after these files were read.
 func TestLiveRefs(t *testing.T) {
-	c := startStore(t).client()
+	c := connect(startStore(t))
 	set(t, c, "/redis/G1/master", "10.0.0.1:6379\n")
 	f := &File{}
 	for _, n := range []string{"G1", "G2"} {
@@ -178,7 +178,7 @@ func TestLiveRefs(t *testing.T) {
 // store's ring when the store is available.
 func TestStartWithoutStore(t *testing.T) {
 	s := startStore(t)
-	c := s.client()
+	c := connect(s)
 	set(t, c, "/where", "10.0.0.9:1")
 	create(t, c, "cache", &File{Algo: Slots})
 	rev := edit(t, c, "cache", func(f *File) error { return f.SetValue("b", "", "/where") })
@@ -187,9 +187,9 @@ func TestStartWithoutStore(t *testing.T) {
 	wait(t, l, rev)
 	want := l.Ring()
 	l.Close()
-	s.stop()
+	s.Nodes()[0].Stop()
 
-	other := s.client()
+	other := connect(s)
 	l = open(t, other, "cache", Config{Snapshot: path, Patience: time.Millisecond})
 	st := l.Status()
 	if st.Epoch != rev || st.Saved.IsZero() || st.Err != nil {
@@ -200,7 +200,7 @@ func TestStartWithoutStore(t *testing.T) {
 			t.Fatalf("%s is at %s, want %s", key, l.Ring().Get(key), want.Get(key))
 		}
 	}
-	s.start()
+	s.Nodes()[0].Restart()
 	until(t, "the ring comes from the store", func() bool { return l.Status().Saved.IsZero() })
 	next := edit(t, other, "cache", func(f *File) error { return f.Add("d", Spec{Addr: "d:1"}) })
 	wait(t, l, next)
@@ -209,17 +209,17 @@ func TestStartWithoutStore(t *testing.T) {
 		t.Errorf("the copy is %+v, %v", saved, err)
 	}
 	// A copy of another ring is ignored.
-	s.stop()
+	s.Nodes()[0].Stop()
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := Open(ctx, s.client(), "other", Config{Snapshot: path, Patience: time.Millisecond}); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := Open(ctx, connect(s), "other", Config{Snapshot: path, Patience: time.Millisecond}); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a copy of another ring: %v", err)
 	}
 }
 
 // If the ring file in the store is invalid at the start, the local copy is used.
 func TestStartWithBadFile(t *testing.T) {
-	c := startStore(t).client()
+	c := connect(startStore(t))
 	rev := create(t, c, "cache", &File{})
 	path := filepath.Join(t.TempDir(), "cache.ring")
 	open(t, c, "cache", Config{Snapshot: path}).Close()
@@ -232,7 +232,7 @@ func TestStartWithBadFile(t *testing.T) {
 
 // If the local copy can't be written, this is reported and has no other effect.
 func TestSaveFails(t *testing.T) {
-	c := startStore(t).client()
+	c := connect(startStore(t))
 	create(t, c, "cache", &File{})
 	l := open(t, c, "cache", Config{Snapshot: filepath.Join(t.TempDir(), "no", "such", "dir")})
 	rev := edit(t, c, "cache", func(f *File) error { return f.Add("d", Spec{}) })
@@ -270,7 +270,7 @@ func TestSavedDamage(t *testing.T) {
 
 // Concurrent edits all succeed.
 func TestEditRaces(t *testing.T) {
-	c := startStore(t).client()
+	c := connect(startStore(t))
 	create(t, c, "cache", &File{Algo: Slots})
 	var wg sync.WaitGroup
 	const writers = 6 // one of them succeeds in each attempt, so maxEditAttempts is enough
@@ -306,14 +306,14 @@ func TestEditRaces(t *testing.T) {
 // clients uses the new epoch. The store and all clients run on this machine.
 func BenchmarkEpoch(b *testing.B) {
 	s := startStore(b)
-	c := s.client()
+	c := connect(s)
 	create(b, c, "cache", &File{})
 	for i := range 7 {
 		edit(b, c, "cache", func(f *File) error { return f.Add(fmt.Sprint("n", i), Spec{}) })
 	}
 	var lives []*Live
 	for range 100 {
-		lives = append(lives, open(b, s.client(), "cache", Config{}))
+		lives = append(lives, open(b, connect(s), "cache", Config{}))
 	}
 	var worst time.Duration
 	i := 0
@@ -336,7 +336,7 @@ func BenchmarkEpoch(b *testing.B) {
 // A ring remains usable after its client was closed, and Status reports
 // client.ErrClosed.
 func TestClientClosed(t *testing.T) {
-	c := startStore(t).client()
+	c := connect(startStore(t))
 	rev := create(t, c, "cache", &File{})
 	l := open(t, c, "cache", Config{})
 	c.Close()
@@ -356,7 +356,7 @@ func TestClientClosed(t *testing.T) {
 
 // Create rejects invalid names and files.
 func TestCreateRefuses(t *testing.T) {
-	c := startStore(t).client()
+	c := connect(startStore(t))
 	if _, err := Create(t.Context(), c, "a/b", &File{}); err == nil {
 		t.Error("Create accepted the name a/b")
 	}

@@ -2,77 +2,21 @@ package ring
 
 import (
 	"context"
-	"errors"
-	"net"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/server/boot"
+	"github.com/doozer-store/doozer/doozertest"
 )
 
 // hang limits every wait in these tests.
 const hang = time.Minute
 
-// testStore is a real node in this process that can be stopped and restarted. Its
-// clients always dial its current address.
-type testStore struct {
-	t    testing.TB
-	dir  string
-	node *boot.Node
-	addr atomic.Pointer[string] // nil while the node is stopped
-}
+func startStore(t testing.TB) *doozertest.Cluster { return doozertest.Start(t, doozertest.Options{}) }
 
-func startStore(t testing.TB) *testStore {
-	t.Helper()
-	s := &testStore{t: t, dir: t.TempDir()}
-	s.start()
-	t.Cleanup(s.stop)
-	return s
-}
-
-func (s *testStore) start() {
-	s.t.Helper()
-	n, err := boot.Start(boot.Config{DataDir: s.dir, Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: "false"})
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.node = n
-	addr := n.Addr()
-	s.addr.Store(&addr)
-}
-
-func (s *testStore) stop() {
-	if s.node == nil {
-		return
-	}
-	s.addr.Store(nil)
-	ctx, cancel := context.WithTimeout(context.Background(), hang)
-	defer cancel()
-	s.node.Stop(ctx)
-	s.node = nil
-}
-
-// client returns a client of the store. The store may be stopped.
-func (s *testStore) client() *client.Client {
-	s.t.Helper()
-	dial := func(ctx context.Context, _ string) (net.Conn, error) {
-		addr := s.addr.Load()
-		if addr == nil {
-			return nil, errors.New("the store is down")
-		}
-		return new(net.Dialer).DialContext(ctx, "tcp", *addr)
-	}
-	c, err := client.Open(s.t.Context(), "127.0.0.1:1", client.WithoutWait(), client.WithTimeout(hang),
-		client.WithDialOptions(grpc.WithContextDialer(dial)))
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.t.Cleanup(func() { c.Close() })
-	return c
+// connect returns a client of the store, which may be stopped.
+func connect(s *doozertest.Cluster) *client.Client {
+	return s.Client(client.WithoutWait(), client.WithTimeout(hang))
 }
 
 // open returns a Live that is closed when the test ends.

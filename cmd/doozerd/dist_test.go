@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -16,6 +15,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/server/boot"
 	"github.com/doozer-store/doozer/test/need"
@@ -150,12 +150,7 @@ func TestKubernetes(t *testing.T) {
 // TestMetricsOfBoards checks that nodes export all metrics used by the alert rules
 // and the dashboard.
 func TestMetricsOfBoards(t *testing.T) {
-	n, err := boot.Start(boot.Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: "127.0.0.1:0"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Stop(context.Background())
-	resp, err := http.Get("http://" + n.WebAddr() + "/metrics")
+	resp, err := http.Get(doozertest.Start(t, doozertest.Options{}).Leader().URL() + "/metrics")
 	if err != nil {
 		t.Fatal(err)
 	}

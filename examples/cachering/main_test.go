@@ -10,26 +10,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/ring"
-	"github.com/doozer-store/doozer/server/boot"
+	"github.com/doozer-store/doozer/doozertest"
 )
 
 // Three servers hold 300 entries. A fourth server joins, and another one drains and
 // leaves. All entries remain available.
 func TestCacheRing(t *testing.T) {
-	n, err := boot.Start(boot.Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: "false"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Stop(context.Background())
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	c, err := client.Open(ctx, n.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	c := doozertest.Start(t, doozertest.Options{}).Client()
 	if _, err := ring.Create(ctx, c, name, &ring.File{}); err != nil {
 		t.Fatal(err)
 	}

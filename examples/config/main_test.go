@@ -6,24 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/server/boot"
+	"github.com/doozer-store/doozer/doozertest"
 )
 
 // Every change of the settings arrives in order, and invalid settings are reported.
 func TestFollow(t *testing.T) {
-	n, err := boot.Start(boot.Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: "false"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Stop(context.Background())
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	c, err := client.Open(ctx, n.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	c := doozertest.Start(t, doozertest.Options{}).Client()
 
 	write := func(value string) {
 		t.Helper()
@@ -53,7 +43,7 @@ func TestFollow(t *testing.T) {
 	write(steps[0].value)
 	following, stop := context.WithCancel(ctx)
 	i := 0
-	err = follow(following, c, func(s *Settings, rev int64, err error) {
+	err := follow(following, c, func(s *Settings, rev int64, err error) {
 		if step := steps[i]; (err != nil) != step.bad || err == nil && *s != step.want {
 			t.Errorf("step %d, rev %d: %+v, %v", i, rev, s, err)
 		}

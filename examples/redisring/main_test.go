@@ -13,7 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/server/boot"
+	"github.com/doozer-store/doozer/doozertest"
 )
 
 // appoint writes the register of a group as the group's agents would.
@@ -40,17 +40,9 @@ func TestRedisRing(t *testing.T) {
 	spare := redistest.Start(t)
 	spare.Follow(masters["g2"])
 
-	n, err := boot.Start(boot.Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: "false"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer n.Stop(context.Background())
-	t.Setenv("DOOZER_URI", n.Addr())
-	c, err := client.Open(ctx, n.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	cluster := doozertest.Start(t, doozertest.Options{})
+	t.Setenv("DOOZER_URI", cluster.URI())
+	c := cluster.Client()
 	for group, m := range masters {
 		appoint(t, ctx, c, group, running("a", m))
 	}

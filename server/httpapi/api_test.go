@@ -2,7 +2,6 @@ package httpapi_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -12,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -29,16 +29,12 @@ type node struct {
 
 func start(t *testing.T, change ...func(*boot.Config)) *node {
 	t.Helper()
-	cfg := boot.Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: "127.0.0.1:0"}
-	for _, fn := range change {
-		fn(&cfg)
-	}
-	b, err := boot.Start(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { b.Stop(context.Background()) })
-	n := &node{t: t, url: "http://" + b.WebAddr(), used: map[string]bool{}}
+	c := doozertest.Start(t, doozertest.Options{Configure: func(cfg *boot.Config) {
+		for _, fn := range change {
+			fn(cfg)
+		}
+	}})
+	n := &node{t: t, url: c.Leader().URL(), used: map[string]bool{}}
 	r := n.send("GET", "/v1/openapi.json", "", "")
 	if err := json.NewDecoder(r.Body).Decode(&n.doc); err != nil {
 		t.Fatal(err)

@@ -1,12 +1,10 @@
 package page_test
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -15,11 +13,9 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/server/access"
-	"github.com/doozer-store/doozer/server/boot"
 	"github.com/doozer-store/doozer/server/page"
-	"github.com/doozer-store/doozer/test/loopback"
 	"github.com/doozer-store/doozer/test/need"
 )
 
@@ -30,25 +26,9 @@ type world struct {
 	url string
 }
 
-// newWorld starts a node with cfg. If key is not empty, the client uses it.
-func newWorld(t *testing.T, b *browser, cfg boot.Config, key string) *world {
-	t.Helper()
-	cfg.DataDir, cfg.Listen, cfg.PeerListen, cfg.Web = filepath.Join(t.TempDir(), "data"), "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
-	n, err := boot.Start(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { n.Stop(context.Background()) })
-	target := n.Addr()
-	if key != "" {
-		target = "doozer:?ca=" + n.Addr() + "&key=" + key
-	}
-	db, err := client.Open(t.Context(), target)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { db.Close() })
-	return &world{b, db, "http://" + n.WebAddr() + "/"}
+// newWorld returns the world of the first node of c.
+func newWorld(b *browser, c *doozertest.Cluster) *world {
+	return &world{b, c.Client(), c.Nodes()[0].URL() + "/"}
 }
 
 func (w *world) set(path, value string, opts ...client.WriteOption) int64 {
@@ -73,7 +53,7 @@ func (w *world) expectFile(path, value string) client.File {
 // TestPage uses the page as people do, in a single browser.
 func TestPage(t *testing.T) {
 	need.NoRace(t, "the browser is another process")
-	w := newWorld(t, openBrowser(t), boot.Config{}, "")
+	w := newWorld(openBrowser(t), doozertest.Start(t, doozertest.Options{}))
 	for _, part := range []struct {
 		name string
 		run  func(*world)
@@ -414,57 +394,36 @@ func (w *world) nodes() {
 // cluster checks that each node's page shows how far the other nodes are behind, or
 // that this is unknown.
 func (w *world) cluster() {
-	names := []string{"a", "b", "c"}
-	var members []string
-	for _, name := range names {
-		members = append(members, name+"="+loopback.Addr(w.t))
-	}
-	dir := w.t.TempDir()
-	start := func(name string) *boot.Node {
-		n, err := boot.Start(boot.Config{Name: name, DataDir: filepath.Join(dir, name), Listen: "127.0.0.1:0", Web: "127.0.0.1:0", Cluster: strings.Join(members, ",")})
-		if err != nil {
-			w.t.Fatal(err)
-		}
-		w.t.Cleanup(func() { n.Stop(context.Background()) })
-		return n
-	}
-	var nodes []*boot.Node
-	for _, name := range names {
-		nodes = append(nodes, start(name))
-	}
+	nodes := doozertest.Start(w.t, doozertest.Options{Nodes: 3}).Nodes()
 	behind := func(what string, cards int) {
 		w.t.Helper()
 		w.until(fmt.Sprintf("[...document.querySelectorAll('.card')].filter(c => c.textContent.includes('Log%s')).length === %d", what, cards))
 	}
 	for _, n := range nodes {
-		w.open("http://" + n.WebAddr() + "/#nodes")
+		w.open(n.URL() + "/#nodes")
 		w.shows(".cluster h1", "All 3 nodes are healthy")
 		behind("up to date", 2)
 	}
 	w.do("fetch('/v1/files/kept', { method: 'PUT', body: 'what it knew' }).then(r => { if (!r.ok) throw new Error(r.status) })")
-	nodes[0].Stop(context.Background())
+	nodes[0].Stop()
 	w.shows(".cluster h1", "2 of 3 nodes are healthy")
 	w.shows(".card .bad", "has not responded to the leader for")
 	w.shows(".card .remedy", "doozerd --insecure --join")
-	nodes[1].Stop(context.Background())
+	nodes[1].Stop()
 	w.shows(".cluster header", "There is no leader")
 	behind("lag unknown", 1)
 
 	// The data of the last node remains readable, even in a page that is opened
 	// now.
 	w.open("about:blank")
-	w.open("http://" + nodes[2].WebAddr() + "/#/kept")
+	w.open(nodes[2].URL() + "/#/kept")
 	w.shows(".live", "No leader, read only")
 	w.shows(".tree .row", "kept")
 	w.shows(".pane pre", "what it knew")
 	w.click(".tabs a", "History")
 	w.shows(".diff", "what it knew")
-	db, err := client.Open(w.t.Context(), start(names[1]).Addr())
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	defer db.Close()
-	if _, err := db.Set(w.t.Context(), "/kept", []byte("what came then")); err != nil {
+	nodes[1].Restart()
+	if _, err := nodes[1].Client().Set(w.t.Context(), "/kept", []byte("what came then")); err != nil {
 		w.t.Fatal(err)
 	}
 	w.shows(".live", "Live")
@@ -507,12 +466,7 @@ func (w *world) many() {
 // token checks that a page for a cluster with keys asks for a token, and shows only
 // what the token may read.
 func (w *world) token() {
-	dir := w.t.TempDir()
-	admin := filepath.Join(dir, "admin.key")
-	if err := keys.Init(dir, admin, []keys.Member{{Name: "a", Host: "127.0.0.1", Client: "127.0.0.1:1", Peer: "127.0.0.1:2"}}); err != nil {
-		w.t.Fatal(err)
-	}
-	w = newWorld(w.t, w.browser, boot.Config{NodeFile: filepath.Join(dir, keys.NodeFile("a"))}, admin)
+	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{Keys: true}))
 	w.set("/ctl/access/reader", "read /app/**\ntoken "+access.HashToken("reader's")+"\n")
 	w.set("/ctl/access/all", "admin\ntoken "+access.HashToken("admin's")+"\n")
 	w.set("/app/config", "limit=10")

@@ -1,11 +1,9 @@
 package page_test
 
 import (
-	"context"
 	"encoding/json"
 	"io"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -13,10 +11,8 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/server/access"
-	"github.com/doozer-store/doozer/server/boot"
-	"github.com/doozer-store/doozer/test/loopback"
 	"github.com/doozer-store/doozer/test/need"
 )
 
@@ -24,7 +20,7 @@ import (
 // Their tokens are their names.
 type team struct {
 	*world
-	nodes []*boot.Node
+	nodes []*doozertest.Node
 	began time.Time // when Ann opened the page
 	admin string    // key file
 }
@@ -60,42 +56,14 @@ func TestStories(t *testing.T) {
 }
 
 func newTeam(t *testing.T) *team {
-	m := &team{world: &world{browser: openBrowser(t)}}
-	dir := t.TempDir()
-	admin := filepath.Join(dir, "admin.key")
-	var members []keys.Member
-	for _, name := range []string{"a", "b", "c"} {
-		members = append(members, keys.Member{Name: name, Host: "127.0.0.1", Client: loopback.Addr(t), Peer: loopback.Addr(t)})
-	}
-	m.check(keys.Init(dir, admin, members))
-	for _, member := range members {
-		n, err := boot.Start(boot.Config{
-			NodeFile: filepath.Join(dir, keys.NodeFile(member.Name)), DataDir: filepath.Join(dir, member.Name),
-			Listen: member.Client, PeerListen: member.Peer, Web: "127.0.0.1:0",
-		})
-		m.check(err)
-		t.Cleanup(func() { n.Stop(context.Background()) })
-		m.nodes = append(m.nodes, n)
-	}
-	db, err := client.Open(t.Context(), admin)
-	m.check(err)
-	t.Cleanup(func() { db.Close() })
-	m.admin, m.db, m.url = admin, db, "http://"+m.nodes[0].WebAddr()+"/"
+	b, c := openBrowser(t), doozertest.Start(t, doozertest.Options{Nodes: 3, Keys: true})
+	m := &team{world: newWorld(b, c), nodes: c.Nodes(), admin: c.KeyFile()}
 	for _, name := range []string{"ann", "bob"} {
 		m.set("/ctl/access/"+name, "write /**\ntoken "+access.HashToken(name)+"\n")
 	}
-	m.awaitRules()
+	m.nodes[0].WaitReady() // it has the rules now
 	m.write("ann", "first version", object{"set": "/app/web/config.yaml", "value": config})
 	return m
-}
-
-// awaitRules waits until the node of the page has applied the access rules.
-func (m *team) awaitRules() {
-	db, err := client.Open(m.t.Context(), "doozer:?ca="+m.nodes[0].Addr()+"&key="+m.admin)
-	m.check(err)
-	defer db.Close()
-	_, err = db.Get(m.t.Context(), "/ctl/access/bob")
-	m.check(err)
 }
 
 // write applies a transaction as the given user.
@@ -206,7 +174,7 @@ func (m *team) abandonedLock() {
 }
 
 func (m *team) deadNode() {
-	m.nodes[2].Stop(context.Background())
+	m.nodes[2].Stop()
 	m.begin()
 	m.shows(".problem", "Node c is down", "stops if another node fails", "Start doozerd on 127.", "doozerd init --add c=NEW_HOST")
 	m.shows(".verdict", "2 of 3 nodes are healthy")

@@ -7,7 +7,6 @@ package child
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -16,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/server/boot"
+	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/test/need"
 )
 
@@ -40,13 +39,9 @@ func Main(m *testing.M, functions map[string]func()) {
 func Node(t testing.TB) (addr string) {
 	t.Helper()
 	need.Tier(t, need.All)
-	n, err := boot.Start(boot.Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: "false"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { n.Stop(context.Background()) })
-	t.Setenv("DOOZER_URI", n.Addr())
-	return n.Addr()
+	addr = doozertest.Start(t, doozertest.Options{}).URI()
+	t.Setenv("DOOZER_URI", addr)
+	return addr
 }
 
 // Process is a child process. It is killed after the test.
