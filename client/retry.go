@@ -104,8 +104,8 @@ func decideWatch(e *doozerpb.Error, err error, noResync bool) verdict {
 var errOldKey = errors.New("the key file has changed")
 
 // keyRenewed reports whether err is a denial that another key may avoid, because the
-// key file has changed. generation is that of the key before the attempt. The next
-// attempt then uses a new connection.
+// key file has changed. generation is the key's generation before the attempt. The
+// next attempt then uses a new connection.
 func (c *Client) keyRenewed(err error, generation uint64) bool {
 	return errors.Is(err, ErrDenied) && c.cfg.keys.Renew(generation)
 }

@@ -194,7 +194,7 @@ func (c *Cluster) uri(nodes ...*Node) string {
 	return "doozer:?" + url.Values{"ca": addrs, "key": {c.KeyFile()}}.Encode()
 }
 
-// Client returns a new client of all nodes. It runs on a machine of its own, so no
+// Client returns a new client of all nodes. It runs on a separate machine, so no
 // cut affects it.
 func (c *Cluster) Client(opts ...client.Option) *client.Client {
 	c.t.Helper()

@@ -26,8 +26,8 @@ func (n *network) newProcess(machine string) *process {
 	return &process{net: n, machine: machine, conns: map[net.Conn]bool{}}
 }
 
-// exit closes all that p has open, and makes later dials fail. The listeners are
-// first, so that a peer that loses its connection finds the port closed.
+// exit closes the listeners and connections, and makes later dials fail. The listeners
+// are first, so that a peer that loses its connection finds the port closed.
 func (p *process) exit() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -205,7 +205,7 @@ func awaitFlagTimeout(t *testing.T, c *realCluster) {
 	}
 }
 
-// TestRealExpiredKey checks that join says why it has lost its registration, and
+// TestRealExpiredKey checks that join reports why it has lost its registration, and
 // continues when the key file is renewed. Once reports the loss of its session too.
 func TestRealExpiredKey(t *testing.T) {
 	t.Parallel()

@@ -84,8 +84,8 @@ func (r *Renewer) track(raw net.Conn) (net.Conn, *File) {
 	return c, c.file
 }
 
-// choose returns the file that accepts the node at host: f, or else the last one
-// that accepted a node. If neither does, it returns the error of f.
+// choose returns f if it accepts the node at host, and otherwise the last file that
+// accepted a node. If that fails too, choose returns the error of f.
 func (r *Renewer) choose(f *File, chain []*x509.Certificate, host string) (*File, error) {
 	err := f.isCluster(chain, host)
 	r.mu.Lock()

@@ -46,8 +46,8 @@ type registrar struct {
 	addrs *address.Own
 	wake  chan struct{} // wakes run
 
-	// setUpSince is when this node first tried to set up the cluster. Only the
-	// goroutine of run uses it.
+	// setUpSince is the time of this node's first attempt to set up the cluster. Only
+	// the goroutine of run uses it.
 	setUpSince time.Time
 }
 

@@ -18,8 +18,8 @@ import (
 const idFile = "/ctl/cluster/id"
 
 // setUpWait limits how long the leader of a new cluster waits for the files of the
-// other first members. All of them ran a moment ago, so one that takes longer has
-// failed. The cluster then serves at level 1 until that member is back.
+// other first members. All of them ran a moment ago, so a member that takes longer
+// has failed. The cluster then serves at level 1 until that member is back.
 const setUpWait = 5 * time.Second
 
 // isSetUp reports whether this node has applied the setup of its cluster.
@@ -28,8 +28,8 @@ func (m *member) isSetUp() bool {
 	return ok
 }
 
-// setUp writes all that a new cluster needs before it serves. Each step skips what
-// is already done, so it can be repeated, also by another leader. The steps use one
+// setUp writes the id, settings and level of a new cluster. Each step skips what is
+// already done, so it can be repeated, also by another leader. The steps use one
 // rev for each first member, one for the level, and one for the remaining files.
 func (r *registrar) setUp(ctx context.Context) error {
 	if r.setUpSince.IsZero() {

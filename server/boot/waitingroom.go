@@ -36,8 +36,8 @@ type waitingRoom struct {
 	stopped bool
 }
 
-// nodeConsensus is what the server uses of consensus.Node, also for metrics and
-// backups.
+// nodeConsensus has the methods of consensus.Node that the server uses, also for
+// metrics and backups.
 type nodeConsensus interface {
 	server.Consensus
 	QueueLengths() (writer, applier, reader int)

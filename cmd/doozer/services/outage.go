@@ -9,8 +9,8 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 )
 
-// reportOutages tells the user when s is lost and why, and when it is back. It
-// returns when ctx is done.
+// reportOutages prints a line with the reason when s is lost, and another when it is
+// back. It returns when ctx is done.
 func (c *command) reportOutages(ctx context.Context, s *session.Session) {
 	for lost := false; ctx.Err() == nil; {
 		life, err := s.Life(ctx)
