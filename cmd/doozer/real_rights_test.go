@@ -213,7 +213,7 @@ func (r *rightsTest) run(u use, rights []string) (ok bool, stderr string) {
 	defer cancel()
 	out, errs := &cue{text: u.until, seen: cancel}, &cue{text: "denied", seen: cancel}
 	args := append([]string{"-a", key, "--timeout", clitest.Patience.String()}, r.words(u.line)...)
-	status := runOn(ctx, args, os.Environ(), strings.NewReader(u.stdin), out, errs)
+	status := program.Run(ctx, args, os.Environ(), strings.NewReader(u.stdin), out, errs)
 	return status == u.status && strings.Contains(out.String(), u.until), errs.String()
 }
 

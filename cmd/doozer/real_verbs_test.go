@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -336,4 +337,15 @@ func manySets(n int) string {
 		fmt.Fprintf(&b, "set /many/%d x\n", i)
 	}
 	return b.String()
+}
+
+// revOf returns the current rev of a store.
+func revOf(t *testing.T, c *realCluster) int {
+	t.Helper()
+	inv := doozerAt(c.target(), "", "rev")
+	rev, err := strconv.Atoi(strings.TrimSpace(inv.Stdout.String()))
+	if err != nil {
+		t.Fatalf("rev: %v, stderr %q", err, &inv.Stderr)
+	}
+	return rev
 }

@@ -7,17 +7,19 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/doozertest"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/test/need"
@@ -75,15 +77,15 @@ func TestVersionNeedsNoStore(t *testing.T) {
 }
 
 func TestServerVersions(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
-		n.Members = append(n.Members, &doozerpb.Member{Id: 2, Name: "n2", Addr: "127.0.0.1:1"})
-		inv := doozer(t, n, "", "version", "--server")
-		if inv.Status != cli.StatusDone || !strings.Contains(inv.Stdout.String(), "node  1  n1  "+n.Addr+"  v1.2.3\n") ||
-			!strings.Contains(inv.Stdout.String(), "node  2  n2  127.0.0.1:1      unreachable\n") {
+	program.OnCluster(t, doozertest.Options{Nodes: 3}, func(t *testing.T, n *clitest.Node) {
+		down := n.Cluster.Nodes()[1]
+		down.Stop()
+		inv := n.Do("", "version", "--server")
+		if inv.Status != cli.StatusDone || !strings.Contains(inv.Stdout.String(), "node  1  a  "+n.Addr+"  v1.2.3\n") ||
+			!strings.Contains(inv.Stdout.String(), "node  2  b  "+down.Addr()+"  unreachable\n") {
 			t.Errorf("status %d, stdout\n%sstderr %q", inv.Status, &inv.Stdout, &inv.Stderr)
 		}
-		inv = doozer(t, n, "", "version", "--server", "-o", "json")
+		inv = n.Do("", "version", "--server", "-o", "json")
 		if inv.Status != cli.StatusDone || !strings.Contains(inv.Stdout.String(), `"reachable":true,"version":"v1.2.3"`) {
 			t.Errorf("status %d, stdout\n%sstderr %q", inv.Status, &inv.Stdout, &inv.Stderr)
 		}
@@ -93,16 +95,13 @@ func TestServerVersions(t *testing.T) {
 // If only one of three nodes runs, status prints the state of the cluster, but also
 // exits with an error.
 func TestStatusNoMajority(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
-		n.Members = append(n.Members,
-			&doozerpb.Member{Id: 2, Name: "n2", Addr: "127.0.0.1:1", Voter: true},
-			&doozerpb.Member{Id: 3, Name: "n3", Addr: "127.0.0.1:2", Voter: true})
-		inv := doozer(t, n, "", "status")
+	program.OnCluster(t, doozertest.Options{Nodes: 3}, func(t *testing.T, n *clitest.Node) {
+		n.LoseMajority()
+		inv := n.Do("", "status")
 		if want := "doozer: status: no majority of the nodes is reachable\n"; inv.Status != cli.StatusError || inv.Stderr.String() != want {
 			t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 		}
-		for _, want := range []string{"1 of 3 reachable", " 2  n2    -", " 3  n3    -", "connection refused"} {
+		for _, want := range []string{"1 of 3 reachable", " 2  b     -", " 3  c     -", "connection refused"} {
 			if !strings.Contains(inv.Stdout.String(), want) {
 				t.Errorf("no %q in\n%s", want, &inv.Stdout)
 			}
@@ -110,21 +109,27 @@ func TestStatusNoMajority(t *testing.T) {
 	})
 }
 
+// age matches the age of a node after LoseMajority.
+const age = `5\.\ds`
+
+func matches(pattern string, text fmt.Stringer) bool {
+	return regexp.MustCompile(pattern).MatchString(text.String())
+}
+
 // The age of a local read is printed to stderr, and included in JSON.
 func TestLocal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
-		n.Age = 5200
-		n.Write(t, "/d/a", "x")
+	program.OnCluster(t, doozertest.Options{Nodes: 3}, func(t *testing.T, n *clitest.Node) {
+		rev := n.Write(t, "/d/a", "x")
+		n.LoseMajority()
 		for _, verb := range [][]string{
 			{"get", "/d/a"}, {"stat", "/d/a"}, {"ls", "/d"}, {"find", "/**"}, {"log", "/**"}, {"rev"},
 			{"get", "/d/a", "-o", "json"}, {"stat", "/d", "-o", "json"},
 		} {
-			inv := doozer(t, n, "", append(verb, "--local")...)
-			if want := "local read: node 1, rev 1, age 5.2s\n"; inv.Status != cli.StatusDone || inv.Stderr.String() != want {
+			inv := n.Do("", append(verb, "--local")...)
+			if want := fmt.Sprintf(`^local read: node 1, rev %d, age %s\n$`, rev, age); inv.Status != cli.StatusDone || !matches(want, &inv.Stderr) {
 				t.Errorf("%v: status %d, stderr %q", verb, inv.Status, &inv.Stderr)
 			}
-			if want := `"local":{"node":1,"rev":1,"age_ms":5200}`; verb[len(verb)-1] == "json" && !strings.Contains(inv.Stdout.String(), want) {
+			if want := fmt.Sprintf(`"local":{"node":1,"rev":%d,"age_ms":5\d{3}}`, rev); verb[len(verb)-1] == "json" && !matches(want, &inv.Stdout) {
 				t.Errorf("%v: %s", verb, &inv.Stdout)
 			}
 		}
@@ -133,9 +138,22 @@ func TestLocal(t *testing.T) {
 
 // Values are fetched only if they are printed.
 func TestValuesStay(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		n.Write(t, "/a", "x")
+		var valued atomic.Bool
+		n.Intercept(func(message any) {
+			if req, ok := message.(*doozerpb.Request); ok {
+				message = req.GetList()
+			}
+			switch req := message.(type) {
+			case *doozerpb.ListRequest:
+				if req.GetValues() && !strings.HasPrefix(req.Glob, "/ctl/") { // package client itself lists files below /ctl
+					valued.Store(true)
+				}
+			case *doozerpb.LogRequest:
+				valued.Store(!req.NoValues)
+			}
+		})
 		for _, tt := range []struct {
 			line string
 			want bool
@@ -143,10 +161,8 @@ func TestValuesStay(t *testing.T) {
 			{"log /a", false}, {"log /a -o json", false}, {"find /a", false}, {"find -l /a", false}, {"find -l /a -o json", false},
 			{"ls -l /", false}, {"find --values /a", true},
 		} {
-			inv := doozer(t, n, "", strings.Fields(tt.line)...)
-			n.Store.Mu.Lock()
-			got := n.Valued
-			n.Store.Mu.Unlock()
+			inv := n.Do("", strings.Fields(tt.line)...)
+			got := valued.Swap(false)
 			if inv.Status != cli.StatusDone || got != tt.want {
 				t.Errorf("%s: status %d, values %v", tt.line, inv.Status, got)
 			}
@@ -155,14 +171,13 @@ func TestValuesStay(t *testing.T) {
 }
 
 func TestTxnFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		file := filepath.Join(t.TempDir(), "script")
 		if err := os.WriteFile(file, []byte("set /a x\n"), 0o666); err != nil {
 			t.Fatal(err)
 		}
-		for i, inv := range []*clitest.Invocation{doozer(t, n, "", "txn", file), doozer(t, n, "set /b y", "txn", "-")} {
-			if want := strconv.Itoa(i+1) + "\n"; inv.Status != cli.StatusDone || inv.Stdout.String() != want {
+		for i, inv := range []*clitest.Invocation{n.Do("", "txn", file), n.Do("set /b y", "txn", "-")} {
+			if want := strconv.Itoa(i+11) + "\n"; inv.Status != cli.StatusDone || inv.Stdout.String() != want {
 				t.Errorf("%d: status %d, stdout %q, stderr %q", i, inv.Status, &inv.Stdout, &inv.Stderr)
 			}
 		}
@@ -171,10 +186,9 @@ func TestTxnFile(t *testing.T) {
 
 // 'doozer help VERB' prints the same as 'doozer VERB --help'.
 func TestHelpVerb(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		for _, verb := range []string{"get", "watch", "help"} {
-			a, b := doozer(t, n, "", "help", verb), doozer(t, n, "", verb, "--help")
+			a, b := n.Do("", "help", verb), n.Do("", verb, "--help")
 			if a.Status != cli.StatusDone || a.Stdout.Len() == 0 || a.Stdout.String() != b.Stdout.String() {
 				t.Errorf("%s: status %d, %q and %q", verb, a.Status, &a.Stdout, &b.Stdout)
 			}
@@ -194,23 +208,22 @@ func TestCompletionScripts(t *testing.T) {
 
 // Completion offers the entries of the directory that is being typed.
 func TestCompletePath(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		for _, path := range []string{"/app/config", "/app/core/x", "/app/other", "/b"} {
-			if inv := doozer(t, n, "", "set", path, "x"); inv.Status != 0 {
+			if inv := n.Do("", "set", path, "x"); inv.Status != 0 {
 				t.Fatal(inv.Stderr.String())
 			}
 		}
 		tests := []struct{ typed, want string }{
 			{"", "/\n:6\n"},
-			{"/", "/app/\n/b\n:4\n"},
+			{"/", "/app/\n/b\n/ctl/\n:4\n"},
 			{"/a", "/app/\n:6\n"},
 			{"/app/co", "/app/config\n/app/core/\n:4\n"},
 			{"/app/config", "/app/config\n:4\n"},
 			{"/none/", ":4\n"},
 		}
 		for _, tt := range tests {
-			if got := doozer(t, n, "", "__complete", "get", tt.typed); got.Stdout.String() != tt.want {
+			if got := n.Do("", "__complete", "get", tt.typed); got.Stdout.String() != tt.want {
 				t.Errorf("%q completes to %q, want %q", tt.typed, got.Stdout.String(), tt.want)
 			}
 		}
@@ -219,17 +232,18 @@ func TestCompletePath(t *testing.T) {
 
 // For an unreachable store, a single line names the address and the remedy.
 func TestUnreachable(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Cluster.Nodes()[0].Crash()
 		for _, verb := range [][]string{
 			{"get", "/a"}, {"set", "/a", "x"}, {"add", "/a", "x"}, {"del", "/a"}, {"touch", "/a"}, {"txn"}, {"stat", "/a"},
 			{"ls"}, {"find", "/**"}, {"log", "/a"}, {"rev"}, {"nop"}, {"self"}, {"watch", "/**"}, {"wait", "/**"},
 		} {
 			var stdout, stderr bytes.Buffer
-			args := append([]string{"-a", "127.0.0.1:1", "--timeout", "300ms"}, verb...)
-			status := runOn(t.Context(), args, nil, strings.NewReader("set /a x\n"), &stdout, &stderr)
+			args := append([]string{"-a", n.Addr, "--timeout", "300ms"}, verb...)
+			status := n.Run(t.Context(), args, nil, strings.NewReader("set /a x\n"), &stdout, &stderr)
 			text := stderr.String()
 			if status != cli.StatusError || stdout.Len() > 0 || strings.Count(text, "\n") != 1 ||
-				!strings.Contains(text, "127.0.0.1:1") || !strings.Contains(text, "DOOZER_URI") {
+				!strings.Contains(text, n.Addr) || !strings.Contains(text, "DOOZER_URI") {
 				t.Errorf("%v: status %d, stdout %q, stderr %q", verb, status, &stdout, text)
 			}
 		}
@@ -238,11 +252,10 @@ func TestUnreachable(t *testing.T) {
 
 // status works even if no node responds.
 func TestStatusUnreachable(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var stdout, stderr bytes.Buffer
-		status := run(t.Context(), []string{"-a", "127.0.0.1:1", "status"}, nil, strings.NewReader(""), &stdout, &stderr)
-		if status != cli.StatusError || !strings.Contains(stdout.String(), "0 of 1 reachable, NO LEADER") {
-			t.Errorf("status %d, stdout %q, stderr %q", status, &stdout, &stderr)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Cluster.Nodes()[0].Crash()
+		if inv := n.Do("", "status"); inv.Status != cli.StatusError || !strings.Contains(inv.Stdout.String(), "0 of 1 reachable, NO LEADER") {
+			t.Errorf("status %d, stdout %q, stderr %q", inv.Status, &inv.Stdout, &inv.Stderr)
 		}
 	})
 }
@@ -250,34 +263,36 @@ func TestStatusUnreachable(t *testing.T) {
 // If a node rejects a request, doozer prints one line to stderr and nothing to
 // stdout.
 func TestRefusals(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		tests := []struct {
-			err    *doozerpb.Error
-			status int
-			want   string
-		}{
-			{&doozerpb.Error{Code: doozerpb.Code_INTERNAL, Message: "a bug"}, cli.StatusError, "; check the result before you retry"},
-			{&doozerpb.Error{Code: doozerpb.Code_TOO_LARGE, Message: "over 1 MiB"}, cli.StatusError, "over 1 MiB"},
-			{&doozerpb.Error{Code: doozerpb.Code_REV_MISMATCH, Path: "/a"}, cli.StatusCondition, "the condition failed: there is no file"},
-		}
-		for _, tt := range tests {
-			n := clitest.StartNode(t)
-			n.Refuse = tt.err
-			inv := doozer(t, n, "", "set", "/a", "x")
+	tests := []struct {
+		err    *doozerpb.Error
+		status int
+		want   string
+	}{
+		{&doozerpb.Error{Code: doozerpb.Code_INTERNAL, Message: "a bug"}, cli.StatusError, "; check the result before you retry"},
+		{&doozerpb.Error{Code: doozerpb.Code_TOO_LARGE, Message: "over 1 MiB"}, cli.StatusError, "over 1 MiB"},
+		{&doozerpb.Error{Code: doozerpb.Code_REV_MISMATCH, Path: "/a"}, cli.StatusCondition, "the condition failed: there is no file"},
+	}
+	for _, tt := range tests {
+		program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+			n.Intercept(func(message any) {
+				if res, ok := message.(*doozerpb.Response); ok && res.GetSet() != nil {
+					res.Result = &doozerpb.Response_Error{Error: tt.err}
+				}
+			})
+			inv := n.Do("", "set", "/a", "x")
 			text := inv.Stderr.String()
 			if inv.Status != tt.status || !strings.HasPrefix(text, "doozer: set /a: ") || !strings.Contains(text, tt.want) ||
 				strings.Count(text, "\n") != 1 || inv.Stdout.Len() > 0 {
 				t.Errorf("%v: status %d, stderr %q", tt.err.Code, inv.Status, text)
 			}
-		}
-	})
+		})
+	}
 }
 
 // A read waits for a rev in the future until --timeout expires.
 func TestDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
-		inv := doozer(t, n, "", "get", "/a", "--rev", "1000", "--timeout", "100ms")
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		inv := n.Do("", "get", "/a", "--rev", "1000", "--timeout", "100ms")
 		if inv.Status != cli.StatusError || !strings.HasSuffix(inv.Stderr.String(), "; --timeout is 100ms\n") {
 			t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 		}
@@ -287,10 +302,9 @@ func TestDeadline(t *testing.T) {
 // Without a majority, a request that needs one fails after its timeout. The error
 // reports when the node last heard from a leader.
 func TestNoMajority(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
-		n.Cut, n.Age = true, 5200
-		who := "no majority: node 1 (" + n.Addr + ") last heard from a leader 5.2s ago; "
+	program.OnCluster(t, doozertest.Options{Nodes: 3}, func(t *testing.T, n *clitest.Node) {
+		n.LoseMajority()
+		who := "no majority: node 1 (" + n.Addr + ") last heard from a leader AGE ago; "
 		for line, want := range map[string]string{
 			"set /a x": "doozer: set /a: " + who + "nothing was changed; see 'doozer status'\n",
 			"get /a":   "doozer: get /a: " + who + "see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)\n",
@@ -298,8 +312,9 @@ func TestNoMajority(t *testing.T) {
 			"log /a":   "doozer: log /a: " + who + "see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)\n",
 		} {
 			begun := time.Now()
-			inv := doozer(t, n, "", strings.Fields(line+" --timeout 2s")...)
-			if d := time.Since(begun); inv.Status != cli.StatusError || inv.Stderr.String() != want || d > 2*time.Second || d < time.Second {
+			inv := n.Do("", strings.Fields(line+" --timeout 2s")...)
+			got := regexp.MustCompile(`\d+\.\ds`).ReplaceAllString(inv.Stderr.String(), "AGE")
+			if d := time.Since(begun); inv.Status != cli.StatusError || got != want || d > 2*time.Second || d < time.Second {
 				t.Errorf("%s: status %d after %v, stderr %q", line, inv.Status, d, &inv.Stderr)
 			}
 		}
@@ -308,10 +323,15 @@ func TestNoMajority(t *testing.T) {
 
 // If other clients keep changing the file, touch reports a failed condition.
 func TestTouchRaces(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
-		n.Refuse = &doozerpb.Error{Code: doozerpb.Code_REV_MISMATCH, Path: "/a", Rev: 7}
-		inv := doozer(t, n, "", "touch", "/a")
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Intercept(func(message any) {
+			if req, ok := message.(*doozerpb.Request); ok && (req.GetSet() != nil || req.GetTxn() != nil) {
+				if _, err := n.DB.Set(t.Context(), "/a", nil); err != nil {
+					t.Error(err)
+				}
+			}
+		})
+		inv := n.Do("", "touch", "/a")
 		if want := "doozer: touch /a: gave up after 16 attempts, because other clients keep changing the file: revision mismatch\n"; inv.Status != cli.StatusCondition || inv.Stderr.String() != want {
 			t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 		}
@@ -347,13 +367,12 @@ func TestIsTerminal(t *testing.T) {
 
 // Input that is too large for the store is rejected before it is sent.
 func TestInputBound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
-		inv := doozer(t, n, strings.Repeat("x", cli.MaxInput+1), "set", "/a")
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		inv := n.Do(strings.Repeat("x", cli.MaxInput+1), "set", "/a")
 		if inv.Status != cli.StatusError || !strings.Contains(inv.Stderr.String(), "8.0 MiB") {
 			t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 		}
-		if got := doozer(t, n, "", "rev"); got.Stdout.String() != "0\n" {
+		if got := n.Do("", "rev"); got.Stdout.String() != "10\n" {
 			t.Errorf("rev %q", &got.Stdout)
 		}
 	})
@@ -362,26 +381,25 @@ func TestInputBound(t *testing.T) {
 // If the reader of stdout is gone, the program exits silently. A full disk is an
 // error.
 func TestStdoutFails(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
-		doozer(t, n, "", "set", "/a", "x")
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Do("", "set", "/a", "x")
 		tests := []struct {
 			err    error
 			status int
 		}{{syscall.EPIPE, cli.StatusDone}, {syscall.ENOSPC, cli.StatusError}}
 		for _, tt := range tests {
-			for _, verb := range [][]string{{"get", "/a"}, {"watch", "/**", "--from", "1"}, {"find", "/**"}} {
+			for _, verb := range [][]string{{"get", "/a"}, {"watch", "/**", "--from", "11"}, {"find", "/**"}} {
 				var stderr bytes.Buffer
-				status := runOn(t.Context(), append([]string{"-a", n.Addr}, verb...), nil, strings.NewReader(""), clitest.Failing{Err: tt.err}, &stderr)
+				status := n.Run(t.Context(), append([]string{"-a", n.Addr}, verb...), nil, strings.NewReader(""), clitest.Failing{Err: tt.err}, &stderr)
 				if status != tt.status || (stderr.Len() == 0) != (status == cli.StatusDone) {
 					t.Errorf("%v, %v: status %d, stderr %q", verb, tt.err, status, &stderr)
 				}
 			}
 		}
 		// If diff can't print the differences, its status is not 1.
-		doozer(t, n, "", "set", "/a", "y")
+		n.Do("", "set", "/a", "y")
 		var stderr bytes.Buffer
-		status := runOn(t.Context(), []string{"-a", n.Addr, "diff", "/a", "--rev", "1"}, nil, strings.NewReader(""), clitest.Failing{Err: syscall.ENOSPC}, &stderr)
+		status := n.Run(t.Context(), []string{"-a", n.Addr, "diff", "/a", "--rev", "11"}, nil, strings.NewReader(""), clitest.Failing{Err: syscall.ENOSPC}, &stderr)
 		if status != cli.StatusError || !strings.Contains(stderr.String(), "no space left") {
 			t.Errorf("diff: status %d, stderr %q", status, &stderr)
 		}
@@ -390,12 +408,11 @@ func TestStdoutFails(t *testing.T) {
 
 // If a write succeeds but its rev can't be printed, the error reports the write.
 func TestMadeButNotPrinted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		for i, verb := range [][]string{{"add", "/a", "x"}, {"set", "/a", "y", "-o", "json"}, {"touch", "/a"}, {"del", "/a"}} {
 			var stderr bytes.Buffer
-			status := runOn(t.Context(), append([]string{"-a", n.Addr}, verb...), nil, nil, clitest.Failing{Err: syscall.ENOSPC}, &stderr)
-			want := fmt.Sprintf("doozer: %s /a: the change was made, at rev %d, but the result can't be printed: no space left on device\n", verb[0], i+1)
+			status := n.Run(t.Context(), append([]string{"-a", n.Addr}, verb...), nil, nil, clitest.Failing{Err: syscall.ENOSPC}, &stderr)
+			want := fmt.Sprintf("doozer: %s /a: the change was made, at rev %d, but the result can't be printed: no space left on device\n", verb[0], i+11)
 			if status != cli.StatusError || stderr.String() != want {
 				t.Errorf("%v: status %d, stderr %q, want %q", verb, status, &stderr, want)
 			}
@@ -439,17 +456,17 @@ func startSelf(t *testing.T, args ...string) (cmd *exec.Cmd, stdout io.ReadClose
 // A real process exits silently when the reader of stdout is gone. On an interrupt,
 // it exits with status 0.
 func TestProcess(t *testing.T) {
-	n := clitest.StartNodeTCP(t)
-	doozer(t, n, "", "set", "/a", "x")
+	n := program.StartNode(t)
+	n.Do("", "set", "/a", "x")
 	for _, end := range []string{"close", "interrupt"} {
-		cmd, stdout, stderr := startSelf(t, "-a", n.Addr, "watch", "/**", "--from", "1")
-		record := make([]byte, len("/a 1 set 1\nx\n"))
-		if _, err := io.ReadFull(stdout, record); err != nil || string(record) != "/a 1 set 1\nx\n" {
+		cmd, stdout, stderr := startSelf(t, "-a", n.Addr, "watch", "/**", "--from", "11")
+		record := make([]byte, len("/a 11 set 1\nx\n"))
+		if _, err := io.ReadFull(stdout, record); err != nil || string(record) != "/a 11 set 1\nx\n" {
 			t.Errorf("%s: read %q, %v", end, record, err)
 		}
 		if end == "close" {
 			stdout.Close()
-			doozer(t, n, "", "set", "/a", "y")
+			n.Do("", "set", "/a", "y")
 		} else {
 			cmd.Process.Signal(os.Interrupt)
 		}

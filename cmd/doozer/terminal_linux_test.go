@@ -12,7 +12,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
 	"github.com/doozer-store/doozer/test/need"
 )
 
@@ -36,7 +35,7 @@ func TestGetOnTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tty.Close()
-	n := clitest.StartNodeTCP(t)
+	n := program.StartNode(t)
 	for value, want := range map[string]string{"world": "world\r\n", "line\n": "line\r\n", "": ""} {
 		if status := run(t.Context(), []string{"-a", n.Addr, "set", "/a", value}, nil, nil, io.Discard, io.Discard); status != cli.StatusDone {
 			t.Fatalf("set: status %d", status)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
@@ -47,22 +46,17 @@ func TestLoadFollow(t *testing.T) {
 		{"if missing", "--if-missing", start + complete, 64, "can't be used", before},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				n := clitest.StartNode(t)
+			program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 				for _, path := range strings.Fields(before) {
 					n.Write(t, path, "x")
 				}
-				db, err := client.Open(t.Context(), n.Addr, clitest.OnNetwork()...)
-				if err != nil {
-					t.Fatal(err)
-				}
-				defer db.Close()
+				db := n.DB
 				self, err := db.Self(t.Context())
 				if err != nil {
 					t.Fatal(err)
 				}
 				input := strings.Replace(c.input, `SELF","epoch":1`, fmt.Sprintf(`%s","epoch":%d`, hex.EncodeToString(self.ClusterID), self.Epoch), 1)
-				inv := clitest.Of(Register).Do(n.Addr, input, strings.Fields("load - "+c.flags)...)
+				inv := n.Do(input, strings.Fields("load - "+c.flags)...)
 				if output := inv.Stdout.String() + inv.Stderr.String(); inv.Status != c.status || !strings.Contains(output, c.output) {
 					t.Errorf("status %d, want %d: %s", inv.Status, c.status, output)
 				}
@@ -71,7 +65,9 @@ func TestLoadFollow(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					files = append(files, f.Path)
+					if !strings.HasPrefix(f.Path, "/ctl/") {
+						files = append(files, f.Path)
+					}
 				}
 				if got := strings.Join(files, " "); got != c.files {
 					t.Errorf("the files are %s, want %s", got, c.files)

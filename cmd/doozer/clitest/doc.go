@@ -1,5 +1,4 @@
-// Package clitest runs verbs of doozer in tests, against a fake node with an
-// in-memory store, over an in-memory network.
+// Package clitest runs verbs of doozer in tests, on real nodes of package doozertest.
 //
-// The server of a node and a started verb stop at the end of their test.
+// Nodes and started verbs stop at the end of their test.
 package clitest

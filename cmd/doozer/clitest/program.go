@@ -9,15 +9,23 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/internal/memnet"
 	"github.com/doozer-store/doozer/test/output"
 )
+
+// Patience bounds the wait for a state that a test expects.
+const Patience = 2 * time.Minute
+
+// patient is a --timeout for real time, which only a hang exceeds.
+var patient = []string{"--timeout", Patience.String()}
 
 // Program returns the root command for an invocation, as main does.
 type Program func(*cli.Env) *cobra.Command
@@ -34,8 +42,15 @@ func Of(register func(*cli.Env, *cobra.Command)) Program {
 // Run runs a command line. Connections to servers other than the store succeed only
 // on port 7.
 func (p Program) Run(ctx context.Context, args, env []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	return p.run(ctx, nil, args, env, stdin, stdout, stderr)
+}
+
+// runFunc is the type of Program.Run and Node.Run.
+type runFunc func(ctx context.Context, args, env []string, stdin io.Reader, stdout, stderr io.Writer) int
+
+func (p Program) run(ctx context.Context, opts []client.Option, args, env []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	c := cli.New(env, stdin, stdout, stderr)
-	c.Options = OnNetwork()
+	c.Options = append([]client.Option{client.WithStatusTimeout(Patience)}, opts...) // a running node always responds
 	c.Dial = func(_ context.Context, _, addr string) (net.Conn, error) {
 		if !strings.HasSuffix(addr, ":7") {
 			return nil, errors.New("nothing listens there")
@@ -52,15 +67,15 @@ type Invocation struct {
 	Stdout, Stderr bytes.Buffer
 }
 
-// Do runs a command line against the nodes of a target. With real nodes, it adds a
-// long --timeout that only a hang exceeds. A --timeout in args overrides it.
+// Do runs a command line against the nodes of a target, in real time. It adds a long
+// --timeout, which one in args overrides.
 func (p Program) Do(target, stdin string, args ...string) *Invocation {
-	global := []string{"-a", target}
-	if !strings.HasPrefix(target, memnet.Host) {
-		global = append(global, "--timeout", Patience.String())
-	}
+	return do(p.Run, stdin, slices.Concat([]string{"-a", target}, patient, args))
+}
+
+func do(run runFunc, stdin string, args []string) *Invocation {
 	inv := &Invocation{}
-	inv.Status = p.Run(context.Background(), append(global, args...), os.Environ(), strings.NewReader(stdin), &inv.Stdout, &inv.Stderr)
+	inv.Status = run(context.Background(), args, os.Environ(), strings.NewReader(stdin), &inv.Stdout, &inv.Stderr)
 	return inv
 }
 
@@ -74,14 +89,17 @@ type Running struct {
 
 // Start runs a command line in the background. It is stopped when the test ends.
 func (p Program) Start(t *testing.T, target string, args ...string) *Running {
-	t.Helper()
+	return start(t, p.Run, target, args)
+}
+
+func start(t *testing.T, run runFunc, target string, args []string) *Running {
 	ctx, cancel := context.WithCancel(context.Background())
 	r, w := io.Pipe()
 	run1 := &Running{Out: bufio.NewReader(r), Stderr: &output.Buffer{}, Interrupt: cancel, Status: make(chan int, 1)}
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		run1.Status <- p.Run(ctx, append([]string{"-a", target}, args...), os.Environ(), strings.NewReader(""), w, run1.Stderr)
+		run1.Status <- run(ctx, append([]string{"-a", target}, args...), os.Environ(), strings.NewReader(""), w, run1.Stderr)
 		w.Close()
 	}()
 	t.Cleanup(func() {

@@ -1,9 +1,9 @@
 package files
 
 import (
+	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
@@ -14,17 +14,16 @@ import (
 // store and then work normally.
 func TestWaitForStore(t *testing.T) {
 	for _, verb := range []string{"watch", "wait"} {
-		synctest.Test(t, func(t *testing.T) {
-			addr := clitest.Network.Free()
-			w := program.Start(t, addr, verb, "/a", "--from", "1")
+		program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+			n.Cluster.Nodes()[0].Stop()
+			w := n.Start(t, verb, "/a", "--from", "11")
 			time.Sleep(time.Minute) // simulated time
 			if got := w.Stderr.String(); strings.Count(got, "\n") != 1 ||
 				!strings.HasPrefix(got, "doozer: "+verb+" /a: no node can be reached") || !strings.HasSuffix(got, "; waiting for the store\n") {
 				t.Errorf("%s: stderr %q", verb, got)
 			}
-			n := clitest.StartNodeOn(t, clitest.Network.ListenAt(addr))
-			n.Write(t, "/a", "x")
-			w.Expect(t, "/a 1 set 1\nx\n")
+			n.Cluster.Nodes()[0].Restart()
+			w.Expect(t, fmt.Sprintf("/a %d set 1\nx\n", n.Write(t, "/a", "x")))
 			w.End(t)
 		})
 	}
@@ -33,15 +32,15 @@ func TestWaitForStore(t *testing.T) {
 // --timeout limits the wait for the store, and the error names the reason. An
 // interrupt ends the wait immediately. With a bad target there is no wait.
 func TestWaitForStoreEnds(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		addr := clitest.Network.Free()
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Cluster.Nodes()[0].Stop()
 		began := time.Now()
-		w := program.Start(t, addr, "watch", "/a", "--timeout", "20s")
+		w := n.Start(t, "watch", "/a", "--timeout", "20s")
 		if status := <-w.Status; status != cli.StatusError || time.Since(began) != 20*time.Second ||
 			!strings.Contains(w.Stderr.String(), "check that doozerd is running") {
 			t.Errorf("--timeout: status %d after %v, stderr %q", status, time.Since(began), w.Stderr)
 		}
-		w = program.Start(t, addr, "wait", "/a")
+		w = n.Start(t, "wait", "/a")
 		time.Sleep(time.Second) // simulated time
 		w.Interrupt()
 		if status := <-w.Status; status != cli.StatusError || !strings.HasSuffix(w.Stderr.String(), "interrupted\n") {

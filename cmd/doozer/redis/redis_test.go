@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
@@ -22,7 +23,7 @@ const redisRunning = `{"state":"running","node":"a","addr":"10.0.0.1:6379","sess
 // startGroup creates a group of a and b, with a as the master.
 func startGroup(t *testing.T, n *clitest.Node) {
 	t.Helper()
-	if inv := program.Do(n.Addr, "", "redis", "init", "--group", "g", "--nodes", "2"); inv.Status != 0 {
+	if inv := n.Do("", "redis", "init", "--group", "g", "--nodes", "2"); inv.Status != 0 {
 		t.Fatal(&inv.Stderr)
 	}
 	for _, f := range [][2]string{
@@ -42,11 +43,7 @@ func actAs(t *testing.T, n *clitest.Node, fn func(ctx context.Context, db *clien
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
 		ended <- func() error {
-			db, err := client.Open(ctx, n.Addr, clitest.OnNetwork()...)
-			if err != nil {
-				return err
-			}
-			defer db.Close()
+			db := n.DB
 			for ev, err := range db.Watch(ctx, "/redis/g/cmd", client.Snapshot()) {
 				if err != nil {
 					return err
@@ -95,21 +92,20 @@ func TestRedisSwitch(t *testing.T) {
 		want failover.Cmd
 		out  string
 	}{
-		{"redis switch", failover.Cmd{Verb: "switch"}, "b is the master, at 10.0.0.2:6379, epoch 9. It took 12 ms.\n"},
-		{"redis switch --to b", failover.Cmd{Verb: "switch", To: "b"}, "b is the master, at 10.0.0.2:6379, epoch 9. It took 12 ms.\n"},
-		{"redis promote --accept-loss b -g g", failover.Cmd{Verb: "promote", To: "b", AcceptLoss: true}, "b is the master, at 10.0.0.2:6379, epoch 9. It took 12 ms.\n"},
-		{"redis promote b --accept-loss -o json", failover.Cmd{Verb: "promote", To: "b", AcceptLoss: true}, `{"group":"g","node":"b","addr":"10.0.0.2:6379","epoch":9,"prev":"a","took_ms":12,"asked_ms":0}` + "\n"},
+		{"redis switch", failover.Cmd{Verb: "switch"}, "b is the master, at 10.0.0.2:6379, epoch 19. It took 12 ms.\n"},
+		{"redis switch --to b", failover.Cmd{Verb: "switch", To: "b"}, "b is the master, at 10.0.0.2:6379, epoch 19. It took 12 ms.\n"},
+		{"redis promote --accept-loss b -g g", failover.Cmd{Verb: "promote", To: "b", AcceptLoss: true}, "b is the master, at 10.0.0.2:6379, epoch 19. It took 12 ms.\n"},
+		{"redis promote b --accept-loss -o json", failover.Cmd{Verb: "promote", To: "b", AcceptLoss: true}, `{"group":"g","node":"b","addr":"10.0.0.2:6379","epoch":19,"prev":"a","took_ms":12,"asked_ms":0}` + "\n"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			n := clitest.StartNode(t)
+		program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 			startGroup(t, n)
 			done := actAs(t, n, func(ctx context.Context, db *client.Client, cmd failover.Cmd, rev int64) error {
-				if cmd.Verb != tt.want.Verb || cmd.To != tt.want.To || cmd.AcceptLoss != tt.want.AcceptLoss || cmd.Epoch != 6 || cmd.ID == "" {
+				if cmd.Verb != tt.want.Verb || cmd.To != tt.want.To || cmd.AcceptLoss != tt.want.AcceptLoss || cmd.Epoch != 16 || cmd.ID == "" {
 					t.Errorf("%s writes %+v", tt.line, cmd)
 				}
 				return handOver(ctx, db, cmd, rev)
 			})
-			inv := program.Do(n.Addr, "", strings.Fields(tt.line)...)
+			inv := n.Do("", strings.Fields(tt.line)...)
 			done()
 			if inv.Status != cli.StatusDone || inv.Stdout.String() != tt.out {
 				t.Errorf("%s: status %d, stdout %q, stderr %q", tt.line, inv.Status, &inv.Stdout, &inv.Stderr)
@@ -137,25 +133,23 @@ func TestRedisSwitchFails(t *testing.T) {
 		want   string
 	}{
 		{"refused", refuse, cli.StatusCondition, "doozer: switch g: refused: b lacks 5 bytes\n"},
-		{"begun", begin, cli.StatusError, "doozer: switch g: outcome unknown: switch did not complete within --timeout: it started at epoch 8; see 'doozer redis status'; check the result before you retry\n"},
+		{"begun", begin, cli.StatusError, "doozer: switch g: outcome unknown: switch did not complete within --timeout: it started at epoch 18; see 'doozer redis status'; check the result before you retry\n"},
 	} {
-		synctest.Test(t, func(t *testing.T) {
-			n := clitest.StartNode(t)
+		program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 			startGroup(t, n)
 			done := actAs(t, n, tt.agent)
-			inv := program.Do(n.Addr, "", "redis", "switch", "--to", "b", "--timeout", "3s")
+			inv := n.Do("", "redis", "switch", "--to", "b", "--timeout", "3s")
 			done()
 			if inv.Status != tt.status || inv.Stderr.String() != tt.want {
 				t.Errorf("%s: status %d, stderr %q", tt.name, inv.Status, &inv.Stderr)
 			}
 		})
 	}
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		startGroup(t, n)
-		n.Write(t, "/redis/g/cmd", `{"verb":"switch","id":"x","epoch":6}`)
-		inv := program.Do(n.Addr, "", "redis", "switch")
-		if want := "doozer: switch g: another command is waiting: switch, of epoch 6\n"; inv.Status != cli.StatusCondition || inv.Stderr.String() != want {
+		n.Write(t, "/redis/g/cmd", `{"verb":"switch","id":"x","epoch":16}`)
+		inv := n.Do("", "redis", "switch")
+		if want := "doozer: switch g: another command is waiting: switch, of epoch 16\n"; inv.Status != cli.StatusCondition || inv.Stderr.String() != want {
 			t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 		}
 	})
@@ -163,13 +157,10 @@ func TestRedisSwitchFails(t *testing.T) {
 
 // If the store does not respond after --timeout, the outcome is unknown.
 func TestRedisSwitchWithoutStore(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		db, err := client.Open(t.Context(), clitest.StartNode(t).Addr, clitest.OnNetwork()...)
-		if err != nil {
-			t.Fatal(err)
-		}
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		db := n.DB
 		db.Close()
-		err = new(command).unknownOutcome(t.Context(), db, failover.Cmd{Verb: "switch"}, failover.View{Group: "g", Epoch: 8})
+		err := new(command).unknownOutcome(t.Context(), db, failover.Cmd{Verb: "switch"}, failover.View{Group: "g", Epoch: 8})
 		if want := "the store does not respond, so its state is unknown"; !strings.Contains(err.Error(), want) {
 			t.Errorf("%v; want %s", err, want)
 		}
@@ -179,10 +170,9 @@ func TestRedisSwitchWithoutStore(t *testing.T) {
 // status --watch prints the group immediately and after each change, until it is
 // interrupted.
 func TestRedisWatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		startGroup(t, n)
-		w := program.Start(t, n.Addr, "redis", "status", "--watch", "-o", "json")
+		w := n.Start(t, "redis", "status", "--watch", "-o", "json")
 		expect := func(state, master string, epoch int64) {
 			t.Helper()
 			for {
@@ -199,20 +189,19 @@ func TestRedisWatch(t *testing.T) {
 				}
 			}
 		}
-		expect("running", "a", 6)
+		expect("running", "a", 16)
 		n.Write(t, "/redis/g/master", `{"state":"electing","prev":"a"}`)
-		expect("electing", "", 7)
+		expect("electing", "", 17)
 		n.Write(t, "/redis/g/master", redisRunning)
-		expect("running", "a", 8)
+		expect("running", "a", 18)
 		w.Interrupt()
 		go w.Out.WriteTo(io.Discard)
 		if status := <-w.Status; status != cli.StatusDone {
 			t.Errorf("status %d, %s", status, w.Stderr)
 		}
 	})
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
-		w := program.Start(t, n.Addr, "redis", "status", "--watch", "--group", "g")
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		w := n.Start(t, "redis", "status", "--watch", "--group", "g")
 		if status := <-w.Status; status != cli.StatusNoFile {
 			t.Errorf("no group: status %d, %s", status, w.Stderr)
 		}
@@ -221,13 +210,12 @@ func TestRedisWatch(t *testing.T) {
 
 // Without --group, status --watch follows all groups.
 func TestRedisWatchAll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		startGroup(t, n)
-		if inv := program.Do(n.Addr, "", "redis", "init", "--group", "h", "--nodes", "1"); inv.Status != 0 {
+		if inv := n.Do("", "redis", "init", "--group", "h", "--nodes", "1"); inv.Status != 0 {
 			t.Fatal(&inv.Stderr)
 		}
-		w := program.Start(t, n.Addr, "redis", "status", "--watch", "-o", "json")
+		w := n.Start(t, "redis", "status", "--watch", "-o", "json")
 		next := func() (g groupJSON) {
 			t.Helper()
 			line, err := w.Out.ReadString('\n')
@@ -254,14 +242,9 @@ func TestRedisWatchAll(t *testing.T) {
 // If there is a new master while status reads the sessions, it does not report that
 // the agent of the master is dead.
 func TestRedisStatusOfOneMoment(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		startGroup(t, n)
-		db, err := client.Open(t.Context(), n.Addr, clitest.OnNetwork()...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
+		db := n.DB
 		group, err := openGroup(t.Context(), db, "g")
 		if err != nil {
 			t.Fatal(err)
@@ -282,16 +265,16 @@ func TestRedisStatusOfOneMoment(t *testing.T) {
 // If the agent of a master has sent no heartbeat for too long, status reports it as
 // dead, even if no other agent is running that could end its session.
 func TestRedisStatusOfSilentAgents(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		startGroup(t, n)
-		if inv := program.Do(n.Addr, "", "redis", "status"); inv.Status != cli.StatusDone {
+		if inv := n.Do("", "redis", "status"); inv.Status != cli.StatusDone {
 			t.Errorf("status %d, %s", inv.Status, &inv.Stderr)
 		}
 		for _, path := range []string{"/session/1.a", "/session/1.b"} {
 			n.Write(t, path, `{"v":1,"ttl_ms":2000,"beat":1,"mark":"x"}`)
 		}
-		inv := program.Do(n.Addr, "", "redis", "status", "-o", "json")
+		time.Sleep(time.Minute) // simulated time
+		inv := n.Do("", "redis", "status", "-o", "json")
 		var g groupJSON
 		if err := json.Unmarshal(inv.Stdout.Bytes(), &g); err != nil {
 			t.Fatal(err)

@@ -18,9 +18,9 @@ var program = clitest.Of(Register)
 
 // Completion offers rings, then actions.
 func TestCompleteRing(t *testing.T) {
-	n := clitest.StartNode(t)
+	n := program.StartNode(t)
 	for _, name := range []string{"cache", "classic", "shards"} {
-		if inv := program.Do(n.Addr, "", "ring", name, "new"); inv.Status != 0 {
+		if inv := n.Do("", "ring", name, "new"); inv.Status != 0 {
 			t.Fatal(inv.Stderr.String())
 		}
 	}
@@ -34,7 +34,7 @@ func TestCompleteRing(t *testing.T) {
 		{[]string{"cache", "rm", ""}, ":4\n"},
 	}
 	for _, tt := range tests {
-		got := program.Do(n.Addr, "", append([]string{"__complete", "ring"}, tt.words...)...)
+		got := n.Do("", append([]string{"__complete", "ring"}, tt.words...)...)
 		if got.Stdout.String() != tt.want {
 			t.Errorf("%v completes to %q, want %q", tt.words, got.Stdout.String(), tt.want)
 		}
@@ -46,9 +46,9 @@ func TestCompleteRing(t *testing.T) {
 // letter is uneven; hashes and the ring are even. Adding a server moves most words
 // with hashes, but only the new server's share with the ring.
 func TestRingWords(t *testing.T) {
-	n := clitest.StartNode(t)
+	n := program.StartNode(t)
 	for _, line := range []string{"new", "add s1 a", "add s2 b", "add s3 c", "add s4 d"} {
-		if inv := program.Do(n.Addr, "", append([]string{"ring", "words"}, strings.Fields(line)...)...); inv.Status != 0 {
+		if inv := n.Do("", append([]string{"ring", "words"}, strings.Fields(line)...)...); inv.Status != 0 {
 			t.Fatal(inv.Stderr.String())
 		}
 	}
@@ -65,7 +65,7 @@ func TestRingWords(t *testing.T) {
 	if err := os.WriteFile(file, []byte(words.String()), 0o666); err != nil {
 		t.Fatal(err)
 	}
-	inv := program.Do(n.Addr, "", "ring", "words", "stats", "--words", file, "-o", "json")
+	inv := n.Do("", "ring", "words", "stats", "--words", file, "-o", "json")
 	var j wordsJSON
 	if err := json.Unmarshal(inv.Stdout.Bytes(), &j); err != nil || j.Words != 5000 || len(j.Servers) != 4 || len(j.Methods) != 4 {
 		t.Fatalf("%v: status %d, stdout %s, stderr %s", err, inv.Status, &inv.Stdout, &inv.Stderr)
@@ -97,14 +97,14 @@ func TestRingWords(t *testing.T) {
 	for name, text := range map[string]string{
 		"CR LF": crlf, "mark": "\ufeff" + crlf, "UTF-16": clitest.Saved(crlf, binary.LittleEndian, true),
 	} {
-		if inv := program.Do(n.Addr, text, "ring", "words", "stats", "--words", "-", "-o", "json"); inv.Stdout.String() != clean {
+		if inv := n.Do(text, "ring", "words", "stats", "--words", "-", "-o", "json"); inv.Stdout.String() != clean {
 			t.Errorf("%s: %s%s, want %s", name, &inv.Stdout, &inv.Stderr, clean)
 		}
 	}
-	if inv := program.Do(n.Addr, "", "ring", "words", "add", "s5", "a:1\r"); inv.Status != cli.StatusUsage || !strings.Contains(inv.Stderr.String(), "CR LF") {
+	if inv := n.Do("", "ring", "words", "add", "s5", "a:1\r"); inv.Status != cli.StatusUsage || !strings.Contains(inv.Stderr.String(), "CR LF") {
 		t.Errorf("an address with a carriage return: status %d, stderr %q", inv.Status, &inv.Stderr)
 	}
-	inv = program.Do(n.Addr, strings.Repeat("x", 1<<17), "ring", "words", "stats", "--words", "-")
+	inv = n.Do(strings.Repeat("x", 1<<17), "ring", "words", "stats", "--words", "-")
 	if inv.Status != cli.StatusError || !strings.Contains(inv.Stderr.String(), "read the words") {
 		t.Errorf("a line that is too long: status %d, stderr %q", inv.Status, &inv.Stderr)
 	}
@@ -118,10 +118,10 @@ func TestRingPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := clitest.StartNode(t)
+	n := program.StartNode(t)
 	run := func(line string) *clitest.Invocation {
 		t.Helper()
-		inv := program.Do(n.Addr, "apple\nbanana\n", clitest.Words(t, strings.TrimPrefix(line, "doozer "))...)
+		inv := n.Do("apple\nbanana\n", clitest.Words(t, strings.TrimPrefix(line, "doozer "))...)
 		if inv.Status != 0 || inv.Stderr.Len() > 0 {
 			t.Errorf("%s: status %d, stderr %q", line, inv.Status, &inv.Stderr)
 		}

@@ -8,24 +8,16 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/test/need"
 )
 
-// onNode runs fn with an empty fake node and a client of it.
+// onNode runs fn with a new node and a client of it. The first write has rev 11.
 func onNode(t *testing.T, fn func(t *testing.T, n *clitest.Node, db *client.Client)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		n := clitest.StartNode(t)
-		db, err := client.Open(t.Context(), n.Addr, clitest.OnNetwork()...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer db.Close()
-		fn(t, n, db)
-	})
+	clitest.Program(nil).OnNode(t, func(t *testing.T, n *clitest.Node) { fn(t, n, n.DB) })
 }
 
 // fill writes count files to dir.
@@ -61,7 +53,7 @@ func TestRemove(t *testing.T) {
 			if i == 200 {
 				n.Write(t, path, "later")
 			}
-			if err = b.add(ctx, []client.Cond{client.Unchanged(path, 301)}, client.DelOp(path)); err != nil {
+			if err = b.add(ctx, []client.Cond{client.Unchanged(path, 311)}, client.DelOp(path)); err != nil {
 				break
 			}
 		}
@@ -69,10 +61,10 @@ func TestRemove(t *testing.T) {
 			t.Errorf("with a changed file: %v, done %+v, %d files remain", err, b.done, remaining)
 		}
 		done, err := Remove(ctx, db, "/d", "")
-		if err != nil || done.Files != 172 || done.Rev != 305 {
+		if err != nil || done.Files != 172 || done.Rev != 315 {
 			t.Errorf("second run: %+v, %v", done, err)
 		}
-		if remaining := paths(t, db, "/**"); !slices.Equal(remaining, []string{"/dd"}) {
+		if remaining := paths(t, db, "/d**"); !slices.Equal(remaining, []string{"/dd"}) {
 			t.Errorf("remaining files: %q", remaining)
 		}
 	})
@@ -98,7 +90,7 @@ func TestMove(t *testing.T) {
 		fill(t, n, "/d", 200)
 		want := values(t, db, "/d")
 		n.Write(t, "/e/100", "in the way")
-		from := Side{Path: "/d", Rev: 201}
+		from := Side{Path: "/d", Rev: 211}
 		done, err := Move(t.Context(), db, from, "/e", "")
 		exists, ok := errors.AsType[*ExistsError](err)
 		if !ok || exists.Path != "/e/100" || done.Files != 64 {
@@ -133,7 +125,11 @@ func TestMove(t *testing.T) {
 // Copying random directories must have the same result as copying maps with the
 // same contents.
 func TestCopy(t *testing.T) {
-	for seed := range uint64(20) {
+	seeds := uint64(20)
+	if need.Quick() {
+		seeds = 3
+	}
+	for seed := range seeds {
 		onNode(t, func(t *testing.T, n *clitest.Node, db *client.Client) {
 			r := rand.New(rand.NewPCG(seed, 0))
 			for range 200 {
@@ -148,11 +144,11 @@ func TestCopy(t *testing.T) {
 				}
 				b[name] = value
 			}
-			done, err := Copy(t.Context(), db, Side{"/a", 200}, Side{"/b", 200}, "")
+			done, err := Copy(t.Context(), db, Side{"/a", 210}, Side{"/b", 210}, "")
 			if err != nil || done.Files != writes || !maps.Equal(values(t, db, "/b"), b) || !maps.Equal(values(t, db, "/a"), a) {
 				t.Errorf("seed %d: %+v, %v, want %d writes", seed, done, err, writes)
 			}
-			done, err = Copy(t.Context(), db, Side{"/a", 200}, Side{"/b", done.Rev}, "")
+			done, err = Copy(t.Context(), db, Side{"/a", 210}, Side{"/b", done.Rev}, "")
 			if err != nil || done.Files != 0 {
 				t.Errorf("seed %d, a second run: %+v, %v", seed, done, err)
 			}
@@ -166,7 +162,7 @@ func TestCopyLate(t *testing.T) {
 		n.Write(t, "/a", "old")
 		n.Write(t, "/b", "older")
 		n.Write(t, "/b", "new")
-		_, err := Copy(t.Context(), db, Side{"/a", 2}, Side{"/b", 2}, "")
+		_, err := Copy(t.Context(), db, Side{"/a", 12}, Side{"/b", 12}, "")
 		f, getErr := db.Get(t.Context(), "/b")
 		if !errors.Is(err, client.ErrRevMismatch) || getErr != nil || string(f.Value) != "new" {
 			t.Errorf("copy = %v; the file is %q, %v", err, f.Value, getErr)
