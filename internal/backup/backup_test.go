@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -94,7 +95,7 @@ func TestSave(t *testing.T) {
 			t.Errorf("%s with a byte less: %v", c.name, err)
 		}
 	}
-	if _, err := Check(t.Context(), filepath.Join(dir, "plain"), "cat; false"); err == nil || !strings.Contains(err.Error(), "exit status 1") {
+	if _, err := Check(t.Context(), filepath.Join(dir, "plain"), "cat; false"); !errors.As(err, new(*exec.ExitError)) {
 		t.Errorf("a filter that fails at its end: %v", err)
 	}
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -212,7 +213,7 @@ func TestOldRedis(t *testing.T) {
 	t.Parallel()
 	s := setup{state: &state{info: info{"redis_version": "6.2.14"}}}
 	s.state.setProblem(s.check(t.Context(), &failover.View{}))
-	if err := s.startError(); !strings.Contains(err.Error(), "redis is too old: it is Redis 6.2.14") {
+	if err := s.startError(); !errors.Is(err, ErrOldRedis) || !strings.Contains(err.Error(), "6.2.14") {
 		t.Error(err)
 	}
 }

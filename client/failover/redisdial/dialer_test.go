@@ -277,7 +277,7 @@ func TestTLS(t *testing.T) {
 		}
 		return (&net.Dialer{}).DialContext(ctx, network, addr)
 	}})
-	if _, err := opt.Dialer(ctx, "", ""); err == nil || !strings.Contains(err.Error(), "certificate") {
+	if _, err := opt.Dialer(ctx, "", ""); !errors.As(err, new(*tls.CertificateVerificationError)) {
 		t.Errorf("another server's certificate: %v", err)
 	}
 }
