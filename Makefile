@@ -9,7 +9,7 @@
 #                 programs, fuzzing, and the first tier ten times under load
 #   make race     run the tests of concurrent packages under the race detector
 #   make canaries break doozer on purpose in every known way, and check that the tests
-#                 notice; TestMutations reports how many they caught
+#                 notice; TestCanaries reports how many they caught
 #   make release-check  check compatibility with every release in testdata/releases:
 #                 data, protocol, API and scripts
 #   make release-snapshot REV=v1.2  record the current tree as a release there

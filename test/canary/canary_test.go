@@ -1,107 +1,115 @@
 package canary
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
 	"maps"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/drill"
 )
 
-// chosen returns the mutations to run.
-func chosen(t *testing.T) []mutation {
-	t.Helper()
-	only := os.Getenv("DOOZER_TEST_CANARY")
-	names, err := regexp.Compile(only)
-	if err != nil {
-		t.Fatalf("DOOZER_TEST_CANARY: %v", err)
+// TestPatchesFit checks, without building anything, that every patch applies and that
+// its tests or its drill exist.
+func TestPatchesFit(t *testing.T) {
+	for _, c := range load(t) {
+		t.Run(c.name, func(t *testing.T) {
+			buildFlags(t, c.files)
+			if c.drill != "" && !slices.ContainsFunc(drill.Drills(), func(d drill.Drill) bool { return d.Name == c.drill }) {
+				t.Errorf("there is no drill %s", c.drill)
+			}
+			paths, err := filepath.Glob(filepath.Join(top, c.pkg, "*_test.go"))
+			check(t, err)
+			for _, name := range c.tests {
+				if !slices.ContainsFunc(paths, func(path string) bool { return strings.Contains(read(t, path), "\nfunc "+name+"(") }) {
+					t.Errorf("there is no %s in %s", name, c.pkg)
+				}
+			}
+		})
 	}
-	var out []mutation
-	for _, m := range all() {
-		if names.MatchString(m.name) {
-			out = append(out, m)
-		}
-	}
-	if len(out) == 0 {
-		t.Fatalf("no mutation has a name like %q", only)
-	}
-	return out
 }
 
-// TestMutations applies one mutation after another. They don't run in parallel, because
+// TestCanaries applies one patch after another. They don't run in parallel, because
 // the tests have deadlines.
-func TestMutations(t *testing.T) {
-	need.Tier(t, need.Long)
-	top, err := root()
-	if err != nil {
-		t.Fatal(err)
-	}
-	mutations, caught := chosen(t), 0
-	for _, m := range mutations {
-		t.Run(m.name, func(t *testing.T) {
-			if why := missing(t, m); why != "" {
-				need.Skip(t, why)
-			}
-			broken, err := flags(top, t.TempDir(), m.edits)
-			if err != nil {
-				t.Fatal(err)
-			}
+func TestCanaries(t *testing.T) {
+	canaries, caught := load(t), 0
+	for _, c := range canaries {
+		t.Run(c.name, func(t *testing.T) {
+			flags := buildFlags(t, c.files)
 			for try := 1; ; try++ {
-				out, err := goTest(top, broken, m)
-				err = m.judge(out, err)
+				out, err := c.run(flags)
+				line, err := c.judge(out, err)
 				if err == nil {
-					t.Log(m.words(out))
+					t.Logf("%.300s", line)
 					caught++
 					return
 				}
-				if try >= m.tries {
-					t.Fatalf("%s\nin %s: %v\n%s", m.bug, m.pkg, err, tail(out))
+				if try >= c.tries {
+					t.Fatalf("%s\n%s in %s: %v\n%s", c.bug, c.tests, c.pkg, err, tail(out))
 				}
 			}
 		})
 	}
-	t.Logf("%d of %d mutations caught", caught, len(mutations))
+	t.Logf("%d of %d canaries caught", caught, len(canaries))
 }
 
-// TestControls checks that the same tests and drills pass without mutations.
+// TestControls checks that the same tests and drills pass without a patch.
 func TestControls(t *testing.T) {
-	need.Tier(t, need.Long)
-	top, err := root()
-	if err != nil {
-		t.Fatal(err)
-	}
-	controls := map[string]mutation{} // by package or drill
-	for _, m := range chosen(t) {
-		name := strings.TrimPrefix(m.pkg, "./")
-		if missing(t, m) != "" {
-			continue // TestMutations reports it
-		}
-		if m.drill != "" {
-			name = m.drill
-		}
-		if c, ok := controls[name]; ok && m.drill == "" {
-			m.run += "|" + c.run
-		}
-		controls[name] = m
+	controls := map[string]canary{} // by drill or package
+	for _, c := range load(t) {
+		name := cmp.Or(c.drill, c.pkg)
+		c.tests = slices.Compact(slices.Sorted(slices.Values(slices.Concat(c.tests, controls[name].tests))))
+		controls[name] = c
 	}
 	for _, name := range slices.Sorted(maps.Keys(controls)) {
 		t.Run(name, func(t *testing.T) {
-			out, err := goTest(top, "", controls[name])
-			if err != nil || broken.MatchString(out) {
-				t.Errorf("%s fails without a mutation: %v\n%s", controls[name].run, err, tail(out))
+			c := controls[name]
+			if out, err := c.run(""); err != nil || notRun.MatchString(out) {
+				t.Errorf("%s without a patch: %v\n%s", c.tests, err, tail(out))
 			}
 		})
 	}
 }
 
-// tail returns the end of a test's output.
-func tail(out string) string {
-	const most = 4000
-	if len(out) > most {
-		return "..." + out[len(out)-most:]
-	}
-	return out
+// run runs the tests of c with the given build flags, and returns their output.
+func (c *canary) run(flags string) (string, error) {
+	// Only a hanging test exceeds the timeout, and a hang doesn't count as detection.
+	args := []string{"test", "-vet=off", "-count=1", "-timeout=10m", "-run=^(" + strings.Join(c.tests, "|") + ")$", "./" + c.pkg, "-args"}
+	cmd := exec.Command("go", append(args, c.args...)...)
+	cmd.Dir = top
+	// The long tier selects the canaries, not longer tests. In GOFLAGS, the flags also
+	// apply to programs that the test builds.
+	cmd.Env = append(os.Environ(), "DOOZER_TEST_TIER=2", drillEnv+"="+c.drill,
+		"GOFLAGS="+strings.TrimSpace(os.Getenv("GOFLAGS")+" "+flags), "DOOZER_TEST_BIN=", "DOOZER_TEST_CLIENT=")
+	out, err := cmd.CombinedOutput()
+	return string(out), err
 }
+
+// notRun matches the output of tests that could not run.
+var notRun = regexp.MustCompile(`\[(build|setup) failed\]|no tests to run|the test can't run here|panic: test timed out`)
+
+// judge takes the results of run, and returns the line that shows that the tests
+// detected the bug.
+func (c *canary) judge(out string, err error) (string, error) {
+	at := c.fails.FindStringIndex(out)
+	switch {
+	case notRun.MatchString(out):
+		return "", errors.New("could not run")
+	case err == nil:
+		return "", errors.New("passed in spite of the bug")
+	case at == nil:
+		return "", fmt.Errorf("failed for another reason than %q", c.fails)
+	}
+	line, _, _ := strings.Cut(out[strings.LastIndexByte(out[:at[0]], '\n')+1:], "\n")
+	return strings.TrimSpace(line), nil
+}
+
+// tail returns the end of a test's output.
+func tail(out string) string { return out[max(0, len(out)-4000):] }

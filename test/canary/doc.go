@@ -1,21 +1,25 @@
 // Package canary checks that doozer's tests detect deliberate bugs.
 //
-// A test that has never failed proves nothing. docs/testing.md lists bugs that
-// similar systems have had. For each of them there is a mutation, which replaces a
-// few lines of the source with the same mistake. Go's -overlay flag applies it, so
-// the tree itself stays intact. The test for the bug must then fail with the
-// expected message. Without the mutation it must pass.
+// A canary is a patch in testdata that puts one bug into doozer. Go's -overlay flag
+// applies it, so the tree itself stays intact. The tests that the patch names must
+// then fail with the expected message. Without the patch they must pass.
 //
-// A mutation makes the tests of this package fail if
+// A patch begins with a header, which ends at the first empty line:
 //
-//   - the lines that it replaces are no longer in the file;
-//   - the broken tree does not build;
-//   - the test for the bug passes, or fails for another reason.
+//	Bug         what the patched code does wrong
+//	Related     where bugs of this kind were seen (optional)
+//	Package     the directory of the tests
+//	Tests       their names, separated by spaces
+//	Drill       a drill that must fail, instead of Package and Tests
+//	Fails       a regular expression for the output of the failure
+//	Tries       the maximum number of runs, if detection depends on chance (optional)
+//	Simulation  a regular expression for what test/sim must report too (optional)
 //
-// Most mutations run a unit test. Others run a fire drill: the drill builds a
-// broken doozerd, or is itself a broken client, and the checks in drill/check must
-// find the bug.
+// The rest is a unified diff of files in this module or in go.etcd.io/raft/v3. Line
+// numbers, whitespace and comments are ignored. The old lines of each hunk must occur
+// exactly once in their file.
 //
-// The mutations belong to the long tier. DOOZER_TEST_CANARY=REGEXP selects those with a
-// matching name.
+// Canaries belong to the long tier, so a stale patch fails no other.
+// DOOZER_TEST_CANARY=REGEXP selects those with a matching name, such as
+// consensus/lease-reads. docs/testing.md shows how to add one.
 package canary

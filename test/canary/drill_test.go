@@ -1,7 +1,7 @@
 package canary
 
 import (
-	"cmp"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,13 +15,11 @@ import (
 const drillEnv = "DOOZER_CANARY_DRILL"
 
 // TestDrill builds a doozerd, runs one drill with it, and reports each failed check.
-// TestMutations and TestControls start it with the name of a drill. Without a name, it
-// does nothing.
+// It runs in a separate process, because a patch may break the client too.
 func TestDrill(t *testing.T) {
-	need.Tier(t, need.Long)
 	name := os.Getenv(drillEnv)
 	if name == "" {
-		return
+		t.Skip("only canaries run it")
 	}
 	bin := filepath.Join(t.TempDir(), "doozerd")
 	if out, err := exec.Command("go", "build", "-o", bin, "github.com/doozer-store/doozer/cmd/doozerd").CombinedOutput(); err != nil {
@@ -33,6 +31,9 @@ func TestDrill(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if len(report.Skipped) > 0 {
+		need.Skip(t, fmt.Sprint(report.Skipped))
+	}
 	for _, run := range report.Runs {
 		t.Logf("%s, seed %d: %d operations done, %d of unknown outcome", run.Drill, run.Seed, run.OK, run.Unknown)
 		for _, c := range run.Checks {
@@ -41,24 +42,4 @@ func TestDrill(t *testing.T) {
 			}
 		}
 	}
-}
-
-// missing returns what this machine lacks to run the test for m, or "".
-func missing(t *testing.T, m mutation) string {
-	t.Helper()
-	if m.program != "" {
-		if _, err := exec.LookPath(m.program); err != nil {
-			return err.Error()
-		}
-	}
-	name := cmp.Or(m.drill, m.needs)
-	for _, d := range drill.Drills() {
-		if d.Name == name {
-			return d.Missing
-		}
-	}
-	if name != "" {
-		t.Fatalf("there is no drill %q", name)
-	}
-	return ""
 }
