@@ -272,16 +272,24 @@ func TestOnChange(t *testing.T) {
 		m := join(t, p, 1)
 		changes := make(chan error, 10)
 		m.OnChange(func(lost error) { changes <- lost })
+		next := func() error {
+			select {
+			case err := <-changes:
+				return err
+			case <-time.After(time.Hour):
+				return errors.New("no report")
+			}
+		}
 		for _, outage := range []struct{ begin, end func() }{
 			{p.Client.Cut, p.Client.Heal},
 			{func() { st.Del(session.PathOf(p.ID())) }, func() {}},
 		} {
 			outage.begin()
-			if err := <-changes; !errors.Is(err, session.ErrLost) {
+			if err := next(); !errors.Is(err, session.ErrLost) {
 				t.Fatalf("got %v, want the loss", err)
 			}
 			outage.end()
-			if err := <-changes; err != nil || len(st.Files(Dir+"/web/"+p.ID()+"-*")) != 1 {
+			if err := next(); err != nil || len(st.Files(Dir+"/web/"+p.ID()+"-*")) != 1 {
 				t.Fatalf("got %v and the files %v, want a registered instance", err, st.Files(Dir+"/**"))
 			}
 		}
