@@ -87,8 +87,8 @@ func TestHungNodeAmongDeadOnes(t *testing.T) {
 }
 
 // However late all nodes respond, a client sends fewer requests than before, and not
-// more as time passes. It has at most one connection to each node. Unless a node is
-// silent for pipe.MaxSilence, it sends no write twice and keeps its connection.
+// more as time passes. It has at most one connection to each node, sends no write
+// twice, and keeps its own connection.
 func TestLateResponses(t *testing.T) {
 	type load struct{ requests, dials, writes, sent int }
 	for _, ms := range []time.Duration{300, 600, 1200, 1800, 3000, 8000} {
@@ -104,7 +104,8 @@ func TestLateResponses(t *testing.T) {
 					return fault{}
 				})
 			}
-			cl := c.atLeader(t, d.option(), WithTimeout(time.Hour))
+			cl := c.open(t, d.option(), WithTimeout(time.Hour))
+			time.Sleep(time.Second)
 			change := follow(t, cl)
 			total := func() (l load) {
 				for _, n := range c.nodes {
@@ -134,11 +135,12 @@ func TestLateResponses(t *testing.T) {
 			if first.requests > healthy.requests || third.requests > first.requests*5/4 {
 				t.Errorf("late by %v: the requests have grown", late)
 			}
-			if late < pipe.MaxSilence && (first.sent != first.writes || first.dials >= len(c.nodes) || third.dials > 1) {
-				t.Errorf("late by %v: the client has repeated writes or connections", late)
+			if dials, _ := d.count(c.nodes[0]); dials != 1 || first.sent != first.writes {
+				t.Errorf("late by %v: the client has repeated writes or left the leader", late)
 			}
-			if limit := len(c.nodes) * 60 / 4; max(first.dials, third.dials) > limit {
-				t.Errorf("late by %v: more than one connection to each node in four seconds", late)
+			// A connection is replaced after three attempts of two seconds.
+			if limit := len(c.nodes) * 60 / 6; max(first.dials, third.dials) > limit || late < 2*time.Second && third.dials > 1 {
+				t.Errorf("late by %v: too many new connections", late)
 			}
 			if _, open := d.count(c.nodes...); open > len(c.nodes) {
 				t.Errorf("late by %v: %d connections are open", late, open)
@@ -161,7 +163,7 @@ func TestHungNodeBehindOneAddress(t *testing.T) {
 		balance := func(ctx context.Context, _ string) (net.Conn, error) {
 			return network.Dial(ctx, c.nodes[behind.Load()].addr())
 		}
-		cl := openTarget(t, "doozer:?stay=named&ca=all:1", WithDialOptions(grpc.WithContextDialer(balance)))
+		cl := openTarget(t, "doozer:?stay=named&ca=127.0.0.1:1", WithDialOptions(grpc.WithContextDialer(balance)))
 		change := follow(t, cl)
 		change()
 		c.nodes[0].lis.freeze()

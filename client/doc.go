@@ -51,7 +51,8 @@
 //
 //   - 0.4 seconds, the client pings the node, and any response restarts the time;
 //   - 0.8 seconds, it moves the calls and watches to another node, once one responds;
-//   - 1.9 seconds, it closes the connection in any case.
+//   - 25 seconds, it connects anew. If the target is a single address, which may be a
+//     load balancer, it does so after 1.9 seconds.
 //
 // These times never change. Pauses between attempts double up to a limit, and are
 // shortened by a random part of up to half. The limit is 0.1 seconds for a call, 0.5 for

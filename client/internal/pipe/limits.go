@@ -4,7 +4,7 @@ import "time"
 
 // MaxSilence bounds how long a pending call stays at a silent node after its response
 // was due, in every state of the client. A response is due at once, or after the
-// call's Delay. The call then goes to another node, and the silent one is tried last.
+// call's Delay. The call goes to another node, provided that one responds.
 // The times of sessions depend on this bound.
 const MaxSilence = 2 * time.Second
 
@@ -26,12 +26,12 @@ const (
 	keepBuffer = 64 << 10
 
 	// A Monitor pings a node whose message is overdue by pingAfter. If the ping is
-	// unanswered for silentAfter, the client looks for another node. After closeAfter,
-	// it closes the connection even if it has found none: the connection may be at
-	// fault, and not the node. pingAfter + closeAfter must be below MaxSilence.
+	// unanswered for silentAfter, the client looks for another node. After CloseAfter,
+	// it replaces a connection to its only address, which may be a load balancer.
+	// pingAfter + CloseAfter must be below MaxSilence.
 	pingAfter   = 400 * time.Millisecond
 	silentAfter = 400 * time.Millisecond
-	closeAfter  = 1500 * time.Millisecond
+	CloseAfter  = 1500 * time.Millisecond
 	// maxDelay is the longest time for which a node holds a request on purpose.
 	maxDelay = time.Second
 	// expireInterval is the shortest time between two searches for expired calls.

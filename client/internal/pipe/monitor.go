@@ -13,9 +13,9 @@ import (
 //
 // Set OnSilent before use. A Monitor is safe for concurrent use.
 type Monitor struct {
-	// OnSilent is called when a ping has been unanswered for silentAfter, and with
-	// final when it has been unanswered for closeAfter.
-	OnSilent func(final bool)
+	// OnSilent is called with the age of an unanswered ping: after silentAfter,
+	// after CloseAfter, and whenever that age has doubled.
+	OnSilent func(waited time.Duration)
 
 	mu      sync.Mutex // acquired after the mutex of a stream
 	streams map[*Stream]struct{}
@@ -82,11 +82,10 @@ func (m *Monitor) Silent() bool {
 	return false
 }
 
-// CloseStreams closes all streams.
+// CloseStreams closes all streams, which must then call Remove.
 func (m *Monitor) CloseStreams(cause error) {
 	m.mu.Lock()
 	streams := maps.Clone(m.streams)
-	clear(m.streams)
 	m.mu.Unlock()
 	for s := range streams {
 		s.close(cause)
@@ -117,11 +116,9 @@ func (m *Monitor) check() {
 			m.checkAt(now.Add(silentAfter))
 		case waited < silentAfter:
 			m.checkAt(s.pinged.Add(silentAfter))
-		case waited < closeAfter:
-			steps = append(steps, func() { m.OnSilent(false) })
-			m.checkAt(s.pinged.Add(closeAfter))
 		default:
-			steps = append(steps, func() { m.OnSilent(true) })
+			steps = append(steps, func() { m.OnSilent(waited) })
+			m.checkAt(now.Add(max(CloseAfter-waited, waited)))
 		}
 	}
 	m.mu.Unlock()

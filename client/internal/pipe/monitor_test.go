@@ -56,7 +56,8 @@ func TestMonitor(t *testing.T) {
 					got = append(got, fmt.Sprint(time.Since(start), " ", what))
 				}
 				m := new(Monitor)
-				m.OnSilent = func(final bool) {
+				m.OnSilent = func(waited time.Duration) {
+					final := waited >= CloseAfter
 					if !m.Silent() {
 						t.Error("Silent is false in OnSilent")
 					}
@@ -65,7 +66,10 @@ func TestMonitor(t *testing.T) {
 						m.CloseStreams(ErrSilent)
 					}
 				}
-				add := func(name string) *Stream { return m.Add(func() { note("ping " + name) }, func(error) {}) }
+				add := func(name string) (s *Stream) {
+					s = m.Add(func() { note("ping " + name) }, func(error) { s.Remove() })
+					return s
+				}
 				tt.run(m, add("a"), add("b"))
 				time.Sleep(time.Minute)
 				mu.Lock()

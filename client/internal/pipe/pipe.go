@@ -411,12 +411,11 @@ func (p *Pipe) expire() {
 	}
 }
 
-// fail completes a call that got no response. The caller holds p.mu.
+// fail completes a pending call that got no response. The caller holds p.mu.
 func (p *Pipe) fail(k *Call, out Outcome, cause error) {
-	if p.remove(k) {
-		k.outcome, k.Cause = out, cause
-		k.done <- struct{}{}
-	}
+	p.remove(k)
+	k.outcome, k.Cause = out, cause
+	k.done <- struct{}{}
 }
 
 // Drain stops the pipe from accepting calls and closes it after the last pending

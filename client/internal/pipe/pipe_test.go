@@ -76,7 +76,8 @@ func withPipe(t *testing.T, fn func(t *testing.T, p *Pipe, s *fakeStream)) {
 		p.OnDown = func(error) {}
 		// As in a client that knows no other node.
 		m := new(Monitor)
-		m.OnSilent = func(final bool) {
+		m.OnSilent = func(waited time.Duration) {
+			final := waited >= CloseAfter
 			if final {
 				m.CloseStreams(ErrSilent)
 			}
@@ -348,7 +349,7 @@ func TestDelayedCall(t *testing.T) {
 						t.Errorf("%v after the call was due: %v", d, ping)
 					}
 					<-p.gone // even if the call has expired meanwhile
-					if d := time.Since(begin) - tt.due; d != pingAfter+closeAfter || !errors.Is(p.dead, ErrSilent) {
+					if d := time.Since(begin) - tt.due; d != pingAfter+CloseAfter || !errors.Is(p.dead, ErrSilent) {
 						t.Errorf("%v after the call was due, the pipe closed: %v", d, p.dead)
 					}
 				})

@@ -9,11 +9,12 @@ const (
 	// broken, and each further attempt waits for slowStagger.
 	dialStagger = 50 * time.Millisecond
 	slowStagger = 250 * time.Millisecond
-	// dialTimeout limits one attempt to connect to a node. The next attempt continues
-	// with the same connection until that is connectTimeout old, so that a busy node
-	// need not start its handshakes again.
-	dialTimeout    = 2 * time.Second
-	connectTimeout = 4 * time.Second
+	// dialTimeout limits one attempt to connect to a node. dialAttempts attempts share a
+	// connection, and a silent one is kept for giveUpAfter while no node responds. If
+	// thousands of clients replaced theirs sooner, busy nodes would never catch up.
+	dialTimeout  = 2 * time.Second
+	dialAttempts = 3
+	giveUpAfter  = 24 * time.Second
 	// lookupTimeout limits DNS lookups. The client then tries the nodes that it
 	// knows.
 	lookupTimeout = time.Second

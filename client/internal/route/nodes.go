@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -44,8 +45,10 @@ type Node struct {
 type Conn struct {
 	*grpc.ClientConn
 	pipe.Monitor
-	Node    *Node
-	created time.Time
+	Node *Node
+	// failures counts the attempts in a row that got no answer on this connection.
+	failures atomic.Int32
+	overdue  atomic.Bool // the monitor has reported silence, and run has not reacted yet
 }
 
 // Nodes is the table of addresses, from the target and from the cluster. It is safe
@@ -55,7 +58,7 @@ type Nodes struct {
 	// namedOnly limits calls and watches to the addresses of the target.
 	namedOnly bool
 	// onSilent is Monitor.OnSilent of all connections.
-	onSilent func(c *Conn, final bool)
+	onSilent func(c *Conn, waited time.Duration)
 
 	mu     sync.Mutex
 	all    []*Node
@@ -97,18 +100,17 @@ func (t *Nodes) conn(n *Node) (*Conn, error) {
 	if t.closed {
 		return nil, ErrClosed
 	}
-	if n.conn != nil && n.conn.GetState() != connectivity.TransientFailure {
+	if n.conn != nil && n.conn.GetState() == connectivity.TransientFailure {
+		n.conn.Close() // it failed after its attempt was canceled
+	} else if n.conn != nil {
 		return n.conn, nil
-	}
-	if n.conn != nil { // it failed after its attempt was canceled
-		n.conn.Close()
 	}
 	conn, err := t.Dial(n.Addr)
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{ClientConn: conn, Node: n, created: time.Now()}
-	c.OnSilent = func(final bool) { t.onSilent(c, final) }
+	c := &Conn{ClientConn: conn, Node: n}
+	c.OnSilent = func(waited time.Duration) { t.onSilent(c, waited) }
 	n.conn = c
 	return c, nil
 }
@@ -195,7 +197,7 @@ func (t *Nodes) order(avoid *Node, prefer func(*Node) bool) []*Node {
 			rank[n] = 3
 		case prefer(n):
 			rank[n] = 0
-		case n.conn != nil:
+		case n.conn != nil && n.conn.GetState() != connectivity.Idle:
 			rank[n] = 1
 		default:
 			rank[n] = 2

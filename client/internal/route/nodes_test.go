@@ -1,7 +1,9 @@
 package route
 
 import (
+	"context"
 	"errors"
+	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,7 +18,13 @@ import (
 )
 
 func newTable(addrs ...string) *Nodes {
-	return newNodes(Target{Addrs: addrs}, []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials())})
+	return newNodes(Target{Addrs: addrs}, []grpc.DialOption{
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}),
+	})
 }
 
 func addrsOf(list []*Node) string {
@@ -35,9 +43,12 @@ func TestNodeOrder(t *testing.T) {
 			by[n.Addr] = n
 			n.id = uint64(i + 1)
 		}
-		if _, err := table.conn(by["c:1"]); err != nil {
+		conn, err := table.conn(by["c:1"])
+		if err != nil {
 			t.Fatal(err)
 		}
+		conn.Connect()
+		synctest.Wait()
 		defer table.close()
 		order := func(prefer uint64, avoid *Node) []*Node {
 			return table.order(avoid, func(n *Node) bool { return n.id == prefer })

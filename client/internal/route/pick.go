@@ -14,8 +14,9 @@ type Link struct {
 	*pipe.Pipe
 	Node *Node
 	conn *Conn
-	// lacksMajority is set when the node failed a call that needs a majority.
-	lacksMajority atomic.Bool
+	// established is set after the handshake, and lacksMajority when the node failed a
+	// call that needs a majority.
+	established, lacksMajority atomic.Bool
 	// crowding is SelfResponse.progress_ms, which grows with the node's clients.
 	crowding time.Duration
 	// rtt is the shortest round trip that was measured, or 0. Only search uses it.

@@ -6,7 +6,6 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"google.golang.org/grpc/connectivity"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
@@ -86,16 +85,16 @@ func (r *Router) try(ctx context.Context, n *Node) attempt {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	l, err := r.open(ctx, conn)
-	young := time.Since(conn.created) < connectTimeout
 	switch shed := asShed(err); {
 	case err == nil:
+		conn.failures.Store(0)
 		r.Nodes.markAlive(n, l.NodeID.Load())
 	case shed != nil:
 		r.Log.Debug("node is busy", "addr", n.Addr, "pause", shed.pause)
 		r.Nodes.markShed(n, shed)
 		err = shed
-	case errors.Is(ctx.Err(), context.Canceled) && (young || conn.GetState() == connectivity.Ready): // the next search can use conn
-	case err == errNoAnswer && young:
+	case errors.Is(ctx.Err(), context.Canceled): // the next search can use conn
+	case mayBeBusy(err) && conn.failures.Add(1) < dialAttempts:
 		r.Nodes.markSuspect(n, err)
 	case errors.Is(err, ErrWrongCluster):
 		r.Log.Warn("rejected node", "addr", n.Addr, "reason", err)
@@ -127,6 +126,7 @@ func (r *Router) open(ctx context.Context, conn *Conn) (*Link, error) {
 		l.Close(errLeft)
 		return nil, err
 	}
+	l.established.Store(true)
 	l.crowding = time.Duration(self.GetProgressMs()) * time.Millisecond
 	return l, nil
 }

@@ -166,7 +166,7 @@ func (r *Router) handleHeader(l *Link, h *doozerpb.Header) error {
 func (r *Router) linkDown(l *Link, cause error) {
 	switch {
 	case cause == nil || errors.Is(cause, pipe.ErrDrained) || errors.Is(cause, errLeft) || r.ctx.Err() != nil:
-	case asShed(cause) != nil: // try handles it
+	case !l.established.Load(): // try handles it
 	default:
 		r.Log.Info("disconnected from node", "addr", l.Node.Addr, "reason", cause)
 		r.Nodes.markFailed(l.conn, cause)
@@ -174,12 +174,14 @@ func (r *Router) linkDown(l *Link, cause error) {
 	r.notify()
 }
 
-// onSilent closes a silent connection if its calls and watches can continue at main,
-// or if the silence is final. Otherwise run looks for a node that responds.
-func (r *Router) onSilent(c *Conn, final bool) {
+// onSilent closes the streams of a silent connection if they can continue at main, or
+// if a new connection may do better. Otherwise run looks once for a node that responds.
+func (r *Router) onSilent(c *Conn, waited time.Duration) {
+	final := waited >= giveUpAfter || waited >= pipe.CloseAfter && len(r.Nodes.TargetAddrs()) == 1
 	if main := r.main.Load(); final || main != nil && main.responds() && main.conn != c {
 		c.CloseStreams(pipe.ErrSilent)
-		r.Nodes.markFailed(c, pipe.ErrSilent)
+	} else {
+		c.overdue.Store(true)
 	}
 	r.notify()
 }
@@ -216,7 +218,7 @@ func (r *Router) reconcile() time.Duration {
 	switch {
 	case main == nil || !main.Usable():
 		return r.findAny(main)
-	case main.conn.Silent() || main.GoingAway.Load() || main.lacksMajority.Load() || main.Stale():
+	case main.conn.overdue.Load() || main.GoingAway.Load() || main.lacksMajority.Load() || main.Stale():
 		wait = r.leave(main)
 	case r.Target.Stay == keys.StayNearest:
 		wait = r.findNearest(main)
@@ -277,7 +279,7 @@ func (r *Router) leave(main *Link) time.Duration {
 	if wait := r.leaving.Left(); wait > 0 {
 		return wait
 	}
-	silent, away, failed := main.conn.Silent(), main.GoingAway.Load(), main.lacksMajority.Swap(false)
+	silent, away, failed := main.conn.overdue.Swap(false) && main.conn.Silent(), main.GoingAway.Load(), main.lacksMajority.Swap(false)
 	wanted := func() bool {
 		return main.Usable() && main.conn.Silent() == silent && (silent || away || failed || main.Stale())
 	}
@@ -287,7 +289,7 @@ func (r *Router) leave(main *Link) time.Duration {
 	}
 	r.failOver(l)
 	if silent {
-		r.onSilent(main.conn, true)
+		r.onSilent(main.conn, giveUpAfter)
 	} else if !away {
 		main.Close(errLeft) // its data is too old for local reads too
 	}
