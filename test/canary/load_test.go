@@ -29,6 +29,10 @@ type canary struct {
 // drillTries is the minimum for a drill. Its faults are random and may miss the bug once.
 const drillTries = 3
 
+// simSeeds is the maximum number of simulations until one finds the bug. Most bugs need a
+// few, the rarest a few hundred.
+const simSeeds = "1000"
+
 // load returns the canaries that DOOZER_TEST_CANARY selects.
 func load(t *testing.T) (canaries []canary) {
 	t.Helper()
@@ -97,7 +101,7 @@ func parse(name, patch string) (_ []canary, err error) {
 	}
 	sim := canary{
 		name: name + "-simulated", bug: c.bug, files: c.files, tries: 1,
-		pkg: "test/sim", tests: []string{"TestSeeds"}, args: []string{"-seeds", "100", "-seed", "1", "-for", "20s", "-first"},
+		pkg: "test/sim", tests: []string{"TestSeeds"}, args: []string{"-seeds", simSeeds, "-seed", "1", "-for", "20s", "-first"},
 	}
 	if sim.fails, err = regexp.Compile(`(?m)seed \d+: .*(` + simulation + `)`); err != nil {
 		return nil, err
