@@ -242,6 +242,13 @@ func (c *core) nextWake() time.Time {
 	return next
 }
 
+// isHeardBy reports whether the leader seems to receive this node's messages. A node
+// that can't send still hears the leader, but completes no calls and soon gets no
+// entries.
+func (c *core) isHeardBy(leader uint64) bool {
+	return c.cfg.Transport.Connected(leader) && !c.reads.isOverdue()
+}
+
 // receive processes messages from a peer that passed the transport's checks.
 func (c *core) receive(now time.Time, from uint64, msgs []*raftpb.Message) {
 	c.now = now
@@ -260,7 +267,7 @@ func (c *core) receive(now time.Time, from uint64, msgs []*raftpb.Message) {
 		}
 		switch m.GetType() {
 		case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-			if m.GetTerm() >= c.term {
+			if m.GetTerm() >= c.term && c.isHeardBy(from) {
 				c.driver.setContact(now)
 			}
 		case raftpb.MsgAppResp, raftpb.MsgHeartbeatResp:

@@ -278,9 +278,9 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 // Leader returns the leader's id, or 0 if it is unknown.
 func (n *Node) Leader() uint64 { return n.state.Load().leader }
 
-// Age returns the time since the node last heard from a leader. On a leader, it is
-// the time since a majority last responded, or 0 if that was less than three
-// heartbeats ago.
+// Age returns the time since the node last heard from a leader that it can reach. On
+// a leader, it is the time since a majority last responded, or 0 if that was less than
+// three heartbeats ago.
 func (n *Node) Age() time.Duration {
 	age := n.now().Sub(n.start) - time.Duration(n.lastContact.Load())
 	if n.state.Load().role == raft.StateLeader && age < 3*n.cfg.heartbeat() {

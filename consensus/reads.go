@@ -22,7 +22,8 @@ type readBatch struct {
 	numbers []uint64
 	reads   []*read
 	sentAt  time.Time
-	tries   int // requests to the current leader
+	tries   int       // requests to the current leader
+	until   time.Time // a batch without reads is dropped at this time
 }
 
 // confirmedReads can be completed once index is applied.
@@ -41,6 +42,7 @@ type readQueue struct {
 	inFlight      []readBatch
 	lastNumber    uint64 // number of the last request
 	leaderChanged bool   // the leader changed: all requests in flight must be repeated
+	repeated      bool   // retry has repeated a request since the last response
 	nonce         uint64
 	maxInFlight   int
 }
@@ -58,7 +60,7 @@ func (q *readQueue) submit(c *core) {
 		return
 	}
 	if q.leaderChanged {
-		q.leaderChanged = false
+		q.leaderChanged, q.repeated = false, false
 		for i := range q.inFlight {
 			q.inFlight[i].tries = 0
 			q.request(c, &q.inFlight[i])
@@ -106,8 +108,23 @@ func (q *readQueue) confirm(c *core, states []raft.ReadState) {
 		if !ok || i < 0 {
 			continue
 		}
-		c.out.reads = append(c.out.reads, confirmedReads{s.Index, q.inFlight[i].reads})
-		q.inFlight = slices.Delete(q.inFlight, i, i+1)
+		if reads := q.inFlight[i].reads; len(reads) > 0 {
+			c.out.reads = append(c.out.reads, confirmedReads{s.Index, reads})
+		}
+		q.inFlight, q.repeated = slices.Delete(q.inFlight, i, i+1), false
+	}
+}
+
+// isOverdue reports whether a request to the current leader had to be repeated, and
+// neither it nor a later one has got a response.
+func (q *readQueue) isOverdue() bool { return q.repeated && len(q.inFlight) > 0 }
+
+// probe sends a request without reads, unless another one is in flight. It shows whether
+// the leader hears this node.
+func (q *readQueue) probe(c *core, until time.Time) {
+	if len(q.inFlight) == 0 && c.canRead() {
+		q.inFlight = append(q.inFlight, readBatch{until: until})
+		q.request(c, &q.inFlight[0])
 	}
 }
 
@@ -118,6 +135,7 @@ func (q *readQueue) retry(c *core) {
 		b := &q.inFlight[i]
 		if c.canRead() && c.now.Sub(b.sentAt) > c.cfg.readRetry()<<min(b.tries-1, 4) {
 			q.request(c, b)
+			q.repeated = true
 		}
 	}
 }
@@ -140,7 +158,8 @@ func (q *readQueue) expire(c *core) {
 	for i := range q.inFlight {
 		q.inFlight[i].reads = expire(q.inFlight[i].reads)
 	}
-	q.inFlight = slices.DeleteFunc(q.inFlight, func(b readBatch) bool { return len(b.reads) == 0 })
+	q.inFlight = slices.DeleteFunc(q.inFlight, func(b readBatch) bool { return len(b.reads) == 0 && !b.until.After(c.now) })
+	q.repeated = q.isOverdue()
 }
 
 // readContextSize is the length of a readContext.

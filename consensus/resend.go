@@ -42,6 +42,7 @@ func (r *resendTimer) check(c *core) {
 	}
 	if stillPending {
 		r.interval = min(2*r.interval, 16*first)
+		c.reads.probe(c, c.now.Add(2*r.interval)) // is the leader slow, or can't it hear this node?
 	} else {
 		r.interval = first
 	}
