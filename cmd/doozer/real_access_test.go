@@ -2,11 +2,12 @@ package main
 
 import (
 	"context"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/doozer-store/doozer/drill/cluster"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -15,42 +16,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
 	"github.com/doozer-store/doozer/internal/keys"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/test/loopback"
 )
-
-// startKeyed starts the named nodes, or a, b and c, with keys in dir. It returns the
-// cluster and the admin's key.
-func startKeyed(t *testing.T, dir string, names ...string) (*realCluster, string) {
-	t.Helper()
-	bin := buildServer(t)
-	if len(names) == 0 {
-		names = []string{"a", "b", "c"}
-	}
-	var members []keys.Member
-	for _, name := range names {
-		m := keys.Member{Name: name, Client: loopback.Addr(t), Peer: loopback.Addr(t)}
-		m.Host, _, _ = net.SplitHostPort(m.Client)
-		members = append(members, m)
-	}
-	admin := filepath.Join(dir, "admin.key")
-	if err := keys.Init(dir, admin, members); err != nil {
-		t.Fatal(err)
-	}
-	c := &realCluster{t: t}
-	t.Cleanup(c.close)
-	for _, m := range members {
-		c.nodes = append(c.nodes, &realNode{
-			name: m.Name, addr: m.Client, peer: m.Peer, log: filepath.Join(dir, m.Name+".log"),
-			args: []string{bin, "--node", filepath.Join(dir, keys.NodeFile(m.Name)), "--data-dir", filepath.Join(dir, "data-"+m.Name), "--web", "false"},
-		})
-		c.nodes[len(c.nodes)-1].start(t)
-	}
-	c.until("the cluster takes writes", func() (bool, string) {
-		inv := doozerAt(admin, "", "nop")
-		return inv.Status == 0, inv.Stderr.String()
-	})
-	return c, admin
-}
 
 // TestRealAccess creates, extends and deletes the rule of an identity. When add
 // returns, the identity has the rights of the rule on every node. When rm returns,
@@ -58,9 +24,9 @@ func startKeyed(t *testing.T, dir string, names ...string) (*realCluster, string
 func TestRealAccess(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, admin := startKeyed(t, dir)
+	c, admin := startKeyed(t, 3)
 	web, ops := filepath.Join(dir, "web.key"), filepath.Join(dir, "ops.key")
-	as := map[string]string{"admin": admin, "web": web, "ops": ops, "plain": c.target()}
+	as := map[string]string{"admin": admin, "web": web, "ops": ops, "plain": c.Node("a").Addr()}
 	const denied = `denied: web may not `
 	for _, s := range []struct {
 		who string
@@ -112,7 +78,7 @@ func TestRealAccess(t *testing.T) {
 
 // tokens checks that a program without a client certificate, such as grpcurl, is
 // identified by its token.
-func tokens(t *testing.T, c *realCluster, admin string) {
+func tokens(t *testing.T, c *cluster.Cluster, admin string) {
 	inv := doozerAt(admin, "", clitest.Words(t, "access add tool --read /s/* --token")...)
 	token := strings.TrimSpace(inv.Stdout.String())
 	if inv.Status != 0 || len(token) < 26 {
@@ -122,7 +88,7 @@ func tokens(t *testing.T, c *realCluster, admin string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	conn, err := grpc.NewClient(c.nodes[1].addr, grpc.WithTransportCredentials(creds))
+	conn, err := grpc.NewClient(c.Node("b").Addr(), grpc.WithTransportCredentials(creds))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/doozer-store/doozer/drill/cluster"
+
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/archive"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
@@ -26,7 +28,8 @@ import (
 
 // archiving is a store to which a test writes, while it starts and kills archivers.
 type archiving struct {
-	*realCluster
+	*cluster.Cluster
+	t   *testing.T
 	db  *client.Client
 	dir string
 	rnd *rand.Rand
@@ -36,12 +39,8 @@ func newArchiving(t *testing.T, flags ...string) *archiving {
 	t.Helper()
 	seed := need.Seed()
 	t.Logf("seed %d", seed)
-	a := &archiving{realCluster: startReal(t, 1, flags...), dir: filepath.Join(t.TempDir(), "archive"), rnd: rand.New(rand.NewPCG(seed, 0))}
-	var err error
-	if a.db, err = client.Open(t.Context(), a.target()); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { a.db.Close() })
+	a := &archiving{t: t, Cluster: startReal(t, 1, flags...), dir: filepath.Join(t.TempDir(), "archive"), rnd: rand.New(rand.NewPCG(seed, 0))}
+	a.db = a.Client()
 	return a
 }
 
@@ -113,14 +112,14 @@ func TestRealArchiveOutrun(t *testing.T) {
 	if _, err := d.Plan(archive.Target{Rev: end + 10}); err == nil || !strings.Contains(err.Error(), "is not in the archive") {
 		t.Errorf("missing rev: %v", err)
 	}
-	a.killAll()
-	a.startOn(a.nodes[0], t.TempDir())
-	step{line: "archive " + a.dir, status: 2, stderr: `doozer: archive .* belongs to another cluster; use another directory\n`}.check(t, a.target())
+	killAll(a.Cluster)
+	startOn(t, a.Node("a"), t.TempDir())
+	step{line: "archive " + a.dir, status: 2, stderr: `doozer: archive .* belongs to another cluster; use another directory\n`}.check(t, a.URI())
 }
 
 // start starts an archiver.
 func (a *archiving) start() *exec.Cmd {
-	cmd := self("-a", a.target(), "archive", a.dir, "--every", "500ms", "--keep", "1h")
+	cmd := self("-a", a.URI(), "archive", a.dir, "--every", "500ms", "--keep", "1h")
 	cmd.Stderr = &strings.Builder{}
 	if err := cmd.Start(); err != nil {
 		a.t.Fatal(err)
@@ -155,7 +154,7 @@ func (a *archiving) write(n int) {
 func (a *archiving) caughtUp() {
 	a.t.Helper()
 	rev := a.rev()
-	a.until(fmt.Sprintf("the archive has rev %d", rev), func() (bool, string) {
+	until(a.Cluster, fmt.Sprintf("the archive has rev %d", rev), func() (bool, string) {
 		d, err := archive.Open(a.dir)
 		if err != nil {
 			return false, err.Error()
@@ -199,16 +198,16 @@ func (a *archiving) restore() {
 		t.Error("no restore needed changes")
 	}
 	rev := list[0].From + a.rnd.Int64N(list[0].To-list[0].From+1)
-	inv := doozerAt(a.target(), "", "dump", "--plain", "/f/**", "--rev", fmt.Sprint(rev))
+	inv := doozerAt(a.URI(), "", "dump", "--plain", "/f/**", "--rev", fmt.Sprint(rev))
 	if out := doozerd(t, 0, "verify", a.dir); !strings.HasPrefix(out, fmt.Sprintf("archive  whole, %d backups and ", len(d.Backups))) {
 		t.Errorf("verify: %s", out)
 	}
 	a.look(rev, inv.Stdout.String())
 	fresh := filepath.Join(t.TempDir(), "restored")
-	a.killAll()
+	killAll(a.Cluster)
 	doozerd(t, 0, "restore", "--from", a.dir, "--to", fmt.Sprint(rev), "--data-dir", fresh, "--name", "a")
-	a.startOn(a.nodes[0], fresh)
-	step{line: "dump --plain /f/**", stdout: regexp.QuoteMeta(inv.Stdout.String())}.check(t, a.target())
+	startOn(t, a.Node("a"), fresh)
+	step{line: "dump --plain /f/**", stdout: regexp.QuoteMeta(inv.Stdout.String())}.check(t, a.URI())
 }
 
 // look serves the archive at rev, and compares its dump with want.
@@ -224,7 +223,7 @@ func (a *archiving) look(rev int64, want string) {
 	}
 	defer cmd.Process.Kill()
 	target := regexp.MustCompile(`DOOZER_URI='(.*)'`)
-	a.until("the archive is served", func() (bool, string) { return target.MatchString(out.String()), out.String() + errs.String() })
+	until(a.Cluster, "the archive is served", func() (bool, string) { return target.MatchString(out.String()), out.String() + errs.String() })
 	uri := target.FindStringSubmatch(out.String())[1]
 	step{line: "dump --plain /f/**", stdout: regexp.QuoteMeta(want)}.check(t, uri)
 	step{line: "set /f/new x", stdout: `\d+\n`}.check(t, uri)

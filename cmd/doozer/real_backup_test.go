@@ -22,26 +22,26 @@ func TestRealBackup(t *testing.T) {
 	t.Parallel()
 	c := startReal(t, 3, "--swap-after", "1s")
 	dir := t.TempDir()
-	file, a := filepath.Join(dir, "store.backup"), c.nodes[0]
+	file, a := filepath.Join(dir, "store.backup"), c.Node("a")
 	for i := range 20 {
-		step{line: fmt.Sprintf("set /f/%d before", i), stdout: `\d+\n`}.check(t, c.target())
+		step{line: fmt.Sprintf("set /f/%d before", i), stdout: `\d+\n`}.check(t, c.URI())
 	}
-	want := written(t, c.target(), "/f/*")
-	watch := startAt(t, c.target(), "watch", "/f/1")
+	want := written(t, c.URI(), "/f/*")
+	watch := startAt(t, c.URI(), "watch", "/f/1")
 	tmpl, page := filepath.Join(dir, "page.tmpl"), filepath.Join(dir, "page")
 	if err := os.WriteFile(tmpl, []byte(`{{get "/f/1"}}{{range find "/new/*"}}, {{.Name}}{{end}}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	render := startAt(t, c.target(), "render", tmpl, page)
+	render := startAt(t, c.URI(), "render", tmpl, page)
 	rendered := func(want string) {
 		t.Helper()
-		c.until("the page says "+want, func() (bool, string) {
+		until(c, "the page says "+want, func() (bool, string) {
 			text, err := os.ReadFile(page)
 			return string(text) == want, fmt.Sprintf("%s, %v", text, err)
 		})
 	}
 	rendered("before")
-	holder := startAt(t, c.target(), "lock", "job", "--", "sh", "-c", "echo held; exec sleep 1000")
+	holder := startAt(t, c.URI(), "lock", "job", "--", "sh", "-c", "echo held; exec sleep 1000")
 	holder.Expect(t, "held\n")
 
 	stop, stopped := make(chan struct{}), make(chan int)
@@ -52,12 +52,12 @@ func TestRealBackup(t *testing.T) {
 				stopped <- i
 				return
 			default:
-				doozerAt(c.target(), "", "set", fmt.Sprintf("/w/%d", i), "x") // checked at the end of the test
+				doozerAt(c.URI(), "", "set", fmt.Sprintf("/w/%d", i), "x") // checked at the end of the test
 			}
 		}
 	}()
-	step{line: "backup " + file, stdout: regexp.QuoteMeta(file) + `: rev \d+, \d+ files, .*\n`}.check(t, c.target())
-	step{line: "backup -o json " + file + ".gz", stdout: `\{"file":.*"doozer_backup":1,.*\}\n`}.check(t, c.target())
+	step{line: "backup " + file, stdout: regexp.QuoteMeta(file) + `: rev \d+, \d+ files, .*\n`}.check(t, c.URI())
+	step{line: "backup -o json " + file + ".gz", stdout: `\{"file":.*"doozer_backup":1,.*\}\n`}.check(t, c.URI())
 	close(stop)
 	<-stopped
 	for _, f := range []string{file, file + ".gz"} {
@@ -65,12 +65,12 @@ func TestRealBackup(t *testing.T) {
 			t.Errorf("verify %s: %s", f, out)
 		}
 	}
-	step{line: "set /f/0 lost", stdout: `\d+\n`}.check(t, c.target())
-	step{line: "del /f/2", stdout: `\d+\n`}.check(t, c.target())
+	step{line: "set /f/0 lost", stdout: `\d+\n`}.check(t, c.URI())
+	step{line: "del /f/2", stdout: `\d+\n`}.check(t, c.URI())
 	lookAt(t, file, want, func(key string) {
-		step{line: "revert /f/* --from " + key, stdout: `\d+\n`}.check(t, c.target())
+		step{line: "revert /f/* --from " + key, stdout: `\d+\n`}.check(t, c.URI())
 	})
-	if got := written(t, c.target(), "/f/*"); got != want {
+	if got := written(t, c.URI(), "/f/*"); got != want {
 		t.Errorf("files copied from the backup: %s\nwant %s", got, want)
 	}
 	var last int // number of concurrent writes in the first backup
@@ -80,22 +80,22 @@ func TestRealBackup(t *testing.T) {
 		t.Errorf("restored into an existing directory: %s", out)
 	}
 
-	step{line: "set /f/1 lost", stdout: `\d+\n`}.check(t, c.target())
-	step{line: "set /new/file lost", stdout: `\d+\n`}.check(t, c.target())
+	step{line: "set /f/1 lost", stdout: `\d+\n`}.check(t, c.URI())
+	step{line: "set /new/file lost", stdout: `\d+\n`}.check(t, c.URI())
 	watch.Matches(t, `/f/1 \d+ set 4\nlost\n`)
 	rendered("lost, file")
-	c.killAll()
+	killAll(c)
 	restored := filepath.Join(dir, "restored")
 	if out := doozerd(t, 0, "restore", "--from", file, "--data-dir", restored, "--name", "a"); !strings.Contains(out, "every rev is higher by") {
 		t.Errorf("restore: %s", out)
 	}
-	c.startOn(a, restored)
-	if got := written(t, a.addr, "/f/*"); got != want {
+	startOn(t, a, restored)
+	if got := written(t, a.Addr(), "/f/*"); got != want {
 		t.Errorf("restored: %s\nwant %s", got, want)
 	}
-	for ; doozerAt(a.addr, "", "get", fmt.Sprintf("/w/%d", last)).Status == 0; last++ {
+	for ; doozerAt(a.Addr(), "", "get", fmt.Sprintf("/w/%d", last)).Status == 0; last++ {
 	}
-	if n := strings.Count(written(t, a.addr, "/w/*"), "/w/"); n != last {
+	if n := strings.Count(written(t, a.Addr(), "/w/*"), "/w/"); n != last {
 		t.Errorf("the restored store has %d of the concurrent writes, want the first %d", n, last)
 	}
 	watch.Matches(t, `/f/1 \d+ set 6\nbefore\n`)
@@ -105,13 +105,15 @@ func TestRealBackup(t *testing.T) {
 	if status := <-holder.Status; status != cli.StatusLost {
 		t.Errorf("holder of a lock: status %d, %s", status, holder.Stderr)
 	}
-	step{line: "status", stdout: `cluster [0-9a-f]{32}, epoch \d{6,}, 1 of 1 reachable, .*`}.check(t, a.addr)
+	step{line: "status", stdout: `cluster [0-9a-f]{32}, epoch \d{6,}, 1 of 1 reachable, .*`}.check(t, a.Addr())
 
-	c.nodes = c.nodes[:1]
-	b := c.join("b")
-	c.join("c")
-	c.members(`( [abc] +voter.*){3}`) // ids follow the order of joining
-	if got := written(t, b.addr, "/f/*"); got != want {
+	for _, n := range c.Others(a) {
+		c.Retire(n)
+	}
+	b := c.Join("b")
+	c.Join("c")
+	members(c, `( [abc] +voter.*){3}`) // ids follow the order of joining
+	if got := written(t, b.Addr(), "/f/*"); got != want {
 		t.Errorf("on a new node: %s\nwant %s", got, want)
 	}
 }
@@ -157,23 +159,23 @@ func TestRealBackupFails(t *testing.T) {
 		}
 	}
 	// If doozer is killed, the filter exits too.
-	cmd := self("-a", c.target(), "backup", "--filter", "touch "+begun+"; while kill -0 $PPID; do sleep 0.01; done 2>/dev/null", file)
+	cmd := self("-a", c.URI(), "backup", "--filter", "touch "+begun+"; while kill -0 $PPID; do sleep 0.01; done 2>/dev/null", file)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	c.until("the backup has begun", func() (bool, string) { _, err := os.Stat(begun); return err == nil, "" })
+	until(c, "the backup has begun", func() (bool, string) { _, err := os.Stat(begun); return err == nil, "" })
 	cmd.Process.Kill()
 	cmd.Wait()
 	gone("a kill")
-	step{line: "backup --filter false " + file + "2", status: 2, stderr: `doozer: backup: --filter "false": exit status 1\n`}.check(t, c.target())
-	full := exec.Command("sh", "-c", `exec "$0" "$@" >/dev/full`, os.Args[0], "-a", c.target(), "backup", "-")
+	step{line: "backup --filter false " + file + "2", status: 2, stderr: `doozer: backup: --filter "false": exit status 1\n`}.check(t, c.URI())
+	full := exec.Command("sh", "-c", `exec "$0" "$@" >/dev/full`, os.Args[0], "-a", c.URI(), "backup", "-")
 	full.Env = self().Env
 	if out, err := full.CombinedOutput(); err == nil || !strings.Contains(string(out), "no space left on device") {
 		t.Errorf("full disk: %v, %s", err, out)
 	}
-	step{line: "backup " + filepath.Join(dir, "none", "b"), status: 2}.check(t, c.target())
-	c.until("the next backup is made", func() (bool, string) { // waits until the filter of the killed backup has exited
-		inv := doozerAt(c.target(), "", "backup", file)
+	step{line: "backup " + filepath.Join(dir, "none", "b"), status: 2}.check(t, c.URI())
+	until(c, "the next backup is made", func() (bool, string) { // waits until the filter of the killed backup has exited
+		inv := doozerAt(c.URI(), "", "backup", file)
 		return inv.Status == 0, inv.Stderr.String()
 	})
 	if names := clitest.Entries(t, dir); len(names) != 2 {
@@ -186,25 +188,20 @@ func TestRealBackupFails(t *testing.T) {
 func TestRealBackupWithKeys(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, admin := startKeyed(t, dir)
+	c, admin := startKeyed(t, 3)
 	file, restored := filepath.Join(dir, "b"), filepath.Join(dir, "restored")
 	step{line: "set /a x", stdout: `\d+\n`}.check(t, admin)
 	some := filepath.Join(dir, "some.key")
 	step{line: "access add some --read /a --out " + some, stdout: `\d+\n`}.check(t, admin)
 	step{line: "backup " + file, status: 2, stderr: `.*denied: some may not read all of it.*`}.check(t, some)
 	step{line: "backup " + file, stdout: `.*\n`}.check(t, admin)
-	c.killAll()
+	killAll(c)
 	doozerd(t, 0, "restore", "--from", file, "--data-dir", restored, "--name", "a")
-	if out := doozerd(t, 2, "--data-dir", restored, "--listen", c.nodes[0].addr, "--web", "false"); !strings.Contains(out, "start it with --node FILE") {
+	if out := doozerd(t, 2, "--data-dir", restored, "--listen", c.Node("a").Addr(), "--web", "false"); !strings.Contains(out, "start it with --node FILE") {
 		t.Errorf("without the key: %s", out)
 	}
-	for i, a := range c.nodes[0].args {
-		if a == "--data-dir" {
-			c.nodes[0].args[i+1] = restored
-		}
-	}
-	c.nodes[0].start(t)
-	c.until("the restored node answers", func() (bool, string) {
+	startOn(t, c.Node("a"), restored)
+	until(c, "the restored node answers", func() (bool, string) {
 		inv := doozerAt(some, "", "get", "/a", "--timeout", (2 * time.Second).String())
 		return inv.Stdout.String() == "x", inv.Stderr.String()
 	})

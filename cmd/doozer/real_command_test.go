@@ -48,7 +48,7 @@ func TestRealCommandGets(t *testing.T) {
 				}
 			}
 			// The shell passes the descriptors 3, 4 and 9 to the command.
-			doozer := self(append(append([]string{"-a", c.target()}, args...), "--", "./caf\xe9", odd, "", odd)...)
+			doozer := self(append(append([]string{"-a", c.URI()}, args...), "--", "./caf\xe9", odd, "", odd)...)
 			sh := doozer
 			sh.Args = append([]string{"sh", "-c", `exec "$0" "$@" 3>out 4<four 9<nine`, os.Args[0]}, doozer.Args[1:]...)
 			sh.Path, sh.Dir, sh.Env = "/bin/sh", dir, append(sh.Env, "ODD="+odd)
@@ -58,7 +58,7 @@ func TestRealCommandGets(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got []byte
-			c.until("the command has run", func() (bool, string) {
+			until(c, "the command has run", func() (bool, string) {
 				text, err := os.ReadFile(filepath.Join(dir, "done"))
 				got = text
 				return err == nil, fmt.Sprint(err)
@@ -91,7 +91,7 @@ func TestRealHangup(t *testing.T) {
 			t.Parallel()
 			file := filepath.Join(t.TempDir(), "file")
 			script := `echo begin; trap 'echo term; exit 7' TERM; while sleep 0.01; do [ -e "$0.go" ] && { rm "$0.go"; echo on; }; done`
-			doozer := self(append(append([]string{"-a", c.target()}, args...), "--", "sh", "-c", script, file)...)
+			doozer := self(append(append([]string{"-a", c.URI()}, args...), "--", "sh", "-c", script, file)...)
 			doozer.Args = append([]string{"nohup", os.Args[0]}, doozer.Args[1:]...)
 			doozer.Path = "/usr/bin/nohup"
 			var out bytes.Buffer
@@ -105,7 +105,7 @@ func TestRealHangup(t *testing.T) {
 				t.Fatal(err)
 			}
 			says := func(what string) {
-				c.until("it says "+what, func() (bool, string) {
+				until(c, "it says "+what, func() (bool, string) {
 					text, _ := os.ReadFile(file + ".log")
 					return strings.HasSuffix(string(text), what+"\n"), string(text)
 				})
@@ -125,15 +125,15 @@ func TestRealHangup(t *testing.T) {
 		})
 	}
 	file := filepath.Join(t.TempDir(), "file")
-	first := startHolder(t, c.target(), file, "", "lock", "--ttl", "10m", "x")
+	first := startHolder(t, c.URI(), file, "", "lock", "--ttl", "10m", "x")
 	awaitLog(t, file, "begin", 1, first)
-	second := startHolder(t, c.target(), file, "", "lock", "--ttl", "10m", "x")
-	awaitWaiter(t, c.target(), "x", file, second)
+	second := startHolder(t, c.URI(), file, "", "lock", "--ttl", "10m", "x")
+	awaitWaiter(t, c.URI(), "x", file, second)
 	second.signal(syscall.SIGHUP)
 	if status := second.status(t); status != cli.StatusError || !strings.Contains(second.stderr.String(), "interrupted") {
 		t.Errorf("waiting client: status %d, stderr %q", status, &second.stderr)
 	}
-	if left := doozerAt(c.target(), "", "locks", "x").Stdout.String(); strings.Contains(left, "waiting") {
+	if left := doozerAt(c.URI(), "", "locks", "x").Stdout.String(); strings.Contains(left, "waiting") {
 		t.Errorf("remaining place: %s", left)
 	}
 	first.signal(syscall.SIGHUP)
@@ -148,7 +148,7 @@ func TestRealHangup(t *testing.T) {
 func TestRealBoot(t *testing.T) {
 	t.Parallel()
 	c := startReal(t, 1)
-	c.nodes[0].signal(syscall.SIGKILL)
+	c.Node("a").Kill()
 	early := map[string]*exec.Cmd{} // by the name of the file with its stderr
 	for i, args := range [][]string{{"lock", "-w", "10m", "x"}, {"elect", "y"}, {"elect", "-w", "10m", "z"}} {
 		errs, err := os.Create(filepath.Join(t.TempDir(), fmt.Sprint(i)))
@@ -156,7 +156,7 @@ func TestRealBoot(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer errs.Close()
-		cmd := self(append(append([]string{"-a", c.target()}, args...), "--", "true")...)
+		cmd := self(append(append([]string{"-a", c.URI()}, args...), "--", "true")...)
 		cmd.Stderr = errs
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
@@ -164,18 +164,18 @@ func TestRealBoot(t *testing.T) {
 		early[errs.Name()] = cmd
 	}
 	for _, args := range [][]string{{"lock", "x"}, {"lock", "-w", "0", "x"}, {"lock", "-w", "50ms", "x"}, {"elect", "-w", "0", "y"}, {"elect", "--timeout", "1s", "y"}} {
-		inv := doozerAt(c.target(), "", append(args, "--", "true")...)
+		inv := doozerAt(c.URI(), "", append(args, "--", "true")...)
 		if inv.Status != cli.StatusUnreachable || strings.Count(inv.Stderr.String(), "\n") != 1 {
 			t.Errorf("%v without a store: status %d, stderr %q", args, inv.Status, &inv.Stderr)
 		}
 	}
 	for errs, cmd := range early {
-		c.until(fmt.Sprint(cmd.Args, " says that it waits"), func() (bool, string) {
+		until(c, fmt.Sprint(cmd.Args, " says that it waits"), func() (bool, string) {
 			text, _ := os.ReadFile(errs)
 			return strings.HasSuffix(string(text), "; waiting for the store\n"), string(text)
 		})
 	}
-	c.nodes[0].start(t)
+	c.Node("a").Start()
 	for errs, cmd := range early {
 		if err := cmd.Wait(); err != nil {
 			text, _ := os.ReadFile(errs)
@@ -191,9 +191,9 @@ func TestRealObserveHead(t *testing.T) {
 	t.Parallel()
 	c := startReal(t, 1)
 	file := filepath.Join(t.TempDir(), "file")
-	leader := startHolder(t, c.target(), file, "", "elect", "--ttl", "10m", "--value", "here", "x")
+	leader := startHolder(t, c.URI(), file, "", "elect", "--ttl", "10m", "--value", "here", "x")
 	awaitLog(t, file, "begin", 1, leader)
-	observer := self("-a", c.target(), "elect", "--observe", "x", "-o", "json")
+	observer := self("-a", c.URI(), "elect", "--observe", "x", "-o", "json")
 	out, err := observer.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -209,7 +209,7 @@ func TestRealObserveHead(t *testing.T) {
 	if err := observer.Wait(); err != nil {
 		t.Error(err)
 	}
-	if inv := doozerAt(c.target(), "", "elect", "-w", "0", "x", "--", "true"); inv.Status != cli.StatusNotAcquired || !strings.Contains(inv.Stderr.String(), "another client is the leader") {
+	if inv := doozerAt(c.URI(), "", "elect", "-w", "0", "x", "--", "true"); inv.Status != cli.StatusNotAcquired || !strings.Contains(inv.Stderr.String(), "another client is the leader") {
 		t.Errorf("elect -w 0: status %d, stderr %q", inv.Status, &inv.Stderr)
 	}
 }
@@ -235,7 +235,7 @@ func TestRealGrace(t *testing.T) {
 			if verb.args[0] == "run" {
 				log += "-1" // the number of its slot
 			}
-			h := startHolder(t, c.target(), file, "deaf", append(verb.args, "--grace", "1s")...)
+			h := startHolder(t, c.URI(), file, "deaf", append(verb.args, "--grace", "1s")...)
 			awaitLog(t, log, "begin", 1, h)
 			h.signal(syscall.SIGTERM)
 			if status := h.status(t); status != verb.status {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/drill/cluster"
+
 	"github.com/doozer-store/doozer/cmd/doozer/hold"
 )
 
@@ -20,14 +22,14 @@ func TestRealElect(t *testing.T) {
 	c := startReal(t, 1)
 	file := filepath.Join(t.TempDir(), "file")
 	candidate := func() *holder {
-		return startHolder(t, c.target(), file, "", "elect", "--ttl", "10m", "--value", "here", "x")
+		return startHolder(t, c.URI(), file, "", "elect", "--ttl", "10m", "--value", "here", "x")
 	}
 	byPid := map[int]*holder{}
 	for range 3 {
 		h := candidate()
 		byPid[h.cmd.Process.Pid] = h
 	}
-	watch := startAt(t, c.target(), "elect", "--observe", "x")
+	watch := startAt(t, c.URI(), "elect", "--observe", "x")
 	kills := 3
 	if trials() > 10 {
 		kills = 20
@@ -66,9 +68,9 @@ func TestRealElect(t *testing.T) {
 }
 
 // leaderPid returns the process id of the holder with this token.
-func leaderPid(t *testing.T, c *realCluster, token string) int {
+func leaderPid(t *testing.T, c *cluster.Cluster, token string) int {
 	t.Helper()
-	inv := doozerAt(c.target(), "", "locks", "x", "-o", "json")
+	inv := doozerAt(c.URI(), "", "locks", "x", "-o", "json")
 	for line := range strings.Lines(inv.Stdout.String()) {
 		var p hold.PlaceJSON
 		if err := json.Unmarshal([]byte(line), &p); err != nil {

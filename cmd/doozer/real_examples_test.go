@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/doozer-store/doozer/drill/cluster"
+
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/test/need"
 )
@@ -91,7 +93,7 @@ func TestRealExamples(t *testing.T) {
 }
 
 // run runs one line in dir.
-func (e example) run(t *testing.T, c *realCluster, dir, line string) {
+func (e example) run(t *testing.T, c *cluster.Cluster, dir, line string) {
 	t.Helper()
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
@@ -101,7 +103,7 @@ func (e example) run(t *testing.T, c *realCluster, dir, line string) {
 	var stderr bytes.Buffer
 	sh := exec.Command("sh", "-c", line)
 	sh.Dir, sh.Stdout, sh.Stderr = dir, out, &stderr
-	sh.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "DOOZER_URI="+c.target())
+	sh.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "DOOZER_URI="+c.URI())
 	sh.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := sh.Start(); err != nil {
 		t.Fatal(err)
@@ -115,7 +117,7 @@ func (e example) run(t *testing.T, c *realCluster, dir, line string) {
 		t.Errorf("%s: %v, stderr %q", line, err, &stderr)
 		return
 	}
-	c.until(line, func() (bool, string) {
+	until(c, line, func() (bool, string) {
 		text, _ := os.ReadFile(out.Name())
 		log, _ := os.ReadFile(filepath.Join(dir, "log"))
 		return regexp.MustCompile(e.prints).Match(text) && strings.Contains(string(log), e.runs), fmt.Sprintf("it printed %q, and has run %q", text, log)

@@ -49,8 +49,8 @@ func (p *copying) start() {
 	}
 	defer r.Close()
 	defer w.Close()
-	p.dump = self("-a", p.from.target(), "dump", "--follow", "/**")
-	p.load = self("-a", p.to.target(), "--timeout", "1s", "load", "-", "--web", p.web)
+	p.dump = self("-a", p.from.URI(), "dump", "--follow", "/**")
+	p.load = self("-a", p.to.URI(), "--timeout", "1s", "load", "-", "--web", p.web)
 	p.dump.Stdout, p.load.Stdin = w, r
 	for _, cmd := range []*exec.Cmd{p.dump, p.load} {
 		cmd.Stderr = p.stderr
@@ -75,7 +75,7 @@ func (p *copying) stop(cmd *exec.Cmd, s syscall.Signal, dump, load int) {
 // until waits until the value of a metric satisfies ok.
 func (p *copying) until(metric string, ok func(float64) bool) {
 	p.t.Helper()
-	p.to.until(metric, func() (bool, string) {
+	until(p.to.Cluster, metric, func() (bool, string) {
 		r, err := http.Get("http://" + p.web + "/metrics")
 		if err != nil {
 			return false, err.Error()
@@ -97,7 +97,7 @@ func (p *copying) caughtUp() {
 	p.t.Helper()
 	rev := p.from.rev()
 	p.until("doozer_copy_source_rev", func(v float64) bool { return int64(v) >= rev })
-	dump := func(a *archiving) string { return doozerAt(a.target(), "", "dump", "--plain", "/**").Stdout.String() }
+	dump := func(a *archiving) string { return doozerAt(a.URI(), "", "dump", "--plain", "/**").Stdout.String() }
 	if want, got := dump(p.from), dump(p.to); got != want || want == "" {
 		p.t.Fatalf("the copy has\n%.2000s\nbut the source has\n%.2000s", got, want)
 	}
@@ -142,7 +142,7 @@ func TestRealFollowRestarts(t *testing.T) {
 	p.start()
 	p.caughtUp()
 	p.stop(p.load, syscall.SIGTERM, 0, 0)
-	step{line: "find '/lock/**'", stdout: "/lock/ours/entry\n"}.check(t, p.to.target())
+	step{line: "find '/lock/**'", stdout: "/lock/ours/entry\n"}.check(t, p.to.URI())
 }
 
 // TestRealFollowOutages stops each store. The lag must show it, and the pipeline must
@@ -156,18 +156,17 @@ func TestRealFollowOutages(t *testing.T) {
 	const lag = "doozer_copy_lag_seconds"
 	high, low := func(v float64) bool { return v > 3 }, func(v float64) bool { return v < 3 }
 
-	p.to.nodes[0].signal(syscall.SIGSTOP)
+	pause(p.to.Cluster)
 	p.from.txn(client.SetOp("/late", nil))
 	p.until(lag, high)
-	p.to.nodes[0].signal(syscall.SIGCONT)
+	p.to.Node("a").Resume()
 	p.until(lag, low)
 	p.caughtUp()
 
-	p.from.nodes[0].signal(syscall.SIGKILL)
+	p.from.Node("a").Kill()
 	p.until(lag, high)
 	p.dump.Process.Signal(syscall.SIGSTOP)
-	p.from.nodes[0].start(t)
-	p.from.waitReady()
+	p.from.Node("a").Restart()
 	for deleted, oldest := p.from.txn(client.DelOp("/deleted")), int64(0); oldest <= deleted; {
 		p.from.write(90)
 		var err error
@@ -189,6 +188,6 @@ func TestRealRevertToFile(t *testing.T) {
 	a := newArchiving(t)
 	rev := a.txn(client.SetOp("/x/a", []byte("file")))
 	a.txn(client.DelOp("/x/a"), client.SetOp("/x/a/b", nil))
-	step{line: fmt.Sprint("revert '/x/**' --to ", rev), stderr: ".*"}.check(t, a.target())
-	step{line: "get /x/a", stdout: "file"}.check(t, a.target())
+	step{line: fmt.Sprint("revert '/x/**' --to ", rev), stderr: ".*"}.check(t, a.URI())
+	step{line: "get /x/a", stdout: "file"}.check(t, a.URI())
 }

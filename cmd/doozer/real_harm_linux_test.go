@@ -22,14 +22,14 @@ func TestRealHarm(t *testing.T) {
 	dir := t.TempDir()
 	file, archive := filepath.Join(dir, "b"), filepath.Join(dir, "archive")
 	for range 3 {
-		step{line: "set /a " + strings.Repeat("x", 10_000), stdout: `\d+\n`}.check(t, c.target())
+		step{line: "set /a " + strings.Repeat("x", 10_000), stdout: `\d+\n`}.check(t, c.URI())
 	}
-	step{line: "backup " + file, stdout: `.*\n`}.check(t, c.target())
+	step{line: "backup " + file, stdout: `.*\n`}.check(t, c.URI())
 	if err := os.Mkdir(archive, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	step{line: "backup " + filepath.Join(archive, "20260101T000000Z-0.backup.gz"), stdout: `.*\n`}.check(t, c.target())
-	c.killAll()
+	step{line: "backup " + filepath.Join(archive, "20260101T000000Z-0.backup.gz"), stdout: `.*\n`}.check(t, c.URI())
+	killAll(c)
 
 	const full = "free some space"
 	for _, verb := range []struct{ name, line string }{
@@ -60,7 +60,7 @@ func TestRealHarm(t *testing.T) {
 				continue
 			}
 			if killed {
-				if out := doozerd(t, 2, "--data-dir", fresh, "--listen", c.nodes[0].addr, "--web", "false"); !strings.Contains(out, "has not ended: run it again") {
+				if out := doozerd(t, 2, "--data-dir", fresh, "--listen", c.Node("a").Addr(), "--web", "false"); !strings.Contains(out, "has not ended: run it again") {
 					t.Errorf("%s: a node starts: %s", what, out)
 				}
 			}

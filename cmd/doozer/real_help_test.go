@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/doozer-store/doozer/drill/cluster"
+
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/client"
@@ -86,9 +88,9 @@ func TestRealHelp(t *testing.T) {
 }
 
 // fillTo writes until the store is at rev.
-func fillTo(t *testing.T, c *realCluster, rev int64) {
+func fillTo(t *testing.T, c *cluster.Cluster, rev int64) {
 	t.Helper()
-	db, err := client.Open(t.Context(), c.target())
+	db, err := client.Open(t.Context(), c.URI())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -108,14 +110,14 @@ type shell struct {
 	env []string
 }
 
-// programs are the programs that the examples run. Each logs that it was called.
-var programs = []string{"service", "run-nightly", "make-config", "backup.sh", "scheduler", "server", "send-report", "send", "start", "migrate", "nginx"}
+// installed are the programs that the examples run. Each logs that it was called.
+var installed = []string{"service", "run-nightly", "make-config", "backup.sh", "scheduler", "server", "send-report", "send", "start", "migrate", "nginx"}
 
-func newShell(t *testing.T, c *realCluster) *shell {
+func newShell(t *testing.T, c *cluster.Cluster) *shell {
 	t.Helper()
 	sh := &shell{t: t, dir: t.TempDir()}
 	bin := filepath.Join(sh.dir, "bin")
-	sh.env = append(os.Environ(), "DOOZER_URI="+c.target(), "PATH="+bin+":"+os.Getenv("PATH"))
+	sh.env = append(os.Environ(), "DOOZER_URI="+c.URI(), "PATH="+bin+":"+os.Getenv("PATH"))
 	program, err := filepath.Abs(os.Args[0])
 	if err != nil {
 		t.Fatal(err)
@@ -127,7 +129,7 @@ func newShell(t *testing.T, c *realCluster) *shell {
 	if err := keys.Init(t.TempDir(), filepath.Join(sh.dir, "web.key"), []keys.Member{{Name: "a", Host: "h1", Client: "h1:8046"}}); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range programs {
+	for _, name := range installed {
 		files["bin/"+name] = "#!/bin/sh\necho " + name + " \"$@\" | tee -a '" + sh.dir + "/called'\n"
 	}
 	if err := os.Mkdir(bin, 0o755); err != nil {
@@ -138,7 +140,7 @@ func newShell(t *testing.T, c *realCluster) *shell {
 			t.Fatal(err)
 		}
 	}
-	for _, name := range programs { // also as ./NAME
+	for _, name := range installed { // also as ./NAME
 		if err := os.Symlink(filepath.Join("bin", name), filepath.Join(sh.dir, name)); err != nil {
 			t.Fatal(err)
 		}

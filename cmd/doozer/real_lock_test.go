@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/drill/cluster"
+
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
 	"github.com/doozer-store/doozer/test/need"
@@ -61,7 +63,7 @@ func (h *holder) String() string {
 	h.signal(syscall.SIGQUIT)
 	select {
 	case <-h.exited:
-	case <-time.After(readyLimit):
+	case <-time.After(clitest.Patience):
 		return "still running"
 	}
 	return fmt.Sprintf("%v: %s", h.cmd.ProcessState, &h.stderr)
@@ -74,7 +76,7 @@ func (h *holder) status(t *testing.T) int {
 	t.Helper()
 	select {
 	case <-h.exited:
-	case <-time.After(readyLimit):
+	case <-time.After(clitest.Patience):
 		t.Fatalf("doozer did not exit; stderr %q", &h.stderr)
 	}
 	return h.cmd.ProcessState.ExitCode()
@@ -94,27 +96,18 @@ func (h *holder) hasExited() bool {
 // and returns the log. It fails if a holder in who exits first.
 func awaitLog(t *testing.T, file string, word string, n int, who ...*holder) []string {
 	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	limit := time.After(2 * readyLimit)
-	for {
+	state, ok := cluster.Poll(2*clitest.Patience, func() (bool, string) {
 		over := slices.ContainsFunc(who, (*holder).hasExited)
 		text, _ := os.ReadFile(file + ".log")
 		if strings.Contains(string(text), "overlap") {
 			t.Fatalf("two commands ran at the same time:\n%s", text)
 		}
-		if strings.Count(string(text), word+" ") >= n {
-			return strings.Split(strings.TrimSpace(string(text)), "\n")
-		}
-		if over {
-			t.Fatalf("log does not have %q %d times:\n%s%v", word, n, text, who)
-		}
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatalf("log does not have %q %d times:\n%s%v", word, n, text, who)
-		}
+		return over || strings.Count(string(text), word+" ") >= n, string(text)
+	})
+	if !ok || strings.Count(state, word+" ") < n {
+		t.Fatalf("log does not have %q %d times:\n%s%v", word, n, state, who)
 	}
+	return strings.Split(strings.TrimSpace(state), "\n")
 }
 
 // startHolding waits until the commands that log to file.log have logged "begin" n
@@ -239,11 +232,11 @@ func TestRealLockOverlap(t *testing.T) {
 	r := startRelay(t)
 	c := startReal(t, 1, "--advertise", r.lis.Addr().String())
 	r.mu.Lock()
-	r.target = c.nodes[0].addr
+	r.target = c.Node("a").Addr()
 	r.mu.Unlock()
 	for _, name := range []string{"stop", "kill", "cut"} {
 		for batch := 0; batch < trials(); batch += 10 {
-			overlapBatch(t, r, c.target(), name, batch, min(batch+10, trials()))
+			overlapBatch(t, r, c.URI(), name, batch, min(batch+10, trials()))
 		}
 	}
 }
@@ -298,20 +291,13 @@ func overlapBatch(t *testing.T, r *relay, target, name string, from, to int) {
 // the first holder may already have lost the lock, so that the client holds it.
 func awaitWaiter(t *testing.T, target, lock, file string, h *holder) {
 	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	limit := time.After(2 * readyLimit)
-	for {
+	state, ok := cluster.Poll(2*clitest.Patience, func() (bool, string) {
 		inv := doozerAt(target, "", "locks", lock)
 		text, _ := os.ReadFile(file + ".log")
-		if strings.Contains(inv.Stdout.String(), " waiting ") || strings.Count(string(text), "begin ") > 1 {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatalf("%s: no client waits: %s%s%s", lock, &inv.Stdout, &inv.Stderr, h)
-		}
+		return strings.Contains(inv.Stdout.String(), " waiting ") || strings.Count(string(text), "begin ") > 1, inv.Stdout.String() + inv.Stderr.String()
+	})
+	if !ok {
+		t.Fatalf("%s: no client waits: %s%s", lock, state, h)
 	}
 }
 
@@ -323,10 +309,10 @@ func TestRealLockTakeOver(t *testing.T) {
 	for i, how := range []string{"", "fork", ""} {
 		file := filepath.Join(t.TempDir(), "file")
 		name := fmt.Sprint("x", i)
-		first := startHolder(t, c.target(), file, how, "lock", "--ttl", "10m", name)
+		first := startHolder(t, c.URI(), file, how, "lock", "--ttl", "10m", name)
 		awaitLog(t, file, "begin", 1, first)
-		second := startHolder(t, c.target(), file, "", "lock", "--ttl", "10m", name)
-		awaitWaiter(t, c.target(), name, file, second)
+		second := startHolder(t, c.URI(), file, "", "lock", "--ttl", "10m", name)
+		awaitWaiter(t, c.URI(), name, file, second)
 		began := time.Now()
 		first.signal(syscall.SIGKILL)
 		awaitLog(t, file, "begin", 2, second)
@@ -343,14 +329,14 @@ func TestRealLockGuardKilled(t *testing.T) {
 	t.Parallel()
 	c := startReal(t, 1)
 	file := filepath.Join(t.TempDir(), "file")
-	first := startHolder(t, c.target(), file, "deaf", "lock", "--ttl", "10m", "x")
+	first := startHolder(t, c.URI(), file, "deaf", "lock", "--ttl", "10m", "x")
 	awaitLog(t, file, "begin", 1, first)
 	guard := childOf(t, first.cmd.Process.Pid)
 	syscall.Kill(guard, syscall.SIGKILL)
 	if status := first.status(t); status != cli.StatusError || !strings.Contains(first.stderr.String(), "guard") {
 		t.Errorf("status %d, stderr %q", status, &first.stderr)
 	}
-	third := startHolder(t, c.target(), file+"3", "", "lock", "--ttl", "10m", "x")
+	third := startHolder(t, c.URI(), file+"3", "", "lock", "--ttl", "10m", "x")
 	awaitLog(t, file+"3", "begin", 1, third)
 	third.signal(syscall.SIGTERM)
 	if third.status(t) != 7 {
@@ -364,10 +350,10 @@ func TestRealLockSessionDeleted(t *testing.T) {
 	t.Parallel()
 	c := startReal(t, 1)
 	file := filepath.Join(t.TempDir(), "file")
-	h := startHolder(t, c.target(), file, "", "lock", "--ttl", lockTTL.String(), "x")
+	h := startHolder(t, c.URI(), file, "", "lock", "--ttl", lockTTL.String(), "x")
 	awaitLog(t, file, "begin", 1, h)
-	session := strings.TrimSpace(doozerAt(c.target(), "", "find", "/session/*").Stdout.String())
-	if inv := doozerAt(c.target(), "", "del", session); inv.Status != 0 {
+	session := strings.TrimSpace(doozerAt(c.URI(), "", "find", "/session/*").Stdout.String())
+	if inv := doozerAt(c.URI(), "", "del", session); inv.Status != 0 {
 		t.Fatalf("del %q: %s", session, &inv.Stderr)
 	}
 	want := "lost while env ran: session lost: its file was deleted\n"
@@ -404,7 +390,7 @@ func TestRealLock(t *testing.T) {
 		if slices.Contains(args, "--") {
 			args = slices.Insert(slices.Clone(args), 1, "--ttl", "10m") // longer than any delay on a slow machine
 		}
-		cmd := self(append([]string{"-a", c.target(), "--timeout", clitest.Patience.String()}, args...)...)
+		cmd := self(append([]string{"-a", c.URI(), "--timeout", clitest.Patience.String()}, args...)...)
 		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &inv.Stdout, &inv.Stderr
 		cmd.Run()
 		inv.Status = cmd.ProcessState.ExitCode()

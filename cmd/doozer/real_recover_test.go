@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"testing"
 )
 
@@ -20,28 +19,6 @@ func doozerd(t *testing.T, status int, args ...string) string {
 		t.Fatalf("doozerd %q: status %d, want %d:\n%s", args, got, status, out)
 	}
 	return string(out)
-}
-
-// startOn starts n again, with another data directory and additional flags.
-func (c *realCluster) startOn(n *realNode, dir string, flags ...string) {
-	c.t.Helper()
-	for i, a := range n.args {
-		if a == "--data-dir" {
-			n.args[i+1] = dir
-		}
-	}
-	n.args = append(n.args, flags...)
-	n.start(c.t)
-	c.until("the restored node takes writes", func() (bool, string) {
-		inv := doozerAt(n.addr, "", "nop")
-		return inv.Status == 0, inv.Stderr.String()
-	})
-}
-
-func (c *realCluster) killAll() {
-	for _, n := range c.nodes {
-		n.signal(syscall.SIGKILL)
-	}
 }
 
 // written returns the files of a glob with their values, without revs.
@@ -60,30 +37,25 @@ func TestRealRecover(t *testing.T) {
 	t.Parallel()
 	c := startReal(t, 3)
 	for i := range 20 {
-		step{line: fmt.Sprintf("set /f/%d v%d", i, i), stdout: `\d+\n`}.check(t, c.target())
+		step{line: fmt.Sprintf("set /f/%d v%d", i, i), stdout: `\d+\n`}.check(t, c.URI())
 	}
-	want := written(t, c.target(), "/f/*")
-	a := c.leader() // the leader has all acknowledged writes
+	want := written(t, c.URI(), "/f/*")
+	a := c.Leader() // the leader has all acknowledged writes
 	var lost []string
-	for _, n := range c.others(a) {
-		lost = append(lost, n.name)
+	for _, n := range c.Others(a) {
+		lost = append(lost, n.Name)
 	}
-	var dir string
-	for i, arg := range a.args {
-		if arg == "--data-dir" {
-			dir = a.args[i+1]
-		}
-	}
+	dir := a.DataDir()
 	into := filepath.Join(t.TempDir(), "new")
 	recover := []string{"recover", "--data-dir", dir, "--into", into, "--lost", strings.Join(lost, ",")}
 	if out := doozerd(t, 2, recover...); !strings.Contains(out, "is in use") {
 		t.Errorf("for a running node: %s", out)
 	}
-	a.signal(syscall.SIGKILL)
+	a.Kill()
 	if out := doozerd(t, 2, recover...); !strings.Contains(out, "it is not lost") {
 		t.Errorf("for running nodes: %s", out)
 	}
-	c.killAll()
+	killAll(c)
 	if out := doozerd(t, 0, "recover", "--data-dir", dir); !regexp.MustCompile(`log +ends at term \d+, index \d+\nrev +\d+ of 20`).MatchString(out) {
 		t.Errorf("remaining nodes: %s", out)
 	}
@@ -93,8 +65,8 @@ func TestRealRecover(t *testing.T) {
 	if out := doozerd(t, 0, recover...); !strings.Contains(out, "Destroy the disks of "+strings.Join(lost, " and ")) {
 		t.Errorf("recovered: %s", out)
 	}
-	c.startOn(a, into)
-	if got := written(t, a.addr, "/f/*"); got != want {
+	startOn(t, a, into)
+	if got := written(t, a.Addr(), "/f/*"); got != want {
 		t.Errorf("recovered: %s\nwant %s", got, want)
 	}
 }

@@ -22,21 +22,21 @@ func TestRealRender(t *testing.T) {
 	if err := os.WriteFile(file, []byte("old"), 0o640); err != nil {
 		t.Fatal(err)
 	}
-	step{line: "set /web/a {{.x}}"}.check(t, c.target())
+	step{line: "set /web/a {{.x}}"}.check(t, c.URI())
 	// The command fails the first time for each text.
 	script := `cat "$0"; echo; if [ -e "$0.tried" ]; then rm "$0.tried"; else touch "$0.tried"; exit 1; fi`
-	w := startAt(t, c.target(), "render", template, file, "--", "sh", "-c", script, file)
-	c.until("a missing file is told", func() (bool, string) {
+	w := startAt(t, c.URI(), "render", template, file, "--", "sh", "-c", script, file)
+	until(c, "a missing file is told", func() (bool, string) {
 		return strings.Contains(w.Stderr.String(), "/limit: no such file"), w.Stderr.String()
 	})
 	if got, err := os.ReadFile(file); err != nil || string(got) != "old" {
 		t.Errorf("with a missing file: %q, %v", got, err)
 	}
-	step{line: "set /limit 7"}.check(t, c.target())
+	step{line: "set /limit 7"}.check(t, c.URI())
 	w.Expect(t, "a={{.x}} 7\na={{.x}} 7\n")
-	step{line: "touch /limit"}.check(t, c.target())
-	step{line: "set /other x"}.check(t, c.target())
-	step{line: "txn", stdin: "set /limit 8\nset /web/b y\ndel /web/a\n"}.check(t, c.target())
+	step{line: "touch /limit"}.check(t, c.URI())
+	step{line: "set /other x"}.check(t, c.URI())
+	step{line: "txn", stdin: "set /limit 8\nset /web/b y\ndel /web/a\n"}.check(t, c.URI())
 	w.Expect(t, "b=y 8\nb=y 8\n")
 	w.End(t)
 	info, err := os.Stat(file)
@@ -69,14 +69,14 @@ func TestRealRenderOnce(t *testing.T) {
 			t.Errorf("%q, %v, want %q", got, err, want)
 		}
 	}
-	step{line: "txn", stdin: `set /service/web/by-hand {"v":1,"addr":"[::1]:80","meta":{"zone":"a"}}` + "\n" + `set /db {"user":"x"}` + "\n", stdout: `\d+\n`}.check(t, c.target())
+	step{line: "txn", stdin: `set /service/web/by-hand {"v":1,"addr":"[::1]:80","meta":{"zone":"a"}}` + "\n" + `set /db {"user":"x"}` + "\n", stdout: `\d+\n`}.check(t, c.URI())
 	template := write("t", "\ufeff"+`{{range service "web"}}{{.Addr}} {{.Host}} {{.Port}} {{.Meta.zone}}{{end}} {{(json (get "/db")).user}}`)
-	step{line: "render --once --check 'grep -q nothing {}' " + template + " " + file, status: 2, stderr: `.*f was not changed, because --check rejected the new text: .*\n`}.check(t, c.target())
+	step{line: "render --once --check 'grep -q nothing {}' " + template + " " + file, status: 2, stderr: `.*f was not changed, because --check rejected the new text: .*\n`}.check(t, c.URI())
 	check("old")
-	step{line: "render --once --check 'grep -q ::1 {}' " + template + " " + file}.check(t, c.target())
+	step{line: "render --once --check 'grep -q ::1 {}' " + template + " " + file}.check(t, c.URI())
 	check("[::1]:80 ::1 80 a x")
 	for text, status := range map[string]int{`{{service "a/b"}}`: 2, `{{json "{"}}`: 2, `{{`: 64} {
-		step{line: "render --once " + write("bad", text) + " " + file, status: status, stderr: `(?s).+`}.check(t, c.target())
+		step{line: "render --once " + write("bad", text) + " " + file, status: status, stderr: `(?s).+`}.check(t, c.URI())
 	}
 	check("[::1]:80 ::1 80 a x")
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/drill/cluster"
+
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/client"
@@ -117,7 +119,7 @@ var uses = []use{
 func TestRealRights(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, admin := startKeyed(t, dir, "a")
+	c, admin := startKeyed(t, 1)
 	r := &rightsTest{t: t, dir: dir, admin: admin}
 	for name, text := range map[string]string{"find": `{{find "/g/*"}}`, "service": `{{service "n"}}`} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
@@ -167,12 +169,12 @@ type rightsTest struct {
 
 // startOthers starts the programs that some verbs list or wait for. They use the name
 // "held".
-func (r *rightsTest) startOthers(c *realCluster) {
+func (r *rightsTest) startOthers(c *cluster.Cluster) {
 	step{line: "lock --keep held", stdout: `\d+\n`}.check(r.t, r.admin)
 	startAt(r.t, r.admin, "once", "--every", "1000h", "held", "--", "true")
 	startAt(r.t, r.admin, "registry", "join", "held", "h:1", "--", "sleep", "1000")
 	for _, glob := range []string{"/once/held", "/service/held/*"} {
-		c.until("there is a file "+glob, func() (bool, string) { return doozerAt(r.admin, "", "find", glob).Stdout.Len() > 0, "" })
+		until(c, "there is a file "+glob, func() (bool, string) { return doozerAt(r.admin, "", "find", glob).Stdout.Len() > 0, "" })
 	}
 	db, err := client.Open(r.t.Context(), r.admin)
 	if err != nil {
@@ -185,7 +187,7 @@ func (r *rightsTest) startOthers(c *realCluster) {
 	}
 	r.t.Cleanup(func() { f.Close() })
 	f.Int("n", 0)
-	c.until("the flag is used", func() (bool, string) {
+	until(c, "the flag is used", func() (bool, string) {
 		used, err := flags.Used(r.t.Context(), db, "web", "n")
 		return used, fmt.Sprint(err)
 	})

@@ -9,14 +9,16 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/doozer-store/doozer/drill/cluster"
+
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/hold"
 )
 
 // runs returns the output of 'run --list' for a name.
-func runs(t *testing.T, c *realCluster, name string) (rows []hold.RunJSON) {
+func runs(t *testing.T, c *cluster.Cluster, name string) (rows []hold.RunJSON) {
 	t.Helper()
-	inv := doozerAt(c.target(), "", "run", "--list", name, "-o", "json")
+	inv := doozerAt(c.URI(), "", "run", "--list", name, "-o", "json")
 	for l := range strings.Lines(inv.Stdout.String()) {
 		var r hold.RunJSON
 		if err := json.Unmarshal([]byte(l), &r); err != nil {
@@ -29,9 +31,9 @@ func runs(t *testing.T, c *realCluster, name string) (rows []hold.RunJSON) {
 
 // untilRuns waits until --list shows slots 1 and up in these states, and the given
 // number of standby machines.
-func untilRuns(t *testing.T, c *realCluster, name string, standby int, states ...string) (slots []hold.RunJSON) {
+func untilRuns(t *testing.T, c *cluster.Cluster, name string, standby int, states ...string) (slots []hold.RunJSON) {
 	t.Helper()
-	c.until(fmt.Sprintf("%s: %v and %d stand by", name, states, standby), func() (bool, string) {
+	until(c, fmt.Sprintf("%s: %v and %d stand by", name, states, standby), func() (bool, string) {
 		rows := runs(t, c, name)
 		var got []string
 		waiting := 0
@@ -69,7 +71,7 @@ func TestRealRun(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "file")
 	byPid := map[int]*holder{}
 	join := func() *holder {
-		h := startHolder(t, c.target(), file, "", "run", "--count", "2", "--ttl", "10m", "--backoff", "10ms", "--max-backoff", "20ms", "x")
+		h := startHolder(t, c.URI(), file, "", "run", "--count", "2", "--ttl", "10m", "--backoff", "10ms", "--max-backoff", "20ms", "x")
 		byPid[h.cmd.Process.Pid] = h
 		return h
 	}
@@ -99,7 +101,7 @@ func TestRealRun(t *testing.T) {
 	if after := lastToken(t, two, 2); after != before {
 		t.Errorf("restarted: token %s, before %s", after, before)
 	}
-	c.until("slot 2 was started again", func() (bool, string) {
+	until(c, "slot 2 was started again", func() (bool, string) {
 		slots = untilRuns(t, c, "x", 0, hold.SlotRunning, hold.SlotRunning)
 		r := slots[1]
 		return r.Restarts == 1 && r.LastExit != nil && *r.LastExit == 137, fmt.Sprintf("%+v", r)
@@ -131,16 +133,16 @@ func TestRealRun(t *testing.T) {
 
 // recounted changes the number of instances from two to three, one supervisor at a
 // time.
-func recounted(t *testing.T, c *realCluster, file string, byPid map[int]*holder) {
+func recounted(t *testing.T, c *cluster.Cluster, file string, byPid map[int]*holder) {
 	t.Helper()
 	other := func(args ...string) *holder {
-		return startHolder(t, c.target(), file, "", append([]string{"run", "--count", "3", "--ttl", "10m"}, args...)...)
+		return startHolder(t, c.URI(), file, "", append([]string{"run", "--count", "3", "--ttl", "10m"}, args...)...)
 	}
 	refused := other("x")
 	if status := refused.status(t); status != cli.StatusUsage || !strings.Contains(refused.stderr.String(), "already running with --count 2") {
 		t.Errorf("different count: status %d, stderr %s", status, &refused.stderr)
 	}
-	if inv := doozerAt(c.target(), "", "run", "--recount", "--count", "3", "x"); inv.Status != 0 {
+	if inv := doozerAt(c.URI(), "", "run", "--recount", "--count", "3", "x"); inv.Status != 0 {
 		t.Fatalf("recount: %s", &inv.Stderr)
 	}
 	all := []*holder{other("x")}
@@ -173,13 +175,13 @@ func TestRealRunCut(t *testing.T) {
 	r := startRelay(t)
 	c := startReal(t, 1, "--advertise", r.lis.Addr().String())
 	r.mu.Lock()
-	r.target = c.nodes[0].addr
+	r.target = c.Node("a").Addr()
 	r.mu.Unlock()
 	file := filepath.Join(t.TempDir(), "file")
 	args := []string{"run", "--count", "1", "--ttl", lockTTL.String(), "--grace", "1s", "--timeout", "5s", "x"}
 	first := startHolder(t, r.lis.Addr().String(), file, "deaf", args...)
 	awaitLog(t, file+"-1", "begin", 1, first)
-	second := startHolder(t, c.target(), file, "deaf", args...)
+	second := startHolder(t, c.URI(), file, "deaf", args...)
 	untilRuns(t, c, "x", 1, hold.SlotRunning)
 	r.set(false)
 	awaitLog(t, file+"-1", "begin", 2, first, second)
@@ -202,9 +204,9 @@ func TestRealRunErrors(t *testing.T) {
 	t.Parallel()
 	c := startReal(t, 1)
 	file := filepath.Join(t.TempDir(), "file")
-	leader := startHolder(t, c.target(), file, "", "elect", "y")
+	leader := startHolder(t, c.URI(), file, "", "elect", "y")
 	awaitLog(t, file, "begin", 1)
-	taken := startHolder(t, c.target(), file, "", "run", "-n", "1", "y")
+	taken := startHolder(t, c.URI(), file, "", "run", "-n", "1", "y")
 	if status := taken.status(t); status != cli.StatusUsage || !strings.Contains(taken.stderr.String(), "name is taken") {
 		t.Errorf("name of an election: status %d, stderr %s", status, &taken.stderr)
 	}
@@ -217,8 +219,8 @@ func TestRealRunErrors(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer text.Close()
-	c.nodes[0].signal(syscall.SIGSTOP)
-	cmd := self("-a", c.target(), "--timeout", "2s", "run", "-n", "1", "z", "--", "sleep", "1000")
+	pause(c)
+	cmd := self("-a", c.URI(), "--timeout", "2s", "run", "-n", "1", "z", "--", "sleep", "1000")
 	cmd.Stderr = text
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -228,13 +230,13 @@ func TestRealRunErrors(t *testing.T) {
 		cmd.Wait()
 	})
 	saying := func(what string) {
-		c.until("stderr contains "+what, func() (bool, string) {
+		until(c, "stderr contains "+what, func() (bool, string) {
 			said, _ := os.ReadFile(text.Name())
 			return strings.Contains(string(said), what), string(said)
 		})
 	}
 	saying("retrying in")
-	c.nodes[0].signal(syscall.SIGCONT)
+	c.Node("a").Resume()
 	saying("slot 1: started")
 	cmd.Process.Signal(syscall.SIGTERM)
 	if err := cmd.Wait(); err != nil {
@@ -249,10 +251,10 @@ func TestRealRunLeftBehind(t *testing.T) {
 	t.Parallel()
 	c := startReal(t, 1)
 	file := filepath.Join(t.TempDir(), "file")
-	h := startHolder(t, c.target(), file, "fork", "run", "-n", "1", "--ttl", "10m", "--backoff", "10ms", "--max-backoff", "20ms", "x")
+	h := startHolder(t, c.URI(), file, "fork", "run", "-n", "1", "--ttl", "10m", "--backoff", "10ms", "--max-backoff", "20ms", "x")
 	for i := range 3 {
 		awaitLog(t, file+"-1", "begin", i+1)
-		c.until("it runs again", func() (bool, string) {
+		until(c, "it runs again", func() (bool, string) {
 			r := untilRuns(t, c, "x", 0, hold.SlotRunning)[0]
 			if r.Restarts != i {
 				return false, fmt.Sprintf("%+v", r)

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/drill/cluster"
+
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/flags"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
@@ -25,7 +27,7 @@ func TestRealOnce(t *testing.T) {
 	t.Parallel()
 	c := startReal(t, 1)
 	file := filepath.Join(t.TempDir(), "file")
-	start := func() *holder { return startHolder(t, c.target(), file, "", "once", "--every", "1h", "x") }
+	start := func() *holder { return startHolder(t, c.URI(), file, "", "once", "--every", "1h", "x") }
 	first := start()
 	awaitLog(t, file, "begin", 1, first)
 	second := start()
@@ -47,12 +49,12 @@ func TestRealOnceMetrics(t *testing.T) {
 		`/once/a"b`: `{"v":1,"due":"2026-01-02T02:30:00Z","took_ms":4100,"error":"x","began":"2026-01-02T02:30:01Z","next":"2026-01-03T02:30:00Z"}`,
 		"/once/old": `{"v":1,"due":"2026-01-02T02:30:00Z","took_ms":0}`,
 	} {
-		if inv := doozerAt(c.target(), value, "set", path); inv.Status != 0 {
+		if inv := doozerAt(c.URI(), value, "set", path); inv.Status != 0 {
 			t.Fatal(inv.Stderr.String())
 		}
 	}
 	var samples []string
-	for line := range strings.Lines(doozerAt(c.target(), "", "once", "--metrics").Stdout.String()) {
+	for line := range strings.Lines(doozerAt(c.URI(), "", "once", "--metrics").Stdout.String()) {
 		if sample, ok := strings.CutPrefix(line, "doozer_once_"); ok {
 			samples = append(samples, sample)
 		}
@@ -80,7 +82,7 @@ func TestRealQueueWork(t *testing.T) {
 	c := startReal(t, 1)
 	dir := t.TempDir()
 	work := func() (cmd *exec.Cmd) {
-		cmd = self("-a", c.target(), "queue", "work", "q", "--tries", "2", "--retry", "10ms", "--grace", "10m", "--", "sh", "-c", `eval "$(cat)"`)
+		cmd = self("-a", c.URI(), "queue", "work", "q", "--tries", "2", "--retry", "10ms", "--grace", "10m", "--", "sh", "-c", `eval "$(cat)"`)
 		cmd.Dir = dir
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
@@ -94,12 +96,12 @@ func TestRealQueueWork(t *testing.T) {
 		}
 	}
 	put := func(body string, args ...string) {
-		step{line: "queue put q " + strings.Join(args, " "), stdin: body, stdout: `.*\n`}.check(t, c.target())
+		step{line: "queue put q " + strings.Join(args, " "), stdin: body, stdout: `.*\n`}.check(t, c.URI())
 	}
 	put("echo >began; while ! [ -e go ]; do sleep 0.01; done; echo >done")
 	worker := work()
 	exists := func(name string) bool { _, err := os.Stat(filepath.Join(dir, name)); return err == nil }
-	c.until("the job has begun", func() (bool, string) { return exists("began"), "" })
+	until(c, "the job has begun", func() (bool, string) { return exists("began"), "" })
 	worker.Process.Signal(syscall.SIGTERM)
 	if err := os.WriteFile(filepath.Join(dir, "go"), nil, 0o666); err != nil {
 		t.Fatal(err)
@@ -113,8 +115,8 @@ func TestRealQueueWork(t *testing.T) {
 	worker = work()
 	var list string
 	awaitBuried := func(jobs int) {
-		c.until("all jobs are buried", func() (bool, string) {
-			list = doozerAt(c.target(), "", "queue", "ls", "q", "--state", "buried").Stdout.String()
+		until(c, "all jobs are buried", func() (bool, string) {
+			list = doozerAt(c.URI(), "", "queue", "ls", "q", "--state", "buried").Stdout.String()
 			return strings.Count(list, "\n") == 1+jobs, list
 		})
 	}
@@ -140,10 +142,10 @@ func TestRealJoin(t *testing.T) {
 	t.Parallel()
 	c := startReal(t, 1)
 	file := filepath.Join(t.TempDir(), "file")
-	w := startAt(t, c.target(), clitest.Words(t, "registry ls --watch web")...)
+	w := startAt(t, c.URI(), clitest.Words(t, "registry ls --watch web")...)
 	w.Expect(t, "\n")
 	for i, s := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
-		h := startHolder(t, c.target(), file, "", "registry", "join", "web", "h:80")
+		h := startHolder(t, c.URI(), file, "", "registry", "join", "web", "h:80")
 		awaitLog(t, file, "begin", i+1, h)
 		w.Expect(t, "h:80\n")
 		h.signal(s)
@@ -161,7 +163,7 @@ func TestRealJoin(t *testing.T) {
 func TestRealFlag(t *testing.T) {
 	t.Parallel()
 	c := startReal(t, 1)
-	db, err := client.Open(t.Context(), c.target())
+	db, err := client.Open(t.Context(), c.URI())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,11 +174,11 @@ func TestRealFlag(t *testing.T) {
 	}
 	defer f.Close()
 	on := f.Bool("on", false)
-	c.until("the flag is used", func() (bool, string) {
+	until(c, "the flag is used", func() (bool, string) {
 		used, err := flags.Used(t.Context(), db, "web", "on")
 		return used, fmt.Sprint(err)
 	})
-	step{line: "flag set on yes --wait web", stdout: `\d+\n`}.check(t, c.target())
+	step{line: "flag set on yes --wait web", stdout: `\d+\n`}.check(t, c.URI())
 	on.Do(t.Context(), func(_ context.Context, value bool) error {
 		if !value {
 			t.Error("the program does not use the new value")
@@ -184,17 +186,17 @@ func TestRealFlag(t *testing.T) {
 		awaitFlagTimeout(t, c)
 		return nil
 	})
-	step{line: "flag rm on --wait web", stdout: `\d+\n`}.check(t, c.target())
-	step{line: "flag set on maybe --wait web", status: 2, stderr: `.*value refused by .*: "maybe" is neither on nor off\n`}.check(t, c.target())
+	step{line: "flag rm on --wait web", stdout: `\d+\n`}.check(t, c.URI())
+	step{line: "flag set on maybe --wait web", status: 2, stderr: `.*value refused by .*: "maybe" is neither on nor off\n`}.check(t, c.URI())
 }
 
 // awaitFlagTimeout changes the flag "on" while a program keeps using its earlier value.
 // The timeout also limits the requests before the wait, so it grows until it expires
 // during the wait.
-func awaitFlagTimeout(t *testing.T, c *realCluster) {
+func awaitFlagTimeout(t *testing.T, c *cluster.Cluster) {
 	t.Helper()
 	for timeout := 200 * time.Millisecond; ; timeout *= 2 {
-		inv := doozerAt(c.target(), "", "flag", "set", "on", "no", "--wait", "web", "--timeout", timeout.String())
+		inv := doozerAt(c.URI(), "", "flag", "set", "on", "no", "--wait", "web", "--timeout", timeout.String())
 		want := regexp.MustCompile(`(?m)^doozer: set on: the flag was changed at rev \d+, but after ` + timeout.String() + ` .*pid \d+\n\z`)
 		if inv.Status != cli.StatusError || inv.Stdout.Len() > 0 || timeout > late {
 			t.Fatalf("--timeout %v: status %d, stdout %q, stderr %q, want %s", timeout, inv.Status, &inv.Stdout, &inv.Stderr, want)
@@ -210,7 +212,7 @@ func awaitFlagTimeout(t *testing.T, c *realCluster) {
 func TestRealExpiredKey(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, admin := startKeyed(t, dir, "a")
+	c, admin := startKeyed(t, 1)
 	key := filepath.Join(dir, "job.key")
 	rev := func(line, stdin string) { step{line: line, stdin: stdin, stdout: `\d+\n`}.check(t, admin) }
 	rev("access add job --lock ** --read /** --write /service/web/* --write /once/** --out "+key, "")
@@ -228,13 +230,13 @@ func TestRealExpiredKey(t *testing.T) {
 	}
 	says := func(stderr *output.Buffer, pattern string) {
 		t.Helper()
-		c.until(pattern, func() (bool, string) {
+		until(c, pattern, func() (bool, string) {
 			return regexp.MustCompile(pattern).MatchString(stderr.String()), stderr.String()
 		})
 	}
 	lists := func(line, want string) {
 		t.Helper()
-		c.until(line, func() (bool, string) {
+		until(c, line, func() (bool, string) {
 			text := doozerAt(admin, "", strings.Fields(line)...).Stdout.String()
 			return strings.Contains(text, want), text
 		})

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/drill/cluster"
+
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
 )
 
@@ -15,7 +17,7 @@ import (
 func TestRealSharing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	c, admin := startKeyed(t, dir)
+	c, admin := startKeyed(t, 3)
 	as := map[string]string{"admin": admin}
 	run := func(rows []sharingRow) {
 		t.Helper()
@@ -67,7 +69,7 @@ type sharingRow struct {
 
 // locksOfOthers checks that a client can't end the session of another identity, and
 // that its own locks work meanwhile.
-func locksOfOthers(t *testing.T, c *realCluster, mail, shop string) {
+func locksOfOthers(t *testing.T, c *cluster.Cluster, mail, shop string) {
 	t.Helper()
 	release := filepath.Join(t.TempDir(), "release")
 	held := make(chan int, 1)
@@ -76,7 +78,7 @@ func locksOfOthers(t *testing.T, c *realCluster, mail, shop string) {
 		held <- inv.Status
 	}()
 	session := ""
-	c.until("the lock is held", func() (bool, string) {
+	until(c, "the lock is held", func() (bool, string) {
 		inv := doozerAt(mail, "", "find", "/session/*")
 		session = strings.TrimSpace(inv.Stdout.String())
 		return session != "" && doozerAt(shop, "", "find", "/lock/shop/a/e/*").Stdout.Len() > 0, inv.Stderr.String()

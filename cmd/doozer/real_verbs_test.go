@@ -1,12 +1,6 @@
 package main
 
 import (
-	"bytes"
-	"encoding/json"
-	"fmt"
-	"os"
-	"regexp"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -15,38 +9,6 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
 )
-
-// step is a command line and its expected result. Empty fields are not checked,
-// except that a failure must write nothing to stdout and one line to stderr, or two
-// lines for a usage error.
-type step struct {
-	line   string
-	stdin  string
-	status int
-	stdout string // regular expression for the whole output
-	stderr string // also a regular expression
-}
-
-func (s step) check(t *testing.T, target string) {
-	t.Helper()
-	inv := doozerAt(target, s.stdin, clitest.Words(t, s.line)...)
-	out, errs := inv.Stdout.String(), inv.Stderr.String()
-	if inv.Status != s.status {
-		t.Errorf("%s: status %d, want %d; stdout %.200q, stderr %q", s.line, inv.Status, s.status, out, errs)
-	}
-	for text, want := range map[string]string{out: s.stdout, errs: s.stderr} {
-		if want != "" && !regexp.MustCompile(`^(?s:`+want+`)$`).MatchString(text) {
-			t.Errorf("%s: %.200q, want %s", s.line, text, want)
-		}
-	}
-	lines := map[int]int{cli.StatusDone: 0, cli.StatusUsage: 2}
-	if want, ok := lines[s.status]; s.stderr == "" && (ok && strings.Count(errs, "\n") != want || !ok && strings.Count(errs, "\n") != 1) {
-		t.Errorf("%s: stderr %q", s.line, errs)
-	}
-	if s.status != cli.StatusDone && s.stdout == "" && out != "" {
-		t.Errorf("%s: failed, with %.200q on stdout", s.line, out)
-	}
-}
 
 // TestRealVerbs runs every verb with text and JSON output and with each of its exit
 // statuses. It fails if a verb is missing.
@@ -145,11 +107,11 @@ func TestRealVerbs(t *testing.T) {
 	}
 	used := map[string]bool{"firedrill": true, "redis": true, "backup": true, "archive": true} // tested in TestRealFiredrill, test/failover, TestRealBackup and TestRealArchive
 	for _, s := range steps {
-		s.check(t, c.target())
+		s.check(t, c.URI())
 		used[strings.Fields(s.line)[0]] = true
 	}
 	for _, s := range watches {
-		w := startAt(t, c.target(), clitest.Words(t, s.line)...)
+		w := startAt(t, c.URI(), clitest.Words(t, s.line)...)
 		w.Matches(t, s.stdout)
 		w.End(t)
 	}
@@ -161,191 +123,3 @@ func TestRealVerbs(t *testing.T) {
 }
 
 func hidden(cmd *cobra.Command) bool { return cmd.Hidden || !cmd.IsAvailableCommand() }
-
-// TestRealValues checks that any value, including empty and very large ones, is
-// returned unchanged, whether it was written from an argument, stdin or a
-// transaction.
-func TestRealValues(t *testing.T) {
-	t.Parallel()
-	c := startReal(t, 1)
-	every := make([]byte, 256)
-	for i := range every {
-		every[i] = byte(i)
-	}
-	values := [][]byte{nil, every, bytes.Repeat(every, 4096), []byte("\n"), []byte("\r\n\x00"), []byte("\ufeff\u2028")}
-	for i := range every {
-		values = append(values, every[i:i+1])
-	}
-	for i, v := range values {
-		path := fmt.Sprintf("/v/%d", i)
-		step{line: "set " + path, stdin: string(v), stdout: `\d+\n`}.check(t, c.target())
-		if inv := doozerAt(c.target(), "", "get", path); inv.Status != 0 || !bytes.Equal(inv.Stdout.Bytes(), v) {
-			t.Fatalf("%s: status %d, %.100q came back as %.100q, stderr %q", path, inv.Status, v, inv.Stdout.Bytes(), &inv.Stderr)
-		}
-		var j cli.ValueJSON
-		inv := doozerAt(c.target(), "", "get", path, "-o", "json")
-		if err := json.Unmarshal(inv.Stdout.Bytes(), &j); err != nil || (j.Value == nil) == (j.Base64 == nil) {
-			t.Fatalf("%s: %v, %.100q", path, err, &inv.Stdout)
-		}
-	}
-	// A value over the limit of the node is rejected with an error, and nothing is
-	// changed.
-	before := revOf(t, c)
-	step{line: "set /big", stdin: strings.Repeat("x", 1<<20+1), status: 2, stderr: `doozer: set /big: too large: .*\n`}.check(t, c.target())
-	step{line: "set /big", stdin: strings.Repeat("x", cli.MaxInput+1), status: 2, stderr: `doozer: set /big: .*8\.0 MiB.*\n`}.check(t, c.target())
-	if after := revOf(t, c); after != before {
-		t.Errorf("rev %d, was %d", after, before)
-	}
-	w := startAt(t, c.target(), "watch", "/v/1", "--snapshot")
-	w.Expect(t, fmt.Sprintf("/v/1 %d set 256\n%s\n", before-len(values)+2, every))
-	w.End(t)
-}
-
-// TestRealHistory checks that earlier values can be read at their rev, until the
-// history drops them.
-func TestRealHistory(t *testing.T) {
-	t.Parallel()
-	c := startReal(t, 1, "--history", "20")
-	base := revOf(t, c)
-	never := startAt(t, c.target(), "get", "/h/0", "--rev", fmt.Sprint(base+100), "--timeout", "30s") // checked at the end
-	for i := range 5 {
-		step{line: fmt.Sprintf("set /h/%d v%d", i%2, i)}.check(t, c.target())
-	}
-	for _, s := range []step{
-		{line: fmt.Sprintf("get /h/0 --rev %d", base+1), stdout: "v0"}, {line: fmt.Sprintf("get /h/0 --rev %d", base+4), stdout: "v2"},
-		{line: fmt.Sprintf("get /h/0 --rev %d", base), status: 3}, {line: fmt.Sprintf("ls /h --rev %d", base+1), stdout: "0\n"},
-		{line: fmt.Sprintf("find /h/* --values --rev %d", base+2), stdout: fmt.Sprintf("/h/0 %d set 2\nv0\n/h/1 %d set 2\nv1\n", base+1, base+2)},
-		{line: fmt.Sprintf("stat /h/1 --rev %d -o json", base+2), stdout: fmt.Sprintf(`.*"rev":%d,.*`, base+2)},
-		{line: fmt.Sprintf("log /h/0 --from %d --to %d", base+2, base+3), stdout: fmt.Sprintf(`%d .*/h/0  2\n`, base+3)},
-		{line: "log /h/* -n 1", stdout: fmt.Sprintf(`%d .*/h/0  2\n`, base+5)},
-	} {
-		s.check(t, c.target())
-	}
-	// A read waits for a rev in the future.
-	later := startAt(t, c.target(), "get", "/h/f", "--rev", fmt.Sprint(base+6))
-	step{line: "set /h/f there"}.check(t, c.target())
-	later.Expect(t, "there")
-	for range 30 {
-		step{line: "touch /h/x"}.check(t, c.target())
-	}
-	for _, s := range []step{
-		{line: fmt.Sprintf("get /h/0 --rev %d", base+1), status: 2, stderr: `doozer: get /h/0: rev is older than the history: the oldest is \d+; 'doozer log' shows the history that is kept\n`},
-		{line: "wait /h/0 --from 1", status: 2, stderr: `doozer: wait /h/0: rev is older than the history.*\n`},
-		{line: "log /h/0 --from 1", status: 2, stderr: `doozer: log /h/0: rev is older than the history.*\n`},
-	} {
-		s.check(t, c.target())
-	}
-	w := startAt(t, c.target(), "watch", "/h/0", "--from", "1")
-	w.Expect(t, fmt.Sprintf("/h/0 %d set 2\nv4\n", base+5))
-	w.End(t)
-	if told := w.Stderr.String(); !regexp.MustCompile(`^doozer: watch /h/0: the history no longer has revs 1 to \d+; .*\n$`).MatchString(told) {
-		t.Errorf("watch from a rev before the history: stderr %q", told)
-	}
-	if status := <-never.Status; status != cli.StatusError || !strings.HasSuffix(never.Stderr.String(), "; --timeout is 30s\n") {
-		t.Errorf("rev that is never reached: status %d, %s", status, never.Stderr)
-	}
-}
-
-// TestRealWatch checks that a watch prints the changes of all clients as they
-// happen.
-func TestRealWatch(t *testing.T) {
-	t.Parallel()
-	c := startReal(t, 1)
-	base := revOf(t, c)
-	step{line: "set /w/a old"}.check(t, c.target())
-	snapshot := startAt(t, c.target(), "watch", "/w/*", "--snapshot")
-	snapshot.Expect(t, fmt.Sprintf("/w/a %d set 3\nold\n", base+1))
-	next := startAt(t, c.target(), "wait", "/w/b", "--from", fmt.Sprint(base+2))
-	child := startAt(t, c.target(), "watch", "/w/*", "--from", fmt.Sprint(base+2), "--exec", "--", "sh", "-c",
-		`echo "$DOOZER_PATH $DOOZER_REV $DOOZER_KIND $(cat)"`)
-	step{line: "txn", stdin: "set /w/b x\ndel /w/a\nset /other x\n"}.check(t, c.target())
-	changes := fmt.Sprintf("/w/b %d set 1\nx\n/w/a %d del 0\n\n", base+2, base+2)
-	snapshot.Expect(t, changes)
-	snapshot.End(t)
-	next.Expect(t, fmt.Sprintf("/w/b %d set 1\nx\n", base+2))
-	child.Expect(t, fmt.Sprintf("/w/b %d set x\n/w/a %d del \n", base+2, base+2))
-	child.End(t)
-}
-
-// TestRealCompletion checks that completion offers existing files.
-func TestRealCompletion(t *testing.T) {
-	t.Parallel()
-	c := startReal(t, 1)
-	step{line: "set /app/config x"}.check(t, c.target())
-	step{line: "set /app/core/x x"}.check(t, c.target())
-	for typed, want := range map[string]string{
-		"/": "/app/\n/ctl/\n:4\n", "/a": "/app/\n:6\n", "/app/co": "/app/config\n/app/core/\n:4\n", "/none/": ":4\n",
-	} {
-		if inv := doozerAt(c.target(), "", "__complete", "get", typed); inv.Stdout.String() != want {
-			t.Errorf("%q completes to %q, want %q", typed, &inv.Stdout, want)
-		}
-	}
-}
-
-// TestRealWrongInput checks that any invalid input causes a single line that names
-// the problem, and changes nothing.
-func TestRealWrongInput(t *testing.T) {
-	t.Parallel()
-	c := startReal(t, 1)
-	step{line: "set /d/f x"}.check(t, c.target())
-	before := revOf(t, c)
-	for _, path := range []string{"", "a", "/a/", "//", "/a//b", "/.", "/a/..", "/a*", "/a?b", "/a[b]", "/a{b}", `/a\b`,
-		"/a\x00b", "/a\nb", "/\x7f", "/\xff", "/" + strings.Repeat("x", 256), strings.Repeat("/x", 2049)} {
-		for _, args := range [][]string{{"get", path}, {"set", path, "x"}, {"del", path}, {"stat", path}} {
-			inv := doozerAt(c.target(), "", args...)
-			if inv.Status != cli.StatusError || inv.Stdout.Len() > 0 || strings.Count(inv.Stderr.String(), "\n") != 1 ||
-				!strings.Contains(inv.Stderr.String(), "bad path") && !(path == "/a/" || path == "//") {
-				t.Errorf("%.50q: status %d, stderr %.300q", args, inv.Status, &inv.Stderr)
-			}
-		}
-	}
-	for _, glob := range []string{"", "a", "/a[b]", "/a//b", "/a\x00", "/\xff", "/" + strings.Repeat("x", 256)} {
-		for _, args := range [][]string{{"find", glob}, {"watch", glob}, {"wait", glob}, {"log", glob}} {
-			inv := doozerAt(c.target(), "", args...)
-			if inv.Status != cli.StatusError || inv.Stdout.Len() > 0 || strings.Count(inv.Stderr.String(), "\n") != 1 ||
-				!strings.Contains(inv.Stderr.String(), "bad glob") && !strings.Contains(inv.Stderr.String(), "bad path") {
-				t.Errorf("%.50q: status %d, stderr %.300q", args, inv.Status, &inv.Stderr)
-			}
-		}
-	}
-	for _, s := range []step{
-		{line: "set /d x", status: 2}, {line: "set /d/f/g x", status: 2}, {line: "del /d", status: 2}, {line: "del /ctl/cluster/id", status: 2},
-		{line: "txn", stdin: strings.Repeat("set /t x\n", 2), status: 2},
-		{line: "txn", stdin: "set /t/1 x\nset /t x\n", status: 2},
-		{line: "txn", stdin: manySets(129), status: 2}, {line: "txn --json", stdin: "{", status: 64}, {line: "txn", stdin: "set64 /t =\n", status: 64},
-		{line: "txn /no/such/file", status: 2}, {line: "set /a x y", status: 64}, {line: "get", status: 64}, {line: "get /a --rev -1", status: 64},
-		{line: "get /a -o xml", status: 64}, {line: "set /a x --if-rev 1 --if-missing", status: 64}, {line: "nop x", status: 64},
-		{line: "get /a --timeout 1", status: 64}, {line: "-a :1 get /a", status: 64}, {line: "-a host:http get /a", status: 64}, {line: "-a doozer: get /a", status: 64},
-		{line: "-a 127.0.0.1:99999 get /a", status: 64}, {line: "-a 127.0.0.1:1 get /a", status: 2}, {line: "-a no.such.host.invalid:1 get /a --timeout 2s", status: 2},
-	} {
-		s.check(t, c.target())
-	}
-	if after := revOf(t, c); after != before {
-		t.Errorf("rev %d, was %d", after, before)
-	}
-	file := t.TempDir() + "/txn"
-	if err := os.WriteFile(file, []byte(manySets(128)), 0o666); err != nil {
-		t.Fatal(err)
-	}
-	step{line: "txn " + file, stdout: fmt.Sprintln(before + 1)}.check(t, c.target())
-}
-
-// manySets returns a transaction with n sets.
-func manySets(n int) string {
-	var b strings.Builder
-	for i := range n {
-		fmt.Fprintf(&b, "set /many/%d x\n", i)
-	}
-	return b.String()
-}
-
-// revOf returns the current rev of a store.
-func revOf(t *testing.T, c *realCluster) int {
-	t.Helper()
-	inv := doozerAt(c.target(), "", "rev")
-	rev, err := strconv.Atoi(strings.TrimSpace(inv.Stdout.String()))
-	if err != nil {
-		t.Fatalf("rev: %v, stderr %q", err, &inv.Stderr)
-	}
-	return rev
-}

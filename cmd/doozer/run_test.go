@@ -13,16 +13,15 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
-	"github.com/doozer-store/doozer/doozertest"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 // The help of every verb has a description, examples and exit statuses. Only the
@@ -77,7 +76,7 @@ func TestVersionNeedsNoStore(t *testing.T) {
 }
 
 func TestServerVersions(t *testing.T) {
-	program.OnCluster(t, doozertest.Options{Nodes: 3}, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, three, func(t *testing.T, n *clitest.Node) {
 		down := n.Cluster.Nodes()[1]
 		down.Stop()
 		inv := n.Do("", "version", "--server")
@@ -95,7 +94,7 @@ func TestServerVersions(t *testing.T) {
 // If only one of three nodes runs, status prints the state of the cluster, but also
 // exits with an error.
 func TestStatusNoMajority(t *testing.T) {
-	program.OnCluster(t, doozertest.Options{Nodes: 3}, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, three, func(t *testing.T, n *clitest.Node) {
 		n.LoseMajority()
 		inv := n.Do("", "status")
 		if want := "doozer: status: no majority of the nodes is reachable\n"; inv.Status != cli.StatusError || inv.Stderr.String() != want {
@@ -118,7 +117,7 @@ func matches(pattern string, text fmt.Stringer) bool {
 
 // The age of a local read is printed to stderr, and included in JSON.
 func TestLocal(t *testing.T) {
-	program.OnCluster(t, doozertest.Options{Nodes: 3}, func(t *testing.T, n *clitest.Node) {
+	program.OnCluster(t, three, func(t *testing.T, n *clitest.Node) {
 		rev := n.Write(t, "/d/a", "x")
 		n.LoseMajority()
 		for _, verb := range [][]string{
@@ -299,28 +298,6 @@ func TestDeadline(t *testing.T) {
 	})
 }
 
-// Without a majority, a request that needs one fails after its timeout. The error
-// reports when the node last heard from a leader.
-func TestNoMajority(t *testing.T) {
-	program.OnCluster(t, doozertest.Options{Nodes: 3}, func(t *testing.T, n *clitest.Node) {
-		n.LoseMajority()
-		who := "no majority: node 1 (" + n.Addr + ") last heard from a leader AGE ago; "
-		for line, want := range map[string]string{
-			"set /a x": "doozer: set /a: " + who + "nothing was changed; see 'doozer status'\n",
-			"get /a":   "doozer: get /a: " + who + "see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)\n",
-			"nop":      "doozer: nop: " + who + "see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)\n",
-			"log /a":   "doozer: log /a: " + who + "see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)\n",
-		} {
-			begun := time.Now()
-			inv := n.Do("", strings.Fields(line+" --timeout 2s")...)
-			got := regexp.MustCompile(`\d+\.\ds`).ReplaceAllString(inv.Stderr.String(), "AGE")
-			if d := time.Since(begun); inv.Status != cli.StatusError || got != want || d > 2*time.Second || d < time.Second {
-				t.Errorf("%s: status %d after %v, stderr %q", line, inv.Status, d, &inv.Stderr)
-			}
-		}
-	})
-}
-
 // If other clients keep changing the file, touch reports a failed condition.
 func TestTouchRaces(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
@@ -427,7 +404,7 @@ func TestMain(m *testing.M) {
 		main()
 	}
 	status := m.Run()
-	removeServer()
+	programs.Remove()
 	os.Exit(status)
 }
 

@@ -143,11 +143,12 @@ func (c *Cluster) makeKeys() error {
 		host, _, _ := net.SplitHostPort(n.addr)
 		members = append(members, keys.Member{Name: n.Name, Host: host, Client: n.Addr(), Peer: n.peerAddr, Web: n.webAddr})
 	}
-	return keys.Init(c.opts.Dir, c.key(), members)
+	return keys.Init(c.opts.Dir, c.KeyFile(), members)
 }
 
-// key returns the path of the clients' key file.
-func (c *Cluster) key() string { return filepath.Join(c.opts.Dir, "key") }
+// KeyFile returns the path of the clients' key, which exists only with Options.Keys. It
+// is an administrator's key.
+func (c *Cluster) KeyFile() string { return filepath.Join(c.opts.Dir, "key") }
 
 // Credentials returns the credentials for connections to nodes without package
 // client.
@@ -155,7 +156,7 @@ func (c *Cluster) Credentials() credentials.TransportCredentials {
 	if !c.opts.Keys {
 		return insecure.NewCredentials()
 	}
-	k, err := keys.Open(c.key(), c.clientLog)
+	k, err := keys.Open(c.KeyFile(), c.clientLog)
 	if err != nil {
 		c.t.Fatalf("%v", err)
 	}
@@ -280,7 +281,7 @@ func (c *Cluster) URI(nodes ...*Node) string {
 		uri += "ca=" + n.Addr()
 	}
 	if c.opts.Keys {
-		uri += "&key=" + url.QueryEscape(c.key())
+		uri += "&key=" + url.QueryEscape(c.KeyFile())
 	}
 	return uri
 }

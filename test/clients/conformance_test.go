@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 // concurrentRuns limits the scenarios that run at the same time. They mostly wait, so
@@ -69,11 +70,8 @@ type site struct {
 // startSite starts a cluster with the options of a scenario.
 func startSite(t *testing.T, options fields) *site {
 	t.Helper()
-	need.Tier(t, need.All)
-	dir, err := programs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := programs.Dir(t)
+	programs.Path(t, "test/clients/godriver") // actors find it in dir
 	s := &site{programs: dir, dir: t.TempDir(), keys: options["keys"] != ""}
 	s.Cluster = cluster.Start(t, cluster.Options{
 		Binary: filepath.Join(dir, "doozerd"), Dir: s.dir, Keys: s.keys, NoStart: true,

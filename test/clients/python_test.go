@@ -16,6 +16,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/ring"
 	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 // interpreter runs the Python client. Debian's packages are visible only to the
@@ -45,10 +46,7 @@ func needPython(t *testing.T) {
 func TestPython(t *testing.T) {
 	needPython(t)
 	t.Parallel()
-	dir, err := programs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := programs.Dir(t)
 	cmd := exec.Command(interpreter, "-m", "pytest", "-q", "--tb=short", "-p", "no:cacheprovider", "--basetemp", t.TempDir())
 	cmd.Dir = "../../clients/python"
 	cmd.Env = append(cmd.Environ(), "PATH="+dir+string(os.PathListSeparator)+os.Getenv("PATH"))

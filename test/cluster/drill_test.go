@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/drill"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 // shortDrills are the drills of the second tier: one of each kind of fault that only
@@ -35,11 +36,7 @@ var shortDrills = []struct {
 // TestDrills runs each of shortDrills once. The long tier runs every drill with both
 // cluster sizes and random seeds.
 func TestDrills(t *testing.T) {
-	need.Tier(t, need.All)
-	bin, err := doozerd()
-	if err != nil {
-		t.Fatal(err)
-	}
+	bin := programs.Doozerd(t)
 	r := cluster.Rand(t)
 	if cluster.Long() {
 		for _, d := range drill.Drills() {
@@ -69,10 +66,7 @@ func TestDrills(t *testing.T) {
 // only some.
 func TestEveryShape(t *testing.T) {
 	need.Tier(t, need.Long)
-	bin, err := doozerd()
-	if err != nil {
-		t.Fatal(err)
-	}
+	bin := programs.Doozerd(t)
 	for _, n := range []int{3, 5} {
 		for part := range uint64(drill.ShapeParts(n)) {
 			t.Run(fmt.Sprintf("%d nodes, part %d", n, part), func(t *testing.T) { drillOnce(t, bin, "cut-every", n, part+uint64(drill.ShapeParts(n))) })
@@ -158,11 +152,7 @@ func scratch(t *testing.T, name string) string {
 // TestDrillsAreRefused checks that Conduct rejects invalid options before it starts
 // anything.
 func TestDrillsAreRefused(t *testing.T) {
-	need.Tier(t, need.All)
-	bin, err := doozerd()
-	if err != nil {
-		t.Fatal(err)
-	}
+	bin := programs.Doozerd(t)
 	full := t.TempDir()
 	if err := os.WriteFile(full+"/file", nil, 0o644); err != nil {
 		t.Fatal(err)

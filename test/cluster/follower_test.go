@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 // fill writes total bytes in files of the given size. Several callers overwrite the
@@ -159,7 +160,7 @@ func TestStalledWatcher(t *testing.T) {
 	}
 	after := peak("/stall")
 	t.Logf("%d stalled watchers, %d MiB written: RSS %d MiB at most before, %d MiB after", watchers, written>>20, before>>20, after>>20)
-	if !raced && after-before > bound {
+	if !programs.Raced && after-before > bound {
 		t.Errorf("RSS grew by %d MiB; the bound is %d MiB", (after-before)>>20, bound>>20)
 	}
 }

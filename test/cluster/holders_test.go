@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 // nodeFaults are the ways to lose a node. Each returns the function that heals it.
@@ -85,10 +86,7 @@ type holders struct {
 }
 
 func newHolders(t *testing.T, c *cluster.Cluster) *holders {
-	bin, err := doozer()
-	if err != nil {
-		t.Fatal(err)
-	}
+	bin := programs.Doozer(t)
 	return &holders{t: t, c: c, store: c.Client(), bin: bin, dir: t.TempDir(), processes: map[string]*cluster.Process{}}
 }
 

@@ -11,22 +11,20 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/check"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	os.RemoveAll(built)
+	programs.Remove()
 	os.Exit(code)
 }
 
-// start starts a cluster with the doozerd program of this tree.
-func start(t cluster.TB, o cluster.Options) *cluster.Cluster {
+// start starts a cluster with the doozerd program of this tree. It puts the test into
+// the second tier.
+func start(t *testing.T, o cluster.Options) *cluster.Cluster {
 	t.Helper()
-	bin, err := doozerd()
-	if err != nil {
-		t.Fatalf("%v", err)
-	}
-	o.Binary = bin
+	o.Binary = programs.Doozerd(t)
 	return cluster.Start(t, o)
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/need"
 	"github.com/doozer-store/doozer/test/output"
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 const (
@@ -72,10 +73,7 @@ func TestPods(t *testing.T) {
 		// help.
 		t.Skipf("can't create a network for pods: %v: %s", err, out)
 	}
-	bin, err := doozerd()
-	if err != nil {
-		t.Fatal(err)
-	}
+	bin := programs.Doozerd(t)
 	cmd := inNetwork(os.Args[0], "-test.run=^TestPods$", "-test.v", "-test.timeout=5m")
 	cmd.Env = append(os.Environ(), inPods+"=1", "DOOZER_TEST_BIN="+bin, "GODEBUG=netdns=go")
 	out, err := cmd.CombinedOutput()

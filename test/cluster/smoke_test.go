@@ -8,6 +8,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 // useClient tries most operations of a client below prefix.
@@ -64,7 +65,7 @@ func TestSmoke(t *testing.T) {
 			if nodes != 3 {
 				need.Tier(t, need.All)
 			}
-			c := start(t, cluster.Options{Nodes: nodes})
+			c := cluster.Start(t, cluster.Options{Nodes: nodes, Binary: programs.Build(t, "cmd/doozerd")})
 			for _, n := range c.Nodes() {
 				useClient(t, c.ClientAt(n), "/by/"+n.Name)
 			}

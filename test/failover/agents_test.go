@@ -19,6 +19,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 // groupName is the name of the group, in doozer and at the agents' Sentinel ports.
@@ -44,16 +45,14 @@ type agents struct {
 // the agents' Sentinel ports.
 func startDoozer(t *testing.T, n *network, f fault, dial bool) *group {
 	t.Helper()
-	bins, err := programs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	bins := programs.Dir(t)
 	s := &agents{t: t, hosts: newHosts(t, n, redistest.Fence), dial: dial, fuse: filepath.Join(t.TempDir(), "fuse")}
 	g := &group{t: t, net: n, hosts: s.hosts, system: s, store: startStore(t, n, f.keys)}
 	s.store = g.store.Client()
 	if _, err := failover.Init(t.Context(), s.store, groupName, f.settings()); err != nil {
 		t.Fatal(err)
 	}
+	var err error
 	if s.follow, err = failover.Follow(t.Context(), s.store, groupName); err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 // dialTo is an environment variable. If it is set, the test binary connects its
@@ -29,9 +31,7 @@ func TestMain(m *testing.M) {
 		// The facts mostly wait. Tests with agents depend on timeouts, so they run alone.
 		flag.Set("test.parallel", "4")
 		code := m.Run()
-		if err := os.RemoveAll(programDir()); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-		}
+		programs.Remove()
 		os.Exit(code)
 	}
 	if err != nil {

@@ -1,36 +1,14 @@
 package failover
 
 import (
-	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/test/programs"
 )
-
-func programDir() string {
-	return filepath.Join(os.TempDir(), "doozer-failover-"+strconv.Itoa(os.Getpid()))
-}
-
-// programs builds doozerd and doozer from this source, once, and returns their
-// directory. TestMain deletes it.
-var programs = sync.OnceValues(func() (dir string, err error) {
-	dir = programDir()
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", err
-	}
-	const module = "github.com/doozer-store/doozer/"
-	out, err := exec.Command("go", "build", "-o", dir+"/", module+"cmd/doozerd", module+"cmd/doozer").CombinedOutput()
-	if err != nil {
-		return dir, fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return dir, nil
-})
 
 // store is three doozerd nodes on separate hosts.
 type store struct {
@@ -42,12 +20,8 @@ type store struct {
 
 func startStore(t *testing.T, n *network, keys bool) *store {
 	t.Helper()
-	dir, err := programs()
-	if err != nil {
-		t.Fatal(err)
-	}
 	s := &store{t: t, keys: keys}
-	s.Cluster = cluster.Start(t, cluster.Options{Binary: filepath.Join(dir, "doozerd"), ClientProxy: true, Keys: keys})
+	s.Cluster = cluster.Start(t, cluster.Options{Binary: programs.Doozerd(t), ClientProxy: true, Keys: keys})
 	for _, node := range s.Nodes() {
 		host := "store-" + node.Name
 		n.add(host, node.Front())
@@ -63,12 +37,8 @@ func (s *store) agentsURI() string {
 	if !s.keys {
 		return s.URI()
 	}
-	dir, err := programs()
-	if err != nil {
-		s.t.Fatal(err)
-	}
 	file := filepath.Join(s.t.TempDir(), "agents.key")
-	out, err := exec.Command(filepath.Join(dir, "doozer"), "-a", s.URI(), "access", "add", "agents",
+	out, err := exec.Command(programs.Doozer(s.t), "-a", s.URI(), "access", "add", "agents",
 		"--write", "/redis/"+groupName+"/**", "--write", "/redis-secret/"+groupName, "--read", "/redis/*/node/*", "--session", "--out", file).CombinedOutput()
 	if err != nil {
 		s.t.Fatalf("doozer access add: %v\n%s", err, out)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/test/programs"
 )
 
 // limit bounds every wait. Only a hang exceeds it.
@@ -36,7 +37,7 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	flag.Set("test.parallel", "16") // the tests mostly wait
 	code := m.Run()
-	os.RemoveAll(built)
+	programs.Remove()
 	os.Exit(code)
 }
 
@@ -45,22 +46,6 @@ func installed() string {
 	cache := cmp.Or(os.Getenv("XDG_CACHE_HOME"), filepath.Join(os.Getenv("HOME"), ".cache"))
 	return filepath.Join(cache, "doozer-test/recipes/bin")
 }
-
-// built is the directory of the programs that build has built, or empty.
-var built string
-
-// build builds doozer and doozerd once, and returns their directory.
-var build = sync.OnceValues(func() (string, error) {
-	dir, err := os.MkdirTemp("", "doozer-recipes-")
-	if err != nil {
-		return "", err
-	}
-	built = dir
-	if out, err := exec.Command("go", "build", "-o", dir, "../../cmd/doozer", "../../cmd/doozerd").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return dir, nil
-})
 
 // stage is a node and a directory in which a test runs commands.
 type stage struct {
@@ -76,10 +61,7 @@ type stage struct {
 func newStage(t *testing.T) *stage {
 	t.Helper()
 	t.Parallel()
-	bin, err := build()
-	if err != nil {
-		t.Fatal(err)
-	}
+	bin := programs.Dir(t)
 	c := cluster.Start(t, cluster.Options{Nodes: 1, Binary: filepath.Join(bin, "doozerd")})
 	s := &stage{t: t, dir: t.TempDir(), node: c.Nodes()[0]}
 	for _, dir := range replacedDirs {

@@ -24,7 +24,8 @@ var FirstTime = time.Date(2026, 1, 2, 3, 4, 1, 0, time.UTC)
 // Node is the first node of a cluster, and the target of a program's command lines.
 type Node struct {
 	Cluster *doozertest.Cluster
-	Addr    string
+	// Addr is the target of Do and Start.
+	Addr string
 	// DB is a client for the test itself.
 	DB *client.Client
 	// Options are added to the options of the clients that the verbs open.
@@ -65,6 +66,7 @@ func (p Program) StartNode(t *testing.T) *Node {
 	t.Helper()
 	n := p.newNode(t, doozertest.Start(t, doozertest.Options{}))
 	n.flags = patient
+	n.Options = append(n.Options, client.WithStatusTimeout(Patience))
 	return n
 }
 

@@ -42,7 +42,7 @@ func Of(register func(*cli.Env, *cobra.Command)) Program {
 // Run runs a command line. Connections to servers other than the store succeed only
 // on port 7.
 func (p Program) Run(ctx context.Context, args, env []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	return p.run(ctx, nil, args, env, stdin, stdout, stderr)
+	return p.run(ctx, []client.Option{client.WithStatusTimeout(Patience)}, args, env, stdin, stdout, stderr)
 }
 
 // runFunc is the type of Program.Run and Node.Run.
@@ -50,7 +50,7 @@ type runFunc func(ctx context.Context, args, env []string, stdin io.Reader, stdo
 
 func (p Program) run(ctx context.Context, opts []client.Option, args, env []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	c := cli.New(env, stdin, stdout, stderr)
-	c.Options = append([]client.Option{client.WithStatusTimeout(Patience)}, opts...) // a running node always responds
+	c.Options = opts
 	c.Dial = func(_ context.Context, _, addr string) (net.Conn, error) {
 		if !strings.HasSuffix(addr, ":7") {
 			return nil, errors.New("nothing listens there")
