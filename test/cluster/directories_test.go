@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
@@ -65,9 +66,13 @@ func stopAll(c *cluster.Cluster) {
 	}
 }
 
+// killAll kills all nodes at the same time.
 func killAll(c *cluster.Cluster) {
 	for _, n := range c.Nodes() {
-		n.Kill()
+		n.Signal(syscall.SIGKILL)
+	}
+	for _, n := range c.Nodes() {
+		<-n.Ended()
 	}
 }
 
@@ -109,30 +114,6 @@ func TestFounding(t *testing.T) {
 	b.WaitReady()
 	last.WaitReady()
 	mustSet(t, c.Client(), "/x", "1")
-}
-
-// TestMajorityWiped checks that two nodes without data don't form a new cluster
-// while the node with the data is down. When that node returns, the other two exit
-// and it keeps running.
-func TestMajorityWiped(t *testing.T) {
-	need.Tier(t, need.All)
-	t.Parallel()
-	c := start(t, cluster.Options{})
-	setDurable(t, c, "/x", "1")
-	stopAll(c)
-	kept, wiped := c.Node("a"), []*cluster.Node{c.Node("b"), c.Node("c")}
-	for _, n := range wiped {
-		n.Wipe()
-		n.Start()
-	}
-	awaitLine(t, wiped[0], "waiting for the first members", "a at")
-	kept.Start()
-	for _, n := range wiped {
-		if status := n.ExitStatus(); status != refusedStatus || !strings.Contains(n.Output(), "data directory was emptied or replaced") {
-			t.Errorf("node %s exited with status %d:\n%s", n.Name, status, n.Tail(3))
-		}
-	}
-	mustGet(t, c.ClientAt(kept), "/x", "1", client.Local())
 }
 
 // TestOldCopy checks that a node with an older copy of its data directory is

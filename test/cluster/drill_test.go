@@ -27,6 +27,7 @@ var shortDrills = []struct {
 	{"lag-install", 3},
 	{"bad-disk", 3},
 	{"no-space", 5},
+	{"wiped-majority", 3},
 	{"swap-kill", 3},
 	{"restore", 3},
 	{"rolling-restart", 3},

@@ -3,12 +3,17 @@ package cluster_test
 import (
 	"context"
 	"fmt"
+	"net"
 	"os"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/drill/check"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/test/programs"
@@ -26,6 +31,24 @@ func start(t *testing.T, o cluster.Options) *cluster.Cluster {
 	t.Helper()
 	o.Binary = programs.Doozerd(t)
 	return cluster.Start(t, o)
+}
+
+// history is so large that nodes never forget a change during a test.
+const history = 5_000_000
+
+// pinned returns a client that connects only to n, even if it learns of other nodes.
+func pinned(c *doozertest.Cluster, n *doozertest.Node) *client.Client {
+	return c.Client(client.WithDialOptions(grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+		if addr != n.Addr() {
+			return nil, fmt.Errorf("this client may connect only to %s", n.Name())
+		}
+		return c.Dial(ctx, addr)
+	})))
+}
+
+// others returns the nodes of a cluster except one.
+func others(c *doozertest.Cluster, but *doozertest.Node) []*doozertest.Node {
+	return slices.DeleteFunc(c.Nodes(), func(n *doozertest.Node) bool { return n == but })
 }
 
 // within returns a context with a timeout for one call.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
@@ -57,42 +58,64 @@ func useClient(t *testing.T, cl *client.Client, prefix string) {
 	w.stop()
 }
 
-// TestSmoke is the first tier's test of real processes. It kills the leader under load,
-// and restarts all nodes.
+// TestSmoke is the first tier's test of real processes. Under load, it stops the leader,
+// kills all nodes at once, and kills as many leaders as the cluster can lose. Every
+// write must succeed.
 func TestSmoke(t *testing.T) {
-	for _, nodes := range []int{1, 3, 5} {
-		t.Run(fmt.Sprint(nodes), func(t *testing.T) {
-			if nodes != 3 {
+	for i, o := range []cluster.Options{{Nodes: 3}, {Nodes: 3, Keys: true}, {Nodes: 1}, {Nodes: 5}} {
+		t.Run(fmt.Sprintf("%d nodes, keys %v", o.Nodes, o.Keys), func(t *testing.T) {
+			if i > 0 {
 				need.Tier(t, need.All)
 			}
-			c := cluster.Start(t, cluster.Options{Nodes: nodes, Binary: programs.Build(t, "cmd/doozerd")})
+			o.Binary, o.History = programs.Build(t, "cmd/doozerd"), history
+			c := cluster.Start(t, o)
 			for _, n := range c.Nodes() {
 				useClient(t, c.ClientAt(n), "/by/"+n.Name)
 			}
 			cl := c.Client()
-			load := startLoad(loadOptions{writers: 4, clients: []*client.Client{cl}})
-			load.await(t, 100)
-			for range (nodes - 1) / 2 {
-				c.Leader().Kill()
+			load := startLoad(loadOptions{writers: 12, clients: clients(c, 3)})
+			for range cluster.Scale(1, 10) {
 				load.await(t, 100)
+				leader := c.Leader()
+				terminate(t, leader)
+				if o.Nodes > 1 {
+					load.await(t, 100)
+				}
+				leader.Restart()
+				load.await(t, 100)
+				killAll(c)
+				startAll(c)
+			}
+			load.await(t, 100)
+			for range (o.Nodes - 1) / 2 {
+				if gap := load.gap(t, 100, c.Leader().Kill); gap > saneGap {
+					t.Errorf("%v without a successful write", gap)
+				}
 			}
 			ops := load.stop()
+			if _, unknown, failed := tally(ops); unknown+failed > 0 {
+				t.Errorf("%d writes of unknown outcome, %d failed, although each had %v%s", unknown, failed, cluster.RecoverLimit, losses(ops))
+			}
 			verify(c, cl, loadDir, ops)
 			for _, n := range c.Nodes() {
 				if n.Running() {
-					if code := n.Term(); code != 0 {
-						t.Errorf("node %s exited with status %d after SIGTERM:\n%s", n.Name, code, n.Tail(20))
-					}
+					terminate(t, n)
 				}
 			}
-			for _, n := range c.Nodes() {
-				n.Start()
-			}
-			for _, n := range c.Nodes() {
-				n.WaitReady()
-			}
+			startAll(c)
 			verify(c, cl, loadDir, ops)
 			useClient(t, cl, "/again")
 		})
+	}
+}
+
+// saneGap is not a target for failovers. It is a limit that no working cluster
+// exceeds, even on a busy machine.
+const saneGap = 30 * time.Second
+
+func terminate(t *testing.T, n *cluster.Node) {
+	t.Helper()
+	if code := n.Term(); code != 0 {
+		t.Errorf("node %s exited with status %d after SIGTERM:\n%s", n.Name, code, n.Tail(20))
 	}
 }
