@@ -11,6 +11,7 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // longWait is too long to expire during a test.
@@ -27,11 +28,7 @@ func exists(path string) *doozerpb.Condition {
 // waitForSubs waits until the node has want subscriptions of awaiters and watches.
 func waitForSubs(t testing.TB, n *node, want int) {
 	t.Helper()
-	for deadline := time.Now().Add(testTimeout); n.hub.Len() != want; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d subscriptions, want %d", n.hub.Len(), want)
-		}
-	}
+	poll.Until(t, fmt.Sprint(want, " subscriptions"), func() bool { return n.hub.Len() == want })
 }
 
 // In a queue of three sessions, the second and the third each wake up only when

@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
+
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/internal/backup"
@@ -19,8 +22,7 @@ import (
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/test/bufconn"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // CheckpointNow imitates the method of consensus.Node.
@@ -128,7 +130,7 @@ func beginBackup(ctx context.Context, t *testing.T, n *node) grpc.ServerStreamin
 		t.Fatal(err)
 	}
 	// The checkpoint shows that the backup was counted, even after it was aborted.
-	waitFor(t, "the backup to begin", func() bool { return n.db.Meta().Index > 0 })
+	poll.Until(t, "the backup to begin", func() bool { return n.db.Meta().Index > 0 })
 	return idle
 }
 
@@ -140,7 +142,7 @@ func limitBackups(t *testing.T) {
 	_, err := fetchBackup(testContext(t), n.conn)
 	wantCode(t, err, doozerpb.Code_OVERLOADED)
 	cancel()
-	waitFor(t, "the backup to end", func() bool { return n.backups.Load() == 0 })
+	poll.Until(t, "the backup to end", func() bool { return n.backups.Load() == 0 })
 	if _, err := fetchBackup(testContext(t), n.conn); err != nil {
 		t.Error(err)
 	}
@@ -149,7 +151,7 @@ func limitBackups(t *testing.T) {
 func limitBackupStall(t *testing.T) {
 	n := start(t, quota.Limits{BackupStall: 20 * time.Millisecond})
 	idle := beginBackup(testContext(t), t, n)
-	waitFor(t, "the backup to be aborted", func() bool { return n.backups.Load() == 0 })
+	poll.Until(t, "the backup to be aborted", func() bool { return n.backups.Load() == 0 })
 	var err error
 	for err == nil {
 		_, err = idle.Recv()

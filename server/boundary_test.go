@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // All events of a rev are sent in one message, even if it exceeds MessageBytes.
@@ -76,7 +77,7 @@ func TestQueueAndWindowOverlap(t *testing.T) {
 			n.set(t, "/a", "v")
 		}
 		sending.Unlock()
-		waitFor(t, "the events", func() bool { return delivered.Load() == n.machine.Rev() })
+		poll.Until(t, "the events", func() bool { return delivered.Load() == n.machine.Rev() })
 	}
 	sending.Lock()
 	defer sending.Unlock()

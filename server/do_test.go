@@ -10,12 +10,14 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
+
 	"github.com/doozer-store/doozer/consensus"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/mem"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // doClient is the client's side of a Do stream.
@@ -175,7 +177,7 @@ func TestDoThousands(t *testing.T) {
 			t.Fatalf("request %d has no response", tag)
 		}
 	}
-	waitFor(t, "the in-flight count to drop to zero", func() bool { return n.metrics.inFlight.Load() == 0 })
+	poll.Until(t, "the in-flight count to drop to zero", func() bool { return n.metrics.inFlight.Load() == 0 })
 }
 
 // recvAny receives one message. It returns nil at the end of the stream.
@@ -227,7 +229,7 @@ func TestReadsWaitForTheMajority(t *testing.T) {
 	if r, err := n.client.Get(short, &doozerpb.GetRequest{Path: "/a"}); err == nil {
 		t.Errorf("a unary read returned %v", r)
 	}
-	waitFor(t, "the write", func() bool {
+	poll.Until(t, "the write", func() bool {
 		n.c.mu.Lock()
 		defer n.c.mu.Unlock()
 		return len(n.c.pending) == 1
@@ -277,25 +279,10 @@ func TestDoParkedReadsEndWithTheStream(t *testing.T) {
 	if _, err := st.Recv(); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "the read to be parked", func() bool { return n.hub.RevWaiters() == 1 })
+	poll.Until(t, "the read to be parked", func() bool { return n.hub.RevWaiters() == 1 })
 	cancel()
-	waitFor(t, "the read to be dropped", func() bool { return n.hub.RevWaiters() == 0 })
-	waitFor(t, "the in-flight count to drop to zero", func() bool { return n.metrics.inFlight.Load() == 0 })
-}
-
-// waitFor polls until ok returns true. Use it only for states without a
-// notification.
-func waitFor(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for limit := time.After(testTimeout); !ok(); {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatalf("timeout while waiting for %s", what)
-		}
-	}
+	poll.Until(t, "the read to be dropped", func() bool { return n.hub.RevWaiters() == 0 })
+	poll.Until(t, "the in-flight count to drop to zero", func() bool { return n.metrics.inFlight.Load() == 0 })
 }
 
 // While no request completes, the node accepts only as many requests on a stream as
@@ -315,7 +302,7 @@ func TestDoBounds(t *testing.T) {
 			defer n.c.mu.Unlock()
 			return len(n.c.pending)
 		}
-		waitFor(t, "the first requests", func() bool { return pending() > 5 })
+		poll.Until(t, "the first requests", func() bool { return pending() > 5 })
 		if p := pending(); p > 10 {
 			t.Errorf("%+v: %d requests are in flight", l, p)
 		}
@@ -372,7 +359,7 @@ func TestDoStop(t *testing.T) {
 	n.c.set(func(f *fakeConsensus) { f.held = true })
 	d := openDo(t, n)
 	d.send(setReq(1, "/a", "w"), getAtReq(2, "/a", 50))
-	waitFor(t, "the requests", func() bool { return n.hub.RevWaiters() == 1 })
+	poll.Until(t, "the requests", func() bool { return n.hub.RevWaiters() == 1 })
 	stopped := make(chan struct{})
 	go func() {
 		n.Stop(testContext(t))
@@ -400,7 +387,7 @@ func TestDoStopBeforeRead(t *testing.T) {
 	rev := n.set(t, "/a", "v")
 	d := openDo(t, n)
 	await := func(requests int64) {
-		waitFor(t, "the requests", func() bool { return n.metrics.inFlight.Load() == 1+requests }) // 1 for the stream
+		poll.Until(t, "the requests", func() bool { return n.metrics.inFlight.Load() == 1+requests }) // 1 for the stream
 	}
 	unlock := lockState(t, n) // delays the first read, and thus the others
 	d.send(getAtReq(1, "/a", rev))
@@ -434,7 +421,7 @@ func TestMaxDelay(t *testing.T) {
 		setReq(4, "/a", "v"),
 	)
 	queued := func(want int) (delays []time.Duration) {
-		waitFor(t, "the proposals", func() bool {
+		poll.Until(t, "the proposals", func() bool {
 			delays = nil
 			n.c.set(func(f *fakeConsensus) {
 				for _, p := range f.pending {
@@ -468,7 +455,7 @@ func TestSuggestedProgress(t *testing.T) {
 	n := start(t, quota.Limits{})
 	suggests := func(ms uint32) {
 		t.Helper()
-		waitFor(t, fmt.Sprint("progress_ms ", ms), func() bool {
+		poll.Until(t, fmt.Sprint("progress_ms ", ms), func() bool {
 			res, err := n.client.Self(t.Context(), &doozerpb.SelfRequest{})
 			return err == nil && res.ProgressMs == ms
 		})

@@ -9,6 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -16,10 +21,7 @@ import (
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/test/bufconn"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // fakeConsensus imitates a cluster of one node without a log. A single goroutine
@@ -307,7 +309,7 @@ func lockState(t testing.TB, n *node) (unlock func()) {
 	go n.machine.Follow(n.hub) // waits for the lock, and no reader can pass it
 	done, cancel := context.WithCancel(t.Context())
 	cancel()
-	waitFor(t, "the lock to be requested", func() bool { return n.machine.Live(done) != nil })
+	poll.Until(t, "the lock to be requested", func() bool { return n.machine.Live(done) != nil })
 	return func() { close(release) }
 }
 

@@ -6,11 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/consensus"
-	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/access"
-	"github.com/doozer-store/doozer/server/quota"
-	"github.com/doozer-store/doozer/store"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
@@ -18,6 +13,13 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/doozer-store/doozer/consensus"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/store"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // startKeyed runs a node of a cluster with keys. Each identity in rules has its own
@@ -162,7 +164,7 @@ func TestRulesChangeInFlight(t *testing.T) {
 			_, e := c.Set(ctx, &doozerpb.SetRequest{Path: "/" + name})
 			err <- e
 		}()
-		waitFor(t, "the write to be proposed", func() bool { n.c.mu.Lock(); defer n.c.mu.Unlock(); return len(n.c.pending) == i+2 })
+		poll.Until(t, "the write to be proposed", func() bool { n.c.mu.Lock(); defer n.c.mu.Unlock(); return len(n.c.pending) == i+2 })
 	}
 	n.c.set(func(f *fakeConsensus) { f.held = false })
 	wantCode(t, <-errs["web"], doozerpb.Code_DENIED)
@@ -258,7 +260,7 @@ func TestAwaitEndsWithTheRight(t *testing.T) {
 		_, err := c.Await(ctx, &doozerpb.AwaitRequest{Glob: "/lock/*", Before: own, WaitMs: 1 << 20})
 		ended <- err
 	}()
-	waitFor(t, "the waiter", func() bool { return n.hub.Len() == 1 })
+	poll.Until(t, "the waiter", func() bool { return n.hub.Len() == 1 })
 	n.rule(t, "web", "read /b")
 	n.set(t, "/lock/1", "again")
 	wantCode(t, <-ended, doozerpb.Code_DENIED)

@@ -13,12 +13,14 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/doozer-store/doozer/consensus"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // row classifies requests by the nodes that they need.
@@ -225,7 +227,7 @@ func limitRevWaiters(t *testing.T) {
 	n := start(t, quota.Limits{RevWaiters: 1})
 	d := openDo(t, n)
 	d.send(getAtReq(1, "/a", 1))
-	waitFor(t, "the first to wait", func() bool { return n.hub.RevWaiters() == 1 })
+	poll.Until(t, "the first to wait", func() bool { return n.hub.RevWaiters() == 1 })
 	if r := d.do(getAtReq(2, "/a", 2))[0]; r.GetError().GetCode() != doozerpb.Code_OVERLOADED || r.GetError().GetRetryMs() == 0 {
 		t.Errorf("got %v", r)
 	}

@@ -9,6 +9,7 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestBackupWithExceptions checks that the backup of a caller with exceptions is
@@ -74,7 +75,7 @@ func TestSharesOfBackups(t *testing.T) {
 	fetch("page2", doozerpb.Code_OVERLOADED)
 	fetch("ops", doozerpb.Code_OK)
 	cancel()
-	waitFor(t, "the backups to end", func() bool { return n.backups.Load() == 0 })
+	poll.Until(t, "the backups to end", func() bool { return n.backups.Load() == 0 })
 	fetch("page2", doozerpb.Code_OK)
 	n.configure(t, store.Config{Size: 12 << 20})
 	fetch("page", doozerpb.Code_TOO_LARGE)

@@ -7,15 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/consensus"
-	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/quota"
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	reflectionpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
 	"google.golang.org/grpc/status"
+
+	"github.com/doozer-store/doozer/consensus"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 func TestNewWantsItsParts(t *testing.T) {
@@ -113,7 +115,7 @@ func TestStopCutsOff(t *testing.T) {
 		_, err := n.client.Set(ctx, &doozerpb.SetRequest{Path: "/a"})
 		got <- err
 	}()
-	waitFor(t, "the write", func() bool {
+	poll.Until(t, "the write", func() bool {
 		n.c.mu.Lock()
 		defer n.c.mu.Unlock()
 		return len(n.c.pending) == 1

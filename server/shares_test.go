@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // openDoAs is like openDo, with the token of name.
@@ -47,7 +48,7 @@ func TestShares(t *testing.T) {
 			c.fill(n)
 			one.send(c.req(1), c.req(2))
 			web := n.shares.Of(n.machine.Rules().Permit(access.NewCaller("", access.Shown{}, "web")))
-			waitFor(t, "two requests to be pending", func() bool { return web.Used(quota.RevWaits)+web.Used(quota.Proposals) == 2 })
+			poll.Until(t, "two requests to be pending", func() bool { return web.Used(quota.RevWaits)+web.Used(quota.Proposals) == 2 })
 			if e := two.do(c.req(3))[0].GetError(); e.GetCode() != doozerpb.Code_OVERLOADED || e.RetryMs == 0 {
 				t.Errorf("the third request: %v", e)
 			}
@@ -61,7 +62,7 @@ func TestShares(t *testing.T) {
 			if r := two.do(c.req(5))[0]; r.GetError() != nil {
 				t.Errorf("after a release: %v", r)
 			}
-			waitFor(t, "the share to be unused", func() bool {
+			poll.Until(t, "the share to be unused", func() bool {
 				return web.Used(quota.RevWaits) == 0 && web.Used(quota.Proposals) == 0 && web.Used(quota.ProposalBytes) == 0
 			})
 			if got := metric(t, n.metrics.Registry(), "doozer_refused_total", audit.Share); got != 1 {
@@ -161,7 +162,7 @@ func TestShareOfGlobs(t *testing.T) {
 		t.Errorf("another identity: %v", err)
 	}
 	closeFirst()
-	waitFor(t, "a closed watch to make room", func() bool {
+	poll.Until(t, "a closed watch to make room", func() bool {
 		_, err := watch("web", "/a/**z")
 		return err == nil
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // python returns a Python interpreter with the grpc module.
@@ -71,7 +72,7 @@ func TestSketch(t *testing.T) {
 	expect("first 1")
 	n.c.set(func(f *fakeConsensus) { f.loseWith = consensus.ErrUnknown })
 	fmt.Fprintln(in)
-	waitFor(t, "the second write", func() bool { return n.machine.Rev() == 2 })
+	poll.Until(t, "the second write", func() bool { return n.machine.Rev() == 2 })
 	// The write was applied, but its caller received no response. A retry with the
 	// same id returns the original result.
 	n.c.set(func(f *fakeConsensus) { f.loseWith = nil })

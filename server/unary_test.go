@@ -8,16 +8,18 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+
 	"github.com/doozer-store/doozer/consensus"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/peer"
-	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/test/bufconn"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 func TestSetGetStatDel(t *testing.T) {
@@ -252,7 +254,7 @@ func TestWriteWithdrawn(t *testing.T) {
 		failed <- e
 	}()
 	var confirm func(error)
-	waitFor(t, "the check of the rules", func() bool {
+	poll.Until(t, "the check of the rules", func() bool {
 		n.c.set(func(f *fakeConsensus) {
 			if len(f.reads) == 1 {
 				confirm, f.reads = f.reads[0], nil
@@ -283,7 +285,7 @@ func TestFutureRevWaits(t *testing.T) {
 		r, err := n.client.Get(ctx, &doozerpb.GetRequest{Path: "/a", Rev: 3})
 		got <- fmt.Sprint(string(r.GetFile().GetValue()), err)
 	}()
-	waitFor(t, "the call", func() bool { return n.hub.RevWaiters() == 1 })
+	poll.Until(t, "the call", func() bool { return n.hub.RevWaiters() == 1 })
 	_, err := n.client.Get(ctx, &doozerpb.GetRequest{Path: "/a", Rev: 9})
 	wantCode(t, err, doozerpb.Code_OVERLOADED)
 	n.set(t, "/a", "2")

@@ -6,10 +6,12 @@ import (
 	"testing"
 	"time"
 
-	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/quota"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // slowAs is like as, with a small, fixed window. So the node keeps most of a large
@@ -99,9 +101,9 @@ func TestUnreadResponses(t *testing.T) {
 			end := begin(ctx, t, n)
 			probe := n.gate.NewReservation(WithCaller(t.Context(), &net.TCPAddr{}, nil, "Bearer web"))
 			waited := make(chan error, 1)
-			waitFor(t, "a further response to wait", func() bool {
+			poll.Until(t, "a further response to wait", func() bool {
 				go func() { waited <- read("web", testTimeout) }()
-				waitFor(t, "the response to arrive or wait", func() bool { return len(waited) > 0 || probe.Blocks() })
+				poll.Until(t, "the response to arrive or wait", func() bool { return len(waited) > 0 || probe.Blocks() })
 				select {
 				case <-waited:
 					return false
@@ -136,7 +138,7 @@ func TestStalledConnection(t *testing.T) {
 	if conn.WaitForStateChange(brief, connectivity.Ready) {
 		t.Error("a connection that blocks nothing was closed")
 	}
-	waitFor(t, "the connection to be closed", func() bool {
+	poll.Until(t, "the connection to be closed", func() bool {
 		if err := read("web", testTimeout); err != nil {
 			t.Fatal(err)
 		}

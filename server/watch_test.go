@@ -14,13 +14,15 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/doozer-store/doozer/consensus"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // recording checks the messages of a watch against the protocol's rules as they
@@ -458,7 +460,7 @@ func TestWatchStalled(t *testing.T) {
 			}
 			// Events that a watch has already read from the history can remain in
 			// its queue until its next wake-up.
-			waitFor(t, "the queues to be empty", func() bool { return n.hub.Queued() == 0 })
+			poll.Until(t, "the queues to be empty", func() bool { return n.hub.Queued() == 0 })
 		})
 	}
 }
@@ -500,7 +502,7 @@ func TestStalledClientsMemory(t *testing.T) {
 	// Each client accounts for a queue, a message being sent, its copy in grpc, and
 	// the client's window, of 64 KiB each. That is 5 MiB in total, and the limit
 	// allows as much again for overhead. The events have 400 MB.
-	waitFor(t, "the heap to grow by no more than 12 MiB", func() bool { return heap() <= before+12<<20 })
+	poll.Until(t, "the heap to grow by no more than 12 MiB", func() bool { return heap() <= before+12<<20 })
 	if q := n.hub.Queued(); q > stalled*64<<10 {
 		t.Errorf("%d bytes are queued", q)
 	}

@@ -9,6 +9,7 @@ import (
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // setClient is the client's side of a Watches stream.
@@ -157,7 +158,7 @@ func TestWatchesClose(t *testing.T) {
 	if err := c.stream.Send(&doozerpb.WatchesRequest{Close: []uint64{2, 3, 99}}); err != nil {
 		t.Fatal(err)
 	}
-	waitFor(t, "two watches to end", func() bool { return n.hub.Len() == 1 })
+	poll.Until(t, "two watches to end", func() bool { return n.hub.Len() == 1 })
 	delete(c.recs, 2)
 	delete(c.recs, 3)
 	rev := n.set(t, "/a", "v")

@@ -5,12 +5,14 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
 	"github.com/doozer-store/doozer/test/need"
-	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestTwoWorlds compares two nodes that had the same number of changes, of the same
@@ -60,7 +62,7 @@ func compareWorlds(t *testing.T, rule string) {
 				for i, n := range worlds {
 					// The status includes the number of watches, which may outlive
 					// their callers.
-					waitFor(t, "previous watches to end", func() bool { return n.hub.Len() == 0 })
+					poll.Until(t, "previous watches to end", func() bool { return n.hub.Len() == 0 })
 					got[i], codes[i] = by(ctx, conns[i], m, proto.Clone(req))
 					for _, answer := range got[i] {
 						clearOwnValues(answer.ProtoReflect())

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/test/child"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 func TestMain(m *testing.M) { child.Main(m, map[string]func(){"program": program}) }
@@ -43,13 +44,10 @@ func TestProcesses(t *testing.T) {
 	// waiting waits until n programs have a file.
 	waiting := func(n int) {
 		t.Helper()
-		for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(10 * time.Millisecond) {
+		poll.Until(t, fmt.Sprint(n, " programs wait"), func() bool {
 			list, err := c.List(t.Context(), "/barrier/x")
-			if len(list) == n && err == nil {
-				return
-			}
-		}
-		t.Fatalf("there were never %d programs", n)
+			return len(list) == n && err == nil
+		})
 	}
 	first := child.Start(t, "program")
 	waiting(1)

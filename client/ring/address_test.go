@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strings"
 	"testing"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 func TestAddress(t *testing.T) {
@@ -53,10 +55,10 @@ func TestLiveRegister(t *testing.T) {
 		{`{"state":"running","node":"n1","addr":"10.0.0.1:6379","session":"1.a"}`, "10.0.0.1:6379"},
 	} {
 		set(t, c, "/redis/g1/master", step.register)
-		until(t, step.register, func() bool { return l.Ring().Node("G1").Addr == step.want })
+		poll.Until(t, step.register, func() bool { return l.Ring().Node("G1").Addr == step.want })
 	}
 	set(t, c, "/redis/g1/master", "{")
-	until(t, "the invalid register is reported", func() bool { return errors.Is(l.Status().Err, errRefJSON) })
+	poll.Until(t, "the invalid register is reported", func() bool { return errors.Is(l.Status().Err, errRefJSON) })
 	if addr := l.Ring().Node("G1").Addr; addr != "" {
 		t.Errorf("an invalid register has the address %q", addr)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/saved"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // A Live sees every epoch in order, and the epoch is the file's rev.
@@ -77,7 +78,7 @@ func TestLiveBadFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	bad := set(t, c, "/ring/cache", `{"v":1,"nodes":{"a":{"wieght":1}}}`)
-	until(t, "the bad file is reported", func() bool { return l.Status().Err != nil })
+	poll.Until(t, "the bad file is reported", func() bool { return l.Status().Err != nil })
 	st := l.Status()
 	want := fmt.Sprintf(`bad ring file: "nodes": "a": "wieght": unknown member in this version of the format (rev %d of /ring/cache)`, bad)
 	if !errors.Is(st.Err, ErrBadFile) || st.Err.Error() != want || st.Epoch != first || l.Epoch() != first {
@@ -88,17 +89,17 @@ func TestLiveBadFile(t *testing.T) {
 	}
 	rev := set(t, c, "/ring/cache", string(good.Value))
 	wait(t, l, rev)
-	until(t, "the error is cleared", func() bool { return l.Status().Err == nil })
+	poll.Until(t, "the error is cleared", func() bool { return l.Status().Err == nil })
 
 	if _, err := c.Del(t.Context(), "/ring/cache"); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the deletion is reported", func() bool { return errors.Is(l.Status().Err, client.ErrNotExist) })
+	poll.Until(t, "the deletion is reported", func() bool { return errors.Is(l.Status().Err, client.ErrNotExist) })
 	if l.Epoch() != rev || l.Ring().Owner("x") == nil {
 		t.Error("the last valid ring is not in use")
 	}
 	wait(t, l, set(t, c, "/ring/cache", string(good.Value)))
-	until(t, "the error is cleared again", func() bool { return l.Status().Err == nil })
+	poll.Until(t, "the error is cleared again", func() bool { return l.Status().Err == nil })
 }
 
 func TestOpenErrors(t *testing.T) {
@@ -155,10 +156,10 @@ func TestLiveRefs(t *testing.T) {
 			set(t, c, "/redis/G2/master", want)
 		}
 		<-changed
-		until(t, fmt.Sprint("text ", i), func() bool { return addr("G2") == want })
+		poll.Until(t, fmt.Sprint("text ", i), func() bool { return addr("G2") == want })
 	}
 	set(t, c, "/redis/G2/master", strings.Repeat("x", maxRefText+1))
-	until(t, "a text that is too long is reported", func() bool { err := l.Status().Err; return err != nil && strings.Contains(err.Error(), "G2") })
+	poll.Until(t, "a text that is too long is reported", func() bool { err := l.Status().Err; return err != nil && strings.Contains(err.Error(), "G2") })
 	if addr("G2") != "" || l.Epoch() != epoch {
 		t.Errorf("%.100q, epoch %d", addr("G2"), l.Epoch())
 	}
@@ -171,7 +172,7 @@ func TestLiveRefs(t *testing.T) {
 	if addr("G1") != "plain:1" || addr("G2") != "e:1" {
 		t.Errorf("%+v", l.Ring().Nodes())
 	}
-	until(t, "the error is cleared", func() bool { return l.Status().Err == nil })
+	poll.Until(t, "the error is cleared", func() bool { return l.Status().Err == nil })
 }
 
 // A program starts with the saved ring while the store is down, and switches to the
@@ -201,7 +202,7 @@ func TestStartWithoutStore(t *testing.T) {
 		}
 	}
 	s.Nodes()[0].Restart()
-	until(t, "the ring comes from the store", func() bool { return l.Status().Saved.IsZero() })
+	poll.Until(t, "the ring comes from the store", func() bool { return l.Status().Saved.IsZero() })
 	next := edit(t, other, "cache", func(f *File) error { return f.Add("d", Spec{Addr: "d:1"}) })
 	wait(t, l, next)
 	l.Close()
@@ -237,7 +238,7 @@ func TestSaveFails(t *testing.T) {
 	l := open(t, c, "cache", Config{Snapshot: filepath.Join(t.TempDir(), "no", "such", "dir")})
 	rev := edit(t, c, "cache", func(f *File) error { return f.Add("d", Spec{}) })
 	wait(t, l, rev)
-	until(t, "the failure is reported", func() bool { return errors.Is(l.Status().SaveErr, os.ErrNotExist) })
+	poll.Until(t, "the failure is reported", func() bool { return errors.Is(l.Status().SaveErr, os.ErrNotExist) })
 }
 
 // Any damage to the local copy is detected.
@@ -340,7 +341,7 @@ func TestClientClosed(t *testing.T) {
 	rev := create(t, c, "cache", &File{})
 	l := open(t, c, "cache", Config{})
 	c.Close()
-	until(t, "the closed client is reported", func() bool { return errors.Is(l.Status().Err, client.ErrClosed) })
+	poll.Until(t, "the closed client is reported", func() bool { return errors.Is(l.Status().Err, client.ErrClosed) })
 	if l.Epoch() != rev || l.Ring().Get("x") == "" {
 		t.Errorf("epoch %d", l.Epoch())
 	}

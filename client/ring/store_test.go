@@ -77,18 +77,3 @@ func wait(t testing.TB, l *Live, epoch int64) *Ring {
 	}
 	return r
 }
-
-// until waits until done returns true.
-func until(t testing.TB, what string, done func() bool) {
-	t.Helper()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	limit := time.After(hang)
-	for !done() {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatalf("not within %v: %s", hang, what)
-		}
-	}
-}

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestDemoPortInUse checks that a demo works while other processes use its ports, also
@@ -24,11 +24,7 @@ func TestDemoPortInUse(t *testing.T) {
 			}
 		}
 		p := startProcess(t, "", "demo", "--data-dir", dir)
-		for deadline := time.Now().Add(patience); !strings.Contains(p.stdout.String(), "watch --snapshot"); time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("the demo does not start: %s", p.stdout.String())
-			}
-		}
+		poll.Until(t, "the demo has started", func() bool { return strings.Contains(p.stdout.String(), "watch --snapshot") })
 		out := p.stdout.String()
 		uri := regexp.MustCompile(`export DOOZER_URI='(.*)'`).FindStringSubmatch(out)
 		pages := regexp.MustCompile(`http://\S+/`).FindAllString(out, -1)

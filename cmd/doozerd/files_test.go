@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestConnectionsLeaveFilesToTheNode checks that the node closes connections to any
@@ -24,17 +25,13 @@ func TestConnectionsLeaveFilesToTheNode(t *testing.T) {
 		"--cluster", "a="+peers, "--web", web, "--checkpoint-bytes", "4096")
 	waitReady(t, "http://"+web+"/readyz", &p.stderr)
 	// open retries until the node accepts a client.
-	open := func() *client.Client {
-		for deadline := time.Now().Add(patience); ; time.Sleep(5 * time.Millisecond) {
-			cl, err := client.Open(t.Context(), addr)
-			if err == nil {
-				t.Cleanup(func() { _ = cl.Close() })
-				return cl
-			}
-			if time.Now().After(deadline) {
-				t.Fatal(err)
-			}
-		}
+	open := func() (cl *client.Client) {
+		poll.Retry(t, "a client connects", func() (err error) {
+			cl, err = client.Open(t.Context(), addr)
+			return err
+		})
+		t.Cleanup(func() { _ = cl.Close() })
+		return cl
 	}
 	cl := open()
 	set := func(cl *client.Client) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/test/loopback"
 	"github.com/doozer-store/doozer/test/output"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // patience limits the wait for an event that must happen.
@@ -141,17 +142,11 @@ func TestServesUntilSignal(t *testing.T) {
 
 func waitReady(t *testing.T, url string, logs fmt.Stringer) {
 	t.Helper()
-	last := ""
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
+	poll.Retry(t, url+" is ready", func() error {
 		r, err := http.Get(url)
-		if err != nil {
-			last = err.Error()
-			continue
+		if err == nil && r.Body.Close() == nil && r.StatusCode == http.StatusOK {
+			return nil
 		}
-		_ = r.Body.Close()
-		if last = r.Status; r.StatusCode == http.StatusOK {
-			return
-		}
-	}
-	t.Fatalf("%s: not ready in time; last: %s; logs: %s", url, last, logs)
+		return fmt.Errorf("%v, %v; logs: %s", r, err, logs)
+	})
 }

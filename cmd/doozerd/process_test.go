@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/test/output"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // asDoozerd is the environment variable that makes the test binary run as doozerd.
@@ -84,9 +85,5 @@ func (p *process) status(t *testing.T) int {
 // logs waits for a line that contains words.
 func (p *process) logs(t *testing.T, words string) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !strings.Contains(p.stderr.String(), words); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the log lacks %q", words)
-		}
-	}
+	poll.Until(t, "the log has "+words, func() bool { return strings.Contains(p.stderr.String(), words) })
 }

@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"testing"
 	"time"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // serveTLS runs a server with TLS, and returns a configuration for its clients.
@@ -38,16 +40,6 @@ func dialTLS(t *testing.T, addr string, cfg *tls.Config) (c *http.ClientConn, ve
 		t.Fatal(err)
 	}
 	return c, r.ProtoMajor
-}
-
-// eventually waits until ok returns true.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within a minute: %s", what)
-		}
-	}
 }
 
 func roundTrip(t *testing.T, c http.RoundTripper, url string) (*http.Response, error) {
@@ -88,7 +80,7 @@ func TestHTTP2Streams(t *testing.T) {
 	}
 	idle, _ := dialTLS(t, addr, cfg)
 	dialTLS(t, addr, cfg) // above the limit of connections
-	eventually(t, "the idle connection is closed", func() bool { return idle.Err() != nil })
+	poll.Until(t, "the idle connection is closed", func() bool { return idle.Err() != nil })
 	if err := busy.Err(); err != nil {
 		t.Errorf("the connection with requests: %v", err)
 	}
@@ -110,7 +102,7 @@ func TestHTTP2Conns(t *testing.T) {
 		}
 	}
 	first.Close()
-	eventually(t, "a closed connection no longer counts", func() bool {
+	poll.Until(t, "a closed connection no longer counts", func() bool {
 		_, version := dialTLS(t, addr, cfg)
 		return version == 2
 	})

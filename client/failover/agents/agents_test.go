@@ -20,6 +20,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // limit bounds every wait. Only a test that hangs exceeds it.
@@ -74,15 +75,7 @@ func TestTwoGroups(t *testing.T) {
 		}
 		return net.JoinHostPort(addr[0], addr[1])
 	}
-	until := func(what string, ok func() bool) {
-		t.Helper()
-		for deadline := time.Now().Add(limit); !ok(); time.Sleep(5 * time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("%s: not in time", what)
-			}
-		}
-	}
-	until("the group good has its master", func() bool { return master("good") == good.Addr })
+	poll.Until(t, "the group good has its master", func() bool { return master("good") == good.Addr })
 	if got := master("bad"); got == bad.Addr {
 		t.Errorf("the group bad has a master although its server is not fenced")
 	}
@@ -91,14 +84,14 @@ func TestTwoGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	until("the agent reports why it is waiting", func() bool {
+	poll.Until(t, "the agent reports why it is waiting", func() bool {
 		v := f.View()
 		return len(v.Waiting) == 1 && strings.Contains(v.Waiting[0].Stat.Note, "has no replicaof")
 	})
 	bad.Append(redistest.Fence)
-	until("the group bad has its master", func() bool { return master("bad") == bad.Addr })
+	poll.Until(t, "the group bad has its master", func() bool { return master("bad") == bad.Addr })
 	for _, group := range []string{"good", "bad"} {
-		until("the master of "+group+" is reported over HTTP", func() bool {
+		poll.Until(t, "the master of "+group+" is reported over HTTP", func() bool {
 			res, err := http.Get(fmt.Sprintf("http://%s/primary?group=%s", web.Addr(), group))
 			if err != nil {
 				t.Fatal(err)
