@@ -311,7 +311,7 @@ func (n *Node) openServer() (err error) {
 		Members: memberService{n},
 		Node:    n.id.ID, Name: n.id.Name, Version: n.cfg.Version, History: bytesOf(n.id.BootstrapID()), ElectionTimeout: n.cfg.ElectionTimeout,
 		Machine: n.machine, Consensus: n.waiting, Leaders: n.newLeaders, Limits: n.cfg.limits, Metrics: n.metrics, Log: n.cfg.Logger,
-		NotReady: n.notReady, Trouble: n.trouble, AskLeader: n.leaderProgress, Warning: n.warnings, DiskFree: n.disk.free, Credentials: n.security.clients(), Audit: n.audit.recorder(),
+		NotReady: n.notReady, Trouble: n.refusals.trouble, AskLeader: n.leaderProgress, Warning: n.warnings, DiskFree: n.disk.free, Credentials: n.security.clients(), Audit: n.audit.recorder(),
 	})
 	if err != nil || n.webLis == nil {
 		return err

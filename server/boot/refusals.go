@@ -75,11 +75,26 @@ func (r *refusals) add(id uint64, reason error) {
 	r.refused[id] = e
 	r.mu.Unlock()
 	if r.isFromMember(id, e.By) {
-		r.setTrouble(id, "it refuses this node: "+e.Reason)
+		r.setTrouble(id, refusesThisNode+e.Reason)
 	}
 	if !r.evaluate() {
 		r.log.Error("refused", "by", id, "addr", r.roster.Get(id).Addr(), "reason", e.Reason)
 	}
+}
+
+const refusesThisNode = "it refuses this node: "
+
+// trouble is like member.trouble, but reports a refusal until the peer accepts this
+// node. The saved problem ends earlier, when this node accepts the peer.
+func (r *refusals) trouble(id uint64) string {
+	r.mu.Lock()
+	e := r.refused[id]
+	r.mu.Unlock()
+	saved := r.member.trouble(id)
+	if saved == "" && e != nil && r.isFromMember(id, e.By) {
+		return refusesThisNode + e.Reason
+	}
+	return saved
 }
 
 // isFromMember reports whether a refusal comes from a known member of this node's
