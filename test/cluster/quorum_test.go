@@ -13,7 +13,7 @@ import (
 )
 
 // TestNoMajority stops two of three nodes. Local reads continue. Other requests fail at
-// their deadline with an error that says why, and succeed when one node is back.
+// their deadline with an explanation, and succeed when one node is back.
 func TestNoMajority(t *testing.T) {
 	for name, stop := range map[string]func(*doozertest.Node){"frozen": (*doozertest.Node).Freeze, "killed": (*doozertest.Node).Crash} {
 		for _, leaderStays := range []bool{false, true} {
