@@ -203,7 +203,7 @@ func TestLateProgressMarks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, d := newCluster(t, 3), newDialer()
 		change := follow(t, c.atLeader(t, d.option()))
-		for _, ms := range []time.Duration{2200, 3300} {
+		for _, ms := range []time.Duration{2700, 3800} {
 			change() // the silence begins now
 			c.stallAll(ms * time.Millisecond)
 			time.Sleep((ms + 100) * time.Millisecond)
@@ -268,13 +268,13 @@ func TestFewerProgressMarks(t *testing.T) {
 		opts         []WatchOption // of a second watch
 		min, max     time.Duration // until the watches leave the hung node
 	}{
-		{"none", 0, 0, nil, 1300 * time.Millisecond, 2300 * time.Millisecond},
-		{"crowded", 5 * time.Second, 5 * time.Second, nil, 3300 * time.Millisecond, 8300 * time.Millisecond},
-		{"crowded later", 0, 5 * time.Second, nil, 3300 * time.Millisecond, 8300 * time.Millisecond},
-		{"no longer crowded", 5 * time.Second, 0, nil, 1300 * time.Millisecond, 2300 * time.Millisecond},
-		{"too long", 0, time.Hour, nil, 3300 * time.Millisecond, 8300 * time.Millisecond},
-		{"Progress", 0, 5 * time.Second, []WatchOption{Progress(func(int64) {})}, 1300 * time.Millisecond, 2300 * time.Millisecond},
-		{"NoResync", 0, 5 * time.Second, []WatchOption{NoResync()}, 1300 * time.Millisecond, 2300 * time.Millisecond},
+		{"none", 0, 0, nil, 1800 * time.Millisecond, 2800 * time.Millisecond},
+		{"crowded", 5 * time.Second, 5 * time.Second, nil, 5800 * time.Millisecond, 10800 * time.Millisecond},
+		{"crowded later", 0, 5 * time.Second, nil, 5800 * time.Millisecond, 10800 * time.Millisecond},
+		{"no longer crowded", 5 * time.Second, 0, nil, 1800 * time.Millisecond, 2800 * time.Millisecond},
+		{"too long", 0, time.Hour, nil, 5800 * time.Millisecond, 10800 * time.Millisecond},
+		{"Progress", 0, 5 * time.Second, []WatchOption{Progress(func(int64) {})}, 1800 * time.Millisecond, 2800 * time.Millisecond},
+		{"NoResync", 0, 5 * time.Second, []WatchOption{NoResync()}, 1800 * time.Millisecond, 2800 * time.Millisecond},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -46,8 +46,8 @@
 //
 // The client leaves a node at once if its connection fails. For a silent node, each
 // connection has one monitor, which calls and watches share. A response is due at once,
-// or after a transaction's MaxDelay. A progress mark is due after one and a half
-// intervals, usually 1.5 seconds. When a message is overdue by
+// or after a transaction's MaxDelay. A progress mark is due after two intervals,
+// usually 2 seconds. When a message is overdue by
 //
 //   - 0.4 seconds, the client pings the node, and any response restarts the time;
 //   - 0.8 seconds, it moves the calls and watches to another node, once one responds;

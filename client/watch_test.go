@@ -401,7 +401,7 @@ func TestWatchLeavesASilentNode(t *testing.T) {
 		if ev, err := nextEvent(t.Context(), w); err != nil || ev.Path != "/x" {
 			t.Fatalf("%+v, %v", ev, err)
 		}
-		if d := time.Since(start); d > watchProgress*3/2+pipe.MaxSilence {
+		if d := time.Since(start); d > 2*watchProgress+pipe.MaxSilence {
 			t.Errorf("it took %v", d)
 		}
 	})

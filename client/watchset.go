@@ -185,8 +185,9 @@ func (x *watchSet) receive(ctx context.Context) error {
 }
 
 // responded tells the monitor that the node has responded, and when its next message is
-// due. The first message of a watch is due at once, and a progress mark after at most
-// one and a half intervals. The caller holds x.mu.
+// due. The first message of a watch is due at once, and a progress mark after two
+// intervals: the first can take one and a half, and an idle watch is in no hurry.
+// The caller holds x.mu.
 func (x *watchSet) responded() {
 	x.monitored.Responded()
 	switch {
@@ -194,7 +195,7 @@ func (x *watchSet) responded() {
 	case len(x.starting) > 0:
 		x.monitored.Expect(time.Now())
 	default:
-		x.monitored.Expect(time.Now().Add(x.interval * 3 / 2))
+		x.monitored.Expect(time.Now().Add(2 * x.interval))
 	}
 }
 
