@@ -51,7 +51,7 @@
 //
 //   - 0.4 seconds, the client pings the node, and any response restarts the time;
 //   - 0.8 seconds, it moves the calls and watches to another node, once one responds;
-//   - 25 seconds, it connects anew. If the target is a single address, which may be a
+//   - 25 seconds, it reconnects. If the target is a single address, which may be a
 //     load balancer, it does so after 1.9 seconds.
 //
 // These times never change. Pauses between attempts double up to a limit, and are

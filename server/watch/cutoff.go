@@ -23,8 +23,8 @@ const (
 // callers continue at another node. Local watches stay. Run returns when Serving is
 // done.
 //
-// The check is that of a linearizable read. The time since the last heartbeat would
-// not do: a node that can't send, or can't write its log, hears the leader but
+// Run checks as a linearizable read does. The time since the last heartbeat is not
+// enough: a node that can't send, or can't write its log, hears the leader but
 // applies nothing.
 func (h *Hub) Run(electionTimeout time.Duration) {
 	limit := max(cutOffAfter, cutOffElections*electionTimeout)

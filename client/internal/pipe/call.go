@@ -118,7 +118,7 @@ func (k *Call) timeout(now time.Time) uint32 {
 	return uint32(min(max(left.Milliseconds(), 1), math.MaxUint32))
 }
 
-// due returns the time from which the node owes a response to a request sent at now.
+// due returns when the response to a request sent at now is due.
 // Like the node, it limits the delay to maxDelay and to half of the time left.
 func (k *Call) due(now time.Time) time.Time {
 	if k.Delay <= 0 {

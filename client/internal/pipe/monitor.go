@@ -28,7 +28,7 @@ type Stream struct {
 	m     *Monitor
 	ping  func()
 	close func(cause error)
-	// Guarded by m.mu. due is zero if the node owes nothing. pinged is the time of the
+	// Guarded by m.mu. due is zero if no message is due. pinged is the time of the
 	// unanswered ping, or zero.
 	due, pinged time.Time
 }
@@ -63,7 +63,7 @@ func (s *Stream) Expect(due time.Time) {
 	}
 }
 
-// Responded records that the node owes no message until the next call of Expect.
+// Responded records that no message is due until the next call of Expect.
 func (s *Stream) Responded() {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
