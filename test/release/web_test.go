@@ -73,7 +73,7 @@ func agent(node, method, path string) *httptest.ResponseRecorder {
 var (
 	seriesLine    = regexp.MustCompile(`(?m)^([a-z_0-9]+(\{.*\})?) \S+$`)
 	requestLabels = regexp.MustCompile(`^(doozer_requests_total\{code,verb)="[a-z]*"`)
-	valueLabels   = regexp.MustCompile(`\b(le|code|node|group)="[^"]*"`)
+	valueLabels   = regexp.MustCompile(`\b(le|code|node|group|cluster_id|history)="[^"]*"`)
 )
 
 // metrics lists the names and labels of all metrics of doozer, because dashboards
