@@ -234,9 +234,6 @@ func TestRealDocs(t *testing.T) {
 	for page, least := range map[string]int{"README.md": 2, "docs/data-model.md": 5} {
 		compared := 0
 		for _, block := range blocks(t, "../../"+page) {
-			if strings.Contains(block, "the history is complete from rev") {
-				continue // needs a thinned history, which a new store doesn't have
-			}
 			if script, want := typed(t, block); len(want) > 0 {
 				out, err := sh.command(t.Context(), script).CombinedOutput()
 				if masked(string(out)) != masked(strings.Join(want, "\n")+"\n") {
