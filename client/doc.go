@@ -72,7 +72,7 @@
 //
 // # Goroutines
 //
-// The client runs one goroutine for the router, one that reads the members' addresses,
+// The client runs one goroutine for the router, one for reading the members' addresses,
 // and two for each connection that serves calls. It has one or two of these, and briefly
 // more while calls move to another node. Each attempt to connect to a node has a
 // goroutine. Each watch stream has two. A Watcher with Snapshot has its own stream,

@@ -184,7 +184,7 @@ func (x *watchSet) receive(ctx context.Context) error {
 	}
 }
 
-// responded tells the monitor that the node has responded, and when its next message is
+// responded reports to the monitor that the node has responded, and when its next message is
 // due. The first message of a watch is due at once, and a progress mark after two
 // intervals: the first can take one and a half, and an idle watch is in no hurry.
 // The caller holds x.mu.
@@ -200,7 +200,7 @@ func (x *watchSet) responded() {
 }
 
 // ping requests the node's identity, because the stream has no request that the node
-// responds to at once. An error is a response too, or else it also ends the stream.
+// responds to at once. An error is a response too, unless it also ends the stream.
 // Watches that wait for a majority at a node without one move to another node.
 func (x *watchSet) ping(ctx context.Context) {
 	if !x.opened.Load() && x.conn.GetState() == connectivity.Ready {

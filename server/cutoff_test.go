@@ -91,7 +91,7 @@ func TestCutOff(t *testing.T) {
 				t.Errorf("ended after %v: %v", limit+time.Second, got)
 			}
 
-			// Only local watches are left, so the node stops asking the majority.
+			// Only local watches remain, so the node stops asking the majority.
 			var before, after int
 			n.c.set(func(f *fakeConsensus) { before = f.confirms })
 			time.Sleep(time.Minute)

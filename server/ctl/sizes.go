@@ -29,7 +29,7 @@ const (
 	// minHistoryBytes is the lowest limit for the size of the history. It has room for
 	// the largest transaction.
 	minHistoryBytes = store.DefaultMaxCommand
-	// baseMemory is what a busy node needs besides its files and its history.
+	// baseMemory is the memory of a busy node apart from its files and its history.
 	baseMemory = 128 << 20
 )
 

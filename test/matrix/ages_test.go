@@ -25,7 +25,7 @@ import (
 // history is the lowest setting with which authors have shares of the history.
 const history = 1000
 
-// age is a kind of cluster. roles are those of its nodes.
+// age is a kind of cluster. roles lists the kinds of nodes that it has.
 type age struct {
 	name  string
 	aged  bool
@@ -53,7 +53,7 @@ func run(t *testing.T, a age, f func(*world)) {
 		if a.aged {
 			w.grow()
 		} else {
-			w.found()
+			w.refound()
 		}
 		f(w)
 	})
@@ -67,9 +67,9 @@ func (w *world) wipe() {
 	}
 }
 
-// found starts the cluster anew, and writes before any node is ready. The write must
+// refound founds the cluster again, and writes before any node is ready. The write must
 // come after the cluster's own files.
-func (w *world) found() {
+func (w *world) refound() {
 	w.wipe()
 	for _, n := range w.c.Nodes() {
 		n.Restart()

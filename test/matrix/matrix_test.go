@@ -91,7 +91,8 @@ type world struct {
 	// restored is set once the cluster has been restored.
 	restored bool
 
-	// faulty is the node that has failed, or nil. reachable is that of its fault.
+	// faulty is the node that has failed, or nil. If reachable is set, it still
+	// responds to clients.
 	faulty    *doozertest.Node
 	reachable bool
 	checks    []func()

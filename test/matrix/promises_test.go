@@ -228,7 +228,7 @@ func determinism(p promise) func() {
 		if p.faulty != nil {
 			return
 		}
-		// Writes go on, so it takes a moment without one to compare the nodes.
+		// Writes continue, so it takes a moment without one to compare the nodes.
 		for range 20 {
 			nodes, err := p.db.Status(p.ctx)
 			p.must(err)

@@ -7,7 +7,7 @@ import (
 )
 
 // Monitor detects that the node at the other end of a connection is silent. The streams
-// of calls and watches tell it when their next message is due. It pings a stream that is
+// of calls and watches report when their next message is due. It pings a stream that is
 // overdue by pingAfter, and times the ping. So the time before the ping, during which
 // this process may have been suspended, never counts against the node.
 //
