@@ -56,7 +56,9 @@ setup:
 	@.ci/setup
 
 # DOOZER_TEST_TIER selects the tests: see test/need. Those of higher tiers run one
-# package at a time, because real processes have real deadlines.
+# package at a time, because real processes have real deadlines. Some tests of the
+# first tier run sh and other standard commands, which a minimal PATH may lack.
+test: export PATH := $(PATH):/usr/bin:/bin
 test:
 	$(GO) test ./...
 	@echo "More: 'make test-all' adds real processes, Redis, Python, Node.js, a browser and upgrades; 'make test-long' adds all drills, canaries and fuzzing."
