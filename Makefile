@@ -66,11 +66,17 @@ test:
 test-all: setup
 	DOOZER_TEST_TIER=2 $(GO) test -p 1 -timeout 20m ./...
 
+# It takes hours, so a part that fails doesn't keep the others from running.
+.PHONY: under-load long-tier
 test-long:
 	@.ci/setup long
-	DOOZER_TEST_TIER=3 $(GO) test -count=1 -p 1 -timeout 4h ./...
-	.ci/fuzz $(FOR)
+	$(MAKE) -k under-load long-tier fuzz
+
+under-load:
 	.ci/under-load 10
+
+long-tier:
+	DOOZER_TEST_TIER=3 $(GO) test -count=1 -p 1 -timeout 4h ./...
 
 # The packages that share memory between goroutines. Tests that gain nothing from the
 # race detector skip themselves: see need.NoRace.
