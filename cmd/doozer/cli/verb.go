@@ -34,6 +34,9 @@ func (c *Env) Add(root *cobra.Command, v Verb) *cobra.Command {
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
+	if v.Writes {
+		cmd.Annotations["writes"] = "true"
+	}
 	if v.Complete {
 		cmd.ValidArgsFunction = c.CompletePath
 	}
