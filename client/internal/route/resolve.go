@@ -59,13 +59,23 @@ func (r *Router) lookUp() error {
 
 func lookUpSRV(ctx context.Context, name string) (addrs []string, err error) {
 	_, records, err := net.DefaultResolver.LookupSRV(ctx, "", "", name)
-	for _, s := range records { // an error may come with valid records
-		addrs = append(addrs, net.JoinHostPort(strings.TrimSuffix(s.Target, "."), strconv.Itoa(int(s.Port))))
+	return srvAddrs(name, records, err)
+}
+
+// srvAddrs converts the result of a lookup. An error may come with valid records.
+func srvAddrs(name string, records []*net.SRV, err error) (addrs []string, _ error) {
+	for _, s := range records {
+		if s.Target != "." { // "no service", by RFC 2782
+			addrs = append(addrs, net.JoinHostPort(strings.TrimSuffix(s.Target, "."), strconv.Itoa(int(s.Port))))
+		}
 	}
-	if err == nil && len(addrs) == 0 {
-		err = fmt.Errorf("%s has no SRV records", name)
+	switch {
+	case err != nil || len(addrs) > 0:
+		return addrs, err
+	case len(records) > 0:
+		return nil, fmt.Errorf("%s has no service: its SRV record has the target \".\"", name)
 	}
-	return addrs, err
+	return nil, fmt.Errorf("%s has no SRV records", name)
 }
 
 // lookUpHost returns the addresses of a host name if it has more than one.

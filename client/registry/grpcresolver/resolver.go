@@ -40,7 +40,9 @@ func (b builder) Build(target resolver.Target, cc resolver.ClientConn, _ resolve
 			}
 			var state resolver.State
 			for _, in := range set {
-				state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{{Addr: in.Addr}}})
+				addr := resolver.Address{Addr: in.Addr}
+				state.Endpoints = append(state.Endpoints, resolver.Endpoint{Addresses: []resolver.Address{addr}})
+				state.Addresses = append(state.Addresses, addr) // for balancers that don't know endpoints
 			}
 			if hasInstances || len(set) > 0 {
 				_ = cc.UpdateState(state) // ignore the error, because the balancer reports it to callers

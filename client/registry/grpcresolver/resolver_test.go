@@ -3,6 +3,7 @@ package grpcresolver
 import (
 	"context"
 	"net"
+	"net/url"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client/fakestore"
@@ -90,5 +92,35 @@ func TestErrors(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", target, err)
 		}
+	}
+}
+
+// states is a resolver.ClientConn that passes on its states.
+type states struct {
+	resolver.ClientConn
+	c chan resolver.State
+}
+
+func (s states) UpdateState(state resolver.State) error { s.c <- state; return nil }
+
+// Balancers that don't know endpoints get the same instances as addresses.
+func TestAddresses(t *testing.T) {
+	st := fakestore.New()
+	s, err := session.Open(t.Context(), st.Client())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if _, err := registry.Join(t.Context(), s, "web", registry.Instance{Addr: "a:1"}); err != nil {
+		t.Fatal(err)
+	}
+	conn := states{c: make(chan resolver.State, 1)}
+	r, err := New(st.Client()).Build(resolver.Target{URL: url.URL{Path: "/web"}}, conn, resolver.BuildOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	if got := <-conn.c; len(got.Addresses) != 1 || got.Addresses[0].Addr != "a:1" || len(got.Endpoints) != 1 {
+		t.Errorf("%+v", got)
 	}
 }
