@@ -58,7 +58,8 @@ func Open(path string, log *slog.Logger) (*Keys, error) {
 	if f.pki {
 		secret = filepath.Join(path, keyFile)
 	}
-	if info, err := os.Stat(secret); err == nil && info.Mode()&0o077 != 0 {
+	// Kubernetes mounts secrets with the mode 0440, for the group of the pod.
+	if info, err := os.Stat(secret); err == nil && info.Mode()&0o077 != 0 && info.Mode().Perm() != 0o440 {
 		log.Warn("other users of this machine can read a secret key: run chmod 600", "file", secret, "mode", info.Mode().String())
 	}
 	return k, nil

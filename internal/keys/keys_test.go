@@ -171,12 +171,14 @@ func TestBadFiles(t *testing.T) {
 // warning.
 func TestWideFile(t *testing.T) {
 	path := filepath.Join(cluster(t), "a.node")
-	if err := os.Chmod(path, 0o644); err != nil {
-		t.Fatal(err)
-	}
-	var log output.Buffer
-	if _, err := Open(path, slog.New(slog.NewTextHandler(&log, nil))); err != nil || !strings.Contains(log.String(), "chmod 600") {
-		t.Errorf("%v, log %q", err, log.String())
+	for mode, warns := range map[os.FileMode]bool{0o600: false, 0o440: false, 0o444: true, 0o640: true, 0o644: true} {
+		if err := os.Chmod(path, mode); err != nil {
+			t.Fatal(err)
+		}
+		var log output.Buffer
+		if _, err := Open(path, slog.New(slog.NewTextHandler(&log, nil))); err != nil || strings.Contains(log.String(), "chmod 600") != warns {
+			t.Errorf("mode %o: %v, log %q", mode, err, log.String())
+		}
 	}
 }
 
