@@ -168,7 +168,7 @@ func newServer(cfg Config, now func() time.Time) *Server {
 // fixed, and everything else has grpc's default.
 func (s *Server) options(c Credentials) []grpc.ServerOption {
 	l := &s.limits
-	return []grpc.ServerOption{
+	return append(s.gate.MessageOptions(),
 		grpc.Creds(s.gate.Credentials(c.Listener)),
 		grpc.ForceServerCodecV2(wire.NewCodec()),
 		grpc.UnaryInterceptor(s.gate.Unary),
@@ -183,7 +183,7 @@ func (s *Server) options(c Credentials) []grpc.ServerOption {
 		grpc.ConnectionTimeout(l.HandshakeTimeout),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: l.KeepaliveTime, Timeout: l.KeepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: l.MinPing, PermitWithoutStream: true}),
-	}
+	)
 }
 
 // Refused counts, logs and audits a rejected call on another port of the node.

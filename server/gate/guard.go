@@ -105,9 +105,6 @@ func (g *Gate) guard(ctx context.Context, method string) error {
 // call the method.
 func (g *Gate) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	messageComplete(ctx)
-	if conn := connOf(ctx); conn != nil {
-		conn.unfinished.received(req)
-	}
 	err := g.guard(ctx, info.FullMethod)
 	var out any
 	if err == nil {

@@ -5,8 +5,6 @@ import (
 	"sync"
 
 	"github.com/doozer-store/doozer/server/quota"
-	"github.com/doozer-store/doozer/server/wire"
-	"google.golang.org/protobuf/proto"
 )
 
 // grpc keeps the parts of a message until it is complete, on any number of calls. It
@@ -20,8 +18,6 @@ const (
 	prefaceBytes     = 24
 	frameHeaderBytes = 9
 	frameData        = 0
-	// messagePrefix is the number of bytes that gRPC sends before each message.
-	messagePrefix = 5
 	// smallRequests is the number of bytes that a connection can always have in
 	// unfinished messages. So heartbeats don't suffer from other programs' writes.
 	smallRequests = 64 << 10
@@ -96,15 +92,8 @@ func (u *unfinished) read(next []byte) error {
 	return nil
 }
 
-// received subtracts a message that has reached its handler.
-func (u *unfinished) received(m any) {
-	n := messagePrefix
-	switch m := m.(type) {
-	case *wire.RawDoRequest:
-		n += len(m.Bytes())
-	case proto.Message:
-		n += proto.Size(m)
-	}
+// received subtracts a message that has reached its handler. n is its size on the wire.
+func (u *unfinished) received(n int) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.release(min(n, u.bytes)) // its first bytes may have arrived before the caller was known

@@ -163,15 +163,6 @@ type limitedStream struct {
 // Context implements grpc.ServerStream.
 func (s *limitedStream) Context() context.Context { return s.ctx }
 
-// RecvMsg implements grpc.ServerStream.
-func (s *limitedStream) RecvMsg(m any) error {
-	err := s.ServerStream.RecvMsg(m)
-	if err == nil {
-		s.conn.unfinished.received(m)
-	}
-	return err
-}
-
 // SendMsg implements grpc.ServerStream.
 func (s *limitedStream) SendMsg(m any) error {
 	size := 0
