@@ -2,11 +2,13 @@ package main
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/doozer-store/doozer/internal/size"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -54,8 +56,8 @@ func (p *program) addNodeFlags(flags *pflag.FlagSet) {
 		f.StringVar(&c.DataDir, "data-dir", "", "`directory` for this node's data (required)")
 		f.Int64Var(&c.History, "history", boot.DefaultHistory, "`number` of readable revs *")
 		f.StringSliceVar(&c.Volatile, "volatile", []string{boot.DefaultVolatile}, "`globs` of files without a history, or none to keep all history *")
-		f.IntVar(&c.MaxValue, "max-value", boot.DefaultMaxValue, "maximum `bytes` of a value *")
-		f.Int64Var(&c.CheckpointBytes, "checkpoint-bytes", boot.DefaultCheckpointBytes, "log `bytes` per checkpoint")
+		f.Var(newSize(&c.MaxValue, boot.DefaultMaxValue), "max-value", "maximum `bytes` of a value *")
+		f.Var(newSize(&c.CheckpointBytes, boot.DefaultCheckpointBytes), "checkpoint-bytes", "log `bytes` per checkpoint")
 	})
 	addGroup(flags, "Timing", func(f *pflag.FlagSet) {
 		f.DurationVar(&c.Heartbeat, "heartbeat", boot.DefaultHeartbeat, "`time` between heartbeats *")
@@ -63,6 +65,56 @@ func (p *program) addNodeFlags(flags *pflag.FlagSet) {
 		f.DurationVar(&c.SwapAfter, "swap-after", boot.DefaultSwapAfter, "`time` before a standby replaces a silent voter *")
 	})
 	addGroup(flags, "Log", func(f *pflag.FlagSet) { p.log.flags(f, "info") })
+	flags.VisitAll(func(f *pflag.Flag) {
+		f.Value = &optional{Value: f.Value}
+		f.DefValue = f.Value.String()
+	})
+}
+
+// optional is the value of a flag that keeps its default if it is set to an empty
+// text. Templates and scripts produce those for variables without a value.
+type optional struct {
+	pflag.Value
+	set bool // to a text that is not empty
+}
+
+func (o *optional) Set(text string) error {
+	if strings.TrimSpace(text) == "" {
+		return nil
+	}
+	o.set = true
+	return o.Value.Set(text)
+}
+
+// String returns "" for an empty list, so that the help shows no default.
+func (o *optional) String() string {
+	if text := o.Value.String(); text != "[]" {
+		return text
+	}
+	return ""
+}
+
+// sizeValue is the value of a flag for a number of bytes, with or without a unit.
+type sizeValue[T int | int64] struct{ p *T }
+
+func newSize[T int | int64](p *T, value T) sizeValue[T] {
+	*p = value
+	return sizeValue[T]{p}
+}
+
+func (s sizeValue[T]) String() string { return fmt.Sprint(*s.p) }
+func (s sizeValue[T]) Type() string   { return "size" }
+
+func (s sizeValue[T]) Set(text string) error {
+	n, err := strconv.ParseInt(text, 0, 64)
+	if err != nil {
+		n, err = size.Parse(text)
+	}
+	if err == nil && int64(T(n)) != n {
+		err = strconv.ErrRange
+	}
+	*s.p = T(n)
+	return err
 }
 
 // printUsage prints the usage of a command, with its flags in groups.

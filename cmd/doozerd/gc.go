@@ -69,7 +69,7 @@ type gcTuner struct {
 func tuneGC(env []string, reading int64) *gcTuner {
 	g := &gcTuner{usable: uint64(memory.Usable()), starting: true, reading: uint64(reading)}
 	for _, kv := range env {
-		if strings.HasPrefix(kv, "GOGC=") || strings.HasPrefix(kv, "GOMEMLIMIT=") {
+		if name, value, _ := strings.Cut(kv, "="); value != "" && (name == "GOGC" || name == "GOMEMLIMIT") {
 			g.stopped = true
 		}
 	}

@@ -130,7 +130,7 @@ func (p *program) serve(flags *pflag.FlagSet) error {
 	}
 	warnEmptyFlags(flags, p.cfg.Logger)
 	for flag, value := range map[string]*string{"listen": &p.cfg.Listen, "web": &p.cfg.Web} {
-		if !flags.Changed(flag) {
+		if !given(flags.Lookup(flag)) {
 			*value = "" // use the value in the node's file, or the default
 		}
 	}

@@ -46,7 +46,7 @@ func (p *program) readEnv(c *cobra.Command) error {
 			continue
 		case flag == nil:
 			return fmt.Errorf("environment variable %s names no flag: correct its name or unset it; see 'doozerd --help'", key)
-		case flag.Changed:
+		case flag.Changed, value == "" && flag.Annotations[groupKey] == nil: // cobra's --help and --version have no group
 			continue
 		}
 		p.fromEnv[flag.Name] = key
@@ -70,6 +70,8 @@ func flagError(err error) error {
 		if errors.Is(err, strconv.ErrRange) {
 			want = "a number in range"
 		}
+	case "size":
+		want = "a size"
 	case "duration":
 		want = "a time with its unit"
 	case "bool":
@@ -104,9 +106,14 @@ func (p *program) explain(err error) string {
 // The cause may be an unset variable in a script.
 func warnEmptyFlags(flags *pflag.FlagSet, log *slog.Logger) {
 	flags.Visit(func(f *pflag.Flag) {
-		switch f.Value.String() {
-		case "", "0", "0s", "[]":
+		if text := f.Value.String(); !given(f) || text == "0" || text == "0s" {
 			log.Warn("a flag has no value; using its default", "flag", "--"+f.Name, "default", f.DefValue)
 		}
 	})
+}
+
+// given reports whether a flag of a node was set to a value that is not empty.
+func given(f *pflag.Flag) bool {
+	o, ok := f.Value.(*optional)
+	return ok && o.set
 }

@@ -22,7 +22,7 @@ func TestWrongValueOfEveryFlag(t *testing.T) {
 		"tls":              {{"/dev/null/x", "not a directory"}, {"/", "needs tls.crt, tls.key and ca.crt"}},
 		"advertise":        {{"0.0.0.0:8046", "no host that others could dial"}, {"h1", "is not HOST:PORT"}},
 		"audit":            {{"~/audit", "write the whole path"}, {"audit\r", "remove it"}},
-		"checkpoint-bytes": {{"128MB", "is not a whole number, such as 134217728"}, {"5", "is below 4096"}},
+		"checkpoint-bytes": {{"128 blocks", "is not a size, such as 134217728"}, {"5", "is below 4096"}},
 		"cluster":          {{"a=h1", "is not HOST:PORT"}, {"a=h:1,b=h:2", "has 2 nodes; a cluster has 1, 3 or 5"}},
 		"data-dir": {
 			{"~/doozer", "write the whole path"}, {"$HOME/doozer", "write the whole path"}, {`"/var/lib/doozer"`, "remove them"},
@@ -43,7 +43,7 @@ func TestWrongValueOfEveryFlag(t *testing.T) {
 		},
 		"log-format":     {{"xml", "is not text or json"}},
 		"log-level":      {{"loud", "is not debug, info, warn or error"}},
-		"max-value":      {{"1MB", "is not a whole number, such as 1048576"}, {"2000000", "is not between 1 and 1048576"}},
+		"max-value":      {{"1,5MB", "is not a size, such as 1048576"}, {"2000000", "is not between 1 and 1048576"}},
 		"name":           {{"a b", "1 to 64 letters, digits"}, {"a\r", "Windows line end"}},
 		"peer-advertise": {{":8056", "no host that others could dial"}},
 		"peer-listen":    {{"x", "is not HOST:PORT"}, {"192.0.2.1:8056", "this machine does not have the address"}},

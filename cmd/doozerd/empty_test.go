@@ -1,0 +1,51 @@
+package main
+
+import (
+	"log/slog"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+
+	"github.com/doozer-store/doozer/test/output"
+)
+
+// parsed returns the settings from a command line and an environment, and the warnings.
+func parsed(t *testing.T, args, env []string) (*program, string) {
+	t.Helper()
+	p := &program{env: env}
+	root := p.rootCommand()
+	if err := root.ParseFlags(args); err != nil {
+		t.Fatal(err)
+	}
+	if err := p.readEnv(root); err != nil {
+		t.Fatal(err)
+	}
+	var log output.Buffer
+	warnEmptyFlags(root.Flags(), slog.New(slog.NewTextHandler(&log, nil)))
+	return p, log.String()
+}
+
+// TestEveryFlagCanBeEmpty checks that an empty flag or variable means the default.
+func TestEveryFlagCanBeEmpty(t *testing.T) {
+	want, _ := parsed(t, nil, nil)
+	(&program{}).rootCommand().Flags().VisitAll(func(f *pflag.Flag) {
+		variable := envPrefix + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
+		for _, c := range []struct{ args, env []string }{
+			{args: []string{"--" + f.Name + "="}}, {env: []string{variable + "="}}, {env: []string{variable + "= \r"}},
+		} {
+			got, log := parsed(t, c.args, c.env)
+			if !reflect.DeepEqual(got.cfg, want.cfg) || got.log != want.log || !strings.Contains(log, "flag=--"+f.Name+" ") {
+				t.Errorf("%q: %+v, %+v, log %q", c, got.cfg, got.log, log)
+			}
+		}
+	})
+}
+
+func TestSizesOfFlags(t *testing.T) {
+	p, _ := parsed(t, []string{"--max-value", "64.0 KiB"}, []string{"DOOZERD_CHECKPOINT_BYTES=16Mi"})
+	if p.cfg.MaxValue != 64<<10 || p.cfg.CheckpointBytes != 16<<20 {
+		t.Errorf("%d and %d bytes", p.cfg.MaxValue, p.cfg.CheckpointBytes)
+	}
+}
