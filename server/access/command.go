@@ -71,7 +71,13 @@ func (p Permit) Check(c *store.Command) *store.Error {
 		return nil
 	}
 	rules := slices.DeleteFunc(slices.Clone(c.Ops), func(op store.Op) bool { return !IsRule(op.Path) })
-	if err := p.table.Change(rules, p.rule == nil); err != nil {
+	err := p.table.Change(rules, p.rule == nil)
+	for i := 0; i < len(rules) && err == nil; i++ {
+		if !rules[i].Del {
+			err = p.checkDirectories(&rules[i])
+		}
+	}
+	if err != nil {
 		return &store.Error{Code: store.BadRequest, Msg: err.Error()}
 	}
 	return nil

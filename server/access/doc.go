@@ -33,6 +33,9 @@
 // A credential can expire: "until 2027-03-31T00:00:00Z" follows it. Empty lines and
 // lines that begin with # are ignored. The order of the lines does not matter.
 //
+// An except line that matches a directory also excepts all files below it. A read or
+// write line does not, and Check rejects a new one that names a directory.
+//
 // An invalid file grants no rights. If two files have the same key, callers with
 // that key have no rights.
 //

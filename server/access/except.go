@@ -9,7 +9,7 @@ import (
 // Hides reports whether the caller's rule excepts the file at path, so that no
 // result may contain it.
 func (p Permit) Hides(path string) bool {
-	return p.HidesAny() && matches(p.rule.Except, path) && !matches(p.rule.always, path)
+	return p.HidesAny() && matches(p.rule.exceptions(), path) && !matches(p.rule.always, path)
 }
 
 // HidesAny reports whether the caller's rule has exceptions.
@@ -21,8 +21,8 @@ func (p Permit) HidesDir(dir string) (all, some bool) {
 	if !p.HidesAny() {
 		return false, false
 	}
-	some = overlaps(p.rule.Except, dir)
-	all = some && covers(p.rule.Except, store.Below(dir)) && !overlaps(p.rule.always, dir)
+	some = overlaps(p.rule.exceptions(), dir)
+	all = some && covers(p.rule.exceptions(), store.Below(dir)) && !overlaps(p.rule.always, dir)
 	return all, some
 }
 
@@ -30,7 +30,7 @@ func (p Permit) HidesDir(dir string) (all, some bool) {
 // that g matches.
 func (p Permit) Whole(g *store.Glob) *store.Error {
 	err := p.Find(g)
-	if err == nil && p.HidesAny() && overlaps(p.rule.Except, g.Literal()) && !covers(p.rule.always, g) {
+	if err == nil && p.HidesAny() && overlaps(p.rule.exceptions(), g.Literal()) && !covers(p.rule.always, g) {
 		err = p.denied("read all of it", g.String())
 	}
 	return err

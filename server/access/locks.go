@@ -106,9 +106,10 @@ type State interface {
 	FileAt(path string) File
 }
 
-// File describes a file for a check of its owner.
+// File describes a file for a check of its owner or its kind.
 type File struct {
 	Rev     int64 // zero if the file does not exist
+	IsDir   bool  // the path is a directory
 	Author  string
 	Value   []byte
 	Applied int64 // rev of the state

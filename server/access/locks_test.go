@@ -105,7 +105,7 @@ func TestExceptions(t *testing.T) {
 	tab := table(map[string]string{"page": "key " + key("a") + "\nread /**\nwrite /w/**\nexcept /secret/**\nexcept /**/password\nexcept /w/x\nexcept /lock/**\nlock l\n"})
 	p := tab.Permit(NewCaller("", Shown{Key: key("a")}, ""))
 	for path, want := range map[string]bool{
-		"/a": true, "/secret": true, "/secret/a": false, "/a/b/password": false, "/a/password/b": true,
+		"/a": true, "/secret": true, "/secret/a": false, "/a/b/password": false, "/a/password/b": false, "/a/passwords/b": true, "/w/x/y": false,
 		"/lock/l/conf": true, "/lock/m/conf": false, "/ctl/node/1/addr": true,
 	} {
 		if err := p.Read(path); (err == nil) != want || p.Hides(path) == want {

@@ -266,7 +266,7 @@ func (p Permit) Find(g *store.Glob) *store.Error {
 	if p.level > byRule {
 		return nil
 	}
-	if p.level == byRule && ((covers(p.rule.Read, g) || covers(p.rule.Write, g)) && !covers(p.rule.Except, g) || covers(p.rule.always, g)) {
+	if p.level == byRule && ((covers(p.rule.Read, g) || covers(p.rule.Write, g)) && !covers(p.rule.exceptions(), g) || covers(p.rule.always, g)) {
 		return nil
 	}
 	return p.denied("read all of it", g.String())
@@ -287,10 +287,22 @@ func (p Permit) Write(path string) *store.Error {
 	if p.level > byRule {
 		return nil
 	}
-	if p.level == byRule && (matches(p.rule.Write, path) && !matches(p.rule.Except, path) || p.rule.writesLock(path)) {
+	if p.level == byRule && (matches(p.rule.Write, path) && !matches(p.rule.exceptions(), path) || p.rule.writesLock(path)) {
 		return nil
 	}
 	return p.denied("write it", path)
+}
+
+// WritesIn reports whether a write line of the caller's rule lies within dir or covers
+// it, and no exception covers it. Callers without a rule need the right to write
+// everything.
+func (p Permit) WritesIn(dir string) bool {
+	if p.level != byRule {
+		return p.level > byRule
+	}
+	below := store.Below(dir)
+	inside := slices.ContainsFunc(p.rule.Write, func(g *store.Glob) bool { return within(g.Literal(), dir) })
+	return (inside || covers(p.rule.Write, below)) && !covers(p.rule.exceptions(), below)
 }
 
 func matches(globs []*store.Glob, path string) bool {
@@ -317,7 +329,7 @@ func (p Permit) denied(what, path string) *store.Error {
 	e := &store.Error{Code: store.Denied, Path: path, Msg: p.why}
 	switch {
 	case p.rule != nil:
-		e.Msg = p.who + " may not " + what + "; it may: " + p.rule.Rights()
+		e.Msg = p.who + " may not " + what + "; it may: " + p.rule.Rights() + p.rule.directoryHint(path)
 	case p.why == "":
 		e.Msg = "the caller has no rights"
 	}

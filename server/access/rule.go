@@ -34,7 +34,7 @@ type Rule struct {
 	// Until has the expiry times of the Proofs that expire.
 	Until map[string]time.Time
 	// Read and Write are globs. Files that match Write may also be read. Neither
-	// includes the files that match Except.
+	// includes the files that match Except, or that are below a match.
 	Read, Write, Except []*store.Glob
 	// Locks are globs of the names of locks that the identity may hold. Session
 	// permits sessions without locks.
@@ -46,7 +46,8 @@ type Rule struct {
 	// no limit.
 	Limit int
 
-	locks []lockFiles // of Locks
+	locks    []lockFiles   // of Locks
+	excepted []*store.Glob // Except, and the files below
 	// always are the readable files to which Except does not apply.
 	always []*store.Glob
 }
@@ -92,7 +93,7 @@ func Parse(name, text string) (*Rule, error) {
 	if r.Admin && len(r.Except) > 0 {
 		return nil, errors.New("a rule with an admin line can't have exceptions: admins can change their own rule")
 	}
-	r.always = append(r.lockGlobs(), publicGlobs...)
+	r.always, r.excepted = append(r.lockGlobs(), publicGlobs...), withBelow(r.Except)
 	return r, nil
 }
 

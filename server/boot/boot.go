@@ -360,7 +360,7 @@ func (n *Node) serve() {
 
 // warnings returns all problems that the status should report to the operator.
 func (n *Node) warnings() string {
-	all := []string{n.advice(), n.clocks.warning(), n.sizeWarning(), n.clientsWarning()}
+	all := []string{n.advice(), n.clocks.warning(), n.sizeWarning(), n.clientsWarning(), n.volatileWarning()}
 	return strings.Join(slices.DeleteFunc(all, func(w string) bool { return w == "" }), "; ")
 }
 

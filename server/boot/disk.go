@@ -100,6 +100,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 	size := reminder{log: n.cfg.Logger, every: diskWarningInterval}
 	clients := reminder{log: n.cfg.Logger, every: diskWarningInterval}
 	access := reminder{log: n.cfg.Logger, every: accessWarningInterval}
+	volatile := reminder{log: n.cfg.Logger, every: diskWarningInterval}
 	for {
 		select {
 		case <-ticker.C:
@@ -114,6 +115,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 		space.remind(n.disk.warning)
 		size.remind(n.sizeWarning)
 		clients.remind(n.clientsWarning)
+		volatile.remind(n.volatileWarning)
 		access.remind(n.accessWarning)
 	}
 }

@@ -69,7 +69,7 @@ func queryHint(name string, query url.Values, p *problem) string {
 		return "read the file with " + filesPath + escape(dir)
 	case malformed && strings.HasSuffix(dir, "/"):
 		return "remove the trailing slash: " + selectURL(name, dir)
-	case malformed && strings.HasSuffix(glob, "/"):
+	case malformed && strings.HasSuffix(glob, "/"), p.is(doozerpb.Code_ISDIR):
 		return "for all files below a directory, use /v1/" + name + "?glob=" + escape(absolute(glob)) + "/**"
 	case malformed && dir == "" && !strings.HasPrefix(glob, "/"):
 		return "use /v1/" + name + "?glob=" + escape(absolute(glob))

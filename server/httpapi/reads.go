@@ -23,7 +23,7 @@ func (h *Handler) list(w http.ResponseWriter, r *request) error {
 	if req.After != "" && req.After[0] != '/' {
 		return badRequest("after=%s: use a complete path from the list", req.After)
 	}
-	a, more := h.newArray(w, r), false
+	a, more, rev := h.newArray(w, r), false, int64(0)
 	err := h.cfg.Node.List(r.ctx, req, func(m *doozerpb.ListResponse) error {
 		if a.n == 0 && !a.started && a.buf.Len() == 0 {
 			setHeader(w, m.Header, m.Rev)
@@ -32,9 +32,12 @@ func (h *Handler) list(w http.ResponseWriter, r *request) error {
 		for _, f := range m.Files {
 			a.add(fileOf(f, req.Values))
 		}
-		more = m.More
+		more, rev = m.More, m.Rev
 		return a.flush()
 	})
+	if err == nil && a.n == 0 && req.Glob != "" {
+		err = h.checkGlob(r, req.Glob, rev)
+	}
 	return a.end(fmt.Sprintf("],\"more\":%t}\n", more), err)
 }
 
@@ -48,7 +51,7 @@ func (h *Handler) log(w http.ResponseWriter, r *request) error {
 	if r.err != nil {
 		return r.err
 	}
-	a, end := h.newArray(w, r), "]}\n"
+	a, end, rev := h.newArray(w, r), "]}\n", int64(0)
 	err := h.cfg.Node.Log(r.ctx, req, func(m *doozerpb.LogResponse) error {
 		begin := fmt.Sprintf(`{"oldest":%d,"changes":[`, m.Oldest)
 		if req.Thinned { // only the last message has the final oldest
@@ -61,9 +64,26 @@ func (h *Handler) log(w http.ResponseWriter, r *request) error {
 		for _, e := range m.Events {
 			a.add(changeOf(e, kindOf(e), values))
 		}
+		rev = m.Header.GetRev()
 		return a.flush()
 	})
+	if err == nil && a.n == 0 {
+		err = h.checkGlob(r, req.Glob, min(req.To, rev))
+	}
 	return a.end(end, err)
+}
+
+// checkGlob returns an error if glob is the name of a directory at rev, because it then
+// matches no file. The node must have applied rev. Zero means its newest rev.
+func (h *Handler) checkGlob(r *request, glob string, rev int64) error {
+	if strings.ContainsAny(glob, "*?") {
+		return nil
+	}
+	_, err := h.cfg.Node.Get(r.ctx, &doozerpb.GetRequest{Path: glob, Rev: rev, Local: true})
+	if err != nil && problemOf(err).is(doozerpb.Code_ISDIR) {
+		return err
+	}
+	return nil
 }
 
 // nodeStatus describes a node and, as seen from that node, the other members. It

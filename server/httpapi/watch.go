@@ -35,7 +35,18 @@ func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 	}
 	e.snapshot = req.Snapshot
 	defer func() { e.setDeadline(time.Now().Add(eventTimeout)) }() // for the end of the response
-	err := h.cfg.Node.Watch(r.ctx, req, e.send)
+	var isDir error
+	err := h.cfg.Node.Watch(r.ctx, req, func(m *doozerpb.WatchResponse) error {
+		if !e.started && e.last == (eventID{}) { // a watch that resumes must not miss changes
+			if isDir = h.checkGlob(r, req.Glob, 0); isDir != nil {
+				return isDir
+			}
+		}
+		return e.send(m)
+	})
+	if isDir != nil {
+		return isDir
+	}
 	if e.otherStore && r.ctx.Err() == nil {
 		// The rev in the id is meaningless in this store, so start with a snapshot.
 		e.otherStore, e.last, e.snapshot = false, eventID{}, true

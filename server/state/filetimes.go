@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/store"
 )
 
 // revTimes records when this node applied revs, to within a quarter of a second.
@@ -56,6 +57,8 @@ func (m *Machine) FileAt(path string) access.File {
 	if e, err := m.st.Get(path, 0); err == nil {
 		f.Rev, f.Author, f.Value = e.Rev, e.Author(), e.Value()
 		f.Unchanged = m.times.since(e.Rev, time.Now())
+	} else {
+		f.IsDir = err.Code == store.IsDir
 	}
 	return f
 }

@@ -183,7 +183,7 @@ write it back with 'doozer set /ctl/access/NAME --if-rev REV --file FILE'.`,
 		Args:     cli.Args("NAME"),
 		Exit:     exitRule,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
-			return c.withRule(ctx, args[0], func(f client.File) error {
+			return c.withRule(ctx, args[0], func(_ context.Context, _ *client.Client, f client.File) error {
 				if c.Format == cli.FormatJSON {
 					return cli.PrintJSON(c.Stdout, newRuleJSON(f))
 				}
@@ -195,7 +195,7 @@ write it back with 'doozer set /ctl/access/NAME --if-rev REV --file FILE'.`,
 }
 
 // withRule calls fn with the file of a rule.
-func (c *command) withRule(ctx context.Context, name string, fn func(client.File) error) error {
+func (c *command) withRule(ctx context.Context, name string, fn func(context.Context, *client.Client, client.File) error) error {
 	path, err := c.ruleOf(name)
 	if err != nil {
 		return err
@@ -205,7 +205,7 @@ func (c *command) withRule(ctx context.Context, name string, fn func(client.File
 		if err != nil {
 			return err
 		}
-		return fn(f)
+		return fn(ctx, db, f)
 	})
 }
 
@@ -259,7 +259,10 @@ all files that match a glob. A single line of the rule must cover the whole glob
 			case args[1] == "write" && !g.Exact():
 				return cli.Usagef("%s is a glob: write needs a single path", args[2])
 			}
-			return c.withRule(ctx, args[0], func(f client.File) error {
+			return c.withRule(ctx, args[0], func(ctx context.Context, db *client.Client, f client.File) error {
+				if err := cli.CheckGlob(ctx, db, args[2]); err != nil {
+					return fmt.Errorf("%s: %w", args[2], err)
+				}
 				r, err := access.Parse(args[0], string(f.Value))
 				if err != nil {
 					return cli.Exit(cli.StatusCondition, fmt.Errorf("no rights, because the rule is malformed: %w", err))

@@ -38,7 +38,8 @@ it to --out. The key file is all that the client needs. Keep it secret.
 If the identity already has a rule, add gives it more rights. With --new-key it also
 creates another key, so that you can remove the old key later.
 
-The right to write includes the right to read. --except takes files away from both.
+The right to write includes the right to read. --except takes files away from both,
+and all files below a directory that it matches.
 
 --lock is for 'doozer lock', 'elect' and 'run', and for programs that use locks. The
 client can't end what other clients hold. --session permits what programs need to
@@ -48,7 +49,7 @@ Nodes with an older version reject rules with --except, --lock, --session or --f
 give these clients no rights. So upgrade all nodes first.`,
 		Examples: []string{
 			"doozer access add web --read '/app/**' --write '/app/web/**' --out web.key",
-			"doozer access add web --write /flag",
+			"doozer access add web --write '/flag/*'",
 			"doozer access add deploy --lock 'deploy/**' --out deploy.key",
 			"doozer access add page --read '/**' --except '/secret/**' --token --for 90d",
 			"doozer access add prometheus --read /ctl/metrics --token",
@@ -173,7 +174,7 @@ func (f *addFlags) lines() (lines []string) {
 	for _, x := range []struct {
 		word   string
 		values []string
-	}{{"key   ", f.keys}, {"cert  ", f.certs}, {"read  ", f.read}, {"write ", f.write}, {"except", f.except}, {"lock  ", f.locks}} {
+	}{{"key   ", f.keys}, {"cert  ", f.certs}, {"read  ", f.read}, {"write ", f.write}, {"except", spelledOut(f.except)}, {"lock  ", f.locks}} {
 		for _, v := range x.values {
 			lines = append(lines, x.word+" "+v)
 		}
@@ -185,6 +186,18 @@ func (f *addFlags) lines() (lines []string) {
 		lines = append(lines, "admin")
 	}
 	return lines
+}
+
+// spelledOut adds to each exception the files below it. Nodes of older versions don't
+// except them otherwise.
+func spelledOut(except []string) (globs []string) {
+	for _, glob := range except {
+		globs = append(globs, glob)
+		if below := strings.TrimSuffix(glob, "/") + "/**"; !strings.HasSuffix(glob, "**") && !slices.Contains(except, below) {
+			globs = append(globs, below)
+		}
+	}
+	return globs
 }
 
 // secretTo returns a function to call after the attempt to write the rule: with

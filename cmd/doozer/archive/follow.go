@@ -62,6 +62,9 @@ func (f *follower) run(ctx context.Context, glob string) error {
 	if len(self.ClusterID) == 0 {
 		return client.ErrNoQuorum // the cluster is being founded
 	}
+	if err := cli.CheckGlob(ctx, f.db, glob, client.Local()); err != nil {
+		return err
+	}
 	f.probe(ctx)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

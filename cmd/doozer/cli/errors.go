@@ -193,6 +193,8 @@ func (c *Env) pathRemedy(err error) string {
 		return "; it is empty: check that the variable is set"
 	case path[0] != '/':
 		return "; write /" + path
+	case len(path) > 1 && strings.HasSuffix(path, "/") && errors.Is(err, client.ErrBadGlob):
+		return "; " + useGlob(path)
 	case len(path) > 1 && strings.HasSuffix(path, "/"):
 		return "; leave out the slash at its end"
 	case strings.ContainsAny(path, "*?") && !c.Writes:

@@ -12,7 +12,7 @@ import (
 // globHelp explains globs in the help of verbs that accept one.
 const globHelp = `In a glob, ? matches one character of a name, * any number of them, and ** any number of
 characters including slashes. Put the glob in quotes, so that the shell does not expand
-it. '/app/**' matches all files below /app.`
+it. '/app/**' matches all files below /app. The name of a directory is an error.`
 
 // findFlags are the flags of find.
 type findFlags struct {
@@ -78,7 +78,9 @@ func (c *command) find(ctx context.Context, db *client.Client, glob string, flag
 		}
 	}
 	if none {
-		c.hintDirectory(ctx, db, glob, flags.options(&localSource{})...)
+		if err := cli.CheckGlob(ctx, db, glob, flags.options(&localSource{})...); err != nil {
+			return err
+		}
 	}
 	c.reportAge(&from)
 	return t.Flush()

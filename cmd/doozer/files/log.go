@@ -112,7 +112,9 @@ func (c *command) log(ctx context.Context, db *client.Client, glob string, flags
 		}
 	}
 	if none {
-		c.hintDirectory(ctx, db, glob, client.Local())
+		if err := cli.CheckGlob(ctx, db, glob, client.Local()); err != nil {
+			return err
+		}
 	}
 	c.reportAge(&from)
 	if err := t.Flush(); err != nil {

@@ -45,7 +45,9 @@ unless you set --timeout. It also waits for a store that is not running yet.
 			within, cancel := c.UntilUnread(ctx)
 			defer cancel()
 			err := c.WithUnbounded(within, func(ctx context.Context, db *client.Client) error {
-				c.hintDirectory(ctx, db, args[0], client.Local())
+				if err := cli.CheckGlob(ctx, db, args[0], client.Local()); err != nil {
+					return err
+				}
 				ev, err := db.Wait(ctx, args[0], int64(from))
 				if err != nil {
 					return c.waitError(ctx, err)

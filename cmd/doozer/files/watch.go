@@ -93,7 +93,9 @@ error and continues, unless you use --exec-stop.
 				each = child.handler(flags.execStop, func(err error) { c.PrintError(cmd, err.Error()) })
 			}
 			err := c.WithUnbounded(within, func(ctx context.Context, db *client.Client) error {
-				c.hintDirectory(ctx, db, args[0], client.Local())
+				if err := cli.CheckGlob(ctx, db, args[0], client.Local()); err != nil {
+					return err
+				}
 				if flags.from != 0 {
 					c.hintFrom(ctx, db, int64(flags.from), flags.reads()...)
 				}
