@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/consensus"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
@@ -180,6 +181,11 @@ func (s *Server) buildCommand(cmd *store.Command, r *wire.Request, permit access
 			cmd.Conds = append(cmd.Conds, store.Condition{Path: r.Path, Kind: wire.CondKind(r.Cond), Rev: r.CondRev})
 		}
 		cmd.Ops = append(cmd.Ops, store.Op{Path: r.Path, Value: r.Value, Del: r.Verb == wire.VerbDel})
+	}
+	for i := range cmd.Ops {
+		if err := ctl.NormalizeSetting(&cmd.Ops[i]); err != nil {
+			return wire.ErrorOf(&store.Error{Code: store.BadRequest, Path: cmd.Ops[i].Path, Index: i, Op: true, Msg: err.Error()})
+		}
 	}
 	permit.Sign(cmd)
 	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: s.limits.MaxValue, MaxCommand: s.limits.MaxCommand}))

@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/doozer-store/doozer/internal/usertext"
 	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
@@ -188,7 +189,7 @@ func UpdateClient(dir, path string) (changed bool, err error) {
 	if slices.Equal(addrs, client.Nodes) && web == client.Web {
 		return false, nil
 	}
-	data, err := os.ReadFile(path)
+	data, err := usertext.ReadFile(path)
 	if err != nil {
 		return false, err
 	}
@@ -232,7 +233,7 @@ func AddClient(dir, name string) (changed []string, err error) {
 		return nil, fmt.Errorf("%s exists: choose another name, or move the file away", keyPath)
 	}
 	for _, path := range nodes {
-		data, err := os.ReadFile(path)
+		data, err := usertext.ReadFile(path)
 		if err != nil {
 			return changed, err
 		}
@@ -282,7 +283,7 @@ func newClient(f *File, lines, name string) (file []byte, key string, err error)
 // certificate is the first.
 func readSigner(dir string) (*signer, []any, error) {
 	path := filepath.Join(dir, SigningFile)
-	data, err := os.ReadFile(path)
+	data, err := usertext.ReadFile(path)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: this file signs the keys of nodes; name its directory with --dir", err)
 	}
@@ -337,7 +338,7 @@ func nodeFiles(dir string) ([]string, error) {
 
 // textOfFile returns the text before the first PEM block of a file.
 func textOfFile(path string) (string, error) {
-	data, err := os.ReadFile(path)
+	data, err := usertext.ReadFile(path)
 	text, _, _ := bytes.Cut(data, []byte("-----BEGIN"))
 	return string(text), err
 }

@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/usertext"
 )
 
 // File is the content of a key file, or of a directory issued by the user's own
@@ -89,7 +91,7 @@ func (f *File) readDir(dir string) error {
 	var data [3][]byte
 	for i, name := range [...]string{certFile, keyFile, rootFile} {
 		var err error
-		if data[i], err = os.ReadFile(filepath.Join(dir, name)); errors.Is(err, fs.ErrNotExist) {
+		if data[i], err = usertext.ReadFile(filepath.Join(dir, name)); errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%w: %s needs %s, %s and %s", err, dir, certFile, keyFile, rootFile)
 		} else if err != nil {
 			return fileError(err)
@@ -106,11 +108,10 @@ func (f *File) readDir(dir string) error {
 }
 
 func (f *File) readFile(path string) error {
-	data, err := os.ReadFile(path)
+	data, err := usertext.ReadFile(path)
 	if err != nil {
 		return fileError(err)
 	}
-	data = bytes.TrimPrefix(data, []byte("\ufeff")) // editors on Windows add a byte-order mark
 	text, _, _ := bytes.Cut(data, []byte("-----BEGIN"))
 	for i, line := range strings.Split(string(text), "\n") {
 		if err := f.setting(strings.Fields(line)); err != nil {

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/doozer-store/doozer/internal/txnjson"
+	"github.com/doozer-store/doozer/internal/usertext"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -171,6 +172,9 @@ func (h *Handler) txn(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	defer release()
+	if body, err = usertext.Decode(body); err != nil {
+		return badRequest("%v", err)
+	}
 	t, err := txnjson.Parse(body, func(string) {}) // its warnings are harmless
 	if err != nil {
 		return badRequest("%v", err)

@@ -13,6 +13,8 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/store"
 )
 
 // entry is a file in a dump, and the line on which it ends.
@@ -22,7 +24,7 @@ type entry struct {
 }
 
 // entries reads a dump in any form in which people may save it: with any line ends,
-// in any encoding that cli.TextReader supports, with objects that span several
+// in any encoding that package usertext supports, with objects that span several
 // lines, or as one JSON array.
 type entries struct {
 	in     *lineReader
@@ -39,16 +41,16 @@ type object struct {
 }
 
 func newEntries(r io.Reader) (*entries, error) {
-	text, err := cli.TextReader(r)
+	text, err := usertext.NewReader(r)
 	if err != nil {
 		return nil, err
 	}
-	in := bufio.NewReader(text)
+	in := bufio.NewReaderSize(text, 64<<10)
 	first := firstOf(in)
 	if first == 0x1f {
 		return nil, errors.New("the dump is compressed: use 'gunzip -c FILE | doozer load -'")
 	}
-	e := &entries{in: &lineReader{r: in, line: 1}, list: first == '['}
+	e := &entries{in: &lineReader{r: in, line: 1, limit: cli.MaxInput}, list: first == '['}
 	e.dec = json.NewDecoder(e.in)
 	if e.list {
 		_, err = e.dec.Token()
@@ -100,6 +102,7 @@ func (e *entries) read() (*object, error) {
 	if e.closed {
 		return nil, io.EOF
 	}
+	e.in.limit = e.dec.InputOffset() + cli.MaxInput
 	if e.list && !e.dec.More() {
 		if _, err := e.dec.Token(); err != nil {
 			return nil, e.jsonError(err)
@@ -118,12 +121,19 @@ func (e *entries) read() (*object, error) {
 
 var errTruncated = errors.New("the dump is truncated: it ends in the middle of a file")
 
+// errTooLong is the error for an object of more than cli.MaxInput bytes. That is enough
+// for the largest value, even if each of its bytes is escaped.
+var errTooLong = errors.New("the object has more than " + cli.Size(cli.MaxInput) + ", but a value can have at most " +
+	cli.Size(store.DefaultMaxValue) + ": a dump has one object for each file")
+
 // jsonError adds the line to a JSON error.
 func (e *entries) jsonError(err error) error {
 	var syntax *json.SyntaxError
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
 		return fmt.Errorf("line %d: %w", e.in.last(), errTruncated)
+	case errors.Is(err, errTooLong):
+		return fmt.Errorf("line %d: %w", e.in.lineAt(e.begin()+1), err)
 	case errors.As(err, &syntax):
 		return fmt.Errorf("line %d is not JSON: %w", e.in.lineAt(e.begin()+1), err)
 	}
@@ -194,15 +204,19 @@ func replaced(object []byte, text string) bool {
 
 // lineReader records the offsets of line ends until lineAt has passed them.
 type lineReader struct {
-	r    io.Reader
-	read int64
-	cr   bool    // the last byte was a carriage return
-	ends []int64 // offsets after line ends
-	line int     // line number after the last line end that lineAt has passed
+	r     io.Reader
+	read  int64
+	limit int64   // offset at which Read fails with errTooLong
+	cr    bool    // the last byte was a carriage return
+	ends  []int64 // offsets after line ends
+	line  int     // line number after the last line end that lineAt has passed
 }
 
 func (r *lineReader) Read(p []byte) (int, error) {
-	n, err := r.r.Read(p)
+	if r.read >= r.limit {
+		return 0, errTooLong
+	}
+	n, err := r.r.Read(p[:min(int64(len(p)), r.limit-r.read)])
 	for i, b := range p[:n] {
 		switch {
 		case b == '\n' && r.cr: // CR LF is a single line end; lineAt may have passed it after the CR

@@ -7,6 +7,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/doozer-store/doozer/internal/usertext"
 )
 
 // ReadAll reads all of r. It returns an error if r has more than MaxInput bytes.
@@ -19,6 +21,15 @@ func ReadAll(r io.Reader) ([]byte, error) {
 		return nil, errors.New("the input is larger than " + Size(MaxInput) + ", the limit of the store")
 	}
 	return b, nil
+}
+
+// ReadText is like ReadAll for text, which it converts to UTF-8.
+func ReadText(r io.Reader) ([]byte, error) {
+	b, err := ReadAll(r)
+	if err != nil {
+		return nil, err
+	}
+	return usertext.Decode(b)
 }
 
 // IsTerminal reports whether stream is a terminal.

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/internal/usertext"
 )
 
 // reloading returns a function that calls read each time, so that the file can
@@ -55,7 +56,7 @@ func readAuth(path string) (login, error) {
 	if err != nil {
 		return login{}, err
 	}
-	if text, err = cli.DecodeText(text); err != nil {
+	if text, err = usertext.Decode(text); err != nil {
 		return login{}, cli.Usagef("%s: %w", path, err)
 	}
 	line, _, _ := strings.Cut(string(text), "\n")

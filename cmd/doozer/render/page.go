@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/registry"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/internal/usertext"
 )
 
 // page is one execution of the template.
@@ -62,6 +63,9 @@ func (p *page) get(path string) (string, error) {
 
 func (p *page) find(glob string) (found []file, err error) {
 	files, err := p.files(glob)
+	if len(files) == 0 && err == nil {
+		return nil, named(glob, cli.CheckGlob(p.ctx, p.db, glob, client.AtRev(p.rev)))
+	}
 	for _, f := range files {
 		found = append(found, file{f.Path, f.Path[strings.LastIndexByte(f.Path, '/')+1:], string(f.Value)})
 	}
@@ -92,7 +96,11 @@ func (p *page) files(glob string) (found []client.File, err error) {
 }
 
 func parseJSON(text string) (v any, err error) {
-	if err := json.Unmarshal([]byte(strings.TrimPrefix(text, "\ufeff")), &v); err != nil {
+	b, err := usertext.Decode([]byte(text))
+	if err == nil {
+		err = json.Unmarshal(b, &v)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("not JSON: %w", err)
 	}
 	return v, nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync"
 	"text/template"
@@ -15,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/runner"
+	"github.com/doozer-store/doozer/internal/usertext"
 )
 
 // slowCommand is the time after which render reports that a command is still
@@ -94,10 +94,7 @@ func (c *command) run(ctx context.Context, args []string, once bool) error {
 	if err := checkTarget(c.file); err != nil {
 		return err
 	}
-	text, err := os.ReadFile(args[0])
-	if err == nil {
-		text, err = cli.DecodeText(text)
-	}
+	text, err := usertext.ReadFile(args[0])
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package ring
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/ring"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/internal/usertext"
 )
 
 // planJSON is the output of plan -o json.
@@ -261,7 +261,7 @@ func methodsOf(r *ring.Ring) (servers []string, methods []ring.Method, err error
 
 // tally reads words from in, one per line, and counts them in rows.
 func tally(in io.Reader, rows []methodJSON, methods []ring.Method, n int) (words int, err error) {
-	text, err := textReader(in)
+	text, err := usertext.NewReader(in)
 	if err != nil {
 		return 0, fmt.Errorf("read the words: %w", err)
 	}
@@ -284,25 +284,6 @@ func tally(in io.Reader, rows []methodJSON, methods []ring.Method, n int) (words
 		return words, fmt.Errorf("read the words: %w", err)
 	}
 	return words, nil
-}
-
-// textReader returns in as UTF-8 without a byte-order mark (see cli.DecodeText).
-// Plain UTF-8 is streamed. Other encodings are read into memory.
-func textReader(in io.Reader) (io.Reader, error) {
-	buffered := bufio.NewReader(in)
-	head, err := buffered.Peek(4)
-	if err != nil && err != io.EOF {
-		return nil, err
-	}
-	if start, err := cli.DecodeText(head); err == nil && bytes.Equal(start, head) {
-		return buffered, nil
-	}
-	all, err := io.ReadAll(buffered)
-	if err != nil {
-		return nil, err
-	}
-	all, err = cli.DecodeText(all)
-	return bytes.NewReader(all), err
 }
 
 func (c *command) printWords(j wordsJSON) error {

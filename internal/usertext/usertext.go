@@ -1,24 +1,65 @@
-package cli
+// Package usertext reads text that users have saved: dumps, scripts, templates, rules,
+// limits and key files.
+//
+// Editors and shells on Windows may save a byte-order mark or UTF-16. This package
+// converts both to plain UTF-8. It recognizes UTF-16 by its mark, or by a first
+// character that is ASCII. The values of ordinary files are not text, and are never
+// converted.
+package usertext
 
 import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"io"
+	"os"
 	"unicode/utf16"
 	"unicode/utf8"
 )
 
-// TextReader is DecodeText for input of any length: it returns a reader that
-// converts r to UTF-8 without a byte-order mark.
-func TextReader(r io.Reader) (io.Reader, error) {
-	in := bufio.NewReaderSize(r, 64<<10)
+// ReadFile returns the converted content of a file.
+func ReadFile(name string) ([]byte, error) {
+	b, err := os.ReadFile(name)
+	if err != nil {
+		return nil, err
+	}
+	if b, err = Decode(b); err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return b, nil
+}
+
+// Decode converts b to UTF-8 without a byte-order mark.
+func Decode(b []byte) ([]byte, error) {
+	r, err := NewReader(bytes.NewReader(b))
+	if err != nil {
+		return nil, err
+	}
+	return io.ReadAll(r)
+}
+
+// DecodeLines is like Decode, but also replaces each CR that ends a line by itself. All
+// lines of the result end in LF or CR LF.
+func DecodeLines(b []byte) ([]byte, error) {
+	b, err := Decode(b)
+	for i, c := range b {
+		if c == '\r' && (i+1 == len(b) || b[i+1] != '\n') {
+			b[i] = '\n'
+		}
+	}
+	return b, err
+}
+
+// NewReader returns a reader that converts r to UTF-8 without a byte-order mark.
+func NewReader(r io.Reader) (io.Reader, error) {
+	in := bufio.NewReader(r)
 	head, err := in.Peek(4)
 	if err != nil && err != io.EOF {
 		return nil, err
 	}
-	if len(head) == 4 && (bytes.HasPrefix(head, []byte("\xff\xfe\x00\x00")) || bytes.HasPrefix(head, []byte("\x00\x00\xfe\xff"))) {
+	if isUTF32(head) {
 		return nil, errors.New("the input is UTF-32: save it as UTF-8")
 	}
 	skip := func(n int, order binary.ByteOrder) (io.Reader, error) {
@@ -43,6 +84,15 @@ func TextReader(r io.Reader) (io.Reader, error) {
 	return in, nil
 }
 
+// isUTF32 reports whether head is a byte-order mark or an ASCII character in UTF-32.
+func isUTF32(head []byte) bool {
+	if len(head) < 4 {
+		return false
+	}
+	c := min(binary.LittleEndian.Uint32(head), binary.BigEndian.Uint32(head))
+	return c == '\ufeff' || 0 < c && c < utf8.RuneSelf
+}
+
 // utf16Reader converts UTF-16 to UTF-8. It must be used by only one goroutine.
 type utf16Reader struct {
 	in    *bufio.Reader
@@ -51,7 +101,7 @@ type utf16Reader struct {
 	err   error
 }
 
-var errUTF16 = errors.New("the input is invalid UTF-16: save it as UTF-8")
+var errUTF16 = errors.New("the input is UTF-16, but truncated or with invalid characters: save it as UTF-8")
 
 func (r *utf16Reader) Read(p []byte) (int, error) {
 	for len(r.out) == 0 && r.err == nil {
