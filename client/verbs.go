@@ -129,6 +129,25 @@ func (c *Client) Window(ctx context.Context, opts ...ReadOption) (oldest, rev in
 	return res.GetOldest(), res.GetRev(), err
 }
 
+// DirLimit is the size of a directory and its limit, in bytes.
+type DirLimit struct {
+	Dir         string // "/" is the whole store
+	Used, Limit int64
+}
+
+// DirLimits returns the directories with a size limit in which the caller may write,
+// ordered by path. Older nodes report none.
+func (c *Client) DirLimits(ctx context.Context) (limits []DirLimit, err error) {
+	k := c.calls.get(pipe.VerbRev, "")
+	defer c.calls.put(k)
+	var res doozerpb.RevResponse
+	err = c.run(ctx, k, &doozerpb.RevRequest{Limits: true}, &res)
+	for _, l := range res.GetLimits() {
+		limits = append(limits, DirLimit{l.GetDir(), l.GetUsed(), l.GetLimit()})
+	}
+	return limits, err
+}
+
 // Nop commits an entry to the log, like a write. It changes nothing and uses no
 // rev.
 func (c *Client) Nop(ctx context.Context) error {

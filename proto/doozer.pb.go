@@ -308,7 +308,7 @@ func (x StatusResponse_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use StatusResponse_Role.Descriptor instead.
 func (StatusResponse_Role) EnumDescriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{36, 0}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{37, 0}
 }
 
 type WatchResponse_Kind int32
@@ -373,7 +373,7 @@ func (x WatchResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchResponse_Kind.Descriptor instead.
 func (WatchResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{38, 0}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{39, 0}
 }
 
 // Header is part of every response. On Do, each message has one header.
@@ -2100,8 +2100,10 @@ func (x *LogResponse) GetOldest() int64 {
 }
 
 type RevRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Local         bool                   `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Local bool                   `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
+	// Also return limits.
+	Limits        bool `protobuf:"varint,2,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2143,13 +2145,23 @@ func (x *RevRequest) GetLocal() bool {
 	return false
 }
 
+func (x *RevRequest) GetLimits() bool {
+	if x != nil {
+		return x.Limits
+	}
+	return false
+}
+
 type RevResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Rev    int64                  `protobuf:"varint,2,opt,name=rev,proto3" json:"rev,omitempty"`
 	// Oldest rev at which the tree can be read. Log and Watch have the changes from
 	// oldest + 1 on.
-	Oldest        int64 `protobuf:"varint,3,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	Oldest int64 `protobuf:"varint,3,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	// The directories with a size limit in which the caller may write, ordered by path.
+	// Older nodes send none.
+	Limits        []*DirLimit `protobuf:"bytes,4,rep,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2205,6 +2217,75 @@ func (x *RevResponse) GetOldest() int64 {
 	return 0
 }
 
+func (x *RevResponse) GetLimits() []*DirLimit {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// DirLimit is the size of a directory and its limit, in bytes. The directory / is the
+// whole store.
+type DirLimit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Dir           string                 `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
+	Used          int64                  `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
+	Limit         int64                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DirLimit) Reset() {
+	*x = DirLimit{}
+	mi := &file_doozer_v1_doozer_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DirLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DirLimit) ProtoMessage() {}
+
+func (x *DirLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_doozer_v1_doozer_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DirLimit.ProtoReflect.Descriptor instead.
+func (*DirLimit) Descriptor() ([]byte, []int) {
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *DirLimit) GetDir() string {
+	if x != nil {
+		return x.Dir
+	}
+	return ""
+}
+
+func (x *DirLimit) GetUsed() int64 {
+	if x != nil {
+		return x.Used
+	}
+	return 0
+}
+
+func (x *DirLimit) GetLimit() int64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
 // AwaitRequest waits until there are no older files: files that match glob and
 // have a rev below before.
 type AwaitRequest struct {
@@ -2227,7 +2308,7 @@ type AwaitRequest struct {
 
 func (x *AwaitRequest) Reset() {
 	*x = AwaitRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[26]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2239,7 +2320,7 @@ func (x *AwaitRequest) String() string {
 func (*AwaitRequest) ProtoMessage() {}
 
 func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[26]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2252,7 +2333,7 @@ func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{26}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AwaitRequest) GetGlob() string {
@@ -2309,7 +2390,7 @@ type AwaitResponse struct {
 
 func (x *AwaitResponse) Reset() {
 	*x = AwaitResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[27]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2402,7 @@ func (x *AwaitResponse) String() string {
 func (*AwaitResponse) ProtoMessage() {}
 
 func (x *AwaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[27]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2415,7 @@ func (x *AwaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitResponse.ProtoReflect.Descriptor instead.
 func (*AwaitResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{27}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AwaitResponse) GetHeader() *Header {
@@ -2380,7 +2461,7 @@ type SelfRequest struct {
 
 func (x *SelfRequest) Reset() {
 	*x = SelfRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[28]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2473,7 @@ func (x *SelfRequest) String() string {
 func (*SelfRequest) ProtoMessage() {}
 
 func (x *SelfRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[28]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2486,7 @@ func (x *SelfRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SelfRequest.ProtoReflect.Descriptor instead.
 func (*SelfRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{28}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{29}
 }
 
 type SelfResponse struct {
@@ -2426,7 +2507,7 @@ type SelfResponse struct {
 
 func (x *SelfResponse) Reset() {
 	*x = SelfResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[29]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2438,7 +2519,7 @@ func (x *SelfResponse) String() string {
 func (*SelfResponse) ProtoMessage() {}
 
 func (x *SelfResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[29]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2451,7 +2532,7 @@ func (x *SelfResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SelfResponse.ProtoReflect.Descriptor instead.
 func (*SelfResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{29}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SelfResponse) GetHeader() *Header {
@@ -2497,7 +2578,7 @@ type NopRequest struct {
 
 func (x *NopRequest) Reset() {
 	*x = NopRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[30]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2509,7 +2590,7 @@ func (x *NopRequest) String() string {
 func (*NopRequest) ProtoMessage() {}
 
 func (x *NopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[30]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2522,7 +2603,7 @@ func (x *NopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NopRequest.ProtoReflect.Descriptor instead.
 func (*NopRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{30}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{31}
 }
 
 type NopResponse struct {
@@ -2534,7 +2615,7 @@ type NopResponse struct {
 
 func (x *NopResponse) Reset() {
 	*x = NopResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[31]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2546,7 +2627,7 @@ func (x *NopResponse) String() string {
 func (*NopResponse) ProtoMessage() {}
 
 func (x *NopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[31]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2559,7 +2640,7 @@ func (x *NopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NopResponse.ProtoReflect.Descriptor instead.
 func (*NopResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{31}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *NopResponse) GetHeader() *Header {
@@ -2577,7 +2658,7 @@ type RegisterRequest struct {
 
 func (x *RegisterRequest) Reset() {
 	*x = RegisterRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[32]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2589,7 +2670,7 @@ func (x *RegisterRequest) String() string {
 func (*RegisterRequest) ProtoMessage() {}
 
 func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[32]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2602,7 +2683,7 @@ func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterRequest.ProtoReflect.Descriptor instead.
 func (*RegisterRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{32}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{33}
 }
 
 type RegisterResponse struct {
@@ -2619,7 +2700,7 @@ type RegisterResponse struct {
 
 func (x *RegisterResponse) Reset() {
 	*x = RegisterResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[33]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2631,7 +2712,7 @@ func (x *RegisterResponse) String() string {
 func (*RegisterResponse) ProtoMessage() {}
 
 func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[33]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2644,7 +2725,7 @@ func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterResponse.ProtoReflect.Descriptor instead.
 func (*RegisterResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{33}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RegisterResponse) GetHeader() *Header {
@@ -2686,7 +2767,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[34]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +2779,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[34]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +2792,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{34}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *StatusRequest) GetAskLeader() bool {
@@ -2749,7 +2830,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[35]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2842,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[35]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2855,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{35}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Member) GetId() uint64 {
@@ -2898,7 +2979,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[36]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +2991,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[36]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +3004,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{36}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *StatusResponse) GetHeader() *Header {
@@ -3115,7 +3196,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[37]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3127,7 +3208,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[37]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3140,7 +3221,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{37}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatchRequest) GetGlob() string {
@@ -3213,7 +3294,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3225,7 +3306,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3238,7 +3319,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{38}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WatchResponse) GetHeader() *Header {
@@ -3305,7 +3386,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3398,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3411,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{39}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *Request) GetTag() uint64 {
@@ -3564,7 +3645,7 @@ type Response struct {
 
 func (x *Response) Reset() {
 	*x = Response{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3576,7 +3657,7 @@ func (x *Response) String() string {
 func (*Response) ProtoMessage() {}
 
 func (x *Response) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3589,7 +3670,7 @@ func (x *Response) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Response.ProtoReflect.Descriptor instead.
 func (*Response) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{40}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Response) GetTag() uint64 {
@@ -3814,7 +3895,7 @@ type DoRequest struct {
 
 func (x *DoRequest) Reset() {
 	*x = DoRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3826,7 +3907,7 @@ func (x *DoRequest) String() string {
 func (*DoRequest) ProtoMessage() {}
 
 func (x *DoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3839,7 +3920,7 @@ func (x *DoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoRequest.ProtoReflect.Descriptor instead.
 func (*DoRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{41}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DoRequest) GetRequests() []*Request {
@@ -3862,7 +3943,7 @@ type DoResponse struct {
 
 func (x *DoResponse) Reset() {
 	*x = DoResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3874,7 +3955,7 @@ func (x *DoResponse) String() string {
 func (*DoResponse) ProtoMessage() {}
 
 func (x *DoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3887,7 +3968,7 @@ func (x *DoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoResponse.ProtoReflect.Descriptor instead.
 func (*DoResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{42}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DoResponse) GetHeader() *Header {
@@ -3923,7 +4004,7 @@ type WatchesRequest_Open struct {
 
 func (x *WatchesRequest_Open) Reset() {
 	*x = WatchesRequest_Open{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3935,7 +4016,7 @@ func (x *WatchesRequest_Open) String() string {
 func (*WatchesRequest_Open) ProtoMessage() {}
 
 func (x *WatchesRequest_Open) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3981,7 +4062,7 @@ type WatchesResponse_Told struct {
 
 func (x *WatchesResponse_Told) Reset() {
 	*x = WatchesResponse_Told{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3993,7 +4074,7 @@ func (x *WatchesResponse_Told) String() string {
 func (*WatchesResponse_Told) ProtoMessage() {}
 
 func (x *WatchesResponse_Told) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4205,14 +4286,20 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\vLogResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12(\n" +
 	"\x06events\x18\x02 \x03(\v2\x10.doozer.v1.EventR\x06events\x12\x16\n" +
-	"\x06oldest\x18\x03 \x01(\x03R\x06oldest\"\"\n" +
+	"\x06oldest\x18\x03 \x01(\x03R\x06oldest\":\n" +
 	"\n" +
 	"RevRequest\x12\x14\n" +
-	"\x05local\x18\x01 \x01(\bR\x05local\"b\n" +
+	"\x05local\x18\x01 \x01(\bR\x05local\x12\x16\n" +
+	"\x06limits\x18\x02 \x01(\bR\x06limits\"\x8f\x01\n" +
 	"\vRevResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12\x10\n" +
 	"\x03rev\x18\x02 \x01(\x03R\x03rev\x12\x16\n" +
-	"\x06oldest\x18\x03 \x01(\x03R\x06oldest\"\x9f\x01\n" +
+	"\x06oldest\x18\x03 \x01(\x03R\x06oldest\x12+\n" +
+	"\x06limits\x18\x04 \x03(\v2\x13.doozer.v1.DirLimitR\x06limits\"F\n" +
+	"\bDirLimit\x12\x10\n" +
+	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x12\n" +
+	"\x04used\x18\x02 \x01(\x03R\x04used\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\x03R\x05limit\"\x9f\x01\n" +
 	"\fAwaitRequest\x12\x12\n" +
 	"\x04glob\x18\x01 \x01(\tR\x04glob\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x03R\x06before\x124\n" +
@@ -4417,7 +4504,7 @@ func file_doozer_v1_doozer_proto_rawDescGZIP() []byte {
 }
 
 var file_doozer_v1_doozer_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_doozer_v1_doozer_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_doozer_v1_doozer_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
 var file_doozer_v1_doozer_proto_goTypes = []any{
 	(Code)(0),                    // 0: doozer.v1.Code
 	(If_Kind)(0),                 // 1: doozer.v1.If.Kind
@@ -4450,25 +4537,26 @@ var file_doozer_v1_doozer_proto_goTypes = []any{
 	(*LogResponse)(nil),          // 28: doozer.v1.LogResponse
 	(*RevRequest)(nil),           // 29: doozer.v1.RevRequest
 	(*RevResponse)(nil),          // 30: doozer.v1.RevResponse
-	(*AwaitRequest)(nil),         // 31: doozer.v1.AwaitRequest
-	(*AwaitResponse)(nil),        // 32: doozer.v1.AwaitResponse
-	(*SelfRequest)(nil),          // 33: doozer.v1.SelfRequest
-	(*SelfResponse)(nil),         // 34: doozer.v1.SelfResponse
-	(*NopRequest)(nil),           // 35: doozer.v1.NopRequest
-	(*NopResponse)(nil),          // 36: doozer.v1.NopResponse
-	(*RegisterRequest)(nil),      // 37: doozer.v1.RegisterRequest
-	(*RegisterResponse)(nil),     // 38: doozer.v1.RegisterResponse
-	(*StatusRequest)(nil),        // 39: doozer.v1.StatusRequest
-	(*Member)(nil),               // 40: doozer.v1.Member
-	(*StatusResponse)(nil),       // 41: doozer.v1.StatusResponse
-	(*WatchRequest)(nil),         // 42: doozer.v1.WatchRequest
-	(*WatchResponse)(nil),        // 43: doozer.v1.WatchResponse
-	(*Request)(nil),              // 44: doozer.v1.Request
-	(*Response)(nil),             // 45: doozer.v1.Response
-	(*DoRequest)(nil),            // 46: doozer.v1.DoRequest
-	(*DoResponse)(nil),           // 47: doozer.v1.DoResponse
-	(*WatchesRequest_Open)(nil),  // 48: doozer.v1.WatchesRequest.Open
-	(*WatchesResponse_Told)(nil), // 49: doozer.v1.WatchesResponse.Told
+	(*DirLimit)(nil),             // 31: doozer.v1.DirLimit
+	(*AwaitRequest)(nil),         // 32: doozer.v1.AwaitRequest
+	(*AwaitResponse)(nil),        // 33: doozer.v1.AwaitResponse
+	(*SelfRequest)(nil),          // 34: doozer.v1.SelfRequest
+	(*SelfResponse)(nil),         // 35: doozer.v1.SelfResponse
+	(*NopRequest)(nil),           // 36: doozer.v1.NopRequest
+	(*NopResponse)(nil),          // 37: doozer.v1.NopResponse
+	(*RegisterRequest)(nil),      // 38: doozer.v1.RegisterRequest
+	(*RegisterResponse)(nil),     // 39: doozer.v1.RegisterResponse
+	(*StatusRequest)(nil),        // 40: doozer.v1.StatusRequest
+	(*Member)(nil),               // 41: doozer.v1.Member
+	(*StatusResponse)(nil),       // 42: doozer.v1.StatusResponse
+	(*WatchRequest)(nil),         // 43: doozer.v1.WatchRequest
+	(*WatchResponse)(nil),        // 44: doozer.v1.WatchResponse
+	(*Request)(nil),              // 45: doozer.v1.Request
+	(*Response)(nil),             // 46: doozer.v1.Response
+	(*DoRequest)(nil),            // 47: doozer.v1.DoRequest
+	(*DoResponse)(nil),           // 48: doozer.v1.DoResponse
+	(*WatchesRequest_Open)(nil),  // 49: doozer.v1.WatchesRequest.Open
+	(*WatchesResponse_Told)(nil), // 50: doozer.v1.WatchesResponse.Told
 }
 var file_doozer_v1_doozer_proto_depIdxs = []int32{
 	0,  // 0: doozer.v1.Error.code:type_name -> doozer.v1.Code
@@ -4492,93 +4580,94 @@ var file_doozer_v1_doozer_proto_depIdxs = []int32{
 	9,  // 18: doozer.v1.StatResponse.file:type_name -> doozer.v1.File
 	5,  // 19: doozer.v1.ListResponse.header:type_name -> doozer.v1.Header
 	9,  // 20: doozer.v1.ListResponse.files:type_name -> doozer.v1.File
-	48, // 21: doozer.v1.WatchesRequest.open:type_name -> doozer.v1.WatchesRequest.Open
+	49, // 21: doozer.v1.WatchesRequest.open:type_name -> doozer.v1.WatchesRequest.Open
 	5,  // 22: doozer.v1.WatchesResponse.header:type_name -> doozer.v1.Header
-	49, // 23: doozer.v1.WatchesResponse.told:type_name -> doozer.v1.WatchesResponse.Told
+	50, // 23: doozer.v1.WatchesResponse.told:type_name -> doozer.v1.WatchesResponse.Told
 	5,  // 24: doozer.v1.LogResponse.header:type_name -> doozer.v1.Header
 	10, // 25: doozer.v1.LogResponse.events:type_name -> doozer.v1.Event
 	5,  // 26: doozer.v1.RevResponse.header:type_name -> doozer.v1.Header
-	17, // 27: doozer.v1.AwaitRequest.conditions:type_name -> doozer.v1.Condition
-	5,  // 28: doozer.v1.AwaitResponse.header:type_name -> doozer.v1.Header
-	9,  // 29: doozer.v1.AwaitResponse.newest:type_name -> doozer.v1.File
-	5,  // 30: doozer.v1.SelfResponse.header:type_name -> doozer.v1.Header
-	5,  // 31: doozer.v1.NopResponse.header:type_name -> doozer.v1.Header
-	5,  // 32: doozer.v1.RegisterResponse.header:type_name -> doozer.v1.Header
-	5,  // 33: doozer.v1.StatusResponse.header:type_name -> doozer.v1.Header
-	3,  // 34: doozer.v1.StatusResponse.role:type_name -> doozer.v1.StatusResponse.Role
-	40, // 35: doozer.v1.StatusResponse.members:type_name -> doozer.v1.Member
-	5,  // 36: doozer.v1.WatchResponse.header:type_name -> doozer.v1.Header
-	4,  // 37: doozer.v1.WatchResponse.kind:type_name -> doozer.v1.WatchResponse.Kind
-	10, // 38: doozer.v1.WatchResponse.events:type_name -> doozer.v1.Event
-	11, // 39: doozer.v1.Request.get:type_name -> doozer.v1.GetRequest
-	13, // 40: doozer.v1.Request.set:type_name -> doozer.v1.SetRequest
-	15, // 41: doozer.v1.Request.del:type_name -> doozer.v1.DelRequest
-	19, // 42: doozer.v1.Request.txn:type_name -> doozer.v1.TxnRequest
-	21, // 43: doozer.v1.Request.stat:type_name -> doozer.v1.StatRequest
-	23, // 44: doozer.v1.Request.list:type_name -> doozer.v1.ListRequest
-	29, // 45: doozer.v1.Request.rev:type_name -> doozer.v1.RevRequest
-	33, // 46: doozer.v1.Request.self:type_name -> doozer.v1.SelfRequest
-	35, // 47: doozer.v1.Request.nop:type_name -> doozer.v1.NopRequest
-	37, // 48: doozer.v1.Request.register:type_name -> doozer.v1.RegisterRequest
-	39, // 49: doozer.v1.Request.status:type_name -> doozer.v1.StatusRequest
-	31, // 50: doozer.v1.Request.await:type_name -> doozer.v1.AwaitRequest
-	6,  // 51: doozer.v1.Response.error:type_name -> doozer.v1.Error
-	12, // 52: doozer.v1.Response.get:type_name -> doozer.v1.GetResponse
-	14, // 53: doozer.v1.Response.set:type_name -> doozer.v1.SetResponse
-	16, // 54: doozer.v1.Response.del:type_name -> doozer.v1.DelResponse
-	20, // 55: doozer.v1.Response.txn:type_name -> doozer.v1.TxnResponse
-	22, // 56: doozer.v1.Response.stat:type_name -> doozer.v1.StatResponse
-	24, // 57: doozer.v1.Response.list:type_name -> doozer.v1.ListResponse
-	30, // 58: doozer.v1.Response.rev:type_name -> doozer.v1.RevResponse
-	34, // 59: doozer.v1.Response.self:type_name -> doozer.v1.SelfResponse
-	36, // 60: doozer.v1.Response.nop:type_name -> doozer.v1.NopResponse
-	38, // 61: doozer.v1.Response.register:type_name -> doozer.v1.RegisterResponse
-	41, // 62: doozer.v1.Response.status:type_name -> doozer.v1.StatusResponse
-	32, // 63: doozer.v1.Response.await:type_name -> doozer.v1.AwaitResponse
-	44, // 64: doozer.v1.DoRequest.requests:type_name -> doozer.v1.Request
-	5,  // 65: doozer.v1.DoResponse.header:type_name -> doozer.v1.Header
-	45, // 66: doozer.v1.DoResponse.responses:type_name -> doozer.v1.Response
-	42, // 67: doozer.v1.WatchesRequest.Open.watch:type_name -> doozer.v1.WatchRequest
-	4,  // 68: doozer.v1.WatchesResponse.Told.kind:type_name -> doozer.v1.WatchResponse.Kind
-	10, // 69: doozer.v1.WatchesResponse.Told.events:type_name -> doozer.v1.Event
-	6,  // 70: doozer.v1.WatchesResponse.Told.error:type_name -> doozer.v1.Error
-	11, // 71: doozer.v1.Doozer.Get:input_type -> doozer.v1.GetRequest
-	13, // 72: doozer.v1.Doozer.Set:input_type -> doozer.v1.SetRequest
-	15, // 73: doozer.v1.Doozer.Del:input_type -> doozer.v1.DelRequest
-	19, // 74: doozer.v1.Doozer.Txn:input_type -> doozer.v1.TxnRequest
-	21, // 75: doozer.v1.Doozer.Stat:input_type -> doozer.v1.StatRequest
-	23, // 76: doozer.v1.Doozer.List:input_type -> doozer.v1.ListRequest
-	27, // 77: doozer.v1.Doozer.Log:input_type -> doozer.v1.LogRequest
-	29, // 78: doozer.v1.Doozer.Rev:input_type -> doozer.v1.RevRequest
-	31, // 79: doozer.v1.Doozer.Await:input_type -> doozer.v1.AwaitRequest
-	33, // 80: doozer.v1.Doozer.Self:input_type -> doozer.v1.SelfRequest
-	35, // 81: doozer.v1.Doozer.Nop:input_type -> doozer.v1.NopRequest
-	37, // 82: doozer.v1.Doozer.Register:input_type -> doozer.v1.RegisterRequest
-	39, // 83: doozer.v1.Doozer.Status:input_type -> doozer.v1.StatusRequest
-	42, // 84: doozer.v1.Doozer.Watch:input_type -> doozer.v1.WatchRequest
-	25, // 85: doozer.v1.Doozer.Watches:input_type -> doozer.v1.WatchesRequest
-	46, // 86: doozer.v1.Doozer.Do:input_type -> doozer.v1.DoRequest
-	12, // 87: doozer.v1.Doozer.Get:output_type -> doozer.v1.GetResponse
-	14, // 88: doozer.v1.Doozer.Set:output_type -> doozer.v1.SetResponse
-	16, // 89: doozer.v1.Doozer.Del:output_type -> doozer.v1.DelResponse
-	20, // 90: doozer.v1.Doozer.Txn:output_type -> doozer.v1.TxnResponse
-	22, // 91: doozer.v1.Doozer.Stat:output_type -> doozer.v1.StatResponse
-	24, // 92: doozer.v1.Doozer.List:output_type -> doozer.v1.ListResponse
-	28, // 93: doozer.v1.Doozer.Log:output_type -> doozer.v1.LogResponse
-	30, // 94: doozer.v1.Doozer.Rev:output_type -> doozer.v1.RevResponse
-	32, // 95: doozer.v1.Doozer.Await:output_type -> doozer.v1.AwaitResponse
-	34, // 96: doozer.v1.Doozer.Self:output_type -> doozer.v1.SelfResponse
-	36, // 97: doozer.v1.Doozer.Nop:output_type -> doozer.v1.NopResponse
-	38, // 98: doozer.v1.Doozer.Register:output_type -> doozer.v1.RegisterResponse
-	41, // 99: doozer.v1.Doozer.Status:output_type -> doozer.v1.StatusResponse
-	43, // 100: doozer.v1.Doozer.Watch:output_type -> doozer.v1.WatchResponse
-	26, // 101: doozer.v1.Doozer.Watches:output_type -> doozer.v1.WatchesResponse
-	47, // 102: doozer.v1.Doozer.Do:output_type -> doozer.v1.DoResponse
-	87, // [87:103] is the sub-list for method output_type
-	71, // [71:87] is the sub-list for method input_type
-	71, // [71:71] is the sub-list for extension type_name
-	71, // [71:71] is the sub-list for extension extendee
-	0,  // [0:71] is the sub-list for field type_name
+	31, // 27: doozer.v1.RevResponse.limits:type_name -> doozer.v1.DirLimit
+	17, // 28: doozer.v1.AwaitRequest.conditions:type_name -> doozer.v1.Condition
+	5,  // 29: doozer.v1.AwaitResponse.header:type_name -> doozer.v1.Header
+	9,  // 30: doozer.v1.AwaitResponse.newest:type_name -> doozer.v1.File
+	5,  // 31: doozer.v1.SelfResponse.header:type_name -> doozer.v1.Header
+	5,  // 32: doozer.v1.NopResponse.header:type_name -> doozer.v1.Header
+	5,  // 33: doozer.v1.RegisterResponse.header:type_name -> doozer.v1.Header
+	5,  // 34: doozer.v1.StatusResponse.header:type_name -> doozer.v1.Header
+	3,  // 35: doozer.v1.StatusResponse.role:type_name -> doozer.v1.StatusResponse.Role
+	41, // 36: doozer.v1.StatusResponse.members:type_name -> doozer.v1.Member
+	5,  // 37: doozer.v1.WatchResponse.header:type_name -> doozer.v1.Header
+	4,  // 38: doozer.v1.WatchResponse.kind:type_name -> doozer.v1.WatchResponse.Kind
+	10, // 39: doozer.v1.WatchResponse.events:type_name -> doozer.v1.Event
+	11, // 40: doozer.v1.Request.get:type_name -> doozer.v1.GetRequest
+	13, // 41: doozer.v1.Request.set:type_name -> doozer.v1.SetRequest
+	15, // 42: doozer.v1.Request.del:type_name -> doozer.v1.DelRequest
+	19, // 43: doozer.v1.Request.txn:type_name -> doozer.v1.TxnRequest
+	21, // 44: doozer.v1.Request.stat:type_name -> doozer.v1.StatRequest
+	23, // 45: doozer.v1.Request.list:type_name -> doozer.v1.ListRequest
+	29, // 46: doozer.v1.Request.rev:type_name -> doozer.v1.RevRequest
+	34, // 47: doozer.v1.Request.self:type_name -> doozer.v1.SelfRequest
+	36, // 48: doozer.v1.Request.nop:type_name -> doozer.v1.NopRequest
+	38, // 49: doozer.v1.Request.register:type_name -> doozer.v1.RegisterRequest
+	40, // 50: doozer.v1.Request.status:type_name -> doozer.v1.StatusRequest
+	32, // 51: doozer.v1.Request.await:type_name -> doozer.v1.AwaitRequest
+	6,  // 52: doozer.v1.Response.error:type_name -> doozer.v1.Error
+	12, // 53: doozer.v1.Response.get:type_name -> doozer.v1.GetResponse
+	14, // 54: doozer.v1.Response.set:type_name -> doozer.v1.SetResponse
+	16, // 55: doozer.v1.Response.del:type_name -> doozer.v1.DelResponse
+	20, // 56: doozer.v1.Response.txn:type_name -> doozer.v1.TxnResponse
+	22, // 57: doozer.v1.Response.stat:type_name -> doozer.v1.StatResponse
+	24, // 58: doozer.v1.Response.list:type_name -> doozer.v1.ListResponse
+	30, // 59: doozer.v1.Response.rev:type_name -> doozer.v1.RevResponse
+	35, // 60: doozer.v1.Response.self:type_name -> doozer.v1.SelfResponse
+	37, // 61: doozer.v1.Response.nop:type_name -> doozer.v1.NopResponse
+	39, // 62: doozer.v1.Response.register:type_name -> doozer.v1.RegisterResponse
+	42, // 63: doozer.v1.Response.status:type_name -> doozer.v1.StatusResponse
+	33, // 64: doozer.v1.Response.await:type_name -> doozer.v1.AwaitResponse
+	45, // 65: doozer.v1.DoRequest.requests:type_name -> doozer.v1.Request
+	5,  // 66: doozer.v1.DoResponse.header:type_name -> doozer.v1.Header
+	46, // 67: doozer.v1.DoResponse.responses:type_name -> doozer.v1.Response
+	43, // 68: doozer.v1.WatchesRequest.Open.watch:type_name -> doozer.v1.WatchRequest
+	4,  // 69: doozer.v1.WatchesResponse.Told.kind:type_name -> doozer.v1.WatchResponse.Kind
+	10, // 70: doozer.v1.WatchesResponse.Told.events:type_name -> doozer.v1.Event
+	6,  // 71: doozer.v1.WatchesResponse.Told.error:type_name -> doozer.v1.Error
+	11, // 72: doozer.v1.Doozer.Get:input_type -> doozer.v1.GetRequest
+	13, // 73: doozer.v1.Doozer.Set:input_type -> doozer.v1.SetRequest
+	15, // 74: doozer.v1.Doozer.Del:input_type -> doozer.v1.DelRequest
+	19, // 75: doozer.v1.Doozer.Txn:input_type -> doozer.v1.TxnRequest
+	21, // 76: doozer.v1.Doozer.Stat:input_type -> doozer.v1.StatRequest
+	23, // 77: doozer.v1.Doozer.List:input_type -> doozer.v1.ListRequest
+	27, // 78: doozer.v1.Doozer.Log:input_type -> doozer.v1.LogRequest
+	29, // 79: doozer.v1.Doozer.Rev:input_type -> doozer.v1.RevRequest
+	32, // 80: doozer.v1.Doozer.Await:input_type -> doozer.v1.AwaitRequest
+	34, // 81: doozer.v1.Doozer.Self:input_type -> doozer.v1.SelfRequest
+	36, // 82: doozer.v1.Doozer.Nop:input_type -> doozer.v1.NopRequest
+	38, // 83: doozer.v1.Doozer.Register:input_type -> doozer.v1.RegisterRequest
+	40, // 84: doozer.v1.Doozer.Status:input_type -> doozer.v1.StatusRequest
+	43, // 85: doozer.v1.Doozer.Watch:input_type -> doozer.v1.WatchRequest
+	25, // 86: doozer.v1.Doozer.Watches:input_type -> doozer.v1.WatchesRequest
+	47, // 87: doozer.v1.Doozer.Do:input_type -> doozer.v1.DoRequest
+	12, // 88: doozer.v1.Doozer.Get:output_type -> doozer.v1.GetResponse
+	14, // 89: doozer.v1.Doozer.Set:output_type -> doozer.v1.SetResponse
+	16, // 90: doozer.v1.Doozer.Del:output_type -> doozer.v1.DelResponse
+	20, // 91: doozer.v1.Doozer.Txn:output_type -> doozer.v1.TxnResponse
+	22, // 92: doozer.v1.Doozer.Stat:output_type -> doozer.v1.StatResponse
+	24, // 93: doozer.v1.Doozer.List:output_type -> doozer.v1.ListResponse
+	28, // 94: doozer.v1.Doozer.Log:output_type -> doozer.v1.LogResponse
+	30, // 95: doozer.v1.Doozer.Rev:output_type -> doozer.v1.RevResponse
+	33, // 96: doozer.v1.Doozer.Await:output_type -> doozer.v1.AwaitResponse
+	35, // 97: doozer.v1.Doozer.Self:output_type -> doozer.v1.SelfResponse
+	37, // 98: doozer.v1.Doozer.Nop:output_type -> doozer.v1.NopResponse
+	39, // 99: doozer.v1.Doozer.Register:output_type -> doozer.v1.RegisterResponse
+	42, // 100: doozer.v1.Doozer.Status:output_type -> doozer.v1.StatusResponse
+	44, // 101: doozer.v1.Doozer.Watch:output_type -> doozer.v1.WatchResponse
+	26, // 102: doozer.v1.Doozer.Watches:output_type -> doozer.v1.WatchesResponse
+	48, // 103: doozer.v1.Doozer.Do:output_type -> doozer.v1.DoResponse
+	88, // [88:104] is the sub-list for method output_type
+	72, // [72:88] is the sub-list for method input_type
+	72, // [72:72] is the sub-list for extension type_name
+	72, // [72:72] is the sub-list for extension extendee
+	0,  // [0:72] is the sub-list for field type_name
 }
 
 func init() { file_doozer_v1_doozer_proto_init() }
@@ -4586,7 +4675,7 @@ func file_doozer_v1_doozer_proto_init() {
 	if File_doozer_v1_doozer_proto != nil {
 		return
 	}
-	file_doozer_v1_doozer_proto_msgTypes[39].OneofWrappers = []any{
+	file_doozer_v1_doozer_proto_msgTypes[40].OneofWrappers = []any{
 		(*Request_Get)(nil),
 		(*Request_Set)(nil),
 		(*Request_Del)(nil),
@@ -4600,7 +4689,7 @@ func file_doozer_v1_doozer_proto_init() {
 		(*Request_Status)(nil),
 		(*Request_Await)(nil),
 	}
-	file_doozer_v1_doozer_proto_msgTypes[40].OneofWrappers = []any{
+	file_doozer_v1_doozer_proto_msgTypes[41].OneofWrappers = []any{
 		(*Response_Error)(nil),
 		(*Response_Get)(nil),
 		(*Response_Set)(nil),
@@ -4621,7 +4710,7 @@ func file_doozer_v1_doozer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_doozer_v1_doozer_proto_rawDesc), len(file_doozer_v1_doozer_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   45,
+			NumMessages:   46,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -18,9 +18,10 @@ type read struct {
 	start    int64 // by Server.clock
 	deadline int64 // by Server.clock
 
-	path string  // get, stat
-	rev  int64   // get, stat, list; 0 means the latest
-	list *lister // only for a list
+	path   string  // get, stat
+	rev    int64   // get, stat, list; 0 means the latest
+	list   *lister // only for a list
+	limits bool    // rev
 }
 
 func (r *read) response() wire.Response {
@@ -146,7 +147,7 @@ func (r *read) execute(from state.View, a *wire.Response) {
 			a.Msg = &doozerpb.StatResponse{File: wire.FileOfInfo(info, nil)}
 		}
 	case wire.VerbRev:
-		a.Msg, err = revs(from)
+		a.Msg, err = revs(from, r.limits)
 	}
 	a.Err = wire.ErrorOf(err)
 }

@@ -161,7 +161,7 @@ func (in *intake) encode(r *wire.Request) []byte {
 // one ReadIndex call.
 func (in *intake) read(r *wire.Request) {
 	x := read{
-		tag: r.Tag, verb: r.Verb, size: r.Size, path: r.Path, rev: r.Rev,
+		tag: r.Tag, verb: r.Verb, size: r.Size, path: r.Path, limits: r.Limits, rev: r.Rev,
 		start: in.now, deadline: in.deadline(r),
 	}
 	local := r.Local

@@ -57,11 +57,17 @@ func (s *Server) prepare(ctx context.Context, rev int64, local bool) *doozerpb.E
 }
 
 // revs returns the range of readable revs, without a header, to any known caller.
-func revs(v state.View) (*doozerpb.RevResponse, *store.Error) {
+func revs(v state.View, limits bool) (*doozerpb.RevResponse, *store.Error) {
 	if err := v.Permit.Known(); err != nil {
 		return nil, err
 	}
-	return &doozerpb.RevResponse{Rev: v.Rev(), Oldest: v.Oldest()}, nil
+	m := &doozerpb.RevResponse{Rev: v.Rev(), Oldest: v.Oldest()}
+	if limits {
+		for _, u := range v.Usage() {
+			m.Limits = append(m.Limits, &doozerpb.DirLimit{Dir: u.Dir, Used: u.Used, Limit: u.Limit})
+		}
+	}
+	return m, nil
 }
 
 func badRev() *doozerpb.Error {

@@ -148,7 +148,13 @@ func (e *Event) cost() int64 {
 // size returns the number of bytes that e, a file, adds to the size of the
 // directories above.
 func (e *Event) size() int64 {
-	return max(minFileSize, int64(len(e.path)+len(e.Message())+len(e.value))+fileOverhead)
+	return FileSize(e.path, e.Message(), int64(len(e.value)))
+}
+
+// FileSize returns the bytes with which a file counts toward the limits of directories.
+// length is that of its value.
+func FileSize(path, message string, length int64) int64 {
+	return max(minFileSize, int64(len(path)+len(message))+length+fileOverhead)
 }
 
 // Info describes a file or a directory without its value.

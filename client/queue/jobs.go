@@ -75,6 +75,13 @@ func (q *Queue) Delete(ctx context.Context, id string) error {
 	})
 }
 
+// StateOf returns the state of a job that no worker has reserved. If there is no such
+// job, the error wraps ErrEmpty.
+func (q *Queue) StateOf(ctx context.Context, id string) (state State, err error) {
+	err = q.change(ctx, id, []State{Buried, Delayed, Ready}, func(_ Message, s State) error { state = s; return nil })
+	return state, err
+}
+
 // change calls fn with the job and its state, which must be one of states. It tries
 // again if another client changes the job in the meantime.
 func (q *Queue) change(ctx context.Context, id string, states []State, fn func(Message, State) error) error {

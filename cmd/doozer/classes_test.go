@@ -1,15 +1,22 @@
 package main
 
 import (
+	"errors"
 	"io"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/server/boot"
 )
 
 // Some mistakes can be made in many verbs. Each such class has a test with a table.
@@ -63,5 +70,36 @@ func checkCovered(t *testing.T, subjects, tested []string, exempt map[string]str
 		if !slices.Contains(subjects, name) {
 			t.Errorf("%q is not a subject of this test: remove it", name)
 		}
+	}
+}
+
+// flagsWhere returns the flags of all verbs for which applies returns true, with names
+// such as "access add --read".
+func flagsWhere(applies func(*pflag.Flag) bool) (names []string) {
+	for verb, cmd := range allVerbs() {
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if applies(f) {
+				names = append(names, verb+" --"+f.Name)
+			}
+		})
+	}
+	return names
+}
+
+// withKeys calls f with a node that has keys, in an empty working directory. Command
+// lines use the administrator's key.
+func withKeys(t *testing.T, configure func(*boot.Config), f func(t *testing.T, n *clitest.Node)) {
+	t.Chdir(t.TempDir())
+	program.OnCluster(t, doozertest.Options{Keys: true, Configure: configure}, func(t *testing.T, n *clitest.Node) {
+		n.Addr = n.Cluster.KeyFile()
+		f(t, n)
+	})
+}
+
+// saveAs writes a file, and creates its directory.
+func saveAs(t *testing.T, name, text string) {
+	t.Helper()
+	if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte(text), 0o600)); err != nil {
+		t.Fatal(err)
 	}
 }

@@ -1,6 +1,8 @@
 package state
 
 import (
+	"slices"
+
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/store"
 )
@@ -104,6 +106,12 @@ func (v View) Events(g *store.Glob, span *store.Span, visit func(*store.Event) b
 	}
 	span.Visits = v.visits
 	return v.st.Events(g, span, v.visible(visit))
+}
+
+// Usage omits the directories in which the caller may not write. The error of a full
+// directory reveals the same numbers to those who may.
+func (v View) Usage() []store.Usage {
+	return slices.DeleteFunc(v.st.Usage(), func(u store.Usage) bool { return !v.Permit.WritesIn(u.Dir) })
 }
 
 // Holds requires the right to read the conditions' files, because the error of a

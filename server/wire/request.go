@@ -53,6 +53,7 @@ type Request struct {
 	Path    string
 	Rev     int64  // get, stat
 	Local   bool   // get, stat, rev
+	Limits  bool   // rev
 	Value   []byte // of a set; points into the received message
 	Cond    doozerpb.If_Kind
 	CondRev int64
@@ -165,8 +166,11 @@ func (r *Request) decodeOp(b []byte) error {
 		return eachField(b, r.delField)
 	case VerbRev:
 		return eachField(b, func(f field) error {
-			if f.num == 1 {
+			switch f.num {
+			case 1:
 				r.Local = f.u != 0
+			case 2:
+				r.Limits = f.u != 0
 			}
 			return nil
 		})

@@ -2,6 +2,7 @@ package access
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,14 +16,13 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/tree"
+	"github.com/doozer-store/doozer/internal/usertext"
 	"github.com/doozer-store/doozer/server/access"
 )
 
-// maxTxnRules is the number of rules that a transaction can change.
-const maxTxnRules = 128
-
 func (c *command) addApply(root *cobra.Command) {
-	var yes bool
+	var yes, dryRun bool
 	var message string
 	cmd := c.Add(root, cli.Verb{
 		Use:   "apply DIR",
@@ -31,9 +31,13 @@ func (c *command) addApply(root *cobra.Command) {
 Each file is the rule of the identity with its name, as 'doozer access show' prints it.
 Rules contain no secrets. Identities without a file lose their rules.
 
-Apply first prints the changes. Then it asks whether to make them, unless you add --yes.
-Without a terminal and --yes, it changes nothing and exits with status 1 if the rules
-differ. A rule that somebody changes in the meantime makes apply fail.`,
+Apply first checks and prints all changes. Then it asks whether to make them, unless you
+add --yes. With --dry-run, or without a terminal and --yes, it changes nothing and exits
+with status 1 if the rules differ. A rule that somebody changes in the meantime makes
+apply fail.
+
+More than 128 changes take several transactions. Rules with the same key change
+together, and admins last. After an error, repeat the command for the remaining rules.`,
 		Examples: []string{
 			"doozer access apply rules",
 			"doozer access apply rules --yes -m \"$(git log -1 --format=%h)\"",
@@ -51,14 +55,24 @@ differ. A rule that somebody changes in the meantime makes apply fail.`,
 				if err != nil || len(changes) == 0 {
 					return err
 				}
-				if err := c.confirm(changes, yes); err != nil {
+				txns, err := transactions(changes, message)
+				if err != nil {
 					return err
 				}
-				return c.apply(ctx, db, changes, message)
+				// A client that may only read the rules still learns whether they differ.
+				problem := check(ctx, db, txns)
+				if problem != nil && (yes || dryRun || !errors.Is(problem, client.ErrDenied)) {
+					return problem
+				}
+				if err := cmp.Or(c.confirm(changes, yes, dryRun), problem); err != nil {
+					return err
+				}
+				return c.apply(ctx, db, txns)
 			})
 		},
 	})
 	cmd.Flags().BoolVar(&yes, "yes", false, "make the changes without asking")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check and print the changes, without making them")
 	cli.AddMessage(cmd, &message)
 }
 
@@ -78,7 +92,10 @@ func readRules(dir string) (map[string]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		if _, err := access.Parse(f.Name(), string(text)); err != nil {
+		if text, err = usertext.DecodeLines(text); err == nil {
+			_, err = access.Parse(f.Name(), string(text))
+		}
+		if err != nil {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		rules[f.Name()] = string(text)
@@ -97,8 +114,16 @@ type ruleChange struct {
 	text *string // new text; nil deletes the rule
 }
 
-// findChanges returns the changes that make the cluster's rules equal to want.
-// Deletions come first, so that another rule can have the same key.
+// newText returns the new text, or "" for a deletion.
+func (ch ruleChange) newText() string {
+	if ch.text == nil {
+		return ""
+	}
+	return *ch.text
+}
+
+// findChanges returns the changes that make the cluster's rules equal to want, apart
+// from their line ends. Deletions come first.
 func findChanges(ctx context.Context, db *client.Client, want map[string]string) (changes []ruleChange, err error) {
 	found := map[string]bool{}
 	for f, err := range db.Walk(ctx, access.Dir+"/*") {
@@ -111,7 +136,7 @@ func findChanges(ctx context.Context, db *client.Client, want map[string]string)
 		switch {
 		case !ok:
 			changes = append(changes, ruleChange{path: f.Path, rev: f.Rev, old: string(f.Value)})
-		case text != string(f.Value):
+		case strings.ReplaceAll(text, "\r\n", "\n") != strings.ReplaceAll(string(f.Value), "\r\n", "\n"):
 			changes = append(changes, ruleChange{path: f.Path, rev: f.Rev, old: string(f.Value), text: &text})
 		}
 	}
@@ -133,23 +158,24 @@ func findChanges(ctx context.Context, db *client.Client, want map[string]string)
 }
 
 // confirm prints the changes, and returns an error unless the user wants them.
-func (c *command) confirm(changes []ruleChange, yes bool) error {
+func (c *command) confirm(changes []ruleChange, yes, dryRun bool) error {
 	for _, ch := range changes {
-		from, to, text := ch.path, ch.path, ""
+		from, to := ch.path, ch.path
 		if ch.rev == 0 {
 			from = os.DevNull
 		}
 		if ch.text == nil {
 			to = os.DevNull
-		} else {
-			text = *ch.text
 		}
-		diff := printable(udiff.Unified(from, to, ch.old, text))
+		diff := printable(udiff.Unified(from, to, ch.old, ch.newText()))
 		if c.Format == cli.FormatJSON { // stdout is for the revs
 			fmt.Fprint(c.Stderr, diff)
 		} else if _, err := c.Stdout.WriteString(diff); err != nil {
 			return err
 		}
+	}
+	if dryRun {
+		return cli.Exit(cli.StatusCondition, fmt.Errorf("would change %s", count(changes)))
 	}
 	if yes {
 		return nil
@@ -179,6 +205,7 @@ func count(changes []ruleChange) string {
 // printable replaces control characters, which a rule's comment could contain, so
 // that they can't hide a line of the difference on a terminal.
 func printable(text string) string {
+	text = strings.ReplaceAll(text, "\r\n", "\n")
 	return strings.Map(func(r rune) rune {
 		if r < ' ' && r != '\n' && r != '\t' || r == 0x7f {
 			return '?'
@@ -187,27 +214,25 @@ func printable(text string) string {
 	}, text)
 }
 
-// apply makes the changes, in one transaction if possible. Each change requires
-// that the rule is still the same as in the difference.
-func (c *command) apply(ctx context.Context, db *client.Client, changes []ruleChange, message string) error {
-	for batch := range slices.Chunk(changes, maxTxnRules) {
-		t := client.Txn{Message: message}
-		for _, ch := range batch {
-			cond := client.Missing(ch.path)
-			if ch.rev != 0 {
-				cond = client.Unchanged(ch.path, ch.rev)
-			}
-			t.If = append(t.If, cond)
-			if ch.text == nil {
-				t.Do = append(t.Do, client.DelOp(ch.path))
-			} else {
-				t.Do = append(t.Do, client.SetOp(ch.path, []byte(*ch.text)))
-			}
+// check returns an error if the nodes would reject one of the transactions.
+func check(ctx context.Context, db *client.Client, txns []client.Txn) error {
+	for _, t := range txns {
+		if err := tree.Try(ctx, db, t); err != nil {
+			return tree.AsProblem(withoutKeys(err))
 		}
+	}
+	return nil
+}
+
+// apply sends the transactions, and prints their revs.
+func (c *command) apply(ctx context.Context, db *client.Client, txns []client.Txn) error {
+	var done tree.Done
+	for _, t := range txns {
 		rev, err := db.Txn(ctx, t)
 		if err != nil {
-			return withoutKeys(err)
+			return done.Stopped(err, "rules were changed", "repeat the command")
 		}
+		done = tree.Done{Files: done.Files + len(t.Do), Rev: rev}
 		if err := c.PrintRev(rev); err != nil {
 			return err
 		}

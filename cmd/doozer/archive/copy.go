@@ -129,12 +129,15 @@ func (k *copier) apply(ctx context.Context, s *step) error {
 		if err != nil {
 			return err
 		}
-		if k.flags.dryRun {
-			return k.printDryRun(plan)
-		}
 		message := fmt.Sprintf("%s, rev %d", k.origin(), s.Complete)
 		if k.flags.message != "" {
 			message = k.flags.message + "; " + message
+		}
+		if k.flags.dryRun {
+			if err := plan.Check(ctx, k.db, message); err != nil {
+				return err
+			}
+			return k.printDryRun(plan)
 		}
 		done, err := plan.Do(ctx, k.db, message)
 		k.metrics.changes.Add(float64(done.Files))

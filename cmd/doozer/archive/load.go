@@ -60,9 +60,9 @@ change. If FILE is "-", it reads stdin. Files that already have the same value a
 written, and no files are deleted. If files exist with other values, load names the
 first one and writes nothing, unless you use --overwrite or --if-missing.
 
-Load first checks the whole dump. Then it writes up to 128 files with a total of 1 MiB
-in one transaction. After an error, repeat the same command to write the remaining
-files.
+Load first checks the whole dump, also against your rights and the limits of the store.
+Then it writes up to 128 files with a total of 1 MiB in one transaction. After an error,
+repeat the same command to write the remaining files.
 
 Load omits live state, such as locks, services, jobs and sequences, unless you use
 --live-state. It never replaces a sequence, which would give out numbers twice.
@@ -174,12 +174,17 @@ func (c *command) load(ctx context.Context, db *client.Client, list *entries, fl
 	if len(plan.lines) == 0 {
 		c.Warn("the dump contains no files")
 	}
+	if flags.dryRun || plan.write.Transactions() > 1 {
+		if err := plan.checkWrites(ctx); err != nil {
+			return err
+		}
+	}
 	if flags.dryRun {
 		return c.printLoaded(plan.text(), plan.loadedJSON)
 	}
 	l := tree.NewLoader(db, flags.existing(), flags.message)
 	if err := c.write(ctx, l, plan.write); err != nil {
-		return loadError(err, l)
+		return l.Done.Stopped(err, "files were written", "repeat the command")
 	}
 	if l.Done.Rev == 0 { // nothing was written
 		var err error
@@ -213,29 +218,16 @@ func (c *command) check(ctx context.Context, list *entries, plan *checker) error
 	}
 }
 
-func (c *command) write(ctx context.Context, l *tree.Loader, files []client.File) error {
+func (c *command) write(ctx context.Context, l *tree.Loader, files tree.Plan) error {
 	progress := c.NewProgress(false)
 	defer progress.End()
 	for _, f := range files {
-		if err := l.Add(ctx, f); err != nil {
+		if err := l.Add(ctx, *f.A); err != nil {
 			return err
 		}
 		progress.Show(func() string { return fmt.Sprintf("writing: %d of %d files", l.Done.Files, len(files)) })
 	}
 	return l.Flush(ctx)
-}
-
-// loadError adds to err how many files were written before the failure.
-func loadError(err error, l *tree.Loader) error {
-	reason := cli.Reason(err)
-	if errors.Is(err, client.ErrUnknownOutcome) {
-		reason += "; up to 128 more files may have been written"
-	}
-	if l.Done.Files == 0 {
-		return err
-	}
-	return cli.Exit(cli.StatusError, fmt.Errorf("%s; %d files were written, up to rev %d; repeat the command for the rest",
-		reason, l.Done.Files, l.Done.Rev))
 }
 
 // checker determines what load would do.
@@ -245,8 +237,8 @@ type checker struct {
 	lines    map[string]int // line number of each path
 	next     []entry        // files not compared with the store yet
 	bytes    int
-	first    *entry        // first file that exists with another value
-	write    []client.File // files that are new or have another value in the store
+	first    *entry    // first file that exists with another value
+	write    tree.Plan // files that are new or have another value in the store
 	selected *selection
 	loadedJSON
 }
@@ -296,7 +288,8 @@ func (p *checker) look(ctx context.Context) error {
 			p.Kept++
 		case now.Rev == 0, p.flags.overwrite:
 			p.Written++
-			p.write = append(p.write, p.next[i].File)
+			f := files[i]
+			p.write = append(p.write, tree.Difference{Name: f.Path, A: &f, B: now.File})
 		default:
 			if p.Kept++; p.first == nil {
 				p.first = &p.next[i]
@@ -327,6 +320,18 @@ func (p *checker) finish(ctx context.Context) error {
 	}
 	return cli.Exit(cli.StatusCondition, fmt.Errorf("line %d: %s exists with another value%s; nothing was written: replace such files with --overwrite, or skip them with --if-missing",
 		p.first.line, p.first.Path, more))
+}
+
+// checkWrites returns an error if the store would reject one of the writes.
+func (p *checker) checkWrites(ctx context.Context) error {
+	err := p.write.Check(ctx, p.db, p.flags.message)
+	if errors.Is(err, client.ErrRevMismatch) {
+		return nil // another client has just created a file, which the Loader will compare
+	}
+	if problem, ok := errors.AsType[*tree.Problem](err); ok && problem.Path != "" {
+		return cli.Exit(cli.StatusError, fmt.Errorf("line %d: %w", p.lines[problem.Path], err))
+	}
+	return err
 }
 
 // nested returns the first path that is below a file of the dump, and that file.

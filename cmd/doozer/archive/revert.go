@@ -84,7 +84,7 @@ state of the backup or as of --to.`,
 	})
 	cmd.Flags().Var(&flags.to, "to", "rev or time to restore")
 	cmd.Flags().StringVar(&flags.from, "from", "", "copy the files from the store at these `addresses`, or with this key file; 'doozerd look' prints its own")
-	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "print what would change, without changing it")
+	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "print and check what would change, without changing it")
 	addLiveState(cmd, &flags.live)
 	cli.AddMessage(cmd, &flags.message)
 }
@@ -151,16 +151,19 @@ func (c *command) revert(ctx context.Context, db, from *client.Client, glob stri
 		c.Warn(fmt.Sprintf("nothing to revert: the files are the same as at rev %d", rev))
 		return c.Print(fmt.Sprint(now), revJSON{now})
 	}
-	if flags.dryRun {
-		return c.printPlan(plan)
-	}
-	if n := plan.Transactions(); n > 1 {
-		c.Warn(fmt.Sprintf("reverting %d files to rev %d in %d transactions", len(plan), rev, n))
-	}
 	if flags.message == "" {
 		if flags.message = fmt.Sprintf("revert to rev %d", rev); from != db {
 			flags.message += " of another store"
 		}
+	}
+	if flags.dryRun {
+		if err := c.printPlan(plan); err != nil {
+			return err
+		}
+		return revertError(plan.Check(ctx, db, flags.message), tree.Done{}, rev)
+	}
+	if n := plan.Transactions(); n > 1 {
+		c.Warn(fmt.Sprintf("reverting %d files to rev %d in %d transactions", len(plan), rev, n))
 	}
 	done, err := plan.Do(ctx, db, flags.message)
 	if err != nil {
@@ -236,16 +239,8 @@ func (c *command) printPlan(plan tree.Plan) error {
 
 // revertError adds to err how many files were reverted before the failure.
 func revertError(err error, done tree.Done, rev int64) error {
-	reason := cli.Reason(err)
-	if mismatch, ok := errors.AsType[*client.RevMismatchError](err); ok {
-		reason = mismatch.Path + " was changed by another client"
-		if done.Files == 0 {
-			return cli.Exit(cli.StatusCondition, fmt.Errorf("%s; nothing was reverted; try again", reason))
-		}
+	if mismatch, ok := errors.AsType[*client.RevMismatchError](err); ok && done.Files == 0 {
+		return cli.Exit(cli.StatusCondition, fmt.Errorf("%s was changed by another client; nothing was reverted; try again", mismatch.Path))
 	}
-	if done.Files == 0 {
-		return err
-	}
-	return cli.Exit(cli.StatusError, fmt.Errorf("%s; %d files were reverted, up to rev %d; repeat the command with --to %d for the rest",
-		reason, done.Files, done.Rev, rev))
+	return done.Stopped(err, "files were reverted", fmt.Sprintf("repeat the command with --to %d", rev))
 }

@@ -57,7 +57,7 @@ After an error, repeat the same command to copy the remaining files.`,
 			if err := checkDistinct(from, to); err != nil {
 				return err
 			}
-			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+			return c.withTree(ctx, func(ctx context.Context, db *client.Client) error {
 				return c.cp(ctx, db, from, to, &flags)
 			})
 		},
@@ -121,7 +121,7 @@ move the remaining files.`,
 			if err := checkDistinct(from, to); err != nil {
 				return err
 			}
-			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+			return c.withTree(ctx, func(ctx context.Context, db *client.Client) error {
 				now, err := db.Rev(ctx)
 				if err != nil {
 					return err

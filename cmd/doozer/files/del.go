@@ -48,7 +48,7 @@ error, repeat the same command to delete the remaining files.`,
 			if recursive && write.rev != 0 {
 				return cli.Usagef("--recursive and --if-rev can't be combined: a directory has no rev")
 			}
-			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+			return c.withTree(ctx, func(ctx context.Context, db *client.Client) error {
 				if recursive {
 					return c.delTree(ctx, db, cli.DirPath(args[0]), write.message)
 				}

@@ -1,8 +1,8 @@
 package files
 
 import (
+	"context"
 	"errors"
-	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -71,24 +71,22 @@ func (f *writeFlags) options() (opts []client.WriteOption, err error) {
 	return opts, nil
 }
 
-// printDone prints the rev of the last of several transactions. After a partial
-// success, the exit status never reports a failed condition or a missing file,
-// because these promise that nothing was changed.
+// withTree is like WithClient, for verbs that change any number of files. Unless the
+// user sets --timeout, it limits each call, so that it doesn't stop the verb halfway.
+func (c *command) withTree(ctx context.Context, fn func(ctx context.Context, db *client.Client) error) error {
+	if c.Timeout.Given {
+		return c.WithClient(ctx, fn)
+	}
+	return c.WithCalls(ctx, fn)
+}
+
+// printDone prints the rev of the last of several transactions.
 func (c *command) printDone(done tree.Done, err error) error {
 	if err == nil {
 		return c.PrintRev(done.Rev)
 	}
-	exists, overwrites := errors.AsType[*tree.ExistsError](err)
-	if done.Files == 0 && overwrites {
+	if exists, ok := errors.AsType[*tree.ExistsError](err); ok && done.Files == 0 {
 		return cli.Exit(cli.StatusCondition, exists)
 	}
-	if done.Files == 0 {
-		return err
-	}
-	reason := cli.Reason(err)
-	if mismatch, ok := errors.AsType[*client.RevMismatchError](err); ok {
-		reason = mismatch.Path + " was changed by another client"
-	}
-	return cli.Exit(cli.StatusError, fmt.Errorf("%s; %d files were changed, up to rev %d; repeat the command for the rest",
-		reason, done.Files, done.Rev))
+	return done.Stopped(err, "files were changed", "repeat the command")
 }

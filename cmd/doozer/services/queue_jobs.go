@@ -137,11 +137,11 @@ jobs. A buried job then has all its tries again.`,
 				return cli.Usagef("--count can't be combined with an ID")
 			}
 			return c.withQueue(ctx, args[0], func(ctx context.Context, q *queue.Queue) (err error) {
-				n := len(args) - 1
-				if n == 0 {
-					n, err = q.Kick(ctx, int(count))
-				} else {
-					err = eachJob(ctx, args[1:], q.KickJob)
+				var n int
+				if len(args) > 1 {
+					n, err = eachJob(ctx, q, args[1:], true)
+				} else if n, err = q.Kick(ctx, int(count)); err != nil && n > 0 {
+					err = cli.Exit(cli.StatusError, fmt.Errorf("%s; %d jobs were kicked; repeat the command with --count %d for the rest", cli.Reason(err), n, int(count)-n))
 				}
 				if err != nil {
 					return err
@@ -167,12 +167,13 @@ reserved, and prints their number.`,
 		Writes:   true,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			return c.withQueue(ctx, args[0], func(ctx context.Context, q *queue.Queue) error {
-				if err := eachJob(ctx, args[1:], q.Delete); err != nil {
+				n, err := eachJob(ctx, q, args[1:], false)
+				if err != nil {
 					return err
 				}
-				return c.Print(strconv.Itoa(len(args)-1), struct {
+				return c.Print(strconv.Itoa(n), struct {
 					Deleted int `json:"deleted"`
-				}{len(args) - 1})
+				}{n})
 			})
 		},
 	})
@@ -181,21 +182,46 @@ reserved, and prints their number.`,
 // exitJobs describes the exit statuses of verbs that change jobs by their ids.
 const exitJobs = `  0   done
   2   any other error
-  3   no such job; earlier IDs were processed
+  3   no such job; nothing was changed
   64  usage`
 
-// eachJob calls fn for each id, until it fails.
-func eachJob(ctx context.Context, ids []string, fn func(ctx context.Context, id string) error) error {
-	for _, id := range ids {
-		err := fn(ctx, id)
-		if errors.Is(err, queue.ErrEmpty) {
-			return cli.Exit(cli.StatusNoFile, errors.Unwrap(err))
+// eachJob kicks or deletes the jobs with the given ids, and returns their number. It
+// first checks all ids.
+func eachJob(ctx context.Context, q *queue.Queue, given []string, kick bool) (int, error) {
+	change, done := q.Delete, "deleted"
+	if kick {
+		change, done = q.KickJob, "kicked"
+	}
+	var ids []string
+	for _, id := range given {
+		if slices.Contains(ids, id) {
+			continue
 		}
-		if err != nil {
-			return err
+		state, err := q.StateOf(ctx, id)
+		switch {
+		case kick && (errors.Is(err, queue.ErrEmpty) || state == queue.Ready):
+			return 0, cli.Exit(cli.StatusNoFile, fmt.Errorf("%w: %s is not buried or delayed", queue.ErrEmpty, id))
+		case err != nil:
+			return 0, noJob(err)
+		}
+		ids = append(ids, id)
+	}
+	for i, id := range ids {
+		if err := change(ctx, id); err != nil && i == 0 {
+			return 0, noJob(err)
+		} else if err != nil {
+			return i, cli.Exit(cli.StatusError, fmt.Errorf("%s: %s; %d jobs were %s; repeat the command for the rest, from that id on", id, cli.Reason(err), i, done))
 		}
 	}
-	return nil
+	return len(ids), nil
+}
+
+// noJob gives the error for a missing job its exit status.
+func noJob(err error) error {
+	if errors.Is(err, queue.ErrEmpty) {
+		return cli.Exit(cli.StatusNoFile, errors.Unwrap(err))
+	}
+	return err
 }
 
 func (c *command) addStats(root *cobra.Command) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/store"
 )
 
 // Limits of one transaction.
@@ -30,10 +31,81 @@ type batch struct {
 	steps int // files changed by txn
 	bytes int // total size of txn's values
 	done  Done
+	sizes map[string]int64 // receives the sizes of changed files; nil unless a checker needs them
 }
 
 func newBatch(db *client.Client, message string) *batch {
 	return &batch{send: db.Txn, txn: client.Txn{Message: message}}
+}
+
+// changes is a function that adds changes to a batch. It adds the same ones in each
+// call, unless other clients change the files.
+type changes func(ctx context.Context, b *batch) error
+
+// run makes the changes. If they need several transactions, it first checks all of them.
+func (add changes) run(ctx context.Context, db *client.Client, message string) (Done, error) {
+	c := newChecker(db)
+	var first client.Txn // it is checked when the second one follows
+	count := 0
+	b := &batch{txn: client.Txn{Message: message}, sizes: c.sizes}
+	b.send = func(ctx context.Context, t client.Txn) (int64, error) {
+		switch count++; count {
+		case 1:
+			first = t
+			return 0, nil
+		case 2:
+			if err := c.check(ctx, first); err != nil {
+				return 0, err
+			}
+		}
+		return 0, c.check(ctx, t)
+	}
+	if err := add.fill(ctx, b); err != nil || count == 0 {
+		return Done{}, err
+	}
+	if count == 1 {
+		rev, err := db.Txn(ctx, first)
+		if err != nil {
+			return Done{}, err
+		}
+		return Done{Files: b.done.Files, Rev: rev}, nil
+	}
+	if err := c.checkRoom(); err != nil {
+		return Done{}, err
+	}
+	b = newBatch(db, message)
+	err := add.fill(ctx, b)
+	return b.done, err
+}
+
+// check returns an error if the store would reject one of the changes.
+func (add changes) check(ctx context.Context, db *client.Client, message string) error {
+	c := newChecker(db)
+	send := func(ctx context.Context, t client.Txn) (int64, error) { return 0, c.check(ctx, t) }
+	if err := add.fill(ctx, &batch{send: send, txn: client.Txn{Message: message}, sizes: c.sizes}); err != nil {
+		return err
+	}
+	return c.checkRoom()
+}
+
+// fill sends all changes through b.
+func (add changes) fill(ctx context.Context, b *batch) error {
+	if err := add(ctx, b); err != nil {
+		return err
+	}
+	return b.flush(ctx)
+}
+
+// expect returns the condition that the file at path is still now, which is nil if the
+// file is missing. The caller must then add a change of that file.
+func (b *batch) expect(path string, now *client.File) client.Cond {
+	if now == nil {
+		return client.Missing(path)
+	}
+	if b.sizes != nil {
+		b.sizes[path] = store.FileSize(path, now.Message, now.Len)
+	}
+	return client.Unchanged(path, now.Rev)
 }
 
 // add adds the changes of one file, which are made in the same transaction, if cond

@@ -7,5 +7,10 @@
 // condition that the file has not changed since it was read. If an operation stops
 // between two transactions, repeating the same call completes it.
 //
-// Look reads several files concurrently. Its goroutines stop before it returns.
+// Before the first of several transactions, a checker asks whether the store would
+// accept them all: their paths and values, the caller's rights, and the size limits.
+// So only an outage, an interrupt or another client stops an operation halfway.
+//
+// Some functions read several files concurrently. Their goroutines stop before they
+// return.
 package tree

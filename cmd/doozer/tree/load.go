@@ -37,9 +37,10 @@ const (
 
 // Present describes what exists at a path.
 type Present struct {
-	Rev  int64 // of the file, or 0 if it does not exist
-	Same bool  // the file has the expected value
-	Err  error // why the file can't exist: ErrIsDir or ErrBadPath
+	Rev  int64        // of the file, or 0 if it does not exist
+	Same bool         // the file has the expected value
+	Err  error        // why the file can't exist: ErrIsDir or ErrBadPath
+	File *client.File // without its value; nil if it does not exist
 }
 
 // Look looks up the paths of files, and compares the existing values with those in
@@ -58,7 +59,8 @@ func Look(ctx context.Context, db *client.Client, files []client.File) ([]Presen
 			case err != nil:
 				return err
 			default:
-				found[i] = Present{Rev: now.Rev, Same: bytes.Equal(now.Value, f.Value)}
+				found[i] = Present{Rev: now.Rev, Same: bytes.Equal(now.Value, f.Value), File: &now}
+				now.Value = nil
 			}
 			return nil
 		})

@@ -93,11 +93,11 @@ func TestRevert(t *testing.T) {
 			t.Errorf("%d changes in %d transactions", len(r), r.Transactions())
 		}
 		n.Write(t, "/d/150", "meanwhile")
-		if done, err := r.Do(ctx, db, ""); !errors.Is(err, client.ErrRevMismatch) || done.Files != 128 {
+		if done, err := r.Do(ctx, db, ""); !errors.Is(err, client.ErrRevMismatch) || done.Files != 0 {
 			t.Errorf("with a file written after the plan: %+v, %v", done, err)
 		}
 		r = plan()
-		if done, err := r.Do(ctx, db, ""); err != nil || done.Files != 201-128 {
+		if done, err := r.Do(ctx, db, ""); err != nil || done.Files != 201 {
 			t.Errorf("second run: %+v, %v", done, err)
 		}
 		if f, err := db.Get(ctx, "/d/150"); err != nil || string(f.Value) != "value 150" {

@@ -50,12 +50,9 @@ func (c Changes) Plan(ctx context.Context, db *client.Client) (Plan, error) {
 		if now.Err != nil && !errors.Is(now.Err, client.ErrIsDir) { // the other changes may delete a directory
 			return nil, fmt.Errorf("%s: %w", files[i].Path, now.Err)
 		}
-		d := Difference{Name: files[i].Path}
+		d := Difference{Name: files[i].Path, B: now.File}
 		if !c[d.Name].Del {
 			d.A = &files[i]
-		}
-		if now.Rev != 0 {
-			d.B = &client.File{Path: d.Name, Rev: now.Rev}
 		}
 		if d.A == nil && d.B != nil || d.A != nil && !now.Same {
 			p = append(p, d)

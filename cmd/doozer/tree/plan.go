@@ -29,16 +29,20 @@ func plan(want, now source) (Plan, error) {
 // Transactions returns the number of transactions that the plan needs.
 func (p Plan) Transactions() (n int) {
 	b := &batch{send: func(context.Context, client.Txn) (int64, error) { n++; return 0, nil }}
-	_ = p.add(context.Background(), b) // nothing is sent
+	_ = changes(p.add).fill(context.Background(), b) // nothing is sent
 	return n
 }
 
 // Do makes the changes. It stops with an error at a file that has changed since the
 // plan was made.
 func (p Plan) Do(ctx context.Context, db *client.Client, message string) (Done, error) {
-	b := newBatch(db, message)
-	err := p.add(ctx, b)
-	return b.done, err
+	return changes(p.add).run(ctx, db, message)
+}
+
+// Check returns an error if the store would reject a part of the plan. It changes
+// nothing.
+func (p Plan) Check(ctx context.Context, db *client.Client, message string) error {
+	return changes(p.add).check(ctx, db, message)
 }
 
 // add adds the deletions first, because a file may replace a directory, or vice
@@ -49,10 +53,7 @@ func (p Plan) add(ctx context.Context, b *batch) error {
 			if (d.A == nil) != deletions {
 				continue
 			}
-			cond, op := client.Missing(d.Name), client.DelOp(d.Name)
-			if d.B != nil {
-				cond = client.Unchanged(d.Name, d.B.Rev)
-			}
+			cond, op := b.expect(d.Name, d.B), client.DelOp(d.Name)
 			if d.A != nil {
 				op = client.SetOp(d.Name, d.A.Value)
 			}
@@ -61,5 +62,5 @@ func (p Plan) add(ctx context.Context, b *batch) error {
 			}
 		}
 	}
-	return b.flush(ctx)
+	return nil
 }

@@ -83,8 +83,7 @@ func values(t *testing.T, db *client.Client, dir string) map[string]string {
 	return found
 }
 
-// An existing file stops a move between two transactions. Then every file is at
-// exactly one of its paths, and a second run completes the move.
+// An existing file stops a move before its first transaction.
 func TestMove(t *testing.T) {
 	onNode(t, func(t *testing.T, n *clitest.Node, db *client.Client) {
 		fill(t, n, "/d", 200)
@@ -93,7 +92,7 @@ func TestMove(t *testing.T) {
 		from := Side{Path: "/d", Rev: 211}
 		done, err := Move(t.Context(), db, from, "/e", "")
 		exists, ok := errors.AsType[*ExistsError](err)
-		if !ok || exists.Path != "/e/100" || done.Files != 64 {
+		if !ok || exists.Path != "/e/100" || done.Files != 0 {
 			t.Errorf("with an existing file: %+v, %v", done, err)
 		}
 		if got := values(t, db, "/e")["/100"]; got != "in the way" {
@@ -102,21 +101,11 @@ func TestMove(t *testing.T) {
 		if _, err := db.Del(t.Context(), "/e/100"); err != nil {
 			t.Fatal(err)
 		}
-		both := values(t, db, "/e")
-		for name, value := range values(t, db, "/d") {
-			if both[name] != "" {
-				t.Errorf("%s is at both paths", name)
-			}
-			both[name] = value
-		}
-		if !maps.Equal(both, want) {
-			t.Errorf("after half of the move there are %d files", len(both))
-		}
 		if from.Rev, err = db.Rev(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		done, err = Move(t.Context(), db, from, "/e", "")
-		if err != nil || done.Files != 136 || !maps.Equal(values(t, db, "/e"), want) || len(values(t, db, "/d")) != 0 {
+		if err != nil || done.Files != 200 || !maps.Equal(values(t, db, "/e"), want) || len(values(t, db, "/d")) != 0 {
 			t.Errorf("second run: %+v, %v; %d files", done, err, len(values(t, db, "/e")))
 		}
 	})

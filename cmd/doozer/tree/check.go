@@ -1,0 +1,235 @@
+package tree
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/store"
+)
+
+// Try returns the error with which a node would reject t regardless of the files: for
+// its paths, its sizes or the caller's rights. It changes nothing, because it replaces
+// the first condition of t by one that never holds.
+func Try(ctx context.Context, db *client.Client, t client.Txn) error {
+	if len(t.If) == 0 {
+		t.If = []client.Cond{{Path: t.Do[0].Path}}
+	}
+	t.If = slices.Concat([]client.Cond{client.Unchanged(t.If[0].Path, 0)}, t.If[1:])
+	if err := ask(ctx, db, t); !errors.Is(err, client.ErrRevMismatch) {
+		return err
+	}
+	return nil
+}
+
+// ask sends a transaction that changes nothing, so its outcome is never unknown.
+func ask(ctx context.Context, db *client.Client, t client.Txn) error {
+	_, err := db.Txn(ctx, t)
+	if errors.Is(err, client.ErrUnknownOutcome) {
+		return cmp.Or(ctx.Err(), fmt.Errorf("%w: no response to a check; nothing was changed", client.ErrUnreachable))
+	}
+	return err
+}
+
+// Problem is the reason why the store would reject a part of an operation. Nothing was
+// changed.
+type Problem struct {
+	Path string // of the file, or "" if no single file is the cause
+	Err  error
+}
+
+func (p *Problem) Error() string {
+	if p.Path == "" {
+		return p.Err.Error() + "; nothing was changed"
+	}
+	return p.Path + ": " + p.Err.Error() + "; nothing was changed"
+}
+
+// Is reports whether target matches the cause. A Problem has no method Unwrap, because
+// its text is complete.
+func (p *Problem) Is(target error) bool { return errors.Is(p.Err, target) }
+
+// AsProblem converts an error about one file of a transaction to a Problem. It returns
+// other errors, and failed conditions, unchanged.
+func AsProblem(err error) error {
+	if part, ok := errors.AsType[*client.TxnError](err); ok && !errors.Is(err, client.ErrRevMismatch) {
+		return &Problem{part.Path, part.Err}
+	}
+	return err
+}
+
+// checker finds out whether the store would accept a sequence of transactions.
+type checker struct {
+	db *client.Client
+	// sizes has the sizes of the existing files that unchecked transactions change.
+	sizes map[string]int64
+	// deleted has the files that the checked transactions delete, and shrunk the
+	// directories above them.
+	deleted, shrunk map[string]bool
+	parents         map[string]bool // paths that are known not to be files
+	longest         int             // of the values that a node has accepted
+	limits          map[string]*room
+}
+
+// room follows the size of a directory with a limit through the transactions.
+type room struct {
+	client.DirLimit
+	now, peak int64 // peak is the largest size after a transaction that grew it
+}
+
+func newChecker(db *client.Client) *checker {
+	return &checker{db: db, sizes: map[string]int64{}, deleted: map[string]bool{}, shrunk: map[string]bool{}, parents: map[string]bool{}}
+}
+
+// check checks the next transaction.
+func (c *checker) check(ctx context.Context, t client.Txn) error {
+	if err := c.tryOps(ctx, t); err != nil {
+		return AsProblem(err)
+	}
+	var created []string
+	for _, op := range t.Do {
+		if op.Del {
+			c.deleted[op.Path] = true
+			for dir := range parents(op.Path) {
+				c.shrunk[dir] = true
+			}
+		} else if c.sizes[op.Path] == 0 {
+			created = append(created, op.Path)
+		}
+	}
+	if err := c.checkFree(ctx, created); err != nil {
+		return AsProblem(err)
+	}
+	if err := c.checkParents(ctx, created); err != nil {
+		return err
+	}
+	return c.count(ctx, t)
+}
+
+// tryOps calls Try. It omits the values that are no longer than one that has passed.
+func (c *checker) tryOps(ctx context.Context, t client.Txn) error {
+	t.Do = slices.Clone(t.Do)
+	for i, op := range t.Do {
+		if len(op.Value) <= c.longest {
+			t.Do[i].Value = nil
+		}
+		c.longest = max(c.longest, len(op.Value))
+	}
+	return Try(ctx, c.db, t)
+}
+
+// checkFree returns an error if one of the paths is taken by a file, or by a directory
+// that keeps a file.
+func (c *checker) checkFree(ctx context.Context, paths []string) error {
+	var t client.Txn
+	for _, path := range paths {
+		if !c.shrunk[path] {
+			t.If = append(t.If, client.Missing(path))
+			continue
+		}
+		for f, err := range c.db.Walk(ctx, path+"/**", client.NoValues()) {
+			if err != nil {
+				return err
+			}
+			if !c.deleted[f.Path] {
+				return &Problem{path, client.ErrIsDir}
+			}
+		}
+	}
+	if len(t.If) == 0 {
+		return nil
+	}
+	return ask(ctx, c.db, t)
+}
+
+// checkParents returns an error if one of the paths is below a file. It skips the
+// directories that the caller may not read.
+func (c *checker) checkParents(ctx context.Context, paths []string) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxReads)
+	for _, path := range paths {
+		for dir := range parents(path) {
+			if dir == "/" || c.parents[dir] || c.deleted[dir] {
+				continue
+			}
+			c.parents[dir] = true
+			g.Go(func() error {
+				switch info, err := c.db.Stat(ctx, dir); {
+				case err == nil && !info.IsDir:
+					return &Problem{path, fmt.Errorf("%w: %s is a file", client.ErrNotDir, dir)}
+				case !errors.Is(err, client.ErrNotExist) && !errors.Is(err, client.ErrNotDir) && !errors.Is(err, client.ErrDenied):
+					return err
+				}
+				return nil
+			})
+		}
+	}
+	return g.Wait()
+}
+
+// count adds the changes of t to the sizes of the directories with limits.
+func (c *checker) count(ctx context.Context, t client.Txn) error {
+	if c.limits == nil {
+		limits, err := c.db.DirLimits(ctx)
+		if err != nil {
+			return err
+		}
+		c.limits = map[string]*room{}
+		for _, l := range limits {
+			c.limits[l.Dir] = &room{DirLimit: l, now: l.Used}
+		}
+	}
+	growth := map[*room]int64{}
+	for _, op := range t.Do {
+		grown := -c.sizes[op.Path]
+		delete(c.sizes, op.Path)
+		if !op.Del {
+			grown += store.FileSize(op.Path, t.Message, int64(len(op.Value)))
+		}
+		for dir := range parents(op.Path) {
+			if r := c.limits[dir]; r != nil {
+				growth[r] += grown
+			}
+		}
+	}
+	for r, grown := range growth {
+		if r.now += grown; grown > 0 {
+			r.peak = max(r.peak, r.now)
+		}
+	}
+	return nil
+}
+
+// checkRoom returns an error if the transactions would exceed the limit of a directory.
+func (c *checker) checkRoom() error {
+	var full *room
+	for _, r := range c.limits {
+		if r.peak > r.Limit && (full == nil || r.Dir < full.Dir) {
+			full = r
+		}
+	}
+	if full == nil {
+		return nil
+	}
+	return &Problem{Err: fmt.Errorf("%w: directory %s would grow from %s to %s, and its limit is %s; delete files, or raise the limit in %s",
+		client.ErrTooLarge, full.Dir, store.SizeText(full.Used), store.SizeText(full.peak), store.SizeText(full.Limit), store.LimitsFile)}
+}
+
+// parents yields the directories above path. The last one is the root.
+func parents(path string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for i := strings.LastIndexByte(path, '/'); i > 0; i = strings.LastIndexByte(path[:i], '/') {
+			if !yield(path[:i]) {
+				return
+			}
+		}
+		yield("/")
+	}
+}
