@@ -151,8 +151,8 @@ func (e *Event) size() int64 {
 	return FileSize(e.path, e.Message(), int64(len(e.value)))
 }
 
-// FileSize returns the bytes with which a file counts toward the limits of directories.
-// length is that of its value.
+// FileSize returns the size of a file as the limits of directories count it. length is
+// the length of the value.
 func FileSize(path, message string, length int64) int64 {
 	return max(minFileSize, int64(len(path)+len(message))+length+fileOverhead)
 }

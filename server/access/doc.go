@@ -34,7 +34,7 @@
 // lines that begin with # are ignored. The order of the lines does not matter.
 //
 // An except line that matches a directory also excepts all files below it. A read or
-// write line does not, and Check rejects a new one that names a directory.
+// write line with the name of a directory does not, so Check rejects it if it is new.
 //
 // An invalid file grants no rights. If two files have the same key, callers with
 // that key have no rights.

@@ -15,8 +15,8 @@ import (
 const maxTxnBytes = store.DefaultMaxCommand - 64<<10
 
 // transactions divides the changes into transactions that don't depend on each other.
-// So nodes can check them all in advance, and an interruption locks nobody out. Each
-// change requires that the rule is still the same as in the difference.
+// So nodes can check them all in advance, and an interruption locks no client out.
+// Each change requires that the rule is still the same as in the difference.
 func transactions(changes []ruleChange, message string) (txns []client.Txn, err error) {
 	bytes := 0 // of the last transaction
 	for _, group := range groups(changes) {

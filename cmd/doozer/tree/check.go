@@ -15,9 +15,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// Try returns the error with which a node would reject t regardless of the files: for
-// its paths, its sizes or the caller's rights. It changes nothing, because it replaces
-// the first condition of t by one that never holds.
+// Try returns an error if a node would reject t for its paths, its sizes or the caller's
+// rights. It changes nothing, because it makes the first condition of t false.
 func Try(ctx context.Context, db *client.Client, t client.Txn) error {
 	if len(t.If) == 0 {
 		t.If = []client.Cond{{Path: t.Do[0].Path}}
@@ -113,7 +112,7 @@ func (c *checker) check(ctx context.Context, t client.Txn) error {
 	return c.count(ctx, t)
 }
 
-// tryOps calls Try. It omits the values that are no longer than one that has passed.
+// tryOps calls Try. It sends a value only if all earlier values were shorter.
 func (c *checker) tryOps(ctx context.Context, t client.Txn) error {
 	t.Do = slices.Clone(t.Do)
 	for i, op := range t.Do {

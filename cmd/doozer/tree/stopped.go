@@ -9,10 +9,10 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 )
 
-// Stopped returns the error of an operation that err has stopped after d. If nothing
-// was changed, that is err. Otherwise the error says what was done, as in "files were
-// written", and how to finish, as in "repeat the command". Its exit status never reports
-// a failed condition or a missing file, because these promise that nothing was changed.
+// Stopped returns the error of an operation that err has stopped after d. If files were
+// changed, it adds their number before the words in done, and the advice in finish. The
+// exit status then never reports a failed condition or a missing file, because these
+// promise that nothing was changed.
 func (d Done) Stopped(err error, done, finish string) error {
 	if _, ok := errors.AsType[*Problem](err); ok {
 		return cli.Exit(cli.StatusError, err)
