@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // The clients increment a counter with compare-and-set. Every few writes, the
@@ -99,7 +100,7 @@ func TestSilentNodeIsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		cl := c.open(t)
-		eventually(t, "at the leader", func() bool { s, err := cl.Self(t.Context()); return err == nil && s.Node == 1 })
+		poll.Until(t, "at the leader", func() bool { s, err := cl.Self(t.Context()); return err == nil && s.Node == 1 })
 		mustSet(t, cl, "/x", "1")
 		c.nodes[0].lis.freeze()
 		c.set(func() { c.leader = 2 })
@@ -143,7 +144,7 @@ func TestKilledLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		cl := c.open(t)
-		eventually(t, "at the leader, with a warm follower or not", func() bool {
+		poll.Until(t, "at the leader, with a warm follower or not", func() bool {
 			s, err := cl.Self(t.Context())
 			return err == nil && s.Node == 1
 		})
@@ -200,7 +201,7 @@ func TestLeavesALeaderlessNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		cl := openTarget(t, c.target(0))
-		eventually(t, "the members are known", func() bool { return len(cl.router.Nodes.Addresses()) == 3 })
+		poll.Until(t, "the members are known", func() bool { return len(cl.router.Nodes.Addresses()) == 3 })
 		c.nodes[0].setHook(func(r *doozerpb.Request) fault {
 			if r.GetSet() != nil {
 				return fault{refuse: nodeError(doozerpb.Code_NO_QUORUM, "no leader")}
@@ -223,7 +224,7 @@ func TestDeposedLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		cl := c.open(t)
-		eventually(t, "at the leader", func() bool { s, err := cl.Self(t.Context()); return err == nil && s.Node == 1 })
+		poll.Until(t, "at the leader", func() bool { s, err := cl.Self(t.Context()); return err == nil && s.Node == 1 })
 		mustSet(t, cl, "/x", "1")
 		c.nodes[0].leader.Store(1)
 		c.nodes[0].age.Store(1500)
@@ -245,7 +246,7 @@ func TestDisagreeingNodes(t *testing.T) {
 		c.nodes[0].leader.Store(2)
 		c.nodes[1].leader.Store(1)
 		cl := c.open(t)
-		eventually(t, "the members are known", func() bool { return knows(cl, 1) && knows(cl, 2) })
+		poll.Until(t, "the members are known", func() bool { return knows(cl, 1) && knows(cl, 2) })
 		mustSet(t, cl, "/x", "1")
 		time.Sleep(10 * time.Second) // virtual time
 		mustSet(t, cl, "/x", "2")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // atLeader returns a client whose calls go to node 1, and which knows all members.
@@ -60,7 +61,7 @@ func TestFailoverStaysFast(t *testing.T) {
 		if d := timeOfSet(t, cl); d > 900*time.Millisecond {
 			t.Errorf("a write took %v after two nodes hung", d)
 		}
-		eventually(t, "at the leader", func() bool { return c.nodeOf(t, cl).id == 3 })
+		poll.Until(t, "at the leader", func() bool { return c.nodeOf(t, cl).id == 3 })
 		c.nodes[1].kill()
 		c.nodes[2].lis.freeze()
 		c.set(func() { c.leader = 4 })
@@ -427,7 +428,7 @@ func TestShedByTheLeader(t *testing.T) {
 			t.Errorf("%d streams to the leader in ten seconds", got)
 		}
 		leader.shedding.Store(false)
-		eventually(t, "at the leader", func() bool { return c.nodeOf(t, cl) == leader })
+		poll.Until(t, "at the leader", func() bool { return c.nodeOf(t, cl) == leader })
 	})
 }
 

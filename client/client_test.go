@@ -13,6 +13,7 @@ import (
 	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // leftovers returns the stacks of goroutines that a client started.
@@ -192,11 +193,11 @@ func TestLearnsMembersAndOutlivesItsTarget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		cl := openTarget(t, c.target(0))
-		eventually(t, "the members are known", func() bool { return len(cl.router.Nodes.Addresses()) == 3 })
+		poll.Until(t, "the members are known", func() bool { return len(cl.router.Nodes.Addresses()) == 3 })
 		c.set(func() { c.leader = 3 })
 		c.nodes[0].kill()
 		mustSet(t, cl, "/x", "1")
-		eventually(t, "calls go to the leader", func() bool {
+		poll.Until(t, "calls go to the leader", func() bool {
 			s, err := cl.Self(t.Context())
 			return err == nil && s.Node == 3
 		})
@@ -210,7 +211,7 @@ func TestFollowsTheLeader(t *testing.T) {
 		for round := range 6 {
 			want := uint64(round%3 + 1)
 			c.set(func() { c.leader = want })
-			eventually(t, "calls go to the leader", func() bool {
+			poll.Until(t, "calls go to the leader", func() bool {
 				mustSet(t, cl, "/x", "1")
 				s, err := cl.Self(t.Context())
 				return err == nil && s.Node == want
@@ -231,7 +232,7 @@ func TestLocalReadsOutliveTheirNode(t *testing.T) {
 		c := newCluster(t, 3)
 		c.set(func() { c.leader = 3 })
 		cl := openTarget(t, c.target(0))
-		eventually(t, "calls go to the leader", func() bool {
+		poll.Until(t, "calls go to the leader", func() bool {
 			s, err := cl.Self(t.Context())
 			return err == nil && s.Node == 3 && cl.router.Choose(true) != cl.router.Choose(false)
 		})
@@ -257,9 +258,9 @@ func TestGoingAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)
 		cl := c.open(t)
-		eventually(t, "at the leader", func() bool { s, err := cl.Self(t.Context()); return err == nil && s.Node == 1 })
+		poll.Until(t, "at the leader", func() bool { s, err := cl.Self(t.Context()); return err == nil && s.Node == 1 })
 		c.nodes[0].stopping.Store(true)
-		eventually(t, "calls go elsewhere", func() bool {
+		poll.Until(t, "calls go elsewhere", func() bool {
 			mustSet(t, cl, "/x", "1")
 			s, err := cl.Self(t.Context())
 			return err == nil && s.Node != 1

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // otherCluster returns a cluster of n nodes that is different from newCluster's.
@@ -117,7 +118,7 @@ func TestStrangerAmongMembers(t *testing.T) {
 		b.nodes[0].serve(addr)
 		for range 20 {
 			cl := openTarget(t, target, WithoutWait())
-			eventually(t, "a read", func() bool {
+			poll.Until(t, "a read", func() bool {
 				f, err := cl.Get(t.Context(), "/who")
 				if err == nil && string(f.Value) != "ours" || err != nil && !errors.Is(err, ErrWrongCluster) {
 					t.Fatalf("got %q, %v", f.Value, err)

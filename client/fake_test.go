@@ -458,22 +458,6 @@ func openTarget(t testing.TB, target string, opts ...Option) *Client {
 	return cl
 }
 
-// eventually calls ok every millisecond until it returns true. The test fails after
-// one minute.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	limit := time.After(time.Minute)
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-limit:
-			t.Fatalf("%s: timeout after one minute", what)
-		}
-	}
-}
-
 func mustSet(t testing.TB, cl *Client, path, value string, opts ...WriteOption) int64 {
 	t.Helper()
 	rev, err := cl.Set(t.Context(), path, []byte(value), opts...)

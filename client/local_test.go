@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // servedBy returns the id of the node that serves a local read.
@@ -26,7 +28,7 @@ func TestServedIsTheAnswer(t *testing.T) {
 		c.nodes[1].age.Store(700)
 		cl := openTarget(t, c.target(1), WithTargetFirst())
 		rev := mustSet(t, cl, "/x", "1")
-		eventually(t, "calls go to the leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 1 })
+		poll.Until(t, "calls go to the leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 1 })
 		var got []Header
 		served := Served(func(h Header) { got = append(got, h) })
 		ctx := t.Context()
@@ -92,10 +94,10 @@ func TestTargetFirst(t *testing.T) {
 		c := newCluster(t, 3)
 		cl := openTarget(t, c.target(2), WithTargetFirst())
 		mustSet(t, cl, "/x", "1")
-		eventually(t, "calls go to the leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 1 })
+		poll.Until(t, "calls go to the leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 1 })
 		c.set(func() { c.leader = 2 })
 		mustSet(t, cl, "/x", "2")
-		eventually(t, "calls go to the next leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 2 })
+		poll.Until(t, "calls go to the next leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 2 })
 		for range 100 {
 			if id := servedBy(t, cl); id != 3 {
 				t.Fatalf("node %d responds", id)
@@ -107,10 +109,10 @@ func TestTargetFirst(t *testing.T) {
 			t.Error("a dead node responds")
 		}
 		c.nodes[2].serve(addr)
-		eventually(t, "local reads return to the target", func() bool { return servedBy(t, cl) == 3 })
+		poll.Until(t, "local reads return to the target", func() bool { return servedBy(t, cl) == 3 })
 		c.set(func() { c.leader = 3 })
 		mustSet(t, cl, "/x", "3")
-		eventually(t, "calls go to the target", func() bool { return cl.router.Choose(false).NodeID.Load() == 3 })
+		poll.Until(t, "calls go to the target", func() bool { return cl.router.Choose(false).NodeID.Load() == 3 })
 		if id := servedBy(t, cl); id != 3 {
 			t.Errorf("node %d responds", id)
 		}
@@ -124,7 +126,7 @@ func TestTargetFirstOldState(t *testing.T) {
 		c := newCluster(t, 3)
 		cl := openTarget(t, c.target(2), WithTargetFirst())
 		mustSet(t, cl, "/x", "1")
-		eventually(t, "the members are known", func() bool { return knows(cl, 2) })
+		poll.Until(t, "the members are known", func() bool { return knows(cl, 2) })
 		c.nodes[2].age.Store(5000)
 		for i := range 100 {
 			if id := servedBy(t, cl); id != 3 {
@@ -132,7 +134,7 @@ func TestTargetFirstOldState(t *testing.T) {
 			}
 		}
 		mustSet(t, cl, "/x", "2")
-		eventually(t, "writes leave", func() bool { l := cl.router.Choose(false); return l != nil && l.NodeID.Load() != 3 })
+		poll.Until(t, "writes leave", func() bool { l := cl.router.Choose(false); return l != nil && l.NodeID.Load() != 3 })
 		if id := servedBy(t, cl); id != 3 {
 			t.Errorf("node %d responds", id)
 		}
@@ -145,7 +147,7 @@ func TestTargetFirstStreams(t *testing.T) {
 		c := newCluster(t, 3)
 		cl := openTarget(t, c.target(2), WithTargetFirst())
 		mustSet(t, cl, "/x", "1")
-		eventually(t, "calls go to the leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 1 })
+		poll.Until(t, "calls go to the leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 1 })
 		target := c.nodes[2].addr()
 		conn, err := cl.router.Stream(nil)
 		if err != nil || conn.Node.Addr != target {

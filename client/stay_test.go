@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // stayTarget returns a URI with the given nodes and value of stay.
@@ -130,7 +132,7 @@ func TestStayNamed(t *testing.T) {
 		}
 
 		first.age.Store(5000)
-		eventually(t, "calls leave a node without a majority", func() bool { return c.nodeOf(t, cl) != first })
+		poll.Until(t, "calls leave a node without a majority", func() bool { return c.nodeOf(t, cl) != first })
 		first.age.Store(0)
 		c.nodeOf(t, cl).kill()
 		change()
@@ -191,7 +193,7 @@ func TestStayNearest(t *testing.T) {
 			if n := c.nodeOf(t, cl); n != want || here != 1 {
 				t.Fatalf("calls go to node %d, want %d, which has %d connections", n.id, want.id, here)
 			}
-			eventually(t, "the client has one connection", func() bool { _, all := d.count(c.nodes...); return all == 1 })
+			poll.Until(t, "the client has one connection", func() bool { _, all := d.count(c.nodes...); return all == 1 })
 		}
 		near := c.nodes[3]
 		settlesAt(near)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestCatchUpUnderWrites checks that a node catches up with one snapshot, although
@@ -55,7 +57,7 @@ func TestCatchUpUnderWrites(t *testing.T) {
 					t.Fatal("no snapshot was sent")
 				}
 			}
-			eventually(t, "the node to catch up", func() bool {
+			poll.Until(t, "the node to catch up", func() bool {
 				write(1)
 				return w.node(f).Applied() >= w.node(l).Applied()
 			})
@@ -63,7 +65,7 @@ func TestCatchUpUnderWrites(t *testing.T) {
 			if got := w.hosts[f].machine.installs - before; got != c.snapshots {
 				t.Errorf("with %d bytes of log, %d snapshots were installed, want %d", c.kept, got, c.snapshots)
 			}
-			eventually(t, "the log to be compacted again", func() bool {
+			poll.Until(t, "the log to be compacted again", func() bool {
 				write(1)
 				return w.hosts[l].log.state().base+20 > w.node(l).Applied()
 			})

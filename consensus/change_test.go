@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 func TestChangeFitsTheMembers(t *testing.T) {
@@ -232,7 +234,7 @@ func (c *cluster) join(id uint64) {
 // change makes ch on the current leader, and retries until it is done.
 func (c *cluster) change(ch Change) {
 	c.t.Helper()
-	eventually(c.t, fmt.Sprintf("the change %+v", ch), func() bool {
+	poll.Until(c.t, fmt.Sprintf("the change %+v", ch), func() bool {
 		for _, id := range c.ids {
 			n := c.node(id)
 			if n == nil || n.Role() != "leader" {
@@ -262,7 +264,7 @@ func TestLearnerJoins(t *testing.T) {
 				l := c.leader()
 				c.must(l, "before")
 				if installs > 0 {
-					eventually(t, "compacted logs", func() bool {
+					poll.Until(t, "compacted logs", func() bool {
 						c.must(c.leader(), fmt.Sprint("more ", time.Now()))
 						return !slices.ContainsFunc(c.ids, func(id uint64) bool { return c.hosts[id].log.state().base <= 1 })
 					})
@@ -273,7 +275,7 @@ func TestLearnerJoins(t *testing.T) {
 				if got := c.hosts[4].machine.installs; got != installs {
 					t.Errorf("%d snapshots were installed, want %d", got, installs)
 				}
-				eventually(t, "the learner to know its role", func() bool { return c.node(4).Role() == "learner" })
+				poll.Until(t, "the learner to know its role", func() bool { return c.node(4).Role() == "learner" })
 				c.must(4, "through the learner")
 				if err := get(t, "a read of the learner", c.read(4, patience)); err != nil {
 					t.Errorf("a read of the learner: %v", err)
@@ -295,7 +297,7 @@ func TestSingleVoterMoves(t *testing.T) {
 		c.change(Change{Add: []uint64{2}})
 		c.converge("before")
 		c.change(Change{Promote: []uint64{2}, Demote: []uint64{1}})
-		eventually(t, "the new voter to lead", func() bool { return c.leader() == 2 })
+		poll.Until(t, "the new voter to lead", func() bool { return c.leader() == 2 })
 		c.change(Change{Remove: []uint64{1}})
 		c.stop(1)
 		c.must(2, "after")
@@ -311,7 +313,7 @@ func TestSwapWhileAVoterIsDown(t *testing.T) {
 		c.join(4)
 		c.change(Change{Add: []uint64{4}})
 		c.stop(gone)
-		eventually(t, "its silence", func() bool {
+		poll.Until(t, "its silence", func() bool {
 			var long, others time.Duration
 			for _, m := range c.node(c.leader()).Status().Members {
 				if m.ID == gone {
@@ -328,7 +330,7 @@ func TestSwapWhileAVoterIsDown(t *testing.T) {
 		c.mustRetry(4, "after the second loss")
 		c.start(gone)
 		c.start(next)
-		eventually(t, "the old voter as a learner", func() bool { return c.node(gone).Role() == "learner" })
+		poll.Until(t, "the old voter as a learner", func() bool { return c.node(gone).Role() == "learner" })
 		c.converge()
 	})
 }
@@ -379,7 +381,7 @@ func leaderKilledDuringSwap(t *testing.T, step int, before bool) {
 	c.change(swap)
 	c.start(l)
 	for _, id := range c.ids {
-		eventually(t, fmt.Sprintf("the new members on node %d", id), func() bool {
+		poll.Until(t, fmt.Sprintf("the new members on node %d", id), func() bool {
 			m := c.node(id).storage.members.Load()
 			return !m.joint() && swap.appliedIn(m)
 		})
@@ -407,7 +409,7 @@ func TestRemovedNode(t *testing.T) {
 		if err := c.node(gone).ChangeMembers(ctx, Change{Remove: []uint64{gone}}); !errors.Is(err, ErrBadChange) {
 			t.Errorf("a leader that removes itself: %v", err)
 		}
-		eventually(t, "another leader", func() bool {
+		poll.Until(t, "another leader", func() bool {
 			return errors.Is(c.node(gone).ChangeMembers(ctx, Change{Demote: []uint64{gone}}), ErrNotLeader) && c.leader() != gone
 		})
 		c.change(Change{Demote: []uint64{gone}})

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // testTick results in an election timeout of 180 to 360 ms.
@@ -131,7 +133,7 @@ func (c *cluster) node(id uint64) *Node { return c.hosts[id].node }
 func (c *cluster) leader() uint64 {
 	c.t.Helper()
 	var leader uint64
-	eventually(c.t, "a leader that all nodes know", func() bool {
+	poll.Until(c.t, "a leader that all nodes know", func() bool {
 		leader = 0
 		for _, id := range c.ids {
 			n := c.node(id)
@@ -210,7 +212,7 @@ func (c *cluster) must(id uint64, command string) {
 func (c *cluster) mustRetry(id uint64, command string) string {
 	c.t.Helper()
 	try, done := 0, ""
-	eventually(c.t, command, func() bool {
+	poll.Until(c.t, command, func() bool {
 		done = fmt.Sprintf("%s, try %d", command, try)
 		try++
 		a := get(c.t, done, c.propose(id, done, patience))
@@ -227,7 +229,7 @@ func (c *cluster) mustRetry(id uint64, command string) string {
 func (c *cluster) converge(commands ...string) []string {
 	c.t.Helper()
 	var list []string
-	eventually(c.t, "the same list on all nodes", func() bool {
+	poll.Until(c.t, "the same list on all nodes", func() bool {
 		list = nil
 		for _, id := range c.ids {
 			if c.node(id) == nil {
@@ -249,21 +251,6 @@ func (c *cluster) converge(commands ...string) []string {
 		return true
 	})
 	return list
-}
-
-// eventually polls until cond holds.
-func eventually(t *testing.T, what string, cond func() bool) {
-	t.Helper()
-	deadline := time.After(patience)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !cond() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
 }
 
 // checkNoGoroutines fails the test if a goroutine of a node is still running.

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestAnswersWaitForTheDisk checks that no response, to a peer or to the node's own
@@ -87,7 +89,7 @@ func powerCut(t *testing.T, size int, syncsOnly bool) {
 		})
 	}
 	ack := c.propose(l, "lost", patience)
-	eventually(t, "writes on all disks", func() bool { return writing.Load() >= int64(size) })
+	poll.Until(t, "writes on all disks", func() bool { return writing.Load() >= int64(size) })
 	acked := false
 	for range 50 { // a premature response takes a few iterations of the loops
 		for _, id := range c.ids {

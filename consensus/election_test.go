@@ -12,6 +12,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // slowElections sets an election timeout of four seconds. If something takes less
@@ -212,7 +214,7 @@ func TestLostForwards(t *testing.T) {
 					cmd := fmt.Sprint(len(answers))
 					answers[cmd] = c.propose(f, cmd, patience)
 				}
-				eventually(t, "commands to be submitted", func() bool {
+				poll.Until(t, "commands to be submitted", func() bool {
 					n := c.node(f)
 					n.pending.mu.Lock()
 					defer n.pending.mu.Unlock()
@@ -250,7 +252,7 @@ func TestSilentlyLostForwards(t *testing.T) {
 		f := c.followers()[0]
 		c.net.set(func(w *network) { w.link(f, l).dropForward = 1 })
 		answers := map[string]<-chan outcome{"a": c.propose(f, "a", patience), "b": c.propose(f, "b", patience)}
-		eventually(t, "a forward", func() bool {
+		poll.Until(t, "a forward", func() bool {
 			var n int
 			c.net.set(func(w *network) { n = w.link(f, l).forwards })
 			return n > 0
@@ -281,7 +283,7 @@ func TestNoMajority(t *testing.T) {
 		// error.
 		c.net.isolate(l, c.ids)
 		unknown := c.propose(l, "into the log of an old leader", 2*time.Second)
-		eventually(t, "the old leader to step down", func() bool { return c.node(l).Leader() != l })
+		poll.Until(t, "the old leader to step down", func() bool { return c.node(l).Leader() != l })
 		definitely := c.propose(l, "undelivered", 50*time.Millisecond)
 		if a := get(t, "undelivered", definitely); a.err != ErrDeadline {
 			t.Errorf("never submitted: %v", a.err)
@@ -315,7 +317,7 @@ func TestNoMajority(t *testing.T) {
 				c.stop(id)
 			}
 		}
-		eventually(t, "the loss of the leader", func() bool { return c.node(l).Leader() == 0 })
+		poll.Until(t, "the loss of the leader", func() bool { return c.node(l).Leader() == 0 })
 		if a := get(t, "alone", c.propose(l, "alone", 50*time.Millisecond)); a.err != ErrDeadline {
 			t.Errorf("alone: %v", a.err)
 		}
@@ -334,7 +336,7 @@ func TestOldTermIsDefinite(t *testing.T) {
 		f := c.followers()[0]
 		c.net.set(func(w *network) { w.link(f, l).dropForward = 1 })
 		ch := c.propose(f, "survivor", patience)
-		eventually(t, "a forward", func() bool {
+		poll.Until(t, "a forward", func() bool {
 			var n int
 			c.net.set(func(w *network) { n = w.link(f, l).forwards })
 			return n > 0
@@ -358,9 +360,9 @@ func TestSlowDisk(t *testing.T) {
 		c.hosts[l].log.setHook(func([]*raftpb.Entry) error { <-gate; return nil })
 		stuck := c.propose(l, "stuck", patience)
 		f := c.followers()[0]
-		eventually(t, "another leader", func() bool { return c.node(f).Leader() != l && c.node(f).Leader() != 0 })
+		poll.Until(t, "another leader", func() bool { return c.node(f).Leader() != l && c.node(f).Leader() != 0 })
 		c.must(f, "meanwhile")
-		eventually(t, "the old leader to follow", func() bool { return c.node(l).Leader() != l })
+		poll.Until(t, "the old leader to follow", func() bool { return c.node(l).Leader() != l })
 		c.hosts[l].log.setHook(nil)
 		free()
 		if a := get(t, "stuck", stuck); a.err != nil {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // learner is the id of a member for which no node runs.
@@ -19,7 +21,7 @@ const learner = 9
 func (c *cluster) addLearner() {
 	c.t.Helper()
 	cc := &raftpb.ConfChange{Type: raftpb.ConfChangeAddLearnerNode.Enum(), NodeId: new(uint64(learner))}
-	eventually(c.t, "a proposed membership change", func() bool {
+	poll.Until(c.t, "a proposed membership change", func() bool {
 		for _, id := range c.ids {
 			if n := c.node(id); n != nil && n.Role() == "leader" {
 				return n.ProposeConfChange(c.t.Context(), cc) == nil
@@ -32,7 +34,7 @@ func (c *cluster) addLearner() {
 // waitForLearner waits until a node lists the learner among the members.
 func (c *cluster) waitForLearner(id uint64, when string) {
 	c.t.Helper()
-	eventually(c.t, fmt.Sprintf("the learner on node %d, %s", id, when), func() bool {
+	poll.Until(c.t, fmt.Sprintf("the learner on node %d, %s", id, when), func() bool {
 		return slices.Equal(c.node(id).storage.confState().GetLearners(), []uint64{learner})
 	})
 }
@@ -149,7 +151,7 @@ func crashAroundConfChange(t *testing.T, victim, moment string) {
 // the next write or the one after.
 func (c *cluster) writeUntilFailed(n *Node) {
 	c.t.Helper()
-	eventually(c.t, "the node to fail", func() bool {
+	poll.Until(c.t, "the node to fail", func() bool {
 		for _, id := range c.ids {
 			if m := c.node(id); m != nil && m.Role() == "leader" {
 				c.propose(id, fmt.Sprint("more ", time.Now()), patience)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 func TestOneNode(t *testing.T) {
@@ -175,7 +177,7 @@ func TestLimits(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		eventually(t, "no pending proposals", func() bool { return c.node(1).pendingProposals.Load() == 0 && c.node(1).pendingBytes.Load() == 0 })
+		poll.Until(t, "no pending proposals", func() bool { return c.node(1).pendingProposals.Load() == 0 && c.node(1).pendingBytes.Load() == 0 })
 		c.must(1, "after")
 	})
 }
@@ -224,7 +226,7 @@ func TestStopAnswersAll(t *testing.T) {
 			c.node(follower).ReadIndex(time.Now().Add(patience), func(err error) { ch <- outcome{nil, err} })
 			reads = append(reads, ch)
 		}
-		eventually(t, "forwarded commands", func() bool {
+		poll.Until(t, "forwarded commands", func() bool {
 			p := c.node(follower).pending
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -252,7 +254,7 @@ func TestStopAnswersAll(t *testing.T) {
 				c.stop(id)
 			}
 		}
-		eventually(t, "the loss of the leader", func() bool { return c.node(l).Leader() == 0 })
+		poll.Until(t, "the loss of the leader", func() bool { return c.node(l).Leader() == 0 })
 		never := c.propose(l, "never", patience)
 		c.stop(l)
 		if a := get(t, "never", never); a.err != ErrStopped {
@@ -267,7 +269,7 @@ func TestStatus(t *testing.T) {
 		l := c.leader()
 		c.must(l, "x")
 		c.converge("x")
-		eventually(t, "the leader to know the state of all logs", func() bool {
+		poll.Until(t, "the leader to know the state of all logs", func() bool {
 			s := c.node(l).Status()
 			ok := s.Role == "leader" && s.Leader == l && s.Age == 0 && len(s.Members) == 3
 			for _, m := range s.Members {

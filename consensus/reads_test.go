@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestReadSeesWrite checks that a read on any node sees every write that was
@@ -41,7 +43,7 @@ func TestOldLeaderConfirmsNothing(t *testing.T) {
 		c.net.isolate(l, c.ids)
 		read := c.read(l, patience)
 		short := c.read(l, 30*time.Millisecond)
-		eventually(t, "another leader", func() bool { now := c.node(f).Leader(); return now != l && now != 0 })
+		poll.Until(t, "another leader", func() bool { now := c.node(f).Leader(); return now != l && now != 0 })
 		c.must(f, "new")
 		select {
 		case err := <-read:
@@ -77,7 +79,7 @@ func TestReadBeforeFirstCommit(t *testing.T) {
 		})
 		term := c.node(l).Term()
 		c.node(l).post(func(k *core, _ time.Time) { k.raw.TransferLeader(next) })
-		eventually(t, "the other node to know the next leader by heartbeats", func() bool {
+		poll.Until(t, "the other node to know the next leader by heartbeats", func() bool {
 			return c.node(next).Role() == "leader" && c.node(l).Leader() == next && c.node(l).Term() > term
 		})
 		reads := []<-chan error{c.read(next, patience), c.read(l, patience)}
@@ -90,7 +92,7 @@ func TestReadBeforeFirstCommit(t *testing.T) {
 				return from != next || m.GetType() != raftpb.MsgApp
 			}
 		})
-		eventually(t, "some heartbeats", func() bool { return heartbeats.Load() > 10 })
+		poll.Until(t, "some heartbeats", func() bool { return heartbeats.Load() > 10 })
 		for _, ch := range reads {
 			select {
 			case err := <-ch:

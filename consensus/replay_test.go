@@ -10,6 +10,8 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestOldHeartbeatRepliesConfirmNothing repeats the heartbeat responses for a read
@@ -95,7 +97,7 @@ func TestOldLeaderIsFedOldReplies(t *testing.T) {
 			if err := get(t, "read", c.read(l, patience)); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "responses with a read position", recorded(n+1))
+			poll.Until(t, "responses with a read position", recorded(n+1))
 		}
 		c.net.isolate(l, c.ids)
 		feed := func() {
@@ -105,7 +107,7 @@ func TestOldLeaderIsFedOldReplies(t *testing.T) {
 				c.node(l).Receive(m.GetFrom(), []*raftpb.Message{proto.Clone(m).(*raftpb.Message)})
 			}
 		}
-		eventually(t, "another leader", func() bool {
+		poll.Until(t, "another leader", func() bool {
 			feed()
 			now := c.node(f).Leader()
 			return now != l && now != 0

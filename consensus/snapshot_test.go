@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // frequentCheckpoints results in a checkpoint every few entries.
@@ -74,10 +76,10 @@ func TestSkippedIsUnknown(t *testing.T) {
 		for i := range 10 {
 			chans = append(chans, c.propose(f, fmt.Sprint("forwarded ", i), 2*patience))
 		}
-		eventually(t, "its commands to be applied", func() bool { return c.hosts[l].machine.size() >= 10 })
+		poll.Until(t, "its commands to be applied", func() bool { return c.hosts[l].machine.size() >= 10 })
 		c.moveLeadership(f, l)
 		at := c.hosts[f].log.state().last()
-		eventually(t, "a compacted log", func() bool {
+		poll.Until(t, "a compacted log", func() bool {
 			now := c.leaderExcept(f)
 			c.must(now, fmt.Sprint("missed ", time.Now()))
 			return c.hosts[now].log.state().base > at+1
@@ -106,7 +108,7 @@ func TestSkippedIsUnknown(t *testing.T) {
 func (c *cluster) moveLeadership(f, l uint64) {
 	c.t.Helper()
 	other := 6 - f - l
-	eventually(c.t, "the third node to lead", func() bool {
+	poll.Until(c.t, "the third node to lead", func() bool {
 		if c.node(other).Role() == "leader" {
 			return true
 		}
@@ -119,7 +121,7 @@ func (c *cluster) moveLeadership(f, l uint64) {
 func (c *cluster) leaderExcept(f uint64) uint64 {
 	c.t.Helper()
 	var leader uint64
-	eventually(c.t, "a leader", func() bool {
+	poll.Until(c.t, "a leader", func() bool {
 		for _, id := range c.ids {
 			if id != f && c.node(id).Role() == "leader" {
 				leader = id
@@ -261,7 +263,7 @@ func TestUselessSnapshots(t *testing.T) {
 			if err := n.ReceiveSnapshot(l, m, r); err != nil && m.GetTerm() != 0 {
 				t.Logf("%s: %v", name, err)
 			}
-			eventually(t, name+": the snapshot to be discarded", func() bool {
+			poll.Until(t, name+": the snapshot to be discarded", func() bool {
 				h.machine.mu.Lock()
 				defer h.machine.mu.Unlock()
 				return h.machine.staged == 0
@@ -299,14 +301,14 @@ func TestCheckpoints(t *testing.T) {
 		for _, id := range c.ids {
 			h := c.hosts[id]
 			var metas []Meta
-			eventually(t, "checkpoints", func() bool {
+			poll.Until(t, "checkpoints", func() bool {
 				h.machine.with(func() { metas = slices.Clone(h.machine.checkpoints) })
 				if len(metas) < 5 { // a node that gets many entries at once makes a single checkpoint for them
 					c.must(id, "more")
 				}
 				return len(metas) >= 5
 			})
-			eventually(t, "a log compacted to the second last checkpoint", func() bool {
+			poll.Until(t, "a log compacted to the second last checkpoint", func() bool {
 				h.machine.with(func() { metas = slices.Clone(h.machine.checkpoints) })
 				return h.log.state().base == metas[len(metas)-2].Index
 			})
@@ -343,7 +345,7 @@ func TestOneCheckpointAtATime(t *testing.T) {
 		h.machine.with(func() { h.machine.gate = nil })
 		close(gate)
 		c.must(1, "next")
-		eventually(t, "two checkpoints", func() bool { return h.log.state().base > 1 || c.propose(1, "more", patience) == nil })
+		poll.Until(t, "two checkpoints", func() bool { return h.log.state().base > 1 || c.propose(1, "more", patience) == nil })
 	})
 }
 
@@ -376,14 +378,14 @@ func TestConfChange(t *testing.T) {
 		l := c.leader()
 		change := func(cc raftpb.ConfChangeI) {
 			t.Helper()
-			eventually(t, "a proposed membership change", func() bool {
+			poll.Until(t, "a proposed membership change", func() bool {
 				return c.node(l).ProposeConfChange(t.Context(), cc) == nil
 			})
 		}
 		node := new(uint64(4))
 		change(&raftpb.ConfChange{Type: raftpb.ConfChangeAddLearnerNode.Enum(), NodeId: node})
 		for _, id := range c.ids {
-			eventually(t, "a learner", func() bool { return slices.Contains(c.node(id).storage.confState().GetLearners(), 4) })
+			poll.Until(t, "a learner", func() bool { return slices.Contains(c.node(id).storage.confState().GetLearners(), 4) })
 		}
 		// All nodes skip what raft can't apply, and none of them fails.
 		change(&raftpb.ConfChangeV2{Transition: raftpb.ConfChangeTransition(77).Enum(), Changes: []*raftpb.ConfChangeSingle{{NodeId: node}}})
@@ -393,7 +395,7 @@ func TestConfChange(t *testing.T) {
 		}
 		c.converge()
 		for _, id := range c.ids {
-			eventually(t, "the learner in a checkpoint", func() bool {
+			poll.Until(t, "the learner in a checkpoint", func() bool {
 				return slices.Equal(c.hosts[id].machine.confState().GetLearners(), []uint64{4})
 			})
 			c.stop(id)
@@ -408,7 +410,7 @@ func TestConfChange(t *testing.T) {
 		// A leader that is removed steps down, and the others continue.
 		gone := l
 		change(&raftpb.ConfChange{Type: raftpb.ConfChangeRemoveNode.Enum(), NodeId: &gone})
-		eventually(t, "another leader", func() bool {
+		poll.Until(t, "another leader", func() bool {
 			for _, id := range c.ids {
 				if id != gone && c.node(id).Role() == "leader" {
 					l = id

@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestMetricsByToken checks that a client without a certificate sees the metrics if
@@ -110,7 +111,7 @@ func TestKeyOfNode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the key of b reads a file", func() error {
+	poll.Retry(t, "the key of b reads a file", func() error {
 		_, err := b.Get(t.Context(), "/secret")
 		return err
 	})
@@ -119,12 +120,7 @@ func TestKeyOfNode(t *testing.T) {
 	}
 	<-second.Done()
 	second.Stop(t.Context())
-	eventually(t, "a has removed b", func() error {
-		if first.isMember(second.id.ID) {
-			return errors.New("b is a member")
-		}
-		return nil
-	})
+	poll.Until(t, "a has removed b", func() bool { return !first.isMember(second.id.ID) })
 	// The key must have lost its rights even while b is still in the roster.
 	if _, err := first.roster.SetReported(second.id.ID, "b", second.PeerAddr()); err != nil {
 		t.Fatal(err)

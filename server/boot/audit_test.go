@@ -1,18 +1,17 @@
 package boot
 
 import (
-	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/test/output"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestAuditOfANode checks that the audit contains connections with their keys, and
@@ -62,18 +61,16 @@ func read(t *testing.T, path string) string {
 // TestAuditFile checks log rotation, and that a file that can't be written does not
 // block callers.
 func TestAuditFile(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
 	path := filepath.Join(t.TempDir(), "audit")
 	var log output.Buffer
 	a := newAudit(path, slog.New(slog.NewTextHandler(&log, nil)))
 	a.recorder()(audit.Notice{Event: "first"})
-	waitFor(ctx, t, func() bool { return strings.Contains(read(t, path), `"event":"first"`) })
+	poll.Until(t, "the first event", func() bool { return strings.Contains(read(t, path), `"event":"first"`) })
 	if err := os.Rename(path, path+".1"); err != nil {
 		t.Fatal(err)
 	}
 	a.reopen()
-	waitFor(ctx, t, func() bool { _, err := os.Stat(path); return err == nil })
+	poll.Until(t, "a new file", func() bool { _, err := os.Stat(path); return err == nil })
 	a.recorder()(audit.Notice{Event: "second"})
 	a.close()
 	if text := read(t, path); !strings.Contains(text, `"event":"second"`) || strings.Contains(text, "first") || log.String() != "" {
@@ -88,16 +85,5 @@ func TestAuditFile(t *testing.T) {
 	a.close()
 	if lost := a.dropped.Load(); lost != 2*auditQueue || !strings.Contains(a.warning(), path) || strings.Count(log.String(), "\n") != 1 {
 		t.Errorf("%d lost, warning %q, log %s", lost, a.warning(), log.String())
-	}
-}
-
-func waitFor(ctx context.Context, t *testing.T, cond func() bool) {
-	t.Helper()
-	for !cond() {
-		select {
-		case <-ctx.Done():
-			t.Fatal("the condition was not met in time")
-		case <-time.After(time.Millisecond):
-		}
 	}
 }

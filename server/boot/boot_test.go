@@ -6,13 +6,23 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/memnet"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/quota"
@@ -20,39 +30,41 @@ import (
 	"github.com/doozer-store/doozer/store"
 	"github.com/doozer-store/doozer/test/loopback"
 	"github.com/doozer-store/doozer/test/output"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials/insecure"
-	"google.golang.org/grpc/status"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // patience limits the wait for an event that must happen, on a machine that may be
 // busy.
 const patience = 2 * time.Minute
 
-// testCluster is a cluster of three nodes in this process. Its election timeout is
-// too long to expire even on a slow machine, so leadership moves only when a node
-// stops.
+// testCluster is a cluster of three nodes in this process. Unlike doozertest, which
+// imports this package, it gives access to the inside of nodes.
 type testCluster struct {
 	t     *testing.T
 	dir   string
 	spec  string
+	net   *memnet.Net // nil for TCP
 	logs  output.Buffer
 	nodes map[string]*Node
 }
 
-func newTestCluster(t *testing.T) *testCluster {
-	t.Helper()
-	c := &testCluster{t: t, dir: t.TempDir(), nodes: map[string]*Node{}}
-	var parts []string
-	for _, name := range []string{"a", "b", "c"} {
-		parts = append(parts, name+"="+loopback.Addr(t))
-	}
-	c.spec = strings.Join(parts, ",")
+// simulate calls f with a cluster in simulated time. No node runs yet.
+func simulate(t *testing.T, f func(*testing.T, *testCluster)) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC))) // a restore derives its epoch from the date
+		f(t, newTestCluster(t, new(memnet.Net)))
+	})
+}
+
+// overTCP returns a cluster in real time. No node runs yet.
+func overTCP(t *testing.T) *testCluster { return newTestCluster(t, nil) }
+
+func newTestCluster(t *testing.T, net *memnet.Net) *testCluster {
+	c := &testCluster{t: t, dir: t.TempDir(), net: net, nodes: map[string]*Node{}}
+	c.spec = fmt.Sprintf("a=%s,b=%s,c=%s", c.addr(), c.addr(), c.addr())
 	t.Cleanup(func() {
-		for name := range c.nodes {
-			c.stop(name)
-		}
+		c.stop(slices.Collect(maps.Keys(c.nodes))...)
 		if t.Failed() {
 			t.Logf("logs:\n%s", c.logs.String())
 		}
@@ -60,85 +72,127 @@ func newTestCluster(t *testing.T) *testCluster {
 	return c
 }
 
-// config returns the configuration of a first member. Each call chooses a new client
-// address. The address is reserved, because other nodes dial it or listen at it after
-// the node has stopped.
+// addr reserves an address.
+func (c *testCluster) addr() string {
+	if c.net == nil {
+		return loopback.Addr(c.t)
+	}
+	return c.net.Free()
+}
+
+type inMemory struct{ *memnet.Net }
+
+func (m inMemory) Listen(addr string) (net.Listener, error) { return m.ListenAt(addr), nil }
+
+func (c *testCluster) network() Network {
+	if c.net == nil {
+		return nil
+	}
+	return inMemory{c.net}
+}
+
+// config returns the configuration of a first member, with a new client address. The
+// election timeout is too long to expire even on a slow machine, so leadership moves
+// only when a node stops.
 func (c *testCluster) config(name string) Config {
 	return Config{
-		Name: name, DataDir: filepath.Join(c.dir, name), Listen: loopback.Addr(c.t), Web: "false", Cluster: c.spec, Version: "test",
-		ElectionTimeout: 30 * time.Second,
-		Logger:          slog.New(slog.NewTextHandler(&c.logs, nil)).With("at", name), limits: quota.Limits{State: state.Limits{HashEvery: 8}, HandshakeTimeout: patience},
+		Name: name, DataDir: filepath.Join(c.dir, name), Listen: c.addr(), Web: "false", Cluster: c.spec, Version: "test",
+		Network: c.network(), ElectionTimeout: 30 * time.Second,
+		Logger: slog.New(slog.NewTextHandler(&c.logs, nil)).With("at", name), limits: quota.Limits{State: state.Limits{HashEvery: 8}, HandshakeTimeout: patience},
 	}
 }
 
 func (c *testCluster) start(names ...string) {
 	c.t.Helper()
 	for _, name := range names {
-		n, err := Start(c.config(name))
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		c.nodes[name] = n
+		c.startWith(name, c.config(name))
 	}
 }
 
-func (c *testCluster) stop(name string) {
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
-	defer cancel()
-	c.nodes[name].Stop(ctx)
-	delete(c.nodes, name)
-}
-
-// eventually polls f until it returns nil. If that does not happen in time, the
-// test fails with the last error.
-func eventually(t *testing.T, what string, f func() error) {
-	t.Helper()
-	deadline := time.Now().Add(patience)
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not in time; last: %v", what, err)
-		}
-		time.Sleep(5 * time.Millisecond) // between two polls
-	}
-}
-
-func dial(t *testing.T, n *Node) doozerpb.DoozerClient {
-	t.Helper()
-	conn, err := grpc.NewClient(n.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+// startWith starts a node, and stores it in c.nodes under key.
+func (c *testCluster) startWith(key string, cfg Config) *Node {
+	c.t.Helper()
+	n, err := Start(cfg)
 	if err != nil {
-		t.Fatal(err)
+		c.t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = conn.Close() })
-	return doozerpb.NewDoozerClient(conn)
+	c.nodes[key] = n
+	return n
+}
+
+func (c *testCluster) stop(names ...string) {
+	for _, name := range names {
+		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+		c.nodes[name].Stop(ctx)
+		cancel()
+		delete(c.nodes, name)
+	}
+}
+
+// exit waits until a node ends by itself, and returns the reason.
+func (c *testCluster) exit(name string) error {
+	c.t.Helper()
+	n := c.nodes[name]
+	select {
+	case <-n.Done():
+	case <-time.After(patience):
+		c.t.Fatalf("node %s keeps running", name)
+	}
+	c.stop(name)
+	return n.Err()
+}
+
+// refusal returns the error of a node that must not start.
+func (c *testCluster) refusal(cfg Config) error {
+	c.t.Helper()
+	n, err := Start(cfg)
+	if err == nil {
+		n.Stop(c.t.Context())
+		c.t.Fatalf("node %s has started", cfg.Name)
+	}
+	return err
+}
+
+func (c *testCluster) conn(n *Node) *grpc.ClientConn {
+	c.t.Helper()
+	conn, err := grpc.NewClient("passthrough:///"+n.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()), n.network.dialOption())
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { _ = conn.Close() })
+	return conn
+}
+
+func (c *testCluster) dial(n *Node) doozerpb.DoozerClient { return doozerpb.NewDoozerClient(c.conn(n)) }
+
+// open returns a client of package client.
+func (c *testCluster) open(target string, opts ...client.Option) *client.Client {
+	c.t.Helper()
+	db, err := client.Open(c.t.Context(), target, append(opts, client.WithDialOptions(network{c.network()}.dialOption()))...)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { _ = db.Close() })
+	return db
 }
 
 // set writes through a node, and retries until it succeeds.
 func (c *testCluster) set(name, path, value string) {
 	c.t.Helper()
-	client := dial(c.t, c.nodes[name])
-	eventually(c.t, "set "+path+" at "+name, func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		defer cancel()
-		_, err := client.Set(ctx, &doozerpb.SetRequest{Path: path, Value: []byte(value)})
-		return err
-	})
+	poll.Retry(c.t, "set "+path+" at "+name, func() error { return c.trySet(name, path, value) })
 }
 
 func (c *testCluster) trySet(name, path, value string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	_, err := dial(c.t, c.nodes[name]).Set(ctx, &doozerpb.SetRequest{Path: path, Value: []byte(value)})
+	_, err := c.dial(c.nodes[name]).Set(ctx, &doozerpb.SetRequest{Path: path, Value: []byte(value)})
 	return err
 }
 
 func (c *testCluster) get(name, path string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	r, err := dial(c.t, c.nodes[name]).Get(ctx, &doozerpb.GetRequest{Path: path})
+	r, err := c.dial(c.nodes[name]).Get(ctx, &doozerpb.GetRequest{Path: path})
 	return string(r.GetFile().GetValue()), err
 }
 
@@ -155,79 +209,68 @@ func (c *testCluster) ready() {
 }
 
 func TestClusterServesAndRestarts(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.set("b", "/x", "1")
-	for _, name := range []string{"a", "b", "c"} {
-		if v, err := c.get(name, "/x"); v != "1" || err != nil {
-			t.Errorf("get at %s: %q, %v", name, v, err)
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.set("b", "/x", "1")
+		for _, name := range []string{"a", "b", "c"} {
+			if v, err := c.get(name, "/x"); v != "1" || err != nil {
+				t.Errorf("get at %s: %q, %v", name, v, err)
+			}
 		}
-	}
-	c.ready()
-	id, _ := c.get("a", "/ctl/cluster/id")
-	for _, name := range []string{"a", "b", "c"} {
-		c.stop(name)
-	}
-	c.start("a", "b", "c")
-	c.set("a", "/y", "2")
-	for path, want := range map[string]string{"/x": "1", "/y": "2", "/ctl/cluster/id": id} {
-		if v, err := c.get("c", path); v != want || err != nil {
-			t.Errorf("after a restart %s: %q, %v; want %q", path, v, err, want)
-		}
-	}
-}
-
-func TestOneNodeDown(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.set("a", "/x", "1")
-	c.stop("a")
-	c.set("b", "/x", "2")
-	cfg, caughtUp := c.config("a"), make(chan struct{})
-	cfg.OnCaughtUp = func() { close(caughtUp) }
-	a, err := Start(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.nodes["a"] = a
-	select {
-	case <-caughtUp:
-	case <-time.After(patience):
-		t.Fatal("a does not catch up")
-	}
-	a.machine.View(func(s *store.Store) {
-		if e, err := s.Get("/x", 0); err != nil || string(e.Value()) != "2" {
-			t.Errorf("a reported that it has caught up, but has %v, %v", e, err)
+		c.ready()
+		id, _ := c.get("a", "/ctl/cluster/id")
+		c.stop("a", "b", "c")
+		c.start("a", "b", "c")
+		c.set("a", "/y", "2")
+		for path, want := range map[string]string{"/x": "1", "/y": "2", "/ctl/cluster/id": id} {
+			if v, err := c.get("c", path); v != want || err != nil {
+				t.Errorf("after a restart %s: %q, %v; want %q", path, v, err, want)
+			}
 		}
 	})
 }
 
+func TestOneNodeDown(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.set("a", "/x", "1")
+		c.stop("a")
+		c.set("b", "/x", "2")
+		cfg, caughtUp := c.config("a"), make(chan struct{})
+		cfg.OnCaughtUp = func() { close(caughtUp) }
+		a := c.startWith("a", cfg)
+		select {
+		case <-caughtUp:
+		case <-time.After(patience):
+			t.Fatal("a does not catch up")
+		}
+		a.machine.View(func(s *store.Store) {
+			if e, err := s.Get("/x", 0); err != nil || string(e.Value()) != "2" {
+				t.Errorf("a reported that it has caught up, but has %v, %v", e, err)
+			}
+		})
+	})
+}
+
 func TestWipedNodeIsRefused(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.set("a", "/x", "1")
-	c.stop("c")
-	if err := os.RemoveAll(filepath.Join(c.dir, "c")); err != nil {
-		t.Fatal(err)
-	}
-	c.start("c")
-	select {
-	case <-c.nodes["c"].Done():
-		if err := c.nodes["c"].Err(); err == nil || !strings.Contains(err.Error(), lostData) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.set("a", "/x", "1")
+		c.stop("c")
+		if err := os.RemoveAll(filepath.Join(c.dir, "c")); err != nil {
+			t.Fatal(err)
+		}
+		c.start("c")
+		if err := c.exit("c"); err == nil || !strings.Contains(err.Error(), lostData) {
 			t.Errorf("the node failed with %v, want %q", err, lostData)
 		}
-	case <-time.After(patience):
-		t.Fatal("the wiped node keeps running")
-	}
-	c.set("b", "/x", "2")
+		c.set("b", "/x", "2")
+	})
 }
 
 func TestStartRefusals(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
+	c := overTCP(t)
 	used, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -249,12 +292,7 @@ func TestStartRefusals(t *testing.T) {
 		t.Run(r.name, func(t *testing.T) {
 			cfg := c.config("a")
 			r.change(&cfg)
-			n, err := Start(cfg)
-			if err == nil {
-				n.Stop(context.Background())
-				t.Fatal("it started")
-			}
-			if !strings.Contains(err.Error(), r.want) || strings.Contains(err.Error(), "\n") {
+			if err := c.refusal(cfg); !strings.Contains(err.Error(), r.want) || strings.Contains(err.Error(), "\n") {
 				t.Errorf("%q, want one line with %q", err, r.want)
 			}
 		})
@@ -283,46 +321,46 @@ func flip(t *testing.T, path string, at int64) {
 // TestDivergedNodeIsQuarantined changes the state of one node without going through
 // the log. The node must find and name the difference, and stop serving.
 func TestDivergedNodeIsQuarantined(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.ready()
-	c.set("a", "/deep/down/x", "1")
-	c.set("a", "/deep/other", "1")
-	b := c.nodes["b"]
-	if v, err := c.get("b", "/deep/down/x"); v != "1" || err != nil {
-		t.Fatalf("%q, %v", v, err)
-	}
-	// Change the file on b only, without a log entry. The nodes compare their
-	// hashes during the writes below.
-	cmd := &store.Command{Kind: store.Write, Ops: []store.Op{{Path: "/deep/down/x", Value: []byte("wrong")}}}
-	eventually(t, "no pending entries", func() error {
-		st := b.consensus.Status()
-		if st.Applied != st.Commit || st.Commit != st.Last {
-			return errors.New("some entries are not applied yet")
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		c.set("a", "/deep/down/x", "1")
+		c.set("a", "/deep/other", "1")
+		b := c.nodes["b"]
+		if v, err := c.get("b", "/deep/down/x"); v != "1" || err != nil {
+			t.Fatalf("%q, %v", v, err)
 		}
-		return nil
-	})
-	b.machine.Apply(b.consensus.Applied(), 0, [][]byte{cmd.Append(nil)}, make([]any, 1))
+		// Change the file on b only, without a log entry. The nodes compare their
+		// hashes during the writes below.
+		cmd := &store.Command{Kind: store.Write, Ops: []store.Op{{Path: "/deep/down/x", Value: []byte("wrong")}}}
+		poll.Retry(t, "no pending entries", func() error {
+			st := b.consensus.Status()
+			if st.Applied != st.Commit || st.Commit != st.Last {
+				return errors.New("some entries are not applied yet")
+			}
+			return nil
+		})
+		b.machine.Apply(b.consensus.Applied(), 0, [][]byte{cmd.Append(nil)}, make([]any, 1))
 
-	deadline := time.Now().Add(patience)
-	for i := 0; b.machine.Quarantined() == "" && time.Now().Before(deadline); i++ {
-		c.set("a", "/n", fmt.Sprint(i))
-	}
-	reason := b.machine.Quarantined()
-	if !strings.Contains(reason, "first at /deep/down/x") {
-		t.Errorf("b is quarantined for %q, want /deep/down/x named", reason)
-	}
-	if _, err := c.get("b", "/n"); status.Code(err) != codes.DataLoss {
-		t.Errorf("b still serves: %v", err)
-	}
-	for _, name := range []string{"a", "c"} {
-		if why := c.nodes[name].machine.Quarantined(); why != "" {
-			t.Errorf("%s is quarantined: %s", name, why)
+		poll.Until(t, "b is quarantined", func() bool {
+			c.set("a", "/n", "again")
+			return b.machine.Quarantined() != ""
+		})
+		reason := b.machine.Quarantined()
+		if !strings.Contains(reason, "first at /deep/down/x") {
+			t.Errorf("b is quarantined for %q, want /deep/down/x named", reason)
 		}
-	}
-	c.set("c", "/n", "on")
-	if !strings.Contains(c.logs.String(), "QUARANTINED") {
-		t.Error("the quarantine was not logged")
-	}
+		if _, err := c.get("b", "/n"); status.Code(err) != codes.DataLoss {
+			t.Errorf("b still serves: %v", err)
+		}
+		for _, name := range []string{"a", "c"} {
+			if why := c.nodes[name].machine.Quarantined(); why != "" {
+				t.Errorf("%s is quarantined: %s", name, why)
+			}
+		}
+		c.set("c", "/n", "on")
+		if !strings.Contains(c.logs.String(), "QUARANTINED") {
+			t.Error("the quarantine was not logged")
+		}
+	})
 }

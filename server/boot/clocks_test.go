@@ -12,6 +12,7 @@ import (
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/restore"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 func TestMedianOffset(t *testing.T) {
@@ -51,18 +52,14 @@ func (c *testCluster) startWithClocks(clocks map[string]*movableClock) {
 	for name, clock := range clocks {
 		cfg := c.config(name)
 		cfg.clock = clock.now
-		n, err := Start(cfg)
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		c.nodes[name] = n
+		c.startWith(name, cfg)
 	}
 }
 
 // leader waits for a leader and returns its name.
 func (c *testCluster) leader() (name string) {
 	c.t.Helper()
-	eventually(c.t, "a leader", func() error {
+	poll.Retry(c.t, "a leader", func() error {
 		for is, n := range c.nodes {
 			if n.consensus.Role() == "leader" {
 				name = is
@@ -77,7 +74,7 @@ func (c *testCluster) leader() (name string) {
 // waitConnected waits until each node knows a leader and is connected to all others.
 func (c *testCluster) waitConnected() {
 	c.t.Helper()
-	eventually(c.t, "all nodes are connected", func() error {
+	poll.Retry(c.t, "all nodes are connected", func() error {
 		for name, n := range c.nodes {
 			if n.consensus.Leader() == 0 {
 				return fmt.Errorf("%s knows no leader", name)
@@ -96,7 +93,7 @@ func (c *testCluster) waitConnected() {
 func (c *testCluster) checkTime(name, what string) {
 	c.t.Helper()
 	c.set(name, "/x", what)
-	r, err := dial(c.t, c.nodes[name]).Get(c.t.Context(), &doozerpb.GetRequest{Path: "/x"})
+	r, err := c.dial(c.nodes[name]).Get(c.t.Context(), &doozerpb.GetRequest{Path: "/x"})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -109,8 +106,8 @@ func (c *testCluster) checkTime(name, what string) {
 // it is "", no warning about clocks.
 func (c *testCluster) waitWarning(name, text string) {
 	c.t.Helper()
-	client := dial(c.t, c.nodes[name])
-	eventually(c.t, fmt.Sprintf("warning %q of %s", text, name), func() error {
+	client := c.dial(c.nodes[name])
+	poll.Retry(c.t, fmt.Sprintf("warning %q of %s", text, name), func() error {
 		r, err := client.Status(c.t.Context(), &doozerpb.StatusRequest{})
 		if w := r.GetWarning(); err != nil || !strings.Contains(w, text) || text == "" && strings.Contains(w, "clock") {
 			return fmt.Errorf("%q, %w", w, err)
@@ -121,87 +118,79 @@ func (c *testCluster) waitWarning(name, text string) {
 
 func (c *testCluster) waitLog(text string) {
 	c.t.Helper()
-	eventually(c.t, "log message", func() error {
-		if !strings.Contains(c.logs.String(), text) {
-			return errors.New("no " + text)
-		}
-		return nil
-	})
+	poll.Until(c.t, "log message", func() bool { return strings.Contains(c.logs.String(), text) })
 }
 
 // TestWrongClock checks that a leader whose clock differs from the others warns,
 // and that its changes get the time of the others.
 func TestWrongClock(t *testing.T) {
-	t.Parallel()
-	const year = 365 * 24 * time.Hour
-	c := newTestCluster(t)
-	clocks := map[string]*movableClock{"a": {}, "b": {}, "c": {}}
-	c.startWithClocks(clocks)
-	c.set("a", "/x", "0")
-	c.ready()
+	simulate(t, func(t *testing.T, c *testCluster) {
+		const year = 365 * 24 * time.Hour
+		clocks := map[string]*movableClock{"a": {}, "b": {}, "c": {}}
+		c.startWithClocks(clocks)
+		c.set("a", "/x", "0")
+		c.ready()
 
-	// The clock of a leader is set while it runs.
-	leader := c.leader()
-	clocks[leader].setTo(year)
-	c.checkTime(leader, "the leader's clock was set forward")
-	c.waitWarning(leader, "8760h0m0s ahead of the clocks of a majority")
-	c.waitLog("8760h0m0s ahead of the clocks of a majority")
-	clocks[leader].setTo(-year)
-	c.checkTime(leader, "the leader's clock was set back")
-	c.waitWarning(leader, "8760h0m0s behind the clocks of a majority")
-	clocks[leader].setTo(0)
-	c.waitWarning(leader, "")
-	c.waitLog("the clock agrees with the cluster's time again")
+		// The clock of a leader is set while it runs.
+		leader := c.leader()
+		clocks[leader].setTo(year)
+		c.checkTime(leader, "the leader's clock was set forward")
+		c.waitWarning(leader, "8760h0m0s ahead of the clocks of a majority")
+		c.waitLog("8760h0m0s ahead of the clocks of a majority")
+		clocks[leader].setTo(-year)
+		c.checkTime(leader, "the leader's clock was set back")
+		c.waitWarning(leader, "8760h0m0s behind the clocks of a majority")
+		clocks[leader].setTo(0)
+		c.waitWarning(leader, "")
+		c.waitLog("the clock agrees with the cluster's time again")
 
-	// A node starts with a wrong clock and becomes the leader.
-	c.stop(leader)
-	clocks[leader].setTo(year)
-	c.startWithClocks(map[string]*movableClock{leader: clocks[leader]})
-	// A transfer during a reconnect can leave the cluster without a leader for an
-	// election timeout.
-	c.waitConnected()
-	eventually(t, leader+" leads", func() error {
-		other := c.leader()
-		if other == leader {
-			return nil
+		// A node starts with a wrong clock and becomes the leader.
+		c.stop(leader)
+		clocks[leader].setTo(year)
+		c.startWithClocks(map[string]*movableClock{leader: clocks[leader]})
+		// A transfer during a reconnect can leave the cluster without a leader for an
+		// election timeout.
+		c.waitConnected()
+		poll.Retry(t, leader+" leads", func() error {
+			other := c.leader()
+			if other == leader {
+				return nil
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			return errors.Join(errors.New("not yet"), c.nodes[other].consensus.TransferLeadership(ctx))
+		})
+		c.checkTime(leader, "the leader started with a wrong clock")
+		c.waitWarning(leader, "ahead of the clocks of a majority")
+		for name := range clocks {
+			if name != leader {
+				c.waitWarning(name, "")
+			}
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
-		defer cancel()
-		return errors.Join(errors.New("not yet"), c.nodes[other].consensus.TransferLeadership(ctx))
 	})
-	c.checkTime(leader, "the leader started with a wrong clock")
-	c.waitWarning(leader, "ahead of the clocks of a majority")
-	for name := range clocks {
-		if name != leader {
-			c.waitWarning(name, "")
-		}
-	}
 }
 
 // TestLastChangeInFuture checks the warning of a single node whose clock was ahead,
 // and that its backup can't be restored to a time.
 func TestLastChangeInFuture(t *testing.T) {
-	t.Parallel()
-	c, clock := newTestCluster(t), &movableClock{}
-	c.spec = ""
-	clock.setTo(time.Hour)
-	cfg := c.config("a")
-	cfg.DataDir, cfg.clock = filepath.Join(c.dir, "single"), clock.now
-	n, err := Start(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.nodes["a"] = n
-	c.set("a", "/x", "1")
-	c.waitWarning("a", "")
-	clock.setTo(0)
-	c.waitWarning("a", "which is in the future")
-	backup := filepath.Join(t.TempDir(), "backup")
-	saveBackup(t, n, backup)
-	options := restore.Options{From: backup, Time: time.Now(), DataDir: filepath.Join(t.TempDir(), "new"), Copy: true}
-	if _, err := restore.FromBackup(t.Context(), options); err == nil || !strings.Contains(err.Error(), "a clock was ahead") {
-		t.Errorf("restored to a time: %v", err)
-	}
-	clock.setTo(2 * time.Hour)
-	c.waitWarning("a", "")
+	simulate(t, func(t *testing.T, c *testCluster) {
+		clock := &movableClock{}
+		c.spec = ""
+		clock.setTo(time.Hour)
+		cfg := c.config("a")
+		cfg.DataDir, cfg.clock = filepath.Join(c.dir, "single"), clock.now
+		n := c.startWith("a", cfg)
+		c.set("a", "/x", "1")
+		c.waitWarning("a", "")
+		clock.setTo(0)
+		c.waitWarning("a", "which is in the future")
+		backup := filepath.Join(t.TempDir(), "backup")
+		c.saveBackup(n, backup)
+		options := restore.Options{From: backup, Time: time.Now(), DataDir: filepath.Join(t.TempDir(), "new"), Copy: true}
+		if _, err := restore.FromBackup(t.Context(), options); err == nil || !strings.Contains(err.Error(), "a clock was ahead") {
+			t.Errorf("restored to a time: %v", err)
+		}
+		clock.setTo(2 * time.Hour)
+		c.waitWarning("a", "")
+	})
 }

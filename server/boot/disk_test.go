@@ -1,13 +1,13 @@
 package boot
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/server/datadir"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestDataDirDeleted checks that a node without its files exits with the reason.
@@ -45,12 +45,7 @@ func TestDataDirDeleted(t *testing.T) {
 			if err := row.change(dir); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "the node fails", func() error {
-				if n.Err() == nil {
-					return errors.New("it runs")
-				}
-				return nil
-			})
+			poll.Until(t, "the node fails", func() bool { return n.Err() != nil })
 			if err := n.Err(); !strings.Contains(err.Error(), "data directory "+dir+" was deleted") || !strings.Contains(err.Error(), row.reason) {
 				t.Errorf("%v", err)
 			}

@@ -45,14 +45,14 @@ func TestTwins(t *testing.T) {
 // peers that it met before the founding. Otherwise it would reject the real
 // members.
 func TestForeignPeersBeforeTheFounding(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("c")
-	c.stop("c")
-	wrong := fmt.Sprintf(`{"1": %q, "2": %q}`, strings.Repeat("ab", 16), strings.Repeat("cd", 16))
-	if err := os.WriteFile(filepath.Join(c.dir, "c", "peers.json"), []byte(wrong), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	c.start("a", "b", "c")
-	c.set("c", "/x", "1")
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("c")
+		c.stop("c")
+		wrong := fmt.Sprintf(`{"1": %q, "2": %q}`, strings.Repeat("ab", 16), strings.Repeat("cd", 16))
+		if err := os.WriteFile(filepath.Join(c.dir, "c", "peers.json"), []byte(wrong), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c.start("a", "b", "c")
+		c.set("c", "/x", "1")
+	})
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
 	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // joining returns the configuration of a new node that joins with an empty
@@ -32,7 +33,7 @@ import (
 func (c *testCluster) joining(name, dir, by string) Config {
 	cfg := c.config(name)
 	cfg.DataDir, cfg.Cluster, cfg.Join = filepath.Join(c.dir, dir), "", by
-	cfg.PeerListen = loopback.Addr(c.t)
+	cfg.PeerListen, cfg.SwapAfter = c.addr(), time.Second
 	return cfg
 }
 
@@ -46,20 +47,10 @@ func (c *testCluster) startImpatient(names ...string) {
 	}
 }
 
-func (c *testCluster) startWith(key string, cfg Config) {
-	c.t.Helper()
-	cfg.SwapAfter = time.Second
-	n, err := Start(cfg)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.nodes[key] = n
-}
-
 // role waits until a node has a role in /ctl; "" means that its files are removed.
 func (c *testCluster) role(at string, id int, want string) {
 	c.t.Helper()
-	eventually(c.t, fmt.Sprintf("node %d: role %q", id, want), func() error {
+	poll.Retry(c.t, fmt.Sprintf("node %d: role %q", id, want), func() error {
 		if v, _ := c.get(at, fmt.Sprintf("/ctl/node/%d/role", id)); v != want {
 			return fmt.Errorf("%q; %s", v, *c.nodes[at].control.reason.Load())
 		}
@@ -80,150 +71,134 @@ func (c *testCluster) wish(at string, r *doozerpb.WishRequest) error {
 // TestReplaceDeadNode checks that a new node with a dead node's name replaces it,
 // and that the old node is refused for good.
 func TestReplaceDeadNode(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.startImpatient("a", "b", "c")
-	c.set("a", "/x", "1")
-	c.ready()
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.startImpatient("a", "b", "c")
+		c.set("a", "/x", "1")
+		c.ready()
 
-	_, err := Start(c.joining("c", "c2", c.nodes["a"].Addr()))
-	if err == nil || !strings.Contains(err.Error(), "c runs at") {
-		t.Fatalf("a second c: %v, want a refusal with its address", err)
-	}
+		_, err := Start(c.joining("c", "c2", c.nodes["a"].Addr()))
+		if err == nil || !strings.Contains(err.Error(), "c runs at") {
+			t.Fatalf("a second c: %v, want a refusal with its address", err)
+		}
 
-	old := c.config("c")
-	c.stop("c")
-	c.startWith("c2", c.joining("c", "c2", c.nodes["a"].Addr()))
-	c.role("a", 4, ctl.Voter)
-	c.role("a", 3, "")
-	if err := c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Remove{Remove: "c"}}); err == nil || !strings.Contains(err.Error(), "ID 3 has already been removed") {
-		t.Errorf("remove c after the replacement: %v", err)
-	}
-	c.stop("b") // a and the new node are the majority
-	c.set("c2", "/x", "2")
-	if v, err := c.get("a", "/x"); v != "2" || err != nil {
-		t.Errorf("/x is %q, %v", v, err)
-	}
+		old := c.config("c")
+		c.stop("c")
+		c.startWith("c2", c.joining("c", "c2", c.nodes["a"].Addr()))
+		c.role("a", 4, ctl.Voter)
+		c.role("a", 3, "")
+		if err := c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Remove{Remove: "c"}}); err == nil || !strings.Contains(err.Error(), "ID 3 has already been removed") {
+			t.Errorf("remove c after the replacement: %v", err)
+		}
+		c.stop("b") // a and the new node are the majority
+		c.set("c2", "/x", "2")
+		if v, err := c.get("a", "/x"); v != "2" || err != nil {
+			t.Errorf("/x is %q, %v", v, err)
+		}
 
-	back, err := Start(old)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.nodes["c"] = back
-	select {
-	case <-back.Done():
-	case <-time.After(patience):
-		t.Fatal("the replaced node keeps running")
-	}
-	if !errors.Is(back.Err(), ErrRemoved) || !strings.Contains(back.Err().Error(), "c was replaced") {
-		t.Errorf("the replaced node failed with: %v", back.Err())
-	}
-	c.stop("c")
-	if _, err := Start(old); !errors.Is(err, ErrRemoved) {
-		t.Errorf("second start of the replaced node: %v", err)
-	}
+		c.startWith("c", old)
+		if err := c.exit("c"); !errors.Is(err, ErrRemoved) || !strings.Contains(err.Error(), "c was replaced") {
+			t.Errorf("the replaced node failed with: %v", err)
+		}
+		if _, err := Start(old); !errors.Is(err, ErrRemoved) {
+			t.Errorf("second start of the replaced node: %v", err)
+		}
+	})
 }
 
 // TestWipedMemberJoins checks that a first member without its data is refused, and
 // that it can return by adding only --join.
 func TestWipedMemberJoins(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.startImpatient("a", "b", "c")
-	c.ready()
-	c.stop("c")
-	cfg := c.config("c")
-	if err := os.RemoveAll(cfg.DataDir); err != nil {
-		t.Fatal(err)
-	}
-	wiped, err := Start(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	select {
-	case <-wiped.Done():
-	case <-time.After(patience):
-		t.Error("the wiped node keeps running")
-	}
-	wiped.Stop(t.Context())
-	cfg.Listen, cfg.Join = loopback.Addr(t), c.nodes["a"].Addr()
-	c.startWith("c", cfg)
-	c.role("a", 4, ctl.Voter)
-	c.stop("c")
-	c.startWith("c", cfg) // must keep its new data and not join again
-	if id := c.nodes["c"].id.ID; id != 4 {
-		t.Errorf("c has id %d after a restart", id)
-	}
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.startImpatient("a", "b", "c")
+		c.ready()
+		c.stop("c")
+		cfg := c.config("c")
+		if err := os.RemoveAll(cfg.DataDir); err != nil {
+			t.Fatal(err)
+		}
+		c.startWith("c", cfg)
+		if c.exit("c") == nil {
+			t.Error("the wiped node ended without an error")
+		}
+		cfg.Listen, cfg.Join = c.addr(), c.nodes["a"].Addr()
+		c.startWith("c", cfg)
+		c.role("a", 4, ctl.Voter)
+		c.stop("c")
+		c.startWith("c", cfg) // must keep its new data and not join again
+		if id := c.nodes["c"].id.ID; id != 4 {
+			t.Errorf("c has id %d after a restart", id)
+		}
+	})
 }
 
 // TestJoinWithCluster covers new nodes that are started with the --cluster of the
 // first members. The list does not contain the new node, or contains the address of
 // the node that it replaces.
 func TestJoinWithCluster(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.startImpatient("a", "b", "c")
-	cfg := c.joining("d", "d", c.nodes["a"].Addr())
-	cfg.Cluster = c.spec
-	c.startWith("d", cfg)
-	c.role("a", 4, ctl.Standby)
-	c.stop("d")
-	cfg.PeerListen = loopback.Addr(t)
-	c.startWith("d", cfg)
-	c.waitKnown([]string{"a", "b", "c", "d"})
-
-	c.stop("c")
-	cfg = c.joining("c", "c2", c.nodes["a"].Addr())
-	cfg.Cluster = c.spec
-	for range 2 {
-		c.startWith("c", cfg)
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.startImpatient("a", "b", "c")
+		cfg := c.joining("d", "d", c.nodes["a"].Addr())
+		cfg.Cluster = c.spec
+		c.startWith("d", cfg)
+		c.role("a", 4, ctl.Standby)
+		c.stop("d")
+		cfg.PeerListen = c.addr()
+		c.startWith("d", cfg)
 		c.waitKnown([]string{"a", "b", "c", "d"})
+
 		c.stop("c")
-	}
+		cfg = c.joining("c", "c2", c.nodes["a"].Addr())
+		cfg.Cluster = c.spec
+		for range 2 {
+			c.startWith("c", cfg)
+			c.waitKnown([]string{"a", "b", "c", "d"})
+			c.stop("c")
+		}
+	})
 }
 
 // TestJoinRefusals checks that nothing is written until the new node was reached at
 // both of its addresses.
 func TestJoinRefusals(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.startImpatient("a", "b", "c")
-	c.ready()
-	by := c.nodes["a"].Addr()
-	for _, row := range []struct {
-		name   string
-		change func(*Config)
-		want   string
-	}{
-		{"no name", func(cfg *Config) { cfg.Name = "" }, "--name is missing"},
-		{"a name in use", func(cfg *Config) { cfg.Name = "b" }, "b runs at"},
-		{"clients can't call back", func(cfg *Config) { cfg.Advertise = loopback.Addr(t) }, "correct its --listen or --advertise"},
-		{"peers can't call back", func(cfg *Config) { cfg.PeerAdvertise = loopback.Addr(t) }, "correct its --peer-listen or --peer-advertise"},
-		{"the port for peers", func(cfg *Config) { cfg.Join = c.nodes["a"].PeerAddr() }, "use its client address"},
-		{"the address of another", func(cfg *Config) { cfg.Advertise = c.nodes["b"].Addr() }, "another node, not the new one, answers"},
-	} {
-		cfg := c.joining("d", "d", by)
-		row.change(&cfg)
-		if _, err := Start(cfg); err == nil || !strings.Contains(err.Error(), row.want) {
-			t.Errorf("%s: %v, want %q", row.name, err, row.want)
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.startImpatient("a", "b", "c")
+		c.ready()
+		by := c.nodes["a"].Addr()
+		for _, row := range []struct {
+			name   string
+			change func(*Config)
+			want   string
+		}{
+			{"no name", func(cfg *Config) { cfg.Name = "" }, "--name is missing"},
+			{"a name in use", func(cfg *Config) { cfg.Name = "b" }, "b runs at"},
+			{"clients can't call back", func(cfg *Config) { cfg.Advertise = c.addr() }, "correct its --listen or --advertise"},
+			{"peers can't call back", func(cfg *Config) { cfg.PeerAdvertise = c.addr() }, "correct its --peer-listen or --peer-advertise"},
+			{"the port for peers", func(cfg *Config) { cfg.Join = c.nodes["a"].PeerAddr() }, "use its client address"},
+			{"the address of another", func(cfg *Config) { cfg.Advertise = c.nodes["b"].Addr() }, "another node, not the new one, answers"},
+		} {
+			cfg := c.joining("d", "d", by)
+			row.change(&cfg)
+			if _, err := Start(cfg); err == nil || !strings.Contains(err.Error(), row.want) {
+				t.Errorf("%s: %v, want %q", row.name, err, row.want)
+			}
 		}
-	}
-	if v, err := c.get("a", "/ctl/cluster/last-id"); err == nil {
-		t.Errorf("an id was assigned: %s", v)
-	}
-	for _, row := range []struct {
-		wish *doozerpb.WishRequest
-		want string
-	}{
-		{&doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Size{Size: 4}}, "1, 3 or 5 nodes that vote"},
-		{&doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Remove{Remove: "x"}}, `no node "x"`},
-		{&doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Swap{Swap: &doozerpb.Swap{Out: "a", In: "b"}}}, "b votes already"},
-		{&doozerpb.WishRequest{}, "no wish"},
-	} {
-		if err := c.wish("a", row.wish); err == nil || !strings.Contains(err.Error(), row.want) {
-			t.Errorf("%v: %v, want %q", row.wish, err, row.want)
+		if v, err := c.get("a", "/ctl/cluster/last-id"); err == nil {
+			t.Errorf("an id was assigned: %s", v)
 		}
-	}
+		for _, row := range []struct {
+			wish *doozerpb.WishRequest
+			want string
+		}{
+			{&doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Size{Size: 4}}, "1, 3 or 5 nodes that vote"},
+			{&doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Remove{Remove: "x"}}, `no node "x"`},
+			{&doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Swap{Swap: &doozerpb.Swap{Out: "a", In: "b"}}}, "b votes already"},
+			{&doozerpb.WishRequest{}, "no wish"},
+		} {
+			if err := c.wish("a", row.wish); err == nil || !strings.Contains(err.Error(), row.want) {
+				t.Errorf("%v: %v, want %q", row.wish, err, row.want)
+			}
+		}
+	})
 }
 
 // TestJoinByNewcomer covers --join with the address of a node that has not joined a
@@ -250,37 +225,37 @@ func TestJoinByNewcomer(t *testing.T) {
 // files in /ctl yet. A node that is admitted then must receive all members, and
 // must not treat any of them as removed.
 func TestAdmittedEarly(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.ready()
-	a := c.nodes["a"]
-	answer := memberService{a}.joinResponse(&ctl.Node{ID: 4}, []*ctl.Node{{ID: 2, Name: "b"}, {ID: 4, Name: "d", PeerAddr: "h4:8056"}})
-	told := map[uint64]string{}
-	for _, m := range answer.GetMembers() {
-		told[m.GetId()] = m.GetName() + " " + m.GetPeerAddr()
-	}
-	want := map[uint64]string{1: "a " + a.PeerAddr(), 2: "b " + c.nodes["b"].PeerAddr(), 3: "c " + c.nodes["c"].PeerAddr(), 4: "d h4:8056"}
-	if !maps.Equal(told, want) || len(answer.GetMembers()) != len(want) {
-		t.Errorf("members %v, want %v", told, want)
-	}
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		a := c.nodes["a"]
+		answer := memberService{a}.joinResponse(&ctl.Node{ID: 4}, []*ctl.Node{{ID: 2, Name: "b"}, {ID: 4, Name: "d", PeerAddr: "h4:8056"}})
+		told := map[uint64]string{}
+		for _, m := range answer.GetMembers() {
+			told[m.GetId()] = m.GetName() + " " + m.GetPeerAddr()
+		}
+		want := map[uint64]string{1: "a " + a.PeerAddr(), 2: "b " + c.nodes["b"].PeerAddr(), 3: "c " + c.nodes["c"].PeerAddr(), 4: "d h4:8056"}
+		if !maps.Equal(told, want) || len(answer.GetMembers()) != len(want) {
+			t.Errorf("members %v, want %v", told, want)
+		}
 
-	remove := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/last-id", Value: []byte("9")}}}
-	if err := a.propose(t.Context(), remove); err != nil {
-		t.Fatal(err)
-	}
-	own := a.id.BootstrapID()
-	hello := &peerpb.Hello{From: 8, Name: "x", BootstrapId: own[:]}
-	if err := a.trust.authorizeUnknown(hello, nil); err == nil || errors.Is(err, transport.ErrLater) {
-		t.Errorf("a removed node: %v", err)
-	}
-	young := *a.id
-	young.Incarnation = "" // as if /ctl lacked this node's files
-	other := &trust{security: a.security, member: &member{id: &young, machine: a.machine, consensus: a.consensus}}
-	other.founded.Store(true)
-	if err := other.authorizeUnknown(hello, nil); !errors.Is(err, transport.ErrLater) {
-		t.Errorf("a node without the current state: %v", err)
-	}
+		remove := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/last-id", Value: []byte("9")}}}
+		if err := a.propose(t.Context(), remove); err != nil {
+			t.Fatal(err)
+		}
+		own := a.id.BootstrapID()
+		hello := &peerpb.Hello{From: 8, Name: "x", BootstrapId: own[:]}
+		if err := a.trust.authorizeUnknown(hello, nil); err == nil || errors.Is(err, transport.ErrLater) {
+			t.Errorf("a removed node: %v", err)
+		}
+		young := *a.id
+		young.Incarnation = "" // as if /ctl lacked this node's files
+		other := &trust{security: a.security, member: &member{id: &young, machine: a.machine, consensus: a.consensus}}
+		other.founded.Store(true)
+		if err := other.authorizeUnknown(hello, nil); !errors.Is(err, transport.ErrLater) {
+			t.Errorf("a node without the current state: %v", err)
+		}
+	})
 }
 
 // TestJoinPastSilentMachine checks that an address where nothing answers delays a
@@ -364,10 +339,10 @@ func (p *stallingProxy) reset() {
 // standby never forgets its leader, but must exit when the connections are back.
 func TestRemovedStandby(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
+	c := overTCP(t)
 	toA, toD := newStallingProxy(t), newStallingProxy(t)
 	a := c.config("a")
-	a.Cluster, a.PeerListen, a.PeerAdvertise = "", toA.to, toA.addr
+	a.Cluster, a.PeerListen, a.PeerAdvertise, a.SwapAfter = "", toA.to, toA.addr, time.Second
 	c.startWith("a", a)
 	d := c.joining("d", "d", c.nodes["a"].Addr())
 	d.PeerListen, d.PeerAdvertise, d.ElectionTimeout = toD.to, toD.addr, DefaultElectionTimeout
@@ -384,12 +359,7 @@ func TestRemovedStandby(t *testing.T) {
 	toD.reset()
 	toA.flow.Unlock()
 	toD.flow.Unlock()
-	select {
-	case <-c.nodes["d"].Done():
-	case <-time.After(patience):
-		t.Fatalf("the removed standby keeps running, with leader %d", c.nodes["d"].consensus.Leader())
-	}
-	if err := c.nodes["d"].Err(); !errors.Is(err, ErrRemoved) || !strings.Contains(err.Error(), "d was removed by ann") {
+	if err := c.exit("d"); !errors.Is(err, ErrRemoved) || !strings.Contains(err.Error(), "d was removed by ann") {
 		t.Errorf("the removed standby failed with: %v", err)
 	}
 }
@@ -397,28 +367,22 @@ func TestRemovedStandby(t *testing.T) {
 // TestWhoRemoved checks that a removed node reports who removed it, and that a
 // refused node learns how to join.
 func TestWhoRemoved(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.ready()
-	a := c.nodes["a"]
-	if err := a.trust.authorize(&peerpb.Hello{Name: "d"}, nil); err == nil || !strings.Contains(err.Error(), "--join "+a.Addr()) {
-		t.Errorf("a node with another --cluster: %v", err)
-	}
-	c.startWith("d", c.joining("d", "d", a.Addr()))
-	c.role("d", 4, ctl.Standby)
-	if err := c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Remove{Remove: "d"}}); err != nil {
-		t.Fatal(err)
-	}
-	d := c.nodes["d"]
-	select {
-	case <-d.Done():
-	case <-time.After(patience):
-		t.Fatal("the removed node keeps running")
-	}
-	if !errors.Is(d.Err(), ErrRemoved) || !strings.Contains(d.Err().Error(), "d was removed by ann") {
-		t.Errorf("the removed node failed with: %v", d.Err())
-	}
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		a := c.nodes["a"]
+		if err := a.trust.authorize(&peerpb.Hello{Name: "d"}, nil); err == nil || !strings.Contains(err.Error(), "--join "+a.Addr()) {
+			t.Errorf("a node with another --cluster: %v", err)
+		}
+		c.startWith("d", c.joining("d", "d", a.Addr()))
+		c.role("d", 4, ctl.Standby)
+		if err := c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Remove{Remove: "d"}}); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.exit("d"); !errors.Is(err, ErrRemoved) || !strings.Contains(err.Error(), "d was removed by ann") {
+			t.Errorf("the removed node failed with: %v", err)
+		}
+	})
 }
 
 // TestProposeErrors checks that a member reports the true outcome of its writes,

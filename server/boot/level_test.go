@@ -8,91 +8,90 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/proto/peerpb"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/loopback"
 )
 
 // TestNewerLevel checks that a node does not start if it does not support the level
 // of its cluster.
 func TestNewerLevel(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.ready()
-	level := func(n uint32) error {
-		return c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Level{Level: n}})
-	}
-	if err := level(newestLevel); err != nil {
-		t.Errorf("the current level: %v", err)
-	}
-	if err := level(newestLevel + 1); err == nil || !strings.Contains(err.Error(), "speaks up to level") {
-		t.Errorf("a level that no node supports: %v", err)
-	}
-	// A newer version would have written this.
-	cmd := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/level", Value: []byte("9")}}}
-	if err := c.nodes["a"].propose(t.Context(), cmd); err != nil {
-		t.Fatal(err)
-	}
-	c.ready()
-	c.stop("a")
-	if _, err := Start(c.config("a")); err == nil || !strings.Contains(err.Error(), "the cluster has level 9") {
-		t.Errorf("started in a cluster of level 9: %v", err)
-	}
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		level := func(n uint32) error {
+			return c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Level{Level: n}})
+		}
+		if err := level(newestLevel); err != nil {
+			t.Errorf("the current level: %v", err)
+		}
+		if err := level(newestLevel + 1); err == nil || !strings.Contains(err.Error(), "speaks up to level") {
+			t.Errorf("a level that no node supports: %v", err)
+		}
+		// A newer version would have written this.
+		cmd := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/level", Value: []byte("9")}}}
+		if err := c.nodes["a"].propose(t.Context(), cmd); err != nil {
+			t.Fatal(err)
+		}
+		c.ready()
+		c.stop("a")
+		if _, err := Start(c.config("a")); err == nil || !strings.Contains(err.Error(), "the cluster has level 9") {
+			t.Errorf("started in a cluster of level 9: %v", err)
+		}
+	})
 }
 
 // TestJoinSpeaksLevel checks that a node that does not support the cluster's level
 // is rejected before anything is written, and that the error has a remedy.
 func TestJoinSpeaksLevel(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.ready()
-	for _, row := range []struct {
-		name           string
-		cluster        int
-		newest, oldest uint32
-		want           string // part of the rejection; "" for none
-	}{
-		{"a node of before the field, in a cluster of before levels", 1, 0, 0, ""},
-		{"the same level", 1, 1, 1, ""},
-		{"a newer node that speaks the level", 1, 2, 1, ""},
-		{"a newer one that does not", 1, 3, 2, "the cluster has level 1, and doozerd v0 needs level 2: use an older one, such as test"},
-		{"a node of before the field, in a newer cluster", 2, 0, 0, "the cluster has level 2, and doozerd v0 speaks up to level 1: use a newer one, such as test"},
-		{"an older node", 3, 2, 1, "speaks up to level 2: use a newer one"},
-		{"a node that speaks both", 2, 2, 1, ""},
-	} {
-		cmd := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/level", Value: []byte(strconv.Itoa(row.cluster))}}}
-		if err := c.nodes["a"].propose(t.Context(), cmd); err != nil {
-			t.Fatal(err)
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		for _, row := range []struct {
+			name           string
+			cluster        int
+			newest, oldest uint32
+			want           string // part of the rejection; "" for none
+		}{
+			{"a node of before the field, in a cluster of before levels", 1, 0, 0, ""},
+			{"the same level", 1, 1, 1, ""},
+			{"a newer node that speaks the level", 1, 2, 1, ""},
+			{"a newer one that does not", 1, 3, 2, "the cluster has level 1, and doozerd v0 needs level 2: use an older one, such as test"},
+			{"a node of before the field, in a newer cluster", 2, 0, 0, "the cluster has level 2, and doozerd v0 speaks up to level 1: use a newer one, such as test"},
+			{"an older node", 3, 2, 1, "speaks up to level 2: use a newer one"},
+			{"a node that speaks both", 2, 2, 1, ""},
+		} {
+			cmd := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/level", Value: []byte(strconv.Itoa(row.cluster))}}}
+			if err := c.nodes["a"].propose(t.Context(), cmd); err != nil {
+				t.Fatal(err)
+			}
+			// Nothing listens at the addresses in the request. So a node with a
+			// suitable level is rejected too, but with another error.
+			r := &doozerpb.JoinRequest{Name: "d", Incarnation: make([]byte, 16), Version: "v0", Addr: c.addr(), PeerAddr: c.addr(), Level: row.newest, OldestLevel: row.oldest}
+			_, e := memberService{c.nodes["a"]}.Join(t.Context(), "ann", r)
+			want := row.want
+			if want == "" {
+				want = "can't be dialled back"
+			}
+			if !strings.Contains(e.GetMessage(), want) {
+				t.Errorf("%s: rejected with %q, want %q", row.name, e.GetMessage(), want)
+			}
 		}
-		// Nothing listens at the addresses in the request. So a node with a
-		// suitable level is rejected too, but with another error.
-		r := &doozerpb.JoinRequest{Name: "d", Incarnation: make([]byte, 16), Version: "v0", Addr: loopback.Addr(t), PeerAddr: loopback.Addr(t), Level: row.newest, OldestLevel: row.oldest}
-		_, e := memberService{c.nodes["a"]}.Join(t.Context(), "ann", r)
-		want := row.want
-		if want == "" {
-			want = "can't be dialled back"
-		}
-		if !strings.Contains(e.GetMessage(), want) {
-			t.Errorf("%s: rejected with %q, want %q", row.name, e.GetMessage(), want)
-		}
-	}
+	})
 }
 
 // TestFirstVersionAfterJoin checks that a node that returns to the first version is
 // refused once nodes have joined.
 func TestFirstVersionAfterJoin(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.ready()
-	a, back := c.nodes["a"], c.nodes["c"].id
-	own := a.id.BootstrapID()
-	cmd := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/last-id", Value: []byte("4")}}}
-	if err := a.propose(t.Context(), cmd); err != nil {
-		t.Fatal(err)
-	}
-	hello := &peerpb.Hello{BootstrapId: own[:], From: back.ID, To: a.id.ID, Name: back.Name, Version: "v0", Incarnation: back.IncarnationID()}
-	if err := a.trust.authorize(hello, nil); err == nil || !strings.Contains(err.Error(), "node c runs doozerd v0, which supports only the first members") {
-		t.Errorf("a hello of the first version: %v", err)
-	}
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		a, back := c.nodes["a"], c.nodes["c"].id
+		own := a.id.BootstrapID()
+		cmd := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/last-id", Value: []byte("4")}}}
+		if err := a.propose(t.Context(), cmd); err != nil {
+			t.Fatal(err)
+		}
+		hello := &peerpb.Hello{BootstrapId: own[:], From: back.ID, To: a.id.ID, Name: back.Name, Version: "v0", Incarnation: back.IncarnationID()}
+		if err := a.trust.authorize(hello, nil); err == nil || !strings.Contains(err.Error(), "node c runs doozerd v0, which supports only the first members") {
+			t.Errorf("a hello of the first version: %v", err)
+		}
+	})
 }

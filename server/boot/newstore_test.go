@@ -16,23 +16,23 @@ import (
 // is started without --cluster, which it would not need if its directory were
 // there. It must not create a new store, and must continue when the disk is back.
 func TestNoSecondStoreInPlaceOfAMember(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.set("a", "/x", "1")
-	addr := c.nodes["c"].PeerAddr()
-	c.stop("c")
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.set("a", "/x", "1")
+		addr := c.nodes["c"].PeerAddr()
+		c.stop("c")
 
-	empty := t.TempDir()
-	_, err := Start(Config{DataDir: empty, Listen: "127.0.0.1:0", PeerListen: addr, Web: "false"})
-	if err == nil || !strings.Contains(err.Error(), "calls "+addr+" as node 3 of its cluster: mount the disk") || !strings.Contains(err.Error(), empty) {
-		t.Fatalf("a second store in the place of c: %v", err)
-	}
-	if _, err := os.Stat(filepath.Join(empty, datadir.IdentityFile)); err == nil {
-		t.Error("the empty directory was given an identity")
-	}
-	c.start("c")
-	c.set("c", "/x", "2")
+		empty := t.TempDir()
+		_, err := Start(Config{DataDir: empty, Listen: c.addr(), PeerListen: addr, Web: "false", Network: c.network()})
+		if err == nil || !strings.Contains(err.Error(), "calls "+addr+" as node 3 of its cluster: mount the disk") || !strings.Contains(err.Error(), empty) {
+			t.Fatalf("a second store in the place of c: %v", err)
+		}
+		if _, err := os.Stat(filepath.Join(empty, datadir.IdentityFile)); err == nil {
+			t.Error("the empty directory was given an identity")
+		}
+		c.start("c")
+		c.set("c", "/x", "2")
+	})
 }
 
 // TestNewStoreSaysSo checks that a new store of one node is logged at its first

@@ -189,7 +189,7 @@ func connectSilently(t *testing.T, addr string) {
 // TestSilentCallers checks that a connection without a handshake delays neither the
 // start nor the end of a node.
 func TestSilentCallers(t *testing.T) {
-	c := newTestCluster(t)
+	c := overTCP(t)
 	c.start("a", "b", "c")
 	member := grpc.NewServer()
 	doozerpb.RegisterOperatorServer(member, silentMember{t: t})

@@ -20,6 +20,7 @@ import (
 	"github.com/doozer-store/doozer/consensus/wal/faultfs"
 	"github.com/doozer-store/doozer/store"
 	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // tracedEnv makes TestPowerCutOfARealNode run the traced process. Its value is the
@@ -175,17 +176,13 @@ func trace(t *testing.T, dir string) []faultfs.TraceOp {
 // tracedCluster makes b write identity, log, checkpoints and a snapshot. It prints
 // the writes that b has applied to standard output.
 func tracedCluster(t *testing.T, dir string) {
-	c := newTestCluster(t)
+	c := overTCP(t)
 	c.dir = dir
 	start := func(names ...string) {
 		for _, name := range names {
 			cfg := c.config(name)
 			cfg.CheckpointBytes = minCheckpointBytes
-			n, err := Start(cfg)
-			if err != nil {
-				t.Fatal(err)
-			}
-			c.nodes[name] = n
+			c.startWith(name, cfg)
 		}
 	}
 	i := 0
@@ -196,7 +193,7 @@ func tracedCluster(t *testing.T, dir string) {
 			if !show {
 				continue
 			}
-			eventually(t, "the write at b", func() (err error) {
+			poll.Retry(t, "the write at b", func() (err error) {
 				c.nodes["b"].machine.View(func(s *store.Store) {
 					if f, getErr := s.Get(tracedPath(i), 0); getErr != nil || string(f.Value()) != tracedValue(i) {
 						err = fmt.Errorf("missing: %v", getErr)
@@ -223,11 +220,6 @@ func tracedCluster(t *testing.T, dir string) {
 		write(1, false)
 	}
 	start("b")
-	eventually(t, "a snapshot at b", func() error {
-		if !strings.Contains(c.logs.String(), "snapshot installed") {
-			return errors.New("no snapshot was installed")
-		}
-		return nil
-	})
+	poll.Until(t, "a snapshot at b", func() bool { return strings.Contains(c.logs.String(), "snapshot installed") })
 	write(20, true)
 }

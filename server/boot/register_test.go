@@ -11,26 +11,27 @@ import (
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
 	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestOwnFilesAreMended covers a write by the previous process of a node that is
 // applied after the new process has checked its files. The next check, which
 // follows immediately, must correct it.
 func TestOwnFilesAreMended(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.ready()
-	path, want := ctl.Path(2, "peer-addr"), c.nodes["b"].PeerAddr()
-	wrong := &store.Command{Kind: store.System, Ops: []store.Op{{Path: path, Value: []byte("127.0.0.1:1")}}}
-	if err := c.nodes["a"].propose(context.Background(), wrong); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, path, func() error {
-		if v, err := c.get("b", path); v != want {
-			return fmt.Errorf("%q, %v; want %q", v, err, want)
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		path, want := ctl.Path(2, "peer-addr"), c.nodes["b"].PeerAddr()
+		wrong := &store.Command{Kind: store.System, Ops: []store.Op{{Path: path, Value: []byte("127.0.0.1:1")}}}
+		if err := c.nodes["a"].propose(context.Background(), wrong); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		poll.Retry(t, path, func() error {
+			if v, err := c.get("b", path); v != want {
+				return fmt.Errorf("%q, %v; want %q", v, err, want)
+			}
+			return nil
+		})
 	})
 }
 
@@ -38,22 +39,18 @@ func TestOwnFilesAreMended(t *testing.T) {
 // machines can dial, and removes the address of a node whose web port has closed.
 func TestWebAddresses(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
+	c := overTCP(t)
 	start := func(name, web, host string) {
 		t.Helper()
 		cfg := c.config(name)
 		cfg.Web, cfg.Listen = web, loopback.Addr(t)
 		_, port, _ := net.SplitHostPort(cfg.Listen)
 		cfg.Advertise = net.JoinHostPort(host, port)
-		n, err := Start(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		c.nodes[name] = n
+		c.startWith(name, cfg)
 	}
 	reported := func(by string, want ...string) {
 		t.Helper()
-		eventually(t, "the web addresses at "+by, func() error {
+		poll.Retry(t, "the web addresses at "+by, func() error {
 			r, err := c.nodes[by].server.Local().Status(t.Context(), &doozerpb.StatusRequest{})
 			var got []string
 			for _, m := range r.GetMembers() {

@@ -12,19 +12,17 @@ import (
 // that ends before its server has started.
 func TestPortAfterClaim(t *testing.T) {
 	t.Parallel()
-	c := newTestCluster(t)
+	c := overTCP(t)
 	c.start("a", "b", "c")
 	c.ready()
 	dir := filepath.Join(t.TempDir(), "new")
 	file := filepath.Join(t.TempDir(), "backup")
-	saveBackup(t, c.nodes["b"], file)
+	c.saveBackup(c.nodes["b"], file)
 	if _, err := RestoreBackup(Restore{From: file, DataDir: dir, Name: "a"}); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"a", "b", "c"} {
-		c.stop(name)
-	}
-	n := c.alone(t, dir)
+	c.stop("a", "b", "c")
+	n := c.alone(dir)
 	lis, err := n.openPort(clientPort, loopback.Addr(t))
 	if err != nil {
 		t.Fatal(err)

@@ -13,7 +13,7 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/ctl"
-	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestAllMove gives all nodes new addresses at once. Each node gets one of them
@@ -32,43 +32,44 @@ func TestAllMove(t *testing.T) {
 		{name: "with keys", join: map[string]string{"a": "b", "b": "a", "c": "a"}, keys: true},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			c := newTestCluster(t)
-			config := func(name string) Config {
-				cfg := c.config(name)
-				cfg.ElectionTimeout = time.Second
+			simulate(t, func(t *testing.T, c *testCluster) {
+				config := func(name string) Config {
+					cfg := c.config(name)
+					cfg.ElectionTimeout = time.Second
+					if row.keys {
+						cfg.NodeFile = filepath.Join(c.dir, keys.NodeFile(name))
+					}
+					return cfg
+				}
 				if row.keys {
-					cfg.NodeFile = filepath.Join(c.dir, keys.NodeFile(name))
+					var members []keys.Member
+					for _, part := range strings.Split(c.spec, ",") {
+						name, addr, _ := strings.Cut(part, "=")
+						members = append(members, keys.Member{Name: name, Host: address.Host(addr), Client: addr, Peer: addr})
+					}
+					if err := keys.Init(c.dir, filepath.Join(c.dir, "key"), members); err != nil {
+						t.Fatal(err)
+					}
 				}
-				return cfg
-			}
-			if row.keys {
-				var members []keys.Member
-				for _, part := range strings.Split(c.spec, ",") {
-					name, addr, _ := strings.Cut(part, "=")
-					members = append(members, keys.Member{Name: name, Host: address.Host(addr), Client: addr, Peer: addr})
+				for _, name := range names {
+					c.startWith(name, config(name))
 				}
-				if err := keys.Init(c.dir, filepath.Join(c.dir, "key"), members); err != nil {
-					t.Fatal(err)
+				c.waitKnown(names)
+				clients := map[string]string{}
+				for _, name := range names {
+					c.stop(name)
+					clients[name] = c.addr()
 				}
-			}
-			for _, name := range names {
-				c.startWith(name, config(name))
-			}
-			c.waitKnown(names)
-			clients := map[string]string{}
-			for _, name := range names {
-				c.stop(name)
-				clients[name] = loopback.Addr(t)
-			}
-			for _, name := range names {
-				cfg := config(name)
-				cfg.Listen, cfg.PeerListen, cfg.Join = clients[name], loopback.Addr(t), clients[row.join[name]]
-				if !row.cluster && !row.keys {
-					cfg.Cluster = ""
+				for _, name := range names {
+					cfg := config(name)
+					cfg.Listen, cfg.PeerListen, cfg.Join = clients[name], c.addr(), clients[row.join[name]]
+					if !row.cluster && !row.keys {
+						cfg.Cluster = ""
+					}
+					c.startWith(name, cfg)
 				}
-				c.startWith(name, cfg)
-			}
-			c.waitKnown(names)
+				c.waitKnown(names)
+			})
 		})
 	}
 }
@@ -84,33 +85,33 @@ func TestTwoSwapPlaces(t *testing.T) {
 		moves bool
 	}{{"the third stays", false}, {"the third moves", true}} {
 		t.Run(row.name, func(t *testing.T) {
-			c := newTestCluster(t)
-			names := []string{"a", "b", "c"}
-			config := func(name string) Config {
-				cfg := c.config(name)
-				cfg.ElectionTimeout = time.Second
-				return cfg
-			}
-			for _, name := range names {
-				c.startWith(name, config(name))
-			}
-			c.waitKnown(names)
-			was := map[string]string{"b": c.nodes["b"].PeerAddr(), "c": c.nodes["c"].PeerAddr()}
-			if row.moves {
-				c.stop("a")
-				c.waitKnown(names[1:])
-			}
-			c.stop("b")
-			c.stop("c")
-			for name, other := range map[string]string{"b": "c", "c": "b"} {
-				cfg := config(name)
-				cfg.PeerListen = was[other]
-				c.startWith(name, cfg)
-			}
-			if row.moves {
-				c.startWith("a", config("a"))
-			}
-			c.waitKnown(names)
+			simulate(t, func(t *testing.T, c *testCluster) {
+				names := []string{"a", "b", "c"}
+				config := func(name string) Config {
+					cfg := c.config(name)
+					cfg.ElectionTimeout = time.Second
+					return cfg
+				}
+				for _, name := range names {
+					c.startWith(name, config(name))
+				}
+				c.waitKnown(names)
+				was := map[string]string{"b": c.nodes["b"].PeerAddr(), "c": c.nodes["c"].PeerAddr()}
+				if row.moves {
+					c.stop("a")
+					c.waitKnown(names[1:])
+				}
+				c.stop("b", "c")
+				for name, other := range map[string]string{"b": "c", "c": "b"} {
+					cfg := config(name)
+					cfg.PeerListen = was[other]
+					c.startWith(name, cfg)
+				}
+				if row.moves {
+					c.startWith("a", config("a"))
+				}
+				c.waitKnown(names)
+			})
 		})
 	}
 }
@@ -120,7 +121,7 @@ func TestTwoSwapPlaces(t *testing.T) {
 func (c *testCluster) waitKnown(names []string) {
 	c.t.Helper()
 	for _, at := range names {
-		eventually(c.t, at+" knows where all are", func() error {
+		poll.Retry(c.t, at+" knows where all are", func() error {
 			ctx, cancel := context.WithTimeout(c.t.Context(), time.Second)
 			defer cancel()
 			n := c.nodes[at]
@@ -141,74 +142,69 @@ func (c *testCluster) waitKnown(names []string) {
 // TestJoinWithOtherData checks that a node that already has a store keeps it, and
 // warns that it did not join the cluster in --join.
 func TestJoinWithOtherData(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.ready()
-	cfg := c.joining("d", "d", "")
-	c.startWith("d", cfg)
-	c.stop("d")
-	cfg.Join = c.nodes["a"].Addr()
-	c.startWith("d", cfg)
-	eventually(t, "a warning", func() error {
-		if !strings.Contains(c.logs.String(), "--join has no effect") {
-			return errors.New("none")
-		}
-		return nil
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		cfg := c.joining("d", "d", "")
+		c.startWith("d", cfg)
+		c.stop("d")
+		cfg.Join = c.nodes["a"].Addr()
+		c.startWith("d", cfg)
+		poll.Until(t, "a warning", func() bool { return strings.Contains(c.logs.String(), "--join has no effect") })
 	})
 }
 
 // TestNotReached checks that a node learns from its peers that they can't reach it.
 func TestNotReached(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.ready()
-	c.stop("c")
-	cfg := c.config("c")
-	cfg.PeerAdvertise = loopback.Addr(t) // nothing listens there
-	c.startWith("c", cfg)
-	eventually(t, "c learns that it is not reached", func() error {
-		err := c.nodes["c"].seeker.learnFrom(t.Context(), c.nodes["a"].Addr())
-		if !errors.Is(err, errUnreachable) || !strings.Contains(err.Error(), cfg.PeerAdvertise) {
-			return fmt.Errorf("got %v", err)
-		}
-		return nil
-	})
-	eventually(t, "a says so in its status", func() error {
-		if why := c.nodes["a"].trouble(3); !strings.Contains(why, "node c reaches a but can't be reached at "+cfg.PeerAdvertise) {
-			return fmt.Errorf("%q", why)
-		}
-		return nil
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		c.stop("c")
+		cfg := c.config("c")
+		cfg.PeerAdvertise = c.addr() // nothing listens there
+		c.startWith("c", cfg)
+		poll.Retry(t, "c learns that it is not reached", func() error {
+			err := c.nodes["c"].seeker.learnFrom(t.Context(), c.nodes["a"].Addr())
+			if !errors.Is(err, errUnreachable) || !strings.Contains(err.Error(), cfg.PeerAdvertise) {
+				return fmt.Errorf("got %v", err)
+			}
+			return nil
+		})
+		poll.Retry(t, "a says so in its status", func() error {
+			if why := c.nodes["a"].trouble(3); !strings.Contains(why, "node c reaches a but can't be reached at "+cfg.PeerAdvertise) {
+				return fmt.Errorf("%q", why)
+			}
+			return nil
+		})
 	})
 }
 
 // TestSameCluster checks that a node accepts addresses only from members of the
 // same cluster.
 func TestSameCluster(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.ready()
-	a, b := c.nodes["a"], c.nodes["b"]
-	for _, row := range []struct {
-		name   string
-		change func(r *doozerpb.WhoResponse)
-		want   string // part of the error; "" for none
-	}{
-		{"b", func(*doozerpb.WhoResponse) {}, ""},
-		{"b, which does not know the cluster's id", func(r *doozerpb.WhoResponse) { r.Header.ClusterId = nil }, ""},
-		{"a node that this one has never met", func(r *doozerpb.WhoResponse) { r.Header.Node = 4 }, ""},
-		{"a node that joins", func(r *doozerpb.WhoResponse) { r.BootstrapId = nil }, "about to join"},
-		{"other members", func(r *doozerpb.WhoResponse) { r.BootstrapId = make([]byte, 16) }, "cluster with other members"},
-		{"another cluster of the same names", func(r *doozerpb.WhoResponse) { r.Header.ClusterId = make([]byte, 16) }, "belongs to cluster 00"},
-		{"b without its data", func(r *doozerpb.WhoResponse) { r.Incarnation, r.Header.ClusterId = make([]byte, 16), nil }, "has another data directory than node b had before"},
-	} {
-		r := memberService{b}.Who()
-		r.Header = &doozerpb.Header{Node: b.id.ID, ClusterId: b.clusterID()}
-		row.change(r)
-		if err := a.seeker.sameCluster(r); row.want == "" != (err == nil) || err != nil && !strings.Contains(err.Error(), row.want) {
-			t.Errorf("%s: %v, want %q", row.name, err, row.want)
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		a, b := c.nodes["a"], c.nodes["b"]
+		for _, row := range []struct {
+			name   string
+			change func(r *doozerpb.WhoResponse)
+			want   string // part of the error; "" for none
+		}{
+			{"b", func(*doozerpb.WhoResponse) {}, ""},
+			{"b, which does not know the cluster's id", func(r *doozerpb.WhoResponse) { r.Header.ClusterId = nil }, ""},
+			{"a node that this one has never met", func(r *doozerpb.WhoResponse) { r.Header.Node = 4 }, ""},
+			{"a node that joins", func(r *doozerpb.WhoResponse) { r.BootstrapId = nil }, "about to join"},
+			{"other members", func(r *doozerpb.WhoResponse) { r.BootstrapId = make([]byte, 16) }, "cluster with other members"},
+			{"another cluster of the same names", func(r *doozerpb.WhoResponse) { r.Header.ClusterId = make([]byte, 16) }, "belongs to cluster 00"},
+			{"b without its data", func(r *doozerpb.WhoResponse) { r.Incarnation, r.Header.ClusterId = make([]byte, 16), nil }, "has another data directory than node b had before"},
+		} {
+			r := memberService{b}.Who()
+			r.Header = &doozerpb.Header{Node: b.id.ID, ClusterId: b.clusterID()}
+			row.change(r)
+			if err := a.seeker.sameCluster(r); row.want == "" != (err == nil) || err != nil && !strings.Contains(err.Error(), row.want) {
+				t.Errorf("%s: %v, want %q", row.name, err, row.want)
+			}
 		}
-	}
+	})
 }

@@ -8,13 +8,13 @@ import (
 	"testing"
 	"time"
 
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+
 	"github.com/doozer-store/doozer/internal/memory"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 func (m *member) level() (level int) {
@@ -25,55 +25,51 @@ func (m *member) level() (level int) {
 // TestFirstWrite sends a write to a cluster that is not founded yet. The write must
 // follow all writes of the cluster itself, and diagnosis must work meanwhile.
 func TestFirstWrite(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	start := func(name string) {
-		cfg := c.config(name)
-		cfg.History = 5000
-		c.startWith(name, cfg)
-	}
-	start("b")
-	b := dial(t, c.nodes["b"])
-	first := make(chan int64, 1)
-	go func() {
-		r, err := b.Set(ctx, &doozerpb.SetRequest{Path: "/x"})
-		if err != nil {
-			t.Error(err)
+	simulate(t, func(t *testing.T, c *testCluster) {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		start := func(name string) {
+			cfg := c.config(name)
+			cfg.History = 5000
+			c.startWith(name, cfg)
 		}
-		first <- r.GetRev()
-	}()
-	if r, err := b.Status(ctx, &doozerpb.StatusRequest{}); err != nil || r.NotReady == "" {
-		t.Errorf("status before the founding: %v, %v", r, err)
-	}
-	if _, err := b.Rev(ctx, &doozerpb.RevRequest{Local: true}); err != nil {
-		t.Errorf("local read before the founding: %v", err)
-	}
-	start("a")
-	start("c")
-	if rev := <-first; rev != 3+3 {
-		t.Errorf("the first write has rev %d, want 6", rev)
-	}
-	n := c.nodes["b"]
-	if s := n.settings(); n.clusterID() == nil || s.History != 5000 || n.level() != newestLevel || (s.Size > 0) != (memory.Usable() > 0) {
-		t.Errorf("after the first write: level %d, settings %+v", n.level(), s)
-	}
-	c.ready()
-	if r, err := b.Rev(ctx, &doozerpb.RevRequest{}); r.GetHeader().GetRev() != 6 {
-		t.Errorf("the cluster wrote after the first write: %v, %v", r, err)
-	}
-	conn, err := grpc.NewClient(n.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	eventually(t, "the health service reports SERVING", func() error {
-		r, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
-		if r.GetStatus() != healthpb.HealthCheckResponse_SERVING {
-			return fmt.Errorf("%v, %v", r, err)
+		start("b")
+		b := c.dial(c.nodes["b"])
+		first := make(chan int64, 1)
+		go func() {
+			r, err := b.Set(ctx, &doozerpb.SetRequest{Path: "/x"})
+			if err != nil {
+				t.Error(err)
+			}
+			first <- r.GetRev()
+		}()
+		if r, err := b.Status(ctx, &doozerpb.StatusRequest{}); err != nil || r.NotReady == "" {
+			t.Errorf("status before the founding: %v, %v", r, err)
 		}
-		return nil
+		if _, err := b.Rev(ctx, &doozerpb.RevRequest{Local: true}); err != nil {
+			t.Errorf("local read before the founding: %v", err)
+		}
+		start("a")
+		start("c")
+		if rev := <-first; rev != 3+3 {
+			t.Errorf("the first write has rev %d, want 6", rev)
+		}
+		n := c.nodes["b"]
+		if s := n.settings(); n.clusterID() == nil || s.History != 5000 || n.level() != newestLevel || (s.Size > 0) != (memory.Usable() > 0) {
+			t.Errorf("after the first write: level %d, settings %+v", n.level(), s)
+		}
+		c.ready()
+		if r, err := b.Rev(ctx, &doozerpb.RevRequest{}); r.GetHeader().GetRev() != 6 {
+			t.Errorf("the cluster wrote after the first write: %v, %v", r, err)
+		}
+		conn := c.conn(n)
+		poll.Retry(t, "the health service reports SERVING", func() error {
+			r, err := healthpb.NewHealthClient(conn).Check(ctx, &healthpb.HealthCheckRequest{})
+			if r.GetStatus() != healthpb.HealthCheckResponse_SERVING {
+				return fmt.Errorf("%v, %v", r, err)
+			}
+			return nil
+		})
 	})
 }
 
@@ -81,62 +77,62 @@ func TestFirstWrite(t *testing.T) {
 // but never publishes its files. The majority serves without it, at level 1, and
 // does not wait again after a restart.
 func TestMemberFailsAfterFounding(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	cfg := c.config("c")
-	c.startWith("c", cfg)
-	c.nodes["c"].cancel() // stops its registrar; it still accepts peers and votes
-	c.start("a", "b")
-	a := c.nodes["a"]
-	eventually(t, "a reports why it is not ready", func() error {
-		if why := a.notReady(); !strings.Contains(why, "id and settings") {
-			return errors.New(why)
+	simulate(t, func(t *testing.T, c *testCluster) {
+		cfg := c.config("c")
+		c.startWith("c", cfg)
+		c.nodes["c"].cancel() // stops its registrar; it still accepts peers and votes
+		c.start("a", "b")
+		a := c.nodes["a"]
+		poll.Retry(t, "a reports why it is not ready", func() error {
+			if why := a.notReady(); !strings.Contains(why, "id and settings") {
+				return errors.New(why)
+			}
+			return nil
+		})
+		c.stop("c")
+		if err := c.trySet("a", "/x", "1"); err != nil {
+			t.Fatal(err)
 		}
-		return nil
-	})
-	c.stop("c")
-	if err := c.trySet("a", "/x", "1"); err != nil {
-		t.Fatal(err)
-	}
-	if a.clusterID() == nil || a.level() != 1 {
-		t.Errorf("without c: id %x, level %d", a.clusterID(), a.level())
-	}
-	c.ready()
-	c.stop("b")
-	c.start("b")
-	if !c.nodes["b"].waiting.open.Load() {
-		t.Error("calls wait at a restarted node of level 1")
-	}
-	c.start("c")
-	eventually(t, "the level rises when c is back", func() error {
-		if level := a.level(); level != newestLevel {
-			return fmt.Errorf("level %d", level)
+		if a.clusterID() == nil || a.level() != 1 {
+			t.Errorf("without c: id %x, level %d", a.clusterID(), a.level())
 		}
-		return nil
+		c.ready()
+		c.stop("b")
+		c.start("b")
+		if !c.nodes["b"].waiting.open.Load() {
+			t.Error("calls wait at a restarted node of level 1")
+		}
+		c.start("c")
+		poll.Retry(t, "the level rises when c is back", func() error {
+			if level := a.level(); level != newestLevel {
+				return fmt.Errorf("level %d", level)
+			}
+			return nil
+		})
 	})
 }
 
 // TestReady checks the errors of Ready, and that it waits for the files of a node
 // that joins.
 func TestReady(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a")
-	a := c.nodes["a"]
-	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
-	defer cancel()
-	if err := a.Ready(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "missing: b at") {
-		t.Errorf("alone: %v", err)
-	}
-	c.stop("a")
-	if err := a.Ready(t.Context()); err == nil {
-		t.Error("a stopped node is ready")
-	}
-	c.start("a", "b", "c")
-	c.startWith("d", c.joining("d", "d", c.nodes["a"].Addr())) // waits for the setup too
-	c.ready()
-	d := c.nodes["d"]
-	if addr, _ := d.file(ctl.Path(4, "addr")); addr != d.Addr() || d.level() != newestLevel {
-		t.Errorf("the node that joined has the address %q and level %d", addr, d.level())
-	}
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a")
+		a := c.nodes["a"]
+		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		if err := a.Ready(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "missing: b at") {
+			t.Errorf("alone: %v", err)
+		}
+		c.stop("a")
+		if err := a.Ready(t.Context()); err == nil {
+			t.Error("a stopped node is ready")
+		}
+		c.start("a", "b", "c")
+		c.startWith("d", c.joining("d", "d", c.nodes["a"].Addr())) // waits for the setup too
+		c.ready()
+		d := c.nodes["d"]
+		if addr, _ := d.file(ctl.Path(4, "addr")); addr != d.Addr() || d.level() != newestLevel {
+			t.Errorf("the node that joined has the address %q and level %d", addr, d.level())
+		}
+	})
 }

@@ -10,86 +10,83 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/store"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestFullStore fills a directory and then the whole store of a new cluster. All
 // nodes must reject new data, and still accept rewrites, deletions and heartbeats.
 func TestFullStore(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	c.start("a", "b", "c")
-	c.ready()
-	a := c.nodes["a"]
-	ctx := t.Context()
-	db, err := client.Open(ctx, "doozer:?ca="+a.Addr())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
-	must := func(_ any, err error) {
-		t.Helper()
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		a := c.nodes["a"]
+		ctx := t.Context()
+		db := c.open(a.Addr())
+		must := func(_ any, err error) {
+			t.Helper()
+			if err != nil {
+				t.Error(err)
+			}
+		}
+		full := func(path, want string) {
+			t.Helper()
+			if _, err := db.Set(ctx, path, []byte("new")); !errors.Is(err, client.ErrTooLarge) || !strings.Contains(err.Error(), want) {
+				t.Errorf("set %s: %v, want %q", path, err, want)
+			}
+		}
+		must(db.Set(ctx, "/team/a", []byte("1")))
+		must(db.Set(ctx, "/team/b", []byte("1")))
+		s, err := session.Open(ctx, db, session.TTL(session.MinTTL))
 		if err != nil {
-			t.Error(err)
+			t.Fatal(err)
 		}
-	}
-	full := func(path, want string) {
-		t.Helper()
-		if _, err := db.Set(ctx, path, []byte("new")); !errors.Is(err, client.ErrTooLarge) || !strings.Contains(err.Error(), want) {
-			t.Errorf("set %s: %v, want %q", path, err, want)
+		defer s.Close()
+		held, err := lock.Acquire(ctx, s, "x")
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	must(db.Set(ctx, "/team/a", []byte("1")))
-	must(db.Set(ctx, "/team/b", []byte("1")))
-	s, err := session.Open(ctx, db, session.TTL(session.MinTTL))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
-	held, err := lock.Acquire(ctx, s, "x")
-	if err != nil {
-		t.Fatal(err)
-	}
-	must(db.Set(ctx, store.LimitsFile, []byte("/team 2KiB\n")))
-	full("/team/c", "directory /team is full: it has 2.0 KiB, its limit is 2.0 KiB")
-	eventually(t, "the use of the limit is published", func() error {
-		f, err := db.Get(ctx, "/ctl/cluster/usage")
-		if err == nil && !strings.Contains(string(f.Value), "\n/team 100% of 2.0 KiB\n") {
-			err = fmt.Errorf("it is %q", f.Value)
+		must(db.Set(ctx, store.LimitsFile, []byte("/team 2KiB\n")))
+		full("/team/c", "directory /team is full: it has 2.0 KiB, its limit is 2.0 KiB")
+		poll.Retry(t, "the use of the limit is published", func() error {
+			f, err := db.Get(ctx, "/ctl/cluster/usage")
+			if err == nil && !strings.Contains(string(f.Value), "\n/team 100% of 2.0 KiB\n") {
+				err = fmt.Errorf("it is %q", f.Value)
+			}
+			return err
+		})
+		must(db.Set(ctx, "/other", []byte("1")))
+		must(db.Set(ctx, store.LimitsFile, []byte("/ 1KiB\n")))
+		full("/other2", "the store is full")
+		must(db.Set(ctx, "/other", []byte("2")))
+		must(db.Del(ctx, "/other"))
+		heartbeats := 0
+		for f, err := range db.Watch(ctx, "/session/"+s.ID()) {
+			if heartbeats++; err != nil || heartbeats == 2 {
+				must(f, err)
+				break
+			}
 		}
-		return err
+		if err := held.Release(ctx); err != nil {
+			t.Errorf("the release of a lock in a full store: %v", err)
+		}
+		if _, err := db.Set(ctx, store.LimitsFile, []byte("/ lots\n")); !errors.Is(err, client.ErrBadRequest) || !strings.Contains(err.Error(), `"lots" is not a size`) {
+			t.Errorf("an invalid limit: %v", err)
+		}
+		warned := 0
+		nodes, err := db.Status(ctx)
+		for _, n := range nodes {
+			if strings.Contains(n.Warning, "the store uses") {
+				warned++
+			}
+		}
+		if err != nil || warned != 1 {
+			t.Errorf("%d nodes warn, want only the leader: %v", warned, err)
+		}
+		families, err := a.metrics.Registry().Gather()
+		if err != nil || !strings.Contains(fmt.Sprint(families), "doozer_directory_limit_bytes") {
+			t.Errorf("the metrics lack the limits: %v", err)
+		}
+		must(db.Del(ctx, store.LimitsFile))
+		must(db.Set(ctx, "/team/c", []byte("1")))
 	})
-	must(db.Set(ctx, "/other", []byte("1")))
-	must(db.Set(ctx, store.LimitsFile, []byte("/ 1KiB\n")))
-	full("/other2", "the store is full")
-	must(db.Set(ctx, "/other", []byte("2")))
-	must(db.Del(ctx, "/other"))
-	heartbeats := 0
-	for f, err := range db.Watch(ctx, "/session/"+s.ID()) {
-		if heartbeats++; err != nil || heartbeats == 2 {
-			must(f, err)
-			break
-		}
-	}
-	if err := held.Release(ctx); err != nil {
-		t.Errorf("the release of a lock in a full store: %v", err)
-	}
-	if _, err := db.Set(ctx, store.LimitsFile, []byte("/ lots\n")); !errors.Is(err, client.ErrBadRequest) || !strings.Contains(err.Error(), `"lots" is not a size`) {
-		t.Errorf("an invalid limit: %v", err)
-	}
-	warned := 0
-	nodes, err := db.Status(ctx)
-	for _, n := range nodes {
-		if strings.Contains(n.Warning, "the store uses") {
-			warned++
-		}
-	}
-	if err != nil || warned != 1 {
-		t.Errorf("%d nodes warn, want only the leader: %v", warned, err)
-	}
-	families, err := a.metrics.Registry().Gather()
-	if err != nil || !strings.Contains(fmt.Sprint(families), "doozer_directory_limit_bytes") {
-		t.Errorf("the metrics lack the limits: %v", err)
-	}
-	must(db.Del(ctx, store.LimitsFile))
-	must(db.Set(ctx, "/team/c", []byte("1")))
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/test/poll"
 )
 
 // patience limits the wait for a state of the page. Only a failing test waits that
@@ -237,19 +238,16 @@ func (b *browser) do(script string) {
 // until waits until the expression is true. The page may reload in the meantime.
 func (b *browser) until(expression string) {
 	b.t.Helper()
-	deadline := time.Now().Add(patience)
-	for {
+	poll.Retry(b.t, expression, func() error {
 		var ok bool
 		err := b.eval(fmt.Sprintf("new Promise(r => requestAnimationFrame(() => r(Boolean(%s))))", expression), &ok)
 		if ok {
-			return
+			return nil
 		}
-		if time.Now().After(deadline) {
-			var text string
-			b.eval("location.href + '\\n' + document.body.innerText", &text)
-			b.t.Fatalf("not true within %v: %s (%v)\nthe page at %s", patience, expression, err, text)
-		}
-	}
+		var text string
+		b.eval("location.href + '\\n' + document.body.innerText", &text)
+		return fmt.Errorf("%v\nthe page at %s", err, text)
+	})
 }
 
 // shows waits until each of the texts is visible in an element that matches

@@ -9,10 +9,7 @@ import (
 	"time"
 )
 
-const (
-	limit = 2 * time.Minute // only a hang exceeds it
-	pause = time.Millisecond
-)
+const limit = 2 * time.Minute // only a hang exceeds it
 
 var errFalse = errors.New("the condition is false")
 
@@ -31,11 +28,12 @@ func Until(t testing.TB, what string, ok func() bool) {
 // Retry is like Until, but calls f until it returns nil, and reports the last error.
 func Retry(t testing.TB, what string, f func() error) {
 	t.Helper()
-	deadline := time.Now().Add(limit)
+	began := time.Now()
 	for err := f(); err != nil; err = f() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s: %v", limit, what, err)
+		waited := time.Since(began)
+		if waited > limit {
+			t.Fatalf("timed out waiting for %s: %v", what, err)
 		}
-		time.Sleep(pause)
+		time.Sleep(time.Millisecond + min(waited/50, 50*time.Millisecond)) // a long wait needs few calls
 	}
 }
