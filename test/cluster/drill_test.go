@@ -21,17 +21,12 @@ var shortDrills = []struct {
 }{
 	{"kill-leader", 3},
 	{"kill-all", 3},
-	{"pause-kill", 3},
 	{"partition", 5},
 	{"lost-replies", 3},
 	{"lag-install", 3},
 	{"bad-disk", 3},
-	{"no-space", 5},
-	{"wiped-majority", 3},
 	{"swap-kill", 3},
 	{"restore", 3},
-	{"rolling-restart", 3},
-	{"random", 5},
 }
 
 // TestDrills runs each of shortDrills once. The long tier runs every drill with both

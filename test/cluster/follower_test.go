@@ -64,7 +64,7 @@ func expectSnapshot(t *testing.T, n *cluster.Node) {
 // snapshot. The watches must still receive every change once and in order, from the
 // history in the snapshot.
 func TestWatchAcrossSnapshot(t *testing.T) {
-	need.Tier(t, need.All)
+	need.Tier(t, need.Long)
 	t.Parallel()
 	c := start(t, cluster.Options{CheckpointBytes: 1 << 20, History: history})
 	cl := c.Client()

@@ -64,9 +64,7 @@ func useClient(t *testing.T, cl *client.Client, prefix string) {
 func TestSmoke(t *testing.T) {
 	for i, o := range []cluster.Options{{Nodes: 3}, {Nodes: 3, Keys: true}, {Nodes: 1}, {Nodes: 5}} {
 		t.Run(fmt.Sprintf("%d nodes, keys %v", o.Nodes, o.Keys), func(t *testing.T) {
-			if i > 0 {
-				need.Tier(t, need.All)
-			}
+			need.Tier(t, min(i+1, need.Long))
 			o.Binary, o.History = programs.Build(t, "cmd/doozerd"), history
 			c := cluster.Start(t, o)
 			for _, n := range c.Nodes() {

@@ -88,12 +88,14 @@ func stormGlobs() []string {
 	return globs
 }
 
+// TestWatchStorm checks a hundred watches while three leaders are killed. In the second
+// tier, the drills check a few.
 func TestWatchStorm(t *testing.T) {
-	need.Tier(t, need.All)
+	need.Tier(t, need.Long)
 	r := cluster.Rand(t)
 	c := start(t, cluster.Options{History: history})
 	cs := clients(c, 10)
-	changes := int64(cluster.Scale(10_000, 100_000))
+	const changes = 100_000
 	var ws []*watcher
 	for i, glob := range stormGlobs() {
 		ws = append(ws, watch(t, cs[i%len(cs)], glob, client.From(1)))
@@ -148,7 +150,7 @@ func resume(t *testing.T, r *rand.Rand, cs []*client.Client, log []check.Event) 
 	t.Helper()
 	end := log[len(log)-1].Rev
 	froms := []int64{1, 2, end - 100, end - 1, end}
-	for range cluster.Scale(20, 100) {
+	for range 100 {
 		froms = append(froms, 1+r.Int63n(end))
 	}
 	globs := stormGlobs()
