@@ -84,10 +84,9 @@ concurrent = ./client/... ./consensus/... ./server/... ./internal/... ./cmd/...
 race:
 	$(GO) test -race -timeout 20m $(concurrent)
 
-# Fills the build cache for release-check, which trims paths, and for race.
+# Fills the build cache for race.
 .PHONY: prebuild
 prebuild:
-	$(GO) list -trimpath -export ./cmd/... >/dev/null
 	$(GO) list -race -test -export $(concurrent) >/dev/null
 
 canaries:
@@ -95,7 +94,7 @@ canaries:
 
 # Compatibility with releases: test/release, and TestReleased of both programs.
 .PHONY: release-check release-snapshot
-released = DOOZER_TEST_TIER=2 $(GO) test -count=1 -timeout 20m -run
+released = DOOZER_TEST_TIER=3 $(GO) test -count=1 -timeout 20m -run
 release-check:
 	$(released) '^TestReleased$$' ./cmd/doozerd ./cmd/doozer
 	$(released) . ./test/release

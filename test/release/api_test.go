@@ -36,6 +36,9 @@ func TestAPI(t *testing.T) {
 	}
 	now := load(t, filepath.Dir(filepath.Dir(home())), "./...")
 	for _, release := range Releases(t) {
+		if !isBuilt(release) {
+			continue
+		}
 		name := filepath.Base(release)
 		patterns := []string{"./..."}
 		if slices.Contains(firstReleases, name) {
@@ -68,7 +71,7 @@ func isNewCall(pkg, change string) bool {
 // load returns the libraries among the packages in dir that match patterns.
 func load(t *testing.T, dir string, patterns ...string) map[string]*packages.Package {
 	t.Helper()
-	cfg := &packages.Config{Dir: dir, BuildFlags: []string{"-trimpath", "-buildvcs=false"}, Mode: packages.NeedName}
+	cfg := &packages.Config{Dir: dir, BuildFlags: []string{"-buildvcs=false"}, Mode: packages.NeedName}
 	found, err := packages.Load(cfg, patterns...)
 	var libraries []string
 	for _, p := range found {

@@ -4,7 +4,10 @@ import (
 	"archive/tar"
 	"bytes"
 	"compress/gzip"
+	"crypto/rand"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"go/ast"
 	"go/format"
 	"go/parser"
@@ -14,8 +17,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/doozer-store/doozer/test/need"
 )
 
 const sourceFile = "source.tar.gz"
@@ -152,8 +158,7 @@ type programs struct{ doozerd, doozer string }
 func buildIn(t *testing.T, dir string) programs {
 	t.Helper()
 	bin := t.TempDir()
-	// With trimmed paths the build cache works for source in another directory.
-	cmd := exec.Command("go", "build", "-trimpath", "-buildvcs=false", "-o", bin+"/", "./cmd/doozerd", "./cmd/doozer")
+	cmd := exec.Command("go", "build", "-buildvcs=false", "-o", bin+"/", "./cmd/doozerd", "./cmd/doozer")
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%s in %s: %v\n%s", strings.Join(cmd.Args, " "), dir, err, out)
@@ -161,12 +166,36 @@ func buildIn(t *testing.T, dir string) programs {
 	return programs{filepath.Join(bin, "doozerd"), filepath.Join(bin, "doozer")}
 }
 
-// source unpacks a release's source and returns its directory.
+// source unpacks a release's source and returns its directory. That is the same in
+// every run, because the build cache depends on it.
 func source(t *testing.T, release string) string {
 	t.Helper()
-	dir := t.TempDir()
-	unpack(t, filepath.Join(release, sourceFile), dir)
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	archive := filepath.Join(release, sourceFile)
+	packed, err := os.ReadFile(archive)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := filepath.Join(cache, "doozer-test", "releases", fmt.Sprintf("%.8x", sha256.Sum256(packed)))
+	if _, err := os.Stat(dir); err != nil {
+		partial := dir + "." + rand.Text()
+		defer os.RemoveAll(partial)
+		unpack(t, archive, partial)
+		if err := os.Rename(partial, dir); err != nil && !errors.Is(err, os.ErrExist) {
+			t.Fatal(err)
+		}
+	}
 	return dir
+}
+
+// isBuilt reports whether the tests compile a release. That is slow, so only the long
+// tier does it for all. Below it, the previous release stands for the older ones, with
+// which it was found compatible.
+func isBuilt(release string) bool {
+	return need.AtLeast(need.Long) || !slices.Contains(firstReleases, filepath.Base(release))
 }
 
 // buildCurrent builds the programs of this tree.

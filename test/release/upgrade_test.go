@@ -23,7 +23,9 @@ func TestUpgrade(t *testing.T) {
 	for _, release := range Releases(t) {
 		t.Run(filepath.Base(release), func(t *testing.T) {
 			t.Run("at once", func(t *testing.T) { upgradeAllAtOnce(t, release, now) })
-			t.Run("one by one", func(t *testing.T) { upgradeOneByOne(t, release, now) })
+			if isBuilt(release) {
+				t.Run("one by one", func(t *testing.T) { upgradeOneByOne(t, release, now) })
+			}
 		})
 	}
 }
