@@ -13,6 +13,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
+import pytest
+
 import doozer
 
 T = TypeVar("T")
@@ -24,6 +26,11 @@ APPS = PACKAGE / "tests" / "apps"
 
 # Seconds for anything that must happen. Only a failing test waits this long.
 PATIENCE = 60.0
+
+# Marks tests that start another project's server, which takes seconds.
+long_tier = pytest.mark.skipif(
+    os.environ.get("DOOZER_TEST_TIER") != "3", reason="needs DOOZER_TEST_TIER=3"
+)
 
 
 def eventually(condition: Callable[[], T | None]) -> T:

@@ -22,6 +22,7 @@ from .support import (
     fetch,
     free_address,
     listens,
+    long_tier,
     read_line,
 )
 
@@ -51,6 +52,7 @@ def test_leader(store: doozer.Client, python: Start) -> None:
     assert store.leader("worker") == "b"
 
 
+@long_tier
 def test_django(store: doozer.Client, python: Start) -> None:
     address = free_address()
     python("-m", "gunicorn", f"--bind={address}", "website")
@@ -77,6 +79,7 @@ def test_dogpile(python: Start) -> None:
     assert slow.communicate("new\n")[0] == "new\n"
 
 
+@long_tier
 def test_celery_beat(store: doozer.Client, python: Start, tmp_path: Path) -> None:
     def runs(task: str) -> list[int]:
         lines = [line.split() for line in (tmp_path / "said").read_text().splitlines()]

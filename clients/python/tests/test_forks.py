@@ -8,13 +8,23 @@ import pytest
 
 import doozer
 
-from .support import Start, entries, eventually, fetch, free_address, listens, read_line
+from .support import (
+    Start,
+    entries,
+    eventually,
+    fetch,
+    free_address,
+    listens,
+    long_tier,
+    read_line,
+)
 
 
 def test_multiprocessing(python: Start) -> None:
     assert read_line(python("-m", "pool")) == "12"
 
 
+@long_tier
 @pytest.mark.parametrize("worker", ["sync", "gevent"])
 def test_gunicorn(store: doozer.Client, python: Start, worker: str) -> None:
     address = free_address()
@@ -30,6 +40,7 @@ def test_gunicorn(store: doozer.Client, python: Start, worker: str) -> None:
     store.delete("/site/BANNER")
 
 
+@long_tier
 def test_celery_prefork(store: doozer.Client, python: Start) -> None:
     store.set("/celery/step", 2)
     # The sender finishes first, because a worker would read half-written messages.
