@@ -151,12 +151,5 @@ func zeroSectors(b []byte) (n uint32) {
 	return n
 }
 
-// isZero reports whether b is all zero. len(b) must be a multiple of eight.
-func isZero(b []byte) bool {
-	for ; len(b) >= 8; b = b[8:] {
-		if binary.LittleEndian.Uint64(b) != 0 {
-			return false
-		}
-	}
-	return true
-}
+// isZero reports whether b is all zero.
+func isZero(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
