@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // checker compares the events of a watch with the store's log. The events must be
@@ -113,7 +114,7 @@ func storm(c *fakeCluster, rounds int, seed uint64, each func(i int)) int64 {
 
 func TestWatchOverNodeLoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		seed := rand.Uint64()
+		seed := need.Seed()
 		t.Logf("seed %d", seed)
 		c := newCluster(t, 3)
 		cl := c.open(t)
@@ -161,7 +162,7 @@ func TestWatchOverNodeLoss(t *testing.T) {
 // resyncs and after streams that break during a snapshot.
 func TestResyncKeepsTheMirror(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		seed := rand.Uint64()
+		seed := need.Seed()
 		t.Logf("seed %d", seed)
 		c := newCluster(t, 2)
 		cl := c.open(t)

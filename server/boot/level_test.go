@@ -30,6 +30,7 @@ func TestNewerLevel(t *testing.T) {
 		if err := c.nodes["a"].propose(t.Context(), cmd); err != nil {
 			t.Fatal(err)
 		}
+		c.set("a", "/x", "1") // a node stores the commit index only with a later entry
 		c.ready()
 		c.stop("a")
 		if _, err := Start(c.config("a")); err == nil || !strings.Contains(err.Error(), "the cluster has level 9") {
