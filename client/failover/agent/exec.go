@@ -115,7 +115,7 @@ func (a *Agent) bid(ctx context.Context, v *failover.View) error {
 			return err
 		}
 	} else if !a.state.own.Fenced {
-		if err := a.redis.fence(ctx); err != nil {
+		if err := a.follow(ctx, fenceAddr); err != nil {
 			return err
 		}
 	}
@@ -216,17 +216,18 @@ func (a *Agent) replicate(ctx context.Context, v *failover.View, addr string) er
 	if err != nil {
 		return fmt.Errorf("follow %s: %w", addr, err)
 	}
-	turned := a.state.own.Master
-	if err := a.redis.replicaOf(ctx, addr); err != nil {
-		return err
-	}
 	a.state.expire()
-	if turned {
-		if err := a.redis.killClients(ctx); err != nil {
-			a.log.Warn("disconnecting the clients of the old master failed", "err", err)
-		}
+	return a.follow(ctx, addr)
+}
+
+// follow makes Redis a replica of addr. The clients of a master have to look up the
+// new one. Those of a replica stay connected, unless one would get an error.
+func (a *Agent) follow(ctx context.Context, addr string) error {
+	if !a.state.own.Master && a.state.info.int("blocked_clients") == 0 {
+		return a.redis.replicaOf(ctx, addr)
 	}
-	return nil
+	_, err := a.redis.demote(ctx, addr)
+	return err
 }
 
 // kill kills a Redis that hangs. If the process resumed instead, it would first

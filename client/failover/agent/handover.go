@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -33,7 +32,6 @@ func (a *Agent) handOver(ctx context.Context, v *failover.View, act failover.Act
 			defer g.Close()
 		}
 		s := a.situation(*v)
-		// Clients are disconnected only when they can find the new master.
 		err = a.write(ctx, v, s.HandedOver(own))
 		a.handover.resume(ctx, true)
 		return err
@@ -77,18 +75,17 @@ func (h *handover) failure(epoch int64, now time.Time) (recent bool, why string)
 	return now.Sub(h.at) < switchPause, why
 }
 
-// resume ends the pause of writes. If the switch is complete, it disconnects
-// the clients instead of letting them continue here.
+// resume ends the pause of writes. If the switch is complete, it first disconnects the
+// clients that came back before they could find the new master.
 func (h *handover) resume(ctx context.Context, over bool) {
 	h.state.expire()
+	if over {
+		if err := h.redis.killClients(ctx); err != nil {
+			h.log.Warn("disconnecting the clients of the old master failed", "err", err)
+		}
+	}
 	if err := h.redis.do(ctx, "CLIENT", "UNPAUSE"); err != nil {
 		h.log.Warn("ending the pause of writes failed", "err", err)
-	}
-	if !over {
-		return
-	}
-	if err := h.redis.killClients(ctx); err != nil {
-		h.log.Warn("disconnecting the clients of the old master failed", "err", err)
 	}
 }
 
@@ -116,21 +113,18 @@ func (h *handover) transfer(ctx context.Context, target *server, cantSave bool) 
 	if err != nil {
 		return own, false, err
 	}
-	if at, err = h.redis.then(ctx, "CLIENT", "PAUSE", pauseLimit.Milliseconds(), "WRITE"); err != nil {
+	if at, err = h.redis.then(ctx, command{"CLIENT", "PAUSE", pauseLimit.Milliseconds(), "WRITE"}); err != nil {
 		return own, true, err
 	}
 	there, err := h.awaitEqual(ctx, target, at)
 	if err != nil {
 		return own, true, err
 	}
-	host, port, err := net.SplitHostPort(target.target.Addr)
-	if err != nil {
-		return own, true, err
-	}
+	addr := target.target.Addr
 	if h.state.own.Ending {
 		// As soon as Redis is connected to another master, it closes the gate's
 		// connections, and could exit before its clients are disconnected.
-		host, port = fenceHost, fencePort
+		addr = fenceAddr
 	}
 	if cantSave {
 		// By default, a replica that can't save its data exits at the next write.
@@ -138,7 +132,7 @@ func (h *handover) transfer(ctx context.Context, target *server, cantSave bool) 
 			h.log.Warn("the old master can't save its data, and may exit", "err", err)
 		}
 	}
-	if at, err = h.redis.then(ctx, "REPLICAOF", host, port); err != nil {
+	if at, err = h.redis.demote(ctx, addr); err != nil {
 		return own, true, err
 	}
 	// Redis itself may have written pings and expired keys in between. These must
@@ -148,7 +142,7 @@ func (h *handover) transfer(ctx context.Context, target *server, cantSave bool) 
 			return own, true, err
 		}
 	}
-	its, err := target.then(ctx, "REPLICAOF", "NO", "ONE")
+	its, err := target.then(ctx, command{"REPLICAOF", "NO", "ONE"})
 	if err != nil {
 		return own, true, err
 	}

@@ -1,8 +1,8 @@
 package agent
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"net"
 	"strconv"
 	"strings"
@@ -19,6 +19,7 @@ import (
 const (
 	fenceHost = "127.0.0.1"
 	fencePort = "0"
+	fenceAddr = fenceHost + ":" + fencePort
 )
 
 // server is a client of a Redis. It is safe for concurrent use.
@@ -82,43 +83,53 @@ func (s *server) getInt(ctx context.Context, name string) (int, error) {
 	return strconv.Atoi(text)
 }
 
-// then runs a command and returns the replication section of INFO after it, in one
-// round trip.
-func (s *server) then(ctx context.Context, args ...any) (info, error) {
+// command is a command of Redis with its arguments.
+type command []any
+
+// then runs commands and returns the replication section of INFO after them, in one
+// round trip. Of the commands, only the last one has to succeed.
+func (s *server) then(ctx context.Context, commands ...command) (info, error) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	var text *redis.StringCmd
-	_, err := s.cl.Pipelined(ctx, func(p redis.Pipeliner) error {
-		p.Do(ctx, args...)
-		text = p.Info(ctx, "replication")
-		return nil
-	})
-	if err != nil {
-		return nil, err
+	p := s.cl.Pipeline()
+	var last *redis.Cmd
+	for _, c := range commands {
+		last = p.Do(ctx, c...)
 	}
-	return parseInfo(text.Val()), nil
+	text := p.Info(ctx, "replication")
+	_, _ = p.Exec(ctx) // each command has its own error
+	return parseInfo(text.Val()), cmp.Or(last.Err(), text.Err())
 }
 
 func (s *server) replicaOf(ctx context.Context, addr string) error {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return err
-	}
-	return s.do(ctx, "REPLICAOF", host, port)
+	_, err := s.then(ctx, replicaOf(addr))
+	return err
 }
 
-func (s *server) fence(ctx context.Context) error {
-	return s.do(ctx, "REPLICAOF", fenceHost, fencePort)
+func (s *server) fence(ctx context.Context) error { return s.replicaOf(ctx, fenceAddr) }
+
+// demote makes Redis a replica of addr and disconnects its clients, in one step. It
+// returns the replication section of INFO. REPLICAOF alone sends blocked clients the
+// error UNBLOCKED, at which Celery's workers exit. Redis executes the commands of one
+// packet without a pause, so the agent needs no right to MULTI.
+func (s *server) demote(ctx context.Context, addr string) (info, error) {
+	return s.then(ctx, killType("normal"), killType("pubsub"), replicaOf(addr))
 }
+
+func replicaOf(addr string) command {
+	host, port, _ := net.SplitHostPort(addr) // Redis rejects an empty port
+	return command{"REPLICAOF", host, port}
+}
+
+func killType(name string) command { return command{"CLIENT", "KILL", "TYPE", name} }
 
 func (s *server) promote(ctx context.Context) error { return s.do(ctx, "REPLICAOF", "NO", "ONE") }
 
 // killClients disconnects all clients except replicas, so that they look up the
 // master again.
 func (s *server) killClients(ctx context.Context) error {
-	return errors.Join(
-		s.do(ctx, "CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes"),
-		s.do(ctx, "CLIENT", "KILL", "TYPE", "pubsub", "SKIPME", "yes"))
+	_, err := s.then(ctx, killType("normal"), killType("pubsub"))
+	return err
 }
 
 // shutOff makes Redis reject writes and disconnects its clients, within shutLimit.

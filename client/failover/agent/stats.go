@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -18,15 +19,25 @@ type stats struct {
 	*env
 	lag  lagMeter
 	news wait.Signal // there is a state to write
+	// opened ends the delay when the gate has opened, because the Sentinel ports
+	// hold their clients until they see that.
+	opened wait.Signal
 
-	mu      sync.Mutex // guards the fields below
+	mu      sync.Mutex // guards current
 	current failover.Stat
-	want    failover.Stat
-	session string
-	wanted  bool
+
+	want atomic.Pointer[report] // nil if nothing has to be written
 }
 
-func newStats(e *env) *stats { return &stats{env: e, lag: lagMeter{env: e}, news: wait.NewSignal()} }
+// report is a state, and the session in which it is written.
+type report struct {
+	stat    failover.Stat
+	session string
+}
+
+func newStats(e *env) *stats {
+	return &stats{env: e, lag: lagMeter{env: e}, news: wait.NewSignal(), opened: wait.NewSignal()}
+}
 
 // set sets the current state of the node.
 func (w *stats) set(s failover.Stat) {
@@ -44,35 +55,8 @@ func (w *stats) get() failover.Stat {
 
 // put schedules s to be written.
 func (w *stats) put(s failover.Stat, session string) {
-	w.mu.Lock()
-	w.want, w.session, w.wanted = s, session, true
-	w.mu.Unlock()
+	w.want.Store(&report{s, session})
 	w.news.Set()
-}
-
-// retry schedules s again after a failed write, unless there is a newer state.
-func (w *stats) retry(s failover.Stat, session string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.wanted {
-		w.want, w.session, w.wanted = s, session, true
-	}
-	w.news.Set()
-}
-
-// pop returns the state to write. ok is false if nothing has to be written.
-func (w *stats) pop() (s failover.Stat, session string, ok bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	ok, w.wanted = w.wanted, false
-	return w.want, w.session, ok
-}
-
-// pending reports whether there is a newer state to write.
-func (w *stats) pending() bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.wanted
 }
 
 func (w *stats) run(ctx context.Context) {
@@ -82,15 +66,19 @@ func (w *stats) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		wait.Sleep(ctx, statDelay)
-		s, id, ok := w.pop()
-		if !ok || id == "" {
+		select {
+		case <-time.After(statDelay):
+		case <-w.opened:
+		}
+		r := w.want.Swap(nil)
+		if r == nil {
 			continue
 		}
-		if err := w.publish(ctx, s, id); err != nil && ctx.Err() == nil {
+		if err := w.publish(ctx, r.stat, r.session); err != nil && ctx.Err() == nil {
 			w.log.Debug("writing the state failed", "err", err)
 			wait.Sleep(ctx, retryAfter)
-			w.retry(s, id)
+			w.want.CompareAndSwap(nil, r) // unless there is a newer state
+			w.news.Set()
 		}
 	}
 }
@@ -107,7 +95,7 @@ func (w *stats) publish(ctx context.Context, s failover.Stat, id string) error {
 		}
 		last = s
 	}
-	if v.Register.State != failover.Running || s.Role == failover.RoleDown || !w.lag.measure(ctx, &v, &s) || w.pending() {
+	if v.Register.State != failover.Running || s.Role == failover.RoleDown || !w.lag.measure(ctx, &v, &s) || w.want.Load() != nil {
 		return nil
 	}
 	if last.At, last.Rev = s.At, s.Rev; s == last {
@@ -159,6 +147,9 @@ func (a *Agent) publish(note string) {
 	// again soon.
 	if last := n.Stat; v.Register.State != failover.Switching && (differs(&s, &last, v.Conf.MaxLagBytes) || a.offsets.due(&v, &s, &last)) {
 		a.stats.put(s, id)
+		if s.Gate == "open" && last.Gate != "open" {
+			a.stats.opened.Set()
+		}
 	}
 }
 

@@ -121,7 +121,7 @@ func (d *Dialer) dial(ctx context.Context, dial dialFunc) (net.Conn, error) {
 		switch {
 		case !v.Fresh:
 			again = time.After(lookAgain)
-		case v.Register.Writable():
+		case v.Register.State == failover.Running: // in a switch, the old master disconnects its clients
 			nc, err := dial(ctx, "tcp", v.Register.Addr)
 			if err == nil {
 				if c := d.adopt(nc, reignOf(v)); c != nil {

@@ -173,15 +173,15 @@ func (c *conn) execute(args []string) bool {
 	return c.flush() == nil
 }
 
-// If a command asks for the master of a group that is electing one, awaitMasters
+// If a command asks for the master of a group that is changing it, awaitMasters
 // waits for the result. If the command is about several groups, it skips those
-// whose election has already lasted longer than Config.Hold. It returns false if
+// whose change has already lasted longer than Config.Hold. It returns false if
 // the connection has closed.
 func (c *conn) awaitMasters(args []string) bool {
 	deadline := time.Now().Add(c.s.cfg.Hold)
 	groups := c.s.groupsOf(args)
 	for _, g := range groups {
-		if len(groups) > 1 && g.electingFor(c.s.cfg.Hold) {
+		if len(groups) > 1 && g.changingFor(c.s.cfg.Hold) {
 			continue
 		}
 		if !c.awaitMaster(g.Source, deadline) {
@@ -196,7 +196,7 @@ func (c *conn) awaitMaster(src failover.ViewSource, deadline time.Time) bool {
 		changed := src.Changed()
 		v := src.View()
 		left := time.Until(deadline)
-		if !v.Fresh || !electing(v) || left <= 0 {
+		if !v.Fresh || !changing(v) || left <= 0 {
 			return true
 		}
 		c.mu.Lock()

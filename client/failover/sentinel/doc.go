@@ -18,10 +18,10 @@
 // +odown and -odown, +sdown and -sdown, +slave. The server speaks RESP2, and RESP3
 // after HELLO 3 (resp.go).
 //
-// During an election, a request for the master waits for the new one, for up to
-// Config.Hold. Clients that lost their connection ask during the election. If they
-// got the old master's address, they would ask again only after their own retry
-// pause.
+// During an election or a switch, a request for the master waits until the new one
+// accepts writes, for up to Config.Hold. Clients that lost their connection ask at
+// this time. An earlier reply would send them to a server that rejects writes, and
+// some workers exit at that error.
 //
 // # Stale views
 //

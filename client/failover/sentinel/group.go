@@ -32,9 +32,8 @@ type groupState struct {
 
 	mu sync.Mutex // guards the fields below
 	// stale is the time at which the view became stale, or zero if it is fresh.
-	// electing is the time at which the group lost its master, or zero if there is
-	// one.
-	stale, electing time.Time
+	// changing is the time at which a change of the master began, or zero.
+	stale, changing time.Time
 }
 
 // refresh updates the observed state and returns when the view became stale.
@@ -43,7 +42,7 @@ func (g *groupState) refresh(now time.Time) (stale time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	since(&g.stale, !v.Fresh, now)
-	since(&g.electing, electing(v), now)
+	since(&g.changing, changing(v), now)
 	return g.stale
 }
 
@@ -56,11 +55,11 @@ func since(t *time.Time, is bool, now time.Time) {
 	}
 }
 
-// electingFor reports whether an election has lasted longer than d.
-func (g *groupState) electingFor(d time.Duration) bool {
+// changingFor reports whether a change of the master has lasted longer than d.
+func (g *groupState) changingFor(d time.Duration) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return !g.electing.IsZero() && time.Since(g.electing) > d
+	return !g.changing.IsZero() && time.Since(g.changing) > d
 }
 
 // view is the view of a group, with the name of this agent's node.

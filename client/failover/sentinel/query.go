@@ -14,6 +14,16 @@ func electing(v failover.View) bool {
 	return v.Register.State == failover.Electing || v.Register.State == failover.Promoting
 }
 
+// changing reports whether the group is about to get a master that accepts writes.
+func changing(v failover.View) bool {
+	if v.Register.State != failover.Running {
+		return v.Epoch != 0
+	}
+	// With a note, the gate stays closed for a reason.
+	m, ok := v.Master()
+	return ok && (m.Stat.Epoch < v.Epoch || m.Stat.Gate == "closed" && m.Stat.Note == "")
+}
+
 // master returns the address of the current master. ok is false if there is no
 // master or v is stale.
 func master(v failover.View) (addr string, ok bool) {

@@ -30,8 +30,8 @@ type Config struct {
 	// Peers answers the requests of other agents. They are authenticated by their
 	// signature instead of a password. If Peers is nil, such requests are rejected.
 	Peers Peers
-	// Hold limits how long a request for the master waits during an election. The
-	// default is 0.7 s. If it is negative, such requests do not wait.
+	// Hold limits how long a request for the master waits during an election or a
+	// switch. The default is 0.7 s. If it is negative, such requests do not wait.
 	Hold time.Duration
 	// MaxConns limits the number of connections. The default is 1000.
 	MaxConns int
