@@ -126,7 +126,7 @@ func (p *probe) once(ctx context.Context) error {
 	_, dir, _ := strings.Cut(list, "\n")
 	now := time.Now()
 	p.change(func(s *probeState) {
-		*s = probeState{up: true, answered: now, denied: s.denied, runID: in["run_id"], proc: process.Find(p.target.Addr, dir, in)}
+		*s = probeState{up: true, answered: now, denied: s.denied, runID: in["run_id"], proc: process.Find(c.RemoteAddr(), dir, in)}
 	})
 	c.SetDeadline(time.Time{})
 	replies := make(chan error)

@@ -116,6 +116,9 @@ func Open(ctx context.Context, t Target) (*Conn, error) {
 // Close closes the connection.
 func (c *Conn) Close() error { return c.c.Close() }
 
+// RemoteAddr returns the address to which the target's name was resolved.
+func (c *Conn) RemoteAddr() net.Addr { return c.c.RemoteAddr() }
+
 // withDeadline limits the following operations to limit and to the lifetime of ctx.
 // The caller must call the function that it returns.
 func (c *Conn) withDeadline(ctx context.Context, limit time.Duration) func() {

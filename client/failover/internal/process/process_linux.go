@@ -30,11 +30,11 @@ type Process struct {
 }
 
 // Find returns the process that INFO describes if it runs on this host. It must
-// be a Redis that listens on the port, and addr must be an address of this host. dir
-// is the directory of its data.
-func Find(addr, dir string, in map[string]string) Process {
+// be a Redis that listens on the port, and addr, the remote end of a connection
+// to it, must be an address of this host. dir is the directory of its data.
+func Find(addr net.Addr, dir string, in map[string]string) Process {
 	pid, err := strconv.Atoi(in["process_id"])
-	if err != nil || pid <= 1 || !localAddr(addr) {
+	if err != nil || pid <= 1 || !isLocal(addr) {
 		return Process{}
 	}
 	name, err := programOf(in["process_id"])
@@ -48,7 +48,7 @@ func Find(addr, dir string, in map[string]string) Process {
 		return Process{}
 	}
 	p.start = fields[19]
-	if !p.serves(addr, in) {
+	if !p.serves(in) {
 		return Process{}
 	}
 	return p
@@ -65,19 +65,13 @@ func programOf(pid string) (string, error) {
 	return string(name), err
 }
 
-// localAddr reports whether addr is a Unix socket or an address of this host.
-func localAddr(addr string) bool {
-	host, _, err := net.SplitHostPort(addr)
-	if err != nil {
-		return strings.HasPrefix(addr, "/")
-	}
-	if host == "" || host == "localhost" {
-		return true
-	}
-	ip := net.ParseIP(host)
-	if ip == nil {
+// isLocal reports whether addr is an address of this host.
+func isLocal(addr net.Addr) bool {
+	tcp, ok := addr.(*net.TCPAddr)
+	if !ok {
 		return false
 	}
+	ip := tcp.IP
 	if ip.IsLoopback() {
 		return true
 	}

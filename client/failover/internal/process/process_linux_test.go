@@ -3,9 +3,9 @@ package process
 import (
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -24,7 +24,7 @@ func TestPrivateUsers(t *testing.T) {
 	if asked := os.Getenv(variable); asked != "" { // runs as that user
 		addr, pid, _ := strings.Cut(asked, " ")
 		_, port, _ := net.SplitHostPort(addr)
-		p := Find(addr, "/", map[string]string{"process_id": pid, "tcp_port": port})
+		p := Find(tcpAddr(addr), "/", map[string]string{"process_id": pid, "tcp_port": port})
 		sent, err := p.Kill(t.Context())
 		fmt.Println("of", p.Pid, sent, err)
 		return
@@ -69,23 +69,25 @@ func TestPrivateUsers(t *testing.T) {
 // listening socket, since its title may not have the port.
 func TestProcessByItsSocket(t *testing.T) {
 	t.Parallel()
-	path := filepath.Join(t.TempDir(), "s")
-	s := redistest.Start(t, "set-proc-title no", "unixsocket "+path)
+	s := redistest.Start(t, "set-proc-title no")
 	in := make(map[string]string)
 	for _, name := range []string{"process_id", "tcp_port", "uptime_in_seconds"} {
 		in[name] = s.Info(name)
 	}
-	for _, addr := range []string{s.Addr, path} {
-		if p := Find(addr, s.Dir, in); strconv.Itoa(p.Pid) != in["process_id"] {
-			t.Errorf("%s: found process %d, want %s", addr, p.Pid, in["process_id"])
-		}
+	p := Find(tcpAddr(s.Addr), s.Dir, in)
+	if strconv.Itoa(p.Pid) != in["process_id"] {
+		t.Errorf("found process %d, want %s", p.Pid, in["process_id"])
 	}
-	p := Find(s.Addr, s.Dir, in)
+	if Find(tcpAddr("192.0.2.1:"+s.Port), s.Dir, in).Pid != 0 {
+		t.Error("a process was accepted for a server on another host")
+	}
 	if !p.startedWith(in) {
 		t.Error("the age of the process does not match")
 	}
 	in["tcp_port"], in["uptime_in_seconds"] = "1", "1000000"
-	if p.startedWith(in) || Find(s.Addr, s.Dir, in).Pid != 0 {
+	if p.startedWith(in) || Find(tcpAddr(s.Addr), s.Dir, in).Pid != 0 {
 		t.Error("a process that does not listen on the port was accepted")
 	}
 }
+
+func tcpAddr(addr string) net.Addr { return net.TCPAddrFromAddrPort(netip.MustParseAddrPort(addr)) }

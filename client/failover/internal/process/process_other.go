@@ -5,6 +5,7 @@ package process
 import (
 	"context"
 	"errors"
+	"net"
 	"time"
 )
 
@@ -14,7 +15,7 @@ type Process struct{ Pid int }
 // ErrUnknown means that the process was not found on this host.
 var ErrUnknown = errors.New("its process can't be killed on this system")
 
-func Find(addr, dir string, in map[string]string) Process { return Process{} }
+func Find(addr net.Addr, dir string, in map[string]string) Process { return Process{} }
 
 func (p Process) Gone() bool { return true }
 

@@ -12,8 +12,8 @@ import (
 )
 
 // serves reports whether the process is the Redis that INFO describes. It must
-// listen on the port of that Redis, or on the Unix socket addr.
-func (p Process) serves(addr string, in map[string]string) bool {
+// listen on the port of that Redis.
+func (p Process) serves(in map[string]string) bool {
 	dir := filepath.Join("/proc", strconv.Itoa(p.Pid))
 	sockets, ok := openFiles(dir)
 	if !ok {
@@ -24,18 +24,13 @@ func (p Process) serves(addr string, in map[string]string) bool {
 	}
 	listening := make(map[string]bool)
 	for _, name := range []string{"tcp", "tcp6"} {
-		for line := range lines(filepath.Join(dir, "net", name)) {
+		text, _ := os.ReadFile(filepath.Join(dir, "net", name)) // without the file, there is no such socket
+		for line := range strings.Lines(string(text)) {
 			// The fields are: number, local address, remote address, state (0A for
 			// listening), five others, inode.
-			if len(line) > 9 && line[3] == "0A" && hexPort(line[1]) == in["tcp_port"] {
-				listening["socket:["+line[9]+"]"] = true
+			if f := strings.Fields(line); len(f) > 9 && f[3] == "0A" && hexPort(f[1]) == in["tcp_port"] {
+				listening["socket:["+f[9]+"]"] = true
 			}
-		}
-	}
-	for line := range lines(filepath.Join(dir, "net", "unix")) {
-		// Field 3 has the flags, 6 the inode and 7 the path.
-		if strings.HasPrefix(addr, "/") && len(line) > 7 && line[3] == "00010000" && filepath.Base(line[7]) == filepath.Base(addr) {
-			listening["socket:["+line[6]+"]"] = true
 		}
 	}
 	return slices.ContainsFunc(sockets, func(s string) bool { return listening[s] })
@@ -54,18 +49,6 @@ func openFiles(dir string) (names []string, ok bool) {
 		}
 	}
 	return names, len(names) > 0
-}
-
-// lines returns the fields of each line of a file.
-func lines(path string) func(yield func([]string) bool) {
-	text, _ := os.ReadFile(path) // without the file, there is no such socket
-	return func(yield func([]string) bool) {
-		for line := range strings.Lines(string(text)) {
-			if !yield(strings.Fields(line)) {
-				return
-			}
-		}
-	}
 }
 
 // hexPort returns the decimal port of an address like 0100007F:1F90.
