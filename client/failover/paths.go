@@ -20,7 +20,7 @@ const SecretDir = "/redis-secret"
 type Paths string
 
 // PathsOf returns the paths of a group. It returns ErrBadName unless the name has 1
-// to 63 characters of a-z, 0-9, '.', '_' and '-' and begins with a letter or digit.
+// to 63 of a-z, A-Z, 0-9, '.', '_' and '-' and begins with a letter or digit.
 func PathsOf(group string) (Paths, error) {
 	if err := checkName("group", group); err != nil {
 		return "", err
@@ -34,11 +34,11 @@ func CheckNode(name string) error { return checkName("node", name) }
 func checkName(what, name string) error {
 	ok := len(name) > 0 && len(name) <= 63
 	for i, c := range []byte(name) {
-		alnum := c >= 'a' && c <= 'z' || c >= '0' && c <= '9'
+		alnum := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
 		ok = ok && (alnum || i > 0 && strings.IndexByte("._-", c) >= 0)
 	}
 	if !ok {
-		return fmt.Errorf("%w of a %s: %q is not 1 to 63 of a-z, 0-9, '.', '_', '-', beginning with a letter or digit", ErrBadName, what, name)
+		return fmt.Errorf("%w of a %s: %q is not 1 to 63 of a-z, A-Z, 0-9, '.', '_', '-', beginning with a letter or digit", ErrBadName, what, name)
 	}
 	return nil
 }

@@ -59,7 +59,7 @@ var needs = []verbRights{
 	{"ring", "to show a ring", "--read /ring/NAME"},
 	{"ring", "to change a ring", "--write /ring/NAME"},
 	{"ring", "without NAME", "--read '/ring/**'"},
-	{"redis agent", "", "--write '/redis/G/**' --write /redis-secret/G --read '/redis/*/node/*' --session"},
+	{"redis agent", "", "--write '/redis/G/**' --write /redis-secret/G --session"},
 	{"redis init, redis conf, redis pause, redis resume", "", "--write '/redis/G/**'"},
 	{"redis switch, redis promote, redis remove", "", "--write '/redis/G/**' --session"},
 	{"redis history", "", "--read '/redis/G/**'"},

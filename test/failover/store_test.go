@@ -39,7 +39,7 @@ func (s *store) agentsURI() string {
 	}
 	file := filepath.Join(s.t.TempDir(), "agents.key")
 	out, err := exec.Command(programs.Doozer(s.t), "-a", s.URI(), "access", "add", "agents",
-		"--write", "/redis/"+groupName+"/**", "--write", "/redis-secret/"+groupName, "--read", "/redis/*/node/*", "--session", "--out", file).CombinedOutput()
+		"--write", "/redis/"+groupName+"/**", "--write", "/redis-secret/"+groupName, "--session", "--out", file).CombinedOutput()
 	if err != nil {
 		s.t.Fatalf("doozer access add: %v\n%s", err, out)
 	}

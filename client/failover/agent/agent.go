@@ -163,9 +163,8 @@ func newAgent(e *env, id *identity, s *session.Session) *Agent {
 	a.gate = &gatekeeper{env: e, state: a.state, valid: func(session string, epoch int64) bool {
 		return (a.tracker.isValid(session) || a.promises.Protects(epoch)) && a.probe.responsive()
 	}}
-	owner := &ownership{env: e, state: a.state}
-	a.setup = setup{env: e, state: a.state, owner: owner, fence: fenceCheck{env: e, state: a.state}, rights: rightsCheck{env: e}}
-	a.registration = registration{env: e, state: a.state, owner: owner, promises: a.promises}
+	a.setup = setup{env: e, state: a.state, fence: fenceCheck{env: e, state: a.state}, rights: rightsCheck{env: e}}
+	a.registration = registration{env: e, state: a.state, promises: a.promises}
 	a.handover = handover{env: e, state: a.state}
 	a.rescue = rescue{env: e, state: a.state, copies: copies{env: e, state: a.state}}
 	return a

@@ -3,32 +3,21 @@ package agent
 import (
 	"context"
 	"errors"
-	"iter"
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 )
 
-// clusterStore is a store with a cluster id. If denied is set, the files of other
-// groups can't be read.
+// clusterStore is a store with a cluster id.
 type clusterStore struct {
 	session.Store
-	id     string
-	denied bool
+	id string
 }
 
 func (s *clusterStore) ClusterID() []byte { return []byte(s.id) }
-
-func (s *clusterStore) Walk(ctx context.Context, glob string, opts ...client.ReadOption) iter.Seq2[client.File, error] {
-	if s.denied && glob == failover.NodesGlob {
-		return func(yield func(client.File, error) bool) { yield(client.File{}, client.ErrDenied) }
-	}
-	return s.Store.Walk(ctx, glob, opts...)
-}
 
 // TestOneGroupPerServer checks that an agent with the address of another group's
 // server returns an error and changes nothing, and that a server can move to
@@ -82,7 +71,6 @@ func TestOneGroupPerServer(t *testing.T) {
 		want        string
 	}{
 		{"in the same store", "shop", &clusterStore{Store: g.store.Client(), id: "one"}, "it belongs to group g"},
-		{"the other group can't be read", "shop", &clusterStore{Store: g.store.Client(), id: "one", denied: true}, "it belongs to group g"},
 		{"in another store", "shop", &clusterStore{Store: other.Client(), id: "two"}, "it belongs to group g"},
 		{"a group with the same name", "g", &clusterStore{Store: other.Client(), id: "two"}, "it belongs to group g of another doozer cluster"},
 	} {
@@ -95,13 +83,12 @@ func TestOneGroupPerServer(t *testing.T) {
 			}
 		})
 	}
-	t.Run("without the mark", func(t *testing.T) {
-		m.redis.Do("CONFIG", "SET", markSetting, "")
-		err := join(t, "shop", &clusterStore{Store: g.store.Client(), id: "one"}, t.TempDir())
-		if !errors.Is(err, ErrTaken) || !strings.Contains(err.Error(), "as node n1") {
-			t.Error(err)
+	t.Run("both start at the same time", func(t *testing.T) {
+		late := testEnv(t, m.agent.redis.target)
+		late.cfg.Group = "shop"
+		if err := late.claim(t.Context(), &failover.View{}); err == nil || m.redis.Do("CONFIG", "GET", "*") != settings {
+			t.Errorf("%v, with the mark %s", err, m.redis.Do("CONFIG", "GET", markSetting))
 		}
-		m.redis.Do("CONFIG", "SET", markSetting, mark{"6f6e65", m.agent.instance, "g"}.String())
 	})
 	m.stop()
 	t.Run("after the store was replaced", func(t *testing.T) {
@@ -109,21 +96,23 @@ func TestOneGroupPerServer(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	t.Run("after the server was removed and restarted", func(t *testing.T) {
-		c := g.store.Client()
-		if _, err := c.Txn(t.Context(), client.Txn{Do: []client.Op{client.DelOp(failover.Paths("g").Node("n1"))}}); err != nil {
-			t.Fatal(err)
-		}
+	t.Run("after a restart, another group is faster", func(t *testing.T) {
 		m.redis.Kill()
 		m.redis.Run()
-		if err := join(t, "shop", &clusterStore{Store: c, id: "one"}, t.TempDir()); err != nil {
+		st := &clusterStore{Store: g.store.Client(), id: "one"}
+		if err := join(t, "shop", st, t.TempDir()); err != nil {
 			t.Error(err)
 		}
+		m.start()
+		if err := <-m.ended; !errors.Is(err, ErrTaken) {
+			t.Errorf("the agent of the first group: %v", err)
+		}
+		m.ended <- nil // for stop
 	})
 }
 
 func TestMark(t *testing.T) {
-	m := mark{"0a", "ABC", "a_b.c-d"}
+	m := mark{"0a", "ABC", "a_b.c-dUX_XU"}
 	if got, ok := parseMark(m.String()); !ok || got != m {
 		t.Errorf("%s: %+v, %t", m, got, ok)
 	}

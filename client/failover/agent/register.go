@@ -56,7 +56,6 @@ func (a *Agent) electors(v *failover.View) string {
 type registration struct {
 	*env
 	state    *state
-	owner    *ownership
 	promises *promise.Peer
 	node     failover.Node // as last written
 }
@@ -87,18 +86,13 @@ func (r *registration) update(ctx context.Context, v *failover.View, want failov
 	if want.Electors != r.node.Electors {
 		r.promises.Reset()
 	}
-	rev, err := r.commit(ctx, client.Txn{
+	_, err := r.commit(ctx, client.Txn{
 		If: []client.Cond{cond, client.Exists(session.PathOf(want.Session))},
 		Do: []client.Op{client.SetOp(r.paths.Node(want.Name), want.Encode())},
 	})
 	if err != nil {
 		r.log.Warn("registering the node failed", "err", err)
 		return nil
-	}
-	if old.Addr != want.Addr {
-		if err := r.owner.confirm(ctx, rev); err != nil {
-			return err
-		}
 	}
 	r.node = want
 	*v = r.f.View()

@@ -18,7 +18,6 @@ import (
 type setup struct {
 	*env
 	state  *state
-	owner  *ownership
 	fence  fenceCheck
 	rights rightsCheck
 
@@ -50,12 +49,8 @@ func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
 	s.state.problem = ""
 	if s.prepared == "" {
 		// Check first, so that an unsuitable Redis is not changed.
-		why, err := s.owner.other(ctx, v)
-		if err != nil {
-			own.Problem = "can't find out whether Redis belongs to another group: " + wait.Reason(err)
-			return
-		}
-		if why = cmp.Or(why, s.check(ctx, v)); why != "" {
+		mark, _ := s.redis.get(ctx, markSetting) // claim reads it again
+		if why := cmp.Or(s.otherGroup(v, mark), s.check(ctx, v)); why != "" {
 			if why != before {
 				s.log.Error("this Redis can't take part", "why", why)
 			}
@@ -112,6 +107,9 @@ func (s *setup) joined(v *failover.View) bool {
 // configure applies the settings on which the agent relies. They last until Redis
 // restarts.
 func (s *setup) configure(ctx context.Context, v *failover.View, gated bool) error {
+	if err := s.claim(ctx, v); err != nil {
+		return err
+	}
 	// If the group has no register yet, a master keeps accepting writes.
 	if v.Epoch != 0 && !gated {
 		if err := s.redis.blockWrites(ctx, v); err != nil {
@@ -129,9 +127,6 @@ func (s *setup) configure(ctx context.Context, v *failover.View, gated bool) err
 		}
 	}
 	if err := s.setAnnounceAddress(ctx); err != nil {
-		return err
-	}
-	if err := s.owner.setMark(ctx); err != nil {
 		return err
 	}
 	if err := s.setMasterAuth(ctx); err != nil {

@@ -23,7 +23,7 @@ func TestRedisAgentUsage(t *testing.T) {
 	for _, c := range []struct{ line, want string }{
 		{"redis agent", "missing flag --group"},
 		{"redis agent -g g", "missing flag --redis"},
-		{"redis agent -g G --redis h:1", "bad name of a group"},
+		{"redis agent -g g! --redis h:1", "bad name of a group"},
 		{"redis agent -g g --redis h:1 --name a/b", "bad name of a node"},
 		{"redis agent -g g --redis h:1 --priority -1", "--priority"},
 		{"redis agent -g g --redis h:1 --tls-cert x", "must be used together"},
@@ -34,7 +34,7 @@ func TestRedisAgentUsage(t *testing.T) {
 		{"redis agent -g g --redis g=h:1", "remove --group"},
 		{"redis agent --redis a=h:1 --redis h:2", "missing flag --group"},
 		{"redis agent --redis a=h:1 --redis a=h:2", "two servers of group a"},
-		{"redis agent --redis A=h:1", "bad name of a group"},
+		{"redis agent --redis a!=h:1", "bad name of a group"},
 		{"redis agent --redis a=h:1 --name b=x", "--name b=x: group b has no --redis"},
 		{"redis agent --redis a=h:1 --priority a=x", "--priority"},
 		{"redis agent -g g --redis h:1 --sentinel-auth-file x", "need --sentinel"},
