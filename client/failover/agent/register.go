@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"strings"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
@@ -112,13 +113,11 @@ func (r *registration) contend(ctx context.Context, old *failover.NodeView) erro
 // takenError returns the error for an agent whose name or address belongs to n, a
 // node with a live agent.
 func (r *registration) takenError(n *failover.Node) error {
-	switch {
-	case n.Addr == r.cfg.Announce && isLoopback(n.Addr) && n.Host != "" && n.Host != hostname():
-		return fmt.Errorf("%w: the agent on %s also announces %s, which other hosts can't reach; start each agent with --announce and the address of its host", ErrTaken, n.Host, n.Addr)
-	case n.Name == r.cfg.Name:
+	if n.Addr != r.cfg.Announce {
 		return fmt.Errorf("%w: an agent on %s is running as node %s of the group", ErrTaken, n.Host, n.Name)
 	}
-	return fmt.Errorf("%w: node %s has the Redis at %s", ErrTaken, n.Name, n.Addr)
+	// Equal host names prove nothing: containers and cloned machines have them.
+	return fmt.Errorf("%w: node %s, on %s, also announces %s; if it has another Redis, start each agent with --announce and the address of its host", ErrTaken, n.Name, n.Host, n.Addr)
 }
 
 // unreachable warns if this node announces an address that nodes on other hosts
@@ -139,7 +138,7 @@ func (r *registration) unreachable(v *failover.View) string {
 func isLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	ip := net.ParseIP(host)
-	return err == nil && (host == "localhost" || ip != nil && ip.IsLoopback())
+	return err == nil && (strings.EqualFold(host, "localhost") || ip.IsLoopback() || ip.IsUnspecified())
 }
 
 func hostname() string {

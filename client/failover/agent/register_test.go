@@ -17,7 +17,7 @@ func TestLoopback(t *testing.T) {
 	for _, tt := range []struct{ name, addr, host, want string }{
 		{"a", "127.0.0.1:6379", "elsewhere", "start each agent with --announce"},
 		{"b", "127.0.0.1:6379", "elsewhere", "start each agent with --announce"},
-		{"a", "127.0.0.1:6379", hostname(), "node a has the Redis at 127.0.0.1:6379"},
+		{"a", "127.0.0.1:6379", hostname(), "start each agent with --announce"},
 		{"b", "10.0.0.1:6379", "elsewhere", "an agent on elsewhere is running as node b"},
 	} {
 		err := r.takenError(&failover.Node{Name: tt.name, Addr: tt.addr, Host: tt.host})
