@@ -39,6 +39,9 @@ type Config struct {
 	// Credentials returns the user and password for clients of the Sentinel port.
 	// If it is nil, clients need none.
 	Credentials func() (user, password string)
+	// MaxClients limits the connections to the Sentinel port. Zero means
+	// sentinel.Config's default.
+	MaxClients int
 	// Logger receives the log. A nil Logger discards it.
 	Logger *slog.Logger
 }
@@ -108,7 +111,7 @@ func serve(cfg *Config, runners []*runner) (close func(), err error) {
 		for _, s := range runners {
 			groups = append(groups, sentinel.Group{Source: s, Self: s.cfg.Name, Switcher: s})
 		}
-		its := sentinel.Config{Logger: cfg.Logger, Peers: peers(agentOf)}
+		its := sentinel.Config{Logger: cfg.Logger, Peers: peers(agentOf), MaxConns: cfg.MaxClients}
 		if cfg.Credentials != nil {
 			its.Auth = &login{cfg.Credentials}
 		}

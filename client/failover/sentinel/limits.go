@@ -4,9 +4,12 @@ import "time"
 
 // Limits of a server.
 const (
-	// maxConns is the default for Config.MaxConns. Further clients get the same
-	// error as from Redis and are disconnected.
-	maxConns = 1000
+	// maxConns is the default for Config.MaxConns, as in Sentinel. Further clients
+	// get the same error as from Redis and are disconnected. That takes up to
+	// rejectLimit, and is logged once in rejectLogEvery.
+	maxConns       = 10_000
+	rejectLimit    = time.Second
+	rejectLogEvery = time.Minute
 
 	// maxArgs is the maximum number of arguments of a command. maxArg is the
 	// maximum size of an argument, and maxCommand the maximum size of all arguments

@@ -33,7 +33,7 @@ type Config struct {
 	// Hold limits how long a request for the master waits during an election or a
 	// switch. The default is 0.7 s. If it is negative, such requests do not wait.
 	Hold time.Duration
-	// MaxConns limits the number of connections. The default is 1000.
+	// MaxConns limits the number of connections. The default is 10,000.
 	MaxConns int
 	// Logger receives errors that a correct client does not cause. A nil Logger
 	// discards them.
@@ -67,6 +67,7 @@ type Server struct {
 	closed bool
 	lis    map[net.Listener]bool
 	conns  map[*conn]bool
+	logged time.Time // when a rejected client was last logged
 }
 
 // ErrClosed is returned by Serve after Close.
@@ -197,11 +198,15 @@ func (s *Server) accept(nc net.Conn) {
 	case s.closed:
 		nc.Close()
 	case len(s.conns) >= s.cfg.MaxConns:
-		// This fits into the empty buffer of a new connection, so the write does
-		// not block.
-		nc.SetWriteDeadline(time.Now().Add(time.Second))
-		_, _ = nc.Write([]byte("-ERR max number of clients reached\r\n"))
-		nc.Close()
+		if time.Since(s.logged) >= rejectLogEvery {
+			s.logged = time.Now()
+			s.cfg.Logger.Warn("sentinel port: too many clients; raise --sentinel-max-clients", "limit", s.cfg.MaxConns)
+		}
+		s.wg.Go(func() { // with TLS, the write waits for the client's handshake
+			nc.SetDeadline(time.Now().Add(rejectLimit))
+			_, _ = nc.Write([]byte("-ERR max number of clients reached\r\n"))
+			nc.Close()
+		})
 	default:
 		c := newConn(s, nc, s.nextID.Add(1))
 		s.conns[c] = true

@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"syscall"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
@@ -32,6 +33,7 @@ type agentFlags struct {
 	sentinel                                       port
 	sentinelAuth                                   string
 	sentinelTLS                                    tlsFiles
+	maxClients                                     cli.CountFlag
 	web                                            port
 	onChange                                       string
 	noKill, verbose                                bool
@@ -75,7 +77,7 @@ limits each request to the store.`
 // addRedisAgent adds the verb agent, the only redis verb that runs until it is
 // stopped.
 func (c *command) addRedisAgent(parent *cobra.Command) {
-	var f agentFlags
+	f := agentFlags{maxClients: defaultClients}
 	cmd := c.Add(parent, cli.Verb{
 		Use:   "agent --group G --redis HOST:PORT",
 		Short: "Run the agent of a redis-server",
@@ -119,6 +121,7 @@ func (c *command) addRedisAgent(parent *cobra.Command) {
 	fl.StringVar(&f.sentinelTLS.cert, "sentinel-tls-cert", "", "certificate `file` for the --sentinel port; clients must then use TLS")
 	fl.StringVar(&f.sentinelTLS.key, "sentinel-tls-key", "", "`file` with the key of --sentinel-tls-cert")
 	fl.StringVar(&f.sentinelTLS.ca, "sentinel-tls-ca", "", "`file` with CA certificates; Sentinel clients must then have a certificate signed by one of them")
+	fl.Var(&f.maxClients, "sentinel-max-clients", "maximum number of connections to the --sentinel port")
 	fl.StringVar(&f.web.listen, "web", "", "`host:port` on which to listen for HTTP")
 	fl.StringVar(&f.web.announce, "announce-web", "", "`host:port` that other agents dial for HTTP, if it differs from --web")
 	fl.StringVar(&f.onChange, "on-change", "", "`command` to run when the master changes")
@@ -240,6 +243,12 @@ func (f tlsFiles) peers() *tls.Config {
 // listen opens all ports. If one can't be opened, it closes the others.
 func (f *agentFlags) listen(cfg *agents.Config) (err error) {
 	if f.sentinel.listen != "" {
+		cfg.MaxClients = int(f.maxClients)
+		var files syscall.Rlimit
+		if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files) == nil && files.Cur < uint64(cfg.MaxClients)+ownFiles {
+			cfg.MaxClients = max(int(files.Cur)-ownFiles, int(files.Cur)/2)
+			cfg.Logger.Warn("the Sentinel port accepts fewer clients than --sentinel-max-clients; raise 'ulimit -n'", "clients", cfg.MaxClients)
+		}
 		if cfg.Sentinel, err = net.Listen("tcp", f.sentinel.listen); err != nil {
 			return fmt.Errorf("--sentinel: %w", err)
 		}

@@ -8,6 +8,11 @@ const (
 	// command after --timeout has expired.
 	askedTimeout = 2 * time.Second
 
+	// defaultClients is the default of --sentinel-max-clients, as in Sentinel. These
+	// clients must leave ownFiles file descriptors for the agents.
+	defaultClients = 10_000
+	ownFiles       = 500
+
 	// readTries limits how often status reads a group again because it has a new
 	// master.
 	readTries = 3
