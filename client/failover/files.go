@@ -87,6 +87,9 @@ type Node struct {
 	// Priority decides between bids with equal offsets; the highest wins. A node
 	// with priority 0 never becomes the master.
 	Priority int `json:"priority"`
+	// Unannounced reports that Redis has replica-announced no. Sentinel ports don't
+	// list it among the replicas.
+	Unannounced bool `json:"unannounced,omitempty"`
 	// Instance is a random id that the agent keeps on disk. A restarted agent has
 	// the same id.
 	Instance string `json:"instance,omitempty"`

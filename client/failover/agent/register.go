@@ -32,6 +32,7 @@ func (a *Agent) register(ctx context.Context, v *failover.View) error {
 		Name: a.cfg.Name, Addr: a.cfg.Announce, Session: id, Agent: a.cfg.Sentinel, Web: a.cfg.Web,
 		Priority: a.setup.priority(), Instance: a.instance, Host: hostname(), Version: a.cfg.Version, RunID: a.state.synced, Signs: true,
 		AgentTLS: a.cfg.SentinelTLS != nil, Electors: a.electors(v), Redis: a.registration.node.Redis,
+		Unannounced: a.setup.settings["replica-announced"] == "no",
 	}
 	if a.state.info != nil {
 		want.Redis = a.state.info.version()

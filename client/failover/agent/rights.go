@@ -40,6 +40,9 @@ func rights() []right {
 	}
 }
 
+// errRenamed means that Redis lacks a command that the agent needs.
+var errRenamed = errors.New("remove rename-command from the configuration of Redis, and restrict users with ACL instead")
+
 // missingRights returns the permissions that the target's user lacks.
 func missingRights(ctx context.Context, t replica.Target) (missing []string, err error) {
 	c, err := replica.Open(ctx, t)
@@ -56,6 +59,8 @@ func missingRights(ctx context.Context, t replica.Target) (missing []string, err
 		case err == nil:
 		case !errors.Is(err, replica.ErrRefused):
 			return nil, err
+		case r.name != "" && strings.Contains(err.Error(), "unknown command"):
+			return nil, fmt.Errorf("the agent needs the command %s; %w", r.try[0], errRenamed)
 		case !strings.Contains(err.Error(), "NOPERM"):
 		case r.name == "":
 			return missing, nil
@@ -71,6 +76,9 @@ func missingRights(ctx context.Context, t replica.Target) (missing []string, err
 // fails.
 func describeMissingRights(ctx context.Context, t replica.Target) string {
 	missing, err := missingRights(ctx, t)
+	if errors.Is(err, errRenamed) {
+		return err.Error()
+	}
 	if err != nil || len(missing) == 0 {
 		return ""
 	}

@@ -21,9 +21,9 @@ type setup struct {
 	fence  fenceCheck
 	rights rightsCheck
 
-	prepared    string // run id of the process that was prepared
-	masterAuth  string // run id, user and password last set as masterauth
-	neverMaster bool   // Redis has replica-priority 0
+	prepared   string // run id of the process that was prepared
+	masterAuth string // run id, user and password last set as masterauth
+	settings   info   // the settings of Redis that begin with replica-
 }
 
 // run prepares a new process, and checks from time to time that the configuration
@@ -68,9 +68,6 @@ func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
 		s.state.readAt = s.state.readAt.Add(-lookEvery)
 		return
 	}
-	if text, err := s.redis.get(ctx, "replica-priority"); err == nil {
-		s.neverMaster = text == "0"
-	}
 	why := s.check(ctx, v)
 	s.state.setProblem(why)
 	if why != "" {
@@ -91,7 +88,7 @@ func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
 
 // priority returns the node's priority. It is 0 if Redis has replica-priority 0.
 func (s *setup) priority() int {
-	if s.neverMaster {
+	if s.settings["replica-priority"] == "0" {
 		return 0
 	}
 	return s.cfg.Priority
@@ -141,17 +138,34 @@ func (s *setup) configure(ctx context.Context, v *failover.View, gated bool) err
 // setAnnounceAddress sets the address at which others reach Redis. Its master
 // reports that address in INFO and ROLE.
 func (s *setup) setAnnounceAddress(ctx context.Context) error {
-	if s.cfg.Announce != s.cfg.Redis {
-		host, port, err := net.SplitHostPort(s.cfg.Announce)
-		if err != nil {
-			return err
-		}
-		return s.redis.set(ctx, "replica-announce-ip", host, "replica-announce-port", port)
+	if s.cfg.Announce == s.cfg.Redis {
+		return nil
 	}
-	if ip, err := s.redis.get(ctx, "replica-announce-ip"); err == nil && ip != "" {
-		s.log.Warn("Redis has a replica-announce-ip, but the agent announces another address: start the agent with --announce", "redis", ip, "agent", s.cfg.Announce)
+	host, port, _ := net.SplitHostPort(s.cfg.Announce) // Config.check has parsed it
+	return s.redis.set(ctx, "replica-announce-ip", host, "replica-announce-port", port)
+}
+
+// readSettings reads the settings that Sentinel would follow. They can change at any
+// time. After an error, the last ones stay.
+func (s *setup) readSettings(ctx context.Context) {
+	if m, err := s.redis.cl.ConfigGet(ctx, "replica-*").Result(); err == nil {
+		s.settings = m
 	}
-	return nil
+}
+
+// ignored describes the settings that Sentinel would follow, but the agent doesn't.
+func (s *setup) ignored() (list []string) {
+	if p := s.settings.int("replica-priority"); p != 0 && p != defaultPriority && s.cfg.Priority == defaultPriority {
+		list = append(list, fmt.Sprintf("replica-priority %d has no effect; start the agent with --priority, where the highest number wins", p))
+	}
+	host, port, _ := net.SplitHostPort(s.cfg.Announce)
+	if p := s.settings["replica-announce-port"]; p != "" && p != "0" {
+		port = p
+	}
+	if addr := net.JoinHostPort(cmp.Or(s.settings["replica-announce-ip"], host), port); addr != s.cfg.Announce {
+		list = append(list, "replica-announce-ip and replica-announce-port have no effect; start the agent with --announce "+addr)
+	}
+	return list
 }
 
 // setMasterAuth sets the credentials with which Redis logs in to its master, unless
@@ -176,7 +190,7 @@ func (s *setup) check(ctx context.Context, v *failover.View) string {
 	if major, err := strconv.Atoi(strings.Split(version, ".")[0]); err == nil && major < minMajor {
 		return fmt.Sprintf("it is Redis %s; the agent needs %d.0 or later, where CONFIG SET changes several settings at once", version, minMajor)
 	}
-	if ro, err := s.redis.get(ctx, "replica-read-only"); err == nil && ro == "no" {
+	if s.readSettings(ctx); s.settings["replica-read-only"] == "no" {
 		return "replica-read-only is no, so a replica would accept writes; set it to yes, also in the configuration file"
 	}
 	return s.fence.check(ctx, v, s.joined(v))
@@ -189,6 +203,7 @@ func (s *setup) recheck(ctx context.Context, v *failover.View) {
 		s.state.setProblem(s.check(ctx, v))
 		return
 	}
+	s.readSettings(ctx)
 	s.fence.check(ctx, v, true)
 }
 

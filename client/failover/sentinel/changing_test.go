@@ -1,6 +1,7 @@
 package sentinel
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -26,5 +27,16 @@ func TestChanging(t *testing.T) {
 		if got := changing(v); got != tt.want {
 			t.Errorf("%s: %t", tt.name, got)
 		}
+	}
+}
+
+// TestUnannounced checks that clients don't learn of a replica with replica-announced no.
+func TestUnannounced(t *testing.T) {
+	src := three()
+	src.Change(func(v *failover.View) { v.Nodes[1].Unannounced = true })
+	w := dial(t, serve(t, Config{Source: src, Self: "n1"}))
+	w.send(cmd("SENTINEL replicas g1") + cmd("PING"))
+	if got := readTo(t, w, "+PONG\r\n"); strings.Contains(got, "10.0.0.2") || !strings.Contains(got, "fd00::3") {
+		t.Errorf("got %q", got)
 	}
 }

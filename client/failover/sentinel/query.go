@@ -231,7 +231,7 @@ func (c *conn) master(v view) {
 }
 
 func (c *conn) replicas(v view) {
-	list := replicasOf(v.View)
+	list := slices.DeleteFunc(replicasOf(v.View), func(n failover.NodeView) bool { return n.Unannounced })
 	c.out.array(len(list))
 	for _, n := range list {
 		c.out.fields(replicaFields(v.View, n))
