@@ -1,6 +1,8 @@
 package web
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -11,29 +13,6 @@ import (
 // collector collects metrics from the current view at each scrape. Every agent
 // reports the whole group, so scraping one agent is enough.
 type collector struct{ cfg *Config }
-
-func desc(name, help string, labels ...string) *prometheus.Desc {
-	return prometheus.NewDesc("doozer_redis_"+name, help, append([]string{"group"}, labels...), nil)
-}
-
-// groupDescs returns the metrics of a group, and nodeDescs the metrics of a node.
-func groupDescs() (fresh, epoch, hasMaster, paused, failovers *prometheus.Desc) {
-	return desc("view_fresh", "1 if the store responded within the TTL of a session"),
-		desc("epoch", "Rev of the register"),
-		desc("has_master", "1 if there is a master that accepts writes"),
-		desc("paused", "1 if automatic failovers are paused"),
-		desc("history_failovers", "Number of failovers and switches in the history")
-}
-
-func nodeDescs() (alive, role, offset, lag, link, gate, beat *prometheus.Desc) {
-	return desc("node_alive", "1 if the session of the node's agent is alive", "node"),
-		desc("node_role", "1 for the current role of Redis", "node", "role"),
-		desc("node_offset_bytes", "Replication offset last published by the agent", "node"),
-		desc("node_lag_seconds", "Time since a replica last had all data of its master, as last published", "node"),
-		desc("node_link_up", "1 if the link of a replica to its master is up", "node"),
-		desc("node_gate_open", "1 if the agent permits Redis to accept writes", "node"),
-		desc("node_beat_age_seconds", "Time since the last heartbeat of the agent's session was seen", "node")
-}
 
 // Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
@@ -48,32 +27,45 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 }
 
 func collect(v failover.View, ch chan<- prometheus.Metric) {
-	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
-		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, append([]string{v.Group}, labels...)...)
+	labels := prometheus.Labels{"group": v.Group}
+	gauge := func(name string, value float64, help string) {
+		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("doozer_redis_"+name, help, nil, labels), prometheus.GaugeValue, value)
 	}
-	fresh, epoch, hasMaster, paused, failovers := groupDescs()
-	gauge(fresh, truth(v.Fresh))
-	gauge(epoch, float64(v.Epoch))
 	serving, _ := v.Serving()
-	gauge(hasMaster, truth(serving))
-	gauge(paused, truth(v.Conf.Paused))
-	gauge(failovers, float64(len(v.History)))
-	alive, role, offset, lag, link, gate, beat := nodeDescs()
+	lossless := func(h failover.Hist) bool { return len(h.Lost) == 0 && !h.AcceptedLoss }
+	gauge("view_fresh", truth(v.Fresh), "1 if the store responded within the TTL of a session")
+	gauge("epoch", float64(v.Epoch), "Rev of the register")
+	gauge("has_master", truth(serving), "1 if there is a master that accepts writes")
+	gauge("paused", truth(v.Conf.Paused), "1 if automatic failovers are paused")
+	gauge("history_failovers", float64(len(v.History)), "Number of failovers and switches in the history")
+	gauge("history_losses", float64(len(slices.DeleteFunc(slices.Clone(v.History), lossless))), "Number of failovers in the history that lost data")
+	if v.Conf.Failsafe {
+		gauge("failsafe_effective", truth(!slices.ContainsFunc(v.Nodes, spoilsFailsafe)), "1 if the master would continue without the store")
+	}
 	for _, n := range v.Nodes {
-		gauge(alive, truth(n.Alive), n.Name)
-		for _, r := range []string{failover.RoleMaster, failover.RoleReplica, failover.RoleDown} {
-			gauge(role, truth(n.Stat.Role == r), n.Name, r)
-		}
-		gauge(offset, float64(n.Stat.Offset), n.Name)
-		gauge(gate, truth(n.Stat.Gate == "open"), n.Name)
+		labels["node"] = n.Name
+		gauge("node_alive", truth(n.Alive), "1 if the session of the node's agent is alive")
+		gauge("node_offset_bytes", float64(n.Stat.Offset), "Replication offset last published by the agent")
+		gauge("node_gate_open", truth(n.Stat.Gate == "open"), "1 if the agent permits Redis to accept writes")
 		if n.Stat.Role == failover.RoleReplica {
-			gauge(lag, float64(n.Stat.LagMs)/1000, n.Name)
-			gauge(link, truth(n.Stat.Link == "up"), n.Name)
+			gauge("node_lag_seconds", float64(n.Stat.LagMs)/1000, "Time since a replica last had all data of its master, as last published")
+			gauge("node_link_up", truth(n.Stat.Link == "up"), "1 if the link of a replica to its master is up")
 		}
 		if !n.Beat.IsZero() {
-			gauge(beat, max(time.Since(n.Beat), 0).Seconds(), n.Name)
+			gauge("node_beat_age_seconds", max(time.Since(n.Beat), 0).Seconds(), "Time since the last heartbeat of the agent's session was seen")
 		}
+		for _, role := range []string{failover.RoleMaster, failover.RoleReplica, failover.RoleDown} {
+			labels["role"] = role
+			gauge("node_role", truth(n.Stat.Role == role), "1 for the current role of Redis")
+		}
+		delete(labels, "role")
 	}
+}
+
+// spoilsFailsafe reports whether the master would stop without the store, because of n.
+// Agents of all versions report that with these words.
+func spoilsFailsafe(n failover.NodeView) bool {
+	return !n.Alive || strings.Contains(n.Stat.Warning, "failsafe has no effect")
 }
 
 func truth(b bool) float64 {
