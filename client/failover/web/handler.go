@@ -75,6 +75,12 @@ type Answer struct {
 	// Role is the role of this Redis, and Link the state of its link to its master.
 	Role string `json:"role"`
 	Link string `json:"link,omitempty"`
+	// Redis is the address of this Redis. Offset, Gate and Note are those of its
+	// failover.Stat.
+	Redis  string `json:"redis,omitempty"`
+	Offset int64  `json:"offset,omitempty"`
+	Gate   string `json:"gate,omitempty"`
+	Note   string `json:"note,omitempty"`
 	// LagBytes and LagMs are the lag of a replica, or -1 if it is unknown.
 	LagBytes int64 `json:"lag_bytes"`
 	LagMs    int64 `json:"lag_ms"`
@@ -180,6 +186,7 @@ func (g *Group) state() *state {
 	}
 	n, _ := v.Node(g.Self)
 	s.Role, s.Link, s.alive = n.Stat.Role, n.Stat.Link, n.Alive
+	s.Redis, s.Offset, s.Gate, s.Note = n.Addr, n.Stat.Offset, n.Stat.Gate, n.Stat.Note
 	if s.Role != failover.RoleReplica {
 		return s
 	}

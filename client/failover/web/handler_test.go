@@ -108,7 +108,7 @@ func TestAnswer(t *testing.T) {
 	src.Change(func(v *failover.View) { v.Nodes[0].Stat.Offset, v.Nodes[1].Stat.Offset = 50, 20 })
 	rec := httptest.NewRecorder()
 	Handler(Config{Source: src, Self: "n2"}).ServeHTTP(rec, httptest.NewRequest("GET", "/primary", nil))
-	want := `{"ok":false,"why":"the master is n1","group":"g1","node":"n2","role":"replica","link":"up","lag_bytes":30,"lag_ms":0,"state":"running","master":"n1","addr":"10.0.0.1:6379","epoch":11,"fresh":true}` + "\n"
+	want := `{"ok":false,"why":"the master is n1","group":"g1","node":"n2","role":"replica","link":"up","redis":"10.0.0.2:6379","offset":20,"lag_bytes":30,"lag_ms":0,"state":"running","master":"n1","addr":"10.0.0.1:6379","epoch":11,"fresh":true}` + "\n"
 	if rec.Body.String() != want {
 		t.Errorf("got  %s\nwant %s", rec.Body, want)
 	}

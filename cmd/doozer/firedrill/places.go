@@ -63,17 +63,8 @@ func (c *command) findServer(given string) (string, error) {
 		}
 		return path, nil
 	}
-	var dirs []string
-	if self, err := os.Executable(); err == nil {
-		dirs = append(dirs, filepath.Dir(self))
-		if real, err := filepath.EvalSymlinks(self); err == nil {
-			dirs = append(dirs, filepath.Dir(real))
-		}
-	}
-	for _, dir := range append(dirs, filepath.SplitList(c.Getenv("PATH"))...) {
-		if path, err := executable(filepath.Join(dir, serverName)); err == nil {
-			return path, nil
-		}
+	if path, ok := c.FindServer(); ok {
+		return path, nil
 	}
 	return "", errors.New(serverName + " is neither in the directory of doozer nor in PATH: install it, or use --binary PATH")
 }

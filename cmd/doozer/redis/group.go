@@ -16,7 +16,8 @@ import (
 // groupJSON is the output of status -o json.
 type groupJSON struct {
 	Group string `json:"group"`
-	// State is "none" until the group has a register.
+	// State is "none" until the group has a register, and "unknown" if only the agents
+	// answer.
 	State  string `json:"state"`
 	Epoch  int64  `json:"epoch"`
 	Master string `json:"master,omitempty"`

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -38,9 +39,15 @@ func (c *command) printGroup(g *groupJSON) error {
 	if len(g.Nodes) == 0 {
 		return nil
 	}
-	t := cli.NewTable(c.Stdout, "", "NODE", "ROLE", ">OFFSET", ">LAG", "LINK", "GATE", ">SESSION", ">EPOCH", "ADDR", "NOTE")
+	columns := func(all ...string) []string {
+		if c.wide {
+			return all
+		}
+		return slices.Delete(all, 6, 9) // GATE, SESSION and EPOCH
+	}
+	t := cli.NewTable(c.Stdout, columns("", "NODE", "ROLE", ">OFFSET", ">LAG", "LINK", "GATE", ">SESSION", ">EPOCH", "ADDR", "NOTE")...)
 	for i := range g.Nodes {
-		if err := t.Add(g.cells(&g.Nodes[i])...); err != nil {
+		if err := t.Add(columns(g.cells(&g.Nodes[i])...)...); err != nil {
 			return err
 		}
 	}
@@ -77,11 +84,9 @@ func (g *groupJSON) noteNodes(note string) (names []string) {
 // commonNotes returns the notes that several nodes have. They are shown once for
 // the group, not in each row.
 func (g *groupJSON) commonNotes() (lines []string) {
-	seen := make(map[string]bool)
 	for i := range g.Nodes {
 		for _, note := range g.Nodes[i].notes {
-			if names := g.noteNodes(note); len(names) > 1 && !seen[note] {
-				seen[note] = true
+			if names := g.noteNodes(note); len(names) > 1 && names[0] == g.Nodes[i].Node && note != "" {
 				lines = append(lines, strings.Join(names, ", ")+": "+note)
 			}
 		}
@@ -89,23 +94,20 @@ func (g *groupJSON) commonNotes() (lines []string) {
 	return lines
 }
 
-// noteOf returns the notes that only this node has.
-func (g *groupJSON) noteOf(j *redisJSON) string {
-	var own []string
-	for _, note := range j.notes {
-		if len(g.noteNodes(note)) == 1 {
-			own = append(own, note)
-		}
-	}
-	return strings.Join(own, "; ")
-}
-
 // lines returns the lines above the table, which describe the group as a whole.
 func (g *groupJSON) lines() []string {
 	head := fmt.Sprintf("%s: %s, epoch %d: ", g.Group, g.State, g.Epoch)
 	switch {
+	case g.State == stateUnknown && g.Master != "":
+		head = fmt.Sprintf("%s: doozer does not answer; the agents keep %s as the master, at %s", g.Group, g.Master, g.Addr)
+	case g.State == stateUnknown:
+		head = fmt.Sprintf("%s: doozer does not answer, and no agent has a current master; the last one was %s", cmp.Or(g.Group, "?"), cmp.Or(g.Prev, "not reported"))
 	case g.Epoch == 0:
 		head = g.Group + ": no master so far: it is chosen when all nodes are there"
+	case g.Master != "" && !g.MasterAlive:
+		head += fmt.Sprintf("%s was the master, at %s; its agent is dead", g.Master, g.Addr)
+	case slices.ContainsFunc(g.Nodes, func(n redisJSON) bool { return n.Master && n.Role == failover.RoleDown }):
+		head += fmt.Sprintf("%s was the master, at %s; its Redis is down", g.Master, g.Addr)
 	case g.Master != "" && g.State == string(failover.Switching):
 		head += fmt.Sprintf("%s at %s hands over", g.Master, g.Addr)
 	case g.Master != "":
@@ -114,9 +116,6 @@ func (g *groupJSON) lines() []string {
 		head += "no master; the last one was " + g.Prev
 	default:
 		head += "no master"
-	}
-	if g.Master != "" && !g.MasterAlive {
-		head += "; its agent is dead"
 	}
 	if g.Why != "" {
 		head += " (" + g.Why + ")"
@@ -150,14 +149,17 @@ func (g *groupJSON) lines() []string {
 }
 
 // cells returns the row of a node. If the agent is dead, its last report may no
-// longer be true, except for the role and the offset.
+// longer be true, except for the offset.
 func (g *groupJSON) cells(j *redisJSON) []string {
-	mark, lag, link, gate, beat := "", "-", "-", "-", "dead"
-	if j.Master {
+	mark, role, lag, link, gate, beat := "", "unknown", "-", "-", "-", "dead"
+	notes := slices.DeleteFunc(slices.Clone(j.notes), func(note string) bool { return len(g.noteNodes(note)) > 1 })
+	if j.Master && j.Alive && j.Role != failover.RoleDown {
 		mark = "*"
 	}
 	if j.Alive {
-		link, gate = cli.OrDash(cli.Plain(j.Link)), cli.OrDash(cli.Plain(j.Gate))
+		role, link, gate, beat = cli.OrDash(cli.Plain(j.Role)), cli.OrDash(cli.Plain(j.Link)), cli.OrDash(cli.Plain(j.Gate)), "-"
+	} else if g.State != stateUnknown {
+		notes = slices.Insert(notes, 0, "its agent is dead")
 	}
 	if j.LagMs != nil && j.Alive && g.Master != "" {
 		lag = cli.Span(time.Duration(*j.LagMs) * time.Millisecond)
@@ -166,7 +168,7 @@ func (g *groupJSON) cells(j *redisJSON) []string {
 		beat = cli.Span(time.Duration(*j.BeatMs) * time.Millisecond)
 	}
 	return []string{
-		mark, cli.Plain(j.Node), cli.OrDash(cli.Plain(j.Role)), strconv.FormatInt(j.Offset, 10), lag, link, gate,
-		beat, strconv.FormatInt(j.Epoch, 10), cli.Plain(j.Addr), cli.Plain(g.noteOf(j)),
+		mark, cli.Plain(j.Node), role, strconv.FormatInt(j.Offset, 10), lag, link, gate,
+		beat, strconv.FormatInt(j.Epoch, 10), cli.Plain(j.Addr), cli.Plain(strings.Join(notes, "; ")),
 	}
 }

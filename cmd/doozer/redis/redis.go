@@ -26,13 +26,15 @@ agree, and replicas. If the master is lost, one of them takes over. An agent run
 to each server. The agents share their state in /redis/GROUP. If there is only one
 group, you can omit --group.`,
 		Examples: []string{
+			"doozer redis demo",
 			"doozer redis init --group cache 10.0.0.1:6379 10.0.0.2:6379 10.0.0.3:6379",
-			"doozer redis agent --group cache --redis 10.0.0.1:6379 --sentinel :26379",
+			"doozer redis agent --group cache --redis 10.0.0.1:6379 --sentinel :26379 --web :9121",
 			"doozer redis status --watch",
 			"doozer redis switch --to b",
 		},
 		Exit: "  0   done\n  2   any other error\n  64  usage",
 	})
+	c.addRedisDemo(cmd)
 	c.addRedisInit(cmd)
 	c.addRedisAgent(cmd)
 	c.addRedisStatus(cmd)
@@ -112,18 +114,14 @@ func groupNames(ctx context.Context, db *client.Client) (names []string, err err
 
 // withFollower calls fn with a view of the group, which must exist.
 func (c *command) withFollower(ctx context.Context, f *redisFlags, fn func(ctx context.Context, db *client.Client, group *failover.Follower) error) error {
-	return c.withGroup(ctx, f, follow(fn))
-}
-
-func follow(fn func(ctx context.Context, db *client.Client, group *failover.Follower) error) func(context.Context, *client.Client, string) error {
-	return func(ctx context.Context, db *client.Client, group string) error {
-		f, err := openGroup(ctx, db, group)
+	return c.withGroup(ctx, f, func(ctx context.Context, db *client.Client, name string) error {
+		group, err := openGroup(ctx, db, name)
 		if err != nil {
 			return err
 		}
-		defer f.Close()
-		return fn(ctx, db, f)
-	}
+		defer group.Close()
+		return fn(ctx, db, group)
+	})
 }
 
 // openGroup follows a group, which must exist.
@@ -184,10 +182,13 @@ func redisError(err error) error {
 }
 
 // command is one invocation of a verb of redis.
-type command struct{ *cli.Env }
+type command struct {
+	*cli.Env
+	wide bool // status shows all columns
+}
 
 // Register adds the verb redis.
 func Register(env *cli.Env, root *cobra.Command) {
-	c := &command{env}
+	c := &command{Env: env}
 	c.addRedis(root)
 }

@@ -1,13 +1,13 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"reflect"
 	"strings"
-	"sync"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -27,15 +27,21 @@ var (
 func (c *command) addRedisStatus(parent *cobra.Command) {
 	var f redisFlags
 	var watch bool
+	var agents []string
 	cmd := c.Add(parent, cli.Verb{
-		Use:   "status [--watch]",
+		Use:   "status [--watch] [--wide]",
 		Short: "Show the master and all nodes of each group",
 		Long: `Status shows the master (*) of a group and, for each node, the state that its agent last
 published: its role and offset, the time since it last had all data of the master (LAG),
-the link to the master, the gate with which the agent allows a master to accept writes,
-and the epoch that the agent knows. SESSION is the time since the last heartbeat of the
-agent by the clock of this machine, or dead. All agents publish their offsets together,
-every few seconds while there are writes.
+and the link to the master. All agents publish their offsets together, every few seconds
+while there are writes.
+
+--wide adds the gate, which only the master's agent opens, the time since the last
+heartbeat of the agent by the clock of this machine (SESSION), and the epoch that the
+agent knows.
+
+If doozer can't answer, status asks the agents at their --web ports, and exits with 2.
+If no doozer node is left that knows these ports, name them with --agents.
 
 Without --group, it shows all groups, those that need attention first. With -o json, it
 prints one object per line for each group.
@@ -45,6 +51,7 @@ interrupted. With -o json, it then prints an object for each change.`,
 		Examples: []string{
 			"doozer redis status",
 			"doozer redis status --group cache --watch",
+			"doozer redis status --agents h1:9121,h2:9121,h3:9121",
 			"doozer redis status -o json | jq -r .addr",
 		},
 		Args: cli.Args(),
@@ -56,11 +63,18 @@ interrupted. With -o json, it then prints an object for each change.`,
 			if watch {
 				return c.redisWatch(ctx, &f)
 			}
-			return c.WithClient(ctx, c.followAll(&f, c.redisStatus))
+			err := c.WithClient(ctx, c.followAll(&f, c.redisStatus))
+			if cli.IsUnreachable(err) || errors.Is(err, context.DeadlineExceeded) {
+				return cmp.Or(c.askAgents(ctx, f.group, agents), err)
+			}
+			return err
 		},
 	})
 	cmd.Flags().StringVarP(&f.group, "group", "g", "", "`name` of the group (default: all groups)")
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "update the output after each change, until interrupted")
+	cmd.Flags().BoolVar(&c.wide, "wide", false, "also show the gate, session and epoch of each agent")
+	cmd.Flags().StringSliceVar(&agents, "agents", nil, "the agents' --web `ports`, as host:port,..., to ask if doozer can't answer")
+	cmd.MarkFlagsMutuallyExclusive("watch", "agents")
 }
 
 func (c *command) redisStatus(ctx context.Context, db *client.Client, groups []*failover.Follower) error {
@@ -137,31 +151,17 @@ func (c *command) repaint(ctx context.Context, db *client.Client, groups []*fail
 // awaitChange waits until one of the channels is closed. On a terminal, it waits
 // for at most redisTick, since the ages change all the time.
 func (c *command) awaitChange(ctx context.Context, changes []<-chan struct{}) error {
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	defer cancel()
-	woken := make(chan struct{}, len(changes))
-	for _, changed := range changes {
-		wg.Go(func() {
-			select {
-			case <-changed:
-				woken <- struct{}{}
-			case <-ctx.Done():
-			}
-		})
-	}
-	var tick <-chan time.Time
 	if c.Format == cli.FormatText && c.terminal() {
-		tick = time.After(redisTick)
+		tick, cancel := context.WithTimeout(ctx, redisTick)
+		defer cancel()
+		changes = append(changes, tick.Done())
 	}
-	select {
-	case <-woken:
-	case <-tick:
-	case <-ctx.Done():
-		return ctx.Err()
+	var cases []reflect.SelectCase
+	for _, ch := range append(changes, ctx.Done()) {
+		cases = append(cases, reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(ch)})
 	}
-	return nil
+	reflect.Select(cases)
+	return ctx.Err()
 }
 
 // terminal reports whether the output is a terminal.
