@@ -9,6 +9,7 @@
 //     write that the system promised to keep may be lost, and no two servers may accept
 //     writes for longer than the gate's bound. Times are logged but not checked.
 //   - clients_test.go tests clients in another language during a failover and a switch.
+//   - workers_test.go runs workers of Celery and BullMQ through maintenance and failovers.
 //   - compare_test.go is the long form. 'make failover TRIALS=30 PAR=4' runs the same
 //     faults many times, also with Redis Sentinel, and prints a table.
 //     'make failover-gate' measures the cost of the gate. 'make failover-clients'
