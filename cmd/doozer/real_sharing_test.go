@@ -43,7 +43,7 @@ func TestRealSharing(t *testing.T) {
 		{"page", step{line: "ls /", stdout: `app/\nctl/\n`}},
 		{"page", step{line: "dump --plain /a**", stdout: `[^\n]*/app/port[^\n]*\n`}},
 		{"page", step{line: "log /app/**", stdout: `[^\n]* /app/port [^\n]*\n`}},
-		{"page", step{line: "get /secret/a", status: 2, stderr: `.*denied: page may not read it; it may: read /\*\*, except /secret/\*\* /\*\*/password\n`}},
+		{"page", step{line: "get /secret/a", status: 2, stderr: `.*denied: page may not read it; it may: read /\*\*, except /secret/\*\* /\*\*/password /\*\*/password/\*\*\n`}},
 		{"page", step{line: "find /secret/*", status: 2, stderr: `.*denied.*`}},
 		{"page", step{line: "backup " + filepath.Join(dir, "page.backup"), stdout: `.*page.backup: rev .*\n`}},
 		{"shop", step{line: "backup " + filepath.Join(dir, "shop.backup"), status: 2, stderr: `.*denied.*`}},

@@ -8,7 +8,8 @@
 //   - Unary and Stream, before the method runs: whether the caller may call it.
 //
 // It also bounds the memory that grpc uses for each identity: for responses that were
-// not read, and for messages that have not arrived completely.
+// not read, and for messages that have not arrived completely. MessageOptions applies
+// the same bounds to compressed messages.
 //
 // A busy node also asks new clients to come back later (Shed).
 //
