@@ -46,9 +46,9 @@
 //
 //	{"v":1,"due":..,"took_ms":..,"host":..,"error":..,"output":..,"began":..,"succeeded":..,"next":..}
 //
-// run.go has the leader, schedule.go the times at which runs are due, and record.go
-// the file. The file is not deleted automatically, so restarting all programs does
-// not run fn again. Delete it when you no longer use the name.
+// run.go has the leader, schedule.go and cron.go the times at which runs are due, and
+// record.go the file. The file is not deleted automatically, so restarting all
+// programs does not run fn again. Delete it when you no longer use the name.
 //
 // The package starts no goroutines.
 package once

@@ -3,10 +3,7 @@ package once
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"time"
-
-	"github.com/robfig/cron/v3"
 )
 
 // ErrBadSchedule means that a time of day or a cron expression is not valid.
@@ -55,61 +52,90 @@ func At(clock string, zone *time.Location) (Schedule, error) {
 	return Cron(fmt.Sprintf("%d %d * * *", t.Minute(), t.Hour()), zone)
 }
 
-// Cron returns the schedule of a cron expression with five fields: minute, hour,
-// day of the month, month and day of the week, in zone. It also accepts @hourly,
-// @daily, @weekly, @monthly and @yearly.
+// Cron returns the schedule of a cron expression in zone. The expression means what
+// it means to Debian's cron; see crontab(5). It has five fields: minute, hour, day of
+// the month, month and day of the week. Cron also accepts @hourly, @daily, @weekly,
+// @monthly and @yearly.
 //
-// When the clocks of the zone change, no run is lost and none is repeated. A run in
-// the hour that is skipped is due when the clocks change. In the hour that comes
-// twice, a run is due the first time. If the hour field is *, runs follow real time
-// instead, so they take place in both hours.
+// When the clocks of the zone change, a run in the hour that is skipped is due at the
+// change. In the hour that comes twice, a run is due the first time. But if the minute
+// or the hour begins with *, runs are due whenever the clocks show a matching time.
 func Cron(expr string, zone *time.Location) (Schedule, error) {
 	if zone == nil {
 		return nil, fmt.Errorf("%w: the zone is nil; use time.UTC, time.Local or time.LoadLocation", ErrBadSchedule)
 	}
-	if strings.Contains(expr, "TZ=") || strings.Contains(expr, "@every") {
-		return nil, fmt.Errorf("%w: %q: TZ= and @every are not supported", ErrBadSchedule, expr)
-	}
-	parsed, err := cron.ParseStandard(expr)
+	tab, err := parseCron(expr)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %q: %v", ErrBadSchedule, expr, err)
 	}
-	spec := parsed.(*cron.SpecSchedule) // all other schedules come from @every
-	spec.Location = time.UTC
-	if spec.Next(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
+	c := &calendar{tab: tab, zone: zone}
+	if now := time.Now(); c.Next(now).Sub(now) >= horizon {
 		return nil, fmt.Errorf("%w: %q never occurs", ErrBadSchedule, expr)
 	}
-	return &calendar{spec: spec, zone: zone, everyHour: spec.Hour&starBit != 0}, nil
+	return c, nil
 }
 
-// starBit is set in a field of cron.SpecSchedule that was *.
-const starBit = 1 << 63
+const (
+	// horizon limits the search for the next run. The rarest date, February 29 on a
+	// certain day of the week, occurs at least every 40 years.
+	horizon = 50 * 365 * 24 * time.Hour
+	// maxClockChange is the size from which cron takes a change of the clocks for a
+	// correction. It then just follows the new time.
+	maxClockChange = 3 * time.Hour
+)
 
 // calendar is the schedule of a cron expression.
 type calendar struct {
-	spec *cron.SpecSchedule // in UTC
+	tab  *crontab
 	zone *time.Location
-	// everyHour is set if the hour field is *.
-	everyHour bool
 }
 
 func (c *calendar) first(now time.Time) time.Time { return c.Next(now) }
 
+// Next searches one period with a constant offset from UTC after another. If no run is
+// due, it returns the end of the search.
 func (c *calendar) Next(t time.Time) time.Time {
-	t = t.In(c.zone)
-	if c.everyHour {
-		spec := *c.spec
-		spec.Location = c.zone
-		return spec.Next(t)
-	}
-	// Search in a calendar without clock changes, which has the date and time of
-	// the zone.
-	for clock := asUTC(t); ; {
-		clock = c.spec.Next(clock)
-		if due := firstInstant(clock, c.zone); due.After(t) {
-			return due
+	limit := t.Add(horizon).In(c.zone)
+	for from := t.Add(1).In(c.zone); from.Before(limit); {
+		start, end := from.ZoneBounds()
+		switch {
+		case end.IsZero():
+			end = limit
+		case !end.After(from): // ZoneBounds can omit the last day of a leap year
+			end = from.Add(time.Hour)
 		}
+		offset := offsetAt(from)
+		if clock, ok := c.tab.find(c.searchFrom(from, start), end.UTC().Add(offset)); ok {
+			if due := clock.Add(-offset); due.After(from) {
+				return due.In(c.zone)
+			}
+			return from // also for a time that the clocks have just skipped
+		}
+		from = end
 	}
+	return limit
+}
+
+// searchFrom returns the earliest reading of the clocks for which a run can be due at
+// or after the time from. The clocks last changed at the time changed. The reading is
+// expressed in UTC.
+func (c *calendar) searchFrom(from, changed time.Time) time.Time {
+	clock := from.UTC().Add(offsetAt(from))
+	if c.tab.minute.star || c.tab.hour.star || changed.IsZero() {
+		return clock
+	}
+	reached := changed.UTC().Add(offsetAt(changed.Add(-1))) // the reading before the change
+	skipped := from.Equal(changed) && clock.Sub(reached) < maxClockChange
+	repeated := reached.After(clock)
+	if (skipped || repeated) && offsetAt(changed.Add(-1))-offsetAt(from) <= maxClockChange {
+		return reached
+	}
+	return clock
+}
+
+func offsetAt(t time.Time) time.Duration {
+	_, seconds := t.Zone()
+	return time.Duration(seconds) * time.Second
 }
 
 // latest looks back from now in growing steps, because t may be years ago.
@@ -126,32 +152,4 @@ func (c *calendar) latest(t, now time.Time) (due time.Time) {
 			return due
 		}
 	}
-}
-
-// asUTC returns the time at which clocks in UTC show what clocks in t's zone show
-// at t.
-func asUTC(t time.Time) time.Time {
-	return time.Date(t.Year(), t.Month(), t.Day(), t.Hour(), t.Minute(), t.Second(), t.Nanosecond(), time.UTC)
-}
-
-// firstInstant returns the first time at which the clocks of the zone show what
-// clocks in UTC show at clock. If they skip that time, it returns the time at which
-// they change.
-func firstInstant(clock time.Time, zone *time.Location) time.Time {
-	t := time.Date(clock.Year(), clock.Month(), clock.Day(), clock.Hour(), clock.Minute(), 0, 0, zone)
-	start, end := t.ZoneBounds()
-	switch shown := asUTC(t); {
-	case shown.After(clock):
-		return start
-	case shown.Before(clock):
-		return end
-	case start.IsZero():
-		return t
-	}
-	_, offset := t.Zone()
-	_, offsetBefore := start.Add(-1).Zone()
-	if earlier := t.Add(time.Duration(offset-offsetBefore) * time.Second); offsetBefore > offset && earlier.Before(start) {
-		return earlier
-	}
-	return t
 }

@@ -38,6 +38,8 @@ func TestClockChange(t *testing.T) {
 		{"0 * * * *", "Europe/Berlin", "2026-03-29T01:30:00+01:00", []string{"2026-03-29T03:00:00+02:00"}},
 		{"0 0 * * *", "America/Havana", "2026-03-07T12:00:00-05:00", []string{"2026-03-08T01:00:00-04:00", "2026-03-09T00:00:00-04:00"}},
 		{"45 1 * * *", "Australia/Lord_Howe", "2026-04-04T12:00:00+11:00", []string{"2026-04-05T01:45:00+11:00", "2026-04-06T01:45:00+10:30"}},
+		{"0 5 29 2 */7", "UTC", "2026-01-01T00:00:00Z", []string{"2032-02-29T05:00:00Z", "2060-02-29T05:00:00Z"}},
+		{"0 12 * * *", "Europe/Berlin", "2040-12-30T13:00:00+01:00", []string{"2040-12-31T12:00:00+01:00", "2041-01-01T12:00:00+01:00"}},
 		{"0 5 29 2 *", "UTC", "2026-01-01T00:00:00Z", []string{"2028-02-29T05:00:00Z"}},
 	} {
 		cron, err := Cron(c.expr, zone(t, c.zone))
@@ -75,10 +77,14 @@ func TestLatest(t *testing.T) {
 }
 
 func TestBadSchedule(t *testing.T) {
-	for _, expr := range []string{"", "* * * *", "60 * * * *", "0 0 30 2 *", "TZ=UTC 0 0 * * *", "@every 1h", "0 0 0 * * *"} {
+	for _, expr := range []string{"", "* * * *", "60 * * * *", "0 0 30 2 *", "TZ=UTC 0 0 * * *", "@every 1h", "0 0 0 * * *",
+		"@reboot", "0 0 * * 8", "0 0 * * fri-mon", "*/0 * * * *", "1, * * * *", "0 0 0 * *", "0 0 * * monday", "-1 * * * *"} {
 		if _, err := Cron(expr, time.UTC); !errors.Is(err, ErrBadSchedule) {
 			t.Errorf("%q: %v", expr, err)
 		}
+	}
+	if _, err := Cron("* 2 25-31 3 */7", zone(t, "Europe/Berlin")); !errors.Is(err, ErrBadSchedule) {
+		t.Errorf("an hour that the clocks always skip: %v", err)
 	}
 	for _, clock := range []string{"", "2", "24:00", "02:30:00", "2:3"} {
 		if _, err := At(clock, time.UTC); !errors.Is(err, ErrBadSchedule) {

@@ -33,8 +33,10 @@ machine runs the command when it is due, and the others stand by. Runs never ove
 
 With --every, the first run starts immediately. With --at and --cron, a run is due at a
 time of day in --zone. If the clocks of the zone skip that time, the run is due when they
-change. If the time comes twice, it is due the first time. If runs were due while no
-machine was running, only the latest of them takes place, as soon as a machine runs.
+change. If the time comes twice, it is due the first time. --cron follows crontab(5) and
+Debian's cron, where a minute or hour that begins with * just follows the clocks. If runs
+were due while no machine was running, only the latest of them takes place, as soon as a
+machine runs.
 
 A run counts only when its command has started and exited. If the machine dies or loses
 contact with the store, another machine repeats the run. The command is stopped before
