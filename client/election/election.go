@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"sync/atomic"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -29,12 +30,17 @@ var (
 type Leadership struct {
 	name  string
 	place *line.Place
+	// unpublished is set while the term has no text, because the store had no room.
+	unpublished atomic.Bool
 }
 
 // Campaign waits until the caller is the leader, and publishes text, for example
 // the leader's address. ctx applies only to the wait; the leadership continues
 // after ctx is done. If the session is lost while Campaign waits, it joins the
 // queue again at the end.
+//
+// If the store has become full while the caller waited, the caller leads without a
+// text, and observers see no leader. Proclaim can publish the text later.
 func Campaign(ctx context.Context, s *session.Session, name, text string) (*Leadership, error) {
 	return compete(ctx, s, name, text, line.Enter)
 }
@@ -71,6 +77,9 @@ func compete(ctx context.Context, s *session.Session, name, text string,
 func (l *Leadership) announce(ctx context.Context, text string) error {
 	for {
 		err := l.Proclaim(ctx, text)
+		if errors.Is(err, client.ErrTooLarge) {
+			err = l.unpublish(ctx)
+		}
 		if err == nil || !line.Transient(err) || !l.Valid() {
 			return err
 		}
@@ -80,9 +89,22 @@ func (l *Leadership) announce(ctx context.Context, text string) error {
 	}
 }
 
+// unpublish deletes the text that a dead leader may have left.
+func (l *Leadership) unpublish(ctx context.Context) error {
+	l.unpublished.Store(true)
+	_, err := l.Txn(ctx, client.Txn{Do: []client.Op{client.DelOp(leader.Path(l.name))}})
+	if errors.Is(err, client.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
 // Proclaim replaces the published text for the rest of the term.
 func (l *Leadership) Proclaim(ctx context.Context, text string) error {
 	_, err := l.Set(ctx, leader.Path(l.name), leader.Encode(l.Term(), text))
+	if !errors.Is(err, client.ErrTooLarge) {
+		l.unpublished.Store(false)
+	}
 	return err
 }
 
@@ -136,6 +158,9 @@ func (l *Leadership) Txn(ctx context.Context, t client.Txn) (int64, error) {
 // If the leadership was already lost, the error wraps session.ErrLost. After any
 // other error Resign is retried in the background.
 func (l *Leadership) Resign(ctx context.Context) error {
+	if l.unpublished.Load() {
+		return l.wrap(l.place.Release(ctx))
+	}
 	return l.wrap(l.place.Release(ctx, client.DelOp(leader.Path(l.name))))
 }
 

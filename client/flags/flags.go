@@ -178,7 +178,7 @@ func (f *Flags) run(ctx context.Context) {
 	}
 	defer s.Close()
 	for ctx.Err() == nil {
-		file, err := owned.Create(ctx, s, owned.Seen+"/"+f.group, f.record())
+		file, err := owned.Create(ctx, s, owned.Seen+"/"+f.group, f.record().encode())
 		if err != nil {
 			f.handleError(ctx, err)
 			continue

@@ -29,7 +29,8 @@ type seen struct {
 	// none.
 	Rev int64 `json:"rev"`
 	// Flags contains the names of the flags that the program has asked for. It is
-	// nil if the program uses an older version of this package.
+	// nil if the program uses an older version of this package, or if the store had no
+	// room for the names.
 	Flags []string `json:"flags"`
 	// Old contains the flags whose earlier values are still in use, with the rev of
 	// the oldest such value.
@@ -48,10 +49,10 @@ func (s *seen) has(name string, rev int64) bool {
 }
 
 // record returns the report of this program.
-func (f *Flags) record() []byte {
+func (f *Flags) record() *seen {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := seen{V: seenVersion, Who: who(), Rev: f.rev, Flags: []string{}, Old: make(map[string]int64), Bad: make(map[string]string)}
+	s := &seen{V: seenVersion, Who: who(), Rev: f.rev, Flags: []string{}, Old: make(map[string]int64), Bad: make(map[string]string)}
 	for _, c := range f.cells {
 		s.Flags = append(s.Flags, c.name)
 		if c.invalid != "" {
@@ -65,6 +66,10 @@ func (f *Flags) record() []byte {
 	}
 	slices.Sort(s.Flags)
 	s.Flags = slices.Compact(s.Flags)
+	return s
+}
+
+func (s *seen) encode() []byte {
 	value, err := json.Marshal(s)
 	if err != nil {
 		panic(fmt.Sprintf("flags: encode %+v: %v", s, err)) // can't happen: strings and numbers are always valid
@@ -81,8 +86,14 @@ func who() string {
 func (f *Flags) report(ctx context.Context, file *owned.File) {
 	var last []byte
 	for {
-		if value := f.record(); !bytes.Equal(value, last) {
-			if err := file.Set(ctx, value); err == nil {
+		s := f.record()
+		if value := s.encode(); !bytes.Equal(value, last) {
+			err := file.Set(ctx, value)
+			if errors.Is(err, client.ErrTooLarge) {
+				s.Flags = nil
+				err = file.Set(ctx, s.encode())
+			}
+			if err == nil {
 				last = value
 			} else if f.handleError(ctx, err); errors.Is(err, session.ErrLost) || ctx.Err() != nil {
 				return

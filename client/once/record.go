@@ -72,6 +72,19 @@ func (r record) encode() []byte {
 	return value
 }
 
+// write calls txn with a transaction that writes r to the file of cond. If the store
+// has no room for r, write shortens its texts, so that a job continues in a full store.
+func (r *record) write(ctx context.Context, txn func(context.Context, client.Txn) (int64, error), cond client.Cond) (rev int64, err error) {
+	write := func() (int64, error) {
+		return txn(ctx, client.Txn{If: []client.Cond{cond}, Do: []client.Op{client.SetOp(cond.Path, r.encode())}})
+	}
+	if rev, err = write(); !errors.Is(err, client.ErrTooLarge) {
+		return rev, err
+	}
+	r.Output, r.Error = end(r.Output, shortText), end(r.Error, shortText)
+	return write()
+}
+
 // Status describes a job.
 type Status struct {
 	Name string
@@ -190,10 +203,7 @@ func request(ctx context.Context, st session.Store, name string) (rev int64, err
 		}
 		r := parseRecord(f.Value)
 		r.Requested = time.Now()
-		rev, err := st.Txn(ctx, client.Txn{
-			If: []client.Cond{client.Unchanged(f.Path, f.Rev)},
-			Do: []client.Op{client.SetOp(f.Path, r.encode())},
-		})
+		rev, err := r.write(ctx, st.Txn, client.Unchanged(f.Path, f.Rev))
 		if !errors.Is(err, client.ErrRevMismatch) {
 			return rev, err
 		}

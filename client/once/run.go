@@ -28,6 +28,11 @@ const (
 	// maxText limits Attempt.Output and the text of an error in the file. Of longer
 	// texts, the file has the end.
 	maxText = 4000
+	// shortText replaces maxText in a full store. The file then stays below 1 KiB,
+	// which is the least that a file counts for.
+	shortText = 60
+	// fullPause is the time between attempts to rejoin the election in a full store.
+	fullPause = 10 * time.Second
 )
 
 // ErrInterrupted is returned by a function that was interrupted, although its
@@ -93,7 +98,13 @@ func Run(ctx context.Context, s *session.Session, name string, job Job) error {
 	r := &runner{st: s.Store(), path: pathOf(name), host: host, Job: job}
 	for {
 		err := election.Run(ctx, s, lockName(name), host, r.lead)
-		if !errors.Is(err, errPassOn) {
+		switch {
+		case errors.Is(err, client.ErrTooLarge) && r.l != nil: // it has led before
+			r.log("%v", err)
+			if err := owned.Pause(ctx, fullPause); err != nil {
+				return err
+			}
+		case !errors.Is(err, errPassOn):
 			return err
 		}
 	}
@@ -176,7 +187,7 @@ func (r *runner) save(ctx context.Context, change func(*record)) error {
 		if r.rev != 0 {
 			cond = client.Unchanged(r.path, r.rev)
 		}
-		rev, err := r.l.Txn(ctx, client.Txn{If: []client.Cond{cond}, Do: []client.Op{client.SetOp(r.path, next.encode())}})
+		rev, err := next.write(ctx, r.l.Txn, cond)
 		if err == nil {
 			r.last, r.rev = next, rev
 			return nil
@@ -335,11 +346,11 @@ func (r *runner) attempt(ctx context.Context, a *Attempt) error {
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(saveTimeout, cancel) })()
 	err := r.save(late, func(f *record) {
 		f.TookMs, f.Host, f.Began, f.Running, f.Tries, f.Pending = ended.Sub(began).Milliseconds(), r.host, began, "", 0, time.Time{}
-		f.Output, f.Error = end(a.Output), ""
+		f.Output, f.Error = end(a.Output, maxText), ""
 		if failed == nil {
 			f.Succeeded = ended
 		} else {
-			f.Error = end(failed.Error())
+			f.Error = end(failed.Error(), maxText)
 		}
 		switch {
 		case again:
@@ -363,7 +374,7 @@ func (r *runner) attempt(ctx context.Context, a *Attempt) error {
 	return err
 }
 
-// end returns the end of a text, as valid UTF-8.
-func end(text string) string {
-	return strings.ToValidUTF8(text[max(0, len(text)-maxText):], "")
+// end returns the last n bytes of a text, as valid UTF-8.
+func end(text string, n int) string {
+	return strings.ToValidUTF8(text[max(0, len(text)-n):], "")
 }

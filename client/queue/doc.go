@@ -52,10 +52,20 @@
 // machine dies or is suspended, the workers behind it wait until its session has
 // expired.
 //
+// # A full store
+//
+// If the store or the queue's directory has reached its size limit, Put fails, but
+// workers continue. They may store only the beginning of the reason for a failure.
+//
+// A full store also has no room for locks and sessions, so workers do without them. If
+// a worker without a session dies, its job becomes ready after the time to run. To start
+// a worker in a full store, open its session with session.EvenIfFull.
+//
 // # Files
 //
 // Each job is one file, whose directory is named after the job's state. The file
-// contains a line of JSON followed by the body.
+// contains a line of JSON followed by the body. In a large file, spaces after the JSON
+// keep room for later states.
 //
 //	/queue/<name>/ready/<priority>-<rev>-<n>                {"v":1,"tries":0,"ttr_ms":120000}
 //	/queue/<name>/delayed/<priority>-<rev>-<n>              {"v":1,"tries":0,"ttr_ms":120000,"delay_ms":5000}

@@ -3,6 +3,7 @@ package queue
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -42,6 +43,8 @@ type Message struct {
 
 	rev   int64
 	delay time.Duration
+	// size is the length of the file's path and content together.
+	size int
 	// limits apply to a reserved job whose worker dies or is too slow.
 	limits limits
 }
@@ -68,8 +71,54 @@ type header struct {
 
 const headerVersion = 1
 
-// encode returns the content of the job's file.
-func (m *Message) encode() []byte {
+// A full directory rejects a write that adds even one byte. But a job's path and header
+// grow when it is reserved. So the header is padded with spaces when the job is put,
+// and the file keeps its size from then on. Only a failure may add its reason.
+const (
+	// headerRoom is the room for the header, and for the part of the path that depends
+	// on the job's state.
+	headerRoom = 256
+	// smallFile is the size up to which a file needs no padding, because the store
+	// counts at least 1 KiB for each file, of which it needs 240 bytes itself.
+	smallFile = 1024 - 240
+)
+
+// fullSize returns the size at which the file has room for all states and for the
+// reason.
+func (q *Queue) fullSize(m *Message) int {
+	reason, _ := json.Marshal(m.Reason) // can't fail for a string
+	return len(q.path("", m.ID)) + headerRoom + len(reason) + len(m.Body)
+}
+
+// write returns the operation that writes the job to path. The file gets m.size, for
+// which write shortens the reason if necessary.
+func (m Message) write(path string) client.Op {
+	room := max(m.size, smallFile) - len(path) - len(m.Body) - len("\n")
+	line := m.header()
+	for len(line) > room && m.Reason != "" {
+		m.Reason = strings.ToValidUTF8(m.Reason[:len(m.Reason)*3/4], "")
+		line = m.header()
+	}
+	if m.size > smallFile {
+		line = append(line, strings.Repeat(" ", max(room-len(line), 0))...)
+	}
+	return client.SetOp(path, append(append(line, '\n'), m.Body...))
+}
+
+// withRoom calls write with a job that has its full size. If the store has no room for
+// that, it calls write again with the current size.
+func (q *Queue) withRoom(m Message, write func(Message) error) error {
+	if full := q.fullSize(&m); full > max(m.size, smallFile) {
+		grown := m
+		grown.size = full
+		if err := write(grown); !errors.Is(err, client.ErrTooLarge) {
+			return err
+		}
+	}
+	return write(m)
+}
+
+func (m *Message) header() []byte {
 	line, err := json.Marshal(header{
 		V: headerVersion, Tries: m.Tries, TTRms: m.TTR.Milliseconds(), DelayMs: m.delay.Milliseconds(),
 		Reason: m.Reason, MaxTries: m.limits.tries, PauseMs: m.limits.pause.Milliseconds(),
@@ -77,13 +126,13 @@ func (m *Message) encode() []byte {
 	if err != nil {
 		panic(fmt.Sprintf("queue: encode %+v: %v", *m, err)) // can't happen: numbers are always valid
 	}
-	return append(append(line, '\n'), m.Body...)
+	return line
 }
 
 // parse decodes a job's file. If the file has no header, it was created by hand and
 // all of it is the body.
 func parse(f client.File) Message {
-	m := Message{Body: f.Value, TTR: DefaultTTR, Path: f.Path, Since: f.Time, rev: f.Rev}
+	m := Message{Body: f.Value, TTR: DefaultTTR, Path: f.Path, Since: f.Time, rev: f.Rev, size: len(f.Path) + len(f.Value)}
 	line, body, ok := bytes.Cut(f.Value, []byte("\n"))
 	var h header
 	if ok && json.Unmarshal(line, &h) == nil && h.V == headerVersion {

@@ -19,6 +19,10 @@ import (
 // without queuing.
 const grabThreshold = 32
 
+// fullPause is the time after which a worker in a full store tries again to queue for
+// a lock.
+const fullPause = 10 * time.Second
+
 // lockName returns the name of the lock that waiting workers queue for.
 func (q *Queue) lockName() string { return "queue/" + q.name }
 
@@ -31,14 +35,13 @@ type Job struct {
 	owner  owner
 	// late cancels ctx when the time to run has passed.
 	late *time.Timer
-	// detach stops the session from cancelling ctx.
-	detach func() bool
 
 	// until is the end of the time to run, in nanoseconds on the session's clock.
 	until atomic.Int64
 }
 
-// owner is the session that reserves a job, and its life.
+// owner is the session that reserves a job, and its life. life is nil if the store has
+// no room for the session's file. Only the time to run then ends the reservation.
 type owner struct {
 	s    *session.Session
 	life *session.Life
@@ -63,10 +66,7 @@ func (q *Queue) Reserve(ctx context.Context, s *session.Session) (*Job, error) {
 	})
 	s.Background(q.lockName(), func(ctx context.Context) { q.runKeeper(ctx, s) })
 	for {
-		job, err := q.grab(ctx, s)
-		if job == nil && err == nil {
-			job, err = q.waitInLine(ctx, s)
-		}
+		job, err := q.next(ctx, s)
 		if err == nil {
 			return job, nil
 		}
@@ -82,6 +82,65 @@ func (q *Queue) Reserve(ctx context.Context, s *session.Session) (*Job, error) {
 			return nil, q.wrap(err)
 		}
 	}
+}
+
+// next makes one attempt to reserve a job.
+func (q *Queue) next(ctx context.Context, s *session.Session) (*Job, error) {
+	within, stop := untilFull(ctx, s)
+	defer stop()
+	job, err := q.grab(within, s)
+	if job == nil && err == nil {
+		job, err = q.waitInLine(within, s)
+	}
+	if isFull(within, err) {
+		return q.takeFirst(ctx, s)
+	}
+	return job, err
+}
+
+// untilFull returns a context that is also cancelled when the store has no room for the
+// file of s.
+func untilFull(ctx context.Context, s *session.Session) (_ context.Context, stop func()) {
+	within, cancel := context.WithCancelCause(ctx)
+	full := s.Full()
+	detach := context.AfterFunc(full, func() { cancel(context.Cause(full)) })
+	return within, func() { detach(); cancel(nil) }
+}
+
+// isFull reports whether a call with a context of untilFull has failed for lack of room.
+func isFull(within context.Context, err error) bool {
+	return errors.Is(err, client.ErrTooLarge) || errors.Is(err, context.Canceled) && errors.Is(context.Cause(within), client.ErrTooLarge)
+}
+
+// takeFirst waits until a job is ready, and reserves it. It creates no file, so workers
+// can empty a store that is full.
+func (q *Queue) takeFirst(ctx context.Context, s *session.Session) (*Job, error) {
+	// Look at the session again from time to time, because it may be closed.
+	waiting, cancel := context.WithTimeout(ctx, fullPause)
+	defer cancel()
+	m, waitErr := q.waitReady(waiting)
+	within, stop := untilFull(ctx, s)
+	defer stop()
+	life, err := s.Life(within)
+	if err != nil && !isFull(within, err) {
+		return nil, err
+	}
+	if waitErr != nil {
+		return nil, waitErr
+	}
+	return q.take(ctx, owner{s, life}, m)
+}
+
+// take reserves a job for a worker that has not queued.
+func (q *Queue) take(ctx context.Context, by owner, m Message) (*Job, error) {
+	id, alive := "none", []client.Cond(nil)
+	if by.life != nil {
+		id, alive = by.life.ID(), []client.Cond{client.Exists(by.life.Path())}
+	}
+	return q.reserve(ctx, by, m, id+"-"+random(), func(ctx context.Context, ops ...client.Op) error {
+		_, err := q.st.Txn(ctx, client.Txn{If: alive, Do: ops})
+		return err
+	})
 }
 
 // grab reserves a random one of the first grabThreshold ready jobs, so that workers
@@ -105,10 +164,7 @@ func (q *Queue) grab(ctx context.Context, s *session.Session) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	return q.reserve(ctx, owner{s, life}, parse(f), life.ID()+"-"+random(), func(ctx context.Context, ops ...client.Op) error {
-		_, err := q.st.Txn(ctx, client.Txn{If: []client.Cond{client.Exists(life.Path())}, Do: ops})
-		return err
-	})
+	return q.take(ctx, owner{s, life}, parse(f))
 }
 
 // waitInLine waits until this worker is the first in the queue of workers and a job
@@ -143,9 +199,12 @@ func (q *Queue) waitInLine(ctx context.Context, s *session.Session) (*Job, error
 // in a transaction.
 func (q *Queue) reserve(ctx context.Context, by owner, m Message, name string,
 	commit func(ctx context.Context, ops ...client.Op) error) (*Job, error) {
-	span, err := by.life.Span(ctx)
-	if err != nil {
-		return nil, err
+	span := context.Background()
+	if by.life != nil {
+		var err error
+		if span, err = by.life.Span(ctx); err != nil {
+			return nil, err
+		}
 	}
 	ready := m.Path
 	m.Tries++
@@ -156,11 +215,13 @@ func (q *Queue) reserve(ctx context.Context, by owner, m Message, name string,
 	j.late = time.AfterFunc(j.TTR, func() { j.cancel(fmt.Errorf("%w: its time to run is over", session.ErrLost)) })
 	// The commit continues after ctx is done. Otherwise the job could be reserved
 	// without the caller's knowledge.
-	if err := commit(context.WithoutCancel(ctx), client.DelOp(ready), client.SetOp(j.Path, j.encode())); err != nil {
+	if err := commit(context.WithoutCancel(ctx), client.DelOp(ready), j.write(j.Path)); err != nil {
 		j.late.Stop()
 		return nil, err
 	}
-	j.detach = context.AfterFunc(span, func() { j.cancel(context.Cause(span)) })
+	detach := context.AfterFunc(span, func() { j.cancel(context.Cause(span)) })
+	// However the reservation ends, neither the span nor the timer may keep the body.
+	context.AfterFunc(j.ctx, func() { detach(); j.late.Stop() })
 	return j, nil
 }
 
@@ -199,13 +260,17 @@ func (j *Job) Deadline() time.Duration {
 	if j.ctx.Err() != nil {
 		return 0
 	}
-	return min(time.Duration(j.until.Load()), j.owner.life.Deadline())
+	until := time.Duration(j.until.Load())
+	if j.owner.life == nil {
+		return until
+	}
+	return min(until, j.owner.life.Deadline())
 }
 
 // Touch restarts the time to run.
 func (j *Job) Touch(ctx context.Context) error {
 	began, until := time.Now(), j.owner.s.Now()+j.TTR
-	err := j.update(ctx, client.SetOp(j.Path, j.encode()))
+	err := j.update(ctx, j.write(j.Path))
 	if err == nil && j.ctx.Err() == nil {
 		j.late.Reset(j.TTR - time.Since(began))
 		j.until.Store(int64(until))
@@ -259,7 +324,9 @@ func (j *Job) Bury(ctx context.Context) error {
 // moveTo changes the state of the job to a state without a worker.
 func (j *Job) moveTo(ctx context.Context, m Message, to State) error {
 	m.limits = limits{}
-	return j.finish(ctx, client.DelOp(j.Path), client.SetOp(j.q.path(to, j.ID), m.encode()))
+	return j.q.withRoom(m, func(m Message) error {
+		return j.finish(ctx, client.DelOp(j.Path), m.write(j.q.path(to, j.ID)))
+	})
 }
 
 // finish executes ops and ends the reservation.
@@ -267,8 +334,6 @@ func (j *Job) finish(ctx context.Context, ops ...client.Op) error {
 	if err := j.update(ctx, ops...); err != nil {
 		return err
 	}
-	j.late.Stop()
-	j.detach()
 	j.cancel(nil)
 	return nil
 }
@@ -279,8 +344,6 @@ func (j *Job) update(ctx context.Context, ops ...client.Op) error {
 	_, err := j.q.st.Txn(ctx, client.Txn{If: []client.Cond{client.Exists(j.Path)}, Do: ops})
 	if errors.Is(err, client.ErrRevMismatch) {
 		err = fmt.Errorf("%w: another worker may have the job", session.ErrLost)
-		j.late.Stop()
-		j.detach()
 		j.cancel(err)
 	}
 	if err != nil {

@@ -24,9 +24,12 @@ const sessionWatchDelay = time.Second
 // returns when ctx is done.
 func (q *Queue) runKeeper(ctx context.Context, s *session.Session) {
 	for ctx.Err() == nil {
-		lk, err := lock.Acquire(ctx, s, q.lockName()+"/keeper", lock.Why("looks after reserved and delayed jobs"))
+		lk, full, err := q.lockKeeper(ctx, s, lock.Acquire)
+		if full {
+			lk, err = q.keepWithoutLock(ctx, s)
+		}
 		if err == nil {
-			q.followAll(ctx, lk)
+			q.followAll(ctx, lk.Context())
 			lk.Release(ctx) // if ctx is done, the session releases the lock
 		}
 		if errors.Is(err, client.ErrDenied) {
@@ -39,12 +42,41 @@ func (q *Queue) runKeeper(ctx context.Context, s *session.Session) {
 	}
 }
 
-// followAll handles reserved and delayed jobs until the lock is lost, ctx is done
-// or the store rejects a watch.
-func (q *Queue) followAll(ctx context.Context, lk *lock.Lock) {
+// lockKeeper acquires the keeper's lock. full reports whether the store has no room for
+// it.
+func (q *Queue) lockKeeper(ctx context.Context, s *session.Session,
+	acquire func(context.Context, *session.Session, string, ...lock.Option) (*lock.Lock, error)) (lk *lock.Lock, full bool, err error) {
+	within, stop := untilFull(ctx, s)
+	defer stop()
+	lk, err = acquire(within, s, q.lockName()+"/keeper", lock.Why("looks after reserved and delayed jobs"))
+	return lk, isFull(within, err), err
+}
+
+// keepWithoutLock does the keeper's work until the store has room for the lock. It
+// returns the result of the first attempt to acquire the lock that ends otherwise.
+func (q *Queue) keepWithoutLock(ctx context.Context, s *session.Session) (*lock.Lock, error) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(lk.Context(), cancel)()
+	wg.Go(func() {
+		defer cancel()
+		q.followAll(ctx, ctx)
+	})
+	for owned.Pause(ctx, fullPause) == nil {
+		if lk, full, err := q.lockKeeper(ctx, s, lock.Try); !full {
+			return lk, err
+		}
+	}
+	return nil, ctx.Err()
+}
+
+// followAll handles reserved and delayed jobs until ctx or held is done, or the store
+// rejects a watch.
+func (q *Queue) followAll(ctx, held context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(held, cancel)()
 	var wg sync.WaitGroup
 	for _, s := range []State{Reserved, Delayed} {
 		wg.Go(func() {

@@ -149,10 +149,11 @@ func (q *Queue) Put(ctx context.Context, body []byte, opts ...Option) (id string
 	if o.delay > 0 {
 		state = Delayed
 	}
-	m := Message{Body: body, TTR: o.ttr, delay: o.delay}
+	m := Message{ID: id, Body: body, TTR: o.ttr, delay: o.delay}
+	m.size = q.fullSize(&m)
 	_, err = q.st.Txn(ctx, client.Txn{
 		If: []client.Cond{client.Missing(q.path(state, id))},
-		Do: []client.Op{client.SetOp(q.path(state, id), m.encode())},
+		Do: []client.Op{m.write(q.path(state, id))},
 	})
 	if err != nil {
 		return "", q.wrap(err)
@@ -180,11 +181,13 @@ func (q *Queue) Peek(ctx context.Context, s State) (Message, error) {
 // move changes the state of a job, on condition that the job has not changed since
 // it was read.
 func (q *Queue) move(ctx context.Context, m *Message, to State) error {
-	_, err := q.st.Txn(ctx, client.Txn{
-		If: []client.Cond{client.Unchanged(m.Path, m.rev)},
-		Do: []client.Op{client.DelOp(m.Path), client.SetOp(q.path(to, m.ID), m.encode())},
+	return q.withRoom(*m, func(m Message) error {
+		_, err := q.st.Txn(ctx, client.Txn{
+			If: []client.Cond{client.Unchanged(m.Path, m.rev)},
+			Do: []client.Op{client.DelOp(m.Path), m.write(q.path(to, m.ID))},
+		})
+		return err
 	})
-	return err
 }
 
 // Stats contains the number of jobs in each state.

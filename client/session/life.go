@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"strconv"
 	"sync"
 	"time"
 
@@ -253,7 +254,8 @@ func (l *Life) create(ctx context.Context) error {
 // from which the deadline counts, which is just before the heartbeat is sent.
 func (l *Life) prepareHeartbeat() (sent time.Duration, mark string) {
 	l.record.Beat++
-	l.record.Mark = randomText()
+	// The mark shrinks as the number grows, because a full store rejects a longer file.
+	l.record.Mark = randomText()[len(strconv.FormatInt(l.record.Beat, 10))-1:]
 	l.mu.Lock()
 	l.lastSent = l.record.Beat
 	if l.keepRequested {

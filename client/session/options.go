@@ -24,6 +24,7 @@ type config struct {
 	anonymous bool
 	group     string
 	guarded   bool
+	evenFull  bool
 	times     timing.Times // set by newConfig
 }
 
@@ -75,6 +76,11 @@ func InStep(group string) Option { return func(c *config) { c.group = group } }
 // before the deadline, as "doozer lock" does with its command. The session sends
 // heartbeats twice as often, which leaves time to outlast the loss of a node.
 func Guarded() Option { return func(c *config) { c.guarded = true } }
+
+// EvenIfFull makes Open succeed if the store has no room for the session's file. The
+// session then has no life until there is room; see Session.Full. Use it for a worker
+// of package queue, which can do jobs meanwhile and so makes room.
+func EvenIfFull() Option { return func(c *config) { c.evenFull = true } }
 
 func newConfig(opts []Option) (config, error) {
 	cfg := config{ttl: DefaultTTL, log: slog.New(slog.DiscardHandler), clock: BootTime}

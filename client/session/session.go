@@ -33,6 +33,9 @@ type Session struct {
 	current *Life      // the latest life, which may have ended
 	changed chan struct{}
 	closed  bool
+	// full is the result of Full, and setFull cancels it.
+	full    context.Context
+	setFull context.CancelCauseFunc
 
 	discards discards
 	cache    cache
@@ -53,12 +56,16 @@ func Open(ctx context.Context, st Store, opts ...Option) (*Session, error) {
 	s.discards.init()
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.heartbeatCtx, s.stopHeartbeats = context.WithCancel(s.ctx)
+	s.full, s.setFull = context.WithCancelCause(context.Background())
 	first := newLife(s)
-	if err := first.create(ctx); err != nil {
+	err = first.create(ctx)
+	s.setCurrent(first)
+	if cfg.evenFull && s.noteFull(err) {
+		first.end(fmt.Errorf("%w: %w", ErrLost, err))
+	} else if err != nil {
 		s.cancel()
 		return nil, fmt.Errorf("open session: %w", err)
 	}
-	s.setCurrent(first)
 	s.wg.Go(func() { s.run(first) })
 	s.wg.Go(s.watchDeadline)
 	s.wg.Go(s.deleteDiscards)
@@ -154,9 +161,33 @@ func (s *Session) Life(ctx context.Context) (*Life, error) {
 	}
 }
 
+// Full returns a context that is cancelled when the next life can't begin, because the
+// store has no room for its file. The cause is the store's error. The session keeps
+// trying. When it has succeeded, Full returns a new context.
+func (s *Session) Full() context.Context {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.full
+}
+
+// noteFull cancels the context of Full if err means that the store is full, and reports
+// whether it does.
+func (s *Session) noteFull(err error) bool {
+	if !errors.Is(err, client.ErrTooLarge) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.setFull(err)
+	return true
+}
+
 func (s *Session) setCurrent(l *Life) {
 	s.mu.Lock()
 	s.current = l
+	if s.full.Err() != nil {
+		s.full, s.setFull = context.WithCancelCause(context.Background())
+	}
 	close(s.changed)
 	s.changed = make(chan struct{})
 	s.mu.Unlock()
@@ -167,6 +198,12 @@ func (s *Session) setCurrent(l *Life) {
 // kept.
 func (s *Session) run(l *Life) {
 	for {
+		if l.over() {
+			if l = s.createNext(); l == nil {
+				return
+			}
+			s.setCurrent(l)
+		}
 		err := l.sendHeartbeats(s.heartbeatCtx, s.stop)
 		if errors.Is(err, ErrKept) {
 			return // Close must not delete the file
@@ -182,10 +219,6 @@ func (s *Session) run(l *Life) {
 		s.cfg.log.Warn("session lost", "session", l.id, "err", err)
 		l.end(err)
 		l.discardAttached()
-		if l = s.createNext(); l == nil {
-			return
-		}
-		s.setCurrent(l)
 	}
 }
 
@@ -200,6 +233,7 @@ func (s *Session) createNext() *Life {
 		if err == nil {
 			return l
 		}
+		s.noteFull(err)
 		t := time.NewTimer(s.cfg.times.Retry)
 		select {
 		case <-t.C:

@@ -97,7 +97,13 @@ func (c *call) change(plan func(*sessionFile) (client.Txn, error)) (*sessionFile
 		}
 		t.If = append(t.If, client.Unchanged(f.path, f.rev))
 		t.Do = append(t.Do, f.write())
-		if err := c.commit(t); !interfered(err) {
+		err = c.commit(t)
+		if errors.Is(err, client.ErrTooLarge) && f.Beat%10 == 0 {
+			f.Beat-- // a full store has no room for another digit
+			t.Do[len(t.Do)-1] = f.write()
+			err = c.commit(t)
+		}
+		if !interfered(err) {
 			c.changed = err == nil
 			return f, err
 		}

@@ -104,15 +104,28 @@ func (c *call) readLeader() (term int64, unchanged client.Cond, err error) {
 }
 
 // announce publishes the value of an entry that leads, unless an earlier request
-// has done so.
+// has done so. If the store has no room for the value, the entry leads without it.
 func (c *call) announce(own line.Entry) error {
-	if term, _, err := c.readLeader(); err != nil || term == own.Rev {
+	term, unchanged, err := c.readLeader()
+	if err != nil || term == own.Rev {
 		return err
 	}
-	err := c.commit(client.Txn{
+	err = c.commit(client.Txn{
 		If: []client.Cond{client.Unchanged(own.Path, own.Rev)},
 		Do: []client.Op{client.SetOp(leader.Path(c.name), leader.Encode(own.Rev, own.Why))},
 	})
+	if errors.Is(err, client.ErrTooLarge) {
+		if term == 0 {
+			return nil
+		}
+		err = c.commit(client.Txn{ // the value of the previous leader
+			If: []client.Cond{client.Unchanged(own.Path, own.Rev), client.Exists(unchanged.Path)},
+			Do: []client.Op{client.DelOp(unchanged.Path)},
+		})
+		if interfered(err) {
+			return errContended()
+		}
+	}
 	if errors.Is(err, client.ErrRevMismatch) {
 		return c.entryLost()
 	}

@@ -1,6 +1,7 @@
 package services
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/once"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/runner"
 )
@@ -225,11 +227,11 @@ func (p *periodic) attempt(ctx context.Context, a *once.Attempt) error {
 		return once.ErrInterrupted
 	}
 	name := "once/" + p.name + "/run"
-	lk, err := lock.Acquire(ctx, p.s, name, lock.Why("doozer once"))
+	lk, release, err := p.acquire(ctx, name, a.Turn)
 	if err != nil {
 		return fmt.Errorf("%w: %w", once.ErrInterrupted, err)
 	}
-	defer lk.Release(context.WithoutCancel(ctx)) // if this fails, the session releases the lock
+	defer release()
 	if held, err := runner.AwaitMargin(ctx, p.s, lk); !held {
 		return errors.Join(once.ErrInterrupted, err)
 	}
@@ -260,6 +262,40 @@ func (p *periodic) attempt(ctx context.Context, a *once.Attempt) error {
 	}
 	return err
 }
+
+// runLock is what a command runs under.
+type runLock interface {
+	runner.Hold
+	Token() int64
+	Path() string
+}
+
+// acquire acquires the lock for a run. If the lock is free, but the store has no room
+// for its files, the run relies on the leadership alone.
+func (p *periodic) acquire(ctx context.Context, name string, turn *once.Turn) (_ runLock, release func(), err error) {
+	lk, err := lock.Acquire(ctx, p.s, name, lock.Why("doozer once"))
+	if err == nil {
+		// If the release fails, the session releases the lock.
+		return lk, func() { lk.Release(context.WithoutCancel(ctx)) }, nil
+	}
+	if !errors.Is(err, client.ErrTooLarge) {
+		return nil, nil, err
+	}
+	state, rev, readErr := line.Read(ctx, p.s.Store(), name)
+	if readErr != nil || len(state.Entries) > 0 {
+		return nil, nil, cmp.Or(readErr, err)
+	}
+	return turnLock{turn, rev}, func() {}, turn.Check(ctx)
+}
+
+// turnLock is a leadership in place of a lock. Its token is a rev at which the lock was
+// free, so the tokens of all runs still rise.
+type turnLock struct {
+	*once.Turn
+	token int64
+}
+
+func (l turnLock) Token() int64 { return l.token }
 
 // outputTail is the number of bytes at the end of a command's output that --list
 // shows.

@@ -90,7 +90,7 @@ func (w *worker) run(ctx context.Context, name string) error {
 				return err
 			}
 			return w.work(ctx, q.BuryAfter(w.tries, w.retryLate), s, guard)
-		}, guard.SessionOptions()...)
+		}, append(guard.SessionOptions(), session.EvenIfFull())...)
 		guard.Close()
 		switch {
 		case ctx.Err() != nil:
