@@ -25,7 +25,8 @@ var (
 	// ErrBadName means that the name is not valid for a barrier.
 	ErrBadName = line.ErrBadName
 	// ErrBadCount means that the count is not between 1 and MaxCount, or differs
-	// from the count that waiting programs have passed to Wait.
+	// from the count that waiting programs have passed to Wait. Wait returns it
+	// when a heartbeat has shown that one of these programs is alive.
 	ErrBadCount = errors.New("bad count")
 )
 
@@ -82,6 +83,9 @@ type waiter struct {
 // wait creates the program's file and waits until it is marked as open. If the file
 // is gone because the session was lost, the error wraps session.ErrLost.
 func (w *waiter) wait(ctx context.Context) error {
+	if err := w.checkCounts(ctx); err != nil {
+		return err
+	}
 	f, err := owned.TryCreate(ctx, w.s, w.dir, record{V: recordVersion, Count: w.count}.encode())
 	if f != nil && (errors.Is(err, session.ErrLost) || line.Transient(err)) && ctx.Err() == nil {
 		return w.resolveFile(ctx, f.Path)
@@ -110,6 +114,38 @@ func (w *waiter) wait(ctx context.Context) error {
 	return nil
 }
 
+// checkCounts returns an error if a live program waits with another count. It deletes
+// the files of such programs that are dead. This can take a TTL, so it happens before
+// this program has a file that would make others fail.
+func (w *waiter) checkCounts(ctx context.Context) error {
+	for f, err := range w.st.Walk(ctx, w.dir+"/*") {
+		if err != nil {
+			return err
+		}
+		var r record
+		if json.Unmarshal(f.Value, &r) != nil || r.V != recordVersion || r.Open || r.Count == w.count {
+			continue
+		}
+		if owned.SessionOf(f.Path) != "" {
+			if err := owned.Challenge(ctx, w.st, f.Path); err != nil {
+				return err
+			}
+		}
+		now, err := w.st.Get(ctx, f.Path)
+		if err == nil && !isOpen(now.Value) {
+			return w.otherCount(r)
+		}
+		if err != nil && !errors.Is(err, client.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+func (w *waiter) otherCount(r record) error {
+	return fmt.Errorf("%w: others wait for %d programs, not %d", ErrBadCount, r.Count, w.count)
+}
+
 // check reports whether the barrier is open. If this program is the last to arrive,
 // check opens the barrier.
 func (w *waiter) check(ctx context.Context, own *owned.File, files []client.File) (open bool, err error) {
@@ -134,7 +170,7 @@ func (w *waiter) check(ctx context.Context, own *owned.File, files []client.File
 			if found {
 				continue // the other program gets the error
 			}
-			return false, fmt.Errorf("%w: others wait for %d programs, not %d", ErrBadCount, r.Count, w.count)
+			return false, w.otherCount(r)
 		}
 		t.If = append(t.If, client.Unchanged(f.Path, f.Rev))
 		t.Do = append(t.Do, client.SetOp(f.Path, record{V: recordVersion, Count: w.count, Open: true}.encode()))

@@ -46,16 +46,18 @@ func noSession() string { return "" }
 // Instances decodes the files of a service and sorts them by address. It skips files
 // that it can't decode. Use it if you read the files yourself, for example at an
 // earlier rev.
+//
+// Each address is listed once, with its newest file. An instance that has restarted has
+// two files until its old session has expired.
 func Instances(files []client.File) []Instance {
 	set := []Instance{}
+	files = slices.SortedFunc(slices.Values(files), func(a, b client.File) int { return cmp.Compare(b.Rev, a.Rev) })
 	for _, f := range files {
 		var r record
 		if json.Unmarshal(f.Value, &r) == nil && r.V == recordVersion && r.Addr != "" {
 			set = append(set, Instance{Addr: r.Addr, Meta: r.Meta, Path: f.Path, Since: f.Time})
 		}
 	}
-	slices.SortFunc(set, func(a, b Instance) int {
-		return cmp.Or(cmp.Compare(a.Addr, b.Addr), cmp.Compare(a.Path, b.Path))
-	})
-	return set
+	slices.SortStableFunc(set, func(a, b Instance) int { return cmp.Compare(a.Addr, b.Addr) })
+	return slices.CompactFunc(set, func(a, b Instance) bool { return a.Addr == b.Addr })
 }

@@ -45,7 +45,7 @@ func AwaitOwner(ctx context.Context, st Store, id string, report func(alive bool
 }
 
 // Challenge is like AwaitDeath but doesn't wait for a live session: it returns
-// false as soon as it sees a heartbeat.
+// false as soon as it sees a heartbeat, or that the session is kept.
 func Challenge(ctx context.Context, st Store, id string) (dead bool, err error) {
 	return (&monitor{st: st, path: PathOf(id), stopOnHeartbeat: true}).run(ctx)
 }
@@ -77,7 +77,7 @@ func (w *monitor) run(ctx context.Context) (dead bool, err error) {
 	}()
 	for {
 		pause, dead := w.poll(ctx)
-		if dead || w.stopOnHeartbeat && w.revsSeen > 1 {
+		if dead || w.stopOnHeartbeat && (w.revsSeen > 1 || w.kept) {
 			return dead, nil
 		}
 		exited := w.watchExit(ctx)

@@ -278,11 +278,29 @@ func (q *waiter) checkConf(ctx context.Context) (client.Cond, []client.Op, error
 		return client.Unchanged(q.sp.confPath(), q.cached.rev), nil, nil
 	}
 	cond, ops, err := q.sp.matchConf(ctx, q.st)
+	if errors.Is(err, ErrConf) && q.tidyDead(ctx) {
+		cond, ops, err = q.sp.matchConf(ctx, q.st)
+	}
 	if err == nil && len(ops) == 0 {
 		q.cached.conf, q.cached.rev = q.sp.conf(), cond.Rev
 		q.remember()
 	}
 	return cond, ops, err
+}
+
+// tidyDead deletes the files of the queue if it has entries, and all of them belong to
+// dead programs. It reports whether it has done so.
+func (q *waiter) tidyDead(ctx context.Context) bool {
+	list, err := entries(ctx, q.st, q.sp.Name)
+	if err != nil || len(list) == 0 {
+		return false
+	}
+	for _, e := range list {
+		if dead, err := q.sessionEnded(ctx, e); !dead || err != nil || removeEntry(ctx, q.st, e) != nil {
+			return false
+		}
+	}
+	return Tidy(ctx, q.st, q.sp.Name) == nil
 }
 
 // matchConf is checkConf without the cache.
