@@ -6,8 +6,8 @@ package store
 // and so are the hashes. Replay ignores the conditions and the client of c, and all
 // limits of directories. Revs that the other store has discarded may be skipped.
 //
-// The error is an *Error. It means that the change is impossible in this state, and
-// s can't be used any more.
+// The error is an *Error. It means that the change is impossible in this state.
+// Only the log time of s may have changed then.
 func (s *Store) Replay(rev, now int64, c *Command) error {
 	if c.Kind != Write && c.Kind != System || len(c.Ops) == 0 || rev <= s.rev {
 		return badRequest("the command makes no change, or its rev is too low")

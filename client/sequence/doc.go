@@ -15,6 +15,10 @@
 // If a program exits, the remaining numbers of its block are never used. If the
 // reply to a reservation is lost, the whole block is never used.
 //
+// A backup does not show which numbers were issued after it. So in a restored store, all
+// sequences continue at numbers that depend on the time of the restore, as revs do. This
+// includes new sequences, whose names may have been used after the backup.
+//
 // # Access rights
 //
 // In a cluster with keys, a program needs these flags of 'doozer access add':

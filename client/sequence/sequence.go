@@ -41,9 +41,9 @@ type Sequence struct {
 	next, last int64 // the remaining numbers of the block
 }
 
-// Open returns the sequence with the given name. A new sequence starts at 1. block
-// is the number of values that are reserved with one write; programs may use
-// different values. Open makes no request.
+// Open returns the sequence with the given name. A new sequence starts at 1, unless
+// the store was restored. block is the number of values that are reserved with one
+// write; programs may use different values. Open makes no request.
 func Open(st session.Store, name string, block int) (*Sequence, error) {
 	if err := owned.CheckName(name); err != nil {
 		return nil, fmt.Errorf("sequence: %w", err)
@@ -75,7 +75,7 @@ func (s *Sequence) Next(ctx context.Context) (int64, error) {
 // refill reserves a new block in the store.
 func (s *Sequence) refill(ctx context.Context) error {
 	for {
-		first, cond := int64(1), client.Missing(s.path)
+		first, cond := int64(0), client.Missing(s.path)
 		f, err := s.st.Get(ctx, s.path)
 		if err == nil {
 			cond = client.Unchanged(s.path, f.Rev)
@@ -83,7 +83,10 @@ func (s *Sequence) refill(ctx context.Context) error {
 			if err != nil || first < 1 || first > math.MaxInt64-s.block {
 				return fmt.Errorf("%w: %s contains %q", ErrBadFile, s.path, f.Value)
 			}
-		} else if !errors.Is(err, client.ErrNotExist) {
+		} else if errors.Is(err, client.ErrNotExist) {
+			first, err = s.start(ctx)
+		}
+		if err != nil {
 			return err
 		}
 		_, err = s.st.Txn(ctx, client.Txn{
@@ -98,4 +101,16 @@ func (s *Sequence) refill(ctx context.Context) error {
 		}
 		return err
 	}
+}
+
+// start returns the first number of a sequence that has no file. In a restored store,
+// the file may be missing because it is newer than the backup. The sequence then starts
+// at the current rev, which the restore has raised above the numbers that were issued.
+func (s *Sequence) start(ctx context.Context) (int64, error) {
+	var epoch uint64
+	rev, err := s.st.Rev(ctx, client.Served(func(h client.Header) { epoch = h.Epoch }))
+	if epoch <= 1 {
+		return 1, err
+	}
+	return rev, err
 }

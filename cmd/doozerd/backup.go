@@ -325,4 +325,5 @@ Destroy the disks of %s. Without contact with the new cluster, they would serve 
 	}
 	fmt.Fprintln(p.stdout)
 	p.printRestored(r.Restored, into)
+	p.printLiveState(&r.Restored.LiveState)
 }

@@ -3,8 +3,8 @@ package restore
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -34,10 +34,17 @@ const (
 
 // fixLiveState raises all sequences, because the numbers that were given out since
 // the backup are unknown, and buries all jobs, because they may be done. node is the
-// name of the first node.
-func fixLiveState(st *store.Store, node string) (LiveState, error) {
-	done := LiveState{Sequences: make(map[string]int64)}
-	var changes [][]store.Op
+// name of the first node. It can't fail, so every backup that verifies can be restored.
+func fixLiveState(st *store.Store, node string) LiveState {
+	return LiveState{Sequences: raiseSequences(st, node), Buried: buryJobs(st, node)}
+}
+
+// raiseSequences raises the sequences of a restored store, and returns their next
+// numbers. The numbers follow the clock as the revs do, so that a second restore of the
+// same backup doesn't repeat the numbers of the first.
+func raiseSequences(st *store.Store, node string) map[string]int64 {
+	raised := make(map[string]int64)
+	var ops []store.Op
 	st.Each("/sequence/*", func(e *store.Event) {
 		next := number(e.Value())
 		if next == 0 {
@@ -47,27 +54,46 @@ func fixLiveState(st *store.Store, node string) (LiveState, error) {
 		if before, err := st.Get(e.Path(), e.Rev-1); err == nil {
 			block = max(next-number(before.Value()), 0)
 		}
-		gap := int64(sequenceGap)
-		if block > gap/sequenceBlocks {
-			gap = min(block, math.MaxInt64/sequenceBlocks) * sequenceBlocks
+		next = add(next, max(sequenceGap, min(block, math.MaxInt64/sequenceBlocks)*sequenceBlocks))
+		if next < st.Rev() {
+			next = st.Rev()
+		} else { // the sequence is ahead of the clock
+			next = add(next, st.Raised())
 		}
-		next = min(next, math.MaxInt64-gap) + gap
-		done.Sequences[strings.TrimPrefix(e.Path(), "/sequence/")] = next
-		changes = append(changes, []store.Op{{Path: e.Path(), Value: strconv.AppendInt(nil, next, 10)}})
+		raised[strings.TrimPrefix(e.Path(), "/sequence/")] = next
+		ops = append(ops, store.Op{Path: e.Path(), Value: strconv.AppendInt(nil, next, 10)})
 	})
-	st.Each("/queue/*/*/*", func(e *store.Event) {
-		if to := buriedPath(e.Path()); to != "" {
-			done.Buried++
-			changes = append(changes, []store.Op{{Path: e.Path(), Del: true}, {Path: to, Value: withReason(e.Value(), "the store was restored; the job may be done")}})
+	for _, op := range ops {
+		change(st, node, op) // can't fail, because the file exists
+	}
+	return raised
+}
+
+// add returns a+b, but at most the highest number.
+func add(a, b int64) int64 { return min(a, math.MaxInt64-b) + b }
+
+// buryJobs buries the jobs of all queues, and returns their number. It leaves a job as it
+// is if another file is in the way, which only files that were written by hand can be.
+func buryJobs(st *store.Store, node string) (buried int) {
+	var jobs []*store.Event
+	st.Each("/queue/*/*/*", func(e *store.Event) { jobs = append(jobs, e) })
+	for _, e := range jobs {
+		to := buriedPath(e.Path())
+		if _, err := st.Get(to, 0); to == "" || err == nil {
+			continue
 		}
-	})
-	for _, ops := range changes {
-		c := store.Command{Kind: store.Write, Author: "node " + node, Message: "the backup may be older than this file", Ops: ops}
-		if res, _ := st.Apply(st.Index()+1, time.Now().UnixNano(), c.Append(nil)); res.Err != nil {
-			return done, fmt.Errorf("%s: %w; to keep sequences and jobs as they are in the backup, use --live-state", ops[0].Path, res.Err)
+		job := withReason(e.Value(), "the store was restored; the job may be done")
+		if change(st, node, store.Op{Path: e.Path(), Del: true}, store.Op{Path: to, Value: job}) {
+			buried++
 		}
 	}
-	return done, nil
+	return buried
+}
+
+// change applies ops regardless of size limits, and reports whether they were possible.
+func change(st *store.Store, node string, ops ...store.Op) bool {
+	c := store.Command{Kind: store.Write, Author: "node " + node, Message: "the backup may be older than this file", Ops: ops}
+	return st.Replay(st.Rev()+1, time.Now().UnixNano(), &c) == nil
 }
 
 // number returns the number in the file of a sequence, or 0.
@@ -98,7 +124,8 @@ func buriedPath(path string) string {
 	return queue + "/buried/" + id
 }
 
-// withReason adds a reason to the header of a job, which is a line of JSON.
+// withReason adds a reason to the header of a job, which is a line of JSON. It keeps
+// the spaces after the JSON, which the job needs to run in a full directory.
 func withReason(job []byte, reason string) []byte {
 	line, body, ok := bytes.Cut(job, []byte("\n"))
 	var header map[string]any
@@ -106,9 +133,10 @@ func withReason(job []byte, reason string) []byte {
 		return job
 	}
 	header["reason"] = reason
-	line, err := json.Marshal(header)
+	text, err := json.Marshal(header)
 	if err != nil {
 		return job
 	}
-	return append(append(line, '\n'), body...)
+	padding := line[len(bytes.TrimRight(line, " ")):]
+	return slices.Concat(text, padding, []byte("\n"), body)
 }

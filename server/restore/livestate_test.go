@@ -30,15 +30,21 @@ func TestFixLiveState(t *testing.T) {
 	set("/queue/mail/buried/1000-4-D", job)
 	set("/queue/mail/ready/note", "no header")
 	set("/queue/settings", "x")
-	got, err := fixLiveState(st, "a")
+	set("/queue/odd/buried", "a file")
+	set("/queue/odd/ready/1000-5-E", job)
+	set("/queue/mail/ready/1000-4-D", "same id")
+	set("/queue/mail/ready/1000-6-F", `{"v":1}  `+"\nx")
+	got := fixLiveState(st, "a")
 	want := map[string]int64{"small": 1000004, "blocks": 2004000001, "full": 9223372036854775807}
-	if err != nil || got.Buried != 4 || !maps.Equal(got.Sequences, want) {
-		t.Errorf("%+v, %v", got, err)
+	if got.Buried != 5 || !maps.Equal(got.Sequences, want) {
+		t.Errorf("%+v", got)
 	}
 	const buried = `{"reason":"the store was restored; the job may be done","tries":2,"v":1}` + "\nto: ann\n"
 	files := map[string]string{
 		"/sequence/notes": "by hand", "/queue/settings": "x", "/queue/mail/buried/note": "no header", "/queue/mail/buried/1000-4-D": job,
 		"/queue/mail/buried/1000-1-A": buried, "/queue/mail/buried/1000-2-B": buried, "/queue/mail/buried/1000-3-C": buried,
+		"/queue/odd/buried": "a file", "/queue/odd/ready/1000-5-E": job, "/queue/mail/ready/1000-4-D": "same id",
+		"/queue/mail/buried/1000-6-F": `{"reason":"the store was restored; the job may be done","v":1}  ` + "\nx",
 	}
 	for name, next := range want {
 		files["/sequence/"+name] = fmt.Sprint(next)

@@ -92,7 +92,10 @@ func Recover(ctx context.Context, from, into string, lost []string) (*Recovery, 
 		if err != nil {
 			return err
 		}
-		r.Restored, err = writeNode(ctx, dir, &datadir.Identity{Name: id.Name, Keyed: id.Keyed, Origin: origin}, st)
+		sequences := raiseSequences(st, id.Name) // the lost nodes may have issued more numbers
+		if r.Restored, err = writeNode(ctx, dir, &datadir.Identity{Name: id.Name, Keyed: id.Keyed, Origin: origin}, st); err == nil {
+			r.Restored.LiveState.Sequences = sequences
+		}
 		return err
 	})
 	return r, err

@@ -96,9 +96,7 @@ func FromBackup(ctx context.Context, r Options) (*Restored, error) {
 		}
 		var live LiveState
 		if !r.SameRevs && !r.KeepLiveState {
-			if live, err = fixLiveState(l.store, r.Name); err != nil {
-				return err
-			}
+			live = fixLiveState(l.store, r.Name)
 		}
 		if out, err = writeNode(ctx, dir, id, l.store); err == nil {
 			out.Damaged, out.Until, out.Identities, out.LiveState = l.damaged, l.until, identities, live
