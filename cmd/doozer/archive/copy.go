@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/cli"
@@ -21,6 +22,8 @@ const (
 	// maxConflicts limits how often a step is planned again because another client
 	// has written one of its files. After that, load fails.
 	maxConflicts = 16
+	// idleCheck is the time without a step after which load checks the copy anyway.
+	idleCheck = 2 * time.Second
 )
 
 // loadFollow applies the output of dump --follow until ctx is done or the output ends.
@@ -83,6 +86,12 @@ type copier struct {
 	flags   *loadFlags
 	metrics *copyMetrics
 	source  *startJSON
+	// all is the state of the source after the last step, as a first step would have it.
+	// It is nil before the first step.
+	all *step
+	// restored is closed when the copy is restored from a backup. It belongs to the last
+	// comparison of all files.
+	restored <-chan struct{}
 }
 
 // run applies the steps in order. It merges those that are waiting, so that a distant
@@ -94,6 +103,11 @@ func (k *copier) run(ctx context.Context, steps <-chan *step) error {
 		if next = nil; s == nil {
 			select {
 			case s = <-steps:
+			case <-time.After(idleCheck):
+				if k.all == nil {
+					continue
+				}
+				s = &step{changes: tree.Changes{}, endJSON: k.all.endJSON}
 			case <-ctx.Done():
 				return ctx.Err()
 			}
@@ -107,8 +121,9 @@ func (k *copier) run(ctx context.Context, steps <-chan *step) error {
 			}
 			next = nil
 		}
+		k.all = k.all.after(s)
 		err := k.UntilReachable(ctx, func() error {
-			err := k.apply(ctx, s)
+			err := k.reach(ctx, s)
 			if errors.Is(err, context.DeadlineExceeded) && !cli.IsUnreachable(err) {
 				return fmt.Errorf("%w: %w", client.ErrUnreachable, err) // --timeout has expired for one call
 			}
@@ -118,6 +133,44 @@ func (k *copier) run(ctx context.Context, steps <-chan *step) error {
 			return err
 		}
 		k.metrics.reached(s.endJSON)
+	}
+}
+
+// reach brings the copy to the end of s. If the copy was restored from a backup, it may
+// lack any earlier step, so reach compares all files again.
+func (k *copier) reach(ctx context.Context, s *step) error {
+	if s.start == nil && !isClosed(k.restored) {
+		if err := k.apply(ctx, s); err != nil {
+			return err
+		}
+		// The lag must grow while the copy is down, even if there is nothing to write.
+		if len(s.changes) == 0 {
+			if _, err := k.db.Rev(ctx); err != nil {
+				return err
+			}
+		}
+		if !isClosed(k.restored) {
+			return nil
+		}
+	}
+	for {
+		k.metrics.incomplete()
+		restored := k.db.Restored()
+		if err := k.apply(ctx, k.all); err != nil {
+			return err
+		}
+		if k.restored = restored; !isClosed(restored) {
+			return nil
+		}
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -50,6 +50,9 @@ func (m *copyMetrics) reached(end endJSON) {
 	}
 }
 
+// incomplete records that all files of the copy have to be compared with the source.
+func (m *copyMetrics) incomplete() { m.rev.Set(0) }
+
 // serve serves /metrics at addr until stop is called.
 func (m *copyMetrics) serve(addr string) (stop func(), err error) {
 	lis, err := net.Listen("tcp", addr)

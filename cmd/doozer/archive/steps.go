@@ -71,6 +71,21 @@ func (s *step) merge(next *step) bool {
 	return true
 }
 
+// after returns all files of the source after the step next. s has all files before that
+// step, and is reused. It may be nil if next has all files itself.
+func (s *step) after(next *step) *step {
+	if next.start != nil {
+		return next
+	}
+	for path, op := range next.changes {
+		if s.changes[path] = op; op.Del {
+			delete(s.changes, path)
+		}
+	}
+	s.endJSON = next.endJSON
+	return s
+}
+
 var errEnded = cli.Exit(cli.StatusError, errors.New("dump has stopped: start both commands again to continue the copy"))
 
 // stepReader reads the output of dump --follow. It must begin with a startJSON.
