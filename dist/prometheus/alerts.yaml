@@ -72,6 +72,29 @@ groups:
         expr: doozer_certificate_expiry_seconds < 7 * 86400 and on (job, instance) doozer_certificate_overdue == 1
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }}: the node's certificate expires in {{ $value | humanizeDuration }}"}
+      - alert: DoozerAccessExpires
+        # All nodes have the same rules, so one alert for each cluster is enough.
+        expr: |
+          max by (job, cluster_id) (
+            doozer_access_expiring * on (job, instance) group_left (cluster_id) doozer_history_info
+          ) > 0
+        labels: {severity: warning}
+        annotations: {summary: "Keys or tokens of clients expire soon or have expired: 'doozer access ls' names them"}
+      - alert: DoozerWarning
+        # The other kinds have their own alerts.
+        expr: doozer_warning{kind!~"access|certificate|clients|clock|disk|level|open|size"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} has a warning of the kind {{ $labels.kind }}: see 'doozer status'"}
+      - alert: DoozerOldLevel
+        expr: max by (job) (doozer_warning{kind="level"}) > 0
+        for: 1d
+        labels: {severity: info}
+        annotations: {summary: "All nodes of a cluster are upgraded, but its level was not raised: see 'doozer status'"}
+      - alert: DoozerCopyBehind
+        expr: doozer_copy_lag_seconds > 60
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }}: the copy of 'doozer load' is {{ $value | humanizeDuration }} behind its source"}
       - alert: DoozerClockWrong
         expr: abs(doozer_clock_offset_seconds) > 5
         for: 1m

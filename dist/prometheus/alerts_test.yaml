@@ -182,6 +182,36 @@ tests:
           - exp_labels: {severity: warning, job: doozer, instance: a}
             exp_annotations: {summary: "a has 100MiB of free disk space and will exit when the disk is full"}
 
+  - name: warnings of doozer status, and a copy
+    interval: 1m
+    input_series:
+      - {series: 'doozer_history_info{job="doozer",instance="a",cluster_id="c1",history="h1"}', values: "1x5"}
+      - {series: 'doozer_history_info{job="doozer",instance="b",cluster_id="c1",history="h1"}', values: "1x5"}
+      - {series: 'doozer_access_expiring{job="doozer",instance="a"}', values: "2x5"}
+      - {series: 'doozer_access_expiring{job="doozer",instance="b"}', values: "2x5"}
+      - {series: 'doozer_warning{job="doozer",instance="a",kind="access"}', values: "1x5"}
+      - {series: 'doozer_warning{job="doozer",instance="a",kind="audit"}', values: "1x5"}
+      - {series: 'doozer_warning{job="doozer",instance="b",kind="audit"}', values: "0x5"}
+      - {series: 'doozer_copy_lag_seconds{job="copy",instance="us"}', values: "1 1 30 90"}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: DoozerAccessExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, job: doozer, cluster_id: c1}
+            exp_annotations: {summary: "Keys or tokens of clients expire soon or have expired: 'doozer access ls' names them"}
+      - eval_time: 3m
+        alertname: DoozerWarning
+        exp_alerts:
+          - exp_labels: {severity: warning, job: doozer, instance: a, kind: audit}
+            exp_annotations: {summary: "a has a warning of the kind audit: see 'doozer status'"}
+      - eval_time: 2m
+        alertname: DoozerCopyBehind
+      - eval_time: 3m
+        alertname: DoozerCopyBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: copy, instance: us}
+            exp_annotations: {summary: "us: the copy of 'doozer load' is 1m 30s behind its source"}
+
   - name: a directory is nearly full
     interval: 10s
     input_series:

@@ -47,7 +47,7 @@ func TestParse(t *testing.T) {
 }
 
 // table returns a Table of files with rev 7.
-func table(files map[string]string) *Table { return newTable(7, files, nil) }
+func table(files map[string]string) *Table { return newTable(7, files) }
 
 func TestPermit(t *testing.T) {
 	tab := table(map[string]string{

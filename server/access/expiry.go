@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,17 +11,36 @@ import (
 // Expiry is a credential that expires.
 type Expiry struct {
 	Identity string
-	Kind     string    // "key", "token" or "cert"
-	Changed  time.Time // last change of the rule
-	Until    time.Time
+	Kind     string // "key", "token" or "cert"
+	// Changed is the time at which the credential was issued, or zero if that is unknown.
+	Changed time.Time
+	Until   time.Time
+	// Expired is set if Until has passed.
+	Expired bool
 }
 
 // maxWarning is the longest time before an expiry at which Due reports it.
 const maxWarning = 30 * 24 * time.Hour
 
+// issuedPrefix begins a comment with the time at which the credential on the next line
+// was issued. It is a comment so that nodes of older versions accept the rule.
+const issuedPrefix = "# issued "
+
+// IssuedLine returns the line to put before a credential that was issued at t.
+func IssuedLine(t time.Time) string { return issuedPrefix + t.UTC().Format(time.RFC3339) + "\n" }
+
+// parseIssued returns the time in a result of IssuedLine, or zero for any other line.
+func parseIssued(line string) time.Time {
+	text, ok := strings.CutPrefix(strings.TrimSpace(line), issuedPrefix)
+	if t, err := time.Parse(time.RFC3339, text); ok && err == nil {
+		return t
+	}
+	return time.Time{}
+}
+
 // Due reports whether the credential expires soon: when less than a quarter of its
-// lifetime and less than 30 days remain, as for the certificates of nodes. Its
-// lifetime is assumed to begin with the last change of its rule.
+// lifetime and less than 30 days remain, as for the certificates of nodes. If its
+// lifetime is unknown, the 30 days decide.
 func (e *Expiry) Due(now time.Time) bool {
 	left := e.Until.Sub(now)
 	return left > 0 && left < min(maxWarning, e.Until.Sub(e.Changed)/4)
@@ -29,30 +49,41 @@ func (e *Expiry) Due(now time.Time) bool {
 // String returns a warning with the remedy.
 func (e *Expiry) String() string {
 	flag := map[string]string{"key": "--new-key", "token": "--token", "cert": "--cert NAME"}[e.Kind]
-	return fmt.Sprintf("the %s of %s expires on %s: create another with 'doozer access add %s %s'",
-		e.Kind, e.Identity, e.Until.UTC().Format(time.DateTime+" UTC"), e.Identity, flag)
+	verb, or := "expires", ""
+	if e.Expired {
+		verb, or = "expired", ", or remove it from the rule"
+	}
+	return fmt.Sprintf("the %s of %s %s on %s: create another with 'doozer access add %s %s'%s",
+		e.Kind, e.Identity, verb, e.Until.UTC().Format(time.DateTime+" UTC"), e.Identity, flag, or)
 }
 
-// addExpiries adds the credentials of r, which was changed last at the given time.
-func (t *Table) addExpiries(r *Rule, changed time.Time) {
+// Due returns the credentials that expire soon, in order of their expiry times. One that
+// has expired remains in the list until the rule has a later one of its kind.
+func (r *Rule) Due(now time.Time) (list []Expiry) {
 	for proof, until := range r.Until {
 		kind, _, _ := strings.Cut(proof, " ")
-		t.expiring = append(t.expiring, Expiry{r.Name, kind, changed, until})
-	}
-	slices.SortFunc(t.expiring, func(a, b Expiry) int {
-		if c := a.Until.Compare(b.Until); c != 0 {
-			return c
+		e := Expiry{Identity: r.Name, Kind: kind, Changed: r.issued[proof], Until: until, Expired: !until.After(now)}
+		outlasts := func(other string) bool {
+			t, expires := r.Until[other]
+			return strings.HasPrefix(other, kind+" ") && (!expires || t.After(until))
 		}
-		return strings.Compare(a.Identity+a.Kind, b.Identity+b.Kind)
-	})
-}
-
-// Due returns the credentials that expire soon, in order of their expiry times.
-func (t *Table) Due(now time.Time) (list []Expiry) {
-	for _, e := range t.expiring {
-		if e.Due(now) {
+		if e.Due(now) || e.Expired && !slices.ContainsFunc(r.Proofs, outlasts) {
 			list = append(list, e)
 		}
 	}
+	slices.SortFunc(list, byExpiry)
 	return list
+}
+
+// Due is like Rule.Due for all rules.
+func (t *Table) Due(now time.Time) (list []Expiry) {
+	for _, r := range t.rules {
+		list = append(list, r.Due(now)...)
+	}
+	slices.SortFunc(list, byExpiry)
+	return list
+}
+
+func byExpiry(a, b Expiry) int {
+	return cmp.Or(a.Until.Compare(b.Until), cmp.Compare(a.Identity, b.Identity), cmp.Compare(a.Kind, b.Kind))
 }

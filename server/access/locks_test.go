@@ -141,11 +141,10 @@ func TestExpiry(t *testing.T) {
 	at := func(d time.Duration) string { return now.Add(d).UTC().Format(time.RFC3339) }
 	rules := map[string]string{
 		"web": "token " + HashToken("old") + " until " + at(-time.Hour) + "\ntoken " + HashToken("new") + " until " + at(24*time.Hour) + "\nread /a\n",
-		"ops": "key " + key("a") + " until " + at(time.Hour) + "\nadmin\n",
+		"ops": IssuedLine(now) + "key " + key("a") + " until " + at(time.Hour) + "\nadmin\n",
 		"own": "key " + key("b") + "\nadmin\n",
 	}
-	month := map[string]time.Time{"web": now.Add(-30 * 24 * time.Hour), "ops": now}
-	tab := newTable(7, rules, month)
+	tab := newTable(7, rules)
 	if err := tab.Permit(NewCaller("", Shown{}, "old")).Known(); err == nil || !strings.Contains(err.Msg, "the token of web expired on ") {
 		t.Errorf("an expired token: %v", err)
 	}
@@ -155,6 +154,9 @@ func TestExpiry(t *testing.T) {
 	}
 	if due := tab.Due(now); len(due) != 1 || due[0].Identity != "web" || !strings.Contains(due[0].String(), "the token of web expires on") {
 		t.Errorf("due: %v", due) // the key of ops was created for an hour
+	}
+	if due := tab.Due(now.Add(48 * time.Hour)); len(due) != 2 || !due[0].Expired || due[0].Identity != "ops" || due[1].Until.Before(now) {
+		t.Errorf("after all have expired: %v", due)
 	}
 	if err := tab.Change([]store.Op{{Path: Dir + "/own", Del: true}}, false); err == nil {
 		t.Error("the last admin without an expiry time was removed")

@@ -46,8 +46,9 @@ type Rule struct {
 	// no limit.
 	Limit int
 
-	locks    []lockFiles   // of Locks
-	excepted []*store.Glob // Except, and the files below
+	issued   map[string]time.Time // of the Proofs that follow a line of IssuedLine
+	locks    []lockFiles          // of Locks
+	excepted []*store.Glob        // Except, and the files below
 	// always are the readable files to which Except does not apply.
 	always []*store.Glob
 }
@@ -75,12 +76,14 @@ func Parse(name, text string) (*Rule, error) {
 	if len(text) > maxText {
 		return nil, fmt.Errorf("the file has %d bytes; a rule can have at most %d", len(text), maxText)
 	}
-	r := &Rule{Name: name}
+	r := &Rule{Name: name, issued: map[string]time.Time{}}
+	var issued time.Time // according to the previous line
 	lines, n := 0, 0
 	for line := range strings.SplitSeq(text, "\n") {
 		n++
 		words := strings.Fields(line)
 		if len(words) == 0 || strings.HasPrefix(words[0], "#") {
+			issued = parseIssued(line)
 			continue
 		}
 		if lines++; lines > maxLines {
@@ -89,6 +92,10 @@ func Parse(name, text string) (*Rule, error) {
 		if err := r.parseLine(words); err != nil {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
+		if isProof(words[0]) && !issued.IsZero() {
+			r.issued[r.Proofs[len(r.Proofs)-1]] = issued
+		}
+		issued = time.Time{}
 	}
 	if r.Admin && len(r.Except) > 0 {
 		return nil, errors.New("a rule with an admin line can't have exceptions: admins can change their own rule")
@@ -195,6 +202,9 @@ func HashToken(token string) string {
 func (r *Rule) Text() string {
 	var b strings.Builder
 	for _, p := range r.Proofs {
+		if t, ok := r.issued[p]; ok {
+			b.WriteString(IssuedLine(t))
+		}
 		word, value, _ := strings.Cut(p, " ")
 		fmt.Fprintf(&b, "%-6s %s", word, value)
 		if t, ok := r.Until[p]; ok {

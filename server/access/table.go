@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/doozer-store/doozer/store"
 )
@@ -23,19 +22,16 @@ type Table struct {
 	owners map[string][]string
 	// hasLocks is set if a rule has a lock or session line.
 	hasLocks bool
-	// expiring has the credentials that expire, in order of their expiry times.
-	expiring []Expiry
 }
 
 // Load returns the access rules in st. It does not keep st.
 func Load(st *store.Store) *Table {
-	files, changed := map[string]string{}, map[string]time.Time{}
+	files := map[string]string{}
 	if st.Rules() > 0 {
 		for more, scan := true, (store.Scan{Visits: 1 << 10}); more; {
 			var err *store.Error
 			more, err = st.Find(ruleFiles, &scan, func(e *store.Event) bool {
-				name := e.Path()[len(Dir)+1:]
-				files[name], changed[name] = string(e.Value()), time.Unix(0, e.Time)
+				files[e.Path()[len(Dir)+1:]] = string(e.Value())
 				return true
 			})
 			if err != nil { // never happens for the current rev
@@ -43,14 +39,13 @@ func Load(st *store.Store) *Table {
 			}
 		}
 	}
-	return newTable(st.Rules(), files, changed)
+	return newTable(st.Rules(), files)
 }
 
 var ruleFiles = store.Below(Dir)
 
-// newTable returns the Table for the rules in files, which have the given times of
-// their last change.
-func newTable(rev int64, files map[string]string, changed map[string]time.Time) *Table {
+// newTable returns the Table for the rules in files.
+func newTable(rev int64, files map[string]string) *Table {
 	t := &Table{rev: rev, rules: map[string]*Rule{}, broken: map[string]error{}, owners: map[string][]string{}}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		r, err := Parse(name, files[name])
@@ -59,7 +54,6 @@ func newTable(rev int64, files map[string]string, changed map[string]time.Time) 
 			continue
 		}
 		t.add(r)
-		t.addExpiries(r, changed[name])
 	}
 	return t
 }

@@ -18,5 +18,5 @@ func (m *member) accessWarning() string {
 	case 1:
 		return due[0].String()
 	}
-	return fmt.Sprintf("%s; %d more expire soon: see 'doozer access ls'", due[0].String(), len(due)-1)
+	return fmt.Sprintf("%s; %d more expire soon or have expired: see 'doozer access ls'", due[0].String(), len(due)-1)
 }

@@ -9,8 +9,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -206,7 +204,7 @@ func (n *Node) createParts() {
 	n.verifier = newVerifier(n.member, n.db.Meta().ConfState.GetVoters())
 	n.clocks = newClocks(n.member, &n.verifier.voters, n.cfg.clock, n.metrics)
 	n.disk = newDisk(&n.cfg, n.lock, n.wal, n.db, n.metrics)
-	gauge(n.metrics, "doozer_access_expiring", "Number of keys and tokens of clients that expire soon.", func() float64 {
+	gauge(n.metrics, "doozer_access_expiring", "Number of keys and tokens of clients that expire soon, or have expired without a successor.", func() float64 {
 		return float64(len(n.machine.Rules().Due(time.Now())))
 	})
 	n.control = newController(n.member, &n.cfg)
@@ -331,7 +329,7 @@ func (n *Node) openServer() (err error) {
 func (n *Node) serve() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel, n.stopping = cancel, ctx.Done()
-	n.metrics.Registry().MustRegister(newSizeMetrics(n.member))
+	n.metrics.Registry().MustRegister(newSizeMetrics(n.member), newWarningMetrics(n))
 	gauge(n.metrics, "doozer_clients_limit", "Limit of doozer_clients. Beyond it, the cluster forgets the client that has been idle longest.", n.clientsLimit)
 	n.transport.Start()
 	n.group.Go(func() { n.failOn(n.server.Serve(n.clientLis)) })
@@ -356,12 +354,6 @@ func (n *Node) serve() {
 	n.logKeyWarnings()
 	n.warnLoopback()
 	n.cfg.Logger.Info("serving", "node", n.id.Name, "id", n.id.ID, "clients", n.addrs.Advertise, "peers", n.addrs.PeerAdvertise)
-}
-
-// warnings returns all problems that the status should report to the operator.
-func (n *Node) warnings() string {
-	all := []string{n.advice(), n.clocks.warning(), n.sizeWarning(), n.clientsWarning(), n.volatileWarning()}
-	return strings.Join(slices.DeleteFunc(all, func(w string) bool { return w == "" }), "; ")
 }
 
 // Done returns a channel that is closed when the node fails. The process should

@@ -94,7 +94,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 	ticker := time.NewTicker(checkFilesInterval)
 	defer ticker.Stop()
 	space := reminder{log: n.cfg.Logger, every: diskWarningInterval}
-	if w := n.disk.warning(); w != "" && w == n.warning() {
+	if n.disk.warning() != "" {
 		space.last = time.Now() // logKeyWarnings has just logged it
 	}
 	size := reminder{log: n.cfg.Logger, every: diskWarningInterval}

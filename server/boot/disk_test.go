@@ -65,11 +65,11 @@ func TestDiskWarning(t *testing.T) {
 		t.Errorf("%d bytes are free", free)
 	}
 	n.disk.freeBytes.Store(n.disk.reserve())
-	if w := n.warning(); w != "" {
+	if w := n.warnings(); w != "" {
 		t.Errorf("with enough space: %q", w)
 	}
 	n.disk.freeBytes.Store(100 << 20)
-	if w := n.warning(); !strings.Contains(w, n.cfg.DataDir+" has 100 MiB free, but the node may need 384 MiB") {
+	if w := n.warnings(); !strings.Contains(w, n.cfg.DataDir+" has 100 MiB free, but the node may need 384 MiB") {
 		t.Errorf("with 100 MiB: %q", w)
 	}
 }

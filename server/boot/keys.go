@@ -1,7 +1,6 @@
 package boot
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 
@@ -38,28 +37,12 @@ func (c *Config) openKeys() (err error) {
 	return nil
 }
 
-// openWarning is shown for a node that serves all callers without --insecure.
-const openWarning = "any program that reaches its ports may read and write everything: add a key with 'doozerd init' and --node FILE, or accept this with --insecure"
-
-// warning returns the most important problem that the operator of this node should
-// solve, or "".
-func (n *Node) warning() string {
-	if w := cmp.Or(n.rivals.warning(), n.disk.warning()); w != "" {
-		return w
-	}
-	if n.security.exposed {
-		return openWarning
-	}
-	if w := n.audit.warning(); w != "" {
-		return w
-	}
-	return cmp.Or(n.security.expiryWarning(), n.accessWarning())
-}
-
-// logKeyWarnings logs the result of warning at the start.
+// logKeyWarnings logs the problems that a node has at its start.
 func (n *Node) logKeyWarnings() {
-	if w := n.warning(); w != "" {
-		n.cfg.Logger.Warn(w)
+	for _, p := range n.ownProblems() {
+		if w := p.warning(); w != "" {
+			n.cfg.Logger.Warn(w)
+		}
 	}
 	if n.security.keys != nil && n.security.insecure {
 		n.cfg.Logger.Info("callers without a key are served too (--insecure)")

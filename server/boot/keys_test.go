@@ -95,7 +95,7 @@ func TestOpenWarning(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := n.warning(); got != c.want {
+		if got := n.warnings(); got != c.want {
 			t.Errorf("%+v: warning %q", c, got)
 		}
 		n.Stop(t.Context())

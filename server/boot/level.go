@@ -47,10 +47,9 @@ func (n *Node) checkJoinLevel(r *doozerpb.JoinRequest) *doozerpb.Error {
 	return nil
 }
 
-// advice returns what the status should recommend to the operator: the result of
-// warning or, on the leader, that the level can be raised.
-func (n *Node) advice() (what string) {
-	if what = n.warning(); what == "" && n.consensus.Leader() == n.id.ID {
+// levelReminder returns a reminder if this node leads and the level can be raised.
+func (n *Node) levelReminder() (what string) {
+	if n.consensus.Leader() == n.id.ID {
 		n.machine.View(func(st *store.Store) { what = ctl.LevelReminder(st) })
 	}
 	return what

@@ -139,7 +139,7 @@ func (c *command) list(ctx context.Context, db *client.Client) error {
 		if err := t.Add(cli.Plain(j.Name), fmt.Sprint(len(j.Proofs)), cli.Plain(j.may())); err != nil {
 			return err
 		}
-		c.warnExpiring(&j, f.Time)
+		c.warnExpiring(j.Name, f.Value)
 	}
 	if t == nil {
 		return nil

@@ -97,21 +97,20 @@ func (c *command) add(ctx context.Context, db *client.Client, path, name string,
 		return cli.Usagef("%s already has a rule: choose what to add to it, such as --read or --new-key", name)
 	}
 	var secret []byte
-	until := f.lifetime.until(time.Now())
 	switch known := len(f.keys)+len(f.certs) > 0; {
 	case f.token && f.newKey:
 		return cli.Usagef("--token and --new-key can't be combined: run add twice")
 	case f.token:
 		token := rand.Text()
-		lines = append(lines, "token  "+access.HashToken(token)+until)
+		lines = append(lines, f.lifetime.apply("token  "+access.HashToken(token), time.Now()))
 		secret = []byte(token + "\n")
 	case f.newKey || !found && !known:
 		var key string
 		if secret, key, err = keys.NewClient(client.KeyFile(c.URI), name); err != nil {
 			return err
 		}
-		lines = append(lines, "key    "+key+until)
-	case until != "":
+		lines = append(lines, f.lifetime.apply("key    "+key, time.Now()))
+	case f.lifetime != 0:
 		return cli.Usagef("--for needs a new key or token: add --new-key or --token")
 	}
 	text := string(old.Value)

@@ -51,13 +51,12 @@ func (l *lifetime) String() string {
 // Type implements pflag.Value.
 func (*lifetime) Type() string { return "time" }
 
-// until returns the end of a credential's line in a rule, for a credential that is
-// created now. It is empty if the credential does not expire.
-func (l lifetime) until(now time.Time) string {
+// apply returns the lines for a credential that is created now.
+func (l lifetime) apply(credential string, now time.Time) string {
 	if l == 0 {
-		return ""
+		return credential
 	}
-	return " until " + now.Add(time.Duration(l)).UTC().Format(time.RFC3339)
+	return access.IssuedLine(now) + credential + " until " + now.Add(time.Duration(l)).UTC().Format(time.RFC3339)
 }
 
 // expiries describes when the proofs expire, in order of time. It is empty if none
@@ -81,14 +80,13 @@ func (j *ruleJSON) expiries() string {
 	return " (" + strings.Join(texts, ", ") + ")"
 }
 
-// warnExpiring prints a warning for each proof that expires soon. The rule was
-// changed last at the given time.
-func (c *command) warnExpiring(j *ruleJSON, changed time.Time) {
-	for _, proof := range slices.Sorted(maps.Keys(j.Until)) {
-		kind, _, _ := strings.Cut(proof, " ")
-		e := access.Expiry{Identity: j.Name, Kind: kind, Changed: changed, Until: j.Until[proof]}
-		if e.Due(time.Now()) {
-			c.Warn(e.String())
-		}
+// warnExpiring prints a warning for each proof of a rule that expires soon or has expired.
+func (c *command) warnExpiring(name string, text []byte) {
+	r, err := access.Parse(name, string(text))
+	if err != nil {
+		return // the list shows the error
+	}
+	for _, e := range r.Due(time.Now()) {
+		c.Warn(e.String())
 	}
 }
