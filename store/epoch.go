@@ -74,3 +74,8 @@ func (r *Restore) raise(m *meta) (shift int64) {
 	m.config.Epoch = m.lastClient / epochClients
 	return shift
 }
+
+// EpochPart returns how far into its epoch a store that was just restored begins, in
+// units of 2^-32 epochs. Of two restores with the same epoch, the later one has the
+// higher part.
+func (s *Store) EpochPart() uint32 { return uint32(s.clients.lastID % epochClients) }

@@ -10,10 +10,10 @@
 // Of two histories that have served, the newer one continues. A history that has
 // not served yet begins only if no other one serves.
 //
-// The history with the higher epoch is newer. If the epochs are equal, the random
-// ids decide. The epoch follows the clock, so the later restore is newer, unless a
-// clock was wrong. All nodes use the same order. So the newest history never gives
-// up, and every other one does when it meets a newer one.
+// The history with the higher epoch is newer. If the epochs are equal, the ids
+// decide. The epoch and the beginning of the id follow the clock, so the later restore
+// is newer, unless a clock was wrong. All nodes use the same order. So the newest
+// history never gives up, and every other one does when it meets a newer one.
 //
 // The nodes apply the rule at these moments:
 //

@@ -6,6 +6,9 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"errors"
+	"fmt"
+	"math"
+	mathrand "math/rand/v2"
 	"path/filepath"
 	"time"
 
@@ -44,7 +47,7 @@ func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.
 	}
 	id.Format, id.ID, id.Members, id.Ready = datadir.IdentityFormat, 1, []string{id.Name}, true
 	id.Addresses = map[string]string{id.Name: address.DefaultPeers}
-	id.Incarnation, id.Bootstrap = randomID(), randomID()
+	id.Incarnation, id.Bootstrap = randomID(), historyID(st)
 	log, err := wal.Open(wal.Options{Dir: filepath.Join(dir, datadir.LogDir), BootstrapID: id.BootstrapID(), Node: id.ID})
 	if err != nil {
 		return nil, err
@@ -54,6 +57,15 @@ func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.
 		return nil, err
 	}
 	return out, id.Save(dir)
+}
+
+// historyID returns the id of the history that begins with st. It is random, but its first
+// four bytes rise with the time. So of two restores with the same epoch, nodes and clients
+// take the later one for the newer. Clients see only these four bytes.
+func historyID(st *store.Store) string {
+	const spread = 1000 // separates restores of the same millisecond, and is less than one
+	part := min(st.EpochPart(), math.MaxUint32-spread) + mathrand.Uint32N(spread)
+	return fmt.Sprintf("%08x%s", part, randomID()[8:])
 }
 
 func randomID() string {
