@@ -1,12 +1,17 @@
 package archive
 
 import (
+	"context"
 	"encoding/hex"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/tree"
 )
@@ -75,6 +80,37 @@ func TestLoadFollow(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestLagWhileDown checks that the lag grows while the copy is down, although the source
+// has no changes.
+func TestLagWhileDown(t *testing.T) {
+	k := &copier{flags: &loadFlags{}, metrics: newCopyMetrics()}
+	var steps chan *step
+	clitest.Of(func(env *cli.Env, root *cobra.Command) {
+		k.command = &command{env}
+		env.Add(root, cli.Verb{Use: "copy", Args: cli.Args(), Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
+			return k.run(ctx, steps)
+		}})
+	}).OnNode(t, func(t *testing.T, n *clitest.Node) {
+		k.db, steps = n.DB, make(chan *step, maxSteps)
+		n.Start(t, "copy")
+		lagAfter := func(start *startJSON) time.Duration {
+			for range 20 {
+				steps <- &step{start: start, changes: tree.Changes{}, endJSON: endJSON{1, time.Now()}}
+				start = nil
+				time.Sleep(time.Second)
+			}
+			return time.Since(time.Unix(0, k.metrics.asOf.Load()))
+		}
+		before := lagAfter(&startJSON{Follow: "/app/**"})
+		n.Cluster.Nodes()[0].Stop()
+		down := lagAfter(nil)
+		n.Cluster.Nodes()[0].Restart()
+		if after := lagAfter(nil); before > time.Second || down < 20*time.Second || after > time.Second {
+			t.Errorf("the lag is %v, then %v while the copy is down, and then %v", before, down, after)
+		}
+	})
 }
 
 // TestMergeSteps checks that steps are merged only while they fit into a transaction.
