@@ -34,6 +34,10 @@ type Conf struct {
 	// offset. If it is further behind, there is no master until an operator accepts
 	// the loss. Zero means no limit.
 	MaxLagBytes int64 `json:"max_lag_bytes"`
+	// MaxLagS limits the age in seconds of the writes that an automatic failover may
+	// lose. If no server is known to have all older writes, there is no master until
+	// an operator accepts the loss. Zero means no limit.
+	MaxLagS int64 `json:"max_lag_s"`
 	// BidMs is the time in milliseconds that an election waits, after the first
 	// bid, for the other nodes whose agents are alive.
 	BidMs int64 `json:"bid_ms"`
@@ -47,8 +51,8 @@ type Conf struct {
 	FlapMs int64 `json:"flap_ms"`
 	// RestartWaitMs is the time in milliseconds that an election waits for the data
 	// of all nodes if every available server was restarted, as after a power cut.
-	// It waits longer if a missing node may have newer data than all others. Zero
-	// means no wait.
+	// Zero is for a cache: there is no wait, and an empty server wins if none has
+	// the recent data.
 	RestartWaitMs int64 `json:"restart_wait_ms"`
 	// Strict delays the election after the loss of a host until the old master's
 	// gate must have closed by itself. The delay ends early if the old master
@@ -72,7 +76,7 @@ func NewConf(nodes int) Conf {
 
 // DefaultConf returns the value of each setting that a stored conf lacks.
 func DefaultConf() Conf {
-	return Conf{V: 1, Nodes: 3, TTLms: 2000, GateLagS: 1, BidMs: 100, HangMs: 10_000, RestartWaitMs: 300_000}
+	return Conf{V: 1, Nodes: 3, TTLms: 2000, GateLagS: 1, MaxLagS: 15, BidMs: 100, HangMs: 10_000, RestartWaitMs: 300_000}
 }
 
 // ParseConf decodes a conf file and checks it.
@@ -142,6 +146,8 @@ func (c Conf) Check() error {
 		return bad("sync", c.Sync, "0 to nodes-1: a master has no more replicas")
 	case c.MaxLagBytes < 0:
 		return bad("max_lag_bytes", c.MaxLagBytes, "0 or more")
+	case c.MaxLagS < 0 || c.MaxLagS > 0 && c.MaxLagS < 3 || c.MaxLagS > 31_536_000:
+		return bad("max_lag_s", c.MaxLagS, "0, or 3 to 31536000")
 	case c.BidMs < 1 || c.BidMs > 60_000:
 		return bad("bid_ms", c.BidMs, "1 to 60000")
 	case c.HangMs < 100 || c.HangMs > 3_600_000:

@@ -11,7 +11,7 @@
 //	/redis/G/master     Register: the master, or the state of its election
 //	/redis/G/node/N     Node: addresses of Redis N and its agent; written at its start
 //	/redis/G/stat/N     Stat: state of Redis N; written on changes, and regularly during writes
-//	/redis/G/held/N     Held: position up to which Redis N surely has all data
+//	/redis/G/held/N     Held: position that the next master must have reached
 //	/redis/G/bid/E/N    Bid: data of Redis N in the election that began at rev E
 //	/redis/G/cmd        Cmd: a command from an operator
 //	/redis/G/hist/E     Hist: the failover that began at rev E, and what it lost
@@ -34,11 +34,16 @@
 // its session is valid. So Redis itself stops accepting writes when the agent dies,
 // hangs, or loses its connection.
 //
-// As far as their information allows, the agents don't discard writes that only one
-// server has. A master that hangs is killed only if another node would be elected
-// at once (Situation.handleHang). If all processes were restarted, the election
-// compares the data of all nodes (cold.go). A server that may have data that the
-// master lacks (View.Alone) becomes a replica only after that data was saved.
+// A server is promoted automatically only if it provably has the group's recent data.
+// Otherwise there is no master until an operator chooses one. The proof is a position
+// in the replication history, so it needs no clocks that agree: the master's agent
+// publishes where its Redis was some seconds ago, and where it ends in an orderly
+// stop (Held). After a restore of the store, that position and the register may be
+// outdated, so all servers must agree instead (histories.go).
+//
+// A master that hangs is killed only if another node would be elected at once
+// (Situation.handleHang). A server that may have data that the master lacks
+// (View.Alone) becomes a replica only after that data was saved.
 //
 // # Parts
 //

@@ -25,211 +25,207 @@ type Choice struct {
 // saw the election, and sinceBid the time since it saw the first bid. sinceBid is
 // negative if there is no bid.
 //
-// A bid is eligible if its history includes the point at which the last master
-// started. The eligible bid with most of that history wins. Ties go to the node in
-// Register.To, then to the oldest version of Redis, then to a master that kept
-// running, then to the higher priority, then to the first name.
-//
-// If every bidding server was restarted, as after a power cut, only the data on
-// their disks remains: see electRestarted.
+// The bid with most of the last master's history wins, if it provably has the
+// group's recent data. Otherwise there is no winner until an operator chooses one.
+// Ties go to the node in Register.To, then to the oldest version of Redis, then to a
+// master that kept running, then to the higher priority, then to the first name.
 func Elect(v *View, since, sinceBid time.Duration) Choice {
-	bids := validBids(v)
-	if cmd := promoteCmd(v); cmd != nil {
-		if w := operatorChoice(v, bids, cmd); w != nil {
+	e := newElection(v)
+	if c := v.Cmd; c != nil && c.Verb == VerbPromote && c.AcceptLoss && !c.Done && c.Epoch == v.Epoch {
+		if w := e.best(func(b *Bid) bool { return c.To == "" || b.Node == c.To }); w != nil {
 			return Choice{Winner: w, AcceptedLoss: true}
 		}
 	}
-	if forgotten(v, bids) {
-		first := *v
-		first.Register.ReplID = ""
-		return Elect(&first, since, sinceBid)
+	if len(e.bids) == 0 {
+		return Choice{Why: "no bids"}
 	}
-	if allRestarted(v, bids) {
-		return electRestarted(v, bids, since)
+	c := e.await(since, sinceBid)
+	if c.Why == "" {
+		c = e.choose()
 	}
-	if missing := missingBids(v, bids); missing > 0 {
-		limit := v.Conf.Bid()
-		switch {
-		case v.Register.ReplID == "":
-			return Choice{Why: fmt.Sprintf("the first election: %d of %d nodes have no bid", missing, max(v.Conf.Nodes, len(v.Nodes)))}
-		case sinceBid < 0:
-			return Choice{Why: "no bids"}
-		case sinceBid < limit:
-			return Choice{Wait: limit - sinceBid, Why: fmt.Sprintf("%d live nodes have no bid", missing)}
-		}
+	// A short wait for live agents needs no operator.
+	if c.Winner == nil && (c.Wait == 0 || e.cold) {
+		c.Why += fmt.Sprintf("; to continue anyway, run 'doozer redis promote %s --group %s --accept-loss'", e.bids[0].Node, v.Group)
 	}
-	fit := slices.DeleteFunc(slices.Clone(bids), func(b Bid) bool { return !eligible(v, &b) })
-	if len(fit) == 0 {
-		return Choice{Why: fmt.Sprintf("none of %d bids has the data that the last master started with; doozer redis promote --accept-loss chooses one anyway", len(bids))}
-	}
-	if why := divergent(v, bids, fit); why != "" {
-		return Choice{Why: why}
-	}
-	if why := tooFew(v, fit); why != "" {
-		return Choice{Why: why}
-	}
-	next, from := nextHistory(v, bids)
-	slices.SortFunc(fit, func(a, b Bid) int {
-		if next != "" {
-			place := func(x *Bid) int64 {
-				if x.ReplID == next {
-					return x.Offset
-				}
-				return min(reach(v, x), from)
-			}
-			if c := cmp.Compare(place(&b), place(&a)); c != 0 {
-				return c
-			}
-		}
-		return compareBids(v, &a, &b)
-	})
-	w := fit[0]
-	if lag := v.Register.PrevOffset - reach(v, &w); v.Conf.MaxLagBytes > 0 && lag > v.Conf.MaxLagBytes {
-		return Choice{Why: fmt.Sprintf("the best bid, of %s, is %d bytes behind; max_lag_bytes is %d; doozer redis promote --accept-loss chooses it anyway", w.Node, lag, v.Conf.MaxLagBytes)}
-	}
-	return Choice{Winner: &w}
+	return c
 }
 
-// validBids returns the bids that live agents made in their current sessions.
-func validBids(v *View) []Bid {
-	var list []Bid
-	for _, b := range v.Bids {
-		if n, ok := v.Node(b.Node); ok && n.Alive && n.Session == b.Session {
-			list = append(list, b)
-		}
-	}
-	return list
+// election is the state of an election in one view.
+type election struct {
+	*View
+	// bids are those that live agents made in their current sessions, the best
+	// first. missing are the nodes without such a bid.
+	bids    []Bid
+	missing []NodeView
+	// floor is the position that the winner must have reached.
+	floor Held
+	// cold reports that every bidding server was restarted, as after a power cut, and
+	// has only the data that it read from its disk.
+	cold bool
 }
 
-// missingBids returns how many nodes still have to bid. In a first election, these
-// are all nodes without a bid. Later, only live nodes count, unless their Redis is
-// known to be down.
-func missingBids(v *View, bids []Bid) int {
-	n := 0
-	for i := range v.Nodes {
-		node := &v.Nodes[i]
-		expected := node.Alive && node.Stat.Role != RoleDown || v.Register.ReplID == ""
-		if expected && !slices.ContainsFunc(bids, func(b Bid) bool { return b.Node == node.Name }) {
-			n++
+func newElection(v *View) *election {
+	r := &v.Register
+	e := &election{View: v, floor: Held{Offset: r.StartOffset}, cold: r.ReplID != ""}
+	for _, n := range v.Nodes {
+		if r.ReplID != "" && n.Held.ReplID == r.ReplID && n.Held.Offset >= e.floor.Offset {
+			e.floor = n.Held
 		}
+		i := slices.IndexFunc(v.Bids, func(b Bid) bool { return b.Node == n.Name && b.Session == n.Session })
+		if i < 0 || !n.Alive {
+			e.missing = append(e.missing, n)
+			continue
+		}
+		e.bids = append(e.bids, v.Bids[i])
+		e.cold = e.cold && v.Bids[i].Restarted && !v.Bids[i].Live
 	}
-	if v.Register.ReplID == "" {
-		n += max(0, v.Conf.Nodes-len(v.Nodes))
-	}
-	return n
+	slices.SortFunc(e.bids, func(a, b Bid) int { return e.compare(&a, &b) })
+	return e
 }
 
-// promoteCmd returns the operator's command to promote a node even if data is lost,
-// or nil.
-func promoteCmd(v *View) *Cmd {
-	if c := v.Cmd; c != nil && c.Verb == VerbPromote && c.AcceptLoss && !c.Done && c.Epoch == v.Epoch {
-		return c
+// best returns the best bid for which ok returns true, or nil.
+func (e *election) best(ok func(*Bid) bool) *Bid {
+	for i := range e.bids {
+		if ok(&e.bids[i]) {
+			return &e.bids[i]
+		}
 	}
 	return nil
 }
 
-// operatorChoice returns the bid of the node that the operator's command names. If
-// the command names no node, the bid with the newest data wins.
-func operatorChoice(v *View, bids []Bid, cmd *Cmd) *Bid {
-	list := slices.DeleteFunc(slices.Clone(bids), func(b Bid) bool { return cmd.To != "" && b.Node != cmd.To })
-	if len(list) == 0 {
-		return nil
+// await explains which bids are still needed. It returns the zero Choice if none are.
+//
+// If the store knows no history of the group, all nodes must bid. If all servers were
+// restarted, the first to start may lack the newest data, so the others get
+// restart_wait_ms. Otherwise, live agents whose Redis is up get bid_ms.
+func (e *election) await(since, sinceBid time.Duration) Choice {
+	loading := slices.ContainsFunc(e.missing, func(n NodeView) bool { return n.Alive && n.Stat.Loading })
+	live := slices.ContainsFunc(e.missing, func(n NodeView) bool { return n.Alive && n.Stat.Role != RoleDown })
+	why := "waiting for the data of " + names(e.missing)
+	const cold = "all servers were restarted; "
+	switch conf := &e.Conf; {
+	case e.Register.ReplID == "" && len(e.Nodes) < conf.Nodes:
+		return Choice{Why: fmt.Sprintf("%d of %d nodes are there", len(e.Nodes), conf.Nodes)}
+	case len(e.missing) == 0:
+	case e.Register.ReplID == "":
+		return Choice{Why: why}
+	case !e.cold && live && sinceBid < conf.Bid():
+		return Choice{Why: why, Wait: conf.Bid() - sinceBid}
+	case !e.cold:
+	case loading:
+		return Choice{Why: cold + why + ", which is being loaded"}
+	case conf.Sync > 0:
+		return Choice{Why: fmt.Sprintf("%s%s: sync is %d, so it may have confirmed writes that the others lack", cold, why, conf.Sync)}
+	case since < conf.RestartWait():
+		return Choice{Why: fmt.Sprintf("%s%s, for %v at most", cold, why, conf.RestartWait()), Wait: conf.RestartWait() - since}
 	}
-	restarted := allRestarted(v, list)
-	return new(slices.MinFunc(list, func(a, b Bid) int {
-		if a.Partial != b.Partial {
-			if b.Partial {
-				return -1
-			}
-			return 1
-		}
-		if restarted {
-			return compareRestarted(v, &a, &b)
-		}
-		return cmp.Or(
-			cmp.Compare(reach(v, &b), reach(v, &a)),
-			cmp.Compare(v.position(&b), v.position(&a)),
-			cmp.Compare(min(b.Keys, 1), min(a.Keys, 1)),
-			cmp.Compare(b.Offset, a.Offset),
-		)
-	}))
+	return Choice{}
 }
 
-func eligible(v *View, b *Bid) bool {
-	return b.Priority > 0 && !b.Partial && reach(v, b) >= 0
-}
-
-// reach returns the offset up to which a bid has the history that the register
-// names. It returns -1 if the bid has another history or lacks data that the last
-// master started with.
-func reach(v *View, b *Bid) int64 {
-	r := &v.Register
+// choose returns the winner, or the reason why no bid may win.
+func (e *election) choose() Choice {
+	r, conf := &e.Register, &e.Conf
+	w := e.best(mayWin)
 	switch {
+	case w == nil:
+		return Choice{Why: "no server can be the master: their priority is 0 or their copy is incomplete"}
+	case r.ReplID == "" && r.Prev != "":
+		return e.confirmMaster()
 	case r.ReplID == "":
-		return b.Offset
-	case b.ReplID == r.ReplID && b.Offset >= r.StartOffset:
-		return b.Offset
-	case b.ReplID2 == r.ReplID && b.Second-1 >= r.StartOffset && b.Offset >= b.Second-1:
-		// The node was being promoted but did not become the master.
-		return b.Second - 1
-	case r.ReplID2 != "" && b.ReplID == r.ReplID2 && b.Offset == r.StartOffset:
-		return b.Offset
+		return e.firstMaster(w)
 	}
-	return -1
+	at := e.position(w)
+	if at < e.floor.Offset {
+		// A cache starts empty rather than not at all, but never with old keys.
+		if empty := e.best(func(b *Bid) bool { return mayWin(b) && b.Keys == 0 }); empty != nil && e.cold && conf.RestartWaitMs == 0 {
+			return Choice{Winner: empty}
+		}
+		return Choice{Why: fmt.Sprintf("no server that may be the master is known to have the last writes of %s (see max_lag_s)", r.Prev)}
+	}
+	// A server that was promoted by hand has writes that no position shows.
+	if b := e.best(func(b *Bid) bool { return b.ReplID2 == r.ReplID && b.Offset >= b.Second && b.ReplID != w.ReplID }); b != nil {
+		return different(w, b)
+	}
+	switch lag, need := r.PrevOffset-at, e.witnessesNeeded(); {
+	case e.cold:
+	case need > 0:
+		return Choice{Why: fmt.Sprintf("sync is %d: %d more bids of replicas that did not restart are needed", conf.Sync, need)}
+	case conf.MaxLagBytes > 0 && lag > conf.MaxLagBytes:
+		return Choice{Why: fmt.Sprintf("the best bid, of %s, is %d bytes behind; max_lag_bytes is %d", w.Node, lag, conf.MaxLagBytes)}
+	}
+	return Choice{Winner: w}
 }
 
-// compareBids orders bids, the best first.
-func compareBids(v *View, a, b *Bid) int {
-	empty := func(x *Bid) int {
-		if v.Register.ReplID == "" && x.Keys == 0 {
-			return 1
-		}
-		return 0
+func mayWin(b *Bid) bool { return b.Priority > 0 && !b.Partial }
+
+// position returns the offset up to which a bid provably has the history of the last
+// master, or -1. If the store knows no history, it returns the bid's own offset.
+func (e *election) position(b *Bid) int64 {
+	if e.Register.ReplID == "" {
+		return b.Offset
 	}
-	master := func(x *Bid) int {
-		if x.Master {
-			return 0
-		}
-		return 1
+	at, whole := e.locate(b.ReplID, b.Offset)
+	if !whole {
+		at = -1 // it has writes that an earlier failover discarded
 	}
-	wanted := func(x *Bid) int {
-		if x.Node == v.Register.To {
+	// A server that was promoted since has the history up to its promotion.
+	before, _ := e.locate(b.ReplID2, min(b.Offset, b.Second-1))
+	held, _ := e.locate(b.HeldID, b.HeldOffset)
+	if e.keptAll(b) || e.floor.Empty && b.Keys == 0 {
+		held = max(held, e.floor.Offset)
+	}
+	return max(at, before, held)
+}
+
+// keptAll reports whether a bid is of the last master, which had all writes, and an
+// append-only file preserved them.
+func (e *election) keptAll(b *Bid) bool {
+	return b.Node == e.Register.Prev && b.Log && b.HeldID != "" && !b.Old
+}
+
+// compare orders bids, the best first.
+func (e *election) compare(a, b *Bid) int {
+	first := func(ok func(x *Bid) bool) int {
+		switch x, y := ok(a), ok(b); {
+		case x == y:
 			return 0
+		case x:
+			return -1
 		}
 		return 1
 	}
 	return cmp.Or(
-		cmp.Compare(empty(a), empty(b)),
-		cmp.Compare(reach(v, b), reach(v, a)),
-		cmp.Compare(wanted(a), wanted(b)),
-		compareVersions(v, a.Node, b.Node),
-		cmp.Compare(master(a), master(b)),
+		first(func(x *Bid) bool { return !x.Partial }),
+		first(func(x *Bid) bool { return e.Register.ReplID == "" && x.Keys > 0 }),
+		first(func(x *Bid) bool { return e.cold && e.keptAll(x) }),
+		cmp.Compare(e.position(b), e.position(a)),
+		first(func(x *Bid) bool { return x.Keys > 0 }),
+		cmp.Compare(b.Offset, a.Offset),
+		first(func(x *Bid) bool { return x.Node == e.Register.To }),
+		compareVersions(e.View, a.Node, b.Node),
+		first(func(x *Bid) bool { return x.Master }),
 		cmp.Compare(b.Priority, a.Priority),
 		cmp.Compare(a.Node, b.Node),
 	)
 }
 
-// tooFew explains, in sync mode, why the bids may lack a write that k replicas
-// confirmed. Each such write is on k of the R replicas, so any R-k+1 of them
-// include a replica with the write. It returns "" if there are enough bids.
-func tooFew(v *View, fit []Bid) string {
-	k := v.Conf.Sync
-	if k == 0 || v.Register.ReplID == "" {
-		return ""
+// witnessesNeeded returns how many more bids are needed in sync mode to include every
+// write that k replicas confirmed. Each such write is on k of the R replicas, so any
+// R-k+1 of them include a replica with the write.
+func (e *election) witnessesNeeded() int {
+	if e.Conf.Sync == 0 {
+		return 0
 	}
-	n := 0
-	for i := range fit {
-		b := &fit[i]
-		if b.Node == v.Register.Prev && b.RunID == v.Register.PrevRunID && b.Master {
-			return "" // it received all writes
+	r := &e.Register
+	need := max(e.Conf.Nodes, len(e.Nodes)) - e.Conf.Sync
+	for i := range e.bids {
+		switch b := &e.bids[i]; {
+		case !mayWin(b) || e.position(b) < r.StartOffset:
+		case b.Node == r.Prev && b.RunID == r.PrevRunID && b.Master:
+			return 0 // it received all writes
+		case b.Node != r.Prev && !b.Restarted:
+			need--
 		}
-		if !b.Restarted && b.Node != v.Register.Prev {
-			n++
-		}
 	}
-	need := max(v.Conf.Nodes, len(v.Nodes)) - 1 - k + 1
-	if n < need {
-		return fmt.Sprintf("sync is %d: %d bids of replicas that did not restart are needed, and there are %d; doozer redis promote --accept-loss does not wait", k, need, n)
-	}
-	return ""
+	return need
 }

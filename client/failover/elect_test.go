@@ -30,10 +30,12 @@ func TestElect(t *testing.T) {
 		{"an unknown version", func(v *View, b, c *Bid) {
 			v.Nodes[1].Redis, v.Nodes[2].Redis, c.Offset = "Redis 8.0.1", "Redis 7.0.15", 100
 		}, "b"},
-		{"a restored register, from before the last master", func(_ *View, b, c *Bid) {
-			b.ReplID, b.ReplID2, b.Second = "q", "r", 61
-			c.ReplID, c.ReplID2, c.Second, c.Offset = "q", "r", 61, 101
-		}, "c"},
+		{"it has reached the floor", func(v *View, _, _ *Bid) { v.Nodes[0].Held = Held{ReplID: "r", Offset: 100} }, "b"},
+		{"below the floor", func(v *View, _, _ *Bid) { v.Nodes[0].Held = Held{ReplID: "r", Offset: 101} }, ""},
+		{"below a floor from a promise", func(v *View, _, _ *Bid) { v.Nodes[2].Held = Held{ReplID: "r", Offset: 101} }, ""},
+		{"the floor of another master", func(v *View, _, _ *Bid) { v.Nodes[0].Held = Held{ReplID: "q", Offset: 101} }, "b"},
+		{"promoted by hand", func(_ *View, _, c *Bid) { c.ReplID, c.ReplID2, c.Second, c.Offset = "q", "r", 101, 200 }, "c"},
+		{"promoted by hand with less", func(_ *View, _, c *Bid) { c.ReplID, c.ReplID2, c.Second, c.Offset = "q", "r", 91, 200 }, ""},
 		{"enough for sync", func(v *View, _, _ *Bid) { v.Conf.Sync = 1 }, "b"},
 		{"too few for sync", func(v *View, _, c *Bid) { v.Conf.Sync, c.Restarted = 1, true }, ""},
 	} {

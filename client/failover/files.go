@@ -31,7 +31,8 @@ type Register struct {
 	RunID   string `json:"run_id,omitempty"`
 	// ReplID and StartOffset are the point in the replication history at which the
 	// last running master started. A node that has not reached this point is
-	// outdated. Both fields are kept during an election.
+	// outdated. Both fields are kept during an election, unless the store was
+	// restored.
 	ReplID      string `json:"replid,omitempty"`
 	StartOffset int64  `json:"start_offset"`
 	// ReplID2 is the previous history, which is identical up to StartOffset.
@@ -100,9 +101,11 @@ type Node struct {
 	Redis   string `json:"redis,omitempty"`
 	RunID   string `json:"run_id,omitempty"`
 	// Signs reports that the agent signs its requests and promises with the secret
-	// of the group, and that it accepts only signed ones from other agents that
-	// sign. Older versions don't sign.
+	// of the group. It is always set.
 	Signs bool `json:"signs,omitempty"`
+	// TTLms is the TTL of the agent's sessions, which it keeps if the group's setting
+	// changes. The agent requests no longer promises.
+	TTLms int64 `json:"ttl_ms,omitempty"`
 
 	Rev int64 `json:"-"`
 }
@@ -155,15 +158,16 @@ type Stat struct {
 	Rev int64 `json:"-"`
 }
 
-// Held is the contents of the file held/N: a position in a replication history up
-// to which Redis N has all data, on disk or for at least an hour. The agent writes
-// it now and then, so Redis usually has more. After a power cut, it shows whether a
-// missing server has newer data than the others.
+// Held is the contents of the file held/N: a position that the master reached at most
+// Conf.MaxLagS before its last write, as far as agent N knows. A server is elected
+// automatically only if it has reached the highest such position, the floor.
 type Held struct {
 	// Instance is the Instance of the Node that wrote the file.
 	Instance string `json:"instance"`
 	ReplID   string `json:"replid"`
 	Offset   int64  `json:"offset"`
+	// Empty reports that the master had no keys at this position.
+	Empty bool `json:"empty,omitempty"`
 }
 
 // Bid is the contents of the file bid/E/N: the data of a node that is frozen.
@@ -251,6 +255,9 @@ type Hist struct {
 	ReplID    string `json:"replid,omitempty"`
 	Offset    int64  `json:"offset"`
 	NewReplID string `json:"new_replid,omitempty"`
+	// Kept is set if a restarted master continued with its append-only file. It then
+	// has a new history, but all data of the old one up to this position.
+	Kept Held `json:"kept,omitzero"`
 	// AcceptedLoss reports that an operator chose a bid that could not have won
 	// otherwise.
 	AcceptedLoss bool `json:"accepted_loss,omitempty"`

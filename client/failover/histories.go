@@ -1,86 +1,64 @@
 package failover
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
-// A store that was lost or restored from a backup knows less about the history of a
-// group than the servers do. The functions in this file compare the servers with
+// A store that is new, or was restored from a backup, knows less about the history of
+// a group than the servers do. The functions in this file compare the servers with
 // each other instead.
+
+// Restored reports whether the register is from a backup, and so may name a master
+// that has been replaced since. A restore raises the rev of each file, but not the
+// revs that are written in files. The record of the last failover is then much newer
+// than the election that it describes.
+func (v *View) Restored() bool {
+	if len(v.History) == 0 || v.Register.ReplID == "" {
+		return false
+	}
+	h := &v.History[len(v.History)-1]
+	return min(h.Rev, v.Epoch)-h.Epoch >= restoreRise
+}
 
 // covers reports whether a has all data of b, according to their histories.
 func covers(a, b *Bid) bool {
-	unchanged := b.ReplID2 != "" && b.Offset < b.Second // since the promotion of b
-	switch {
-	case a.ReplID == b.ReplID:
-		return a.Offset >= b.Offset
-	case a.ReplID2 != "" && a.ReplID2 == b.ReplID:
-		return b.Offset < a.Second
-	case unchanged && b.ReplID2 == a.ReplID:
-		return a.Offset >= b.Offset
-	case unchanged && b.ReplID2 == a.ReplID2:
-		return b.Offset < a.Second
+	if a.ReplID == b.ReplID {
+		return a.Master || a.Offset >= b.Offset
 	}
-	return false
+	return a.ReplID2 == b.ReplID && b.Offset < a.Second
 }
 
-// newest returns a bid that has all data of the others, or nil.
-func newest(bids []Bid) *Bid {
-	for i := range bids {
-		if !slices.ContainsFunc(bids, func(b Bid) bool { return !covers(&bids[i], &b) }) {
-			return &bids[i]
-		}
+// firstMaster chooses w, the best bid of a new group, if it has the data of all
+// others. They will lose theirs.
+func (e *election) firstMaster(w *Bid) Choice {
+	if b := e.best(func(b *Bid) bool { return b.Keys > 0 && !b.Partial && !covers(w, b) }); b != nil {
+		return different(w, b)
 	}
-	return nil
+	return Choice{Winner: w}
 }
 
-// divergent reports servers that hold different data in a first election, or a
-// server with data that can't be the master. The election would wipe them. fit are
-// the bids that could win.
-func divergent(v *View, bids, fit []Bid) string {
-	if v.Register.ReplID != "" {
-		return ""
+// confirmMaster decides after a restore. It chooses a server only if that is still a
+// master, and all others agree: they have its history and nothing else. Any server may
+// have been the master since the backup, so none may have lost its data in a restart.
+func (e *election) confirmMaster() Choice {
+	if b := e.best(func(b *Bid) bool { return !b.Live && !b.Master }); b != nil {
+		return Choice{Why: b.Node + " was restarted, and may have had newer data than the others"}
 	}
-	withData := func(list []Bid) []Bid {
-		return slices.DeleteFunc(slices.Clone(list), func(b Bid) bool { return b.Keys == 0 || b.Partial })
-	}
-	all, fit := withData(bids), withData(fit)
-	for i := range all {
-		for j := range all[:i] {
-			if a, b := &all[j], &all[i]; !covers(a, b) && !covers(b, a) {
-				return fmt.Sprintf("%s (%d keys) and %s (%d keys) hold different data; empty one of them, or choose one with doozer redis promote --accept-loss NODE", a.Node, a.Keys, b.Node, b.Keys)
+	c := Choice{Why: "no server is a master"}
+	for i := range e.bids {
+		if w := &e.bids[i]; w.Master && mayWin(w) {
+			b := e.best(func(b *Bid) bool { return !covers(w, b) })
+			if b == nil {
+				return Choice{Winner: w}
 			}
+			c = different(w, b)
 		}
 	}
-	if w := newest(all); w != nil && !slices.ContainsFunc(fit, func(b Bid) bool { return covers(&b, w) }) {
-		return fmt.Sprintf("%s (%d keys) has data that the others lack, but its priority is %d; choose a node with doozer redis promote --accept-loss NODE", w.Node, w.Keys, w.Priority)
-	}
-	return ""
+	return c
 }
 
-// forgotten reports whether the register does not know the history that all servers
-// of the group agree on. The election is then like a first one.
-func forgotten(v *View, bids []Bid) bool {
-	known := func(b Bid) bool {
-		at, _ := v.locate(b.ReplID, b.Offset)
-		return at >= 0 || b.Partial
+// different explains that b has data that w, which would win, lacks.
+func different(w, b *Bid) Choice {
+	if w.Keys == 0 || covers(b, w) {
+		return Choice{Why: fmt.Sprintf("%s (%d keys) has data that %s lacks, but can't be elected", b.Node, b.Keys, w.Node)}
 	}
-	return v.Register.ReplID != "" && len(bids) >= max(v.Conf.Nodes, len(v.Nodes)) && !slices.ContainsFunc(bids, known) && newest(bids) != nil
-}
-
-// nextHistory returns the history that followed the register's after the offset
-// from. At least two servers have it, so a server was the master with this history.
-// Without such a history, id is empty.
-func nextHistory(v *View, bids []Bid) (id string, from int64) {
-	for i := range bids {
-		a := &bids[i]
-		if a.ReplID2 == "" || a.ReplID2 != v.Register.ReplID || a.ReplID == v.Register.ReplID {
-			continue
-		}
-		if slices.ContainsFunc(bids[:i], func(b Bid) bool { return b.ReplID == a.ReplID }) {
-			return a.ReplID, a.Second - 1
-		}
-	}
-	return "", 0
+	return Choice{Why: fmt.Sprintf("%s (%d keys) and %s (%d keys) hold different data", w.Node, w.Keys, b.Node, b.Keys)}
 }

@@ -16,6 +16,9 @@ const (
 	// maxGateLag is the maximum for Redis's min-replicas-max-lag, in seconds. A
 	// gate that takes longer to close gives no protection.
 	maxGateLag = 10
+	// restoreRise is the least that a restore of the store adds to all revs. If the
+	// store really changes that often during an election, the next one needs all nodes.
+	restoreRise = 1_000_000_000
 	// claimGrace is the time that the other agents wait for the winner of an
 	// election to write the register.
 	claimGrace = 150 * time.Millisecond

@@ -102,8 +102,7 @@ type Situation struct {
 	SwitchFailed bool
 	// Leaving reports that the agent is shutting down.
 	Leaving bool
-	// Hold reports that the agent has promised not to take part in elections for a
-	// while.
+	// Hold reports that the agent has promised not to replace the master for a while.
 	Hold bool
 	// Now is the time to write to the files, in Unix milliseconds.
 	Now int64
@@ -185,13 +184,20 @@ func idleFor(d time.Duration, why string) Action {
 //     session writes the register, and it closes its gate first.
 //   - A server is promoted only for a bid in the current election. Its session must
 //     still be alive, and its data must not have changed since the bid.
+//   - A register from a backup is replaced at once, whichever session it names. The
+//     election that follows needs the bids of all nodes, so all gates are closed.
 func Decide(s Situation) Action {
 	r := &s.View.Register
 	if s.Own.GateOpen && !s.mayOpenGate() {
 		return Action{Kind: CloseGate, Why: "the register, session or process has changed"}
 	}
-	if s.Session == "" {
+	switch {
+	case s.Session == "":
 		return idle("no session")
+	case !s.Valid:
+		return s.withoutStore()
+	case s.View.Restored():
+		return s.distrust()
 	}
 	switch r.State {
 	case Electing:
@@ -205,6 +211,30 @@ func Decide(s Situation) Action {
 	}
 	return s.createRegister()
 }
+
+// withoutStore decides for an agent whose session is not valid. Its view may be
+// outdated, and an operator may be assigning roles by hand. So it only reconnects a
+// Redis that was restarted and has nothing to lose.
+func (s *Situation) withoutStore() Action {
+	r := &s.View.Register
+	if r.State == Running && r.Node != s.Name && s.usable() && s.Own.Fenced && !s.View.Alone(&s.Own) && !s.View.Restored() {
+		return Action{Kind: Replicate, Node: r.Node, Addr: r.Addr}
+	}
+	return idle("the session is not valid")
+}
+
+// distrust replaces a register from a backup by an election without a history.
+func (s *Situation) distrust() Action {
+	if s.Hold {
+		return idle(promised)
+	}
+	a := s.startElection("doozer was restored from a backup", false)
+	a.Next = Register{State: Electing, Prev: a.Next.Prev, Began: s.Now, Why: a.Why}
+	return a
+}
+
+// promised is the reason for which an agent with Situation.Hold waits.
+const promised = "waiting, because of a promise to the master to hold no election"
 
 // ownsRegister reports whether the register names this agent and its current
 // session.
@@ -261,9 +291,6 @@ func (s *Situation) startElection(why string, auto bool) Action {
 
 func (s *Situation) electing() Action {
 	v := &s.View
-	if s.Hold {
-		return idle("waiting, because of a promise to the master to hold no election")
-	}
 	if s.usable() {
 		b := slices.IndexFunc(v.Bids, func(b Bid) bool { return b.Node == s.Name })
 		if b < 0 || v.Bids[b].Session != s.Session || v.Bids[b].RunID != s.Own.RunID || !s.matchesBid(&v.Bids[b]) {
@@ -283,10 +310,7 @@ func (s *Situation) electing() Action {
 	}
 	c := Elect(v, s.Since, s.SinceBid)
 	if c.Winner == nil {
-		if c.Wait > 0 {
-			return idleFor(c.Wait, c.Why)
-		}
-		return idle(c.Why)
+		return Action{Kind: Idle, After: c.Wait, Why: c.Why}
 	}
 	// The winner writes the register at once. The other agents do so only if the
 	// winner does not.
@@ -361,6 +385,9 @@ func (s *Situation) becomeMaster(bid *Bid) Action {
 	}
 	if r.State == Switching {
 		next.Prev, next.Election, h.Epoch, h.From = r.Node, s.View.Epoch, s.View.Epoch, r.Node
+	}
+	if e := newElection(&s.View); bid != nil && e.keptAll(bid) {
+		h.Kept = Held{ReplID: r.ReplID, Offset: e.floor.Offset}
 	}
 	// Other nodes can have the same history only up to the promotion.
 	switch {

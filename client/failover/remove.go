@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
@@ -73,4 +74,12 @@ func (v *View) whyNeeded(name string) string {
 		return "the master is being changed; try again"
 	}
 	return ""
+}
+
+func names(nodes []NodeView) string {
+	var list []string
+	for _, n := range nodes {
+		list = append(list, n.Name)
+	}
+	return strings.Join(list, ", ")
 }

@@ -47,7 +47,7 @@ func (s *Situation) runMaster() Action {
 			return s.switchTo(to.Name, "the agent of "+s.Name+" is stopping")
 		}
 	}
-	if !own.GateOpen && s.Valid {
+	if !own.GateOpen {
 		return Action{Kind: OpenGate, Node: r.Node}
 	}
 	return idle("")
@@ -76,11 +76,25 @@ func (s *Situation) handleLoss() (Action, bool) {
 		return a, true
 	}
 	if v.Conf.Paused {
-		return idle("paused: " + why + "; 'doozer redis resume' or 'switch' chooses a master"), true
+		return paused(why), true
 	}
 	a := s.startElection(why, true)
 	a.Down = down
 	return a, true
+}
+
+// postpone returns true if the settings allow no automatic failover now. why is the
+// reason for one.
+func (s *Situation) postpone(why string) (Action, bool) {
+	if s.View.Conf.Paused {
+		return paused(why), true
+	}
+	wait := s.View.Conf.Flap() - s.SinceAuto
+	return idleFor(wait, why+"; the last automatic failover was too recent"), wait > 0
+}
+
+func paused(why string) Action {
+	return idle("paused: " + why + "; 'doozer redis resume' or 'switch' chooses a master")
 }
 
 // electByCommand starts an election because of an operator's command, although the
@@ -99,17 +113,15 @@ func (s *Situation) electByCommand(why string) (Action, bool) {
 // therefore rejects writes. The gate stays closed, so that others see it.
 func (s *Situation) handleDenied() Action {
 	why := "Redis rejects writes: " + s.Own.Denied
+	if a, ok := s.postpone(why); ok {
+		return a
+	}
 	to, unfit := s.successor("")
-	wait := s.View.Conf.Flap() - s.SinceAuto
 	switch {
-	case s.View.Conf.Paused:
-		return idle("paused: " + why)
 	case to == nil:
 		return idle(why + "; no other node can take over: " + unfit)
 	case s.SwitchFailed:
 		return idle(why + "; the last switch failed")
-	case wait > 0:
-		return idleFor(wait, why+"; the last automatic failover was too recent")
 	}
 	a := s.switchTo(to.Name, why)
 	a.Next.Auto = true
@@ -151,14 +163,11 @@ func (s *Situation) handleHang() Action {
 		}
 		return Action{Kind: Refuse, Why: "the Redis of " + s.Name + " does not answer; 'doozer redis promote NODE --accept-loss' continues without it"}
 	}
-	if v.Conf.Paused {
-		return idle("paused: " + why)
+	if a, ok := s.postpone(why); ok {
+		return a
 	}
-	if wait := v.Conf.Flap() - s.SinceAuto; wait > 0 {
-		return idleFor(wait, why+"; the last automatic failover was too recent")
-	}
-	if !s.Valid {
-		return idle(why + ", and the session is not valid")
+	if !v.Fresh {
+		return idle(why + "; waiting for it, because no other node could take over without the store")
 	}
 	choice := s.predictElection()
 	if choice.Winner == nil {
@@ -179,14 +188,14 @@ func (s *Situation) predictElection() Choice {
 	v.Nodes = slices.Clone(v.Nodes)
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		has := n.Stat.Link == "up" || n.Stat.Whole
-		if n.Name == s.Name || !n.Alive || n.Stat.Role != RoleReplica || !has {
+		if n.Name == s.Name || !n.Alive || n.Stat.Role != RoleReplica || !n.Stat.Whole {
 			n.Stat.Role = RoleDown
 			continue
 		}
 		v.Bids = append(v.Bids, Bid{
 			Node: n.Name, Session: n.Session, RunID: n.Stat.RunID, ReplID: n.Stat.ReplID, Offset: n.Stat.Offset, Second: -1,
 			Priority: n.Priority, Restarted: n.RunID != n.Stat.RunID,
+			Keys: 1, // unknown, so it must not count as empty
 		})
 	}
 	return Elect(&v, forever, forever)
@@ -213,9 +222,6 @@ func (s *Situation) resumeMaster() Action {
 		return a
 	}
 	if s.usable() && own.Master && own.RunID == r.RunID && r.State == Running {
-		if !s.Valid {
-			return idle("the session is not valid")
-		}
 		next := *r
 		next.Session, next.Why, next.Addr = s.Session, "its agent was restarted", s.addr()
 		next.Rev = 0
@@ -238,19 +244,16 @@ func (s *Situation) follow() Action {
 	v, r, own := &s.View, &s.View.Register, &s.Own
 	if !v.MasterAlive {
 		if s.Hold {
-			return idle("waiting, because of a promise to the master to hold no election")
+			return idle(promised)
 		}
-		if a, ok := s.electByCommand("the agent of " + r.Node + " is gone"); ok {
-			a.Gone = []string{r.Session}
-			return a
+		why := "the agent of " + r.Node + " is gone"
+		a, ok := s.electByCommand(why)
+		if !ok {
+			if a, ok := s.postpone(why); ok {
+				return a
+			}
+			a = s.startElection(why, true)
 		}
-		switch wait := v.Conf.Flap() - s.SinceAuto; {
-		case v.Conf.Paused:
-			return idle("paused: the agent of " + r.Node + " is gone; 'doozer redis resume' or 'switch' chooses a master")
-		case wait > 0:
-			return idleFor(wait, "the agent of "+r.Node+" is gone; the last automatic failover was too recent")
-		}
-		a := s.startElection("the agent of "+r.Node+" is gone", true)
 		a.Gone = []string{r.Session}
 		return a
 	}
@@ -402,7 +405,7 @@ func (s *Situation) handOver() Action {
 		return cancelSwitch("the switch to " + r.To + " failed: " + s.SwitchError)
 	case !ok || !to.Alive:
 		return cancelSwitch("the switch to " + r.To + " failed: its agent is gone")
-	case !own.GateOpen && s.Valid && !own.Ending && own.Denied == "":
+	case !own.GateOpen && !own.Ending && own.Denied == "":
 		return Action{Kind: OpenGate}
 	}
 	return Action{Kind: HandOver, Node: r.To, Addr: to.Addr}

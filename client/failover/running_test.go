@@ -70,7 +70,7 @@ func TestHungMaster(t *testing.T) {
 	whole := Stat{Role: RoleReplica, Link: "up", Whole: true, ReplID: "r", Offset: 70, RunID: "x"}
 	with := func(change func(s *Situation)) Situation {
 		s := Situation{Name: "a", Session: "sa", Valid: true, SinceAuto: time.Hour, Own: Own{Hung: true, Killable: true, RunID: "ra"}}
-		s.View = View{Epoch: 7, Conf: DefaultConf(), HasConf: true, MasterAlive: true,
+		s.View = View{Epoch: 7, Conf: DefaultConf(), HasConf: true, MasterAlive: true, Fresh: true,
 			Register: Register{State: Running, Node: "a", Addr: "h:1", Session: "sa", RunID: "ra", ReplID: "r", StartOffset: 50}}
 		for _, name := range []string{"a", "b", "c"} {
 			n := NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100, RunID: "x"}, Stat: whole, Alive: true}
@@ -92,7 +92,8 @@ func TestHungMaster(t *testing.T) {
 	}{
 		{"the others have all data", func(*Situation) {}, Kill, "does not answer"},
 		{"the replicas lost their links in the meantime", func(s *Situation) { each(s, func(n *NodeView) { n.Stat.Link = "down" }) }, Kill, "does not answer"},
-		{"agents of an older version report less", func(s *Situation) { each(s, func(n *NodeView) { n.Stat.Whole = false }) }, Kill, "does not answer"},
+		{"the replicas are below the floor", func(s *Situation) { s.View.Nodes[0].Held = Held{ReplID: "r", Offset: 71, Empty: true} }, Idle, "max_lag_s"},
+		{"the store is down", func(s *Situation) { s.View.Fresh = false }, Idle, "without the store"},
 		{"the others are still copying", func(s *Situation) { each(s, func(n *NodeView) { n.Stat.Link, n.Stat.Whole = "sync", false }) }, Idle, "no other node could take over"},
 		{"the others have another history", func(s *Situation) { each(s, func(n *NodeView) { n.Stat.ReplID = "q" }) }, Idle, "no other node could take over"},
 		{"the other agents are dead", func(s *Situation) { each(s, func(n *NodeView) { n.Alive = false }) }, Idle, "no other node could take over"},

@@ -62,6 +62,12 @@ func (w *world) inspect(a *simAgent) {
 			a.syncedRunID = r.runID
 		}
 		a.own.Restarted = a.syncedRunID != r.runID
+		if !a.own.Restarted {
+			a.own.HeldID, a.own.HeldOffset = "", 0
+		}
+		if r.ending || v.Register.Session != a.session {
+			w.raiseFloor(a, true)
+		}
 		if r.ending && !(v.Register.Writable() && v.Register.Node == a.name) {
 			a.own.Up = false
 		}
@@ -118,7 +124,7 @@ func (w *world) situation(a *simAgent) Situation {
 	if a.failed == v.Epoch {
 		s.SwitchError = a.failReason
 	}
-	s.Own.GateOpen = a.gate
+	s.Own.GateOpen, s.View.Fresh = a.gate, true
 	return s
 }
 
@@ -133,7 +139,7 @@ func (w *world) crash(a *simAgent) bool {
 
 func (w *world) stop(a *simAgent) {
 	w.logf("%s: the agent crashes", a.name)
-	a.up, a.gate, a.paused, a.own = false, false, false, Own{}
+	a.up, a.gate, a.paused, a.own, a.next = false, false, false, Own{}, Held{}
 }
 
 func (w *world) act(a *simAgent) {
@@ -175,9 +181,6 @@ func (w *world) act(a *simAgent) {
 			return
 		}
 		if !r.backlog {
-			if r.heldID == "" {
-				r.heldID, r.heldOffset = r.replid2, r.second-1
-			}
 			r.backlog, r.replid, r.replid2, r.second = true, fmt.Sprintf("r%d", w.id()), "", -1
 		}
 		w.inspect(a)
@@ -187,13 +190,15 @@ func (w *world) act(a *simAgent) {
 			w.inspect(a)
 			return
 		}
-		i := slices.IndexFunc(w.redis, func(o *simRedis) bool { return o.addr == act.Addr })
-		if m := w.redis[i]; !m.up || m.hung || !m.master || m.replid != s.View.Register.ReplID {
+		if !w.hasMaster(&s.View) {
 			return
 		}
 		r.master, r.fenced, r.source, r.linked = false, false, act.Addr, false
 		w.inspect(a)
 	case Save:
+		if !w.hasMaster(&s.View) {
+			return
+		}
 		r.shut = true
 		if !r.master {
 			w.promote(r)
@@ -231,6 +236,13 @@ func (w *world) act(a *simAgent) {
 	}
 }
 
+// hasMaster reports whether the master in the register is running with its history.
+func (w *world) hasMaster(v *View) bool {
+	return slices.ContainsFunc(w.redis, func(m *simRedis) bool {
+		return m.addr == v.Register.Addr && m.up && !m.hung && m.master && m.replid == v.Register.ReplID
+	})
+}
+
 // fenceOthers fences the replicas of r whose nodes have not bid.
 func (w *world) fenceOthers(r *simRedis, v *View) {
 	for _, a := range w.agents {
@@ -254,7 +266,9 @@ func (w *world) promote(r *simRedis) {
 
 func (w *world) kill(r *simRedis) {
 	w.logf("%s: the process ends", r.addr)
-	if w.saves {
+	if w.logs && !r.partial {
+		r.disk, r.diskID = slices.Clone(r.log), r.replid
+	} else if w.saves {
 		r.disk, r.diskID = slices.Clone(r.saved), r.savedID
 	} else if w.chance(50) && len(r.log) > 0 && !r.partial {
 		// The newest writes are not on disk: usually up to four, sometimes more or
@@ -288,7 +302,7 @@ func (w *world) bid(a *simAgent, s *Situation) {
 	o := &a.own
 	b := Bid{Node: a.name, Session: a.session, RunID: o.RunID, ReplID: o.ReplID, Offset: o.Offset, ReplID2: o.ReplID2, Second: o.Second,
 		Priority: 100, Restarted: o.Restarted, Partial: o.Partial, Master: o.Master, Keys: o.Keys,
-		Live: o.Live || o.RunID == s.View.Register.PrevRunID, HeldID: o.HeldID, HeldOffset: o.HeldOffset}
+		Live: o.Live || o.RunID == s.View.Register.PrevRunID, Log: o.Log, HeldID: o.HeldID, HeldOffset: o.HeldOffset}
 	p := Paths("g")
 	if w.write(func() bool { return w.files[p.Register()].Rev == s.View.Epoch && w.alive(a.session) },
 		func(set func(string, []byte), _ func(string)) { set(p.Bid(s.View.Epoch, a.name), b.Encode()) }) && w.chance(90) {
@@ -328,7 +342,6 @@ func (w *world) writeRegister(a *simAgent, s *Situation, act *Action) {
 			}
 		}
 		w.checkRegister(old, act.Next, a)
-		w.checkRestarted(&s.View, act.Next)
 		set(p.Register(), act.Next.Encode())
 		if act.Hist != nil {
 			set(p.Hist(act.Hist.Epoch), act.Hist.Encode())

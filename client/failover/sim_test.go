@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/test/need"
 )
 
@@ -30,8 +29,9 @@ func simSeeds(t *testing.T) uint64 {
 
 // TestSimulation runs groups under all kinds of faults. No two agents may keep
 // their gates open at the same time. A master's initial data must never be lost,
-// nor any write confirmed in sync mode. Once the faults end, the group must get a
-// master that accepts writes, with all others as its replicas.
+// nor any write confirmed in sync mode, nor, without an operator's word, any write
+// older than max_lag_s. Once the faults end, the group must get a master that accepts
+// writes, with all others as its replicas.
 func TestSimulation(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	t.Parallel()
@@ -44,6 +44,8 @@ func TestSimulation(t *testing.T) {
 		copies   int
 		saves    bool
 		restores bool
+		stale    bool
+		logs     bool
 		// shutdowns shuts down masters, and only if another node can take over.
 		shutdowns bool
 	}{
@@ -55,6 +57,8 @@ func TestSimulation(t *testing.T) {
 		{name: "saved files", nodes: 3, change: func(c *Conf) { c.RestartWaitMs = 1 }, restarts: true, saves: true},
 		{name: "no files", nodes: 3, change: func(c *Conf) { c.RestartWaitMs = 1 }, restarts: true, copies: 50},
 		{name: "restored store", nodes: 3, restores: true},
+		{name: "old data", nodes: 3, stale: true, saves: true},
+		{name: "old data, append-only files", nodes: 3, stale: true, logs: true},
 		{name: "sync 2", nodes: 3, change: func(c *Conf) { c.Sync = 2 }},
 		{name: "five, sync 2", nodes: 5, change: func(c *Conf) { c.Sync = 2 }},
 		{name: "two", nodes: 2},
@@ -75,6 +79,7 @@ func TestSimulation(t *testing.T) {
 				}
 				w := newWorld(seed, c.nodes, conf)
 				w.lossless, w.restarts, w.shutdowns, w.copies, w.saves = c.lossless, c.restarts, c.shutdowns, c.copies, c.saves
+				w.stale, w.logs = c.stale, c.logs
 				w.run(1000)
 				if w.fail == "" {
 					w.heal()
@@ -100,9 +105,12 @@ func (w *world) run(steps int) {
 		if w.saves && w.chance(5) {
 			w.save(w.agents[w.rng.IntN(len(w.agents))])
 		}
-		if w.restarts {
+		switch {
+		case w.restarts:
 			w.randomRestartStep()
-		} else {
+		case w.stale:
+			w.randomStaleStep()
+		default:
 			w.randomStep()
 		}
 		if w.fail != "" {
@@ -257,7 +265,7 @@ func (w *world) heal() {
 				if !a.redis.up {
 					w.boot(a.redis)
 				}
-				a.redis.hung, a.redis.ending, a.redis.denied, a.paused = false, false, false, false
+				a.redis.hung, a.redis.ending, a.redis.denied, a.redis.cut, a.paused = false, false, false, false, false
 				if !a.up {
 					a.up, a.started, a.session = true, false, ""
 				}
@@ -294,19 +302,7 @@ func (w *world) restoreStore() {
 	v := w.latest()
 	i := slices.IndexFunc(w.agents, func(a *simAgent) bool { return a.name == v.Register.Node })
 	log := slices.Clone(w.agents[i].redis.log)
-	old := w.versions[w.rng.IntN(len(w.versions))].files
-	w.logf("the store is restored")
-	w.rev += 1000
-	w.files = make(map[string]client.File)
-	for path, f := range old {
-		f.Rev += w.rev
-		w.files[path] = f
-	}
-	w.rev *= 2
-	for _, s := range w.sessions {
-		s.alive = false
-	}
-	w.snapshot()
+	w.restore(w.rng.IntN(len(w.versions)))
 	w.patient = true
 	w.heal()
 	v = w.latest()

@@ -17,6 +17,7 @@ import (
 
 const (
 	simTTL   = 2000
+	simLook  = 500  // the longest time between two checks of a Redis by its agent
 	simBound = 3000 // the longest time a gate stays open without acknowledgements
 )
 
@@ -35,6 +36,7 @@ type simRedis struct {
 	second          int64
 	attached        bool // its process has been attached to a master
 	linked          bool // attached to its current source
+	cut             bool // it can't reach its source
 	// partial reports that a full copy was interrupted. log then has the part that
 	// was received, while replid and before are the history and offset from before
 	// the copy.
@@ -47,8 +49,8 @@ type simRedis struct {
 	// its history.
 	saved   []int
 	savedID string
-	// heldID and heldOffset are the position before a promotion that began a new
-	// history. The agent records it.
+	// heldID and heldOffset are a position that its append-only file has reached. The
+	// agent records it.
 	heldID     string
 	heldOffset int64
 }
@@ -81,6 +83,8 @@ type simAgent struct {
 	gateSession                  string
 	lastAck                      int
 	leaving, started             bool
+	next                         Held // becomes the floor
+	nextAt                       int
 }
 
 type simVersion struct {
@@ -103,6 +107,11 @@ type world struct {
 	trace    []string
 	fail     string
 
+	// recent are the acknowledged writes that a failover may still lose. old are
+	// the older ones.
+	recent []simWrite
+	old    []int
+
 	accepted  map[int]bool // writes that were acknowledged to a client
 	confirmed map[int]bool // writes that at least conf.Sync replicas also had
 	startLog  []int        // the data of the last running master at its start
@@ -112,6 +121,8 @@ type world struct {
 	patient   bool         // the operator does nothing
 	restarts  bool         // processes restart often
 	saves     bool         // a process that exits leaves exactly the file that it last saved
+	logs      bool         // servers have append-only files
+	stale     bool         // replication breaks, hosts reboot, settings change and the store is restored
 	shutdowns bool         // masters are shut down
 	copies    int          // percentage of new links that need a full copy regardless of the history
 }
@@ -141,10 +152,14 @@ func (w *world) chance(percent int) bool { return w.rng.IntN(100) < percent }
 
 // boot starts the process, fenced and with the data from its disk.
 func (w *world) boot(r *simRedis) {
-	*r = simRedis{addr: r.addr, up: true, runID: w.id(), fenced: true, disk: r.disk, diskID: r.diskID, second: -1, saved: r.saved, savedID: r.savedID}
+	*r = simRedis{addr: r.addr, up: true, runID: w.id(), fenced: true, cut: r.cut, disk: r.disk, diskID: r.diskID, second: -1, saved: r.saved, savedID: r.savedID}
 	r.replid = fmt.Sprintf("r%d", w.id())
 	if r.disk != nil {
 		r.log, r.replid = slices.Clone(r.disk), r.diskID
+	}
+	if r.disk != nil && w.logs {
+		r.heldID, r.heldOffset = r.diskID, int64(len(r.log)-w.rng.IntN(min(3, len(r.log)+1)))
+		r.replid = fmt.Sprintf("r%d", w.id())
 	}
 }
 
@@ -157,7 +172,7 @@ func (r *simRedis) offset() int64 {
 
 func (r *simRedis) own() Own {
 	return Own{Up: true, RunID: fmt.Sprint(r.runID), Master: r.master, Source: r.source, Fenced: r.fenced && !r.master,
-		HeldID: r.heldID, HeldOffset: r.heldOffset, Backlog: r.backlog, ReplID: r.replid, ReplID2: r.replid2, Offset: r.offset(), Second: r.second, Partial: r.partial, Live: r.attached && !r.partial,
+		Log: r.heldID != "", HeldID: r.heldID, HeldOffset: r.heldOffset, Backlog: r.backlog, ReplID: r.replid, ReplID2: r.replid2, Offset: r.offset(), Second: r.second, Partial: r.partial, Live: r.attached && !r.partial,
 		Ending: r.ending, Denied: map[bool]string{true: "MISCONF"}[r.denied], Keys: int64(len(r.log)), Link: map[bool]string{true: "up", false: "down"}[r.linked]}
 }
 
@@ -215,8 +230,12 @@ func (w *world) acceptsWrites(a *simAgent) bool {
 // tick advances the time, with the acknowledgements that happen meanwhile. Masters
 // sometimes write on their own.
 func (w *world) tick(d int) {
+	for ; d > simLook; d -= simLook {
+		w.tick(simLook)
+	}
 	w.now += d
 	for _, a := range w.agents {
+		w.raiseFloor(a, false)
 		if w.acks(a) {
 			a.lastAck = w.now
 		}
@@ -263,7 +282,7 @@ func (w *world) replicate(r *simRedis) {
 		return
 	}
 	m := w.redis[i]
-	if !m.up || m.hung || !m.master {
+	if !m.up || m.hung || !m.master || r.cut {
 		r.linked = false
 		return
 	}
@@ -306,6 +325,7 @@ func (w *world) client() {
 	id := w.id()
 	a.redis.log = append(a.redis.log, id)
 	w.accepted[id] = true
+	w.age(id)
 	// For WAIT, count the attached replicas that have the write.
 	at := a.redis.offset()
 	n := 0
@@ -376,39 +396,13 @@ func (w *world) checkKill(r *simRedis) {
 	}
 }
 
-// save saves the data of a Redis to disk. Its agent usually reports that.
+// save saves the data of a Redis to disk.
 func (w *world) save(a *simAgent) {
 	r := a.redis
 	if !r.up || r.hung || r.partial || r.second > r.offset() {
 		return
 	}
 	r.saved, r.savedID = slices.Clone(r.log), r.replid
-	if a.up && w.chance(80) {
-		h := Held{Instance: a.name, ReplID: r.replid, Offset: r.offset()}
-		w.write(nil, func(set func(string, []byte), _ func(string)) { set(Paths("g").Held(a.name), h.Encode()) })
-	}
-}
-
-// checkRestarted verifies the choice among servers that were all restarted. The
-// winner must have all data that any server reported to have saved.
-func (w *world) checkRestarted(v *View, next Register) {
-	if next.State != Promoting || next.AcceptedLoss || !allRestarted(v, validBids(v)) {
-		return
-	}
-	log := w.agents[slices.IndexFunc(w.agents, func(a *simAgent) bool { return a.name == next.Node })].redis.log
-	for _, a := range w.agents {
-		n, _ := v.Node(a.name)
-		r := a.redis
-		at, _ := v.locate(n.Held.ReplID, n.Held.Offset)
-		if r.savedID != n.Held.ReplID || int64(len(r.saved)) != n.Held.Offset {
-			continue // another file was saved in the meantime
-		}
-		for _, id := range r.saved[:max(0, at)] {
-			if id != 0 && !slices.Contains(log, id) && w.fail == "" {
-				w.fail = fmt.Sprintf("%s was elected without write %d, which %s has saved", next.Node, id, a.name)
-			}
-		}
-	}
 }
 
 // checkRegister verifies a change of the register.
@@ -421,7 +415,7 @@ func (w *world) checkRegister(old, next Register, by *simAgent) {
 	if (next.State != Electing) && !w.alive(next.Session) {
 		bad("the session is dead")
 	}
-	if old.Writable() && w.alive(old.Session) && by.session != old.Session && !(old.State == Switching && next.State == Running && old.To == by.name) {
+	if v := w.latest(); !v.Restored() && old.Writable() && w.alive(old.Session) && by.session != old.Session && !(old.State == Switching && next.State == Running && old.To == by.name) {
 		bad("taken from %s, which is alive", old.Node)
 	}
 	if next.State == Running && old.Writable() && next.Node != old.Node && old.State != Switching {
@@ -442,6 +436,7 @@ func (w *world) checkRegister(old, next Register, by *simAgent) {
 	for _, id := range r.log {
 		has[id] = true
 	}
+	w.checkOld(next.Node, has, old.AcceptedLoss)
 	if !w.acceptAny {
 		for _, id := range w.startLog {
 			if id != 0 && !has[id] && w.survives(id) {

@@ -125,10 +125,7 @@ func build(p Paths, files map[string]client.File, alive func(session string) (bo
 	}
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		n.Stat = stats[n.Name]
-		if h := held[n.Name]; h.Instance == n.Instance {
-			n.Held = h
-		}
+		n.Stat, n.Held = stats[n.Name], held[n.Name]
 		n.Alive, n.Beat = alive(n.Session)
 	}
 	for name, s := range stats {
@@ -258,6 +255,10 @@ func (v *View) Alone(own *Own) bool {
 		return false
 	case own.Held && own.HeldID == v.Register.ReplID:
 		return false // all data came from the master
+	case slices.ContainsFunc(v.History, func(h Hist) bool {
+		return h.NewReplID == v.Register.ReplID && h.Kept.ReplID == own.ReplID && own.Offset <= h.Kept.Offset
+	}):
+		return false
 	}
 	if own.ReplID2 != "" && own.Offset < own.Second {
 		// Redis has not written anything since its promotion.

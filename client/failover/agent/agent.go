@@ -91,6 +91,7 @@ type Agent struct {
 	stats    *stats
 	hook     *hook
 	promises *promise.Peer
+	floor    *floor
 
 	// The loop owns the fields below.
 	seen         seen
@@ -106,6 +107,7 @@ type Agent struct {
 	offsets      offsets
 	failures     failures
 	departure    departure
+	promoted     int64 // the last epoch in which a promotion of this node began
 }
 
 // Open checks the configuration, starts to follow the group, and opens a session
@@ -152,13 +154,14 @@ func newAgent(e *env, id *identity, s *session.Session) *Agent {
 		env: e, id: id, s: s,
 		probe:   newProbe(e.redis.target, func() failover.Conf { return e.f.View().Conf }, e.wake, e.log),
 		tracker: &tracker{s: s, onChange: e.wake},
-		stats:   newStats(e), hook: newHook(e), state: newState(e),
+		stats:   newStats(e), hook: newHook(e), state: newState(e), floor: openFloor(e),
 		challenges: challenges{env: e, stop: make(map[string]context.CancelFunc)},
 		old:        oldMaster{env: e}, killer: killer{off: e.cfg.NoKill}, offsets: offsets{node: e.cfg.Name},
 	}
 	a.promises = promise.New(promise.Config{
 		Store: e.cfg.Store, Follower: e.f, Group: e.cfg.Group, Name: e.cfg.Name, Instance: e.instance,
 		SentinelTLS: e.cfg.SentinelTLS, Logger: e.log, Wake: e.wake, SessionLeft: a.tracker.left,
+		TTL: s.TTL(), Floor: a.floor.raise, IsMaster: func() bool { return a.stats.get().Role == failover.RoleMaster },
 	})
 	a.gate = &gatekeeper{env: e, state: a.state, valid: func(session string, epoch int64) bool {
 		return (a.tracker.isValid(session) || a.promises.Protects(epoch)) && a.probe.responsive()
@@ -216,6 +219,10 @@ func (a *Agent) Run(ctx context.Context) error {
 	err := a.loop(ctx)
 	a.promises.Close()
 	a.gate.shut(back, "the agent is stopping")
+	// A master that could not hand over must not be replaced by a server with less.
+	if v := a.f.View(); v.Register.Node == a.cfg.Name && a.state.reread(back, &v) == nil {
+		a.floor.update(back, &v, &a.state.own, true)
+	}
 	if ctx.Err() != nil {
 		err = nil
 	}

@@ -12,7 +12,8 @@
 // An Agent connects its parts in a loop: check the state, decide, act (loop.go,
 // exec.go). Each part has its own fields and one owner.
 //
-//	state         last known state of this Redis: copy.go, memory.go, held.go
+//	state         last known state of this Redis: copy.go, memory.go
+//	floor         the position that the next master must have reached
 //	setup         checks and settings before Redis takes part: fence.go, rights.go, owner.go
 //	registration  the node's entry in the store
 //	gatekeeper    the gate of a master: gate.go, ready.go

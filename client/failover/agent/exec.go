@@ -16,6 +16,11 @@ import (
 
 // do executes an action that was chosen for the view v.
 func (a *Agent) do(ctx context.Context, v *failover.View, act failover.Action) error {
+	if r, own := &v.Register, &a.state.own; r.State == failover.Promoting && r.Node == a.cfg.Name && a.promoted != v.Epoch {
+		if a.promoted = v.Epoch; own.Restarted || r.AcceptedLoss || own.ReplID != r.ReplID {
+			a.fenceAbsent(ctx, v)
+		}
+	}
 	switch act.Kind {
 	case failover.CloseGate:
 		a.gate.close(act.Why)
@@ -32,6 +37,9 @@ func (a *Agent) do(ctx context.Context, v *failover.View, act failover.Action) e
 	case failover.Replicate:
 		return a.replicate(ctx, v, act.Addr)
 	case failover.Save:
+		if err := a.checkMaster(ctx, v); err != nil {
+			return err
+		}
 		return a.rescue.save(ctx, v)
 	case failover.ShutOld:
 		a.old.shutOff(ctx, v, act.Addr)
@@ -131,7 +139,7 @@ func (a *Agent) bid(ctx context.Context, v *failover.View) error {
 	}
 	_, err := a.commit(ctx, client.Txn{
 		If: []client.Cond{client.Unchanged(a.paths.Register(), v.Epoch), client.Exists(session.PathOf(id))},
-		Do: []client.Op{client.SetOp(a.paths.Bid(v.Epoch, a.cfg.Name), b.Encode())},
+		Do: []client.Op{client.SetOp(a.paths.Bid(v.Epoch, a.cfg.Name), b.Encode()), a.floor.op(v)},
 	})
 	if err == nil {
 		a.log.Info("bid", "epoch", v.Epoch, "replid", b.ReplID, "offset", b.Offset, "keys", b.Keys, "aof", b.Log, "aof_outdated", b.Old)
@@ -145,12 +153,6 @@ func (a *Agent) promote(ctx context.Context, v *failover.View) error {
 		return err
 	}
 	if !a.state.own.Master {
-		if a.state.own.Restarted {
-			a.fenceFollowers(ctx, v)
-		}
-		if err := a.state.positions.recordOrigin(&a.state.own); err != nil {
-			return err
-		}
 		if err := a.redis.promote(ctx); err != nil {
 			return err
 		}
@@ -167,10 +169,11 @@ func (a *Agent) promote(ctx context.Context, v *failover.View) error {
 	return nil
 }
 
-// fenceFollowers fences the servers that replicate from this Redis and whose nodes
-// have not bid. This Redis was restarted and may have less data than they have, so
-// they must not copy it.
-func (a *Agent) fenceFollowers(ctx context.Context, v *failover.View) {
+// fenceAbsent is for a promotion that does not simply continue the last master's
+// history. It fences the servers of nodes that have not bid, since the store may not
+// know their roles. A replica of this Redis may have more data, and must not copy it.
+// A master may have been promoted by hand or after a backup, and must reject writes.
+func (a *Agent) fenceAbsent(ctx context.Context, v *failover.View) {
 	var wg sync.WaitGroup
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
@@ -183,11 +186,16 @@ func (a *Agent) fenceFollowers(ctx context.Context, v *failover.View) {
 			s := a.redis.at(n.Addr)
 			defer s.close()
 			in, err := s.info(ctx, "replication")
-			if err != nil || in["role"] != "slave" || in.own().Source != a.cfg.Announce {
+			switch {
+			case err != nil:
 				return
+			case in["role"] == "master":
+				err = s.shutOff(ctx)
+			case in.own().Source == a.cfg.Announce && a.state.own.Restarted:
+				err = s.fence(ctx)
 			}
-			if err := s.fence(ctx); err != nil {
-				a.log.Warn("can't keep a replica from copying this Redis", "replica", n.Name, "err", err)
+			if err != nil {
+				a.log.Warn("can't fence a server that has not bid", "server", n.Name, "err", err)
 			}
 		})
 	}
@@ -208,13 +216,8 @@ func (a *Agent) replicate(ctx context.Context, v *failover.View, addr string) er
 			return nil // its data must be saved first
 		}
 	}
-	// The view may be outdated: the master may have restarted with less data.
-	in, err := a.redis.infoAt(ctx, addr, "replication")
-	if err == nil && (in["role"] != "master" || in["master_replid"] != v.Register.ReplID) {
-		err = errors.New("it is not the master in the register")
-	}
-	if err != nil {
-		return fmt.Errorf("follow %s: %w", addr, err)
+	if err := a.checkMaster(ctx, v); err != nil {
+		return err
 	}
 	a.state.expire()
 	return a.follow(ctx, addr)
@@ -230,14 +233,33 @@ func (a *Agent) follow(ctx context.Context, addr string) error {
 	return err
 }
 
+// checkMaster returns an error unless the master in the register is running with its
+// history. The view may be outdated: the master may be lost, or have restarted with
+// less data.
+func (a *Agent) checkMaster(ctx context.Context, v *failover.View) error {
+	r := &v.Register
+	in, err := a.redis.infoAt(ctx, r.Addr, "replication")
+	if err == nil && (in["role"] != "master" || in["master_replid"] != r.ReplID) {
+		err = errors.New("it is not the master in the register")
+	}
+	if err != nil {
+		return fmt.Errorf("follow %s: %w", r.Addr, err)
+	}
+	return nil
+}
+
 // kill kills a Redis that hangs. If the process resumed instead, it would first
 // execute the writes that are waiting in its connections. Before kill sends the
-// signal, it checks that the Redis at heir still has the data.
+// signal, it checks that the Redis at heir still has the data, and that the store is
+// available for an election.
 func (a *Agent) kill(ctx context.Context, v *failover.View, heir string) error {
 	a.gate.close("Redis hangs")
 	in, err := a.redis.infoAt(ctx, heir, "replication")
 	if err == nil && (in["master_replid"] != v.Register.ReplID || in["master_sync_in_progress"] == "1") {
 		err = errors.New("it has another history")
+	}
+	if err == nil {
+		err = a.floor.publish(ctx, v)
 	}
 	if err != nil {
 		return fmt.Errorf("redis was not killed, because %s can't take over: %w", heir, err)

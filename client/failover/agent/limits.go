@@ -72,9 +72,11 @@ const (
 	// that the agent saves a copy of all data in Redis instead, if there is any.
 	saveTries = 3
 	// memoryEvery is the interval at which the position of a Redis with an
-	// append-only file is recorded, and the minimum age of a position when it is
-	// recorded. Redis has synced the file by then, since it does so once a second.
-	memoryEvery = 5 * time.Second
+	// append-only file is recorded. With the default max_lag_s, the recorded position
+	// is newer than the floor.
+	memoryEvery = 2 * time.Second
+	// floorLimit bounds the publication of the floor, for which the loop waits.
+	floorLimit = time.Second
 	// maxKept is the maximum number of saved copies. With that many, the next copy
 	// fails, and so does the action that needs it. Copies older than keptFor are
 	// deleted.

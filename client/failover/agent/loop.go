@@ -34,6 +34,7 @@ func (a *Agent) loop(stopped context.Context) error {
 		v := a.f.View()
 		a.observe(&v)
 		a.look(ctx, &v)
+		a.floor.keep(&v)
 		if err := a.register(ctx, &v); err != nil {
 			return err
 		}
@@ -239,6 +240,9 @@ func (a *Agent) look(ctx context.Context, v *failover.View) {
 		a.log.Warn("checking min-replicas-to-write failed", "err", err)
 	}
 	a.state.catchUp(ctx, v)
+	own.GateOpen = a.gate.isOpen()
+	a.state.recordPosition()
+	// While the gate can't be open, the master's data is final.
 	id, _ := a.tracker.current()
-	a.state.recordPosition(v, id)
+	a.floor.update(ctx, v, own, own.Ending || id != v.Register.Session)
 }

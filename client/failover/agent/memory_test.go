@@ -38,10 +38,9 @@ func TestMemoryOfCopies(t *testing.T) {
 			{"the link breaks", "1", other, "down", 200, true, true},
 			{"its file is complete", "1", other, "up", 200, false, false},
 		},
-		"a rewrite without a copy": {
-			{"a replica", "1", at, "up", 100, false, false},
-			{"it rewrites its file", "1", at, "up", 200, true, false},
-			{"it is promoted", "1", "", "", 300, true, false},
+		"a rewrite of a master": {
+			{"a master", "1", "", "", 100, false, false},
+			{"it rewrites its file", "1", "", "", 100, true, false},
 		},
 		"a rewrite just after the first promotion": {
 			{"it starts", "1", at, "down", 0, false, false},
@@ -67,7 +66,7 @@ func TestMemoryOfCopies(t *testing.T) {
 			dir := t.TempDir()
 			m := openPositionFile(dir)
 			for _, s := range steps {
-				own := failover.Own{RunID: s.run, Log: s.what != "the file is off", Master: s.source == "", Source: s.source, Link: s.link}
+				own := failover.Own{RunID: s.run, ReplID: "r", Log: s.what != "the file is off", Master: s.source == "", Source: s.source, Link: s.link}
 				if err := m.update(&own, s.writing, s.received); err != nil {
 					t.Fatal(err)
 				}

@@ -2,7 +2,9 @@ package agent
 
 import (
 	"fmt"
+	"path/filepath"
 	"strconv"
+	"syscall"
 	"testing"
 	"time"
 
@@ -44,44 +46,119 @@ func TestOnlyCopyIsAway(t *testing.T) {
 	g.awaitStuck(v.Epoch, g.others(n1)...)
 	n1.redis.Run()
 	n1.start()
+	// Its file is from before the group, so nothing shows how old it is.
+	g.awaitStuck(v.Epoch, g.nodes...)
+	if _, err := g.submit(failover.Cmd{Verb: failover.VerbPromote, AcceptLoss: true}); err != nil {
+		t.Fatal(err)
+	}
 	if m, _ := g.awaitMaster(v.Epoch); m != n1 || m.redis.Do("EXISTS", "k0") != "1" {
 		t.Errorf("%s is the master, with %s keys", m.name, m.redis.Do("DBSIZE"))
 	}
 }
 
 // TestOldFile checks that a server with an old RDB file does not become the master
-// while another server that saved newer data is missing.
+// after a power cut, and that a server with a recent one does.
 func TestOldFile(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 3, func(c *failover.Conf) { c.RestartWaitMs = 1 })
+	g := newGroup(t, 3, func(c *failover.Conf) { c.RestartWaitMs, c.MaxLagS = 1, 3 })
 	m, v := g.awaitMaster(0)
 	g.awaitReady(m)
 	old := g.others(m)[0]
 	old.redis.Save()
 	old.redis.Kill()
 	m.redis.Do("SET", "new", "1")
-	at, err := strconv.ParseInt(m.redis.Info("master_repl_offset"), 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.until("its file is reported", func() bool {
-		m.redis.Save()
-		v := g.f.View()
-		n, _ := v.Node(m.name)
-		return n.Held.Offset >= at
-	})
-	for _, n := range g.others(old) {
-		if n != m {
-			n.redis.Kill()
-		}
-	}
-	m.redis.Kill() // last, so that the other replica does not take over
+	g.awaitFloor(m)
+	m.redis.Save()
+	g.killAll(m)
 	old.redis.Run()
 	g.awaitStuck(v.Epoch, old)
-	for _, n := range g.others(old) {
-		n.redis.Run()
-	}
+	m.redis.Run()
 	if m, _ := g.awaitMaster(v.Epoch); m.redis.Do("EXISTS", "new") != "1" {
 		t.Errorf("%s is the master with old data", m.name)
+	}
+}
+
+// awaitFloor waits until the agent of n knows that the next master needs all data that
+// the master has now.
+func (g *group) awaitFloor(n *node) {
+	g.t.Helper()
+	m := g.node(g.f.View().Register.Node)
+	at, err := strconv.ParseInt(m.redis.Info("master_repl_offset"), 10, 64)
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	n.until("the floor has risen", func() bool {
+		if n != m {
+			return readJSON[failover.Held](n.agent.floor.file()).Offset >= at
+		}
+		v := g.f.View()
+		its, _ := v.Node(m.name)
+		return its.Held.Offset >= at
+	})
+}
+
+// breakReplication disconnects the replicas of m for good.
+func (g *group) breakReplication(m *node) {
+	for _, o := range g.others(m) {
+		o.redis.Do("CONFIG", "SET", "masteruser", "nobody", "masterauth", "wrong")
+		o.redis.Do("CLIENT", "KILL", "TYPE", "master")
+	}
+}
+
+// TestOrderlyStop checks that a master that stops without a fit replica is not replaced,
+// however recently replication broke. It continues with its append-only file, and no
+// server saves a copy.
+func TestOrderlyStop(t *testing.T) {
+	t.Parallel()
+	for _, agentFirst := range []bool{true, false} {
+		t.Run(fmt.Sprint("agent first ", agentFirst), func(t *testing.T) {
+			t.Parallel()
+			g := newGroup(t, 2, func(c *failover.Conf) { c.MaxLagS = 0 }, "appendonly yes")
+			m, v := g.awaitMaster(0)
+			g.awaitReady(m)
+			o := g.others(m)[0]
+			g.breakReplication(m)
+			m.redis.Do("SET", "new", "1")
+			if agentFirst {
+				m.stop()
+			}
+			m.redis.Signal(syscall.SIGTERM)
+			<-m.redis.Ended()
+			g.awaitStuck(v.Epoch, o)
+			o.redis.Do("CONFIG", "SET", "masteruser", "", "masterauth", "")
+			m.redis.Run()
+			if agentFirst {
+				m.start()
+			}
+			if next, _ := g.awaitMaster(v.Epoch); next.redis.Do("EXISTS", "new") != "1" {
+				t.Errorf("%s is the master with old data", next.name)
+			}
+			g.checkNoLoss(m)
+		})
+	}
+}
+
+// TestLosslessRestart checks that a master with an append-only file returns from a
+// restart without a report of a loss.
+func TestLosslessRestart(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 2, nil, "appendonly yes")
+	m, v := g.awaitMaster(0)
+	g.awaitReady(m)
+	m.redis.Signal(syscall.SIGTERM)
+	<-m.redis.Ended()
+	m.redis.Run()
+	next, _ := g.awaitMaster(v.Epoch)
+	g.checkNoLoss(next)
+}
+
+// checkNoLoss waits until all servers follow m, and checks that none had to save data.
+func (g *group) checkNoLoss(m *node) {
+	g.t.Helper()
+	g.awaitReplicas(m)
+	for _, n := range g.nodes {
+		if files, _ := filepath.Glob(filepath.Join(n.cfg.Dir, "*-g-*")); len(files) > 0 {
+			g.t.Errorf("%s saved %v", n.name, files)
+		}
 	}
 }

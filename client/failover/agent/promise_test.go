@@ -7,13 +7,12 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/test/need"
 )
 
-// TestFailsafe checks that a failsafe master accepts writes during an outage of the
-// store while all other agents respond, and rejects them when one agent does not.
-func TestFailsafe(t *testing.T) {
-	t.Parallel()
-	g := newGroupWith(t, 3, func(c *failover.Conf) { c.TTLms, c.Failsafe = 8000, true }, func(n *node) {
+func newFailsafeGroup(t *testing.T, nodes int) *group {
+	t.Helper()
+	return newGroupWith(t, nodes, func(c *failover.Conf) { c.TTLms, c.Failsafe, c.MaxLagS = 8000, true, 3 }, func(n *node) {
 		lis, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
@@ -25,6 +24,35 @@ func TestFailsafe(t *testing.T) {
 			t.Cleanup(func() { s.Close() })
 		}
 	})
+}
+
+// TestFloorWithoutStore checks that writes during an outage of the store are protected
+// too, even if the replica's agent is restarted.
+func TestFloorWithoutStore(t *testing.T) {
+	need.Tier(t, need.Long)
+	t.Parallel()
+	g := newFailsafeGroup(t, 2)
+	m, v := g.awaitMaster(0)
+	g.awaitReady(m)
+	o := g.others(m)[0]
+	g.breakReplication(m)
+	m.st.Cut()
+	o.st.Cut()
+	m.redis.Do("SET", "new", "1")
+	g.awaitFloor(o)
+	m.redis.Kill()
+	o.stop()
+	o.st.Heal()
+	o.start()
+	g.awaitStuck(v.Epoch, o)
+	m.st.Heal()
+}
+
+// TestFailsafe checks that a failsafe master accepts writes during an outage of the
+// store while all other agents respond, and rejects them when one agent does not.
+func TestFailsafe(t *testing.T) {
+	t.Parallel()
+	g := newFailsafeGroup(t, 3)
 	m, v := g.awaitMaster(0)
 	g.awaitReady(m)
 	for _, n := range g.nodes {

@@ -83,6 +83,7 @@ func TestRestartOfAll(t *testing.T) {
 				m.redis.Do("CONFIG", "SET", "appendfsync", "always", "appendonly", "yes")
 				m.awaitFile()
 				m.redis.Append("appendonly yes")
+				m.until("its agent knows the file", func() bool { return readJSON[position](m.agent.state.positions.path).ReplID != "" })
 			}
 			setIn(m, tt.db, "c", "d", "e")
 			for _, n := range g.nodes {
@@ -151,6 +152,9 @@ func TestRestartAfterCopy(t *testing.T) {
 	third.until("the write has arrived", func() bool { return keysIn(third, 0) == keysIn(next, 0) })
 	third.awaitFile()
 	want := keysIn(third, 0)
+	third.until("its agent knows the new master", func() bool {
+		return readJSON[position](third.agent.state.positions.path).ReplID == v.Register.ReplID
+	})
 	next.redis.Append("rdb-key-save-delay 0")
 	next.redis.Kill()
 	for _, n := range g.others(next) {
@@ -191,7 +195,8 @@ func TestRestartOrders(t *testing.T) {
 }
 
 func restartIn(t *testing.T, order []int, db int, saves bool, lines []string) {
-	g := newGroup(t, 3, nil, lines...)
+	// On a busy machine, the files can be older than the default limit.
+	g := newGroup(t, 3, func(c *failover.Conf) { c.MaxLagS = 0 }, lines...)
 	m, v := g.awaitMaster(0)
 	g.awaitReady(m)
 	for i, n := range g.nodes {
@@ -201,9 +206,7 @@ func restartIn(t *testing.T, order []int, db int, saves bool, lines []string) {
 			n.redis.Save() // each server saves fewer keys than the next one
 		}
 	}
-	for _, n := range g.nodes {
-		n.redis.Kill()
-	}
+	g.killAll(m)
 	most := 0
 	for _, i := range order {
 		g.nodes[i].redis.Run()

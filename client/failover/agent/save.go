@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/replica"
+	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
 // LostFile returns the name of the file in which an agent saves the commands that
@@ -157,6 +159,20 @@ func writeFile(path string, data []byte) error {
 	})
 }
 
+// writeJSON is like writeFile for a value.
+func writeJSON(path string, v any) error {
+	return writeWhole(path, filepath.Base(path)+".*", func(w io.Writer) error { return json.NewEncoder(w).Encode(v) })
+}
+
+// readJSON returns the value in a file. An unreadable file counts as empty.
+func readJSON[T any](path string) T {
+	var v, none T
+	if text, err := os.ReadFile(path); err != nil || json.Unmarshal(text, &v) != nil {
+		return none
+	}
+	return v
+}
+
 // writeWhole is like writeFile for data that write produces. Until the file is
 // complete, it has a temporary name in the same directory. temp is the pattern of
 // that name for os.CreateTemp.
@@ -176,9 +192,9 @@ func writeWhole(path, temp string, write func(io.Writer) error) error {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {
-		err = errors.Join(err, os.Remove(f.Name()))
+		return errors.Join(err, os.Remove(f.Name()))
 	}
-	return err
+	return wholefile.SyncDir(filepath.Dir(path))
 }
 
 // recordLoss adds this node's loss to the history of a failover.

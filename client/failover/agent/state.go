@@ -93,12 +93,10 @@ func (s *state) catchUp(ctx context.Context, v *failover.View) {
 	s.setSynced(s.own.RunID)
 }
 
-// recordPosition records on disk how far Redis is in the history of its group, and
-// publishes it from time to time.
-func (s *state) recordPosition(v *failover.View, session string) {
+// recordPosition records on disk how far Redis is in the history of its group.
+func (s *state) recordPosition() {
 	rewriting := s.info["aof_rewrite_in_progress"] == "1" || s.info["aof_rewrite_scheduled"] == "1"
 	if err := s.positions.update(&s.own, rewriting, s.info.received()); err != nil {
 		s.log.Warn("recording the position of Redis failed", "err", err)
 	}
-	s.reportHeld(v, session)
 }

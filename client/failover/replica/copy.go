@@ -11,7 +11,8 @@ import (
 )
 
 // Copy writes all data in Redis to w as an RDB file and returns its size. Redis
-// must be a master. It may be silent for up to silenceLimit at a time.
+// must be a master. It may be silent for up to silenceLimit at a time. If the transfer
+// ends early, Copy returns an error.
 func Copy(ctx context.Context, t Target, w io.Writer) (size int64, err error) {
 	c, err := Open(ctx, t)
 	if err != nil {
@@ -40,7 +41,7 @@ func Copy(ctx context.Context, t Target, w io.Writer) (size int64, err error) {
 	if err != nil || line[0] != '$' || n < 0 {
 		return 0, fmt.Errorf("a copy: %w: %.80q", ErrProtocol, line)
 	}
-	return io.Copy(w, io.LimitReader(patient{c}, n))
+	return io.CopyN(w, patient{c}, n)
 }
 
 // patient reads from a connection that may be silent for up to silenceLimit.

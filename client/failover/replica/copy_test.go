@@ -1,6 +1,10 @@
 package replica
 
 import (
+	"bytes"
+	"errors"
+	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -34,5 +38,31 @@ func TestCopy(t *testing.T) {
 				t.Errorf("it loaded %s", got)
 			}
 		})
+	}
+}
+
+// TestTruncatedCopy checks that a transfer that ends early is an error.
+func TestTruncatedCopy(t *testing.T) {
+	t.Parallel()
+	for _, header := range []string{"$100", "$EOF:" + strings.Repeat("m", 40)} {
+		lis, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer lis.Close()
+		go func() { // ends with the listener or the connection
+			c, err := lis.Accept()
+			if err != nil {
+				return
+			}
+			defer c.Close()
+			io.WriteString(c, "+OK\r\n+FULLRESYNC r 0\r\n"+header+"\r\nREDIS0010")
+			c.(*net.TCPConn).CloseWrite()
+			io.Copy(io.Discard, c)
+		}()
+		var got bytes.Buffer
+		if _, err := Copy(t.Context(), Target{Addr: lis.Addr().String()}, &got); !errors.Is(err, io.EOF) || header == "$100" && got.String() != "REDIS0010" {
+			t.Errorf("%s: %q, %v", header, &got, err)
+		}
 	}
 }

@@ -84,6 +84,8 @@ changes are made together, with compare-and-set, and take effect immediately.
                    this many seconds plus two
     gate_replicas  number of connections of the gate; 0 means one per node
     sync           k: never lose a write for which WAIT k returned k or more; 0 is off
+    max_lag_s      never elect a server that may lack writes older than this many
+                   seconds; 0 is no limit
     max_lag_bytes  never elect a server that is further behind; 0 is no limit
     bid_ms         time that an election waits for the bids of live nodes
     hang_ms        time without a response after which a master is killed, if another

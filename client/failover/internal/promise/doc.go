@@ -7,9 +7,9 @@
 //
 // A promise is given for an epoch that is current in the views of both sides. It
 // lasts for a fixed time from when the promising agent receives the request, even
-// if the epoch changes. The master relies on the promise for a shorter time, which
-// begins when it sends the request. So the clocks need not agree; they only have to
-// run at the same speed.
+// if the epoch or the settings change. The master relies on the promise for a shorter
+// time, which begins when it sends the request. So the clocks need not agree; they
+// only have to run at the same speed.
 //
 // Two kinds of agents could replace the master without breaking a promise: agents
 // that were restarted and forgot it, and agents of nodes that joined without the
@@ -21,9 +21,7 @@
 // Both sides authenticate with the secret of the group. A forged response could
 // lead to two masters, and a forged request could block an election. The signature
 // of a response also covers its request. The request names its recipient and has a
-// nonce, so the response fits no other request. Agents of older versions don't
-// sign. Their Node in the store shows this (Signs), and their messages are accepted
-// without a signature over HTTP.
+// nonce, so the response fits no other request.
 //
 // # Parts
 //

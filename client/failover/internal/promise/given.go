@@ -33,8 +33,12 @@ type given struct {
 	expiry *time.Timer
 }
 
-// hold extends the promise to a time from now. wake is called when it ends.
+// hold extends the promise to a time from now, unless it already lasts longer. wake
+// is called when it ends.
 func (h *given) hold(d time.Duration, wake func()) {
+	if d <= time.Until(h.until) {
+		return
+	}
 	h.until = time.Now().Add(d)
 	if h.expiry != nil {
 		h.expiry.Stop()
@@ -87,8 +91,13 @@ func (p *Peer) resume(v *failover.View) {
 	n, known := v.Node(p.cfg.Name)
 	p.given.successor = !known || n.Instance == p.cfg.Instance
 	if m, ok := v.Node(v.Register.Node); ok && m.Name != p.cfg.Name && elects(&m, p.cfg.Name) {
-		p.given.hold(v.Conf.TTL(), p.cfg.Wake)
+		p.given.hold(longest(v, &m), p.cfg.Wake)
 	}
+}
+
+// longest returns the longest promise that the master m may request.
+func longest(v *failover.View, m *failover.NodeView) time.Duration {
+	return max(v.Conf.TTL(), time.Duration(m.TTLms)*time.Millisecond)
 }
 
 // Electors returns the value of Node.Electors for a master whose gate is open: the
@@ -149,16 +158,19 @@ func (p *Peer) promise(m *message, proven bool) string {
 		return "its session has expired"
 	case p.given.replacing, p.given.replaced == m.Epoch:
 		return "an election may have begun"
-	case !proven && master.Signs:
+	case !proven:
 		return cmp.Or(p.secret.unknown(), "the request is not signed by the master")
-	case proven && m.To != p.cfg.Name:
+	case m.To != p.cfg.Name:
 		return "the request is for another node"
-	case proven && p.given.lastEpoch == m.Epoch && m.Seq <= p.given.lastSeq:
+	case p.given.lastEpoch == m.Epoch && m.Seq <= p.given.lastSeq:
 		return "an old request"
+	case m.ForMs > longest(&v, &master).Milliseconds():
+		return "the request is for longer than ttl_ms"
+	case p.cfg.IsMaster():
+		return "its Redis is a master too"
 	}
-	if proven {
-		p.given.lastEpoch, p.given.lastSeq = m.Epoch, m.Seq
-	}
-	p.given.hold(min(time.Duration(m.ForMs)*time.Millisecond, v.Conf.TTL()), p.cfg.Wake)
+	p.given.lastEpoch, p.given.lastSeq = m.Epoch, m.Seq
+	p.given.hold(time.Duration(m.ForMs)*time.Millisecond, p.cfg.Wake)
+	p.cfg.Floor(m.Floor)
 	return ""
 }

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+
+	"github.com/doozer-store/doozer/client/failover"
 )
 
 // Path is the HTTP path at which an agent answers requests for promises.
@@ -19,9 +21,12 @@ type message struct {
 	Group string `json:"group"`
 	Epoch int64  `json:"epoch"`
 	Node  string `json:"node"`
-	// ForMs is the requested duration in milliseconds. Zero ends an earlier
-	// promise.
+	// ForMs is the requested duration in milliseconds. Zero only asks whether the
+	// agent could promise.
 	ForMs int64 `json:"for_ms"`
+	// Floor is the position that the next master must have reached. The master can't
+	// publish it in the store during an outage.
+	Floor failover.Held `json:"floor,omitzero"`
 	// To is the node that receives the request. Seq grows with each request of a
 	// master, so that old requests can't be replayed. Nonce makes each request
 	// unique.

@@ -2,6 +2,7 @@ package promise
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -75,6 +76,7 @@ func startMembers(t *testing.T, st *fakestore.Store, failsafe bool) members {
 		must(err)
 		a.peer = New(Config{
 			Store: a.st, Follower: a.f, Group: "g", Name: name, Logger: slog.New(slog.DiscardHandler), Wake: func() {},
+			TTL: conf.TTL(), IsMaster: func() bool { return false }, Floor: func(h failover.Held) failover.Held { return h },
 			SessionLeft: func(string) time.Duration { return max(0, life.Deadline()-a.s.Now()) },
 		})
 		a.peer.received.transport = g
@@ -166,4 +168,48 @@ func TestMasterWithoutStore(t *testing.T) {
 			t.Error("no agent may replace the master")
 		}
 	})
+}
+
+// A promise lasts as long as the master relies on it, whatever happens to the settings,
+// and even if the agent that gave it is restarted.
+func TestPromiseIsNeverShortened(t *testing.T) {
+	for _, tt := range []struct {
+		name string
+		then func(p *promisers)
+	}{
+		{"a shorter request", func(p *promisers) { p.forMs = 2000; p.mustAsk() }},
+		{"a rehearsal", func(p *promisers) { p.forMs = 0; p.mustAsk() }},
+		{"a master that has not seen the change", func(p *promisers) { p.b.given.until = time.Time{}; p.mustAsk() }},
+		{"a restart", func(p *promisers) { p.b = New(p.b.cfg) }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			p := newPromisers(t)
+			asked := time.Now()
+			p.mustAsk()
+			if _, err := failover.SetConf(t.Context(), p.b.cfg.Store, "g", func(c *failover.Conf) error { c.TTLms = 2000; return nil }); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := p.b.cfg.Follower.Wait(t.Context(), func(v failover.View) bool { return v.Conf.TTLms == 2000 }); err != nil {
+				t.Fatal(err)
+			}
+			tt.then(p)
+			if d := p.b.given.until.Sub(asked); d < time.Minute {
+				t.Errorf("the promise lasts %v", d)
+			}
+		})
+	}
+}
+
+// An agent refuses a promise that it can't keep.
+func TestRefusedPromises(t *testing.T) {
+	for name, change := range map[string]func(p *promisers){
+		"longer than it would remember after a restart": func(p *promisers) { p.forMs++ },
+		"its Redis was promoted by hand":                func(p *promisers) { p.b.cfg.IsMaster = func() bool { return true } },
+	} {
+		p := newPromisers(t)
+		change(p)
+		if err := p.ask(handler(p.b).ServeHTTP); !errors.Is(err, errNoPromise) || p.b.Held() {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
 }

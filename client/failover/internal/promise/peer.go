@@ -29,6 +29,13 @@ type Config struct {
 	// SessionLeft returns how long the session with the given id remains valid
 	// without another heartbeat.
 	SessionLeft func(id string) time.Duration
+	// TTL is the TTL of the agent's sessions.
+	TTL time.Duration
+	// IsMaster reports whether the agent's Redis is a master. If an operator has
+	// promoted it by hand, the old master must get no promise.
+	IsMaster func() bool
+	// Floor raises the floor that the agent knows to h, and returns the result.
+	Floor func(h failover.Held) failover.Held
 }
 
 // Peer gives and requests the promises of one agent. It is safe for concurrent use.

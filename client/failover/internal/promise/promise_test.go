@@ -3,13 +3,11 @@ package promise
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -72,9 +70,10 @@ type promisers struct {
 	m, b, c *Peer
 	epoch   int64
 	seq     int64
+	forMs   int64
 }
 
-func newPromisers(t *testing.T, older ...string) *promisers {
+func newPromisers(t *testing.T) *promisers {
 	t.Helper()
 	st := fakestore.New().Client()
 	conf := failover.DefaultConf()
@@ -92,21 +91,25 @@ func newPromisers(t *testing.T, older ...string) *promisers {
 		State: failover.Running, Node: "m", Addr: "127.0.0.1:1", Session: s.ID(),
 	}.Encode())}
 	for _, name := range []string{"m", "b", "c"} {
-		n := failover.Node{Name: name, Signs: !slices.Contains(older, name)}
+		n := failover.Node{Name: name, TTLms: conf.TTLms, Electors: "b c m"}
 		ops = append(ops, client.SetOp(paths.Node(name), n.Encode()))
 	}
 	rev, err := st.Txn(t.Context(), client.Txn{Do: ops})
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &promisers{t: t, epoch: rev}
+	p := &promisers{t: t, epoch: rev, forMs: conf.TTLms}
 	for name, peer := range map[string]**Peer{"m": &p.m, "b": &p.b, "c": &p.c} {
 		f, err := failover.Follow(t.Context(), st, "g")
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { f.Close() })
-		*peer = New(Config{Store: st, Follower: f, Group: "g", Name: name, Logger: slog.New(slog.DiscardHandler), Wake: func() {}})
+		*peer = New(Config{
+			Store: st, Follower: f, Group: "g", Name: name, Logger: slog.New(slog.DiscardHandler), Wake: func() {},
+			IsMaster: func() bool { return false }, Floor: func(h failover.Held) failover.Held { return h },
+		})
+		(*peer).given.until = time.Time{} // the promise that an agent assumes at its start
 		(*peer).secret.read(t.Context())
 		if why := (*peer).Problem(); why != "" {
 			t.Fatal(why)
@@ -125,8 +128,15 @@ func (p *promisers) ask(wire http.HandlerFunc) error {
 	b, _ := v.Node("b")
 	b.Web = s.Listener.Addr().String()
 	return p.m.received.request(p.t.Context(), s.Client(), &b.Node, &message{
-		Group: "g", Epoch: p.epoch, Node: "m", ForMs: 60_000, To: "b", Seq: p.seq, Nonce: fmt.Sprint(p.seq),
+		Group: "g", Epoch: p.epoch, Node: "m", ForMs: p.forMs, To: "b", Seq: p.seq, Nonce: fmt.Sprint(p.seq),
 	})
+}
+
+func (p *promisers) mustAsk() {
+	p.t.Helper()
+	if err := p.ask(handler(p.b).ServeHTTP); err != nil {
+		p.t.Fatal(err)
+	}
 }
 
 func handler(p *Peer) http.Handler { return Handler(func(string) *Peer { return p }) }
@@ -193,42 +203,6 @@ func TestForgedPromises(t *testing.T) {
 func replay(w http.ResponseWriter, r *httptest.ResponseRecorder) {
 	w.Header().Set(macHeader, r.Header().Get(macHeader))
 	w.Write(r.Body.Bytes())
-}
-
-// TestOlderPromises checks that agents of an older version, which don't sign, can
-// still request and give promises while a group is upgraded node by node.
-func TestOlderPromises(t *testing.T) {
-	t.Parallel()
-	older := func(w http.ResponseWriter, r *http.Request) {
-		var p struct {
-			Group string `json:"group"`
-			Epoch int64  `json:"epoch"`
-			Node  string `json:"node"`
-			ForMs int64  `json:"for_ms"`
-			OK    bool   `json:"ok"`
-			Why   string `json:"why,omitempty"`
-		}
-		if err := json.NewDecoder(r.Body).Decode(&p); err != nil {
-			t.Error(err)
-		}
-		p.OK = p.Group == "g" && p.Node == "m" && p.ForMs == 60_000
-		json.NewEncoder(w).Encode(p)
-	}
-	for _, tt := range []struct {
-		older      string
-		asks, says bool // asks: an older m gets a promise; says: m accepts the promise of an older b
-	}{{"", false, false}, {"m", true, false}, {"b", false, true}} {
-		p := newPromisers(t, tt.older)
-		if err := p.ask(older); (err == nil) != tt.says {
-			t.Errorf("older %q: its response: %v", tt.older, err)
-		}
-		w := httptest.NewRecorder()
-		text := fmt.Sprintf(`{"group":"g","epoch":%d,"node":"m","for_ms":1000,"ok":false}`, p.epoch)
-		handler(p.b).ServeHTTP(w, httptest.NewRequest(http.MethodPost, Path, strings.NewReader(text)))
-		if got := strings.Contains(w.Body.String(), `"ok":true`); got != tt.asks {
-			t.Errorf("older %q: its request: %s", tt.older, w.Body)
-		}
-	}
 }
 
 // TestSecretChanges checks that there are no promises without the secret, that the

@@ -71,10 +71,11 @@ func (s *received) run(ctx context.Context) {
 	defer web.CloseIdleConnections()
 	for ctx.Err() == nil {
 		s.mu.Lock()
-		resets, relied := s.resets, !s.until.IsZero()
+		resets := s.resets
 		s.mu.Unlock()
 		v := s.cfg.Follower.View()
-		ttl := v.Conf.TTL()
+		// An agent of the previous release shortens a longer promise without saying so.
+		ttl := min(s.cfg.TTL, v.Conf.TTL())
 		if !v.Conf.Failsafe || v.Register.State != failover.Running || v.Register.Node != s.cfg.Name {
 			s.report(nil)
 			wait.Sleep(ctx, lookEvery)
@@ -95,8 +96,8 @@ func (s *received) run(ctx context.Context) {
 			}
 			wait.Sleep(ctx, ttl/6)
 			continue
-		case relied, time.Since(s.rehearsed) >= rehearseEvery:
-			s.reset()
+		case time.Since(s.rehearsed) >= rehearseEvery:
+			s.reset() // at a rehearsal, agents of the previous release end their promises
 			err := s.requestAll(ctx, web, &v, 0)
 			s.rehearsed = time.Now()
 			s.report(err)
@@ -150,7 +151,7 @@ func (s *received) requestAll(ctx context.Context, web *http.Client, v *failover
 		}
 		q := message{
 			Group: v.Group, Epoch: v.Epoch, Node: v.Register.Node, ForMs: d.Milliseconds(),
-			To: n.Name, Seq: s.seq, Nonce: rand.Text(),
+			To: n.Name, Seq: s.seq, Nonce: rand.Text(), Floor: s.cfg.Floor(failover.Held{}),
 		}
 		wg.Go(func() { errs[i] = s.request(ctx, web, n, &q) })
 	}
@@ -185,7 +186,7 @@ func (s *received) request(ctx context.Context, web *http.Client, n *failover.No
 		return fmt.Errorf("%w: %s: %s", errNoPromise, n.Name, wait.Reason(err))
 	case !p.OK:
 		return fmt.Errorf("%w: %s: %s", errNoPromise, n.Name, p.Why)
-	case (n.Signs || n.Web == "") && !s.secret.verify(signature, responseLabel, s.secret.mac(requestLabel, asked), body):
+	case !s.secret.verify(signature, responseLabel, s.secret.mac(requestLabel, asked), body):
 		return fmt.Errorf("%w: the response is not signed by %s", errNoPromise, n.Name)
 	}
 	return nil
@@ -196,9 +197,7 @@ func (s *received) requestByHTTP(ctx context.Context, web *http.Client, n *failo
 	if err != nil {
 		return nil, "", err
 	}
-	if mac := s.secret.sign(requestLabel, asked); mac != "" {
-		req.Header.Set(macHeader, mac)
-	}
+	req.Header.Set(macHeader, s.secret.sign(requestLabel, asked))
 	res, err := web.Do(req)
 	if err != nil {
 		return nil, "", err

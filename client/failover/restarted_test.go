@@ -17,24 +17,26 @@ func TestElectRestarted(t *testing.T) {
 		want   string // the winner, or part of the reason for none
 	}{
 		{"newer file", func(*View, *Bid, *Bid) {}, "b"},
-		{"newer file elsewhere", func(v *View, _, _ *Bid) { a(v).Held = Held{ReplID: "r", Offset: 101} }, "waiting for a, which may have newer data than b"},
-		{"older file elsewhere", func(v *View, _, _ *Bid) { a(v).Held = Held{ReplID: "r", Offset: 100} }, "b"},
-		{"empty", func(_ *View, b, c *Bid) { b.ReplID, b.Keys, c.ReplID, c.Keys = "x", 0, "y", 0 }, "waiting for a,"},
-		{"files from before the last master", func(_ *View, b, c *Bid) { b.Offset, c.Offset = 40, 30 }, "waiting for a,"},
-		{"from before the last master, and a never had data", func(v *View, b, c *Bid) {
-			b.Offset, c.Offset, v.Register.Prev, a(v).RunID = 40, 30, "", ""
+		{"older than the floor", func(v *View, _, _ *Bid) { a(v).Held = Held{ReplID: "r", Offset: 101} }, "doozer redis promote b --group g --accept-loss"},
+		{"as new as the floor", func(v *View, _, _ *Bid) { a(v).Held = Held{ReplID: "r", Offset: 100} }, "b"},
+		{"empty", func(_ *View, b, c *Bid) { b.ReplID, b.Keys, c.ReplID, c.Keys = "x", 0, "y", 0 }, "max_lag_s"},
+		{"empty, as the master was", func(v *View, b, c *Bid) {
+			a(v).Held, b.ReplID, b.Keys, c.ReplID, c.Keys = Held{ReplID: "r", Offset: 101, Empty: true}, "x", 0, "y", 0
 		}, "b"},
-		{"empty, and the group does not wait", func(v *View, b, c *Bid) {
-			v.Conf.RestartWaitMs, b.ReplID, b.Keys, c.ReplID, c.Keys = 0, "x", 0, "y", 0
-		}, "b"},
+		{"files from before the last master", func(_ *View, b, c *Bid) { b.Offset, c.Offset = 40, 30 }, "max_lag_s"},
+		{"a cache with an old file", func(v *View, b, c *Bid) { v.Conf.RestartWaitMs, b.Offset, c.ReplID, c.Keys = 0, 40, "y", 0 }, "c"},
+		{"a cache with only old files", func(v *View, b, c *Bid) { v.Conf.RestartWaitMs, b.Offset, c.Offset = 0, 40, 30 }, "max_lag_s"},
 		{"unknown data", func(_ *View, b, c *Bid) { b.ReplID, b.Keys = "x", 1000 }, "c"},
 		{"flushed since the old file", func(_ *View, b, _ *Bid) { b.Keys = 0 }, "b"},
 		{"the last master has an append-only file", func(v *View, b, c *Bid) {
-			v.Register.Prev, c.ReplID, c.Log, a(v).Held = "c", "x", true, Held{ReplID: "r", Offset: 101}
+			v.Register.Prev, c.ReplID, c.Log, c.HeldID, a(v).Held = "c", "x", true, "r", Held{ReplID: "r", Offset: 101}
 		}, "c"},
-		{"its append-only file is outdated", func(v *View, b, c *Bid) { v.Register.Prev, c.ReplID, c.Log, c.Old = "c", "x", true, true }, "b"},
+		{"its append-only file is outdated", func(v *View, b, c *Bid) {
+			v.Register.Prev, c.ReplID, c.Log, c.HeldID, c.Old = "c", "x", true, "r", true
+		}, "b"},
+		{"its agent does not know that file", func(v *View, b, c *Bid) { v.Register.Prev, c.ReplID, c.Log = "c", "x", true }, "b"},
 		{"an append-only file", func(_ *View, _, c *Bid) { c.ReplID, c.Log, c.HeldID, c.HeldOffset = "x", true, "r", 110 }, "c"},
-		{"only a node with priority 0 has the data", func(_ *View, b, c *Bid) { b.Priority, c.ReplID, c.Keys = 0, "x", 0 }, "b has newer data than the others, but its priority is 0"},
+		{"only a node with priority 0 has the data", func(_ *View, b, c *Bid) { b.Priority, c.ReplID, c.Keys = 0, "x", 0 }, "promote b"},
 		{"a node with priority 0 is slightly ahead", func(_ *View, b, _ *Bid) { b.Priority = 0 }, "c"},
 		{"an operator accepts a loss", func(v *View, b, c *Bid) {
 			b.ReplID, b.Keys, b.Offset = "x", 0, 1000
@@ -45,7 +47,7 @@ func TestElectRestarted(t *testing.T) {
 			bid := func(name string, offset int64) Bid {
 				return Bid{Node: name, Session: "s" + name, ReplID: "r", Offset: offset, Second: -1, Priority: 100, Restarted: true, Keys: 10}
 			}
-			v := &View{Epoch: 7, Conf: DefaultConf(), HasConf: true, Register: Register{State: Electing, Prev: "a", ReplID: "r", StartOffset: 50}, Bids: []Bid{bid("b", 100), bid("c", 90)}}
+			v := &View{Group: "g", Epoch: 7, Conf: DefaultConf(), HasConf: true, Register: Register{State: Electing, Prev: "a", ReplID: "r", StartOffset: 50}, Bids: []Bid{bid("b", 100), bid("c", 90)}}
 			for _, name := range []string{"a", "b", "c"} {
 				v.Nodes = append(v.Nodes, NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100, RunID: "old"}, Alive: name != "a"})
 			}
@@ -54,7 +56,7 @@ func TestElectRestarted(t *testing.T) {
 				t.Errorf("%s won before restart_wait_ms", c.Winner.Node)
 			}
 			c := Elect(v, time.Hour, time.Hour)
-			if c.Winner != nil && c.Winner.Node != tt.want || c.Winner == nil && !strings.Contains(c.Why, tt.want) {
+			if c.Winner != nil && c.Winner.Node != tt.want || c.Winner == nil && (len(tt.want) == 1 || !strings.Contains(c.Why, tt.want)) {
 				t.Errorf("got %+v, %q; want %q", c.Winner, c.Why, tt.want)
 			}
 		})

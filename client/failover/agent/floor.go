@@ -1,0 +1,103 @@
+package agent
+
+import (
+	"context"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover"
+)
+
+// floor is the position that the next master must have reached (failover.Held). The
+// master's agent raises it and publishes it. During an outage of the store, its
+// requests for promises carry the floor to the other agents. They keep it on disk,
+// and publish it with their next bid. Only the loop uses floor, except for raise.
+type floor struct {
+	*env
+	next failover.Held // the master's position at the time at
+	at   time.Time
+	kept failover.Held // contents of the file
+
+	mu    sync.Mutex // guards known
+	known failover.Held
+}
+
+func openFloor(e *env) *floor {
+	f := &floor{env: e}
+	f.kept = readJSON[failover.Held](f.file())
+	f.known = f.kept
+	return f
+}
+
+func (f *floor) file() string { return filepath.Join(f.cfg.Dir, "floor.json") }
+
+// raise raises the known floor to h, and returns it. The zero h changes nothing.
+func (f *floor) raise(h failover.Held) failover.Held {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if h.ReplID != "" && (h.ReplID != f.known.ReplID || h.Offset > f.known.Offset) {
+		f.known = h
+	}
+	return f.known
+}
+
+// update raises and publishes the floor if o is the state of the master. Each position
+// becomes the floor after a third of max_lag_s, and remains it for another third. The
+// last third is for a master that is cut off, and accepts writes until its session
+// ends. If the data is final, the position becomes the floor at once.
+func (f *floor) update(ctx context.Context, v *failover.View, o *failover.Own, final bool) {
+	if r := &v.Register; !r.Writable() || r.RunID != o.RunID || r.ReplID != o.ReplID || !o.Master {
+		return
+	}
+	now := failover.Held{ReplID: o.ReplID, Offset: o.Offset, Empty: o.Keys == 0}
+	switch age := time.Duration(v.Conf.MaxLagS) * time.Second / 3; {
+	case final:
+		f.raise(now)
+	case f.next.ReplID != now.ReplID:
+		f.next, f.at = now, time.Now()
+	case age > 0 && time.Since(f.at) >= age:
+		f.raise(f.next)
+		f.next, f.at = now, time.Now()
+	}
+	if n, _ := v.Node(f.cfg.Name); v.Fresh && f.held(v) != n.Held {
+		if err := f.publish(ctx, v); err != nil {
+			f.log.Warn("publishing the position of the master failed", "err", err)
+		}
+	}
+}
+
+// held returns what the node's file has to contain.
+func (f *floor) held(v *failover.View) failover.Held {
+	n, _ := v.Node(f.cfg.Name)
+	h := f.raise(failover.Held{})
+	if h.ReplID != v.Register.ReplID || h.ReplID == n.Held.ReplID && h.Offset < n.Held.Offset {
+		return n.Held
+	}
+	h.Instance = f.instance
+	return h
+}
+
+// op returns the write that publishes the floor.
+func (f *floor) op(v *failover.View) client.Op {
+	return client.SetOp(f.paths.Held(f.cfg.Name), f.held(v).Encode())
+}
+
+// publish writes the floor to the store, unless the register has changed.
+func (f *floor) publish(ctx context.Context, v *failover.View) error {
+	ctx, cancel := context.WithTimeout(ctx, floorLimit)
+	defer cancel()
+	_, err := f.commit(ctx, client.Txn{If: []client.Cond{client.Unchanged(f.paths.Register(), v.Epoch)}, Do: []client.Op{f.op(v)}})
+	return err
+}
+
+// keep writes the floor to disk while the store is not available.
+func (f *floor) keep(v *failover.View) {
+	if h := f.raise(failover.Held{}); !v.Fresh && h != f.kept {
+		f.kept = h
+		if err := writeJSON(f.file(), h); err != nil {
+			f.log.Warn("recording the position of the master failed", "err", err)
+		}
+	}
+}
