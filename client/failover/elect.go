@@ -161,8 +161,11 @@ func mayWin(b *Bid) bool { return b.Priority > 0 && !b.Partial }
 // position returns the offset up to which a bid provably has the history of the last
 // master, or -1. If the store knows no history, it returns the bid's own offset.
 func (e *election) position(b *Bid) int64 {
-	if e.Register.ReplID == "" {
+	switch {
+	case e.Register.ReplID == "":
 		return b.Offset
+	case b.Leftover:
+		return -1
 	}
 	at, whole := e.locate(b.ReplID, b.Offset)
 	if !whole {

@@ -203,6 +203,9 @@ type Bid struct {
 	// Old reports that the node lacks the data of the previous process. It has only
 	// what was in the append-only file before that process received a full copy.
 	Old bool `json:"old,omitempty"`
+	// Leftover reports that the process has no persistence, but started with a file,
+	// such as that of its last full copy. The data in it is not the group's.
+	Leftover bool `json:"leftover,omitempty"`
 	// HeldID and HeldOffset are the history and offset that the previous process
 	// had at least. They are set if the process loaded an append-only file, since
 	// it then has a new ReplID.

@@ -26,6 +26,7 @@ func TestElectRestarted(t *testing.T) {
 		{"files from before the last master", func(_ *View, b, c *Bid) { b.Offset, c.Offset = 40, 30 }, "max_lag_s"},
 		{"a cache with an old file", func(v *View, b, c *Bid) { v.Conf.RestartWaitMs, b.Offset, c.ReplID, c.Keys = 0, 40, "y", 0 }, "c"},
 		{"a cache with only old files", func(v *View, b, c *Bid) { v.Conf.RestartWaitMs, b.Offset, c.Offset = 0, 40, 30 }, "max_lag_s"},
+		{"a file of a server without persistence", func(_ *View, b, _ *Bid) { b.Leftover = true }, "c"},
 		{"unknown data", func(_ *View, b, c *Bid) { b.ReplID, b.Keys = "x", 1000 }, "c"},
 		{"flushed since the old file", func(_ *View, b, _ *Bid) { b.Keys = 0 }, "b"},
 		{"the last master has an append-only file", func(v *View, b, c *Bid) {

@@ -137,6 +137,13 @@ func (a *Agent) bid(ctx context.Context, v *failover.View) error {
 		Priority: a.setup.priority(), Restarted: o.Restarted, Partial: o.Partial, Master: o.Master, Keys: o.Keys,
 		Live: o.Live || o.RunID == v.Register.PrevRunID, Log: o.Log, Old: o.Old, HeldID: o.HeldID, HeldOffset: o.HeldOffset,
 	}
+	if b.Restarted && !b.Live && !b.Log && b.Keys > 0 {
+		save, err := a.redis.get(ctx, "save")
+		if err != nil {
+			return err
+		}
+		b.Leftover = save == ""
+	}
 	_, err := a.commit(ctx, client.Txn{
 		If: []client.Cond{client.Unchanged(a.paths.Register(), v.Epoch), client.Exists(session.PathOf(id))},
 		Do: []client.Op{client.SetOp(a.paths.Bid(v.Epoch, a.cfg.Name), b.Encode()), a.floor.op(v)},

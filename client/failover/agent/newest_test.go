@@ -60,7 +60,7 @@ func TestOnlyCopyIsAway(t *testing.T) {
 // after a power cut, and that a server with a recent one does.
 func TestOldFile(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 3, func(c *failover.Conf) { c.RestartWaitMs, c.MaxLagS = 1, 3 })
+	g := newGroup(t, 3, func(c *failover.Conf) { c.RestartWaitMs, c.MaxLagS = 1, 3 }, savePoint)
 	m, v := g.awaitMaster(0)
 	g.awaitReady(m)
 	old := g.others(m)[0]
@@ -75,6 +75,24 @@ func TestOldFile(t *testing.T) {
 	m.redis.Run()
 	if m, _ := g.awaitMaster(v.Epoch); m.redis.Do("EXISTS", "new") != "1" {
 		t.Errorf("%s is the master with old data", m.name)
+	}
+}
+
+// TestCacheRestart checks that a cache starts empty after a power cut, although a
+// replica has a recent file.
+func TestCacheRestart(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 2, func(c *failover.Conf) { c.RestartWaitMs, c.MaxLagS = 0, 0 })
+	m, v := g.awaitMaster(0)
+	g.awaitReady(m)
+	o := g.others(m)[0]
+	o.redis.Save()
+	g.killAll(m)
+	o.redis.Run()
+	g.awaitStuck(v.Epoch, o)
+	m.redis.Run()
+	if next, _ := g.awaitMaster(v.Epoch); next.redis.Do("EXISTS", "ready") != "0" {
+		t.Errorf("%s is the master with the keys of its file", next.name)
 	}
 }
 

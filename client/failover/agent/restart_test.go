@@ -12,6 +12,9 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 )
 
+// savePoint gives a server RDB files, which it does not save by itself during a test.
+const savePoint = "save 3600 1000000"
+
 // setIn sets keys in a database.
 func setIn(n *node, db int, keys ...string) {
 	n.g.t.Helper()
@@ -63,9 +66,9 @@ func TestRestartOfAll(t *testing.T) {
 		log   bool // only the master has an append-only file
 	}{
 		{"with AOF", []string{"appendonly yes", "appendfsync always"}, 0, false, false},
-		{"with saved files", nil, 0, true, false},
-		{"in database 20", []string{"databases 64"}, 20, true, false},
-		{"old copies beside an AOF", nil, 0, true, true},
+		{"with saved files", []string{savePoint}, 0, true, false},
+		{"in database 20", []string{"databases 64", savePoint}, 20, true, false},
+		{"old copies beside an AOF", []string{savePoint}, 0, true, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
@@ -114,7 +117,7 @@ func TestRestartOfAll(t *testing.T) {
 			g.awaitReplicas(next)
 			for _, o := range g.others(next) {
 				kept, err := filepath.Glob(filepath.Join(o.cfg.Dir, "kept-g-*.rdb"))
-				if err != nil || tt.lines != nil && tt.db == 0 && len(kept) != 1 {
+				if err != nil || !tt.saves && len(kept) != 1 {
 					t.Errorf("%s kept %v %v", o.name, kept, err)
 				}
 				if got := keysIn(o, tt.db); got != want {
@@ -181,7 +184,7 @@ func TestRestartOrders(t *testing.T) {
 		orders = orders[seed : seed+1]
 	}
 	for name, lines := range map[string][]string{
-		"AOF": {"databases 64", "appendonly yes", "appendfsync always"}, "RDB": {"databases 64"}, "nothing": {"databases 64"},
+		"AOF": {"databases 64", "appendonly yes", "appendfsync always"}, "RDB": {"databases 64", savePoint},
 	} {
 		for _, order := range orders {
 			for _, db := range []int{0, 20} {

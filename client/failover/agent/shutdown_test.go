@@ -13,7 +13,7 @@ import (
 // not wait for the shutdown-timeout, which is longer than the test may take.
 func TestShutdownOfMaster(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 3, nil, "save 3600 1000000", "shutdown-timeout 3600")
+	g := newGroup(t, 3, nil, savePoint, "shutdown-timeout 3600")
 	m, v := g.awaitMaster(0)
 	g.awaitReady(m)
 	load := startLoad(g)
@@ -43,7 +43,7 @@ func TestShutdownOfMaster(t *testing.T) {
 func TestShutdownWithoutSuccessor(t *testing.T) {
 	t.Parallel()
 	for _, paused := range []bool{false, true} {
-		g := newGroup(t, 1, nil, "save 3600 1000000", "shutdown-timeout 3600")
+		g := newGroup(t, 1, nil, savePoint, "shutdown-timeout 3600")
 		m, v := g.awaitMaster(0)
 		if paused {
 			g.change(func(c *failover.Conf) { c.Paused = true })
