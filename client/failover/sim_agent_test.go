@@ -343,6 +343,7 @@ func (w *world) writeRegister(a *simAgent, s *Situation, act *Action) {
 		}
 		w.checkRegister(old, act.Next, a)
 		set(p.Register(), act.Next.Encode())
+		w.current = act.Next
 		if act.Hist != nil {
 			set(p.Hist(act.Hist.Epoch), act.Hist.Encode())
 		}

@@ -40,8 +40,11 @@ func (w *world) checkOld(master string, has map[int]bool, chosen bool) {
 // raiseFloor simulates floor.update in package agent. It reports whether the floor is
 // at the master's position.
 func (w *world) raiseFloor(a *simAgent, final bool) bool {
-	r, reg := a.redis, w.latest().Register
-	if !a.up || a.paused || !r.up || r.hung || !r.master || !reg.Writable() || reg.RunID != fmt.Sprint(r.runID) || reg.ReplID != r.replid {
+	r := a.redis
+	if !a.up || a.paused || !r.up || r.hung || !r.master {
+		return false
+	}
+	if reg := &w.current; !reg.Writable() || reg.RunID != fmt.Sprint(r.runID) || reg.ReplID != r.replid {
 		return false
 	}
 	now := Held{ReplID: r.replid, Offset: r.offset(), Empty: len(r.log) == 0}
@@ -56,8 +59,8 @@ func (w *world) raiseFloor(a *simAgent, final bool) bool {
 		return false
 	}
 	a.next, a.nextAt = now, w.now
-	if v := w.latest(); !slices.ContainsFunc(v.Nodes, func(n NodeView) bool { return n.Held == floor }) {
-		w.write(nil, func(set func(string, []byte), _ func(string)) { set(Paths("g").Held(a.name), floor.Encode()) })
+	if path, value := Paths("g").Held(a.name), floor.Encode(); !slices.Equal(w.files[path].Value, value) {
+		w.write(nil, func(set func(string, []byte), _ func(string)) { set(path, value) })
 	}
 	return floor == now
 }
@@ -155,6 +158,7 @@ func (w *world) restore(version int) {
 		w.files[path] = f
 	}
 	w.rev += rise
+	w.current = w.view(version).Register
 	for id, s := range w.sessions {
 		s.alive, s.deadline = backup.sessions[id], w.now+simTTL
 	}

@@ -102,6 +102,7 @@ type world struct {
 	files    map[string]client.File
 	sessions map[string]*simSession
 	versions []simVersion
+	current  Register // the register in files
 	redis    []*simRedis
 	agents   []*simAgent
 	trace    []string

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -142,7 +143,10 @@ func TestOrderlyStop(t *testing.T) {
 			}
 			m.redis.Signal(syscall.SIGTERM)
 			<-m.redis.Ended()
-			g.awaitStuck(v.Epoch, o)
+			g.await("an operator is asked", func(v failover.View) bool {
+				n, _ := v.Node(o.name)
+				return strings.Contains(n.Stat.Note, "max_lag_s")
+			})
 			o.redis.Do("CONFIG", "SET", "masteruser", "", "masterauth", "")
 			m.redis.Run()
 			if agentFirst {
