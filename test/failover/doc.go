@@ -8,6 +8,8 @@
 //   - short_test.go injects each kind of fault into a group once or a few times. No
 //     write that the system promised to keep may be lost, and no two servers may accept
 //     writes for longer than the gate's bound. Times are logged but not checked.
+//   - stale_test.go leaves servers or doozer with old data. Here and in short_test.go,
+//     no write older than max_lag_s may be lost unless an operator decides so.
 //   - clients_test.go tests clients in another language during a failover and a switch.
 //   - workers_test.go runs workers of Celery and BullMQ through maintenance and failovers.
 //   - compare_test.go is the long form. 'make failover TRIALS=30 PAR=4' runs the same

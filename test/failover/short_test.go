@@ -112,6 +112,9 @@ func judge(t *testing.T, f fault, o outcome) {
 	if o.two > bound {
 		t.Errorf("%s: two servers accepted writes for %v, the bound is %v", f.name, o.two, bound)
 	}
+	if o.oldLost > 0 && !o.decided {
+		t.Errorf("%s: %d writes older than max_lag_s are lost without an operator's word", f.name, o.oldLost)
+	}
 	if o.confirmedLost > 0 {
 		t.Errorf("%s: %d of %d writes that WAIT confirmed are lost", f.name, o.confirmedLost, o.confirmed)
 	}

@@ -26,6 +26,10 @@ type trial struct {
 	slow    time.Time // when the pace became slow
 	// oldProcess is the process id of the old master's Redis.
 	oldProcess int
+	// epoch is an epoch from before the verdict on a fault.
+	epoch int64
+	// decided reports that an operator has chosen the master.
+	decided bool
 }
 
 // outcome is the result of one trial. Durations are -1 if there was nothing to
@@ -46,6 +50,10 @@ type outcome struct {
 	// stuckAcked and stuckLost count the writes of the client that stays with the
 	// old master. confirmed writes were confirmed by WAIT.
 	acked, lost, stuckAcked, stuckLost, confirmed, confirmedLost int
+	// oldLost counts the lost writes that were older than max_lag_s. decided reports
+	// that an operator has accepted that.
+	oldLost int
+	decided bool
 	// failovers is the number of failovers that doozer recorded during the trial. If
 	// there are several, an agent was wrongly declared dead.
 	failovers int
@@ -296,7 +304,8 @@ func (t *trial) judge(harmed time.Time) outcome {
 	}
 	o.noWrite, o.client, o.two = t.accept.gap(harmed, t.slow), longestGap(harmed, t.slow, followed), t.accept.two(harmed)
 	if a, ok := t.system.(*agents); ok {
-		o.lostFile = a.compareLost(t, lost)
+		o.lostFile, o.decided = a.compareLost(t, lost), t.decided
+		o.oldLost = oldLost(writes, lost, time.Duration(a.follow.View().Conf.MaxLagS)*time.Second)
 	}
 	return o
 }
