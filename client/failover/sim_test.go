@@ -72,6 +72,9 @@ func TestSimulation(t *testing.T) {
 			if c.copies > 0 {
 				seeds *= 4 // an interrupted copy is rarely the best bid
 			}
+			if c.stale {
+				seeds /= 2 // each has many more steps
+			}
 			for seed := range seeds {
 				conf := DefaultConf()
 				if c.change != nil {
