@@ -157,6 +157,10 @@ func (s *Store) discardBefore(n *node, e *Event, visits *int) bool {
 	if !e.Del() || !s.isExcess(e) || !before.isAlone() || !e.isAlone() || e.Rev-before.Rev > maxLife {
 		return false
 	}
+	// If the previous call has discarded e, the newest version is an earlier deletion.
+	if i == len(n.past) && !n.head.isAlone() {
+		return false
+	}
 	*visits -= int(e.Rev-before.Rev) / 64
 	s.discardLife(n, i)
 	return true

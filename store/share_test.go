@@ -114,6 +114,29 @@ func TestReserveLives(t *testing.T) {
 	}
 }
 
+// TestReserveKeepsTransactions deletes files in a transaction, and then lets them live
+// once more. Only the second life may be discarded.
+func TestReserveKeepsTransactions(t *testing.T) {
+	r := newRig(t)
+	r.configure(Config{History: 100, Reserve: 25})
+	r.writeAs("ann", "/pay/limit=100")
+	for i := range 50 {
+		path := fmt.Sprint("/l/", i)
+		r.writeAs("tool", path+"=1")
+		r.writeAs("tool", "/other=1", "-"+path)
+		r.writeAs("tool", path+"=2")
+		r.writeAs("tool", "-"+path)
+		l := NewLoader()
+		if err := r.s.Snapshot(l.Add); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := l.Finish(r.s.Index()); err != nil {
+			t.Fatalf("after %d files: %v", i+1, err)
+		}
+	}
+	checkInvariants(t, r.s)
+}
+
 // TestReserveAlone checks that the history of a store with a single author is
 // complete. Changes of nodes don't count as another author's.
 func TestReserveAlone(t *testing.T) {
