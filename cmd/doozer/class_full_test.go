@@ -161,6 +161,22 @@ var large = strings.Repeat("x", 2000)
 func TestFullStore(t *testing.T) {
 	playAll(t, []sceneRow{
 		{verbs: "del, set, touch, txn, mv, cp, revert, load", what: "files shrink", play: shrinkFiles},
+		{verbs: "load, revert", what: "early files need the room of later ones", play: func(s scene) {
+			load := func(a, z string) {
+				dump := fmt.Sprintf(`{"path":"/d/z","value":%q}`, z)
+				for i := range store.MaxOps {
+					dump = fmt.Sprintf(`{"path":"/d/a%d","value":%q}`, i, a) + dump
+				}
+				step{line: "load - --overwrite", stdin: dump}.on(s.T, s.Node)
+			}
+			load(large, "")
+			rev := s.run("rev")
+			load("", strings.Repeat(large, 100))
+			s.Write(s.T, store.LimitsFile, "/d 330KiB")
+			s.run("revert '/d/**' --to %s", rev)
+			load("", strings.Repeat(large, 100))
+			load(large, "")
+		}},
 		{verbs: "backup, queue kick, queue delete", what: "a restored queue", play: func(s scene) {
 			id := s.run("queue put mail %s", large)
 			s.run("queue put mail %s", large)

@@ -183,7 +183,7 @@ func (c *command) load(ctx context.Context, db *client.Client, list *entries, fl
 		return c.printLoaded(plan.text(), plan.loadedJSON)
 	}
 	l := tree.NewLoader(db, flags.existing(), flags.message)
-	if err := c.write(ctx, l, plan.write); err != nil {
+	if err := c.write(ctx, l, plan.write.Sorted()); err != nil {
 		return l.Done.Stopped(err, "files were written", "repeat the command")
 	}
 	if l.Done.Rev == 0 { // nothing was written

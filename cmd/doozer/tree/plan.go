@@ -2,6 +2,7 @@ package tree
 
 import (
 	"context"
+	"slices"
 
 	"github.com/doozer-store/doozer/client"
 )
@@ -45,21 +46,30 @@ func (p Plan) Check(ctx context.Context, db *client.Client, message string) erro
 	return changes(p.add).check(ctx, db, message)
 }
 
-// add adds the deletions first, because a file may replace a directory, or vice
-// versa.
+// Sorted returns the changes in the order in which to make them. Deletions come first,
+// because a file may replace a directory, or vice versa. Files that grow come last, so
+// that the others have made room for them.
+func (p Plan) Sorted() Plan {
+	rank := func(d Difference) int {
+		switch {
+		case d.A == nil:
+			return 0
+		case d.B != nil && int64(len(d.A.Value)) < d.B.Len:
+			return 1
+		}
+		return 2
+	}
+	return slices.SortedStableFunc(slices.Values(p), func(a, b Difference) int { return rank(a) - rank(b) })
+}
+
 func (p Plan) add(ctx context.Context, b *batch) error {
-	for _, deletions := range []bool{true, false} {
-		for _, d := range p {
-			if (d.A == nil) != deletions {
-				continue
-			}
-			cond, op := b.expect(d.Name, d.B), client.DelOp(d.Name)
-			if d.A != nil {
-				op = client.SetOp(d.Name, d.A.Value)
-			}
-			if err := b.add(ctx, []client.Cond{cond}, op); err != nil {
-				return err
-			}
+	for _, d := range p.Sorted() {
+		cond, op := b.expect(d.Name, d.B), client.DelOp(d.Name)
+		if d.A != nil {
+			op = client.SetOp(d.Name, d.A.Value)
+		}
+		if err := b.add(ctx, []client.Cond{cond}, op); err != nil {
+			return err
 		}
 	}
 	return nil
