@@ -132,7 +132,7 @@ func (s scene) backup() string {
 	return file
 }
 
-// restore replaces the node by one that is restored from a backup, a second later.
+// restore stops the node, and starts it from a backup a second later.
 func (s scene) restore(file string) {
 	s.Helper()
 	n := s.Cluster.Nodes()[0]

@@ -12,13 +12,13 @@ const openWarning = "any program that reaches its ports may read and write every
 // problem is something that the operator should solve.
 type problem struct {
 	// kind is the label in the metric doozer_warning. The alert DoozerWarning fires for
-	// all kinds that have no alert of their own.
+	// all kinds that no other alert covers.
 	kind string
 	// warning describes the problem while it exists, and returns "" otherwise.
 	warning func() string
 }
 
-// problems returns all that the status can warn of, the most important first.
+// problems returns the subjects of all warnings, the most important first.
 func (n *Node) problems() []problem {
 	return append(n.ownProblems(),
 		problem{"level", n.levelReminder}, problem{"clock", n.clocks.warning},

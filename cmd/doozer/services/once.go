@@ -263,7 +263,7 @@ func (p *periodic) attempt(ctx context.Context, a *once.Attempt) error {
 	return err
 }
 
-// runLock is what a command runs under.
+// runLock is the lock under which a command runs.
 type runLock interface {
 	runner.Hold
 	Token() int64
