@@ -50,5 +50,5 @@
 // record.go the file. The file is not deleted automatically, so restarting all
 // programs does not run fn again. Delete it when you no longer use the name.
 //
-// The package starts no goroutines.
+// No goroutine of the package outlives the call that started it.
 package once

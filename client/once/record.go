@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -128,11 +130,11 @@ func List(ctx context.Context, st session.Store) (list []Status, err error) {
 		}
 		s := statusOf(f)
 		if s.Running != "" {
-			n, err := programs(ctx, st, s.Name)
+			ids, err := programs(ctx, st, s.Name)
 			if err != nil {
 				return nil, fmt.Errorf("once: %w", err)
 			}
-			if n == 0 {
+			if !slices.ContainsFunc(ids, func(id string) bool { return !isSilent(ctx, st, id) }) {
 				s.Running, s.Interrupted = "", true
 			}
 		}
@@ -141,15 +143,49 @@ func List(ctx context.Context, st session.Store) (list []Status, err error) {
 	return list, nil
 }
 
-// programs returns the number of programs that take part in the runs of a job.
-func programs(ctx context.Context, st session.Store, name string) (n int, err error) {
-	for _, err := range st.Walk(ctx, line.Root+"/"+lockName(name)+"/e/*", client.NoValues()) {
+// programs returns the sessions of the programs that take part in the runs of a job.
+func programs(ctx context.Context, st session.Store, name string) (ids []string, err error) {
+	for f, err := range st.Walk(ctx, line.Root+"/"+lockName(name)+"/e/*", client.NoValues()) {
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
-		n++
+		ids = append(ids, owned.SessionOf(f.Path))
 	}
-	return n, nil
+	return ids, nil
+}
+
+// isSilent reports whether a session seems to have expired. It returns false if the
+// caller can't read the session.
+func isSilent(ctx context.Context, st session.Store, id string) bool {
+	silent, err := session.IsSilent(ctx, st, id, time.Now())
+	return silent && err == nil
+}
+
+// awaitDeaths returns ErrNoProgram when all programs of a job have died. It returns
+// another error when ctx is done, or if the caller can't read their sessions.
+func awaitDeaths(ctx context.Context, st session.Store, name string) error {
+	dead := map[string]bool{}
+	for {
+		ids, err := programs(ctx, st, name)
+		if err != nil {
+			return err
+		}
+		ids = slices.DeleteFunc(ids, func(id string) bool { return dead[id] })
+		switch {
+		case len(ids) > 0:
+			if _, err = st.Get(ctx, session.PathOf(ids[0])); !errors.Is(err, client.ErrDenied) {
+				err = session.AwaitDeath(ctx, st, ids[0])
+			}
+			dead[ids[0]] = true
+		case len(dead) > 0:
+			return ErrNoProgram
+		default: // a program is between two attempts
+			err = line.Pause(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 // ErrNoProgram means that no program takes part in the runs of a job.
@@ -157,7 +193,9 @@ var ErrNoProgram = errors.New("no program runs this job")
 
 // Now makes one of the programs run the job immediately, or after the current run,
 // and waits until the run is completed. The schedule does not change. If no program
-// calls Run or Every for the job, the error wraps ErrNoProgram.
+// calls Run or Every for the job, the error wraps ErrNoProgram. It also does if all
+// programs turn out to be dead, which Now can tell if it may read their sessions. The
+// next program that starts then runs the job.
 func Now(ctx context.Context, st session.Store, name string) (Status, error) {
 	s, err := now(ctx, st, name)
 	if err != nil {
@@ -171,6 +209,18 @@ func now(ctx context.Context, st session.Store, name string) (Status, error) {
 		return Status{}, err
 	}
 	rev, err := request(ctx, st, name)
+	if err != nil {
+		return Status{}, err
+	}
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	wg.Go(func() {
+		if err := awaitDeaths(ctx, st, name); errors.Is(err, ErrNoProgram) {
+			cancel(err)
+		}
+	})
 	for err == nil {
 		var ev client.Event
 		if ev, err = st.Wait(ctx, pathOf(name), rev+1); err != nil {
@@ -181,15 +231,18 @@ func now(ctx context.Context, st session.Store, name string) (Status, error) {
 		}
 		rev = ev.Rev
 	}
+	if errors.Is(context.Cause(ctx), ErrNoProgram) {
+		err = fmt.Errorf("%w any more; the next one that starts will run it", ErrNoProgram)
+	}
 	return Status{}, err
 }
 
 // request adds the request to the file, and returns the rev of the change.
 func request(ctx context.Context, st session.Store, name string) (rev int64, err error) {
 	for {
-		if n, err := programs(ctx, st, name); err != nil {
+		if ids, err := programs(ctx, st, name); err != nil {
 			return 0, err
-		} else if n == 0 {
+		} else if len(ids) == 0 {
 			return 0, ErrNoProgram
 		}
 		f, err := st.Get(ctx, pathOf(name))

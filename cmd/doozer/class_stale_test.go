@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -15,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/client/barrier"
 	"github.com/doozer-store/doozer/client/election"
 	"github.com/doozer-store/doozer/client/lock"
+	"github.com/doozer-store/doozer/client/once"
 	"github.com/doozer-store/doozer/client/queue"
 	"github.com/doozer-store/doozer/client/registry"
 	"github.com/doozer-store/doozer/client/session"
@@ -47,6 +49,25 @@ func TestNothingStale(t *testing.T) {
 			})
 			worker := s.session(s.DB)
 			s.start(func(ctx context.Context) error { _, err := q.Reserve(ctx, worker); return err })()
+		}},
+		{verbs: "once", what: "its only program dies", play: func(s scene) {
+			s.die(func(ss *session.Session) error {
+				running := make(chan struct{})
+				s.start(func(ctx context.Context) error {
+					return once.Every(ctx, ss, "x", time.Hour, func(ctx context.Context, _ *once.Turn) error {
+						close(running)
+						<-ctx.Done()
+						return ctx.Err()
+					})
+				})
+				<-running
+				return nil
+			})
+			time.Sleep(2 * session.DefaultTTL)
+			step{line: "once --list", stdout: `.*x +interrupted.*`}.on(s.T, s.Node)
+			if _, err := once.Now(s.Context(), s.DB, "x"); !errors.Is(err, once.ErrNoProgram) {
+				s.Errorf("Now returned %v", err)
+			}
 		}},
 		{verbs: "barrier", what: "another count", play: func(s scene) {
 			s.die(func(ss *session.Session) error {
