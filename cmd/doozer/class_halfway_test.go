@@ -18,6 +18,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/clitest"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/boot"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // manyFiles is a number of files that takes three transactions.
@@ -66,6 +67,7 @@ func TestNeverHalfway(t *testing.T) {
 	})
 	for _, verb := range slices.Sorted(maps.Keys(rows)) {
 		t.Run(verb, func(t *testing.T) {
+			need.Tier(t, need.All) // it is slow; the check above runs in every tier
 			maxValue := 0
 			withKeys(t, func(c *boot.Config) { c.MaxValue = maxValue }, func(t *testing.T, n *clitest.Node) {
 				line := prepareMany(t, n, rows[verb].line)

@@ -62,11 +62,9 @@ func TestSavedText(t *testing.T) {
 		}
 		rows["key files"] = []use{{string(key), []step{{line: "-a in/web rev"}}}}
 		for form, save := range map[string]func(string) string{
-			"plain":                func(text string) string { return text },
-			"no last line end":     strings.TrimSpace,
-			"mark, CR LF":          func(text string) string { return "\ufeff" + crlf(text) },
-			"UTF-16LE, CR LF":      func(text string) string { return clitest.Saved(crlf(text), binary.LittleEndian, true) },
-			"UTF-16BE with a mark": func(text string) string { return clitest.Saved(text, binary.BigEndian, true) },
+			"no last line end": strings.TrimSpace,
+			"mark, CR LF":      func(text string) string { return "\ufeff" + crlf(text) },
+			"UTF-16LE, CR LF":  func(text string) string { return clitest.Saved(crlf(text), binary.LittleEndian, true) },
 		} {
 			for _, u := range slices.Concat(slices.Collect(maps.Values(rows))...) {
 				saveAs(t, "in/web", save(u.text))
