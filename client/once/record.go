@@ -194,7 +194,7 @@ var ErrNoProgram = errors.New("no program runs this job")
 // Now makes one of the programs run the job immediately, or after the current run,
 // and waits until the run is completed. The schedule does not change. If no program
 // calls Run or Every for the job, the error wraps ErrNoProgram. It also does if all
-// programs turn out to be dead, which Now can tell if it may read their sessions. The
+// programs turn out to be dead, which Now detects if it may read their sessions. The
 // next program that starts then runs the job.
 func Now(ctx context.Context, st session.Store, name string) (Status, error) {
 	s, err := now(ctx, st, name)
@@ -232,7 +232,7 @@ func now(ctx context.Context, st session.Store, name string) (Status, error) {
 		rev = ev.Rev
 	}
 	if errors.Is(context.Cause(ctx), ErrNoProgram) {
-		err = fmt.Errorf("%w any more; the next one that starts will run it", ErrNoProgram)
+		err = fmt.Errorf("%w any more; the next program will run it when it starts", ErrNoProgram)
 	}
 	return Status{}, err
 }
