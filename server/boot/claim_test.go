@@ -150,7 +150,9 @@ func TestJoinedNodeMeetsAnotherHistory(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.start("a", "b", "c")
 		c.ready()
-		first, second, addr := c.restored(t, "a")[0], c.restored(t, "a")[0], c.nodes["b"].Addr()
+		first, addr := c.restored(t, "a")[0], c.nodes["b"].Addr()
+		time.Sleep(time.Second) // simulated time
+		second := c.restored(t, "a")[0]
 		c.stop("a", "b", "c")
 		c.startWith("first", first)
 		joined := c.joining("d", "d", c.nodes["first"].Addr())
