@@ -6,7 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -21,9 +21,8 @@ type hook struct {
 	*env
 	news wait.Signal // there is a change to report
 
-	mu   sync.Mutex // guards the fields below
-	next *failover.View
-	last string // state and node last reported
+	next atomic.Pointer[failover.View] // to report, or nil
+	last string                        // state and node last reported; the loop owns it
 }
 
 func newHook(e *env) *hook { return &hook{env: e, news: wait.NewSignal()} }
@@ -33,16 +32,10 @@ func (h *hook) notify(v *failover.View) {
 	if len(h.cfg.OnChange) == 0 || v.Epoch == 0 {
 		return
 	}
-	key := string(v.Register.State) + " " + v.Register.Node
-	h.mu.Lock()
-	news := key != h.last
-	if news {
+	if key := string(v.Register.State) + " " + v.Register.Node; key != h.last {
 		h.last = key
 		view := *v // a copy, because the loop changes its view
-		h.next = &view
-	}
-	h.mu.Unlock()
-	if news {
+		h.next.Store(&view)
 		h.news.Set()
 	}
 }
@@ -54,11 +47,7 @@ func (h *hook) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		h.mu.Lock()
-		v := h.next
-		h.next = nil
-		h.mu.Unlock()
-		if v != nil {
+		if v := h.next.Swap(nil); v != nil {
 			h.call(ctx, v)
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/internal/wait"
 )
 
 // ErrNoMaster is returned if a dial finds no master in time.
@@ -130,7 +131,7 @@ func (d *Dialer) dial(ctx context.Context, dial dialFunc) (net.Conn, error) {
 				continue // the master has changed in the meantime
 			}
 			// A timeout says less than an earlier error.
-			if failed == nil || !timedOut(err) {
+			if failed == nil || !wait.TimedOut(err) && !errors.Is(err, context.Canceled) {
 				failed = err
 			}
 			again = time.After(retryDial)
@@ -142,11 +143,6 @@ func (d *Dialer) dial(ctx context.Context, dial dialFunc) (net.Conn, error) {
 			return nil, noMaster(d.src.View(), failed, ctx.Err())
 		}
 	}
-}
-
-func timedOut(err error) bool {
-	var ne net.Error
-	return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || errors.As(err, &ne) && ne.Timeout()
 }
 
 // noMaster returns the error of a dial that did not succeed in time.

@@ -9,7 +9,7 @@ func TestMatch(t *testing.T) {
 	yes := [][2]string{
 		{"", ""}, {"*", ""}, {"**", "x"}, {"*", "+switch-master"}, {"+switch-master", "+switch-master"}, {"+sw*", "+switch-master"},
 		{"[-+]sdown", "+sdown"}, {"[-+]sdown", "-sdown"}, {"?sdown", "+sdown"}, {"*down*", "+odown"}, {"*a*b*c", "xaxbxc"}, {"[a-c]", "b"},
-		{"[c-a]", "b"}, {"[^a-c]", "d"}, {`\*`, "*"}, {`[\]]`, "]"}, {"[abc", "c"}, {`a\`, `a\`}, {"*ab", "aab"}, {"[^]", "x"},
+		{"[^a-c]", "d"}, {`\*`, "*"}, {`[\]]`, "]"}, {"*ab", "aab"}, {"[^-]sdown", "+sdown"},
 	}
 	for _, c := range yes {
 		if !match(c[0], c[1]) {

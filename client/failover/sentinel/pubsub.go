@@ -2,7 +2,9 @@ package sentinel
 
 import (
 	"maps"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -110,4 +112,12 @@ func (c *conn) publish(events []event) error {
 		}
 	}
 	return c.flush()
+}
+
+// match reports whether a channel matches a pattern of PSUBSCRIBE. Unlike Redis,
+// path.Match needs an escape for '-' at the start of a set, as in [-+]sdown. A
+// malformed pattern matches nothing.
+func match(pattern, channel string) bool {
+	ok, _ := path.Match(strings.NewReplacer("[-", `[\-`, "[^-", `[^\-`).Replace(pattern), channel)
+	return ok
 }

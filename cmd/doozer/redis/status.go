@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"reflect"
 	"strings"
 
@@ -127,7 +126,7 @@ func (c *command) repaint(ctx context.Context, db *client.Client, groups []*fail
 		if err != nil && ctx.Err() != nil {
 			return err
 		}
-		if c.Format == cli.FormatText && c.terminal() {
+		if c.Format == cli.FormatText && cli.IsTerminal(c.Out) {
 			// Move the cursor to the top left corner, and clear the screen below
 			// it.
 			c.Stdout.WriteString("\x1b[H\x1b[J")
@@ -151,7 +150,7 @@ func (c *command) repaint(ctx context.Context, db *client.Client, groups []*fail
 // awaitChange waits until one of the channels is closed. On a terminal, it waits
 // for at most redisTick, since the ages change all the time.
 func (c *command) awaitChange(ctx context.Context, changes []<-chan struct{}) error {
-	if c.Format == cli.FormatText && c.terminal() {
+	if c.Format == cli.FormatText && cli.IsTerminal(c.Out) {
 		tick, cancel := context.WithTimeout(ctx, redisTick)
 		defer cancel()
 		changes = append(changes, tick.Done())
@@ -162,14 +161,4 @@ func (c *command) awaitChange(ctx context.Context, changes []<-chan struct{}) er
 	}
 	reflect.Select(cases)
 	return ctx.Err()
-}
-
-// terminal reports whether the output is a terminal.
-func (c *command) terminal() bool {
-	f, ok := c.Out.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }

@@ -2,6 +2,7 @@ package process
 
 import (
 	"bytes"
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -22,13 +23,14 @@ func (p Process) serves(in map[string]string) bool {
 		title, err := os.ReadFile(filepath.Join(dir, "cmdline"))
 		return err == nil && bytes.Contains(title, []byte(":"+in["tcp_port"])) || p.startedWith(in)
 	}
+	port, _ := strconv.Atoi(in["tcp_port"]) // no socket listens on port 0
 	listening := make(map[string]bool)
 	for _, name := range []string{"tcp", "tcp6"} {
 		text, _ := os.ReadFile(filepath.Join(dir, "net", name)) // without the file, there is no such socket
 		for line := range strings.Lines(string(text)) {
 			// The fields are: number, local address, remote address, state (0A for
 			// listening), five others, inode.
-			if f := strings.Fields(line); len(f) > 9 && f[3] == "0A" && hexPort(f[1]) == in["tcp_port"] {
+			if f := strings.Fields(line); len(f) > 9 && f[3] == "0A" && strings.HasSuffix(f[1], fmt.Sprintf(":%04X", port)) {
 				listening["socket:["+f[9]+"]"] = true
 			}
 		}
@@ -49,16 +51,6 @@ func openFiles(dir string) (names []string, ok bool) {
 		}
 	}
 	return names, len(names) > 0
-}
-
-// hexPort returns the decimal port of an address like 0100007F:1F90.
-func hexPort(addr string) string {
-	_, port, _ := strings.Cut(addr, ":")
-	n, err := strconv.ParseUint(port, 16, 16)
-	if err != nil {
-		return ""
-	}
-	return strconv.FormatUint(n, 10)
 }
 
 // startedWith reports whether the process is as old as INFO says.
