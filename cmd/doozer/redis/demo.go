@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -65,9 +66,10 @@ func (c *command) redisDemo(ctx context.Context) error {
 	}
 	redis.SetLogger(&logging.VoidLogger{})
 	err = cluster.RunSolo("demo", dir, nil, func(t cluster.TB) {
-		ctx, cancel := context.WithTimeout(ctx, demoLimit)
+		ctx, cancel := context.WithTimeoutCause(ctx, demoLimit, fmt.Errorf("not done after %v", demoLimit))
 		defer cancel()
-		d := demo{command: c, t: t, servers: map[string]*cluster.Process{}}
+		ctx, stop := context.WithCancelCause(ctx)
+		d := demo{command: c, t: t, stop: stop, servers: map[string]*cluster.Process{}}
 		d.start(ctx, doozerd, server)
 		d.run(ctx)
 	})
@@ -78,6 +80,7 @@ func (c *command) redisDemo(ctx context.Context) error {
 type demo struct {
 	*command
 	t       cluster.TB
+	stop    context.CancelCauseFunc // ends the demo early
 	db      *client.Client
 	group   *failover.Follower
 	servers map[string]*cluster.Process // by node
@@ -109,16 +112,21 @@ func (d *demo) start(ctx context.Context, doozerd, server string) {
 		d.servers[name], err = cluster.StartProcess(filepath.Join(dir, "log"), server, "--bind", host, "--port", port, "--dir", dir, "--replicaof", host, "0")
 		d.check(err)
 		d.t.Cleanup(d.servers[name].Kill)
+		for !d.listens(ctx, addr) && cli.Pause(ctx, time.Millisecond) {
+			if !d.servers[name].Running() {
+				d.t.Fatalf("%s has exited: %s", server, cluster.Tail(filepath.Join(dir, "log"), 1))
+			}
+		}
 		lis, err := net.Listen("tcp", host+":0")
 		d.check(err)
 		d.ports = append(d.ports, lis.Addr().String())
 		cfg := agents.Config{
-			Agents: []agent.Config{{Group: "demo", Name: name, Redis: addr, Announce: addr, Dir: dir, Patient: true}}, Sentinel: lis,
+			Agents: []agent.Config{{Group: "demo", Name: name, Redis: addr, Announce: addr, Dir: dir}}, Sentinel: lis,
 			Open: func(context.Context) (session.Store, error) { return d.db, nil },
 		}
-		stopped := make(chan error)
-		go func() { stopped <- agents.Run(ctx, cfg) }()
-		d.t.Cleanup(func() { <-stopped }) // its notes explain a failure
+		var wg sync.WaitGroup
+		wg.Go(func() { d.stop(agents.Run(ctx, cfg)) })
+		d.t.Cleanup(wg.Wait)
 	}
 }
 
@@ -129,10 +137,10 @@ func (d *demo) show(ctx context.Context, replicas int) (master string) {
 		m, _ := v.Master()
 		return m.Stat.Gate == "open" && len(up) == replicas
 	})
-	if d.Format == cli.FormatText {
+	if d.Format == cli.FormatText && !errors.Is(late, context.Canceled) {
 		d.check(d.redisStatus(context.WithoutCancel(ctx), d.db, []*failover.Follower{d.group}))
 	}
-	d.check(late)
+	d.check(context.Cause(ctx))
 	return v.Register.Node
 }
 
