@@ -205,14 +205,10 @@ func (c *conn) awaitMaster(src failover.ViewSource, deadline time.Time) bool {
 		if err != nil {
 			return false
 		}
-		timer := time.NewTimer(left)
 		select {
 		case <-changed:
-		case <-timer.C:
+		case <-time.After(left):
 		case <-c.life.Done():
-		}
-		timer.Stop()
-		if c.life.Err() != nil {
 			return false
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/internal/wait"
 )
 
 // Config configures a Server. The zero value of every field except Source means its
@@ -59,13 +60,12 @@ type Server struct {
 	groups []*groupState
 	life   context.Context
 	stop   context.CancelFunc
-	wg     sync.WaitGroup // connections and their pushers
+	wg     sync.WaitGroup // calls of Serve, connections and their pushers
 	nextID atomic.Int64
 	once   sync.Once // starts watch
 
 	mu     sync.Mutex // guards the fields below
 	closed bool
-	lis    map[net.Listener]bool
 	conns  map[*conn]bool
 	logged time.Time // when a rejected client was last logged
 }
@@ -90,7 +90,7 @@ func NewForGroups(cfg Config, groups []Group) (*Server, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{cfg: cfg, lis: make(map[net.Listener]bool), conns: make(map[*conn]bool)}
+	s := &Server{cfg: cfg, conns: make(map[*conn]bool)}
 	for _, g := range groups {
 		if g.Source == nil {
 			return nil, errors.New("sentinel: no source of views")
@@ -105,11 +105,13 @@ func NewForGroups(cfg Config, groups []Group) (*Server, error) {
 // returns. It returns ErrClosed after Close, or the error of the listener. Existing
 // connections stay open until Close.
 func (s *Server) Serve(lis net.Listener) error {
-	defer lis.Close()
-	if !s.addListener(lis) {
+	if !s.enter() {
+		lis.Close()
 		return ErrClosed
 	}
-	defer s.removeListener(lis)
+	defer s.wg.Done()
+	defer lis.Close()
+	defer context.AfterFunc(s.life, func() { lis.Close() })()
 	s.once.Do(func() { s.wg.Go(s.watch) })
 	for pause := time.Duration(0); ; {
 		nc, err := lis.Accept()
@@ -126,10 +128,7 @@ func (s *Server) Serve(lis net.Listener) error {
 			// connections close.
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			s.cfg.Logger.Warn("sentinel port: accepting a connection failed", "reason", err)
-			select {
-			case <-time.After(pause):
-			case <-s.life.Done():
-			}
+			wait.Sleep(s.life, pause)
 		}
 	}
 }
@@ -175,19 +174,14 @@ func transient(err error) bool {
 	return !errors.Is(err, net.ErrClosed) && errors.As(err, &ne)
 }
 
-func (s *Server) addListener(lis net.Listener) bool {
+// enter adds a call of Serve to wg, unless the server is closed.
+func (s *Server) enter() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.closed {
-		s.lis[lis] = true
+		s.wg.Add(1)
 	}
 	return !s.closed
-}
-
-func (s *Server) removeListener(lis net.Listener) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.lis, lis)
 }
 
 // accept starts serving a connection, or rejects it.
@@ -241,9 +235,6 @@ func (s *Server) Close() error {
 	s.mu.Lock()
 	s.closed = true
 	s.stop()
-	for lis := range s.lis {
-		lis.Close()
-	}
 	for c := range s.conns {
 		c.nc.Close()
 	}

@@ -75,8 +75,7 @@ type Answer struct {
 	// Role is the role of this Redis, and Link the state of its link to its master.
 	Role string `json:"role"`
 	Link string `json:"link,omitempty"`
-	// Redis is the address of this Redis. Offset, Gate and Note are those of its
-	// failover.Stat.
+	// Redis is the address of this Redis. failover.Stat explains the next three fields.
 	Redis  string `json:"redis,omitempty"`
 	Offset int64  `json:"offset,omitempty"`
 	Gate   string `json:"gate,omitempty"`

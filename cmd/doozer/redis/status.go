@@ -40,7 +40,7 @@ heartbeat of the agent by the clock of this machine (SESSION), and the epoch tha
 agent knows.
 
 If doozer can't answer, status asks the agents at their --web ports, and exits with 2.
-If no doozer node is left that knows these ports, name them with --agents.
+If all doozer nodes are down, name these ports with --agents.
 
 Without --group, it shows all groups, those that need attention first. With -o json, it
 prints one object per line for each group.
