@@ -17,8 +17,8 @@ func TestHookHasItsView(t *testing.T) {
 	v := failover.View{Epoch: 1, Register: failover.Register{State: failover.Running, Node: "a"}}
 	h.notify(&v)
 	v.Register.Node = "b"
-	if h.next.Register.Node != "a" {
-		t.Errorf("the hook has %+v", h.next.Register)
+	if h.next.Load().Register.Node != "a" {
+		t.Errorf("the hook has %+v", h.next.Load().Register)
 	}
 }
 

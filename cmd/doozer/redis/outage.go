@@ -30,7 +30,10 @@ func (c *command) askAgents(ctx context.Context, group string, given []string) e
 		ctx, cancel := context.WithTimeout(ctx, askedTimeout)
 		defer cancel()
 		_ = c.WithClient(ctx, func(ctx context.Context, db *client.Client) error { // status reports the first error
-			for f := range db.Walk(ctx, failover.Paths(cmp.Or(group, "*")).Node("*"), client.Local()) {
+			for f, err := range db.Walk(ctx, failover.Paths(cmp.Or(group, "*")).Node("*"), client.Local()) {
+				if err != nil {
+					return err
+				}
 				if name, n, err := failover.ParseNode(f); err == nil {
 					groups[name] = append(groups[name], redisJSON{Node: n.Name, Addr: n.Addr, Web: n.Web})
 				}

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"context"
 	"net"
 	"net/http/httptest"
 	"os"
@@ -48,6 +49,22 @@ func TestStatusAsksAgents(t *testing.T) {
 			t.Errorf("%s: status %d\n%s", tt.flags, inv.Status, out)
 		}
 	}
+}
+
+// Without --agents, the ports come from the files of a node.
+func TestPortsOfAgents(t *testing.T) {
+	clitest.Of(func(c *cli.Env, root *cobra.Command) {
+		c.Add(root, cli.Verb{Use: "ask", Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
+			return (&command{Env: c}).askAgents(ctx, "", nil)
+		}})
+	}).OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/redis/g/node/a", `{"addr":"a:6379","web":"a:9121"}`)
+		n.Write(t, "/redis/h/node/b", `{"addr":"b:6379"}`)
+		inv := n.Do("", "ask")
+		if !regexp.MustCompile(`(?s)^g: .*a:6379 .*nothing listens.*\nh: .*b:6379 .*no --web port`).Match(inv.Stdout.Bytes()) {
+			t.Errorf("%s%s", &inv.Stdout, &inv.Stderr)
+		}
+	})
 }
 
 func TestDemoWithoutRedis(t *testing.T) {
