@@ -233,7 +233,7 @@ func (a *Agent) replicate(ctx context.Context, v *failover.View, addr string) er
 // follow makes Redis a replica of addr. The clients of a master have to look up the
 // new one. Those of a replica stay connected, unless one would get an error.
 func (a *Agent) follow(ctx context.Context, addr string) error {
-	if !a.state.own.Master && a.state.info.int("blocked_clients") == 0 {
+	if in, err := a.redis.info(ctx, "clients"); err == nil && !a.state.own.Master && in.int("blocked_clients") == 0 {
 		return a.redis.replicaOf(ctx, addr)
 	}
 	_, err := a.redis.demote(ctx, addr)
