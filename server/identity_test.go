@@ -330,7 +330,7 @@ func TestOpenStreamsLoseRights(t *testing.T) {
 // check is its row in entries.
 func TestReflectionIsForKnownCallers(t *testing.T) {
 	n, ctx := startKeyed(t, quota.Limits{}, map[string]string{"web": "read /a"}), testContext(t)
-	for name, want := range map[string]codes.Code{"web": codes.OK, "": codes.PermissionDenied} {
+	for name, want := range map[string]codes.Code{"web": codes.OK, "": codes.PermissionDenied, "stranger": codes.PermissionDenied} {
 		stream, err := reflectpb.NewServerReflectionClient(n.as(name)).ServerReflectionInfo(ctx)
 		if err != nil {
 			t.Fatal(err)
