@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -35,11 +36,7 @@ func Clean(ctx context.Context, st session.Store, group string, epoch int64) err
 			}
 		}
 	}
-	var epochs []int64
-	for e := range hists {
-		epochs = append(epochs, e)
-	}
-	slices.Sort(epochs)
+	epochs := slices.Sorted(maps.Keys(hists))
 	for _, e := range epochs[:max(0, len(epochs)-maxHist)] {
 		gone = append(gone, hists[e])
 	}

@@ -282,24 +282,15 @@ func (f *Follower) updateSession(s *followedSession, alive bool, rev int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	news := !s.known || s.alive != alive
-	beat := rev > s.rev
-	s.known, s.alive, s.rev = true, alive, max(s.rev, rev)
-	if beat && alive {
+	if alive && rev > s.rev {
 		s.lastHeartbeat = time.Now()
 	}
-	if news || beat {
-		f.refreshSessions(news)
-	}
-}
-
-// refreshSessions updates the sessions in the view. f.mu is held.
-func (f *Follower) refreshSessions(news bool) {
+	s.known, s.alive, s.rev = true, alive, max(s.rev, rev)
 	if news {
 		f.rebuild()
 		return
 	}
-	nodes := make([]NodeView, len(f.view.Nodes))
-	copy(nodes, f.view.Nodes)
+	nodes := slices.Clone(f.view.Nodes)
 	for i := range nodes {
 		if s := f.sessions[nodes[i].Session]; s != nil {
 			nodes[i].Beat = s.lastHeartbeat

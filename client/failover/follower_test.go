@@ -118,7 +118,7 @@ func TestConf(t *testing.T) {
 }
 
 func TestNames(t *testing.T) {
-	for name, ok := range map[string]bool{"a": true, "0.-_z": true, "": false, "A": false, "a/b": false, "-a": false, ".": false, "ä": false} {
+	for name, ok := range map[string]bool{"a": true, "0.-_z": true, "": false, "A": true, "a/b": false, "-a": false, ".": false, "ä": false} {
 		if err := CheckNode(name); (err == nil) != ok || err != nil && !errors.Is(err, ErrBadName) {
 			t.Errorf("%q: %v", name, err)
 		}

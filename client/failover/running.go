@@ -156,9 +156,7 @@ func (s *Situation) handleHang() Action {
 		why = "Redis can't be used: " + own.Silent
 	}
 	if c := v.Cmd; c != nil && !c.Done {
-		if c.Epoch == v.Epoch && c.Verb == VerbPromote && c.AcceptLoss && c.To != s.Name {
-			a := s.startElection("promote, while "+why, false)
-			a.Next.To, a.DropCmd = c.To, true
+		if a, ok := s.electByCommand(why); ok && c.Verb == VerbPromote && c.To != s.Name {
 			return a
 		}
 		return Action{Kind: Refuse, Why: "the Redis of " + s.Name + " does not answer; 'doozer redis promote NODE --accept-loss' continues without it"}

@@ -90,6 +90,9 @@ func (a *Agent) write(ctx context.Context, v *failover.View, act failover.Action
 	if act.Hist != nil {
 		t.Do = append(t.Do, client.SetOp(a.paths.Hist(act.Hist.Epoch), act.Hist.Encode()))
 	}
+	if act.Next.State == failover.Electing {
+		t.Do = append(t.Do, a.floor.op(v))
+	}
 	if act.Down {
 		s := failover.Stat{Role: failover.RoleDown, Gate: "closed", RunID: a.state.own.RunID, Epoch: v.Epoch, At: time.Now().UnixMilli()}
 		t.Do = append(t.Do, client.SetOp(a.paths.Stat(a.cfg.Name), s.Encode()))

@@ -15,15 +15,11 @@ import (
 // the node is not the master or can't hand over. It returns an error if the node
 // can't take part.
 func (a *Agent) loop(stopped context.Context) error {
-	ctx, cancel := context.WithCancel(context.WithoutCancel(stopped))
-	defer cancel()
-	store := &replacement{env: a.env}
-	a.wg.Go(func() { store.run(ctx) })
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(stopped))
+	defer cancel(nil)
+	a.wg.Go(func() { cancel(a.awaitReplacement(ctx)) })
 	idle := "" // the last reason for doing nothing
-	for {
-		if err := store.err(); err != nil {
-			return err
-		}
+	for ctx.Err() == nil {
 		if stopped.Err() != nil {
 			a.departure.begin(time.Now())
 		}
@@ -49,7 +45,8 @@ func (a *Agent) loop(stopped context.Context) error {
 				a.log.Info("waiting", "why", act.Why)
 			}
 			idle = act.Why
-			if a.departure.begun() && (!s.Leaving || a.departure.late(time.Now()) || !a.canLeave(&v)) {
+			switching := v.Register.Node == a.cfg.Name && v.Register.State == failover.Switching
+			if a.departure.begun() && !(s.Leaving && switching) {
 				return nil
 			}
 			a.rest(stopped, changed, act.After)
@@ -69,6 +66,7 @@ func (a *Agent) loop(stopped context.Context) error {
 			a.failures.clear()
 		}
 	}
+	return context.Cause(ctx)
 }
 
 // decide returns the next action, with a reason that this agent knows better than
@@ -90,8 +88,7 @@ func (a *Agent) retry(ctx context.Context, changed <-chan struct{}, act failover
 		a.log.Warn("action failed", "action", act.Kind, "err", err)
 	}
 	if errors.Is(err, client.ErrRevMismatch) {
-		a.awaitNewView(ctx, changed)
-		return
+		pause = retryAfter // the view will soon include the write of a faster agent
 	}
 	a.rest(ctx, changed, pause)
 }
@@ -129,11 +126,6 @@ func (a *Agent) doUnlessPromised(ctx context.Context, v *failover.View, act fail
 	return a.promises.Replace(v, do)
 }
 
-// canLeave reports whether a switch away from this node is still in progress.
-func (a *Agent) canLeave(v *failover.View) bool {
-	return v.Register.Node == a.cfg.Name && v.Register.State == failover.Switching
-}
-
 // rest waits until something happens, or for d. If the agent is not stopping yet, it
 // also returns when ctx is done.
 func (a *Agent) rest(ctx context.Context, changed <-chan struct{}, d time.Duration) {
@@ -154,18 +146,6 @@ func (a *Agent) rest(ctx context.Context, changed <-chan struct{}, d time.Durati
 	case <-t.C:
 		// Read the state of Redis again after each timeout.
 		a.state.expire()
-	}
-}
-
-// awaitNewView waits briefly for the view to include the write of another agent
-// that was faster.
-func (a *Agent) awaitNewView(ctx context.Context, changed <-chan struct{}) {
-	t := time.NewTimer(retryAfter)
-	defer t.Stop()
-	select {
-	case <-changed:
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -26,26 +25,18 @@ const (
 	replacedAfter = 30 * time.Second
 )
 
-// replacement detects that the store was replaced.
-type replacement struct {
-	*env
-	found atomic.Pointer[error]
-}
-
-// run checks the store while the view is outdated, until ctx is done or the store
-// was replaced. It then wakes the loop.
-func (r *replacement) run(ctx context.Context) {
+// awaitReplacement checks the store while the view is outdated. It returns
+// ErrStoreReplaced, with the cause, once the store was replaced, or nil when ctx is
+// done.
+func (e *env) awaitReplacement(ctx context.Context) error {
 	var since time.Time // when a node of another cluster first responded
-	for {
-		wait.Sleep(ctx, replacedEvery)
-		if ctx.Err() != nil {
-			return
+	for wait.Sleep(ctx, replacedEvery); ctx.Err() == nil; wait.Sleep(ctx, replacedEvery) {
+		var err error
+		if !e.f.View().Fresh {
+			call, cancel := context.WithTimeout(ctx, callLimit)
+			_, err = e.cfg.Store.Get(call, e.paths.Conf())
+			cancel()
 		}
-		if r.f.View().Fresh {
-			since = time.Time{}
-			continue
-		}
-		err := r.ask(ctx)
 		switch {
 		case !errors.Is(err, client.ErrWrongCluster):
 			since = time.Time{}
@@ -54,25 +45,8 @@ func (r *replacement) run(ctx context.Context) {
 			since = time.Now()
 		}
 		if !errors.Is(err, client.ErrUnreachable) || time.Since(since) >= replacedAfter {
-			err = fmt.Errorf("%w: %v", ErrStoreReplaced, err)
-			r.found.Store(&err)
-			r.wake()
-			return
+			return fmt.Errorf("%w: %v", ErrStoreReplaced, err)
 		}
-	}
-}
-
-func (r *replacement) ask(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
-	defer cancel()
-	_, err := r.cfg.Store.Get(ctx, r.paths.Conf())
-	return err
-}
-
-// err returns ErrStoreReplaced, with the cause, once the store was replaced.
-func (r *replacement) err() error {
-	if err := r.found.Load(); err != nil {
-		return *err
 	}
 	return nil
 }

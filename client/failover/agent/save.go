@@ -153,10 +153,7 @@ func (s *server) database(ctx context.Context, in info, h *failover.Hist) (int, 
 
 // writeFile writes a file atomically and syncs it to disk.
 func writeFile(path string, data []byte) error {
-	return writeWhole(path, filepath.Base(path)+".*", func(w io.Writer) error {
-		_, err := w.Write(data)
-		return err
-	})
+	return wholefile.Write(path, path+".tmp", data)
 }
 
 // writeJSON is like writeFile for a value.

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"path/filepath"
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -24,7 +25,7 @@ type state struct {
 }
 
 func newState(e *env) *state {
-	return &state{env: e, copied: fullCopy{dir: e.cfg.Dir, log: e.log}, positions: openPositionFile(e.cfg.Dir)}
+	return &state{env: e, copied: fullCopy{file: filepath.Join(e.cfg.Dir, "copy"), log: e.log}, positions: openPositionFile(e.cfg.Dir)}
 }
 
 // expire makes the loop read the state again.
