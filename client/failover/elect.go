@@ -174,7 +174,8 @@ func (e *election) position(b *Bid) int64 {
 	// A server that was promoted since has the history up to its promotion.
 	before, _ := e.locate(b.ReplID2, min(b.Offset, b.Second-1))
 	held, _ := e.locate(b.HeldID, b.HeldOffset)
-	if e.keptAll(b) || e.floor.Empty && b.Keys == 0 {
+	// Without a limit, the master may have been empty very long ago.
+	if e.keptAll(b) || e.floor.Empty && b.Keys == 0 && e.Conf.MaxLagS > 0 {
 		held = max(held, e.floor.Offset)
 	}
 	return max(at, before, held)
