@@ -204,7 +204,7 @@ type Bid struct {
 	// what was in the append-only file before that process received a full copy.
 	Old bool `json:"old,omitempty"`
 	// Leftover reports that the process has no persistence, but started with a file,
-	// such as that of its last full copy. The data in it is not the group's.
+	// such as its last full copy. The data in it is not the group's.
 	Leftover bool `json:"leftover,omitempty"`
 	// HeldID and HeldOffset are the history and offset that the previous process
 	// had at least. They are set if the process loaded an append-only file, since

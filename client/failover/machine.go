@@ -393,6 +393,9 @@ func (s *Situation) becomeMaster(bid *Bid) Action {
 	switch {
 	case bid != nil && bid.ReplID == own.ReplID:
 		next.StartOffset, h.Offset = bid.Offset, bid.Offset
+		if own.ReplID != r.ReplID && own.ReplID2 != "" { // it was promoted before this election
+			h.ReplID, h.Offset = own.ReplID2, own.Second-1
+		}
 	case own.ReplID2 != "" && own.Second > 0:
 		next.StartOffset, next.ReplID2 = own.Second-1, own.ReplID2
 		h.ReplID, h.Offset = own.ReplID2, own.Second-1

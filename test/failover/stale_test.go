@@ -200,7 +200,7 @@ func (t *trial) awaitOldWrites() {
 	t.epoch = t.system.(*agents).follow.View().Epoch
 }
 
-// awaitVerdict waits until an election after t.epoch has ended, or its agents ask for an
+// awaitVerdict waits until an election after t.epoch has a master, or its agents ask for an
 // operator. It reports whether they do.
 func (t *trial) awaitVerdict() (asked bool) {
 	t.t.Helper()

@@ -28,11 +28,15 @@ func (a *Agent) loop(stopped context.Context) error {
 		}
 		changed := a.f.Changed()
 		v := a.f.View()
-		a.observe(&v)
+		a.hook.notify(&v)
 		a.look(ctx, &v)
 		a.floor.keep(&v)
 		if err := a.register(ctx, &v); err != nil {
 			return err
+		}
+		// The registration may have replaced v by a newer view.
+		if a.seen.update(&v, time.Now()) {
+			a.log.Info("epoch", "epoch", v.Epoch, "state", v.Register.State, "master", v.Register.Node, "why", v.Register.Why)
 		}
 		id, _ := a.tracker.current()
 		a.challenges.update(ctx, &v, id)
@@ -147,14 +151,6 @@ func (a *Agent) rest(ctx context.Context, changed <-chan struct{}, d time.Durati
 		// Read the state of Redis again after each timeout.
 		a.state.expire()
 	}
-}
-
-// observe is called with each view.
-func (a *Agent) observe(v *failover.View) {
-	if a.seen.update(v, time.Now()) {
-		a.log.Info("epoch", "epoch", v.Epoch, "state", v.Register.State, "master", v.Register.Node, "why", v.Register.Why)
-	}
-	a.hook.notify(v)
 }
 
 // situation returns the input of failover.Decide.
