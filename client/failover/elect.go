@@ -45,7 +45,9 @@ func Elect(v *View, since, sinceBid time.Duration) Choice {
 	}
 	// A short wait for live agents needs no operator.
 	if c.Winner == nil && (c.Wait == 0 || e.cold) {
-		c.Why += fmt.Sprintf("; to continue anyway, run 'doozer redis promote %s --group %s --accept-loss'", e.bids[0].Node, v.Group)
+		// The last master's append-only file is the best guess, even without proof.
+		w := cmp.Or(e.best(func(b *Bid) bool { return e.lastLog(b) && b.HeldID == "" }), &e.bids[0])
+		c.Why += fmt.Sprintf("; to continue anyway, run 'doozer redis promote %s --group %s --accept-loss'", w.Node, v.Group)
 	}
 	return c
 }
@@ -181,11 +183,14 @@ func (e *election) position(b *Bid) int64 {
 	return max(at, before, held)
 }
 
-// keptAll reports whether a bid is of the last master, which had all writes, and an
-// append-only file preserved them.
-func (e *election) keptAll(b *Bid) bool {
-	return b.Node == e.Register.Prev && b.Log && b.HeldID != "" && !b.Old
+// lastLog reports whether a bid is of the last master, restarted with its append-only
+// file.
+func (e *election) lastLog(b *Bid) bool {
+	return e.Register.ReplID != "" && b.Node == e.Register.Prev && b.Restarted && b.Log && b.Keys > 0 && !b.Old
 }
+
+// keptAll reports whether the agent also knows that file, which then has all writes.
+func (e *election) keptAll(b *Bid) bool { return e.lastLog(b) && b.HeldID != "" }
 
 // compare orders bids, the best first.
 func (e *election) compare(a, b *Bid) int {

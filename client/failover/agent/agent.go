@@ -221,6 +221,8 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.gate.shut(back, "the agent is stopping")
 	// A master that could not hand over must not be replaced by a server with less.
 	if v := a.f.View(); v.Register.Node == a.cfg.Name && a.state.reread(back, &v) == nil {
+		a.state.catchUp(back, &v)
+		a.state.recordPosition()
 		a.floor.update(back, &v, &a.state.own, true)
 	}
 	if ctx.Err() != nil {
