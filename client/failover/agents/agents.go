@@ -113,7 +113,7 @@ func serve(cfg *Config, runners []*runner) (close func(), err error) {
 		}
 		its := sentinel.Config{Logger: cfg.Logger, Peers: peers(agentOf), MaxConns: cfg.MaxClients}
 		if cfg.Credentials != nil {
-			its.Auth = &login{cfg.Credentials}
+			its.Auth = login(cfg.Credentials)
 		}
 		s, err := sentinel.NewForGroups(its, groups)
 		if err != nil {
@@ -162,11 +162,9 @@ func (p peers) Answer(signature, request string) (response string, err error) {
 }
 
 // login provides Config.Credentials to a Sentinel port.
-type login struct {
-	ask func() (user, password string)
-}
+type login func() (user, password string)
 
-func (l *login) Credentials() (user, password string) { return l.ask() }
+func (l login) Credentials() (user, password string) { return l() }
 
 // announced returns the address at which others reach a port. If the port listens
 // on all addresses, the result has the host of the Redis.

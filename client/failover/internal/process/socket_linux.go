@@ -41,12 +41,9 @@ func (p Process) serves(in map[string]string) bool {
 // openFiles returns the files and sockets that a process has open. ok is false if
 // this process may not read them.
 func openFiles(dir string) (names []string, ok bool) {
-	list, err := os.ReadDir(filepath.Join(dir, "fd"))
-	if err != nil {
-		return nil, false
-	}
-	for _, f := range list {
-		if name, err := os.Readlink(filepath.Join(dir, "fd", f.Name())); err == nil {
+	links, _ := filepath.Glob(filepath.Join(dir, "fd", "*")) // the pattern is valid
+	for _, link := range links {
+		if name, err := os.Readlink(link); err == nil {
 			names = append(names, name)
 		}
 	}

@@ -9,17 +9,12 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Sleep waits for d, or until ctx is done.
-func Sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
+func Sleep(ctx context.Context, d time.Duration) { _ = sleep.For(ctx, d) }
 
 // Signal wakes the goroutine that receives from it. Several calls of Set before the
 // goroutine receives count as one.
