@@ -12,6 +12,7 @@
 //	/redis/G/node/N     Node: addresses of Redis N and its agent; written at its start
 //	/redis/G/stat/N     Stat: state of Redis N; written on changes, and regularly during writes
 //	/redis/G/held/N     Held: position that the next master must have reached
+//	/redis/G/spare/N    blanks that make room for a failover in a full store
 //	/redis/G/bid/E/N    Bid: data of Redis N in the election that began at rev E
 //	/redis/G/cmd        Cmd: a command from an operator
 //	/redis/G/hist/E     Hist: the failover that began at rev E, and what it lost

@@ -70,6 +70,9 @@ func (p Paths) Stat(name string) string { return p.dir() + "/stat/" + name }
 // Held returns the path of the record of a node's data.
 func (p Paths) Held(name string) string { return p.dir() + "/held/" + name }
 
+// Spare returns the path of the file that keeps room for a node's writes.
+func (p Paths) Spare(name string) string { return p.dir() + "/spare/" + name }
+
 // Bid returns the path of a node's bid in the election of an epoch.
 func (p Paths) Bid(epoch int64, name string) string {
 	return p.dir() + "/bid/" + strconv.FormatInt(epoch, 10) + "/" + name

@@ -50,6 +50,9 @@ func Remove(ctx context.Context, st session.Store, v View, name string) error {
 	if n.Stat.Rev != 0 {
 		ops = append(ops, client.DelOp(p.Stat(name)))
 	}
+	if _, err := st.Get(ctx, p.Spare(name)); err == nil {
+		ops = append(ops, client.DelOp(p.Spare(name)))
+	}
 	_, err := st.Txn(ctx, client.Txn{If: conds, Do: ops, Message: "redis node removed"})
 	if errors.Is(err, client.ErrRevMismatch) {
 		return fmt.Errorf("%w: try again", ErrStale)

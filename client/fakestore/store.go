@@ -85,6 +85,16 @@ func (s *Store) Forget() {
 	s.oldest = s.tree.Rev()
 }
 
+// Limit limits the size of the store, in bytes. Writes that would grow it beyond that
+// fail with client.ErrTooLarge.
+func (s *Store) Limit(size int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	config := s.tree.Config()
+	config.Size = size
+	_, _ = s.command(&store.Command{Kind: store.Configure, Config: &config}) // any size is valid
+}
+
 // Stamp makes fn the clock of the cluster's leader. fn can return any time, but the
 // times of changes never decrease, as in a real cluster.
 func (s *Store) Stamp(fn func() time.Time) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
@@ -23,23 +24,18 @@ type env struct {
 	woken wait.Signal
 	// wg counts the goroutines of all parts. Run waits for them.
 	wg sync.WaitGroup
+	// spareWhole reports that the spare file has its full size.
+	spareWhole atomic.Bool
 }
 
 // wake makes the loop run again.
 func (e *env) wake() { e.woken.Set() }
 
-// txn changes files of the store.
-func (e *env) txn(ctx context.Context, t client.Txn) (rev int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, callLimit)
-	defer cancel()
-	return e.cfg.Store.Txn(ctx, t)
-}
-
 // commit is like txn, and then waits until the view includes the change.
 func (e *env) commit(ctx context.Context, t client.Txn) (rev int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	if rev, err = e.cfg.Store.Txn(ctx, t); err != nil {
+	if rev, err = e.txn(ctx, t); err != nil {
 		return 0, err
 	}
 	if err := e.f.Catch(ctx, rev); err != nil {

@@ -212,7 +212,7 @@ func (e *env) recordLoss(ctx context.Context, epoch int64, lost failover.Lost) e
 			h.Lost = make(map[string]failover.Lost)
 		}
 		h.Lost[e.cfg.Name] = lost
-		_, err = e.cfg.Store.Txn(ctx, client.Txn{
+		_, err = e.txn(ctx, client.Txn{
 			If: []client.Cond{client.Unchanged(path, f.Rev)},
 			Do: []client.Op{client.SetOp(path, h.Encode())},
 		})
