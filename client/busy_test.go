@@ -133,7 +133,11 @@ func TestLateResponses(t *testing.T) {
 			minute(late)
 			third := minute(late)
 			t.Logf("late by %v: healthy %+v, first minute %+v, third %+v", late, healthy, first, third)
-			if first.requests > healthy.requests || third.requests > first.requests*5/4 {
+			chance := first.requests / 4
+			if late > 2*time.Second { // attempts time out, and random pauses may fit one more round into each stall
+				chance = len(c.nodes) * first.writes
+			}
+			if first.requests > healthy.requests || third.requests > first.requests+chance {
 				t.Errorf("late by %v: the requests have grown", late)
 			}
 			if dials, _ := d.count(c.nodes[0]); dials != 1 || first.sent != first.writes {

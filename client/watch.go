@@ -244,6 +244,7 @@ func (w *Watcher) disconnect(err error) error {
 	w.c.cfg.log.Info("watch moves to another node", "glob", w.glob, "addr", q.conn.Node.Addr, "reason", err)
 	if e == nil && v.resync == viewChanges {
 		w.c.router.ReportBroken(q.conn, err)
+		w.tries = max(w.tries, 1) // during the pause, calls notice the failure too, and choose a node
 	}
 	return nil
 }

@@ -314,6 +314,7 @@ func TestNextHeeds(t *testing.T) {
 		ends("a context that has ended", context.Canceled, "")
 		next(context.Background())
 		c.nodes[0].cutWatches(errCut) // Next must now wait for another stream
+		time.Sleep(watchPauseMax)
 		waits("another stream")
 		mustSet(t, cl, "/x", "4")
 		ends("an event of the next stream", nil, "4")
