@@ -352,12 +352,7 @@ func encode(v any) []byte {
 }
 
 // truncateReason cuts a reason to maxWhy bytes.
-func truncateReason(why string) string {
-	if len(why) > maxWhy {
-		why = why[:maxWhy]
-	}
-	return why
-}
+func truncateReason(why string) string { return why[:min(len(why), maxWhy)] }
 
 // ParseHist decodes a file hist/E.
 func ParseHist(value []byte) (Hist, error) { return parse[Hist](value, "hist") }

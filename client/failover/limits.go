@@ -32,6 +32,8 @@ const (
 	// the register. After that it checks its own Redis every takeoverPoll.
 	takeoverGrace = 150 * time.Millisecond
 	takeoverPoll  = 10 * time.Millisecond
+	// holdPoll is the interval at which an agent checks whether its promise has expired.
+	holdPoll = 25 * time.Millisecond
 	// withdrawLimit limits the deletion of a command that no agent carried out.
 	withdrawLimit = 3 * time.Second
 	// sessionWatch is the duration of one watch of a session, after which its file

@@ -226,7 +226,7 @@ func (s *Situation) withoutStore() Action {
 // distrust replaces a register from a backup by an election without a history.
 func (s *Situation) distrust() Action {
 	if s.Hold {
-		return idle(promised)
+		return idleFor(holdPoll, promised)
 	}
 	a := s.startElection("doozer was restored from a backup", false)
 	a.Next = Register{State: Electing, Prev: a.Next.Prev, Began: s.Now, Why: a.Why}

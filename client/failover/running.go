@@ -242,7 +242,7 @@ func (s *Situation) follow() Action {
 	v, r, own := &s.View, &s.View.Register, &s.Own
 	if !v.MasterAlive {
 		if s.Hold {
-			return idle(promised)
+			return idleFor(holdPoll, promised)
 		}
 		why := "the agent of " + r.Node + " is gone"
 		a, ok := s.electByCommand(why)

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/promise"
@@ -160,7 +161,7 @@ func newAgent(e *env, id *identity, s *session.Session) *Agent {
 	}
 	a.promises = promise.New(promise.Config{
 		Store: e.cfg.Store, Follower: e.f, Group: e.cfg.Group, Name: e.cfg.Name, Instance: e.instance,
-		SentinelTLS: e.cfg.SentinelTLS, Logger: e.log, Wake: e.wake, SessionLeft: a.tracker.left,
+		SentinelTLS: e.cfg.SentinelTLS, Logger: e.log, SessionLeft: a.tracker.left,
 		TTL: s.TTL(), Floor: a.floor.raise, IsMaster: func() bool { return a.stats.get().Role == failover.RoleMaster },
 	})
 	a.gate = &gatekeeper{env: e, state: a.state, valid: func(session string, epoch int64) bool {
@@ -252,8 +253,7 @@ func (a *Agent) View() failover.View {
 	// an election.
 	v.Fresh = v.Fresh || v.Conf.Failsafe && v.Register.State == failover.Running && (a.promises.Protects(v.Epoch) || a.promises.Held())
 	own := a.stats.get()
-	nodes := make([]failover.NodeView, len(v.Nodes))
-	copy(nodes, v.Nodes)
+	nodes := slices.Clone(v.Nodes)
 	for i := range nodes {
 		if nodes[i].Name == a.cfg.Name && own.Role != "" {
 			last := &nodes[i].Stat

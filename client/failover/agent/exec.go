@@ -40,7 +40,7 @@ func (a *Agent) do(ctx context.Context, v *failover.View, act failover.Action) e
 		if err := a.checkMaster(ctx, v); err != nil {
 			return err
 		}
-		return a.rescue.save(ctx, v)
+		return a.rescue.save(ctx, v, a.failures.n)
 	case failover.ShutOld:
 		a.old.shutOff(ctx, v, act.Addr)
 		return nil

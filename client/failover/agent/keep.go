@@ -69,14 +69,8 @@ func (c *copies) write(ctx context.Context, path string) (size int64, err error)
 	if err := c.makeRoom(ctx); err != nil {
 		return 0, err
 	}
-	if err := c.redis.rejectWrites(ctx); err != nil {
+	if err := c.redis.serveData(ctx); err != nil {
 		return 0, err
-	}
-	if !c.state.own.Master {
-		// A fenced replica can't send a copy, but a master that rejects writes can.
-		if err := c.redis.promote(ctx); err != nil {
-			return 0, err
-		}
 	}
 	err = writeWhole(path, tempCopy, func(w io.Writer) (err error) {
 		size, err = replica.Copy(ctx, c.redis.target, w)

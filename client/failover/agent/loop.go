@@ -171,7 +171,7 @@ func (a *Agent) situation(v failover.View) failover.Situation {
 	}
 	s.Since, s.SinceBid = a.seen.ages(now)
 	s.SwitchFailed, s.SwitchError = a.handover.failure(v.Epoch, now)
-	s.OldAsked, s.OldShut = a.old.status(v.Epoch)
+	s.OldAsked, s.OldShut = a.old.asked == v.Epoch, a.old.shut.Load() == v.Epoch
 	for _, h := range slices.Backward(v.History) {
 		if h.Auto {
 			s.SinceAuto = max(0, now.Sub(time.UnixMilli(h.Ended)))

@@ -2,40 +2,26 @@ package agent
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
 )
 
 // oldMaster is the Redis of a lost master, which has to reject writes. Only the loop
-// uses it.
+// uses it, except for shut.
 type oldMaster struct {
 	*env
-	epoch int64 // in which it was last asked to
-	// shut is closed when it has confirmed that it rejects writes.
-	shut chan struct{}
-}
-
-// status reports whether the old master got a request to reject writes in an epoch,
-// and whether it has confirmed that it does.
-func (o *oldMaster) status(epoch int64) (asked, confirmed bool) {
-	if o.shut == nil || o.epoch != epoch {
-		return false, false
-	}
-	select {
-	case <-o.shut:
-		return true, true
-	default:
-		return true, false
-	}
+	asked int64        // the last epoch in which it was asked to
+	shut  atomic.Int64 // the last epoch in which it has confirmed that it does
 }
 
 // shutOff makes the old master at addr reject writes, and disconnects its clients,
 // in the background. If the lost master's agent hangs, the gate can still
 // be open for a while.
 func (o *oldMaster) shutOff(ctx context.Context, v *failover.View, addr string) {
-	done := make(chan struct{})
-	o.epoch, o.shut = v.Epoch, done
+	epoch := v.Epoch
+	o.asked = epoch
 	o.wg.Go(func() {
 		old := o.redis.at(addr)
 		defer old.close()
@@ -43,7 +29,7 @@ func (o *oldMaster) shutOff(ctx context.Context, v *failover.View, addr string) 
 			o.log.Info("can't reach the old master", "addr", addr, "err", err)
 			return
 		}
-		close(done)
+		o.shut.Store(epoch)
 		o.wake()
 		o.keepOut(ctx, old, addr)
 	})

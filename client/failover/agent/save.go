@@ -30,21 +30,18 @@ type rescue struct {
 	state  *state
 	copies copies
 	saved  int64 // epoch in which the data was saved
-	// tries is the number of failed attempts to save the commands in the epoch
-	// failed.
-	failed int64
-	tries  int
 }
 
 // done reports whether the data was saved in an epoch.
 func (r *rescue) done(epoch int64) bool { return r.saved == epoch && epoch != 0 }
 
 // save saves the data and records the loss in the history of the failover. Redis
-// becomes a replica, and so loses the data, only after save has succeeded.
-func (r *rescue) save(ctx context.Context, v *failover.View) error {
+// becomes a replica, and so loses the data, only after save has succeeded. failed is
+// the number of attempts that have failed.
+func (r *rescue) save(ctx context.Context, v *failover.View, failed int) error {
 	var err error
 	if h := v.Ahead(&r.state.own); h != nil {
-		err = r.saveCommands(ctx, v, h)
+		err = r.saveCommands(ctx, v, h, failed)
 	} else {
 		err = r.copies.save(ctx, v, v.Register.Election)
 	}
@@ -57,14 +54,10 @@ func (r *rescue) save(ctx context.Context, v *failover.View) error {
 
 // saveCommands saves the commands that only this Redis has after the failover h. If
 // that fails repeatedly, it saves a copy of all data instead.
-func (r *rescue) saveCommands(ctx context.Context, v *failover.View, h *failover.Hist) error {
+func (r *rescue) saveCommands(ctx context.Context, v *failover.View, h *failover.Hist, failed int) error {
 	lost, err := r.saveTail(ctx, v, h)
 	if err != nil {
-		if r.failed != v.Epoch {
-			r.failed, r.tries = v.Epoch, 0
-		}
-		r.tries++
-		if r.tries < saveTries && !errors.Is(err, replica.ErrGone) {
+		if failed+1 < saveTries && !errors.Is(err, replica.ErrGone) {
 			return err
 		}
 		if r.state.own.Keys > 0 {
@@ -85,19 +78,11 @@ func (r *rescue) saveCommands(ctx context.Context, v *failover.View, h *failover
 func (r *rescue) saveTail(ctx context.Context, v *failover.View, h *failover.Hist) (failover.Lost, error) {
 	ctx, cancel := context.WithTimeout(ctx, 60*time.Second)
 	defer cancel()
-	// Redis must not accept any more writes.
-	if err := r.redis.rejectWrites(ctx); err != nil {
-		return failover.Lost{}, err
+	if !r.state.own.Master && !r.state.own.Backlog {
+		return failover.Lost{}, fmt.Errorf("%w: its process has exited since", replica.ErrGone)
 	}
-	if !r.state.own.Master {
-		if !r.state.own.Backlog {
-			return failover.Lost{}, fmt.Errorf("%w: its process has exited since", replica.ErrGone)
-		}
-		// A fenced replica can't have replicas, but a master that rejects writes
-		// can.
-		if err := r.redis.promote(ctx); err != nil {
-			return failover.Lost{}, err
-		}
+	if err := r.redis.serveData(ctx); err != nil {
+		return failover.Lost{}, err
 	}
 	in, err := r.redis.info(ctx, "replication", "keyspace")
 	if err != nil {
@@ -130,6 +115,15 @@ func (r *rescue) saveTail(ctx context.Context, v *failover.View, h *failover.His
 	}
 	lost.File = filepath.Join(r.cfg.Dir, LostFile(v.Group, h.Epoch))
 	return lost, writeFile(lost.File, c.Raw)
+}
+
+// serveData makes Redis a master that rejects writes. Unlike a fenced replica, that can
+// send its data to the agent.
+func (s *server) serveData(ctx context.Context) error {
+	if err := s.rejectWrites(ctx); err != nil {
+		return err
+	}
+	return s.promote(ctx)
 }
 
 // database returns the database that was selected where the lost commands begin.
@@ -182,10 +176,7 @@ func writeWhole(path, temp string, write func(io.Writer) error) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	if e := f.Close(); err == nil {
-		err = e
-	}
-	if err == nil {
+	if err = errors.Join(err, f.Close()); err == nil {
 		err = os.Rename(f.Name(), path)
 	}
 	if err != nil {

@@ -29,21 +29,13 @@ type given struct {
 	// successor reports that the previous agent of this node can't be running any
 	// more.
 	successor bool
-	// expiry wakes the agent when the promise ends.
-	expiry *time.Timer
 }
 
-// hold extends the promise to a time from now, unless it already lasts longer. wake
-// is called when it ends.
-func (h *given) hold(d time.Duration, wake func()) {
-	if d <= time.Until(h.until) {
-		return
+// hold extends the promise to a time from now, unless it already lasts longer.
+func (h *given) hold(d time.Duration) {
+	if d > time.Until(h.until) {
+		h.until = time.Now().Add(d)
 	}
-	h.until = time.Now().Add(d)
-	if h.expiry != nil {
-		h.expiry.Stop()
-	}
-	h.expiry = time.AfterFunc(d, wake)
 }
 
 // held reports whether a promise is in force.
@@ -78,9 +70,6 @@ func (h *given) close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.closed = true
-	if h.expiry != nil {
-		h.expiry.Stop()
-	}
 }
 
 // resume is called when the agent starts. The previous process may have promised not
@@ -91,7 +80,7 @@ func (p *Peer) resume(v *failover.View) {
 	n, known := v.Node(p.cfg.Name)
 	p.given.successor = !known || n.Instance == p.cfg.Instance
 	if m, ok := v.Node(v.Register.Node); ok && m.Name != p.cfg.Name && elects(&m, p.cfg.Name) {
-		p.given.hold(longest(v, &m), p.cfg.Wake)
+		p.given.hold(longest(v, &m))
 	}
 }
 
@@ -170,7 +159,7 @@ func (p *Peer) promise(m *message, proven bool) string {
 		return "its Redis is a master too"
 	}
 	p.given.lastEpoch, p.given.lastSeq = m.Epoch, m.Seq
-	p.given.hold(time.Duration(m.ForMs)*time.Millisecond, p.cfg.Wake)
+	p.given.hold(time.Duration(m.ForMs) * time.Millisecond)
 	p.cfg.Floor(m.Floor)
 	return ""
 }

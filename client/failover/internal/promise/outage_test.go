@@ -75,7 +75,7 @@ func startMembers(t *testing.T, st *fakestore.Store, failsafe bool) members {
 		life, err := a.s.Life(ctx)
 		must(err)
 		a.peer = New(Config{
-			Store: a.st, Follower: a.f, Group: "g", Name: name, Logger: slog.New(slog.DiscardHandler), Wake: func() {},
+			Store: a.st, Follower: a.f, Group: "g", Name: name, Logger: slog.New(slog.DiscardHandler),
 			TTL: conf.TTL(), IsMaster: func() bool { return false }, Floor: func(h failover.Held) failover.Held { return h },
 			SessionLeft: func(string) time.Duration { return max(0, life.Deadline()-a.s.Now()) },
 		})

@@ -24,8 +24,6 @@ type Config struct {
 	// is nil if these ports don't use TLS.
 	SentinelTLS *tls.Config
 	Logger      *slog.Logger
-	// Wake is called when a promise to the master ends.
-	Wake func()
 	// SessionLeft returns how long the session with the given id remains valid
 	// without another heartbeat.
 	SessionLeft func(id string) time.Duration

@@ -47,14 +47,14 @@ func TestElectors(t *testing.T) {
 			Epoch: 5, Cmd: tt.cmd, Register: failover.Register{State: state, Node: "m"}, Conf: failover.DefaultConf(),
 			Nodes: []failover.NodeView{{Node: failover.Node{Name: "b"}}, {Node: failover.Node{Name: "m", Electors: tt.electors, Instance: tt.instance}}},
 		}
-		p := &Peer{cfg: Config{Name: tt.name, Instance: "i", Wake: func() {}}}
+		p := &Peer{cfg: Config{Name: tt.name, Instance: "i"}}
 		p.resume(&v)
 		if promised := p.Held(); promised != (tt.name == "b") {
 			t.Errorf("%s: promised at its start: %v", tt.what, promised)
 		}
 		p.given.until = time.Time{}
 		if tt.promised {
-			p.given.hold(time.Hour, func() {})
+			p.given.hold(time.Hour)
 		}
 		if got := p.MayReplace(&v); got != tt.want {
 			t.Errorf("%s: %v", tt.what, got)
@@ -106,7 +106,7 @@ func newPromisers(t *testing.T) *promisers {
 		}
 		t.Cleanup(func() { f.Close() })
 		*peer = New(Config{
-			Store: st, Follower: f, Group: "g", Name: name, Logger: slog.New(slog.DiscardHandler), Wake: func() {},
+			Store: st, Follower: f, Group: "g", Name: name, Logger: slog.New(slog.DiscardHandler),
 			IsMaster: func() bool { return false }, Floor: func(h failover.Held) failover.Held { return h },
 		})
 		(*peer).given.until = time.Time{} // the promise that an agent assumes at its start
