@@ -210,6 +210,8 @@ func (e *election) compare(a, b *Bid) int {
 		cmp.Compare(e.position(b), e.position(a)),
 		first(func(x *Bid) bool { return x.Keys > 0 }),
 		cmp.Compare(b.Offset, a.Offset),
+		// The position of an append-only file is known only roughly.
+		first(func(x *Bid) bool { return e.cold && x.Keys == max(a.Keys, b.Keys) }),
 		first(func(x *Bid) bool { return x.Node == e.Register.To }),
 		compareVersions(e.View, a.Node, b.Node),
 		first(func(x *Bid) bool { return x.Master }),

@@ -37,6 +37,7 @@ func TestElectRestarted(t *testing.T) {
 		}, "b"},
 		{"its agent does not know that file", func(v *View, b, c *Bid) { v.Register.Prev, c.ReplID, c.Log = "c", "x", true }, "b"},
 		{"that file is the best guess", func(v *View, b, c *Bid) { v.Register.Prev, c.ReplID, c.Log, b.Offset = "c", "x", true, 40 }, "promote c"},
+		{"the same position with more keys", func(_ *View, _, c *Bid) { c.Offset, c.Keys = 100, 11 }, "c"},
 		{"an append-only file", func(_ *View, _, c *Bid) { c.ReplID, c.Log, c.HeldID, c.HeldOffset = "x", true, "r", 110 }, "c"},
 		{"only a node with priority 0 has the data", func(_ *View, b, c *Bid) { b.Priority, c.ReplID, c.Keys = 0, "x", 0 }, "promote b"},
 		{"a node with priority 0 is slightly ahead", func(_ *View, b, _ *Bid) { b.Priority = 0 }, "c"},
