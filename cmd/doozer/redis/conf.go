@@ -77,6 +77,7 @@ func (c *command) addRedisConf(parent *cobra.Command) {
 		Short: "Show or change the settings of a group",
 		Long: `Conf prints the settings of a group, after changing the settings that are given. All
 changes are made together, with compare-and-set, and take effect immediately.
+Only a new ttl_ms needs a restart of the agents.
 
     nodes          number of servers in the group
     ttl_ms         time without a heartbeat after which another host can take over
