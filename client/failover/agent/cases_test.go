@@ -29,6 +29,7 @@ func (g *group) submit(cmd failover.Cmd) (failover.View, error) {
 // awaitReady waits until the agents have reported that all replicas are connected.
 func (g *group) awaitReady(m *node) {
 	g.t.Helper()
+	m.awaitRecord()
 	g.awaitReplicas(m)
 	// The link of a new replica is up for up to a second before it receives any
 	// data.

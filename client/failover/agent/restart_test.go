@@ -2,7 +2,6 @@ package agent
 
 import (
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -10,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/test/need"
 )
 
 // savePoint gives a server RDB files, which it does not save by itself during a test.
@@ -44,9 +44,19 @@ func (n *node) awaitFile() {
 	})
 }
 
+// awaitRecord waits until the agent knows the append-only file, if there is one. Until
+// then, only an operator can vouch for that file after a restart.
+func (n *node) awaitRecord() {
+	n.g.t.Helper()
+	n.until("its agent knows the append-only file", func() bool {
+		return n.redis.Info("aof_enabled") != "1" || openPositionFile(n.cfg.Dir).last.ReplID != ""
+	})
+}
+
 // killAll kills all servers. The master m is the last, so that no replica takes over
 // in between.
 func (g *group) killAll(m *node) {
+	m.awaitRecord()
 	for _, o := range g.others(m) {
 		o.redis.Kill()
 	}
@@ -179,7 +189,7 @@ func TestRestartOrders(t *testing.T) {
 	t.Parallel()
 	orders := [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
 	if os.Getenv("DOOZER_FAILOVER_ORDERS") != "all" {
-		seed := rand.IntN(len(orders))
+		seed := need.Seed() % uint64(len(orders))
 		t.Logf("order %d", seed)
 		orders = orders[seed : seed+1]
 	}
