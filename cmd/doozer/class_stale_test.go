@@ -210,9 +210,10 @@ func followRestore(s scene) {
 	s.Start(s.T, "archive", dir)
 	outputs := map[string]*output.Buffer{}
 	for _, line := range []string{"dump --follow /app/**", "watch --snapshot /app/**", "registry ls --watch web"} {
-		outputs[line] = &output.Buffer{}
+		out := &output.Buffer{}
+		outputs[line] = out
 		s.start(func(ctx context.Context) error {
-			s.Node.Run(ctx, append([]string{"-a", s.Addr}, strings.Fields(line)...), nil, strings.NewReader(""), outputs[line], io.Discard)
+			s.Node.Run(ctx, append([]string{"-a", s.Addr}, strings.Fields(line)...), nil, strings.NewReader(""), out, io.Discard)
 			return nil
 		})
 	}
