@@ -9,7 +9,8 @@ func TestMatch(t *testing.T) {
 	yes := [][2]string{
 		{"", ""}, {"*", ""}, {"**", "x"}, {"*", "+switch-master"}, {"+switch-master", "+switch-master"}, {"+sw*", "+switch-master"},
 		{"[-+]sdown", "+sdown"}, {"[-+]sdown", "-sdown"}, {"?sdown", "+sdown"}, {"*down*", "+odown"}, {"*a*b*c", "xaxbxc"}, {"[a-c]", "b"},
-		{"[^a-c]", "d"}, {`\*`, "*"}, {`[\]]`, "]"}, {"*ab", "aab"}, {"[^-]sdown", "+sdown"},
+		{"[c-a]", "b"}, {"[^a-c]", "d"}, {`\*`, "*"}, {`[\]]`, "]"}, {"[abc", "c"}, {`a\`, `a\`}, {"*ab", "aab"}, {"[^]", "x"},
+		{"[^-]sdown", "+sdown"},
 	}
 	for _, c := range yes {
 		if !match(c[0], c[1]) {

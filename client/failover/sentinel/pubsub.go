@@ -2,9 +2,7 @@ package sentinel
 
 import (
 	"maps"
-	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -112,12 +110,4 @@ func (c *conn) publish(events []event) error {
 		}
 	}
 	return c.flush()
-}
-
-// match reports whether a channel matches a pattern of PSUBSCRIBE. Unlike Redis,
-// path.Match needs an escape for '-' at the start of a set, as in [-+]sdown. A
-// malformed pattern matches nothing.
-func match(pattern, channel string) bool {
-	ok, _ := path.Match(strings.NewReplacer("[-", `[\-`, "[^-", `[^\-`).Replace(pattern), channel)
-	return ok
 }
