@@ -31,8 +31,11 @@ func ReadFile(name string) ([]byte, error) {
 	return b, nil
 }
 
-// Decode converts b to UTF-8 without a byte-order mark.
+// Decode converts b to UTF-8 without a byte-order mark. The result may be b itself.
 func Decode(b []byte) ([]byte, error) {
+	if len(b) > 1 && 0 < b[0] && b[0] < utf8.RuneSelf && b[1] != 0 {
+		return b, nil // nodes decode every transaction over HTTP, so don't copy plain text
+	}
 	r, err := NewReader(bytes.NewReader(b))
 	if err != nil {
 		return nil, err
@@ -43,7 +46,7 @@ func Decode(b []byte) ([]byte, error) {
 // DecodeLines is like Decode, but also replaces each CR that ends a line by itself. All
 // lines of the result end in LF or CR LF.
 func DecodeLines(b []byte) ([]byte, error) {
-	b, err := Decode(b)
+	b, err := Decode(bytes.Clone(b))
 	for i, c := range b {
 		if c == '\r' && (i+1 == len(b) || b[i+1] != '\n') {
 			b[i] = '\n'

@@ -70,11 +70,7 @@ func TestOldFile(t *testing.T) {
 	m.redis.Do("SET", "new", "1")
 	g.awaitFloor(m)
 	m.redis.Save()
-	g.killAll(m)
-	old.redis.Run()
-	g.awaitStuck(v.Epoch, old)
-	m.redis.Run()
-	if m, _ := g.awaitMaster(v.Epoch); m.redis.Do("EXISTS", "new") != "1" {
+	if m := g.restartAfter(old, m, v.Epoch); m.redis.Do("EXISTS", "new") != "1" {
 		t.Errorf("%s is the master with old data", m.name)
 	}
 }
@@ -88,13 +84,21 @@ func TestCacheRestart(t *testing.T) {
 	g.awaitReady(m)
 	o := g.others(m)[0]
 	o.redis.Save()
-	g.killAll(m)
-	o.redis.Run()
-	g.awaitStuck(v.Epoch, o)
-	m.redis.Run()
-	if next, _ := g.awaitMaster(v.Epoch); next.redis.Do("EXISTS", "ready") != "0" {
+	if next := g.restartAfter(o, m, v.Epoch); next.redis.Do("EXISTS", "ready") != "0" {
 		t.Errorf("%s is the master with the keys of its file", next.name)
 	}
+}
+
+// restartAfter kills all servers. It starts first, checks that this server is not
+// elected, and then starts the old master m. It returns the new master.
+func (g *group) restartAfter(first, m *node, epoch int64) *node {
+	g.t.Helper()
+	g.killAll(m)
+	first.redis.Run()
+	g.awaitStuck(epoch, first)
+	m.redis.Run()
+	next, _ := g.awaitMaster(epoch)
+	return next
 }
 
 // awaitFloor waits until the agent of n knows that the next master needs all data that

@@ -152,7 +152,11 @@ func writeFile(path string, data []byte) error {
 
 // writeJSON is like writeFile for a value.
 func writeJSON(path string, v any) error {
-	return writeWhole(path, filepath.Base(path)+".*", func(w io.Writer) error { return json.NewEncoder(w).Encode(v) })
+	data, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return writeFile(path, data)
 }
 
 // readJSON returns the value in a file. An unreadable file counts as empty.
