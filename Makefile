@@ -10,7 +10,7 @@
 #   make race     run the tests of concurrent packages under the race detector
 #   make canaries break doozer on purpose in every known way, and check that the tests
 #                 notice; TestCanaries reports how many they caught
-#   make release-check  check compatibility with every release in testdata/releases:
+#   make release-check  check compatibility with every release in test/release/testdata:
 #                 data, protocol, API and scripts
 #   make release-snapshot REV=v1.2  record the current tree as a release there
 #   make sim      simulate whole clusters with SEEDS=n seeds from SEED (default: the
@@ -55,7 +55,7 @@ demo: build
 setup:
 	@.ci/setup
 
-# DOOZER_TEST_TIER selects the tests: see test/need. Those of higher tiers run one
+# DOOZER_TEST_TIER selects the tests: see internal/testutil/need. Higher tiers run one
 # package at a time, because real processes have real deadlines. Some tests of the
 # first tier run sh and other standard commands, which a minimal PATH may lack.
 test: export PATH := $(PATH):/usr/bin:/bin
@@ -102,7 +102,7 @@ release-check:
 REV ?= $(shell git rev-parse --short HEAD)
 release-snapshot:
 	@git rev-parse --quiet --verify "$(REV)^{commit}" >/dev/null || { echo "REV=$(REV) is not a git revision" >&2; exit 1; }
-	mkdir -p "testdata/releases/$(REV)"
+	mkdir -p "test/release/testdata/$(REV)"
 	DOOZER_RELEASE="$(REV)" $(released) '^TestReleased$$' ./cmd/doozerd ./cmd/doozer
 	DOOZER_RELEASE="$(REV)" $(released) . ./test/release
 
@@ -187,10 +187,13 @@ bench-go:
 # these calls, or the caller can't react.
 unchecked = ^(Close|Set(Read|Write)?Deadline|Pause|Sweep|Release)$$
 
+# The tools are in their own module, so that our users don't depend on them.
+TOOL = $(GO) tool -modfile=$(CURDIR)/.ci/tools/go.mod
+
 lint: python-lint js-lint fmt-check bench-check
 	$(GO) vet ./...
-	$(GO) tool staticcheck ./...
-	$(GO) tool errcheck -ignoretests -exclude .ci/errcheck -ignore '$(unchecked)' ./...
+	$(TOOL) staticcheck ./...
+	$(TOOL) errcheck -ignoretests -exclude .ci/errcheck -ignore '$(unchecked)' ./...
 
 # Nothing here runs on other systems, so check that the code and the tests compile there.
 .PHONY: cross-check
@@ -201,7 +204,7 @@ cross-check:
 # test/bench is a separate module, so ./... doesn't include it.
 .PHONY: bench-check
 bench-check:
-	staticcheck=$$($(GO) tool -n staticcheck) && cd test/bench && $(GO) vet ./... && "$$staticcheck" ./... && $(GO) test ./...
+	cd test/bench && $(GO) vet ./... && $(TOOL) staticcheck ./... && $(GO) test ./...
 
 # Prettier, ESLint and TypeScript only check: no JavaScript is built. "npm run format"
 # formats the files.
@@ -238,20 +241,20 @@ proto-check:
 		cmp "proto/$$f" "$$tmp/proto/$$f" || { echo "proto/$$f is out of date: run make proto" >&2; exit 1; }; done
 
 clean:
-	rm -rf bin dist/out
+	rm -rf bin dist
 
 .PHONY: dist dist-check image install
 dist:
-	dist/build "$(or $(OUT),dist/out)"
+	packaging/build "$(or $(OUT),dist/out)"
 
 # ROOT is a Debian system to install into. By default a new one is created.
 dist-check:
-	dist/check $(ROOT)
+	packaging/check $(ROOT)
 
 IMAGE ?= localhost/doozer:latest
 image:
-	dist/image "$(IMAGE)"
+	packaging/image "$(IMAGE)"
 
 PREFIX  ?= /usr/local
 install:
-	dist/install "$(DESTDIR)" "$(PREFIX)"
+	packaging/install "$(DESTDIR)" "$(PREFIX)"

@@ -16,8 +16,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // The clients increment a counter with compare-and-set. Every few writes, the

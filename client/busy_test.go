@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // atLeader returns a client whose calls go to node 1, and which knows all members.

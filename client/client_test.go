@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // leftovers returns the stacks of goroutines that a client started.

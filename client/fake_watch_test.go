@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/watches"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/test/watches"
 )
 
 func (s *fakeService) Log(req *doozerpb.LogRequest, stream doozerpb.Doozer_LogServer) error {

@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/doozer-store/doozer/test/poll"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // servedBy returns the id of the node that serves a local read.

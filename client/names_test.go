@@ -14,8 +14,8 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/boot"
-	"github.com/doozer-store/doozer/test/need"
 )
 
 // nameServer replaces the machine's DNS resolver in a test.

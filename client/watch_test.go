@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/test/need"
 )
 
 // checker compares the events of a watch with the store's log. The events must be

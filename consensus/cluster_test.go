@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/test/poll"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // testTick results in an election timeout of 180 to 360 ms.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/consensus/wal/faultfs"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // faulty is the node whose disk fails. The disks of the other nodes never fail.

@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/doozer-store/doozer/test/poll"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // learner is the id of a member for which no node runs.

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/doozer-store/doozer/test/poll"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // TestOldHeartbeatRepliesConfirmNothing repeats the heartbeat responses for a read

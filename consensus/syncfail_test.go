@@ -12,7 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/consensus/wal/faultfs"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestEverySyncFails runs a node with all its goroutines on a real log, and fails

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/internal/memnet"
-	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
 type dialFunc = func(ctx context.Context, addr string) (net.Conn, error)

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Generates the Go code of the protocols with the plugins pinned in go.mod.
+# Generates the Go code of the protocols with the plugins pinned in .ci/tools/go.mod.
 # protoc itself is Debian's protobuf-compiler; the generated headers leave its
 # version out, so that any protoc 3.21 or later gives the same bytes.
 set -euo pipefail
@@ -10,7 +10,7 @@ command -v protoc >/dev/null || {
 }
 bin=$(mktemp -d)
 trap 'rm -rf "$bin"' EXIT
-go build -o "$bin" google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc
+go build -C .ci/tools -o "$bin" google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc
 out=${1:-.}
 module=github.com/doozer-store/doozer
 PATH="$bin:$PATH" protoc -I proto \

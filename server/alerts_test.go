@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestAlerts runs the unit tests of the alert rules.
@@ -16,7 +16,7 @@ func TestAlerts(t *testing.T) {
 	// Read the files in this process, so that the go command doesn't reuse a cached
 	// test result after they change.
 	for _, name := range []string{"alerts.yaml", "alerts_test.yaml"} {
-		text, err := os.ReadFile(filepath.Join("../dist/prometheus", name))
+		text, err := os.ReadFile(filepath.Join("../packaging/prometheus", name))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // longWait is too long to expire during a test.

@@ -18,11 +18,11 @@ import (
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/internal/backup"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // CheckpointNow imitates the method of consensus.Node.

@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // All events of a rev are sent in one message, even if it exceeds MessageBytes.

@@ -14,10 +14,10 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // doClient is the client's side of a Do stream.

@@ -16,12 +16,12 @@ import (
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // fakeConsensus imitates a cluster of one node without a log. A single goroutine

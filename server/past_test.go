@@ -17,12 +17,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/cmd/doozer/tree"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/need"
 )
 
 // pastPaths are the files of TestExactPast. /a/x is a file or a directory.
@@ -59,7 +58,7 @@ func TestExactPast(t *testing.T) {
 				for rev := int64(1); rev <= p.rev(); rev++ {
 					p.checkFiles(rev, oldest)
 					p.checkLists(rev, oldest)
-					p.checkDiff(rev, oldest)
+					p.checkWalk(rev, oldest)
 					p.checkLog(rev, oldest)
 					p.checkWatch(rev, oldest)
 				}
@@ -224,26 +223,22 @@ func (p *past) checkLists(rev, oldest int64) {
 	}
 }
 
-// checkDiff applies the differences between rev and now to the current files. The
-// result must be the files at rev.
-func (p *past) checkDiff(rev, oldest int64) {
-	for _, path := range []string{"/a", "/setting"} {
-		got, want := maps.Clone(p.files[p.rev()]), maps.Clone(p.files[rev])
+// checkWalk reads files with the Go client, as diff, revert and dump do.
+func (p *past) checkWalk(rev, oldest int64) {
+	for _, glob := range []string{"/a", "/a/**", "/setting", "/setting/**"} {
+		got, want := map[string]string{}, maps.Clone(p.files[rev])
 		var failed error
-		for d, err := range tree.Compare(p.Context(), p.db, tree.Side{Path: path, Rev: rev}, tree.Side{Path: path}) {
-			if failed = err; d.A != nil {
-				got[d.A.Path] = string(d.A.Value)
-			} else if d.B != nil {
-				delete(got, d.B.Path)
+		for f, err := range p.db.Walk(p.Context(), glob, client.AtRev(rev)) {
+			if failed = err; err == nil {
+				got[f.Path] = string(f.Value)
 			}
 		}
 		if rev < oldest && errors.Is(failed, client.ErrTooLate) {
 			continue
 		}
-		outside := func(file, _ string) bool { return !strings.HasPrefix(file, path) }
-		maps.DeleteFunc(got, outside)
-		maps.DeleteFunc(want, outside)
-		p.check("diff "+path, rev, oldest, got, want, failed)
+		g, _ := store.CompileGlob(glob)
+		maps.DeleteFunc(want, func(path, _ string) bool { return !g.Match(path) })
+		p.check("walk "+glob, rev, oldest, got, want, failed)
 	}
 }
 

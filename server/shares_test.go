@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/server/quota"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // openDoAs is like openDo, with the token of name.

@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/quota"
-	"github.com/doozer-store/doozer/test/need"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // python returns a Python interpreter with the grpc module.

@@ -9,9 +9,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // slowAs is like as, with a small, fixed window. So the node keeps most of a large

@@ -17,12 +17,12 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // recording checks the messages of a watch against the protocol's rules as they

@@ -8,11 +8,11 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/need"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestTwoWorlds compares two nodes that had the same number of changes, of the same

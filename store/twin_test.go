@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // twin is a simple implementation of the store. It keeps a copy of all files for

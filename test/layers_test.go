@@ -22,7 +22,7 @@ func set(list string) *regexp.Regexp {
 }
 
 // helpers are the packages for tests. They are above all layers.
-var helpers = set("test/... ...test client/fakestore consensus/wal/faultfs")
+var helpers = set("test/... internal/testutil/... ...test client/fakestore consensus/wal/faultfs")
 
 // layers are those of ARCHITECTURE.md. The first row that includes a package applies.
 var layers = []struct {
@@ -76,8 +76,8 @@ var prohibitions = []struct {
 		reason:   "it declares the interfaces that it needs, so the simulation can replace them",
 	},
 	{
-		packages: "cmd/doozer/*",
-		avoid:    "cmd/doozer/*", allow: "cmd/doozer/cli cmd/doozer/runner cmd/doozer/tree",
+		packages: "cmd/doozer/internal/*",
+		avoid:    "cmd/doozer/internal/*", allow: "cmd/doozer/internal/cli cmd/doozer/internal/runner cmd/doozer/internal/tree",
 		reason: "groups of verbs don't import each other",
 	},
 }

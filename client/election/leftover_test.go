@@ -14,7 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // paths lists the files of a store, except for those that belong to the given

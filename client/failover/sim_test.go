@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // simSeeds returns the number of seeds for each case. DOOZER_FAILOVER_SEEDS

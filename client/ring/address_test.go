@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/poll"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 func TestAddress(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // edits runs a script. Each line is a change, optionally followed by => and a part

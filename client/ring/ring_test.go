@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // Owners for the three algorithms match the test vectors in docs/ring-format.md.

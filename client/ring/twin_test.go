@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // rendezvous is a simple implementation to compare the tables with. It ranks all

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestRealFullStore runs commands in a full store: a worker that starts there, and a

@@ -24,12 +24,12 @@ import (
 	"github.com/doozer-store/doozer/client/once"
 	"github.com/doozer-store/doozer/client/queue"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/restore"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // scene is a node in simulated time, for one row of a test. Verbs that run commands can't

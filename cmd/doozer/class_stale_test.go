@@ -20,8 +20,8 @@ import (
 	"github.com/doozer-store/doozer/client/queue"
 	"github.com/doozer-store/doozer/client/registry"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/test/output"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
 // TestNothingStale checks that no verb shows, waits for or repeats what a restore or the

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 )
 
 // TestSavedText gives each verb and flag that reads a file the same text in the forms

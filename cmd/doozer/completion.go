@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
 // addCompletion adds the verb completion, which prints the scripts that cobra

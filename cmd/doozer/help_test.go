@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
 // help returns the output of doozer for args.

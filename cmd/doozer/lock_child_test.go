@@ -7,7 +7,7 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/doozer-store/doozer/cmd/doozer/runner"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
 )
 
 // lockChild is the command that tests run under locks. It takes a kernel lock on a

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/runner"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
 )
 
 func main() {

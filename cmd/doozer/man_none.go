@@ -5,7 +5,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
 // addMan does nothing: only builds with the tag dist write manual pages.

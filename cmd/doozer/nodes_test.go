@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
-	"github.com/doozer-store/doozer/cmd/doozer/cluster"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cluster"
 	"github.com/doozer-store/doozer/doozertest"
 )
 

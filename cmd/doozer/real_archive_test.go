@@ -18,12 +18,12 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/archive"
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/internal/backup"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/need"
-	"github.com/doozer-store/doozer/test/output"
 )
 
 // archiving is a store to which a test writes, while it starts and kills archivers.

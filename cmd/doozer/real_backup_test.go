@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 )
 
 // TestRealBackup makes a backup during writes and restores it. It checks what a

@@ -6,8 +6,8 @@ import (
 
 	"github.com/doozer-store/doozer/drill/cluster"
 
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 )
 
 // members waits until the output of 'doozer cluster' matches want.

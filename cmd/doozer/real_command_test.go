@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/hold"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/hold"
 )
 
 // holdingVerbs returns a command line for each verb that runs a command while it

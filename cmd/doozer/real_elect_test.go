@@ -11,7 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/drill/cluster"
 
-	"github.com/doozer-store/doozer/cmd/doozer/hold"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/hold"
 )
 
 // TestRealElect kills the leader repeatedly. Each time, another candidate becomes

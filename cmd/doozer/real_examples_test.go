@@ -13,8 +13,8 @@ import (
 
 	"github.com/doozer-store/doozer/drill/cluster"
 
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // example describes the effect of an example in a verb's help.

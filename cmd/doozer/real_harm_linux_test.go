@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestRealHarm runs each command of doozerd that creates a data directory, while

@@ -11,8 +11,8 @@ import (
 
 	"github.com/doozer-store/doozer/drill/cluster"
 
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/hold"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/hold"
 )
 
 // runs returns the output of 'run --list' for a name.

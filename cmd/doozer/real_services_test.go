@@ -16,9 +16,9 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/flags"
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
-	"github.com/doozer-store/doozer/test/output"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
 // TestRealOnce kills the process that runs a command once per hour. Another process

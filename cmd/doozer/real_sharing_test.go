@@ -9,7 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/drill/cluster"
 
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 )
 
 // TestRealSharing checks the rules by which teams share a cluster: the right to

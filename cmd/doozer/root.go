@@ -5,18 +5,18 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/doozer-store/doozer/cmd/doozer/access"
-	"github.com/doozer-store/doozer/cmd/doozer/archive"
-	"github.com/doozer-store/doozer/cmd/doozer/backup"
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/cluster"
-	"github.com/doozer-store/doozer/cmd/doozer/files"
-	"github.com/doozer-store/doozer/cmd/doozer/firedrill"
-	"github.com/doozer-store/doozer/cmd/doozer/hold"
-	"github.com/doozer-store/doozer/cmd/doozer/redis"
-	"github.com/doozer-store/doozer/cmd/doozer/render"
-	"github.com/doozer-store/doozer/cmd/doozer/ring"
-	"github.com/doozer-store/doozer/cmd/doozer/services"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/access"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/archive"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/backup"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cluster"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/firedrill"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/hold"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/redis"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/render"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/ring"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/services"
 )
 
 const rootLong = `doozer reads, writes and watches the files of a doozer store, and runs commands

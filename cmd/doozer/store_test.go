@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/cmd/doozer/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/server/boot"
 )

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/cmd/doozer/clitest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/internal/memnet"
 )
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/test/poll"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // TestDemoPortInUse checks that a demo works while other processes use its ports, also

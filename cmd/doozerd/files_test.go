@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/poll"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // TestConnectionsLeaveFilesToTheNode checks that the node closes connections to any

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/doozer-store/doozer/internal/man"
-	"github.com/doozer-store/doozer/test/output"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
 // TestFlagGroups checks that every flag of a node has a group, and that --help and the

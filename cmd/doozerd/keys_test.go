@@ -26,8 +26,8 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/keys"
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // keyed is a cluster of three nodes with the files made by init.

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/output"
-	"github.com/doozer-store/doozer/test/poll"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/output"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // patience limits the wait for an event that must happen.

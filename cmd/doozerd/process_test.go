@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/test/output"
-	"github.com/doozer-store/doozer/test/poll"
+	"github.com/doozer-store/doozer/internal/testutil/output"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // asDoozerd is the environment variable that makes the test binary run as doozerd.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/doozer-store/doozer/test/output"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
 // TestWrongValueOfEveryFlag checks that the error for an invalid value names the

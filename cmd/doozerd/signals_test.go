@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/output"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
 // TestStops checks which signals stop a node, and how they are logged.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // injected is the result of a script in which a system call failed.

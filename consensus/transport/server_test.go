@@ -20,8 +20,8 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/proto/peerpb"
-	"github.com/doozer-store/doozer/test/loopback"
 )
 
 // openMessages opens a Messages stream as peer 2.

@@ -19,9 +19,9 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/proto/peerpb"
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/need"
 )
 
 // longTimeouts sets limits that only a hang exceeds. Tests on TCP use it if no

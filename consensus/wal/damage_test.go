@@ -10,7 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/consensus/wal/faultfs"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // built is a closed log of several segments, with its expected content.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/consensus/wal/faultfs"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // image is a log of several segments, with its files and its state after each

@@ -8,7 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/consensus/wal/faultfs"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // The log and its twin have the same content after random operations and restarts.

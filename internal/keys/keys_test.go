@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/output"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
 var members = []Member{

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/doozer-store/doozer/test/output"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
 // TestRefusalLog: equal rejections share one log line per refusalsEvery.

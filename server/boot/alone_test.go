@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestStopWithoutAMajority checks that a stopping node without reachable peers does

@@ -9,9 +9,9 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/testutil/output"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/audit"
-	"github.com/doozer-store/doozer/test/output"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestAuditOfANode checks that the audit contains connections with their keys, and

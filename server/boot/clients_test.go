@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestMaxClients changes the limit of the table of clients, and fills the table.

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/restore"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 func TestMedianOffset(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/datadir"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestDataDirDeleted checks that a node without its files exits with the reason.

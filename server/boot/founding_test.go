@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/datadir"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestFoundingNeedsAll checks that two of three first members wait for the third

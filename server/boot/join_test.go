@@ -20,12 +20,12 @@ import (
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/transport"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/proto/peerpb"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // joining returns the configuration of a new node that joins with an empty

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/server/datadir"
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/output"
 )
 
 // TestNoSecondStoreInPlaceOfAMember covers a member whose disk is not mounted. It

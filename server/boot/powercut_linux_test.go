@@ -18,9 +18,9 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/consensus/wal/faultfs"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/need"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // tracedEnv makes TestPowerCutOfARealNode run the traced process. Its value is the

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestOwnFilesAreMended covers a write by the previous process of a node that is

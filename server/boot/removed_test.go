@@ -6,9 +6,9 @@ import (
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/members"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/ctl"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestRemovedNodeStaysOut checks that neither the files of a removed node nor a late

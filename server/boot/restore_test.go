@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // saveBackup writes a backup of n to file.

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
 // TestPortAfterClaim checks that the client port accepts connections after a claim

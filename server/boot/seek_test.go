@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/ctl"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestAllMove gives all nodes new addresses at once. Each node gets one of them

@@ -11,10 +11,10 @@ import (
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/doozer-store/doozer/internal/memory"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 func (m *member) level() (level int) {

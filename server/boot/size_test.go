@@ -9,8 +9,8 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/store"
-	"github.com/doozer-store/doozer/test/poll"
 )
 
 // TestFullStore fills a directory and then the whole store of a new cluster. All

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/test/need"
-	"github.com/doozer-store/doozer/test/poll"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // patience limits the wait for a state of the page. Only a failing test waits that

@@ -14,9 +14,9 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/page"
-	"github.com/doozer-store/doozer/test/need"
 )
 
 // world is a node, and a browser that shows its page.

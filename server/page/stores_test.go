@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/server/boot"
-	"github.com/doozer-store/doozer/test/loopback"
 )
 
 // address is a web address at which one store can replace another.

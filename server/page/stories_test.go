@@ -12,8 +12,8 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/access"
-	"github.com/doozer-store/doozer/test/need"
 )
 
 // team is a cluster of three nodes with keys. Ann uses its page, and Bob its HTTP API.

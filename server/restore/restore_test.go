@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/server/datadir"
-	"github.com/doozer-store/doozer/test/loopback"
 )
 
 // TestCheckLost checks which losses justify a recovery from node a.

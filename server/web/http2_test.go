@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/test/poll"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // serveTLS runs a server with TLS, and returns a configuration for its clients.

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // drillEnv names the drill that TestDrill runs.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // A canary is a bug, and the tests that must detect it. The package comment explains

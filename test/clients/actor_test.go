@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // maxResponse is the maximum length of a response, in bytes.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 func TestMain(m *testing.M) {

@@ -16,7 +16,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
 // unknownClient is a client id that no cluster has assigned.

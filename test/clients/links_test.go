@@ -8,7 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/drill/proxy"
-	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
 // links are the connections of one actor to the nodes. Their faults affect no other

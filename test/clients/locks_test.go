@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // These tests run the code in the section of docs/locks.md about other languages.

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestPackages installs the packages of "make dist" without a registry, and the npm
@@ -21,7 +21,7 @@ func TestPackages(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("bash", "-euxc", `
-"$ROOT/dist/clients" out v1.2.4-0.20260102030405-0123456789ab+dirty
+"$ROOT/packaging/clients" out v1.2.4-0.20260102030405-0123456789ab+dirty
 
 "$PYTHON" -m pip --isolated install --no-index --no-compile --target site \
 	out/doozer-1.2.4.dev20260102030405+g0123456789ab.dirty-py3-none-any.whl

@@ -15,8 +15,8 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/ring"
-	"github.com/doozer-store/doozer/test/need"
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // interpreter runs the Python client. Debian's packages are visible only to the

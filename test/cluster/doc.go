@@ -15,7 +15,7 @@
 //	DOOZER_TEST_SEED=n      the seed of random choices; a failed test prints its seed
 //	DOOZER_TEST_KEEP=dir    after a failure, save logs, goroutines and metrics there
 //
-// Package test/programs has variables that select the programs.
+// Package internal/testutil/programs has variables that select the programs.
 //
 // The tests print times, such as the duration of a failover, but don't check them.
 // Their time limits are so long that only a hang exceeds them. Most tests

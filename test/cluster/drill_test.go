@@ -9,8 +9,8 @@ import (
 
 	"github.com/doozer-store/doozer/drill"
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // shortDrills are the drills of the second tier: one of each kind of fault that only

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // command is a command in a document, with its output.

@@ -16,7 +16,7 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/drill/check"
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 func TestMain(m *testing.M) {

@@ -18,9 +18,9 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/check"
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
-	"github.com/doozer-store/doozer/test/output"
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/output"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 const (
@@ -151,7 +151,7 @@ type podSet struct {
 }
 
 func newPods(t *testing.T) *podSet {
-	manifest, err := os.ReadFile("../../dist/kubernetes/doozer.yaml")
+	manifest, err := os.ReadFile("../../packaging/kubernetes/doozer.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,8 +13,8 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/test/need"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 )

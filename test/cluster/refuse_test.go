@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 const refusedStatus = 2

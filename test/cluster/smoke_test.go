@@ -8,8 +8,8 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // useClient tries most operations of a client below prefix.

@@ -18,8 +18,8 @@ import (
 	"github.com/doozer-store/doozer/client/failover/redisdial"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // groupName is the name of the group, in doozer and at the agents' Sentinel ports.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover/viewtest"
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestOtherClients checks that ioredis and node-redis, which have no support for

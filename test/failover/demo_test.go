@@ -7,8 +7,8 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // TestDemo checks that 'doozer redis demo' shows a failover and leaves no files.

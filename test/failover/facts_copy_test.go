@@ -5,7 +5,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestFactCopy: During a full copy, master_sync_in_progress is 1, and the replica

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestFactRestart: INFO shows that a restarted process has not been attached to a

@@ -9,7 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // writeUntilRefused writes f0, f1, ... until a write is rejected. The returned

@@ -12,7 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // dialTo is an environment variable. If it is set, the test binary connects its

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/proxy"
-	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
 // outside is the host of the tests' clients, which are on none of the other hosts.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // echo is a server that sends back each line.

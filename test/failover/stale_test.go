@@ -12,8 +12,8 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // staleS is max_lag_s in the faults of this file.

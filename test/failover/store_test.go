@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // store is three doozerd nodes on separate hosts.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover/viewtest"
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestWorkers checks that workers of Celery and BullMQ, with their default settings,

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // visitor sends requests to nginx as a browser on the page does.

@@ -3,8 +3,8 @@ package recipes
 import (
 	"testing"
 
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 func TestPrometheus(t *testing.T) {

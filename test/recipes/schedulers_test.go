@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestCeleryBeat recognizes the machine that runs beat by the arguments of its tasks.

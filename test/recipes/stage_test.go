@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/programs"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // limit bounds every wait. Only a hang exceeds it.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 func TestCoreDNS(t *testing.T) {

@@ -1,7 +1,7 @@
 // Package release checks that the programs of this tree are compatible with
 // released ones.
 //
-// testdata/releases has a directory for each release. Its README explains the
+// testdata has a directory for each release. Its README explains the
 // contents and how to record the next release. The tests of this package, and
 // TestReleased of cmd/doozer and cmd/doozerd, compare this tree with each release:
 //

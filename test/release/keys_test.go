@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // keysFile contains the key files of a cluster with one node, and that node's data:

@@ -21,7 +21,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 const sourceFile = "source.tar.gz"

@@ -35,7 +35,7 @@ func Releases(t testing.TB) []string {
 	return dirs
 }
 
-// home returns testdata/releases of this tree. Each test runs in its package's
+// home returns test/release/testdata of this tree. Each test runs in its package's
 // directory.
 func home() string {
 	dir, err := os.Getwd()
@@ -47,7 +47,7 @@ func home() string {
 			break
 		}
 	}
-	return filepath.Join(dir, "testdata", "releases")
+	return filepath.Join(dir, "test", "release", "testdata")
 }
 
 // Keep fails the test for each line of a release's file that is missing from has,

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestThinnedBackup verifies and restores a backup in which one client has filled the

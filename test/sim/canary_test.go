@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestCanaries injects each kind of wrong behavior of the environment, and requires

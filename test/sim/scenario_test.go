@@ -7,7 +7,7 @@ import (
 	"testing/cryptotest"
 	"time"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // scenario starts a run without random faults.

@@ -10,7 +10,7 @@ import (
 	"testing/cryptotest"
 	"time"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 var (

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // addStandbys lets two nodes join soon, if the clients of this run stay at standbys.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/drill/proxy"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestProcessOfHostName checks that the agent finds the process of a Redis with a host

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 func newFailsafeGroup(t *testing.T, nodes int) *group {

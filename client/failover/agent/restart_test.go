@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // savePoint gives a server RDB files, which it does not save by itself during a test.

@@ -19,8 +19,8 @@ import (
 	"github.com/doozer-store/doozer/client/failover/agent"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/fakestore"
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestBackToSentinel follows the steps in docs/redis.md back to Redis Sentinel after

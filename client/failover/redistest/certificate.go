@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
 // Certificate is a self-signed certificate for 127.0.0.1 and the servers of the

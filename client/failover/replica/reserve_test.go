@@ -8,7 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/failover/replica"
-	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
 // TestReserve checks that a reserve provides connections when Redis accepts no more

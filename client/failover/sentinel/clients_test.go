@@ -15,7 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/failover/viewtest"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // group is two real Redis servers and four Sentinels: the first is dead, the second

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // patience bounds the wait for a script to exit. Only a script that hangs exceeds

@@ -3,7 +3,7 @@ package viewtest
 import (
 	"testing"
 
-	"github.com/doozer-store/doozer/test/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
 // Refusing returns an address that refuses connections until the test ends.

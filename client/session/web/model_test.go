@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/test/need"
 )
 
 const (

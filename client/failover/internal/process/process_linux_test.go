@@ -12,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/test/loopback"
-	"github.com/doozer-store/doozer/test/need"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // TestPrivateUsers checks that an agent can identify and kill a Redis of the same

@@ -1,0 +1,246 @@
+package access
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/server/access"
+)
+
+// addFlags are the flags of add: the lines to add to a rule, and where to write the
+// secret.
+type addFlags struct {
+	read, write, except, locks, keys, certs []string
+	session, admin, token, newKey           bool
+	lifetime                                lifetime
+	out, message                            string
+}
+
+func (c *command) addAdd(root *cobra.Command) {
+	var f addFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:   "add NAME",
+		Short: "Give a client access, or more rights",
+		Long: `Add creates the rule of an identity, and a key for it. It prints the key file, or writes
+it to --out. The key file is all that the client needs. Keep it secret.
+
+If the identity already has a rule, add gives it more rights. With --new-key it also
+creates another key, so that you can remove the old key later.
+
+The right to write includes the right to read. --except takes files away from both,
+and all files below a directory that it matches.
+
+--lock is for 'doozer lock', 'elect' and 'run', and for programs that use locks. The
+client can't end what other clients hold. --session permits what programs need to
+register services or to run Redis agents, without any locks.
+
+Nodes with an older version reject rules with --except, --lock, --session or --for, and
+give these clients no rights. So upgrade all nodes first.`,
+		Examples: []string{
+			"doozer access add web --read '/app/**' --write '/app/web/**' --out web.key",
+			"doozer access add web --write '/flag/*'",
+			"doozer access add deploy --lock 'deploy/**' --out deploy.key",
+			"doozer access add page --read '/**' --except '/secret/**' --token --for 90d",
+			"doozer access add prometheus --read /ctl/metrics --token",
+			"doozer access add shop --cert spiffe://corp/ns/shop --read '/**'",
+			"doozer access add ops --admin --out ops.key",
+		},
+		Args:   cli.Args("NAME"),
+		Exit:   cli.ExitPlain,
+		Writes: true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			path, err := c.ruleOf(args[0])
+			if err != nil {
+				return err
+			}
+			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+				return c.add(ctx, db, path, args[0], &f)
+			})
+		},
+	})
+	flags := cmd.Flags()
+	flags.StringArrayVar(&f.read, "read", nil, "allow reading files that match this `glob`")
+	flags.StringArrayVar(&f.write, "write", nil, "allow writing and reading files that match this `glob`")
+	flags.StringArrayVar(&f.except, "except", nil, "omit files that match this `glob` from --read and --write")
+	flags.StringArrayVar(&f.locks, "lock", nil, "allow holding locks with this `name`, which can be a glob")
+	flags.BoolVar(&f.session, "session", false, "allow sessions, for services and Redis agents; --lock includes it")
+	flags.Var(&f.lifetime, "for", "let the new key or token expire after this `time`, such as 90d or 12h")
+	flags.BoolVar(&f.admin, "admin", false, "allow everything, including changes of rules")
+	flags.StringArrayVar(&f.keys, "key", nil, "accept the key with this `fingerprint` for the identity")
+	flags.StringArrayVar(&f.certs, "cert", nil, "accept certificates from your own issuer that have this `name`")
+	flags.BoolVar(&f.token, "token", false, "create a token, for programs without client certificates")
+	flags.BoolVar(&f.newKey, "new-key", false, "create another key")
+	flags.StringVar(&f.out, "out", "", "write the key or token to this new `file`, readable only by you")
+	cli.AddMessage(cmd, &f.message)
+}
+
+// add writes the rule, and then prints the secret that belongs to it.
+func (c *command) add(ctx context.Context, db *client.Client, path, name string, f *addFlags) error {
+	old, err := db.Get(ctx, path)
+	found := err == nil
+	if err != nil && !errors.Is(err, client.ErrNotExist) {
+		return err
+	}
+	lines := f.lines()
+	if found && len(lines) == 0 && !f.token && !f.newKey {
+		return cli.Usagef("%s already has a rule: choose what to add to it, such as --read or --new-key", name)
+	}
+	var secret []byte
+	switch known := len(f.keys)+len(f.certs) > 0; {
+	case f.token && f.newKey:
+		return cli.Usagef("--token and --new-key can't be combined: run add twice")
+	case f.token:
+		token := rand.Text()
+		lines = append(lines, f.lifetime.apply("token  "+access.HashToken(token), time.Now()))
+		secret = []byte(token + "\n")
+	case f.newKey || !found && !known:
+		var key string
+		if secret, key, err = keys.NewClient(client.KeyFile(c.URI), name); err != nil {
+			return err
+		}
+		lines = append(lines, f.lifetime.apply("key    "+key, time.Now()))
+	case f.lifetime != 0:
+		return cli.Usagef("--for needs a new key or token: add --new-key or --token")
+	}
+	text := string(old.Value)
+	if secret == nil && f.out != "" {
+		if _, err := os.Lstat(f.out); err != nil { // an existing file may come from an earlier run
+			return cli.Usagef("no key is created that could be written to %s: add --new-key", f.out)
+		}
+	}
+	if lines = missing(text, lines); len(lines) == 0 {
+		return c.PrintRev(old.Rev)
+	}
+	if text != "" && !strings.HasSuffix(text, "\n") {
+		text += "\n"
+	}
+	text += strings.Join(lines, "\n") + "\n"
+	if _, err := access.Parse(name, text); err != nil {
+		return cli.AsUsage(err)
+	}
+	only := client.IfMissing()
+	if found {
+		only = client.IfRev(old.Rev)
+	}
+	show, err := c.secretTo(f.out, secret)
+	if err != nil {
+		return err
+	}
+	rev, err := db.Set(ctx, path, []byte(text), only, client.Message(f.message))
+	if err != nil { // after an unknown outcome, the rule may exist
+		return errors.Join(withoutKeys(err), show(f.out != "" && errors.Is(err, client.ErrUnknownOutcome)))
+	}
+	if f.writesSessions() {
+		c.Warn("with --write for /session, " + name + " can end the locks of all clients; --lock NAME or --session is enough to hold its own")
+	}
+	if secret == nil || f.out != "" {
+		return errors.Join(show(true), c.PrintRev(rev))
+	}
+	c.Done = fmt.Sprintf("the rule was written, at rev %d", rev)
+	return show(true)
+}
+
+// writesSessions reports whether the flags give the right to write all sessions, which
+// clients with locks needed in earlier versions.
+func (f *addFlags) writesSessions() bool {
+	return slices.Contains(f.write, "/session/**") || slices.Contains(f.write, "/session/*")
+}
+
+// missing returns those lines that text does not contain.
+func missing(text string, lines []string) []string {
+	words := func(line string) string { return strings.Join(strings.Fields(line), " ") }
+	has := make(map[string]bool)
+	for line := range strings.Lines(text) {
+		has[words(line)] = true
+	}
+	return slices.DeleteFunc(lines, func(line string) bool { return has[words(line)] })
+}
+
+// lines returns the lines of the rule that the flags specify, without those for new
+// keys and tokens.
+func (f *addFlags) lines() (lines []string) {
+	for _, x := range []struct {
+		word   string
+		values []string
+	}{{"key   ", f.keys}, {"cert  ", f.certs}, {"read  ", f.read}, {"write ", f.write}, {"except", spelledOut(f.except)}, {"lock  ", f.locks}} {
+		for _, v := range x.values {
+			lines = append(lines, x.word+" "+v)
+		}
+	}
+	if f.session {
+		lines = append(lines, "session")
+	}
+	if f.admin {
+		lines = append(lines, "admin")
+	}
+	return lines
+}
+
+// spelledOut adds to each exception the files below it. Nodes of older versions don't
+// except them otherwise.
+func spelledOut(except []string) (globs []string) {
+	for _, glob := range except {
+		globs = append(globs, glob)
+		if below := strings.TrimSuffix(glob, "/") + "/**"; !strings.HasSuffix(glob, "**") && !slices.Contains(except, below) {
+			globs = append(globs, below)
+		}
+	}
+	return globs
+}
+
+// secretTo returns a function to call after the attempt to write the rule: with
+// true to print the secret, or with false to discard it. If out names a file,
+// secretTo saves the secret there first, so that no rule exists for a key that was
+// never saved.
+func (c *command) secretTo(out string, secret []byte) (show func(bool) error, err error) {
+	switch {
+	case secret == nil:
+		return func(bool) error { return nil }, nil
+	case out == "":
+		return func(ok bool) error {
+			if !ok {
+				return nil
+			}
+			if isShared(c.Out) {
+				c.Warn("other users can read the file with the secret: run chmod 600, or use --out FILE")
+			}
+			_, err := c.Stdout.Write(secret)
+			return err
+		}, nil
+	}
+	file, err := os.OpenFile(out, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	_, err = file.Write(secret)
+	if err = errors.Join(err, file.Close()); err != nil {
+		return nil, errors.Join(err, os.Remove(out))
+	}
+	return func(ok bool) error {
+		if ok {
+			return nil
+		}
+		return os.Remove(out)
+	}, nil
+}
+
+// isShared reports whether out is a file that other users can read.
+func isShared(out any) bool {
+	f, ok := out.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode().IsRegular() && info.Mode()&0o077 != 0
+}

@@ -1,0 +1,242 @@
+package access
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/aymanbagabas/go-udiff"
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/server/access"
+)
+
+func (c *command) addApply(root *cobra.Command) {
+	var yes, dryRun bool
+	var message string
+	cmd := c.Add(root, cli.Verb{
+		Use:   "apply DIR",
+		Short: "Make the rules equal to the files in a directory",
+		Long: `Apply makes the access rules equal to the files in DIR, so that you can keep them in git.
+Each file is the rule of the identity with its name, as 'doozer access show' prints it.
+Rules contain no secrets. Identities without a file lose their rules.
+
+Apply first checks and prints all changes. Then it asks whether to make them, unless you
+add --yes. With --dry-run, or without a terminal and --yes, it changes nothing and exits
+with status 1 if the rules differ. A rule that somebody changes in the meantime makes
+apply fail.
+
+More than 128 changes take several transactions. Rules with the same key change
+together, and admins last. After an error, repeat the command for the remaining rules.`,
+		Examples: []string{
+			"doozer access apply rules",
+			"doozer access apply rules --yes -m \"$(git log -1 --format=%h)\"",
+		},
+		Args:   cli.Args("DIR"),
+		Exit:   "  0   the rules are equal\n  1   the rules differ, and were not changed\n  2   any other error\n  64  usage",
+		Writes: true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			want, err := readRules(args[0])
+			if err != nil {
+				return cli.AsUsage(err)
+			}
+			return c.WithUnbounded(ctx, func(ctx context.Context, db *client.Client) error {
+				changes, err := findChanges(ctx, db, want)
+				if err != nil || len(changes) == 0 {
+					return err
+				}
+				txns, err := transactions(changes, message)
+				if err != nil {
+					return err
+				}
+				// A client that may only read the rules still learns whether they differ.
+				problem := check(ctx, db, txns)
+				if problem != nil && (yes || dryRun || !errors.Is(problem, client.ErrDenied)) {
+					return problem
+				}
+				if err := cmp.Or(c.confirm(changes, yes, dryRun), problem); err != nil {
+					return err
+				}
+				return c.apply(ctx, db, txns)
+			})
+		},
+	})
+	cmd.Flags().BoolVar(&yes, "yes", false, "make the changes without asking")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "check and print the changes, without making them")
+	cli.AddMessage(cmd, &message)
+}
+
+// readRules reads the rules in dir, by name.
+func readRules(dir string) (map[string]string, error) {
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	rules := map[string]string{}
+	for _, f := range files {
+		if strings.HasPrefix(f.Name(), ".") {
+			continue
+		}
+		path := filepath.Join(dir, f.Name())
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		if text, err = usertext.DecodeLines(text); err == nil {
+			_, err = access.Parse(f.Name(), string(text))
+		}
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", path, err)
+		}
+		rules[f.Name()] = string(text)
+	}
+	if len(rules) == 0 {
+		return nil, fmt.Errorf("%s contains no rules, and apply never removes all: use 'doozer access rm'", dir)
+	}
+	return rules, nil
+}
+
+// ruleChange is the difference between a rule in the cluster and its file.
+type ruleChange struct {
+	path string
+	rev  int64 // of the rule; zero if it is missing
+	old  string
+	text *string // new text; nil deletes the rule
+}
+
+// newText returns the new text, or "" for a deletion.
+func (ch ruleChange) newText() string {
+	if ch.text == nil {
+		return ""
+	}
+	return *ch.text
+}
+
+// findChanges returns the changes that make the cluster's rules equal to want, apart
+// from their line ends. Deletions come first.
+func findChanges(ctx context.Context, db *client.Client, want map[string]string) (changes []ruleChange, err error) {
+	found := map[string]bool{}
+	for f, err := range db.Walk(ctx, access.Dir+"/*") {
+		if err != nil {
+			return nil, err
+		}
+		name := strings.TrimPrefix(f.Path, access.Dir+"/")
+		found[name] = true
+		text, ok := want[name]
+		switch {
+		case !ok:
+			changes = append(changes, ruleChange{path: f.Path, rev: f.Rev, old: string(f.Value)})
+		case strings.ReplaceAll(text, "\r\n", "\n") != strings.ReplaceAll(string(f.Value), "\r\n", "\n"):
+			changes = append(changes, ruleChange{path: f.Path, rev: f.Rev, old: string(f.Value), text: &text})
+		}
+	}
+	for name, text := range want {
+		if !found[name] {
+			changes = append(changes, ruleChange{path: access.Dir + "/" + name, text: &text})
+		}
+	}
+	slices.SortFunc(changes, func(a, b ruleChange) int {
+		if (a.text == nil) != (b.text == nil) {
+			if a.text == nil {
+				return -1
+			}
+			return 1
+		}
+		return strings.Compare(a.path, b.path)
+	})
+	return changes, nil
+}
+
+// confirm prints the changes, and returns an error unless the user wants them.
+func (c *command) confirm(changes []ruleChange, yes, dryRun bool) error {
+	for _, ch := range changes {
+		from, to := ch.path, ch.path
+		if ch.rev == 0 {
+			from = os.DevNull
+		}
+		if ch.text == nil {
+			to = os.DevNull
+		}
+		diff := printable(udiff.Unified(from, to, ch.old, ch.newText()))
+		if c.Format == cli.FormatJSON { // stdout is for the revs
+			fmt.Fprint(c.Stderr, diff)
+		} else if _, err := c.Stdout.WriteString(diff); err != nil {
+			return err
+		}
+	}
+	if dryRun {
+		return cli.Exit(cli.StatusCondition, fmt.Errorf("would change %s", count(changes)))
+	}
+	if yes {
+		return nil
+	}
+	if err := c.Stdout.Flush(); err != nil {
+		return err
+	}
+	if cli.IsTerminal(c.Stdin) {
+		fmt.Fprintf(c.Stderr, "Change %s? [y/N] ", count(changes))
+		answer, _ := bufio.NewReader(c.Stdin).ReadString('\n')
+		if answer = strings.ToLower(strings.TrimSpace(answer)); answer == "y" || answer == "yes" {
+			return nil
+		}
+		return cli.Exit(cli.StatusCondition, errors.New("nothing was changed"))
+	}
+	return cli.Exit(cli.StatusCondition, fmt.Errorf("nothing was changed: add --yes to change %s", count(changes)))
+}
+
+// count returns the number of changes with its noun.
+func count(changes []ruleChange) string {
+	if len(changes) == 1 {
+		return "1 rule"
+	}
+	return fmt.Sprintf("%d rules", len(changes))
+}
+
+// printable replaces control characters, which a rule's comment could contain, so
+// that they can't hide a line of the difference on a terminal.
+func printable(text string) string {
+	text = strings.ReplaceAll(text, "\r\n", "\n")
+	return strings.Map(func(r rune) rune {
+		if r < ' ' && r != '\n' && r != '\t' || r == 0x7f {
+			return '?'
+		}
+		return r
+	}, text)
+}
+
+// check returns an error if the nodes would reject one of the transactions.
+func check(ctx context.Context, db *client.Client, txns []client.Txn) error {
+	for _, t := range txns {
+		if err := tree.Try(ctx, db, t); err != nil {
+			return tree.AsProblem(withoutKeys(err))
+		}
+	}
+	return nil
+}
+
+// apply sends the transactions, and prints their revs.
+func (c *command) apply(ctx context.Context, db *client.Client, txns []client.Txn) error {
+	var done tree.Done
+	for _, t := range txns {
+		rev, err := db.Txn(ctx, t)
+		if err != nil {
+			return done.Stopped(err, "rules were changed", "repeat the command")
+		}
+		done = tree.Done{Files: done.Files + len(t.Do), Rev: rev}
+		if err := c.PrintRev(rev); err != nil {
+			return err
+		}
+	}
+	c.warnUnreached(ctx, db)
+	return nil
+}

@@ -1,0 +1,118 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/archive"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// spanFlag is a duration that can also be given in days.
+type spanFlag time.Duration
+
+func (f *spanFlag) Type() string { return "duration" }
+
+func (f *spanFlag) String() string {
+	d := time.Duration(*f)
+	if days := d / (24 * time.Hour); days > 0 && d%(24*time.Hour) == 0 {
+		return fmt.Sprintf("%dd", days)
+	}
+	return d.String()
+}
+
+func (f *spanFlag) Set(s string) error {
+	d, err := archive.ParseSpan(s)
+	if err == nil && d == 0 {
+		err = errors.New("must be greater than 0")
+	}
+	*f = spanFlag(d)
+	return err
+}
+
+// archiveFlags are the flags of archive.
+type archiveFlags struct {
+	every, keep spanFlag
+	list        bool
+}
+
+func (c *command) addArchive(root *cobra.Command) {
+	flags := archiveFlags{every: spanFlag(6 * time.Hour), keep: spanFlag(30 * 24 * time.Hour)}
+	cmd := c.Add(root, cli.Verb{
+		Use:   "archive DIR",
+		Short: "Continuously archive the store, to restore it at any point in time",
+		Long: `Archive runs until it is interrupted. It periodically saves a backup of the whole store,
+and records every change in between, at most a second after it was made. From DIR,
+'doozerd restore --from DIR --to TIME' creates a cluster with the state at any rev or
+time.
+
+After a crash, start it again, and it continues where it stopped. Several processes can
+write to the same directory, also from different machines. If an archive was interrupted
+for so long that the store no longer has the missing history, it prints a warning and
+starts with a new backup.
+
+--list prints which revs and times can be restored. While archive runs and reaches the
+store, the last time is a few seconds ago, even if nothing changes.
+
+Backups older than --keep are deleted with their changes when they are no longer needed
+to restore that period. An archive contains every secret in the store.`,
+		Examples: []string{
+			"doozer archive /backups/doozer",
+			"doozer archive /backups/doozer --every 1h --keep 7d",
+			"doozer archive /backups/doozer --list   # what can be restored",
+		},
+		Args: cli.Args("DIR"),
+		Exit: `  0   interrupted
+  2   permanent error, for example if the directory belongs to another cluster or
+      the key does not have the right to read everything
+  64  usage`,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			c.Subject = args[0]
+			if flags.list {
+				return c.listArchive(args[0])
+			}
+			return c.WithUnbounded(ctx, func(ctx context.Context, db *client.Client) error {
+				a := archive.Archiver{DB: db, Dir: args[0], Every: time.Duration(flags.every), Keep: time.Duration(flags.keep), Log: c.Warn}
+				return a.Run(ctx)
+			})
+		},
+	})
+	cmd.ValidArgsFunction = nil
+	cmd.Flags().Var(&flags.every, "every", "time between two backups")
+	cmd.Flags().Var(&flags.keep, "keep", "period for which the archive can restore the store")
+	cmd.Flags().BoolVar(&flags.list, "list", false, "print what can be restored from DIR, without contacting the store")
+}
+
+// rangeJSON is a part of the history that can be restored.
+type rangeJSON struct {
+	From  int64  `json:"from"`
+	To    int64  `json:"to"`
+	Since string `json:"since"`
+	Until string `json:"until"`
+}
+
+func (c *command) listArchive(dir string) error {
+	d, err := archive.Open(dir)
+	if err != nil {
+		return err
+	}
+	for _, err := range d.Damaged() {
+		c.Warn(err.Error() + "; skipped")
+	}
+	if len(d.Backups) == 0 {
+		c.Warn("the archive contains no backup; 'doozer archive DIR' creates one")
+	}
+	for _, r := range d.Ranges() {
+		err := c.Print(fmt.Sprintf("rev %d to %d, %s to %s", r.From, r.To, cli.Stamp(r.Since), cli.Stamp(r.Until)),
+			rangeJSON{r.From, r.To, cli.StampJSON(r.Since), cli.StampJSON(r.Until)})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

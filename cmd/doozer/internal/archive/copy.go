@@ -1,0 +1,267 @@
+package archive
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/livestate"
+)
+
+const (
+	// maxSteps is the number of steps that load reads ahead, to write them in one
+	// transaction. After that, dump waits.
+	maxSteps = 128
+	// maxConflicts limits how often a step is planned again because another client
+	// has written one of its files. After that, load fails.
+	maxConflicts = 16
+	// idleCheck is the time without a step after which load checks the copy anyway.
+	idleCheck = 2 * time.Second
+)
+
+// loadFollow applies the output of dump --follow until ctx is done or the output ends.
+// It waits for a store that can't be reached.
+func (c *command) loadFollow(ctx context.Context, r *stepReader, flags *loadFlags, metrics *copyMetrics) error {
+	if flags.missing || flags.live {
+		return cli.Usagef("--if-missing and --live-state can't be used with the output of dump --follow")
+	}
+	steps, stop := readAhead(ctx, r)
+	k := &copier{command: c, flags: flags, metrics: metrics}
+	err := c.UntilReachable(ctx, func() error {
+		return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
+			k.db = db
+			return k.run(ctx, steps)
+		})
+	})
+	readErr := stop()
+	switch {
+	case ctx.Err() != nil:
+		return nil
+	case errors.Is(err, errEnded):
+		return readErr
+	}
+	return err
+}
+
+// readAhead reads steps in a goroutine, and closes the channel after the last one.
+// stop ends the goroutine and returns its error.
+func readAhead(ctx context.Context, r *stepReader) (_ <-chan *step, stop func() error) {
+	ctx, cancel := context.WithCancel(ctx)
+	steps := make(chan *step, maxSteps)
+	var wg sync.WaitGroup
+	var err error
+	wg.Go(func() {
+		defer close(steps)
+		for {
+			var s *step
+			if s, err = r.next(); err != nil {
+				return
+			}
+			select {
+			case steps <- s:
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+	return steps, func() error {
+		cancel()
+		_ = r.in.Close() // it was only read
+		wg.Wait()
+		return err
+	}
+}
+
+// copier applies steps to the copy.
+type copier struct {
+	*command
+	db      *client.Client
+	flags   *loadFlags
+	metrics *copyMetrics
+	source  *startJSON
+	// all is the state of the source after the last step, as a first step would have it.
+	// It is nil before the first step.
+	all *step
+	// restored is closed when the copy is restored from a backup. It belongs to the last
+	// comparison of all files.
+	restored <-chan struct{}
+}
+
+// run applies the steps in order. It merges those that are waiting, so that a distant
+// or slow store keeps up. It returns errEnded after the last step.
+func (k *copier) run(ctx context.Context, steps <-chan *step) error {
+	var next *step // received, but it didn't fit into the previous transaction
+	for {
+		s := next
+		if next = nil; s == nil {
+			select {
+			case s = <-steps:
+			case <-time.After(idleCheck):
+				if k.all == nil {
+					continue
+				}
+				s = &step{changes: tree.Changes{}, endJSON: k.all.endJSON}
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		if s == nil {
+			return errEnded
+		}
+		for range len(steps) {
+			if next = <-steps; !s.merge(next) {
+				break
+			}
+			next = nil
+		}
+		k.all = k.all.after(s)
+		err := k.UntilReachable(ctx, func() error {
+			err := k.reach(ctx, s)
+			if errors.Is(err, context.DeadlineExceeded) && !cli.IsUnreachable(err) {
+				return fmt.Errorf("%w: %w", client.ErrUnreachable, err) // --timeout has expired for one call
+			}
+			return err
+		})
+		if err != nil || k.flags.dryRun {
+			return err
+		}
+		k.metrics.reached(s.endJSON)
+	}
+}
+
+// reach brings the copy to the end of s. If the copy was restored from a backup, it may
+// lack any earlier step, so reach compares all files again.
+func (k *copier) reach(ctx context.Context, s *step) error {
+	if s.start == nil && !isClosed(k.restored) {
+		if err := k.apply(ctx, s); err != nil {
+			return err
+		}
+		// The lag must grow while the copy is down, even if there is nothing to write.
+		if len(s.changes) == 0 {
+			if _, err := k.db.Rev(ctx); err != nil {
+				return err
+			}
+		}
+		if !isClosed(k.restored) {
+			return nil
+		}
+	}
+	for {
+		k.metrics.incomplete()
+		restored := k.db.Restored()
+		if err := k.apply(ctx, k.all); err != nil {
+			return err
+		}
+		if k.restored = restored; !isClosed(restored) {
+			return nil
+		}
+	}
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}
+
+// apply writes the changes of s that the copy doesn't have. It can be repeated after
+// any error. Each write has a condition, so a late attempt can't undo a later step.
+func (k *copier) apply(ctx context.Context, s *step) error {
+	for range maxConflicts {
+		plan, err := k.plan(ctx, s)
+		if err != nil {
+			return err
+		}
+		message := fmt.Sprintf("%s, rev %d", k.origin(), s.Complete)
+		if k.flags.message != "" {
+			message = k.flags.message + "; " + message
+		}
+		if k.flags.dryRun {
+			if err := plan.Check(ctx, k.db, message); err != nil {
+				return err
+			}
+			return k.printDryRun(plan)
+		}
+		done, err := plan.Do(ctx, k.db, message)
+		k.metrics.changes.Add(float64(done.Files))
+		if err == nil && s.start != nil {
+			k.Warn(fmt.Sprintf("the copy has rev %d of the source (files changed: %d); following", s.Complete, len(plan)))
+		}
+		if !errors.Is(err, client.ErrRevMismatch) {
+			return err
+		}
+	}
+	return fmt.Errorf("gave up after %d attempts: other clients keep changing the copy", maxConflicts)
+}
+
+// origin is part of the message of each change. By this text, a later run recognizes
+// the files that were copied.
+func (k *copier) origin() string { return "copied from cluster " + k.source.Cluster }
+
+func (k *copier) plan(ctx context.Context, s *step) (tree.Plan, error) {
+	if s.start == nil {
+		return s.changes.Plan(ctx, k.db)
+	}
+	k.source = s.start
+	if err := k.checkLoop(ctx); err != nil {
+		return nil, err
+	}
+	// A file that dump omits is not missing from the source.
+	under, dumped := k.flags.under, newSelection(k.source.Follow, false)
+	plan, err := s.changes.PlanAll(ctx, k.db, under+k.source.Follow, func(path string) bool {
+		return dumped.omits(path[len(under):]) || livestate.KindOf(path) != livestate.None
+	})
+	if err != nil || k.flags.overwrite {
+		return plan, err
+	}
+	for _, d := range plan {
+		if d.B != nil && !strings.Contains(d.B.Message, k.origin()) {
+			return nil, cli.Exit(cli.StatusCondition, fmt.Errorf(
+				"%s differs from the source and was not copied from there; nothing was written: replace or delete such files with --overwrite", d.Name))
+		}
+	}
+	return plan, nil
+}
+
+// checkLoop returns an error if dump could see the changes that load makes.
+func (k *copier) checkLoop(ctx context.Context) error {
+	self, err := k.db.Self(ctx)
+	if err != nil {
+		return err
+	}
+	prefix := k.source.Follow
+	if i := strings.IndexAny(prefix, "*?"); i >= 0 {
+		prefix = prefix[:i]
+	}
+	// A cluster that was restored from a backup of the source has another epoch.
+	if hex.EncodeToString(self.ClusterID) == k.source.Cluster && self.Epoch == k.source.Epoch && strings.HasPrefix(k.flags.under+prefix, prefix) {
+		return cli.Usagef("the copy would overlap its source: name another cluster with -a, or another directory with --under")
+	}
+	return nil
+}
+
+// printDryRun prints the result of --dry-run.
+func (k *copier) printDryRun(plan tree.Plan) error {
+	var result struct {
+		Written int `json:"written"`
+		Deleted int `json:"deleted"`
+	}
+	for _, d := range plan {
+		if d.A == nil {
+			result.Deleted++
+		} else {
+			result.Written++
+		}
+	}
+	return k.Print(fmt.Sprintf("would write %d files and delete %d", result.Written, result.Deleted), result)
+}

@@ -1,0 +1,168 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/wholefile"
+)
+
+// dumpFlags are the flags of dump.
+type dumpFlags struct {
+	rev    cli.RevFlag
+	local  bool
+	plain  bool
+	live   bool
+	follow bool
+}
+
+// fileJSON is a line of a dump. Load needs only path and value. The other fields
+// are for people.
+type fileJSON struct {
+	Path string `json:"path"`
+	cli.ValueJSON
+	Deleted bool   `json:"deleted,omitempty"` // only with --follow
+	Rev     int64  `json:"rev,omitempty"`
+	Time    string `json:"time,omitempty"`
+}
+
+// lineOf returns the line for a file, or for its deletion.
+func lineOf(ev client.Event, plain bool) fileJSON {
+	line := fileJSON{Path: ev.Path, Deleted: ev.Del}
+	if !ev.Del {
+		line.ValueJSON = cli.NewValueJSON(ev.Value)
+	}
+	if !plain {
+		line.Rev, line.Time = ev.Rev, cli.StampJSON(ev.Time)
+	}
+	return line
+}
+
+func (c *command) addDump(root *cobra.Command) {
+	var flags dumpFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:      "dump GLOB",
+		Synonyms: []string{"export"},
+		Short:    "Export files as text, for git or another cluster",
+		Long: `Dump prints the files that match a glob as JSON, one per line, in byte order of their
+paths and all at the same rev. 'doozer load' writes them to the same or another cluster.
+
+    {"path":"/app/limit","value":"20","rev":120,"time":"2026-01-02T03:04:05Z"}
+
+If a value is not UTF-8, it is in "value_base64" instead. A line changes only when its
+file changes, so you can compare dumps and keep them in git. With --plain, lines have no
+rev and no time, so clusters with the same files have the same dump. A dump has no
+history; use 'doozer backup' for that.
+
+Dump omits doozer's own files below /ctl, and live state: files by which running programs
+coordinate, such as locks, services, jobs and sequences. Another cluster would treat them
+as its own programs. They are included if GLOB begins with their directory, or with
+--live-state.
+
+With --follow, dump then prints every change until it is interrupted. Piped into
+'doozer load -', this keeps a copy of the files in another cluster.`,
+		Examples: []string{
+			"doozer dump '/app/**' >app.jsonl",
+			"doozer dump --plain '/**' | doozer -a 10.0.0.9 load -",
+			"doozer dump --follow '/app/**' | doozer -a 10.0.0.9 load -",
+		},
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 2 && strings.ContainsAny(args[0], "*?") { // without * or ?, the shell has expanded GLOB
+				return cli.Usagef("a dump goes to standard output: dump '%s' >%s", args[0], args[1])
+			}
+			return cli.Args("GLOB")(cmd, args)
+		},
+		Exit: `  0   done; with --follow, interrupted
+  2   any error; the dump is incomplete
+  3   no file matches
+  64  usage`,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			c.Subject = args[0]
+			if flags.follow {
+				return c.dumpFollow(ctx, args[0], &flags)
+			}
+			return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
+				return c.dump(ctx, db, args[0], &flags)
+			})
+		},
+	})
+	cmd.Flags().Var(&flags.rev, "rev", "export the files in their state at this rev")
+	cmd.Flags().BoolVar(&flags.local, "local", false, "read from one node without a majority; the data may be outdated")
+	cmd.Flags().BoolVar(&flags.plain, "plain", false, "omit rev and time")
+	cmd.Flags().BoolVarP(&flags.follow, "follow", "f", false, "continue with every later change, for a copy in another cluster")
+	addLiveState(cmd, &flags.live)
+}
+
+func (c *command) dump(ctx context.Context, db *client.Client, glob string, flags *dumpFlags) error {
+	var from *client.Header
+	var opts []client.ReadOption
+	if flags.rev != 0 {
+		opts = append(opts, client.AtRev(int64(flags.rev)))
+	}
+	if flags.local {
+		opts = append(opts, client.Local(), client.Served(func(h client.Header) {
+			if from == nil {
+				from = &h
+			}
+		}))
+	}
+	progress, files, bytes := c.NewProgress(true), 0, int64(0)
+	defer progress.End()
+	selected := newSelection(glob, flags.live)
+	for f, err := range db.Walk(ctx, glob, opts...) {
+		if err != nil {
+			return incomplete(err, files)
+		}
+		if selected.omits(f.Path) {
+			continue
+		}
+		if err := cli.PrintJSON(c.Stdout, lineOf(client.Event{File: f}, flags.plain)); err != nil {
+			return noRoom(err)
+		}
+		files, bytes = files+1, bytes+f.Len
+		progress.Show(func() string { return fmt.Sprintf("%d files, %s", files, cli.Size(bytes)) })
+	}
+	if from != nil {
+		fmt.Fprintf(c.Stderr, "local read: node %d, rev %d, age %s\n", from.Node, from.Rev, cli.Span(from.Age))
+	}
+	c.warnOmitted(selected)
+	if files == 0 {
+		return cli.Exit(cli.StatusNoFile, noMatch(glob))
+	}
+	return noRoom(c.Stdout.Flush())
+}
+
+// noRoom adds advice to the error of a full disk.
+func noRoom(err error) error {
+	if wholefile.NoRoom(err) {
+		return fmt.Errorf("the dump is incomplete: %w: free some disk space and run dump again", err)
+	}
+	return err
+}
+
+// incomplete adds to an error that some files were already printed.
+func incomplete(err error, files int) error {
+	if files == 0 {
+		return err
+	}
+	reason := cli.Reason(err)
+	if errors.Is(err, client.ErrTooLate) {
+		reason = "the history no longer has the rev of the dump; use smaller globs, or keep more history (doozerd --history)"
+	}
+	return cli.Exit(cli.StatusError, fmt.Errorf("the dump is incomplete and stops after %d files: %s", files, reason))
+}
+
+// noMatch returns the error for a glob that matches no file. Usually, such a glob
+// names a directory.
+func noMatch(glob string) error {
+	if strings.ContainsAny(glob, "*?") {
+		return errors.New("no file matches")
+	}
+	return fmt.Errorf("no file matches; for the files in a directory, use '%s/**'", strings.TrimSuffix(glob, "/"))
+}

@@ -1,0 +1,149 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// probeEvery is the minimum interval at which dump --follow asks a majority for the
+// current rev. probeTimeout limits each of these calls.
+const (
+	probeEvery   = 500 * time.Millisecond
+	probeTimeout = 2 * time.Second
+)
+
+// dumpFollow prints the files that match glob, and then their changes until ctx is
+// done. It waits for a store that can't be reached.
+func (c *command) dumpFollow(ctx context.Context, glob string, flags *dumpFlags) error {
+	if flags.rev != 0 || flags.local || flags.live {
+		return cli.Usagef("--follow can't be combined with --rev, --local or --live-state")
+	}
+	err := c.UntilReachable(ctx, func() error {
+		return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
+			f := &follower{command: c, db: db, plain: flags.plain, selected: newSelection(glob, false), snapshot: true}
+			return f.run(ctx, glob)
+		})
+	})
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// follower prints the events of a watch as steps.
+type follower struct {
+	*command
+	db       *client.Client
+	plain    bool
+	selected *selection
+
+	snapshot bool // the current step is a snapshot or a resync, which a progress mark ends
+	changed  bool // the current step has lines
+	warned   bool // the omitted files of the first snapshot were reported
+
+	// The store had not passed probeRev at the time probed. When the watch reaches
+	// that rev, the output is therefore current as of that time. The watch itself
+	// can't show this: its messages may have waited for a slow reader of the output.
+	// probeRev is 0 if no probe is pending.
+	probeRev int64
+	probed   time.Time
+}
+
+func (f *follower) run(ctx context.Context, glob string) error {
+	self, err := f.db.Self(ctx)
+	if err != nil {
+		return err
+	}
+	if len(self.ClusterID) == 0 {
+		return client.ErrNoQuorum // the cluster is being founded
+	}
+	if err := cli.CheckGlob(ctx, f.db, glob, client.Local()); err != nil {
+		return err
+	}
+	f.probe(ctx)
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	w := f.db.Watcher(glob, client.Snapshot(),
+		client.Resynced(func(_, _ int64) { f.snapshot, f.probeRev = true, 0 }),
+		client.Progress(func(rev int64) {
+			if err := f.endStep(ctx, rev); err != nil {
+				fail(err)
+			}
+		}))
+	defer w.Close()
+	// Print nothing if the glob is invalid or the caller may not read it.
+	if err := w.Start(ctx); err != nil {
+		return err
+	}
+	err = cli.PrintJSON(f.Stdout, startJSON{glob, hex.EncodeToString(self.ClusterID), self.Epoch})
+	for err == nil {
+		var ev client.Event
+		if ev, err = w.Next(ctx); err == nil {
+			err = f.print(ctx, ev)
+		}
+	}
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+func (f *follower) print(ctx context.Context, ev client.Event) error {
+	if !f.selected.omits(ev.Path) {
+		f.changed = true
+		if err := cli.PrintJSON(f.Stdout, lineOf(ev, f.plain)); err != nil {
+			return err
+		}
+	}
+	if ev.More || f.snapshot {
+		return nil
+	}
+	return f.endStep(ctx, ev.Rev)
+}
+
+// endStep reports that all changes up to rev were printed. It prints nothing if the
+// step has nothing new.
+func (f *follower) endStep(ctx context.Context, rev int64) error {
+	if f.probeRev == 0 && !f.changed { // don't delay changes
+		f.probe(ctx)
+	}
+	end := endJSON{Complete: rev}
+	if f.probeRev != 0 && f.probeRev <= rev {
+		end.AsOf, f.probeRev = f.probed.UTC(), 0
+	}
+	if !f.changed && !f.snapshot && end.AsOf.IsZero() {
+		return nil
+	}
+	f.changed, f.snapshot = false, false
+	if !f.warned {
+		f.warnOmitted(f.selected)
+		f.warned = true
+	}
+	if err := cli.PrintJSON(f.Stdout, end); err != nil {
+		return err
+	}
+	if err := f.Stdout.Flush(); err != nil {
+		return err
+	}
+	if f.probeRev == 0 {
+		f.probe(ctx)
+	}
+	return nil
+}
+
+// probe asks for the current rev, unless it has just done so. If the store doesn't
+// respond, the growing lag of the copy reports the failure.
+func (f *follower) probe(ctx context.Context) {
+	if time.Since(f.probed) < probeEvery {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	f.probed = time.Now()
+	var err error
+	if f.probeRev, err = f.db.Rev(ctx); err != nil {
+		f.probeRev, f.probed = 0, time.Now() // pause before the next attempt
+	}
+}

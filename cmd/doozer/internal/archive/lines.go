@@ -1,0 +1,248 @@
+package archive
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/store"
+)
+
+// entry is a file in a dump, and the line on which it ends.
+type entry struct {
+	client.File // path and value
+	line        int
+}
+
+// entries reads a dump in any form in which people may save it: with any line ends,
+// in any encoding that package usertext supports, with objects that span several
+// lines, or as one JSON array.
+type entries struct {
+	in     *lineReader
+	dec    *json.Decoder
+	list   bool    // the dump is a JSON array
+	closed bool    // the end of the array has been read
+	peeked *object // the next object, if peek has read it
+}
+
+// object is a JSON value in a dump, and the line on which it ends.
+type object struct {
+	text json.RawMessage
+	line int
+}
+
+func newEntries(r io.Reader) (*entries, error) {
+	text, err := usertext.NewReader(r)
+	if err != nil {
+		return nil, err
+	}
+	in := bufio.NewReaderSize(text, 64<<10)
+	first := firstOf(in)
+	if first == 0x1f {
+		return nil, errors.New("the dump is compressed: use 'gunzip -c FILE | doozer load -'")
+	}
+	e := &entries{in: &lineReader{r: in, line: 1, limit: cli.MaxInput}, list: first == '['}
+	e.dec = json.NewDecoder(e.in)
+	if e.list {
+		_, err = e.dec.Token()
+	}
+	return e, err
+}
+
+// firstOf returns the first byte that is not white space, without consuming it. It
+// returns 0 if the buffer has only white space.
+func firstOf(in *bufio.Reader) byte {
+	for n := 1; ; n++ {
+		b, err := in.Peek(n)
+		if err != nil {
+			return 0
+		}
+		if c := b[n-1]; !isSpace(c) {
+			return c
+		}
+	}
+}
+
+func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
+
+// next returns the next file, or io.EOF after the last one. Errors name the line.
+func (e *entries) next() (entry, error) {
+	o, err := e.read()
+	if err != nil {
+		return entry{}, err
+	}
+	f, err := parseFile(o.text)
+	if err != nil {
+		return entry{}, fmt.Errorf("line %d: %w", o.line, err)
+	}
+	return entry{f, o.line}, nil
+}
+
+// peek is like read, but doesn't consume the object.
+func (e *entries) peek() (o *object, err error) {
+	e.peeked, err = e.read()
+	return e.peeked, err
+}
+
+// read returns the next object, or io.EOF after the last one.
+func (e *entries) read() (*object, error) {
+	if o := e.peeked; o != nil {
+		e.peeked = nil
+		return o, nil
+	}
+	if e.closed {
+		return nil, io.EOF
+	}
+	e.in.limit = e.dec.InputOffset() + cli.MaxInput
+	if e.list && !e.dec.More() {
+		if _, err := e.dec.Token(); err != nil {
+			return nil, e.jsonError(err)
+		}
+		e.closed = true
+		return nil, io.EOF
+	}
+	var text json.RawMessage
+	if err := e.dec.Decode(&text); err == io.EOF {
+		return nil, err
+	} else if err != nil {
+		return nil, e.jsonError(err)
+	}
+	return &object{text, e.in.lineAt(e.dec.InputOffset())}, nil
+}
+
+var errTruncated = errors.New("the dump is truncated: it ends in the middle of a file")
+
+// errTooLong is the error for an object of more than cli.MaxInput bytes. That is enough
+// for the largest value, even if each of its bytes is escaped.
+var errTooLong = errors.New("the object has more than " + cli.Size(cli.MaxInput) + ", but a value can have at most " +
+	cli.Size(store.DefaultMaxValue) + ": a dump has one object for each file")
+
+// jsonError adds the line to a JSON error.
+func (e *entries) jsonError(err error) error {
+	var syntax *json.SyntaxError
+	switch {
+	case errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, io.EOF):
+		return fmt.Errorf("line %d: %w", e.in.last(), errTruncated)
+	case errors.Is(err, errTooLong):
+		return fmt.Errorf("line %d: %w", e.in.lineAt(e.begin()+1), err)
+	case errors.As(err, &syntax):
+		return fmt.Errorf("line %d is not JSON: %w", e.in.lineAt(e.begin()+1), err)
+	}
+	return err
+}
+
+// begin returns the offset of the value that could not be parsed.
+func (e *entries) begin() int64 {
+	offset := e.dec.InputOffset()
+	rest, _ := io.ReadAll(e.dec.Buffered()) // can't fail: it reads from memory
+	for _, c := range rest {
+		if !isSpace(c) && c != ',' {
+			break
+		}
+		offset++
+	}
+	return offset
+}
+
+// parseFile parses one object. It ignores other fields, such as rev and time.
+func parseFile(object []byte) (client.File, error) {
+	var in struct {
+		Path   *string `json:"path"`
+		Value  *string `json:"value"`
+		Base64 *string `json:"value_base64"`
+		Backup *int    `json:"doozer_backup"`
+	}
+	if !utf8.Valid(object) {
+		return client.File{}, errors.New("not UTF-8: save the file as UTF-8")
+	}
+	if err := json.Unmarshal(object, &in); err != nil {
+		var wrong *json.UnmarshalTypeError
+		switch {
+		case errors.As(err, &wrong) && wrong.Field == "":
+			return client.File{}, errors.New(`expected an object like {"path":"/a","value":"x"}`)
+		case errors.As(err, &wrong):
+			return client.File{}, fmt.Errorf("%s must be a JSON string, not a %s", wrong.Field, wrong.Value)
+		}
+		return client.File{}, err
+	}
+	switch {
+	case in.Backup != nil:
+		return client.File{}, errors.New("this is a backup, not a dump: serve it with 'doozerd look', and copy files from there with 'doozer revert --from'")
+	case in.Path == nil:
+		return client.File{}, errors.New("missing path")
+	case in.Value != nil && in.Base64 != nil:
+		return client.File{}, fmt.Errorf("%s has both value and value_base64", *in.Path)
+	case in.Base64 != nil:
+		value, err := base64.StdEncoding.DecodeString(*in.Base64)
+		if err != nil {
+			return client.File{}, fmt.Errorf("value_base64 of %s: %w", *in.Path, err)
+		}
+		return client.File{Path: *in.Path, Value: value}, nil
+	case in.Value == nil:
+		return client.File{}, fmt.Errorf(`%s has no value; for an empty file, use "value":""`, *in.Path)
+	case replaced(object, *in.Path+*in.Value):
+		return client.File{}, fmt.Errorf(`%s has an incomplete \u escape: half of a surrogate pair`, *in.Path)
+	}
+	return client.File{Path: *in.Path, Value: []byte(*in.Value)}, nil
+}
+
+// replaced reports whether text has more replacement characters than its JSON.
+// Package json inserts them for escapes that it can't decode.
+func replaced(object []byte, text string) bool {
+	n := strings.Count(text, "\ufffd")
+	return n > 0 && n > bytes.Count(object, []byte("\ufffd"))+bytes.Count(bytes.ToLower(object), []byte(`\ufffd`))
+}
+
+// lineReader records the offsets of line ends until lineAt has passed them.
+type lineReader struct {
+	r     io.Reader
+	read  int64
+	limit int64   // offset at which Read fails with errTooLong
+	cr    bool    // the last byte was a carriage return
+	ends  []int64 // offsets after line ends
+	line  int     // line number after the last line end that lineAt has passed
+}
+
+func (r *lineReader) Read(p []byte) (int, error) {
+	if r.read >= r.limit {
+		return 0, errTooLong
+	}
+	n, err := r.r.Read(p[:min(int64(len(p)), r.limit-r.read)])
+	for i, b := range p[:n] {
+		switch {
+		case b == '\n' && r.cr: // CR LF is a single line end; lineAt may have passed it after the CR
+			if n := len(r.ends); n > 0 {
+				r.ends[n-1]++
+			}
+		case b == '\n', b == '\r':
+			r.ends = append(r.ends, r.read+int64(i)+1)
+		}
+		r.cr = b == '\r'
+	}
+	r.read += int64(n)
+	return n, err
+}
+
+// lineAt returns the line of the byte before offset. The offset must not decrease
+// between calls.
+func (r *lineReader) lineAt(offset int64) int {
+	n := 0
+	for n < len(r.ends) && r.ends[n] < offset {
+		n++
+	}
+	r.ends = r.ends[n:]
+	r.line += n
+	return r.line
+}
+
+// last returns the number of the last line that was read.
+func (r *lineReader) last() int { return r.lineAt(r.read) }

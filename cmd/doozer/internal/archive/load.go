@@ -1,0 +1,351 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/livestate"
+)
+
+// loadFlags are the flags of load.
+type loadFlags struct {
+	under     string
+	overwrite bool
+	missing   bool
+	dryRun    bool
+	live      bool
+	message   string
+	web       string
+}
+
+// existing returns what to do with files that exist with another value.
+func (f *loadFlags) existing() tree.Existing {
+	switch {
+	case f.overwrite:
+		return tree.Replace
+	case f.missing:
+		return tree.Keep
+	}
+	return tree.Refuse
+}
+
+// loadedJSON is the output of load -o json.
+type loadedJSON struct {
+	Rev     int64 `json:"rev"`
+	Written int   `json:"written"`
+	Same    int   `json:"same"`
+	Kept    int   `json:"kept"`
+}
+
+// addLoad adds the verb load. It writes nothing before it has checked the whole
+// dump. Until then, it keeps the files to write in memory.
+func (c *command) addLoad(root *cobra.Command) {
+	var flags loadFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:      "load FILE",
+		Synonyms: []string{"import"},
+		Short:    "Write the files of a dump",
+		Long: `Load writes the files of a dump from 'doozer dump', and prints the rev of the last
+change. If FILE is "-", it reads stdin. Files that already have the same value are not
+written, and no files are deleted. If files exist with other values, load names the
+first one and writes nothing, unless you use --overwrite or --if-missing.
+
+Load first checks the whole dump, also against your rights and the limits of the store.
+Then it writes up to 128 files with a total of 1 MiB in one transaction. After an error,
+repeat the same command to write the remaining files.
+
+Load omits live state, such as locks, services, jobs and sequences, unless you use
+--live-state. It never replaces a sequence, which would give out numbers twice.
+
+Each object needs "path", and "value" or "value_base64". Rev and time are ignored.
+
+With the output of 'doozer dump --follow', load runs until it is interrupted, and keeps
+the files that match the glob equal to the source. It then also deletes files. At the
+start, it changes nothing if it would replace or delete a file that was not copied from
+that cluster, unless you use --overwrite.`,
+		Examples: []string{
+			"doozer load app.jsonl -m 'as in git'",
+			"doozer load app.jsonl --under /staging   # /app/limit becomes /staging/app/limit",
+			"doozer load app.jsonl --overwrite --dry-run",
+		},
+		Args: cli.Args("FILE"),
+		Exit: `  0   done
+  1   files exist with other values; nothing was changed
+  2   any other error; the message reports whether some files were written. Also
+      if the output of dump --follow ends
+  64  usage, or a syntax error in the dump`,
+		Writes: true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			c.Subject = args[0]
+			if flags.overwrite && flags.missing {
+				return cli.Usagef("--overwrite and --if-missing can't be combined")
+			}
+			if flags.under = cli.DirPath(flags.under); flags.under == "/" {
+				flags.under = ""
+			} else if flags.under != "" && flags.under[0] != '/' {
+				return cli.Usagef("--under must be a directory that begins with a slash")
+			}
+			return c.runLoad(ctx, args[0], &flags)
+		},
+	})
+	cmd.ValidArgsFunction = nil
+	cmd.Flags().StringVar(&flags.under, "under", "", "write the files below this `directory`")
+	cmd.Flags().BoolVar(&flags.overwrite, "overwrite", false, "replace files that exist with other values")
+	cmd.Flags().BoolVar(&flags.missing, "if-missing", false, "write only files that do not exist")
+	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "check the dump and print what would be written, without writing it")
+	cmd.Flags().StringVar(&flags.web, "web", "", "`address` at which to serve /metrics, with the lag behind dump --follow")
+	addLiveState(cmd, &flags.live)
+	cli.AddMessage(cmd, &flags.message)
+}
+
+// runLoad loads the named dump. Its first line shows whether it comes from dump
+// --follow.
+func (c *command) runLoad(ctx context.Context, name string, flags *loadFlags) error {
+	in, err := c.openDump(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	metrics := newCopyMetrics()
+	if flags.web != "" { // already now, since the lag also grows while dump waits for its store
+		stop, err := metrics.serve(flags.web)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
+	list, err := newEntries(in)
+	var first *object
+	if err == nil {
+		first, err = list.peek()
+	}
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err != nil && err != io.EOF:
+		return cli.AsUsage(err)
+	case err == nil && startOf(first) != nil:
+		return c.loadFollow(ctx, &stepReader{list: list, in: in, under: flags.under}, flags, metrics)
+	case flags.web != "" && err == io.EOF:
+		return errEnded
+	case flags.web != "":
+		return cli.Usagef("--web needs the output of 'doozer dump --follow'")
+	}
+	return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
+		return c.load(ctx, db, list, flags)
+	})
+}
+
+// openDump opens the named file, or stdin for "-". A pending Read of stdin returns when
+// the result is closed or ctx is done.
+func (c *command) openDump(ctx context.Context, name string) (io.ReadCloser, error) {
+	if name != "-" {
+		return os.Open(name)
+	}
+	if cli.IsTerminal(c.Stdin) {
+		fmt.Fprintln(c.Stderr, "reading the dump from the terminal; end it with Ctrl-D")
+	}
+	r, w := io.Pipe()
+	stop := context.AfterFunc(ctx, func() { w.CloseWithError(ctx.Err()) })
+	go func() { // nobody waits for it, because a read of stdin can't be interrupted
+		defer stop()
+		_, err := io.Copy(w, c.Stdin)
+		w.CloseWithError(err)
+	}()
+	return r, nil
+}
+
+func (c *command) load(ctx context.Context, db *client.Client, list *entries, flags *loadFlags) error {
+	plan := checker{db: db, flags: flags, lines: map[string]int{}, selected: newSelection("", flags.live)}
+	if err := c.check(ctx, list, &plan); err != nil {
+		return err
+	}
+	c.warnOmitted(plan.selected)
+	if len(plan.lines) == 0 {
+		c.Warn("the dump contains no files")
+	}
+	if flags.dryRun || plan.write.Transactions() > 1 {
+		if err := plan.checkWrites(ctx); err != nil {
+			return err
+		}
+	}
+	if flags.dryRun {
+		return c.printLoaded(plan.text(), plan.loadedJSON)
+	}
+	l := tree.NewLoader(db, flags.existing(), flags.message)
+	if err := c.write(ctx, l, plan.write.Sorted()); err != nil {
+		return l.Done.Stopped(err, "files were written", "repeat the command")
+	}
+	if l.Done.Rev == 0 { // nothing was written
+		var err error
+		if l.Done.Rev, err = db.Rev(ctx); err != nil {
+			return err
+		}
+	}
+	c.Done = fmt.Sprintf("%d files were written, up to rev %d", l.Done.Files, l.Done.Rev)
+	return c.printLoaded(fmt.Sprint(l.Done.Rev), loadedJSON{l.Done.Rev, l.Done.Files, plan.Same + l.Same, plan.Kept + l.Kept})
+}
+
+func (c *command) printLoaded(text string, result loadedJSON) error { return c.Print(text, result) }
+
+// check reads and checks the whole dump.
+func (c *command) check(ctx context.Context, list *entries, plan *checker) error {
+	progress := c.NewProgress(false)
+	defer progress.End()
+	for {
+		e, err := list.next()
+		if err == io.EOF {
+			return plan.finish(ctx)
+		}
+		if err != nil {
+			return cmp.Or(ctx.Err(), cli.AsUsage(err))
+		}
+		e.Path = plan.flags.under + e.Path
+		if err := plan.add(ctx, e); err != nil {
+			return err
+		}
+		progress.Show(func() string { return fmt.Sprintf("checking: %d files", len(plan.lines)) })
+	}
+}
+
+func (c *command) write(ctx context.Context, l *tree.Loader, files tree.Plan) error {
+	progress := c.NewProgress(false)
+	defer progress.End()
+	for _, f := range files {
+		if err := l.Add(ctx, *f.A); err != nil {
+			return err
+		}
+		progress.Show(func() string { return fmt.Sprintf("writing: %d of %d files", l.Done.Files, len(files)) })
+	}
+	return l.Flush(ctx)
+}
+
+// checker determines what load would do.
+type checker struct {
+	db       *client.Client
+	flags    *loadFlags
+	lines    map[string]int // line number of each path
+	next     []entry        // files not compared with the store yet
+	bytes    int
+	first    *entry    // first file that exists with another value
+	write    tree.Plan // files that are new or have another value in the store
+	selected *selection
+	loadedJSON
+}
+
+// checkFiles and checkBytes limit how many files are compared with the store at
+// once.
+const (
+	checkFiles = 1024
+	checkBytes = 4 << 20
+)
+
+func (p *checker) add(ctx context.Context, e entry) error {
+	if before := p.lines[e.Path]; before != 0 {
+		return cli.Usagef("line %d: %s is also on line %d", e.line, e.Path, before)
+	}
+	if strings.HasPrefix(e.Path, "/ctl/") {
+		return cli.Usagef("line %d: %s belongs to doozer itself and can't be written: remove it, or use --under", e.line, e.Path)
+	}
+	p.lines[e.Path] = e.line
+	if p.selected.omits(e.Path) {
+		return nil
+	}
+	p.next = append(p.next, e)
+	if p.bytes += len(e.Value); len(p.next) < checkFiles && p.bytes < checkBytes {
+		return nil
+	}
+	return p.look(ctx)
+}
+
+// look compares the pending files with the store.
+func (p *checker) look(ctx context.Context) error {
+	files := make([]client.File, len(p.next))
+	for i, e := range p.next {
+		files[i] = e.File
+	}
+	found, err := tree.Look(ctx, p.db, files)
+	if err != nil {
+		return err
+	}
+	for i, now := range found {
+		switch {
+		case now.Err != nil:
+			return cli.Exit(cli.StatusError, fmt.Errorf("line %d: %s: %s; nothing was written", p.next[i].line, p.next[i].Path, cli.Reason(now.Err)))
+		case now.Same:
+			p.Same++
+		case p.flags.overwrite && now.Rev != 0 && livestate.KindOf(p.next[i].Path) == livestate.Sequences:
+			p.Kept++
+		case now.Rev == 0, p.flags.overwrite:
+			p.Written++
+			f := files[i]
+			p.write = append(p.write, tree.Difference{Name: f.Path, A: &f, B: now.File})
+		default:
+			if p.Kept++; p.first == nil {
+				p.first = &p.next[i]
+			}
+		}
+		p.Rev = max(p.Rev, now.Rev)
+	}
+	p.next, p.bytes = nil, 0
+	return nil
+}
+
+// finish compares the remaining files. It returns an error if the dump can't be
+// written, because a path is below another file of the dump, or because a file
+// exists with another value and no flag allows that.
+func (p *checker) finish(ctx context.Context) error {
+	if err := p.look(ctx); err != nil {
+		return err
+	}
+	if below, file := p.nested(); below != "" {
+		return cli.Usagef("line %d: %s is below %s, which is a file on line %d", p.lines[below], below, file, p.lines[file])
+	}
+	if p.first == nil || p.flags.missing {
+		return nil
+	}
+	more := ""
+	if p.Kept > 1 {
+		more = fmt.Sprintf(" (%d files in total)", p.Kept)
+	}
+	return cli.Exit(cli.StatusCondition, fmt.Errorf("line %d: %s exists with another value%s; nothing was written: replace such files with --overwrite, or skip them with --if-missing",
+		p.first.line, p.first.Path, more))
+}
+
+// checkWrites returns an error if the store would reject one of the writes.
+func (p *checker) checkWrites(ctx context.Context) error {
+	err := p.write.Check(ctx, p.db, p.flags.message)
+	if errors.Is(err, client.ErrRevMismatch) {
+		return nil // another client has just created a file, which the Loader will compare
+	}
+	if problem, ok := errors.AsType[*tree.Problem](err); ok && problem.Path != "" {
+		return cli.Exit(cli.StatusError, fmt.Errorf("line %d: %w", p.lines[problem.Path], err))
+	}
+	return err
+}
+
+// nested returns the first path that is below a file of the dump, and that file.
+func (p *checker) nested() (below, file string) {
+	for path, line := range p.lines {
+		for i := strings.LastIndexByte(path, '/'); i > 0; i = strings.LastIndexByte(path[:i], '/') {
+			if p.lines[path[:i]] != 0 && (below == "" || line < p.lines[below]) {
+				below, file = path, path[:i]
+			}
+		}
+	}
+	return below, file
+}
+
+func (p *checker) text() string {
+	return fmt.Sprintf("would write %d files; %d are the same already, %d would be left as they are", p.Written, p.Same, p.Kept)
+}

@@ -1,0 +1,82 @@
+package archive
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/livestate"
+)
+
+// command is one invocation of a verb of this package.
+type command struct{ *cli.Env }
+
+// Register adds the verbs dump, load, revert and archive.
+func Register(env *cli.Env, root *cobra.Command) {
+	c := &command{env}
+	c.addDump(root)
+	c.addLoad(root)
+	c.addRevert(root)
+	c.addArchive(root)
+}
+
+// selection decides which of the files that match a glob a verb copies. It omits
+// doozer's own files below /ctl, sessions and other live state, unless the glob or
+// the flag --live-state requests them. It counts the omitted live state, except for
+// sessions, which are useless in any other place or time.
+type selection struct {
+	glob    string
+	all     bool // --live-state
+	omitted map[livestate.Kind]int
+}
+
+func newSelection(glob string, all bool) *selection {
+	return &selection{glob, all, make(map[livestate.Kind]int)}
+}
+
+func (s *selection) omits(path string) bool {
+	if strings.HasPrefix(path, "/ctl/") {
+		return !strings.HasPrefix(s.glob, "/ctl/")
+	}
+	kind := livestate.KindOf(path)
+	if kind == livestate.None || livestate.Requested(s.glob, kind) || s.all && kind != livestate.Sessions {
+		return false
+	}
+	if kind != livestate.Sessions {
+		s.omitted[kind]++
+	}
+	return true
+}
+
+// String describes what was omitted. It is empty if nothing was.
+func (s *selection) String() string {
+	var kinds []string
+	n := 0
+	for _, k := range slices.Sorted(maps.Keys(s.omitted)) {
+		kinds = append(kinds, k.String())
+		n += s.omitted[k]
+	}
+	files, them := "files", "them"
+	switch n {
+	case 0:
+		return ""
+	case 1:
+		files, them = "file", "it"
+	}
+	return fmt.Sprintf("omitted %d %s that running programs coordinate with (%s); include %s with --live-state", n, files, strings.Join(kinds, ", "), them)
+}
+
+// warnOmitted reports what was omitted.
+func (c *command) warnOmitted(s *selection) {
+	if text := s.String(); text != "" {
+		c.Warn(text)
+	}
+}
+
+func addLiveState(cmd *cobra.Command, all *bool) {
+	cmd.Flags().BoolVar(all, "live-state", false, "include the files of locks, services, queues, sequences and others that running programs coordinate with")
+}

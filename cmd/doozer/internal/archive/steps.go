@@ -1,0 +1,142 @@
+package archive
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/livestate"
+)
+
+// The output of dump --follow is a startJSON, followed by steps. A step is any number
+// of fileJSON and one endJSON. The first step has all files, and each later step has
+// changes. Another startJSON begins again.
+
+// startJSON describes the source.
+type startJSON struct {
+	Follow  string `json:"follow"` // the glob
+	Cluster string `json:"cluster"`
+	Epoch   uint64 `json:"epoch"`
+}
+
+// endJSON ends a step.
+type endJSON struct {
+	// Complete is the rev of the source that the files have reached.
+	Complete int64 `json:"complete"`
+	// AsOf is a time by the clock of dump. The output contains all changes that were
+	// acknowledged before it.
+	AsOf time.Time `json:"as_of,omitzero"`
+}
+
+// startOf returns the startJSON in o, or nil if o is another object.
+func startOf(o *object) *startJSON {
+	var line streamLine
+	if json.Unmarshal(o.text, &line) != nil || line.Path != nil || line.Follow == "" {
+		return nil
+	}
+	return &line.startJSON
+}
+
+// streamLine is any line of dump --follow, without the value.
+type streamLine struct {
+	startJSON
+	endJSON
+	Path    *string `json:"path"`
+	Deleted bool    `json:"deleted"`
+}
+
+// step is a complete step, with the paths of the copy.
+type step struct {
+	start   *startJSON // nil unless changes has all files
+	changes tree.Changes
+	endJSON
+}
+
+// merge adds the next step to s if both fit into one transaction, and reports whether
+// they do.
+func (s *step) merge(next *step) bool {
+	if s.start != nil || next.start != nil || !s.changes.Merge(next.changes) {
+		return false
+	}
+	s.Complete = next.Complete
+	if !next.AsOf.IsZero() {
+		s.AsOf = next.AsOf
+	}
+	return true
+}
+
+// after returns all files of the source after the step next. s has all files before that
+// step, and is reused. It may be nil if next has all files itself.
+func (s *step) after(next *step) *step {
+	if next.start != nil {
+		return next
+	}
+	for path, op := range next.changes {
+		if s.changes[path] = op; op.Del {
+			delete(s.changes, path)
+		}
+	}
+	s.endJSON = next.endJSON
+	return s
+}
+
+var errEnded = cli.Exit(cli.StatusError, errors.New("dump has stopped: start both commands again to continue the copy"))
+
+// stepReader reads the output of dump --follow. It must begin with a startJSON.
+type stepReader struct {
+	list  *entries
+	in    io.Closer // interrupts a pending read of list
+	under string
+}
+
+// next returns the next step. It discards an incomplete step, and returns errEnded at
+// the end of the input.
+func (r *stepReader) next() (*step, error) {
+	s := &step{changes: tree.Changes{}}
+	for {
+		o, err := r.list.read()
+		if err == io.EOF || errors.Is(err, errTruncated) {
+			return nil, errEnded
+		}
+		if err != nil {
+			return nil, cli.AsUsage(err)
+		}
+		var line streamLine
+		err = json.Unmarshal(o.text, &line)
+		switch {
+		case err != nil:
+		case line.Path == nil && line.Follow != "":
+			s = &step{start: &line.startJSON, changes: tree.Changes{}}
+		case line.Path == nil && line.Complete > 0:
+			s.endJSON = line.endJSON
+			return s, nil
+		case line.Path != nil && line.Deleted:
+			err = r.add(s, client.DelOp(*line.Path))
+		default:
+			var f client.File
+			if f, err = parseFile(o.text); err == nil {
+				err = r.add(s, client.SetOp(f.Path, f.Value))
+			}
+		}
+		if err != nil {
+			return nil, cli.AsUsage(fmt.Errorf("line %d: %w", o.line, err))
+		}
+	}
+}
+
+// add adds op to s, unless its file would be live state in the copy.
+func (r *stepReader) add(s *step, op client.Op) error {
+	if op.Path = r.under + op.Path; strings.HasPrefix(op.Path, "/ctl/") {
+		return fmt.Errorf("%s belongs to doozer itself and can't be written: use --under", op.Path)
+	}
+	if livestate.KindOf(op.Path) == livestate.None {
+		s.changes[op.Path] = op
+	}
+	return nil
+}

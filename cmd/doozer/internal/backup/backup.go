@@ -1,0 +1,155 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/backup"
+)
+
+// command is one invocation of the verb.
+type command struct {
+	*cli.Env
+	local  bool
+	filter string
+}
+
+// Register adds the verb backup.
+func Register(env *cli.Env, root *cobra.Command) {
+	c := &command{Env: env}
+	cmd := env.Add(root, cli.Verb{
+		Use:      "backup FILE",
+		Short:    "Save the whole store to a file",
+		Synonyms: []string{"snapshot"},
+		Long: `Backup saves all files with their history, while clients continue to use the store. It
+includes every write that was acknowledged before it started. It reads from a standby if
+there is one, otherwise from a follower.
+
+Backup writes to FILE.part, and renames it to FILE when it is complete, verified and on
+disk. It replaces an existing FILE. If the name ends in .gz, the backup is compressed.
+"-" writes to standard output.
+
+A backup contains every secret in the store; use --filter to encrypt it. The first line
+of an unencrypted backup describes its contents in JSON. 'doozerd verify FILE' loads a
+backup to check it. 'doozerd restore --from FILE' creates a new cluster from it, in the
+state of any rev of its history.`,
+		Examples: []string{
+			"doozer backup store.backup",
+			`doozer backup "/backups/$(date +%F).gz"`,
+			"doozer backup --filter 'age -r age1...' store.backup.age",
+			"doozer backup - | ssh host 'cat >store.backup'",
+		},
+		Args: cli.Args("FILE"),
+		Exit: cli.ExitPlain,
+		Run:  func(ctx context.Context, _ *cobra.Command, args []string) error { return c.run(ctx, args[0]) },
+	})
+	cmd.Flags().StringVar(&c.filter, "filter", "", "pipe the backup through this shell `command`, for example to encrypt it")
+	cmd.Flags().BoolVar(&c.local, "local", false, "read from the node in -a without a majority; its data may be outdated")
+	cmd.ValidArgsFunction = nil // complete file names
+}
+
+// attempts limits how often a backup is started when its node becomes unavailable.
+// pause is the delay between two attempts.
+const (
+	attempts = 3
+	pause    = time.Second
+)
+
+// isLast reports whether the deadline of ctx leaves no time for another attempt.
+func isLast(ctx context.Context) bool {
+	end, ok := ctx.Deadline()
+	return ctx.Err() != nil || ok && time.Until(end) <= pause
+}
+
+func (c *command) run(ctx context.Context, file string) error {
+	if c.Timeout.Given {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.Timeout.Limit)
+		defer cancel()
+	}
+	opening, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
+	defer cancel()
+	db, err := client.Open(opening, c.URI, append([]client.Option{client.WithTimeout(c.Timeout.Limit)}, c.Options...)...)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	if err := c.checkMajority(opening, db); err != nil {
+		return err
+	}
+	if file == "-" {
+		return c.toStdout(ctx, db)
+	}
+	var h backup.Header
+	for try := 1; ; try++ {
+		h, err = c.save(ctx, db, file)
+		if err == nil || try == attempts || isLast(ctx) || !cli.IsUnreachable(err) {
+			break
+		}
+		c.Warn(cli.Reason(err) + "; starting again")
+		cli.Pause(ctx, pause)
+		retry, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
+		err = c.checkMajority(retry, db)
+		if cancel(); err != nil {
+			break
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return c.Print(fmt.Sprintf("%s: rev %d, %d files, %s", file, h.Rev, h.Files, cli.Size(h.Size)), struct {
+		File string `json:"file"`
+		backup.Header
+	}{file, h})
+}
+
+// checkMajority returns an error if no majority responds before ctx is done. A
+// backup itself can't have this deadline, because it may take longer. Without the
+// check, each node that has no majority would delay the error by its own timeout.
+func (c *command) checkMajority(ctx context.Context, db *client.Client) error {
+	if c.local {
+		return nil
+	}
+	_, err := db.Rev(ctx)
+	return err
+}
+
+func (c *command) save(ctx context.Context, db *client.Client, file string) (backup.Header, error) {
+	p := &progress{env: c.Env, quiet: !cli.IsTerminal(c.Stderr)}
+	defer p.end()
+	return backup.Save(ctx, file, c.options(p), c.source(ctx, db))
+}
+
+func (c *command) toStdout(ctx context.Context, db *client.Client) error {
+	out, ok := c.Out.(*os.File)
+	if !ok || cli.IsTerminal(out) {
+		return cli.Usagef("a backup is binary: redirect standard output or name a file")
+	}
+	p := &progress{env: c.Env, quiet: !cli.IsTerminal(c.Stderr)}
+	defer p.end()
+	_, err := backup.Write(ctx, out, c.options(p), c.source(ctx, db))
+	return err
+}
+
+func (c *command) options(p *progress) backup.Options {
+	return backup.Options{
+		Filter: c.filter, Stderr: c.Stderr,
+		OnHeader: func(h backup.Header) { p.total = h.Size }, OnBytes: p.add,
+	}
+}
+
+func (c *command) source(ctx context.Context, db *client.Client) func(io.Writer) error {
+	return func(w io.Writer) error {
+		if c.local {
+			return db.Backup(ctx, w, client.Local())
+		}
+		return db.Backup(ctx, w)
+	}
+}

@@ -1,0 +1,279 @@
+package cluster
+
+import (
+	"bufio"
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// Nodes may disagree: a partitioned node reports an old leader and old members. So
+// leader and members come from a single node, the reference. The other nodes
+// contribute only their own state. The reference is the leader with the highest
+// term or, without a leader, the node with the most recent state.
+
+// health is the state of a cluster, derived from the responses of its nodes.
+type health struct {
+	nodes []client.NodeStatus // by id; nodes without an id come last
+	// reference is nil if no node responded.
+	reference *client.NodeStatus
+	leader    uint64 // id; 0 if there is none
+	// unreached is the id of a leader that other nodes can reach, but this client
+	// can't. It is 0 otherwise.
+	unreached uint64
+	voters    map[uint64]bool
+	reachable int
+	majority  bool // a majority of the voters responded
+	wide      bool // print adds the free disk space
+}
+
+// newHealth derives the health of a cluster from the result of Client.Status. It
+// does not retain nodes.
+func newHealth(nodes []client.NodeStatus) *health {
+	h := &health{nodes: withMissingMembers(nodes), voters: map[uint64]bool{}}
+	slices.SortStableFunc(h.nodes, func(a, b client.NodeStatus) int {
+		// An id of 0 wraps around to the end.
+		return cmp.Or(cmp.Compare(a.ID-1, b.ID-1), cmp.Compare(a.Addr, b.Addr))
+	})
+	for i := range h.nodes {
+		n := &h.nodes[i]
+		if !n.Reachable {
+			continue
+		}
+		h.reachable++
+		if h.reference == nil || cmp.Or(
+			cmp.Compare(n.Term, h.reference.Term),
+			-cmp.Compare(b2i(h.reference.Role == client.RoleLeader), b2i(n.Role == client.RoleLeader)),
+			cmp.Compare(n.Rev, h.reference.Rev)) > 0 {
+			h.reference = n
+		}
+	}
+	if h.reference == nil {
+		return h
+	}
+	if h.reference.Role == client.RoleLeader {
+		h.leader = h.reference.ID
+	}
+	h.count()
+	if h.leader == 0 {
+		h.unreached = unreachedLeader(h.nodes).Leader
+	}
+	return h
+}
+
+// unreachedLeader returns a node that has contact with its leader, while this
+// client can't reach that leader. Without such a node, it returns the zero status.
+func unreachedLeader(nodes []client.NodeStatus) client.NodeStatus {
+	for _, by := range nodes {
+		answers := func(n client.NodeStatus) bool { return n.Reachable && n.ID == by.Leader }
+		contacted := func(m client.Member) bool { return m.ID == by.Leader && m.Match != 0 }
+		if by.Reachable && slices.ContainsFunc(by.Members, contacted) && !slices.ContainsFunc(nodes, answers) {
+			return by
+		}
+	}
+	return client.NodeStatus{}
+}
+
+// nameOf returns the name and id of a node for people.
+func (h *health) nameOf(id uint64) string {
+	for _, n := range h.nodes {
+		if n.ID == id {
+			return strings.TrimSpace(cli.Plain(n.Name)+" ") + " (" + idText(id) + ")"
+		}
+	}
+	return idText(id)
+}
+
+// count sets voters and majority, and adds missing names to nodes. If no member
+// list is known, all queried nodes count as voters.
+func (h *health) count() {
+	names := map[uint64]string{}
+	for _, m := range h.reference.Members {
+		h.voters[m.ID], names[m.ID] = m.Voter, m.Name
+	}
+	voters, answered := 0, 0
+	for _, votes := range h.voters {
+		voters += b2i(votes)
+	}
+	for i, n := range h.nodes {
+		h.nodes[i].Name = cmp.Or(n.Name, names[n.ID])
+		if len(h.voters) == 0 || h.voters[n.ID] {
+			answered += b2i(n.Reachable)
+		}
+	}
+	if len(h.voters) == 0 {
+		voters = len(h.nodes)
+	}
+	h.majority = answered > voters/2
+}
+
+// withMissingMembers adds the members that were not queried. A cluster that has not
+// started yet does not know the addresses of its members, so queried nodes without
+// an id count as members.
+func withMissingMembers(nodes []client.NodeStatus) []client.NodeStatus {
+	all, unidentified := slices.Clone(nodes), 0
+	for _, n := range nodes {
+		unidentified += b2i(n.ID == 0)
+	}
+	for _, n := range nodes {
+		for _, m := range n.Members {
+			known := slices.ContainsFunc(all, func(o client.NodeStatus) bool {
+				return o.ID == m.ID || m.Addr != "" && o.Addr == m.Addr
+			})
+			switch {
+			case known:
+			case m.Addr == "" && unidentified > 0:
+				unidentified--
+			default:
+				all = append(all, client.NodeStatus{Addr: m.Addr, ID: m.ID, Name: m.Name})
+			}
+		}
+	}
+	return all
+}
+
+// isStale reports whether n's address in the client's list of nodes is outdated: no
+// member has it, because a node was replaced or has moved.
+func (h *health) isStale(n client.NodeStatus) bool {
+	return n.ID == 0 && !n.Reachable && h.reference != nil && len(h.reference.Members) > 0 &&
+		!slices.ContainsFunc(h.reference.Members, func(m client.Member) bool { return m.Addr == "" })
+}
+
+// b2i converts a bool to 0 or 1, to compare and to count.
+func b2i(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// lag returns how many revs n is behind the leader or, without a leader, behind the
+// reference.
+func (h *health) lag(n client.NodeStatus) int64 { return max(0, h.reference.Rev-n.Rev) }
+
+// role returns the role of n as shown in the table.
+func (h *health) role(n client.NodeStatus) string {
+	switch {
+	case !n.Reachable:
+		return "-"
+	case n.ID == h.leader:
+		return string(n.Role) + "*"
+	case n.Role == client.RoleLearner, n.Role == client.RoleFollower && len(h.voters) > 0 && !h.voters[n.ID]:
+		return "standby"
+	}
+	return string(n.Role)
+}
+
+// trouble returns why n is not reachable or not ready, or "".
+func trouble(n client.NodeStatus) string {
+	switch {
+	case n.Reachable:
+		return n.NotReady
+	case n.Err != nil:
+		return strings.TrimPrefix(cli.Reason(n.Err), client.ErrUnreachable.Error()+": ")
+	}
+	return "not asked"
+}
+
+// reportedTrouble returns the problems with n that other nodes report, or "".
+func (h *health) reportedTrouble(n client.NodeStatus) string {
+	var reports []string
+	for _, by := range h.nodes {
+		for _, m := range by.Members {
+			if m.ID == n.ID && m.Trouble != "" && !slices.Contains(reports, m.Trouble) {
+				reports = append(reports, m.Trouble)
+			}
+		}
+	}
+	return strings.Join(reports, "; ")
+}
+
+// summary returns the line above the table.
+func (h *health) summary() string {
+	id, epoch, leader := "-", "-", "NO LEADER"
+	if h.reference != nil {
+		id = cli.OrDash(hex.EncodeToString(h.reference.ClusterID))
+		epoch = strconv.FormatUint(h.reference.Epoch, 10)
+	}
+	switch {
+	case h.leader != 0:
+		leader = "leader " + h.nameOf(h.leader)
+	case h.unreached != 0:
+		leader = "LEADER NOT REACHABLE from here: " + h.nameOf(h.unreached)
+	}
+	all := 0
+	for _, n := range h.nodes {
+		all += b2i(!h.isStale(n))
+	}
+	return fmt.Sprintf("cluster %s, epoch %s, %d of %d reachable, %s", id, epoch, h.reachable, all, leader)
+}
+
+// print writes the summary and a row for each node.
+func (h *health) print(out *bufio.Writer) error {
+	if _, err := out.WriteString(h.summary() + "\n\n"); err != nil {
+		return err
+	}
+	t := cli.NewTable(out, h.columns(">ID", "NAME", "ROLE", "ADDRESS", ">REV", ">LAG", ">AGE", ">DB", ">LOG", ">FREE", "VERSION", "REACHABLE")...)
+	for _, n := range h.nodes {
+		id, name, addr := idText(n.ID), cli.OrDash(cli.Plain(n.Name)), cli.OrDash(cli.Plain(n.Addr))
+		note := cli.Plain(h.reportedTrouble(n))
+		if note != "" {
+			note = "; the others say: " + note
+		}
+		if h.isStale(n) {
+			note = "; no member has this address"
+		}
+		if !n.Reachable {
+			t.Add(h.columns(id, name, h.role(n), addr, "-", "-", "-", "-", "-", "-", "-", "no: "+cli.Plain(trouble(n))+note)...)
+			continue
+		}
+		yes := "yes"
+		if why := trouble(n); why != "" {
+			yes += ", not ready: " + cli.Plain(why)
+		}
+		free := "-" // older nodes don't report it
+		if n.DiskFree > 0 {
+			free = cli.Size(n.DiskFree)
+		}
+		t.Add(h.columns(id, name, h.role(n), addr, strconv.FormatInt(n.Rev, 10), strconv.FormatInt(h.lag(n), 10),
+			cli.Span(n.Age), cli.Size(n.DBSize), cli.Size(n.LogSize), free, cli.OrDash(cli.Plain(n.Version)), yes+note)...)
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	return h.warn(out)
+}
+
+// columns returns a row of the table. It omits FREE unless h.wide is set, because
+// scripts count the columns.
+func (h *health) columns(row ...string) []string {
+	const free = 9
+	if h.wide {
+		return row
+	}
+	return slices.Delete(row, free, free+1)
+}
+
+// warn writes the warnings of all nodes, each text once. A warning asks the
+// operator to act.
+func (h *health) warn(out *bufio.Writer) error {
+	by := map[string][]string{}
+	for _, n := range h.nodes {
+		if n.Warning != "" {
+			by[n.Warning] = append(by[n.Warning], cli.Plain(n.Name))
+		}
+	}
+	for _, what := range slices.Sorted(maps.Keys(by)) {
+		if _, err := fmt.Fprintf(out, "\nWARNING of %s: %s\n", strings.Join(by[what], ", "), cli.Plain(what)); err != nil {
+			return err
+		}
+	}
+	return nil
+}

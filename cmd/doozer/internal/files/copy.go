@@ -1,0 +1,168 @@
+package files
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+)
+
+// copyFlags are the flags of cp.
+type copyFlags struct {
+	recursive bool
+	rev       cli.RevFlag
+	message   string
+}
+
+// addCp adds the verb cp. Unlike a shell's cp, it never copies FROM into an
+// existing directory TO: otherwise a second run would copy to another place than
+// the first.
+func (c *command) addCp(root *cobra.Command) {
+	var flags copyFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:      "cp FROM TO",
+		Synonyms: []string{"copy"},
+		Short:    "Copy a file, or a directory with -r",
+		Long: `Cp copies the value of the file FROM to the file TO, and prints the rev of the change.
+TO is always the path of the copy, never a directory that will contain it. With --rev,
+it copies an earlier version of FROM; TO can then be the same path, to restore that
+version.
+
+With -r, FROM can be a directory. Cp copies all files below it, in their state at one
+rev. Files that exist only in TO remain, and files that already have the same value are
+not written. Up to 128 files with a total of 1 MiB are copied in one transaction. Larger
+directories take several transactions, and other clients may see a part of the copy. Cp
+does not overwrite a file in TO that changes in the meantime; it stops with an error.
+After an error, repeat the same command to copy the remaining files.`,
+		Examples: []string{
+			"doozer cp /app/config /app/config.old",
+			"doozer cp -r /app /backup/app",
+			"doozer cp /app/config /app/config --rev 120   # restore it",
+		},
+		Args:     cli.Args("FROM", "TO"),
+		Exit:     exitDel,
+		Complete: true,
+		Writes:   true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			from, to := cli.DirPath(args[0]), cli.DirPath(args[1])
+			c.Subject = from
+			if from == to && flags.rev == 0 {
+				return cli.Usagef("FROM and TO are the same; to restore an earlier version, add --rev R")
+			}
+			if err := checkDistinct(from, to); err != nil {
+				return err
+			}
+			return c.withTree(ctx, func(ctx context.Context, db *client.Client) error {
+				return c.cp(ctx, db, from, to, &flags)
+			})
+		},
+	})
+	cmd.Flags().BoolVarP(&flags.recursive, "recursive", "r", false, "copy a directory with all files below it")
+	cmd.Flags().Var(&flags.rev, "rev", "copy FROM in its state at this rev")
+	cli.AddMessage(cmd, &flags.message)
+}
+
+func (c *command) cp(ctx context.Context, db *client.Client, from, to string, flags *copyFlags) error {
+	now, err := db.Rev(ctx)
+	if err != nil {
+		return err
+	}
+	source := tree.Side{Path: from, Rev: now}
+	if flags.rev != 0 {
+		source.Rev = int64(flags.rev)
+	}
+	isDir, err := sameKind(ctx, db, source, to)
+	if err != nil {
+		return err
+	}
+	if isDir && !flags.recursive {
+		return cli.Exit(cli.StatusError, fmt.Errorf("is a directory; copy it with cp -r"))
+	}
+	return c.printDone(tree.Copy(ctx, db, source, tree.Side{Path: to, Rev: now}, flags.message))
+}
+
+// addMv adds the verb mv. It can be repeated after an error, because a file is
+// deleted in the same transaction that writes its copy.
+func (c *command) addMv(root *cobra.Command) {
+	var message string
+	cmd := c.Add(root, cli.Verb{
+		Use:      "mv FROM TO",
+		Synonyms: []string{"move", "rename"},
+		Short:    "Move a file or a directory",
+		Long: `Mv moves a file, or all files in a directory, to another path, and prints the rev of the
+last change. TO is always the new path, never a directory that will contain FROM. If TO
+is an existing directory, its files remain. Mv never overwrites a file. The history
+remains at the old path.
+
+At every rev, each file is at exactly one of its two paths. Up to 64 files with a total
+of 1 MiB move in one transaction. Larger directories take several transactions, and
+other clients may see only some of the files moved. If a file changes in the meantime,
+mv does not move it and stops with an error. After an error, repeat the same command to
+move the remaining files.`,
+		Examples: []string{
+			"doozer mv /app/config.old /archive/config",
+			"doozer mv /app /service/app -m 'services have a directory'",
+		},
+		Args:     cli.Args("FROM", "TO"),
+		Exit:     exitDel,
+		Complete: true,
+		Writes:   true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			from, to := cli.DirPath(args[0]), cli.DirPath(args[1])
+			c.Subject = from
+			if from == to {
+				return cli.Usagef("FROM and TO are the same")
+			}
+			if err := checkDistinct(from, to); err != nil {
+				return err
+			}
+			return c.withTree(ctx, func(ctx context.Context, db *client.Client) error {
+				now, err := db.Rev(ctx)
+				if err != nil {
+					return err
+				}
+				source := tree.Side{Path: from, Rev: now}
+				if _, err := sameKind(ctx, db, source, to); err != nil {
+					return err
+				}
+				return c.printDone(tree.Move(ctx, db, source, to, message))
+			})
+		},
+	})
+	cli.AddMessage(cmd, &message)
+}
+
+// checkDistinct rejects the path /, and two paths if one contains the other.
+func checkDistinct(from, to string) error {
+	switch {
+	case from == "/" || to == "/":
+		return cli.Usagef("/ is the whole store; name the directories below it")
+	case strings.HasPrefix(to, from+"/"):
+		return cli.Usagef("%s is inside %s", to, from)
+	case strings.HasPrefix(from, to+"/"):
+		return cli.Usagef("%s is inside %s", from, to)
+	}
+	return nil
+}
+
+// sameKind reports whether from is a directory. It returns an error if to exists
+// and is of the other kind.
+func sameKind(ctx context.Context, db *client.Client, from tree.Side, to string) (isDir bool, err error) {
+	info, err := db.Stat(ctx, from.Path, client.AtRev(from.Rev))
+	if err != nil {
+		return false, err
+	}
+	switch there, err := db.Stat(ctx, to); {
+	case err != nil || there.IsDir == info.IsDir: // the write reports a bad path
+		return info.IsDir, nil
+	case there.IsDir:
+		name := from.Path[strings.LastIndexByte(from.Path, '/'):]
+		return false, cli.Exit(cli.StatusError, fmt.Errorf("%s is a directory; to copy the file into it, use %s", to, to+name))
+	}
+	return false, cli.Exit(cli.StatusError, fmt.Errorf("%s is a file, but %s is a directory", to, from.Path))
+}

@@ -1,0 +1,89 @@
+package files
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+)
+
+// addDel adds the verb del. Deleting a missing file has status 3, which scripts can
+// ignore with || test $? = 3.
+func (c *command) addDel(root *cobra.Command) {
+	var write writeFlags
+	var recursive bool
+	cmd := c.Add(root, cli.Verb{
+		Use:      "del PATH",
+		Aliases:  []string{"rm"},
+		Synonyms: []string{"delete", "remove", "unset"},
+		Short:    "Delete a file, or a directory with -r",
+		Long: `Del deletes a file and prints the rev of the change. The store keeps its recent history:
+'doozer log PATH' shows the revs, and 'doozer get PATH --rev R' the value.
+
+With -r, PATH can be a directory. Del deletes all files below it, and prints the rev of
+the last change. Up to 128 files are deleted in one transaction. Larger directories take
+several transactions, and other clients may see only some of the files deleted. If a
+file changes in the meantime, del does not delete it and stops with an error. After an
+error, repeat the same command to delete the remaining files.`,
+		Examples: []string{
+			"doozer del /motd",
+			"doozer del -r /app/old",
+			"doozer del /lock/backup --if-rev 120",
+		},
+		Args:     cli.Args("PATH"),
+		Exit:     exitDel,
+		Complete: true,
+		Writes:   true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			c.Subject = args[0]
+			opts, err := write.options()
+			if err != nil {
+				return err
+			}
+			if recursive && write.rev != 0 {
+				return cli.Usagef("--recursive and --if-rev can't be combined: a directory has no rev")
+			}
+			return c.withTree(ctx, func(ctx context.Context, db *client.Client) error {
+				if recursive {
+					return c.delTree(ctx, db, cli.DirPath(args[0]), write.message)
+				}
+				rev, err := db.Del(ctx, args[0], opts...)
+				if errors.Is(err, client.ErrIsDir) {
+					return cli.Exit(cli.StatusError, fmt.Errorf("%s; delete it with del -r", cli.Reason(err)))
+				}
+				if err != nil {
+					return err
+				}
+				c.warnAhead(args[0], write.rev, rev)
+				return c.PrintRev(rev)
+			})
+		},
+	})
+	cmd.Flags().BoolVarP(&recursive, "recursive", "r", false, "delete a directory with all files below it")
+	write.addRev(cmd)
+	write.addMessage(cmd)
+}
+
+// delTree deletes a directory or, like rm -r, a file.
+func (c *command) delTree(ctx context.Context, db *client.Client, path, message string) error {
+	if path == "/" {
+		return cli.Usagef("/ is the whole store; name the directories to delete")
+	}
+	info, err := db.Stat(ctx, path)
+	if err != nil {
+		return err
+	}
+	if info.IsDir {
+		return c.printDone(tree.Remove(ctx, db, path, message))
+	}
+	rev, err := db.Del(ctx, path, client.Message(message))
+	if err != nil {
+		return err
+	}
+	return c.PrintRev(rev)
+}

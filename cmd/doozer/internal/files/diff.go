@@ -1,0 +1,158 @@
+package files
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/aymanbagabas/go-udiff"
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+)
+
+// diffJSON is a difference. A side that does not have the file is omitted.
+type diffJSON struct {
+	Kind string   `json:"kind"`
+	A    *getJSON `json:"a,omitempty"`
+	B    *getJSON `json:"b,omitempty"`
+}
+
+// addDiff adds the verb diff. It compares values, not revs: a file that was
+// rewritten with the same value is unchanged.
+func (c *command) addDiff(root *cobra.Command) {
+	var rev, to cli.RevFlag
+	var unified bool
+	cmd := c.Add(root, cli.Verb{
+		Use:      "diff PATH [PATH]",
+		Synonyms: []string{"compare"},
+		Short:    "Compare two files or directories, or two revs of one",
+		Long: `Diff prints a line for each file that exists on only one side or has different values:
+
+    added PATH      exists only on the second side
+    deleted PATH    exists only on the first side
+    changed PATH    exists on both sides, with different values
+
+With -u it prints the lines that differ, like 'diff -u'. For binary files, it only
+reports that they differ. With -o json it prints one object per line, with both files
+and their values.
+
+The sides are two paths, or one path at two revs: --rev applies to the first side, and
+--to to the second. The default is the current state.`,
+		Examples: []string{
+			"doozer diff /app --rev 120   # what has changed since",
+			"doozer diff /app /backup/app",
+			"doozer diff -u /app/config --rev 120",
+		},
+		Args: cli.Args("PATH", "[PATH]"),
+		Exit: `  0   no differences
+  1   differences found
+  2   any error
+  3   no such file or directory
+  64  usage`,
+		Complete: true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			a := tree.Side{Path: cli.DirPath(args[0]), Rev: int64(rev)}
+			b := tree.Side{Path: cli.DirPath(args[len(args)-1]), Rev: int64(to)}
+			c.Subject = a.Path
+			if a == b {
+				return cli.Usagef("both sides are the same; add a second PATH, or --rev R to see the changes since rev R")
+			}
+			show := c.printDifference
+			if unified && c.Format != cli.FormatJSON {
+				show = c.printLines
+			}
+			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+				return c.diff(ctx, db, a, b, show)
+			})
+		},
+	})
+	cmd.Flags().Var(&rev, "rev", "rev of the first side")
+	cmd.Flags().Var(&to, "to", "rev of the second side")
+	cmd.Flags().BoolVarP(&unified, "unified", "u", false, "show the lines that differ, like 'diff -u'")
+}
+
+func (c *command) diff(ctx context.Context, db *client.Client, a, b tree.Side, show func(tree.Difference) error) error {
+	now, err := db.Rev(ctx)
+	if err != nil {
+		return err
+	}
+	missing := 0
+	for _, side := range []*tree.Side{&a, &b} {
+		if side.Rev == 0 {
+			side.Rev = now
+		}
+		// A path that exists at only one of two revs is a difference. A misspelled
+		// name is an error.
+		if _, err = db.Stat(ctx, side.Path, client.AtRev(side.Rev)); errors.Is(err, client.ErrNotExist) {
+			if missing++; missing == 2 || a.Path != b.Path {
+				c.Subject = side.Path
+				return err
+			}
+		} else if err != nil {
+			return err
+		}
+	}
+	same := true
+	for d, err := range tree.Compare(ctx, db, a, b) {
+		if err == nil {
+			same, err = false, show(d)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if same {
+		return nil
+	}
+	return cli.Exit(cli.StatusCondition, nil)
+}
+
+func (c *command) printDifference(d tree.Difference) error {
+	kind, f := "changed", d.B
+	switch {
+	case d.A == nil:
+		kind = "added"
+	case d.B == nil:
+		kind, f = "deleted", d.A
+	}
+	if c.Format == cli.FormatJSON {
+		return cli.PrintJSON(c.Stdout, diffJSON{Kind: kind, A: sideJSON(d.A), B: sideJSON(d.B)})
+	}
+	_, err := fmt.Fprintf(c.Stdout, "%s %s\n", kind, f.Path)
+	return err
+}
+
+func sideJSON(f *client.File) *getJSON {
+	if f == nil {
+		return nil
+	}
+	return &getJSON{fileJSON: newFileJSON(*f), ValueJSON: cli.NewValueJSON(f.Value)}
+}
+
+// printLines prints a difference as a unified diff. A file that exists on only one
+// side is compared with /dev/null, as patch expects.
+func (c *command) printLines(d tree.Difference) error {
+	nameA, a := labelOf(d.A)
+	nameB, b := labelOf(d.B)
+	if !isText(a) || !isText(b) {
+		_, err := fmt.Fprintf(c.Stdout, "Binary files %s and %s differ\n", nameA, nameB)
+		return err
+	}
+	_, err := c.Stdout.WriteString(udiff.Unified(nameA, nameB, a, b))
+	return err
+}
+
+// labelOf returns the name of a side in a unified diff, and its text.
+func labelOf(f *client.File) (name, text string) {
+	if f == nil {
+		return "/dev/null", ""
+	}
+	return fmt.Sprintf("%s\trev %d", f.Path, f.Rev), string(f.Value)
+}
+
+func isText(s string) bool { return utf8.ValidString(s) && !strings.ContainsRune(s, 0) }

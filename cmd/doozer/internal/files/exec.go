@@ -1,0 +1,76 @@
+package files
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"strconv"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+)
+
+// child is the command that watch --exec runs for every change.
+type child struct {
+	c     *command
+	path  string
+	argv  []string
+	grace time.Duration // between SIGTERM and SIGKILL
+	guard *runner.Guard
+}
+
+// newChild looks up the program, so that a wrong name is reported before the first
+// change. The caller must call close.
+func newChild(c *command, argv []string, grace time.Duration) (*child, error) {
+	path, err := exec.LookPath(argv[0])
+	if err != nil {
+		return nil, err
+	}
+	guard, err := runner.Start(c.Env, nil)
+	return &child{c: c, path: path, argv: argv, grace: grace, guard: guard}, err
+}
+
+func (ch *child) close() { ch.guard.Close() }
+
+// handler returns the function that runs the command for a change. If the command
+// fails and stop is set, the function returns the error. Otherwise, it only reports
+// the error.
+func (ch *child) handler(stop bool, report func(error)) func(context.Context, client.Event) error {
+	return func(ctx context.Context, ev client.Event) error {
+		err := ch.run(ctx, ev)
+		if err == nil || stop || ctx.Err() != nil {
+			return err
+		}
+		report(err)
+		return nil
+	}
+}
+
+// run runs the command for one change and waits until it exits. When ctx is done,
+// the command gets SIGTERM and, after the grace time, SIGKILL.
+//
+// The value is passed on stdin, because it may contain any bytes and have a size of
+// up to 1 MiB.
+func (ch *child) run(ctx context.Context, ev client.Event) error {
+	exit, err := ch.guard.Run(runner.Job{Stop: ctx.Done(), Command: runner.Command{
+		Path: ch.path, Args: ch.argv, Input: ev.Value, HasInput: true, Grace: ch.grace,
+		Env: []string{"DOOZER_PATH=" + ev.Path, "DOOZER_REV=" + strconv.FormatInt(ev.Rev, 10), "DOOZER_KIND=" + kindOf(ev)},
+	}})
+	if errors.Is(err, runner.ErrGuardGone) { // the next change needs another guard
+		ch.close()
+		guard, startErr := runner.Start(ch.c.Env, nil)
+		if startErr != nil {
+			return startErr
+		}
+		ch.guard = guard
+	}
+	if err == nil {
+		err = exit.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("%s for %s at rev %d: %w", ch.argv[0], ev.Path, ev.Rev, err)
+	}
+	return nil
+}

@@ -1,0 +1,118 @@
+package files
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// addLs adds the verb ls. It reads the whole directory before it prints anything,
+// so a failure prints nothing. PATH may end in a slash, because shell completion
+// adds one.
+func (c *command) addLs(root *cobra.Command) {
+	var flags lsFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:      "ls [PATH]",
+		Synonyms: []string{"list", "dir"},
+		Short:    "List a directory",
+		Long: `Ls prints the names in a directory, in byte order and all at the same rev. The default
+directory is /. Names of directories end in a slash. With -R it prints all files below
+the directory, with their paths relative to PATH. With -o json it prints one object per
+line, in the format of stat.`,
+		Examples: []string{
+			"doozer ls",
+			"doozer ls -l /app",
+			"doozer ls -R /app",
+			"doozer ls /app --rev 120",
+		},
+		Args:     cli.Args("[PATH]"),
+		Exit:     exitRead,
+		Complete: true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			dir := "/"
+			if len(args) > 0 {
+				dir = cli.DirPath(args[0])
+			}
+			c.Subject = dir
+			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+				return c.ls(ctx, db, dir, &flags)
+			})
+		},
+	})
+	cmd.Flags().BoolVarP(&flags.long, "long", "l", false, "print rev, length (for a directory, number of entries), time and name")
+	cmd.Flags().BoolVarP(&flags.recursive, "recursive", "R", false, "list all files below the directory")
+	flags.add(cmd)
+}
+
+// lsFlags are the flags of ls.
+type lsFlags struct {
+	readFlags
+	long      bool
+	recursive bool
+}
+
+func (c *command) ls(ctx context.Context, db *client.Client, dir string, flags *lsFlags) error {
+	var from localSource
+	opts := flags.options(&from)
+	entries, err := db.List(ctx, dir, opts...)
+	name := cli.NameOf
+	if flags.recursive && err == nil {
+		base := strings.TrimSuffix(dir, "/") + "/"
+		entries, err = filesIn(ctx, db, base, opts)
+		name = func(e client.Info) string { return strings.TrimPrefix(e.Path, base) }
+	}
+	if err != nil {
+		return err
+	}
+	c.reportAge(&from)
+	t := newLongTable(c)
+	for _, e := range entries {
+		switch {
+		case c.Format == cli.FormatJSON:
+			err = cli.PrintJSON(c.Stdout, newInfoJSON(e))
+		case flags.long:
+			err = t.Add(longRow(e.Rev, e.Len, cli.Stamp(e.Time), name(e))...)
+		default:
+			_, err = c.Stdout.WriteString(name(e) + "\n")
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return t.Flush()
+}
+
+// filesIn returns the files whose paths begin with base, which is a directory with
+// a trailing slash.
+func filesIn(ctx context.Context, db *client.Client, base string, opts []client.ReadOption) (found []client.Info, err error) {
+	for f, err := range db.Walk(ctx, base+"**", append(opts, client.NoValues())...) {
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, infoOf(f))
+	}
+	return found, nil
+}
+
+// infoOf returns the description of a file in the form that List returns.
+func infoOf(f client.File) client.Info {
+	return client.Info{Path: f.Path, Rev: f.Rev, Len: f.Len, Time: f.Time, Author: f.Author, Message: f.Message}
+}
+
+// newLongTable returns the table of ls -l and find -l: rev, length, time, name.
+func newLongTable(c *command) *cli.Table {
+	return cli.NewTable(c.Stdout, ">", ">", "", "")
+}
+
+func longRow(rev, length int64, time, name string) []string {
+	revText := "-"
+	if rev != 0 {
+		revText = strconv.FormatInt(rev, 10)
+	}
+	return []string{revText, strconv.FormatInt(length, 10), time, name}
+}

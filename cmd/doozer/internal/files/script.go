@@ -1,0 +1,191 @@
+package files
+
+import (
+	"bytes"
+	"encoding/base64"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// parseScript parses a transaction in lines of this form:
+//
+//	# a comment; empty lines are ignored too
+//	if PATH missing
+//	if PATH exists
+//	if PATH rev R
+//	set PATH VALUE
+//	set64 PATH BASE64
+//	del PATH
+//
+// VALUE is the rest of the line after a single space, byte for byte, without the
+// line end. Lines end in LF, or all of them in CR LF. A path that contains a space
+// is quoted like a Go string. All conditions are checked in order before any change
+// is made, regardless of their position. note is called with a warning for each
+// value that is probably a mistake.
+func parseScript(script []byte, note func(string)) (client.Txn, error) {
+	var t client.Txn
+	n := 0
+	for line := range bytes.Lines(normalizeLineEnds(script)) {
+		n++
+		text := strings.TrimSuffix(string(line), "\n")
+		if err := scriptLine(&t, text); err != nil {
+			return t, fmt.Errorf("line %d: %w", n, err)
+		}
+		if strings.HasPrefix(strings.TrimLeft(text, " \t"), "set ") {
+			op := t.Do[len(t.Do)-1]
+			if odd := describeOddity(string(op.Value)); odd != "" {
+				note(fmt.Sprintf("line %d: the value of %s %s", n, op.Path, odd))
+			}
+		}
+	}
+	return t, nil
+}
+
+// scriptLine adds one line to t.
+func scriptLine(t *client.Txn, line string) error {
+	word, rest, _ := strings.Cut(strings.TrimLeft(line, " \t"), " ")
+	if word = strings.TrimSpace(word); word == "" || word[0] == '#' {
+		return nil
+	}
+	switch word {
+	case "if", "set", "set64", "del":
+	default:
+		if word[0] == '{' {
+			return fmt.Errorf("this looks like JSON: use --json")
+		}
+		return fmt.Errorf("unknown word %q: use if, set, set64 or del", word)
+	}
+	path, rest, more, err := scriptPath(rest)
+	if err != nil {
+		return err
+	}
+	switch word {
+	case "if":
+		cond, err := scriptCond(path, strings.Fields(rest))
+		if err != nil {
+			return err
+		}
+		t.If = append(t.If, cond)
+	case "set":
+		if err := checkEnd(path, rest); err != nil {
+			return err
+		}
+		t.Do = append(t.Do, client.SetOp(path, []byte(rest)))
+	case "set64":
+		value, err := base64.StdEncoding.DecodeString(strings.TrimSpace(rest))
+		if err != nil {
+			return fmt.Errorf("the value of %s is not base64: %w", path, err)
+		}
+		t.Do = append(t.Do, client.SetOp(path, value))
+	case "del":
+		if more && strings.TrimSpace(rest) != "" {
+			return fmt.Errorf("del takes a single path; put a path with spaces in quotes")
+		}
+		t.Do = append(t.Do, client.DelOp(path))
+	}
+	return nil
+}
+
+// checkEnd rejects a value that contains a line end: a final CR if only some lines
+// end in CR LF, or a CR before the next line if all lines end in CR alone.
+func checkEnd(path, value string) error {
+	if strings.HasSuffix(value, "\r") {
+		return fmt.Errorf("the value of %s ends in a carriage return, but not every line does: "+
+			"use the same line ends everywhere, or write the value with set64", path)
+	}
+	for _, word := range []string{"if", "set", "set64", "del"} {
+		if strings.Contains(value, "\r"+word+" ") {
+			return fmt.Errorf("the lines end in CR only: save the script with LF or CR LF")
+		}
+	}
+	return nil
+}
+
+// scriptPath splits s after the path, which may be quoted, and the single space
+// after it. more reports whether there was such a space.
+func scriptPath(s string) (path, rest string, more bool, err error) {
+	s = strings.TrimLeft(s, " ")
+	if !strings.HasPrefix(s, `"`) {
+		path, rest, more = strings.Cut(s, " ")
+		if path = strings.TrimSpace(path); path == "" {
+			return "", "", false, fmt.Errorf("missing path")
+		}
+		if i := strings.IndexFunc(path, unicode.IsSpace); i >= 0 {
+			return "", "", false, fmt.Errorf("%s is followed by a tab or a special space; put a path with spaces in quotes", path[:i])
+		}
+		return path, rest, more, nil
+	}
+	quoted, err := strconv.QuotedPrefix(s)
+	if err != nil {
+		return "", "", false, fmt.Errorf("the quoted path has no closing quote")
+	}
+	if path, err = strconv.Unquote(quoted); err != nil {
+		return "", "", false, fmt.Errorf("quoted path %s: %w", quoted, err)
+	}
+	if path == "" {
+		return "", "", false, fmt.Errorf("the quoted path is empty")
+	}
+	rest = s[len(quoted):]
+	if rest == "" {
+		return path, "", false, nil
+	}
+	if rest[0] != ' ' {
+		return "", "", false, fmt.Errorf("missing space after the path %s", quoted)
+	}
+	return path, rest[1:], true, nil
+}
+
+// scriptCond parses the words after the path of an if.
+func scriptCond(path string, words []string) (client.Cond, error) {
+	if len(words) == 1 && words[0] == "missing" {
+		return client.Missing(path), nil
+	}
+	if len(words) == 1 && words[0] == "exists" {
+		return client.Exists(path), nil
+	}
+	if len(words) == 2 && words[0] == "rev" {
+		var rev cli.RevFlag
+		if err := rev.Set(words[1]); err != nil {
+			return client.Cond{}, fmt.Errorf("if %s rev %s: %w", path, words[1], err)
+		}
+		return client.Unchanged(path, int64(rev)), nil
+	}
+	return client.Cond{}, fmt.Errorf("if needs a path and then missing, exists or rev R; put a path with spaces in quotes")
+}
+
+// normalizeLineEnds replaces CR LF with LF at the ends of lines, if all lines end
+// in CR LF, or if any line other than a set does. Otherwise a CR may belong to a
+// value, and checkEnd rejects it.
+func normalizeLineEnds(text []byte) []byte {
+	some, all, sure := false, true, false
+	for line := range bytes.Lines(text) {
+		if !bytes.HasSuffix(line, []byte("\r\n")) {
+			all = all && !bytes.HasSuffix(line, []byte("\n"))
+			continue
+		}
+		some = true
+		sure = sure || !bytes.HasPrefix(bytes.TrimLeft(line, " \t"), []byte("set "))
+	}
+	if !sure && !(some && all) {
+		return text
+	}
+	return bytes.TrimSuffix(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), []byte("\r"))
+}
+
+// describeOddity describes an invisible and probably unintended property of a value
+// that was written as text, or returns "".
+func describeOddity(value string) string {
+	switch {
+	case strings.TrimRight(value, " \t\x00") != value:
+		return "ends in a space, tab or NUL, which becomes part of the value"
+	case !utf8.ValidString(value):
+		return "is not UTF-8 and is written unchanged; check the encoding of the input"
+	}
+	return ""
+}

@@ -1,0 +1,152 @@
+package files
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// setFlags are the flags of set and add.
+type setFlags struct {
+	writeFlags
+	file string
+}
+
+func (f *setFlags) addFile(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.file, "file", "", "read the value from this `file`, byte for byte; '-' is stdin")
+	if err := cmd.MarkFlagFilename("file"); err != nil {
+		panic(err) // the flag does not exist
+	}
+}
+
+// addSet adds the verb set. Without an argument, it reads the value from stdin, but
+// never from a terminal, because the verb would seem to hang. After a write with an
+// unknown outcome, the status is 2, and the error reports that.
+func (c *command) addSet(root *cobra.Command) {
+	var flags setFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:      "set PATH [VALUE]",
+		Aliases:  []string{"put"},
+		Synonyms: []string{"write"},
+		Short:    "Write a file",
+		Long: `Set writes the whole value of a file and prints the rev of the change. Without VALUE, it
+reads the value from stdin, byte for byte.
+
+Put -- before a value that comes from a variable; otherwise, a value that begins with
+'-' is parsed as a flag. To write the output of another program, save it to a file first
+and use --file: if a program in a pipe fails, set reads an empty value and empties the
+file.`,
+		Examples: []string{
+			"doozer set /motd 'back at noon'",
+			"doozer set /app/limit -- \"$LIMIT\"",
+			"doozer set /app/config --file config.json -m 'raise the limit'",
+			"make-config >new.json && doozer set /app/config --file new.json",
+			"doozer set /app/config --if-rev 120 <config.json",
+		},
+		Args:     cli.Args("PATH", "[VALUE]"),
+		Exit:     exitWrite,
+		Complete: true,
+		Writes:   true,
+		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			return c.set(ctx, cmd, args, &flags)
+		},
+	})
+	c.valueFlags(cmd)
+	flags.addRev(cmd)
+	flags.addExists(cmd)
+	flags.addMissing(cmd)
+	flags.addMessage(cmd)
+	flags.addFile(cmd)
+}
+
+// set implements set and add.
+func (c *command) set(ctx context.Context, cmd *cobra.Command, args []string, flags *setFlags) error {
+	c.Subject = args[0]
+	opts, err := flags.options()
+	if err != nil {
+		return err
+	}
+	value, err := c.value(cmd, args, flags.file)
+	if err != nil {
+		return err
+	}
+	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+		rev, err := db.Set(ctx, args[0], value, opts...)
+		if err != nil {
+			return err
+		}
+		c.warnAhead(args[0], flags.rev, rev)
+		if len(value) == 0 {
+			c.warnEmptied(ctx, db, args[0], rev)
+		}
+		return c.PrintRev(rev)
+	})
+}
+
+// value returns the argument after the path, or the contents of file. Without
+// either, it reads stdin.
+func (c *command) value(cmd *cobra.Command, args []string, file string) ([]byte, error) {
+	switch {
+	case len(args) > 1 && file != "":
+		return nil, cli.Usagef("VALUE and --file can't be combined")
+	case len(args) > 1:
+		if args[1] == "-" && cmd.ArgsLenAtDash() < 0 {
+			c.Warn("the value is '-'; to read stdin, use --file -")
+		}
+		if name, ok := strings.CutPrefix(args[1], "@"); ok && cli.IsFile(name) && cmd.ArgsLenAtDash() < 0 {
+			c.Warn(fmt.Sprintf("the value is '@%s'; to read the file, use --file %s", name, name))
+		}
+		return []byte(args[1]), nil
+	case file != "" && file != "-":
+		f, err := os.Open(file)
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		return cli.ReadAll(f)
+	case cli.IsTerminal(c.Stdin):
+		return nil, cli.Usagef("missing VALUE: add VALUE or --file FILE, because stdin is a terminal")
+	}
+	// A single word directly after -m is more likely a value than a message.
+	if last := c.Args[len(c.Args)-1]; file == "" && strings.HasPrefix(last, "-m") && len(last) > 2 && !strings.Contains(last, " ") {
+		c.Warn(fmt.Sprintf("%s was parsed as --message, so the value comes from stdin; put a value that begins with '-' after '--'", last))
+	}
+	return cli.ReadAll(c.Stdin)
+}
+
+// valueFlags makes -h after a path an error. The user probably means -h as a value,
+// and printing the help with status 0 would look like a successful write.
+func (c *command) valueFlags(cmd *cobra.Command) {
+	help := cmd.HelpFunc()
+	cmd.SetHelpFunc(func(cmd *cobra.Command, given []string) {
+		if cmd.Flags().NArg() > 0 && c.Args[len(c.Args)-1] == "-h" {
+			c.Refused = cli.Usagef("-h was parsed as --help, so nothing was written; put a value that begins with '-' after '--'")
+			return
+		}
+		help(cmd, given)
+	})
+}
+
+// warnAhead warns about an --if-rev in the future: the condition then only required
+// that the file exists. made is the rev of the write.
+func (c *command) warnAhead(path string, given cli.RevFlag, made int64) {
+	if int64(given) >= made {
+		c.Warn(fmt.Sprintf("rev %d did not exist yet, so the condition only checked that %s exists", given, path))
+	}
+}
+
+// warnEmptied warns if a write replaced a value with an empty one, and explains how
+// to get the old value back. The cause is probably an unset variable, or a failed
+// program before the pipe.
+func (c *command) warnEmptied(ctx context.Context, db *client.Client, path string, rev int64) {
+	was, err := db.Stat(ctx, path, client.AtRev(rev-1))
+	if err == nil && !was.IsDir && was.Len > 0 {
+		c.Warn(fmt.Sprintf("wrote an empty value; to see the previous value, run: doozer get %s --rev %d", path, was.Rev))
+	}
+}

@@ -1,0 +1,131 @@
+package files
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// txnFlags are the flags of txn.
+type txnFlags struct {
+	json    bool
+	message string
+}
+
+// addTxn adds the verb txn. It reads its whole input before it opens the client, so
+// that an invalid transaction has status 64 even if the store is down.
+func (c *command) addTxn(root *cobra.Command) {
+	var flags txnFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:   "txn [FILE]",
+		Short: "Change several files in one transaction",
+		Long: `Txn reads a transaction from FILE. Without FILE, or if it is "-", txn reads stdin. If
+all conditions of the transaction hold, txn makes all changes at the same rev and prints
+that rev. Otherwise it changes nothing. A transaction can have up to 128 conditions and
+128 changes. These are the possible lines:
+
+    if PATH missing      the file does not exist
+    if PATH exists       the file exists
+    if PATH rev R        the file exists and has not changed since rev R
+    set PATH VALUE       VALUE is the rest of the line, byte for byte
+    set64 PATH BASE64    for values that contain newlines or binary data
+    del PATH
+
+Empty lines and lines that begin with '#' are ignored. Put a path with spaces in quotes.
+Conditions can name files that the transaction does not change. Lines end in LF or CR
+LF.
+
+With --json the input is a single object:
+
+    {"if": [{"path": "/a", "missing": true}, {"path": "/b", "rev": 12},
+            {"path": "/c", "exists": true}],
+     "do": [{"set": "/a", "value": "x"}, {"set": "/c", "value_base64": "AAE="},
+            {"del": "/b"}],
+     "message": "why"}`,
+		Examples: []string{
+			"printf 'if /a rev 12\\nset /b new\\ndel /a\\n' | doozer txn",
+			"doozer txn move.txt -m 'move a to b'",
+		},
+		Args: cli.Args("[FILE]"),
+		Exit: `  0   done
+  1   a condition failed; nothing was changed
+  2   any other error; if the outcome is unknown, the message says so
+  3   a file to delete does not exist; nothing was changed
+  64  usage, or a syntax error in the transaction`,
+		Writes: true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			t, err := c.readTxn(args, &flags)
+			if err != nil {
+				return err
+			}
+			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+				rev, err := db.Txn(ctx, t)
+				if err != nil {
+					return err
+				}
+				for _, cond := range t.If {
+					if cond != client.Exists(cond.Path) {
+						c.warnAhead(cond.Path, cli.RevFlag(cond.Rev), rev)
+					}
+				}
+				for _, op := range t.Do {
+					if !op.Del && len(op.Value) == 0 {
+						c.warnEmptied(ctx, db, op.Path, rev)
+					}
+				}
+				return c.PrintRev(rev)
+			})
+		},
+	})
+	cmd.ValidArgsFunction = nil
+	cmd.Flags().BoolVar(&flags.json, "json", false, "parse the input as JSON")
+	cli.AddMessage(cmd, &flags.message)
+}
+
+// readTxn reads and parses the transaction. Syntax errors are usage errors.
+func (c *command) readTxn(args []string, flags *txnFlags) (client.Txn, error) {
+	input, err := c.txnInput(args)
+	if err != nil {
+		return client.Txn{}, err
+	}
+	var t client.Txn
+	if flags.json {
+		t, err = parseJSON(input, c.Warn)
+	} else {
+		t, err = parseScript(input, c.Warn)
+	}
+	if err != nil {
+		return t, cli.AsUsage(err)
+	}
+	if len(t.Do) == 0 && len(t.If) == 0 {
+		return t, cli.Usagef("the transaction is empty")
+	}
+	if flags.message != "" {
+		t.Message = flags.message
+	}
+	return t, nil
+}
+
+// txnInput reads the whole file or stdin. Unlike the value of set, a transaction
+// can be typed on a terminal.
+func (c *command) txnInput(args []string) ([]byte, error) {
+	var in io.Reader = c.Stdin
+	if len(args) > 0 && args[0] != "-" {
+		f, err := os.Open(args[0])
+		if err != nil {
+			return nil, err
+		}
+		defer f.Close()
+		in = f
+	}
+	if cli.IsTerminal(in) {
+		fmt.Fprintln(c.Stderr, "reading the transaction from the terminal; end it with Ctrl-D")
+	}
+	return cli.ReadText(in)
+}

@@ -1,0 +1,180 @@
+package files
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// watchFlags are the flags of watch.
+type watchFlags struct {
+	from     cli.RevFlag
+	snapshot bool
+	local    bool
+	exec     bool
+	execStop bool
+	grace    time.Duration
+}
+
+// options converts the flags to client options. watchArgs has already rejected
+// flags that exclude each other.
+func (f *watchFlags) options() (opts []client.WatchOption) {
+	if f.from != 0 {
+		opts = append(opts, client.From(int64(f.from)))
+	}
+	if f.snapshot {
+		opts = append(opts, client.Snapshot())
+	}
+	if f.local {
+		opts = append(opts, client.Local())
+	}
+	return opts
+}
+
+// reads returns the options for the reads that the verb makes besides the watch.
+func (f *watchFlags) reads() (opts []client.ReadOption) {
+	if f.local {
+		opts = append(opts, client.Local())
+	}
+	return opts
+}
+
+// addWatch adds the verb watch. It flushes after every change. It exits with status
+// 0 on an interrupt, at --timeout, and when the reader of stdout is gone. The only
+// errors are a watch that never started and a change that could not be delivered.
+func (c *command) addWatch(root *cobra.Command) {
+	var flags watchFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:   "watch GLOB [-- COMMAND [ARG]...]",
+		Short: "Print every change of the files that match a glob, or run a command for it",
+		Long: `Watch prints every change of the files that match a glob, in order and exactly once,
+until it is interrupted. It continues without gaps when nodes fail, and waits for a
+store that is not running yet. With --snapshot it first prints the existing files as
+changes. With --from R it prints all changes from rev R on. If a watch is so late that
+the store no longer has the missing changes, it prints a warning and continues with the
+current state.
+
+` + recordHelp + `
+
+With --exec, watch runs the command after -- for every change, one at a time and without
+a shell. The command gets the value on stdin, and DOOZER_PATH, DOOZER_REV and
+DOOZER_KIND (set or del) in its environment. After a deletion stdin is empty, so check
+DOOZER_KIND before you replace a file with it. If the command fails, watch prints an
+error and continues, unless you use --exec-stop.
+
+` + globHelp,
+		Examples: []string{
+			"doozer watch '/app/**'",
+			"doozer watch /app/config --snapshot --exec -- sh -c 'if [ $DOOZER_KIND = set ]; then cat >new && mv new app.conf && service app reload; fi'",
+			"doozer watch '/**' -o json | jq -r .path",
+		},
+		Args: watchArgs(&flags),
+		Exit: `  0   interrupted, or --timeout has expired
+  2   any error; with --exec-stop, also if the command fails
+  64  usage`,
+		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			c.Subject = args[0]
+			each, within := c.printChange, ctx
+			if !flags.exec {
+				var cancel func()
+				within, cancel = c.UntilUnread(ctx)
+				defer cancel()
+			} else {
+				child, err := newChild(c, args[1:], flags.grace)
+				if err != nil {
+					return err
+				}
+				defer child.close()
+				each = child.handler(flags.execStop, func(err error) { c.PrintError(cmd, err.Error()) })
+			}
+			err := c.WithUnbounded(within, func(ctx context.Context, db *client.Client) error {
+				if err := cli.CheckGlob(ctx, db, args[0], client.Local()); err != nil {
+					return err
+				}
+				if flags.from != 0 {
+					c.hintFrom(ctx, db, int64(flags.from), flags.reads()...)
+				}
+				return c.watch(ctx, db, args[0], flags.options(), each)
+			})
+			if within.Err() != nil {
+				return nil
+			}
+			return err
+		},
+	})
+	cmd.Flags().Var(&flags.from, "from", "print all changes from this rev on")
+	cmd.Flags().BoolVar(&flags.snapshot, "snapshot", false, "first print the existing files")
+	cmd.Flags().BoolVar(&flags.local, "local", false, "start from the state of one node without a majority; it may be outdated")
+	cmd.Flags().BoolVar(&flags.exec, "exec", false, "run the command after '--' for every change")
+	cmd.Flags().DurationVar(&flags.grace, "grace", cli.ChildGrace, "time between SIGTERM and SIGKILL for the command when watch is stopped")
+	cmd.Flags().BoolVar(&flags.execStop, "exec-stop", false, "like --exec, but exit when the command fails")
+}
+
+// watchArgs checks the arguments: a glob and, with --exec, a command after "--".
+func watchArgs(flags *watchFlags) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, given []string) error {
+		flags.exec = flags.exec || flags.execStop
+		before, after := given, []string(nil)
+		if dash := cmd.ArgsLenAtDash(); dash >= 0 {
+			before, after = given[:dash], given[dash:]
+		}
+		if err := cli.Args("GLOB")(cmd, before); err != nil {
+			if flags.exec && after == nil && len(before) > 1 {
+				return cli.Usagef("put the command of --exec after '--'")
+			}
+			return err
+		}
+		switch {
+		case flags.grace < 0:
+			return cli.Usagef("--grace must not be negative")
+		case flags.from != 0 && flags.snapshot:
+			return cli.Usagef("--from and --snapshot can't be combined")
+		case flags.exec && len(after) == 0:
+			return cli.Usagef("--exec needs a command after '--'")
+		case !flags.exec && len(after) > 0:
+			return cli.Usagef("a command after '--' needs --exec")
+		}
+		return nil
+	}
+}
+
+// watch calls each for every change until ctx is done, which is an error only if
+// the watch never started. It warns if changes are missing because the history no
+// longer has them.
+func (c *command) watch(ctx context.Context, db *client.Client, glob string, opts []client.WatchOption, each func(context.Context, client.Event) error) error {
+	began := false
+	missing := "; deletions are missing"
+	if client.WatchConfigOf(opts...).Snapshot {
+		missing = ""
+	}
+	opts = append(opts, client.Progress(func(int64) { began = true }), client.Resynced(func(from, to int64) {
+		c.Warn(fmt.Sprintf("the history no longer has revs %d to %d; continuing with the latest change of each file%s", from+1, to, missing))
+	}))
+	for ev, err := range db.Watch(ctx, glob, opts...) {
+		if err == nil {
+			began = true
+			err = each(ctx, ev)
+		}
+		if err == nil {
+			continue
+		}
+		if began && ctx.Err() != nil {
+			return nil
+		}
+		return err
+	}
+	return nil
+}
+
+// printChange prints one change and flushes stdout.
+func (c *command) printChange(_ context.Context, ev client.Event) error {
+	if err := printEvent(c.Stdout, c.Format, ev); err != nil {
+		return err
+	}
+	return c.Stdout.Flush()
+}

@@ -1,0 +1,204 @@
+package files
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/server/boot"
+)
+
+var program = clitest.Of(Register)
+
+// TestMain lets the test binary act as the guard of the commands of watch --exec.
+func TestMain(m *testing.M) {
+	if runner.IsGuard(os.Args) {
+		os.Exit(runner.RunGuard(os.Args))
+	}
+	os.Exit(m.Run())
+}
+
+// Each change is printed immediately, although stdout is a pipe.
+func TestWatch(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/a", "old")
+		w := n.Start(t, "watch", "/a*", "--snapshot")
+		w.Expect(t, "/a 11 set 3\nold\n")
+		n.Write(t, "/other", "x")
+		n.Write(t, "/ab", "two\nlines")
+		w.Expect(t, "/ab 13 set 9\ntwo\nlines\n")
+		if inv := n.Do("", "del", "/a"); inv.Status != cli.StatusDone {
+			t.Fatal(inv.Stderr.String())
+		}
+		w.Expect(t, "/a 14 del 0\n\n")
+		w.End(t)
+	})
+}
+
+// A watch that has fallen behind the history prints a warning and continues.
+func TestWatchResync(t *testing.T) {
+	short := doozertest.Options{Configure: func(c *boot.Config) { c.History = 5 }}
+	for _, flags := range [][]string{nil, {"--snapshot"}} {
+		program.OnCluster(t, short, func(t *testing.T, n *clitest.Node) {
+			var cut atomic.Bool
+			n.Options = append(n.Options, client.WithDialOptions(grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+				if cut.Load() {
+					return nil, syscall.ECONNREFUSED
+				}
+				return n.Cluster.Dial(ctx, addr)
+			})))
+			w := n.Start(t, append([]string{"watch", "/a*"}, flags...)...)
+			synctest.Wait()
+			n.Write(t, "/a", "1")
+			w.Expect(t, "/a 11 set 1\n1\n")
+			cut.Store(true)
+			n.Cluster.Nodes()[0].Restart()
+			var rev int64
+			for range 20 {
+				rev = n.Write(t, "/a", "2")
+			}
+			cut.Store(false)
+			w.Expect(t, fmt.Sprintf("/a %d set 1\n2\n", rev))
+			w.End(t)
+			want := `^doozer: watch /a\*: the history no longer has revs 12 to \d+; continuing with the latest change of each file`
+			if flags == nil {
+				want += "; deletions are missing"
+			}
+			if got := w.Stderr.String(); !regexp.MustCompile(want + `\n$`).MatchString(got) {
+				t.Errorf("%v: stderr %q, want %q", flags, got, want)
+			}
+		})
+	}
+}
+
+func TestWatchJSON(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/a", "x")
+		w := n.Start(t, "watch", "/**", "--from", "11", "-o", "json")
+		w.Matches(t, `{"path":"/a","rev":11,"kind":"set","time":"2026-01-02T03:04:01Z","author":"[0-9.:]+","message":"","value":"x"}\n`)
+		w.End(t)
+	})
+}
+
+// A watch exits successfully when its --timeout expires. It fails only if it never
+// started.
+func TestWatchTimeout(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		if inv := n.Do("", "watch", "/**", "--timeout", "100ms"); inv.Status != cli.StatusDone || inv.Stderr.Len() > 0 {
+			t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
+		}
+		n.Write(t, "/a", "x")
+		begun := time.Now()
+		inv := n.Do("", "watch", "/**", "--from", "11", "--timeout", "300ms")
+		if inv.Status != cli.StatusDone || inv.Stderr.Len() > 0 || inv.Stdout.String() != "/a 11 set 1\nx\n" || time.Since(begun) != 300*time.Millisecond {
+			t.Errorf("status %d, stdout %q, stderr %q after %v", inv.Status, &inv.Stdout, &inv.Stderr, time.Since(begun))
+		}
+	})
+}
+
+func TestWaitTimeout(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		inv := n.Do("", "wait", "/**", "--timeout", "100ms")
+		if inv.Status != cli.StatusError || inv.Stderr.String() != "doozer: wait /**: no change within --timeout\n" {
+			t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
+		}
+	})
+}
+
+// The command runs once for each change, in order, with the value on stdin and the
+// other properties in its environment. Its failure is reported.
+func TestExec(t *testing.T) {
+	n := program.StartNode(t)
+	n.Write(t, "/a", "one")
+	w := n.Start(t, "watch", "/**", "--from", "11", "--exec", "--", "sh", "-c",
+		`echo "$DOOZER_PATH $DOOZER_REV $DOOZER_KIND $(cat)"; test "$DOOZER_REV" != 12`)
+	w.Expect(t, "/a 11 set one\n")
+	n.Write(t, "/a", "two")
+	w.Expect(t, "/a 12 set two\n")
+	n.Do("", "del", "/a")
+	w.Expect(t, "/a 13 del \n")
+	w.End(t)
+	if got, want := w.Stderr.String(), "doozer: watch /**: sh for /a at rev 12: exit status 1\n"; got != want {
+		t.Errorf("stderr %q, want %q", got, want)
+	}
+}
+
+func TestExecStop(t *testing.T) {
+	n := program.StartNode(t)
+	n.Write(t, "/a", "x")
+	inv := n.Do("", "watch", "/**", "--from", "11", "--exec-stop", "--", "false")
+	if inv.Status != cli.StatusError || inv.Stderr.String() != "doozer: watch /**: false for /a at rev 11: exit status 1\n" {
+		t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
+	}
+}
+
+// A command may ignore its stdin, however large the value is.
+func TestExecIgnoresStdin(t *testing.T) {
+	n := program.StartNode(t)
+	n.Write(t, "/a", strings.Repeat("x", 1<<20))
+	w := n.Start(t, "watch", "/**", "--from", "11", "--exec-stop", "--", "echo", "done")
+	w.Expect(t, "done\n")
+	w.End(t)
+}
+
+// On an interrupt, the command gets SIGTERM, and watch exits with status 0.
+func TestExecInterrupted(t *testing.T) {
+	n := program.StartNode(t)
+	n.Write(t, "/a", "x")
+	mark := filepath.Join(t.TempDir(), "mark")
+	w := n.Start(t, "watch", "/**", "--from", "11", "--exec", "--", "sh", "-c",
+		`trap 'echo >"`+mark+`"; exit 1' TERM; echo ready; while :; do sleep 0.01; done`)
+	w.Expect(t, "ready\n")
+	w.End(t)
+	if _, err := os.Stat(mark); err != nil {
+		t.Errorf("no SIGTERM: %v", err)
+	}
+}
+
+// A verb that prints changes exits as soon as the reader of stdout is gone, not
+// only at the next change.
+func TestUnread(t *testing.T) {
+	n := program.StartNode(t)
+	for _, verb := range []string{"watch", "wait"} {
+		r, w, err := os.Pipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Close()
+		var stderr bytes.Buffer
+		if status := program.Run(t.Context(), []string{"-a", n.Addr, verb, "/a"}, nil, nil, w, &stderr); status != cli.StatusDone || stderr.Len() > 0 {
+			t.Errorf("%s: status %d, stderr %q", verb, status, &stderr)
+		}
+		w.Close()
+	}
+}
+
+// All verbs of this package except watch report that they were interrupted.
+func TestInterrupted(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		for _, verb := range [][]string{{"wait", "/**"}, {"get", "/a", "--rev", "1000"}} {
+			r := n.Start(t, verb...)
+			r.Interrupt()
+			if status := <-r.Status; status != cli.StatusError || !strings.HasSuffix(r.Stderr.String(), ": interrupted\n") {
+				t.Errorf("%v: status %d, stderr %q", verb, status, r.Stderr)
+			}
+		}
+	})
+}

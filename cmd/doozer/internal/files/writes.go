@@ -1,0 +1,92 @@
+package files
+
+import (
+	"context"
+	"errors"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+)
+
+// Exit statuses of verbs that write.
+const exitWrite = `  0   done
+  1   the condition failed; nothing was changed
+  2   any other error; if the outcome is unknown, the message says so
+  64  usage`
+
+const exitDel = `  0   done
+  1   the condition failed; nothing was changed
+  2   any other error; if the outcome is unknown, the message says so
+  3   no such file
+  64  usage`
+
+// writeFlags are the flags of set, add and del.
+type writeFlags struct {
+	rev     cli.RevFlag
+	exists  bool
+	missing bool
+	message string
+}
+
+// addRev, addExists, addMissing and addMessage each add one flag, because not every
+// flag makes sense for every verb.
+func (f *writeFlags) addRev(cmd *cobra.Command) {
+	cmd.Flags().Var(&f.rev, "if-rev", "change the file only if it exists and has not changed since this rev")
+}
+
+func (f *writeFlags) addExists(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.exists, "if-exists", false, "write only if the file exists")
+}
+
+func (f *writeFlags) addMissing(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.missing, "if-missing", false, "write only if the file does not exist")
+}
+
+func (f *writeFlags) addMessage(cmd *cobra.Command) {
+	cli.AddMessage(cmd, &f.message)
+}
+
+// options converts the flags to client options.
+func (f *writeFlags) options() (opts []client.WriteOption, err error) {
+	switch {
+	case f.rev != 0 && f.missing:
+		return nil, cli.Usagef("--if-rev and --if-missing can't be combined")
+	case f.exists && f.missing:
+		return nil, cli.Usagef("--if-exists and --if-missing can't be combined")
+	case f.exists && f.rev == 0:
+		opts = append(opts, client.IfExists())
+	}
+	if f.rev != 0 {
+		opts = append(opts, client.IfRev(int64(f.rev)))
+	}
+	if f.missing {
+		opts = append(opts, client.IfMissing())
+	}
+	if f.message != "" {
+		opts = append(opts, client.Message(f.message))
+	}
+	return opts, nil
+}
+
+// withTree is like WithClient, for verbs that change any number of files. Unless the
+// user sets --timeout, it limits each call, so that it doesn't stop the verb halfway.
+func (c *command) withTree(ctx context.Context, fn func(ctx context.Context, db *client.Client) error) error {
+	if c.Timeout.Given {
+		return c.WithClient(ctx, fn)
+	}
+	return c.WithCalls(ctx, fn)
+}
+
+// printDone prints the rev of the last of several transactions.
+func (c *command) printDone(done tree.Done, err error) error {
+	if err == nil {
+		return c.PrintRev(done.Rev)
+	}
+	if exists, ok := errors.AsType[*tree.ExistsError](err); ok && done.Files == 0 {
+		return cli.Exit(cli.StatusCondition, exists)
+	}
+	return done.Stopped(err, "files were changed", "repeat the command")
+}

@@ -1,0 +1,183 @@
+package firedrill
+
+import (
+	"bufio"
+	"fmt"
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/drill"
+	"github.com/doozer-store/doozer/drill/report"
+)
+
+const (
+	// sparkWidth is the number of rates in the sparkline.
+	sparkWidth = 40
+	// sparkEvery is the time between two rates in the sparkline.
+	sparkEvery = 250 * time.Millisecond
+)
+
+// live shows the progress of drills. On a terminal, it updates a few progress lines
+// below the results of finished drills. Otherwise it prints one line when a drill
+// starts, and one when it finishes. Only one goroutine at a time uses it.
+//
+// It ignores write errors, because the drills continue and the report is complete
+// anyway.
+type live struct {
+	out      *bufio.Writer
+	terminal bool
+	title    string
+	total    int // number of drills; 0 if the drills repeat for a given time
+
+	drill   string // name of the running drill
+	painted int    // number of lines to overwrite
+	spark   []float64
+	sparkAt time.Duration
+}
+
+// newLive returns a live that writes to stdout, or to stderr if stdout is used for
+// JSON.
+func (c *command) newLive(flags *drillFlags) *live {
+	l := &live{out: c.Stdout, title: fmt.Sprintf("%d nodes", flags.nodes)}
+	to := c.Out
+	if c.Format == cli.FormatJSON {
+		l.out, to = bufio.NewWriter(c.Stderr), c.Stderr
+	}
+	if f, ok := to.(*os.File); ok {
+		l.terminal = cli.IsTerminal(f) && c.Getenv("TERM") != "dumb"
+	}
+	if flags.seed != 0 {
+		l.title += ", seed " + flags.seed.String()
+	}
+	switch {
+	case flags.period != 0:
+		l.title += ", for " + flags.period.String()
+	case len(flags.names) > 0:
+		// A name that is given twice runs only once.
+		l.total = len(slices.Compact(slices.Sorted(slices.Values(flags.names))))
+	default:
+		for _, d := range c.drills.List() {
+			if d.Missing == "" {
+				l.total++
+			}
+		}
+	}
+	return l
+}
+
+// progress shows the current state. It is the callback drill.Options.Progress.
+func (l *live) progress(p drill.Progress) {
+	if p.Drill != l.drill {
+		l.drill = p.Drill
+		if !l.terminal && p.Drill != "" {
+			fmt.Fprintf(l.out, "       %-18s  %s\n", cli.Plain(p.Drill), l.position(p.Runs))
+		}
+	}
+	if l.terminal {
+		l.recordRate(p)
+		l.paint(p)
+	}
+	l.out.Flush()
+}
+
+// finished shows the result of a run. It is the callback drill.Options.Finished.
+func (l *live) finished(run drill.Run) {
+	l.wipe()
+	fmt.Fprintln(l.out, report.Line(run))
+	l.out.Flush()
+	// The same drill may start again.
+	l.drill = ""
+}
+
+// end clears the progress lines.
+func (l *live) end() {
+	l.wipe()
+	fmt.Fprintln(l.out)
+	l.out.Flush()
+}
+
+// position returns the number of the current run.
+func (l *live) position(before int) string {
+	if l.total == 0 {
+		return fmt.Sprintf("run %d", before+1)
+	}
+	return fmt.Sprintf("%d of %d", before+1, max(l.total, before+1))
+}
+
+// recordRate records the rate for the sparkline.
+func (l *live) recordRate(p drill.Progress) {
+	if p.At < l.sparkAt {
+		return
+	}
+	l.sparkAt = p.At + sparkEvery
+	l.spark = append(l.spark, p.Rate)
+	l.spark = l.spark[max(0, len(l.spark)-sparkWidth):]
+}
+
+// paint replaces the progress lines. It disables line wrapping, so that a long line
+// does not take two lines on the screen.
+func (l *live) paint(p drill.Progress) {
+	name, harm, outage := p.Drill, p.Fault, "none"
+	if name == "" {
+		name = "starting a cluster"
+	} else {
+		name += ", " + l.position(p.Runs)
+	}
+	if harm == "" {
+		harm = "none"
+	}
+	if p.Outage > 0 {
+		outage = cli.Span(p.Outage)
+	}
+	checks := fmt.Sprintf("%d passed", p.Checks)
+	if p.Failed > 0 {
+		checks += fmt.Sprintf(", %d FAILED", p.Failed)
+	}
+	lines := []string{
+		fmt.Sprintf("%s  %s (%s)", clock(p.At), cli.Plain(name), l.title),
+		"  harm    " + cli.Plain(harm),
+		"  outage  " + outage,
+		fmt.Sprintf("  rate    %.0f/s, p99 %.1f ms  %s", p.Rate, float64(p.P99)/float64(time.Millisecond), sparkline(l.spark)),
+		"  checks  " + checks,
+	}
+	l.wipe()
+	l.out.WriteString("\x1b[?7l" + strings.Join(lines, "\n") + "\x1b[?7h\n")
+	l.painted = len(lines)
+}
+
+// wipe clears the progress lines.
+func (l *live) wipe() {
+	if l.painted > 0 {
+		fmt.Fprintf(l.out, "\r\x1b[%dA\x1b[J", l.painted)
+		l.painted = 0
+	}
+}
+
+// sparkline draws rates as blocks. The highest rate is a full block, and 0 is a
+// space.
+func sparkline(rates []float64) string {
+	blocks := []rune("▁▂▃▄▅▆▇█")
+	highest := 0.0
+	for _, r := range rates {
+		highest = max(highest, r)
+	}
+	var b strings.Builder
+	for _, r := range rates {
+		if r <= 0 || highest <= 0 {
+			b.WriteByte(' ')
+			continue
+		}
+		b.WriteRune(blocks[min(len(blocks)-1, int(math.Floor(r/highest*float64(len(blocks)))))])
+	}
+	return strings.TrimRight(b.String(), " ")
+}
+
+// clock formats a duration as minutes and seconds.
+func clock(d time.Duration) string {
+	s := int(d.Seconds())
+	return fmt.Sprintf("%d:%02d", s/60, s%60)
+}

@@ -1,0 +1,177 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/agent"
+	"github.com/doozer-store/doozer/client/failover/agents"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/drill/cluster"
+)
+
+// demoJSON is the result of the demo.
+type demoJSON struct {
+	Prev    string `json:"prev"`
+	Master  string `json:"master"`
+	PauseMs int64  `json:"longest_pause_ms"`
+	Writes  int    `json:"writes"` // that were acknowledged
+	Lost    int    `json:"lost_writes"`
+}
+
+func (c *command) addRedisDemo(parent *cobra.Command) {
+	c.Add(parent, cli.Verb{
+		Use:   "demo",
+		Short: "Show a failover on this machine",
+		Long: `Demo starts doozer, three Redis servers, their agents and a client of Redis Sentinel that
+writes all the time. It kills the master, and prints the new master, the longest pause
+between two writes, and the number of acknowledged writes that were lost. It uses free
+ports and a temporary directory, and leaves nothing behind. It needs redis-server or
+valkey-server.`,
+		Examples: []string{"doozer redis demo", "doozer redis demo -o json | jq .lost_writes"},
+		Args:     cli.Args(),
+		Exit:     cli.ExitPlain,
+		Run:      func(ctx context.Context, _ *cobra.Command, _ []string) error { return c.redisDemo(ctx) },
+	})
+}
+
+func (c *command) redisDemo(ctx context.Context) error {
+	server, _ := c.FindProgram("redis-server")
+	valkey, _ := c.FindProgram("valkey-server")
+	if server = cmp.Or(server, valkey); server == "" {
+		return errors.New("redis-server is not in PATH: install it, for example with 'apt install redis-server' or 'brew install redis'")
+	}
+	doozerd, ok := c.FindServer()
+	if !ok {
+		return errors.New("doozerd is neither in the directory of doozer nor in PATH: install it")
+	}
+	dir, err := os.MkdirTemp("", "doozer-redis-demo-")
+	if err != nil {
+		return err
+	}
+	redis.SetLogger(&logging.VoidLogger{})
+	err = cluster.RunSolo("demo", dir, nil, func(t cluster.TB) {
+		ctx, cancel := context.WithTimeoutCause(ctx, demoLimit, fmt.Errorf("not done after %v", demoLimit))
+		defer cancel()
+		ctx, stop := context.WithCancelCause(ctx)
+		d := demo{command: c, t: t, stop: stop, servers: map[string]*cluster.Process{}}
+		d.start(ctx, doozerd, server)
+		d.run(ctx)
+	})
+	return cmp.Or(ctx.Err(), err, os.RemoveAll(dir))
+}
+
+// demo is a group on this machine. The cleanup of t stops all its parts.
+type demo struct {
+	*command
+	t       cluster.TB
+	stop    context.CancelCauseFunc // ends the demo early
+	db      *client.Client
+	group   *failover.Follower
+	servers map[string]*cluster.Process // by node
+	ports   []string                    // the agents' Sentinel ports
+}
+
+func (d *demo) check(err error) {
+	if err != nil {
+		d.t.Fatalf("%v", err)
+	}
+}
+
+// start starts the group. Its agents run in this process, until ctx is done.
+func (d *demo) start(ctx context.Context, doozerd, server string) {
+	d.db = cluster.Start(d.t, cluster.Options{Binary: doozerd}).Client()
+	_, err := failover.Init(ctx, d.db, "demo", failover.NewConf(3))
+	d.check(err)
+	d.group, err = failover.Follow(ctx, d.db, "demo")
+	d.check(err)
+	d.t.Cleanup(func() { d.group.Close() })
+	free, err := cluster.NewPorts()
+	d.check(err)
+	d.t.Cleanup(free.Close)
+	for _, name := range []string{"a", "b", "c"} {
+		addr, err := free.FreeAddr()
+		d.check(err)
+		host, port, _ := net.SplitHostPort(addr)
+		dir := d.t.TempDir()
+		d.servers[name], err = cluster.StartProcess(filepath.Join(dir, "log"), server, "--bind", host, "--port", port, "--dir", dir, "--replicaof", host, "0")
+		d.check(err)
+		d.t.Cleanup(d.servers[name].Kill)
+		for !d.listens(ctx, addr) && cli.Pause(ctx, time.Millisecond) {
+			if !d.servers[name].Running() {
+				d.t.Fatalf("%s has exited: %s", server, cluster.Tail(filepath.Join(dir, "log"), 1))
+			}
+		}
+		lis, err := net.Listen("tcp", host+":0")
+		d.check(err)
+		d.ports = append(d.ports, lis.Addr().String())
+		cfg := agents.Config{
+			Agents: []agent.Config{{Group: "demo", Name: name, Redis: addr, Announce: addr, Dir: dir}}, Sentinel: lis,
+			Open: func(context.Context) (session.Store, error) { return d.db, nil },
+		}
+		var wg sync.WaitGroup
+		wg.Go(func() { d.stop(agents.Run(ctx, cfg)) })
+		d.t.Cleanup(wg.Wait)
+	}
+}
+
+// show waits for a master with the given number of replicas, and prints the status.
+func (d *demo) show(ctx context.Context, replicas int) (master string) {
+	v, late := d.group.Wait(ctx, func(v failover.View) bool {
+		up := slices.DeleteFunc(slices.Clone(v.Nodes), func(n failover.NodeView) bool { return n.Stat.Link != "up" || n.Stat.Epoch < v.Epoch })
+		m, _ := v.Master()
+		return m.Stat.Gate == "open" && len(up) == replicas
+	})
+	if d.Format == cli.FormatText && !errors.Is(late, context.Canceled) {
+		d.check(d.redisStatus(context.WithoutCancel(ctx), d.db, []*failover.Follower{d.group}))
+	}
+	d.check(context.Cause(ctx))
+	return v.Register.Node
+}
+
+// run kills the master while a client writes, and prints the result.
+func (d *demo) run(ctx context.Context) {
+	j := demoJSON{Prev: d.show(ctx, 2)}
+	rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "demo", SentinelAddrs: d.ports, MaxRetries: -1})
+	defer rdb.Close()
+	// After a full copy, a replica gets no writes for up to a second.
+	d.check(rdb.Set(ctx, "ready", 1, 0).Err())
+	d.check(rdb.Wait(ctx, 2, demoLimit).Err())
+	if d.Format == cli.FormatText {
+		fmt.Fprintf(d.Stdout, "\nA client writes, and the Redis of %s gets kill -9.\n\n", j.Prev)
+		d.check(d.Stdout.Flush())
+	}
+	defer time.AfterFunc(demoWriting, d.servers[j.Prev].Kill).Stop()
+	var acked []any
+	for id, after, last := 0, 0, time.Now(); after < demoWrites && ctx.Err() == nil; id++ {
+		if rdb.SAdd(ctx, "ids", id).Err() != nil {
+			cli.Pause(ctx, time.Millisecond)
+			continue
+		}
+		acked = append(acked, id)
+		j.PauseMs, last = max(j.PauseMs, time.Since(last).Milliseconds()), time.Now()
+		if !d.servers[j.Prev].Running() {
+			after++
+		}
+	}
+	j.Master = d.show(ctx, 1)
+	kept, err := rdb.SMIsMember(ctx, "ids", acked...).Result()
+	d.check(err)
+	j.Writes, j.Lost = len(acked), len(slices.DeleteFunc(kept, func(ok bool) bool { return ok }))
+	d.check(d.Print(fmt.Sprintf("\nnew master:     %s\nlongest pause:  %d ms\nlost writes:    %d of %d", j.Master, j.PauseMs, j.Lost, j.Writes), j))
+}

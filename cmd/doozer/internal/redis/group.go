@@ -1,0 +1,237 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// groupJSON is the output of status -o json.
+type groupJSON struct {
+	Group string `json:"group"`
+	// State is "none" until the group has a register, and "unknown" if only the agents
+	// answer.
+	State  string `json:"state"`
+	Epoch  int64  `json:"epoch"`
+	Master string `json:"master,omitempty"`
+	Addr   string `json:"addr,omitempty"`
+	// MasterAlive reports whether the session of the master's agent is alive.
+	MasterAlive bool   `json:"master_alive"`
+	Prev        string `json:"prev,omitempty"`
+	To          string `json:"to,omitempty"`
+	Why         string `json:"why,omitempty"`
+	Paused      bool   `json:"paused"`
+	PauseWhy    string `json:"pause_why,omitempty"`
+	// NoWrites is the reason why the master rejects writes. It is empty if the
+	// master accepts them, or if there is no master.
+	NoWrites string      `json:"no_writes,omitempty"`
+	Nodes    []redisJSON `json:"nodes"`
+	// Waiting lists running agents that have not joined the group.
+	Waiting  []waitingJSON `json:"waiting,omitempty"`
+	Cmd      *redisCmd     `json:"cmd,omitempty"`
+	Problems []string      `json:"problems,omitempty"`
+}
+
+// waitingJSON is an agent that has not joined its group, and the reason.
+type waitingJSON struct {
+	Node string `json:"node"`
+	Why  string `json:"why"`
+}
+
+// redisCmd is a command that is pending or was rejected.
+type redisCmd struct {
+	Verb  string `json:"verb"`
+	To    string `json:"to,omitempty"`
+	Epoch int64  `json:"epoch"`
+	Error string `json:"error,omitempty"`
+}
+
+// redisJSON is a node in groupJSON.
+type redisJSON struct {
+	Node   string `json:"node"`
+	Master bool   `json:"master"`
+	Addr   string `json:"addr"`
+	Role   string `json:"role"`
+	Offset int64  `json:"offset"`
+	// LagBytes is the difference between the master's offset and this offset. LagMs
+	// is the time since the replica last had all of the master's data. Both are set
+	// only for replicas.
+	LagBytes *int64 `json:"lag_bytes,omitempty"`
+	LagMs    *int64 `json:"lag_ms,omitempty"`
+	Link     string `json:"link,omitempty"`
+	Gate     string `json:"gate,omitempty"`
+	Session  string `json:"session"`
+	Alive    bool   `json:"alive"`
+	BeatMs   *int64 `json:"beat_age_ms,omitempty"`
+	Epoch    int64  `json:"epoch"`
+	Priority int    `json:"priority"`
+	Sentinel string `json:"sentinel,omitempty"`
+	Web      string `json:"web,omitempty"`
+	Note     string `json:"note,omitempty"`
+
+	notes []string // the parts of Note
+}
+
+// readGroups returns the state of groups and their sessions, those with problems
+// first.
+func readGroups(ctx context.Context, db *client.Client, groups []*failover.Follower) ([]*groupJSON, error) {
+	var views []failover.View
+	var agents cli.Owners
+	for range readTries {
+		views = views[:0]
+		for _, f := range groups {
+			views = append(views, f.View())
+		}
+		var err error
+		if agents, err = agentSessions(ctx, db, views); err != nil {
+			return nil, err
+		}
+		// The sessions are newer than the views. If a master's agent is dead, there
+		// may be another master by now.
+		if current, err := awaitCurrent(ctx, db, groups, views, agents); err != nil {
+			return nil, err
+		} else if current {
+			break
+		}
+	}
+	var list []*groupJSON
+	for i := range views {
+		list = append(list, newGroup(&views[i], agents))
+	}
+	slices.SortStableFunc(list, func(a, b *groupJSON) int { return cmp.Compare(a.rank(), b.rank()) })
+	return list, nil
+}
+
+// awaitCurrent reports whether the registers that name a dead session are still the
+// current ones. If not, it waits until the group's follower has the new register.
+func awaitCurrent(ctx context.Context, db *client.Client, groups []*failover.Follower, views []failover.View, agents cli.Owners) (bool, error) {
+	current := true
+	for i := range views {
+		v := &views[i]
+		if v.Epoch == 0 || !agents[v.Register.Session].Dead {
+			continue
+		}
+		f, err := db.Get(ctx, failover.Paths(v.Group).Register())
+		if err != nil && !errors.Is(err, client.ErrNotExist) {
+			return false, err
+		}
+		if f.Rev > v.Epoch {
+			current = false
+			if err := groups[i].Catch(ctx, f.Rev); err != nil {
+				return false, err
+			}
+		}
+	}
+	return current, nil
+}
+
+// agentSessions returns the sessions in the views. A session without a heartbeat
+// for longer than its TTL counts as dead, even if no agent is running that could
+// end it.
+func agentSessions(ctx context.Context, db *client.Client, views []failover.View) (cli.Owners, error) {
+	ids := make(map[string]bool)
+	for i := range views {
+		v := &views[i]
+		ids[v.Register.Session] = true
+		for _, n := range slices.Concat(v.Nodes, v.Waiting) {
+			ids[n.Session] = true
+		}
+	}
+	return cli.ReadOwners(ctx, db, maps.Keys(ids))
+}
+
+// newGroup returns the state of a group. agents has the sessions in the view.
+func newGroup(v *failover.View, agents cli.Owners) *groupJSON {
+	g := &groupJSON{
+		Group: v.Group, State: "none", Epoch: v.Epoch, Prev: v.Register.Prev, To: v.Register.To, Why: v.Register.Why,
+		Paused: v.Conf.Paused, PauseWhy: v.Conf.PauseWhy, Problems: v.Problems, Nodes: []redisJSON{},
+	}
+	if v.Epoch != 0 {
+		g.State = string(v.Register.State)
+	}
+	if v.Register.Writable() {
+		g.Master, g.Addr = v.Register.Node, v.Register.Addr
+		g.MasterAlive = !agents[v.Register.Session].Dead
+		_, g.NoWrites = v.Serving()
+	}
+	for _, n := range v.Waiting {
+		if !agents[n.Session].Dead {
+			g.Waiting = append(g.Waiting, waitingJSON{Node: n.Name, Why: n.Stat.Note})
+		}
+	}
+	if v.Cmd != nil {
+		g.Cmd = &redisCmd{Verb: v.Cmd.Verb, To: v.Cmd.To, Epoch: v.Cmd.Epoch, Error: v.Cmd.Error}
+	}
+	for i := range v.Nodes {
+		g.Nodes = append(g.Nodes, newNode(v, &v.Nodes[i], agents))
+	}
+	return g
+}
+
+func newNode(v *failover.View, n *failover.NodeView, agents cli.Owners) redisJSON {
+	master, _ := v.Master()
+	j := redisJSON{
+		Node: n.Name, Master: v.Register.Writable() && n.Name == v.Register.Node, Addr: n.Addr, Role: n.Stat.Role, Offset: n.Stat.Offset, Link: n.Stat.Link,
+		Gate: n.Stat.Gate, Session: n.Session, Epoch: n.Stat.Epoch, Priority: n.Priority, Sentinel: n.Agent, Web: n.Web,
+	}
+	for _, text := range []string{n.Stat.Note, n.Stat.LinkWhy, n.Stat.Warning} {
+		if text != "" {
+			j.notes = append(j.notes, text)
+		}
+	}
+	j.Note = strings.Join(j.notes, "; ")
+	if j.Master {
+		// The agents of the replicas may have seen a newer offset.
+		for _, o := range v.Nodes {
+			if o.Stat.ReplID == n.Stat.ReplID {
+				j.Offset = max(j.Offset, o.Stat.MasterOffset)
+			}
+		}
+	}
+	if n.Stat.Role == failover.RoleReplica {
+		j.LagMs = &n.Stat.LagMs
+		if v.Register.Writable() {
+			lag := max(cmp.Or(n.Stat.MasterOffset, master.Stat.Offset)-n.Stat.Offset, 0)
+			j.LagBytes = &lag
+		}
+	}
+	s := agents[n.Session]
+	if j.Alive = n.Session != "" && !s.Dead; j.Alive {
+		j.BeatMs = &s.BeatMs
+	}
+	return j
+}
+
+// trouble returns why the group accepts no writes, or will soon accept none. It
+// returns nil if the group works.
+func (g *groupJSON) trouble() error {
+	switch {
+	case g.Master == "":
+		return errNoRedisMaster
+	case !g.MasterAlive:
+		return errDeadRedisMaster
+	case g.NoWrites != "":
+		return errNoRedisWrites
+	}
+	return nil
+}
+
+// rank orders groups: those that need attention first, then those with a node that
+// does not take part fully.
+func (g *groupJSON) rank() int {
+	lame := func(n redisJSON) bool { return !n.Alive || n.Note != "" }
+	switch {
+	case g.trouble() != nil:
+		return 0
+	case len(g.Problems)+len(g.Waiting) > 0, slices.ContainsFunc(g.Nodes, lame):
+		return 1
+	}
+	return 2
+}

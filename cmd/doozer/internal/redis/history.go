@@ -1,0 +1,82 @@
+package redis
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// histJSON is a failover in the output of history -o json.
+type histJSON struct {
+	Group string `json:"group"`
+	failover.Hist
+	TookMs int64 `json:"took_ms"`
+}
+
+func (c *command) addRedisHistory(parent *cobra.Command) {
+	var f redisFlags
+	cmd := c.Add(parent, cli.Verb{
+		Use:   "history",
+		Short: "Show the failovers of a group, and the data they lost",
+		Long: `History shows the recorded failovers and switches of a group, oldest first. LOST is the
+data that only other nodes had. It is known when these nodes have returned. Their agents
+save it to files on their hosts, which -o json names: commands or, if a server may have
+had more than the master, a copy of all its keys. A '+' after TOOK means that an
+operator accepted the loss.`,
+		Examples: []string{"doozer redis history", "doozer redis history -o json | jq 'select(.lost)'"},
+		Args:     cli.Args(),
+		Exit:     "  0   done, even if the list is empty\n  2   any error\n  3   no such group\n  64  usage",
+		Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
+			return c.withFollower(ctx, &f, c.redisHistory)
+		},
+	})
+	f.add(cmd)
+}
+
+func (c *command) redisHistory(_ context.Context, _ *client.Client, group *failover.Follower) error {
+	v := group.View()
+	t := c.NewList(">EPOCH", "BEGAN", "FROM", "TO", ">TOOK", "LOST", "WHY")
+	for _, h := range v.History {
+		took := max(h.Ended-h.Began, 0)
+		text := strconv.FormatInt(took, 10) + "ms"
+		if h.AcceptedLoss {
+			text += "+"
+		}
+		err := t.Add(histJSON{Group: v.Group, Hist: h, TookMs: took}, strconv.FormatInt(h.Epoch, 10), cli.Stamp(time.UnixMilli(h.Began)),
+			cli.OrDash(cli.Plain(h.From)), cli.Plain(h.To), text, lostText(h), cli.OrDash(cli.Plain(h.Why)))
+		if err != nil {
+			return err
+		}
+	}
+	return t.Flush()
+}
+
+// lostText summarizes the lost data.
+func lostText(h failover.Hist) string {
+	text := ""
+	for _, node := range slices.Sorted(maps.Keys(h.Lost)) {
+		l := h.Lost[node]
+		if text != "" {
+			text += ", "
+		}
+		if l.Keys > 0 {
+			text += fmt.Sprintf("%s: a copy of %d keys", cli.Plain(node), l.Keys)
+			continue
+		}
+		if l.Commands < 0 {
+			text += fmt.Sprintf("%s: %s, not saved", cli.Plain(node), cli.Size(l.Bytes))
+			continue
+		}
+		text += fmt.Sprintf("%s: %d commands", cli.Plain(node), l.Commands)
+	}
+	return cli.OrDash(text)
+}

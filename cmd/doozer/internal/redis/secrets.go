@@ -1,0 +1,125 @@
+package redis
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"log/slog"
+	"os"
+	"strings"
+	"sync"
+
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/usertext"
+)
+
+// reloading returns a function that calls read each time, so that the file can
+// change while the agent runs. If read fails, the function returns the last good
+// value. reloading itself returns an error if the first read fails.
+func reloading[T any](log *slog.Logger, file string, read func() (T, error)) (func() T, error) {
+	last, err := read()
+	if err != nil {
+		return nil, err
+	}
+	var mu sync.Mutex // guards last
+	return func() T {
+		value, err := read()
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil {
+			last = value
+		} else {
+			log.Warn("can't read a file; keeping its previous contents", "file", file, "err", err)
+		}
+		return last
+	}, nil
+}
+
+// login is a password and an optional user.
+type login struct{ user, password string }
+
+// credentials returns a function that reads user and password from a file at each
+// call, or nil if path is empty.
+func credentials(path string, log *slog.Logger) (func() (user, password string), error) {
+	if path == "" {
+		return nil, nil
+	}
+	read, err := reloading(log, path, func() (login, error) { return readAuth(path) })
+	if err != nil {
+		return nil, err
+	}
+	return func() (string, string) { l := read(); return l.user, l.password }, nil
+}
+
+// readAuth reads the first line of a file: a password, or a user and a password.
+func readAuth(path string) (login, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return login{}, err
+	}
+	if text, err = usertext.Decode(text); err != nil {
+		return login{}, cli.Usagef("%s: %w", path, err)
+	}
+	line, _, _ := strings.Cut(string(text), "\n")
+	switch f := strings.Fields(line); len(f) {
+	case 1:
+		return login{"", f[0]}, nil
+	case 2:
+		return login{f[0], f[1]}, nil
+	}
+	return login{}, cli.Usagef("%s: the first line must be a password, or a user and a password", path)
+}
+
+// tlsFiles are the certificate files for one side of TLS connections.
+type tlsFiles struct{ ca, cert, key string }
+
+func (f tlsFiles) any() bool { return f.ca+f.cert+f.key != "" }
+
+// client returns the configuration for connections to the Redis servers.
+func (f tlsFiles) client() (*tls.Config, error) {
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
+	var err error
+	if f.ca != "" {
+		if cfg.RootCAs, err = readPool(f.ca); err != nil {
+			return nil, err
+		}
+	}
+	if f.cert != "" {
+		pair, err := tls.LoadX509KeyPair(f.cert, f.key)
+		if err != nil {
+			return nil, err
+		}
+		cfg.Certificates = []tls.Certificate{pair}
+	}
+	return cfg, nil
+}
+
+// server returns the configuration for a port. It reads the certificate for each
+// connection, so that the certificate can be renewed. If ca is set, clients must
+// present a certificate too.
+func (f tlsFiles) server(log *slog.Logger) (*tls.Config, error) {
+	read, err := reloading(log, f.cert, func() (tls.Certificate, error) { return tls.LoadX509KeyPair(f.cert, f.key) })
+	if err != nil {
+		return nil, err
+	}
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12, GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+		pair := read()
+		return &pair, nil
+	}}
+	if f.ca != "" {
+		cfg.ClientAuth = tls.RequireAndVerifyClientCert
+		cfg.ClientCAs, err = readPool(f.ca)
+	}
+	return cfg, err
+}
+
+func readPool(path string) (*x509.CertPool, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, err
+	}
+	pool := x509.NewCertPool()
+	if !pool.AppendCertsFromPEM(text) {
+		return nil, cli.Usagef("%s contains no certificate", path)
+	}
+	return pool, nil
+}

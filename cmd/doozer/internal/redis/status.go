@@ -1,0 +1,164 @@
+package redis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// Errors of status. With errDeadRedisMaster, the master accepts writes only until
+// its gate closes. With the others, no server accepts writes.
+var (
+	errNoRedisMaster   = errors.New("the group has no master")
+	errDeadRedisMaster = errors.New("the agent of the master is dead")
+	errNoRedisWrites   = errors.New("the master rejects writes")
+)
+
+func (c *command) addRedisStatus(parent *cobra.Command) {
+	var f redisFlags
+	var watch bool
+	var agents []string
+	cmd := c.Add(parent, cli.Verb{
+		Use:   "status [--watch] [--wide]",
+		Short: "Show the master and all nodes of each group",
+		Long: `Status shows the master (*) of a group and, for each node, the state that its agent last
+published: its role and offset, the time since it last had all data of the master (LAG),
+and the link to the master. All agents publish their offsets together, every few seconds
+while there are writes.
+
+--wide adds the gate, which only the master's agent opens, the time since the last
+heartbeat of the agent by the clock of this machine (SESSION), and the epoch that the
+agent knows.
+
+If doozer can't answer, status asks the agents at their --web ports, and exits with 2.
+If all doozer nodes are down, name these ports with --agents.
+
+Without --group, it shows all groups, those that need attention first. With -o json, it
+prints one object per line for each group.
+
+With --watch, it updates the output after each change and every second, until it is
+interrupted. With -o json, it then prints an object for each change.`,
+		Examples: []string{
+			"doozer redis status",
+			"doozer redis status --group cache --watch",
+			"doozer redis status --agents h1:9121,h2:9121,h3:9121",
+			"doozer redis status -o json | jq -r .addr",
+		},
+		Args: cli.Args(),
+		Exit: "  0   each group has a master that accepts writes and has a live agent\n  2   otherwise, and for any error\n  3   no such group\n  64  usage",
+		Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
+			if err := f.check(); err != nil {
+				return err
+			}
+			if watch {
+				return c.redisWatch(ctx, &f)
+			}
+			err := c.WithClient(ctx, c.followAll(&f, c.redisStatus))
+			if cli.IsUnreachable(err) || errors.Is(err, context.DeadlineExceeded) {
+				return cmp.Or(c.askAgents(ctx, f.group, agents), err)
+			}
+			return err
+		},
+	})
+	cmd.Flags().StringVarP(&f.group, "group", "g", "", "`name` of the group (default: all groups)")
+	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "update the output after each change, until interrupted")
+	cmd.Flags().BoolVar(&c.wide, "wide", false, "also show the gate, session and epoch of each agent")
+	cmd.Flags().StringSliceVar(&agents, "agents", nil, "the agents' --web `ports`, as host:port,..., to ask if doozer can't answer")
+	cmd.MarkFlagsMutuallyExclusive("watch", "agents")
+}
+
+func (c *command) redisStatus(ctx context.Context, db *client.Client, groups []*failover.Follower) error {
+	list, err := readGroups(ctx, db, groups)
+	if err != nil {
+		return err
+	}
+	if err := c.printGroups(list); err != nil {
+		return err
+	}
+	if len(list) == 1 {
+		return list[0].trouble()
+	}
+	var names []string
+	for _, g := range list {
+		if g.trouble() != nil {
+			names = append(names, g.Group)
+		}
+	}
+	if len(names) > 0 {
+		return fmt.Errorf("%d of %d groups need attention: %s", len(names), len(list), strings.Join(names, ", "))
+	}
+	return nil
+}
+
+// redisWatch shows the groups until ctx is done, which is not an error once they
+// have been shown.
+func (c *command) redisWatch(ctx context.Context, f *redisFlags) error {
+	began := false
+	err := c.WithUnbounded(ctx, c.followAll(f, func(ctx context.Context, db *client.Client, groups []*failover.Follower) error {
+		return c.repaint(ctx, db, groups, &began)
+	}))
+	if began && ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+func (c *command) repaint(ctx context.Context, db *client.Client, groups []*failover.Follower, began *bool) error {
+	changes := make([]<-chan struct{}, len(groups))
+	for {
+		// A program that reads the output needs only the groups that have changed.
+		var changed []*failover.Follower
+		for i, g := range groups {
+			if now := g.Changed(); now != changes[i] || c.Format == cli.FormatText {
+				changes[i], changed = now, append(changed, g)
+			}
+		}
+		list, err := readGroups(ctx, db, changed)
+		if err != nil && ctx.Err() != nil {
+			return err
+		}
+		if c.Format == cli.FormatText && cli.IsTerminal(c.Out) {
+			// Move the cursor to the top left corner, and clear the screen below
+			// it.
+			c.Stdout.WriteString("\x1b[H\x1b[J")
+		}
+		if err != nil {
+			// The store may be available again at the next attempt.
+			fmt.Fprintln(c.Stdout, cli.Plain(cli.Reason(err)))
+		} else if err := c.printGroups(list); err != nil {
+			return err
+		}
+		if err := c.Stdout.Flush(); err != nil {
+			return err
+		}
+		*began = true
+		if err := c.awaitChange(ctx, changes); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitChange waits until one of the channels is closed. On a terminal, it waits
+// for at most redisTick, since the ages change all the time.
+func (c *command) awaitChange(ctx context.Context, changes []<-chan struct{}) error {
+	if c.Format == cli.FormatText && cli.IsTerminal(c.Out) {
+		tick, cancel := context.WithTimeout(ctx, redisTick)
+		defer cancel()
+		changes = append(changes, tick.Done())
+	}
+	var cases []reflect.SelectCase
+	for _, ch := range append(changes, ctx.Done()) {
+		cases = append(cases, reflect.SelectCase{Dir: reflect.SelectRecv, Chan: reflect.ValueOf(ch)})
+	}
+	reflect.Select(cases)
+	return ctx.Err()
+}

@@ -1,0 +1,140 @@
+package redis
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// masterJSON is the output of switch and promote.
+type masterJSON struct {
+	Group string `json:"group"`
+	Node  string `json:"node"`
+	Addr  string `json:"addr"`
+	Epoch int64  `json:"epoch"`
+	Prev  string `json:"prev,omitempty"`
+	// TookMs is the duration of the switch by the clocks of the agents. AskedMs is
+	// the time that this command waited for it.
+	TookMs  *int64 `json:"took_ms,omitempty"`
+	AskedMs int64  `json:"asked_ms"`
+}
+
+func (c *command) addRedisSwitch(parent *cobra.Command) {
+	var f redisFlags
+	var to string
+	cmd := c.Add(parent, cli.Verb{
+		Use:   "switch [--to NODE]",
+		Short: "Make another node the master, without losing data",
+		Long: `Switch asks the agents to make another node the master, either --to or the best one, and
+waits until it is. No data is lost: the old master stops accepting writes, and the new
+master takes over with all of its data. Switch also works while the group is paused. It
+is rejected if there is no master; then see promote.
+
+If the command does not complete within --timeout, it is withdrawn, unless an agent has
+already started it.`,
+		Examples: []string{"doozer redis switch", "doozer redis switch --group cache --to b", "doozer redis switch -o json | jq .took_ms"},
+		Args:     cli.Args(),
+		Exit:     exitRedis,
+		Writes:   true,
+		Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
+			return c.sendCommand(ctx, &f, failover.Cmd{Verb: failover.VerbSwitch, To: to})
+		},
+	})
+	f.add(cmd)
+	cmd.Flags().StringVar(&to, "to", "", "`node` that becomes the master")
+}
+
+func (c *command) addRedisPromote(parent *cobra.Command) {
+	var f redisFlags
+	var accept bool
+	cmd := c.Add(parent, cli.Verb{
+		Use:   "promote NODE --accept-loss",
+		Short: "Make a node the master, even if writes are lost",
+		Long: `Promote makes NODE the master of a group that has none, because its agents elect none:
+the history of the remaining nodes is too old, they are too far behind, or they may lack
+writes that were confirmed to be on replicas. The group then loses all data that only
+other nodes have. With --accept-loss you confirm that. Before these nodes follow the new
+master, their agents save the data to files: see history. If the group has a live
+master, use switch instead.`,
+		Examples: []string{"doozer redis promote --accept-loss b", "doozer redis promote b --group cache --accept-loss"},
+		Args:     cli.Args("NODE"),
+		Exit:     exitRedis,
+		Writes:   true,
+		Run: func(ctx context.Context, _ *cobra.Command, given []string) error {
+			if !accept {
+				return cli.Usagef("missing flag --accept-loss: writes may be lost")
+			}
+			return c.sendCommand(ctx, &f, failover.Cmd{Verb: failover.VerbPromote, To: given[0], AcceptLoss: true})
+		},
+	})
+	f.add(cmd)
+	cmd.Flags().BoolVar(&accept, "accept-loss", false, "confirm that writes may be lost")
+}
+
+// sendCommand sends a command to the agents and reports its outcome.
+func (c *command) sendCommand(ctx context.Context, f *redisFlags, cmd failover.Cmd) error {
+	if cmd.To != "" {
+		if err := failover.CheckNode(cmd.To); err != nil {
+			return cli.AsUsage(err)
+		}
+	}
+	return c.withFollower(ctx, f, func(ctx context.Context, db *client.Client, group *failover.Follower) error {
+		before, asked := group.View(), time.Now()
+		if before.Epoch == 0 {
+			return fmt.Errorf("%w: the group has not elected its first master yet", failover.ErrRefused)
+		}
+		v, err := failover.Ask(ctx, db, group, cmd)
+		if err != nil && ctx.Err() != nil {
+			return c.unknownOutcome(ctx, db, cmd, before)
+		}
+		if err != nil {
+			return err
+		}
+		j := masterJSON{
+			Group: v.Group, Node: v.Register.Node, Addr: v.Register.Addr, Epoch: v.Epoch, Prev: before.Register.Node,
+			AskedMs: time.Since(asked).Milliseconds(),
+		}
+		if j.Prev == "" {
+			j.Prev = before.Register.Prev
+		}
+		took := ""
+		if h := len(v.History) - 1; h >= 0 && v.History[h].Epoch > before.Epoch && v.History[h].Ended >= v.History[h].Began {
+			ms := v.History[h].Ended - v.History[h].Began
+			j.TookMs, took = &ms, fmt.Sprintf(" It took %d ms.", ms)
+		}
+		return c.Print(fmt.Sprintf("%s is the master, at %s, epoch %d.%s", cli.Plain(j.Node), cli.Plain(j.Addr), j.Epoch, took), j)
+	})
+}
+
+// unknownOutcome reports what is known about a command that did not complete in
+// time. The agents may still execute it. The check has its own time limit.
+func (c *command) unknownOutcome(ctx context.Context, db *client.Client, cmd failover.Cmd, before failover.View) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askedTimeout)
+	defer cancel()
+	seen := "the store does not respond, so its state is unknown"
+	p := failover.Paths(before.Group)
+	register, err := db.Get(ctx, p.Register())
+	if errors.Is(err, client.ErrNotExist) {
+		err = nil
+	}
+	started := err == nil && register.Rev != before.Epoch
+	if err == nil && !started {
+		_, err = db.Get(ctx, p.Cmd())
+	}
+	switch {
+	case started:
+		seen = fmt.Sprintf("it started at epoch %d", register.Rev)
+	case errors.Is(err, client.ErrNotExist):
+		seen = "it was withdrawn before an agent started it"
+	case err == nil:
+		seen = "it is still waiting for an agent"
+	}
+	return fmt.Errorf("%w: %s did not complete within --timeout: %s; see 'doozer redis status'", client.ErrUnknownOutcome, cmd.Verb, seen)
+}

@@ -1,0 +1,121 @@
+package render
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"text/template"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/registry"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/usertext"
+)
+
+// page is one execution of the template.
+type page struct {
+	ctx  context.Context
+	db   *client.Client
+	rev  int64    // the rev at which it reads all files
+	read []string // the paths and globs read so far, without duplicates
+}
+
+// file is an element of the result of find in a template.
+type file struct{ Path, Name, Value string }
+
+// instance is an element of the result of service in a template.
+type instance struct {
+	Addr, Host, Port string
+	Meta             map[string]string
+}
+
+// parse parses a template. Each execution replaces its functions with the methods
+// of a page.
+func parse(name, text string) (*template.Template, error) {
+	return template.New(name).Option("missingkey=error").Funcs((&page{}).funcs()).Parse(text)
+}
+
+func (p *page) funcs() template.FuncMap {
+	return template.FuncMap{"get": p.get, "find": p.find, "service": p.service, "json": parseJSON}
+}
+
+// text executes the template on the store at p.rev.
+func (p *page) text(t *template.Template) ([]byte, error) {
+	t, err := t.Clone()
+	if err != nil {
+		return nil, err
+	}
+	var out bytes.Buffer
+	err = t.Funcs(p.funcs()).Execute(&out, nil)
+	return out.Bytes(), err
+}
+
+func (p *page) get(path string) (string, error) {
+	p.note(path)
+	f, err := p.db.Get(p.ctx, path, client.AtRev(p.rev))
+	return string(f.Value), named(path, err)
+}
+
+func (p *page) find(glob string) (found []file, err error) {
+	files, err := p.files(glob)
+	if len(files) == 0 && err == nil {
+		return nil, named(glob, cli.CheckGlob(p.ctx, p.db, glob, client.AtRev(p.rev)))
+	}
+	for _, f := range files {
+		found = append(found, file{f.Path, f.Path[strings.LastIndexByte(f.Path, '/')+1:], string(f.Value)})
+	}
+	return found, err
+}
+
+func (p *page) service(name string) (found []instance, err error) {
+	if name == "" || strings.ContainsAny(name, "/*?") {
+		return nil, fmt.Errorf("service %q: not the name of a service", name)
+	}
+	files, err := p.files(registry.Dir + "/" + name + "/*")
+	for _, in := range registry.Instances(files) {
+		host, port, _ := net.SplitHostPort(in.Addr) // a registration by hand may have any text as its address
+		found = append(found, instance{in.Addr, host, port, in.Meta})
+	}
+	return found, err
+}
+
+func (p *page) files(glob string) (found []client.File, err error) {
+	p.note(glob)
+	for f, err := range p.db.Walk(p.ctx, glob, client.AtRev(p.rev)) {
+		if err != nil {
+			return nil, named(glob, err)
+		}
+		found = append(found, f)
+	}
+	return found, nil
+}
+
+func parseJSON(text string) (v any, err error) {
+	b, err := usertext.Decode([]byte(text))
+	if err == nil {
+		err = json.Unmarshal(b, &v)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("not JSON: %w", err)
+	}
+	return v, nil
+}
+
+// named adds the path to an error. It leaves transient errors unchanged.
+func named(path string, err error) error {
+	if err == nil || cli.IsUnreachable(err) {
+		return err
+	}
+	return errors.New(path + ": " + cli.Reason(err))
+}
+
+func (p *page) note(glob string) {
+	if !slices.Contains(p.read, glob) {
+		p.read = append(p.read, glob)
+	}
+}

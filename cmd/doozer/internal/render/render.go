@@ -1,0 +1,229 @@
+package render
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"text/template"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+	"github.com/doozer-store/doozer/internal/usertext"
+)
+
+// slowCommand is the time after which render reports that a command is still
+// running. defaultCommandTime is the default of --command-timeout.
+const (
+	slowCommand        = 10 * time.Second
+	defaultCommandTime = 5 * time.Minute
+)
+
+// command is one invocation of the verb.
+type command struct {
+	*cli.Env
+	file        string
+	page        *template.Template
+	path        string        // path of the command's program
+	argv        []string      // the command and its arguments; empty if there is none
+	check       string        // shell command that accepts or rejects the new text; may be empty
+	commandTime time.Duration // limit for the command and the check
+	grace       time.Duration // time between SIGTERM and SIGKILL for both
+	collect     time.Duration // pause after a change
+	// pending is set if the text has changed since the command last succeeded.
+	pending bool
+}
+
+// Register adds the verb render.
+func Register(env *cli.Env, root *cobra.Command) {
+	c := &command{Env: env}
+	var once bool
+	cmd := c.Add(root, cli.Verb{
+		Use:   "render TEMPLATE FILE [-- COMMAND]",
+		Short: "Generate a file from the store, and keep it up to date",
+		Long: `Render executes the template and writes the result to FILE. It does so again whenever a
+file that the template has read changes. FILE is replaced atomically. COMMAND runs when
+the text of FILE has changed. If it fails, it is retried later, but only while render
+runs: if render stops before COMMAND succeeds, run COMMAND yourself.
+
+TEMPLATE is read once, at the start. It uses the language of Go's text/template, with
+these additional functions:
+
+    {{get "/app/limit"}}         the value of a file, which must exist
+    {{range find "/web/*"}}      the files that match a glob, each with
+    {{.Name}} {{.Path}} {{.Value}}{{end}}
+    {{range service "web"}}      the instances in 'doozer registry', each with
+    {{.Addr}} {{.Host}} {{.Port}} {{.Meta.zone}}{{end}}
+    {{(json (get "/app/db")).user}}   a member of a JSON value
+
+The template reads all files at the same rev. If it fails, for example because a file is
+missing, or if --check rejects the result, FILE remains unchanged.
+
+FILE keeps its owner, group and mode. A new file gets the mode that the umask allows.`,
+		Examples: []string{
+			"doozer render app.tmpl app.conf -- service app reload",
+			"doozer render --once app.tmpl app.conf",
+			"doozer render --check 'nginx -t -c {}' nginx.tmpl nginx.conf -- nginx -s reload",
+		},
+		Args: func(cmd *cobra.Command, args []string) error {
+			return cli.ArgsAndCommand(cmd, args, true, "TEMPLATE", "FILE")
+		},
+		Exit: cli.ExitPlain + "\n  126, 127  the command can't be executed, or was not found",
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			return c.run(ctx, args, once)
+		},
+	})
+	cmd.ValidArgsFunction = nil
+	cmd.Flags().BoolVar(&once, "once", false, "write FILE once, and exit")
+	cmd.Flags().StringVar(&c.check, "check", "", "replace FILE only if this shell `command` succeeds; {} is the path of the new text")
+	cmd.Flags().DurationVar(&c.commandTime, "command-timeout", defaultCommandTime, "stop COMMAND and the check after this time")
+	cmd.Flags().DurationVar(&c.grace, "grace", cli.ChildGrace, "time between SIGTERM and SIGKILL when COMMAND or the check is stopped")
+	cmd.Flags().DurationVar(&c.collect, "collect", 0, "after a change, wait this long for further changes")
+}
+
+func (c *command) run(ctx context.Context, args []string, once bool) error {
+	c.Subject, c.file, c.argv = args[0], args[1], args[2:]
+	if c.commandTime <= 0 || c.collect < 0 || c.grace < 0 {
+		return cli.Usagef("--command-timeout must be more than 0, and --collect and --grace not less than 0")
+	}
+	if err := checkTarget(c.file); err != nil {
+		return err
+	}
+	text, err := usertext.ReadFile(args[0])
+	if err != nil {
+		return err
+	}
+	if c.page, err = parse(args[0], string(text)); err != nil {
+		return cli.AsUsage(err)
+	}
+	if len(c.argv) > 0 {
+		if c.path, err = cli.FindProgram(c.argv[0]); err != nil {
+			return err
+		}
+	}
+	if once {
+		return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+			_, err := c.render(ctx, db)
+			return err
+		})
+	}
+	return c.WithUnbounded(ctx, c.follow)
+}
+
+// follow renders until ctx is done. It reports each error once, and retries after a
+// change or a delay.
+func (c *command) follow(ctx context.Context, db *client.Client) error {
+	retry := cli.Backoff{First: cli.RetrySlot, Limit: time.Minute}
+	reported := ""
+	for {
+		var p *page
+		err := c.UntilReachable(ctx, func() (err error) {
+			p, err = c.render(ctx, db)
+			return err
+		})
+		if ctx.Err() != nil {
+			return nil
+		}
+		var limit time.Duration
+		if err != nil {
+			if text := cli.Reason(err); text != reported {
+				c.Warn(text)
+				reported = text
+			}
+			limit = retry.Next(0, 0)
+		} else {
+			retry, reported = cli.Backoff{First: retry.First, Limit: retry.Limit}, ""
+		}
+		if err := p.awaitChange(limit); err != nil {
+			return err
+		}
+		if c.collect > 0 {
+			cli.Pause(ctx, c.collect)
+		}
+	}
+}
+
+// render writes the file once. If the text has changed since the command last
+// succeeded, it runs the command.
+func (c *command) render(ctx context.Context, db *client.Client) (*page, error) {
+	p := &page{ctx: ctx, db: db}
+	var err error
+	if p.rev, err = db.Rev(ctx); err != nil {
+		return p, err
+	}
+	text, err := p.text(c.page)
+	if err != nil {
+		return p, err
+	}
+	changed, err := replace(c.file, text, func(path string) error {
+		if c.check == "" {
+			return nil
+		}
+		// The shell gets the path as an argument, so its characters have no effect.
+		script := strings.ReplaceAll(c.check, "{}", `"$1"`)
+		if err := c.exec(ctx, runner.Command{Path: "/bin/sh", Args: []string{"sh", "-c", script, "sh", path}}); err != nil {
+			return fmt.Errorf("%s was not changed, because --check rejected the new text: %w", c.file, err)
+		}
+		return nil
+	})
+	if err != nil {
+		return p, err
+	}
+	c.pending = c.pending || changed
+	if !c.pending || len(c.argv) == 0 {
+		return p, nil
+	}
+	if err := c.exec(ctx, runner.Command{Path: c.path, Args: c.argv}); err != nil {
+		return p, fmt.Errorf("%s: %w", c.argv[0], err)
+	}
+	c.pending = false
+	return p, nil
+}
+
+// exec runs a command, reports if it takes long, and stops it at c.commandTime.
+func (c *command) exec(ctx context.Context, cmd runner.Command) error {
+	limited, cancel := context.WithTimeout(ctx, c.commandTime)
+	defer cancel()
+	slow := time.AfterFunc(slowCommand, func() {
+		c.Warn(fmt.Sprintf("%s is still running after %v; later changes wait until it exits", cmd.Args[0], slowCommand))
+	})
+	defer slow.Stop()
+	cmd.Grace = c.grace
+	err := runner.Run(limited, c.Env, nil, false, cmd)
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		return fmt.Errorf("stopped after %v, the limit of --command-timeout", c.commandTime)
+	}
+	return err
+}
+
+// awaitChange waits until a file that p has read changes. If limit is not 0, it
+// waits at most that long.
+func (p *page) awaitChange(limit time.Duration) error {
+	ctx, cancel := context.WithCancel(p.ctx)
+	defer cancel()
+	if limit > 0 {
+		var stop context.CancelFunc
+		ctx, stop = context.WithTimeout(ctx, limit)
+		defer stop()
+	}
+	var wg sync.WaitGroup
+	errs := make([]error, len(p.read))
+	for i, glob := range p.read {
+		wg.Go(func() {
+			defer cancel()
+			if _, err := p.db.Wait(ctx, glob, p.rev+1); ctx.Err() == nil && !errors.Is(err, client.ErrTooLate) && !cli.IsUnreachable(err) {
+				errs[i] = err
+			}
+		})
+	}
+	if len(p.read) == 0 {
+		<-ctx.Done() // the template reads no files, so its result never changes
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}

@@ -1,0 +1,276 @@
+package ring
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/ring"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+const ringLong = `Ring shows and changes consistent hash rings, which map keys to nodes. A ring is one
+file, /ring/NAME, and its rev is the epoch of the ring. Programs follow it with package
+client/ring. Nodes are hashed by name, so a new address moves no keys.
+
+Without NAME, ring lists all rings. Without ACTION, it shows the ring. The actions are:
+
+    new               create a ring without nodes: --algo, --parts, --points, --copies,
+                      --spread zone
+    add NODE ADDR     add a node; with --ref, ADDR is the path of a file that contains
+                      the address. --weight, --zone. With --warm the node is joining:
+                      the previous owners remain second owners until 'up'
+    rm NODE           remove a node
+    addr NODE ADDR    change the address of a node (--ref: the file that contains it)
+    weight NODE W     change the share of a node, from 0.001 to 1000; the default is 1.
+                      With --warm, a ring of slots moves them with 'take'
+    drain NODE        move the keys of a node away; it remains their second owner until
+                      'rm'
+    up NODE           end the state joining, draining or down
+    down NODE         skip a node until 'up'; it keeps its place in the ring
+    take NODE [SLOTS] slots only: confirm that NODE has the data of SLOTS (0-40,77;
+                      default: all that are moving to it)
+    balance           slots only: balance the shares with as few moves as possible
+    who KEY...        show the owners of keys
+    plan ACTION ...   show what one of the changes above would move, without making it
+    stats             show the share of each node; with --words FILE, compare how the
+                      ring and three simpler methods distribute the words in FILE
+    show              show the ring
+
+Changes print the new rev. They use compare-and-set, so several people can change a ring
+at the same time. The algorithms, the states and the file format are described in
+https://github.com/doozer-store/doozer/blob/main/docs/ring.md.`
+
+// ringFlags are the flags of ring. Each action accepts some of them.
+type ringFlags struct {
+	algo, spread          string
+	parts, points, copies cli.CountFlag
+	ref, warm             bool
+	weight                weightFlag
+	zone, words, message  string
+	owners                cli.CountFlag
+}
+
+// ringAction is an action, which follows the name of the ring on the command line.
+type ringAction struct {
+	name  string
+	args  []string // names of the arguments, in the format of cli.Args
+	flags []string
+	many  bool // the last argument may be repeated
+	// edit returns the change that the action makes. It is nil for new and for
+	// actions that change nothing.
+	edit func(f *ringFlags, args []string) func(*ring.File) error
+	run  func(c *command, ctx context.Context, r *ringCall) error
+}
+
+// ringCall is an action with its arguments.
+type ringCall struct {
+	name   string // of the ring
+	action *ringAction
+	args   []string
+	flags  *ringFlags
+}
+
+func ringActions() []ringAction {
+	edit := (*command).ringEdit
+	return []ringAction{
+		{name: "new", flags: []string{"algo", "parts", "points", "copies", "spread", "message"}, run: (*command).ringNew},
+		{name: "add", args: []string{"NODE", "ADDR"}, flags: []string{"ref", "weight", "zone", "warm", "message"}, edit: ringAdd, run: edit},
+		{name: "rm", args: []string{"NODE"}, flags: []string{"message"}, edit: ringNode((*ring.File).Remove), run: edit},
+		{name: "addr", args: []string{"NODE", "ADDR"}, flags: []string{"ref", "message"}, edit: ringAddr, run: edit},
+		{name: "weight", args: []string{"NODE", "W"}, flags: []string{"warm", "message"}, edit: ringWeight, run: edit},
+		{name: "drain", args: []string{"NODE"}, flags: []string{"message"}, edit: ringNode((*ring.File).Drain), run: edit},
+		{name: "up", args: []string{"NODE"}, flags: []string{"message"}, edit: ringNode((*ring.File).Up), run: edit},
+		{name: "down", args: []string{"NODE"}, flags: []string{"message"}, edit: ringNode((*ring.File).Down), run: edit},
+		{name: "take", args: []string{"NODE", "[SLOTS]"}, flags: []string{"message"}, edit: ringTake, run: edit},
+		{name: "balance", flags: []string{"warm", "message"}, edit: ringBalance, run: edit},
+		{name: "who", args: []string{"KEY"}, many: true, flags: []string{"owners"}, run: (*command).ringWho},
+		{name: "plan", args: []string{"ACTION"}, many: true, flags: []string{"ref", "weight", "zone", "warm"}, run: (*command).ringPlan},
+		{name: "stats", flags: []string{"words"}, run: (*command).ringStats},
+		{name: "show", run: (*command).ringShow},
+	}
+}
+
+func (c *command) addRing(root *cobra.Command) {
+	var flags ringFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:   "ring [NAME [ACTION [ARG]...]]",
+		Short: "Show or change consistent hash rings",
+		Long:  ringLong,
+		Examples: []string{
+			"doozer ring cache new",
+			"doozer ring cache add n1 10.0.0.1:11211",
+			"doozer ring cache add n2 10.0.0.2:11211",
+			"doozer ring cache who user:42",
+			"doozer ring cache plan add n5 10.0.0.5:11211",
+			"doozer ring cache drain n2 -m 'disk is failing'",
+			"doozer ring cache stats --words /usr/share/dict/words",
+			"doozer ring -o json cache show | jq '.nodes[].addr'",
+		},
+		Args: cobra.ArbitraryArgs,
+		Exit: `  0   done
+  1   new: the ring already exists; other actions: other clients kept changing the ring
+  2   any other error, such as an unknown node, a bad ring file or an unknown outcome
+  3   no such ring
+  64  usage`,
+		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			return c.ring(ctx, cmd, args, &flags)
+		},
+	})
+	flags.add(cmd)
+	cmd.ValidArgsFunction = c.completeRing
+}
+
+func (f *ringFlags) add(cmd *cobra.Command) {
+	flags := cmd.Flags()
+	flags.StringVar(&f.algo, "algo", "hrw", "new: `algorithm` that assigns keys to nodes: hrw, slots or md5")
+	flags.Var(&f.parts, "parts", "new: number of parts into which the keys are divided")
+	flags.Var(&f.points, "points", "new, with --algo md5: number of points of a node with weight 1")
+	flags.Var(&f.copies, "copies", "new: number of owners of each key")
+	flags.StringVar(&f.spread, "spread", "", "new: 'zone' places the copies of a key in different zones")
+	flags.BoolVar(&f.ref, "ref", false, "add, addr: ADDR is the path of a file that contains the address")
+	flags.Var(&f.weight, "weight", "add: share of the node, relative to the other nodes")
+	flags.StringVar(&f.zone, "zone", "", "add: failure domain of the node, such as a rack or a site")
+	flags.BoolVar(&f.warm, "warm", false, "add, weight, balance: keep the previous owners of moving keys as second owners")
+	flags.Var(&f.owners, "owners", "who: number of owners to show (default: the copies of the ring)")
+	flags.StringVar(&f.words, "words", "", "stats: `file` with one word per line; '-' is stdin")
+	cli.AddMessage(cmd, &f.message)
+}
+
+// ring runs the action in args. It validates all arguments before it sends a
+// request.
+func (c *command) ring(ctx context.Context, cmd *cobra.Command, args []string, flags *ringFlags) error {
+	if len(args) == 0 {
+		return c.WithClient(ctx, c.ringList)
+	}
+	path, err := ring.Path(args[0])
+	if err != nil {
+		return cli.AsUsage(err)
+	}
+	c.Subject = path
+	words := args[1:]
+	if len(words) == 0 {
+		words = []string{"show"}
+	}
+	call := ringCall{name: args[0], args: words[1:], flags: flags}
+	if call.action, err = findAction(words); err != nil {
+		return err
+	}
+	var wrong error
+	cmd.Flags().Visit(func(f *pflag.Flag) {
+		if !slices.Contains(call.action.flags, f.Name) && cmd.InheritedFlags().Lookup(f.Name) == nil {
+			wrong = cli.Usagef("--%s can't be used with %s", f.Name, call.action.name)
+		}
+	})
+	if wrong != nil {
+		return wrong
+	}
+	err = call.action.run(c, ctx, &call)
+	var op *client.OpError
+	if errors.Is(err, client.ErrNotExist) && errors.As(err, &op) && op.Path == path {
+		return fmt.Errorf("%w; create the ring with 'doozer ring %s new'", client.ErrNotExist, call.name)
+	}
+	return err
+}
+
+// findAction returns the action named by the first word, and checks the number of
+// its arguments.
+func findAction(words []string) (*ringAction, error) {
+	for _, a := range ringActions() {
+		if a.name != words[0] {
+			continue
+		}
+		if a.many && len(words) > 2 {
+			return &a, nil
+		}
+		return &a, cli.Args(a.args...)(nil, words[1:])
+	}
+	var names []string
+	for _, a := range ringActions() {
+		names = append(names, a.name)
+	}
+	return nil, cli.Usagef("unknown action %q: use one of %s", words[0], strings.Join(names, ", "))
+}
+
+// completeRing completes the names of rings, then actions.
+func (c *command) completeRing(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	var found []string
+	switch len(args) {
+	case 0:
+		paths, directive := c.CompletePath(cmd, nil, ring.Dir+"/"+typed)
+		for _, path := range paths {
+			found = append(found, strings.TrimPrefix(path, ring.Dir+"/"))
+		}
+		return found, directive
+	case 1:
+		for _, a := range ringActions() {
+			if strings.HasPrefix(a.name, typed) {
+				found = append(found, a.name)
+			}
+		}
+	}
+	return found, cobra.ShellCompDirectiveNoFileComp
+}
+
+// ringNew creates a ring.
+func (c *command) ringNew(ctx context.Context, r *ringCall) error {
+	f := &ring.File{
+		Algo: ring.Algo(r.flags.algo), Parts: int(r.flags.parts), Points: int(r.flags.points),
+		Copies: int(r.flags.copies), Spread: r.flags.spread,
+	}
+	if err := f.Check(); err != nil {
+		return cli.Usagef("%s", strings.TrimPrefix(err.Error(), ring.ErrBadFile.Error()+": "))
+	}
+	c.Writes = true
+	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+		rev, err := ring.Create(ctx, db, r.name, f, r.flags.options()...)
+		if err != nil {
+			return err
+		}
+		return c.PrintRev(rev)
+	})
+}
+
+// ringEdit changes a ring.
+func (c *command) ringEdit(ctx context.Context, r *ringCall) error {
+	if err := r.check(); err != nil {
+		return err
+	}
+	c.Writes = true
+	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+		var before, after *ring.File
+		rev, err := ring.Edit(ctx, db, r.name, func(f *ring.File) error {
+			before, after = f.Clone(), f
+			return r.action.edit(r.flags, r.args)(f)
+		}, r.flags.options()...)
+		if err != nil {
+			return err
+		}
+		if text := r.slotWarning(before, after); text != "" {
+			c.Warn(text)
+		}
+		return c.PrintRev(rev)
+	})
+}
+
+func (f *ringFlags) options() []client.WriteOption {
+	if f.message == "" {
+		return nil
+	}
+	return []client.WriteOption{client.Message(f.message)}
+}
+
+// command is one invocation of ring.
+type command struct{ *cli.Env }
+
+// Register adds the verb ring.
+func Register(env *cli.Env, root *cobra.Command) {
+	c := &command{env}
+	c.addRing(root)
+}

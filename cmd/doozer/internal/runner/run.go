@@ -1,0 +1,137 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/timing"
+)
+
+// Command describes a command and how to end it.
+type Command struct {
+	// Path is the path of the program. Args begins with its name.
+	Path string
+	Args []string
+	// Env is added to the environment of doozer.
+	Env []string
+	// Input is the command's standard input if HasInput is set. Otherwise the
+	// command inherits the guard's.
+	Input    []byte
+	HasInput bool
+	// Grace is the time between SIGTERM and SIGKILL when doozer stops the command.
+	Grace time.Duration
+	// Clean kills the processes that the command leaves behind when it exits. They
+	// are always killed if the command had to be stopped.
+	Clean bool
+	// OutputTail is the number of bytes at the end of the command's output that
+	// Exit.Output returns.
+	OutputTail int
+}
+
+// Hold is a lock, a leadership or the reservation of a job. The guard stops a
+// command before its Hold ends.
+type Hold interface {
+	// Deadline returns the time on session.BootTime at which the Hold ends unless
+	// it is extended, or 0 after its end.
+	Deadline() time.Duration
+}
+
+// Job is one run of a command.
+type Job struct {
+	Command
+	// Hold is nil if the command runs without a deadline. TTL is the time by which
+	// a heartbeat extends the Hold.
+	Hold Hold
+	TTL  time.Duration
+	// Signals are forwarded to the command.
+	Signals <-chan os.Signal
+	// Stop, if not nil, stops the command when it is closed.
+	Stop <-chan struct{}
+	// Started, if not nil, is called once with the process id of the command.
+	Started func(pid int)
+}
+
+// Exit describes the end of a command.
+type Exit struct {
+	// Status is the exit status, or 128 plus the number of the signal that killed
+	// the command.
+	Status int
+	Signal syscall.Signal // 0 if no signal killed the command
+	// Lost is set if the guard stopped the command because its Hold was about to
+	// end.
+	Lost   bool
+	Output []byte
+}
+
+// Err returns nil if the command succeeded, and otherwise an *ExitError.
+func (e Exit) Err() error {
+	if e.Status == 0 {
+		return nil
+	}
+	return &ExitError{e}
+}
+
+// ExitError reports that a command failed.
+type ExitError struct{ Exit }
+
+func (e *ExitError) Error() string {
+	if e.Signal != 0 {
+		return "signal: " + e.Signal.String()
+	}
+	return fmt.Sprintf("exit status %d", e.Status)
+}
+
+// Run runs a command once, and stops it when ctx is done. It forwards other signals
+// to the command if forward is set. If the command fails, the error wraps an
+// *ExitError.
+func Run(ctx context.Context, env *cli.Env, stdin io.Reader, forward bool, cmd Command) error {
+	g, err := Start(env, stdin)
+	if err != nil {
+		return err
+	}
+	defer g.Close()
+	job := Job{Command: cmd, Stop: ctx.Done()}
+	if forward {
+		signals, stop := Signals(syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
+		defer stop()
+		job.Signals = signals
+	}
+	exit, err := g.Run(job)
+	if err != nil {
+		return err
+	}
+	return exit.Err()
+}
+
+// AwaitMargin waits until the deadline of h is far enough away to stop a command
+// before it. It returns false if h was or may have been lost.
+func AwaitMargin(ctx context.Context, s *session.Session, h Hold) (held bool, err error) {
+	times := timing.Guarded(s.TTL())
+	for h.Deadline()-s.Now() <= times.Term+times.Kill {
+		l, err := s.Life(ctx)
+		if err == nil {
+			err = l.Fence(ctx)
+		}
+		if err != nil || h.Deadline() == 0 {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// launch returns the order that starts the command of j.
+func (g *Guard) launch(j Job) *launch {
+	l := &launch{Command: j.Command, Forever: j.Hold == nil}
+	l.Env = append(slices.Clone(g.environ), j.Env...)
+	times := timing.Guarded(j.TTL)
+	l.Term, l.Kill = times.Term, times.Kill
+	l.Foreground = !j.HasInput && foreground(g.cmd.Stdin)
+	return l
+}

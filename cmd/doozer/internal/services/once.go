@@ -1,0 +1,302 @@
+package services
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"syscall"
+	"time"
+	_ "time/tzdata" // for machines without a database of time zones
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/lock"
+	"github.com/doozer-store/doozer/client/once"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+)
+
+// onceFlags are the flags of once.
+type onceFlags struct {
+	every              time.Duration
+	at, cron, zone     string
+	tries              cli.CountFlag
+	retry, grace, ttl  time.Duration
+	list, now, metrics bool
+}
+
+const onceHelp = `Once is a cron for a group of machines. Start the same command line on all of them. One
+machine runs the command when it is due, and the others stand by. Runs never overlap.
+
+With --every, the first run starts immediately. With --at and --cron, a run is due at a
+time of day in --zone. If the clocks of the zone skip that time, the run is due when they
+change. If the time comes twice, it is due the first time. --cron follows crontab(5) and
+Debian's cron, where a minute or hour that begins with * just follows the clocks. If runs
+were due while no machine was running, only the latest of them takes place, as soon as a
+machine runs.
+
+A run counts only when its command has started and exited. If the machine dies or loses
+contact with the store, another machine repeats the run. The command is stopped before
+that, as under 'doozer lock', and has the same environment. If the command fails, once
+prints an error. With --tries, another machine then tries again, after --retry.
+
+Once runs until SIGTERM or Ctrl-C. It then stops the command, with SIGKILL after --grace,
+and another machine repeats the run. --timeout limits each request to the store, and
+nothing else.
+
+--list shows the last run of each job and the end of its output. --now makes one of the
+machines run the job immediately, waits for the end of the run, and prints the end of its
+output. --metrics prints the state of all jobs for Prometheus.`
+
+func (c *command) addOnce(root *cobra.Command) {
+	flags := &onceFlags{tries: 1}
+	cmd := c.Add(root, cli.Verb{
+		Use:   "once --every PERIOD NAME -- COMMAND [ARG]...",
+		Short: "Run a command periodically, on one of many machines",
+		Long:  onceHelp,
+		Examples: []string{
+			"doozer once --every 24h report -- ./send-report",
+			"doozer once --at 02:30 --zone Europe/Berlin --tries 3 backup -- ./backup",
+			"doozer once --cron '0 9 * * 1-5' reminder -- ./remind",
+			"doozer once --list",
+			"doozer once --now report",
+			"doozer get /once/report",
+		},
+		Args: flags.args,
+		Exit: "  0   stopped by a signal, or --list, --now or --metrics has succeeded\n  2   any other error; with --now, also if the run failed\n  3   --list: no such job\n  64  usage\n  126, 127  the command can't be executed, or was not found",
+		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				c.Subject = args[0]
+			}
+			switch {
+			case flags.list:
+				return c.WithClient(ctx, c.listOnce)
+			case flags.metrics:
+				return c.WithClient(ctx, c.onceMetrics)
+			case flags.now:
+				return c.runNow(ctx, args[0])
+			}
+			return c.once(ctx, flags, args)
+		},
+	})
+	cmd.Flags().DurationVar(&flags.every, "every", 0, "time between two runs, such as 10m or 24h")
+	cmd.Flags().StringVar(&flags.at, "at", "", "time of a daily run, such as 02:30")
+	cmd.Flags().StringVar(&flags.cron, "cron", "", "times of the runs as a cron `expression`: minute, hour, day, month, day of the week")
+	cmd.Flags().StringVar(&flags.zone, "zone", "UTC", "time zone of --at and --cron, such as Europe/Berlin")
+	cmd.Flags().Var(&flags.tries, "tries", "number of attempts at a run that fails")
+	cmd.Flags().DurationVar(&flags.retry, "retry", time.Minute, "delay before the next attempt")
+	cmd.Flags().DurationVar(&flags.grace, "grace", 10*time.Second, "time between SIGTERM and SIGKILL when once is stopped")
+	cmd.Flags().DurationVar(&flags.ttl, "ttl", 0, "time without a heartbeat after which another machine takes over")
+	cmd.Flags().Lookup("ttl").DefValue = "the period, but 15s to 1m"
+	cmd.Flags().BoolVar(&flags.list, "list", false, "show the last run of NAME or of all jobs")
+	cmd.Flags().BoolVar(&flags.now, "now", false, "make a machine run the job NAME immediately")
+	cmd.Flags().BoolVar(&flags.metrics, "metrics", false, "print the state of all jobs for Prometheus")
+}
+
+// args checks the arguments: a name and a command, or the arguments of --list,
+// --now or --metrics.
+func (f *onceFlags) args(cmd *cobra.Command, given []string) error {
+	schedules, others := 0, 0
+	for _, name := range []string{"every", "at", "cron"} {
+		if cmd.Flags().Changed(name) {
+			schedules++
+		}
+	}
+	for _, set := range []bool{f.list, f.now, f.metrics} {
+		if set {
+			others++
+		}
+	}
+	switch {
+	case others > 1 || others == 1 && schedules > 0:
+		return cli.Usagef("--list, --now, --metrics and the flags of a schedule can't be combined")
+	case f.list:
+		return cli.Args("[NAME]")(cmd, given)
+	case f.now:
+		return cli.Args("NAME")(cmd, given)
+	case f.metrics:
+		return cli.Args()(cmd, given)
+	case schedules == 0:
+		return cli.Usagef("missing flag --every, --at or --cron: when runs are due, such as --every 24h")
+	case schedules > 1:
+		return cli.Usagef("only one of --every, --at and --cron is possible")
+	case f.retry < 0 || f.grace < 0 || f.ttl < 0:
+		return cli.Usagef("--retry, --grace and --ttl must not be negative")
+	}
+	return withCommand("NAME")(cmd, given)
+}
+
+// schedule returns the schedule, and sets the default of ttl. A longer TTL lets a
+// command survive a longer outage of the store, but delays a takeover.
+func (f *onceFlags) schedule() (once.Schedule, error) {
+	ttl := time.Minute
+	if f.every != 0 {
+		ttl = min(max(f.every, session.DefaultTTL), ttl)
+	}
+	if f.ttl == 0 {
+		f.ttl = ttl
+	}
+	if f.at == "" && f.cron == "" {
+		s, err := once.Period(f.every)
+		if err != nil {
+			return nil, cli.Usagef("--every must be at least %v", once.MinPeriod)
+		}
+		return s, nil
+	}
+	zone, err := time.LoadLocation(f.zone)
+	if err != nil {
+		return nil, cli.Usagef("--zone: %w", err)
+	}
+	if f.at != "" {
+		s, err := once.At(f.at, zone)
+		if err != nil {
+			return nil, cli.Usagef("--at: %w", err)
+		}
+		return s, nil
+	}
+	s, err := once.Cron(f.cron, zone)
+	if err != nil {
+		return nil, cli.Usagef("--cron: %w", err)
+	}
+	return s, nil
+}
+
+// periodic runs the command of once.
+type periodic struct {
+	*command
+	*onceFlags
+	name  string
+	path  string // path of the command's program
+	argv  []string
+	s     *session.Session
+	guard *runner.Guard
+	// restart stops once.Run, to continue with another guard and session. broken is
+	// set if the guard was killed.
+	restart context.CancelFunc
+	broken  bool
+}
+
+// once runs the job until ctx is done, which is not an error.
+func (c *command) once(ctx context.Context, flags *onceFlags, args []string) error {
+	schedule, err := flags.schedule()
+	if err != nil {
+		return err
+	}
+	p := &periodic{command: c, onceFlags: flags, name: args[0], argv: args[1:]}
+	if p.path, err = cli.FindProgram(args[1]); err != nil {
+		return err
+	}
+	ctx, stop := runner.EndOnHangup(ctx)
+	defer stop()
+	if flags.every == 0 {
+		c.Warn("the next run is due at " + cli.Stamp(schedule.Next(time.Now())))
+	}
+	job := once.Job{Schedule: schedule, Tries: int(flags.tries), Retry: flags.retry, Log: c.Warn, Run: p.attempt}
+	for {
+		if p.guard, err = runner.Start(c.Env, nil); err != nil {
+			return err
+		}
+		within, cancel := context.WithCancel(ctx)
+		p.restart, p.broken = cancel, false
+		err = c.withReportedSession(within, flags.ttl, func(_ *client.Client, s *session.Session) error {
+			p.s = s
+			return once.Run(within, s, p.name, job)
+		}, p.guard.SessionOptions()...)
+		restart := within.Err() != nil
+		cancel()
+		p.guard.Close()
+		if ctx.Err() != nil {
+			return nil
+		}
+		if !restart {
+			return err
+		}
+	}
+}
+
+// attempt runs the command while it holds the lock once/NAME/run. The machines of
+// older releases run the command under this lock too.
+func (p *periodic) attempt(ctx context.Context, a *once.Attempt) error {
+	if p.broken {
+		p.restart()
+		return once.ErrInterrupted
+	}
+	name := "once/" + p.name + "/run"
+	lk, release, err := p.acquire(ctx, name, a.Turn)
+	if err != nil {
+		return fmt.Errorf("%w: %w", once.ErrInterrupted, err)
+	}
+	defer release()
+	if held, err := runner.AwaitMargin(ctx, p.s, lk); !held {
+		return errors.Join(once.ErrInterrupted, err)
+	}
+	signals, stop := runner.Signals(syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
+	defer stop()
+	exit, err := p.guard.Run(runner.Job{
+		Hold: lk, TTL: p.ttl, Signals: signals, Stop: ctx.Done(),
+		Command: runner.Command{
+			Path: p.path, Args: p.argv, Grace: p.grace, OutputTail: outputTail,
+			Env: []string{
+				"DOOZER_URI=" + p.Target(),
+				"DOOZER_LOCK_NAME=" + name,
+				"DOOZER_LOCK_TOKEN=" + strconv.FormatInt(lk.Token(), 10),
+				"DOOZER_LOCK_PATH=" + lk.Path(),
+			},
+		},
+	})
+	a.Output = string(exit.Output)
+	p.broken = errors.Is(err, runner.ErrGuardGone)
+	if exit.Lost {
+		return fmt.Errorf("%w: the store did not confirm a heartbeat in time", once.ErrInterrupted)
+	}
+	if err == nil {
+		err = exit.Err()
+	}
+	if err != nil && ctx.Err() == nil {
+		p.Warn(p.argv[0] + " failed: " + err.Error())
+	}
+	return err
+}
+
+// runLock is the lock under which a command runs.
+type runLock interface {
+	runner.Hold
+	Token() int64
+	Path() string
+}
+
+// acquire acquires the lock for a run. If the lock is free, but the store has no room
+// for its files, the run relies on the leadership alone.
+func (p *periodic) acquire(ctx context.Context, name string, turn *once.Turn) (_ runLock, release func(), err error) {
+	lk, err := lock.Acquire(ctx, p.s, name, lock.Why("doozer once"))
+	if err == nil {
+		// If the release fails, the session releases the lock.
+		return lk, func() { lk.Release(context.WithoutCancel(ctx)) }, nil
+	}
+	if !errors.Is(err, client.ErrTooLarge) {
+		return nil, nil, err
+	}
+	state, rev, readErr := line.Read(ctx, p.s.Store(), name)
+	if readErr != nil || len(state.Entries) > 0 {
+		return nil, nil, cmp.Or(readErr, err)
+	}
+	return turnLock{turn, rev}, func() {}, turn.Check(ctx)
+}
+
+// turnLock is a leadership in place of a lock. Its token is a rev at which the lock was
+// free, so the tokens of all runs still rise.
+type turnLock struct {
+	*once.Turn
+	token int64
+}
+
+func (l turnLock) Token() int64 { return l.token }
+
+// outputTail is the number of bytes at the end of a command's output that --list
+// shows.
+const outputTail = 2000

@@ -1,0 +1,239 @@
+package services
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/registry"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+)
+
+// instanceJSON is an instance of a service in JSON output.
+type instanceJSON struct {
+	Service string            `json:"service"`
+	Addr    string            `json:"addr"`
+	Meta    map[string]string `json:"meta,omitempty"`
+	Since   string            `json:"since"`
+}
+
+func instanceOf(service string, in registry.Instance) instanceJSON {
+	return instanceJSON{Service: service, Addr: in.Addr, Meta: in.Meta, Since: cli.StampJSON(in.Since)}
+}
+
+// serviceJSON is a service with all its instances, as ls --watch prints it.
+type serviceJSON struct {
+	Service   string         `json:"service"`
+	Instances []instanceJSON `json:"instances"`
+}
+
+func (c *command) addRegistry(root *cobra.Command) {
+	cmd := c.AddGroup(root, cli.Verb{
+		Use:   "registry VERB",
+		Short: "Register and find instances of services",
+		Long: `Registry records the addresses of running service instances. 'join' registers an
+instance while a command runs, and 'ls' lists instances. Programs use package
+client/registry. Clients of grpc-go dial doozer:///NAME (package
+client/registry/grpcresolver).`,
+		Examples: []string{"doozer registry join web 10.0.0.7:8080 -- ./server --port 8080", "doozer registry ls web"},
+		Exit:     cli.ExitPlain,
+	})
+	c.addJoin(cmd)
+	c.addRegistryLs(cmd)
+}
+
+func (c *command) addJoin(root *cobra.Command) {
+	var meta map[string]string
+	var ttl, grace time.Duration
+	cmd := c.Add(root, cli.Verb{
+		Use:   "join NAME ADDR -- COMMAND [ARG]...",
+		Short: "Run a command as an instance of a service",
+		Long: `Join registers the instance at ADDR, which is host:port, with the service NAME. It then
+runs the command, and removes the instance when the command exits. Join waits for a
+store that is not running yet. Clients may see the instance shortly before the command
+listens. If join loses the registration, for example because the store fails, the command
+continues. Join prints the reason, and another line when it has registered again.
+
+On SIGTERM or Ctrl-C, join first removes the instance, then sends SIGTERM to the
+command, and SIGKILL after --grace. If doozer is killed, the command gets SIGTERM too.`,
+		Examples: []string{
+			"doozer registry join web 10.0.0.7:8080 -- ./server --port 8080",
+			"doozer registry join web \"$(hostname):8080\" --meta zone=a -- ./server --port 8080",
+		},
+		Args: withCommand("NAME", "ADDR"),
+		Exit: "  0   the command succeeded; otherwise its own exit status, or one of these:\n  2   any other error\n  64  usage\n  126, 127  the command can't be executed, or was not found",
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			c.Subject = args[0]
+			if grace < 0 {
+				return cli.Usagef("--grace must not be negative")
+			}
+			path, err := cli.FindProgram(args[2])
+			if err != nil {
+				return err
+			}
+			return c.withSession(ctx, ttl, func(_ *client.Client, s *session.Session) error {
+				m, err := registry.Join(ctx, s, args[0], registry.Instance{Addr: args[1], Meta: meta})
+				if err != nil {
+					return err
+				}
+				m.OnChange(func(lost error) {
+					if lost != nil {
+						c.Warn("lost the registration: " + lost.Error())
+					} else {
+						c.Warn("registered again")
+					}
+				})
+				leave := func() {
+					leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+					defer cancel()
+					_ = m.Leave(leaving) // if this fails, the end of the session removes the instance
+				}
+				running, end := context.WithCancel(context.WithoutCancel(ctx))
+				defer end()
+				defer context.AfterFunc(ctx, func() { leave(); end() })()
+				err = runner.Run(running, c.Env, c.Stdin, true, runner.Command{Path: path, Args: args[2:], Grace: grace})
+				leave()
+				if err != nil {
+					err = fmt.Errorf("%s: %w", args[2], err)
+				}
+				return statusOf(err)
+			})
+		},
+	})
+	cmd.Flags().StringToStringVar(&meta, "meta", nil, "additional information for clients, such as `zone=a`; can be repeated")
+	cmd.Flags().Lookup("meta").DefValue = "" // hides the default in the help
+	cmd.Flags().DurationVar(&grace, "grace", cli.ChildGrace, "time between SIGTERM and SIGKILL when join is stopped")
+	ttlFlag(cmd, &ttl)
+}
+
+func (c *command) addRegistryLs(root *cobra.Command) {
+	var watch bool
+	cmd := c.Add(root, cli.Verb{
+		Use:   "ls [NAME]",
+		Short: "List the instances of a service or of all services",
+		Long: `Ls lists the instances of the service NAME, or of all services.
+
+With --watch, it prints a line immediately and after each change: the addresses of all
+instances, separated by spaces, or an empty line. It runs until it is interrupted or its
+output is closed.`,
+		Examples: []string{
+			"doozer registry ls",
+			"doozer registry ls web -o json | jq -r .addr",
+			"doozer registry ls --watch web | while read -r addrs; do echo \"now: $addrs\"; done",
+		},
+		Args: func(cmd *cobra.Command, given []string) error {
+			if watch {
+				return cli.Args("NAME")(cmd, given)
+			}
+			return cli.Args("[NAME]")(cmd, given)
+		},
+		Exit: "  0   done, even if the list is empty\n  2   any other error\n  64  usage",
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			if !watch {
+				return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error { return c.listServices(ctx, db, args) })
+			}
+			c.Subject = args[0]
+			ctx, cancel := c.UntilUnread(ctx)
+			defer cancel()
+			err := c.WithUnbounded(ctx, func(ctx context.Context, db *client.Client) error { return c.watchService(ctx, db, args[0]) })
+			if ctx.Err() != nil && errors.Is(err, context.Canceled) {
+				return nil
+			}
+			return usage(err)
+		},
+	})
+	cmd.Flags().BoolVar(&watch, "watch", false, "print all addresses of a service, now and after each change")
+}
+
+// watchService prints a line for each set of instances.
+func (c *command) watchService(ctx context.Context, db *client.Client, name string) error {
+	for set, err := range registry.Watch(ctx, db, name) {
+		if err != nil {
+			return err
+		}
+		var addrs []string
+		for _, in := range set {
+			addrs = append(addrs, in.Addr)
+		}
+		if err := c.Print(strings.Join(addrs, " "), serviceOf(name, set)); err != nil {
+			return err
+		}
+		if err := c.Stdout.Flush(); err != nil {
+			return err
+		}
+	}
+	return ctx.Err()
+}
+
+func serviceOf(name string, set []registry.Instance) serviceJSON {
+	s := serviceJSON{Service: name, Instances: []instanceJSON{}}
+	for _, in := range set {
+		s.Instances = append(s.Instances, instanceOf(name, in))
+	}
+	return s
+}
+
+// listServices prints the instances of the named services, or of all services.
+func (c *command) listServices(ctx context.Context, db *client.Client, names []string) error {
+	if len(names) == 0 {
+		list, err := db.List(ctx, registry.Dir)
+		if err != nil && !errors.Is(err, client.ErrNotExist) {
+			return err
+		}
+		for _, dir := range list {
+			names = append(names, strings.TrimPrefix(dir.Path, registry.Dir+"/"))
+		}
+	}
+	sets := make(map[string][]registry.Instance)
+	for _, name := range names {
+		for set, err := range registry.Watch(ctx, db, name) {
+			if err != nil {
+				return usage(err)
+			}
+			sets[name] = set
+			break
+		}
+	}
+	owners, err := cli.ReadOwners(ctx, db, func(yield func(string) bool) {
+		for _, set := range sets {
+			for _, in := range set {
+				if !yield(in.Session()) {
+					return
+				}
+			}
+		}
+	})
+	if err != nil {
+		return err
+	}
+	l := c.NewList("SERVICE", "ADDR", "SINCE", "META")
+	for _, name := range names {
+		for _, in := range sets[name] {
+			if owners[in.Session()].Dead {
+				continue // another program that uses the registry deletes it
+			}
+			if err := l.Add(instanceOf(name, in), cli.Plain(name), cli.Plain(in.Addr), cli.Stamp(in.Since), metaText(in.Meta)); err != nil {
+				return err
+			}
+		}
+	}
+	return l.Flush()
+}
+
+// metaText formats meta as "a=1 b=2".
+func metaText(meta map[string]string) string {
+	var list []string
+	for _, key := range slices.Sorted(maps.Keys(meta)) {
+		list = append(list, cli.Plain(key+"="+meta[key]))
+	}
+	return cli.OrDash(strings.Join(list, " "))
+}

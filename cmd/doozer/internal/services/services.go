@@ -1,0 +1,91 @@
+package services
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/barrier"
+	"github.com/doozer-store/doozer/client/once"
+	"github.com/doozer-store/doozer/client/queue"
+	"github.com/doozer-store/doozer/client/registry"
+	"github.com/doozer-store/doozer/client/sequence"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+)
+
+type command struct{ *cli.Env }
+
+// Register adds registry, once, queue, barrier, sequence and flag.
+func Register(env *cli.Env, root *cobra.Command) {
+	c := &command{env}
+	c.addRegistry(root)
+	c.addOnce(root)
+	c.addQueue(root)
+	c.addBarrier(root)
+	c.addSequence(root)
+	c.addFlag(root)
+}
+
+// withSession calls fn with a session. It waits for a store that is not running
+// yet, for example at boot. --timeout limits each request, but not fn.
+func (c *command) withSession(ctx context.Context, ttl time.Duration, fn func(db *client.Client, s *session.Session) error, opts ...session.Option) error {
+	db, err := c.OpenWaiting(ctx, append([]client.Option{client.WithTimeout(c.Timeout.Limit)}, c.Options...)...)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	var s *session.Session
+	err = c.UntilReachable(ctx, func() (err error) {
+		s, err = session.Open(ctx, db, append(opts, session.TTL(ttl))...)
+		return err
+	})
+	if errors.Is(err, session.ErrBadTTL) {
+		return cli.AsUsage(err)
+	}
+	if err != nil {
+		return err
+	}
+	defer s.Close()
+	return usage(fn(db, s))
+}
+
+// usage converts errors caused by the command line into usage errors. It removes
+// the name that the client packages add, because Env adds it too.
+func usage(err error) error {
+	for _, e := range []error{
+		line.ErrBadName, registry.ErrBadAddr, once.ErrBadPeriod, queue.ErrBadJob, barrier.ErrBadCount, sequence.ErrBadBlock,
+	} {
+		if errors.Is(err, e) {
+			return cli.AsUsage(errors.Unwrap(err))
+		}
+	}
+	return err
+}
+
+// ttlFlag adds --ttl.
+func ttlFlag(cmd *cobra.Command, ttl *time.Duration) {
+	cmd.Flags().DurationVar(ttl, "ttl", session.DefaultTTL, "time without a heartbeat after which this program counts as dead")
+}
+
+// withCommand returns the check for arguments that must be followed by "--" and a
+// command.
+func withCommand(names ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, given []string) error {
+		return cli.ArgsAndCommand(cmd, given, false, names...)
+	}
+}
+
+// statusOf returns an error with the exit status of the command that failed with
+// err.
+func statusOf(err error) error {
+	if exit, ok := errors.AsType[*runner.ExitError](err); ok {
+		return cli.Exit(exit.Status, nil)
+	}
+	return err
+}

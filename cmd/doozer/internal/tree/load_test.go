@@ -1,0 +1,113 @@
+package tree
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+)
+
+// load sets the files /d/000 to /d/count to "loaded".
+func load(t *testing.T, db *client.Client, existing Existing, count int) (*Loader, error) {
+	t.Helper()
+	l := NewLoader(db, existing, "why")
+	for i := range count {
+		if err := l.Add(t.Context(), client.File{Path: fmt.Sprintf("/d/%03d", i), Value: []byte("loaded")}); err != nil {
+			return l, err
+		}
+	}
+	return l, l.Flush(t.Context())
+}
+
+// The result depends on the existing files. A second run continues where the first
+// one failed.
+func TestLoad(t *testing.T) {
+	tests := []struct {
+		existing            Existing
+		written, same, kept int
+		value               string // final value of the file that had another value
+	}{
+		{Refuse, 128, 0, 0, "other"}, // the first transaction; the second one contains that file
+		{Keep, 298, 1, 1, "other"},
+		{Replace, 299, 1, 0, "loaded"},
+	}
+	for _, tt := range tests {
+		onNode(t, func(t *testing.T, n *clitest.Node, db *client.Client) {
+			n.Write(t, "/d/150", "loaded")
+			n.Write(t, "/d/200", "other")
+			l, err := load(t, db, tt.existing, 300)
+			other, refused := errors.AsType[*OtherError](err)
+			if refused != (tt.existing == Refuse) || refused && other.Path != "/d/200" || !refused && err != nil {
+				t.Errorf("%d: %v", tt.existing, err)
+			}
+			if l.Done.Files != tt.written || l.Same != tt.same || l.Kept != tt.kept {
+				t.Errorf("%d: %+v, %d same, %d kept", tt.existing, l.Done, l.Same, l.Kept)
+			}
+			if f, err := db.Get(t.Context(), "/d/200"); err != nil || string(f.Value) != tt.value {
+				t.Errorf("%d: %q, %v", tt.existing, f.Value, err)
+			}
+			if refused {
+				n.Write(t, "/d/200", "loaded")
+			}
+			l, err = load(t, db, tt.existing, 300)
+			if want := 300 - 2 - 128; refused && (err != nil || l.Done.Files != want) || !refused && (err != nil || l.Done.Files != 0) {
+				t.Errorf("%d: second run: %+v, %v", tt.existing, l.Done, err)
+			}
+		})
+	}
+}
+
+// A reversal reports how many transactions it needs. It does not change a file that
+// was written after the plan was made.
+func TestRevert(t *testing.T) {
+	onNode(t, func(t *testing.T, n *clitest.Node, db *client.Client) {
+		ctx := t.Context()
+		fill(t, n, "/d", 200)
+		n.Write(t, "/x", "a file")
+		was, err := db.Rev(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Remove(ctx, db, "/d", ""); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := db.Txn(ctx, client.Txn{Do: []client.Op{client.DelOp("/x"), client.SetOp("/x/y", []byte("a directory"))}}); err != nil {
+			t.Fatal(err)
+		}
+		plan := func() Plan {
+			t.Helper()
+			now, err := db.Rev(ctx)
+			if err != nil {
+				t.Fatal(err)
+			}
+			r, err := PlanRevert(ctx, "/**", Moment{db, was}, Moment{db, now}, func(path string) bool { return path == "/d/007" })
+			if err != nil {
+				t.Fatal(err)
+			}
+			return r
+		}
+		r := plan()
+		if len(r) != 201 || r.Transactions() != 2 {
+			t.Errorf("%d changes in %d transactions", len(r), r.Transactions())
+		}
+		n.Write(t, "/d/150", "meanwhile")
+		if done, err := r.Do(ctx, db, ""); !errors.Is(err, client.ErrRevMismatch) || done.Files != 0 {
+			t.Errorf("with a file written after the plan: %+v, %v", done, err)
+		}
+		r = plan()
+		if done, err := r.Do(ctx, db, ""); err != nil || done.Files != 201 {
+			t.Errorf("second run: %+v, %v", done, err)
+		}
+		if f, err := db.Get(ctx, "/d/150"); err != nil || string(f.Value) != "value 150" {
+			t.Errorf("%q, %v", f.Value, err)
+		}
+		if f, err := db.Get(ctx, "/x"); err != nil || string(f.Value) != "a file" {
+			t.Errorf("%q, %v", f.Value, err)
+		}
+		if r := plan(); len(r) != 0 {
+			t.Errorf("%d files remain", len(r))
+		}
+	})
+}
