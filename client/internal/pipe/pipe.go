@@ -39,11 +39,14 @@ type Pipe struct {
 	// monitored is the stream at the monitor of its connection.
 	monitored *Stream
 	// OnHeader is called with the header of each message before the responses of
-	// that message are delivered. If it returns an error, the pipe closes. OnDown
-	// is called with mu held when the pipe has closed. It is also called, without
-	// mu and with a nil error, when the node announces its shutdown.
+	// that message are delivered. If it returns an error, the pipe closes.
 	OnHeader func(*doozerpb.Header) error
-	OnDown   func(error)
+	// OnClose is called with mu held, before any call or Usable shows that the pipe
+	// closes. So it can discard the connection before a new pipe uses it.
+	OnClose func(error)
+	// OnDown is called after the pipe has closed, or the node has announced its
+	// shutdown.
+	OnDown func()
 
 	// gone is closed when the pipe has closed.
 	gone chan struct{}
@@ -90,7 +93,7 @@ type chunk struct {
 }
 
 // Open opens a stream on conn. ctx limits only the opening, and life the pipe. The
-// caller sets OnHeader and OnDown and then calls Run.
+// caller sets OnHeader, OnClose and OnDown, and then calls Run.
 func Open(ctx, life context.Context, conn *grpc.ClientConn, pool *Buffers) (*Pipe, error) {
 	life, cancel := context.WithCancel(life)
 	stop := context.AfterFunc(ctx, cancel)
@@ -328,7 +331,7 @@ func (p *Pipe) receive() {
 			return
 		}
 		if b.goingAway && !p.GoingAway.Swap(true) {
-			p.OnDown(nil)
+			p.OnDown()
 		}
 		calls = p.deliver(&b, calls[:0])
 	}
@@ -442,6 +445,7 @@ func (p *Pipe) closeLocked(cause error) {
 	if p.dead != nil {
 		return
 	}
+	p.OnClose(cause)
 	p.dead = cause
 	p.closing.Store(true)
 	p.out = nil
@@ -462,7 +466,7 @@ func (p *Pipe) closeLocked(cause error) {
 	close(p.gone)
 	p.wake.Broadcast()
 	p.cancel()
-	p.OnDown(cause)
+	p.OnDown()
 }
 
 // ping requests the node's identity, after all queued requests. No call has its tag.

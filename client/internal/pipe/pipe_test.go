@@ -73,7 +73,7 @@ func withPipe(t *testing.T, fn func(t *testing.T, p *Pipe, s *fakeStream)) {
 		s := &fakeStream{ctx: ctx, sent: make(chan *doozerpb.DoRequest), back: make(chan *doozerpb.DoResponse)}
 		p := newPipe(s, cancel, &Buffers{})
 		p.OnHeader = func(*doozerpb.Header) error { return nil }
-		p.OnDown = func(error) {}
+		p.OnClose, p.OnDown = func(error) {}, func() {}
 		// As in a client that knows no other node.
 		m := new(Monitor)
 		m.OnSilent = func(waited time.Duration) {

@@ -119,7 +119,8 @@ func (r *Router) open(ctx context.Context, conn *Conn) (*Link, error) {
 	}
 	l := &Link{Pipe: p, Node: conn.Node, conn: conn}
 	l.OnHeader = func(h *doozerpb.Header) error { return r.handleHeader(l, h) }
-	l.OnDown = func(cause error) { r.linkDown(l, cause) }
+	l.OnClose = func(cause error) { r.linkClosed(l, cause) }
+	l.OnDown = r.notify
 	l.Run(&r.wg, &conn.Monitor)
 	var self doozerpb.SelfResponse
 	if err := r.ask(ctx, l, pipe.VerbSelf, &self); err != nil {

@@ -161,17 +161,15 @@ func (r *Router) handleHeader(l *Link, h *doozerpb.Header) error {
 	return nil
 }
 
-// linkDown is called with l.mu held when l has closed. It is also called, without
-// l.mu and with a nil cause, when l's node announces its shutdown.
-func (r *Router) linkDown(l *Link, cause error) {
+// linkClosed discards l's connection if l has failed. It is called with l.mu held.
+func (r *Router) linkClosed(l *Link, cause error) {
 	switch {
-	case cause == nil || errors.Is(cause, pipe.ErrDrained) || errors.Is(cause, errLeft) || r.ctx.Err() != nil:
+	case errors.Is(cause, pipe.ErrDrained) || errors.Is(cause, errLeft) || r.ctx.Err() != nil:
 	case !l.established.Load(): // try handles it
 	default:
 		r.Log.Info("disconnected from node", "addr", l.Node.Addr, "reason", cause)
 		r.Nodes.markFailed(l.conn, cause)
 	}
-	r.notify()
 }
 
 // onSilent closes the streams of a silent connection if they can continue at main, or
