@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 
@@ -47,17 +46,12 @@ func Save(ctx context.Context, file string, o Options, from func(io.Writer) erro
 		return Header{}, err
 	}
 	defer part.Close()
-	h, err := write(ctx, part, strings.HasSuffix(file, ".gz"), o, from)
-	if err == nil {
-		err = part.Sync()
-	}
-	if err == nil {
-		err = os.Rename(part.Name(), file)
-	}
-	if err != nil {
-		return Header{}, errors.Join(err, os.Remove(part.Name()))
-	}
-	return h, wholefile.SyncDir(filepath.Dir(file))
+	var h Header
+	err = wholefile.Replace(file, part, wholefile.Options{KeepOpen: true}, func(io.Writer) (err error) {
+		h, err = write(ctx, part, strings.HasSuffix(file, ".gz"), o, from)
+		return err
+	})
+	return h, err
 }
 
 // Write writes the backup that from produces to out. If it fails, out contains an

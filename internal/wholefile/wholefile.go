@@ -4,6 +4,7 @@ package wholefile
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -17,15 +18,41 @@ func Write(path, temp string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
+	return Replace(path, f, Options{}, func(w io.Writer) error {
+		_, err := w.Write(data)
+		return err
+	})
+}
+
+// Options configures Replace.
+type Options struct {
+	// Check, if not nil, is called with the name of the complete temporary file. If it
+	// fails, the file is not replaced.
+	Check func(temp string) error
+	// KeepOpen leaves it to the caller to close the temporary file, so that a lock on it
+	// lasts until it has been renamed or removed.
+	KeepOpen bool
+}
+
+// Replace replaces the file at path with what write writes to temp, an empty file in the
+// same directory. It syncs and closes temp, renames it to path, and syncs the directory.
+// If it fails before the rename, it removes temp, and path is unchanged.
+func Replace(path string, temp *os.File, o Options, write func(io.Writer) error) error {
+	err := write(temp)
 	if err == nil {
-		err = f.Sync()
+		err = temp.Sync()
 	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(temp, path)
+	if !o.KeepOpen {
+		err = errors.Join(err, temp.Close())
+	}
+	if err == nil && o.Check != nil {
+		err = o.Check(temp.Name())
+	}
+	if err == nil {
+		err = os.Rename(temp.Name(), path)
 	}
 	if err != nil {
-		_ = os.Remove(temp) // the first error matters more
+		_ = os.Remove(temp.Name()) // the first error matters more
 		return err
 	}
 	return SyncDir(filepath.Dir(path))

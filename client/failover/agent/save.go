@@ -176,17 +176,7 @@ func writeWhole(path, temp string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	err = write(f)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return wholefile.SyncDir(filepath.Dir(path))
+	return wholefile.Replace(path, f, wholefile.Options{}, write)
 }
 
 // recordLoss adds this node's loss to the history of a failover.

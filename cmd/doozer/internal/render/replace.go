@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"math/rand/v2"
 	"os"
@@ -64,24 +65,13 @@ func replace(name string, text []byte, check func(path string) error) (changed b
 	if err != nil { // its text without the random name, so that the caller can recognize it
 		return false, fmt.Errorf("create a file beside %s: %w", name, errors.Unwrap(err))
 	}
-	_, err = f.Write(text)
-	if err == nil && old != nil {
-		err = copyOwner(f, name, old)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	err = errors.Join(err, f.Close())
-	if err == nil {
-		err = check(temp)
-	}
-	if err == nil {
-		err = os.Rename(temp, name)
-	}
-	if err != nil {
-		return false, errors.Join(err, os.Remove(temp))
-	}
-	return true, wholefile.SyncDir(filepath.Dir(name))
+	err = wholefile.Replace(name, f, wholefile.Options{Check: check}, func(w io.Writer) error {
+		if _, err := w.Write(text); err != nil || old == nil {
+			return err
+		}
+		return copyOwner(f, name, old)
+	})
+	return err == nil, err
 }
 
 // copyOwner gives f the owner, group and mode of the file that it replaces.
