@@ -159,7 +159,7 @@ fuzz:
 	.ci/fuzz $(FOR)
 
 # One harness for all systems. It is a separate module.
-BENCHED ?= doozer,doozer-unary,etcd,nats,zookeeper,echo,log
+BENCHED ?= doozer,doozer-unary,etcd,nats,zookeeper
 ROUNDS        ?= 5
 BENCH          = cd test/bench && $(GO) run . -out "$(abspath $(or $(OUT),bench-results))" $(if $(DOCS),-docs "$(abspath $(DOCS))")
 

@@ -32,8 +32,7 @@
 //   - system is a store under test, and conn a connection to it. The systems are
 //     doozer (through its client, or as doozer-unary through plain gRPC calls; as
 //     doozer@REV, doozerd of another git revision; as doozer=PATH, any doozerd),
-//     etcd, NATS and ZooKeeper. Two more show the limits of doozer's RPC layer:
-//     echo has no store, and log only stores requests on a majority's disks.
+//     etcd, NATS and ZooKeeper.
 //   - doozer-keys and etcd-tls are doozer and etcd-spread with TLS on the ports of
 //     clients and peers, and certificates on both sides.
 //   - caller and callers make the calls. throughput.go has callers that wait for

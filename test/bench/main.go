@@ -66,7 +66,7 @@ func main() {
 func parse(args []string) (*options, error) {
 	o, c := &options{}, &choice{}
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	names := fs.String("systems", "doozer,etcd,zookeeper", "`list` of systems to compare: doozer, doozer@REV, doozer=PATH of a doozerd, doozer-keys, doozer-unary, etcd, etcd-spread, etcd-tls, nats, zookeeper, echo, log. Ratios compare the first one with the others")
+	names := fs.String("systems", "doozer,etcd,zookeeper", "`list` of systems to compare: doozer, doozer@REV, doozer=PATH of a doozerd, doozer-keys, doozer-unary, etcd, etcd-spread, etcd-tls, nats, zookeeper. Ratios compare the first one with the others")
 	works := fs.String("work", "set,get,localget,mixed", "`list` of works, see -list; growth means how cost grows, scale means many programs and files, and all means all others")
 	callers := fs.String("callers", "1:1,64:16,1000:100,1000:16", "`list` of callers:connections for throughput works")
 	watchers := fs.String("watchers", "1,100,1000,10000", "`list` of numbers of watchers")
@@ -97,7 +97,7 @@ func parse(args []string) (*options, error) {
 	o.systems = strings.Split(*names, ",")
 	for _, n := range o.systems {
 		if newSystem(n) == nil {
-			return nil, fmt.Errorf("-systems: %q is not one of doozer, doozer@REV, doozer=PATH, doozer-keys, doozer-unary, etcd, etcd-spread, etcd-tls, nats, zookeeper, echo, log", n)
+			return nil, fmt.Errorf("-systems: %q is not one of doozer, doozer@REV, doozer=PATH, doozer-keys, doozer-unary, etcd, etcd-spread, etcd-tls, nats, zookeeper", n)
 		}
 	}
 	if o.rounds < 1 || o.nodes < 1 || o.keys < 1000 || o.value < 8 || o.duration <= 0 || o.warmup < 0 || o.files < 1000 {
@@ -245,7 +245,7 @@ func (t *groupRun) run() error {
 	filled := false
 	for _, w := range t.works {
 		t.o.progress.begin(fmt.Sprintf("round %d, %s, %s", t.round, t.name, w.name))
-		if _, echoes := s.(*echo); w.needsFiles && !filled && !echoes {
+		if w.needsFiles && !filled {
 			if _, err := t.o.loadFiles.fill(s, t.o); err != nil {
 				t.record(w, nil, err)
 				continue

@@ -77,8 +77,6 @@ var systems = map[string]func() system{
 	"etcd-tls":     func() system { return &etcd{spread: true, secure: true} },
 	"nats":         func() system { return &nats{} },
 	"zookeeper":    func() system { return &zookeeper{} },
-	"echo":         func() system { return &echo{} },
-	"log":          func() system { return &echo{logged: true} },
 }
 
 // rotate returns the addresses from the i-th on, without the address of server
