@@ -95,7 +95,7 @@ type Agent struct {
 	floor    *floor
 
 	// The loop owns the fields below.
-	seen         seen
+	age          epochAge
 	state        *state
 	setup        setup
 	registration registration

@@ -10,6 +10,8 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // lagMeter measures how far this Redis is behind its master. Only the goroutine of
@@ -65,8 +67,8 @@ func (m *lagMeter) measure(ctx context.Context, v *failover.View, s *failover.St
 	if err == nil && its["master_replid"] == s.ReplID {
 		s.MasterOffset = its.int("master_repl_offset")
 		// If the link works, the rest arrives within milliseconds.
-		for pause := lagPoll; s.Offset < s.MasterOffset && ctx.Err() == nil; pause *= 2 {
-			wait.Sleep(ctx, pause)
+		poll := backoff.Backoff{Min: lagPoll, Max: lagLimit}
+		for s.Offset < s.MasterOffset && sleep.For(ctx, poll.Fail()) == nil {
 			if in, err := m.redis.info(ctx, "replication"); err == nil {
 				own, s.Offset = in, in.int("master_repl_offset")
 			}

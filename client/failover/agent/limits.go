@@ -5,13 +5,13 @@ import "time"
 const (
 	// callLimit bounds one command to Redis and one write to the store.
 	callLimit = 3 * time.Second
-	// lookEvery is the interval at which the agent checks its Redis if nothing
+	// checkEvery is the interval at which the agent checks its Redis if nothing
 	// happens.
-	lookEvery = 500 * time.Millisecond
+	checkEvery = 500 * time.Millisecond
 	// retryAfter is the pause after a failed action. It doubles with each
-	// consecutive failure, up to retryDoublings times.
-	retryAfter     = 50 * time.Millisecond
-	retryDoublings = 5
+	// consecutive failure, up to retryMax.
+	retryAfter = 50 * time.Millisecond
+	retryMax   = 32 * retryAfter
 	// tellAfter is the number of consecutive failures after which the agent
 	// publishes the error.
 	tellAfter = 5

@@ -29,13 +29,13 @@ func (a *Agent) loop(stopped context.Context) error {
 		changed := a.f.Changed()
 		v := a.f.View()
 		a.hook.notify(&v)
-		a.look(ctx, &v)
+		a.observe(ctx, &v)
 		a.floor.keep(&v)
 		if err := a.register(ctx, &v); err != nil {
 			return err
 		}
 		// The registration may have replaced v by a newer view.
-		if a.seen.update(&v, time.Now()) {
+		if a.age.update(&v, time.Now()) {
 			a.log.Info("epoch", "epoch", v.Epoch, "state", v.Register.State, "master", v.Register.Node, "why", v.Register.Why)
 		}
 		id, _ := a.tracker.current()
@@ -133,8 +133,8 @@ func (a *Agent) doUnlessPromised(ctx context.Context, v *failover.View, act fail
 // rest waits until something happens, or for d. If the agent is not stopping yet, it
 // also returns when ctx is done.
 func (a *Agent) rest(ctx context.Context, changed <-chan struct{}, d time.Duration) {
-	if d <= 0 || d > lookEvery {
-		d = lookEvery
+	if d <= 0 || d > checkEvery {
+		d = checkEvery
 	}
 	done := ctx.Done()
 	if a.departure.begun() {
@@ -169,7 +169,7 @@ func (a *Agent) situation(v failover.View) failover.Situation {
 	if n, ok := v.Node(a.cfg.Name); ok {
 		s.Successor = n.Instance == a.instance && n.Session == id && v.Register.Session != id
 	}
-	s.Since, s.SinceBid = a.seen.ages(now)
+	s.Since, s.SinceBid = a.age.ages(now)
 	s.SwitchFailed, s.SwitchError = a.handover.failure(v.Epoch, now)
 	s.OldAsked, s.OldShut = a.old.asked == v.Epoch, a.old.shut.Load() == v.Epoch
 	for _, h := range slices.Backward(v.History) {
@@ -182,8 +182,8 @@ func (a *Agent) situation(v failover.View) failover.Situation {
 	return s
 }
 
-// look reads the state of Redis if that is due.
-func (a *Agent) look(ctx context.Context, v *failover.View) {
+// observe reads the state of Redis if that is due.
+func (a *Agent) observe(ctx context.Context, v *failover.View) {
 	p, own := a.probe.get(), &a.state.own
 	if p.dead || p.hung || !p.up && p.runID == "" {
 		o := failover.Own{Dead: p.dead, Hung: p.hung, RunID: p.runID, Silent: p.why}
@@ -198,7 +198,7 @@ func (a *Agent) look(ctx context.Context, v *failover.View) {
 	master := v.Register.Writable() && v.Register.Node == a.cfg.Name
 	// A node that should be the master may have been promoted by now.
 	late := master && !own.Master
-	if !late && !a.state.readAt.IsZero() && time.Since(a.state.readAt) < lookEvery && p.runID == own.RunID {
+	if !late && !a.state.readAt.IsZero() && time.Since(a.state.readAt) < checkEvery && p.runID == own.RunID {
 		return
 	}
 	if err := a.state.reread(ctx, v); err != nil {

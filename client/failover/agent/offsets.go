@@ -6,8 +6,8 @@ import "github.com/doozer-store/doozer/client/failover"
 // publishes it every sampleEvery. When the other agents see that, they publish
 // theirs. So all offsets are from about the same time. Only the loop uses it.
 type offsets struct {
-	node string
-	seen int64 // rev of the master's state when the offset was last published
+	node      string
+	masterRev int64 // rev of the master's state when the offset was last published
 }
 
 // due reports whether the offset in s has to be published although nothing else has
@@ -23,8 +23,8 @@ func (o *offsets) due(v *failover.View, s, last *failover.Stat) bool {
 		return old && s.Offset != last.Offset
 	case s.Role != failover.RoleReplica:
 		return false
-	case m.Stat.Rev > o.seen:
-		o.seen = m.Stat.Rev
+	case m.Stat.Rev > o.masterRev:
+		o.masterRev = m.Stat.Rev
 		return true
 	}
 	return old && s.Link != "up"

@@ -27,7 +27,7 @@ func TestOffsetsDue(t *testing.T) {
 	} {
 		o := offsets{node: tt.self}
 		if tt.self == "done" {
-			o.seen = 5
+			o.masterRev = 5
 		}
 		v := &failover.View{Register: failover.Register{State: tt.state, Node: "m"}, Nodes: []failover.NodeView{{Node: failover.Node{Name: "m"}, Stat: failover.Stat{Rev: 5}}}}
 		if got := o.due(v, &tt.s, &failover.Stat{At: last}); got != tt.want {

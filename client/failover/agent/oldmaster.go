@@ -5,7 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // oldMaster is the Redis of a lost master, which has to reject writes. Only the loop
@@ -40,19 +41,14 @@ func (o *oldMaster) shutOff(ctx context.Context, v *failover.View, addr string) 
 // agent has lost the store. A client that queried the master's address too early
 // would otherwise stay connected to the old master, which rejects all writes.
 func (o *oldMaster) keepOut(ctx context.Context, old *server, addr string) {
-	for pause := keepOutFirst; ; pause = min(2*pause, keepOutMax) {
+	pause := backoff.Backoff{Min: keepOutFirst, Max: keepOutMax}
+	for {
 		v, err := o.f.Wait(ctx, func(v failover.View) bool { return v.Register.State == failover.Running })
 		if err != nil || v.Register.Addr == addr {
 			return
 		}
 		in, err := old.info(ctx, "replication")
-		if err != nil || in["role"] != "master" {
-			return
-		}
-		if old.killClients(ctx) != nil {
-			return
-		}
-		if wait.Sleep(ctx, pause); ctx.Err() != nil {
+		if err != nil || in["role"] != "master" || old.killClients(ctx) != nil || sleep.For(ctx, pause.Fail()) != nil {
 			return
 		}
 	}

@@ -54,9 +54,6 @@ func (e *env) mark() mark {
 	return m
 }
 
-// otherOwner is the beginning of every result of otherGroup.
-const otherOwner = "it belongs to "
-
 // otherGroup explains to which other group a Redis with the given mark belongs, or
 // returns "". If the store was lost, the group is in a new cluster, but its agents
 // keep their instances, or a backup has their nodes.
@@ -74,7 +71,7 @@ func (e *env) otherGroup(v *failover.View, text string) string {
 	default:
 		where += " of another doozer cluster"
 	}
-	return fmt.Sprintf("%s%s; check the address. If that group no longer uses it, run 'redis-cli CONFIG SET %s \"\"' on this server", otherOwner, where, markSetting)
+	return fmt.Sprintf("it belongs to %s; check the address. If that group no longer uses it, run 'redis-cli CONFIG SET %s \"\"' on this server", where, markSetting)
 }
 
 // claim marks Redis as managed by this agent, unless it belongs to another group. It

@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover/internal/process"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
 	"github.com/doozer-store/doozer/client/failover/replica"
+	"github.com/doozer-store/doozer/internal/backoff"
 )
 
 // probe detects whether a Redis responds. It keeps one connection, which closes
@@ -79,7 +80,7 @@ func (p *probe) change(fn func(s *probeState)) {
 
 // run keeps a connection open until ctx is done.
 func (p *probe) run(ctx context.Context) {
-	pause := redialFirst
+	pause := backoff.Backoff{Min: redialFirst, Max: redialMax}
 	var lost time.Time // when the last connection ended
 	for ctx.Err() == nil {
 		err := p.once(ctx)
@@ -89,7 +90,8 @@ func (p *probe) run(ctx context.Context) {
 		if err == nil {
 			// The connection closed, but the process may still be running.
 			// Reconnecting at once shows whether it is.
-			pause, lost = redialFirst, time.Now()
+			pause.Reset()
+			lost = time.Now()
 			continue
 		}
 		refused := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
@@ -99,8 +101,7 @@ func (p *probe) run(ctx context.Context) {
 			// A Redis that responds with an error does not hang.
 			s.hung = !s.dead && s.runID != "" && wait.TimedOut(err) && time.Since(lost) > p.hang()
 		})
-		wait.Sleep(ctx, pause)
-		pause = min(2*pause, redialMax)
+		wait.Sleep(ctx, pause.Fail())
 	}
 }
 

@@ -1,6 +1,10 @@
 package agent
 
-import "time"
+import (
+	"time"
+
+	"github.com/doozer-store/doozer/internal/backoff"
+)
 
 // failures are the consecutive actions that failed. Only the loop uses them.
 type failures struct {
@@ -14,7 +18,7 @@ func (f *failures) add(err error) (pause time.Duration, news bool) {
 	f.n++
 	text := err.Error()
 	news, f.last = text != f.last, text
-	return retryAfter << min(f.n-1, retryDoublings), news
+	return backoff.Backoff{Min: retryAfter, Max: retryMax}.Pause(f.n), news
 }
 
 // clear is called after an action that succeeded.

@@ -6,18 +6,18 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 )
 
-// seen records when the agent first saw the current register and its first bid. Only
+// epochAge records when the agent first saw the current register and its first bid. Only
 // the loop uses it.
-type seen struct {
+type epochAge struct {
 	epoch int64     // rev of the register
 	since time.Time // when it was first seen
 	bid   time.Time // when the first bid was seen; zero if there is none
 }
 
 // update is called with each view. It returns true if the register is new.
-func (s *seen) update(v *failover.View, now time.Time) (fresh bool) {
+func (s *epochAge) update(v *failover.View, now time.Time) (fresh bool) {
 	if fresh = v.Epoch != s.epoch || s.since.IsZero(); fresh {
-		*s = seen{epoch: v.Epoch, since: now}
+		*s = epochAge{epoch: v.Epoch, since: now}
 	}
 	if s.bid.IsZero() && len(v.Bids) > 0 && v.Register.State == failover.Electing {
 		s.bid = now
@@ -27,7 +27,7 @@ func (s *seen) update(v *failover.View, now time.Time) (fresh bool) {
 
 // ages returns the time since the register and the first bid were first seen.
 // sinceBid is -1 if there is no bid.
-func (s *seen) ages(now time.Time) (since, sinceBid time.Duration) {
+func (s *epochAge) ages(now time.Time) (since, sinceBid time.Duration) {
 	if s.bid.IsZero() {
 		return now.Sub(s.since), -1
 	}

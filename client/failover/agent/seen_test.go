@@ -7,10 +7,10 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 )
 
-// TestSeen checks the ages of a register and its first bid.
-func TestSeen(t *testing.T) {
+// TestEpochAge checks the ages of a register and its first bid.
+func TestEpochAge(t *testing.T) {
 	t.Parallel()
-	var s seen
+	var s epochAge
 	bids := []failover.Bid{{Node: "a"}}
 	for _, tt := range []struct {
 		what      string

@@ -23,6 +23,7 @@ type setup struct {
 
 	prepared   string // run id of the process that was prepared
 	masterAuth string // run id, user and password last set as masterauth
+	taken      bool   // Redis belonged to another group when it was last checked
 	settings   info   // the settings of Redis that begin with replica-
 }
 
@@ -50,7 +51,9 @@ func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
 	if s.prepared == "" {
 		// Check first, so that an unsuitable Redis is not changed.
 		mark, _ := s.redis.get(ctx, markSetting) // claim reads it again
-		if why := cmp.Or(s.otherGroup(v, mark), s.check(ctx, v)); why != "" {
+		owner := s.otherGroup(v, mark)
+		s.taken = owner != ""
+		if why := cmp.Or(owner, s.check(ctx, v)); why != "" {
 			if why != before {
 				s.log.Error("this Redis can't take part", "why", why)
 			}
@@ -65,7 +68,7 @@ func (s *setup) prepare(ctx context.Context, v *failover.View, gated bool) {
 	}
 	if err := s.configure(ctx, v, gated); err != nil {
 		own.Problem = "setting up Redis failed: " + wait.Reason(err)
-		s.state.readAt = s.state.readAt.Add(-lookEvery)
+		s.state.readAt = s.state.readAt.Add(-checkEvery)
 		return
 	}
 	why := s.check(ctx, v)
@@ -186,14 +189,19 @@ func (s *setup) setMasterAuth(ctx context.Context) error {
 // check explains why Redis can't take part. It returns "" if there is no
 // problem.
 func (s *setup) check(ctx context.Context, v *failover.View) string {
-	version := s.state.info["redis_version"]
-	if major, err := strconv.Atoi(strings.Split(version, ".")[0]); err == nil && major < minMajor {
-		return fmt.Sprintf("it is Redis %s; the agent needs %d.0 or later, where CONFIG SET changes several settings at once", version, minMajor)
+	if s.tooOld() {
+		return fmt.Sprintf("it is Redis %s; the agent needs %d.0 or later, where CONFIG SET changes several settings at once", s.state.info["redis_version"], minMajor)
 	}
 	if s.readSettings(ctx); s.settings["replica-read-only"] == "no" {
 		return "replica-read-only is no, so a replica would accept writes; set it to yes, also in the configuration file"
 	}
 	return s.fence.check(ctx, v, s.joined(v))
+}
+
+func (s *setup) tooOld() bool {
+	major, _, _ := strings.Cut(s.state.info["redis_version"], ".")
+	n, err := strconv.Atoi(major)
+	return err == nil && n < minMajor
 }
 
 // recheck checks the configuration of a Redis that has already taken part. Someone
@@ -210,11 +218,11 @@ func (s *setup) recheck(ctx context.Context, v *failover.View) {
 // startError returns the error for a Redis that has never passed the checks in
 // prepare.
 func (s *setup) startError() error {
-	switch {
-	case strings.HasPrefix(s.state.problem, "it is Redis "):
-		return fmt.Errorf("%w: %s", ErrOldRedis, s.state.problem)
-	case strings.HasPrefix(s.state.problem, otherOwner):
-		return fmt.Errorf("%w: %s", ErrTaken, s.state.problem)
+	cause := ErrUnfenced
+	if s.taken {
+		cause = ErrTaken
+	} else if s.tooOld() {
+		cause = ErrOldRedis
 	}
-	return fmt.Errorf("%w: %s", ErrUnfenced, s.state.problem)
+	return fmt.Errorf("%w: %s", cause, s.state.problem)
 }

@@ -59,14 +59,10 @@ func (w *watchdog) hangs(now time.Time, p process.Process, limit time.Duration) 
 
 // refusal returns the text of an error reply that begins with the given code.
 func refusal(err error, code string) (text string, ok bool) {
-	if !errors.Is(err, replica.ErrRefused) {
-		return "", false
+	if r, _ := errors.AsType[replica.Refusal](err); strings.HasPrefix(string(r), code+" ") {
+		return string(r), true
 	}
-	_, text, _ = strings.Cut(err.Error(), ": ")
-	if !strings.HasPrefix(text, code+" ") {
-		return "", false
-	}
-	return text, true
+	return "", false
 }
 
 // cantSave returns a short form of the error with which Redis rejects writes
@@ -109,12 +105,12 @@ func (p *probe) endScript(ctx context.Context, c *replica.Conn, replies <-chan e
 	if _, ended := refusal(err, "NOTBUSY"); ended {
 		return true
 	}
-	_, why, _ := strings.Cut(err.Error(), ": ")
-	if strings.HasPrefix(why, "NOPERM") {
+	why, _ := errors.AsType[replica.Refusal](err)
+	if _, denied := refusal(err, "NOPERM"); denied {
 		why += "; grant them with: redis-cli ACL SETUSER USER +script|kill +function|kill"
 	}
 	p.change(func(s *probeState) {
-		s.why, s.hung = "a script blocks it: "+why, blocked >= scriptFactor*p.hang()
+		s.why, s.hung = "a script blocks it: "+string(why), blocked >= scriptFactor*p.hang()
 	})
 	return true
 }

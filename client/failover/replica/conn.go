@@ -22,6 +22,12 @@ var (
 	ErrProtocol = errors.New("not the replication protocol")
 )
 
+// Refusal is the text of an error reply of Redis. It wraps ErrRefused.
+type Refusal string
+
+func (r Refusal) Error() string { return ErrRefused.Error() + ": " + string(r) }
+func (r Refusal) Unwrap() error { return ErrRefused }
+
 // Target is the address of a Redis with the credentials for it.
 type Target struct {
 	// Addr is host:port, or the path of a Unix socket if it begins with '/'.
@@ -171,7 +177,7 @@ func (c *Conn) reply() (string, error) {
 	case line == "":
 		return "", fmt.Errorf("%w: an empty line", ErrProtocol)
 	case line[0] == '-':
-		return "", fmt.Errorf("%w: %s", ErrRefused, line[1:])
+		return "", Refusal(line[1:])
 	case line[0] == '+' || line[0] == ':':
 		return line[1:], nil
 	case line[0] == '$':
@@ -285,7 +291,7 @@ func (c *Conn) psync(replid string, offset int64) (string, error) {
 		return "", fmt.Errorf("PSYNC: %w", err)
 	}
 	if line[0] == '-' {
-		return "", fmt.Errorf("PSYNC: %w: %s", ErrRefused, line[1:])
+		return "", fmt.Errorf("PSYNC: %w", Refusal(line[1:]))
 	}
 	return line[1:], nil
 }

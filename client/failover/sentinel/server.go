@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/backoff"
 )
 
 // Config configures a Server. The zero value of every field except Source means its
@@ -113,11 +114,12 @@ func (s *Server) Serve(lis net.Listener) error {
 	defer lis.Close()
 	defer context.AfterFunc(s.life, func() { lis.Close() })()
 	s.once.Do(func() { s.wg.Go(s.watch) })
-	for pause := time.Duration(0); ; {
+	pause := backoff.Backoff{Min: 5 * time.Millisecond, Max: time.Second}
+	for {
 		nc, err := lis.Accept()
 		switch {
 		case err == nil:
-			pause = 0
+			pause.Reset()
 			s.accept(nc)
 		case s.life.Err() != nil:
 			return ErrClosed
@@ -126,9 +128,8 @@ func (s *Server) Serve(lis net.Listener) error {
 		default:
 			// For example, the process may be out of file descriptors until other
 			// connections close.
-			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			s.cfg.Logger.Warn("sentinel port: accepting a connection failed", "reason", err)
-			wait.Sleep(s.life, pause)
+			wait.Sleep(s.life, pause.Fail())
 		}
 	}
 }

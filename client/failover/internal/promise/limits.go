@@ -7,9 +7,9 @@ const (
 	callLimit = 3 * time.Second
 	// requestLimit bounds one request for a promise.
 	requestLimit = 500 * time.Millisecond
-	// lookEvery is the interval at which an agent that needs no promises checks
+	// checkEvery is the interval at which an agent that needs no promises checks
 	// whether that has changed.
-	lookEvery = 500 * time.Millisecond
+	checkEvery = 500 * time.Millisecond
 	// rehearseEvery is the interval at which the master checks whether the other
 	// agents could promise. It reports a problem after rehearsals consecutive
 	// failures, since an agent may just be restarting.

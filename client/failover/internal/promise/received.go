@@ -78,7 +78,7 @@ func (s *received) run(ctx context.Context) {
 		ttl := min(s.cfg.TTL, v.Conf.TTL())
 		if !v.Conf.Failsafe || v.Register.State != failover.Running || v.Register.Node != s.cfg.Name {
 			s.report(nil)
-			wait.Sleep(ctx, lookEvery)
+			wait.Sleep(ctx, checkEvery)
 			continue
 		}
 		// A heartbeat every third of the TTL keeps a session valid for longer.

@@ -77,7 +77,7 @@ func (s *secret) run(ctx context.Context) {
 			s.read(ctx)
 			wait.Sleep(ctx, secretEvery)
 		} else {
-			wait.Sleep(ctx, lookEvery)
+			wait.Sleep(ctx, checkEvery)
 		}
 	}
 }
