@@ -189,10 +189,11 @@ unchecked = ^(Close|Set(Read|Write)?Deadline|Pause|Sweep|Release)$$
 
 # The tools are in their own module, so that our users don't depend on them.
 TOOL = $(GO) tool -modfile=$(CURDIR)/.ci/tools/go.mod
+STATICCHECK = $(TOOL) staticcheck -checks inherit,ST1020,ST1021,ST1022
 
 lint: python-lint js-lint fmt-check bench-check
 	$(GO) vet ./...
-	$(TOOL) staticcheck ./...
+	$(STATICCHECK) ./...
 	$(TOOL) errcheck -ignoretests -exclude .ci/errcheck -ignore '$(unchecked)' ./...
 
 # Nothing here runs on other systems, so check that the code and the tests compile there.
@@ -204,7 +205,7 @@ cross-check:
 # test/bench is a separate module, so ./... doesn't include it.
 .PHONY: bench-check
 bench-check:
-	cd test/bench && $(GO) vet ./... && $(TOOL) staticcheck ./... && $(GO) test ./...
+	cd test/bench && $(GO) vet ./... && $(STATICCHECK) ./... && $(GO) test ./...
 
 # Prettier, ESLint and TypeScript only check: no JavaScript is built. "npm run format"
 # formats the files.
