@@ -1,7 +1,23 @@
-// Package failover manages groups of Redis servers. Each group has one master that
-// all clients agree on, and replicas that can take over when the master fails. Two
-// masters can accept writes at the same time only while the gate of a lost master
-// is closing, which takes less than Conf.GateBound. Conf.Strict prevents even that.
+// Package failover manages groups of Redis servers. It is a product of its own, built
+// on the client; programs that don't use Redis need nothing from here or below.
+//
+// Each group has one master that all clients agree on, and replicas that can take over
+// when the master fails. Two masters can accept writes at the same time only while the
+// gate of a lost master is closing, which takes less than [Conf.GateBound]. Conf.Strict
+// prevents even that.
+//
+// A program finds the master with a [Follower], which keeps a [View] of the group up to
+// date. Package redisdial does the same for go-redis.
+//
+//	f, err := failover.Follow(ctx, c, "orders")
+//	defer f.Close()
+//	v, err := f.Wait(ctx, func(v failover.View) bool { ok, _ := v.Serving(); return ok })
+//	fmt.Println(v.Register.Addr)
+//
+// [Init], [SetConf], [Ask] and [Remove] are for operators. [Decide], [Elect] and their
+// types are only for the agent.
+//
+// # How it works
 //
 // An agent runs beside each Redis (package agent, 'doozer redis agent'). The agents
 // share all their state in the files of the group. The most important file is the
@@ -40,28 +56,9 @@
 // in the replication history, so it needs no clocks that agree: the master's agent
 // publishes where its Redis was some seconds ago, and where it ends in an orderly
 // stop (Held). After a restore of the store, that position and the register may be
-// outdated, so all servers must agree instead (histories.go).
+// outdated, so all servers must agree instead ([View.Restored]).
 //
-// A master that hangs is killed only if another node would be elected at once
-// (Situation.handleHang). A server that may have data that the master lacks
-// (View.Alone) becomes a replica only after that data was saved.
-//
-// # Parts
-//
-//   - Conf, Node, Stat, Bid, Register, Cmd and Hist are the files.
-//   - View holds all files of a group as of one rev. A Follower keeps it up to date.
-//   - Decide returns an agent's next action, as a pure function of what the agent
-//     sees. Elect picks the winner of an election. Their tests simulate whole groups.
-//   - Ask, SetConf, Init and Remove are for operators.
-//
-// # Goroutines
-//
-// A Follower has a goroutine that watches the group, another that checks whether
-// the view is up to date, and one for each session that it follows. Close stops
-// them and waits.
-//
-// # Errors and limits
-//
-// errors.go has the errors. Errors of package client are also returned. limits.go
-// has the limits.
+// A master that hangs is killed only if another node would be elected at once. A server
+// that may have data that the master lacks ([View.Alone]) becomes a replica only after
+// that data was saved.
 package failover

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -239,4 +240,104 @@ func (e *election) witnessesNeeded() int {
 		}
 	}
 	return need
+}
+
+// A store that is new, or was restored from a backup, knows less about the history of
+// a group than the servers do. The following functions compare the servers with
+// each other instead.
+
+// Restored reports whether the register is from a backup, and so may name a master
+// that has been replaced since. A restore raises the rev of each file, but not the
+// revs that are written in files. The record of the last failover is then much newer
+// than the election that it describes.
+func (v *View) Restored() bool {
+	if len(v.History) == 0 || v.Register.ReplID == "" {
+		return false
+	}
+	h := &v.History[len(v.History)-1]
+	return min(h.Rev, v.Epoch)-h.Epoch >= restoreRise
+}
+
+// covers reports whether a has all data of b, according to their histories.
+func covers(a, b *Bid) bool {
+	if a.ReplID == b.ReplID {
+		return a.Master || a.Offset >= b.Offset
+	}
+	return a.ReplID2 == b.ReplID && b.Offset < a.Second
+}
+
+// firstMaster chooses w, the best bid of a new group, if it has the data of all
+// others. They will lose theirs.
+func (e *election) firstMaster(w *Bid) Choice {
+	if b := e.best(func(b *Bid) bool { return b.Keys > 0 && !b.Partial && !covers(w, b) }); b != nil {
+		return different(w, b)
+	}
+	return Choice{Winner: w}
+}
+
+// confirmMaster decides after a restore. It chooses a server only if that is still a
+// master, and all others agree: they have its history and nothing else. Any server may
+// have been the master since the backup, so none may have lost its data in a restart.
+func (e *election) confirmMaster() Choice {
+	if b := e.best(func(b *Bid) bool { return !b.Live && !b.Master }); b != nil {
+		return Choice{Why: b.Node + " was restarted, and may have had newer data than the others"}
+	}
+	c := Choice{Why: "no server is a master"}
+	for i := range e.bids {
+		if w := &e.bids[i]; w.Master && mayWin(w) {
+			b := e.best(func(b *Bid) bool { return !covers(w, b) })
+			if b == nil {
+				return Choice{Winner: w}
+			}
+			c = different(w, b)
+		}
+	}
+	return c
+}
+
+// different explains that b has data that w, which would win, lacks.
+func different(w, b *Bid) Choice {
+	if w.Keys == 0 || covers(b, w) {
+		return Choice{Why: fmt.Sprintf("%s (%d keys) has data that %s lacks, but can't be elected", b.Node, b.Keys, w.Node)}
+	}
+	return Choice{Why: fmt.Sprintf("%s (%d keys) and %s (%d keys) hold different data", w.Node, w.Keys, b.Node, b.Keys)}
+}
+
+// series is the part of a server's version that determines which data it can load:
+// the major and minor version of Redis, and those of Valkey. The zero series is
+// unknown.
+type series [4]int
+
+// seriesOf parses Node.Redis. Valkey began as a copy of Redis 7.2.
+func seriesOf(text string) (s series) {
+	name, version, _ := strings.Cut(text, " ")
+	part := s[:2]
+	if strings.EqualFold(name, "valkey") {
+		s[0], s[1] = 7, 2
+		part = s[2:]
+	}
+	if n, _ := fmt.Sscanf(version, "%d.%d", &part[0], &part[1]); n < 2 {
+		return series{}
+	}
+	return s
+}
+
+// Older reports whether n's server has an older version than m's server, so that it
+// may be unable to load a copy of m's data.
+func (n *Node) Older(m *Node) bool {
+	a, b := seriesOf(n.Redis), seriesOf(m.Redis)
+	return a != series{} && b != series{} && slices.Compare(a[:], b[:]) < 0
+}
+
+// compareVersions orders nodes with the same data, the oldest version of Redis
+// first: newer servers can load its data, but not the other way around. The order
+// is only defined if the versions of all nodes are known.
+func compareVersions(v *View, a, b string) int {
+	if slices.ContainsFunc(v.Nodes, func(n NodeView) bool { return seriesOf(n.Redis) == series{} }) {
+		return 0
+	}
+	x, _ := v.Node(a)
+	y, _ := v.Node(b)
+	s, t := seriesOf(x.Redis), seriesOf(y.Redis)
+	return slices.Compare(s[:], t[:])
 }

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -9,8 +10,14 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/promise"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
@@ -84,6 +91,8 @@ var (
 
 // Agent manages one Redis. All methods except Run may be called at any time.
 type Agent struct {
+	// The loop runs in the goroutine that calls Run: it checks the state, decides and
+	// acts. It shares these parts with other goroutines, for which Run waits.
 	*env
 	id       *identity
 	s        *session.Session
@@ -305,4 +314,87 @@ func peerOf(of func(group string) *Agent) func(group string) *promise.Peer {
 		}
 		return nil
 	}
+}
+
+// env has what all parts of an agent use. It does not change after Open.
+type env struct {
+	cfg      Config
+	log      *slog.Logger
+	paths    failover.Paths
+	f        *failover.Follower
+	redis    *server
+	instance string // the agent's id on disk
+	// woken makes the loop run again.
+	woken wait.Signal
+	// wg counts the goroutines of all parts. Run waits for them.
+	wg sync.WaitGroup
+	// spareWhole reports that the spare file has its full size.
+	spareWhole atomic.Bool
+}
+
+// wake makes the loop run again.
+func (e *env) wake() { e.woken.Set() }
+
+// commit is like txn, and then waits until the view includes the change.
+func (e *env) commit(ctx context.Context, t client.Txn) (rev int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	if rev, err = e.txn(ctx, t); err != nil {
+		return 0, err
+	}
+	if err := e.f.Catch(ctx, rev); err != nil {
+		// If the next action is chosen for the old view, its conditions don't hold, and
+		// it fails.
+		e.log.Warn("the view does not include the last write yet", "rev", rev, "err", err)
+	}
+	return rev, nil
+}
+
+// setWhile writes a file if the session with the given id is
+// alive. The state of an agent that was declared dead is outdated.
+func (e *env) setWhile(ctx context.Context, id, path string, value []byte) error {
+	_, err := e.txn(ctx, client.Txn{If: []client.Cond{client.Exists(session.PathOf(id))}, Do: []client.Op{client.SetOp(path, value)}})
+	return err
+}
+
+// identity is the agent's id on disk: a random text that identifies a restarted
+// agent, and a lock that ensures one agent per directory.
+type identity struct {
+	text string
+	lock *os.File
+}
+
+// openIdentity reads or creates the id in dir and locks it. The lock proves that
+// the previous agent with this id has exited.
+func openIdentity(dir string) (*identity, error) {
+	path := filepath.Join(dir, "agent.id")
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		f.Close()
+		if errors.Is(err, syscall.EWOULDBLOCK) {
+			return nil, fmt.Errorf("%s: %w: give each agent its own --dir", path, ErrTaken)
+		}
+		return nil, fmt.Errorf("lock %s: %w", path, err)
+	}
+	text, err := os.ReadFile(path)
+	if err == nil && len(strings.TrimSpace(string(text))) < 16 {
+		text = []byte(rand.Text())
+		if _, err = f.WriteAt(text, 0); err == nil {
+			err = f.Sync()
+		}
+	}
+	if err != nil {
+		f.Close()
+		return nil, err
+	}
+	return &identity{text: strings.TrimSpace(string(text)), lock: f}, nil
+}
+
+// close releases the lock explicitly, since a child process that is just starting
+// may still have a copy of the file descriptor.
+func (i *identity) close() error {
+	return errors.Join(syscall.Flock(int(i.lock.Fd()), syscall.LOCK_UN), i.lock.Close())
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/backoff"
 )
 
 // loop checks the state, decides and acts. After stopped is done, it returns once
@@ -222,3 +223,52 @@ func (a *Agent) observe(ctx context.Context, v *failover.View) {
 	id, _ := a.tracker.current()
 	a.floor.update(ctx, v, own, own.Ending || id != v.Register.Session)
 }
+
+// epochAge records when the agent first saw the current register and its first bid. Only
+// the loop uses it.
+type epochAge struct {
+	epoch int64     // rev of the register
+	since time.Time // when it was first seen
+	bid   time.Time // when the first bid was seen; zero if there is none
+}
+
+// update is called with each view. It returns true if the register is new.
+func (s *epochAge) update(v *failover.View, now time.Time) (fresh bool) {
+	if fresh = v.Epoch != s.epoch || s.since.IsZero(); fresh {
+		*s = epochAge{epoch: v.Epoch, since: now}
+	}
+	if s.bid.IsZero() && len(v.Bids) > 0 && v.Register.State == failover.Electing {
+		s.bid = now
+	}
+	return fresh
+}
+
+// ages returns the time since the register and the first bid were first seen.
+// sinceBid is -1 if there is no bid.
+func (s *epochAge) ages(now time.Time) (since, sinceBid time.Duration) {
+	if s.bid.IsZero() {
+		return now.Sub(s.since), -1
+	}
+	return now.Sub(s.since), now.Sub(s.bid)
+}
+
+// failures are the consecutive actions that failed. Only the loop uses them.
+type failures struct {
+	n    int
+	last string // error of the last one
+}
+
+// add records a failed action. It returns the pause before the next attempt, and
+// whether the error differs from the last one.
+func (f *failures) add(err error) (pause time.Duration, news bool) {
+	f.n++
+	text := err.Error()
+	news, f.last = text != f.last, text
+	return backoff.Backoff{Min: retryAfter, Max: retryMax}.Pause(f.n), news
+}
+
+// clear is called after an action that succeeded.
+func (f *failures) clear() { *f = failures{} }
+
+// persist reports whether so many actions failed that others should know.
+func (f *failures) persist() bool { return f.n >= tellAfter }

@@ -1,12 +1,94 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
+
+	"github.com/doozer-store/doozer/client/failover"
 )
+
+// fenceCheck checks that Redis will reject writes after a restart, until its agent
+// permits them. Only the loop uses it.
+type fenceCheck struct {
+	*env
+	state   *state
+	readAt  time.Time // when the configuration file was last read
+	readErr string    // why it could not be read completely
+	warning string    // what has to be changed in it
+}
+
+// check reads the configuration file of Redis, which decides what Redis does after a
+// restart. It explains why Redis can't take part. If the node has already
+// joined, it only warns.
+func (f *fenceCheck) check(ctx context.Context, v *failover.View, joined bool) string {
+	f.readAt = time.Now()
+	file := f.state.info["config_file"]
+	if file == "" {
+		f.warning = ""
+		r := &v.Register
+		if f.state.own.Master && !(r.Node == f.cfg.Name && r.RunID == f.state.own.RunID) && !v.Knows(&f.state.own) {
+			return "it runs as a master without a configuration file; start it with --replicaof '127.0.0.1 0'"
+		}
+		return ""
+	}
+	c, err := readRedisConf(file)
+	if text := fmt.Sprint(err); text != f.readErr {
+		f.readErr = text
+		if err != nil {
+			f.log.Warn("can't read the configuration of Redis; make sure that it has 'replicaof 127.0.0.1 0'", "err", err)
+		}
+	}
+	if err != nil && c.files == 1 {
+		return "" // the file itself can't be read, for example because Redis runs in a container
+	}
+	var warnings []string
+	if c.source != fenceHost+" "+fencePort && !f.startedFenced(ctx) {
+		has := "has no replicaof"
+		if c.source != "" {
+			has = "has 'replicaof " + c.source + "'"
+		}
+		why := fmt.Sprintf("%s %s: after a restart, Redis would accept writes, or replicate from a server that is not the master; set it to 'replicaof %s %s' (no restart is needed)", c.sourceFile, has, fenceHost, fencePort)
+		if !joined {
+			return why
+		}
+		// The file was changed after the node had joined, for example by CONFIG
+		// REWRITE.
+		warnings = append(warnings, why)
+	}
+	if c.minReplicas != "" && c.minReplicas != "0" {
+		warnings = append(warnings, fmt.Sprintf("min-replicas-to-write %s in %s has no effect, because the agent manages this setting; remove it, and use WAIT to confirm that replicas have a write", c.minReplicas, filepath.Base(c.minReplicasFile)))
+	}
+	warning := strings.Join(warnings, "; ")
+	if warning != f.warning && warning != "" {
+		f.log.Error("the configuration of Redis has to be changed", "why", warning)
+	}
+	f.warning = warning
+	return ""
+}
+
+// startedFenced reports whether Redis started as a replica of fenceHost:fencePort,
+// where no server listens, even if the setting is only on the command line. This is
+// true if Redis is fenced now and has not executed REPLICAOF since its start. The
+// result is stored on disk, because the agent itself executes REPLICAOF later.
+func (f *fenceCheck) startedFenced(ctx context.Context) bool {
+	path := filepath.Join(f.cfg.Dir, "fenced")
+	if text, err := os.ReadFile(path); err == nil && string(text) == f.state.own.RunID {
+		return true
+	}
+	stats, err := f.redis.info(ctx, "commandstats")
+	if err != nil || !f.state.own.Fenced || stats.done("replicaof") || stats.done("slaveof") || len(stats) == 0 {
+		return false
+	}
+	if err := writeFile(path, []byte(f.state.own.RunID)); err != nil {
+		f.log.Warn("can't record that Redis started fenced", "err", err)
+	}
+	return true
+}
 
 // redisConf has the settings in a configuration file of Redis that concern the
 // agent. As in Redis, the last line that sets a value wins, also in included files.

@@ -1,5 +1,6 @@
-// Package agents runs the agents of one process: one for each group that has a
-// Redis on the host. They share one Sentinel port and one HTTP port.
+// Package agents runs the agents of one process: one for each group that has a Redis on
+// the host. They share one Sentinel port and one HTTP port. It is not meant for use
+// outside doozer.
 //
 //	err = agents.Run(ctx, agents.Config{Agents: []agent.Config{cache, shop}, Open: open, Sentinel: lis})
 //
@@ -10,9 +11,4 @@
 //
 // The ports are served from the start. While a group has no agent, they report that
 // its master is unknown.
-//
-// # Goroutines
-//
-// Run has one goroutine for each agent and one for each port. It returns when all
-// of them have stopped.
 package agents

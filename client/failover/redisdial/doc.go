@@ -7,7 +7,8 @@
 //
 // A program continues after a failover without additional code, Sentinel or a
 // proxy. While there is no master, the dialer waits for the next one, and go-redis
-// retries the command on the new connection.
+// retries the command on the new connection. A dial returns [ErrNoMaster] with the
+// reason if there is no master in time.
 //
 // # Comparison with go-redis's Sentinel client
 //
@@ -35,13 +36,4 @@
 // While the store can't be reached, there may be another master. Existing
 // connections stay open, because an old master rejects their writes once its gate
 // has closed. New connections wait until the view is fresh.
-//
-// # Goroutines
-//
-// A Dialer has one goroutine while it has connections. Closing the redis.Client
-// closes the connections and stops the goroutine.
-//
-// # Errors
-//
-// A dial returns ErrNoMaster with the reason if there is no master in time.
 package redisdial

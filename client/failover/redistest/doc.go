@@ -1,7 +1,6 @@
-// Package redistest runs redis-server for tests.
+// Package redistest runs redis-server for tests. It is not meant for use outside doozer.
 //
 // Start starts a server with its own address that keeps nothing on disk. With Fence
 // the server starts as agents require it. Certify creates a certificate for servers
-// with TLS. Without redis-server, tests are skipped as described in package
-// internal/testutil/need.
+// with TLS. Without redis-server, tests are skipped.
 package redistest

@@ -1,5 +1,5 @@
 // Package replica implements the replica's side of Redis's replication protocol,
-// for replicas that keep no data.
+// for replicas that keep no data. It is not meant for use outside doozer.
 //
 // A Conn is one connection. A Gate is a set of connections from an agent to its own
 // Redis, one for each node of the group. Each connection reads the replication
@@ -16,14 +16,4 @@
 //
 // Tail reads what a master has after an offset, as the master would send it to a
 // replica. Agents use it to save commands that no other server has.
-//
-// # Goroutines
-//
-// A Gate has one goroutine for acknowledgements and a reader for each connection.
-// Close stops them and waits. A Conn has no goroutine. Reserve.Run blocks.
-//
-// # Errors and limits
-//
-// ErrRefused wraps error replies of Redis. ErrGone means that the requested history
-// is no longer available. limits.go has the limits.
 package replica

@@ -16,7 +16,12 @@ import (
 )
 
 // conn is the connection of one client. The goroutine of serve owns its fields,
-// except those that mu guards.
+// except those that mu guards. From its first subscription on, it also has a goroutine
+// for each group, which pushes changes.
+//
+// There are no queues: whenever a subscriber can accept data, it receives the difference
+// between the last view that was reported to it and the current one. A client that
+// accepts no data for writeLimit is disconnected.
 type conn struct {
 	s    *Server
 	nc   net.Conn

@@ -1,8 +1,8 @@
-// Package sentinel lets unmodified clients of Redis Sentinel find the master of a
-// group. Its server speaks the part of the Sentinel protocol that clients use, and
-// answers from a failover.ViewSource. Every agent runs one. Configure clients with
-// the addresses of all agents in place of Sentinels. The name of the master is the
-// name of the group.
+// Package sentinel is the Sentinel port of an agent, at which unmodified clients of Redis
+// Sentinel find the master of a group. It is not meant for use outside doozer.
+//
+// The server speaks the part of the Sentinel protocol that clients use, and answers from
+// a failover.ViewSource. The name of the master is the name of the group.
 //
 //	srv, err := sentinel.New(sentinel.Config{Source: agent, Self: "n1"})
 //	go srv.Serve(lis)
@@ -12,11 +12,10 @@
 //
 // # Commands
 //
-// commands.go has the commands of a connection, query.go and failover.go those of
-// SENTINEL, and fields.go the fields of an instance. SENTINEL FAILOVER, for which a
-// Group needs a Switcher, changes the master; all other commands only read. pubsub.go has the events: +switch-master,
-// +odown and -odown, +sdown and -sdown, +slave. The server speaks RESP2, and RESP3
-// after HELLO 3 (resp.go).
+// SENTINEL FAILOVER, for which a Group needs a Switcher, changes the master; all other
+// commands only read. The events are +switch-master, +odown and -odown, +sdown and
+// -sdown, and +slave. The server speaks RESP2, and RESP3 after HELLO 3. It closes a
+// connection whose input is not valid RESP.
 //
 // During an election or a switch, a request for the master waits until the new one
 // accepts writes, for up to Config.Hold. Clients that lost their connection ask at
@@ -43,28 +42,8 @@
 // # Tested clients
 //
 // go-redis 9.23, redis-cli 7.0, ioredis 5.9 and node-redis 5.9 are tested with real
-// servers (clients_test.go). With ioredis, leave failoverDetector off, which is the
+// servers. With ioredis, leave failoverDetector off, which is the
 // default. Otherwise the client stops for good if a +switch-master arrives while it
 // is searching for the master. The same happens with Redis Sentinel.
 // reconnectOnError with READONLY works as intended.
-//
-// # Goroutines
-//
-// Serve runs in the caller's goroutine, and another goroutine checks for stale
-// views. Each connection has a goroutine that reads and executes commands. From its
-// first subscription on, it also has a goroutine for each group, which pushes
-// changes. All of them stop with the connection. Close stops everything and waits.
-//
-// # Limits
-//
-// limits.go has all limits. There are no queues: whenever a subscriber can accept
-// data, it receives the difference between the last view that was reported to it
-// and the current one. A client that accepts no data for writeLimit is
-// disconnected.
-//
-// # Errors
-//
-// A client's mistakes are reported to the client. If its input is no longer valid
-// RESP, the connection is closed. New and Serve return errors of the configuration
-// and the listener.
 package sentinel

@@ -1,11 +1,15 @@
+// Package viewtest has a source of views that a test controls, and clients of Redis
+// Sentinel in other languages. It is not meant for use outside doozer.
 package viewtest
 
 import (
 	"fmt"
 	"slices"
 	"sync"
+	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
 // Source is a failover.ViewSource whose view is set by a test. It is safe for
@@ -96,4 +100,10 @@ func run(v *failover.View, node string) {
 			Prev: prev, Rev: v.Epoch, StartOffset: v.Epoch,
 		}
 	}
+}
+
+// Refusing returns an address that refuses connections until the test ends.
+func Refusing(t testing.TB) (addr string) {
+	t.Helper()
+	return loopback.Addr(t)
 }

@@ -1,5 +1,5 @@
-// Package web reports the state of an agent's Redis over HTTP. It reads that state
-// from a failover.ViewSource, for load balancers and Prometheus.
+// Package web is the HTTP port of an agent, which reports the state of its Redis to load
+// balancers and Prometheus. It is not meant for use outside doozer.
 //
 //	srv := web.NewServer(web.Config{Source: agent, Self: "n1"})
 //	go srv.Serve(lis)
@@ -36,8 +36,4 @@
 // Config.Lag returns the current lag. Without it the files stat/N are used. While
 // there are writes, agents update them every few seconds, so the lag is then
 // suitable for people, but not for load balancing.
-//
-// # Limits
-//
-// limits.go has the limits. The server closes slow and idle connections.
 package web

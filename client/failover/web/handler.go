@@ -15,6 +15,19 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 )
 
+const (
+	// headerTimeout limits reading a request, and answerTimeout writing the
+	// response. idleTimeout bounds the wait for the next request. After that the
+	// connection is closed.
+	headerTimeout = 5 * time.Second
+	answerTimeout = 10 * time.Second
+	idleTimeout   = time.Minute
+
+	// maxHeader is the maximum size of a request header in bytes. net/http rejects
+	// larger ones. Bodies are not read.
+	maxHeader = 16 << 10
+)
+
 // Config configures the server. The zero value of every field except Source and
 // Self means its default.
 type Config struct {
