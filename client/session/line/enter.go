@@ -295,12 +295,8 @@ func (q *waiter) tidyDead(ctx context.Context) bool {
 	if err != nil || len(list) == 0 {
 		return false
 	}
-	for _, e := range list {
-		if dead, err := q.sessionEnded(ctx, e); !dead || err != nil || removeEntry(ctx, q.st, e) != nil {
-			return false
-		}
-	}
-	return Tidy(ctx, q.st, q.sp.Name) == nil
+	left, err := q.removeDead(ctx, list, 1)
+	return err == nil && left == 0 && Tidy(ctx, q.st, q.sp.Name) == nil
 }
 
 // matchConf is checkConf without the cache.

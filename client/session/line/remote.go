@@ -76,11 +76,13 @@ func EntriesOf(ctx context.Context, st session.Store, id, name string) ([]Entry,
 	return readEntries(ctx, st, Root+"/"+name+"/e/"+id+"-*")
 }
 
-// RemoveEntries deletes the entries of a session whose file is gone.
+// RemoveEntries deletes the entries of a session whose file is gone, and the files of
+// the queues that are then empty.
 func RemoveEntries(ctx context.Context, st session.Store, id string) error {
 	list, err := EntriesOf(ctx, st, id, "")
 	for _, e := range list {
 		err = errors.Join(err, removeEntry(ctx, st, e))
+		_ = Tidy(ctx, st, e.Name()) // the sweep tries again
 	}
 	return err
 }

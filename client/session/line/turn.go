@@ -1,13 +1,17 @@
 package line
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
@@ -312,54 +316,77 @@ func (q *waiter) restartWatch(ctx context.Context) error {
 // failIfHeld removes the entries ahead whose sessions are gone, and returns ErrHeld
 // if too many remain.
 func (q *waiter) failIfHeld(ctx context.Context, before []Entry) error {
-	left := len(before)
-	for _, e := range before {
-		if left < q.sp.Limit {
-			break
-		}
-		dead, err := q.sessionEnded(ctx, e)
-		if err == nil && dead {
-			left--
-			err = removeEntry(ctx, q.st, e)
-		}
-		if err != nil {
-			return err
-		}
+	if len(before) < q.sp.Limit {
+		return nil
 	}
-	if left >= q.sp.Limit && left > 0 {
+	left, err := q.removeDead(ctx, before, q.sp.Limit)
+	if err == nil && left >= q.sp.Limit {
 		return ErrHeld
 	}
-	return nil
+	return err
 }
 
-// sessionEnded reports whether the session of e is gone. If its heartbeat seems to
-// be overdue, sessionEnded waits for a heartbeat or the end of the session. To
-// detect an overdue heartbeat, it compares the timestamps that the store's leader
-// has given to that session's file and to the caller's. The timestamps are used for
-// nothing else.
+// removeDead deletes the entries in list that belong to dead programs, unless limit
+// entries would remain anyway. It returns the number that remain. It waits for a
+// heartbeat or the end of all overdue sessions at once, which takes up to a TTL.
+func (q *waiter) removeDead(ctx context.Context, list []Entry, limit int) (left int, err error) {
+	overdue, err := Overdue(ctx, q.st, q.life.ID(), list, limit)
+	var removed atomic.Int64
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(MaxLimit)
+	for _, e := range overdue {
+		g.Go(func() error {
+			if dead, err := session.Challenge(ctx, q.st, e.Session); !dead {
+				return err
+			}
+			removed.Add(1)
+			return removeEntry(ctx, q.st, e)
+		})
+	}
+	err = cmp.Or(err, g.Wait())
+	return len(list) - int(removed.Load()), err
+}
+
+// Overdue returns the entries in list whose sessions are gone, or seem to have sent
+// no heartbeat for half their TTL. It returns none if limit or more other entries
+// are in the list, because a waiter then gains nothing from finding out more.
+//
+// Overdue compares the timestamps that the store's leader has given to those
+// sessions and to the caller's, which has the given id. That proves nothing: only
+// session.Challenge can tell whether a session has expired.
 //
 // If the clock of the previous leader was ahead, all new timestamps are equal for a
-// while. They show nothing about heartbeats, so sessionEnded waits in this case
-// too.
-func (q *waiter) sessionEnded(ctx context.Context, e Entry) (dead bool, err error) {
+// while. They show nothing about heartbeats, so such a session counts as overdue.
+func Overdue(ctx context.Context, st session.Store, id string, list []Entry, limit int) (overdue []Entry, err error) {
+	own, err := st.Get(ctx, session.PathOf(id))
+	if err != nil {
+		return nil, err
+	}
+	for i, e := range list {
+		late, err := isOverdue(ctx, st, e, own)
+		if late {
+			overdue = append(overdue, e)
+		}
+		if err != nil || i+1-len(overdue) >= limit {
+			return nil, err
+		}
+	}
+	return overdue, nil
+}
+
+// isOverdue is Overdue for one entry. own is the caller's session file.
+func isOverdue(ctx context.Context, st session.Store, e Entry, own client.File) (bool, error) {
 	if e.Session == "" {
 		return false, nil
 	}
-	f, err := q.st.Get(ctx, session.PathOf(e.Session))
+	f, err := st.Get(ctx, session.PathOf(e.Session))
 	if errors.Is(err, client.ErrNotExist) {
 		return true, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	own, err := q.st.Get(ctx, q.life.Path())
-	if err != nil {
-		return false, err
-	}
 	r, err := session.ParseRecord(f.Value)
 	stands := own.Rev > f.Rev && !own.Time.After(f.Time) && own.Time.After(time.Now())
-	if err != nil || r.Kept() || !stands && own.Time.Sub(f.Time) < timing.Of(r.TTL()).Gap {
-		return false, nil
-	}
-	return session.Challenge(ctx, q.st, e.Session)
+	return err == nil && !r.Kept() && (stands || own.Time.Sub(f.Time) >= timing.Of(r.TTL()).Gap), nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/internal/timing"
 )
 
 // monitor waits until a session is gone, and then deletes its queue entries.
@@ -25,13 +26,37 @@ func (m monitor) run(ctx context.Context) {
 	}
 }
 
-// watchSessions runs a monitor for the session of each entry.
-func (c *call) watchSessions(list []line.Entry) {
-	for _, e := range list {
+// watchSessions runs monitors for the front of a queue with the given number of
+// holders.
+func (c *call) watchSessions(list []line.Entry, holders int) {
+	for _, e := range list[:min(len(list), holders+watchedWaiters)] {
 		if e.Session != "" { // otherwise the entry was made by hand, and never expires
 			c.s.monitors.keep(e.Session, linger, func() monitor { return monitor{c.st, e.Session} })
 		}
 	}
+}
+
+// silence is a monitor that starts when its task ends, which happens if this node
+// gets no further heartbeat of the session. It reads nothing until then. So the locks
+// of a dead program are usually free before the next program asks for them.
+type silence struct {
+	monitor
+	service context.Context
+}
+
+func (s silence) run(task context.Context) {
+	<-task.Done()
+	if _, err := s.st.Get(s.service, session.PathOf(s.id)); err != nil {
+		return // usually the program has closed its session
+	}
+	if dead, _ := session.Challenge(s.service, s.st, s.id); dead {
+		s.monitor.run(s.service)
+	}
+}
+
+// expectHeartbeat ends the caller's session if it expires from now on.
+func (c *call) expectHeartbeat(f *sessionFile) {
+	c.s.silences.keep(c.Session, timing.Of(f.TTL()).Gap, func() silence { return silence{monitor{c.st, c.Session}, c.s.ctx} })
 }
 
 // guard deletes the instances of a service whose sessions have expired, as the

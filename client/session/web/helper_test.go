@@ -52,6 +52,7 @@ type response struct {
 	Token     int64
 	Path      string
 	Ahead     int
+	Overdue   bool
 	Released  any
 	Places    []place
 	Instances []instance

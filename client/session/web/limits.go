@@ -6,6 +6,10 @@ const (
 	// maxWait is the longest wait of a request for a lock. A larger wait_ms is
 	// reduced to it. Proxies commonly close a request after a minute.
 	maxWait = 30 * time.Second
+	// overdueWait is the shortest wait behind overdue sessions. It is enough to delete
+	// the entries of sessions that are gone, or whose processes ran on this machine.
+	// Clients with the shortest TTL give up on a request after 250 ms.
+	overdueWait = 150 * time.Millisecond
 	// requestTimeout limits the calls to the store before and after a wait.
 	requestTimeout = 10 * time.Second
 	// maxAttempts is the number of times that a change is tried if other writes
@@ -27,8 +31,8 @@ const (
 	// are watched, in addition to the holders' sessions. Their expiry timeouts run
 	// concurrently. Later waiters are watched when they have moved up.
 	watchedWaiters = 128
-	// maxTasks is the number of watched sessions, and also of guarded services. A
-	// further one is ignored until the next request that needs it.
+	// maxTasks is the number of tasks of each kind. A further one is ignored until the
+	// next request that needs it.
 	maxTasks = 10_000
 	// linger is the time that a task continues after the last request that needed it.
 	linger = time.Minute

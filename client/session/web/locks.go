@@ -80,6 +80,9 @@ func (c *call) acquire() (int, any, error) {
 	f, err := c.change(func(*sessionFile) (client.Txn, error) {
 		t, err := sp.Add(c.ctx, c.st, path)
 		if errors.Is(err, line.ErrConf) {
+			if state, _, err := line.Read(c.ctx, c.st, c.name); err == nil {
+				c.watchSessions(state.Entries, state.Holders) // if they are dead, a later request succeeds
+			}
 			err = newError(doozerpb.Code_REV_MISMATCH, line.Root+"/"+c.name+"/conf", "%v", err)
 		}
 		if err != nil {
@@ -137,6 +140,8 @@ func (c *call) release() (int, any, error) {
 	if err != nil {
 		return 0, nil, err
 	}
+	// The next user of the name may have another mode or limit.
+	_ = line.Tidy(c.ctx, c.st, c.name) // the sweep tries again
 	return http.StatusOK, released{c.renewed(f), true}, nil
 }
 
@@ -167,7 +172,7 @@ func (c *call) listQueue() (int, any, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	c.watchSessions(state.Entries[:state.Holders])
+	c.watchSessions(state.Entries[:state.Holders], state.Holders)
 	q := queue{Places: []place{}}
 	for i, e := range state.Entries {
 		var owner session.Record

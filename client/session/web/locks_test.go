@@ -115,6 +115,110 @@ func TestDeadProgramsAhead(t *testing.T) {
 	})
 }
 
+// pairs has the fields of a holder, and of a request that can't hold the lock with it.
+var pairs = [][2]string{
+	{`"why":"x"`, `"why":"x"`},
+	{`"mode":"read"`, `"mode":"write"`},
+	{`"mode":"write"`, `"mode":"read"`},
+	{`"mode":"election","value":"a"`, `"mode":"election","value":"b"`},
+	{`"limit":2`, `"limit":3`},
+	{`"mode":"election","value":"a"`, `"why":"x"`},
+}
+
+// However a holder ends, the next user of the name gets the lock without a wait.
+func TestHolderLeavesNothing(t *testing.T) {
+	for _, pair := range pairs {
+		for _, end := range []string{"DELETE /v1/locks/a?session=%s", "DELETE /v1/sessions/%s", ""} {
+			fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+				n := startNode(t, st)
+				id := n.open(t)
+				n.want(t, 200, `PUT /v1/locks/a {"session":%q,%s}`, id, pair[0])
+				if end != "" {
+					n.want(t, 200, end, id)
+				} else { // it dies
+					time.Sleep(ttl)
+					if _, err := st.Client().Get(t.Context(), session.PathOf(id)); err != nil {
+						t.Errorf("the session ended within its TTL: %v", err)
+					}
+					time.Sleep(ttl * 6 / 10)
+				}
+				if left := st.Files("/lock/**"); len(left) > 0 {
+					t.Errorf("%s, then %q: %v remain", pair[0], end, left)
+				}
+				startNode(t, st).want(t, 200, `PUT /v1/locks/a {"session":%q,%s}`, n.open(t), pair[1])
+			})
+		}
+	}
+}
+
+// If no node has watched the holders, a request without a wait learns that they are
+// overdue. They keep the lock until their sessions have expired.
+func TestOverdue(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		happens func(n *node, st *fakestore.Store, holder string)
+		held    bool
+		after   time.Duration
+	}{
+		{"dead", func(*node, *fakestore.Store, string) {}, true, ttl},
+		{"gone", func(_ *node, st *fakestore.Store, id string) { st.Del(session.PathOf(id)) }, true, 0},
+		{"alive", func(n *node, _ *fakestore.Store, id string) { n.send(context.Background(), "PUT /v1/sessions/%s", id) }, false, 0},
+		{"slow", func(n *node, _ *fakestore.Store, id string) {
+			time.AfterFunc(ttl/3, func() { n.send(context.Background(), "PUT /v1/sessions/%s", id) })
+		}, false, ttl / 3},
+	} {
+		for _, pair := range pairs[:4] {
+			fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+				first, n := startNode(t, st), startNode(t, st)
+				holder := first.open(t)
+				first.want(t, 200, `PUT /v1/locks/a {"session":%q,%s}`, holder, pair[0])
+				first.Close()
+				time.Sleep(3 * ttl)
+				c.happens(n, st, holder)
+				id, _ := n.live(t)
+				start := time.Now()
+				r := n.send(t.Context(), `PUT /v1/locks/a {"session":%q,%s}`, id, pair[1])
+				for r.Overdue && time.Since(start) < 2*ttl {
+					r = n.send(t.Context(), "GET /v1/locks/a?session=%s", id)
+				}
+				if took := time.Since(start); r.status == 0 || r.Held != c.held || took < c.after || took > c.after+time.Second {
+					t.Errorf("%s, %s: %+v after %v", c.name, pair[0], r, took)
+				}
+			})
+		}
+	}
+}
+
+// A request with another mode fails, but ends the sessions of dead holders.
+func TestOtherModeBehindTheDead(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		first, n := startNode(t, st), startNode(t, st)
+		first.want(t, 200, `PUT /v1/locks/a {"session":%q}`, first.open(t))
+		first.Close()
+		id, _ := n.live(t)
+		n.fails(t, doozerpb.Code_REV_MISMATCH, `PUT /v1/locks/a {"session":%q,"limit":2}`, id)
+		time.Sleep(ttl + time.Second)
+		n.want(t, 200, `PUT /v1/locks/a {"session":%q,"limit":2}`, id)
+	})
+}
+
+// Go's Try finds out about all dead programs ahead in one TTL.
+func TestTryBehindTheDead(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n := startNode(t, st)
+		for range 20 {
+			n.send(t.Context(), `PUT /v1/locks/a {"session":%q}`, n.open(t))
+		}
+		n.Close()
+		time.Sleep(3 * ttl)
+		start := time.Now()
+		_, err := lock.Try(t.Context(), goSession(t, st), "a")
+		if took := time.Since(start); err != nil || took < ttl || took > ttl+time.Second {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
 // The entry of a session may remain for a while after the session has expired. It
 // must not get the lock.
 func TestExpiredSessionGetsNoLock(t *testing.T) {

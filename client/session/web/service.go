@@ -47,6 +47,7 @@ type Service struct {
 	wg     sync.WaitGroup // counts requests, tasks and the sweep
 
 	monitors tasks[monitor] // by session id
+	silences tasks[silence] // by session id
 	guards   tasks[*guard]  // by name of the service
 }
 
@@ -55,6 +56,7 @@ func New(cfg Config) *Service {
 	s := &Service{cfg: cfg}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.monitors.ctx, s.monitors.wg = s.ctx, &s.wg
+	s.silences.ctx, s.silences.wg = s.ctx, &s.wg
 	s.guards.ctx, s.guards.wg = s.ctx, &s.wg
 	s.store = sync.OnceValues(func() (session.Store, error) {
 		st, err := cfg.Open()

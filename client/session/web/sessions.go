@@ -30,8 +30,9 @@ type renewal struct {
 }
 
 // renewed returns the acknowledgement of a heartbeat. This node now receives the
-// session's heartbeats, so it guards the session's services.
+// session's heartbeats, so it guards the session and its services.
 func (c *call) renewed(f *sessionFile) renewal {
+	c.expectHeartbeat(f)
 	c.guardServicesOf(f)
 	return renewal{Session: c.Session, TTLms: f.TTLms, LastsMs: f.Lasts().Milliseconds()}
 }

@@ -21,12 +21,15 @@ type turn struct {
 	// Ahead is the number of entries that the caller waits for, or 0 if it holds the
 	// lock.
 	Ahead int `json:"ahead"`
+	// Overdue is set if the caller waits only for programs that seem to be dead. A
+	// client whose own wait has ended then keeps asking, as lock.Try keeps waiting.
+	Overdue bool `json:"overdue,omitempty"`
 }
 
-// awaitTurn responds when the caller holds the lock, or after wait.
+// awaitTurn responds when the caller holds the lock, or after wait. It waits for at
+// least overdueWait behind overdue sessions.
 func (c *call) awaitTurn(r renewal, wait time.Duration) (int, any, error) {
-	waiting, cancel := context.WithTimeout(c.ctx, wait)
-	defer cancel()
+	start := time.Now()
 	for {
 		state, rev, err := line.Read(c.ctx, c.st, c.name)
 		if err != nil {
@@ -51,9 +54,16 @@ func (c *call) awaitTurn(r renewal, wait time.Duration) (int, any, error) {
 			t.Held = true
 			return http.StatusOK, t, err
 		}
-		c.watchSessions(ahead[:min(len(ahead), state.Conf.Limit+watchedWaiters)])
+		c.watchSessions(ahead, state.Conf.Limit)
+		overdue, _ := line.Overdue(c.ctx, c.st, c.Session, ahead, state.Conf.Limit) // only a hint
+		if t.Overdue = len(overdue) > 0; t.Overdue {
+			wait = max(wait, overdueWait)
+		}
+		waiting, cancel := context.WithDeadline(c.ctx, start.Add(wait))
 		t.Ahead, err = c.awaitDeletions(waiting, rev, own, ahead, state.Conf.Limit)
-		if waiting.Err() != nil && c.ctx.Err() == nil {
+		timedOut := waiting.Err() != nil && c.ctx.Err() == nil
+		cancel()
+		if timedOut {
 			return http.StatusAccepted, t, nil
 		}
 		if err != nil && !errors.Is(err, client.ErrTooLate) {
