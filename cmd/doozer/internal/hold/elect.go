@@ -2,7 +2,6 @@ package hold
 
 import (
 	"context"
-	"errors"
 	"strconv"
 	"unicode/utf8"
 
@@ -93,15 +92,13 @@ func (l leading) Release(ctx context.Context) error { return l.Resign(ctx) }
 
 func (c *command) elect(ctx context.Context, flags *electFlags, argv []string) error {
 	r := &holder{c: c, argv: argv, ttl: flags.ttl, wait: flags.wait, storeWait: flags.wait, who: whoOf(argv), grace: flags.grace}
-	r.acquire = func(ctx context.Context, s *session.Session) (turn, error) {
+	r.busy = "another client is the leader"
+	r.acquire = func(ctx context.Context, s *session.Session, try bool) (turn, error) {
 		stand := election.Campaign
-		if flags.wait == 0 {
+		if try {
 			stand = election.Try
 		}
 		l, err := stand(ctx, s, c.Subject, flags.value)
-		if errors.Is(err, election.ErrHeld) {
-			return nil, cli.Exit(cli.StatusNotAcquired, errors.New("another client is the leader"))
-		}
 		if err != nil {
 			return nil, err
 		}

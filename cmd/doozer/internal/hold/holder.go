@@ -14,6 +14,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
 )
@@ -48,7 +49,10 @@ type holder struct {
 	// negative value means no limit. stopped is closed when doozer is stopped.
 	grace   time.Duration
 	stopped <-chan struct{}
-	acquire func(ctx context.Context, s *session.Session) (turn, error)
+	// acquire waits for the turn. With try, it returns line.ErrHeld instead of waiting
+	// for a live program. busy is the message for that error.
+	acquire func(ctx context.Context, s *session.Session, try bool) (turn, error)
+	busy    string
 
 	path  string // path of the program
 	guard *runner.Guard
@@ -224,10 +228,21 @@ func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error
 		waiting, cancel = context.WithTimeout(ctx, r.wait)
 		defer cancel()
 	}
-	t, err := r.acquire(waiting, s)
+	// A short wait would end before the session of a dead holder expires, every time.
+	// So it begins with a try, which takes the time to find out whether a holder is dead.
+	var t turn
+	err := line.ErrHeld
+	if r.wait >= 0 && r.wait < 2*s.TTL() {
+		t, err = r.acquire(ctx, s, true)
+	}
+	if r.wait != 0 && (errors.Is(err, line.ErrHeld) || errors.Is(err, session.ErrLost) || line.Transient(err)) {
+		t, err = r.acquire(waiting, s, false)
+	}
 	switch {
 	case err == nil:
 		return t, nil
+	case errors.Is(err, line.ErrHeld):
+		return nil, cli.Exit(cli.StatusNotAcquired, errors.New(r.busy))
 	case ctx.Err() != nil:
 		return nil, err
 	case cli.IsUnreachable(err):

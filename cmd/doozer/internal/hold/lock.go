@@ -170,15 +170,13 @@ func (c *command) lock(ctx context.Context, flags *lockFlags, argv []string) err
 		opts = append(opts, lock.Write())
 	}
 	r := &holder{c: c, argv: argv, ttl: flags.ttl, wait: flags.wait, storeWait: max(flags.wait, 0), who: whoOf(argv), keep: flags.keep, grace: flags.grace}
-	r.acquire = func(ctx context.Context, s *session.Session) (turn, error) {
+	r.busy = "another client holds the lock"
+	r.acquire = func(ctx context.Context, s *session.Session, try bool) (turn, error) {
 		get := lock.Acquire
-		if flags.wait == 0 {
+		if try {
 			get = lock.Try
 		}
 		lk, err := get(ctx, s, c.Subject, opts...)
-		if errors.Is(err, lock.ErrHeld) {
-			return nil, cli.Exit(cli.StatusNotAcquired, errors.New("another client holds the lock"))
-		}
 		if err != nil {
 			return nil, err
 		}
