@@ -37,6 +37,7 @@
 #   make image    build a container image with buildah, podman or docker
 #   make lint     run gofmt, vet and staticcheck; Prettier, ESLint and TypeScript;
 #                 Black, Flake8 and mypy
+#   make js       format the JavaScript, and join the modules of its client
 #   make vuln     run govulncheck
 #   make proto    generate the protocol code; make proto-check: check that it is current
 
@@ -207,15 +208,24 @@ cross-check:
 bench-check:
 	cd test/bench && $(GO) vet ./... && $(STATICCHECK) ./... && $(GO) test ./...
 
-# Prettier, ESLint and TypeScript only check: no JavaScript is built. "npm run format"
-# formats the files.
-.PHONY: js-lint js-tools
-js-lint: js-tools
-	npm run --silent lint
+# The JavaScript tools have their own package.json, so that users never install them.
+js-bin   = .ci/js/node_modules/.bin
+prettier = $(js-bin)/prettier --log-level warn --ignore-path .gitignore \
+	'**/*.{js,cjs,ts,cts,css}' '{.,.ci/js}/package.json' clients/js/tsconfig.json '!**/testdata/**' '!clients/js/doozer.{js,cjs}'
+.PHONY: js js-lint js-tools
+js: js-tools
+	@$(prettier) --write
+	node clients/js/bundle.js
 
-js-tools: node_modules/.package-lock.json
-node_modules/.package-lock.json: package-lock.json
-	npm ci --ignore-scripts --no-audit --no-fund
+js-lint: js-tools
+	@$(prettier) --check
+	$(js-bin)/eslint --config .ci/js/eslint.config.js --max-warnings 0 .
+	$(js-bin)/tsc --project clients/js
+	node clients/js/bundle.js --check
+
+js-tools: .ci/js/node_modules/.package-lock.json
+.ci/js/node_modules/.package-lock.json: .ci/js/package-lock.json
+	cd .ci/js && npm ci --ignore-scripts --no-audit --no-fund
 
 # The Python tools are Debian's packages, which only the system's interpreter finds.
 export PYTHON ?= /usr/bin/python3

@@ -14,12 +14,14 @@ import (
 //go:embed python/doozer/*.py js/doozer.js
 var sources embed.FS
 
-// Handler serves /doozer.py and /doozer.js, and passes other requests to next. The
-// files contain no data, so callers need no key.
+// Handler serves /doozer.py, /doozer.js and /doozer.mjs, and passes other requests to
+// next. The files contain no data, so callers need no key.
 func Handler(next http.Handler) http.Handler {
 	files := map[string]http.Handler{
 		"/doozer.py": file("text/plain; charset=utf-8", python),
 		"/doozer.js": file("text/javascript; charset=utf-8", javaScript),
+		// Node.js takes this name for an ES module, whatever the project's package.json says.
+		"/doozer.mjs": file("text/javascript; charset=utf-8", javaScript),
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h, ok := files[r.URL.Path]

@@ -18,7 +18,11 @@ func TestHandler(t *testing.T) {
 		h.ServeHTTP(w, r)
 		return w
 	}
-	for path, want := range map[string]string{"/doozer.py": "\nclass Client:\n", "/doozer.js": "\nexport class Client "} {
+	for path, want := range map[string]string{
+		"/doozer.py":  "\nclass Client:\n",
+		"/doozer.js":  "\nexport class Client ",
+		"/doozer.mjs": "\nexport class Client ",
+	} {
 		w := serve("GET", path, "")
 		if w.Code != http.StatusOK || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("GET %s: status %d, body %.200q; want %q in it", path, w.Code, w.Body, want)

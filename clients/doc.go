@@ -4,5 +4,6 @@
 //	curl -O http://127.0.0.1:8000/doozer.py
 //
 // The sources are in the directories python and js. bundle.go joins the modules of
-// the Python package into one file. The package starts no goroutines.
+// the Python package into one file, and "make js" joins those of the JavaScript client.
+// The package starts no goroutines.
 package clients

@@ -24,7 +24,7 @@
 //
 // TestSafetyInequality and TestSurvivalInequality in package session check them.
 // The HTTP clients have their own formulas: Timing in clients/python/doozer/_timing.py,
-// and sessionTimes in clients/js/doozer.js.
+// and sessionTimes in clients/js/src/session.js.
 package timing
 
 import "time"

@@ -28,7 +28,7 @@ func TestPackages(t *testing.T) {
 PYTHONPATH=site "$PYTHON" -c 'import doozer.aio; print(doozer.Client("h1"))'
 
 mkdir -p repo/clients
-cp "$ROOT"/package*.json repo/
+cp "$ROOT/package.json" repo/
 cp -r "$ROOT/clients/js" repo/clients/
 git -C repo init -q
 git -C repo add .

@@ -13,7 +13,7 @@ export default defineConfig([
     },
   },
   {
-    files: ['clients/js/doozer.js'],
+    files: ['clients/js/src/**', 'clients/js/bundle.js', 'clients/js/doozer.{js,cjs}'],
     languageOptions: { globals: globals['shared-node-browser'] },
   },
   {

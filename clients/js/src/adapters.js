@@ -1,0 +1,107 @@
+// Single HTTP requests, with node:http or with fetch.
+
+import { RetryableError } from './errors.js'
+import { tlsAgent } from './keys.js'
+import { noop, onAbort } from './time.js'
+
+/** @import * as api from '../doozer.js' */
+
+/**
+ * @typedef {{ method: string, headers: Record<string, string>, body?: Uint8Array<ArrayBuffer>, signal: AbortSignal }} Init
+ * @typedef {{ status: number, etag?: string | null, chunks: AsyncIterable<Uint8Array> }} Incoming
+ * @typedef {{ generation: number, renew(generation: number): boolean }} Key
+ * @typedef {{ send(url: string, init: Init): Promise<Incoming>, close(): void, key?: Key }} Adapter
+ *   sends one request, and reports failures of the network as a RetryableError
+ */
+
+/**
+ * @param {NonNullable<api.ClientOptions['fetch']>} fetch
+ * @returns {Adapter}
+ */
+export function fetchAdapter(fetch) {
+  /**
+   * @param {unknown} cause
+   * @returns {never}
+   */
+  const fail = (cause) => {
+    throw cause instanceof TypeError ? new RetryableError(cause.message, { cause }) : cause
+  }
+  /** @param {Response} response */
+  async function* chunksOf({ body }) {
+    const reader = body?.getReader() // Safari can't iterate over a stream
+    while (reader) {
+      const { done, value } = await reader.read().catch(fail)
+      if (done) return
+      yield value
+    }
+  }
+  return {
+    async send(url, init) {
+      // keepalive lets a page close its session while it unloads.
+      const keepalive = init.method === 'DELETE'
+      const response = await fetch(url, { ...init, keepalive, cache: 'no-store', redirect: 'manual' }).catch(fail)
+      return { status: response.status, etag: response.headers.get('etag'), chunks: chunksOf(response) }
+    },
+    close: noop,
+  }
+}
+
+/**
+ * @param {NodeJS.Process} nodejs
+ * @param {{ key?: string, ca?: string }} paths
+ * @returns {Adapter}
+ */
+export function nodeAdapter(nodejs, paths) {
+  const http = nodejs.getBuiltinModule('node:http')
+  const plain = new http.Agent({ keepAlive: true })
+  let secure = paths.key || paths.ca ? tlsAgent(nodejs, paths) : undefined
+
+  /** @param {import('node:http').IncomingMessage} response */
+  async function* chunksOf(response) {
+    try {
+      yield* response
+    } catch (cause) {
+      throw new RetryableError('the connection was closed during the response', { cause })
+    }
+  }
+  return {
+    key: secure,
+    send: (url, { body, signal, ...options }) =>
+      new Promise((resolve, reject) => {
+        const agent = url.startsWith('https:') ? (secure ??= tlsAgent(nodejs, paths)) : plain
+        const request = http.request(url, { ...options, agent })
+        let connected = false
+        request.on('socket', (socket) => {
+          connected = request.reusedSocket
+          if (!connected) socket.once(agent === plain ? 'connect' : 'secureConnect', () => (connected = true))
+        })
+        request.on('response', (response) => {
+          resolve({ status: response.statusCode ?? 0, etag: response.headers.etag, chunks: chunksOf(response) })
+        })
+        /** @param {Error & { code?: string }} cause */
+        const fail = (cause) =>
+          reject(new RetryableError(cause.message || `${cause.code}`, { rejected: !connected, cause }))
+        request.on('error', fail)
+        const stopListening = onAbort([signal], () => request.destroy())
+        request.on('close', stopListening)
+        request.end(body)
+      }),
+    close() {
+      plain.destroy()
+      secure?.destroy()
+    },
+  }
+}
+
+/** @param {AsyncIterable<Uint8Array>} chunks */
+export async function readAll(chunks) {
+  const parts = []
+  for await (const chunk of chunks) parts.push(chunk)
+  const bytes = new Uint8Array(parts.reduce((length, part) => length + part.length, 0))
+  let offset = 0
+  for (const part of parts) {
+    bytes.set(part, offset)
+    offset += part.length
+  }
+  return bytes
+}

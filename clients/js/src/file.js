@@ -1,0 +1,77 @@
+// Files and their values.
+
+/** @import * as api from '../doozer.js' */
+
+export const encoder = new TextEncoder()
+export const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+
+/** @typedef {{ path: string, rev: number, value?: string, value_base64?: string }} FileJSON */
+
+/** @implements {api.StoredFile} */
+export class StoredFile {
+  /**
+   * @param {string} path
+   * @param {number} rev
+   * @param {Uint8Array} value
+   */
+  constructor(path, rev, value) {
+    this.path = path
+    this.rev = rev
+    this.value = value
+  }
+
+  /** @param {FileJSON} json */
+  static from({ path, rev, value, value_base64: base64 }) {
+    const bytes = base64 ? Uint8Array.from(atob(base64), (c) => c.charCodeAt(0)) : encoder.encode(value)
+    return new StoredFile(path, rev, bytes)
+  }
+
+  get text() {
+    try {
+      return decoder.decode(this.value)
+    } catch (cause) {
+      throw new TypeError(`${this.path} is not UTF-8: use its value instead of its text`, { cause })
+    }
+  }
+
+  json() {
+    return JSON.parse(this.text.replace(/^\ufeff/, ''))
+  }
+
+  toString() {
+    return this.text
+  }
+}
+
+/**
+ * @param {StoredFile | undefined} a
+ * @param {StoredFile | undefined} b
+ */
+export const sameFile = (a, b) =>
+  a && b && a.rev === b.rev && a.value.length === b.value.length && a.value.every((byte, i) => byte === b.value[i])
+
+/**
+ * Returns a copy of the bytes to store.
+ * @param {unknown} value
+ * @returns {Uint8Array<ArrayBuffer>}
+ */
+export function toBytes(value) {
+  if (value instanceof StoredFile) return toBytes(value.value)
+  if (value instanceof ArrayBuffer) return new Uint8Array(value.slice(0))
+  if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice()
+  if (typeof value === 'string' || typeof value === 'bigint') return encoder.encode(String(value))
+  // JSON.stringify would turn these into null, {} or nothing.
+  const type = typeof value === 'number' ? String(value) : Object.prototype.toString.call(value).slice(8, -1)
+  const json = JSON.stringify(value)
+  if (json === undefined || (json === 'null' && value !== null) || (json === '{}' && type !== 'Object')) {
+    throw new TypeError(`can't store ${type}: use a string, bytes, or a value that JSON can represent`)
+  }
+  return encoder.encode(json)
+}
+
+/** @param {Uint8Array} bytes */
+export function toBase64(bytes) {
+  let binary = ''
+  for (let i = 0; i < bytes.length; i += 8192) binary += String.fromCharCode(...bytes.subarray(i, i + 8192))
+  return btoa(binary)
+}
