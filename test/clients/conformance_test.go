@@ -74,7 +74,7 @@ func startSite(t *testing.T, options fields) *site {
 	programs.Path(t, "test/clients/godriver") // actors find it in dir
 	s := &site{programs: dir, dir: t.TempDir(), keys: options["keys"] != ""}
 	s.Cluster = cluster.Start(t, cluster.Options{
-		Binary: filepath.Join(dir, "doozerd"), Dir: s.dir, Keys: s.keys, NoStart: true,
+		Binary: filepath.Join(dir, "doozerd"), Dir: s.dir, Keys: s.keys, NoStart: true, Proxy: options["links"] != "",
 		Nodes: options.number("nodes", 3), History: int64(options.number("history", 0)),
 	})
 	for _, n := range s.Nodes() {

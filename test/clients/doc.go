@@ -97,13 +97,16 @@
 //	~> ...          like ->, but the step is repeated until the response matches
 //	&               don't wait for the response
 //
-// times=N repeats a step. The runner gives the paths and names of each run a prefix, so
-// that scenarios can share a cluster. It also checks that the tokens of a mutex rise.
+// times=N repeats a step. burst=N sends N copies of a request at once, and replaces @ in
+// their arguments and labels by their number. With within=10s, a step must end in that time.
+//
+// The runner gives the paths and names of each run a prefix, so that scenarios can share
+// a cluster. It also checks that the tokens of a mutex rise.
 //
 // These lines come before the steps:
 //
 //	needs FEATURE...  run only with drivers that have these features
-//	cluster OPTION... start a separate cluster: nodes=N, history=N, keys
+//	cluster OPTION... start a separate cluster: nodes=N, history=N, keys, links
 //	once              run once, and not for each driver
 //
 // The runner performs these verbs of a process itself:
@@ -115,7 +118,8 @@
 //	interrupt, exit       send SIGINT; close stdin. Both wait until the process exits
 //	cut, cut-replies      stop the traffic to all nodes, or to node=N
 //	refuse                reset connections and refuse new ones
-//	reset, heal           reset connections; undo cut and refuse
+//	slow by=3s            delay the responses. The runner does not multiply this duration
+//	reset, heal           reset connections; undo cut, refuse and slow
 //
 // The following need the feature http. PREFIX selects the next request, or the next
 // count=N requests, that begin with it, such as "PUT /v1/files":
@@ -129,10 +133,11 @@
 //	link                  returns faults, the number that are still to happen, and
 //	                      discovered, which is true after a list of the nodes was sent
 //
-// The subjects node1 to node3 and leader have the verbs kill and pause, and "nodes
-// recover" undoes both. They need a separate cluster. store_test.go has the verbs of the
-// subject store, which reads and changes the store directly, and contend_test.go has
-// those of everyone.
+// The subjects node1 to node3 and leader have the verbs kill, pause and isolate, and
+// "nodes recover" undoes them. They need a separate cluster. isolate cuts a node off from
+// the other nodes, and needs the option links. store_test.go has the verbs of the subject
+// store, which reads and changes the store directly, and contend_test.go has those of
+// everyone.
 //
 // Scenarios wait for states, never for time. A short TTL or timeout can pass at any
 // moment on a busy machine, so no step may rely on it to last. If the store is slow, the

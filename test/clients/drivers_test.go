@@ -34,8 +34,8 @@ var drivers = []driver{
 // usualGroups limits two drivers to some files of scenarios, unless -client names them.
 // They share their code for requests with the driver python, which runs all files.
 var usualGroups = map[string][]string{
-	"asyncio": {"files", "locks", "services", "watches"},
-	"gevent":  {"forks", "locks", "tls"},
+	"asyncio": {"bursts", "files", "locks", "services", "watches"},
+	"gevent":  {"bursts", "forks", "locks", "tls"},
 }
 
 // commandDriver acquires locks with "doozer lock". It runs only in scenarios that name it.

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/drill/proxy"
@@ -65,9 +66,11 @@ func (l *links) target(args fields) map[string]any {
 
 // step performs a step. It returns errors.ErrUnsupported if links have no such verb.
 func (l *links) step(verb string, args fields) (fields, error) {
+	delay, _ := time.ParseDuration(args["by"]) // only slow has it
 	change := map[string]func(*proxy.Link) error{
 		"cut":         func(k *proxy.Link) error { return k.Cut(proxy.Both) },
 		"cut-replies": func(k *proxy.Link) error { return k.Cut(proxy.Back) },
+		"slow":        func(k *proxy.Link) error { k.Delay(proxy.Back, delay); return nil },
 		"refuse":      func(k *proxy.Link) error { defer k.Reset(); return k.Gone() },
 		"reset":       func(k *proxy.Link) error { k.Reset(); return nil },
 		"heal":        heal,

@@ -1,11 +1,13 @@
 package clients_test
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"os"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -73,8 +75,41 @@ func (r *run) measureSlowness() int64 {
 func (r *run) steps(steps []step) {
 	for _, s := range steps {
 		r.t.Log(s.source)
+		start := time.Now()
 		for range s.times {
-			r.step(s)
+			if s.burst > 1 {
+				r.burst(s)
+			} else {
+				r.step(s)
+			}
+		}
+		if took := time.Since(start); s.within > 0 && took > s.within*time.Duration(r.slowness()) {
+			r.t.Fatalf("%s\ntook %v", s.source, took)
+		}
+	}
+}
+
+// burst performs the copies of a step. It sends all requests before it waits for the first.
+func (r *run) burst(s step) {
+	numbered := func(text string, i int) string { return strings.ReplaceAll(text, "@", strconv.Itoa(i)) }
+	var awaits []step
+	for i := range s.burst {
+		c := s
+		c.args, c.label = maps.Clone(s.args), numbered(cmp.Or(s.label, "burst@"), i)
+		for name, text := range c.args {
+			c.args[name] = numbered(text, i)
+		}
+		if s.verb != "await" {
+			c.background, c.want = true, nil
+			awaits = append(awaits, step{source: s.source, subject: s.subject, verb: "await", args: fields{"of": c.label}, want: s.want})
+		} else {
+			c.label = ""
+		}
+		r.step(c)
+	}
+	for _, await := range awaits {
+		if !s.background {
+			r.step(await)
 		}
 	}
 }
@@ -153,6 +188,8 @@ func (r *run) nodeStep(subject, verb string) error {
 			n.Kill()
 		case verb == "pause":
 			n.Pause()
+		case verb == "isolate":
+			r.site.Cut(n, r.site.Others(n)...)
 		case verb != "recover":
 			return fmt.Errorf("nodes have no verb %s", verb)
 		case n.Running():
@@ -162,6 +199,7 @@ func (r *run) nodeStep(subject, verb string) error {
 		}
 	}
 	if verb == "recover" {
+		r.site.Heal()
 		for _, n := range nodes {
 			n.WaitReady()
 		}

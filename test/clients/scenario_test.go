@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // positional names the leading arguments of verbs. "of" is the label of an earlier
@@ -15,6 +16,7 @@ import (
 var positional = map[string][]string{
 	"get": {"path"}, "set": {"path", "value"}, "delete": {"path"}, "update": {"path"},
 	"watch": {"glob"}, "next": {"of"}, "follow": {"glob"}, "view": {"of"},
+	"follow-service": {"name"}, "follow-leader": {"name"}, "stop-watch": {"of"},
 	"lock": {"name"}, "lead": {"name", "addr"}, "join": {"name", "addr"}, "members": {"name"},
 	"held": {"of"}, "lock-set": {"of", "path", "value"}, "release": {"of"}, "cancel": {"of"},
 
@@ -45,6 +47,8 @@ type step struct {
 	args          fields
 	label         string // by which later steps refer to the request
 	times         int
+	burst         int           // the number of requests to send at once
+	within        time.Duration // the limit of the step's duration; zero means patience
 	background    bool
 	poll          bool
 	want          fields // the class of an error is in "error"
@@ -96,7 +100,7 @@ func (sc *scenario) add(source string, words []string) (err error) {
 	case "once":
 		sc.once = true
 	default:
-		s := step{source: source, times: 1}
+		s := step{source: source}
 		err = s.parse(words)
 		sc.steps = append(sc.steps, s)
 	}
@@ -128,11 +132,13 @@ func (s *step) parse(words []string) (err error) {
 	if s.label = s.args["as"]; s.label == "" && referable && len(names) > 0 && names[0] != "of" {
 		s.label = s.args[names[0]]
 	}
-	if times, ok := s.args["times"]; ok {
-		s.times, err = strconv.Atoi(times)
+	s.times, s.burst = s.args.number("times", 1), s.args.number("burst", 1)
+	if within, ok := s.args["within"]; ok {
+		s.within, err = time.ParseDuration(within)
 	}
-	delete(s.args, "as")
-	delete(s.args, "times")
+	for _, name := range []string{"as", "times", "burst", "within"} {
+		delete(s.args, name)
+	}
 	return err
 }
 

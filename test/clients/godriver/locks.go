@@ -44,6 +44,9 @@ func (d *driver) doWithSession(ctx context.Context, c *client.Client, req reques
 	case "lock", "lead", "join":
 		h, err := d.acquire(ctx, req)
 		d.objects.Store(req.ID, h)
+		if req.Do == "join" {
+			return nil, err
+		}
 		return response{"token": h.token}, err
 	}
 	return nil, fmt.Errorf("unknown verb %q", req.Do)
