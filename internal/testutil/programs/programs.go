@@ -82,12 +82,14 @@ func build(pkg, bin string) error {
 		}
 		return os.Symlink(given, bin)
 	}
-	args := []string{"build", "-o", bin}
+	// Unlike go build, go run keeps programs in the build cache, so that only the first
+	// package of a test run links them. With -exec, it runs "cp PROGRAM bin".
+	args := []string{"run", "-exec", "cp"}
 	if Raced {
 		args = append(args, "-race")
 	}
-	if out, err := exec.Command("go", append(args, module+pkg)...).CombinedOutput(); err != nil {
-		return fmt.Errorf("go build %s: %w\n%s", pkg, err, out)
+	if out, err := exec.Command("go", append(args, module+pkg, bin)...).CombinedOutput(); err != nil {
+		return fmt.Errorf("building %s: %w\n%s", pkg, err, out)
 	}
 	return nil
 }
