@@ -3,11 +3,11 @@
 // # Packages
 //
 // main.go starts the program, and root.go assembles the verbs. Each of these
-// packages adds its verbs in its function Register:
+// packages in internal adds its verbs in its function Register:
 //
 //	files      get, set, add, del, cp, mv, edit, diff, touch, txn, stat, ls, find, log, rev, watch, wait
 //	archive    dump, load, revert, archive
-//	hold       lock, locks, elect, run
+//	lock       lock, locks, elect, run
 //	cluster    status, cluster, key, whoami, check, version
 //	ring       ring
 //	services   registry, once, queue, barrier, sequence, flag
@@ -18,8 +18,9 @@
 //	firedrill  firedrill
 //
 // All of them use package cli. Package tree implements the operations of files and
-// archive on whole directories. The tests in this package run the whole program;
-// real_*_test.go run it against doozerd.
+// archive on whole directories. Each package tests its own verbs, with package
+// clitest. The tests in this package check the whole program: its help, the
+// transcripts in testdata, and what applies to all verbs.
 //
 // # Rules
 //

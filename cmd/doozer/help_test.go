@@ -1,11 +1,16 @@
 package main
 
 import (
+	"bytes"
 	"io"
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/test/release"
 )
 
 // help returns the output of doozer for args.
@@ -45,4 +50,76 @@ func TestRootHelp(t *testing.T) {
 			t.Errorf("help --all does not describe %s", verb.Name())
 		}
 	}
+}
+
+// The help of every verb has a description, examples and exit statuses. Only the
+// lines of flags may be wider than a terminal.
+func TestHelp(t *testing.T) {
+	var visit func(cmd *cobra.Command)
+	visit = func(cmd *cobra.Command) {
+		var out bytes.Buffer
+		args := append(strings.Fields(cmd.CommandPath())[1:], "--help")
+		status := run(t.Context(), args, nil, strings.NewReader(""), &out, io.Discard)
+		if status != cli.StatusDone {
+			t.Errorf("%s --help: status %d", cmd.CommandPath(), status)
+		}
+		for _, want := range []string{"Usage:\n", "Flags:\n", "Exit status:\n  0   "} {
+			if !strings.Contains(out.String(), want) {
+				t.Errorf("%s --help: no %q", cmd.CommandPath(), want)
+			}
+		}
+		if cmd.HasParent() && !strings.Contains(out.String(), "Examples:\n  ") {
+			t.Errorf("%s --help: no examples", cmd.CommandPath())
+		}
+		about, _, _ := strings.Cut(out.String(), "Usage:")
+		for line := range strings.Lines(about) {
+			if len(line) > 90 {
+				t.Errorf("%s --help: wide: %s", cmd.CommandPath(), line)
+			}
+		}
+		for _, sub := range cmd.Commands() {
+			visit(sub)
+		}
+	}
+	visit(root(cli.New(nil, nil, io.Discard, io.Discard)))
+}
+
+// 'doozer help VERB' prints the same as 'doozer VERB --help'.
+func TestHelpVerb(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		for _, verb := range []string{"get", "watch", "help"} {
+			a, b := n.Do("", "help", verb), n.Do("", verb, "--help")
+			if a.Status != cli.StatusDone || a.Stdout.Len() == 0 || a.Stdout.String() != b.Stdout.String() {
+				t.Errorf("%s: status %d, %q and %q", verb, a.Status, &a.Stdout, &b.Stdout)
+			}
+		}
+	})
+}
+
+// doozer without arguments is a usage error, and prints the help to stderr.
+func TestNoVerb(t *testing.T) {
+	var stdout, stderr bytes.Buffer
+	status := run(t.Context(), nil, nil, strings.NewReader(""), &stdout, &stderr)
+	if status != cli.StatusUsage || stdout.Len() > 0 || !strings.Contains(stderr.String(), "Common verbs:") {
+		t.Errorf("status %d, stdout %q, stderr %q", status, &stdout, &stderr)
+	}
+}
+
+func TestCompletionScripts(t *testing.T) {
+	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
+		var stdout, stderr bytes.Buffer
+		status := run(t.Context(), []string{"completion", shell}, nil, strings.NewReader(""), &stdout, &stderr)
+		if status != cli.StatusDone || !strings.Contains(stdout.String(), "__complete") {
+			t.Errorf("%s: status %d, stderr %q", shell, status, &stderr)
+		}
+	}
+}
+
+// TestReleased checks that every verb and flag of earlier releases still exists,
+// and accepts the same values.
+func TestReleased(t *testing.T) {
+	root := func() *cobra.Command {
+		return root(cli.New(nil, strings.NewReader(""), io.Discard, io.Discard))
+	}
+	release.Keep(t, "doozer-flags.txt", release.Flags(root))
 }

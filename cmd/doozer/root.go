@@ -12,7 +12,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cluster"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/firedrill"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/hold"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/lock"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/redis"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/render"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/ring"
@@ -30,7 +30,7 @@ key file ~/.config/doozer/key, which 'doozerd init' writes. To try doozer, run
 func root(c *cli.Env) *cobra.Command {
 	root := c.Program(rootLong)
 	for _, register := range []func(*cli.Env, *cobra.Command){
-		files.Register, cluster.Register, hold.Register, ring.Register, access.Register, services.Register, render.Register, redis.Register, backup.Register, archive.Register, firedrill.Register, addCompletion, addMan,
+		files.Register, cluster.Register, lock.Register, ring.Register, access.Register, services.Register, render.Register, redis.Register, backup.Register, archive.Register, firedrill.Register, addCompletion, addMan,
 	} {
 		register(c, root)
 	}

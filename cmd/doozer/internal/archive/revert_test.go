@@ -1,10 +1,12 @@
 package archive
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -82,4 +84,14 @@ func TestRevertUsesStoreTime(t *testing.T) {
 			t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 		}
 	})
+}
+
+// TestRealRevertToFile reverts a directory to the file that it has replaced.
+func TestRealRevertToFile(t *testing.T) {
+	t.Parallel()
+	a := newArchiving(t)
+	rev := a.txn(client.SetOp("/x/a", []byte("file")))
+	a.txn(client.DelOp("/x/a"), client.SetOp("/x/a/b", nil))
+	clitest.Step{Line: fmt.Sprint("revert '/x/**' --to ", rev), Stderr: ".*"}.Check(t, program, a.URI())
+	clitest.Step{Line: "get /x/a", Stdout: "file"}.Check(t, program, a.URI())
 }

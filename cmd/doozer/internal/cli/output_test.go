@@ -5,6 +5,8 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"io"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -115,4 +117,17 @@ func FuzzValueJSON(f *testing.F) {
 			t.Fatalf("%q came back as %q from %s", value, got, line)
 		}
 	})
+}
+
+func TestIsTerminal(t *testing.T) {
+	null, err := os.Open(os.DevNull)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer null.Close()
+	for name, r := range map[string]io.Reader{"null": null, "buffer": &bytes.Buffer{}} {
+		if IsTerminal(r) {
+			t.Errorf("%s is a terminal", name)
+		}
+	}
 }

@@ -116,3 +116,11 @@ func (n *Node) LoseMajority() {
 	}
 	time.Sleep(5 * time.Second)
 }
+
+// Others returns the nodes of a cluster except one.
+func Others(c *doozertest.Cluster, but *doozertest.Node) []*doozertest.Node {
+	return slices.DeleteFunc(c.Nodes(), func(n *doozertest.Node) bool { return n == but })
+}
+
+// Three is a cluster of three nodes.
+var Three = doozertest.Options{Nodes: 3}

@@ -30,11 +30,13 @@ var patient = []string{"--timeout", Patience.String()}
 // Program returns the root command for an invocation, as main does.
 type Program func(*cli.Env) *cobra.Command
 
-// Of returns a program with the verbs of one package.
-func Of(register func(*cli.Env, *cobra.Command)) Program {
+// Of returns a program with the verbs of some packages.
+func Of(registers ...func(*cli.Env, *cobra.Command)) Program {
 	return func(c *cli.Env) *cobra.Command {
 		root := c.Program("")
-		register(c, root)
+		for _, register := range registers {
+			register(c, root)
+		}
 		return root
 	}
 }

@@ -20,20 +20,13 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
 var program = clitest.Of(Register)
 
-// TestMain lets the test binary act as the guard of the commands of watch --exec.
-func TestMain(m *testing.M) {
-	if runner.IsGuard(os.Args) {
-		os.Exit(runner.RunGuard(os.Args))
-	}
-	os.Exit(m.Run())
-}
+func TestMain(m *testing.M) { clitest.Main(m) }
 
 // Each change is printed immediately, although stdout is a pipe.
 func TestWatch(t *testing.T) {
@@ -201,4 +194,24 @@ func TestInterrupted(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestWatchers checks that a watch prints the changes of all clients as they
+// happen.
+func TestWatchers(t *testing.T) {
+	n := program.StartNode(t)
+	base := revOf(t, n)
+	clitest.Step{Line: "set /w/a old"}.On(t, n)
+	snapshot := n.Start(t, "watch", "/w/*", "--snapshot")
+	snapshot.Expect(t, fmt.Sprintf("/w/a %d set 3\nold\n", base+1))
+	next := n.Start(t, "wait", "/w/b", "--from", fmt.Sprint(base+2))
+	child := n.Start(t, "watch", "/w/*", "--from", fmt.Sprint(base+2), "--exec", "--", "sh", "-c",
+		`echo "$DOOZER_PATH $DOOZER_REV $DOOZER_KIND $(cat)"`)
+	clitest.Step{Line: "txn", Stdin: "set /w/b x\ndel /w/a\nset /other x\n"}.On(t, n)
+	changes := fmt.Sprintf("/w/b %d set 1\nx\n/w/a %d del 0\n\n", base+2, base+2)
+	snapshot.Expect(t, changes)
+	snapshot.End(t)
+	next.Expect(t, fmt.Sprintf("/w/b %d set 1\nx\n", base+2))
+	child.Expect(t, fmt.Sprintf("/w/b %d set x\n/w/a %d del \n", base+2, base+2))
+	child.End(t)
 }

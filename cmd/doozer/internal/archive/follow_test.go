@@ -1,0 +1,184 @@
+package archive
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"regexp"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/output"
+)
+
+// copying is a pipeline of dump --follow and load between two stores.
+type copying struct {
+	t          *testing.T
+	from, to   *archiving
+	web        string
+	dump, load *exec.Cmd
+	stderr     *output.Buffer
+}
+
+func newCopying(t *testing.T) *copying {
+	p := &copying{t: t, from: newArchiving(t, "--history", "100"), to: newArchiving(t), web: loopback.Addr(t), stderr: &output.Buffer{}}
+	t.Cleanup(func() {
+		for _, cmd := range []*exec.Cmd{p.dump, p.load} {
+			if cmd != nil {
+				cmd.Process.Kill()
+				cmd.Wait()
+			}
+		}
+		if t.Failed() {
+			t.Log(p.stderr)
+		}
+	})
+	return p
+}
+
+func (p *copying) start() {
+	r, w, err := os.Pipe()
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	defer r.Close()
+	defer w.Close()
+	p.dump = clitest.Command(p.t, "-a", p.from.URI(), "dump", "--follow", "/**")
+	p.load = clitest.Command(p.t, "-a", p.to.URI(), "--timeout", "1s", "load", "-", "--web", p.web)
+	p.dump.Stdout, p.load.Stdin = w, r
+	for _, cmd := range []*exec.Cmd{p.dump, p.load} {
+		cmd.Stderr = p.stderr
+		if err := cmd.Start(); err != nil {
+			p.t.Fatal(err)
+		}
+	}
+}
+
+// stop sends a signal to one of the commands, and checks the exit statuses of both.
+// The status of a killed process is -1.
+func (p *copying) stop(cmd *exec.Cmd, s syscall.Signal, dump, load int) {
+	p.t.Helper()
+	cmd.Process.Signal(s)
+	p.dump.Wait()
+	p.load.Wait()
+	if d, l := p.dump.ProcessState.ExitCode(), p.load.ProcessState.ExitCode(); d != dump || l != load {
+		p.t.Fatalf("dump has exited with %d, and load with %d; want %d and %d", d, l, dump, load)
+	}
+}
+
+// until waits until the value of a metric satisfies ok.
+func (p *copying) until(metric string, ok func(float64) bool) {
+	p.t.Helper()
+	clitest.Until(p.to.Cluster, metric, func() (bool, string) {
+		r, err := http.Get("http://" + p.web + "/metrics")
+		if err != nil {
+			return false, err.Error()
+		}
+		defer r.Body.Close()
+		text, _ := io.ReadAll(r.Body)
+		m := regexp.MustCompile(`(?m)^` + metric + ` (.*)$`).FindSubmatch(text)
+		if m == nil {
+			return false, string(text)
+		}
+		value, err := strconv.ParseFloat(string(m[1]), 64)
+		return err == nil && ok(value), string(text)
+	})
+}
+
+// caughtUp waits until load reports the current rev of the source, and compares the
+// files.
+func (p *copying) caughtUp() {
+	p.t.Helper()
+	rev := p.from.rev()
+	p.until("doozer_copy_source_rev", func(v float64) bool { return int64(v) >= rev })
+	dump := func(a *archiving) string { return program.Do(a.URI(), "", "dump", "--plain", "/**").Stdout.String() }
+	if want, got := dump(p.from), dump(p.to); got != want || want == "" {
+		p.t.Fatalf("the copy has\n%.2000s\nbut the source has\n%.2000s", got, want)
+	}
+}
+
+func (a *archiving) txn(ops ...client.Op) int64 {
+	a.t.Helper()
+	rev, err := a.db.Txn(a.t.Context(), client.Txn{Do: ops})
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return rev
+}
+
+// TestRealFollowRestarts kills each command while files change, and starts the
+// pipeline again.
+func TestRealFollowRestarts(t *testing.T) {
+	t.Parallel()
+	p := newCopying(t)
+	p.from.txn(client.SetOp("/binary", []byte{0, 0xff}), client.SetOp("/empty", nil), client.SetOp("/swap/a", nil), client.SetOp("/lock/theirs/entry", nil))
+	p.to.txn(client.SetOp("/lock/ours/entry", nil))
+	p.start()
+	p.caughtUp()
+
+	// A file replaces a directory, in one transaction of the copy too.
+	p.from.txn(client.DelOp("/swap/a"), client.SetOp("/swap", nil), client.SetOp("/twin", nil))
+	p.caughtUp()
+	swap, _ := p.to.db.Get(t.Context(), "/swap")
+	if twin, err := p.to.db.Get(t.Context(), "/twin"); err != nil || twin.Rev != swap.Rev {
+		t.Errorf("one transaction was copied at the revs %d and %d: %v", swap.Rev, twin.Rev, err)
+	}
+
+	p.from.write(90)
+	p.stop(p.dump, syscall.SIGKILL, -1, 2)
+	p.from.txn(client.DelOp("/twin"))
+	p.from.write(90)
+	p.start()
+	p.caughtUp()
+	p.from.write(90)
+	p.stop(p.load, syscall.SIGKILL, 0, -1)
+	p.from.write(90)
+	p.start()
+	p.caughtUp()
+	p.stop(p.load, syscall.SIGTERM, 0, 0)
+	clitest.Step{Line: "find '/lock/**'", Stdout: "/lock/ours/entry\n"}.Check(t, program, p.to.URI())
+}
+
+// TestRealFollowOutages stops each store. The lag must show it, and the pipeline must
+// continue afterwards, even if the history no longer has the missed changes.
+func TestRealFollowOutages(t *testing.T) {
+	t.Parallel()
+	p := newCopying(t)
+	p.from.txn(client.SetOp("/deleted", nil), client.SetOp("/kept", nil))
+	p.start()
+	p.caughtUp()
+	const lag = "doozer_copy_lag_seconds"
+	high, low := func(v float64) bool { return v > 3 }, func(v float64) bool { return v < 3 }
+
+	clitest.Pause(p.to.Cluster)
+	p.from.txn(client.SetOp("/late", nil))
+	p.until(lag, high)
+	p.to.Node("a").Resume()
+	p.until(lag, low)
+	p.caughtUp()
+
+	p.from.Node("a").Kill()
+	p.until(lag, high)
+	p.dump.Process.Signal(syscall.SIGSTOP)
+	p.from.Node("a").Restart()
+	for deleted, oldest := p.from.txn(client.DelOp("/deleted")), int64(0); oldest <= deleted; {
+		p.from.write(90)
+		var err error
+		if oldest, _, err = p.from.db.Window(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.dump.Process.Signal(syscall.SIGCONT)
+	p.caughtUp()
+	p.until(lag, low)
+	if n := strings.Count(fmt.Sprint(p.stderr), "following"); n != 1 {
+		t.Errorf("the copy has started %d times", n)
+	}
+}

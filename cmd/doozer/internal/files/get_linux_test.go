@@ -1,0 +1,53 @@
+package files
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+)
+
+// On a terminal, get adds a final newline if the value has none. Otherwise it adds
+// nothing.
+func TestGetOnTerminal(t *testing.T) {
+	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
+	if err != nil {
+		need.Skip(t, err.Error())
+	}
+	defer ours.Close()
+	number, err := unix.IoctlGetInt(int(ours.Fd()), unix.TIOCGPTN)
+	if err == nil {
+		err = unix.IoctlSetPointerInt(int(ours.Fd()), unix.TIOCSPTLCK, 0)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	tty, err := os.OpenFile("/dev/pts/"+strconv.Itoa(number), os.O_RDWR|syscall.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tty.Close()
+	n := program.StartNode(t)
+	for value, want := range map[string]string{"world": "world\r\n", "line\n": "line\r\n", "": ""} {
+		if status := program.Run(t.Context(), []string{"-a", n.Addr, "set", "/a", value}, nil, nil, io.Discard, io.Discard); status != cli.StatusDone {
+			t.Fatalf("set: status %d", status)
+		}
+		var stderr bytes.Buffer
+		if status := program.Run(t.Context(), []string{"-a", n.Addr, "get", "/a"}, nil, strings.NewReader(""), tty, &stderr); status != cli.StatusDone {
+			t.Fatalf("status %d, stderr %q", status, &stderr)
+		}
+		io.WriteString(tty, "$") // stands for the next prompt
+		got := make([]byte, len(want)+1)
+		if _, err := io.ReadFull(ours, got); err != nil || string(got) != want+"$" {
+			t.Errorf("%q is shown as %q, %v", value, got, err)
+		}
+	}
+}

@@ -1,0 +1,147 @@
+package lock
+
+import (
+	"context"
+	"strconv"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/election"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// electFlags are the flags of elect.
+type electFlags struct {
+	turnFlags
+	value   string
+	observe bool
+}
+
+// LeaderJSON is the leader in JSON output. Term is 0 without a leader.
+type LeaderJSON struct {
+	Name  string `json:"name"`
+	Term  int64  `json:"term"`
+	Value string `json:"value"`
+	Since string `json:"since"`
+}
+
+// addElect adds the verb elect, which is like lock but also publishes a value.
+func (c *command) addElect(root *cobra.Command) {
+	var flags electFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:   "elect NAME [--value V] -- COMMAND [ARG]...",
+		Short: "Run a command as the elected leader, or show the leader",
+		Long: `Elect waits until it leads the election NAME, publishes the value, runs the command, and
+resigns when the command exits. If it loses the leadership, it stops the command and
+exits. Start it again to campaign again. It also waits for a store that is not running
+yet, for example while the machine boots. --wait limits both waits.
+
+With --observe it prints the term and value of the leader, now and after each change,
+until it is interrupted or its output is closed. Without a leader it prints 0. It does
+not show a leader that has expired, even if no other candidate has taken over yet.
+
+` + turnHelp,
+		Examples: []string{
+			"doozer elect scheduler --value \"$(hostname):8080\" -- ./scheduler",
+			"doozer elect --observe scheduler",
+			"doozer elect --observe scheduler -o json | head -1 | jq -r .value",
+		},
+		Args: electArgs(&flags),
+		Exit: exitTurn,
+		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			c.Subject = args[0]
+			if flags.observe {
+				return lockError(c.observe(ctx))
+			}
+			flags.waitGiven(cmd)
+			return lockError(c.elect(ctx, &flags, args[1:]))
+		},
+	})
+	flags.add(cmd)
+	cmd.Flags().StringVar(&flags.value, "value", "", "value to publish while leading, for example an address")
+	cmd.Flags().BoolVar(&flags.observe, "observe", false, "print the leader, now and after each change, instead of running a command")
+}
+
+// electArgs checks the arguments: a name and a command, or only a name with
+// --observe.
+func electArgs(flags *electFlags) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, given []string) error {
+		if err := cli.ArgsAndCommand(cmd, given, flags.observe, "NAME"); err != nil {
+			return err
+		}
+		switch {
+		case flags.observe && len(given) > 1:
+			return cli.Usagef("--observe does not run a command")
+		case flags.observe && flags.value != "":
+			return cli.Usagef("--observe and --value can't be combined")
+		case !utf8.ValidString(flags.value):
+			return cli.Usagef("--value must be UTF-8")
+		}
+		return flags.check(cmd)
+	}
+}
+
+// leading implements turn for a leadership.
+type leading struct{ *election.Leadership }
+
+func (l leading) Token() int64                      { return l.Term() }
+func (l leading) Release(ctx context.Context) error { return l.Resign(ctx) }
+
+func (c *command) elect(ctx context.Context, flags *electFlags, argv []string) error {
+	r := &holder{c: c, argv: argv, ttl: flags.ttl, wait: flags.wait, storeWait: flags.wait, who: whoOf(argv), grace: flags.grace}
+	r.busy = "another client is the leader"
+	r.acquire = func(ctx context.Context, s *session.Session, try bool) (turn, error) {
+		stand := election.Campaign
+		if try {
+			stand = election.Try
+		}
+		l, err := stand(ctx, s, c.Subject, flags.value)
+		if err != nil {
+			return nil, err
+		}
+		return leading{l}, nil
+	}
+	return r.run(ctx)
+}
+
+// observe prints the leader after each change until ctx is done or stdout is
+// closed. Neither is an error once a leader has been printed.
+func (c *command) observe(ctx context.Context) error {
+	within, cancel := c.UntilUnread(ctx)
+	defer cancel()
+	began := false
+	err := c.WithUnbounded(within, func(ctx context.Context, db *client.Client) error {
+		for l, err := range election.ObserveLive(ctx, db, c.Subject) {
+			if began && ctx.Err() != nil {
+				return nil // --timeout has expired
+			}
+			if err == nil {
+				began = true
+				err = c.leader(l)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if within.Err() != nil && (began || ctx.Err() == nil) {
+		return nil
+	}
+	return err
+}
+
+// leader prints the leader and flushes stdout.
+func (c *command) leader(l election.Leader) error {
+	text := strconv.FormatInt(l.Term, 10)
+	if l.Value != "" {
+		text += " " + cli.Plain(l.Value)
+	}
+	if err := c.Print(text, LeaderJSON{Name: c.Subject, Term: l.Term, Value: l.Value, Since: cli.StampJSON(l.Since)}); err != nil {
+		return err
+	}
+	return c.Stdout.Flush()
+}

@@ -1,0 +1,314 @@
+package lock
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+)
+
+// turn is a lock, a leadership or a place in the queue of run. A command runs while
+// the turn is held.
+type turn interface {
+	Token() int64
+	Path() string
+	Context() context.Context
+	// Deadline is 0 if the turn is not held.
+	Deadline() time.Duration
+	Release(ctx context.Context) error
+}
+
+// holder runs a command under a turn. lock and elect differ only in acquire. run
+// has several turns in succession, and runs its command any number of times in
+// each.
+type holder struct {
+	c    *command
+	argv []string
+	ttl  time.Duration
+	// wait limits the wait for the turn. A negative value means no limit.
+	wait time.Duration
+	who  string
+	// storeWait limits the wait for a store that is not running yet, for example at
+	// boot. 0 means --timeout, and a negative value no limit.
+	storeWait time.Duration
+	// keep means that the lock remains held after the command exits.
+	keep bool
+	// grace is the time between SIGTERM and SIGKILL when doozer is stopped. A
+	// negative value means no limit. stopped is closed when doozer is stopped.
+	grace   time.Duration
+	stopped <-chan struct{}
+	// acquire waits for the turn. With try, it returns line.ErrHeld instead of waiting
+	// for a live program. busy is the message for that error.
+	acquire func(ctx context.Context, s *session.Session, try bool) (turn, error)
+	busy    string
+
+	path  string // path of the program
+	guard *runner.Guard
+}
+
+// run finds the program, waits for the turn, runs the command and releases the
+// turn. Its error carries the exit status.
+func (r *holder) run(ctx context.Context) error {
+	if err := r.findProgram(); err != nil {
+		return err
+	}
+	r.stopped = ctx.Done()
+	ctx, stop := runner.EndOnHangup(ctx) // closing the terminal gives up the place in the queue
+	defer stop()
+	return r.withSession(ctx, r.c.Stdin, func(_ *client.Client, s *session.Session) error {
+		status, err := r.runInTurn(ctx, s)
+		if err == nil && status != 0 {
+			return cli.Exit(status, nil)
+		}
+		return err
+	})
+}
+
+// withSession starts the guard, if there is a command, and opens a session. Other
+// clients on this host end the session early only when both doozer and the guard
+// have exited. The session and the guard have stopped when withSession returns.
+func (r *holder) withSession(ctx context.Context, stdin io.Reader, fn func(*client.Client, *session.Session) error) error {
+	opened, cancel := r.opening(ctx)
+	defer cancel()
+	var db *client.Client
+	err := r.open(opened, func() (err error) {
+		db, err = client.Open(opened, r.c.URI, client.WithTimeout(r.c.Timeout.Limit))
+		return err
+	})
+	if err != nil {
+		return unreachable(ctx, err)
+	}
+	defer db.Close()
+	if len(r.argv) > 0 {
+		if r.guard, err = runner.Start(r.c.Env, stdin); err != nil {
+			return err
+		}
+		defer r.guard.Close()
+	}
+	var s *session.Session
+	err = r.open(opened, func() (err error) {
+		s, err = session.Open(opened, db, r.options()...)
+		return err
+	})
+	if err != nil {
+		return unreachable(ctx, err)
+	}
+	err = fn(db, s)
+	if closeErr := s.Close(); err == nil && closeErr != nil {
+		// The command has succeeded, so this is only a warning: other clients must
+		// wait until the TTL has passed.
+		fmt.Fprintf(r.c.Stderr, "doozer: %s\n", cli.Plain(closeErr.Error()))
+	}
+	return err
+}
+
+// opening returns the context for the first requests to the store. Each of them may
+// take --timeout. A --timeout on the command line also limits all of them together.
+func (r *holder) opening(ctx context.Context) (context.Context, context.CancelFunc) {
+	if r.storeWait < 0 && !r.c.Timeout.Given {
+		return context.WithCancel(ctx)
+	}
+	limit := r.c.Timeout.Limit
+	if !r.c.Timeout.Given {
+		limit = max(limit, r.storeWait)
+	}
+	return context.WithTimeout(ctx, limit)
+}
+
+// open calls fn once or, if storeWait allows it, until the store responds.
+func (r *holder) open(ctx context.Context, fn func() error) error {
+	if r.storeWait == 0 {
+		return fn()
+	}
+	if r.storeWait > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, r.storeWait)
+		defer cancel()
+	}
+	return r.c.UntilReachable(ctx, fn)
+}
+
+// findProgram runs before anything else, so that no lock is acquired for a
+// misspelled command.
+func (r *holder) findProgram() (err error) {
+	if len(r.argv) == 0 {
+		return nil
+	}
+	r.path, err = cli.FindProgram(r.argv[0])
+	return err
+}
+
+func (r *holder) options() []session.Option {
+	opts := []session.Option{session.TTL(r.ttl), session.Who(r.who)}
+	if r.guard == nil {
+		return opts
+	}
+	return append(opts, r.guard.SessionOptions()...)
+}
+
+// runInTurn waits for the turn and runs the command while it is held.
+func (r *holder) runInTurn(ctx context.Context, s *session.Session) (status int, err error) {
+	began := time.Now()
+	t, err := r.awaitTurn(ctx, s)
+	if err != nil {
+		return 0, err
+	}
+	if r.keep {
+		if err := s.Keep(ctx); err != nil {
+			return 0, errors.Join(unreachable(ctx, err), t.Release(context.WithoutCancel(ctx)))
+		}
+	}
+	r.logJSON(map[string]any{"event": "acquired", "token": t.Token(), "path": t.Path(), "waited_ms": time.Since(began).Milliseconds()})
+	if len(r.argv) == 0 {
+		r.c.Done = fmt.Sprintf("the lock is held, by token %d", t.Token())
+		return 0, r.c.Print(strconv.FormatInt(t.Token(), 10), lockedJSON{Name: r.c.Subject, Token: t.Token(), Path: t.Path()})
+	}
+	status, lost, err := r.execute(ctx, s, t)
+	if r.keep {
+		return status, err
+	}
+	giveUp, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.c.Timeout.Limit)
+	defer cancel()
+	released := t.Release(giveUp)
+	r.logJSON(map[string]any{"event": "ended", "token": t.Token(), "status": status, "lost": lost || errors.Is(released, session.ErrLost)})
+	switch {
+	case err != nil:
+		return 0, err
+	case lost || errors.Is(released, session.ErrLost):
+		return 0, cli.Exit(cli.StatusLost, fmt.Errorf("lost while %s ran: %s", r.argv[0], lossCause(t.Context(), released)))
+	}
+	return status, nil
+}
+
+// lossCause describes why a turn was lost. held is the context of the turn, and
+// released the error of its release. If neither names a cause, the guard ended the
+// command because the deadline was near, before the session itself gave up.
+func lossCause(held context.Context, released error) string {
+	for _, err := range [...]error{context.Cause(held), released} {
+		if errors.Is(err, session.ErrLost) {
+			return withoutName(err).Error()
+		}
+	}
+	return "the store did not confirm a heartbeat in time"
+}
+
+// lockedJSON is the output of lock --keep without a command.
+type lockedJSON struct {
+	Name  string `json:"name"`
+	Token int64  `json:"token"`
+	Path  string `json:"path"`
+}
+
+// logJSON writes an event as JSON to stderr, because the command uses stdout.
+func (r *holder) logJSON(event map[string]any) {
+	if r.c.Format != cli.FormatJSON || len(r.argv) == 0 {
+		return
+	}
+	event["name"] = r.c.Subject
+	_ = json.NewEncoder(r.c.Stderr).Encode(event)
+}
+
+// awaitTurn waits for the turn.
+func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error) {
+	waiting := ctx
+	if r.wait > 0 {
+		var cancel context.CancelFunc
+		waiting, cancel = context.WithTimeout(ctx, r.wait)
+		defer cancel()
+	}
+	// A short wait would end before the session of a dead holder expires, every time.
+	// So it begins with a try, which takes the time to find out whether a holder is dead.
+	var t turn
+	err := line.ErrHeld
+	if r.wait >= 0 && r.wait < 2*s.TTL() {
+		t, err = r.acquire(ctx, s, true)
+	}
+	if r.wait != 0 && (errors.Is(err, line.ErrHeld) || errors.Is(err, session.ErrLost) || line.Transient(err)) {
+		t, err = r.acquire(waiting, s, false)
+	}
+	switch {
+	case err == nil:
+		return t, nil
+	case errors.Is(err, line.ErrHeld):
+		return nil, cli.Exit(cli.StatusNotAcquired, errors.New(r.busy))
+	case ctx.Err() != nil:
+		return nil, err
+	case cli.IsUnreachable(err):
+		return nil, cli.Exit(cli.StatusUnreachable, withoutName(err))
+	case waiting.Err() != nil:
+		return nil, cli.Exit(cli.StatusNotAcquired, fmt.Errorf("not acquired within %v", r.wait))
+	}
+	return nil, err
+}
+
+// execute runs the command while t is held.
+func (r *holder) execute(ctx context.Context, s *session.Session, t turn) (status int, lost bool, err error) {
+	job := r.job(t)
+	if r.keep {
+		job.Hold = nil
+	} else if held, err := runner.AwaitMargin(ctx, s, t); !held {
+		return 0, true, err
+	}
+	forwarded := []os.Signal{syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2}
+	if r.grace >= 0 {
+		job.Grace, job.Stop = r.grace, r.stopped
+	} else {
+		forwarded = append(forwarded, syscall.SIGINT, syscall.SIGTERM)
+	}
+	signals, stop := runner.Signals(forwarded...)
+	defer stop()
+	if ctx.Err() != nil {
+		return 0, false, ctx.Err() // the signal arrived before signals were forwarded
+	}
+	job.Signals = signals
+	exit, err := r.guard.Run(job)
+	return exit.Status, exit.Lost, err
+}
+
+// job returns the description of the command to run under t.
+func (r *holder) job(t turn) runner.Job {
+	return runner.Job{Command: runner.Command{Path: r.path, Args: r.argv, Env: r.environment(t)}, Hold: t, TTL: r.ttl}
+}
+
+// environment returns the variables that let the command prove that it holds the
+// lock.
+func (r *holder) environment(t turn) []string {
+	return []string{
+		"DOOZER_URI=" + r.c.Target(),
+		"DOOZER_LOCK_NAME=" + r.c.Subject,
+		"DOOZER_LOCK_TOKEN=" + strconv.FormatInt(t.Token(), 10),
+		"DOOZER_LOCK_PATH=" + t.Path(),
+	}
+}
+
+// withoutName returns err without the name of the lock, because error lines already
+// start with it.
+func withoutName(err error) error {
+	if inner := errors.Unwrap(err); inner != nil {
+		if prefix, ok := strings.CutSuffix(err.Error(), inner.Error()); ok && strings.Count(prefix, ":") == 1 {
+			return inner
+		}
+	}
+	return err
+}
+
+// unreachable sets the exit status of errors that occur before the wait for the
+// turn. At that point, a timeout means that the store did not respond.
+func unreachable(ctx context.Context, err error) error {
+	if ctx.Err() == nil && (cli.IsUnreachable(err) || errors.Is(err, context.DeadlineExceeded)) {
+		return cli.Exit(cli.StatusUnreachable, err)
+	}
+	return err
+}

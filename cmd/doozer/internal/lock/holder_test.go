@@ -1,0 +1,215 @@
+package lock
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+)
+
+// holdingVerbs returns a command line for each verb that runs a command while it
+// holds a lock, a leadership or a slot.
+func holdingVerbs() map[string][]string {
+	return map[string][]string{
+		"lock":  {"lock", "--ttl", "10m", "a"},
+		"elect": {"elect", "--ttl", "10m", "b"},
+		"run":   {"run", "--ttl", "10m", "--count", "3", "c"},
+	}
+}
+
+// TestRealCommandGets checks that a command under lock, elect and run gets exactly
+// what it would get without them: every byte of its arguments and environment, and
+// the files that the shell has opened for it.
+func TestRealCommandGets(t *testing.T) {
+	t.Parallel()
+	c := clitest.StartReal(t, 1)
+	odd := "M\xfcller <&> \\x00 \u2028 \"'\n\xff\xc3"
+	for verb, args := range holdingVerbs() {
+		t.Run(verb, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			program := filepath.Join(dir, "caf\xe9")
+			script := "#!/bin/sh\nprintf '%s|' \"$@\" \"$ODD\" >&3\ncat <&4 >&3\ncat <&9 >&3\nmv out done\n"
+			if err := os.WriteFile(program, []byte(script), 0o777); err != nil {
+				t.Fatal(err)
+			}
+			for _, name := range []string{"four", "nine"} {
+				if err := os.WriteFile(filepath.Join(dir, name), []byte(name), 0o666); err != nil {
+					t.Fatal(err)
+				}
+			}
+			// The shell passes the descriptors 3, 4 and 9 to the command.
+			doozer := clitest.Command(t, append(append([]string{"-a", c.URI()}, args...), "--", "./caf\xe9", odd, "", odd)...)
+			sh := doozer
+			sh.Args = append([]string{"sh", "-c", `exec "$0" "$@" 3>out 4<four 9<nine`, doozer.Path}, doozer.Args[1:]...)
+			sh.Path, sh.Dir, sh.Env = "/bin/sh", dir, append(os.Environ(), "ODD="+odd)
+			var stderr bytes.Buffer
+			sh.Stderr = &stderr
+			if err := sh.Start(); err != nil {
+				t.Fatal(err)
+			}
+			var got []byte
+			clitest.Until(c, "the command has run", func() (bool, string) {
+				text, err := os.ReadFile(filepath.Join(dir, "done"))
+				got = text
+				return err == nil, fmt.Sprint(err)
+			})
+			sh.Process.Signal(syscall.SIGTERM)
+			sh.Wait()
+			if want := odd + "||" + odd + "|" + odd + "|fournine"; string(got) != want {
+				t.Errorf("command got %q, want %q; stderr %q", got, want, &stderr)
+			}
+			if verb == "run" && !strings.Contains(stderr.String(), "has slot 1; 2 of 3 slots are free; ") {
+				t.Errorf("one of three slots: stderr %q", &stderr)
+			}
+		})
+	}
+}
+
+// TestRealHangup sends SIGHUP, as when a terminal is closed. Under nohup, the
+// command and the lock survive. Without nohup, the command stops, and a waiting
+// client leaves the queue.
+func TestRealHangup(t *testing.T) {
+	t.Parallel()
+	// The tests themselves may run under nohup, but the processes that they start
+	// must not.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
+	c := clitest.StartReal(t, 1)
+	for verb, args := range holdingVerbs() {
+		t.Run(verb, func(t *testing.T) {
+			t.Parallel()
+			file := filepath.Join(t.TempDir(), "file")
+			script := `echo begin; trap 'echo term; exit 7' TERM; while sleep 0.01; do [ -e "$0.go" ] && { rm "$0.go"; echo on; }; done`
+			doozer := clitest.Command(t, append(append([]string{"-a", c.URI()}, args...), "--", "sh", "-c", script, file)...)
+			doozer.Args = append([]string{"nohup", doozer.Path}, doozer.Args[1:]...)
+			doozer.Path = "/usr/bin/nohup"
+			var out bytes.Buffer
+			log, err := os.Create(file + ".log")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer log.Close()
+			doozer.Stdout, doozer.Stderr = log, &out
+			if err := doozer.Start(); err != nil {
+				t.Fatal(err)
+			}
+			says := func(what string) {
+				clitest.Until(c, "it says "+what, func() (bool, string) {
+					text, _ := os.ReadFile(file + ".log")
+					return strings.HasSuffix(string(text), what+"\n"), string(text)
+				})
+			}
+			says("begin")
+			doozer.Process.Signal(syscall.SIGHUP)
+			guard := childOf(t, doozer.Process.Pid)
+			syscall.Kill(guard, syscall.SIGHUP)
+			syscall.Kill(childOf(t, guard), syscall.SIGHUP)
+			if err := os.WriteFile(file+".go", nil, 0o666); err != nil {
+				t.Fatal(err)
+			}
+			says("on")
+			doozer.Process.Signal(syscall.SIGTERM)
+			says("term")
+			doozer.Wait()
+		})
+	}
+	file := filepath.Join(t.TempDir(), "file")
+	first := clitest.StartHolder(t, c.URI(), file, "", "lock", "--ttl", "10m", "x")
+	clitest.AwaitLog(t, file, "begin", 1, first)
+	second := clitest.StartHolder(t, c.URI(), file, "", "lock", "--ttl", "10m", "x")
+	awaitWaiter(t, c.URI(), "x", file, second)
+	second.Signal(syscall.SIGHUP)
+	if status := second.Status(t); status != cli.StatusError || !strings.Contains(second.Stderr.String(), "interrupted") {
+		t.Errorf("waiting client: status %d, stderr %q", status, &second.Stderr)
+	}
+	if left := program.Do(c.URI(), "", "locks", "x").Stdout.String(); strings.Contains(left, "waiting") {
+		t.Errorf("remaining place: %s", left)
+	}
+	first.Signal(syscall.SIGHUP)
+	if status := first.Status(t); status != 128+int(syscall.SIGHUP) {
+		t.Errorf("holder: status %d, stderr %q", status, &first.Stderr)
+	}
+}
+
+// TestRealBoot starts verbs before the store, as at boot. lock -w and elect wait
+// for the store as long as -w allows. Without -w, lock gives up after --timeout,
+// and with -w 0 immediately.
+func TestRealBoot(t *testing.T) {
+	t.Parallel()
+	c := clitest.StartReal(t, 1)
+	c.Node("a").Kill()
+	early := map[string]*exec.Cmd{} // by the name of the file with its stderr
+	for i, args := range [][]string{{"lock", "-w", "10m", "x"}, {"elect", "y"}, {"elect", "-w", "10m", "z"}} {
+		errs, err := os.Create(filepath.Join(t.TempDir(), fmt.Sprint(i)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer errs.Close()
+		cmd := clitest.Command(t, append(append([]string{"-a", c.URI()}, args...), "--", "true")...)
+		cmd.Stderr = errs
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		early[errs.Name()] = cmd
+	}
+	for _, args := range [][]string{{"lock", "x"}, {"lock", "-w", "0", "x"}, {"lock", "-w", "50ms", "x"}, {"elect", "-w", "0", "y"}, {"elect", "--timeout", "1s", "y"}} {
+		inv := program.Do(c.URI(), "", append(args, "--", "true")...)
+		if inv.Status != cli.StatusUnreachable || strings.Count(inv.Stderr.String(), "\n") != 1 {
+			t.Errorf("%v without a store: status %d, stderr %q", args, inv.Status, &inv.Stderr)
+		}
+	}
+	for errs, cmd := range early {
+		clitest.Until(c, fmt.Sprint(cmd.Args, " says that it waits"), func() (bool, string) {
+			text, _ := os.ReadFile(errs)
+			return strings.HasSuffix(string(text), "; waiting for the store\n"), string(text)
+		})
+	}
+	c.Node("a").Start()
+	for errs, cmd := range early {
+		if err := cmd.Wait(); err != nil {
+			text, _ := os.ReadFile(errs)
+			t.Errorf("%v: %v, stderr %q", cmd.Args, err, text)
+		}
+	}
+}
+
+// TestRealObserveHead checks that 'elect --observe' exits when the reader of its
+// output exits, without waiting for another change, and that 'elect -w 0' does not
+// wait until the leader resigns.
+func TestRealObserveHead(t *testing.T) {
+	t.Parallel()
+	c := clitest.StartReal(t, 1)
+	file := filepath.Join(t.TempDir(), "file")
+	leader := clitest.StartHolder(t, c.URI(), file, "", "elect", "--ttl", "10m", "--value", "here", "x")
+	clitest.AwaitLog(t, file, "begin", 1, leader)
+	observer := clitest.Command(t, "-a", c.URI(), "elect", "--observe", "x", "-o", "json")
+	out, err := observer.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := observer.Start(); err != nil {
+		t.Fatal(err)
+	}
+	var first LeaderJSON
+	if err := json.NewDecoder(out).Decode(&first); err != nil || first.Value != "here" {
+		t.Errorf("%v: %+v", err, first)
+	}
+	out.Close()
+	if err := observer.Wait(); err != nil {
+		t.Error(err)
+	}
+	if inv := program.Do(c.URI(), "", "elect", "-w", "0", "x", "--", "true"); inv.Status != cli.StatusNotAcquired || !strings.Contains(inv.Stderr.String(), "another client is the leader") {
+		t.Errorf("elect -w 0: status %d, stderr %q", inv.Status, &inv.Stderr)
+	}
+}

@@ -1,0 +1,212 @@
+package lock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/lock"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// lockFlags are the flags of lock.
+type lockFlags struct {
+	turnFlags
+	limit       cli.CountFlag
+	read, write bool
+	keep        bool
+	breakIt     cli.RevFlag
+}
+
+// turnFlags are the flags that lock and elect share.
+type turnFlags struct {
+	wait time.Duration
+	ttl  time.Duration
+	why  string
+	// grace is the time between SIGTERM and SIGKILL; negative means no limit.
+	grace time.Duration
+}
+
+const exitTurn = `  0   the command succeeded; otherwise its own exit status, or one of these:
+  2   any other error
+  64  usage
+  69  the store can't be reached
+  75  not acquired within --wait
+  76  lost while the command was running; doozer has stopped the command
+  126, 127  the command can't be executed, or was not found`
+
+const turnHelp = `The command runs without a shell, in its own process group, and uses doozer's standard
+input and output. Doozer forwards signals to it, and nohup works as usual. With --grace,
+a command that is still running at that time after SIGTERM gets SIGKILL. Its environment
+has DOOZER_LOCK_NAME, DOOZER_LOCK_PATH and DOOZER_LOCK_TOKEN, a number that grows with
+every holder. The command can protect its writes with the condition 'if PATH rev TOKEN'
+(see doozer txn): the store rejects them once another client holds the lock.
+
+If the store does not respond in time, doozer stops the command before another client
+can acquire the lock. With a TTL of 15 s, the command gets SIGTERM 5 s and SIGKILL 1 s
+before the deadline. A second process sends these signals, even if doozer itself is
+stopped or killed. --timeout limits requests to the store, not the command. With
+-o json, doozer prints two JSON lines to stderr: one when it has acquired the lock, one
+at the end.`
+
+// addLock adds the verb lock. Its command never outlives the lock: the guard
+// (package runner) ends it before another client can acquire the lock. The lock is
+// released after the command exits.
+func (c *command) addLock(root *cobra.Command) {
+	var flags lockFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:   "lock NAME -- COMMAND [ARG]...",
+		Short: "Run a command while holding a lock",
+		Long: `Lock waits until it holds the lock NAME, runs the command, and releases the lock when
+the command exits. Waiting clients get the lock in the order of their arrival.
+
+` + turnHelp + `
+
+With --wait, it also waits that long for a store that is not running yet, for example
+while the machine boots. Without --wait, it gives up after --timeout if the store does
+not respond.
+
+With --keep, the lock remains held after the command exits and across reboots, until
+'doozer lock --break TOKEN NAME'. The command is then optional. Without a command,
+doozer prints the token.`,
+		Examples: []string{
+			"doozer lock db/migrate -- ./migrate --to 7",
+			"doozer lock -w 0 nightly -- backup.sh || test $? = 75",
+			"doozer lock -n 3 rolling-restart -- service app restart",
+			"doozer lock --keep reboot/rack7 && reboot",
+		},
+		Args: lockArgs(&flags),
+		Exit: exitTurn,
+		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			c.Subject = args[0]
+			if flags.breakIt != 0 {
+				return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+					return lockError(lock.Break(ctx, db, args[0], int64(flags.breakIt)))
+				})
+			}
+			flags.waitGiven(cmd)
+			return lockError(c.lock(ctx, &flags, args[1:]))
+		},
+	})
+	flags.add(cmd)
+	cmd.Flags().VarP(&flags.limit, "limit", "n", "number of clients that can hold the lock at the same time; must be the same for all clients")
+	cmd.Flags().BoolVar(&flags.read, "read", false, "share the lock with other readers")
+	cmd.Flags().BoolVar(&flags.write, "write", false, "hold the lock exclusively, if other clients use --read")
+	cmd.Flags().BoolVar(&flags.keep, "keep", false, "keep the lock after the command exits, until --break")
+	cmd.Flags().Var(&flags.breakIt, "break", "release a lock that is held with --keep and has this `token`")
+}
+
+// add adds the flags to cmd.
+func (f *turnFlags) add(cmd *cobra.Command) {
+	cmd.Flags().DurationVarP(&f.wait, "wait", "w", -1, "maximum time to wait; 0 fails immediately if it is not available")
+	cmd.Flags().DurationVar(&f.ttl, "ttl", session.DefaultTTL, "time without a heartbeat after which another client can take over")
+	cmd.Flags().StringVar(&f.why, "why", "", "reason, shown by 'doozer locks'")
+	cmd.Flags().DurationVar(&f.grace, "grace", -1, "time between SIGTERM and SIGKILL when doozer is stopped")
+	cmd.Flags().Lookup("wait").DefValue = "no limit"
+	cmd.Flags().Lookup("grace").DefValue = "no limit"
+}
+
+// waitGiven sets wait to -1, which means no limit, unless --wait was given.
+func (f *turnFlags) waitGiven(cmd *cobra.Command) {
+	if !cmd.Flags().Changed("wait") {
+		f.wait = -1
+	}
+}
+
+// check rejects values of --wait and --ttl that are out of range.
+func (f *turnFlags) check(cmd *cobra.Command) error {
+	if cmd.Flags().Changed("wait") && f.wait < 0 {
+		return cli.Usagef("--wait must not be negative")
+	}
+	if cmd.Flags().Changed("grace") && f.grace < 0 {
+		return cli.Usagef("--grace must not be negative")
+	}
+	return checkTTL(f.ttl)
+}
+
+func checkTTL(ttl time.Duration) error {
+	if ttl < minLockTTL || ttl > session.MaxTTL {
+		return cli.Usagef("--ttl must be between %v and %v", minLockTTL, session.MaxTTL)
+	}
+	return nil
+}
+
+// lockArgs checks the arguments: a name and, after "--", a command.
+func lockArgs(flags *lockFlags) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, given []string) error {
+		optional := flags.keep || flags.breakIt != 0
+		if err := cli.ArgsAndCommand(cmd, given, optional, "NAME"); err != nil {
+			return err
+		}
+		switch {
+		case flags.breakIt != 0 && len(given) > 1:
+			return cli.Usagef("--break does not run a command")
+		case flags.breakIt != 0 && flags.keep:
+			return cli.Usagef("--break and --keep can't be combined")
+		case flags.read && flags.write:
+			return cli.Usagef("--read and --write can't be combined")
+		case flags.limit > 0 && (flags.read || flags.write):
+			return cli.Usagef("--limit can't be combined with --read or --write")
+		}
+		return flags.check(cmd)
+	}
+}
+
+// lock runs the command while it holds the lock.
+func (c *command) lock(ctx context.Context, flags *lockFlags, argv []string) error {
+	opts := []lock.Option{lock.Why(flags.why)}
+	if flags.limit > 0 {
+		opts = append(opts, lock.Limit(int(flags.limit)))
+	}
+	if flags.read {
+		opts = append(opts, lock.Read())
+	}
+	if flags.write {
+		opts = append(opts, lock.Write())
+	}
+	r := &holder{c: c, argv: argv, ttl: flags.ttl, wait: flags.wait, storeWait: max(flags.wait, 0), who: whoOf(argv), keep: flags.keep, grace: flags.grace}
+	r.busy = "another client holds the lock"
+	r.acquire = func(ctx context.Context, s *session.Session, try bool) (turn, error) {
+		get := lock.Acquire
+		if try {
+			get = lock.Try
+		}
+		lk, err := get(ctx, s, c.Subject, opts...)
+		if err != nil {
+			return nil, err
+		}
+		return lk, nil
+	}
+	return r.run(ctx)
+}
+
+// whoOf returns the description of a session: the command that it runs.
+func whoOf(argv []string) string {
+	if len(argv) == 0 {
+		return "doozer lock"
+	}
+	return argv[0]
+}
+
+// lockError converts errors caused by the command line into usage errors.
+func lockError(err error) error {
+	var exit *cli.ExitError
+	if err == nil || errors.As(err, &exit) {
+		return err
+	}
+	err = withoutName(err)
+	for _, e := range [...]error{lock.ErrBadName, lock.ErrBadLimit} {
+		if errors.Is(err, e) {
+			return cli.Usagef("%w", err)
+		}
+	}
+	if errors.Is(err, lock.ErrNotKept) {
+		return fmt.Errorf("%w; a lock whose holder has died is released without --break", err)
+	}
+	return err
+}

@@ -1,0 +1,293 @@
+package lock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"syscall"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+)
+
+// supervisor runs a command while it holds a slot. The goroutine of supervise owns
+// it.
+type supervisor struct {
+	holder
+	count   int
+	why     string
+	grace   time.Duration
+	backoff cli.Backoff // between restarts of the command
+	retry   cli.Backoff // between requests to the store
+	last    int         // last slot held; 0 if none
+	signals chan os.Signal
+}
+
+// supervise keeps the command running until ctx is done, which is not an error.
+func (c *command) supervise(ctx context.Context, flags *runFlags, argv []string) error {
+	s := &supervisor{
+		holder: holder{c: c, argv: argv, ttl: flags.ttl, who: whoOf(argv)},
+		count:  int(flags.count), why: flags.why, grace: flags.grace,
+		backoff: cli.Backoff{First: flags.backoff, Limit: flags.maxBackoff},
+		retry:   cli.Backoff{First: cli.RetrySlot, Limit: cli.MaxRetrySlot},
+	}
+	if err := s.findProgram(); err != nil {
+		return err
+	}
+	signals := []os.Signal{syscall.SIGUSR1, syscall.SIGUSR2}
+	if cli.IsTerminal(c.Stdin) {
+		var stop context.CancelFunc
+		ctx, stop = runner.EndOnHangup(ctx)
+		defer stop()
+	} else {
+		signals = append(signals, syscall.SIGHUP)
+	}
+	var stop func()
+	s.signals, stop = runner.Signals(signals...)
+	defer stop()
+	for {
+		began := time.Now()
+		err := s.withSession(ctx, nil, func(db *client.Client, sess *session.Session) error { return s.holdPlaces(ctx, db, sess) })
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case !s.isTemporary(err):
+			return lockError(err)
+		}
+		if !s.await(ctx, err, time.Since(began)) {
+			return nil
+		}
+	}
+}
+
+// await logs err and waits for the retry delay. It returns false if ctx is done
+// first.
+func (s *supervisor) await(ctx context.Context, err error, ran time.Duration) bool {
+	wait := s.retry.Next(ran, rand.Float64())
+	s.logEvent(fmt.Sprintf("%s; retrying in %s", cli.Reason(err), cli.Span(wait)), map[string]any{"event": "failed", "error": cli.Reason(err)})
+	return cli.Pause(ctx, wait)
+}
+
+// holdPlaces holds one place after another within a single session. It returns when
+// ctx is done or an error is not temporary.
+func (s *supervisor) holdPlaces(ctx context.Context, db *client.Client, sess *session.Session) error {
+	for {
+		began := time.Now()
+		err := s.occupy(ctx, db, sess)
+		switch {
+		case ctx.Err() != nil:
+			return nil
+		case err != nil && !line.Transient(err):
+			return confError(ctx, db, s.c.Subject, err)
+		case err != nil && !s.await(ctx, err, time.Since(began)):
+			return nil
+		}
+	}
+}
+
+// isTemporary reports whether run continues after err. The verb exits only on
+// errors that the command line caused.
+func (s *supervisor) isTemporary(err error) bool {
+	var usage *cli.UsageError
+	for _, e := range [...]error{client.ErrBadTarget, line.ErrBadName, line.ErrBadLimit, line.ErrConf, session.ErrBadTTL} {
+		if errors.Is(err, e) {
+			return false
+		}
+	}
+	return !errors.As(err, &usage)
+}
+
+// logEvent logs an event to stderr, because the command uses stdout.
+func (s *supervisor) logEvent(text string, event map[string]any) {
+	if s.c.Format == cli.FormatJSON {
+		s.logJSON(event)
+		return
+	}
+	fmt.Fprintf(s.c.Stderr, "doozer: run %s: %s\n", cli.Plain(s.c.Subject), cli.Plain(text))
+}
+
+// heldPlace implements turn for a place in the queue.
+type heldPlace struct{ *line.Place }
+
+func (p heldPlace) Release(ctx context.Context) error { return p.Place.Release(ctx) }
+
+// occupy enters the queue and runs the command while it holds a slot. A nil error
+// means that the slot was lost or ctx is done.
+func (s *supervisor) occupy(ctx context.Context, db *client.Client, sess *session.Session) error {
+	p, err := line.Enter(ctx, sess, line.Spec{
+		Name: s.c.Subject, Mode: runMode, Limit: s.count, Why: s.why,
+		Waits: func() { s.logEvent("standing by", map[string]any{"event": "standing by"}) },
+	})
+	if err != nil {
+		return err
+	}
+	within, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(p.Context(), cancel)()
+	var ops []client.Op
+	slot, err := claim(within, db, s.c.Subject, p, s.last)
+	if err == nil {
+		if slot.number <= s.count {
+			s.last = slot.number
+		}
+		in := &instance{supervisor: s, place: p, slot: slot, updates: make(chan slotFile, 1), free: s.free(within, db)}
+		err = in.keep(within, sess)
+		if in.slot.State = slotLost; ctx.Err() != nil {
+			in.slot.State = slotStopped
+		}
+		in.slot.Pid = 0
+		ops = append(ops, client.SetOp(slotPath(s.c.Subject, slot.number), in.slot.encode()))
+	}
+	giveUp, cancelRelease := context.WithTimeout(context.WithoutCancel(ctx), s.c.Timeout.Limit)
+	defer cancelRelease()
+	released := p.Release(giveUp, ops...)
+	switch {
+	case ctx.Err() != nil:
+		s.logEvent("stopped", map[string]any{"event": "stopped"})
+		return nil
+	case err == nil || errors.Is(err, context.Canceled) || errors.Is(err, session.ErrLost):
+		s.logEvent("lost its slot: "+lossCause(p.Context(), released), map[string]any{"event": "lost", "released": released == nil})
+		return nil
+	}
+	return err
+}
+
+// instance is a held slot and the command that runs in it.
+type instance struct {
+	*supervisor
+	place *line.Place
+	slot  slotAt
+	// free is the number of slots without a holder or waiter when this instance got
+	// its slot.
+	free int
+	// updates holds the latest state that was not written to the slot's file yet.
+	updates chan slotFile
+}
+
+// free returns the number of slots without a holder or waiter.
+func (s *supervisor) free(ctx context.Context, st session.Store) int {
+	lines, err := line.All(ctx, st, s.c.Subject)
+	if err != nil {
+		return 0 // used only in a message
+	}
+	for _, l := range lines {
+		if l.Name == s.c.Subject {
+			return max(0, s.count-len(l.Entries))
+		}
+	}
+	return 0
+}
+
+// keep runs the command repeatedly until within is done or the guard stops the
+// command because of the deadline. A separate goroutine writes the slot's file, so
+// that the command never waits for the store.
+func (in *instance) keep(within context.Context, sess *session.Session) error {
+	written := make(chan struct{})
+	go func() {
+		defer close(written)
+		in.write(within)
+	}()
+	defer func() {
+		close(in.updates)
+		<-written
+	}()
+	event := in.event("acquired")
+	event["free"] = in.free
+	text := fmt.Sprintf("has slot %d", in.slot.number)
+	if in.free > 0 {
+		text += fmt.Sprintf("; %d of %d slots are free; run the same command line on other machines or again on this one", in.free, in.count)
+	}
+	in.logEvent(text, event)
+	for {
+		began := time.Now()
+		status, lost, err := in.once(within, sess)
+		if errors.Is(err, runner.ErrGuardGone) {
+			return err
+		}
+		if err != nil && !lost {
+			status = cli.StatusCannotRun
+		}
+		if err == nil && !lost {
+			in.slot.Exit = &status
+		}
+		if within.Err() != nil || lost {
+			return nil
+		}
+		wait := in.backoff.Next(time.Since(began), rand.Float64())
+		what := fmt.Sprintf("%s exited with status %d", in.argv[0], status)
+		if err != nil {
+			what = err.Error()
+		}
+		event := in.event("ended")
+		event["status"], event["wait_ms"] = status, wait.Milliseconds()
+		in.logEvent(fmt.Sprintf("slot %d: %s; restarting in %s", in.slot.number, what, cli.Span(wait)), event)
+		in.slot.State, in.slot.Pid, in.slot.Exit = slotBackoff, 0, &status
+		in.publish()
+		if !cli.Pause(within, wait) {
+			return nil
+		}
+		in.slot.Restarts++
+	}
+}
+
+// once runs the command once. It stops the command when ctx is done.
+func (in *instance) once(ctx context.Context, sess *session.Session) (status int, lost bool, err error) {
+	var t turn = heldPlace{in.place}
+	if held, err := runner.AwaitMargin(ctx, sess, t); !held {
+		return 0, true, err
+	}
+	job := in.job(t)
+	job.Clean, job.Grace = true, in.grace
+	job.Env = append(job.Env,
+		fmt.Sprintf("DOOZER_RUN_SLOT=%d", in.slot.number),
+		fmt.Sprintf("DOOZER_RUN_COUNT=%d", in.count))
+	for len(in.signals) > 0 {
+		<-in.signals // discard signals for the previous command
+	}
+	job.Signals, job.Stop = in.signals, ctx.Done()
+	job.Started = func(pid int) {
+		in.slot.State, in.slot.Pid = SlotRunning, pid
+		in.logEvent(fmt.Sprintf("slot %d: started, process %d", in.slot.number, pid), in.event("started"))
+		in.publish()
+	}
+	exit, err := in.guard.Run(job)
+	return exit.Status, exit.Lost, err
+}
+
+// event returns the common fields of a JSON log line.
+func (in *instance) event(what string) map[string]any {
+	return map[string]any{
+		"event": what, "slot": in.slot.number, "token": in.place.Token(), "pid": in.slot.Pid, "restarts": in.slot.Restarts,
+	}
+}
+
+// publish queues the current state of the slot for write. It replaces a state that
+// was not written yet.
+func (in *instance) publish() {
+	select {
+	case <-in.updates:
+	default:
+	}
+	in.updates <- in.slot.slotFile
+}
+
+// write writes each state to the slot's file until updates is closed. It retries
+// while the store is unavailable. The store rejects the write if the place was
+// lost.
+func (in *instance) write(ctx context.Context) {
+	path := slotPath(in.c.Subject, in.slot.number)
+	for f := range in.updates {
+		for {
+			_, err := in.place.Txn(ctx, client.Txn{Do: []client.Op{client.SetOp(path, f.encode())}})
+			if err == nil || !line.Transient(err) || len(in.updates) > 0 || !cli.Pause(ctx, cli.RetrySlot) {
+				break
+			}
+		}
+	}
+}

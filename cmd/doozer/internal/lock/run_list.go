@@ -1,0 +1,159 @@
+package lock
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// RunJSON is a slot or a standby machine in the output of run --list.
+type RunJSON struct {
+	Name  string `json:"name"`
+	Count int    `json:"count"`
+	// Slot is 0 for a standby machine.
+	Slot int `json:"slot"`
+	// State is starting, running, backoff (before a restart), free, standby or
+	// dead. Dead means that the session was closed or has sent no heartbeat for
+	// longer than its TTL, and that no other machine has taken over yet.
+	State string `json:"state"`
+	Host  string `json:"host,omitempty"`
+	// Pid is the process id of the command, and Supervisor that of 'doozer run'.
+	Pid        int    `json:"pid,omitempty"`
+	Supervisor int    `json:"supervisor_pid,omitempty"`
+	Who        string `json:"who,omitempty"`
+	Why        string `json:"why,omitempty"`
+	Token      int64  `json:"token,omitempty"`
+	Session    string `json:"session,omitempty"`
+	// Since is the time at which the state began, by the store's clock.
+	Since    string `json:"since,omitempty"`
+	Restarts int    `json:"restarts"`
+	// LastExit is the last known exit status.
+	LastExit *int   `json:"last_exit,omitempty"`
+	BeatMs   *int64 `json:"beat_age_ms,omitempty"`
+}
+
+// runList reads the queues, then the slots and the sessions. The result is not a
+// snapshot of a single moment.
+func (c *command) runList(ctx context.Context, db *client.Client) error {
+	lines, err := line.All(ctx, db, c.Subject)
+	if err != nil {
+		return err
+	}
+	lines = slices.DeleteFunc(lines, func(l line.State) bool { return l.Conf.Mode != runMode })
+	owners, err := readPlaces(ctx, db, lines)
+	if err != nil {
+		return err
+	}
+	t := c.NewList("NAME", ">SLOT", "STATE", "HOST", ">PID", "SINCE", ">RESTARTS", ">EXIT", ">TOKEN", "WHO")
+	for _, l := range lines {
+		rows, err := runRows(ctx, db, l, owners)
+		if err != nil {
+			return err
+		}
+		for _, r := range rows {
+			if err := t.Add(r, r.cells()...); err != nil {
+				return err
+			}
+		}
+	}
+	return t.Flush()
+}
+
+// runRows returns the slots of a queue in order, followed by the standby machines
+// in order.
+func runRows(ctx context.Context, db session.Store, l line.State, owners cli.Owners) (rows []RunJSON, err error) {
+	slots, err := readSlots(ctx, db, l.Name)
+	if err != nil {
+		return nil, err
+	}
+	holders, byPath := map[string]bool{}, map[string]line.Entry{}
+	for _, e := range l.Entries {
+		byPath[e.Path] = e
+	}
+	row := func(e line.Entry) RunJSON {
+		o := owners[e.Session]
+		p := placeOf(e, o)
+		r := RunJSON{
+			Name: l.Name, Count: l.Conf.Limit, State: p.State, Host: p.Host, Supervisor: p.Pid, Who: p.Who, Why: p.Why,
+			Token: p.Token, Session: p.Session, Since: p.Since,
+		}
+		if o.Rev != 0 {
+			r.BeatMs = &p.BeatMs
+		}
+		return r
+	}
+	for _, s := range allSlots(slots, l.Conf.Limit) {
+		r := RunJSON{Name: l.Name, Count: l.Conf.Limit}
+		if e, held := byPath[s.Entry]; held {
+			holders[e.Path] = true
+			r = row(e)
+			r.Pid = s.Pid
+		} else if s.State = SlotFree; s.number > l.Conf.Limit {
+			continue // left over from a larger --count
+		}
+		if r.State == "" {
+			r.State = s.State
+		}
+		if r.Host == "" {
+			r.Host = s.Host
+		}
+		r.Slot, r.Since, r.Restarts, r.LastExit = s.number, cli.StampJSON(s.since), s.Restarts, s.Exit
+		rows = append(rows, r)
+	}
+	for _, e := range l.Entries {
+		if holders[e.Path] {
+			continue
+		}
+		r := row(e)
+		if r.State == "" {
+			r.State = "standby"
+		}
+		rows = append(rows, r)
+	}
+	return rows, nil
+}
+
+// allSlots returns the slots from 1 to count, whether or not they have a file, and
+// higher slots that have a file.
+func allSlots(slots []slotAt, count int) (all []slotAt) {
+	next := 1
+	for _, s := range slots {
+		for ; next < s.number && next <= count; next++ {
+			all = append(all, slotAt{number: next})
+		}
+		next = s.number + 1
+		all = append(all, s)
+	}
+	for ; next <= count; next++ {
+		all = append(all, slotAt{number: next})
+	}
+	return all
+}
+
+func (r *RunJSON) cells() []string {
+	slot, pid, since, exit, token := "-", "-", "-", "-", "-"
+	if r.Slot > 0 {
+		slot = strconv.Itoa(r.Slot)
+	}
+	if r.Pid > 0 {
+		pid = strconv.Itoa(r.Pid)
+	}
+	if at, err := time.Parse(time.RFC3339Nano, r.Since); err == nil {
+		since = cli.Stamp(at)
+	}
+	if r.LastExit != nil {
+		exit = strconv.Itoa(*r.LastExit)
+	}
+	if r.Token > 0 {
+		token = strconv.FormatInt(r.Token, 10)
+	}
+	return []string{
+		cli.Plain(r.Name), slot, r.State, cli.OrDash(cli.Plain(r.Host)), pid, since, strconv.Itoa(r.Restarts), exit, token, cli.OrDash(cli.Plain(r.Who)),
+	}
+}
