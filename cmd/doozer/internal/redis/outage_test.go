@@ -78,7 +78,7 @@ func TestDemoWithoutRedis(t *testing.T) {
 
 // By default, systemd gives up after five quick exits.
 func TestUnitKeepsRestarting(t *testing.T) {
-	text, err := os.ReadFile("../../../packaging/systemd/doozer-redis-agent.service")
+	text, err := os.ReadFile("../../../../packaging/systemd/doozer-redis-agent.service")
 	if unit, _, _ := strings.Cut(string(text), "[Service]"); err != nil || !strings.Contains(unit, "\nStartLimitIntervalSec=0\n") {
 		t.Errorf("the unit has a start limit: %v", err)
 	}

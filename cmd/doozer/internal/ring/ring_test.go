@@ -114,7 +114,7 @@ func TestRingWords(t *testing.T) {
 // and print what the page shows, except for revs and output that depends on a word
 // list.
 func TestRingPage(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/ring.md")
+	page, err := os.ReadFile("../../../../docs/ring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
