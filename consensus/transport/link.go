@@ -3,7 +3,6 @@ package transport
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -12,6 +11,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
+
+	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // link sends to one peer. It has a queue and two goroutines. run keeps a stream to
@@ -228,8 +230,8 @@ func (l *link) reportRefusal(err error) {
 // waitToDial waits before the next dial. It returns false if the link is closed.
 func (l *link) waitToDial() bool {
 	wait, ok := probeWait(l.tries)
-	if !l.lost || !ok {
-		wait = l.backoff()
+	if l.tries > 0 && (!l.lost || !ok) {
+		wait = backoff.Backoff{Min: l.t.c.Limits.MinBackoff, Max: l.t.c.Limits.MaxBackoff}.Pause(l.tries)
 	}
 	if wait == 0 {
 		return l.ctx.Err() == nil
@@ -248,20 +250,6 @@ func (l *link) waitToDial() bool {
 	return true
 }
 
-// backoff returns a random wait before a dial. Its maximum doubles from MinBackoff
-// to MaxBackoff, and its minimum is half of that. There is no wait before the first
-// dial.
-func (l *link) backoff() time.Duration {
-	if l.tries == 0 {
-		return 0
-	}
-	d := l.t.c.Limits.MaxBackoff
-	if shift := l.tries - 1; shift < 16 {
-		d = min(d, l.t.c.Limits.MinBackoff<<shift)
-	}
-	return d/2 + rand.N(d/2+1)
-}
-
 // probe dials the peer after the incoming stream from it broke. It runs on the
 // goroutine of that stream. If the address can't be reached, the outgoing stream is
 // probably dead too, even if it has no error yet. probe then cancels it, and run
@@ -277,9 +265,7 @@ func (l *link) probe() {
 		if !more {
 			break
 		}
-		select {
-		case <-time.After(wait):
-		case <-l.ctx.Done():
+		if sleep.For(l.ctx, wait) != nil {
 			return
 		}
 		ctx, cancel := context.WithTimeout(l.ctx, l.t.c.Limits.Probe)

@@ -45,9 +45,10 @@ func (t *Transport) refusal(h *peerpb.Hello, err error) error {
 		t.c.Logger.Debug("peer must try again", "peer", h.GetFrom(), "name", h.GetName(), "err", err)
 		return status.Error(codes.Unavailable, err.Error())
 	}
-	if times := t.refusals.add(refusalKey{h.GetFrom(), err.Error()}); times > 0 {
-		t.c.Logger.Warn("peer refused", "peer", h.GetFrom(), "name", h.GetName(), "err", err, "times", times)
-	}
+	from, name := h.GetFrom(), h.GetName()
+	t.refusals.Add("peer", fmt.Sprintf("%d %.1000s", from, err), func(times int) {
+		t.c.Logger.Warn("peer refused", "peer", from, "name", name, "err", err, "times", times)
+	})
 	own := &peerpb.Refusal{ClusterId: t.c.ClusterID(), Incarnation: t.c.Incarnation, Founded: t.c.Past().GetFounded(), Epoch: t.c.Epoch()}
 	if run := (*ForgottenRun)(nil); errors.As(err, &run) {
 		own.Run, own.RunId = run.Number, run.ID

@@ -3,15 +3,20 @@ package transport
 import (
 	"errors"
 	"fmt"
+	"log/slog"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/internal/repeatlog"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -93,6 +98,24 @@ func TestLeftBehind(t *testing.T) {
 			if row.want == codes.FailedPrecondition && refusedError(err).By.GetEpoch() != 500 {
 				t.Errorf("%s: wrong epoch in the refusal: %v", row.name, refusedError(err).By)
 			}
+		}
+	})
+}
+
+// TestRefusalsInTheLog checks that equal refusals share a line, and different ones
+// don't.
+func TestRefusalsInTheLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log output.Buffer
+		n := nodes(t, 1, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })[0]
+		for range 21 {
+			_ = n.refusal(&peerpb.Hello{From: 3, Name: "c"}, errors.New("no key"))
+			_ = n.refusal(&peerpb.Hello{From: 3, Name: "c"}, errors.New("lost data"))
+			_ = n.refusal(&peerpb.Hello{From: 2, Name: "b"}, errors.New("no key"))
+		}
+		time.Sleep(repeatlog.Interval + time.Second)
+		if got := log.String(); strings.Count(got, "peer refused") != 6 || strings.Count(got, "times=20") != 3 {
+			t.Errorf("logged:\n%s", got)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/doozer-store/doozer/internal/repeatlog"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -27,7 +28,7 @@ type Transport struct {
 	// links is immutable and replaced under mu. It may be read without mu.
 	links atomic.Pointer[map[uint64]*link]
 
-	refusals refusalLog
+	refusals repeatlog.Log // a refused peer calls again about twice a second
 
 	mu      sync.Mutex
 	started bool // guarded by mu
@@ -109,6 +110,7 @@ func (t *Transport) Close() error {
 	t.cancel()
 	t.server.Stop()
 	t.wg.Wait()
+	t.refusals.Close()
 	if started {
 		return nil // the server closed the listener
 	}

@@ -3,9 +3,11 @@ package audit
 import (
 	"context"
 	"log/slog"
+	"net"
 	"sync"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/repeatlog"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -44,18 +46,22 @@ type Recorder struct {
 	count    func(why string)
 	audit    func(Notice) // may be nil
 	now      func() time.Time
-	refusals *refusalLog
+	log      *slog.Logger
+	refusals repeatlog.Log
 	uses     uses
 }
 
 // New returns a Recorder. It calls count for each rejection, with the reason, and
 // audit, which may be nil and must not block, for each Notice. The caller runs Run.
 func New(count func(why string), audit func(Notice), log *slog.Logger, now func() time.Time) *Recorder {
-	return &Recorder{count: count, audit: audit, now: now, refusals: newRefusalLog(log)}
+	return &Recorder{count: count, audit: audit, now: now, log: log}
 }
 
-// Run logs rejections until ctx is done.
-func (r *Recorder) Run(ctx context.Context) { r.refusals.run(ctx) }
+// Run waits until ctx is done, and then logs the rejections that were only counted.
+func (r *Recorder) Run(ctx context.Context) {
+	<-ctx.Done()
+	r.refusals.Close()
+}
 
 // Audits reports whether there is an audit log.
 func (r *Recorder) Audits() bool { return r.audit != nil }
@@ -84,7 +90,19 @@ func (r *Recorder) Refused(n Notice) {
 // nothing about access rights.
 func (r *Recorder) Limited(n Notice) {
 	r.count(n.Why)
-	r.refusals.add(n)
+	host, _, err := net.SplitHostPort(n.Address)
+	if err != nil {
+		host = n.Address
+	}
+	r.refusals.Add(n.Why, use{n.Identity, host}, func(times int) {
+		args := []any{"why", n.Why}
+		for _, f := range [][2]string{{"identity", n.Identity}, {"address", n.Address}, {"key", n.Key}, {"call", n.Call}, {"path", n.Path}} {
+			if f[1] != "" {
+				args = append(args, f[0], f[1])
+			}
+		}
+		r.log.Warn("refused", append(args, "times", times)...)
+	})
 }
 
 // Record audits an event: a connection ("connect"), the first call of an identity
@@ -101,8 +119,8 @@ const maxUses = 10_000
 
 // uses holds the identities that have made calls, with the hosts of the callers.
 type uses struct {
-	mu   sync.Mutex
-	seen map[use]bool
+	mu    sync.Mutex
+	known map[use]bool
 }
 
 type use struct{ identity, host string }
@@ -111,13 +129,13 @@ type use struct{ identity, host string }
 func (s *uses) add(u use) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.seen[u] {
+	if s.known[u] {
 		return false
 	}
-	if s.seen == nil || len(s.seen) >= maxUses {
-		s.seen = map[use]bool{}
+	if s.known == nil || len(s.known) >= maxUses {
+		s.known = map[use]bool{}
 	}
-	s.seen[u] = true
+	s.known[u] = true
 	return true
 }
 
