@@ -7,7 +7,7 @@ import (
 	"github.com/doozer-store/doozer/server/wire"
 )
 
-// Members manages the members of the cluster for the Operator service. Package boot
+// Members manages the members of the cluster for the Operator service. Package membership
 // implements it. by is the caller's name in the history. Error messages are for
 // operators.
 type Members interface {

@@ -9,8 +9,7 @@ import (
 
 // clockReading is a peer's clock as the peer reported it in a response.
 type clockReading struct {
-	// clock is the peer's time, in nanoseconds since 1970. 0 means unknown, since
-	// older nodes don't report it.
+	// clock is the peer's time, in nanoseconds since 1970. 0 means unknown.
 	clock int64
 	// at is the middle of the round trip, and tolerance half of its duration: the
 	// peer has read its clock at most this long before or after at.

@@ -125,7 +125,7 @@ type PeerInfo struct {
 	Name, Version          string
 	ClientAddr             string // "" if unknown
 	ClusterID, Incarnation []byte
-	Past                   *peerpb.Past // nil from nodes of the first version
+	Past                   *peerpb.Past // nil if unknown
 }
 
 // Handler receives messages from peers and events about them, on goroutines of the

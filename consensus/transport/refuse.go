@@ -22,7 +22,7 @@ func (r *ForgottenRun) Error() string {
 }
 
 // RefusedError is the reason why a peer refused this node's Hello. By describes the
-// peer. It is nil for peers of the first version, which don't send it.
+// peer. It is nil if the peer did not send it.
 type RefusedError struct {
 	Reason string
 	By     *peerpb.Refusal

@@ -24,7 +24,20 @@ func (k *Keys) CheckPeer(info credentials.AuthInfo, name, host string) error {
 	case len(c.chain) == 0:
 		return fmt.Errorf("node %s has no key: start it with --node %s", name, NodeFile(name))
 	}
-	return f.isNode(c.chain, name, host)
+	return explainMove(f.isNode(c.chain, name, host))
+}
+
+// errOtherHost is part of the error for a certificate of the user's own PKI that does
+// not fit the node's host.
+var errOtherHost = errors.New("not for its host in --cluster")
+
+// explainMove adds a remedy to errOtherHost. Such a certificate proves only a host, so a
+// node that has moved is rejected.
+func explainMove(err error) error {
+	if !errors.Is(err, errOtherHost) {
+		return err
+	}
+	return fmt.Errorf("%w; if it has moved, name its new host in the --cluster of every node, or let it join again with an empty data directory", err)
 }
 
 // isNode returns an error unless the certificate belongs to the node called name at
@@ -37,7 +50,7 @@ func (f *File) isNode(chain []*x509.Certificate, name, host string) error {
 	if f.pki {
 		switch {
 		case leaf.VerifyHostname(host) != nil:
-			return fmt.Errorf("node %s has a certificate for %s, not for its host in --cluster, %s", name, nameList(leaf), host)
+			return fmt.Errorf("node %s has a certificate for %s, %w, %s", name, nameList(leaf), errOtherHost, host)
 		case !f.isHost(leaf, host):
 			return fmt.Errorf("node %s has a certificate for %s, which other programs may have too: issue one for %s that permits client authentication", name, nameList(leaf), host)
 		}

@@ -27,11 +27,17 @@ type dialer struct {
 
 // Dial returns the credentials for a client that calls nodes.
 func (k *Keys) Dial() credentials.TransportCredentials {
+	if k == nil {
+		return insecure.NewCredentials()
+	}
 	return dialer{TransportCredentials: credentials.NewTLS(nil), k: k, check: (*File).isCluster}
 }
 
 // DialPeer returns the credentials for a node that calls the node called name.
 func (k *Keys) DialPeer(name string) credentials.TransportCredentials {
+	if k == nil {
+		return insecure.NewCredentials()
+	}
 	check := func(f *File, chain []*x509.Certificate, host string) error { return f.isNode(chain, name, host) }
 	d := dialer{TransportCredentials: credentials.NewTLS(nil), k: k, check: check}
 	if k.Open {

@@ -15,7 +15,8 @@ import (
 const checkInterval = time.Second
 
 // Keys provides the current content of a key file, or of a directory issued by the
-// user's own PKI.
+// user's own PKI. For a nil *Keys, Serve, Dial and DialPeer return credentials without
+// TLS.
 type Keys struct {
 	path    string
 	log     *slog.Logger
@@ -23,7 +24,7 @@ type Keys struct {
 
 	mu        sync.Mutex
 	lastCheck time.Time // time of the last check; guarded by mu
-	seen      string    // signature of the files when they were last read; guarded by mu
+	version   string    // signature of the files when they were last read; guarded by mu
 
 	// A node sets Policy before it uses the Keys.
 	Policy
@@ -48,7 +49,7 @@ func Open(path string, log *slog.Logger) (*Keys, error) {
 		return nil, err
 	}
 	k := &Keys{path: path, log: log, lastCheck: time.Now()}
-	k.seen = k.signature()
+	k.version = k.signature()
 	f, err := read(path)
 	if err != nil {
 		return nil, err
@@ -94,11 +95,11 @@ func (k *Keys) Reload() {
 // caller holds mu.
 func (k *Keys) refresh() bool {
 	k.lastCheck = time.Now()
-	seen := k.signature()
-	if seen == k.seen {
+	now := k.signature()
+	if now == k.version {
 		return false
 	}
-	k.seen = seen
+	k.version = now
 	f, err := read(k.path)
 	if was := k.current.Load(); err == nil && f.Name != was.Name {
 		err = fmt.Errorf("%s is now the file of node %q, and was that of node %q", k.path, f.Name, was.Name)
@@ -131,7 +132,7 @@ func (k *Keys) Fits(name, host string) error {
 			chain = append(chain, c)
 		}
 	}
-	return f.isNode(chain, name, host)
+	return explainMove(f.isNode(chain, name, host))
 }
 
 // Expires returns the end of the certificate's validity.

@@ -25,7 +25,12 @@ func config() *tls.Config {
 
 // Serve returns the credentials for a node's gRPC ports. The handshake accepts
 // every caller. Keys.Client and Keys.CheckPeer check the caller later.
-func (k *Keys) Serve() credentials.TransportCredentials { return port{credentials.NewTLS(k.Web())} }
+func (k *Keys) Serve() credentials.TransportCredentials {
+	if k == nil {
+		return insecure.NewCredentials()
+	}
+	return port{credentials.NewTLS(k.Web())}
+}
 
 // Web returns the TLS configuration for a node's web port. WebClient identifies the
 // callers.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -22,12 +23,14 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/internal/memnet"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/datadir"
+	"github.com/doozer-store/doozer/server/internal/ports"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
@@ -155,7 +158,7 @@ func (c *testCluster) refusal(cfg Config) error {
 
 func (c *testCluster) conn(n *Node) *grpc.ClientConn {
 	c.t.Helper()
-	conn, err := grpc.NewClient("passthrough:///"+n.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()), n.network.dialOption())
+	conn, err := grpc.NewClient("passthrough:///"+n.Addr(), grpc.WithTransportCredentials(insecure.NewCredentials()), n.network.DialOption())
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -168,7 +171,7 @@ func (c *testCluster) dial(n *Node) doozerpb.DoozerClient { return doozerpb.NewD
 // open returns a client of package client.
 func (c *testCluster) open(target string, opts ...client.Option) *client.Client {
 	c.t.Helper()
-	db, err := client.Open(c.t.Context(), target, append(opts, client.WithDialOptions(network{c.network()}.dialOption()))...)
+	db, err := client.Open(c.t.Context(), target, append(opts, client.WithDialOptions(ports.Network{Custom: c.network()}.DialOption()))...)
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -261,6 +264,7 @@ func TestWipedNodeIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.start("c")
+		const lostData = "the data directory was emptied or replaced"
 		if err := c.exit("c"); err == nil || !strings.Contains(err.Error(), lostData) {
 			t.Errorf("the node failed with %v, want %q", err, lostData)
 		}
@@ -363,4 +367,44 @@ func TestDivergedNodeIsQuarantined(t *testing.T) {
 			t.Error("the quarantine was not logged")
 		}
 	})
+}
+
+// file reads a file in the state of n.
+func (n *Node) file(path string) (value string, ok bool) {
+	n.machine.View(func(st *store.Store) {
+		if e, err := st.Get(path, 0); err == nil {
+			value, ok = string(e.Value()), true
+		}
+	})
+	return value, ok
+}
+
+func (n *Node) settings() (c store.Config) {
+	n.machine.View(func(st *store.Store) { c = st.Config() })
+	return c
+}
+
+// clusterID returns nil before the cluster has an id.
+func (n *Node) clusterID() []byte {
+	if id := n.settings().ClusterID; id != [16]byte{} {
+		return id[:]
+	}
+	return nil
+}
+
+// propose applies a command that clients can't send.
+func (n *Node) propose(cmd *store.Command) error {
+	done := make(chan error, 1)
+	n.consensus.Propose(&consensus.Proposal{Data: cmd.Append(nil), Deadline: time.Now().Add(patience), Done: func(r any, err error) {
+		if r, ok := r.(*store.Result); ok && r.Err != nil {
+			err = r.Err
+		}
+		done <- err
+	}})
+	return <-done
+}
+
+func TestMain(m *testing.M) {
+	flag.Set("test.parallel", "4") // the tests mostly wait for elections and timeouts
+	os.Exit(m.Run())
 }

@@ -3,37 +3,15 @@ package boot
 import (
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/restore"
 )
-
-// TestJoinDuringClaim checks that a node retries to join a restored node that is
-// still starting.
-func TestJoinDuringClaim(t *testing.T) {
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv := grpc.NewServer()
-	doozerpb.RegisterOperatorServer(srv, claimServer{response: &doozerpb.WhoResponse{Header: &doozerpb.Header{}, Incarnation: []byte("i"), Claims: true}})
-	go func() { _ = srv.Serve(lis) }()
-	defer srv.Stop()
-	if _, err := (&joiner{security: &security{}}).requestAt(t.Context(), lis.Addr().String(), &doozerpb.JoinRequest{}); status.Code(err) != codes.Unavailable {
-		t.Errorf("join: %v, want an error that is worth a retry", err)
-	}
-}
 
 // restored creates data directories from one backup of c, one per name, and returns
 // the configurations of their nodes. The nodes use the addresses that the backup

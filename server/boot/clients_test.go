@@ -53,7 +53,7 @@ func TestMaxClients(t *testing.T) {
 			}
 		}
 		for range 11 {
-			if err := c.nodes["b"].propose(ctx, &store.Command{Kind: store.Register}); err != nil {
+			if err := c.nodes["b"].propose(&store.Command{Kind: store.Register}); err != nil {
 				t.Fatal(err)
 			}
 		}

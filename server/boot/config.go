@@ -1,9 +1,12 @@
 package boot
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/datadir"
+	"github.com/doozer-store/doozer/server/internal/ports"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
 )
@@ -93,7 +97,7 @@ type Config struct {
 
 // Defaults of Config. The help of doozerd shows them.
 const (
-	DefaultListen          = "127.0.0.1:8046"
+	DefaultListen          = ports.DefaultListen
 	DefaultPeerListen      = address.DefaultPeers
 	DefaultWeb             = "127.0.0.1:8000"
 	DefaultHistory         = 100_000
@@ -131,18 +135,18 @@ func (c *Config) prepare() error {
 			return fmt.Errorf("--name: %w", err)
 		}
 	}
-	setDefault(&c.Listen, DefaultListen)
-	setDefault(&c.Web, DefaultWeb)
-	setDefault(&c.History, DefaultHistory)
+	c.Listen = cmp.Or(c.Listen, DefaultListen)
+	c.Web = cmp.Or(c.Web, DefaultWeb)
+	c.History = cmp.Or(c.History, DefaultHistory)
 	if len(c.Volatile) == 0 {
 		c.Volatile = []string{DefaultVolatile}
 	}
-	setDefault(&c.MaxValue, DefaultMaxValue)
-	setDefault(&c.CheckpointBytes, DefaultCheckpointBytes)
-	setDefault(&c.Heartbeat, DefaultHeartbeat)
-	setDefault(&c.ElectionTimeout, DefaultElectionTimeout)
-	setDefault(&c.SwapAfter, DefaultSwapAfter)
-	setDefault(&c.Version, "unknown")
+	c.MaxValue = cmp.Or(c.MaxValue, DefaultMaxValue)
+	c.CheckpointBytes = cmp.Or(c.CheckpointBytes, DefaultCheckpointBytes)
+	c.Heartbeat = cmp.Or(c.Heartbeat, DefaultHeartbeat)
+	c.ElectionTimeout = cmp.Or(c.ElectionTimeout, DefaultElectionTimeout)
+	c.SwapAfter = cmp.Or(c.SwapAfter, DefaultSwapAfter)
+	c.Version = cmp.Or(c.Version, "unknown")
 	if c.clock == nil {
 		c.clock = time.Now
 	}
@@ -221,9 +225,17 @@ func (c *Config) volatile() string {
 	return strings.Join(c.Volatile, "\n")
 }
 
-func setDefault[T comparable](p *T, v T) {
-	var zero T
-	if *p == zero {
-		*p = v
-	}
+// Network opens all listeners and connections of a node. Its methods are like
+// net.Listen and net.Dialer.DialContext for TCP, and must be safe for concurrent use.
+// Listeners must have the method SetDeadline of net.TCPListener.
+type Network interface {
+	Listen(addr string) (net.Listener, error)
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+}
+
+// CheckCluster returns an error unless list is a valid value of --cluster for a new
+// cluster.
+func CheckCluster(list string) error {
+	_, err := address.ParseCluster(list)
+	return err
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"math"
 	"os"
 	"path/filepath"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/consensus/wal"
-	"github.com/doozer-store/doozer/server"
 	"github.com/doozer-store/doozer/server/datadir"
 )
 
@@ -40,13 +38,11 @@ type disk struct {
 	freeBytes       atomic.Int64 // MaxInt64 if unknown
 }
 
-// newDisk measures the free space for the first time and registers its metrics.
-func newDisk(cfg *Config, lock *os.File, log *wal.Log, db *checkpoint.DB, metrics *server.Metrics) *disk {
+// newDisk measures the free space for the first time.
+func newDisk(cfg *Config, lock *os.File, log *wal.Log, db *checkpoint.DB) *disk {
 	d := &disk{dir: cfg.DataDir, lock: lock, log: log, db: db, checkpointBytes: cfg.CheckpointBytes}
 	d.freeBytes.Store(math.MaxInt64)
 	d.measure()
-	gauge(metrics, "doozer_disk_free_bytes", "Free bytes on the disk of the data directory.", func() float64 { return float64(d.freeBytes.Load()) })
-	gauge(metrics, "doozer_disk_reserve_bytes", "Free bytes that the node may need soon. It warns if there are fewer.", func() float64 { return float64(d.reserve()) })
 	return d
 }
 
@@ -74,16 +70,13 @@ func (d *disk) reserve() int64 {
 	return d.db.Size() + 2*d.checkpointBytes + 2*wal.DefaultSegmentSize
 }
 
-// warning returns a warning if the node may soon have too little free space.
-func (d *disk) warning() string { return diskWarning(d.dir, d.freeBytes.Load(), d.reserve()) }
-
-// diskWarning returns a warning if free bytes are fewer than reserve, and ""
-// otherwise.
-func diskWarning(dir string, free, reserve int64) string {
+// warning returns a warning if the node may soon have too little free space, or "".
+func (d *disk) warning() string {
+	free, reserve := d.freeBytes.Load(), d.reserve()
 	if free >= reserve {
 		return ""
 	}
-	return fmt.Sprintf("the disk of data directory %s has %d MiB free, but the node may need %d MiB: make room, because a full disk stops the node", dir, free>>20, reserve>>20)
+	return fmt.Sprintf("the disk of data directory %s has %d MiB free, but the node may need %d MiB: make room, because a full disk stops the node", d.dir, free>>20, reserve>>20)
 }
 
 // watchDisk stops the node if its files are deleted, moved or unmounted. Writes to the
@@ -95,7 +88,7 @@ func (n *Node) watchDisk(ctx context.Context) {
 	defer ticker.Stop()
 	space := reminder{log: n.cfg.Logger, every: diskWarningInterval}
 	if n.disk.warning() != "" {
-		space.last = time.Now() // logKeyWarnings has just logged it
+		space.last = time.Now() // logWarnings has just logged it
 	}
 	size := reminder{log: n.cfg.Logger, every: diskWarningInterval}
 	clients := reminder{log: n.cfg.Logger, every: diskWarningInterval}
@@ -117,23 +110,6 @@ func (n *Node) watchDisk(ctx context.Context) {
 		clients.remind(n.clientsWarning)
 		volatile.remind(n.volatileWarning)
 		access.remind(n.accessWarning)
-	}
-}
-
-// reminder repeats a warning in the log, but not more often than every interval.
-type reminder struct {
-	log   *slog.Logger
-	every time.Duration
-	last  time.Time
-}
-
-func (r *reminder) remind(warning func() string) {
-	if time.Since(r.last) < r.every {
-		return
-	}
-	if w := warning(); w != "" {
-		r.last = time.Now()
-		r.log.Warn(w)
 	}
 }
 

@@ -2,6 +2,9 @@ package boot
 
 import (
 	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -16,17 +19,17 @@ func TestFoundingNeedsAll(t *testing.T) {
 		c.start("a", "b")
 		a := c.nodes["a"]
 		poll.Retry(t, "only c is missing", func() error {
-			if why := a.notReady(); !strings.Contains(why, "missing: c at ") || strings.Contains(why, "b at ") {
+			if why := a.member.NotReady(); !strings.Contains(why, "missing: c at ") || strings.Contains(why, "b at ") {
 				return errors.New(why)
 			}
 			return nil
 		})
-		if a.consensus.Leader() != 0 || a.past.Founded() {
+		if a.consensus.Leader() != 0 || founded(t, a) {
 			t.Error("two of three founded a cluster")
 		}
 		c.start("c")
 		c.set("a", "/x", "1")
-		if why := a.notReady(); why != "" || !a.past.Founded() {
+		if why := a.member.NotReady(); why != "" || !founded(t, a) {
 			t.Errorf("afterwards: %q", why)
 		}
 	})
@@ -46,7 +49,7 @@ func TestWrongAddressOfTheLeader(t *testing.T) {
 		cfg.Cluster = strings.Replace(cfg.Cluster, c.nodes[name].PeerAddr(), wrong, 1)
 		n := c.startWith(other, cfg)
 		poll.Retry(t, "the node names the address", func() error {
-			if why := n.notReady(); !strings.Contains(why, "node "+name) || !strings.Contains(why, wrong) {
+			if why := n.member.NotReady(); !strings.Contains(why, "node "+name) || !strings.Contains(why, wrong) {
 				return errors.New(why)
 			}
 			return nil
@@ -57,21 +60,27 @@ func TestWrongAddressOfTheLeader(t *testing.T) {
 	})
 }
 
-// TestNotTaken checks the status of an admitted node to which the leader has not
-// sent anything yet.
-func TestNotTaken(t *testing.T) {
+// TestForeignPeersBeforeTheFounding checks that a node forgets the incarnations of
+// peers that it met before the founding. Otherwise it would reject the real
+// members.
+func TestForeignPeersBeforeTheFounding(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
-		c.start("a") // without a leader
-		a := c.nodes["a"]
-		m := &member{id: &datadir.Identity{ID: 4, First: []uint64{1, 2, 3}}, consensus: a.consensus, transport: a.transport}
-		n := &Node{member: m, founding: &founding{member: m}}
-		n.founded.Store(true)
-		if why := n.notReady(); why != notAdded {
-			t.Errorf("%q", why)
+		c.start("c")
+		c.stop("c")
+		wrong := fmt.Sprintf(`{"1": %q, "2": %q}`, strings.Repeat("ab", 16), strings.Repeat("cd", 16))
+		if err := os.WriteFile(filepath.Join(c.dir, "c", "peers.json"), []byte(wrong), 0o600); err != nil {
+			t.Fatal(err)
 		}
-		n.id.ID = 1
-		if why := n.notReady(); why != "" {
-			t.Errorf("a member: %q", why)
-		}
+		c.start("a", "b", "c")
+		c.set("c", "/x", "1")
 	})
+}
+
+// founded reports whether the data directory of n says that its cluster is founded.
+func founded(t *testing.T, n *Node) bool {
+	past, err := datadir.OpenPast(n.cfg.DataDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return past.Founded()
 }

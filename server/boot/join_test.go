@@ -1,11 +1,9 @@
 package boot
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -14,18 +12,10 @@ import (
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
-	"github.com/doozer-store/doozer/consensus"
-	"github.com/doozer-store/doozer/consensus/transport"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/proto/peerpb"
 	"github.com/doozer-store/doozer/server/ctl"
-	"github.com/doozer-store/doozer/store"
 )
 
 // joining returns the configuration of a new node that joins with an empty
@@ -52,7 +42,7 @@ func (c *testCluster) role(at string, id int, want string) {
 	c.t.Helper()
 	poll.Retry(c.t, fmt.Sprintf("node %d: role %q", id, want), func() error {
 		if v, _ := c.get(at, fmt.Sprintf("/ctl/node/%d/role", id)); v != want {
-			return fmt.Errorf("%q; %s", v, *c.nodes[at].control.reason.Load())
+			return fmt.Errorf("%q; %s", v, c.nodes[at].member.Change())
 		}
 		return nil
 	})
@@ -61,7 +51,7 @@ func (c *testCluster) role(at string, id int, want string) {
 func (c *testCluster) wish(at string, r *doozerpb.WishRequest) error {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	_, err := memberService{c.nodes[at]}.Wish(ctx, "ann", r)
+	_, err := c.nodes[at].member.Wish(ctx, "ann", r)
 	if err != nil {
 		return errors.New(err.Message)
 	}
@@ -201,77 +191,6 @@ func TestJoinRefusals(t *testing.T) {
 	})
 }
 
-// TestJoinByNewcomer covers --join with the address of a node that has not joined a
-// cluster yet. The error must be a temporary one.
-func TestJoinByNewcomer(t *testing.T) {
-	lis := loopback.Listen(t)
-	own := bytes.Repeat([]byte{1}, 16)
-	door := grpc.NewServer()
-	doozerpb.RegisterOperatorServer(door, joinServer{incarnation: own})
-	go func() { _ = door.Serve(lis) }()
-	defer door.Stop()
-	for _, c := range []struct {
-		incarnation []byte
-		want        string
-	}{{own, "this node itself"}, {make([]byte, 16), "about to join, too"}} {
-		_, err := (&joiner{security: &security{}}).requestAt(t.Context(), lis.Addr().String(), &doozerpb.JoinRequest{Incarnation: c.incarnation})
-		if status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%v, want a temporary error with %q", err, c.want)
-		}
-	}
-}
-
-// TestAdmittedEarly covers the first moments of a cluster, when members have no
-// files in /ctl yet. A node that is admitted then must receive all members, and
-// must not treat any of them as removed.
-func TestAdmittedEarly(t *testing.T) {
-	simulate(t, func(t *testing.T, c *testCluster) {
-		c.start("a", "b", "c")
-		c.ready()
-		a := c.nodes["a"]
-		answer := memberService{a}.joinResponse(&ctl.Node{ID: 4}, []*ctl.Node{{ID: 2, Name: "b"}, {ID: 4, Name: "d", PeerAddr: "h4:8056"}})
-		told := map[uint64]string{}
-		for _, m := range answer.GetMembers() {
-			told[m.GetId()] = m.GetName() + " " + m.GetPeerAddr()
-		}
-		want := map[uint64]string{1: "a " + a.PeerAddr(), 2: "b " + c.nodes["b"].PeerAddr(), 3: "c " + c.nodes["c"].PeerAddr(), 4: "d h4:8056"}
-		if !maps.Equal(told, want) || len(answer.GetMembers()) != len(want) {
-			t.Errorf("members %v, want %v", told, want)
-		}
-
-		remove := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/last-id", Value: []byte("9")}}}
-		if err := a.propose(t.Context(), remove); err != nil {
-			t.Fatal(err)
-		}
-		own := a.id.BootstrapID()
-		hello := &peerpb.Hello{From: 8, Name: "x", BootstrapId: own[:]}
-		if err := a.trust.authorizeUnknown(hello, nil); err == nil || errors.Is(err, transport.ErrLater) {
-			t.Errorf("a removed node: %v", err)
-		}
-		young := *a.id
-		young.Incarnation = "" // as if /ctl lacked this node's files
-		other := &trust{security: a.security, member: &member{id: &young, machine: a.machine, consensus: a.consensus}}
-		other.founded.Store(true)
-		if err := other.authorizeUnknown(hello, nil); !errors.Is(err, transport.ErrLater) {
-			t.Errorf("a node without the current state: %v", err)
-		}
-	})
-}
-
-// TestJoinPastSilentMachine checks that an address where nothing answers delays a
-// new node only briefly, since --join may list others.
-func TestJoinPastSilentMachine(t *testing.T) {
-	lis, err := net.Listen("tcp", loopback.Addr(t)) // never accepts a connection
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer lis.Close()
-	_, err = (&joiner{security: &security{}}).requestAt(t.Context(), lis.Addr().String(), &doozerpb.JoinRequest{})
-	if status.Code(err) != codes.Unavailable {
-		t.Errorf("%v; want Unavailable after the dial timeout", err)
-	}
-}
-
 // stallingProxy forwards connections to a node's peer port. While it is stalled,
 // all connections stay open, as if the other process were suspended.
 type stallingProxy struct {
@@ -364,16 +283,12 @@ func TestRemovedStandby(t *testing.T) {
 	}
 }
 
-// TestWhoRemoved checks that a removed node reports who removed it, and that a
-// refused node learns how to join.
+// TestWhoRemoved checks that a removed node reports who removed it.
 func TestWhoRemoved(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.start("a", "b", "c")
 		c.ready()
 		a := c.nodes["a"]
-		if err := a.trust.authorize(&peerpb.Hello{Name: "d"}, nil); err == nil || !strings.Contains(err.Error(), "--join "+a.Addr()) {
-			t.Errorf("a node with another --cluster: %v", err)
-		}
 		c.startWith("d", c.joining("d", "d", a.Addr()))
 		c.role("d", 4, ctl.Standby)
 		if err := c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Remove{Remove: "d"}}); err != nil {
@@ -383,22 +298,4 @@ func TestWhoRemoved(t *testing.T) {
 			t.Errorf("the removed node failed with: %v", err)
 		}
 	})
-}
-
-// TestProposeErrors checks that a member reports the true outcome of its writes,
-// and that a joining node tries again after each of these errors.
-func TestProposeErrors(t *testing.T) {
-	for err, want := range map[error]doozerpb.Code{
-		consensus.ErrUnknown:                  doozerpb.Code_UNKNOWN_OUTCOME,
-		context.DeadlineExceeded:              doozerpb.Code_UNKNOWN_OUTCOME,
-		consensus.ErrDeadline:                 doozerpb.Code_NO_QUORUM,
-		consensus.ErrOverloaded:               doozerpb.Code_OVERLOADED,
-		consensus.ErrStopped:                  doozerpb.Code_STOPPING,
-		&store.Error{Code: store.RevMismatch}: doozerpb.Code_OVERLOADED,
-	} {
-		got := proposeError(err)
-		if got.GetCode() != want || strings.Contains(got.GetMessage(), "nothing was changed") != (want != doozerpb.Code_UNKNOWN_OUTCOME) {
-			t.Errorf("%v: %v, want %v", err, got, want)
-		}
-	}
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/proto/peerpb"
+	"github.com/doozer-store/doozer/server/internal/membership"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -19,15 +19,15 @@ func TestNewerLevel(t *testing.T) {
 		level := func(n uint32) error {
 			return c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Level{Level: n}})
 		}
-		if err := level(newestLevel); err != nil {
+		if err := level(membership.NewestLevel); err != nil {
 			t.Errorf("the current level: %v", err)
 		}
-		if err := level(newestLevel + 1); err == nil || !strings.Contains(err.Error(), "speaks up to level") {
+		if err := level(membership.NewestLevel + 1); err == nil || !strings.Contains(err.Error(), "speaks up to level") {
 			t.Errorf("a level that no node supports: %v", err)
 		}
 		// A newer version would have written this.
 		cmd := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/level", Value: []byte("9")}}}
-		if err := c.nodes["a"].propose(t.Context(), cmd); err != nil {
+		if err := c.nodes["a"].propose(cmd); err != nil {
 			t.Fatal(err)
 		}
 		c.set("a", "/x", "1") // a node stores the commit index only with a later entry
@@ -60,13 +60,13 @@ func TestJoinSpeaksLevel(t *testing.T) {
 			{"a node that speaks both", 2, 2, 1, ""},
 		} {
 			cmd := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/level", Value: []byte(strconv.Itoa(row.cluster))}}}
-			if err := c.nodes["a"].propose(t.Context(), cmd); err != nil {
+			if err := c.nodes["a"].propose(cmd); err != nil {
 				t.Fatal(err)
 			}
 			// Nothing listens at the addresses in the request. So a node with a
 			// suitable level is rejected too, but with another error.
 			r := &doozerpb.JoinRequest{Name: "d", Incarnation: make([]byte, 16), Version: "v0", Addr: c.addr(), PeerAddr: c.addr(), Level: row.newest, OldestLevel: row.oldest}
-			_, e := memberService{c.nodes["a"]}.Join(t.Context(), "ann", r)
+			_, e := c.nodes["a"].member.Join(t.Context(), "ann", r)
 			want := row.want
 			if want == "" {
 				want = "can't be dialled back"
@@ -74,25 +74,6 @@ func TestJoinSpeaksLevel(t *testing.T) {
 			if !strings.Contains(e.GetMessage(), want) {
 				t.Errorf("%s: rejected with %q, want %q", row.name, e.GetMessage(), want)
 			}
-		}
-	})
-}
-
-// TestFirstVersionAfterJoin checks that a node that returns to the first version is
-// refused once nodes have joined.
-func TestFirstVersionAfterJoin(t *testing.T) {
-	simulate(t, func(t *testing.T, c *testCluster) {
-		c.start("a", "b", "c")
-		c.ready()
-		a, back := c.nodes["a"], c.nodes["c"].id
-		own := a.id.BootstrapID()
-		cmd := &store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/last-id", Value: []byte("4")}}}
-		if err := a.propose(t.Context(), cmd); err != nil {
-			t.Fatal(err)
-		}
-		hello := &peerpb.Hello{BootstrapId: own[:], From: back.ID, To: a.id.ID, Name: back.Name, Version: "v0", Incarnation: back.IncarnationID()}
-		if err := a.trust.authorize(hello, nil); err == nil || !strings.Contains(err.Error(), "node c runs doozerd v0, which supports only the first members") {
-			t.Errorf("a hello of the first version: %v", err)
 		}
 	})
 }

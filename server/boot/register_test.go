@@ -1,7 +1,6 @@
 package boot
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"slices"
@@ -23,7 +22,7 @@ func TestOwnFilesAreMended(t *testing.T) {
 		c.ready()
 		path, want := ctl.Path(2, "peer-addr"), c.nodes["b"].PeerAddr()
 		wrong := &store.Command{Kind: store.System, Ops: []store.Op{{Path: path, Value: []byte("127.0.0.1:1")}}}
-		if err := c.nodes["a"].propose(context.Background(), wrong); err != nil {
+		if err := c.nodes["a"].propose(wrong); err != nil {
 			t.Fatal(err)
 		}
 		poll.Retry(t, path, func() error {

@@ -1,47 +1,37 @@
 package boot
 
 import (
-	"context"
+	"cmp"
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
-	"slices"
 	"strings"
 	"time"
 
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/doozer-store/doozer/internal/keys"
-	"github.com/doozer-store/doozer/proto/peerpb"
 	"github.com/doozer-store/doozer/server"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/address"
-	"github.com/doozer-store/doozer/server/datadir"
+	"github.com/doozer-store/doozer/server/internal/membership"
 )
 
 // security identifies the callers of a node, and the node to others. It changes only
 // while the node starts.
 type security struct {
-	keys     *keys.Keys // nil without --node and --tls
-	pki      bool       // --tls: the certificates belong to the user's own PKI
-	insecure bool       // --insecure: callers without a key are served too
-	exposed  bool       // other machines reach the node, but it has no keys; see openWarning
-	// id and roster are nil until the node has joined a cluster.
-	id     *datadir.Identity
-	roster *datadir.Roster
-	// isMember reports whether a node is a member now. The roster keeps a removed
-	// node a moment longer.
-	isMember func(id uint64) bool
+	keys     *keys.Keys         // nil without --node and --tls
+	pki      bool               // --tls: the certificates belong to the user's own PKI
+	insecure bool               // --insecure: callers without a key are served too
+	exposed  bool               // other machines reach the node, but it has no keys; see openWarning
+	member   *membership.Member // set by open
 }
 
 // open checks the node's key against its data directory, and sets who may connect
 // with a key.
-func (s *security) open(cfg *Config, id *datadir.Identity, roster *datadir.Roster) error {
-	s.id, s.roster = id, roster
-	k := s.keys
+func (s *security) open(cfg *Config, m *membership.Member) error {
+	s.member = m
+	id, k := m.Identity(), s.keys
 	if k == nil {
 		if id.Keyed && !s.insecure {
 			return fmt.Errorf("data directory %s belongs to a node with a key: start it with --node FILE or --tls DIR, or with --insecure to serve all callers", cfg.DataDir)
@@ -54,7 +44,7 @@ func (s *security) open(cfg *Config, id *datadir.Identity, roster *datadir.Roste
 	}
 	if !s.pki || len(id.Members) != 1 {
 		if err := k.Fits(id.Name, address.Host(id.Addresses[id.Name])); err != nil {
-			return fmt.Errorf("wrong key: %w", s.explainHost(err))
+			return fmt.Errorf("wrong key: %w", err)
 		}
 	}
 	if !id.Keyed && !s.insecure {
@@ -62,30 +52,6 @@ func (s *security) open(cfg *Config, id *datadir.Identity, roster *datadir.Roste
 		return id.Save(cfg.DataDir)
 	}
 	return nil
-}
-
-// listen returns the credentials for incoming connections.
-func (s *security) listen() credentials.TransportCredentials {
-	if s.keys == nil {
-		return insecure.NewCredentials()
-	}
-	return s.keys.Serve()
-}
-
-// dial returns the credentials with which this node calls others as a client.
-func (s *security) dial() credentials.TransportCredentials {
-	if s.keys == nil {
-		return insecure.NewCredentials()
-	}
-	return s.keys.Dial()
-}
-
-// dialNode returns the credentials for a call to the node with the given name.
-func (s *security) dialNode(name string) credentials.TransportCredentials {
-	if s.keys == nil {
-		return insecure.NewCredentials()
-	}
-	return s.keys.DialPeer(name)
 }
 
 // clients returns the configuration of the client port.
@@ -108,81 +74,10 @@ func (s *security) shown(c *keys.Client) access.Shown {
 		shown.Why = c.Problem.Error()
 	}
 	if node, ok := strings.CutPrefix(c.Admin, "node "); ok {
-		shown.Member = func() bool {
-			return node == s.id.Name || node == address.Host(s.id.Addresses[s.id.Name]) || slices.ContainsFunc(s.roster.Find(node), s.isMember)
-		}
+		shown.Member = func() bool { return s.member.HasNode(node) }
 	}
 	return shown
 }
-
-// checkPeer returns an error unless the caller is the peer that its hello names.
-func (s *security) checkPeer(h *peerpb.Hello, by credentials.AuthInfo) error {
-	if s.keys == nil {
-		return nil
-	}
-	p := s.roster.Get(h.GetFrom())
-	if p.Name == "" {
-		p = datadir.KnownPeer{Name: h.GetName(), Now: h.GetPeerAddr()}
-	}
-	return s.explainHost(s.keys.CheckPeer(by, p.Name, address.Host(p.Addr())))
-}
-
-// explainHost adds a remedy to the error for a certificate of the user's own PKI
-// that does not fit the node's host. Such a certificate proves only a host, so a
-// node that has moved is rejected.
-func (s *security) explainHost(err error) error {
-	if err == nil || !s.pki || !strings.Contains(err.Error(), "not for its host") {
-		return err
-	}
-	return fmt.Errorf("%w; if it has moved, name its new host in the --cluster of every node, or let it join again with an empty data directory", err)
-}
-
-// webCall is the AuthInfo of calls that arrive on the web port. It holds the
-// credentials of the request.
-type webCall struct {
-	credentials.CommonAuthInfo
-	shown access.Shown
-}
-
-// AuthType implements credentials.AuthInfo.
-func (webCall) AuthType() string { return "doozer web" }
-
-// webCaller returns the context for the calls that a request makes, including the
-// identity of the caller. An operator who opens the web port to a monitoring system
-// does not mean to open the store. Without keys, other machines are therefore
-// served only with --insecure.
-func (s *security) webCaller(r *http.Request) (context.Context, error) {
-	local := address.IsLoopback(r.RemoteAddr)
-	if s.keys == nil && !s.insecure && !local {
-		return nil, errors.New("this node has no key, so it serves files over HTTP only to its own machine: run 'doozerd init', or serve all callers with --insecure")
-	}
-	var call webCall
-	authorization := r.Header.Get("Authorization")
-	if k := s.keys; k != nil {
-		call.shown = s.shown(k.WebClient(r.TLS))
-		if local {
-			call.shown.Plain = false // accept a token, because it does not leave the machine
-		}
-		switch {
-		case call.shown.Key != "":
-		case authorization != "":
-			call.shown.Why = "" // the token's error is reported instead
-		case call.shown.Why != "":
-			call.shown.Why = "this cluster requires a key or a token: send \"authorization: Bearer TOKEN\"; an admin makes one with \"doozer access add NAME --token\""
-		}
-	}
-	return server.WithCaller(r.Context(), remote(r.RemoteAddr), call, authorization), nil
-}
-
-type remote string
-
-var _ net.Addr = remote("")
-
-// Network implements net.Addr.
-func (remote) Network() string { return "tcp" }
-
-// String implements net.Addr.
-func (r remote) String() string { return string(r) }
 
 // maxExpiryMargin bounds the result of expiryMargin.
 const maxExpiryMargin = 30 * 24 * time.Hour
@@ -207,23 +102,41 @@ func (s *security) expiryWarning() string {
 	return fmt.Sprintf("its certificate expires on %s: put a new one in %s; the node reads it without a restart", s.keys.File().Expires().Format(time.DateTime), s.keys.Path())
 }
 
-// measure sets exposed and registers the metrics about keys.
-func (s *security) measure(metrics *server.Metrics, listeners ...net.Listener) {
-	reached := slices.ContainsFunc(listeners, func(l net.Listener) bool { return !address.IsLoopback(l.Addr().String()) })
-	s.exposed = s.keys == nil && !s.insecure && reached
-	flag := func(set bool) float64 {
-		if set {
-			return 1
+// openKeys reads the keys in NodeFile or TLS, if one is set. The settings in a
+// node's file become the defaults of the corresponding fields.
+func (c *Config) openKeys() (err error) {
+	switch {
+	case c.NodeFile != "" && c.TLS != "":
+		return errors.New("--node and --tls exclude each other: the node's file already has a certificate")
+	case len(c.Admins) > 0 && c.TLS == "":
+		return errors.New("--admin needs --tls DIR: it names clients by their certificates")
+	case c.TLS != "":
+		if c.keys, err = keys.Open(c.TLS, c.Logger); err != nil {
+			return fmt.Errorf("--tls: %w", err)
 		}
-		return 0
+	case c.NodeFile != "":
+		if c.keys, err = keys.Open(c.NodeFile, c.Logger); err != nil {
+			return fmt.Errorf("--node: %w", err)
+		}
+		f := c.keys.File()
+		if f.Name == "" || f.Cluster == "" && f.Join == "" {
+			return fmt.Errorf("--node: %s is a client's key or a directory: name the file of this node, such as %s", c.NodeFile, keys.NodeFile("a"))
+		}
+		c.Name = cmp.Or(c.Name, f.Name)
+		c.Cluster = cmp.Or(c.Cluster, f.Cluster)
+		c.Join = cmp.Or(c.Join, f.Join)
+		c.Listen = cmp.Or(c.Listen, f.Listen)
+		c.Web = cmp.Or(c.Web, f.Web)
 	}
-	gauge(metrics, "doozer_open", "1 if callers need no key, although --insecure is not set.", func() float64 { return flag(s.exposed) })
-	gauge(metrics, "doozer_certificate_overdue", "1 if the node's certificate should have been renewed, otherwise 0.", func() float64 {
-		return flag(s.expiryWarning() != "")
-	})
-	if s.pki {
-		gauge(metrics, "doozer_certificate_expiry_seconds", "Seconds until the node's certificate expires.", func() float64 {
-			return time.Until(s.keys.File().Expires()).Seconds()
-		})
+	return nil
+}
+
+// ReloadKeys reads changed keys now, without waiting for the next connection. It
+// reports whether the node has keys.
+func (n *Node) ReloadKeys() bool {
+	if n.security.keys == nil {
+		return false
 	}
+	n.security.keys.Reload()
+	return true
 }

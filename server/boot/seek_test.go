@@ -2,7 +2,6 @@ package boot
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/ctl"
 )
@@ -161,50 +159,15 @@ func TestNotReached(t *testing.T) {
 		c.ready()
 		c.stop("c")
 		cfg := c.config("c")
+		cfg.ElectionTimeout = time.Second
 		cfg.PeerAdvertise = c.addr() // nothing listens there
 		c.startWith("c", cfg)
-		poll.Retry(t, "c learns that it is not reached", func() error {
-			err := c.nodes["c"].seeker.learnFrom(t.Context(), c.nodes["a"].Addr())
-			if !errors.Is(err, errUnreachable) || !strings.Contains(err.Error(), cfg.PeerAdvertise) {
-				return fmt.Errorf("got %v", err)
-			}
-			return nil
-		})
+		c.waitLog("another node can't reach this one at " + cfg.PeerAdvertise)
 		poll.Retry(t, "a says so in its status", func() error {
-			if why := c.nodes["a"].trouble(3); !strings.Contains(why, "node c reaches a but can't be reached at "+cfg.PeerAdvertise) {
+			if why := c.nodes["a"].member.Trouble(3); !strings.Contains(why, "node c reaches a but can't be reached at "+cfg.PeerAdvertise) {
 				return fmt.Errorf("%q", why)
 			}
 			return nil
 		})
-	})
-}
-
-// TestSameCluster checks that a node accepts addresses only from members of the
-// same cluster.
-func TestSameCluster(t *testing.T) {
-	simulate(t, func(t *testing.T, c *testCluster) {
-		c.start("a", "b", "c")
-		c.ready()
-		a, b := c.nodes["a"], c.nodes["b"]
-		for _, row := range []struct {
-			name   string
-			change func(r *doozerpb.WhoResponse)
-			want   string // part of the error; "" for none
-		}{
-			{"b", func(*doozerpb.WhoResponse) {}, ""},
-			{"b, which does not know the cluster's id", func(r *doozerpb.WhoResponse) { r.Header.ClusterId = nil }, ""},
-			{"a node that this one has never met", func(r *doozerpb.WhoResponse) { r.Header.Node = 4 }, ""},
-			{"a node that joins", func(r *doozerpb.WhoResponse) { r.BootstrapId = nil }, "about to join"},
-			{"other members", func(r *doozerpb.WhoResponse) { r.BootstrapId = make([]byte, 16) }, "cluster with other members"},
-			{"another cluster of the same names", func(r *doozerpb.WhoResponse) { r.Header.ClusterId = make([]byte, 16) }, "belongs to cluster 00"},
-			{"b without its data", func(r *doozerpb.WhoResponse) { r.Incarnation, r.Header.ClusterId = make([]byte, 16), nil }, "has another data directory than node b had before"},
-		} {
-			r := memberService{b}.Who()
-			r.Header = &doozerpb.Header{Node: b.id.ID, ClusterId: b.clusterID()}
-			row.change(r)
-			if err := a.seeker.sameCluster(r); row.want == "" != (err == nil) || err != nil && !strings.Contains(err.Error(), row.want) {
-				t.Errorf("%s: %v, want %q", row.name, err, row.want)
-			}
-		}
 	})
 }

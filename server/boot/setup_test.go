@@ -14,11 +14,12 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/ctl"
+	"github.com/doozer-store/doozer/server/internal/membership"
 	"github.com/doozer-store/doozer/store"
 )
 
-func (m *member) level() (level int) {
-	m.machine.View(func(st *store.Store) { level = ctl.Level(st) })
+func (n *Node) level() (level int) {
+	n.machine.View(func(st *store.Store) { level = ctl.Level(st) })
 	return level
 }
 
@@ -55,7 +56,7 @@ func TestFirstWrite(t *testing.T) {
 			t.Errorf("the first write has rev %d, want 6", rev)
 		}
 		n := c.nodes["b"]
-		if s := n.settings(); n.clusterID() == nil || s.History != 5000 || n.level() != newestLevel || (s.Size > 0) != (memory.Usable() > 0) {
+		if s := n.settings(); n.clusterID() == nil || s.History != 5000 || n.level() != membership.NewestLevel || (s.Size > 0) != (memory.Usable() > 0) {
 			t.Errorf("after the first write: level %d, settings %+v", n.level(), s)
 		}
 		c.ready()
@@ -84,7 +85,7 @@ func TestMemberFailsAfterFounding(t *testing.T) {
 		c.start("a", "b")
 		a := c.nodes["a"]
 		poll.Retry(t, "a reports why it is not ready", func() error {
-			if why := a.notReady(); !strings.Contains(why, "id and settings") {
+			if why := a.member.NotReady(); !strings.Contains(why, "id and settings") {
 				return errors.New(why)
 			}
 			return nil
@@ -104,7 +105,7 @@ func TestMemberFailsAfterFounding(t *testing.T) {
 		}
 		c.start("c")
 		poll.Retry(t, "the level rises when c is back", func() error {
-			if level := a.level(); level != newestLevel {
+			if level := a.level(); level != membership.NewestLevel {
 				return fmt.Errorf("level %d", level)
 			}
 			return nil
@@ -131,7 +132,7 @@ func TestReady(t *testing.T) {
 		c.startWith("d", c.joining("d", "d", c.nodes["a"].Addr())) // waits for the setup too
 		c.ready()
 		d := c.nodes["d"]
-		if addr, _ := d.file(ctl.Path(4, "addr")); addr != d.Addr() || d.level() != newestLevel {
+		if addr, _ := d.file(ctl.Path(4, "addr")); addr != d.Addr() || d.level() != membership.NewestLevel {
 			t.Errorf("the node that joined has the address %q and level %d", addr, d.level())
 		}
 	})

@@ -24,7 +24,7 @@ func TestLeaderNotReached(t *testing.T) {
 				return nil
 			}
 			if l != 0 {
-				_ = c.nodes[c.nodes["a"].roster.Name(l)].consensus.TransferLeadership(t.Context()) // until a leads
+				_ = c.nodes[c.nodes["a"].id.Members[l-1]].consensus.TransferLeadership(t.Context()) // until a leads
 			}
 			return fmt.Errorf("node %d does", l)
 		})

@@ -1,9 +1,13 @@
 package boot
 
 import (
+	"fmt"
+	"log/slog"
 	"strings"
+	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
+	"github.com/doozer-store/doozer/server/ctl"
+	"github.com/doozer-store/doozer/store"
 )
 
 // openWarning is shown for a node that serves all callers without --insecure.
@@ -21,7 +25,7 @@ type problem struct {
 // problems returns the subjects of all warnings, the most important first.
 func (n *Node) problems() []problem {
 	return append(n.ownProblems(),
-		problem{"level", n.levelReminder}, problem{"clock", n.clocks.warning},
+		problem{"level", n.levelReminder}, problem{"clock", n.member.ClockWarning},
 		problem{"size", n.sizeWarning}, problem{"clients", n.clientsWarning}, problem{"volatile", n.volatileWarning})
 }
 
@@ -34,7 +38,7 @@ func (n *Node) ownProblems() []problem {
 		return ""
 	}
 	return []problem{
-		{"history", n.rivals.warning}, {"disk", n.disk.warning}, {"open", open}, {"audit", n.audit.warning},
+		{"history", n.member.HistoryWarning}, {"disk", n.disk.warning}, {"open", open}, {"audit", n.audit.warning},
 		{"certificate", n.security.expiryWarning}, {"access", n.accessWarning},
 	}
 }
@@ -50,26 +54,78 @@ func (n *Node) warnings() string {
 	return strings.Join(all, "; ")
 }
 
-// warningMetrics is a collector for the problems of a node.
-type warningMetrics struct {
-	problems []problem
-	desc     *prometheus.Desc
-}
-
-func newWarningMetrics(n *Node) warningMetrics {
-	return warningMetrics{n.problems(), prometheus.NewDesc("doozer_warning", "1 while 'doozer status' shows a warning of this kind for the node, otherwise 0.", []string{"kind"}, nil)}
-}
-
-// Describe implements prometheus.Collector.
-func (w warningMetrics) Describe(ch chan<- *prometheus.Desc) { ch <- w.desc }
-
-// Collect implements prometheus.Collector.
-func (w warningMetrics) Collect(ch chan<- prometheus.Metric) {
-	for _, p := range w.problems {
-		value := 0.0
-		if p.warning() != "" {
-			value = 1
+// logWarnings logs the problems that a node has at its start.
+func (n *Node) logWarnings() {
+	for _, p := range n.ownProblems() {
+		if w := p.warning(); w != "" {
+			n.cfg.Logger.Warn(w)
 		}
-		ch <- prometheus.MustNewConstMetric(w.desc, prometheus.GaugeValue, value, p.kind)
+	}
+	if n.security.keys != nil && n.security.insecure {
+		n.cfg.Logger.Info("callers without a key are served too (--insecure)")
+	}
+	n.network.WarnLoopback(&n.addrs, n.id)
+}
+
+// ifLeader returns a warning about the whole cluster if this node leads, and "" otherwise.
+func (n *Node) ifLeader(warning func(*store.Store) string) (what string) {
+	if n.consensus.Leader() == n.id.ID {
+		n.machine.View(func(st *store.Store) { what = warning(st) })
+	}
+	return what
+}
+
+func (n *Node) levelReminder() string { return n.ifLeader(ctl.LevelReminder) }
+
+func (n *Node) sizeWarning() string {
+	return n.ifLeader(func(st *store.Store) string { return ctl.SizeWarning(st.Usage()) })
+}
+
+func (n *Node) clientsWarning() string {
+	return n.ifLeader(func(st *store.Store) string { return ctl.ClientsWarning(st.Clients(), st.Config().MaxClients) })
+}
+
+// volatileWarning returns a warning if --volatile names a directory, and "" otherwise.
+// The node can't reject the flag, because the directory may be created later. Nor can it
+// include the files below the directory, because their history would be lost.
+func (n *Node) volatileWarning() string {
+	for _, glob := range n.cfg.Volatile {
+		if !strings.ContainsAny(glob, "*?") && n.machine.FileAt(glob).IsDir {
+			return fmt.Sprintf("--volatile %s has no effect, because it is a directory; to match the files below it, use '%s'", glob, store.Below(glob))
+		}
+	}
+	return ""
+}
+
+// accessWarningInterval is the minimum time between two log lines about a key or
+// token that expires soon.
+const accessWarningInterval = 24 * time.Hour
+
+// accessWarning returns a warning if keys or tokens of clients expire soon, or "".
+func (n *Node) accessWarning() string {
+	due := n.machine.Rules().Due(time.Now())
+	switch len(due) {
+	case 0:
+		return ""
+	case 1:
+		return due[0].String()
+	}
+	return fmt.Sprintf("%s; %d more expire soon or have expired: see 'doozer access ls'", due[0].String(), len(due)-1)
+}
+
+// reminder repeats a warning in the log, but not more often than every interval.
+type reminder struct {
+	log   *slog.Logger
+	every time.Duration
+	last  time.Time
+}
+
+func (r *reminder) remind(warning func() string) {
+	if time.Since(r.last) < r.every {
+		return
+	}
+	if w := warning(); w != "" {
+		r.last = time.Now()
+		r.log.Warn(w)
 	}
 }

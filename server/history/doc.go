@@ -1,5 +1,5 @@
 // Package history decides which of several restored copies of a cluster may serve
-// clients. It does no I/O, so package boot and the simulation share it.
+// clients. It does no I/O, so real nodes and the simulation share it.
 //
 // Each restore or recovery begins a new history. Of two histories at most one may
 // serve, because each lacks writes that the other has acknowledged. No majority can

@@ -115,7 +115,7 @@ func (n *node) header() *doozerpb.Header {
 	return response.Header
 }
 
-// register publishes the address of a node, like server/boot/register.go.
+// register publishes the address of a node, like server/internal/membership/register.go.
 func (n *node) register() {
 	if !n.up || !n.serving || n.ledSince == 0 || n.paused() || n.superseded || !slices.Contains(memberIDs(n.step.Members()), n.id) {
 		return

@@ -1,0 +1,81 @@
+package boot
+
+import (
+	"math"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/doozer-store/doozer/server/state"
+	"github.com/doozer-store/doozer/store"
+)
+
+// registerMetrics adds the metrics about the node as a whole to those of its server.
+func (n *Node) registerMetrics() {
+	gauge := func(name, help string, labels prometheus.Labels, value func() float64) {
+		n.metrics.Registry().MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, value))
+	}
+	flag := func(set bool) float64 {
+		if set {
+			return 1
+		}
+		return 0
+	}
+	for _, p := range n.problems() {
+		gauge("doozer_warning", "1 while 'doozer status' shows a warning of this kind for the node, otherwise 0.", prometheus.Labels{"kind": p.kind},
+			func() float64 { return flag(p.warning() != "") })
+	}
+	gauge("doozer_open", "1 if callers need no key, although --insecure is not set.", nil,
+		func() float64 { return flag(n.security.exposed) })
+	gauge("doozer_certificate_overdue", "1 if the node's certificate should have been renewed, otherwise 0.", nil,
+		func() float64 { return flag(n.security.expiryWarning() != "") })
+	if n.security.pki {
+		gauge("doozer_certificate_expiry_seconds", "Seconds until the node's certificate expires.", nil,
+			func() float64 { return time.Until(n.security.keys.File().Expires()).Seconds() })
+	}
+	gauge("doozer_access_expiring", "Number of keys and tokens of clients that expire soon, or have expired without a successor.", nil,
+		func() float64 { return float64(len(n.machine.Rules().Due(time.Now()))) })
+	gauge("doozer_clock_offset_seconds", "This node's clock minus the time on which a majority of the voters agree.", nil,
+		func() float64 { return n.member.ClockOffset().Seconds() })
+	gauge("doozer_time_ahead_seconds", "Time until the clock reaches the time of the last change, if that is in the future.", nil,
+		func() float64 { return n.member.TimeAhead().Seconds() })
+	gauge("doozer_disk_free_bytes", "Free bytes on the disk of the data directory.", nil,
+		func() float64 { return float64(n.disk.freeBytes.Load()) })
+	gauge("doozer_disk_reserve_bytes", "Free bytes that the node may need soon. It warns if there are fewer.", nil,
+		func() float64 { return float64(n.disk.reserve()) })
+	gauge("doozer_clients_limit", "Limit of doozer_clients. Beyond it, the cluster forgets the client that has been idle longest.", nil,
+		func() (limit float64) {
+			n.machine.View(func(st *store.Store) { limit = float64(st.Config().MaxClients) })
+			return limit
+		})
+	n.metrics.Registry().MustRegister(sizeMetrics{
+		machine: n.machine,
+		used:    prometheus.NewDesc("doozer_directory_bytes", "Size of a directory that has a limit. The directory / is the whole store.", []string{"dir"}, nil),
+		limit:   prometheus.NewDesc("doozer_directory_limit_bytes", "Limit of a directory. Beyond it, the directory accepts no new data.", []string{"dir"}, nil),
+	})
+}
+
+// sizeMetrics is a collector for the sizes and limits of directories.
+type sizeMetrics struct {
+	machine     *state.Machine
+	used, limit *prometheus.Desc
+}
+
+// Describe implements prometheus.Collector.
+func (s sizeMetrics) Describe(ch chan<- *prometheus.Desc) { ch <- s.used; ch <- s.limit }
+
+// Collect implements prometheus.Collector. Without limits, the limit of the store is
+// infinite.
+func (s sizeMetrics) Collect(ch chan<- prometheus.Metric) {
+	var usage []store.Usage
+	var size int64
+	s.machine.View(func(st *store.Store) { usage, size = st.Usage(), st.Size() })
+	if usage == nil {
+		ch <- prometheus.MustNewConstMetric(s.used, prometheus.GaugeValue, float64(size), "/")
+		ch <- prometheus.MustNewConstMetric(s.limit, prometheus.GaugeValue, math.Inf(1), "/")
+	}
+	for _, u := range usage {
+		ch <- prometheus.MustNewConstMetric(s.used, prometheus.GaugeValue, float64(u.Used), u.Dir)
+		ch <- prometheus.MustNewConstMetric(s.limit, prometheus.GaugeValue, float64(u.Limit), u.Dir)
+	}
+}

@@ -1,0 +1,153 @@
+package boot
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net/http"
+	"net/url"
+	"os"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session"
+	sessionweb "github.com/doozer-store/doozer/client/session/web"
+	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/server"
+	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/address"
+	"github.com/doozer-store/doozer/server/audit"
+	"github.com/doozer-store/doozer/server/gate"
+	"github.com/doozer-store/doozer/server/httpapi"
+	"github.com/doozer-store/doozer/server/internal/ports"
+	"github.com/doozer-store/doozer/store"
+)
+
+// webAPI returns the handler that serves the store on the web port.
+func (n *Node) webAPI() *httpapi.Handler {
+	hosts := []string{address.Host(n.cfg.Web), address.Host(n.addrs.Listen), address.Host(n.addrs.Advertise), address.Host(n.addrs.PeerAdvertise)}
+	if name, err := os.Hostname(); err == nil {
+		hosts = append(hosts, name)
+	}
+	return httpapi.New(httpapi.Config{Node: n.server.Local(), Sessions: n.sessions, Caller: n.security.webCaller, Hosts: hosts})
+}
+
+// secureWeb returns the TLS configuration of the web port, and a function that checks
+// who may see more than the probes. Both are nil unless the node has a key and other
+// machines can reach the port.
+func (n *Node) secureWeb() (*tls.Config, func(*http.Request) error) {
+	k := n.security.keys
+	if k == nil || n.security.insecure || address.IsLoopback(n.webLis.Addr().String()) {
+		return nil, nil
+	}
+	return k.Web(), func(r *http.Request) error {
+		who := access.NewCaller(r.RemoteAddr, n.security.shown(k.WebClient(r.TLS)), gate.Token(r.Header.Get("Authorization")))
+		may := n.machine.Permit(who)
+		denied := may.Admin()
+		if r.URL.Path == "/metrics" {
+			denied = may.Read(metricsPath)
+		}
+		if denied != nil {
+			n.server.Refused(audit.Notice{Identity: may.Who(), Address: r.RemoteAddr, Call: "web", Path: r.URL.Path})
+			return errors.New(denied.Msg)
+		}
+		return nil
+	}
+}
+
+// metricsPath is the path that a caller must be allowed to read to see the metrics.
+// No such file exists.
+const metricsPath = "/ctl/metrics"
+
+// webCall is the AuthInfo of calls that arrive on the web port. It holds the
+// credentials of the request.
+type webCall struct {
+	credentials.CommonAuthInfo
+	shown access.Shown
+}
+
+// AuthType implements credentials.AuthInfo.
+func (webCall) AuthType() string { return "doozer web" }
+
+// webCaller returns the context for the calls that a request makes, including the
+// identity of the caller. An operator who opens the web port to a monitoring system
+// does not mean to open the store. Without keys, other machines are therefore
+// served only with --insecure.
+func (s *security) webCaller(r *http.Request) (context.Context, error) {
+	local := address.IsLoopback(r.RemoteAddr)
+	if s.keys == nil && !s.insecure && !local {
+		return nil, errors.New("this node has no key, so it serves files over HTTP only to its own machine: run 'doozerd init', or serve all callers with --insecure")
+	}
+	var call webCall
+	authorization := r.Header.Get("Authorization")
+	if k := s.keys; k != nil {
+		call.shown = s.shown(k.WebClient(r.TLS))
+		if local {
+			call.shown.Plain = false // accept a token, because it does not leave the machine
+		}
+		switch {
+		case call.shown.Key != "":
+		case authorization != "":
+			call.shown.Why = "" // the token's error is reported instead
+		case call.shown.Why != "":
+			call.shown.Why = "this cluster requires a key or a token: send \"authorization: Bearer TOKEN\"; an admin makes one with \"doozer access add NAME --token\""
+		}
+	}
+	return server.WithCaller(r.Context(), remote(r.RemoteAddr), call, authorization), nil
+}
+
+type remote string
+
+// Network implements net.Addr.
+func (remote) Network() string { return "tcp" }
+
+// String implements net.Addr.
+func (r remote) String() string { return string(r) }
+
+// webSessions keeps the sessions of HTTP clients. It uses the cluster like any other
+// client, with the node's key.
+type webSessions struct {
+	*sessionweb.Service
+	client *client.Client // nil before the first request; may be read after Service.Close
+}
+
+// newWebSessions returns webSessions for a node that serves clients at addrs.
+func newWebSessions(local server.Local, k *keys.Keys, n ports.Network, addrs ...string) *webSessions {
+	w := new(webSessions)
+	w.Service = sessionweb.New(sessionweb.Config{
+		Open: func() (_ session.Store, err error) {
+			target := "doozer:?" + url.Values{"ca": addrs}.Encode()
+			w.client, err = client.Open(context.Background(), target, client.WithoutWait(), client.WithDialOptions(grpc.WithTransportCredentials(k.Dial()), n.DialOption()))
+			return w.client, err
+		},
+		Authorize: func(ctx context.Context, right sessionweb.Right, path string) (string, error) {
+			return local.Authorize(ctx, func(p access.Permit) *store.Error { return checkRight(p, right, path) })
+		},
+	})
+	return w
+}
+
+// checkRight returns nil if p includes the right.
+func checkRight(p access.Permit, right sessionweb.Right, path string) *store.Error {
+	switch right {
+	case sessionweb.HaveSession:
+		return p.Session()
+	case sessionweb.HoldLock:
+		return p.Hold(path)
+	case sessionweb.WriteFile:
+		return p.Write(path)
+	case sessionweb.ReadDir:
+		return p.Whole(store.Below(path))
+	}
+	return p.Admin()
+}
+
+// close fails the pending requests, so that their clients move to another node.
+func (w *webSessions) close() {
+	w.Close()
+	if w.client != nil {
+		_ = w.client.Close()
+	}
+}

@@ -1,0 +1,224 @@
+package membership
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/doozer-store/doozer/internal/sleep"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/address"
+	"github.com/doozer-store/doozer/server/datadir"
+	"github.com/doozer-store/doozer/server/history"
+	"github.com/doozer-store/doozer/server/internal/ports"
+)
+
+// joinTimeout limits all attempts to join a cluster.
+const joinTimeout = 30 * time.Second
+
+// joinCluster makes a node with an empty data directory join the cluster in --join.
+// Meanwhile, it serves Who on both ports, because a member calls back to check the
+// addresses.
+func (m *Member) joinCluster() error {
+	c := m.cfg
+	if c.Join == "" {
+		return nil
+	}
+	if err := datadir.DropUnfounded(c.DataDir, c.Logger); err != nil {
+		return err
+	}
+	if _, err := os.Stat(filepath.Join(c.DataDir, datadir.IdentityFile)); !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if c.Name == "" {
+		return errors.New("--name is missing: the new node needs a name in the cluster")
+	}
+	incarnation, err := datadir.JoinIncarnation(c.DataDir, c.Name)
+	if err != nil {
+		return err
+	}
+	if err := c.Network.ListenAsFirstMember(c.Addrs, c.Cluster, c.Name); err != nil {
+		return err
+	}
+	c.Addrs.DerivePeers()
+	r := &doozerpb.JoinRequest{Name: c.Name, Incarnation: incarnation, Version: c.Version, Level: NewestLevel, OldestLevel: 1}
+	for _, p := range []struct {
+		kind      ports.Kind
+		listen    *string
+		advertise string
+		to        *string
+	}{{ports.Client, &c.Addrs.Listen, c.Addrs.Advertise, &r.Addr}, {ports.Peer, &c.Addrs.PeerListen, c.Addrs.PeerAdvertise, &r.PeerAddr}} {
+		lis, err := c.Network.Open(p.kind, *p.listen)
+		if err != nil {
+			return err
+		}
+		defer m.serveWho(lis, &doozerpb.WhoResponse{Incarnation: incarnation})()
+		*p.to = cmp.Or(p.advertise, address.WithHost(ports.DialAddr(*p.listen, lis), r.Addr))
+		if _, port, _ := net.SplitHostPort(*p.listen); port == "0" { // the node opens the same port again
+			*p.listen = lis.Addr().String()
+		}
+	}
+	resp, err := m.requestJoin(r)
+	if err != nil {
+		return err
+	}
+	return m.saveJoin(r, resp)
+}
+
+// requestJoin asks the members in --join in turn until one of them responds.
+func (m *Member) requestJoin(r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, error) {
+	targets, err := address.ParseJoin(m.cfg.Join)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
+	defer cancel()
+	m.log.Info("joining a cluster", "node", r.Name, "by", m.cfg.Join, "clients", r.Addr, "peers", r.PeerAddr)
+	lastErrs := map[string]string{} // by address
+	for {
+		for _, addr := range targets {
+			resp, err := m.requestJoinAt(ctx, addr, r)
+			switch code := status.Code(err); {
+			case err == nil:
+				return resp, nil
+			case code != codes.Unavailable && code != codes.DeadlineExceeded && code != codes.ResourceExhausted:
+				return nil, fmt.Errorf("--join: the node at %s refuses: %s%s", addr, plainMessage(err), m.joinHint(r, code))
+			case ctx.Err() == nil && plainMessage(err) != lastErrs[addr]:
+				lastErrs[addr] = plainMessage(err)
+				m.log.Warn("can't join the cluster yet", "by", addr, "err", lastErrs[addr], "tries_for", joinTimeout)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			var all []string
+			remedy := "; use the client addresses of running nodes, such as h1:8046"
+			for _, addr := range targets {
+				all = append(all, addr+": "+lastErrs[addr])
+				if !strings.HasPrefix(lastErrs[addr], "dial ") { // a node runs there and has reported the problem
+					remedy = ""
+				}
+			}
+			return nil, fmt.Errorf("--join: no node admits this one: %s%s", strings.Join(all, "; "), remedy)
+		case <-time.After(registerRetry):
+		}
+	}
+}
+
+// joinHint returns the command that admits a node with a certificate of the user's
+// own PKI, if that was the reason for the refusal.
+func (m *Member) joinHint(r *doozerpb.JoinRequest, refused codes.Code) string {
+	if !m.cfg.PKI || refused != codes.PermissionDenied {
+		return ""
+	}
+	return fmt.Sprintf("; allow it with 'doozer access add %s --admin --cert %s'", r.Name, address.Host(r.Addr))
+}
+
+// requestJoinAt asks the node at addr to admit this one. It first calls Who, which
+// needs no majority. An error with the code Unavailable is worth a retry.
+func (m *Member) requestJoinAt(ctx context.Context, addr string, r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout/2)
+	defer cancel()
+	who, err := m.whoAt(ctx, addr, m.cfg.Keys.Dial())
+	h := who.GetHeader()
+	switch {
+	case status.Code(err) == codes.Unimplemented:
+		return nil, status.Error(codes.Unimplemented, "this is its peer port, or its version is too old: use its client address, such as h1:8046, or upgrade the cluster first")
+	case err != nil:
+		return nil, err
+	case bytes.Equal(who.GetIncarnation(), r.GetIncarnation()): // a name may resolve to another address next time
+		return nil, status.Error(codes.Unavailable, "that is this node itself: use the address of a running member")
+	case h == nil:
+		return nil, status.Error(codes.Unavailable, "that node is about to join, too: use the address of a running member")
+	case h.GetLeader() == 0 && h.GetAgeMs() >= uint64(history.LeaderTimeout.Milliseconds()):
+		return nil, status.Error(codes.Unavailable, "it has no leader: start the voters that are down; if the disks of a majority are lost, see 'doozerd recover --help'")
+	}
+	conn, err := m.dialOnce(addr, m.cfg.Keys.Dial())
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	return doozerpb.NewOperatorClient(conn).Join(ctx, r)
+}
+
+// saveJoin saves the identity that the cluster has assigned to this node.
+func (m *Member) saveJoin(r *doozerpb.JoinRequest, a *doozerpb.JoinResponse) error {
+	id := &datadir.Identity{
+		Format: datadir.IdentityFormat, Name: r.Name, ID: a.GetId(), Addresses: map[string]string{r.Name: r.PeerAddr},
+		Incarnation: hex.EncodeToString(r.Incarnation), Bootstrap: hex.EncodeToString(a.GetBootstrapId()), First: a.GetFirstVoters(),
+	}
+	peers := map[uint64]datadir.KnownPeer{}
+	for _, p := range a.GetMembers() {
+		if p.GetId() != id.ID {
+			peers[p.GetId()] = datadir.KnownPeer{Name: p.GetName(), Said: p.GetPeerAddr(), Now: p.GetPeerAddr()}
+		}
+	}
+	if !id.Valid() || len(peers) == 0 {
+		return fmt.Errorf("--join: the cluster sent an invalid response: %v", a)
+	}
+	// Write the identity last: it completes the join.
+	if err := datadir.SaveRoster(m.cfg.DataDir, peers); err != nil {
+		return err
+	}
+	if err := id.Save(m.cfg.DataDir); err != nil {
+		return err
+	}
+	m.log.Info("admitted to the cluster; catching up", "node", id.Name, "id", id.ID)
+	return nil
+}
+
+// progressInterval is the interval between log messages about the progress of a new
+// node.
+const progressInterval = 2 * time.Second
+
+// notAdded is reported by an admitted node until the leader has made it a standby.
+const notAdded = "waiting for the leader to make this node a standby; to see why, run 'doozer cluster' against another node"
+
+// logCatchUp logs the progress of a node that has just joined, until it is ready or ctx
+// is done.
+func (m *Member) logCatchUp(ctx context.Context, ready func(context.Context) error) {
+	start, lastLog, warned := time.Now(), time.Now(), false
+	isReady := func() bool {
+		ctx, cancel := context.WithTimeout(ctx, progressInterval)
+		defer cancel()
+		return ready(ctx) == nil
+	}
+	for !isReady() {
+		if sleep.For(ctx, registerRetry) != nil {
+			return
+		}
+		if time.Since(lastLog) < progressInterval {
+			continue
+		}
+		lastLog = time.Now()
+		if m.NotReady() != notAdded {
+			s := m.consensus.Status()
+			m.log.Info("catching up", "snapshot_bytes", m.snapshotBytes.Load(), "applied", s.Applied, "of", max(s.Commit, s.Last),
+				"log_bytes", s.LogSize, "since", time.Since(start).Round(time.Second))
+		} else if !warned {
+			m.log.Warn(notAdded)
+			warned = true
+		}
+	}
+	m.log.Info("caught up: this node has all data", "node", m.id.Name, "after", time.Since(start).Round(time.Millisecond))
+}
+
+// byteCounter is an io.Writer that only counts the bytes written to it.
+type byteCounter struct{ atomic.Int64 }
+
+func (c *byteCounter) Write(p []byte) (int, error) {
+	c.Add(int64(len(p)))
+	return len(p), nil
+}

@@ -1,0 +1,70 @@
+package membership
+
+import (
+	"bytes"
+	"net"
+	"strings"
+	"testing"
+
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	doozerpb "github.com/doozer-store/doozer/proto"
+)
+
+// TestJoinDuringClaim checks that a node retries to join a restored node that is
+// still starting.
+func TestJoinDuringClaim(t *testing.T) {
+	m := newMember()
+	lis := openPort(t, m)
+	defer m.serveWho(lis, &doozerpb.WhoResponse{Header: &doozerpb.Header{}, Incarnation: []byte("i"), Claims: true})()
+	if _, err := m.requestJoinAt(t.Context(), lis.Addr().String(), &doozerpb.JoinRequest{}); status.Code(err) != codes.Unavailable {
+		t.Errorf("join: %v, want an error that is worth a retry", err)
+	}
+}
+
+// TestJoinByNewcomer covers --join with the address of a node that has not joined a
+// cluster yet. The error must be a temporary one.
+func TestJoinByNewcomer(t *testing.T) {
+	m, own := newMember(), bytes.Repeat([]byte{1}, 16)
+	lis := openPort(t, m)
+	defer m.serveWho(lis, &doozerpb.WhoResponse{Incarnation: own})()
+	for _, c := range []struct {
+		incarnation []byte
+		want        string
+	}{{own, "this node itself"}, {make([]byte, 16), "about to join, too"}} {
+		_, err := m.requestJoinAt(t.Context(), lis.Addr().String(), &doozerpb.JoinRequest{Incarnation: c.incarnation})
+		if status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%v, want a temporary error with %q", err, c.want)
+		}
+	}
+}
+
+// TestJoinPastSilentMachine checks that an address where nothing answers delays a
+// new node only briefly, since --join may list others.
+func TestJoinPastSilentMachine(t *testing.T) {
+	lis, err := net.Listen("tcp", loopback.Addr(t)) // never accepts a connection
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lis.Close()
+	_, err = newMember().requestJoinAt(t.Context(), lis.Addr().String(), &doozerpb.JoinRequest{})
+	if status.Code(err) != codes.Unavailable {
+		t.Errorf("%v; want Unavailable after the dial timeout", err)
+	}
+}
+
+// TestSnapshotProgress checks that a node counts the bytes of a snapshot as they arrive.
+func TestSnapshotProgress(t *testing.T) {
+	withMember(t, func(t *testing.T, m *Member) {
+		meta := &raftpb.SnapshotMetadata{Index: new(uint64(9)), Term: new(uint64(2)), ConfState: &raftpb.ConfState{Voters: []uint64{1, 2, 3}}}
+		msg := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: meta.Term, Snapshot: &raftpb.Snapshot{Metadata: meta}}
+		for range 2 { // each snapshot counts from 0
+			if err := (peerHandler{m}).ReceiveSnapshot(2, msg, strings.NewReader("cut")); err == nil || m.snapshotBytes.Load() != 3 {
+				t.Errorf("%d bytes, %v", m.snapshotBytes.Load(), err)
+			}
+		}
+	})
+}

@@ -1,0 +1,79 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/doozer-store/doozer/server/ctl"
+	"github.com/doozer-store/doozer/store"
+)
+
+// idFile is the last file that the leader of a new cluster writes. So a state that
+// has it also has the cluster's id, settings and level. A restored state has it from
+// the start.
+const idFile = "/ctl/cluster/id"
+
+// setUpWait limits how long the leader of a new cluster waits for the files of the
+// other first members. All of them ran a moment ago, so a member that takes longer
+// has failed. The cluster then serves at level 1 until that member is back.
+const setUpWait = 5 * time.Second
+
+// IsSetUp reports whether this node has applied the setup of its cluster.
+func (m *Member) IsSetUp() bool {
+	_, ok := m.file(idFile)
+	return ok
+}
+
+// setUp writes the id, settings and level of a new cluster. Each step skips what is
+// already done, so it can be repeated, also by another leader. The steps use one
+// rev for each first member, one for the level, and one for the remaining files.
+func (r *registrar) setUp(ctx context.Context) error {
+	if r.setUpSince.IsZero() {
+		r.setUpSince = time.Now()
+	}
+	if err := r.configure(ctx); err != nil {
+		return err
+	}
+	if err := r.publish(ctx, r.ownFiles()); err != nil {
+		return err
+	}
+	// The level and the size limit depend on the files of all members.
+	missing := r.unpublished()
+	if missing != "" && time.Since(r.setUpSince) < setUpWait {
+		return errors.New("waiting for the files of " + missing)
+	}
+	if err := r.raiseNew(ctx); err != nil {
+		return err
+	}
+	if err := r.configure(ctx); err != nil { // the level permits more settings
+		return err
+	}
+	files := r.clusterFiles()
+	err := r.submit(ctx, "node "+r.id.Name, func(st *store.Store) *store.Command {
+		cmd := ctl.RoleChanges(st, r.consensus.Members())
+		cmd.Conds = append(cmd.Conds, store.Condition{Path: idFile, Kind: store.Missing})
+		for _, path := range slices.Sorted(maps.Keys(files)) {
+			cmd.Ops = append(cmd.Ops, store.Op{Path: path, Value: []byte(files[path])})
+		}
+		return cmd
+	})
+	if err == nil && missing != "" {
+		r.log.Warn("the new cluster serves at level 1, without a size limit, until all first members have run", "missing", missing)
+	}
+	return err
+}
+
+// unpublished lists the first members that have no files in /ctl.
+func (r *registrar) unpublished() string {
+	var names []string
+	for _, id := range r.id.Voters() {
+		if _, ok := r.file(ctl.Path(id, "name")); !ok {
+			names = append(names, r.roster.Name(id))
+		}
+	}
+	return strings.Join(names, ", ")
+}

@@ -1,0 +1,228 @@
+package membership
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+
+	"github.com/doozer-store/doozer/consensus/transport"
+	"github.com/doozer-store/doozer/proto/peerpb"
+	"github.com/doozer-store/doozer/server/address"
+	"github.com/doozer-store/doozer/server/ctl"
+	"github.com/doozer-store/doozer/server/datadir"
+	"github.com/doozer-store/doozer/store"
+)
+
+// trust decides which peers may connect to this node.
+type trust struct {
+	*Member
+	duplicates *duplicates
+	diverged   atomic.Pointer[error] // why this node no longer belongs to its cluster; nil if it does
+}
+
+// authorize accepts or refuses a peer, based on its hello. Until the cluster is
+// founded, it accepts any plausible peer. The transport calls it again for all
+// peers when the cluster is founded.
+func (t *trust) authorize(h *peerpb.Hello, by credentials.AuthInfo) error {
+	if err := t.checkKey(h, by); err != nil {
+		return err
+	}
+	own := t.id.BootstrapID()
+	if !bytes.Equal(h.GetBootstrapId(), own[:]) {
+		remedy := "check --cluster on both nodes"
+		if t.founded.Load() {
+			remedy = "to add it to the cluster of " + t.id.Name + ", start it with an empty data directory and --join " + t.cfg.Addrs.Advertise
+		}
+		return fmt.Errorf("node %s belongs to a cluster with other members than %s: %s", h.GetName(), t.roster.Names(), remedy)
+	}
+	if len(h.GetIncarnation()) != 16 {
+		return errors.New("hello lacks an incarnation")
+	}
+	if h.GetPast() == nil {
+		// A final refusal could make the old nodes exit, although they may be a majority.
+		return fmt.Errorf("%w: %w", transport.ErrLater, tooOld(h.GetName(), h.GetVersion()))
+	}
+	if !t.founded.Load() {
+		return nil
+	}
+	if err := t.diverged.Load(); err != nil {
+		return *err
+	}
+	if t.isOtherCluster(h.GetClusterId()) {
+		return fmt.Errorf("node %s belongs to cluster %x, this node to cluster %x", h.GetName(), h.GetClusterId(), t.clusterID())
+	}
+	isNew := t.clusterID() == nil // before checkPeer, because the id may arrive meanwhile
+	err := t.checkPeer(h.GetFrom(), h.GetName(), h.GetIncarnation(), h.GetPast(), t.transport.Incoming(h.GetFrom()))
+	if err != nil && isNew && len(h.GetClusterId()) > 0 {
+		// A node of another cluster must not conclude that its data is lost.
+		return fmt.Errorf("node %s belongs to cluster %x, this node to a new cluster with the same names", h.GetName(), h.GetClusterId())
+	}
+	return err
+}
+
+// checkKey returns an error unless the caller has the key of the peer that its hello
+// names.
+func (t *trust) checkKey(h *peerpb.Hello, by credentials.AuthInfo) error {
+	if t.cfg.Keys == nil {
+		return nil
+	}
+	p := t.roster.Get(h.GetFrom())
+	if p.Name == "" {
+		p = datadir.KnownPeer{Name: h.GetName(), Now: h.GetPeerAddr()}
+	}
+	return t.cfg.Keys.CheckPeer(by, p.Name, address.Host(p.Addr()))
+}
+
+// tooOld returns the error for a peer that does not report the runs of its data directory.
+// Such a node also knows only the first members.
+func tooOld(name, version string) error {
+	return fmt.Errorf("node %s runs doozerd %s, which is too old to run beside this one: stop all nodes and upgrade them together, or upgrade to release 36895c71 first", name, version)
+}
+
+// checkConnected accepts or refuses the peer that answered this node's own hello.
+func (t *trust) checkConnected(id uint64) error {
+	p, ok := t.transport.Peer(id)
+	if !ok || len(p.Incarnation) != 16 {
+		return nil
+	}
+	return t.checkPeer(id, p.Name, p.Incarnation, p.Past, nil)
+}
+
+// checkPeer decides whether a peer still has the data directory that it had before,
+// and saves its current run. open is the hello of another process with the same id
+// that has a stream open to this node, or nil.
+func (t *trust) checkPeer(id uint64, name string, incarnation []byte, of *peerpb.Past, open *peerpb.Hello) error {
+	if err := t.checkIncarnation(id, name, incarnation); err != nil {
+		return t.reportTrouble(id, err)
+	}
+	is := hexOf(incarnation)
+	if run, forgotten := t.past.Check(id, is, of); forgotten {
+		return t.reportTrouble(id, fmt.Errorf("node %s uses an older copy of its data directory, or a copy that another process uses too: %w; %s",
+			name, &transport.ForgottenRun{Number: run.Run, ID: uint64(run.ID)}, remedyLost))
+	}
+	if err := t.duplicates.check(id, name, of, open); err != nil {
+		return err
+	}
+	if err := t.past.RecordPeer(id, is, of); err != nil {
+		// The disk of this node may be full. That must not keep a restarted peer
+		// out of the cluster.
+		t.log.Error("can't save the latest run of a peer", "peer", id, "err", err)
+	}
+	return nil
+}
+
+// reportTrouble saves a problem with a peer for the status, and returns it.
+func (t *trust) reportTrouble(id uint64, err error) error {
+	if !errors.Is(err, transport.ErrLater) && t.transport.Incoming(id) == nil {
+		t.setTrouble(id, err.Error())
+	}
+	return err
+}
+
+// checkIncarnation compares the incarnation of a peer with the one in /ctl and with
+// the one at first contact. A node without its old data has forgotten its votes and
+// acknowledged entries, so it must not return under the old id.
+func (t *trust) checkIncarnation(id uint64, name string, incarnation []byte) error {
+	lost := fmt.Errorf("node %s: the data directory was emptied or replaced; restore it as it was when the node last ran, or empty it and start with --join %s", name, t.cfg.Addrs.Advertise)
+	if recorded, ok := t.file(ctl.Path(id, "incarnation")); ok && recorded != hexOf(incarnation) {
+		return lost
+	}
+	same, err := t.incarnations.Check(id, incarnation)
+	if err != nil {
+		t.log.Error("can't accept a peer, because its incarnation can't be saved", "err", err)
+		return fmt.Errorf("%w: %v", transport.ErrLater, err)
+	}
+	if !same {
+		return lost
+	}
+	return nil
+}
+
+// authorizeUnknown accepts or refuses a caller that is not a known peer. The caller
+// was either just admitted or removed.
+func (t *trust) authorizeUnknown(h *peerpb.Hello, by credentials.AuthInfo) error {
+	own := t.id.BootstrapID()
+	if !t.founded.Load() || !bytes.Equal(h.GetBootstrapId(), own[:]) {
+		return t.authorize(h, by)
+	}
+	if err := t.checkKey(h, by); err != nil {
+		return err
+	}
+	if t.isOtherCluster(h.GetClusterId()) {
+		return fmt.Errorf("node %s belongs to cluster %x, this one to cluster %x", h.GetName(), h.GetClusterId(), t.clusterID())
+	}
+	var last uint64
+	var files []*ctl.Node
+	var why string
+	t.machine.View(func(st *store.Store) {
+		files = ctl.Nodes(st)
+		last = ctl.LastID(st, files, t.consensus.Members())
+		why = ctl.RemovalReason(st, h.GetFrom())
+	})
+	listed := false
+	for _, f := range files {
+		if f.ID == h.GetFrom() {
+			t.transport.SetPeer(f.ID, f.PeerAddr)
+			return nil
+		}
+		listed = listed || f.ID == t.id.ID && t.isListed(f)
+	}
+	if h.GetFrom() > last || !listed {
+		return fmt.Errorf("%w: node %d is not known here yet", transport.ErrLater, h.GetFrom())
+	}
+	return fmt.Errorf("node %s (id %d) %s%s; to join again, start it with an empty data directory and --join", h.GetName(), h.GetFrom(), datadir.RemovedText, why)
+}
+
+// duplicateAfter is the time after which a second process with the same node id
+// counts as a duplicate. Until then, it may be the restarted node, whose old
+// connection has not been closed yet.
+const duplicateAfter = 10 * time.Second
+
+// duplicates detects two processes that run under the same node id.
+type duplicates struct {
+	mu    sync.Mutex
+	since map[uint64]duplicate
+}
+
+type duplicate struct {
+	run uint64
+	at  time.Time
+}
+
+func newDuplicates() *duplicates { return &duplicates{since: map[uint64]duplicate{}} }
+
+// check refuses a process that calls while another process with the same id has a
+// stream open. The refusal is temporary at first, and final if the other process is
+// still connected after duplicateAfter.
+func (t *duplicates) check(id uint64, name string, of *peerpb.Past, open *peerpb.Hello) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	now, other := lastRun(of), lastRun(open.GetPast())
+	if now == 0 || other == 0 || now == other {
+		delete(t.since, id)
+		return nil
+	}
+	first := t.since[id]
+	if first.run != now {
+		first = duplicate{now, time.Now()}
+		t.since[id] = first
+	}
+	err := fmt.Errorf("another process already runs as node %s, on a copy of this data directory; stop the process that was started last", name)
+	if time.Since(first.at) < duplicateAfter {
+		return fmt.Errorf("%w: %w", transport.ErrLater, err)
+	}
+	return err
+}
+
+// lastRun returns the id of the current run, or 0 if the node did not report it.
+func lastRun(p *peerpb.Past) uint64 {
+	if runs := p.GetRuns(); len(runs) > 0 {
+		return runs[len(runs)-1]
+	}
+	return 0
+}

@@ -1,0 +1,233 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/doozer-store/doozer/proto/peerpb"
+)
+
+// verifyWindow is the number of log indexes for which the verifier keeps hashes.
+// Older hashes are dropped; a difference is then found at a later index.
+const verifyWindow = 64
+
+// verifier compares this node's state with the state of its peers. All nodes
+// exchange a hash of their state at the same log indexes. If a majority agrees on a
+// hash that differs from this node's, this node is wrong: it locates the
+// difference, logs it, and stops serving.
+type verifier struct {
+	*Member
+	// suspects receives comparisons in which this node was outvoted.
+	suspects chan suspect
+	// voters holds the ids of the nodes whose majority decides.
+	voters atomic.Pointer[[]uint64]
+
+	mu     sync.Mutex
+	hashes map[uint64]map[uint64]fingerprint // by index and node
+	order  []uint64                          // indexes in order of arrival
+}
+
+// fingerprint identifies the state of a node at a log index.
+type fingerprint struct {
+	rev  int64
+	hash uint64
+}
+
+// suspect is a log index at which this node differs from a majority.
+type suspect struct {
+	index uint64
+	peer  uint64 // a member of that majority
+	// ours and theirs are the two states at that index.
+	ours, theirs fingerprint
+}
+
+func newVerifier(m *Member, voters []uint64) *verifier {
+	v := &verifier{Member: m, suspects: make(chan suspect, 1), hashes: map[uint64]map[uint64]fingerprint{}}
+	v.voters.Store(&voters)
+	return v
+}
+
+// OnHash is the hook of the state for its hashes. It records one and sends it to the peers.
+func (m *Member) OnHash(index uint64, rev int64, hash uint64) {
+	m.transport.SendHash(index, rev, hash)
+	m.verifier.record(m.id.ID, index, rev, hash)
+}
+
+func (v *verifier) record(node, index uint64, rev int64, hash uint64) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	at := v.hashes[index]
+	if at == nil {
+		if len(v.order) == verifyWindow {
+			delete(v.hashes, v.order[0])
+			v.order = append(v.order[:0], v.order[1:]...)
+		}
+		at = map[uint64]fingerprint{}
+		v.hashes[index] = at
+		v.order = append(v.order, index)
+	}
+	at[node] = fingerprint{rev, hash}
+	mine, ok := at[v.id.ID]
+	if !ok {
+		return
+	}
+	voters := *v.voters.Load()
+	votes := maps.Clone(at)
+	maps.DeleteFunc(votes, func(id uint64, _ fingerprint) bool { return !slices.Contains(voters, id) })
+	if peer := outvoted(votes, mine, len(voters)); peer != 0 {
+		select {
+		case v.suspects <- suspect{index, peer, mine, at[peer]}:
+		default: // one suspect is enough
+		}
+	}
+}
+
+// outvoted returns 0 unless a majority agrees on a state other than mine. Then it
+// returns the lowest id in that majority.
+func outvoted(at map[uint64]fingerprint, mine fingerprint, members int) uint64 {
+	count := map[fingerprint]int{}
+	for _, h := range at {
+		count[h]++
+	}
+	var found uint64
+	for node, h := range at {
+		if h != mine && count[h]*2 > members && (found == 0 || node < found) {
+			found = node
+		}
+	}
+	return found
+}
+
+// run quarantines the node when it is outvoted. It returns when ctx is done.
+func (v *verifier) run(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case s := <-v.suspects:
+			v.quarantine(ctx, s)
+		}
+	}
+}
+
+func (v *verifier) quarantine(ctx context.Context, s suspect) {
+	if v.machine.Quarantined() != "" {
+		return
+	}
+	// Compare at the higher rev, so that changes that only one of the nodes has are
+	// found too.
+	where := v.locate(ctx, s.peer, max(s.ours.rev, s.theirs.rev))
+	reason := fmt.Sprintf("at log index %d this node is at rev %d with hash %016x, a majority at rev %d with hash %016x", s.index, s.ours.rev, s.ours.hash, s.theirs.rev, s.theirs.hash)
+	if where != "" {
+		reason += "; they differ first at " + where
+	}
+	v.machine.SetQuarantine(reason)
+	v.log.Error("QUARANTINED: this node does not serve until its data is replaced", "reason", reason)
+	if err := v.consensus.TransferLeadership(ctx); err != nil {
+		v.log.Warn("transfer of leadership failed", "err", err)
+	}
+}
+
+// locateCalls limits the number of directories that are compared to locate a
+// difference.
+const locateCalls = 256
+
+// difference is a file that differs between two nodes. rev is the lower of its two
+// revs. The difference with the lowest rev came first. It can cause differences in
+// files that were written later, at least in their revs.
+type difference struct {
+	path string
+	rev  int64
+}
+
+// locate descends into the directories whose hashes differ from the peer's. It
+// returns the path of the first difference, or "" if it can't be determined.
+func (v *verifier) locate(ctx context.Context, peer uint64, rev int64) string {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	var first *difference
+	dirs := []string{"/"}
+	for calls := 0; len(dirs) > 0 && calls < locateCalls; calls++ {
+		dir := dirs[0]
+		dirs = dirs[1:]
+		theirs, err := v.transport.Tree(ctx, peer, dir, rev)
+		if err != nil {
+			v.log.Warn("can't read a peer's tree for comparison", "peer", peer, "dir", dir, "rev", rev, "err", err)
+			break
+		}
+		ours, err := v.tree(ctx, dir, rev)
+		if err != nil {
+			v.log.Warn("can't read this node's tree for comparison", "dir", dir, "rev", rev, "err", err)
+			break
+		}
+		files, below := differences(dir, ours, theirs)
+		dirs = append(dirs, below...)
+		for _, f := range files {
+			if first == nil || f.rev < first.rev {
+				first = &f
+			}
+		}
+	}
+	if first == nil {
+		return ""
+	}
+	return first.path
+}
+
+// differences returns the files of a directory that differ, and the subdirectories
+// that contain differences.
+func differences(dir string, ours, theirs []*peerpb.TreeEntry) (files []difference, dirs []string) {
+	mine := map[string]*peerpb.TreeEntry{}
+	for _, e := range ours {
+		mine[e.GetName()] = e
+	}
+	for _, t := range theirs {
+		name := path.Join(dir, t.GetName())
+		m, ok := mine[t.GetName()]
+		delete(mine, t.GetName())
+		switch {
+		case !ok:
+			files = append(files, difference{name, revOf(t)})
+		case m.GetHash() == t.GetHash() && m.GetIsDir() == t.GetIsDir():
+		case m.GetIsDir() && t.GetIsDir():
+			dirs = append(dirs, name)
+		default:
+			files = append(files, difference{name, min(revOf(m), revOf(t))})
+		}
+	}
+	for _, m := range mine {
+		files = append(files, difference{path.Join(dir, m.GetName()), revOf(m)})
+	}
+	slices.SortFunc(files, func(a, b difference) int { return strings.Compare(a.path, b.path) })
+	return files, dirs
+}
+
+// revOf returns the rev of an entry. Directories have no rev and sort last.
+func revOf(e *peerpb.TreeEntry) int64 {
+	if e.GetIsDir() {
+		return math.MaxInt64
+	}
+	return e.GetRev()
+}
+
+// tree returns the hashes of the entries in a directory at rev, or at the current
+// rev if that is lower. It also serves requests of peers.
+func (v *verifier) tree(_ context.Context, dir string, rev int64) ([]*peerpb.TreeEntry, error) {
+	entries, err := v.machine.Tree(dir, rev)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]*peerpb.TreeEntry, len(entries))
+	for i, e := range entries {
+		out[i] = &peerpb.TreeEntry{Name: e.Name, IsDir: e.IsDir, Rev: e.Rev, Hash: e.Hash}
+	}
+	return out, nil
+}
