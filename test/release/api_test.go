@@ -34,7 +34,7 @@ func TestAPI(t *testing.T) {
 	if Recording() != "" {
 		return // the recorded source contains the API
 	}
-	now := load(t, filepath.Dir(filepath.Dir(home())), "./...")
+	now := load(t, root(), "./...")
 	for _, release := range Releases(t) {
 		if !isBuilt(release) {
 			continue

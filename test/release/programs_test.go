@@ -34,7 +34,7 @@ var excluded = regexp.MustCompile(`^(test/(bench|canary|cluster|failover|release
 func recordSource(t *testing.T, revision, file string) {
 	t.Helper()
 	all := exec.Command("git", "archive", revision)
-	all.Dir = filepath.Dir(filepath.Dir(home()))
+	all.Dir = root()
 	from, err := all.Output()
 	if err != nil {
 		t.Fatalf("git archive %s: %v", revision, err)
@@ -199,7 +199,7 @@ func isBuilt(release string) bool {
 }
 
 // buildCurrent builds the programs of this tree.
-func buildCurrent(t *testing.T) programs { return buildIn(t, filepath.Dir(filepath.Dir(home()))) }
+func buildCurrent(t *testing.T) programs { return buildIn(t, root()) }
 
 // pack writes a gzip file, and unpackText reads it.
 func pack(path string, text []byte) error {

@@ -37,7 +37,10 @@ func Releases(t testing.TB) []string {
 
 // home returns test/release/testdata of this tree. Each test runs in its package's
 // directory.
-func home() string {
+func home() string { return filepath.Join(root(), "test", "release", "testdata") }
+
+// root returns the directory of the module.
+func root() string {
 	dir, err := os.Getwd()
 	if err != nil {
 		panic(err)
@@ -47,7 +50,7 @@ func home() string {
 			break
 		}
 	}
-	return filepath.Join(dir, "test", "release", "testdata")
+	return dir
 }
 
 // Keep fails the test for each line of a release's file that is missing from has,
