@@ -56,6 +56,16 @@ var prohibitions = []struct {
 		reason: "users link these packages into their programs",
 	},
 	{
+		packages: "client/...",
+		avoid:    "testing/... flag runtime/trace",
+		reason:   "they would be linked into every program that uses doozer",
+	},
+	{
+		packages: "client/...", except: "client/failover/...",
+		avoid: "*.*/...", allow: "google.golang.org/... golang.org/x/... github.com/cespare/xxhash/v2",
+		reason: "the client and the recipes need only gRPC",
+	},
+	{
 		packages: "server/...", except: "server/boot/... server/restore",
 		avoid:  "client/...",
 		reason: "the server has no code for recipes",

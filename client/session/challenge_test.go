@@ -320,11 +320,3 @@ func TestEndExited(t *testing.T) {
 		t.Error(n, "sessions remain, want 4")
 	}
 }
-
-// BootTime is positive and never goes backwards.
-func TestBootTime(t *testing.T) {
-	a := BootTime()
-	if b := BootTime(); b < a || a <= 0 {
-		t.Error(a, b)
-	}
-}

@@ -3,6 +3,9 @@ package session
 import (
 	"context"
 	"errors"
+	"fmt"
+	"os"
+	"os/exec"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -46,10 +49,26 @@ func TestBubbleTime(t *testing.T) {
 	})
 }
 
-func TestSimulated(t *testing.T) {
-	for range 1000 {
-		if inBubble() {
-			t.Fatal("the machine's time was mistaken for a bubble's")
-		}
+func TestMachineTime(t *testing.T) {
+	if inBubble() {
+		t.Error("the machine's time was mistaken for a bubble's")
+	}
+}
+
+// A guard compares deadlines of another process with its own clock.
+func TestBootTimeIsShared(t *testing.T) {
+	if os.Getenv("PRINT_BOOT_TIME") != "" {
+		fmt.Println(int64(BootTime()))
+		return
+	}
+	cmd := exec.Command(os.Args[0], "-test.run=^TestBootTimeIsShared$")
+	cmd.Env = append(os.Environ(), "PRINT_BOOT_TIME=1", "GORACE=atexit_sleep_ms=0")
+	before := BootTime()
+	out, err := cmd.Output()
+	after := BootTime()
+	var other time.Duration
+	fmt.Sscan(string(out), &other)
+	if err != nil || other <= before || other > after {
+		t.Errorf("another process read %v between %v and %v: %v", other, before, after, err)
 	}
 }

@@ -1,0 +1,7 @@
+//go:build dragonfly || freebsd || openbsd || solaris
+
+package session
+
+import "golang.org/x/sys/unix"
+
+const bootClock = unix.CLOCK_MONOTONIC
