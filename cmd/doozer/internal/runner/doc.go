@@ -7,10 +7,6 @@
 // runs under a lock, the guard stops it before another client can acquire the lock,
 // even if doozer is suspended or killed.
 //
-// run.go has what verbs use. guard.go has doozer's end of the pipes to the guard,
-// watchdog.go the code of the guard process, and guard_linux.go the parts that only
-// Linux supports.
-//
 // # Goroutines
 //
 // One goroutine reads the reports of the guard. It stops when the guard exits, and

@@ -36,7 +36,7 @@ func IsGuard(args []string) bool { return len(args) == 4 && args[1] == guardArg 
 // order is a message from doozer to the guard. Each field that is set is a separate
 // order.
 type order struct {
-	// Deadline is the latest time on CLOCK_BOOTTIME at which the command may still
+	// Deadline is the latest time on session.BootTime at which the command may still
 	// run; 0 leaves it unchanged. The latest deadline since Start applies.
 	Deadline time.Duration
 	Start    *launch
@@ -245,11 +245,11 @@ func (g *Guard) start(j Job) {
 // Run starts the command, forwards signals and waits until the command exits. The
 // error is ErrGuardGone if the guard was killed, and then needs to be replaced.
 func (g *Guard) Run(j Job) (Exit, error) {
-	g.start(j)
-	defer g.forget()
-	if foreground(g.cmd.Stdin) {
+	if foreground(g.cmd.Stdin) { // ask first: once started, the command has the terminal
 		defer retakeTerminal(g.cmd.Stdin)
 	}
+	g.start(j)
+	defer g.forget()
 	pid := 0
 	tick := time.NewTicker(watchdogTick)
 	defer tick.Stop()

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -117,10 +118,11 @@ func (w *watchdog) execute(o order) {
 // spawn starts the command and waits for it. It locks its thread, because the
 // kernel kills the command when the thread that started it exits (Pdeathsig).
 func (w *watchdog) spawn(started chan<- notice) {
-	lockThread()
+	runtime.LockOSThread()
 	s := w.start
 	cmd := &exec.Cmd{Path: s.Path, Args: s.Args, Env: s.Env, Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr}
-	cmd.SysProcAttr = childAttr(s.Foreground)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Foreground: s.Foreground} // Ctty 0 is stdin
+	killWithParent(cmd.SysProcAttr)
 	if s.HasInput {
 		cmd.Stdin = bytes.NewReader(s.Input)
 	}

@@ -3,10 +3,7 @@ package runner
 import (
 	"os"
 	"os/signal"
-	"runtime"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -15,22 +12,8 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-// ownProgram returns a path of the running program that is valid even if its file
-// was replaced.
-func ownProgram() string { return "/proc/self/exe" }
-
-// adoptOrphans makes this process the parent of its orphaned descendants, so that
-// it can find and kill them.
-func adoptOrphans() { _ = unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
-
-// lockThread ties the calling goroutine to its thread.
-func lockThread() { runtime.LockOSThread() }
-
-// childAttr gives the command its own process group, and makes the kernel kill it
-// when the guard exits.
-func childAttr(foreground bool) *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL, Foreground: foreground, Ctty: 0}
-}
+// The system calls in this file are the same on all Unix systems. Only Linux can also
+// find a command's orphans, and kill a command whose guard has exited.
 
 // reap waits for the process pid, and reaps orphans in the meantime. If a
 // foreground command is stopped from the terminal, reap continues it: doozer itself
@@ -75,20 +58,6 @@ func endDescendants(spared []int) {
 			time.Sleep(time.Millisecond)
 		}
 	}
-}
-
-// children returns the process ids of this process's children.
-func children() (pids []int) {
-	tasks, _ := os.ReadDir("/proc/self/task")
-	for _, t := range tasks {
-		text, _ := os.ReadFile("/proc/self/task/" + t.Name() + "/children")
-		for _, f := range strings.Fields(string(text)) {
-			if pid, err := strconv.Atoi(f); err == nil {
-				pids = append(pids, pid)
-			}
-		}
-	}
-	return pids
 }
 
 // foreground reports whether stdin is a terminal that has this process in its
