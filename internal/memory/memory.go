@@ -13,11 +13,11 @@ import (
 // Usable returns the number of bytes of memory that this process can use: the memory
 // of the machine or a lower limit of its control groups or of GOMEMLIMIT. It returns 0
 // if the memory is unknown.
-func Usable() int64 { return usable("/") }
+func Usable() int64 { return usable("/", installed()) }
 
-// usable is Usable for the file system at root.
-func usable(root string) int64 {
-	memory := debug.SetMemoryLimit(-1) // math.MaxInt64 without a limit
+// usable is Usable for the file system at root. memory is the result of installed.
+func usable(root string, memory int64) int64 {
+	memory = min(memory, debug.SetMemoryLimit(-1)) // math.MaxInt64 without a limit
 	if text, err := os.ReadFile(filepath.Join(root, "proc/meminfo")); err == nil {
 		memory = min(memory, totalMemory(string(text)))
 	}

@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -39,16 +40,18 @@ func TestUsable(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := usable(root); got != row.want {
+			if got := usable(root, math.MaxInt64); got != row.want {
 				t.Errorf("%d, want %d", got, row.want)
 			}
 		})
 	}
-	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 40))
-	if got := usable(t.TempDir()); got != 1<<40 {
-		t.Errorf("with GOMEMLIMIT: %d", got)
-	}
 	if Usable() < 1<<20 {
 		t.Error("the memory of this machine is unknown")
+	}
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 40))
+	for installed, want := range map[int64]int64{8 << 30: 8 << 30, 1 << 41: 1 << 40, math.MaxInt64: 1 << 40} {
+		if got := usable(t.TempDir(), installed); got != want {
+			t.Errorf("%d bytes without /proc, with GOMEMLIMIT: %d, want %d", installed, got, want)
+		}
 	}
 }
