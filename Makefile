@@ -197,11 +197,14 @@ lint: python-lint js-lint fmt-check bench-check
 	$(STATICCHECK) ./...
 	$(TOOL) errcheck -ignoretests -exclude .ci/errcheck -ignore '$(unchecked)' ./...
 
+# The parts of the client that need Unix: the archiver, the Redis agent and their test helpers.
+unix-only = /client/(archive|failover/(agents?|replica|internal/.*|.*test))$$
+
 # Nothing here runs on other systems, so check that the code and the tests compile there.
 .PHONY: cross-check
 cross-check:
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
-	GOOS=windows $(GO) build ./client
+	GOOS=windows $(GO) build $$($(GO) list ./client/... | grep -Ev '$(unix-only)')
 
 # test/bench is a separate module, so ./... doesn't include it.
 .PHONY: bench-check

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 )
 
@@ -61,8 +62,12 @@ func Replace(path string, temp *os.File, o Options, write func(io.Writer) error)
 // NoRoom reports whether err means that the disk or the user's quota is full.
 func NoRoom(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
-// SyncDir syncs a directory, which makes the names in it durable.
+// SyncDir syncs a directory, which makes the names in it durable. On Windows, which
+// can't sync a directory, it does nothing.
 func SyncDir(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil
+	}
 	d, err := os.Open(dir)
 	if err != nil {
 		return err
