@@ -192,7 +192,7 @@ unchecked = ^(Close|Set(Read|Write)?Deadline|Pause|Sweep|Release)$$
 TOOL = $(GO) tool -modfile=$(CURDIR)/.ci/tools/go.mod
 STATICCHECK = $(TOOL) staticcheck -checks inherit,ST1020,ST1021,ST1022
 
-lint: python-lint js-lint fmt-check bench-check
+lint: python-lint js-lint examples-lint fmt-check bench-check
 	$(GO) vet ./...
 	$(STATICCHECK) ./...
 	$(TOOL) errcheck -ignoretests -exclude .ci/errcheck -ignore '$(unchecked)' ./...
@@ -238,6 +238,12 @@ python-lint:
 	cd clients/python && $(PYTHON) -m black --quiet --check --diff $(python-sources)
 	cd clients/python && $(PYTHON) -m flake8 $(python-sources)
 	cd clients/python && $(PYTHON) -m mypy $(python-sources)
+
+# Both tools check the format too. Checkstyle's warnings don't change its exit status.
+.PHONY: examples-lint
+examples-lint:
+	phpcs -q --standard=PSR12 examples/php
+	out=$$(checkstyle -c /google_checks.xml examples/java 2>&1) && ! echo "$$out" | grep -q WARN || { echo "$$out"; exit 1; }
 
 fmt-check:
 	@files=$$(git ls-files '*.go'); test -n "$$files" || { echo "git lists no Go files" >&2; exit 1; }; \
