@@ -28,10 +28,11 @@ import (
 // everything.
 func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...ReadOption) error {
 	local := ReadConfigOf(opts...).Local
-	nodes, err := c.backupNodes(ctx, local)
+	nodes, err := c.reachableNodes(ctx, local)
 	if err != nil {
 		return &OpError{Op: "backup", Err: err}
 	}
+	slices.SortStableFunc(nodes, func(a, b NodeStatus) int { return cmp.Compare(backupRank(a), backupRank(b)) })
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.life, cancel)()
@@ -55,32 +56,34 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...ReadOption) er
 	return &OpError{Op: "backup", Err: err}
 }
 
-// backupNodes returns the nodes to request a backup from, in order of preference.
-func (c *Client) backupNodes(ctx context.Context, local bool) ([]NodeStatus, error) {
+// reachableNodes returns the nodes of the client's cluster that respond, at least one.
+// With named, it returns only nodes of the target.
+func (c *Client) reachableNodes(ctx context.Context, named bool) ([]NodeStatus, error) {
 	all, err := c.Status(ctx)
 	if err != nil {
-		return nil, errors.Unwrap(err)
+		return nil, reasonOf(err)
 	}
 	own, given := string(c.ClusterID()), c.router.Nodes.TargetAddrs()
 	nodes := slices.DeleteFunc(all, func(n NodeStatus) bool {
-		return !n.Reachable || string(n.ClusterID) != own || local && !slices.Contains(given, n.Addr)
+		return !n.Reachable || string(n.ClusterID) != own || named && !slices.Contains(given, n.Addr)
 	})
 	if len(nodes) == 0 {
 		return nil, c.router.Nodes.Describe()
 	}
-	rank := func(n NodeStatus) int {
-		switch {
-		case n.NotReady != "":
-			return 3
-		case n.Role == RoleLearner:
-			return 0
-		case n.Role == RoleLeader:
-			return 2
-		}
-		return 1
-	}
-	slices.SortStableFunc(nodes, func(a, b NodeStatus) int { return cmp.Compare(rank(a), rank(b)) })
 	return nodes, nil
+}
+
+// backupRank returns the order in which nodes are asked for a backup, lowest first.
+func backupRank(n NodeStatus) int {
+	switch {
+	case n.NotReady != "":
+		return 3
+	case n.Role == RoleLearner:
+		return 0
+	case n.Role == RoleLeader:
+		return 2
+	}
+	return 1
 }
 
 // backupFrom requests a backup from one node. It uses a separate connection, so

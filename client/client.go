@@ -245,7 +245,7 @@ func (c *Client) handleNoReply(k *call, l *route.Link, out pipe.Outcome) (verdic
 		return decideBroken(out, k.Cause, k.IsWrite(), k.attempts), streamError(l, k.Cause)
 	case pipe.Expired, pipe.Canceled:
 		err := noReplyError(l)
-		if isNodeError(k.lastErr) {
+		if Unavailable(k.lastErr) && !errors.Is(k.lastErr, ErrUnknownOutcome) {
 			err = k.lastErr // more specific than a timeout
 		}
 		return verdict{retry: true, unknown: k.IsWrite()}, err
@@ -335,9 +335,13 @@ func (c *Client) abortError(k *call, cause error) error {
 		return ErrClosed
 	case c.router.Choose(k.Local) == nil:
 		reason := c.router.Nodes.Describe()
-		return &route.Causes{Text: reason.Error(), Is: withCause(reason, cause, k.lastErr)}
+		is := []error{reason, cause}
+		if k.lastErr != nil {
+			is = append(is, k.lastErr)
+		}
+		return &route.Causes{Text: reason.Error(), Is: is}
 	case k.lastErr != nil:
-		return &route.Causes{Text: k.lastErr.Error(), Is: withCause(k.lastErr, cause, nil)}
+		return &route.Causes{Text: k.lastErr.Error(), Is: []error{k.lastErr, cause}}
 	}
 	return c.timeoutError(cause, nil)
 }
@@ -355,15 +359,6 @@ func (c *Client) timeoutError(cause error, n *route.Node) error {
 	return &route.Causes{Text: n.Addr + " has not responded", Is: []error{cause}}
 }
 
-// withCause returns the errors that a call's error wraps, without last if it is
-// nil.
-func withCause(reason, cause, last error) []error {
-	if last == nil {
-		return []error{reason, cause}
-	}
-	return []error{reason, cause, last}
-}
-
 // register registers a client id with the cluster.
 func (c *Client) register(ctx context.Context, deadline time.Time) (*doozerpb.RegisterResponse, pipe.Era, error) {
 	k := c.calls.get(pipe.VerbRegister, "")
@@ -372,6 +367,9 @@ func (c *Client) register(ctx context.Context, deadline time.Time) (*doozerpb.Re
 	var res doozerpb.RegisterResponse
 	if err := c.do(ctx, k, &res); err != nil {
 		return nil, 0, err
+	}
+	if res.GetWindow() == 0 {
+		return nil, 0, &OpError{Op: "register", Err: fmt.Errorf("%w: the node's doozerd is too old to number writes: upgrade it", ErrInternal)}
 	}
 	return &res, k.Era, nil
 }

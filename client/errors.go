@@ -226,17 +226,6 @@ func noReplyError(l *route.Link) error {
 	return fmt.Errorf("node %d (%s) has not responded", l.NodeID.Load(), l.Node.Addr)
 }
 
-// isNodeError reports whether err is a reason that nodes gave for not serving a
-// call.
-func isNodeError(err error) bool {
-	for _, e := range [...]error{ErrNoQuorum, ErrOverloaded, ErrStopping, ErrQuarantined} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
-}
-
 // streamError returns the error of an attempt whose stream broke.
 func streamError(l *route.Link, cause error) error {
 	if route.Denied(cause) {
@@ -314,12 +303,7 @@ func unknownOutcome(cause, last error) error {
 // checks before the write is executed. An earlier attempt may have passed these
 // checks, because limits can differ between nodes, and access rules can change.
 func outcomeStaysOpen(err error) bool {
-	for _, e := range [...]error{ErrRevMismatch, ErrNotExist, ErrIsDir, ErrNotDir} {
-		if errors.Is(err, e) {
-			return false
-		}
-	}
-	return true
+	return !isAny(err, ErrRevMismatch, ErrNotExist, ErrIsDir, ErrNotDir)
 }
 
 // sentinels has the error for each code. Nothing else maps codes to errors.

@@ -104,9 +104,6 @@ func (d *ids) renew(ctx context.Context, deadline time.Time) error {
 		return err
 	}
 	window := uint64(res.GetWindow())
-	if window == 0 {
-		window = defaultWindow
-	}
 	d.cur = &lease{
 		client: res.GetClient(), era: begun, window: window, next: 1, low: 1,
 		done: make([]bool, window), room: make(chan struct{}),

@@ -111,7 +111,7 @@ func TestRegisterOnceForAll(t *testing.T) {
 			if made.Add(1) == 1 {
 				return nil, 0, errors.New("no luck")
 			}
-			return &doozerpb.RegisterResponse{Client: 9}, 1, nil
+			return &doozerpb.RegisterResponse{Client: 9, Window: 16}, 1, nil
 		}}
 		results := make(chan error, 10)
 		for range 10 {

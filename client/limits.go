@@ -43,9 +43,6 @@ const (
 	// If a client id has no free sequence number, a write waits up to windowWait
 	// for the oldest incomplete write. Then the client registers another id.
 	windowWait = 50 * time.Millisecond
-	// defaultWindow is the window of sequence numbers if a node does not report
-	// one.
-	defaultWindow = 4096
 
 	// statusTimeout limits how long Status waits for one node, unless
 	// WithStatusTimeout is used.

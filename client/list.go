@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -67,10 +68,7 @@ func checkGlob(glob string) error {
 // after the last page, at the limit of cfg, or when fn returns false. Each page is
 // a separate call, so if a node fails, at most one page is requested again.
 func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name string, cfg *ReadConfig, fn func(*doozerpb.File) bool) error {
-	left := cfg.Limit
-	if left == 0 {
-		left = math.MaxInt
-	}
+	left := cmp.Or(cfg.Limit, math.MaxInt)
 	for {
 		req.Limit = uint32(min(left, listPage))
 		k := c.calls.get(pipe.VerbList, name)

@@ -229,27 +229,25 @@ func Progress(fn func(rev int64)) WatchOption { return progress(fn) }
 // goroutine that requests the next event.
 func Resynced(fn func(from, to int64)) WatchOption { return resynced(fn) }
 
-func (o atRev) read(c *ReadConfig)     { c.Rev = int64(o) }
-func (local) read(c *ReadConfig)       { c.Local = true }
-func (local) watch(c *WatchConfig)     { c.Local = true }
-func (local) log(c *LogConfig)         { c.Local = true }
-func (noValues) read(c *ReadConfig)    { c.NoValues = true }
-func (o limit) read(c *ReadConfig)     { c.Limit = max(int(o), 0) }
-func (noValues) log(c *LogConfig)      { c.NoValues = true }
-func (o served) read(c *ReadConfig)    { c.Served = o }
-func (o served) log(c *LogConfig)      { c.Served = o }
-func (o ifRev) write(c *WriteConfig)   { c.and(Unchanged("", int64(o))) }
-func (ifExists) write(c *WriteConfig)  { c.and(Exists("")) }
-func (ifMiss) write(c *WriteConfig)    { c.and(Missing("")) }
-func (o message) write(c *WriteConfig) { c.Message = string(o) }
-func (o from) watch(c *WatchConfig)    { c.From = int64(o) }
-func (o from) log(c *LogConfig)        { c.From = int64(o) }
-func (o to) log(c *LogConfig)          { c.To = int64(o) }
-func (o thinned) log(c *LogConfig)     { c.Thinned = o }
-func (o last) log(c *LogConfig)        { c.Last = int(o) }
-func (snapshot) watch(c *WatchConfig)  { c.Snapshot = true }
-func (noResync) watch(c *WatchConfig)  { c.NoResync = true }
-func (o progress) watch(c *WatchConfig) {
-	c.Progress = o
-}
+func (o atRev) read(c *ReadConfig)      { c.Rev = int64(o) }
+func (local) read(c *ReadConfig)        { c.Local = true }
+func (local) watch(c *WatchConfig)      { c.Local = true }
+func (local) log(c *LogConfig)          { c.Local = true }
+func (noValues) read(c *ReadConfig)     { c.NoValues = true }
+func (o limit) read(c *ReadConfig)      { c.Limit = max(int(o), 0) }
+func (noValues) log(c *LogConfig)       { c.NoValues = true }
+func (o served) read(c *ReadConfig)     { c.Served = o }
+func (o served) log(c *LogConfig)       { c.Served = o }
+func (o ifRev) write(c *WriteConfig)    { c.and(Unchanged("", int64(o))) }
+func (ifExists) write(c *WriteConfig)   { c.and(Exists("")) }
+func (ifMiss) write(c *WriteConfig)     { c.and(Missing("")) }
+func (o message) write(c *WriteConfig)  { c.Message = string(o) }
+func (o from) watch(c *WatchConfig)     { c.From = int64(o) }
+func (o from) log(c *LogConfig)         { c.From = int64(o) }
+func (o to) log(c *LogConfig)           { c.To = int64(o) }
+func (o thinned) log(c *LogConfig)      { c.Thinned = o }
+func (o last) log(c *LogConfig)         { c.Last = int(o) }
+func (snapshot) watch(c *WatchConfig)   { c.Snapshot = true }
+func (noResync) watch(c *WatchConfig)   { c.NoResync = true }
+func (o progress) watch(c *WatchConfig) { c.Progress = o }
 func (o resynced) watch(c *WatchConfig) { c.Resynced = o }

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
@@ -110,6 +111,13 @@ func (c *Client) keyRenewed(err error, generation uint64) bool {
 	return errors.Is(err, ErrDenied) && c.cfg.keys.Renew(generation)
 }
 
+// Unavailable reports whether a call failed because the cluster could not serve it,
+// for example during an election or a network partition. The same call may succeed
+// later. If the error is ErrUnknownOutcome, a write may have been applied already.
+func Unavailable(err error) bool {
+	return isAny(err, ErrUnreachable, ErrNoQuorum, ErrOverloaded, ErrStopping, ErrQuarantined, ErrUnknownOutcome)
+}
+
 // Retryable reports whether the same call can be made again later: nothing was
 // done, and the cause may be temporary. The client has already retried until the
 // call's deadline, so pause before the next call and give it a new context.
@@ -118,19 +126,15 @@ func (c *Client) keyRenewed(err error, generation uint64) bool {
 // ErrRevMismatch. It also returns false after ErrUnknownOutcome, because the write
 // may have been applied already: read the data before writing again.
 func Retryable(err error) bool {
-	for _, final := range [...]error{ErrUnknownOutcome, ErrClosed, context.Canceled} {
-		if errors.Is(err, final) {
-			return false
-		}
+	if isAny(err, ErrUnknownOutcome, ErrClosed, context.Canceled) {
+		return false
 	}
-	for _, passing := range [...]error{
-		ErrUnreachable, ErrNoQuorum, ErrOverloaded, ErrStopping, ErrQuarantined, ErrClientExpired, context.DeadlineExceeded,
-	} {
-		if errors.Is(err, passing) {
-			return true
-		}
-	}
-	return false
+	return Unavailable(err) || isAny(err, ErrClientExpired, context.DeadlineExceeded)
+}
+
+// isAny reports whether err matches one of targets.
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
 // callPause returns the pause after attempt n of a call or log, with n >= 1.

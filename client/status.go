@@ -64,11 +64,11 @@ func (c *Client) Status(ctx context.Context) ([]NodeStatus, error) {
 			answers[keyOf(s)] = true
 		}
 	}
-	seen := make(map[key]bool)
+	listed := make(map[key]bool)
 	return slices.DeleteFunc(list, func(s NodeStatus) bool {
 		k := keyOf(s)
-		again := s.ID != 0 && (seen[k] || !s.Reachable && answers[k])
-		seen[k] = seen[k] || !again
+		again := s.ID != 0 && (listed[k] || !s.Reachable && answers[k])
+		listed[k] = listed[k] || !again
 		return again
 	}), nil
 }
@@ -149,8 +149,7 @@ func (c *Client) statusOf(ctx context.Context, t route.Address, req *doozerpb.St
 	return s
 }
 
-// fill sets the fields from a response. Fields that an older node does not send are
-// zero.
+// fill sets the fields from a response.
 func (s *NodeStatus) fill(res *doozerpb.StatusResponse) {
 	h := res.GetHeader()
 	s.Reachable, s.ID, s.Name = true, h.GetNode(), res.GetName()

@@ -157,8 +157,7 @@ type NodeStatus struct {
 	Clients  int64
 	Version  string
 	Started  time.Time
-	// Clock is the time of the node's clock in its response. It is zero if the node
-	// runs an older version.
+	// Clock is the time of the node's clock in its response.
 	Clock     time.Time
 	ClusterID []byte
 	Epoch     uint64

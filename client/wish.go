@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,23 +52,18 @@ func (w MembersWish) request() *doozerpb.WishRequest {
 // out step by step; NodeStatus.Change reports its progress. The caller needs admin
 // rights. It is safe to repeat a call.
 func (c *Client) WishMembers(ctx context.Context, w MembersWish) (rev int64, err error) {
-	nodes, err := c.Status(ctx)
+	nodes, err := c.reachableNodes(ctx, false)
 	if err != nil {
-		return 0, err
+		return 0, &OpError{Op: "members", Err: err}
 	}
-	own := string(c.ClusterID())
-	nodes = slices.DeleteFunc(nodes, func(n NodeStatus) bool { return !n.Reachable || string(n.ClusterID) != own })
-	slices.SortStableFunc(nodes, func(a, b NodeStatus) int {
-		return cmp.Compare(b2i(a.Role != RoleLeader), b2i(b.Role != RoleLeader))
-	})
-	if len(nodes) == 0 {
-		return 0, &OpError{Op: "members", Err: c.router.Nodes.Describe()}
+	if i := slices.IndexFunc(nodes, func(n NodeStatus) bool { return n.Role == RoleLeader }); i > 0 {
+		nodes[0], nodes[i] = nodes[i], nodes[0]
 	}
 	unknown := false // whether a node may have made the change although it returned an error
 	for _, n := range nodes {
-		rev, err = c.wishAt(ctx, n.Addr, w.request())
+		rev, err = c.changeMembersAt(ctx, n.Addr, w.request())
 		unknown = unknown || errors.Is(err, ErrUnknownOutcome)
-		if err == nil || ctx.Err() != nil || !slices.ContainsFunc(retryElsewhere, func(e error) bool { return errors.Is(err, e) }) {
+		if !Unavailable(err) || ctx.Err() != nil {
 			break
 		}
 	}
@@ -82,19 +76,8 @@ func (c *Client) WishMembers(ctx context.Context, w MembersWish) (rev int64, err
 	return rev, nil
 }
 
-// retryElsewhere lists the errors after which another node may be able to serve the
-// request.
-var retryElsewhere = []error{ErrUnknownOutcome, ErrNoQuorum, ErrUnreachable, ErrStopping, ErrQuarantined, ErrOverloaded}
-
-func b2i(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
-}
-
-// wishAt sends the request to one node over a separate connection.
-func (c *Client) wishAt(ctx context.Context, addr string, r *doozerpb.WishRequest) (int64, error) {
+// changeMembersAt sends the request to one node over a separate connection.
+func (c *Client) changeMembersAt(ctx context.Context, addr string, r *doozerpb.WishRequest) (int64, error) {
 	conn, err := c.router.Nodes.Dial(addr)
 	if err != nil {
 		return 0, err

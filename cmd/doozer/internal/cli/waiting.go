@@ -50,13 +50,4 @@ func (c *Env) UntilReachable(ctx context.Context, fn func() error) error {
 
 // IsUnreachable reports whether err means that the store could not serve the
 // request.
-func IsUnreachable(err error) bool {
-	for _, e := range [...]error{
-		client.ErrUnreachable, client.ErrNoQuorum, client.ErrStopping, client.ErrQuarantined, client.ErrOverloaded, client.ErrUnknownOutcome,
-	} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
-}
+func IsUnreachable(err error) bool { return client.Unavailable(err) }
