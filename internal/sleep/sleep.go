@@ -1,4 +1,5 @@
-// Package sleep pauses a goroutine in a way that a context can interrupt.
+// Package sleep pauses a goroutine in a way that a context can interrupt, and wakes
+// one that waits for work.
 package sleep
 
 import (
@@ -15,5 +16,14 @@ func For(ctx context.Context, d time.Duration) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
+	}
+}
+
+// Wake wakes the goroutine that waits for c, which has a buffer of one. It never
+// blocks: several calls before the goroutine runs count as one.
+func Wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
 	}
 }
