@@ -11,11 +11,13 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/backoff"
 	"github.com/doozer-store/doozer/internal/backup"
 	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/internal/wholefile"
@@ -38,14 +40,16 @@ type Archiver struct {
 	// concurrently, and may be nil.
 	Log func(string)
 
-	log chan string
+	logMu sync.Mutex // held during a call of Log
 
 	// newest is the path of the newest backup. made is its creation time by the
 	// monotonic clock. Only the goroutine of backups uses them.
 	newest string
 	made   time.Time
 
-	clock storeClock
+	// storeTime is the last reading of the store's clock, or zero. clockRead is when it
+	// was received. Only the goroutine of confirm uses them.
+	storeTime, clockRead time.Time
 	// markPath is the mark file for the current range without a gap. Only the
 	// goroutine of record uses it.
 	markPath string
@@ -65,25 +69,11 @@ func (a *Archiver) Run(ctx context.Context) error {
 	if err := os.MkdirAll(a.Dir, 0o700); err != nil {
 		return err
 	}
-	a.log = make(chan string)
-	var g errgroup.Group
-	g.Go(func() error {
-		for line := range a.log {
-			if a.Log != nil {
-				a.Log(line)
-			}
-		}
-		return nil
-	})
-	defer func() {
-		close(a.log)
-		_ = g.Wait() // always nil
-	}()
-	for wait := retryAfter; ; wait = min(2*wait, maxRetryAfter) {
+	for failures := 1; ; failures++ {
 		begun := time.Now()
 		err := a.session(ctx)
 		if time.Since(begun) > maxRetryAfter {
-			wait = retryAfter
+			failures = 1
 		}
 		if final, ok := errors.AsType[*FinalError](err); ok {
 			return final
@@ -96,11 +86,24 @@ func (a *Archiver) Run(ctx context.Context) error {
 			if wholefile.NoRoom(err) {
 				text += ": free some space there"
 			}
-			a.log <- text + "; trying again"
-			if sleep.For(ctx, wait) != nil {
+			a.log(text + "; trying again")
+			if sleep.For(ctx, retryPause(failures)) != nil {
 				return nil
 			}
 		}
+	}
+}
+
+// retryPause returns the pause after n failures in a row.
+func retryPause(n int) time.Duration {
+	return backoff.Backoff{Min: retryAfter, Max: maxRetryAfter}.Pause(n)
+}
+
+func (a *Archiver) log(line string) {
+	a.logMu.Lock()
+	defer a.logMu.Unlock()
+	if a.Log != nil {
+		a.Log(line)
 	}
 }
 
@@ -140,7 +143,7 @@ func (a *Archiver) resumeRev(ctx context.Context) (int64, error) {
 	}
 	for _, f := range d.flaws {
 		if f.rev == math.MaxInt64 { // if only the end of a file is damaged, its changes are read from the store again
-			a.log <- f.err.Error() + "; restores ignore it"
+			a.log(f.err.Error() + "; restores ignore it")
 		}
 	}
 	oldest, now, err := a.DB.Window(ctx)
@@ -162,10 +165,10 @@ func (a *Archiver) resumeRev(ctx context.Context) (int64, error) {
 	}
 	to := d.resumeAfter(oldest)
 	if to < oldest {
-		a.log <- fmt.Sprintf("the store's history begins after rev %d, but the archive ends at rev %d: the changes in between are missing; starting a new backup", oldest, to)
+		a.log(fmt.Sprintf("the store's history begins after rev %d, but the archive ends at rev %d: the changes in between are missing; starting a new backup", oldest, to))
 		return 0, nil
 	}
-	a.log <- fmt.Sprintf("continuing after rev %d", to)
+	a.log(fmt.Sprintf("continuing after rev %d", to))
 	return to + 1, nil
 }
 
@@ -341,8 +344,7 @@ func (a *Archiver) name() string {
 // backups makes regular backups. It also makes one immediately if the archive would
 // otherwise have a gap before first, the first rev whose changes are recorded.
 func (a *Archiver) backups(ctx context.Context, first int64) error {
-	again := retryAfter
-	for {
+	for failures := 0; ; {
 		d, err := Open(a.Dir)
 		if err != nil {
 			return err
@@ -363,15 +365,13 @@ func (a *Archiver) backups(ctx context.Context, first int64) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			a.log <- "backup failed: " + err.Error() + "; trying again"
-			if sleep.For(ctx, again) != nil {
+			a.log("backup failed: " + err.Error() + "; trying again")
+			if failures++; sleep.For(ctx, retryPause(failures)) != nil {
 				return ctx.Err()
 			}
-			again = min(2*again, maxRetryAfter)
 			continue
 		}
-		a.made = time.Now()
-		again = retryAfter
+		a.made, failures = time.Now(), 0
 	}
 }
 
@@ -403,6 +403,6 @@ func (a *Archiver) backup(ctx context.Context) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(path))
 	}
-	a.log <- fmt.Sprintf("%s: rev %d, %d files", path, h.Rev, h.Files)
+	a.log(fmt.Sprintf("%s: rev %d, %d files", path, h.Rev, h.Files))
 	return a.clean(ctx, path)
 }

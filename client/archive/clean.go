@@ -30,7 +30,7 @@ func (a *Archiver) clean(ctx context.Context, latest string) error {
 			continue
 		}
 		if err := os.Remove(path); err == nil {
-			a.log <- path + ": deleted"
+			a.log(path + ": deleted")
 		} else if !errors.Is(err, fs.ErrNotExist) { // another archiver deleted it first
 			return err
 		}

@@ -5,11 +5,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/internal/backup"
 )
 
 // ClockLimit is the largest difference between two clocks that is considered
@@ -18,7 +16,7 @@ const ClockLimit = 5 * time.Second
 
 // StoreTime returns the time of the store: the median of its nodes' clocks, so that
 // one wrong clock has no effect. It is never ahead of the median. It is zero if no
-// node reports its clock, because all run older versions.
+// node reports its clock.
 func StoreTime(ctx context.Context, db *client.Client) (time.Time, error) {
 	nodes, err := db.Status(ctx)
 	if err != nil {
@@ -54,64 +52,15 @@ func CheckTime(rev int64, changed, now time.Time) error {
 		rev, changed.UTC().Format(time.RFC3339))
 }
 
-// storeClock estimates the store's clock: the time that the nodes reported, plus
-// the time since then by the monotonic clock of this machine. It is never ahead of
-// the store's clock.
-type storeClock struct {
-	mu   sync.Mutex
-	time time.Time // zero if unknown
-	read time.Time // when time was received
-}
-
-// now returns the time of the store, or zero if it is unknown.
-func (c *storeClock) now() time.Time {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.time.IsZero() {
-		return c.time
+// now estimates the store's clock: the time that the nodes reported, plus the time since
+// then by the monotonic clock of this machine. It is never ahead of the store's clock.
+// ok is false until a node has reported its clock.
+func (a *Archiver) now(ctx context.Context) (_ time.Time, ok bool) {
+	if a.storeTime.IsZero() || time.Since(a.clockRead) > readClockEvery {
+		// If this fails, the clock continues from its last reading.
+		if t, err := StoreTime(ctx, a.DB); err == nil && !t.IsZero() {
+			a.storeTime, a.clockRead = t, time.Now()
+		}
 	}
-	return c.time.Add(time.Since(c.read))
-}
-
-func (c *storeClock) set(t time.Time) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.time, c.read = t, time.Now()
-}
-
-// isOld reports whether the clock should be read again.
-func (c *storeClock) isOld() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.time.IsZero() || time.Since(c.read) > readClockEvery
-}
-
-// readClock reads the store's clock.
-func (a *Archiver) readClock(ctx context.Context) error {
-	now, err := StoreTime(ctx, a.DB)
-	if err != nil {
-		return err
-	}
-	if now.IsZero() {
-		return a.readBackupClock(ctx)
-	}
-	a.clock.set(now)
-	return nil
-}
-
-// readBackupClock sets the clock from the header of a backup, and does not read the
-// rest. Nodes of older versions report their clock nowhere else.
-func (a *Archiver) readBackupClock(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	read := false
-	err := a.DB.Backup(ctx, &backup.Checker{OnHeader: func(h backup.Header) {
-		a.clock.set(h.Taken)
-		read = true
-		cancel()
-	}})
-	if read {
-		return nil
-	}
-	return err
+	return a.storeTime.Add(time.Since(a.clockRead)), !a.storeTime.IsZero()
 }

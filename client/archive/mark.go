@@ -82,19 +82,16 @@ func isPart(name string) bool {
 // new mark, and the archive still ends at the last one.
 func (r *recorder) confirm(ctx context.Context) error {
 	for sleep.For(ctx, markEvery) == nil {
-		if r.a.clock.isOld() {
-			_ = r.a.readClock(ctx) // if it fails, the clock continues from its last reading
-		}
-		m := mark{Time: r.a.clock.now().UTC()}
-		if m.Time.IsZero() {
+		now, ok := r.a.now(ctx) // before the rev, so that the store had no later change at this time
+		if !ok {
 			continue
 		}
-		var err error
-		if m.Rev, err = r.a.DB.Rev(ctx); err != nil {
+		rev, err := r.a.DB.Rev(ctx)
+		if err != nil {
 			continue
 		}
 		select {
-		case r.confirmed <- m:
+		case r.confirmed <- mark{Rev: rev, Time: now.UTC()}:
 		case <-ctx.Done():
 		}
 	}
