@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/md5"
 	"encoding/binary"
+	"math/bits"
 	"slices"
 	"sort"
 	"strconv"
@@ -81,10 +82,7 @@ func arc(circle []point, i int) float64 {
 
 // distance returns the clockwise distance from a to b as a share of the circle.
 func distance(a, b point) float64 {
-	lo := b.lo - a.lo
-	hi := b.hi - a.hi
-	if b.lo < a.lo {
-		hi--
-	}
+	lo, borrow := bits.Sub64(b.lo, a.lo, 0)
+	hi := b.hi - a.hi - borrow
 	return float64(hi)/(1<<64) + float64(lo)/(1<<64)/(1<<64)
 }

@@ -160,17 +160,17 @@ func members(data []byte, each func(name string, value json.RawMessage) error) e
 	if t, err := dec.Token(); err != nil || t != json.Delim('{') {
 		return errObject
 	}
-	seen := make(map[string]bool)
+	present := make(map[string]bool)
 	for dec.More() {
 		t, err := dec.Token()
 		name, ok := t.(string)
 		if err != nil || !ok {
 			return errObject
 		}
-		if seen[name] {
+		if present[name] {
 			return fmt.Errorf("duplicate member %.140q", name)
 		}
-		seen[name] = true
+		present[name] = true
 		var value json.RawMessage
 		if err := dec.Decode(&value); err != nil {
 			return fmt.Errorf("%.140q: %w", name, err)

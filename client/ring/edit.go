@@ -1,6 +1,7 @@
 package ring
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 )
@@ -22,10 +23,7 @@ func (f *File) Add(name string, s Spec) error {
 	if _, ok := f.Nodes[name]; ok {
 		return fmt.Errorf("%w: %s", ErrNodeExists, name)
 	}
-	if s.State == "" {
-		s.State = Up
-	}
-	s.Weight = s.Weight.value()
+	s.Weight, s.State = s.Weight.value(), cmp.Or(s.State, Up)
 	if err := checkSpec(name, s); err != nil {
 		return fmt.Errorf("node %.140q: %w", name, err)
 	}

@@ -1,6 +1,7 @@
 package ring
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -114,12 +115,7 @@ func (f *File) Check() error {
 }
 
 func (f *File) setDefaults() {
-	if f.Algo == "" {
-		f.Algo = HRW
-	}
-	if f.Copies == 0 {
-		f.Copies = DefaultCopies
-	}
+	f.Algo, f.Copies = cmp.Or(f.Algo, HRW), cmp.Or(f.Copies, DefaultCopies)
 	switch {
 	case f.Algo == HRW && f.Parts == 0:
 		f.Parts = DefaultParts
@@ -135,10 +131,7 @@ func (f *File) setDefaults() {
 		f.Nodes = make(map[string]Spec)
 	}
 	for name, s := range f.Nodes {
-		s.Weight = s.Weight.value()
-		if s.State == "" {
-			s.State = Up
-		}
+		s.Weight, s.State = s.Weight.value(), cmp.Or(s.State, Up)
 		f.Nodes[name] = s
 	}
 }

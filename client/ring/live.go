@@ -1,6 +1,7 @@
 package ring
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,9 +87,7 @@ func Open(ctx context.Context, c *client.Client, name string, cfg Config) (*Live
 	if cfg.Patience <= 0 {
 		cfg.Patience = defaultPatience
 	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	l := &Live{
 		c: c, name: name, path: path, cfg: cfg,
 		changed: make(chan struct{}), news: make(chan struct{}), updates: make(chan update),
@@ -339,9 +338,7 @@ func (l *Live) report(path string, err error) {
 	}
 	first := s.errs[l.path]
 	for _, path := range slices.Sorted(maps.Keys(s.errs)) {
-		if first == nil {
-			first = s.errs[path]
-		}
+		first = cmp.Or(first, s.errs[path])
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()

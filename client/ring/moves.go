@@ -3,6 +3,8 @@ package ring
 import (
 	"cmp"
 	"errors"
+	"maps"
+	"math/bits"
 	"slices"
 	"strings"
 )
@@ -43,10 +45,7 @@ func Moves(a, b *Ring) (moves []Move, total float64, err error) {
 	if a.first == nil {
 		arcs(a, b, func(from, to string, share float64) { move(from, to, share, 0) })
 	}
-	for _, m := range sums {
-		moves = append(moves, m)
-	}
-	slices.SortFunc(moves, func(a, b Move) int {
+	moves = slices.SortedFunc(maps.Values(sums), func(a, b Move) int {
 		return cmp.Or(cmp.Compare(b.Share, a.Share), strings.Compare(a.From, b.From), strings.Compare(a.To, b.To))
 	})
 	return moves, total, nil
@@ -72,18 +71,11 @@ func arcs(a, b *Ring, each func(from, to string, share float64)) {
 		}
 		// If r has this point, the keys just before it belong to it. Otherwise they
 		// belong to the next point of r.
-		i := successor(r.own.circle, point{hi: at.hi - borrow(at.lo), lo: at.lo - 1})
+		lo, borrow := bits.Sub64(at.lo, 1, 0)
+		i := successor(r.own.circle, point{hi: at.hi - borrow, lo: lo})
 		return r.nodes[r.own.circle[i%len(r.own.circle)].node].Name
 	}
 	for i := range all {
 		each(owner(a, all[i]), owner(b, all[i]), arc(all, i))
 	}
-}
-
-// borrow returns 1 if lo-1 borrows from the upper half, and otherwise 0.
-func borrow(lo uint64) uint64 {
-	if lo == 0 {
-		return 1
-	}
-	return 0
 }

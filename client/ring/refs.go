@@ -3,9 +3,9 @@ package ring
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // update is a message to run. It contains the state of a file, an error of a watch,
@@ -43,12 +43,7 @@ func (l *Live) follow(ctx context.Context, path string) {
 		if ctx.Err() != nil || !l.send(ctx, update{from: ctx, path: path, err: err}) || errors.Is(err, client.ErrClosed) {
 			return
 		}
-		pause := time.NewTimer(watchRetryDelay)
-		select {
-		case <-pause.C:
-		case <-ctx.Done():
-		}
-		pause.Stop()
+		_ = sleep.For(ctx, watchRetryDelay) // the next watch fails at once if ctx is done
 	}
 }
 

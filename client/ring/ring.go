@@ -1,6 +1,7 @@
 package ring
 
 import (
+	"cmp"
 	"math/bits"
 	"slices"
 	"strings"
@@ -119,9 +120,7 @@ func (r *Ring) pool(serves func(State) bool, owners []string) *pool {
 func (f *File) finalOwners() []string {
 	after := make([]string, len(f.Slots))
 	for i := range after {
-		if after[i] = f.next(i); after[i] == "" {
-			after[i] = f.Slots[i]
-		}
+		after[i] = cmp.Or(f.next(i), f.Slots[i])
 	}
 	return after
 }
@@ -133,12 +132,7 @@ func (f *File) migrating() bool {
 			return true
 		}
 	}
-	for _, next := range f.Next {
-		if next != "" {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.Next, func(next string) bool { return next != "" })
 }
 
 // Epoch returns the rev of the file from which the ring was built.

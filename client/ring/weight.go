@@ -1,6 +1,7 @@
 package ring
 
 import (
+	"cmp"
 	"errors"
 	"strconv"
 	"strings"
@@ -43,9 +44,4 @@ func (w Weight) String() string {
 }
 
 // value returns w, or One if w is 0.
-func (w Weight) value() Weight {
-	if w == 0 {
-		return One
-	}
-	return w
-}
+func (w Weight) value() Weight { return cmp.Or(w, One) }
