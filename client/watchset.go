@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -153,7 +154,7 @@ func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
 	x.open[x.lastID], x.starting[x.lastID] = q, q
 	x.toOpen = append(x.toOpen, &doozerpb.WatchesRequest_Open{Id: x.lastID, Watch: req})
 	x.monitored.Expect(time.Now())
-	pipe.Signal(x.wake)
+	sleep.Wake(x.wake)
 	return x.lastID
 }
 
@@ -318,7 +319,7 @@ func (x *watchSet) closeLocked(id uint64) {
 	delete(x.open, id)
 	delete(x.starting, id)
 	x.toClose = append(x.toClose, id)
-	pipe.Signal(x.wake)
+	sleep.Wake(x.wake)
 }
 
 // stop closes the stream and stops all of its watches with err. Later watches use a
@@ -359,7 +360,7 @@ func (q *watchQueue) push(m watchMsg) {
 	q.wake()
 }
 
-func (q *watchQueue) wake() { pipe.Signal(q.signal) }
+func (q *watchQueue) wake() { sleep.Wake(q.signal) }
 
 // pop removes and returns the next message in the queue.
 func (q *watchQueue) pop() (m watchMsg, ok bool) {
@@ -373,7 +374,7 @@ func (q *watchQueue) pop() (m watchMsg, ok bool) {
 	q.bytes -= m.size
 	if q.list = q.list[1:]; len(q.list) == 0 {
 		q.list = nil
-		pipe.Signal(q.consumed)
+		sleep.Wake(q.consumed)
 	}
 	return m, true
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 )
@@ -39,14 +40,6 @@ type record struct {
 
 const recordVersion = 1
 
-func (r record) encode() []byte {
-	value, err := json.Marshal(r)
-	if err != nil {
-		panic(fmt.Sprintf("barrier: encode %+v: %v", r, err)) // can't happen: numbers and booleans are always valid
-	}
-	return value
-}
-
 // Wait blocks until count programs, including this one, have called Wait with the
 // same name. All of them must use the same count. If ctx is done first, Wait
 // returns ctx's error, and the barrier waits for another program instead. While the
@@ -60,13 +53,11 @@ func Wait(ctx context.Context, s *session.Session, name string, count int) error
 	}
 	w := &waiter{s: s, st: s.Store(), dir: owned.Barriers + "/" + name, count: count}
 	for {
-		err := w.wait(ctx)
-		if line.Transient(err) && ctx.Err() == nil {
-			err = line.Pause(ctx)
-		} else if err == nil {
+		err := recipe.Retry(ctx, func() error { return w.wait(ctx) })
+		if err == nil {
 			return nil
 		}
-		if err != nil && !errors.Is(err, session.ErrLost) {
+		if !errors.Is(err, session.ErrLost) {
 			return fmt.Errorf("barrier %s: %w", name, err)
 		}
 	}
@@ -86,8 +77,8 @@ func (w *waiter) wait(ctx context.Context) error {
 	if err := w.checkCounts(ctx); err != nil {
 		return err
 	}
-	f, err := owned.TryCreate(ctx, w.s, w.dir, record{V: recordVersion, Count: w.count}.encode())
-	if f != nil && (errors.Is(err, session.ErrLost) || line.Transient(err)) && ctx.Err() == nil {
+	f, err := owned.TryCreate(ctx, w.s, w.dir, recipe.JSON(record{V: recordVersion, Count: w.count}))
+	if f != nil && (errors.Is(err, session.ErrLost) || recipe.Transient(err)) && ctx.Err() == nil {
 		return w.resolveFile(ctx, f.Path)
 	}
 	if err != nil {
@@ -173,7 +164,7 @@ func (w *waiter) check(ctx context.Context, own *owned.File, files []client.File
 			return false, w.otherCount(r)
 		}
 		t.If = append(t.If, client.Unchanged(f.Path, f.Rev))
-		t.Do = append(t.Do, client.SetOp(f.Path, record{V: recordVersion, Count: w.count, Open: true}.encode()))
+		t.Do = append(t.Do, client.SetOp(f.Path, recipe.JSON(record{V: recordVersion, Count: w.count, Open: true})))
 		if f.Path == own.Path && len(t.If) == w.count {
 			if err := w.awaitSilent(ctx, t, f.Time); err != nil {
 				return false, err
@@ -198,7 +189,7 @@ func (w *waiter) awaitSilent(ctx context.Context, t client.Txn, now time.Time) e
 		if silent && err == nil {
 			err = owned.Challenge(ctx, w.st, op.Path)
 		}
-		if err != nil && !line.Transient(err) {
+		if err != nil && !recipe.Transient(err) {
 			return err
 		}
 	}
@@ -208,18 +199,12 @@ func (w *waiter) awaitSilent(ctx context.Context, t client.Txn, now time.Time) e
 // open marks the files of all programs as open. The next event of the directory
 // shows whether this succeeded or a program has left.
 func (w *waiter) open(ctx context.Context, t client.Txn) error {
-	for {
-		_, err := w.st.Txn(ctx, t)
-		if err == nil || errors.Is(err, client.ErrRevMismatch) {
-			return nil
-		}
-		if !line.Transient(err) {
+	return recipe.Retry(ctx, func() error {
+		if _, err := w.st.Txn(ctx, t); !errors.Is(err, client.ErrRevMismatch) {
 			return err
 		}
-		if err := line.Pause(ctx); err != nil {
-			return err
-		}
-	}
+		return nil
+	})
 }
 
 // resolveFile determines the state of a file whose session was lost or whose
@@ -228,33 +213,30 @@ func (w *waiter) open(ctx context.Context, t client.Txn) error {
 // returns session.ErrLost.
 func (w *waiter) resolveFile(ctx context.Context, path string) error {
 	for {
-		f, err := w.st.Get(ctx, path)
-		switch {
-		case err == nil && isOpen(f.Value):
-			return nil // the sweep of another session deletes the file
-		case err == nil:
-			_, err = w.st.Txn(ctx, client.Txn{If: []client.Cond{client.Unchanged(path, f.Rev)}, Do: []client.Op{client.DelOp(path)}})
-			if err == nil {
-				return session.ErrLost
-			}
-		case errors.Is(err, client.ErrNotExist):
-			var open bool
-			if open, err = w.wasOpen(ctx, path); open {
-				return nil
-			} else if err == nil || errors.Is(err, client.ErrTooLate) {
-				return session.ErrLost
-			}
-		}
-		if errors.Is(err, client.ErrRevMismatch) {
-			continue // the file was opened or deleted in the meantime
-		}
-		if !line.Transient(err) {
-			return err
-		}
-		if err := line.Pause(ctx); err != nil {
+		err := recipe.Retry(ctx, func() error { return w.resolveOnce(ctx, path) })
+		if !errors.Is(err, client.ErrRevMismatch) { // otherwise the file was opened or deleted in the meantime
 			return err
 		}
 	}
+}
+
+func (w *waiter) resolveOnce(ctx context.Context, path string) error {
+	f, err := w.st.Get(ctx, path)
+	switch {
+	case err == nil && isOpen(f.Value):
+		return nil // the sweep of another session deletes the file
+	case err == nil:
+		_, err = w.st.Txn(ctx, recipe.Delete(path, f.Rev))
+	case errors.Is(err, client.ErrNotExist):
+		var open bool
+		if open, err = w.wasOpen(ctx, path); open {
+			return nil
+		}
+	}
+	if err == nil || errors.Is(err, client.ErrTooLate) {
+		return session.ErrLost
+	}
+	return err
 }
 
 // wasOpen reports whether a deleted file was marked as open, according to the
@@ -287,10 +269,7 @@ func isOpen(value []byte) bool {
 func (w *waiter) leave(ctx context.Context, f *owned.File, cause error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
 	defer cancel()
-	_, err := w.st.Txn(ctx, client.Txn{
-		If: []client.Cond{client.Unchanged(f.Path, f.Rev)},
-		Do: []client.Op{client.DelOp(f.Path)},
-	})
+	_, err := w.st.Txn(ctx, recipe.Delete(f.Path, f.Rev))
 	if mismatch, ok := errors.AsType[*client.RevMismatchError](err); ok && mismatch.Rev != 0 {
 		f.Discard(mismatch.Rev)
 		return nil

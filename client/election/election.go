@@ -10,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/leader"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 )
@@ -80,10 +81,10 @@ func (l *Leadership) announce(ctx context.Context, text string) error {
 		if errors.Is(err, client.ErrTooLarge) {
 			err = l.unpublish(ctx)
 		}
-		if err == nil || !line.Transient(err) || !l.Valid() {
+		if err == nil || !recipe.Transient(err) || !l.Valid() {
 			return err
 		}
-		if err := line.Pause(ctx); err != nil {
+		if err := recipe.Pause(ctx); err != nil {
 			return err
 		}
 	}
@@ -184,32 +185,24 @@ func (l *Leadership) wrap(err error) error {
 // retries while the store is unavailable.
 func Run(ctx context.Context, s *session.Session, name, text string, fn func(ctx context.Context, l *Leadership) error) error {
 	for {
-		l, err := Campaign(ctx, s, name, text)
-		if err != nil && line.Transient(err) && ctx.Err() == nil {
-			if err := line.Pause(ctx); err != nil {
-				return err
-			}
-			continue
-		}
+		var l *Leadership
+		err := recipe.Retry(ctx, func() (err error) {
+			l, err = Campaign(ctx, s, name, text)
+			return err
+		})
 		if err != nil {
 			return err
 		}
 		lost, err := l.run(ctx, fn)
 		switch {
+		case ctx.Err() != nil && errors.Is(err, ctx.Err()):
+			return ctx.Err()
 		case ctx.Err() != nil:
-			return errors.Join(ctx.Err(), unlessSame(err, ctx.Err()))
+			return errors.Join(ctx.Err(), err)
 		case !lost:
 			return err
 		}
 	}
-}
-
-// unlessSame returns err, or nil if err wraps other.
-func unlessSame(err, other error) error {
-	if errors.Is(err, other) {
-		return nil
-	}
-	return err
 }
 
 // run calls fn with a context that is cancelled when ctx or the leadership ends.
@@ -247,80 +240,35 @@ type Leader struct {
 // current leader.
 func Observe(ctx context.Context, st session.Store, name string) iter.Seq2[Leader, error] {
 	return func(yield func(Leader, error) bool) {
-		o := observer{st: st, name: name, yield: yield}
-		err := error(ErrBadName)
-		if line.ValidName(name) {
-			err = o.run(ctx)
-		}
-		if err != nil {
+		if err := followLeader(ctx, st, name, yield); err != nil {
 			yield(Leader{}, fmt.Errorf("election %s: %w", name, err))
 		}
 	}
 }
 
-// observer holds the state of one call to Observe.
-type observer struct {
-	st      session.Store
-	name    string
-	yield   func(Leader, error) bool
-	last    Leader
-	started bool
-}
-
-// errStopped means that the caller has left its loop over Observe.
-var errStopped = errors.New("done")
-
-// run returns the error that stopped it, or nil if the caller left the loop.
-func (o *observer) run(ctx context.Context) error {
+// followLeader returns the error that stopped it, or nil if the caller left the loop.
+func followLeader(ctx context.Context, st session.Store, name string, yield func(Leader, error) bool) error {
+	if !line.ValidName(name) {
+		return ErrBadName
+	}
+	// A glob would just match nothing if the name belongs to "doozer run", which has a
+	// directory at this path.
+	path := leader.Path(name)
+	if _, err := st.Get(ctx, path); err != nil && !errors.Is(err, client.ErrNotExist) {
+		return err
+	}
+	var last *Leader
+	report := func(v recipe.View) bool {
+		now := leaderOf(v.Files[path])
+		same := last != nil && *last == now
+		last = &now
+		return same || yield(now, nil)
+	}
 	for {
-		err := o.follow(ctx)
-		if errors.Is(err, errStopped) {
-			return nil
-		}
-		if !errors.Is(err, client.ErrTooLate) {
+		if err := recipe.Follow(ctx, st, path, report); !errors.Is(err, client.ErrTooLate) {
 			return err
 		}
 	}
-}
-
-// follow yields the current leader and every change after it. It reads the current
-// leader, because a watch sends nothing for a file that doesn't exist.
-func (o *observer) follow(ctx context.Context) error {
-	from, err := o.st.Rev(ctx)
-	if err != nil {
-		return err
-	}
-	f, err := o.st.Get(ctx, leader.Path(o.name))
-	if err != nil && !errors.Is(err, client.ErrNotExist) {
-		return err
-	}
-	if err := o.report(leaderOf(f)); err != nil {
-		return err
-	}
-	for ev, err := range o.st.Watch(ctx, leader.Path(o.name), client.From(from+1), client.NoResync()) {
-		if err != nil {
-			return err
-		}
-		if ev.Rev <= f.Rev {
-			continue // the read already included this change
-		}
-		if err := o.report(leaderOf(ev.File)); err != nil {
-			return err
-		}
-	}
-	return ctx.Err()
-}
-
-// report yields the leader if it has changed.
-func (o *observer) report(now Leader) error {
-	if o.started && now == o.last {
-		return nil
-	}
-	o.started, o.last = true, now
-	if !o.yield(now, nil) {
-		return errStopped
-	}
-	return nil
 }
 
 // leaderOf decodes the file that names the leader. It returns no leader if the file

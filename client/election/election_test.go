@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
@@ -270,10 +271,10 @@ func TestObserveAfterLoss(t *testing.T) {
 		n := 0
 		var seen []string
 		c.Fault(func(op, _ string) fakestore.Fault {
-			if op == "get" {
+			if op == "walk" {
 				if n++; n == 2 {
 					// Change the leader's value and forget the history before
-					// Observe starts its watch.
+					// Observe reads it again.
 					l.Proclaim(t.Context(), "b")
 					st.Forget()
 				}
@@ -310,6 +311,12 @@ func TestRefusals(t *testing.T) {
 		st.Set("/lock/x/conf", `{"v":1,"mode":"mutex","limit":1}`)
 		if _, err := Campaign(t.Context(), p.Session, "x", ""); !errors.Is(err, ErrConf) {
 			t.Error(err)
+		}
+		st.Set("/lock/run/val/1", "{}") // a slot of "doozer run"
+		for _, err := range Observe(t.Context(), p.Client, "run") {
+			if !errors.Is(err, client.ErrIsDir) {
+				t.Fatal(err)
+			}
 		}
 		st.Set("/lock/x/val", "?")
 		for l, err := range Observe(t.Context(), p.Client, "x") {

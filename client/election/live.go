@@ -10,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/leader"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 )
@@ -128,10 +129,10 @@ func endTerm(ctx context.Context, st session.Store, name string, term int64) err
 			}
 			_, err = st.Txn(ctx, t)
 		}
-		if err == nil || !errors.Is(err, client.ErrRevMismatch) && !line.Transient(err) {
+		if err == nil || !errors.Is(err, client.ErrRevMismatch) && !recipe.Transient(err) {
 			return err
 		}
-		if err := line.Pause(ctx); err != nil {
+		if err := recipe.Pause(ctx); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 )
 
@@ -63,10 +64,13 @@ func FollowWith(ctx context.Context, st session.Store, group string, log *slog.L
 		sessions: make(map[string]*followedSession), changed: make(chan struct{}),
 	}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
-	if _, err := f.load(ctx); err != nil {
+	asked := time.Now()
+	v, err := recipe.Read(ctx, st, paths.Glob())
+	if err != nil {
 		f.cancel()
 		return nil, fmt.Errorf("follow group %s: %w", group, err)
 	}
+	f.update(v, asked)
 	f.wg.Go(f.watch)
 	f.wg.Go(f.checkFresh)
 	return f, nil
@@ -119,79 +123,32 @@ func (f *Follower) Catch(ctx context.Context, rev int64) error {
 	return err
 }
 
-// load reads all files. The result includes all changes up to the rev that it
-// returns.
-func (f *Follower) load(ctx context.Context) (int64, error) {
-	asked := time.Now()
-	rev, err := f.st.Rev(ctx)
-	if err != nil {
-		return 0, err
-	}
-	files := make(map[string]client.File)
-	for file, err := range f.st.Walk(ctx, f.paths.Glob()) {
-		if err != nil {
-			return 0, err
-		}
-		files[file.Path] = file
-	}
+// update replaces the files with those of v. They were read after the time asked, or
+// result from the changes since such a read.
+func (f *Follower) update(v recipe.View, asked time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.files, f.confirmed = files, asked
-	f.view.Rev = max(f.view.Rev, rev)
+	if asked.After(f.confirmed) {
+		f.confirmed = asked
+	}
+	f.files, f.view.Rev = maps.Clone(v.Files), max(f.view.Rev, v.Rev)
 	f.rebuild()
-	return rev, nil
 }
 
-// watch applies changes to the view until Close. If the store's watch fails or
-// would have to resync, watch reads all files again, since a resync without a
-// snapshot does not report deleted files.
+// watch keeps the view up to date until Close. It starts over after any error.
 func (f *Follower) watch() {
 	for f.ctx.Err() == nil {
-		err := f.watchOnce()
+		asked := time.Now()
+		err := recipe.Follow(f.ctx, f.st, f.paths.Glob(), func(v recipe.View) bool {
+			f.update(v, asked)
+			return true
+		})
 		if f.ctx.Err() != nil {
 			return
 		}
 		f.log.Warn("the watch of the group failed; starting it again", "err", err)
 		wait.Sleep(f.ctx, freshInterval(f.View().Conf.TTL()))
 	}
-}
-
-func (f *Follower) watchOnce() error {
-	rev, err := f.load(f.ctx)
-	if err != nil {
-		return err
-	}
-	batch := make([]client.Event, 0, 16)
-	for ev, err := range f.st.Watch(f.ctx, f.paths.Glob(), client.From(rev+1), client.NoResync()) {
-		if err != nil {
-			return err
-		}
-		batch = append(batch, ev)
-		if ev.More {
-			continue
-		}
-		f.mu.Lock()
-		changed := false
-		for _, ev := range batch {
-			old, ok := f.files[ev.Path]
-			switch {
-			case ev.Del && ok && old.Rev < ev.Rev:
-				delete(f.files, ev.Path)
-				changed = true
-			case !ev.Del && old.Rev < ev.Rev:
-				f.files[ev.Path] = ev.File
-				changed = true
-			}
-			f.view.Rev = max(f.view.Rev, ev.Rev)
-		}
-		if changed {
-			f.rebuild()
-		}
-		f.mu.Unlock()
-		clear(batch)
-		batch = batch[:0]
-	}
-	return errors.New("the watch ended")
 }
 
 // rebuild builds the view from the files and wakes the waiters. f.mu is held.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Flag is a setting of type T.
@@ -129,7 +130,7 @@ func add[T any](f *Flags, name string, parse func(text string) (T, error)) *sett
 	}}
 	f.cells = append(f.cells, &s.cell)
 	f.update(&s.cell)
-	f.wakeReport()
+	sleep.Wake(f.reportDue)
 	return s
 }
 
@@ -189,7 +190,7 @@ func (f *Flags) finishUse(c *cell, rev int64) {
 	if c.uses[rev]--; c.uses[rev] == 0 {
 		delete(c.uses, rev)
 		if rev != c.rev {
-			f.wakeReport()
+			sleep.Wake(f.reportDue)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package flags
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,8 +12,10 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // ErrBadName means that the name is not valid for a flag or a group. A valid name
@@ -62,7 +65,7 @@ type Flags struct {
 	wg   sync.WaitGroup // for run and its helpers
 	// link is the current connection to the store, or nil.
 	link atomic.Pointer[link]
-	// reportDue wakes report.
+	// reportDue wakes sendReports.
 	reportDue chan struct{}
 
 	mu    sync.Mutex // guards the fields below and all cells
@@ -105,12 +108,8 @@ func Open(ctx context.Context, st session.Store, group string, cfg Config) (*Fla
 	if cfg.Patience <= 0 {
 		cfg.Patience = defaultPatience
 	}
-	if cfg.TTL == 0 {
-		cfg.TTL = session.DefaultTTL
-	}
-	if cfg.Logger == nil {
-		cfg.Logger = slog.New(slog.DiscardHandler)
-	}
+	cfg.TTL = cmp.Or(cfg.TTL, session.DefaultTTL)
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	f := &Flags{st: st, group: group, cfg: cfg, reportDue: make(chan struct{}, 1), changed: make(chan struct{}), settings: make(map[any]any)}
 	life, stop := context.WithCancel(context.Background())
 	f.stop = stop
@@ -178,24 +177,22 @@ func (f *Flags) run(ctx context.Context) {
 	}
 	defer s.Close()
 	for ctx.Err() == nil {
-		file, err := owned.Create(ctx, s, owned.Seen+"/"+f.group, f.record().encode())
+		file, err := owned.Create(ctx, s, owned.FlagReports+"/"+f.group, recipe.JSON(f.report()))
 		if err != nil {
 			f.handleError(ctx, err)
 			continue
 		}
 		life, cancel := context.WithCancel(ctx)
-		stop := make(chan struct{})
 		f.wg.Go(func() {
 			select {
 			case <-file.Lost():
 				cancel()
-			case <-stop:
+			case <-life.Done():
 			}
 		})
 		for life.Err() == nil {
 			f.handleError(life, f.follow(life, file))
 		}
-		close(stop)
 		cancel()
 	}
 }
@@ -218,14 +215,14 @@ func (f *Flags) handleError(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
 	}
-	if !line.Transient(err) && !errors.Is(err, session.ErrLost) {
+	if !recipe.Transient(err) && !errors.Is(err, session.ErrLost) {
 		f.cfg.Logger.Warn("can't follow the flags", "group", f.group, "reason", err)
 		f.mu.Lock()
 		f.err = err
 		f.notify()
 		f.mu.Unlock()
 	}
-	line.Pause(ctx)
+	recipe.Pause(ctx)
 }
 
 // notify wakes callers that wait for a change. The caller holds f.mu.
@@ -248,10 +245,7 @@ func (f *Flags) follow(ctx context.Context, file *owned.File) error {
 		return err
 	}
 	l, connected := &link{file.Life(), span}, false
-	for v, err := range owned.FollowViews(ctx, f.st, Dir+"/*") {
-		if err != nil {
-			return err
-		}
+	use := func(v recipe.View) bool {
 		texts := make(map[string]text, len(v.Files))
 		for _, file := range v.Files {
 			texts[file.Path[len(Dir)+1:]] = text{string(file.Value), file.Rev}
@@ -266,10 +260,11 @@ func (f *Flags) follow(ctx context.Context, file *owned.File) error {
 		if !connected {
 			connected = true
 			wg.Go(func() { f.connect(ctx, l) })
-			wg.Go(func() { f.report(ctx, file) })
+			wg.Go(func() { f.sendReports(ctx, file) })
 		}
+		return true
 	}
-	return ctx.Err()
+	return recipe.Retry(ctx, func() error { return recipe.Follow(ctx, f.st, Dir+"/*", use) })
 }
 
 // connect keeps f.link up to date until ctx is done. l is the first link; each new
@@ -314,13 +309,5 @@ func (f *Flags) apply(rev int64, texts map[string]text) {
 	if news {
 		f.notify()
 	}
-	f.wakeReport()
-}
-
-// wakeReport makes report check for changes.
-func (f *Flags) wakeReport() {
-	select {
-	case f.reportDue <- struct{}{}:
-	default:
-	}
+	sleep.Wake(f.reportDue)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/internal/saved"
 )
 
@@ -78,11 +79,7 @@ func (f *Flags) saveSnapshot() {
 		c.Flags[name] = snapshotText{[]byte(t.text), t.rev}
 	}
 	f.mu.Unlock()
-	body, err := json.Marshal(c)
-	if err == nil {
-		err = saved.Write(f.cfg.Snapshot, body)
-	}
-	if err != nil {
+	if err := saved.Write(f.cfg.Snapshot, recipe.JSON(c)); err != nil {
 		f.cfg.Logger.Warn("can't write the local copy of the flags", "reason", err)
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 )
 
@@ -20,8 +21,8 @@ import (
 // keeps the previous value.
 var ErrRefused = errors.New("value refused")
 
-// seen is the content of the file in which a program reports what it has seen.
-type seen struct {
+// report is the content of the file in which a program reports what it has seen.
+type report struct {
 	V int `json:"v"`
 	// Who describes the program for people.
 	Who string `json:"who"`
@@ -39,20 +40,20 @@ type seen struct {
 	Bad map[string]string `json:"bad,omitempty"`
 }
 
-const seenVersion = 1
+const reportVersion = 1
 
 // has reports whether the program has applied all changes up to rev and uses no
 // earlier value of the flag.
-func (s *seen) has(name string, rev int64) bool {
+func (s *report) has(name string, rev int64) bool {
 	old, uses := s.Old[name]
 	return s.Rev >= rev && (!uses || old >= rev)
 }
 
-// record returns the report of this program.
-func (f *Flags) record() *seen {
+// report returns the report of this program.
+func (f *Flags) report() *report {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := &seen{V: seenVersion, Who: who(), Rev: f.rev, Flags: []string{}, Old: make(map[string]int64), Bad: make(map[string]string)}
+	s := &report{V: reportVersion, Who: who(), Rev: f.rev, Flags: []string{}, Old: make(map[string]int64), Bad: make(map[string]string)}
 	for _, c := range f.cells {
 		s.Flags = append(s.Flags, c.name)
 		if c.invalid != "" {
@@ -69,29 +70,21 @@ func (f *Flags) record() *seen {
 	return s
 }
 
-func (s *seen) encode() []byte {
-	value, err := json.Marshal(s)
-	if err != nil {
-		panic(fmt.Sprintf("flags: encode %+v: %v", s, err)) // can't happen: strings and numbers are always valid
-	}
-	return value
-}
-
 func who() string {
 	host, _ := os.Hostname()
 	return fmt.Sprintf("%s@%s pid %d", filepath.Base(os.Args[0]), host, os.Getpid())
 }
 
-// report writes the program's report to file after each change, until ctx is done.
-func (f *Flags) report(ctx context.Context, file *owned.File) {
+// sendReports writes the program's report to file after each change, until ctx is done.
+func (f *Flags) sendReports(ctx context.Context, file *owned.File) {
 	var last []byte
 	for {
-		s := f.record()
-		if value := s.encode(); !bytes.Equal(value, last) {
+		s := f.report()
+		if value := recipe.JSON(s); !bytes.Equal(value, last) {
 			err := file.Set(ctx, value)
 			if errors.Is(err, client.ErrTooLarge) {
 				s.Flags = nil
-				err = file.Set(ctx, s.encode())
+				err = file.Set(ctx, recipe.JSON(s))
 			}
 			if err == nil {
 				last = value
@@ -116,21 +109,21 @@ func Used(ctx context.Context, st session.Store, group, name string) (bool, erro
 	if err := owned.CheckName(group); err != nil {
 		return false, fmt.Errorf("group: %w", err)
 	}
-	for f, err := range st.Walk(ctx, owned.Seen+"/"+group+"/*") {
+	for f, err := range st.Walk(ctx, owned.FlagReports+"/"+group+"/*") {
 		if err != nil {
 			return false, err
 		}
-		if s, ok := parseSeen(f); ok && (s.Flags == nil || slices.Contains(s.Flags, name)) {
+		if s, ok := parseReport(f); ok && (s.Flags == nil || slices.Contains(s.Flags, name)) {
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
-// parseSeen decodes a program's report. It rejects files that were created by hand.
-func parseSeen(f client.File) (s seen, ok bool) {
+// parseReport decodes a program's report. It rejects files that were created by hand.
+func parseReport(f client.File) (s report, ok bool) {
 	err := json.Unmarshal(f.Value, &s)
-	return s, err == nil && s.V == seenVersion && owned.SessionOf(f.Path) != ""
+	return s, err == nil && s.V == reportVersion && owned.SessionOf(f.Path) != ""
 }
 
 // Await waits until no program of the group uses a value that the flag had before
@@ -151,14 +144,14 @@ func Await(ctx context.Context, st session.Store, group, name string, rev int64,
 	defer cancel()
 	watched := make(map[string]bool)
 	var last []string
-	for files, err := range owned.Follow(ctx, st, owned.Seen+"/"+group+"/*") {
+	for files, err := range owned.Follow(ctx, st, owned.FlagReports+"/"+group+"/*") {
 		if err != nil {
 			return 0, fmt.Errorf("await %s in group %s: %w", name, group, err)
 		}
 		count := 0
 		var pending []string
 		for _, f := range files {
-			s, ok := parseSeen(f)
+			s, ok := parseReport(f)
 			if !ok {
 				continue
 			}

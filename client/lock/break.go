@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 )
@@ -36,7 +37,8 @@ func Break(ctx context.Context, st session.Store, name string, token int64) erro
 }
 
 func breakEntry(ctx context.Context, st session.Store, name string, e line.Entry) error {
-	t := client.Txn{If: []client.Cond{client.Unchanged(e.Path, e.Rev)}, Do: []client.Op{client.DelOp(e.Path)}, Message: "broken by hand"}
+	t := recipe.Delete(e.Path, e.Rev)
+	t.Message = "broken by hand"
 	f, err := st.Get(ctx, session.PathOf(e.Session))
 	switch {
 	case errors.Is(err, client.ErrNotExist):

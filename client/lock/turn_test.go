@@ -1,11 +1,14 @@
 package lock
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
@@ -66,6 +69,32 @@ func TestCosts(t *testing.T) {
 			if got := cost(p); got != want {
 				t.Errorf("after others, time %d: %+v, want %+v", i, got, want)
 			}
+		}
+	})
+}
+
+// withoutAwait is a store whose nodes don't know Await.
+type withoutAwait struct{ session.Store }
+
+func (withoutAwait) Await(context.Context, client.Await) (client.Awaited, error) {
+	return client.Awaited{}, client.ErrBadRequest
+}
+
+// A waiter at a node that is too old gets an error, and leaves the queue.
+func TestNodeTooOld(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		acquire(t, sessiontest.Start(t, st), "x")
+		s, err := session.Open(t.Context(), withoutAwait{st.Client()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		if _, err := Acquire(t.Context(), s, "x"); !errors.Is(err, client.ErrBadRequest) {
+			t.Errorf("got %v, want ErrBadRequest", err)
+		}
+		synctest.Wait()
+		if n := len(st.Files("/lock/x/e/*")); n != 1 {
+			t.Errorf("the queue has %d entries, want only the holder's", n)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 )
@@ -66,19 +67,11 @@ func parseRecord(value []byte) record {
 	return r
 }
 
-func (r record) encode() []byte {
-	value, err := json.Marshal(r)
-	if err != nil {
-		panic(fmt.Sprintf("once: encode %+v: %v", r, err)) // can't happen: years are in range
-	}
-	return value
-}
-
 // write calls txn with a transaction that writes r to the file of cond. If the store
 // has no room for r, write shortens its texts, so that a job continues in a full store.
 func (r *record) write(ctx context.Context, txn func(context.Context, client.Txn) (int64, error), cond client.Cond) (rev int64, err error) {
 	write := func() (int64, error) {
-		return txn(ctx, client.Txn{If: []client.Cond{cond}, Do: []client.Op{client.SetOp(cond.Path, r.encode())}})
+		return txn(ctx, client.Txn{If: []client.Cond{cond}, Do: []client.Op{client.SetOp(cond.Path, recipe.JSON(r))}})
 	}
 	if rev, err = write(); !errors.Is(err, client.ErrTooLarge) {
 		return rev, err
@@ -145,13 +138,11 @@ func List(ctx context.Context, st session.Store) (list []Status, err error) {
 
 // programs returns the sessions of the programs that take part in the runs of a job.
 func programs(ctx context.Context, st session.Store, name string) (ids []string, err error) {
-	for f, err := range st.Walk(ctx, line.Root+"/"+lockName(name)+"/e/*", client.NoValues()) {
-		if err != nil {
-			return nil, err
-		}
+	entries, err := recipe.List(ctx, st, line.Root+"/"+lockName(name)+"/e/*", client.NoValues())
+	for _, f := range entries {
 		ids = append(ids, owned.SessionOf(f.Path))
 	}
-	return ids, nil
+	return ids, err
 }
 
 // isSilent reports whether a session seems to have expired. It returns false if the
@@ -180,7 +171,7 @@ func awaitDeaths(ctx context.Context, st session.Store, name string) error {
 		case len(dead) > 0:
 			return ErrNoProgram
 		default: // a program is between two attempts
-			err = line.Pause(ctx)
+			err = recipe.Pause(ctx)
 		}
 		if err != nil {
 			return err
@@ -247,7 +238,7 @@ func request(ctx context.Context, st session.Store, name string) (rev int64, err
 		}
 		f, err := st.Get(ctx, pathOf(name))
 		if errors.Is(err, client.ErrNotExist) { // the first leader is about to create it
-			if err = line.Pause(ctx); err == nil {
+			if err = recipe.Pause(ctx); err == nil {
 				continue
 			}
 		}

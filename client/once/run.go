@@ -11,14 +11,15 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/election"
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 const (
 	// saveTimeout limits the attempts to record a run after ctx is done.
 	saveTimeout = 5 * time.Second
-	// clockCheck is the longest time between two looks at the clock. A timer would
+	// clockCheck is the longest time between two readings of the clock. A timer would
 	// miss that the clock was set or that the machine was suspended.
 	clockCheck = time.Minute
 	// clockSkew is the accepted difference between the clocks of two machines.
@@ -101,7 +102,7 @@ func Run(ctx context.Context, s *session.Session, name string, job Job) error {
 		switch {
 		case errors.Is(err, client.ErrTooLarge) && r.l != nil: // it has led before
 			r.log("%v", err)
-			if err := owned.Pause(ctx, fullPause); err != nil {
+			if err := sleep.For(ctx, fullPause); err != nil {
 				return err
 			}
 		case !errors.Is(err, errPassOn):
@@ -131,17 +132,8 @@ type runner struct {
 // lead runs the job on its schedule until ctx is done.
 func (r *runner) lead(ctx context.Context, l *election.Leadership) error {
 	r.l = l
-	for {
-		err := r.read(ctx)
-		if err == nil {
-			break
-		}
-		if line.Transient(err) {
-			err = line.Pause(ctx)
-		}
-		if err != nil {
-			return err
-		}
+	if err := recipe.Retry(ctx, func() error { return r.read(ctx) }); err != nil {
+		return err
 	}
 	if r.last.Running != "" {
 		r.log("the run on %s was interrupted, and is repeated", r.last.Running)
@@ -153,7 +145,7 @@ func (r *runner) lead(ctx context.Context, l *election.Leadership) error {
 		}
 		if errors.Is(err, ErrInterrupted) && ctx.Err() == nil {
 			r.log("%v", err)
-			err = line.Pause(ctx)
+			err = recipe.Pause(ctx)
 		}
 		if err != nil {
 			return err
@@ -180,31 +172,26 @@ func (r *runner) read(ctx context.Context) error {
 // store rejects the write if another program leads. Only a request for a run, which
 // save keeps, can change the file in the meantime.
 func (r *runner) save(ctx context.Context, change func(*record)) error {
-	for {
-		next := r.last
-		change(&next)
-		cond := client.Missing(r.path)
-		if r.rev != 0 {
-			cond = client.Unchanged(r.path, r.rev)
+	return recipe.Retry(ctx, func() error {
+		for {
+			next := r.last
+			change(&next)
+			cond := client.Missing(r.path)
+			if r.rev != 0 {
+				cond = client.Unchanged(r.path, r.rev)
+			}
+			rev, err := next.write(ctx, r.l.Txn, cond)
+			if err == nil {
+				r.last, r.rev = next, rev
+			}
+			if !errors.Is(err, client.ErrRevMismatch) {
+				return err
+			}
+			if err := r.refresh(ctx); err != nil {
+				return err
+			}
 		}
-		rev, err := next.write(ctx, r.l.Txn, cond)
-		if err == nil {
-			r.last, r.rev = next, rev
-			return nil
-		}
-		if errors.Is(err, client.ErrRevMismatch) {
-			err = r.refresh(ctx)
-		}
-		if err != nil && !line.Transient(err) {
-			return err
-		}
-		if err != nil {
-			err = line.Pause(ctx)
-		}
-		if err != nil {
-			return err
-		}
-	}
+	})
 }
 
 // refresh reads a request for a run. The leader knows everything else.
@@ -311,7 +298,7 @@ func (r *runner) sleep(ctx context.Context, until time.Time) error {
 			_, err = r.st.Wait(within, r.path, now+1)
 		}
 		if err != nil && within.Err() == nil {
-			line.Pause(within)
+			recipe.Pause(within)
 		}
 		cancel()
 		if ctx.Err() != nil {

@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
+	"path"
 	"strings"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 )
 
 // State is the state of a job.
@@ -86,8 +87,7 @@ const (
 // fullSize returns the size at which the file has room for all states and for the
 // reason.
 func (q *Queue) fullSize(m *Message) int {
-	reason, _ := json.Marshal(m.Reason) // can't fail for a string
-	return len(q.path("", m.ID)) + headerRoom + len(reason) + len(m.Body)
+	return len(q.path("", m.ID)) + headerRoom + len(recipe.JSON(m.Reason)) + len(m.Body)
 }
 
 // write returns the operation that writes the job to path. The file gets m.size, for
@@ -119,14 +119,10 @@ func (q *Queue) withRoom(m Message, write func(Message) error) error {
 }
 
 func (m *Message) header() []byte {
-	line, err := json.Marshal(header{
+	return recipe.JSON(header{
 		V: headerVersion, Tries: m.Tries, TTRms: m.TTR.Milliseconds(), DelayMs: m.delay.Milliseconds(),
 		Reason: m.Reason, MaxTries: m.limits.tries, PauseMs: m.limits.pause.Milliseconds(),
 	})
-	if err != nil {
-		panic(fmt.Sprintf("queue: encode %+v: %v", *m, err)) // can't happen: numbers are always valid
-	}
-	return line
 }
 
 // parse decodes a job's file. If the file has no header, it was created by hand and
@@ -141,8 +137,8 @@ func parse(f client.File) Message {
 		m.delay = time.Duration(h.DelayMs) * time.Millisecond
 		m.Reason, m.limits = h.Reason, limits{h.MaxTries, time.Duration(h.PauseMs) * time.Millisecond}
 	}
-	dir, name := splitPath(f.Path)
-	if strings.HasSuffix(dir, "/"+string(Reserved)) {
+	dir, name := path.Split(f.Path)
+	if strings.HasSuffix(dir, "/"+string(Reserved)+"/") {
 		if parts := strings.SplitN(name, "-", 3); len(parts) == 3 {
 			name = parts[2]
 		}
@@ -153,9 +149,7 @@ func parse(f client.File) Message {
 
 // failed returns the job after a failed try, and its next state.
 func (m Message) failed(reason string) (Message, State) {
-	if len(reason) > maxReason {
-		reason = reason[:maxReason]
-	}
+	reason = reason[:min(len(reason), maxReason)]
 	l := m.limits
 	m.Reason, m.limits, m.delay = strings.ToValidUTF8(reason, "?"), limits{}, 0
 	switch {
@@ -166,9 +160,4 @@ func (m Message) failed(reason string) (Message, State) {
 		return m, Delayed
 	}
 	return m, Ready
-}
-
-func splitPath(path string) (dir, name string) {
-	i := strings.LastIndexByte(path, '/')
-	return path[:i], path[i+1:]
 }

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 )
@@ -66,19 +68,19 @@ func (q *Queue) Reserve(ctx context.Context, s *session.Session) (*Job, error) {
 	})
 	s.Background(q.lockName(), func(ctx context.Context) { q.runKeeper(ctx, s) })
 	for {
-		job, err := q.next(ctx, s)
-		if err == nil {
-			return job, nil
-		}
-		if line.Transient(err) && ctx.Err() == nil {
-			err = line.Pause(ctx)
-		}
+		var job *Job
+		err := recipe.Retry(ctx, func() (err error) {
+			job, err = q.next(ctx, s)
+			return err
+		})
 		switch {
+		case err == nil:
+			return job, nil
 		case errors.Is(context.Cause(ctx), client.ErrDenied):
 			return nil, q.wrap(context.Cause(ctx))
 		case ctx.Err() != nil:
 			return nil, q.wrap(ctx.Err())
-		case err != nil && !errors.Is(err, session.ErrLost) && !errors.Is(err, client.ErrNotExist):
+		case !errors.Is(err, session.ErrLost) && !errors.Is(err, client.ErrNotExist):
 			return nil, q.wrap(err)
 		}
 	}
@@ -115,7 +117,7 @@ func isFull(within context.Context, err error) bool {
 // takeFirst waits until a job is ready, and reserves it. It creates no file, so workers
 // can empty a store that is full.
 func (q *Queue) takeFirst(ctx context.Context, s *session.Session) (*Job, error) {
-	// Look at the session again from time to time, because it may be closed.
+	// Check the session again from time to time, because it may be closed.
 	waiting, cancel := context.WithTimeout(ctx, fullPause)
 	defer cancel()
 	m, waitErr := q.waitReady(waiting)
@@ -146,17 +148,11 @@ func (q *Queue) take(ctx context.Context, by owner, m Message) (*Job, error) {
 // grab reserves a random one of the first grabThreshold ready jobs, so that workers
 // need not wait for each other. If fewer jobs are ready, it returns no job.
 func (q *Queue) grab(ctx context.Context, s *session.Session) (*Job, error) {
-	var jobs []string
-	for f, err := range q.st.Walk(ctx, q.dir(Ready)+"/*", client.Limit(grabThreshold), client.NoValues()) {
-		if err != nil {
-			return nil, err
-		}
-		jobs = append(jobs, f.Path)
+	jobs, err := recipe.List(ctx, q.st, q.dir(Ready)+"/*", client.Limit(grabThreshold), client.NoValues())
+	if err != nil || len(jobs) < grabThreshold {
+		return nil, err
 	}
-	if len(jobs) < grabThreshold {
-		return nil, nil
-	}
-	f, err := q.st.Get(ctx, jobs[rand.IntN(grabThreshold)])
+	f, err := q.st.Get(ctx, jobs[rand.IntN(grabThreshold)].Path)
 	if err != nil {
 		return nil, err
 	}
@@ -186,12 +182,11 @@ func (q *Queue) waitInLine(ctx context.Context, s *session.Session) (*Job, error
 	if err != nil {
 		return nil, err
 	}
-	_, place := splitPath(p.Path()) // <session>-<n>
 	if owned.SessionOf(p.Path()) != life.ID() {
 		return nil, session.ErrLost
 	}
 	// The store rejects the reservation if this worker is no longer in the queue.
-	return q.reserve(within, owner{s, life}, m, place, p.Release)
+	return q.reserve(within, owner{s, life}, m, path.Base(p.Path()), p.Release)
 }
 
 // reserve changes the state of a ready job to reserved. name has the form
@@ -232,7 +227,7 @@ func (q *Queue) waitReady(ctx context.Context) (Message, error) {
 		if !errors.Is(err, ErrEmpty) {
 			return m, err
 		}
-		if from == 0 { // look again to find jobs that were put before the watch starts
+		if from == 0 { // read again to find jobs that were put before the watch starts
 			rev, err := q.st.Rev(ctx)
 			if err != nil {
 				return Message{}, err

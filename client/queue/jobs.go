@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"strings"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 )
 
 // Jobs yields the jobs in a state, in the order in which workers get them. It stops
@@ -70,7 +72,7 @@ func (q *Queue) KickJob(ctx context.Context, id string) error {
 // error wraps ErrEmpty.
 func (q *Queue) Delete(ctx context.Context, id string) error {
 	return q.change(ctx, id, []State{Buried, Delayed, Ready}, func(m Message, _ State) error {
-		_, err := q.st.Txn(ctx, client.Txn{If: []client.Cond{client.Unchanged(m.Path, m.rev)}, Do: []client.Op{client.DelOp(m.Path)}})
+		_, err := q.st.Txn(ctx, recipe.Delete(m.Path, m.rev))
 		return err
 	})
 }
@@ -106,17 +108,11 @@ func (q *Queue) change(ctx context.Context, id string, states []State, fn func(M
 	}
 }
 
-// oneOf returns a text like "buried, delayed or ready".
+// oneOf returns a text for two or more states, like "buried, delayed or ready".
 func oneOf(states []State) (text string) {
-	for i, s := range states {
-		switch i {
-		case 0:
-		case len(states) - 1:
-			text += " or "
-		default:
-			text += ", "
-		}
-		text += string(s)
+	last := len(states) - 1
+	for _, s := range states[:last] {
+		text += string(s) + ", "
 	}
-	return text
+	return strings.TrimSuffix(text, ", ") + " or " + string(states[last])
 }

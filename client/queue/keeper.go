@@ -9,9 +9,10 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // sessionWatchDelay is the time after which the keeper starts to watch the session
@@ -38,7 +39,7 @@ func (q *Queue) runKeeper(ctx context.Context, s *session.Session) {
 			default: // no worker waits; the next attempt reports it
 			}
 		}
-		line.Pause(ctx)
+		recipe.Pause(ctx)
 	}
 }
 
@@ -63,7 +64,7 @@ func (q *Queue) keepWithoutLock(ctx context.Context, s *session.Session) (*lock.
 		defer cancel()
 		q.followAll(ctx, ctx)
 	})
-	for owned.Pause(ctx, fullPause) == nil {
+	for sleep.For(ctx, fullPause) == nil {
 		if lk, full, err := q.lockKeeper(ctx, s, lock.Try); !full {
 			return lk, err
 		}
@@ -117,13 +118,13 @@ func (q *Queue) follow(ctx context.Context, s State) {
 func (q *Queue) makeReady(ctx context.Context, m Message) {
 	to := Ready
 	if m.delay > 0 {
-		owned.Pause(ctx, time.Until(m.Since.Add(m.delay)))
+		sleep.For(ctx, time.Until(m.Since.Add(m.delay)))
 		m.delay = 0
 	} else {
 		m, to = m.failed(q.awaitFailure(ctx, &m))
 	}
-	for ctx.Err() == nil && line.Transient(q.move(ctx, &m, to)) {
-		line.Pause(ctx)
+	if ctx.Err() == nil {
+		_ = recipe.Retry(ctx, func() error { return q.move(ctx, &m, to) })
 	}
 }
 
@@ -133,7 +134,7 @@ func (q *Queue) awaitFailure(ctx context.Context, m *Message) (reason string) {
 	// The worker stops first if both clocks run at the same speed within 5 %.
 	late, cancel := context.WithTimeout(ctx, m.TTR+m.TTR/20)
 	defer cancel()
-	if id := owned.SessionOf(m.Path); id != "" && owned.Pause(late, sessionWatchDelay) == nil && session.AwaitDeath(late, q.st, id) == nil {
+	if id := owned.SessionOf(m.Path); id != "" && sleep.For(late, sessionWatchDelay) == nil && session.AwaitDeath(late, q.st, id) == nil {
 		return "its worker died"
 	}
 	<-late.Done()

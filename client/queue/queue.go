@@ -201,19 +201,16 @@ type Stats struct {
 // the queue.
 func (q *Queue) Stats(ctx context.Context) (Stats, error) {
 	var s Stats
-	for state, n := range map[State]*int{Ready: &s.Ready, Reserved: &s.Reserved, Delayed: &s.Delayed, Buried: &s.Buried} {
-		for _, err := range q.st.Walk(ctx, q.dir(state)+"/*", client.NoValues()) {
+	for dir, n := range map[string]*int{
+		q.dir(Ready): &s.Ready, q.dir(Reserved): &s.Reserved, q.dir(Delayed): &s.Delayed, q.dir(Buried): &s.Buried,
+		line.Root + "/" + q.lockName() + "/e": &s.Waiting,
+	} {
+		for _, err := range q.st.Walk(ctx, dir+"/*", client.NoValues()) {
 			if err != nil {
 				return Stats{}, q.wrap(err)
 			}
 			*n++
 		}
-	}
-	for _, err := range q.st.Walk(ctx, line.Root+"/"+q.lockName()+"/e/*", client.NoValues()) {
-		if err != nil {
-			return Stats{}, q.wrap(err)
-		}
-		s.Waiting++
 	}
 	return s, nil
 }

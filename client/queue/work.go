@@ -2,11 +2,10 @@ package queue
 
 import (
 	"context"
-	"errors"
 	"time"
 
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
 )
 
 // Work reserves jobs, one at a time, and calls fn for each. If fn returns nil, Work
@@ -43,15 +42,12 @@ func (q *Queue) Work(ctx context.Context, s *session.Session, pause time.Duratio
 
 // settle calls end until it succeeds or the job is no longer reserved.
 func (j *Job) settle(ctx context.Context, end func(ctx context.Context) error) error {
-	for j.ctx.Err() == nil {
-		err := end(ctx)
-		if err == nil || errors.Is(err, session.ErrLost) {
-			return nil
-		}
-		if !line.Transient(err) {
-			return err
-		}
-		_ = line.Pause(j.ctx) // the loop checks j.ctx
+	if j.ctx.Err() != nil {
+		return nil
 	}
-	return nil
+	err := recipe.Retry(j.ctx, func() error { return end(ctx) })
+	if j.ctx.Err() != nil { // it is also cancelled if end finds that the job is lost
+		return nil
+	}
+	return err
 }

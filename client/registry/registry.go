@@ -12,6 +12,7 @@ import (
 	"unicode"
 
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 )
@@ -143,16 +144,7 @@ func (m *Member) run(ctx context.Context) {
 	defer wg.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	wg.Go(func() {
-		g := owned.NewGuard(m.s.Store(), m.s.ID, new(owned.Brake).Wait)
-		defer g.Close()
-		for files, err := range owned.Follow(ctx, m.s.Store(), dirOf(m.name)+"/*") {
-			if err != nil {
-				return
-			}
-			g.Update(files)
-		}
-	})
+	wg.Go(func() { owned.NewGuard(m.s.Store(), m.s.ID, new(owned.Brake).Wait).Run(ctx, dirOf(m.name)) })
 	for m.awaitLoss(ctx) && m.rejoin(ctx) {
 	}
 }
@@ -188,11 +180,11 @@ func (m *Member) rejoin(ctx context.Context) bool {
 			return true
 		case errors.Is(err, session.ErrClosed) || ctx.Err() != nil:
 			return false
-		case !reported && !line.Transient(err): // once, because each error names another file
+		case !reported && !recipe.Transient(err): // once, because each error names another file
 			reported = true
 			m.report(err)
 		}
-		if line.Pause(ctx) != nil {
+		if recipe.Pause(ctx) != nil {
 			return false
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -77,7 +78,7 @@ func (w *monitor) run(ctx context.Context) (dead bool, err error) {
 	}()
 	for {
 		pause, dead := w.poll(ctx)
-		if dead || w.stopOnHeartbeat && (w.revsSeen > 1 || w.kept) {
+		if dead || w.stopOnHeartbeat && (w.revCount > 1 || w.kept) {
 			return dead, nil
 		}
 		exited := w.watchExit(ctx)
@@ -100,10 +101,10 @@ func (w *monitor) run(ctx context.Context) (dead bool, err error) {
 type monitor struct {
 	st   Store
 	path string
-	// stopOnHeartbeat makes run return at the first heartbeat. revsSeen counts the
+	// stopOnHeartbeat makes run return at the first heartbeat. revCount counts the
 	// revs of the file that were seen, so it exceeds 1 after a heartbeat.
 	stopOnHeartbeat bool
-	revsSeen        int
+	revCount        int
 	// awaitOwner makes run wait until the owner has noticed that the file is gone.
 	// goneSince is the time at which it was first missing.
 	awaitOwner bool
@@ -124,9 +125,9 @@ type monitor struct {
 	// exitIgnored is set when the access rules require to wait for the TTL anyway.
 	ownerExited, exitIgnored bool
 	// watchExit creates both channels when it starts the goroutine that calls
-	// awaitExit. exitSeen is closed when awaitExit reports that the processes have
+	// awaitExit. exited is closed when awaitExit reports that the processes have
 	// exited, and exitDone when this goroutine returns.
-	exitSeen, exitDone chan struct{}
+	exited, exitDone chan struct{}
 }
 
 // ownerState is the owner's state according to the heartbeats that a monitor has
@@ -145,7 +146,7 @@ func (w *monitor) report(now time.Time) {
 	switch {
 	case now.Sub(w.unchangedSince) > w.times().Gap && !w.kept:
 		state = silent
-	case w.revsSeen > 1 || w.kept:
+	case w.revCount > 1 || w.kept:
 		state = alive
 	}
 	if state != w.reported && w.notify != nil {
@@ -220,7 +221,7 @@ func (w *monitor) observe(f client.File, now time.Time) {
 		return
 	}
 	w.rev = f.Rev
-	w.revsSeen++
+	w.revCount++
 	r, err := ParseRecord(f.Value)
 	if err != nil {
 		// The owner's TTL is unknown, so assume the longest.
@@ -257,11 +258,9 @@ func (w *monitor) deleteFile(ctx context.Context) error {
 
 // deleteSession deletes a session file if it is still at rev.
 func deleteSession(ctx context.Context, st Store, path string, rev int64) error {
-	_, err := st.Txn(ctx, client.Txn{
-		If:      []client.Cond{client.Unchanged(path, rev)},
-		Do:      []client.Op{client.DelOp(path)},
-		Message: "session expired",
-	})
+	t := recipe.Delete(path, rev)
+	t.Message = "session expired"
+	_, err := st.Txn(ctx, t)
 	return err
 }
 
@@ -272,14 +271,14 @@ func (w *monitor) watchExit(ctx context.Context) <-chan struct{} {
 	if w.ownerExited || w.exitIgnored {
 		return nil
 	}
-	if w.exitSeen == nil && w.rev != 0 {
-		w.exitSeen, w.exitDone = make(chan struct{}), make(chan struct{})
+	if w.exited == nil && w.rev != 0 {
+		w.exited, w.exitDone = make(chan struct{}), make(chan struct{})
 		go func(r Record) {
 			defer close(w.exitDone)
 			if awaitExit(ctx, &r) == nil {
-				close(w.exitSeen)
+				close(w.exited)
 			}
 		}(w.record)
 	}
-	return w.exitSeen
+	return w.exited
 }

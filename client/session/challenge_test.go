@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -113,7 +114,7 @@ func TestPausedChallenger(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		w := monitor{st: st.Client(), path: PathOf("x")}
 		r := Record{V: 1, TTLms: 10000}
-		st.Set(PathOf("x"), string(r.encode()))
+		st.Set(PathOf("x"), string(recipe.JSON(r)))
 		w.poll(t.Context())
 		time.Sleep(time.Hour)
 		if _, dead := w.poll(t.Context()); dead || len(st.Files(PathOf("x"))) == 0 {
@@ -267,7 +268,7 @@ func TestExitOfProcess(t *testing.T) {
 	}
 
 	st := fakestore.New()
-	st.Set(PathOf("x"), string(r.encode()))
+	st.Set(PathOf("x"), string(recipe.JSON(r)))
 	died := make(chan error, 1)
 	go func() { died <- AwaitDeath(t.Context(), st.Client(), "x") }()
 	sleeper.Process.Kill() // it remains a zombie until Wait
@@ -304,7 +305,7 @@ func TestEndExited(t *testing.T) {
 		if id == "kept" {
 			r.TTLms = 0
 		}
-		st.Set(PathOf(id), string(r.encode()))
+		st.Set(PathOf(id), string(recipe.JSON(r)))
 		if id != "runs" {
 			p.Process.Kill()
 		}

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // discards is the queue of files that the session must still delete, because other
@@ -28,10 +28,6 @@ type discard struct {
 	rev int64
 }
 
-func (d *discards) init() {
-	d.room, d.added, d.done = make(chan struct{}), make(chan struct{}, 1), make(chan struct{})
-}
-
 // Discard deletes the file at path in the background. It retries until the file is
 // known to be gone or the session is closed. Files that are discarded at about the
 // same time are deleted in one transaction.
@@ -49,10 +45,7 @@ func (d *discards) add(items ...discard) {
 	d.mu.Lock()
 	d.list = append(d.list, items...)
 	d.mu.Unlock()
-	select {
-	case d.added <- struct{}{}:
-	default:
-	}
+	sleep.Wake(d.added)
 }
 
 // Attach makes the session delete the file at path when the life ends, unless
@@ -114,17 +107,11 @@ func (s *Session) deleteDiscards() {
 	for last := false; !last; {
 		select {
 		case <-s.discards.added:
-		case <-s.stop:
+		case <-s.heartbeatCtx.Done():
 			last = true
 		}
 		for s.deleteAll(last) && !last {
-			t := time.NewTimer(s.cfg.times.Retry)
-			select {
-			case <-t.C:
-			case <-s.stop:
-				last = true
-			}
-			t.Stop()
+			last = sleep.For(s.heartbeatCtx, s.cfg.times.Retry) != nil
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // sendHeartbeats sends heartbeats until the life ends, and returns the reason. It
-// returns nil when stop is closed and ErrKept when the session is kept.
-func (l *Life) sendHeartbeats(ctx context.Context, stop <-chan struct{}) error {
+// returns nil when ctx is done and ErrKept when the session is kept.
+func (l *Life) sendHeartbeats(ctx context.Context) error {
 	cfg := &l.s.cfg
 	t := time.NewTimer(cfg.nextHeartbeat(time.Now()))
 	defer t.Stop()
@@ -21,7 +21,7 @@ func (l *Life) sendHeartbeats(ctx context.Context, stop <-chan struct{}) error {
 			regular = false
 		case <-l.restored:
 			return errRestored
-		case <-stop:
+		case <-ctx.Done():
 			return nil
 		}
 		var maxDelay time.Duration

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Life is the lifetime of one session file, from its creation to its deletion. When
@@ -193,12 +195,7 @@ func (l *Life) Fence(ctx context.Context) error {
 }
 
 // Poke sends a heartbeat at once, to find out whether the file still exists.
-func (l *Life) Poke() {
-	select {
-	case l.poke <- struct{}{}:
-	default:
-	}
-}
+func (l *Life) Poke() { sleep.Wake(l.poke) }
 
 // expireSpan ends the span if its deadline has passed. The caller holds l.mu.
 func (l *Life) expireSpan() {
@@ -272,7 +269,7 @@ func (l *Life) prepareHeartbeat() (sent time.Duration, mark string) {
 func (l *Life) write(ctx context.Context, cond client.Cond, maxDelay time.Duration) (int64, error) {
 	return l.s.st.Txn(ctx, client.Txn{
 		If:       []client.Cond{cond},
-		Do:       []client.Op{client.SetOp(l.path, l.record.encode())},
+		Do:       []client.Op{client.SetOp(l.path, recipe.JSON(&l.record))},
 		MaxDelay: maxDelay,
 	})
 }
@@ -337,7 +334,7 @@ func (l *Life) acknowledge(beat, rev int64, sent time.Duration, kept bool) {
 	deadline := l.deadline
 	if l.span == nil && l.err == nil && l.s.cfg.clock() < deadline {
 		l.span, l.cancelSpan = context.WithCancelCause(context.Background())
-		l.s.wake()
+		sleep.Wake(l.s.spanChanged)
 	}
 	l.notify()
 	l.mu.Unlock()

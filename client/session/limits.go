@@ -24,6 +24,8 @@ const (
 	// ignored.
 	maxAtClose = 256
 
+	// sweepInterval is the average time between two sweeps by all sessions together.
+	sweepInterval = time.Minute
 	// sweepConcurrency is the number of sessions that a sweep checks concurrently.
 	sweepConcurrency = 64
 

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/doozer-store/doozer/internal/timing"
@@ -118,6 +117,6 @@ func (c *config) record() Record {
 		return r
 	}
 	r.Host = host
-	r.Boot, r.NS, r.Procs = identify(append([]int{os.Getpid()}, slices.Clone(c.pids)...))
+	r.Boot, r.NS, r.Procs = identify(append([]int{os.Getpid()}, c.pids...))
 	return r
 }

@@ -61,13 +61,3 @@ func ParseRecord(value []byte) (Record, error) {
 	}
 	return r, nil
 }
-
-// encode returns the content of the file. It can't fail, because a record contains
-// only text and numbers.
-func (r *Record) encode() []byte {
-	value, err := json.Marshal(r)
-	if err != nil {
-		panic(fmt.Sprintf("session: encode %+v: %v", *r, err))
-	}
-	return value
-}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Session keeps a client's session alive until Close is called. If the session is
@@ -17,31 +19,31 @@ type Session struct {
 	st  Store
 	cfg config
 
-	// Close closes stop and cancels heartbeatCtx. It cancels ctx when everything
-	// has been deleted, or after closeTimeout.
+	// Close cancels heartbeatCtx at once. It cancels ctx when everything has been
+	// deleted, or after closeTimeout.
 	ctx            context.Context
 	cancel         context.CancelFunc
 	heartbeatCtx   context.Context
 	stopHeartbeats context.CancelFunc
-	stop           chan struct{}
 	once           sync.Once
 	wg             sync.WaitGroup
 	// spanChanged wakes watchDeadline.
 	spanChanged chan struct{}
 
-	mu      sync.Mutex // guards the fields below
+	mu      sync.Mutex // guards the fields below, except discards
 	current *Life      // the latest life, which may have ended
 	changed chan struct{}
 	closed  bool
 	// full is the result of Full, and setFull cancels it.
 	full    context.Context
 	setFull context.CancelCauseFunc
+	// The arguments of AtClose, AfterSweep, Background and Remember, by key.
+	atClose    map[string]func(context.Context)
+	cleaners   map[string]func(context.Context, Store) error
+	background map[string]bool
+	cache      map[string]any
 
 	discards discards
-	cache    cache
-	// Used by background.go and guarded by mu.
-	atClose    map[string]func(context.Context)
-	background map[string]bool
 }
 
 // Open starts a session by creating a file in /session. The session rewrites this
@@ -52,8 +54,12 @@ func Open(ctx context.Context, st Store, opts ...Option) (*Session, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open session: %w", err)
 	}
-	s := &Session{st: st, cfg: cfg, stop: make(chan struct{}), spanChanged: make(chan struct{}, 1), changed: make(chan struct{})}
-	s.discards.init()
+	s := &Session{
+		st: st, cfg: cfg, spanChanged: make(chan struct{}, 1), changed: make(chan struct{}),
+		atClose: map[string]func(context.Context){}, cleaners: map[string]func(context.Context, Store) error{},
+		background: map[string]bool{}, cache: map[string]any{},
+		discards: discards{room: make(chan struct{}), added: make(chan struct{}, 1), done: make(chan struct{})},
+	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.heartbeatCtx, s.stopHeartbeats = context.WithCancel(s.ctx)
 	s.full, s.setFull = context.WithCancelCause(context.Background())
@@ -86,20 +92,16 @@ func (s *Session) Close() error {
 		s.mu.Lock()
 		s.closed = true
 		s.mu.Unlock()
-		close(s.stop)
 		s.stopHeartbeats()
 		limit := time.AfterFunc(closeTimeout(s.cfg.ttl), s.cancel)
 		defer limit.Stop()
 		s.wg.Wait()
 		s.cancel()
 		s.mu.Lock()
-		last := s.current
+		err = s.current.err
 		s.mu.Unlock()
-		if last != nil {
-			err = last.err
-			if errors.Is(err, ErrClosed) || errors.Is(err, ErrLost) {
-				err = nil
-			}
+		if errors.Is(err, ErrClosed) || errors.Is(err, ErrLost) {
+			err = nil
 		}
 	})
 	return err
@@ -146,14 +148,12 @@ func (s *Session) Life(ctx context.Context) (*Life, error) {
 		if closed {
 			return nil, ErrClosed
 		}
-		select {
-		case <-l.dead:
-		default:
+		if !l.over() {
 			return l, nil
 		}
 		select {
 		case <-changed:
-		case <-s.stop:
+		case <-s.heartbeatCtx.Done():
 			return nil, ErrClosed
 		case <-ctx.Done():
 			return nil, ctx.Err()
@@ -191,7 +191,7 @@ func (s *Session) setCurrent(l *Life) {
 	close(s.changed)
 	s.changed = make(chan struct{})
 	s.mu.Unlock()
-	s.wake()
+	sleep.Wake(s.spanChanged)
 }
 
 // run sends heartbeats for one life after another until the session is closed or
@@ -204,7 +204,7 @@ func (s *Session) run(l *Life) {
 			}
 			s.setCurrent(l)
 		}
-		err := l.sendHeartbeats(s.heartbeatCtx, s.stop)
+		err := l.sendHeartbeats(s.heartbeatCtx)
 		if errors.Is(err, ErrKept) {
 			return // Close must not delete the file
 		}
@@ -234,11 +234,7 @@ func (s *Session) createNext() *Life {
 			return l
 		}
 		s.noteFull(err)
-		t := time.NewTimer(s.cfg.times.Retry)
-		select {
-		case <-t.C:
-		case <-s.stop:
-			t.Stop()
+		if sleep.For(s.heartbeatCtx, s.cfg.times.Retry) != nil {
 			return nil
 		}
 	}
@@ -264,10 +260,7 @@ func (s *Session) deleteFile(l *Life) error {
 	l.mu.Unlock()
 	<-s.discards.done
 	for {
-		_, err := s.st.Txn(s.ctx, client.Txn{
-			If: []client.Cond{client.Unchanged(l.path, l.Rev())},
-			Do: []client.Op{client.DelOp(l.path)},
-		})
+		_, err := s.st.Txn(s.ctx, recipe.Delete(l.path, l.Rev()))
 		if errors.Is(err, client.ErrRevMismatch) {
 			// Either a heartbeat was applied but its reply was lost, or another
 			// client has deleted the file.
@@ -302,16 +295,8 @@ func (s *Session) watchDeadline() {
 		select {
 		case <-t.C:
 		case <-s.spanChanged:
-		case <-s.stop:
+		case <-s.heartbeatCtx.Done():
 			return
 		}
-	}
-}
-
-// wake makes watchDeadline check the current span.
-func (s *Session) wake() {
-	select {
-	case s.spanChanged <- struct{}{}:
-	default:
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 )
 
 // clock is a session clock that can jump ahead of Go's timers, as after a
@@ -234,7 +235,7 @@ func TestCopy(t *testing.T) {
 		s := open(t, st.Client())
 		l, ctx := span(t, s)
 		r := Record{V: 1, TTLms: 10000, Beat: 7, Mark: "another"}
-		st.Set(l.Path(), string(r.encode()))
+		st.Set(l.Path(), string(recipe.JSON(r)))
 		l.Poke()
 		<-l.Dead()
 		if live(ctx) || !errors.Is(context.Cause(ctx), errForeign) {

@@ -3,45 +3,70 @@ package session
 import (
 	"context"
 	"errors"
-	"sync"
-	"time"
+	"maps"
+	"path"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // If an owner dies without closing its session, clients that wait for what it holds
-// end the session. The functions in this file end sessions that no client waits
-// for.
+// end the session; see expiry.go. Sweeps end the sessions that no client waits for, and
+// delete what they have left behind.
+
+// AfterSweep makes the session sweep periodically until it is closed. After each Sweep
+// it calls clean, which deletes the files of sessions that are gone. All sessions
+// together sweep about once a minute. A later call with the same key replaces the
+// function. AfterSweep is for recipes.
+func (s *Session) AfterSweep(key string, clean func(context.Context, Store) error) {
+	s.mu.Lock()
+	s.cleaners[key] = clean
+	s.mu.Unlock()
+	s.Background("sweep", s.sweep)
+}
+
+// sweep runs until ctx is done. It ignores errors, because the next sweep tries again.
+func (s *Session) sweep(ctx context.Context) {
+	sessions := func() int {
+		list, _ := recipe.List(ctx, s.st, Dir+"/*", client.NoValues(), client.Local())
+		return len(list)
+	}
+	recipe.Sweep(ctx, sweepInterval, sessions, func() {
+		Sweep(ctx, s.st)
+		s.mu.Lock()
+		cleaners := maps.Clone(s.cleaners)
+		s.mu.Unlock()
+		for _, clean := range cleaners {
+			_ = clean(ctx, s.st)
+		}
+	})
+}
 
 // Sweep ends the sessions that have expired, by the same rules as AwaitDeath. It
 // takes at least DefaultTTL, and longer if it ends a session with a longer TTL. It
-// returns the number of sessions that it found.
+// returns the number of sessions that it found. Sessions that use locks, services,
+// barriers or flags call it by themselves.
 func Sweep(ctx context.Context, st Store) (int, error) {
-	before, err := sessions(ctx, st, client.NoValues(), client.Local())
+	before, err := recipe.List(ctx, st, Dir+"/*", client.NoValues(), client.Local())
 	if err != nil {
 		return 0, err
 	}
-	t := time.NewTimer(DefaultTTL)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-		return 0, ctx.Err()
+	if err := sleep.For(ctx, DefaultTTL); err != nil {
+		return 0, err
 	}
 	revs := make(map[string]int64, len(before))
 	for _, f := range before {
 		revs[f.Path] = f.Rev
 	}
-	after, err := sessions(ctx, st)
-	if err != nil {
-		return 0, err
-	}
-	return len(after), forEach(after, func(f client.File) error {
+	return forEach(ctx, st, func(f client.File) error {
 		r, err := ParseRecord(f.Value)
 		if revs[f.Path] != f.Rev || err == nil && r.Kept() {
 			return nil
 		}
-		_, err = Challenge(ctx, st, f.Path[len(Dir)+1:])
+		_, err = Challenge(ctx, st, path.Base(f.Path))
 		return err
 	})
 }
@@ -49,11 +74,7 @@ func Sweep(ctx context.Context, st Store) (int, error) {
 // EndExited ends the sessions of processes that ran on this host and have exited.
 // It does not wait for their TTL.
 func EndExited(ctx context.Context, st Store) error {
-	list, err := sessions(ctx, st)
-	if err != nil {
-		return err
-	}
-	return forEach(list, func(f client.File) error {
+	_, err := forEach(ctx, st, func(f client.File) error {
 		r, err := ParseRecord(f.Value)
 		if err != nil || r.Kept() || !mayHaveExited(&r) {
 			return nil
@@ -69,42 +90,20 @@ func EndExited(ctx context.Context, st Store) error {
 		}
 		return err
 	})
+	return err
 }
 
-// sessions returns all session files.
-func sessions(ctx context.Context, st Store, opts ...client.ReadOption) (list []client.File, err error) {
-	for f, err := range st.Walk(ctx, Dir+"/*", opts...) {
-		if err != nil {
-			return nil, err
-		}
-		list = append(list, f)
+// forEach calls fn concurrently for each session file. It returns the number of files
+// and the first error.
+func forEach(ctx context.Context, st Store, fn func(client.File) error) (int, error) {
+	list, err := recipe.List(ctx, st, Dir+"/*")
+	if err != nil {
+		return 0, err
 	}
-	return list, nil
-}
-
-// forEach calls fn for each file, up to sweepConcurrency calls at a time, and
-// returns the first error.
-func forEach(list []client.File, fn func(client.File) error) error {
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, sweepConcurrency)
-	failed := make(chan error, 1)
+	var g errgroup.Group
+	g.SetLimit(sweepConcurrency)
 	for _, f := range list {
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			if err := fn(f); err != nil {
-				select {
-				case failed <- err:
-				default:
-				}
-			}
-		})
+		g.Go(func() error { return fn(f) })
 	}
-	wg.Wait()
-	select {
-	case err := <-failed:
-		return err
-	default:
-		return nil
-	}
+	return len(list), g.Wait()
 }

@@ -4,6 +4,7 @@ package leader
 import (
 	"encoding/json"
 
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session/line"
 )
 
@@ -25,8 +26,7 @@ func Path(name string) string { return line.Root + "/" + name + "/val" }
 
 // Encode returns the content of the file for a term and the text of its leader.
 func Encode(term int64, text string) []byte {
-	content, _ := json.Marshal(value{V: version, Term: term, Value: text}) // can't fail for numbers and text
-	return content
+	return recipe.JSON(value{V: version, Term: term, Value: text})
 }
 
 // Decode is the inverse of Encode. The term is 0 if content is empty or invalid.

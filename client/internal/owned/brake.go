@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // RemovalWindow is the period in which at most a third of the instances is removed
@@ -25,7 +27,7 @@ func (b *Brake) Wait(ctx context.Context, instances func() int) error {
 		if pause == 0 {
 			return ctx.Err()
 		}
-		if err := Pause(ctx, pause); err != nil {
+		if err := sleep.For(ctx, pause); err != nil {
 			return err
 		}
 	}

@@ -55,6 +55,17 @@ func (g *Guard) Update(files []client.File) {
 	g.updateWatches()
 }
 
+// Run keeps g up to date with the files in dir, until ctx is done or the store rejects
+// the watch. Then it closes g.
+func (g *Guard) Run(ctx context.Context, dir string) {
+	defer g.Close()
+	for files, err := range Follow(ctx, g.st, dir+"/*") {
+		if err == nil {
+			g.Update(files)
+		}
+	}
+}
+
 // Represent makes g act for the session id during d, because its owner runs no
 // Guard. If that session owns the oldest file, g watches all sessions.
 func (g *Guard) Represent(id string, d time.Duration) {
@@ -112,7 +123,7 @@ func (g *Guard) watch(ctx context.Context, f client.File) {
 		g.updateWatches() // another file is now the oldest with a live session
 	}
 	g.mu.Unlock()
-	if Pause(ctx, closeGrace) != nil || g.hold != nil && g.hold(ctx, g.count) != nil {
+	if sleep.For(ctx, closeGrace) != nil || g.hold != nil && g.hold(ctx, g.count) != nil {
 		return
 	}
 	_, _ = removeDead(ctx, g.st, f.Path)
@@ -138,6 +149,3 @@ func (g *Guard) Close() {
 	g.mu.Unlock()
 	g.wg.Wait()
 }
-
-// Pause waits for d. It returns the error of ctx if ctx is done first.
-func Pause(ctx context.Context, d time.Duration) error { return sleep.For(ctx, d) }

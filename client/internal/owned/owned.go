@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/internal/livestate"
@@ -46,7 +47,7 @@ type File struct {
 	life *session.Life
 }
 
-// Create creates a file in dir, which is a directory in Services, Barriers or Seen.
+// Create creates a file in dir, which is a directory in Services, Barriers or FlagReports.
 // After the end of the session, the store rejects delayed requests to create the
 // file, so the file can't outlive its session for long.
 func Create(ctx context.Context, s *session.Session, dir string, value []byte) (*File, error) {
@@ -65,7 +66,7 @@ func Create(ctx context.Context, s *session.Session, dir string, value []byte) (
 // meantime. The error then matches session.ErrLost, and the returned File has only
 // a path. A file may have existed at this path.
 func TryCreate(ctx context.Context, s *session.Session, dir string, value []byte) (*File, error) {
-	s.Background("sweep owned files", func(ctx context.Context) { sweep(ctx, s.Store()) })
+	s.AfterSweep("owned files", DeleteOrphans)
 	life, err := s.Life(ctx)
 	if err != nil {
 		return nil, err
@@ -171,10 +172,7 @@ func (f *File) Set(ctx context.Context, value []byte) error {
 // the session retries in the background. It is not an error if the file is already
 // gone.
 func (f *File) Delete(ctx context.Context) error {
-	_, err := f.st.Txn(ctx, client.Txn{
-		If: []client.Cond{client.Unchanged(f.Path, f.Rev)},
-		Do: []client.Op{client.DelOp(f.Path)},
-	})
+	_, err := f.st.Txn(ctx, recipe.Delete(f.Path, f.Rev))
 	if err == nil || errors.Is(err, client.ErrRevMismatch) {
 		f.life.Detach(f.Path)
 		return nil
@@ -216,15 +214,11 @@ func Challenge(ctx context.Context, st session.Store, path string) error {
 // removeDead calls remove and retries while the store is unavailable. gone is false
 // if the session exists again because the store was restored from a backup.
 func removeDead(ctx context.Context, st session.Store, path string) (gone bool, err error) {
-	for {
-		err := remove(ctx, st, path)
-		if !line.Transient(err) {
-			return !errors.Is(err, errAlive), nil
-		}
-		if err := line.Pause(ctx); err != nil {
-			return false, err
-		}
+	err = recipe.Retry(ctx, func() error { return remove(ctx, st, path) })
+	if err != nil && ctx.Err() != nil {
+		return false, ctx.Err()
 	}
+	return !errors.Is(err, errAlive), nil
 }
 
 // errAlive means that a session still exists.

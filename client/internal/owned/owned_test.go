@@ -67,7 +67,7 @@ func TestSweep(t *testing.T) {
 		if n := len(st.Files(Services + "/x/*")); n != 5 { // a third of six files is deleted, and the live session's file remains
 			t.Error(n, "files after a sweep")
 		}
-		time.Sleep(10 * sweepEvery)
+		time.Sleep(10 * time.Minute)
 		if n, m := len(st.Files(Services+"/x/*")), len(st.Files(Barriers+"/**")); n != 1 || m != 0 {
 			t.Error(n, m, "files after all sweeps")
 		}

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -188,7 +189,7 @@ func (p *Pipe) enqueue(ctx context.Context, k *Call, now time.Time) Outcome {
 	c.calls++
 	k.chunk = p.sentChunks + uint64(n-1)
 	if p.waiting > 0 && p.pending < maxCalls {
-		Signal(p.room)
+		sleep.Wake(p.room)
 	}
 	p.mu.Unlock()
 	p.wake.Signal()
@@ -216,19 +217,11 @@ func (p *Pipe) waitRoom(ctx context.Context, k *Call) Outcome {
 	if out != Replied {
 		k.Cause = errFull
 		if p.waiting > 0 {
-			Signal(p.room) // pass on the token that this caller may have missed
+			sleep.Wake(p.room) // pass on the token that this caller may have missed
 		}
 		p.mu.Unlock()
 	}
 	return out
-}
-
-// Signal sends a token to c, unless c is full.
-func Signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // add registers k under a unique tag. The caller holds p.mu.
@@ -260,7 +253,7 @@ func (p *Pipe) remove(k *Call) bool {
 	p.pending--
 	p.bytes -= k.size
 	if p.waiting > 0 {
-		Signal(p.room)
+		sleep.Wake(p.room)
 	}
 	if p.pending == 0 && !p.Usable() {
 		p.closeLocked(ErrDrained)

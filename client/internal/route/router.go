@@ -139,7 +139,7 @@ func (r *Router) Close() {
 }
 
 // notify makes run evaluate the situation again.
-func (r *Router) notify() { pipe.Signal(r.recheck) }
+func (r *Router) notify() { sleep.Wake(r.recheck) }
 
 // announce wakes all callers that wait for a node.
 func (r *Router) announce(failed error) {
@@ -322,7 +322,7 @@ func (r *Router) findLeader(main *Link) time.Duration {
 	}
 	n := r.Nodes.byID(leader)
 	if n == nil {
-		pipe.Signal(r.needsAddr)
+		sleep.Wake(r.needsAddr)
 		return refreshInterval
 	}
 	if wait := r.moving.Left(); wait > 0 {

@@ -1,15 +1,15 @@
 package line
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // MaxLimit is the highest Limit of a queue. Enter rejects higher values.
@@ -36,13 +36,15 @@ type Spec struct {
 
 // check validates the spec and fills in defaults.
 func (sp *Spec) check() error {
-	if sp.Limit == 0 {
-		sp.Limit = 1
+	sp.Limit = cmp.Or(sp.Limit, 1)
+	return cmp.Or(checkLimit(sp.Limit), checkName(sp.Name))
+}
+
+func checkLimit(limit int) error {
+	if limit < 1 || limit > MaxLimit {
+		return fmt.Errorf("%w: %d is not between 1 and %d", ErrBadLimit, limit, MaxLimit)
 	}
-	if sp.Limit < 1 || sp.Limit > MaxLimit {
-		return fmt.Errorf("%w: %d is not between 1 and %d", ErrBadLimit, sp.Limit, MaxLimit)
-	}
-	return checkName(sp.Name)
+	return nil
 }
 
 func (sp *Spec) root() string     { return Root + "/" + sp.Name }
@@ -62,7 +64,7 @@ func Enter(ctx context.Context, s *session.Session, sp Spec) (*Place, error) {
 		if err != nil {
 			return nil, err
 		}
-		q := &waiter{s: s, st: s.Store(), life: life, sp: &sp, retries: true, noAwait: sp.Shared || sp.Limit > 1}
+		q := &waiter{s: s, st: s.Store(), life: life, sp: &sp, retries: true, usesAwait: !sp.Shared && sp.Limit == 1}
 		p, err := q.enter(ctx, q.waitForChange)
 		if !errors.Is(err, session.ErrLost) {
 			return p, err
@@ -82,7 +84,7 @@ func Try(ctx context.Context, s *session.Session, sp Spec) (*Place, error) {
 	if err != nil {
 		return nil, err
 	}
-	q := &waiter{s: s, st: s.Store(), life: life, sp: &sp, noAwait: true}
+	q := &waiter{s: s, st: s.Store(), life: life, sp: &sp}
 	list, err := entries(ctx, q.st, sp.Name)
 	if err != nil {
 		return nil, err
@@ -118,10 +120,10 @@ type waiter struct {
 	// granted is set when a node has reported a rev at which the entry held the
 	// lock.
 	granted bool
-	// noAwait disables Await, which waits until no entry is ahead. Shared entries,
-	// and entries of queues with several holders, may hold the lock before that,
-	// and Try does not wait.
-	noAwait bool
+	// usesAwait selects Await, which waits until no entry is ahead. Shared entries,
+	// and entries of queues with several holders, may hold the lock before that, so
+	// they use a watch. Try does not wait.
+	usesAwait bool
 	// allHold is set if all entries ahead hold the lock.
 	allHold bool
 	// waitsCalled is set when Spec.Waits was called. contended is set when other
@@ -184,13 +186,13 @@ func (q *waiter) withdraw(why error) {
 func (q *waiter) create(ctx context.Context) error {
 	q.entry = newEntry(q.sp, q.life.ID())
 	sessionRev := q.life.Rev()
-	q.recall()
+	q.cached, _ = q.s.Recall(q.sp.root()).(cached)
 	if err := q.life.Room(ctx); err != nil {
 		return err
 	}
 	name, st := q.sp.Name, q.st
 	q.s.AtClose(q.sp.root(), func(ctx context.Context) { _ = Tidy(ctx, st, name) })
-	q.s.Background("sweep", func(ctx context.Context) { sweep(ctx, st) })
+	q.s.AfterSweep(Root, deleteUnused)
 	for {
 		conf, confOps, err := q.checkConf(ctx)
 		if err != nil {
@@ -199,7 +201,7 @@ func (q *waiter) create(ctx context.Context) error {
 		}
 		t := client.Txn{
 			If: []client.Cond{client.Missing(q.entry.Path), client.Unchanged(q.life.Path(), sessionRev), conf},
-			Do: append([]client.Op{client.SetOp(q.entry.Path, encode(q.entry.body))}, confOps...),
+			Do: append([]client.Op{client.SetOp(q.entry.Path, recipe.JSON(q.entry.body))}, confOps...),
 		}
 		q.life.Attach(q.entry.Path)
 		first := !q.cached.contended
@@ -304,7 +306,7 @@ func (sp *Spec) matchConf(ctx context.Context, st session.Store) (client.Cond, [
 	want, path := sp.conf(), sp.confPath()
 	f, err := st.Get(ctx, path)
 	if errors.Is(err, client.ErrNotExist) {
-		return client.Missing(path), []client.Op{client.SetOp(path, encode(want))}, nil
+		return client.Missing(path), []client.Op{client.SetOp(path, recipe.JSON(want))}, nil
 	}
 	if err != nil {
 		return client.Cond{}, nil, err
@@ -329,31 +331,12 @@ type cached struct {
 	contended bool
 }
 
-func (q *waiter) recall() {
-	if m, ok := q.s.Recall(q.sp.root()).(cached); ok {
-		q.cached = m
-	}
-}
-
 func (q *waiter) remember() { q.s.Remember(q.sp.root(), q.cached) }
 
 // Transient reports whether err is likely to pass, for example because the store is
 // unreachable or has no majority. Waiters keep their queue position and retry.
-func Transient(err error) bool {
-	for _, e := range [...]error{
-		client.ErrNoQuorum, client.ErrOverloaded, client.ErrStopping, client.ErrQuarantined, client.ErrUnreachable,
-		client.ErrUnknownOutcome, client.ErrTooLate, context.DeadlineExceeded,
-	} {
-		if errors.Is(err, e) {
-			return true
-		}
-	}
-	return false
-}
-
-// retryDelay is the delay before a request is retried after a transient error.
-const retryDelay = 250 * time.Millisecond
+func Transient(err error) bool { return recipe.Transient(err) }
 
 // Pause waits before a retry after a transient error. It returns ctx's error if ctx
 // is done first.
-func Pause(ctx context.Context) error { return sleep.For(ctx, retryDelay) }
+func Pause(ctx context.Context) error { return recipe.Pause(ctx) }

@@ -3,8 +3,11 @@ package line
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -82,9 +85,8 @@ func (sp *Spec) entryPath(id, n string) string {
 
 // parseEntry decodes the name of an entry, and its content if f has any.
 func parseEntry(f client.File) Entry {
-	e := Entry{Path: f.Path, Rev: f.Rev, Since: f.Time}
-	_, name := split(f.Path)
-	name, e.Shared = strings.CutSuffix(name, sharedSuffix)
+	name, shared := strings.CutSuffix(path.Base(f.Path), sharedSuffix)
+	e := Entry{Path: f.Path, Rev: f.Rev, Since: f.Time, Shared: shared}
 	if i := strings.LastIndexByte(name, '-'); i > 0 {
 		e.Session = name[:i]
 	}
@@ -92,15 +94,6 @@ func parseEntry(f client.File) Entry {
 		e.Why = "unreadable"
 	}
 	return e
-}
-
-// encode returns v as JSON. It can't fail for the types of this package.
-func encode(v any) []byte {
-	value, err := json.Marshal(v)
-	if err != nil {
-		panic(fmt.Sprintf("line: encode %+v: %v", v, err))
-	}
-	return value
 }
 
 // checkName rejects names that are not valid paths, and names with a part that is
@@ -221,13 +214,6 @@ func partOf(path string) (name string, what part) {
 	return "", otherPart
 }
 
-func split(path string) (dir, base string) {
-	if i := strings.LastIndexByte(path, '/'); i >= 0 {
-		return path[:i], path[i+1:]
-	}
-	return "", path
-}
-
 // holders returns the number of entries that hold the lock. These are the first
 // entries of list.
 func holders(list []Entry, limit int) int {
@@ -244,11 +230,11 @@ func ahead(before []Entry, shared bool) []Entry {
 	if !shared {
 		return before
 	}
-	var list []Entry
-	for _, e := range before {
-		if !e.Shared {
-			list = append(list, e)
-		}
-	}
-	return list
+	return slices.DeleteFunc(slices.Clone(before), func(e Entry) bool { return e.Shared })
+}
+
+func nonce() string {
+	var b [16]byte
+	rand.Read(b[:]) // never fails: see crypto/rand
+	return hex.EncodeToString(b[:])
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 )
 
@@ -39,8 +40,8 @@ func readConf(ctx context.Context, st session.Store, name string, opts ...client
 // If the queue is not in use, the error wraps client.ErrNotExist. If it has another
 // mode, the error wraps ErrConf.
 func SetLimit(ctx context.Context, st session.Store, name, mode string, limit int) error {
-	if limit < 1 || limit > MaxLimit {
-		return fmt.Errorf("%w: %d is not between 1 and %d", ErrBadLimit, limit, MaxLimit)
+	if err := checkLimit(limit); err != nil {
+		return err
 	}
 	for {
 		conf, rev, err := readConf(ctx, st, name)
@@ -57,7 +58,7 @@ func SetLimit(ctx context.Context, st session.Store, name, mode string, limit in
 		path := Root + "/" + name + "/conf"
 		_, err = st.Txn(ctx, client.Txn{
 			If: []client.Cond{client.Unchanged(path, rev)},
-			Do: []client.Op{client.SetOp(path, encode(conf))},
+			Do: []client.Op{client.SetOp(path, recipe.JSON(conf))},
 		})
 		if !errors.Is(err, client.ErrRevMismatch) {
 			return err

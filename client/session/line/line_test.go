@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 )
 
 func TestNames(t *testing.T) {
@@ -27,7 +28,7 @@ func TestNames(t *testing.T) {
 func TestEntryNames(t *testing.T) {
 	for _, shared := range []bool{false, true} {
 		e := newEntry(&Spec{Name: "a", Shared: shared, Why: "because"}, "0123abcd")
-		got := parseEntry(client.File{Path: e.Path, Rev: 7, Value: encode(e.body)})
+		got := parseEntry(client.File{Path: e.Path, Rev: 7, Value: recipe.JSON(e.body)})
 		if got.Session != "0123abcd" || got.Shared != shared || got.Rev != 7 || got.Nonce != e.Nonce || got.Why != "because" {
 			t.Errorf("%+v", got)
 		}

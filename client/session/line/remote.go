@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 )
 
@@ -32,7 +33,7 @@ func (sp Spec) Add(ctx context.Context, st session.Store, path string) (client.T
 	}
 	return client.Txn{
 		If: []client.Cond{client.Missing(path), conf},
-		Do: append([]client.Op{client.SetOp(path, encode(body{V: entryVersion, Nonce: nonce(), Why: sp.Why}))}, confOps...),
+		Do: append([]client.Op{client.SetOp(path, recipe.JSON(body{V: entryVersion, Nonce: nonce(), Why: sp.Why}))}, confOps...),
 	}, nil
 }
 

@@ -4,40 +4,10 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
-	"math/rand/v2"
-	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/sleep"
 )
-
-// sweepInterval is the average time between two sweeps by all sessions together.
-const sweepInterval = time.Minute
-
-// sweep periodically deletes what programs leave behind when they die or do not
-// close their session: session files, their entries, and the files of empty queues.
-// The more sessions there are, the less often each of them sweeps.
-func sweep(ctx context.Context, st session.Store) {
-	known := 1 // number of sessions at the last sweep
-	for {
-		wait := time.Duration(float64(known) * (0.5 + rand.Float64()) * float64(sweepInterval))
-		if sleep.For(ctx, wait) != nil {
-			return
-		}
-		n := 0
-		for _, err := range st.Walk(ctx, session.Dir+"/*", client.NoValues(), client.Local()) {
-			if err == nil {
-				n++
-			}
-		}
-		if n <= 2*known { // otherwise this session has waited for too short a time
-			session.Sweep(ctx, st)
-			_ = deleteUnused(ctx, st)
-		}
-		known = min(max(n, 1), 10_000)
-	}
-}
 
 // Clean deletes files that are known to be unused, without waiting for a TTL: the
 // sessions of processes that have exited on this host, the entries of sessions that

@@ -3,10 +3,9 @@ package line
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,12 +16,6 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/internal/timing"
 )
-
-func nonce() string {
-	var b [16]byte
-	rand.Read(b[:]) // never fails: see crypto/rand
-	return hex.EncodeToString(b[:])
-}
 
 // checkTurn returns a Place if the entry holds the lock, and otherwise the entries
 // ahead of it. Only entries determine who holds the lock; the end of a session only
@@ -36,9 +29,9 @@ func nonce() string {
 func (q *waiter) checkTurn(ctx context.Context) (*Place, []Entry, error) {
 	fresh, granted, clear := q.justCreated, q.createdFirst || q.granted, q.clearedAt
 	q.justCreated, q.createdFirst, q.granted, q.clearedAt = false, false, false, 0
-	if fresh && !granted && !q.noAwait {
+	if fresh && !granted && q.usesAwait {
 		a, err := q.awaitBriefly(ctx)
-		if err != nil && !q.noAwait && !Transient(err) {
+		if err != nil && !Transient(err) {
 			return nil, nil, err
 		}
 		granted = err == nil && a.Newest == nil
@@ -76,12 +69,10 @@ func (q *waiter) await(ctx context.Context, known string, wait time.Duration) (c
 	})
 	switch {
 	case errors.Is(err, client.ErrRevMismatch):
-		// Other clients delete the entry only if its session is gone, so check the
-		// session.
-		q.life.Poke()
 		return a, q.entryLost(ctx)
+	case errors.Is(err, client.ErrBadRequest): // the request is valid, so the node does not know it
+		return a, fmt.Errorf("%w: the node's doozerd is too old for this program's locks: upgrade it", err)
 	case err != nil:
-		q.noAwait = errors.Is(err, client.ErrBadRequest) // a node with an older version
 		return a, err
 	}
 	q.contended = q.contended || a.Waited
@@ -94,8 +85,6 @@ func (q *waiter) awaitTurn(ctx context.Context, known string) error {
 	for {
 		a, err := q.await(ctx, known, max(timing.Of(q.s.TTL()).Interval, time.Second))
 		switch {
-		case q.noAwait:
-			return nil
 		case err != nil:
 			return err
 		case a.Newest == nil || a.Newest.Path != known:
@@ -140,21 +129,13 @@ func (q *waiter) readQueue(ctx context.Context, fresh bool) (*Place, []Entry, er
 	}
 	list, err := entries(ctx, q.st, q.sp.Name, opts...)
 	alive := <-checked
-	own := -1
-	for i, e := range list {
-		if e.Path == q.entry.Path && e.Rev == q.entry.Rev {
-			own = i
-		}
-	}
+	own := slices.IndexFunc(list, func(e Entry) bool { return e.Path == q.entry.Path && e.Rev == q.entry.Rev })
 	switch {
 	case fresh && (err != nil || own < 0):
 		return q.readQueue(ctx, false)
 	case err != nil:
 		return nil, nil, err
 	case own < 0 || errors.Is(alive, client.ErrNotExist):
-		// Other clients delete the entry only if its session is gone, so check the
-		// session.
-		q.life.Poke()
 		return nil, nil, q.entryLost(ctx)
 	case alive != nil:
 		return nil, nil, alive
@@ -169,8 +150,8 @@ func (q *waiter) readQueue(ctx context.Context, fresh bool) (*Place, []Entry, er
 
 // entryLost returns the error for an entry that no longer exists, because its
 // session is gone or because it was deleted by hand. In both cases the caller
-// creates a new entry. entryLost first waits until the store has confirmed whether
-// the life continues.
+// creates a new entry. entryLost first sends a heartbeat, which shows whether the life
+// continues.
 func (q *waiter) entryLost(ctx context.Context) error {
 	if err := q.life.Fence(ctx); err != nil && !errors.Is(err, session.ErrLost) {
 		return err
@@ -204,21 +185,21 @@ func (q *waiter) waitForChange(ctx context.Context, ahead []Entry) error {
 		q.sp.Waits()
 	}
 	within, cancel := context.WithCancel(ctx)
-	seen := make(chan error, 1)
+	watched := make(chan error, 1)
 	var wg sync.WaitGroup
-	wg.Go(func() { seen <- q.watch(within, ahead) })
-	err := q.waitForEvent(ctx, ahead, seen)
+	wg.Go(func() { watched <- q.watch(within, ahead) })
+	err := q.waitForEvent(ctx, ahead, watched)
 	cancel()
 	wg.Wait()
 	return err
 }
 
 // waitForEvent waits until the watch returns or a session ahead is gone.
-func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, seen <-chan error) error {
+func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan error) error {
 	for {
 		q.monitors.update(ahead, q.allHold)
 		select {
-		case err := <-seen:
+		case err := <-watched:
 			return err
 		case r := <-q.monitors.reports:
 			if q.monitors.cancels[r.id] != nil {
@@ -267,7 +248,7 @@ func removeEntry(ctx context.Context, st session.Store, e Entry) error {
 // release wakes one client. Otherwise the first waiter must see every release, and
 // every waiter must notice when it becomes the first.
 func (q *waiter) watch(ctx context.Context, ahead []Entry) error {
-	if !q.noAwait {
+	if q.usesAwait {
 		return q.awaitTurn(ctx, ahead[len(ahead)-1].Path)
 	}
 	glob, left := ahead[len(ahead)-1].Path, map[string]bool{}

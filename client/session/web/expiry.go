@@ -2,11 +2,11 @@ package web
 
 import (
 	"context"
-	"math/rand/v2"
 	"path"
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/internal/timing"
@@ -22,8 +22,7 @@ func (m monitor) run(ctx context.Context) {
 	if session.AwaitOwner(ctx, m.st, m.id, func(bool) {}) != nil {
 		return
 	}
-	for line.Transient(line.RemoveEntries(ctx, m.st, m.id)) && line.Pause(ctx) == nil {
-	}
+	_ = recipe.Retry(ctx, func() error { return line.RemoveEntries(ctx, m.st, m.id) }) // the sweep tries again
 }
 
 // watchSessions runs monitors for the front of a queue with the given number of
@@ -63,26 +62,17 @@ func (c *call) expectHeartbeat(f *sessionFile) {
 // members and watchers of package registry do.
 type guard struct {
 	*owned.Guard
-	st  session.Store
 	dir string
 }
 
-func (g *guard) run(ctx context.Context) {
-	defer g.Close()
-	for files, err := range owned.Follow(ctx, g.st, g.dir+"/*") {
-		if err != nil {
-			return
-		}
-		g.Update(files)
-	}
-}
+func (g *guard) run(ctx context.Context) { g.Run(ctx, g.dir) }
 
 // guardService runs a guard for the service in dir for at least d. It returns nil
 // if the node has too many.
 func (c *call) guardService(dir string, d time.Duration) *guard {
 	return c.s.guards.keep(dir, d, func() *guard {
 		noSession := func() string { return "" }
-		return &guard{owned.NewGuard(c.st, noSession, new(owned.Brake).Wait), c.st, dir}
+		return &guard{owned.NewGuard(c.st, noSession, new(owned.Brake).Wait), dir}
 	})
 }
 
@@ -99,9 +89,10 @@ func (c *call) guardServicesOf(f *sessionFile) {
 // sweep periodically deletes the files of programs that died while no other program
 // waited for them. It ignores errors, because the next sweep tries again.
 func sweep(ctx context.Context, st session.Store) {
-	for owned.Pause(ctx, sweepInterval/2+rand.N(sweepInterval)) == nil {
+	alone := func() int { return 1 } // each node sweeps, however many sessions there are
+	recipe.Sweep(ctx, sweepInterval, alone, func() {
 		_, _ = session.Sweep(ctx, st)
 		_ = line.Clean(ctx, st)
 		_ = owned.DeleteOrphans(ctx, st)
-	}
+	})
 }

@@ -1,0 +1,145 @@
+// Package recipe has what the recipes share, such as locks, elections and queues: a
+// retry while the store is unavailable, a copy of files that a watch keeps up to date,
+// and the schedule of sweeps.
+package recipe
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"math/rand/v2"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/sleep"
+)
+
+const (
+	// retryDelay is the pause after a transient error. The client has already retried
+	// the call until its deadline, so the pause need not grow.
+	retryDelay = 250 * time.Millisecond
+	// maxSweepers limits the pause between two sweeps of a program, in intervals.
+	maxSweepers = 10_000
+)
+
+// Store is the part of session.Store that this package uses.
+type Store interface {
+	Walk(ctx context.Context, glob string, opts ...client.ReadOption) iter.Seq2[client.File, error]
+	Rev(ctx context.Context, opts ...client.ReadOption) (int64, error)
+	Watch(ctx context.Context, glob string, opts ...client.WatchOption) iter.Seq2[client.Event, error]
+}
+
+// List returns the files that match glob, in order of their paths.
+func List(ctx context.Context, st Store, glob string, opts ...client.ReadOption) (files []client.File, err error) {
+	for f, err := range st.Walk(ctx, glob, opts...) {
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, f)
+	}
+	return files, nil
+}
+
+// Delete returns a transaction that deletes a file if it has not changed since rev.
+func Delete(path string, rev int64) client.Txn {
+	return client.Txn{If: []client.Cond{client.Unchanged(path, rev)}, Do: []client.Op{client.DelOp(path)}}
+}
+
+// JSON returns the content of a file with the record v. It panics if v can't be encoded.
+func JSON(v any) []byte {
+	value, err := json.Marshal(v)
+	if err != nil {
+		panic(fmt.Sprintf("recipe: encode %+v: %v", v, err))
+	}
+	return value
+}
+
+// Transient reports whether err is likely to pass. Unlike client.Retryable, it includes
+// unknown outcomes and revs that have left the history: the writes of recipes have
+// conditions, and a new attempt reads the current state.
+func Transient(err error) bool {
+	return client.Unavailable(err) || errors.Is(err, client.ErrTooLate) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// Pause waits before a retry. It returns ctx's error if ctx is done first.
+func Pause(ctx context.Context) error { return sleep.For(ctx, retryDelay) }
+
+// Retry calls fn until it succeeds or its error is not transient, and returns that
+// result. If ctx is done first, the error matches ctx's.
+func Retry(ctx context.Context, fn func() error) error {
+	for {
+		err := fn()
+		if !Transient(err) || errors.Is(err, ctx.Err()) {
+			return err
+		}
+		if err := Pause(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// View is the state of some files at a rev.
+type View struct {
+	Rev   int64
+	Files map[string]client.File // by path
+}
+
+// Read returns the current view of the files that match glob. Its rev is at least that
+// of every write acknowledged before the call.
+func Read(ctx context.Context, st Store, glob string) (View, error) {
+	rev, err := st.Rev(ctx)
+	if err != nil {
+		return View{}, err
+	}
+	v := View{rev, make(map[string]client.File)}
+	for f, err := range st.Walk(ctx, glob, client.AtRev(rev)) {
+		if err != nil {
+			return View{}, err
+		}
+		v.Files[f.Path] = f
+	}
+	return v, nil
+}
+
+// Follow calls use with the result of Read, and again after each rev that changes the
+// view. The view is valid until use returns. Follow returns nil when use returns false.
+//
+// If the history lacks the next change, or the store was restored, Follow fails with
+// client.ErrTooLate. Call it again to start over, for example with Retry.
+func Follow(ctx context.Context, st Store, glob string, use func(View) bool) error {
+	v, err := Read(ctx, st, glob)
+	if err != nil || !use(v) {
+		return err
+	}
+	// A resync would not report the files that were deleted.
+	for ev, err := range st.Watch(ctx, glob, client.From(v.Rev+1), client.NoResync()) {
+		if err != nil {
+			return err
+		}
+		if v.Rev = ev.Rev; ev.Del {
+			delete(v.Files, ev.Path)
+		} else {
+			v.Files[ev.Path] = ev.File
+		}
+		if !ev.More && !use(v) {
+			return nil
+		}
+	}
+	return ctx.Err()
+}
+
+// Sweep calls sweep periodically until ctx is done. Many programs may do so, and
+// programs returns their number. The more there are, the less often each of them
+// sweeps, so that together they sweep about once per interval.
+func Sweep(ctx context.Context, interval time.Duration, programs func() int, sweep func()) {
+	known := 1 // the last result of programs
+	for sleep.For(ctx, time.Duration(float64(known)*(0.5+rand.Float64())*float64(interval))) == nil {
+		n := programs()
+		if n <= 2*known { // otherwise the pause was too short for so many programs
+			sweep()
+		}
+		known = min(max(n, 1), maxSweepers)
+	}
+}
