@@ -1,9 +1,17 @@
 package client
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"sync"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/client/internal/route"
+	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // call is a request and the state of all its attempts.
@@ -42,4 +50,226 @@ func (p *callPool) put(k *call) {
 	k.served, k.lease, k.lastErr = nil, nil, nil
 	k.unknown, k.attempts, k.idRenewals = false, 0, 0
 	p.pool.Put(k)
+}
+
+// do attempts k until it gets a definite response, which it decodes into res, or
+// until k's deadline. Its errors are of type *OpError.
+func (c *Client) do(ctx context.Context, k *call, res proto.Message) error {
+	now := time.Now()
+	if k.Deadline.IsZero() {
+		k.SetDeadline(ctx, now, c.cfg.timeout)
+	}
+	err := c.attempts(ctx, k, res, now)
+	c.ids.release(k)
+	if err != nil {
+		return &OpError{Op: k.Verb.String(), Path: k.Path, Err: err}
+	}
+	if k.served != nil {
+		k.served(headerOf(k.Header()))
+	}
+	return nil
+}
+
+// attempts is the retry loop. It assigns an id to a write, picks a node, makes an
+// attempt and follows the verdict. All attempts use the same id unless a verdict
+// requires a new one.
+func (c *Client) attempts(ctx context.Context, k *call, res proto.Message, now time.Time) error {
+	if n := k.Length(); n > maxRequest {
+		return fmt.Errorf("%w: the request has %d bytes, the limit is %d", ErrTooLarge, n, maxRequest)
+	}
+	for {
+		cause := ctx.Err()
+		if cause == nil && !now.Before(k.Deadline) {
+			cause = context.DeadlineExceeded
+		}
+		switch {
+		case cause == nil:
+		case k.attempts == 0 && c.life.Err() == nil:
+			return cause // ctx was done before the first attempt, so the nodes are not the reason
+		default:
+			return c.abortError(k, cause)
+		}
+		if k.lease == nil && k.IsWrite() {
+			if err := c.ids.acquire(ctx, k); err != nil {
+				return c.idError(k, err)
+			}
+		}
+		key := c.cfg.keys.Generation()
+		l, err := c.router.Pick(ctx, k.Local, k.Deadline)
+		if err != nil {
+			return c.abortError(k, err)
+		}
+		v, err := c.attempt(ctx, k, l, res, now)
+		if err == nil {
+			return nil
+		}
+		k.unknown = k.unknown || v.unknown
+		k.lastErr = err
+		if c.keyRenewed(err, key) {
+			l.Close(errOldKey) // it may not have noticed that its connection is closed
+		} else if !v.retry {
+			return c.finalError(k, err)
+		}
+		if err := c.prepare(ctx, k, l, v); err != nil {
+			return err
+		}
+		now = time.Now()
+	}
+}
+
+// attempt sends k to l once. It returns nil if the call succeeded. Otherwise it
+// returns the reason, which becomes the call's error if the verdict allows no retry
+// or if time runs out.
+func (c *Client) attempt(ctx context.Context, k *call, l *route.Link, res proto.Message, now time.Time) (verdict, error) {
+	k.attempts++
+	if k.lease != nil && k.lease.era.Compare(pipe.Era(l.Era.Load())) != 0 {
+		return decideExpired(true, k.unknown), fmt.Errorf("%w: the store was restored from a backup", ErrClientExpired)
+	}
+	if out := l.RoundTrip(ctx, &k.Call, now); out != pipe.Replied {
+		return c.handleNoReply(k, l, out)
+	}
+	nodeErr, err := k.Decode(res)
+	if err != nil {
+		return verdict{unknown: k.IsWrite()}, fmt.Errorf("%w: %w", ErrInternal, err)
+	}
+	if nodeErr == nil {
+		return verdict{}, nil
+	}
+	return decideReply(nodeErr, k.IsWrite(), k.unknown), responseError(nodeErr, k, l)
+}
+
+// handleNoReply returns the result of an attempt that got no response from l.
+func (c *Client) handleNoReply(k *call, l *route.Link, out pipe.Outcome) (verdict, error) {
+	switch out {
+	case pipe.Unsent, pipe.Broken:
+		return decideBroken(out, k.Cause, k.IsWrite(), k.attempts), streamError(l, k.Cause)
+	case pipe.Expired, pipe.Canceled:
+		err := noReplyError(l)
+		if Unavailable(k.lastErr) && !errors.Is(k.lastErr, ErrUnknownOutcome) {
+			err = k.lastErr // more specific than a timeout
+		}
+		return verdict{retry: true, unknown: k.IsWrite()}, err
+	}
+	return verdict{retry: true}, k.Cause // pipe.NotQueued
+}
+
+// prepare does what a verdict requires before the next attempt.
+func (c *Client) prepare(ctx context.Context, k *call, l *route.Link, v verdict) error {
+	var moved <-chan struct{} // don't pause any longer once calls go to another node
+	if v.lacksMajority {
+		moved = c.router.LacksMajority(l)
+	}
+	if v.unusable {
+		moved = c.router.Unusable(l, k.lastErr)
+	}
+	if v.newID {
+		if k.idRenewals++; k.idRenewals > maxReregister {
+			return c.finalError(k, k.lastErr)
+		}
+		old := k.lease
+		c.ids.release(k)
+		c.ids.expire(old)
+	}
+	if !v.pause {
+		return nil
+	}
+	pause := min(v.minPause+c.backoff(k.attempts), time.Until(k.Deadline))
+	if err := c.sleep(ctx, pause, moved); err != nil {
+		return c.abortError(k, err)
+	}
+	return nil
+}
+
+// sleep waits for d or until wake is closed. It returns an error if ctx is done or
+// the client is closed before that.
+func (c *Client) sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) error {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return nil
+	case <-wake:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-c.life.Done():
+		return ErrClosed
+	}
+}
+
+// idError returns the error of a write that got no id. The write was never sent, so
+// nothing was done, even if the outcome of the registration is unknown.
+func (c *Client) idError(k *call, err error) error {
+	var op *OpError
+	switch {
+	case errors.Is(err, ErrUnknownOutcome) && errors.Is(err, context.Canceled):
+		return c.timeoutError(context.Canceled, nil)
+	case errors.Is(err, ErrUnknownOutcome):
+		return c.timeoutError(context.DeadlineExceeded, nil)
+	case errors.As(err, &op):
+		return op.Err
+	}
+	return c.abortError(k, err)
+}
+
+// finalError returns the error of a call that must not be attempted again.
+func (c *Client) finalError(k *call, err error) error {
+	if k.IsWrite() && k.unknown && outcomeStaysOpen(err) {
+		return unknownOutcome(err, nil)
+	}
+	return err
+}
+
+// abortError returns the error of a call whose deadline passed, whose context was
+// canceled or whose client was closed. It includes what is known about the reason.
+func (c *Client) abortError(k *call, cause error) error {
+	if c.life.Err() != nil {
+		cause = ErrClosed
+	}
+	switch {
+	case k.IsWrite() && k.unknown:
+		return unknownOutcome(cause, k.lastErr)
+	case errors.Is(cause, ErrWrongCluster):
+		return cause
+	case cause == ErrClosed:
+		return ErrClosed
+	case c.router.Choose(k.Local) == nil:
+		reason := c.router.Nodes.Describe()
+		is := []error{reason, cause}
+		if k.lastErr != nil {
+			is = append(is, k.lastErr)
+		}
+		return &route.Causes{Text: reason.Error(), Is: is}
+	case k.lastErr != nil:
+		return &route.Causes{Text: k.lastErr.Error(), Is: []error{k.lastErr, cause}}
+	}
+	return c.timeoutError(cause, nil)
+}
+
+// timeoutError returns the error of a call that ended at its deadline or with its
+// context before n responded. A nil n stands for the node that calls go to.
+func (c *Client) timeoutError(cause error, n *route.Node) error {
+	if l := c.router.LinkTo(n); l != nil {
+		reason := noReplyError(l)
+		return &route.Causes{Text: reason.Error(), Is: []error{reason, cause}}
+	}
+	if n == nil {
+		return cause
+	}
+	return &route.Causes{Text: n.Addr + " has not responded", Is: []error{cause}}
+}
+
+// register registers a client id with the cluster.
+func (c *Client) register(ctx context.Context, deadline time.Time) (*doozerpb.RegisterResponse, pipe.Era, error) {
+	k := c.calls.get(pipe.VerbRegister, "")
+	defer c.calls.put(k)
+	k.Deadline = deadline
+	var res doozerpb.RegisterResponse
+	if err := c.do(ctx, k, &res); err != nil {
+		return nil, 0, err
+	}
+	if res.GetWindow() == 0 {
+		return nil, 0, &OpError{Op: "register", Err: fmt.Errorf("%w: the node's doozerd is too old to number writes: upgrade it", ErrInternal)}
+	}
+	return &res, k.Era, nil
 }

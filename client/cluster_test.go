@@ -230,3 +230,27 @@ func TestCallsWaitForTheStore(t *testing.T) {
 		}
 	})
 }
+
+func TestBadTarget(t *testing.T) {
+	for target, text := range map[string]string{"no-such.key": "no such file", "nonsense": "nonsense"} {
+		if _, err := Open(t.Context(), target); !errors.Is(err, ErrBadTarget) || !strings.Contains(err.Error(), text) {
+			t.Errorf("open %s = %v", target, err)
+		}
+	}
+	if file := KeyFile("doozer:?ca=h1:1&key=%2Fetc%2Fweb.key"); file != "/etc/web.key" {
+		t.Errorf("key file %q", file)
+	}
+}
+
+// The node that provides the addresses may not know yet that the leader has moved.
+// Status then gets the new address from another node.
+func TestStatusFindsMovedLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		c.write(&doozerpb.Op{Path: "/ctl/node/1/addr", Value: []byte(network.Free())})
+		list, err := openTarget(t, c.target(1, 2), WithoutWait()).Status(t.Context())
+		if err != nil || len(list) != 3 || list[0].Role != RoleLeader || list[0].Addr != c.nodes[0].addr() {
+			t.Errorf("%+v, %v", list, err)
+		}
+	})
+}

@@ -3,6 +3,8 @@ package client
 import (
 	"errors"
 	"log/slog"
+	"math"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -105,4 +107,115 @@ func TestRoles(t *testing.T) {
 			t.Errorf("%s is %q", name, got)
 		}
 	}
+}
+
+// The configs have the values of all options, for wrappers and fakes.
+func TestConfigs(t *testing.T) {
+	if got, want := ReadConfigOf(AtRev(7), Local(), NoValues()), (ReadConfig{Rev: 7, Local: true, NoValues: true}); !reflect.DeepEqual(got, want) {
+		t.Errorf("read: %+v", got)
+	}
+	if got, want := LogConfigOf(Local(), NoValues(), From(2), To(3), Last(4)), (LogConfig{From: 2, To: 3, Last: 4, Local: true, NoValues: true}); !reflect.DeepEqual(got, want) {
+		t.Errorf("log: %+v", got)
+	}
+	if got, want := WatchConfigOf(From(5), Snapshot(), Local(), NoResync()), (WatchConfig{From: 5, Snapshot: true, Local: true, NoResync: true}); !reflect.DeepEqual(got, want) {
+		t.Errorf("watch: %+v", got)
+	}
+	called := 0
+	ReadConfigOf(Served(func(Header) { called++ })).Served(Header{})
+	LogConfigOf(Served(func(Header) { called++ })).Served(Header{})
+	WatchConfigOf(Progress(func(int64) { called++ })).Progress(1)
+	if called != 3 {
+		t.Errorf("%d of 3 functions were called", called)
+	}
+	if !reflect.DeepEqual(ReadConfigOf(), ReadConfig{}) || !reflect.DeepEqual(WatchConfigOf(), WatchConfig{}) || !reflect.DeepEqual(LogConfigOf(), LogConfig{}) {
+		t.Error("the config without options is not empty")
+	}
+}
+
+// All conditions in the options must hold.
+func TestWriteConfig(t *testing.T) {
+	for _, test := range []struct {
+		name string
+		opts []WriteOption
+		want WriteConfig
+	}{
+		{"nothing", nil, WriteConfig{}},
+		{"a message", []WriteOption{Message("why")}, WriteConfig{Message: "why"}},
+		{"a rev", []WriteOption{Message("why"), IfRev(7)}, WriteConfig{If: Cond{Kind: CondUnchanged, Rev: 7}, Message: "why"}},
+		{"missing, twice", []WriteOption{IfMissing(), IfMissing()}, WriteConfig{If: Cond{Kind: CondMissing}}},
+		{"exists", []WriteOption{IfExists()}, WriteConfig{If: Cond{Kind: CondUnchanged, Rev: math.MaxInt64}}},
+		{"two revs", []WriteOption{IfRev(7), IfRev(9)}, WriteConfig{If: Cond{Kind: CondUnchanged, Rev: 7}}},
+		{"exists at a rev", []WriteOption{IfRev(7), IfExists()}, WriteConfig{If: Cond{Kind: CondUnchanged, Rev: 7}}},
+	} {
+		if got, err := WriteConfigOf(test.opts...); err != nil || got != test.want {
+			t.Errorf("%s: %+v, %v", test.name, got, err)
+		}
+	}
+	for _, opts := range [][]WriteOption{{IfMissing(), IfRev(1 << 40)}, {IfRev(1), IfMissing()}, {IfExists(), IfMissing()}} {
+		if _, err := WriteConfigOf(opts...); !errors.Is(err, ErrBadRequest) {
+			t.Errorf("%v: %v", opts, err)
+		}
+	}
+}
+
+// The client rejects incomplete conditions, because a node might execute the
+// request without a condition.
+func TestIncompleteConditions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		cl := c.open(t)
+		old := mustSet(t, cl, "/a", "1")
+		rev := mustSet(t, cl, "/a", "2")
+		do := []Op{SetOp("/a", []byte("overwritten"))}
+		for name, call := range map[string]func() error{
+			"a rev without a kind": func() error {
+				_, err := cl.Txn(t.Context(), Txn{If: []Cond{{Path: "/a", Rev: old}}, Do: do})
+				return err
+			},
+			"an unknown kind": func() error {
+				_, err := cl.Txn(t.Context(), Txn{If: []Cond{Unchanged("/a", rev), {Path: "/a", Rev: old, Kind: 7}}, Do: do})
+				return err
+			},
+			"a negative kind": func() error {
+				_, err := cl.Txn(t.Context(), Txn{If: []Cond{{Path: "/a", Kind: -1}}, Do: do})
+				return err
+			},
+			"await": func() error {
+				_, err := cl.Await(t.Context(), Await{Glob: "/b", Before: 1, If: []Cond{{Path: "/a", Rev: old}}})
+				return err
+			},
+			"set": func() error { _, err := cl.Set(t.Context(), "/a", nil, IfMissing(), IfRev(1<<40)); return err },
+			"del": func() error { _, err := cl.Del(t.Context(), "/a", IfRev(1<<40), IfMissing()); return err },
+		} {
+			var op *OpError
+			if err := call(); !errors.Is(err, ErrBadRequest) || !errors.As(err, &op) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		if f, err := cl.Get(t.Context(), "/a"); err != nil || string(f.Value) != "2" || f.Rev != rev {
+			t.Errorf("the file is %q at rev %d, %v", f.Value, f.Rev, err)
+		}
+	})
+}
+
+// Exists requires that the file exists.
+func TestExists(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		cl := c.open(t)
+		var none *RevMismatchError
+		if _, err := cl.Set(t.Context(), "/a", nil, IfExists()); !errors.As(err, &none) || none.Rev != 0 {
+			t.Errorf("set of a missing file: %v", err)
+		}
+		mustSet(t, cl, "/a", "1")
+		if _, err := cl.Set(t.Context(), "/a", []byte("2"), IfExists()); err != nil {
+			t.Errorf("set of a file: %v", err)
+		}
+		if _, err := cl.Txn(t.Context(), Txn{If: []Cond{Exists("/a")}, Do: []Op{SetOp("/b", nil)}}); err != nil {
+			t.Errorf("txn: %v", err)
+		}
+		if _, err := cl.Txn(t.Context(), Txn{If: []Cond{Exists("/a"), Exists("/c")}, Do: []Op{SetOp("/b", nil)}}); !errors.As(err, &none) || none.Index != 1 {
+			t.Errorf("txn on a missing file: %v", err)
+		}
+	})
 }

@@ -1,16 +1,22 @@
 package client
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"math"
 	"strconv"
+	"strings"
 	"time"
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/client/internal/route"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -245,3 +251,171 @@ func ifOf(c Cond) (*doozerpb.If, error) {
 }
 
 var errUTF8 = errors.New("text that is not UTF-8")
+
+// Update reads the file at path, passes it to fn, writes the value that fn returns,
+// and returns the rev of the change. If another client changes the file in between,
+// Update starts over after a pause that grows with each attempt. fn may therefore
+// run several times and should have no side effects.
+//
+// If the file does not exist, fn gets a File with Rev 0, and Update creates the
+// file. If fn returns an error, Update returns it and writes nothing. If fn returns
+// the current value, Update also writes nothing and returns the file's current rev.
+//
+// The time limit of a single call applies to the whole update. If other clients
+// keep changing the file until then, the error is ErrRevMismatch. Update can also
+// fail with the errors of Get and Set. It accepts only the option Message.
+// Conditions are rejected with ErrBadRequest, because Update sets its own.
+func (c *Client) Update(ctx context.Context, path string, fn func(File) ([]byte, error), opts ...WriteOption) (int64, error) {
+	cfg, err := WriteConfigOf(opts...)
+	if err == nil && cfg.If.Kind != CondAny {
+		err = fmt.Errorf("%w: Update sets its own condition", ErrBadRequest)
+	}
+	if err != nil {
+		return 0, &OpError{Op: "update", Path: path, Err: err}
+	}
+	if _, ok := ctx.Deadline(); !ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.cfg.timeout)
+		defer cancel()
+	}
+	for tries := 1; ; tries++ {
+		rev, again, err := c.updateOnce(ctx, path, fn, cfg.Message)
+		if again {
+			switch cause := c.sleep(ctx, c.backoff(tries), nil); cause {
+			case nil:
+				continue
+			case ErrClosed:
+				err = cause
+			default:
+				err = fmt.Errorf("%w: other clients changed the file during all %d attempts: %w", cause, tries, err)
+			}
+		}
+		if err != nil {
+			return 0, &OpError{Op: "update", Path: path, Err: err}
+		}
+		return rev, nil
+	}
+}
+
+// updateOnce makes one attempt. again reports whether another write came first. The
+// errors don't include the operation and the path.
+func (c *Client) updateOnce(ctx context.Context, path string, fn func(File) ([]byte, error), message string) (rev int64, again bool, err error) {
+	cond := IfMissing()
+	f, err := c.Get(ctx, path)
+	switch {
+	case err == nil:
+		cond = IfRev(f.Rev)
+	case errors.Is(err, ErrNotExist):
+		f = File{Path: path}
+	default:
+		return 0, false, reasonOf(err)
+	}
+	before := bytes.Clone(f.Value) // fn may modify the value in place
+	value, err := fn(f)
+	if err != nil || f.Rev != 0 && bytes.Equal(value, before) {
+		return f.Rev, false, err
+	}
+	rev, err = c.Set(ctx, path, value, cond, Message(message))
+	return rev, errors.Is(err, ErrRevMismatch), reasonOf(err)
+}
+
+// reasonOf removes the operation and the path from the error of a call.
+func reasonOf(err error) error {
+	if op, ok := errors.AsType[*OpError](err); ok {
+		return op.Err
+	}
+	return err
+}
+
+// List returns the files and directories directly in dir, in byte order, all at one
+// rev. It returns ErrNotExist if the directory does not exist. A very long list
+// fails with ErrTooLate if its rev leaves the history before the last page is read.
+func (c *Client) List(ctx context.Context, dir string, opts ...ReadOption) ([]Info, error) {
+	if dir == "" {
+		return nil, &OpError{Op: "list", Path: dir, Err: fmt.Errorf("%w: it is empty", ErrBadPath)}
+	}
+	cfg := ReadConfigOf(opts...)
+	var list []Info
+	req := &doozerpb.ListRequest{Dir: dir, Rev: cfg.Rev, Local: cfg.Local}
+	err := c.pages(ctx, req, dir, &cfg, func(f *doozerpb.File) bool {
+		list = append(list, infoOf(f))
+		return true
+	})
+	return list, err
+}
+
+// Walk yields the files that match glob, all at one rev, in byte order of their
+// paths. If it fails, the error is the last element, possibly after some files. For
+// example, the error is ErrTooLate if the rev leaves the history during the walk.
+func (c *Client) Walk(ctx context.Context, glob string, opts ...ReadOption) iter.Seq2[File, error] {
+	cfg := ReadConfigOf(opts...)
+	return func(yield func(File, error) bool) {
+		if err := checkGlob(glob); err != nil {
+			yield(File{}, &OpError{Op: "list", Path: glob, Err: err})
+			return
+		}
+		req := &doozerpb.ListRequest{
+			Glob: glob, Rev: cfg.Rev, Local: cfg.Local, Values: !cfg.NoValues,
+		}
+		err := c.pages(ctx, req, glob, &cfg, func(f *doozerpb.File) bool { return yield(fileOf(f), nil) })
+		if err != nil {
+			yield(File{}, err)
+		}
+	}
+}
+
+// checkGlob rejects globs that can't be encoded, and the empty glob, which a
+// ListRequest treats as unset. Nodes check all other rules for globs.
+func checkGlob(glob string) error {
+	switch {
+	case glob == "":
+		return fmt.Errorf("%w: it is empty", ErrBadGlob)
+	case !utf8.ValidString(glob):
+		return fmt.Errorf("%w: it is not UTF-8", ErrBadGlob)
+	}
+	return nil
+}
+
+// pages requests one page after another, all at the rev of the first page. It stops
+// after the last page, at the limit of cfg, or when fn returns false. Each page is
+// a separate call, so if a node fails, at most one page is requested again.
+func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name string, cfg *ReadConfig, fn func(*doozerpb.File) bool) error {
+	left := cmp.Or(cfg.Limit, math.MaxInt)
+	for {
+		req.Limit = uint32(min(left, listPage))
+		k := c.calls.get(pipe.VerbList, name)
+		k.Local, k.served = req.GetLocal(), cfg.Served
+		var page doozerpb.ListResponse
+		err := c.run(ctx, k, req, &page)
+		c.calls.put(k)
+		if err != nil {
+			return err
+		}
+		for _, f := range page.GetFiles() {
+			if !fn(f) {
+				return nil
+			}
+		}
+		n := len(page.GetFiles())
+		if left -= n; !page.GetMore() || n == 0 || left == 0 {
+			return nil
+		}
+		req.Rev, req.After = page.GetRev(), page.GetFiles()[n-1].GetPath()
+	}
+}
+
+// readMembers reads the addresses of the members from any node.
+func (c *Client) readMembers(ctx context.Context) (map[uint64]string, error) {
+	addrs := make(map[uint64]string)
+	for f, err := range c.Walk(ctx, "/ctl/node/*/addr", Local()) {
+		if err != nil {
+			return nil, err
+		}
+		name := strings.TrimSuffix(strings.TrimPrefix(f.Path, "/ctl/node/"), "/addr")
+		id, err := strconv.ParseUint(name, 10, 64)
+		if err == nil && route.CheckAddr(string(f.Value)) == nil {
+			addrs[id] = string(f.Value)
+		}
+	}
+	return addrs, nil
+}

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"strconv"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -109,4 +112,105 @@ func TestFaults(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A restored store has the files of the backup at higher revs. A watch that
+// maintains a copy gets these files. A watch with NoResync fails.
+func TestRestore(t *testing.T) {
+	Bubble(t, func(t *testing.T, st *Store) {
+		c := st.Client()
+		files := map[string]string{}
+		var late error
+		ctx := t.Context()
+		go func() {
+			for ev, err := range c.Watch(ctx, "/*", client.Snapshot()) {
+				if err != nil {
+					return
+				} else if ev.Del {
+					delete(files, ev.Path)
+				} else {
+					files[ev.Path] = string(ev.Value)
+				}
+			}
+		}()
+		go func() { _, late = c.Wait(ctx, "/never", 1) }()
+		st.Set("/kept", "1")
+		st.Set("/changed", "1")
+		backup := st.Set("/deleted", "1")
+		st.Del("/deleted")
+		st.Set("/changed", "2")
+		last := st.Set("/new", "2")
+		synctest.Wait()
+		st.Restore(backup)
+		synctest.Wait()
+		if want := (map[string]string{"/kept": "1", "/changed": "1", "/deleted": "1"}); !maps.Equal(files, want) {
+			t.Errorf("a copy has %v, want %v", files, want)
+		}
+		if !errors.Is(late, client.ErrTooLate) {
+			t.Errorf("a watch without resync: %v", late)
+		}
+		f, err := c.Get(ctx, "/kept")
+		if err != nil || f.Rev <= last || st.Set("/next", "") <= f.Rev {
+			t.Errorf("%+v, %v", f, err)
+		}
+		var h client.Header
+		if _, err := c.Get(ctx, "/kept", client.Served(func(got client.Header) { h = got })); err != nil || h.Epoch != st.epoch() || h.Epoch <= 1 {
+			t.Errorf("the header of a read has epoch %d, %v; want %d", h.Epoch, err, st.epoch())
+		}
+	})
+}
+
+func TestUpdate(t *testing.T) {
+	Bubble(t, func(t *testing.T, st *Store) {
+		c := st.Client()
+		add := func(f client.File) ([]byte, error) {
+			n, _ := strconv.Atoi(string(f.Value))
+			return strconv.AppendInt(nil, int64(n+1), 10), nil
+		}
+		var wg sync.WaitGroup
+		for range 20 {
+			wg.Go(func() {
+				if _, err := c.Update(t.Context(), "/n", add); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+		f, err := c.Get(t.Context(), "/n")
+		if err != nil || string(f.Value) != "20" {
+			t.Errorf("%q, %v", f.Value, err)
+		}
+		same := func(f client.File) ([]byte, error) { return f.Value, nil }
+		if rev, err := c.Update(t.Context(), "/n", same); rev != f.Rev || err != nil {
+			t.Errorf("the same value: rev %d, %v", rev, err)
+		}
+		refused := errors.New("refused")
+		if _, err := c.Update(t.Context(), "/n", func(client.File) ([]byte, error) { return nil, refused }); !errors.Is(err, refused) {
+			t.Error(err)
+		}
+		if _, err := c.Update(t.Context(), "/n", add, client.IfRev(1)); !errors.Is(err, client.ErrBadRequest) {
+			t.Error(err)
+		}
+		if _, err := c.Update(t.Context(), "/n/x", add); !errors.Is(err, client.ErrNotDir) {
+			t.Error(err)
+		}
+	})
+}
+
+// An event ends its step if the rest of its transaction does not match the glob.
+func TestWatchOfPartOfATransaction(t *testing.T) {
+	Bubble(t, func(t *testing.T, st *Store) {
+		c := st.Client()
+		time.AfterFunc(time.Second, func() {
+			c.Txn(t.Context(), client.Txn{Do: []client.Op{client.SetOp("/a/1", nil), client.SetOp("/a/2", nil), client.SetOp("/b", nil)}})
+		})
+		for ev, err := range c.Watch(t.Context(), "/a/*") {
+			if err != nil || ev.More != (ev.Path == "/a/1") {
+				t.Errorf("%+v, %v", ev, err)
+			}
+			if ev.Path != "/a/1" {
+				break
+			}
+		}
+	})
 }

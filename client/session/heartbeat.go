@@ -3,8 +3,14 @@ package session
 import (
 	"context"
 	"errors"
+	"fmt"
 	"hash/fnv"
+	"strconv"
 	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // sendHeartbeats sends heartbeats until the life ends, and returns the reason. It
@@ -70,4 +76,100 @@ func (c *config) nextHeartbeat(sent time.Time) time.Duration {
 	phase := int64(h.Sum64()%phases) * int64(interval) / phases
 	latest := interval + c.times.Jitter
 	return latest - time.Duration((sent.Add(latest).UnixNano()-phase)%int64(interval))
+}
+
+// prepareHeartbeat updates the record for the next heartbeat. It returns the time
+// from which the deadline counts, which is just before the heartbeat is sent.
+func (l *Life) prepareHeartbeat() (sent time.Duration, mark string) {
+	l.record.Beat++
+	// The mark shrinks as the number grows, because a full store rejects a longer file.
+	l.record.Mark = randomText()[len(strconv.FormatInt(l.record.Beat, 10))-1:]
+	l.mu.Lock()
+	l.lastSent = l.record.Beat
+	if l.keepRequested {
+		l.record.TTLms = 0
+		l.record.Boot, l.record.NS, l.record.Procs = "", "", nil
+	}
+	l.mu.Unlock()
+	sent = l.s.cfg.clock()
+	l.pending[l.record.Mark] = sent
+	return sent, l.record.Mark
+}
+
+// write writes the record. The node may delay the write by up to maxDelay.
+func (l *Life) write(ctx context.Context, cond client.Cond, maxDelay time.Duration) (int64, error) {
+	return l.s.st.Txn(ctx, client.Txn{
+		If:       []client.Cond{cond},
+		Do:       []client.Op{client.SetOp(l.path, recipe.JSON(&l.record))},
+		MaxDelay: maxDelay,
+	})
+}
+
+// heartbeat rewrites the file once. If the error wraps ErrLost the life is over;
+// after other errors except ErrKept the caller retries.
+func (l *Life) heartbeat(ctx context.Context, maxDelay time.Duration) error {
+	sent, _ := l.prepareHeartbeat()
+	rev, err := l.write(ctx, client.Unchanged(l.path, l.Rev()), maxDelay)
+	switch {
+	case err == nil:
+		l.acknowledge(l.record.Beat, rev, sent, l.record.Kept())
+		return l.errIfKept()
+	case errors.Is(err, client.ErrRevMismatch):
+		return l.reconcile(ctx)
+	}
+	return err
+}
+
+// reconcile is called when the file is not at the last acknowledged rev. Either an
+// earlier heartbeat was applied but its reply was lost, or the life is over.
+func (l *Life) reconcile(ctx context.Context) error {
+	f, err := l.s.st.Get(ctx, l.path)
+	if errors.Is(err, client.ErrNotExist) {
+		return fmt.Errorf("%w: its file was deleted", ErrLost)
+	}
+	if err != nil {
+		return err
+	}
+	r, err := ParseRecord(f.Value)
+	sent, mine := l.pending[r.Mark]
+	if err != nil || !mine {
+		// A copy of this process, for example on a cloned machine, uses the same
+		// session. It is unknown which of the two holds the locks, so both lose
+		// them.
+		return fmt.Errorf("%w: %w", ErrLost, errForeign)
+	}
+	l.acknowledge(r.Beat, f.Rev, sent, r.Kept())
+	return l.errIfKept()
+}
+
+// errIfKept returns ErrKept if the session is kept and needs no more heartbeats.
+func (l *Life) errIfKept() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.kept {
+		return ErrKept
+	}
+	return nil
+}
+
+// acknowledge records that a heartbeat sent at the time sent was applied and left
+// the file at rev. The outcome of all other pending heartbeats is now known too:
+// they can't be applied any more, because they required an older rev. If the latest
+// heartbeat is one of them, Fence waits for the next one.
+func (l *Life) acknowledge(beat, rev int64, sent time.Duration, kept bool) {
+	clear(l.pending)
+	l.mu.Lock()
+	l.expireSpan()
+	l.rev, l.lastAcked, l.kept = rev, beat, kept
+	l.deadline = max(l.deadline, sent+l.s.cfg.times.Lasts)
+	deadline := l.deadline
+	if l.span == nil && l.err == nil && l.s.cfg.clock() < deadline {
+		l.span, l.cancelSpan = context.WithCancelCause(context.Background())
+		sleep.Wake(l.s.spanChanged)
+	}
+	l.notify()
+	l.mu.Unlock()
+	if l.s.cfg.onBeat != nil {
+		l.s.cfg.onBeat(l.id, deadline)
+	}
 }

@@ -4,12 +4,66 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"sync"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/internal/sleep"
+)
+
+var (
+	// ErrLost means that the session is lost: its deadline passed without an
+	// acknowledged heartbeat, or its file was deleted. Contexts that depended on
+	// the session have this cause. Another client may now hold the locks that this
+	// client held.
+	ErrLost = errors.New("session lost")
+	// ErrClosed is returned after Close, and is the cause of contexts that Close
+	// cancelled.
+	ErrClosed = errors.New("session is closed")
+	// ErrBadTTL means that the TTL is out of range.
+	ErrBadTTL = errors.New("bad ttl")
+	// ErrKept means that the session does not expire. See Session.Keep.
+	ErrKept = errors.New("session is kept and does not expire")
+
+	// errElsewhere means that this process can't observe the exit of the owner's
+	// processes.
+	errElsewhere = errors.New("not a process of this host")
+	// errForeign means that another process rewrote the session's file.
+	errForeign = errors.New("another process wrote the session's file")
+	// errRestored means that the store was restored from a backup, so nothing the
+	// session held can be relied on.
+	errRestored = fmt.Errorf("%w: the store was restored from a backup", ErrLost)
+)
+
+// Store is the part of a client that sessions, locks and elections use.
+// *client.Client implements it, as does the client of package fakestore, for tests.
+//
+// Get and Walk must be linearizable unless an option says otherwise. Txn must be
+// atomic and applied at most once. Wait returns the first change with rev >= from
+// to a file that matches glob. Await need not be linearizable, but its result must
+// describe the state at a single rev.
+type Store interface {
+	Get(ctx context.Context, path string, opts ...client.ReadOption) (client.File, error)
+	Walk(ctx context.Context, glob string, opts ...client.ReadOption) iter.Seq2[client.File, error]
+	Txn(ctx context.Context, t client.Txn) (int64, error)
+	Rev(ctx context.Context, opts ...client.ReadOption) (int64, error)
+	Await(ctx context.Context, a client.Await) (client.Awaited, error)
+	Wait(ctx context.Context, glob string, from int64) (client.Event, error)
+	Watch(ctx context.Context, glob string, opts ...client.WatchOption) iter.Seq2[client.Event, error]
+}
+
+// restorable is implemented by stores that can report that they were restored from
+// a backup. The channel is closed when that happens.
+type restorable interface {
+	Restored() <-chan struct{}
+}
+
+var (
+	_ Store      = (*client.Client)(nil)
+	_ restorable = (*client.Client)(nil)
 )
 
 // Session keeps a client's session alive until Close is called. If the session is
@@ -299,4 +353,63 @@ func (s *Session) watchDeadline() {
 			return
 		}
 	}
+}
+
+// AtClose registers fn to run when the session is closed. Close calls fn after it
+// has deleted the session's files, so that fn can delete other files that are no
+// longer used. Close runs all registered functions concurrently, and cancels their
+// contexts when the time limit of Close expires. A later call with the same key
+// replaces the function.
+//
+// AtClose ignores fn if 256 functions are already registered. fn does not run if
+// Close can't reach the store. AtClose is for recipes.
+func (s *Session) AtClose(key string, fn func(ctx context.Context)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, known := s.atClose[key]; known || len(s.atClose) < maxAtClose {
+		s.atClose[key] = fn
+	}
+}
+
+// Background runs fn on a new goroutine. Close cancels fn's context and waits for
+// fn to return. Calls with a key that was used before do nothing. Background is for
+// recipes.
+func (s *Session) Background(key string, fn func(ctx context.Context)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed || s.background[key] {
+		return
+	}
+	s.background[key] = true
+	s.wg.Go(func() { fn(s.heartbeatCtx) })
+}
+
+// runAtClose runs the functions registered with AtClose and waits for them.
+func (s *Session) runAtClose() {
+	s.mu.Lock()
+	fns := maps.Clone(s.atClose)
+	s.mu.Unlock()
+	var wg sync.WaitGroup
+	for _, fn := range fns {
+		wg.Go(func() { fn(s.ctx) })
+	}
+	wg.Wait()
+}
+
+// Remember caches value under key. It may drop older values to make room. Recipes use
+// it to save requests.
+func (s *Session) Remember(key string, value any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.cache) >= maxCached {
+		clear(s.cache)
+	}
+	s.cache[key] = value
+}
+
+// Recall returns the value that Remember cached under key, or nil. It is for recipes.
+func (s *Session) Recall(key string) any {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cache[key]
 }

@@ -1,13 +1,17 @@
 package owned
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
@@ -148,4 +152,59 @@ func (g *Guard) Close() {
 	g.files = nil
 	g.mu.Unlock()
 	g.wg.Wait()
+}
+
+// RemovalWindow is the period in which at most a third of the instances is removed
+// because their sessions have expired.
+const RemovalWindow = time.Minute
+
+// Brake delays the removal of instances if many of them die at the same time. Each
+// program has its own, and all of them watch the oldest instance. If that instance
+// dies too, a program may not count its removal by another one, and allow one more.
+type Brake struct {
+	mu      sync.Mutex
+	removed []time.Time // times of removals within RemovalWindow; guarded by mu
+}
+
+// Wait returns when another instance may be removed.
+func (b *Brake) Wait(ctx context.Context, instances func() int) error {
+	for {
+		pause := b.reserve(time.Now(), instances())
+		if pause == 0 {
+			return ctx.Err()
+		}
+		if err := sleep.For(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// reserve returns 0 if an instance may be removed now, and otherwise the time to
+// wait before the next attempt.
+func (b *Brake) reserve(now time.Time, instances int) time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for len(b.removed) > 0 && now.Sub(b.removed[0]) >= RemovalWindow {
+		b.removed = b.removed[1:]
+	}
+	n := len(b.removed)
+	if n > 0 && 3*(n+1) > instances+n {
+		return RemovalWindow - now.Sub(b.removed[0])
+	}
+	b.removed = append(b.removed, now)
+	return 0
+}
+
+// Follow yields the list of files that match glob, in order of their revs: first
+// the current list, even if it is empty, and then a new list after each change. It
+// retries while the store is unavailable. If it fails, the error is the last
+// element.
+func Follow(ctx context.Context, st session.Store, glob string) iter.Seq2[[]client.File, error] {
+	return func(yield func([]client.File, error) bool) {
+		byRev := func(a, b client.File) int { return cmp.Compare(a.Rev, b.Rev) }
+		use := func(v recipe.View) bool { return yield(slices.SortedFunc(maps.Values(v.Files), byRev), nil) }
+		if err := recipe.Retry(ctx, func() error { return recipe.Follow(ctx, st, glob, use) }); err != nil {
+			yield(nil, err)
+		}
+	}
 }

@@ -1,3 +1,11 @@
+// Package owned provides files that exist as long as the session that created them.
+// Packages such as registry and barrier are built on them.
+//
+// The name of such a file is <session>-<n>, so a list of names shows which session
+// owns each file. The session deletes its files when it is closed or lost. If the
+// program crashes, the Guard of another program waits until the session has expired
+// and then deletes them. If no program runs a Guard, any other session that owns
+// files deletes them (sweep.go).
 package owned
 
 import (
@@ -6,6 +14,8 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"path"
+	"slices"
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
@@ -242,4 +252,57 @@ func remove(ctx context.Context, st session.Store, path string) error {
 		return nil
 	}
 	return err
+}
+
+// The directories of owned files, such as /service/<name>/<session>-<n>.
+const (
+	Services    = "/service"
+	Barriers    = "/barrier"
+	FlagReports = "/flag-seen"
+)
+
+// DeleteOrphans deletes files in directories where no file has a live session.
+// Guards take care of other directories. It deletes only a third of the files in a
+// directory, because a network problem may expire many sessions at once; the next
+// sweeps delete the rest. Files below FlagReports have no guards, and each describes only
+// its own session, so all orphans there are deleted at once.
+func DeleteOrphans(ctx context.Context, st session.Store) error {
+	dirs := make(map[string][]client.File)
+	for _, root := range []string{Services, Barriers, FlagReports} {
+		files, err := recipe.List(ctx, st, root+"/*/*", client.NoValues())
+		if err != nil {
+			return err
+		}
+		for _, f := range files {
+			if SessionOf(f.Path) != "" {
+				dirs[path.Dir(f.Path)] = append(dirs[path.Dir(f.Path)], f)
+			}
+		}
+	}
+	// Read the sessions after the files: a session that is missing now will never
+	// exist again.
+	sessions, err := recipe.List(ctx, st, session.Dir+"/*", client.NoValues())
+	if err != nil {
+		return err
+	}
+	alive := make(map[string]bool)
+	for _, f := range sessions {
+		alive[f.Path] = true
+	}
+	lives := func(f client.File) bool { return alive[session.PathOf(SessionOf(f.Path))] }
+	for dir, files := range dirs {
+		if path.Dir(dir) == FlagReports {
+			files = slices.DeleteFunc(files, lives)
+		} else if slices.ContainsFunc(files, lives) {
+			continue
+		} else {
+			files = files[:(len(files)+2)/3]
+		}
+		for _, f := range files {
+			if err := remove(ctx, st, f.Path); err != nil && !errors.Is(err, errAlive) {
+				return err
+			}
+		}
+	}
+	return nil
 }

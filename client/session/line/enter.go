@@ -3,13 +3,25 @@ package line
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+)
+
+var (
+	// ErrHeld means that the lock is held. Only Try returns it.
+	ErrHeld = errors.New("held by another client")
+	// ErrReleased is the cause of a Place's context after Release.
+	ErrReleased = errors.New("released")
+	// ErrConf means that the queue is in use with another mode or limit.
+	ErrConf = errors.New("used in another way")
+	// ErrBadName means that the name is not valid for a queue.
+	ErrBadName = errors.New("bad name")
+	// ErrBadLimit means that the limit is out of range.
+	ErrBadLimit = errors.New("bad limit")
 )
 
 // MaxLimit is the highest Limit of a queue. Enter rejects higher values.
@@ -271,67 +283,6 @@ func (q *waiter) resolveCreation(ctx context.Context, unknown error) error {
 	q.entry.Rev = f.Rev
 	return nil
 }
-
-// checkConf returns the condition that the queue still has the configuration of q.
-// If the queue is not in use, it also returns the write that creates the
-// configuration.
-func (q *waiter) checkConf(ctx context.Context) (client.Cond, []client.Op, error) {
-	if q.cached.rev != 0 && q.cached.conf == q.sp.conf() {
-		return client.Unchanged(q.sp.confPath(), q.cached.rev), nil, nil
-	}
-	cond, ops, err := q.sp.matchConf(ctx, q.st)
-	if errors.Is(err, ErrConf) && q.tidyDead(ctx) {
-		cond, ops, err = q.sp.matchConf(ctx, q.st)
-	}
-	if err == nil && len(ops) == 0 {
-		q.cached.conf, q.cached.rev = q.sp.conf(), cond.Rev
-		q.remember()
-	}
-	return cond, ops, err
-}
-
-// tidyDead deletes the files of the queue if it has entries, and all of them belong to
-// dead programs. It reports whether it has done so.
-func (q *waiter) tidyDead(ctx context.Context) bool {
-	list, err := entries(ctx, q.st, q.sp.Name)
-	if err != nil || len(list) == 0 {
-		return false
-	}
-	left, err := q.removeDead(ctx, list, 1)
-	return err == nil && left == 0 && Tidy(ctx, q.st, q.sp.Name) == nil
-}
-
-// matchConf is checkConf without the cache.
-func (sp *Spec) matchConf(ctx context.Context, st session.Store) (client.Cond, []client.Op, error) {
-	want, path := sp.conf(), sp.confPath()
-	f, err := st.Get(ctx, path)
-	if errors.Is(err, client.ErrNotExist) {
-		return client.Missing(path), []client.Op{client.SetOp(path, recipe.JSON(want))}, nil
-	}
-	if err != nil {
-		return client.Cond{}, nil, err
-	}
-	var have Conf
-	if err := json.Unmarshal(f.Value, &have); err != nil || have != want {
-		says := have.String()
-		if err != nil {
-			says = fmt.Sprintf("%q", f.Value)
-		}
-		return client.Cond{}, nil, fmt.Errorf("%w: %s contains %s, not %v; acquire the lock as its other clients do, or delete the file if it has none", ErrConf, path, says, want)
-	}
-	return client.Unchanged(path, f.Rev), nil, nil
-}
-
-// cached is the part of a queue's state that a session remembers between calls to
-// Enter.
-type cached struct {
-	conf Conf
-	rev  int64 // rev of conf's file; 0 if unknown
-	// contended is set if other entries were in the queue last time.
-	contended bool
-}
-
-func (q *waiter) remember() { q.s.Remember(q.sp.root(), q.cached) }
 
 // Transient reports whether err is likely to pass, for example because the store is
 // unreachable or has no majority. Waiters keep their queue position and retry.

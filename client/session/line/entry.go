@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 )
 
@@ -47,22 +49,6 @@ type body struct {
 	Nonce string `json:"nonce"`
 	// Why is an optional reason. "doozer locks" shows it.
 	Why string `json:"why,omitempty"`
-}
-
-// Conf is the configuration of a queue. The first client that uses the queue writes
-// it, and the others must use the same.
-type Conf struct {
-	V     int    `json:"v"`
-	Mode  string `json:"mode"`
-	Limit int    `json:"limit"`
-}
-
-// String describes the configuration, for example "mutex" or "semaphore of 3".
-func (c Conf) String() string {
-	if c.Limit == 1 {
-		return c.Mode
-	}
-	return fmt.Sprintf("%s of %d", c.Mode, c.Limit)
 }
 
 const sharedSuffix = "-r"
@@ -237,4 +223,71 @@ func nonce() string {
 	var b [16]byte
 	rand.Read(b[:]) // never fails: see crypto/rand
 	return hex.EncodeToString(b[:])
+}
+
+// The functions in this file are for a program that manages the entries of other
+// programs' sessions, as package web does. They keep no state between calls.
+
+// EntryPath returns the path of the n-th entry that the session id has in a queue.
+// The error wraps ErrBadName or ErrBadLimit if the spec is invalid.
+func (sp Spec) EntryPath(id string, n int) (string, error) {
+	err := sp.check()
+	return sp.entryPath(id, fmt.Sprint(n)), err
+}
+
+// Add returns a transaction that creates the entry at path, which is a result of
+// EntryPath. The caller must add the condition that the session file is unchanged.
+// If the queue is used in another way, the error wraps ErrConf.
+func (sp Spec) Add(ctx context.Context, st session.Store, path string) (client.Txn, error) {
+	if err := sp.check(); err != nil {
+		return client.Txn{}, err
+	}
+	conf, confOps, err := sp.matchConf(ctx, st)
+	if err != nil {
+		return client.Txn{}, err
+	}
+	return client.Txn{
+		If: []client.Cond{client.Missing(path), conf},
+		Do: append([]client.Op{client.SetOp(path, recipe.JSON(body{V: entryVersion, Nonce: nonce(), Why: sp.Why}))}, confOps...),
+	}, nil
+}
+
+// Read returns the state of one queue at one rev, and that rev.
+func Read(ctx context.Context, st session.Store, name string) (s State, rev int64, err error) {
+	if err := checkName(name); err != nil {
+		return State{}, 0, err
+	}
+	if rev, err = st.Rev(ctx); err != nil {
+		return State{}, 0, err
+	}
+	s.Name = name
+	s.Entries, err = readEntries(ctx, st, Root+"/"+name+"/e/*", client.AtRev(rev))
+	if err != nil || len(s.Entries) == 0 {
+		return s, rev, err
+	}
+	if s.Conf, _, err = readConf(ctx, st, name, client.AtRev(rev)); err != nil && !errors.Is(err, client.ErrNotExist) {
+		return State{}, 0, err
+	}
+	s.Conf.Limit = max(s.Conf.Limit, 1)
+	s.Holders = holders(s.Entries, s.Conf.Limit)
+	return s, rev, nil
+}
+
+// Ahead returns the entries that Entries[i] waits for. The entry holds the lock if
+// they are fewer than the limit.
+func (s *State) Ahead(i int) []Entry { return ahead(s.Entries[:i], s.Entries[i].Shared) }
+
+// Name returns the name of the entry's queue.
+func (e *Entry) Name() string {
+	name, _ := partOf(e.Path)
+	return name
+}
+
+// EntriesOf returns the entries of the session id in the queue with the given name,
+// or in all queues if name is "".
+func EntriesOf(ctx context.Context, st session.Store, id, name string) ([]Entry, error) {
+	if name == "" {
+		name = "**"
+	}
+	return readEntries(ctx, st, Root+"/"+name+"/e/"+id+"-*")
 }

@@ -1,16 +1,12 @@
 package line
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
@@ -214,35 +210,6 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 	}
 }
 
-// removeEntriesOf deletes the entries ahead that belong to the session id, which is
-// gone.
-func (q *waiter) removeEntriesOf(ctx context.Context, ahead []Entry, id string) error {
-	for _, e := range ahead {
-		if e.Session != id {
-			continue
-		}
-		if err := removeEntry(ctx, q.st, e); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// removeEntry deletes an entry whose session is gone, on condition that the session
-// file is missing. It returns nil if the condition fails, because the caller reads
-// the queue again anyway.
-func removeEntry(ctx context.Context, st session.Store, e Entry) error {
-	_, err := st.Txn(ctx, client.Txn{
-		If:      []client.Cond{client.Missing(session.PathOf(e.Session)), client.Unchanged(e.Path, e.Rev)},
-		Do:      []client.Op{client.DelOp(e.Path)},
-		Message: "its session has ended",
-	})
-	if err != nil && !errors.Is(err, client.ErrRevMismatch) && !errors.Is(err, client.ErrUnknownOutcome) {
-		return err
-	}
-	return nil
-}
-
 // watch waits for the deletion that may let this entry hold the lock. If all
 // entries ahead must go first, it waits for the one directly ahead, so that a
 // release wakes one client. Otherwise the first waiter must see every release, and
@@ -305,69 +272,4 @@ func (q *waiter) failIfHeld(ctx context.Context, before []Entry) error {
 		return ErrHeld
 	}
 	return err
-}
-
-// removeDead deletes the entries in list that belong to dead programs, unless limit
-// entries would remain anyway. It returns the number that remain. It waits for a
-// heartbeat or the end of all overdue sessions at once, which takes up to a TTL.
-func (q *waiter) removeDead(ctx context.Context, list []Entry, limit int) (left int, err error) {
-	overdue, err := Overdue(ctx, q.st, q.life.ID(), list, limit)
-	var removed atomic.Int64
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(MaxLimit)
-	for _, e := range overdue {
-		g.Go(func() error {
-			if dead, err := session.Challenge(ctx, q.st, e.Session); !dead {
-				return err
-			}
-			removed.Add(1)
-			return removeEntry(ctx, q.st, e)
-		})
-	}
-	err = cmp.Or(err, g.Wait())
-	return len(list) - int(removed.Load()), err
-}
-
-// Overdue returns the entries in list whose sessions are gone, or seem to have sent
-// no heartbeat for half their TTL. It returns none if limit or more other entries
-// are in the list, because a waiter then gains nothing from finding out more.
-//
-// Overdue compares the timestamps that the store's leader has given to those
-// sessions and to the caller's, which has the given id. That proves nothing: only
-// session.Challenge can tell whether a session has expired.
-//
-// If the clock of the previous leader was ahead, all new timestamps are equal for a
-// while. They show nothing about heartbeats, so such a session counts as overdue.
-func Overdue(ctx context.Context, st session.Store, id string, list []Entry, limit int) (overdue []Entry, err error) {
-	own, err := st.Get(ctx, session.PathOf(id))
-	if err != nil {
-		return nil, err
-	}
-	for i, e := range list {
-		late, err := isOverdue(ctx, st, e, own)
-		if late {
-			overdue = append(overdue, e)
-		}
-		if err != nil || i+1-len(overdue) >= limit {
-			return nil, err
-		}
-	}
-	return overdue, nil
-}
-
-// isOverdue is Overdue for one entry. own is the caller's session file.
-func isOverdue(ctx context.Context, st session.Store, e Entry, own client.File) (bool, error) {
-	if e.Session == "" {
-		return false, nil
-	}
-	f, err := st.Get(ctx, session.PathOf(e.Session))
-	if errors.Is(err, client.ErrNotExist) {
-		return true, nil
-	}
-	if err != nil {
-		return false, err
-	}
-	r, err := session.ParseRecord(f.Value)
-	stands := own.Rev > f.Rev && !own.Time.After(f.Time) && own.Time.After(time.Now())
-	return err == nil && !r.Kept() && (stands || own.Time.Sub(f.Time) >= timing.Of(r.TTL()).Gap), nil
 }

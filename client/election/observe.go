@@ -15,6 +15,66 @@ import (
 	"github.com/doozer-store/doozer/client/session/line"
 )
 
+// Leader describes the leader for observers.
+type Leader struct {
+	// Value is the text that the leader has published.
+	Value string
+	// Term is the leader's term. Zero means that there is no leader.
+	Term int64
+	// Since is the time at which Value was published, on the clock of the store's
+	// leader.
+	Since time.Time
+}
+
+// Observe yields the current leader and then each change in order. If there is no
+// leader it yields a Leader with a Term of 0. It stops after an error, including
+// ctx's error when ctx is done.
+//
+// If the caller lags behind by more than the store's history, Observe skips to the
+// current leader.
+func Observe(ctx context.Context, st session.Store, name string) iter.Seq2[Leader, error] {
+	return func(yield func(Leader, error) bool) {
+		if err := followLeader(ctx, st, name, yield); err != nil {
+			yield(Leader{}, fmt.Errorf("election %s: %w", name, err))
+		}
+	}
+}
+
+// followLeader returns the error that stopped it, or nil if the caller left the loop.
+func followLeader(ctx context.Context, st session.Store, name string, yield func(Leader, error) bool) error {
+	if !line.ValidName(name) {
+		return ErrBadName
+	}
+	// A glob would just match nothing if the name belongs to "doozer run", which has a
+	// directory at this path.
+	path := leader.Path(name)
+	if _, err := st.Get(ctx, path); err != nil && !errors.Is(err, client.ErrNotExist) {
+		return err
+	}
+	var last *Leader
+	report := func(v recipe.View) bool {
+		now := leaderOf(v.Files[path])
+		same := last != nil && *last == now
+		last = &now
+		return same || yield(now, nil)
+	}
+	for {
+		if err := recipe.Follow(ctx, st, path, report); !errors.Is(err, client.ErrTooLate) {
+			return err
+		}
+	}
+}
+
+// leaderOf decodes the file that names the leader. It returns no leader if the file
+// is missing or invalid.
+func leaderOf(f client.File) Leader {
+	term, text := leader.Decode(f.Value)
+	if term == 0 {
+		return Leader{}
+	}
+	return Leader{Value: text, Term: term, Since: f.Time}
+}
+
 // ObserveLive is like Observe but detects dead leaders. When a leader dies, Observe
 // yields nothing until a candidate takes over. ObserveLive reports that there is no
 // leader as soon as the leader's session has expired, and deletes the leader's

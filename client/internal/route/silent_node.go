@@ -1,0 +1,57 @@
+package route
+
+import (
+	"time"
+
+	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/internal/keys"
+)
+
+// onSilent closes the streams of a silent connection if they can continue at main, or
+// if a new connection may do better. Otherwise run looks once for a node that responds.
+func (r *Router) onSilent(c *Conn, waited time.Duration) {
+	final := waited >= giveUpAfter || waited >= pipe.CloseAfter && len(r.Nodes.TargetAddrs()) == 1
+	if main := r.main.Load(); final || main != nil && main.responds() && main.conn != c {
+		c.CloseStreams(pipe.ErrSilent)
+	} else {
+		c.overdue.Store(true)
+	}
+	r.notify()
+}
+
+// leave replaces main, whose node is silent, is shutting down, or has no majority.
+// Pending calls stay there until another node is ready: if all nodes are late, or none
+// has a majority, sending them again would only add to the load.
+func (r *Router) leave(main *Link) time.Duration {
+	if wait := r.leaving.Left(); wait > 0 {
+		return wait
+	}
+	silent, away, failed := main.conn.overdue.Swap(false) && main.conn.Silent(), main.GoingAway.Load(), main.lacksMajority.Swap(false)
+	wanted := func() bool {
+		return main.Usable() && main.conn.Silent() == silent && (silent || away || failed || main.Stale())
+	}
+	l := r.race(r.others(main), &r.leaving, wanted, func(l *Link) bool { return silent || away || l.hasMajority() })
+	if l == nil {
+		return r.leaving.Fail()
+	}
+	r.failOver(l)
+	if silent {
+		r.onSilent(main.conn, giveUpAfter)
+	} else if !away {
+		main.Close(errLeft) // its data is too old for local reads too
+	}
+	return 0
+}
+
+// failOver makes l the main link after the previous one has failed.
+func (r *Router) failOver(l *Link) {
+	r.leaving.Reset()
+	r.leaving.Fail() // calls may fail at l too
+	if r.Target.Stay == keys.StayNearest {
+		r.moving.Reset()
+		r.moving.Fail()
+	} else {
+		r.moving.Hold(suspectFor) // l may still name the failed node as the leader
+	}
+	r.setMain(l)
+}
