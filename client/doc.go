@@ -2,13 +2,33 @@
 // highly available store for small amounts of critical data.
 //
 //	c, err := client.Open(ctx, "/etc/web.key") // or "h1:8046,h2:8046" without keys
+//	defer c.Close()
 //	rev, err := c.Set(ctx, "/app/config", value)
 //	rev, err = c.Set(ctx, "/app/config", newValue, client.IfRev(rev))
+//
+//	for ev, err := range c.Watch(ctx, "/app/*", client.Snapshot()) {
+//		...
+//	}
 //
 // The store is a tree of small files. Each change to the store has a number, its
 // rev. All changes of a transaction share one rev. The rev of a file is the rev of
 // its last change. The store keeps a history of recent changes. Programs can read
 // it, and watch files without missing a change.
+//
+// # Other packages
+//
+// This package is all that a program needs to read, write and watch files. The recipes
+// below it are built on these calls:
+//
+//   - session, lock and election: locks, semaphores and leader election
+//   - registry: the instances of a service
+//   - once, queue and barrier: cron for a group of machines, work queues, barriers
+//   - flags, sequence and ring: settings, unique numbers, consistent hashing
+//
+// Package fakestore is a store in memory for your tests.
+//
+// Package failover, with the packages below it, is a product of its own: it replaces
+// Redis Sentinel. Programs that don't use Redis can ignore it.
 //
 // # Guarantees
 //
@@ -29,7 +49,8 @@
 // Every call returns its error as an *OpError with the operation, the path and the
 // cause. With errors.Is, the cause matches an error of this package or the
 // context's error. If a condition failed, the cause is a *RevMismatchError. If a
-// rev is older than the history, the cause is a *TooLateError.
+// rev is older than the history, the cause is a *TooLateError. [Retryable] and
+// [Unavailable] identify errors that may pass.
 //
 // # Choosing a node
 //
@@ -44,10 +65,16 @@
 // state is. With the parameter stay of Open, the client does not follow the leader,
 // so that standbys can carry the connections of many programs.
 //
-// The client leaves a node at once if its connection fails. For a silent node, each
-// connection has one monitor, which calls and watches share. A response is due at once,
-// or after a transaction's MaxDelay. A progress mark is due after two intervals,
-// usually 2 seconds. When a message is overdue by
+// The client talks to one cluster only, the cluster of its target. It determines
+// that cluster before the first call and rejects nodes of any other cluster, whatever
+// their address.
+//
+// # When a node fails
+//
+// The client leaves a node at once if its connection fails. It also leaves a node that
+// is silent. A response is due at once, or after a transaction's MaxDelay. A progress
+// mark of a watch is due after two intervals, usually 2 seconds. When a message is
+// overdue by
 //
 //   - 0.4 seconds, the client pings the node, and any response restarts the time;
 //   - 0.8 seconds, it moves the calls and watches to another node, once one responds;
@@ -58,39 +85,10 @@
 // shortened by a random part of up to half. The limit is 0.1 seconds for a call, 0.5 for
 // the search for a node, 1 for a watch, and 10 for the move to the leader.
 //
-// The client talks to one cluster only, the cluster of its target. It determines
-// that cluster before the first call and rejects nodes of any other cluster, whatever
-// their address.
-//
 // # Limits
 //
 // At most 4096 calls with 64 MiB in total can be pending at a node; further calls
 // wait. A request over 16 MiB fails with ErrTooLarge. A watch on a shared stream
 // queues up to 1024 messages or 4 MiB. If the consumer falls further behind, the
 // watch gets its own stream, which buffers a stream window (1 MiB) and two messages.
-// limits.go defines these and other limits.
-//
-// # Goroutines
-//
-// The client runs one goroutine for the router, one for reading the members' addresses,
-// and two for each connection that serves calls. It has one or two of these, and briefly
-// more while calls move to another node. Each attempt to connect to a node has a
-// goroutine. Each watch stream has two. A Watcher with Snapshot has its own stream,
-// and other watches share one. Close stops all goroutines and waits for them.
-//
-// # Structure
-//
-//   - Client (client.go, verbs.go, update.go, list.go, log.go, status.go) has the
-//     calls. Each call is a loop of attempts.
-//   - options.go has the options. config.go has structs with their values, for
-//     wrappers and fakes of a Client.
-//   - retry.go alone decides what may be sent again. errors.go alone maps the
-//     protocol's codes to errors.
-//   - ids assigns client ids and sequence numbers to writes and tracks which writes
-//     are complete.
-//   - client/internal/route decides which node calls go to.
-//   - client/internal/pipe sends the calls to one node over one stream.
-//   - Watcher and view implement a watch that spans any number of streams. Watcher
-//     moves between nodes, and view turns the messages into events. watchSet is a
-//     stream with any number of watches. steps.go groups events by rev.
 package client

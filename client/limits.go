@@ -3,7 +3,7 @@ package client
 import "time"
 
 // The limits of the client, and what happens when they are reached. The timeouts for
-// nodes that don't respond are in internal/pipe/limits.go, and the timeouts for
+// nodes that don't respond are in internal/pipe/silence.go, and the timeouts for
 // connecting in internal/route/limits.go.
 const (
 	// defaultTimeout limits calls whose context has no deadline.

@@ -16,6 +16,8 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
+// Operators' requests use their own connection to a node that Status has found.
+
 // Backup writes a backup of the whole store, including its history, to w. The
 // backup contains every change that was acknowledged before the call. The backup
 // comes from a standby if possible, otherwise from a follower, and otherwise from

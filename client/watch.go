@@ -56,10 +56,9 @@ func (c *Client) Wait(ctx context.Context, glob string, from int64) (Event, erro
 
 // Watcher is a watch that returns one event per call. Only one goroutine may use it
 // at a time, except that Close can be called at any time.
-//
-// The Watcher receives its messages from a watchSet. Only the caller of Next changes
-// the fields above mu.
 type Watcher struct {
+	// A Watcher moves between nodes. It receives messages from a watchSet, and its view
+	// turns them into events. Only the caller of Next changes the fields above mu.
 	c    *Client
 	op   string
 	glob string

@@ -1,5 +1,9 @@
 // Package archive maintains a continuous backup of a store, from which the store
-// can be restored to any rev.
+// can be restored to any rev. It implements 'doozer archive' and 'doozerd restore'. It
+// is not meant for use outside doozer.
+//
+// An [Archiver] writes an archive. [Open] reads one, and [Dir.Plan] determines which of
+// its files are needed to restore a [Target].
 //
 // An archive is a directory with three kinds of files:
 //
@@ -38,16 +42,4 @@
 // The archive has every change up to the rev, and at the given time the store had
 // no later change. An archiver replaces its mark every two seconds. Versions that
 // don't know marks ignore them.
-//
-// # Types
-//
-//   - Target is a point in the store's history: a rev or a time.
-//   - Dir reads an archive. Dir.Plan determines which files are needed to restore a
-//     Target.
-//   - Archiver writes an archive: it watches every file and makes regular backups.
-//
-// # Goroutines
-//
-// Run starts goroutines to watch the store, write changes, confirm that they are
-// complete, make backups and log. They stop before Run returns.
 package archive

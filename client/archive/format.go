@@ -21,7 +21,7 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// ErrDamaged: a change file is damaged.
+// ErrDamaged means that a change file is damaged.
 var ErrDamaged = errors.New("damaged archive")
 
 // format is the version of the file format.

@@ -16,7 +16,6 @@
 // A Store uses the same state machine as a node, so paths, globs, conditions,
 // limits and history follow the same rules. A Client has the methods of
 // client.Client for reads, writes and watches, with the same options and errors.
-// TestTwin makes the same calls to a fake and to a node, and compares the results.
 //
 // There are two differences. A Store starts empty, at rev 0, without the files
 // below /ctl. And a call returns at once unless the test delays it.

@@ -64,9 +64,4 @@
 //
 // Each program uses a session and a watch, and writes its file after each change of
 // a flag. Get is an atomic load. With WhenCutOff it also reads the clock.
-//
-// # Goroutines
-//
-// Each Flags runs one goroutine that follows the store, up to three helpers, and
-// the goroutines of its session. Close stops them and waits for them.
 package flags

@@ -2,10 +2,17 @@
 // semaphore, all stored in doozer. Waiters acquire a lock in the order in which they
 // asked for it.
 //
-//	err := lock.Do(ctx, s, "db/migrate", func(ctx context.Context, lk *lock.Lock) error {
+//	s, err := session.Open(ctx, c) // c is from client.Open; a program needs one of each
+//	defer s.Close()
+//
+//	err = lock.Do(ctx, s, "db/migrate", func(ctx context.Context, lk *lock.Lock) error {
 //		_, err := lk.Set(ctx, "/db/version", []byte("7"))
 //		return err
 //	})
+//
+// [Do] holds the lock while a function runs. [Acquire] and [Try] return a [Lock] that
+// the caller releases. A lock is a mutex unless it has the option [Read], [Write] or
+// [Limit].
 //
 // # Losing a lock
 //

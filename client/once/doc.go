@@ -46,9 +46,6 @@
 //
 //	{"v":1,"due":..,"took_ms":..,"host":..,"error":..,"output":..,"began":..,"succeeded":..,"next":..}
 //
-// run.go has the leader, schedule.go and cron.go the times at which runs are due, and
-// record.go the file. The file is not deleted automatically, so restarting all
-// programs does not run fn again. Delete it when you no longer use the name.
-//
-// No goroutine of the package outlives the call that started it.
+// The file is not deleted automatically, so restarting all programs does not run fn
+// again. Delete it when you no longer use the name.
 package once

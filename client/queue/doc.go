@@ -82,10 +82,4 @@
 //
 //	--write '/queue/NAME/**'                       all programs
 //	--lock queue/NAME --lock queue/NAME/keeper     workers
-//
-// # Goroutines
-//
-// Each session that has reserved a job from a queue runs one goroutine for this
-// queue, and several while it holds the keeper lock. They return when the session
-// is closed.
 package queue

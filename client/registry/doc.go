@@ -47,9 +47,4 @@
 // Joining costs one write, in addition to the heartbeats of the session. Each
 // member and each Watch uses one watch, and reads one session file six times per
 // TTL. The oldest member reads the session files of all others.
-//
-// # Goroutines
-//
-// Each Member runs a goroutine until Leave is called or the session is closed.
-// Members and Watch run additional goroutines for the sessions that they watch.
 package registry

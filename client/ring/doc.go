@@ -10,41 +10,22 @@
 // vectors. Keys are assigned to node names and not to addresses, so a node that
 // moves to another host keeps its keys.
 //
-// # Overview
+// [Open] returns a [Live], which keeps the current [Ring] up to date and can keep a copy
+// of it on the local disk. A Ring is one epoch: it never changes, and its lookups make
+// no request. [Load] limits the load of each node.
 //
-// These types have no I/O, clocks or goroutines (TestPure checks this):
+// # Changing a ring
 //
-//   - File describes the members. Its methods, such as Add, Remove, Drain and
-//     Balance, change them. See file.go, decode.go, encode.go, weight.go,
-//     ranges.go, edit.go and assign.go.
-//   - Ring is one epoch of a ring. New creates it from a File, and it never
-//     changes. pool.go ranks nodes for a key, table.go stores the rankings in a
-//     table, classic.go implements the md5 ring, and hash.go contains the hash
-//     functions.
-//   - Moves compares two rings, and Load limits the load of each node. tally.go
-//     contains simpler methods for comparison.
+// A [File] describes the members. [Create] writes it to the store, and [Edit] changes it
+// atomically:
 //
-// These use the store:
+//	_, err := ring.Edit(ctx, c, "cache", func(f *ring.File) error {
+//		return f.Add("c4", ring.Spec{Addr: "10.0.0.4:11211"})
+//	})
 //
-//   - Live keeps the current Ring up to date by a watch (live.go, refs.go), and a
-//     copy of it on the local disk (saved.go).
-//   - Create, Read and Edit access the ring file (change.go).
+// To see the effect of a change first, build both rings with [New] and compare them with
+// [Moves].
 //
-// # Goroutines
-//
-// A Ring has no goroutines and is safe for concurrent use. A Live runs a goroutine
-// that owns its state and replaces the ring, a goroutine that follows the ring
-// file, and a goroutine for each file that a node refers to. Close stops them and
-// waits for them.
-//
-// # Limits
-//
-// All limits are in limits.go. A file that exceeds them is invalid and causes
-// ErrBadFile. A Live then keeps the last valid ring and reports the error in its
-// Status.
-//
-// # Errors
-//
-// This package defines ErrBadFile, ErrNoNode, ErrNodeExists, ErrLastNode and
-// ErrShape. Errors of the store are those of package client.
+// A file that exceeds a limit, such as [MaxNodes], is invalid and causes ErrBadFile. A
+// Live then keeps the last valid ring and reports the error in its Status.
 package ring

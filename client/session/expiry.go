@@ -39,7 +39,8 @@ func AwaitDeathTelling(ctx context.Context, st Store, id string, report func(ali
 
 // AwaitOwner is like AwaitDeathTelling, but if the file is deleted while the session
 // is alive, AwaitOwner also waits until the owner has noticed. The owner notices at
-// its next heartbeat, and keeps working until then.
+// its next heartbeat, and keeps working until then. Waiters for a lock use AwaitOwner,
+// so that the next holder does not start while the previous one still works.
 func AwaitOwner(ctx context.Context, st Store, id string, report func(alive bool)) error {
 	_, err := (&monitor{st: st, path: PathOf(id), notify: report, awaitOwner: true}).run(ctx)
 	return err

@@ -15,6 +15,9 @@ import (
 
 // sendHeartbeats sends heartbeats until the life ends, and returns the reason. It
 // returns nil when ctx is done and ErrKept when the session is kept.
+//
+// A node may delay a regular heartbeat by a tenth of the interval, so that many share
+// a log entry and a sync. The deadline still counts from the moment it was sent.
 func (l *Life) sendHeartbeats(ctx context.Context) error {
 	cfg := &l.s.cfg
 	t := time.NewTimer(cfg.nextHeartbeat(time.Now()))

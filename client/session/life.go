@@ -15,12 +15,17 @@ import (
 
 // Life is the lifetime of one session file, from its creation to its deletion. When
 // a Life ends, its Session creates the next one with a new id. Ids are never
-// reused.
+// reused, so the deletion of a session file is final. Life and its methods are for
+// recipes.
 //
 // A Life has one or more spans, during which no other client can have deleted the
-// file. A span ends at its deadline. A new one starts if a later heartbeat finds
-// that the file still exists. A lock that was held in one span is not held in the
-// next, but a queue position lasts as long as the Life.
+// file. A span ends at its deadline: one TTL, less a safety margin, after the last
+// acknowledged heartbeat was sent. This time is measured on a clock that continues
+// while the machine is suspended.
+//
+// A new span starts if a later heartbeat finds that the file still exists, so an outage
+// of the store ends spans but not lives. A lock that was held in one span is not held
+// in the next, but a queue position lasts as long as the Life.
 type Life struct {
 	s      *Session
 	id     string

@@ -193,7 +193,8 @@ func (s *Session) ID() string {
 	return s.current.ID()
 }
 
-// Life returns the current life. Between two lives it waits for the next one.
+// Life returns the current life. Between two lives it waits for the next one. It is for
+// recipes.
 func (s *Session) Life(ctx context.Context) (*Life, error) {
 	for {
 		s.mu.Lock()
@@ -217,7 +218,7 @@ func (s *Session) Life(ctx context.Context) (*Life, error) {
 
 // Full returns a context that is cancelled when the next life can't begin, because the
 // store has no room for its file. The cause is the store's error. The session keeps
-// trying. When it has succeeded, Full returns a new context.
+// trying. When it has succeeded, Full returns a new context. Full is for recipes.
 func (s *Session) Full() context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()

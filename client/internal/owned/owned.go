@@ -5,7 +5,7 @@
 // owns each file. The session deletes its files when it is closed or lost. If the
 // program crashes, the Guard of another program waits until the session has expired
 // and then deletes them. If no program runs a Guard, any other session that owns
-// files deletes them (sweep.go).
+// files deletes them with DeleteOrphans.
 package owned
 
 import (

@@ -140,8 +140,7 @@ func (k *Call) SetDeadline(ctx context.Context, now time.Time, d time.Duration) 
 
 // Era identifies a history of the cluster. Each restore begins a new history. The
 // upper half is the epoch, the lower half the first four bytes of the history's id,
-// which distinguishes restores with the same epoch. An unknown half is zero: nodes
-// of older versions don't send the id.
+// which distinguishes restores with the same epoch. An unknown half is zero.
 type Era uint64
 
 // EraOf returns the era of the node that sent h.

@@ -6,7 +6,4 @@
 //
 // A call that got no response has an Outcome that reports whether the node may have
 // received it. The caller decides whether to send it again.
-//
-// frame.go encodes and decodes the messages. limits.go defines all limits: at most
-// 4096 calls with 64 MiB in total can be pending on a pipe, and further calls wait.
 package pipe

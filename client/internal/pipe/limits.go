@@ -2,12 +2,6 @@ package pipe
 
 import "time"
 
-// MaxSilence bounds how long a pending call stays at a silent node after its response
-// was due, in every state of the client. A response is due at once, or after the
-// call's Delay. The call goes to another node, provided that one responds.
-// The times of sessions depend on this bound.
-const MaxSilence = 2 * time.Second
-
 // The limits of a pipe, and what happens when they are reached.
 const (
 	// maxCalls and maxBytes limit the number and total size of the pending requests
@@ -25,13 +19,6 @@ const (
 	// keepBuffer is the maximum size of a buffer that is kept for the next call.
 	keepBuffer = 64 << 10
 
-	// A Monitor pings a node whose message is overdue by pingAfter. If the ping is
-	// unanswered for silentAfter, the client looks for another node. After CloseAfter,
-	// it replaces a connection to its only address, which may be a load balancer.
-	// pingAfter + CloseAfter must be below MaxSilence.
-	pingAfter   = 400 * time.Millisecond
-	silentAfter = 400 * time.Millisecond
-	CloseAfter  = 1500 * time.Millisecond
 	// maxDelay is the longest time for which a node holds a request on purpose.
 	maxDelay = time.Second
 	// expireInterval is the shortest time between two searches for expired calls.

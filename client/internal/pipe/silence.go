@@ -6,6 +6,22 @@ import (
 	"time"
 )
 
+// MaxSilence bounds how long a pending call stays at a silent node after its response
+// was due, in every state of the client. A response is due at once, or after the
+// call's Delay. The call goes to another node, provided that one responds.
+// The times of sessions depend on this bound.
+const MaxSilence = 2 * time.Second
+
+const (
+	// A Monitor pings a node whose message is overdue by pingAfter. If the ping is
+	// unanswered for silentAfter, the client looks for another node. After CloseAfter,
+	// it replaces a connection to its only address, which may be a load balancer.
+	// pingAfter + CloseAfter must be below MaxSilence.
+	pingAfter   = 400 * time.Millisecond
+	silentAfter = 400 * time.Millisecond
+	CloseAfter  = 1500 * time.Millisecond
+)
+
 // Monitor detects that the node at the other end of a connection is silent. The streams
 // of calls and watches report when their next message is due. It pings a stream that is
 // overdue by pingAfter, and times the ping. So the time before the ping, during which

@@ -14,8 +14,8 @@ import (
 // client still leaves a node that fails or has no majority.
 //
 // With keys.StayNamed, Nodes offers only the addresses of the target. With
-// keys.StayNearest, the client starts at any node, and then looks for a nearer one
-// in the background. It looks again with growing pauses, so that it returns to a
+// keys.StayNearest, the client starts at any node, and then searches for a nearer one
+// in the background. It searches again with growing pauses, so that it returns to a
 // near node that was down.
 
 // CheckWatch processes the header of a message that watches received on conn. It

@@ -219,8 +219,8 @@ func (r *Router) lookUp() error {
 	defer cancel()
 	found, errs := make([][]string, len(lookups)), make([]error, len(lookups))
 	var wg sync.WaitGroup
-	for i, look := range lookups {
-		wg.Go(func() { found[i], errs[i] = look(ctx) })
+	for i, lookup := range lookups {
+		wg.Go(func() { found[i], errs[i] = lookup(ctx) })
 	}
 	wg.Wait()
 	err := errors.Join(errs...)

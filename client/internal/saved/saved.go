@@ -20,7 +20,7 @@ import (
 	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
-// ErrDamaged: the file is too long or its hash is wrong.
+// ErrDamaged means that the file is too long or its hash is wrong.
 var ErrDamaged = errors.New("the local copy is damaged")
 
 // Read returns the data of the last Write. limit is the maximum size of the file in

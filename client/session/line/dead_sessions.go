@@ -17,6 +17,14 @@ import (
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
+// The locks of a dead program are freed in two steps. First a client ends its session,
+// by the rules of session.AwaitDeath. Then removeEntry deletes its entries. The client
+// that does so is
+//
+//   - a waiter behind the entry, which watches the session with monitors;
+//   - a caller of Try that finds the session overdue, in removeDead;
+//   - if no client wants the lock, any session that sweeps, in deleteUnused.
+
 // monitors watch the sessions ahead of an entry in order to notice when they
 // expire. They keep running between two waits, so that the expiry timeouts of
 // several dead sessions run concurrently. Only the goroutine of Enter changes the
@@ -322,7 +330,7 @@ func generatedName(e Entry) bool {
 
 // Tidy deletes the configuration of an empty queue, and the value that a dead
 // leader has left behind. The next users of the queue write them again. If there
-// are files below val, tidy keeps everything: "doozer run" uses them to show what
+// are files below val, Tidy keeps everything: "doozer run" uses them to show what
 // ran last.
 func Tidy(ctx context.Context, st session.Store, name string) error {
 	root := Root + "/" + name

@@ -1,6 +1,6 @@
 // Package line implements the queue of waiters for a lock. Semaphores and elections
-// use it too. Each entry of a queue belongs to a session. Programs use packages lock
-// and election instead of this one.
+// use it too. Each entry of a queue belongs to a session. It is not meant for use
+// outside doozer. Programs use packages lock and election instead.
 //
 //	/lock/<name>/conf              {"v":1,"mode":"mutex","limit":1}
 //	/lock/<name>/e/<session>-<n>   {"v":1,"nonce":..,"why":..}
@@ -36,22 +36,4 @@
 // condition that the session file is unchanged. After the next heartbeat the store
 // rejects a delayed request, and a read shows whether the entry exists. Deletions
 // are retried in the background until the file is known to be gone.
-//
-// # Unused files
-//
-// Closing a session deletes its entries and the files of queues that are now empty.
-// Other sessions periodically delete what killed programs leave behind; see
-// tidy.go.
-//
-// # Goroutines
-//
-// Enter runs on the caller's goroutine. It starts one goroutine for each watch and
-// for each session that it watches. All of them have returned when Enter returns. A
-// Place has no goroutines. A session that has used a queue runs a goroutine that
-// deletes unused files until the session is closed.
-//
-// # Limits
-//
-// MaxLimit bounds the number of holders. Only the first part of a name may be "e",
-// "conf" or "val".
 package line

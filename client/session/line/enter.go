@@ -29,7 +29,8 @@ const MaxLimit = 1000
 
 // Spec describes a queue and how the caller uses it.
 type Spec struct {
-	// Name consists of one or more parts separated by slashes.
+	// Name consists of one or more parts separated by slashes. Only the first may be
+	// "e", "conf" or "val".
 	Name string
 	// Mode is the purpose of the queue, such as "mutex" or "election". All users of
 	// a queue must have the same Mode and Limit.
@@ -66,7 +67,7 @@ func (sp *Spec) conf() Conf       { return Conf{V: entryVersion, Mode: sp.Mode, 
 // Enter adds an entry to the queue and waits until it holds the lock. If ctx is
 // done first, Enter withdraws the entry and returns ctx's error. If the session is
 // lost first, Enter adds a new entry, at the end of the queue, as soon as the
-// session is alive again.
+// session is alive again. No goroutine of Enter outlives the call.
 func Enter(ctx context.Context, s *session.Session, sp Spec) (*Place, error) {
 	if err := sp.check(); err != nil {
 		return nil, err

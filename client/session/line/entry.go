@@ -225,7 +225,7 @@ func nonce() string {
 	return hex.EncodeToString(b[:])
 }
 
-// The functions in this file are for a program that manages the entries of other
+// The functions below are for a program that manages the entries of other
 // programs' sessions, as package web does. They keep no state between calls.
 
 // EntryPath returns the path of the n-th entry that the session id has in a queue.

@@ -1,5 +1,6 @@
 // Package sessiontest opens sessions for tests of packages that use them. The tests
-// run in a testing/synctest bubble and use a fakestore.Store.
+// run in a testing/synctest bubble and use a fakestore.Store. It is not meant for use
+// outside doozer.
 package sessiontest
 
 import (
