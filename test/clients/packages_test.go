@@ -24,7 +24,7 @@ func TestPackages(t *testing.T) {
 "$ROOT/packaging/clients" out v1.2.4-0.20260102030405-0123456789ab+dirty
 
 "$PYTHON" -m pip --isolated install --no-index --no-compile --target site \
-	out/doozer-1.2.4.dev20260102030405+g0123456789ab.dirty-py3-none-any.whl
+	out/doozer_store-1.2.4.dev20260102030405+g0123456789ab.dirty-py3-none-any.whl
 PYTHONPATH=site "$PYTHON" -c 'import doozer.aio; print(doozer.Client("h1"))'
 
 mkdir -p repo/clients
