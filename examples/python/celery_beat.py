@@ -12,15 +12,19 @@ store = doozer.Client()
 
 class OneOfMany(Scheduler):  # type: ignore[misc]
     leader = store.lead("celery-beat")
+    has_history = False
 
     def tick(self) -> object:
         if not self.leader.held():
-            self.leader = store.lead("celery-beat")
+            self.leader, self.has_history = store.lead("celery-beat"), False
             self.leader.acquire()
-            for name, entry in self.schedule.items():  # Don't repeat earlier runs.
-                if last_run := store.get(f"/celery-beat/{name}"):
-                    entry.last_run_at = datetime.fromisoformat(last_run.text)
-            self.populate_heap()
+        while not self.has_history:  # Don't repeat the runs of earlier leaders.
+            with suppress(doozer.Unavailable):
+                for name, entry in self.schedule.items():
+                    if last_run := store.get(f"/celery-beat/{name}"):
+                        entry.last_run_at = datetime.fromisoformat(last_run.text)
+                self.populate_heap()
+                self.has_history = True
         return super().tick()
 
     def apply_entry(self, entry: ScheduleEntry, producer: object = None) -> None:

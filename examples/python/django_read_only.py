@@ -3,6 +3,8 @@
 In settings.py:  MIDDLEWARE = ["django_read_only.read_only", ...]
 Turn it on:      doozer set /site/read-only 'We are moving the database.'
 Turn it off:     doozer del /site/read-only
+
+Start gunicorn with --preload, so that new workers can also start during an outage.
 """
 
 from collections.abc import Callable

@@ -3,6 +3,8 @@
 In settings.py:  from django_setting import live
                  BANNER = live("BANNER", default="")
 Change it with:  doozer set /site/BANNER 'Maintenance at noon'
+
+Start gunicorn with --preload, so that new workers can also start during an outage.
 """
 
 from django.utils.functional import lazy

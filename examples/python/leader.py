@@ -3,10 +3,12 @@
 Run: python leader.py NAME
 """
 
+import signal
 import sys
 
 import doozer
 
+signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # The next one leads at once.
 name = sys.argv[1]
 store = doozer.Client()
 settings = store.follow("/worker/**")

@@ -9,12 +9,14 @@
     with store.lock("nightly") as lock:     # one holder among all machines
         lock.set("/reports/limit", int(settings["/app/limit"]))
 
-`doozer.aio` has the same client for asyncio, and `doozer.ring` consistent hashing.
+`doozer.aio` has the same client for asyncio, `doozer.ring` consistent hashing, and
+`doozer.testing` a node for tests.
 The manual is https://github.com/doozer-store/doozer/blob/main/docs/python.md.
 """
 
-from . import aio, ring
+from . import aio, ring, testing
 from ._client import Client
+from ._discovery import Instance, Leader, LeaderFollower, ServiceFollower
 from ._errors import (
     Busy,
     Closed,
@@ -30,7 +32,7 @@ from ._file import File
 from ._follow import Follower
 from ._lock import Lock
 from ._registry import Registration
-from ._watch import Update
+from ._watch import Update, Watch
 
 __all__ = [
     "Busy",
@@ -41,13 +43,19 @@ __all__ = [
     "Error",
     "File",
     "Follower",
+    "Instance",
+    "Leader",
+    "LeaderFollower",
     "Lock",
     "LockLost",
     "NotFound",
     "Registration",
+    "ServiceFollower",
     "Unavailable",
     "UnknownOutcome",
     "Update",
+    "Watch",
     "aio",
     "ring",
+    "testing",
 ]

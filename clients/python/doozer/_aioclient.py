@@ -4,24 +4,25 @@ from __future__ import annotations
 
 import asyncio
 import functools
-import inspect
 import weakref
-from collections.abc import AsyncGenerator, Callable, Generator, Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Callable, Generator, Iterable, Mapping
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 from ._aiolock import AsyncLock
-from ._bridge import call_in_loop, in_thread, result_or_undo
+from ._aiowatch import AsyncWatch
+from ._arguments import check_callback
+from ._bridge import call_in_loop, result_or_undo
 from ._client import DEFAULT_TIMEOUT, DEFAULT_TTL, Client, LockMode
-from ._connection import Scope
+from ._deadline import run_queued
+from ._discovery import Instance, Leader, LeaderFollower, ServiceFollower
 from ._errors import Conflict
 from ._file import File, encode_value
 from ._follow import Follower, OnChange
 from ._livering import LiveRing
 from ._registry import Registration
-from ._runtime import PerProcess, T, backoff
+from ._runtime import PerProcess, T, backoff, in_thread, now, shared_copy
 from ._target import StrPath
-from ._watch import Update
 
 # Further calls wait for one of these threads. Watches and lock waits have their own.
 MAX_CONCURRENT_CALLS = 16
@@ -70,14 +71,10 @@ class AsyncClient:
         timeout: float = DEFAULT_TIMEOUT,
         discover: bool = True,
     ) -> None:
-        self._client = Client(
+        client = Client(
             uri, key=key, token=token, ca=ca, timeout=timeout, discover=discover
         )
-        self._pool = PerProcess(
-            lambda: ThreadPoolExecutor(MAX_CONCURRENT_CALLS, "doozer")
-        )
-        self._gates: weakref.WeakValueDictionary[object, asyncio.Lock]
-        self._gates = weakref.WeakValueDictionary()
+        self._wrap(client)
 
     async def get(self, path: str, *, rev: int | None = None) -> File | None:
         """Return a file, or None if it is missing."""
@@ -108,19 +105,28 @@ class AsyncClient:
         self, path: str, change: Callable[[File | None], object], *, message: str = ""
     ) -> File:
         """Replace a file's value with `change(file)`, which may be a coroutine."""
-        conflicts = 0
-        while True:
-            file = await self.get(path)
+
+        async def attempt(since: float) -> File | None:
+            file = await self._run(lambda: self._client.get(path), since)
             result = change(file)
             if asyncio.iscoroutine(result):
                 result = await result
             value, rev = encode_value(result), file.rev if file else 0
             try:
                 rev = await self.set(path, value, if_rev=rev, message=message)
-                return File(path, value, rev)
             except Conflict:
+                return None
+            return File(path, value, rev)
+
+        if written := await attempt(now()):
+            return written
+        conflicts, since = 0, now()
+        # After a conflict tasks take turns, or n of them would need n² attempts.
+        async with self._gate(("update", path)):
+            while not (written := await attempt(since)):
                 await asyncio.sleep(backoff(conflicts) / 10)
-                conflicts += 1
+                conflicts, since = conflicts + 1, now()
+        return written
 
     async def txn(
         self,
@@ -133,24 +139,13 @@ class AsyncClient:
             lambda: self._client.txn(*changes, unchanged=unchanged, message=message)
         )
 
-    async def watch(self, pattern: str) -> AsyncGenerator[Update, None]:
+    def watch(self, pattern: str, *, timeout: float | None = None) -> AsyncWatch:
         """Yield `(files, changed)` now and after each change."""
-        scope = Scope()
-        updates = self._client._watch(pattern, scope)
-        try:
-            while True:
-                future = in_thread(lambda: next(updates))
-                yield await asyncio.wrap_future(future)
-        finally:
-            scope.cancel()
-            future.add_done_callback(lambda _: updates.close())
+        return AsyncWatch(self._client.watch(pattern, timeout=timeout))
 
     async def follow(self, pattern: str, on_change: OnChange | None = None) -> Follower:
         """Return a mapping that stays up to date. `on_change` runs in the loop."""
-        if inspect.iscoroutinefunction(on_change):
-            raise TypeError("on_change can't be a coroutine function: use watch()")
-        loop = asyncio.get_running_loop()
-        notify = functools.partial(call_in_loop, loop, on_change) if on_change else None
+        notify = _in_this_loop(on_change)
         future = in_thread(lambda: self._client.follow(pattern, notify))
         return await result_or_undo(future, Follower.close)
 
@@ -170,8 +165,12 @@ class AsyncClient:
         why: str = "",
     ) -> AsyncLock:
         """Return a lock. Acquire it with `async with`, or with `acquire`."""
-        claim = self._client._claim(name, ttl, mode=mode, limit=limit, why=why)
-        return AsyncLock(claim, timeout, self._run, self._gate)
+        claim = self._client._lock_claim(name, ttl, mode, limit, why)
+        return AsyncLock(claim, timeout, self._submit, self._gate)
+
+    async def locked(self, name: str) -> bool:
+        """Report whether anyone holds a lock."""
+        return await self._run(lambda: self._client.locked(name))
 
     def lead(
         self,
@@ -182,12 +181,20 @@ class AsyncClient:
         ttl: float = DEFAULT_TTL,
     ) -> AsyncLock:
         """Return the lock of an election. Its holder leads and publishes `value`."""
-        claim = self._client._claim(name, ttl, mode="election", value=value)
-        return AsyncLock(claim, timeout, self._run, self._gate)
+        claim = self._client._election_claim(name, ttl, value)
+        return AsyncLock(claim, timeout, self._submit, self._gate)
 
     async def leader(self, name: str) -> str | None:
         """Return the value of an election's leader, or None if there is no leader."""
         return await self._run(lambda: self._client.leader(name))
+
+    async def follow_leader(
+        self, name: str, on_change: Callable[[Leader | None], object] | None = None
+    ) -> LeaderFollower:
+        """Return an object whose `leader` stays up to date."""
+        notify = _in_this_loop(on_change)
+        future = in_thread(lambda: self._client.follow_leader(name, notify))
+        return await result_or_undo(future, lambda late: late.close())
 
     def join(
         self,
@@ -206,6 +213,18 @@ class AsyncClient:
         """Return the addresses of a service's instances, sorted."""
         return await self._run(lambda: self._client.members(name))
 
+    async def instances(self, name: str) -> list[Instance]:
+        """Return the instances of a service with their metadata, sorted by address."""
+        return await self._run(lambda: self._client.instances(name))
+
+    async def follow_service(
+        self, name: str, on_change: Callable[[list[Instance]], object] | None = None
+    ) -> ServiceFollower:
+        """Return an object whose `instances` stay up to date."""
+        notify = _in_this_loop(on_change)
+        future = in_thread(lambda: self._client.follow_service(name, notify))
+        return await result_or_undo(future, lambda late: late.close())
+
     async def close(self) -> None:
         """Release all locks and registrations, and stop all watches."""
         await asyncio.wrap_future(in_thread(self._client.close))
@@ -216,10 +235,46 @@ class AsyncClient:
     async def __aexit__(self, *exc_info: object) -> None:
         await self.close()
 
-    async def _run(self, call: Callable[[], T]) -> T:
-        return await asyncio.wrap_future(self._pool.get().submit(call))
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _restore_async_client, (type(self), self._client)
+
+    @property
+    def _closed(self) -> bool:
+        return self._client._closed
+
+    def _wrap(self, client: Client) -> None:
+        self._client = client
+        self._pool = PerProcess(
+            lambda: ThreadPoolExecutor(MAX_CONCURRENT_CALLS, "doozer")
+        )
+        self._gates: weakref.WeakValueDictionary[object, asyncio.Lock]
+        self._gates = weakref.WeakValueDictionary()
+
+    def _submit(self, call: Callable[[], T], since: float | None = None) -> Future[T]:
+        since, pool = now() if since is None else since, self._pool.get()
+        return pool.submit(functools.partial(run_queued, since, call))
+
+    async def _run(self, call: Callable[[], T], since: float | None = None) -> T:
+        return await asyncio.wrap_future(self._submit(call, since))
 
     def _gate(self, key: object) -> asyncio.Lock:
         """Return this event loop's lock for `key`. It exists while it is in use."""
         key = (asyncio.get_running_loop(), key)
         return self._gates.setdefault(key, asyncio.Lock())
+
+
+def _in_this_loop(
+    on_change: Callable[..., object] | None
+) -> Callable[..., object] | None:
+    check_callback(on_change)
+    loop = asyncio.get_running_loop()
+    return functools.partial(call_in_loop, loop, on_change) if on_change else None
+
+
+def _restore_async_client(cls: type[AsyncClient], client: Client) -> AsyncClient:
+    def create() -> AsyncClient:
+        wrapper = cls.__new__(cls)
+        wrapper._wrap(client)
+        return wrapper
+
+    return shared_copy((cls, client), create)

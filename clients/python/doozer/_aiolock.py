@@ -5,16 +5,19 @@ from __future__ import annotations
 import asyncio
 import functools
 import sys
-from collections.abc import Awaitable, Callable, Mapping
+import threading
+from collections.abc import Callable, Mapping
+from concurrent.futures import Future
 from typing import Any
 
-from ._bridge import acquire_until, call_in_loop, in_thread, result_or_undo
+from ._bridge import acquire_until, call_in_loop, result_or_undo
 from ._connection import Scope
+from ._deadline import run_queued
 from ._errors import LockLost
 from ._file import encode_value
 from ._lock import BaseLock
 from ._queue import Claim
-from ._runtime import now
+from ._runtime import now, settle, spawn
 from ._session import Entry
 
 
@@ -29,11 +32,11 @@ class AsyncLock(BaseLock):
         self,
         claim: Claim,
         timeout: float | None,
-        run: Callable[[Callable[[], Any]], Awaitable[Any]],
+        submit: Callable[[Callable[[], Any]], Future[Any]],
         gate: Callable[[object], asyncio.Lock],
     ) -> None:
         super().__init__(claim, timeout)
-        self._run = run
+        self._submit = submit
         self._gate = gate
         self._own_gate: asyncio.Lock | None = None  # locked while _entry is set
         self._lost: asyncio.Event | None = None
@@ -51,13 +54,13 @@ class AsyncLock(BaseLock):
         self, blocking: bool = True, timeout: float | None = None
     ) -> bool:
         """Acquire the lock. Return False if others hold it for `timeout` seconds."""
-        deadline = self._deadline(blocking, timeout)
+        since, deadline = now(), self._deadline(blocking, timeout)
         gate = self._gate(id(self))
         if not await acquire_until(gate, deadline):
             return False
         entry = None
         try:
-            entry = await self._take_turn(deadline)
+            entry = await self._take_turn(since, deadline)
         finally:
             if entry is None:
                 gate.release()
@@ -73,7 +76,8 @@ class AsyncLock(BaseLock):
         entry, held = self._let_go()
         if not entry.session.transport.inherited and self._own_gate:
             self._own_gate.release()
-            await self._run(lambda: entry.removed.wait(entry.session.transport.timeout))
+            transport = entry.session.transport
+            await self._run(lambda: entry.await_removal(transport.deadline()))
         if not held or entry.lost.is_set():
             raise self._lost_error()
 
@@ -113,21 +117,48 @@ class AsyncLock(BaseLock):
             if exc_type is None or ours and exc_type is asyncio.CancelledError:
                 raise
 
-    async def _take_turn(self, deadline: float) -> Entry | None:
+    def __reduce__(self) -> tuple[Any, ...]:
+        return AsyncLock, (self._claim, self.timeout, self._submit, self._gate)
+
+    async def _run(self, call: Callable[[], Any]) -> Any:
+        return await asyncio.wrap_future(self._submit(call))
+
+    async def _take_turn(self, since: float, deadline: float) -> Entry | None:
         """Wait behind this program's other tasks, so that only one needs a thread."""
         if deadline <= now():
-            return await self._wait_in_queue(deadline)
-        gate = self._gate((self.name, self._claim.fields["mode"]))
+            return await self._wait_in_queue(since, deadline)
+        fields = self._claim.fields
+        gate = self._gate((self.name, fields["mode"]))
         if not await acquire_until(gate, deadline):
-            return None
+            # The tasks ahead may have left room in a lock with several holders.
+            shared = fields["mode"] == "read" or fields.get("limit", 1) != 1
+            return await self._wait_in_queue(since, deadline) if shared else None
         try:
-            return await self._wait_in_queue(deadline)
+            return await self._wait_in_queue(since, deadline)
         finally:
             gate.release()
 
-    async def _wait_in_queue(self, deadline: float) -> Entry | None:
-        scope = Scope()
-        future = in_thread(lambda: self._claim.acquire(deadline, scope))
+    async def _wait_in_queue(self, since: float, deadline: float) -> Entry | None:
+        """Acquire in a new thread, which occupies one of the pool until it must wait.
+
+        So a burst of free locks needs few threads, and waiters don't fill the pool.
+        """
+        scope, waits = Scope(), threading.Event()
+        future: Future[Entry | None] = Future()
+        future.set_running_or_notify_cancel()
+        future.add_done_callback(lambda _: waits.set())
+        acquire = functools.partial(self._claim.acquire, deadline, scope, waits.set)
+
+        def start() -> None:
+            try:
+                spawn(
+                    "wait", lambda: settle(future, lambda: run_queued(since, acquire))
+                )
+            except RuntimeError as error:  # The system allows no further thread.
+                future.set_exception(error)
+            waits.wait()
+
+        self._submit(start)
         try:
             return await result_or_undo(future, _abandon_entry)
         finally:

@@ -8,22 +8,7 @@ from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 
-from ._runtime import T, now, spawn
-
-
-def in_thread(function: Callable[[], T]) -> Future[T]:
-    """Run a call that may wait forever. A pool would fill up, and delay the exit."""
-    future: Future[T] = Future()
-    future.set_running_or_notify_cancel()
-
-    def run() -> None:
-        try:
-            future.set_result(function())
-        except BaseException as error:
-            future.set_exception(error)
-
-    spawn("wait", run)
-    return future
+from ._runtime import T, now
 
 
 async def result_or_undo(future: Future[T], undo: Callable[[T], object]) -> T:

@@ -5,23 +5,41 @@ from __future__ import annotations
 import functools
 import threading
 import time
-from collections.abc import Callable, Generator, Iterable, Mapping
-from typing import Literal
+import weakref
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any, Literal, get_args
 
-from ._connection import Scope
+from ._arguments import (
+    check_callback,
+    check_integer,
+    check_seconds,
+    check_text,
+    checked_name,
+    name_in_glob,
+)
+from ._deadline import run_queued
+from ._discovery import (
+    Instance,
+    Leader,
+    LeaderFollower,
+    ServiceFollower,
+    decode_instances,
+    decode_leader,
+    when_different,
+)
 from ._errors import Closed, Conflict, NotFound
 from ._file import File, decode_file, encode_value
 from ._follow import Follower, OnChange
 from ._livering import LiveRing
 from ._lock import Lock
-from ._queue import Claim
+from ._queue import Claim, is_locked
 from ._registry import Registration
-from ._requests import file_request, file_url, txn_request
-from ._runtime import PerProcess, backoff
+from ._requests import conditions_in, file_request, file_url, txn_request
+from ._runtime import PerProcess, backoff, now, shared_copy
 from ._session import Sessions
 from ._target import StrPath, Target
 from ._transport import Request, Response, Transport
-from ._watch import Update, Watcher
+from ._watch import Watch
 
 LockMode = Literal["mutex", "read", "write"]
 
@@ -30,7 +48,7 @@ DEFAULT_TTL = 15.0
 
 
 class Client:
-    """A client of a doozer cluster. Threads and forked processes can share it.
+    """A client of a doozer cluster. Threads and processes can share it.
 
     Args:
         uri: URLs of nodes, as a list or separated by commas, or the path of a key
@@ -55,16 +73,22 @@ class Client:
         timeout: float = DEFAULT_TIMEOUT,
         discover: bool = True,
     ) -> None:
-        if not 0 < timeout <= threading.TIMEOUT_MAX:
-            raise ValueError("timeout must be a positive number of seconds")
-        self._target = Target(uri, key, token, ca)
+        check_seconds("timeout", timeout, 0.001, threading.TIMEOUT_MAX)
+        self._target = target = Target(uri, key, token, ca)
+        discover = bool(discover) and not target.named_only
+        credentials = target.key, target.token, target.ca
+        self._settings = target.addresses, *credentials, timeout, discover
         self._closed = False
         connect = functools.partial(self._connect, timeout, discover)
         self._transport = PerProcess(connect)
         self._sessions = PerProcess(lambda: Sessions(self._transport.get()))
+        self._updating: PerProcess[weakref.WeakValueDictionary[str, threading.RLock]]
+        self._updating = PerProcess(weakref.WeakValueDictionary)  # locks by path
 
     def get(self, path: str, *, rev: int | None = None) -> File | None:
         """Return a file, or None if it is missing. With `rev`, read it as it was."""
+        if rev is not None:
+            check_integer("rev", rev, 0)
         params = {} if rev is None else {"rev": rev}
         try:
             response = self._send(Request("GET", file_url(path), params))
@@ -74,6 +98,7 @@ class Client:
 
     def glob(self, pattern: str) -> dict[str, File]:
         """Return the files that match a glob such as "/app/**", all from one rev."""
+        check_text(pattern=pattern)
         request = Request("GET", "/v1/list", {"glob": pattern, "values": "true"})
         return {f["path"]: decode_file(f) for f in self._send(request).json()["files"]}
 
@@ -102,16 +127,25 @@ class Client:
         `change` receives None if the file is missing. It is called again whenever
         another client has changed the file first.
         """
-        conflicts = 0
-        while True:
-            file = self.get(path)
+
+        def attempt(since: float) -> File | None:
+            file = run_queued(since, lambda: self.get(path))
             value, rev = encode_value(change(file)), file.rev if file else 0
             try:
                 rev = self.set(path, value, if_rev=rev, message=message)
-                return File(path, value, rev)
             except Conflict:
+                return None
+            return File(path, value, rev)
+
+        if written := attempt(now()):
+            return written
+        conflicts, since = 0, now()
+        # After a conflict threads take turns, or n of them would need n² attempts.
+        with self._updating.get().setdefault(path, threading.RLock()):
+            while not (written := attempt(since)):
                 time.sleep(backoff(conflicts) / 10)
-                conflicts += 1
+                conflicts, since = conflicts + 1, now()
+        return written
 
     def txn(
         self,
@@ -124,16 +158,18 @@ class Client:
         A value of None deletes the file. Raise `Conflict` if a file in `unchanged`
         has changed since its rev there, where 0 means that it must be missing.
         """
-        request = txn_request(changes, (unchanged or {}).items(), message)
+        request = txn_request(changes, conditions_in(unchanged), message)
         return self._transport.get().write(request)
 
-    def watch(self, pattern: str) -> Generator[Update, None, None]:
+    def watch(self, pattern: str, *, timeout: float | None = None) -> Watch:
         """Yield `(files, changed)` for the files that match a glob.
 
         The first update has the current files, and each later one a change. After
-        the first update, the watch waits out outages and misses nothing.
+        the first update, the watch waits out outages and misses nothing. With
+        `timeout`, a longer wait for an update raises `TimeoutError`. The method
+        `close` ends the iteration, also from another thread.
         """
-        return self._watch(pattern, Scope())
+        return Watch(self._get_transport, pattern, timeout)
 
     def follow(self, pattern: str, on_change: OnChange | None = None) -> Follower:
         """Return a mapping of the files that match a glob, which stays up to date.
@@ -141,11 +177,11 @@ class Client:
         `on_change(files, changed)` is called once before this method returns, and
         then in a background thread after each change. Its exceptions are logged.
         """
-        return Follower(self._transport, pattern, on_change)
+        return Follower(self._get_transport, pattern, on_change)
 
     def ring(self, name: str) -> LiveRing:
         """Return the ring that `doozer ring NAME` manages, kept up to date."""
-        return LiveRing(self._transport, name)
+        return LiveRing(self._get_transport, name)
 
     def lock(
         self,
@@ -168,7 +204,11 @@ class Client:
             ttl: Seconds after which others take over if this process dies.
             why: A note that `doozer locks` shows.
         """
-        return Lock(self._claim(name, ttl, mode=mode, limit=limit, why=why), timeout)
+        return Lock(self._lock_claim(name, ttl, mode, limit, why), timeout)
+
+    def locked(self, name: str) -> bool:
+        """Report whether anyone holds a lock."""
+        return is_locked(self._transport.get(), checked_name(name))
 
     def lead(
         self,
@@ -179,12 +219,23 @@ class Client:
         ttl: float = DEFAULT_TTL,
     ) -> Lock:
         """Return the lock of an election. Its holder leads and publishes `value`."""
-        return Lock(self._claim(name, ttl, mode="election", value=value), timeout)
+        return Lock(self._election_claim(name, ttl, value), timeout)
 
     def leader(self, name: str) -> str | None:
         """Return the value of an election's leader, or None if there is no leader."""
-        file = self.get(f"/lock/{name}/val")
+        file = self.get(f"/lock/{checked_name(name)}/val")
         return file.json().get("value", "") if file else None
+
+    def follow_leader(
+        self, name: str, on_change: Callable[[Leader | None], object] | None = None
+    ) -> LeaderFollower:
+        """Return an object whose `leader` stays up to date.
+
+        `on_change(leader)` is called as in `follow`, whenever the leader differs.
+        """
+        check_callback(on_change)
+        notify = when_different(decode_leader, on_change)
+        return LeaderFollower(self.follow(f"/lock/{name_in_glob(name)}/val", notify))
 
     def join(
         self,
@@ -195,16 +246,44 @@ class Client:
         ttl: float = DEFAULT_TTL,
     ) -> Registration:
         """Register `addr` as an instance of a service until it leaves or dies."""
-        fields = {"addr": addr, "meta": dict(meta or {})}
-        return Registration(self._sessions.get(), name, fields, _checked_ttl(ttl))
+        check_text(addr=addr)
+        check_seconds("ttl", ttl, 1, 3600)
+        meta = dict(meta or {})
+        if not all(isinstance(text, str) for text in (*meta, *meta.values())):
+            raise TypeError("the keys and values of meta must be str")
+        fields = {"addr": addr, "meta": meta}
+        return Registration(self._sessions.get(), checked_name(name), fields, ttl)
 
     def members(self, name: str) -> list[str]:
         """Return the addresses of a service's instances, sorted."""
-        instances = self._send(Request("GET", f"/v1/services/{name}")).json()
-        return sorted(instance["addr"] for instance in instances["instances"])
+        return [instance.addr for instance in self.instances(name)]
+
+    def instances(self, name: str) -> list[Instance]:
+        """Return the instances of a service with their metadata, sorted by address."""
+        reply = self._send(Request("GET", f"/v1/services/{checked_name(name)}")).json()
+        found = [Instance(i["addr"], i.get("meta", {})) for i in reply["instances"]]
+        return sorted(found, key=lambda instance: instance.addr)
+
+    def follow_service(
+        self, name: str, on_change: Callable[[list[Instance]], object] | None = None
+    ) -> ServiceFollower:
+        """Return an object whose `instances` stay up to date.
+
+        `on_change(instances)` is called as in `follow`, whenever the list differs.
+        """
+        check_callback(on_change)
+        name, notify = name_in_glob(name), when_different(decode_instances, on_change)
+        if "/" in name:
+            raise ValueError(f"the name of a service can't contain a slash: {name!r}")
+        glob = f"/service/{name}/*"
+        files = Follower(self._get_transport, glob, notify, service=name)
+        return ServiceFollower(files)
 
     def close(self) -> None:
-        """Release all locks and registrations, and stop all watches."""
+        """Release all locks and registrations, and stop all watches.
+
+        A signal handler can call it.
+        """
         if not self._closed:
             sessions = self._sessions.get()
             self._closed = True
@@ -220,26 +299,51 @@ class Client:
     def __repr__(self) -> str:
         return f"<doozer.Client of {','.join(map(str, self._target.endpoints))}>"
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """For multiprocessing. The result contains the token, and the key's path."""
+        return _restore_client, (type(self), self._settings)
+
     def _connect(self, timeout: float, discover: bool) -> Transport:
         if self._closed:
             raise Closed("the client is closed")
         return Transport(self._target, timeout, discover)
 
-    def _send(self, request: Request) -> Response:
-        return self._transport.get().send(request)
+    # Unlike the attributes, these two methods can be pickled.
 
-    def _watch(self, pattern: str, scope: Scope) -> Generator[Update, None, None]:
-        return Watcher(self._transport.get, pattern).updates(scope)
+    def _get_transport(self) -> Transport:
+        return self._transport.get()
+
+    def _get_sessions(self) -> Sessions:
+        return self._sessions.get()
+
+    def _send(self, request: Request) -> Response:
+        return self._transport.get().read(request)
+
+    def _lock_claim(
+        self, name: str, ttl: float, mode: str, limit: int, why: str
+    ) -> Claim:
+        check_integer("limit", limit, 1)
+        check_text(why=why or "")
+        if mode not in get_args(LockMode):
+            raise ValueError(f"mode is {mode!r}: use mutex, read or write")
+        return self._claim(name, ttl, mode=mode, limit=limit, why=why)
+
+    def _election_claim(self, name: str, ttl: float, value: str) -> Claim:
+        check_text(value=value or "")
+        return self._claim(name, ttl, mode="election", value=value)
 
     def _claim(self, name: str, ttl: float, **fields: object) -> Claim:
-        if not name:
-            raise ValueError("the name of a lock can't be empty")
-        if fields.get("limit") == 0:
-            raise ValueError("limit must be at least 1")
-        return Claim(self._sessions, name, _checked_ttl(ttl), fields)
+        check_seconds("ttl", ttl, 1, 3600)
+        return Claim(self._get_sessions, checked_name(name), ttl, fields)
 
 
-def _checked_ttl(ttl: float) -> float:
-    if not 1 <= ttl <= 3600:
-        raise ValueError(f"ttl is {ttl}: use 1 to 3600 seconds")
-    return ttl
+def _restore_client(cls: type[Client], settings: tuple[Any, ...]) -> Client:
+    def create() -> Client:
+        uri, key, token, ca, timeout, discover = settings
+        client = cls.__new__(cls)
+        Client.__init__(
+            client, uri, key=key, token=token, ca=ca, timeout=timeout, discover=discover
+        )
+        return client
+
+    return shared_copy((cls, settings), create)

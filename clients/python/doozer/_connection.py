@@ -3,44 +3,104 @@
 from __future__ import annotations
 
 import http.client
+import io
 import os
 import select
 import socket
+import ssl
 import threading
 import weakref
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from typing import Any
 
+from ._deadline import Limit
+from ._runtime import now
 from ._target import Endpoint, Target
 
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
+CHUNK_SIZE = 1 << 16
 
 _connections: weakref.WeakSet[Connection] = weakref.WeakSet()
+
+
+class Wire:
+    """A socket for http.client, whose `limit` also ends a response that trickles."""
+
+    def __init__(self, sock: socket.socket, limit: Limit) -> None:
+        self.sock = sock
+        self.limit = limit
+        self._ahead = b""  # received by has_input
+
+    def has_input(self) -> bool:
+        """Report whether a read would return or fail at once."""
+        # With TLS, a readable socket may have only a session ticket.
+        try:
+            self.sock.settimeout(0)
+            self._ahead = self._ahead or self.sock.recv(CHUNK_SIZE)
+        except (BlockingIOError, ssl.SSLWantReadError):
+            return False
+        except OSError:
+            pass
+        return True
+
+    def receive(self, size: int) -> bytes:
+        if self._ahead:
+            data, self._ahead = self._ahead[:size], self._ahead[size:]
+            return data
+        self.sock.settimeout(self.limit.left())
+        return self.sock.recv(size)
+
+    def sendall(self, data: bytes) -> None:
+        for start in range(0, len(data), CHUNK_SIZE):
+            self.sock.settimeout(self.limit.left())
+            self.sock.sendall(data[start : start + CHUNK_SIZE])
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        return io.BufferedReader(WireReader(self))
+
+    def close(self) -> None:
+        """Do nothing: http.client calls this before it has read the last response."""
+
+
+class WireReader(io.RawIOBase):
+    def __init__(self, wire: Wire) -> None:
+        self._wire = wire
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        data = self._wire.receive(len(buffer))
+        buffer[: len(data)] = data
+        return len(data)
 
 
 class Connection:
     """A connection to one node. One thread at a time uses it; any can interrupt it."""
 
-    def __init__(self, target: Target, node: Endpoint, timeout: float) -> None:
+    def __init__(self, target: Target, node: Endpoint, limit: Limit) -> None:
         self.node = node
         self._pid = os.getpid()
         self._target = target
         self._key_version = target.key_version()
-        self._http = target.connect(node, timeout)
-        self._sock: socket.socket = self._http.sock
+        self._sock = target.connect(node, limit)
+        self.wire = Wire(self._sock, limit)
+        self._http = http.client.HTTPConnection(node.host, node.port)
+        self._http.auto_open = False
+        self._http.sock = self.wire
         self.has_tls = hasattr(self._sock, "cipher")
         _connections.add(self)
 
-    def request(
+    def send(
         self, method: str, url: str, body: bytes | None, headers: dict[str, str]
-    ) -> http.client.HTTPResponse:
+    ) -> None:
         # A server that rejects a large body responds before it has read the body.
         with suppress(BrokenPipeError, ConnectionResetError):
             self._http.request(method, self.node.prefix + url, body, headers)
-        return self._http.getresponse()
 
-    def set_timeout(self, seconds: float) -> None:
-        self._sock.settimeout(seconds)
+    def response(self) -> http.client.HTTPResponse:
+        return self._http.getresponse()
 
     def has_old_key(self) -> bool:
         """Report whether the key's files have changed since the connection began."""
@@ -48,13 +108,7 @@ class Connection:
 
     def is_reusable(self) -> bool:
         """Report whether the connection is open and has no unread data."""
-        if self._http.sock is None or self._sock.fileno() < 0:
-            return False
-        if not hasattr(select, "poll"):
-            return not select.select([self._sock], [], [], 0)[0]
-        poll = select.poll()
-        poll.register(self._sock, select.POLLIN)
-        return not poll.poll(0)
+        return self._http.sock is not None and not self.wire.has_input()
 
     def interrupt(self) -> None:
         """Make pending and future reads fail."""
@@ -63,12 +117,33 @@ class Connection:
                 self._sock.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
-        self._http.close()
+        self._sock.close()
 
     def disown(self) -> None:
         """Close a child's copy of the socket without disturbing the parent."""
         if self._sock.fileno() >= 0:
             os.close(self._sock.detach())
+
+
+def first_to_respond(
+    connections: Sequence[Connection], timeout: float
+) -> Connection | None:
+    """Return a connection that has input, or None after `timeout` seconds."""
+    deadline = now() + timeout
+    while True:
+        for connection in connections:
+            if connection.wire.has_input():
+                return connection
+        if (left := deadline - now()) <= 0:
+            return None
+        socks = [connection.wire.sock for connection in connections]
+        if hasattr(select, "poll"):  # select can't handle more than 1024 descriptors
+            poll = select.poll()
+            for sock in socks:
+                poll.register(sock, select.POLLIN)
+            poll.poll(left * 1000)
+        else:
+            select.select(socks, [], [], left)
 
 
 def _disown_connections() -> None:
@@ -86,18 +161,19 @@ class Cancelled(Exception):
 
 
 class Scope:
-    """Lets one thread end the requests and delays of another."""
+    """Lets a thread or a signal handler end the requests and delays of one thread."""
 
     def __init__(self) -> None:
-        self._cancelled = threading.Event()
+        self.cancelled = False
+        # Unlike setting an Event, releasing a lock can't block a signal handler.
+        self._asleep = threading.Lock()
+        self._asleep.acquire()
         self._connection: Connection | None = None
 
-    @property
-    def cancelled(self) -> bool:
-        return self._cancelled.is_set()
-
     def cancel(self) -> None:
-        self._cancelled.set()
+        self.cancelled = True
+        with suppress(RuntimeError):  # It was cancelled before.
+            self._asleep.release()
         if connection := self._connection:
             connection.interrupt()
 
@@ -106,7 +182,8 @@ class Scope:
             raise Cancelled
 
     def sleep(self, seconds: float) -> None:
-        self._cancelled.wait(seconds)
+        self.check()
+        self._asleep.acquire(timeout=max(seconds, 0))
         self.check()
 
     @contextmanager

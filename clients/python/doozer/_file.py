@@ -8,12 +8,16 @@ from dataclasses import dataclass
 from typing import Any
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, eq=False)
 class File:
     """A file as it was at one rev.
 
     `int(file)`, `float(file)`, `str(file)` and `bytes(file)` convert its value.
-    A file is always true, even if it is empty.
+    A file is always true, even if it is empty. It equals the text or bytes of its
+    value, and any other value that its JSON equals:
+
+    >>> File("/mode", b"on", 1) == "on" and File("/limit", b"10", 1) == 10
+    True
     """
 
     path: str
@@ -28,6 +32,23 @@ class File:
     def json(self) -> Any:
         """Return the value, parsed as JSON."""
         return json.loads(self.value)
+
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, File):
+            return vars(self) == vars(other)
+        if isinstance(other, str):
+            return self.value == other.encode(errors="surrogatepass")
+        if isinstance(other, (bytes, bytearray, memoryview)):
+            return self.value == other
+        if not isinstance(other, (int, float, list, dict)):
+            return NotImplemented
+        try:
+            return bool(self.json() == other)
+        except ValueError:
+            return False
+
+    def __hash__(self) -> int:
+        return hash(str(self))  # for `file in {"on", "yes"}`
 
     def __bytes__(self) -> bytes:
         return self.value

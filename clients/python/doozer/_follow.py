@@ -7,18 +7,24 @@ import os
 import threading
 from collections.abc import Callable, ItemsView, Iterator, KeysView, Mapping, ValuesView
 from contextlib import suppress
+from types import MappingProxyType
+from typing import Any
 
+from ._arguments import check_callback
 from ._connection import Cancelled, Scope
 from ._errors import Closed, Error
 from ._file import File
-from ._runtime import PerProcess, logger, now, process_mutex, spawn
-from ._transport import ATTEMPT_TIMEOUT, Transport
+from ._runtime import logger, now, process_mutex, shared_copy, spawn
+from ._transport import ATTEMPT_TIMEOUT, Request, Transport
 from ._watch import Update, Watcher
 
 OnChange = Callable[[Mapping[str, File], frozenset[str]], object]
 
 # Seconds before a watch that a node has rejected is opened again.
 REOPEN_DELAY = 5.0
+# A node removes the dead instances of a service for a minute after a client has listed
+# them. So the follower of a service lists them this often, in seconds.
+LISTING_INTERVAL = 20.0
 
 
 class Follower(Mapping[str, File]):
@@ -29,19 +35,14 @@ class Follower(Mapping[str, File]):
 
     def __init__(
         self,
-        transport: PerProcess[Transport],
+        transport: Callable[[], Transport],
         glob: str,
         on_change: OnChange | None,
         required: bool = True,
+        service: str = "",
     ) -> None:
-        self._transport = transport
-        self._on_change = on_change
-        self._closed = False
-        self._pid = os.getpid()
-        self._scope = Scope()
-        self._watcher = self._new_watcher(glob, None)
-        self._thread: threading.Thread | None = None
-        self._restart = process_mutex()
+        check_callback(on_change)
+        self._prepare(transport, glob, on_change, service)
         updates = self._watcher.updates(self._scope)
         try:
             self._notify(next(updates))
@@ -98,10 +99,43 @@ class Follower(Mapping[str, File]):
     def __repr__(self) -> str:
         return f"<Follower of {self._watcher.glob!r}>"
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """The copy in another process follows too, but has no `on_change`."""
+        state = dict(self.snapshot()), self.age
+        source = self._transport, self._watcher.glob, self._service
+        return _restore_follower, (source, *state)
+
+    def _prepare(
+        self,
+        transport: Callable[[], Transport],
+        glob: str,
+        on_change: OnChange | None,
+        service: str,
+    ) -> None:
+        self._transport = transport
+        self._on_change = on_change
+        self._service = service
+        self._next_listing = 0.0
+        self._closed = False
+        self._pid = os.getpid()
+        self._scope = Scope()
+        self._watcher = self._new_watcher(glob, None)
+        self._thread: threading.Thread | None = None
+        self._restart = process_mutex()
+
     def _new_watcher(self, glob: str, files: Mapping[str, File] | None) -> Watcher:
         # A greenlet survives a fork. The parent's transport ends its copy with Closed.
-        transport = self._transport.get()
-        return Watcher(lambda: transport, glob, files)
+        transport = self._transport()
+        return Watcher(lambda: transport, glob, files, self._list_service_if_due)
+
+    def _list_service_if_due(self) -> None:
+        def run() -> None:
+            with suppress(Error):
+                self._transport().read(Request("GET", f"/v1/services/{self._service}"))
+
+        if self._service and self._watcher.files and now() >= self._next_listing:
+            self._next_listing = now() + LISTING_INTERVAL
+            spawn(f"list {self._service}", run)
 
     def _start(self, updates: Iterator[Update]) -> None:
         run = functools.partial(self._run, self._watcher, self._scope, updates)
@@ -142,3 +176,18 @@ class Follower(Mapping[str, File]):
             self._start(self._watcher.updates(self._scope))
             self._watcher.synced.wait(ATTEMPT_TIMEOUT)
             self._pid = os.getpid()
+
+
+def _restore_follower(
+    source: tuple[Callable[[], Transport], str, str], files: dict[str, File], age: float
+) -> Follower:
+    def create() -> Follower:
+        transport, glob, service = source
+        follower = Follower.__new__(Follower)
+        follower._prepare(transport, glob, None, service)
+        follower._watcher.files = MappingProxyType(files)
+        follower._watcher.last_contact -= age
+        follower._pid = 0  # It resumes at its first read, as after a fork.
+        return follower
+
+    return shared_copy(source, create)

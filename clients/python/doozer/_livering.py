@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from typing import NoReturn
 
+from ._arguments import check_text
 from ._errors import Error, NotFound
 from ._file import File
 from ._follow import Follower
 from ._ring import Ring
 from ._ringfile import Node, is_name, parse_address
-from ._runtime import PerProcess, logger, process_mutex
+from ._runtime import logger, process_mutex
 from ._transport import Transport
 
 
@@ -21,7 +23,8 @@ class LiveRing:
     `error` has the reason.
     """
 
-    def __init__(self, transport: PerProcess[Transport], name: str) -> None:
+    def __init__(self, transport: Callable[[], Transport], name: str) -> None:
+        check_text(name=name)
         if not is_name(name):
             raise ValueError(f"{name!r} is not a valid name for a ring")
         self.error: Error | None = None
@@ -75,6 +78,9 @@ class LiveRing:
 
     def __exit__(self, *exc_info: object) -> None:
         self.close()
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("can't send a live ring: send its `current`, or the client")
 
     def _load(self, files: Mapping[str, File], changed: frozenset[str]) -> None:
         try:

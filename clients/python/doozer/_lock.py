@@ -5,12 +5,14 @@ from __future__ import annotations
 import math
 import threading
 from collections.abc import Iterable, Mapping
+from typing import Any
 
+from ._arguments import deadline_after
 from ._connection import Scope
 from ._errors import Busy, Conflict, LockLost
 from ._file import encode_value
-from ._queue import Claim, deadline_after
-from ._requests import txn_request
+from ._queue import Claim, is_locked
+from ._requests import conditions_in, txn_request
 from ._runtime import now, process_mutex
 from ._session import Entry
 
@@ -36,8 +38,11 @@ class BaseLock:
         return entry is not None and entry.alive
 
     def locked(self) -> bool:
-        """The same as `held`, for code that expects a `threading.Lock`."""
-        return self.held()
+        """Report whether anyone holds the lock. Unless this object does, ask a node.
+
+        The request blocks. Under asyncio, use `await store.locked(name)`.
+        """
+        return self.held() or is_locked(self._claim.sessions().transport, self.name)
 
     def check(self) -> None:
         """Raise `LockLost` if the lock was lost."""
@@ -55,7 +60,11 @@ class BaseLock:
         return entry
 
     def _deadline(self, blocking: bool, timeout: float | None) -> float:
+        if blocking not in (True, False):
+            raise TypeError("blocking must be a bool: pass seconds as timeout=")
         if not blocking:
+            if timeout not in (None, 0, -1):  # -1 is the default of threading.Lock
+                raise ValueError("can't specify a timeout for a non-blocking call")
             return deadline_after(0)
         return deadline_after(self.timeout if timeout is None else timeout)
 
@@ -76,7 +85,7 @@ class BaseLock:
     ) -> int:
         if not entry.alive:
             raise self._lost_error()
-        conditions = [(entry.path, entry.token), *(unchanged or {}).items()]
+        conditions = [(entry.path, entry.token), *conditions_in(unchanged)]
         try:
             request = txn_request(changes, conditions, message)
             return entry.session.transport.write(request)
@@ -138,7 +147,7 @@ class Lock(BaseLock):
         entry, held = self._let_go()
         if not entry.session.transport.inherited:
             self._gate.get().release()
-            entry.removed.wait(entry.session.transport.timeout)
+            entry.await_removal(entry.session.transport.deadline())
         if not held or entry.lost.is_set():
             raise self._lost_error()
 
@@ -170,3 +179,7 @@ class Lock(BaseLock):
         except LockLost:
             if exc_type is None:
                 raise
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """As after a fork, the copy in another process does not hold the lock."""
+        return Lock, (self._claim, self.timeout)

@@ -5,8 +5,10 @@ from __future__ import annotations
 import threading
 from collections.abc import Mapping
 from contextlib import suppress
+from typing import NoReturn
 
 from ._connection import Cancelled, Scope
+from ._deadline import Deadline
 from ._errors import Closed, Error, LockLost, Unavailable
 from ._runtime import backoff, logger, now, spawn
 from ._session import Entry, Sessions
@@ -24,7 +26,7 @@ class Registration:
         self._fields = fields
         self._ttl = ttl
         self._scope = Scope()
-        self._mutex = threading.Lock()  # orders leave() and a change of _entry
+        self._mutex = threading.RLock()  # orders leave() and a change of _entry
         self._entry = self._register()
         self._entry.when_lost(self._on_lost)
 
@@ -37,7 +39,7 @@ class Registration:
             self._scope.cancel()
             entry = self._entry
         entry.session.abandon(entry)
-        entry.removed.wait(transport.timeout)
+        entry.await_removal(transport.deadline())
 
     def __enter__(self) -> Registration:
         return self
@@ -45,18 +47,22 @@ class Registration:
     def __exit__(self, *exc_info: object) -> None:
         self.leave()
 
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("can't send a registration: it belongs to this process")
+
     def _register(self) -> Entry:
-        deadline = now() + self._sessions.transport.timeout
+        deadline = self._sessions.transport.deadline()
         while True:
             try:
                 return self._register_once(deadline)
             except (LockLost, Unavailable) as error:  # The session may have ended.
-                if now() + ATTEMPT_TIMEOUT >= deadline:
+                if now() + ATTEMPT_TIMEOUT >= deadline.at:
                     raise Unavailable(f"join {self.name}: {error}") from error
             self._scope.sleep(backoff(0))
 
-    def _register_once(self, deadline: float) -> Entry:
-        entry = self._sessions.new_entry(f"/v1/services/{self.name}", self._ttl)
+    def _register_once(self, deadline: Deadline) -> Entry:
+        url = f"/v1/services/{self.name}"
+        entry = self._sessions.new_entry(url, self._ttl, deadline)
         try:
             entry.session.put(entry, self._fields, deadline)
         except BaseException:

@@ -9,7 +9,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from fractions import Fraction
 from types import MappingProxyType
+from typing import Any
 
+from ._arguments import check_integer
 from ._hashing import cost, md5_point, mix, part_hash, part_of, xxh64
 from ._ringfile import BadRing, Node, parse_ring, parse_slots
 
@@ -134,9 +136,17 @@ class Ring:
     def __repr__(self) -> str:
         return f"<Ring {self.algo} of {len(self.nodes)} nodes, epoch {self.epoch}>"
 
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "nodes": dict(self.nodes)}
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update(state, nodes=MappingProxyType(state["nodes"]))
+
     def _choose(
         self, side: Circle | Rendezvous, key: str | bytes, count: int | None
     ) -> list[Node]:
+        if count is not None:
+            check_integer("count", count, 0)
         ranking: Iterable[Node] = (self.nodes[n] for n in side.rank(_key_bytes(key)))
         if self._spread:
             ranking = _spread_over_zones(ranking)
@@ -226,6 +236,8 @@ def _nodes_by_name(nodes: Iterable[str | Node] | Mapping[str, str]) -> dict[str,
         members = [Node(name, addr) for name, addr in nodes.items()]
     else:
         members = [Node(n, addr=n) if isinstance(n, str) else n for n in nodes]
+    if not all(isinstance(node, Node) for node in members):
+        raise TypeError("each node must be a str or a Node")
     by_name = {node.name: node for node in sorted(members, key=lambda n: n.name)}
     if len(by_name) < len(members):
         raise BadRing("two nodes have the same name")
@@ -249,6 +261,8 @@ def _spread_over_zones(ranking: Iterable[Node]) -> list[Node]:
 
 
 def _check_range(name: str, value: int | None, limit: int, default: int = 1) -> int:
+    if value is not None and type(value) is not int:
+        raise TypeError(f"{name} must be an int, not {type(value).__name__}")
     if value is not None and not 1 <= value <= limit:
         raise BadRing(f"{name} is {value}, not 1 to {limit}")
     return value or default

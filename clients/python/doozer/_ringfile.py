@@ -7,6 +7,7 @@ import re
 from dataclasses import dataclass
 from typing import Any
 
+from ._arguments import check_text
 from ._errors import Error
 
 MAX_RING_FILE = 1 << 20
@@ -36,6 +37,7 @@ class Node:
     ref: str = ""
 
     def __post_init__(self) -> None:
+        check_text(name=self.name, addr=self.addr, zone=self.zone, ref=self.ref)
         problem = ""
         if not is_name(self.name):
             problem = r"a name has 1 to 128 bytes, without / * ? [ ] { } \ and controls"

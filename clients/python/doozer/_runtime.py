@@ -13,7 +13,8 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from typing import Generic, TypeVar
+from concurrent.futures import Future
+from typing import Any, Generic, TypeVar
 
 T = TypeVar("T")
 
@@ -42,6 +43,21 @@ def spawn(name: str, target: Callable[[], object]) -> threading.Thread:
     return thread
 
 
+def in_thread(function: Callable[[], T], name: str = "wait") -> Future[T]:
+    """Run a call that may wait forever. A pool would fill up, and delay the exit."""
+    future: Future[T] = Future()
+    future.set_running_or_notify_cancel()
+    spawn(name, lambda: settle(future, function))
+    return future
+
+
+def settle(future: Future[T], function: Callable[[], T]) -> None:
+    try:
+        future.set_result(function())
+    except BaseException as error:
+        future.set_exception(error)
+
+
 class PerProcess(Generic[T]):
     """A value that each process creates for itself on first use.
 
@@ -64,3 +80,18 @@ class PerProcess(Generic[T]):
 def process_mutex() -> PerProcess[threading.Lock]:
     # Look the class up late: gunicorn's gevent workers replace it after the fork.
     return PerProcess(lambda: threading.Lock())
+
+
+_copies: dict[object, Any] = {}
+
+
+def shared_copy(key: object, create: Callable[[], T]) -> T:
+    """Return this process's copy of an unpickled object that can be closed.
+
+    A pool sends the arguments again with each task. A copy for each would leak its
+    connections and threads.
+    """
+    if key not in _copies or _copies[key]._closed:
+        _copies[key] = create()
+    found: T = _copies[key]
+    return found

@@ -14,7 +14,9 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Any
 
-from ._errors import Closed, Error, LockLost, NotFound, Unavailable
+from ._connection import Cancelled, Scope
+from ._deadline import Deadline
+from ._errors import Closed, Error, LockLost, NotFound
 from ._runtime import logger, now, spawn
 from ._timing import Timing
 from ._transport import ATTEMPT_TIMEOUT, Request, Transport
@@ -42,6 +44,10 @@ class Entry:
     def alive(self) -> bool:
         return self.session.alive and not self.lost.is_set()
 
+    def await_removal(self, deadline: Deadline) -> None:
+        """Wait until the abandoned entry is gone, but not for the end of an outage."""
+        deadline.wait_in_queue(self.removed.wait)
+
     def when_lost(self, callback: Callable[[], object]) -> None:
         """Call `callback` once when the entry is lost. It must not block."""
         self._callbacks.append(callback)
@@ -68,7 +74,7 @@ class Session:
     and does no I/O before it, so that nothing can delay the report of a loss.
     """
 
-    def __init__(self, transport: Transport, ttl: float) -> None:
+    def __init__(self, transport: Transport, ttl: float, deadline: float) -> None:
         self.transport = transport
         self.closed = False  # by the program, as opposed to lost
         mark, sent = secrets.token_hex(8), now()
@@ -79,13 +85,16 @@ class Session:
             "host": socket.gethostname(),
         }
         request = Request("POST", "/v1/sessions", body=json.dumps(body).encode())
-        reply = transport.send(request).json()
+        reply = transport.send(request, deadline).json()
         self.id: str = reply["session"]
         self.ttl: float = reply["ttl_ms"] / 1000
         self.timing = Timing(self.ttl)
         self._turn = threading.Lock()  # guards _marks, for the length of a request
         self._marks = [mark]
-        self._mutex = threading.Lock()  # guards the attributes below
+        self._over = False  # never reset, so a late response can't revive the session
+        self._closing = Scope()
+        # Guards the attributes below. A signal handler may enter it a second time.
+        self._mutex = threading.RLock()
         self._renewed = sent
         self._deadline: float = sent + reply["lasts_ms"] / 1000
         self._last_used = now()
@@ -100,24 +109,30 @@ class Session:
 
     @property
     def alive(self) -> bool:
-        if self.transport.inherited:
-            return False
-        with self._mutex:
-            return now() < self._deadline
+        if now() >= self._deadline:
+            self._over = True
+        return not self._over and not self.transport.inherited
 
     def new_entry(self, url: str) -> Entry | None:
         """Reserve a place. Return None if the session has ended."""
         with self._mutex:
-            if now() >= self._deadline:
+            if not self.alive:
                 return None
             entry = Entry(self, url, next(self._places))
             self._entries.add(entry)
             return entry
 
-    def put(self, entry: Entry, fields: Mapping[str, object], deadline: float) -> Any:
+    def put(
+        self, entry: Entry, fields: Mapping[str, object], deadline: Deadline
+    ) -> Any:
         """Create the file of an entry. After an error, the file may exist."""
         fields = {**fields, "session": self.id, "place": entry.place}
-        reply = self._change("PUT", entry.url, fields, deadline)
+        if not deadline.wait_in_queue(lambda wait: self._turn.acquire(timeout=wait)):
+            raise self.transport.unavailable()
+        try:
+            reply = self._change("PUT", entry.url, fields, deadline.at)
+        finally:
+            self._turn.release()
         entry.path, entry.token = reply["path"], reply.get("token", 0)
         return reply
 
@@ -132,18 +147,25 @@ class Session:
         self._wakeup.set()
 
     def close(self) -> None:
-        """End the session and release everything that it holds."""
+        """End the session and release everything that it holds.
+
+        In a signal handler, the interrupted code may hold the mutex of any event. So
+        another thread reports the end, and this one waits for it only briefly.
+        """
         if not self.transport.inherited:
-            self.closed = True
-            self._end("")
-            self._delete(now() + 2 * ATTEMPT_TIMEOUT)
+            deadline = now() + min(2 * ATTEMPT_TIMEOUT, self.transport.timeout)
+            self.closed = self._over = True
+            self._closing.cancel()
+            self._ended.wait(CLOCK_CHECK_INTERVAL)
+            self._delete(deadline)
 
     def _change(
         self, method: str, url: str, fields: Mapping[str, object], deadline: float
     ) -> Any:
-        """Send a request that is applied at most once, and that is a heartbeat."""
-        if not self._turn.acquire(timeout=max(deadline - now(), 0)):
-            raise Unavailable("no node has responded to an earlier request")
+        """Send a request that is applied at most once, and that is a heartbeat.
+
+        The caller must hold `_turn`.
+        """
         try:
             if not self.alive:
                 raise LockLost("the session has ended")
@@ -156,15 +178,13 @@ class Session:
             reply = self._send(method, url, fields, min(deadline, self._deadline))
             self._marks = [mark]
             with self._mutex:
-                if now() < self._deadline:
+                if self.alive:
                     self._renewed = sent
                     self._deadline = sent + reply["lasts_ms"] / 1000
             return reply
         except NotFound as error:
             self._end(str(error))
             raise LockLost(str(error)) from error
-        finally:
-            self._turn.release()
 
     def _send(
         self, method: str, url: str, fields: Mapping[str, object], deadline: float
@@ -174,7 +194,10 @@ class Session:
         else:
             params, body = {}, json.dumps(fields).encode()
         timing = self.timing
-        request = Request(method, url, params, body, {}, timing.attempt, timing)
+        connect = min(timing.attempt, ATTEMPT_TIMEOUT)
+        request = Request(
+            method, url, params, body, {}, timing.attempt, connect, timing
+        )
         return self.transport.send(request, deadline).json()
 
     def _keep_alive(self) -> None:
@@ -195,12 +218,14 @@ class Session:
 
     def _heartbeat(self) -> None:
         if not self._end_if_idle():
-            self._change("PUT", f"/v1/sessions/{self.id}", {}, self._deadline)
+            with self._turn:
+                self._change("PUT", f"/v1/sessions/{self.id}", {}, self._deadline)
 
     def _remove(self, entry: Entry) -> None:
         fields = {"session": self.id, "place": entry.place}
         try:
-            self._change("DELETE", entry.url, fields, self._deadline)
+            with self._turn:
+                self._change("DELETE", entry.url, fields, self._deadline)
         except Error as error:
             # A node that rejects the removal has normally rejected the entry too. If
             # the entry exists, only the end of the session can remove it.
@@ -217,22 +242,23 @@ class Session:
         with self._mutex:
             if self._entries or self._abandoned or now() < self._last_used + self.ttl:
                 return False
-            self._deadline = 0
+            self._over = True
         self._end("")
         return True
 
     def _await_end(self) -> None:
-        while self.alive:
-            self._ended.wait(min(self._deadline - now(), CLOCK_CHECK_INTERVAL))
+        with suppress(Cancelled):
+            while self.alive:
+                self._closing.sleep(min(self._deadline - now(), CLOCK_CHECK_INTERVAL))
         if not self.transport.inherited:
-            self._end("no node confirmed a heartbeat in time")
+            self._end("" if self.closed else "no node confirmed a heartbeat in time")
             # Without this, other clients would wait until the session expires.
             self._delete(now() + self.ttl)
             atexit.unregister(self.close)
 
     def _end(self, reason: str) -> None:
         with self._mutex:
-            self._deadline = 0
+            self._over = True
             entries, self._entries = self._entries, set()
             abandoned, self._abandoned = self._abandoned, []
         for entry in entries:
@@ -240,6 +266,7 @@ class Session:
         for entry in (*entries, *abandoned):
             entry.removed.set()
         self._ended.set()
+        self._closing.cancel()
         self._wakeup.set()
         if entries and reason:
             logger.warning("session %s was lost: %s", self.id, reason)
@@ -258,15 +285,16 @@ class Sessions:
         self._by_ttl: dict[float, Session] = {}
         self._closed = False
 
-    def new_entry(self, url: str, ttl: float) -> Entry:
+    def new_entry(self, url: str, ttl: float, deadline: Deadline) -> Entry:
         if self._closed or self.transport.inherited:
             raise Closed("the client is closed")
-        if not self._opening.acquire(timeout=self.transport.timeout):
-            raise Unavailable("no node is available to open a session")
+        if not deadline.wait_in_queue(lambda wait: self._opening.acquire(timeout=wait)):
+            raise self.transport.unavailable()
         try:
             entry = self._by_ttl[ttl].new_entry(url) if ttl in self._by_ttl else None
             if entry is None:
-                session = self._by_ttl[ttl] = Session(self.transport, ttl)
+                session = Session(self.transport, ttl, deadline.at)
+                self._by_ttl[ttl] = session
                 if self._closed:
                     session.close()
                 entry = session.new_entry(url)

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-import http.client
 import ipaddress
 import os
 import socket
 import ssl
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Sequence
+from concurrent import futures
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Union
+from typing import Any, Union
 from urllib.parse import parse_qs, urlsplit
+
+from ._arguments import check_text
+from ._deadline import Limit
+from ._keyfile import key_settings, tls_context
+from ._runtime import in_thread, now
 
 StrPath = Union[str, "os.PathLike[str]"]
 
@@ -21,6 +26,8 @@ GRPC_PORT = 8046
 DEFAULT_KEY = "~/.config/doozer/key"
 # Every node certificate from `doozerd init` is valid for this name.
 ANY_NODE = "doozer"
+# The reason of the ssl.SSLError with which a node rejects TLS 1.2.
+VERSION_REJECTED = "TLSV1_ALERT_PROTOCOL_VERSION"
 
 
 @dataclass(frozen=True)
@@ -34,6 +41,7 @@ class Endpoint:
 
     @classmethod
     def parse(cls, address: str) -> Endpoint:
+        check_text(address=address)
         try:
             url = urlsplit(address if "://" in address else f"//{address}")
             port = url.port
@@ -83,17 +91,19 @@ class Target:
         key = key or options.get("key")
         self.key = Path(key).expanduser().absolute() if key else None
         self.ca = Path(ca).expanduser().absolute() if ca else None
+        check_text(token=token or "")
         self.token = (token or os.environ.get("DOOZER_TOKEN") or "").strip()
         if not (self.token.isascii() and self.token.isprintable()):
             raise ValueError("bad token: use the output of 'doozer access add --token'")
         # The last files that accepted a node. A bad file is reported now.
-        self._trusted = self._ssl_context() if self.key or self.ca else None
+        self._trusted = tls_context(self.key, self.ca) if key or ca else None
         self._pinned = any(path and path.is_file() for path in (self.key, self.ca))
-        settings = _settings_in(self.key) if self.key and self.key.is_file() else {}
+        settings = key_settings(self.key) if self.key and self.key.is_file() else {}
         addresses = addresses or _addresses_in(settings)
         self.named_only = options.get("stay", settings.get("stay")) == "named"
         if not addresses:
             raise ValueError(f"no address of a node: pass http://HOST:{WEB_PORT}")
+        self.addresses = tuple(addresses)
         self.endpoints = list(dict.fromkeys(map(Endpoint.parse, addresses)))
 
     @property
@@ -111,45 +121,43 @@ class Target:
                 version.append((info.st_ino, info.st_mtime_ns, info.st_size))
         return version
 
-    def connect(self, node: Endpoint, timeout: float) -> http.client.HTTPConnection:
-        connection = http.client.HTTPConnection(node.host, node.port)
-        connection.auto_open = False
+    def connect(self, node: Endpoint, limit: Limit) -> socket.socket:
         if node.scheme == "http" or not (node.scheme or self.has_credentials):
-            connection.sock = _dial(node, timeout)
-            return connection
+            return _dial(node, limit)
         try:
-            connection.sock = self._dial_tls(node, timeout)
+            return self._dial_tls(node, limit)
         except ssl.SSLError as error:
             # A web port on loopback has no TLS, even in a cluster with keys.
             unverified = isinstance(error, ssl.SSLCertVerificationError)
-            if unverified or node.scheme or not node.is_loopback:
+            has_tls = unverified or ssl_reason(error) == VERSION_REJECTED
+            if has_tls or node.scheme or not node.is_loopback:
                 raise
-            connection.sock = _dial(node, timeout)
-        return connection
+            return _dial(node, limit)
 
-    def _dial_tls(self, node: Endpoint, timeout: float) -> socket.socket:
+    def _dial_tls(self, node: Endpoint, limit: Limit) -> socket.socket:
         # Reading the files for each connection picks up renewed keys. If they are
         # missing, damaged or of another cluster, the previous ones stay in use.
         try:
-            context = self._ssl_context()
+            context = tls_context(self.key, self.ca)
         except (OSError, ValueError):
             if not self._trusted:
                 raise
             context = self._trusted
         try:
-            sock = self._handshake(context, node, timeout)
+            sock = self._handshake(context, node, limit)
         except ssl.SSLCertVerificationError:
             if not self._trusted or self._trusted is context:
                 raise
-            return self._handshake(self._trusted, node, timeout)
+            return self._handshake(self._trusted, node, limit)
         self._trusted = context
         return sock
 
     def _handshake(
-        self, context: ssl.SSLContext, node: Endpoint, timeout: float
+        self, context: ssl.SSLContext, node: Endpoint, limit: Limit
     ) -> socket.socket:
         def handshake(name: str) -> socket.socket:
-            with _dial(node, timeout) as sock:
+            with _dial(node, limit) as sock:
+                sock.settimeout(limit.left())
                 return context.wrap_socket(sock, server_hostname=name)
 
         try:
@@ -159,28 +167,42 @@ class Target:
                 raise
             return handshake(ANY_NODE)
 
-    def _ssl_context(self) -> ssl.SSLContext:
-        ca, cert, secret = self.key, self.key, self.key
-        if self.key and self.key.is_dir():
-            ca, cert, secret = (self.key / n for n in ("ca.crt", "tls.crt", "tls.key"))
-        ca = self.ca or ca
-        for path in filter(None, (ca, cert, secret)):
-            path.open().close()  # The errors of ssl don't name the file.
+
+def ssl_reason(error: ssl.SSLError) -> str:
+    return getattr(error, "reason", None) or ""
+
+
+def _dial(node: Endpoint, limit: Limit) -> socket.socket:
+    failure = OSError(f"{node.host} has no address")
+    for family, kind, protocol, _, address in _resolve_host(node, limit.deadline):
         try:
-            context = ssl.create_default_context(cafile=ca)
-            if cert:
-                context.load_cert_chain(cert, secret)
-        except ssl.SSLError as error:
-            raise ValueError(
-                f"{self.key or ca} is not a key file or certificate, or is damaged"
-            ) from error
-        return context
+            with ExitStack() as on_failure:
+                sock = on_failure.enter_context(socket.socket(family, kind, protocol))
+                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                sock.settimeout(limit.left())
+                sock.connect(address)
+                on_failure.pop_all()
+                return sock
+        except OSError as error:
+            failure = error
+    raise failure
 
 
-def _dial(node: Endpoint, timeout: float) -> socket.socket:
-    sock = socket.create_connection((node.host, node.port), timeout)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-    return sock
+def _resolve_host(node: Endpoint, deadline: float) -> Sequence[Any]:
+    """Look up a host. The system's resolver has no timeout, so it gets a thread."""
+
+    def resolve() -> Sequence[Any]:
+        return socket.getaddrinfo(node.host, node.port, type=socket.SOCK_STREAM)
+
+    with suppress(ValueError):
+        ipaddress.ip_address(node.host)
+        return resolve()
+    try:
+        return in_thread(resolve, "resolve").result(max(deadline - now(), 0))
+    except futures.TimeoutError:
+        raise OSError(f"DNS did not respond for {node.host}") from None
+    except RuntimeError:  # Python 3.12 starts no thread at exit.
+        return resolve()
 
 
 def _default_uri() -> str:
@@ -205,13 +227,6 @@ def _split_uri(uri: StrPath | Iterable[str]) -> tuple[list[str], dict[str, str]]
     if is_path and "://" not in uri:
         return [], {"key": uri}
     return [address.strip() for address in uri.split(",") if address.strip()], {}
-
-
-def _settings_in(key: Path) -> dict[str, str]:
-    """Return the lines above the certificates of a key file."""
-    header = key.read_text(encoding="utf-8-sig").partition("-----BEGIN")[0]
-    lines = (line.split() for line in header.splitlines())
-    return {words[0]: words[1] for words in lines if len(words) == 2}
 
 
 def _addresses_in(settings: dict[str, str]) -> list[str]:

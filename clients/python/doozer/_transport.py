@@ -5,16 +5,20 @@ from __future__ import annotations
 import http.client
 import itertools
 import json
+import math
 import os
+import queue
 import ssl
 import threading
 import weakref
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from ._connection import NETWORK_ERRORS, Connection, Scope
+from ._connection import NETWORK_ERRORS, Connection, Scope, first_to_respond
+from ._deadline import Deadline, Limit
 from ._errors import (
     Closed,
     Conflict,
@@ -24,16 +28,19 @@ from ._errors import (
     Unavailable,
     UnknownOutcome,
 )
+from ._keyfile import OLD_TLS
 from ._runtime import backoff, logger, now
-from ._target import WEB_PORT, Endpoint, Target
+from ._target import VERSION_REJECTED, WEB_PORT, Endpoint, Target, ssl_reason
 from ._timing import Timing
 
-# Seconds that a node has to respond before the client tries the next one.
+# Seconds that a node has to respond before the client also asks the next one.
 ATTEMPT_TIMEOUT = 2.0
 # Seconds between requests for the list of nodes.
 DISCOVERY_INTERVAL = 300.0
 DISCOVERY_RETRY_DELAY = 10.0
 MAX_IDLE_CONNECTIONS = 16
+# Further reads and writes wait, so that a burst can't use up the file descriptors.
+MAX_ACTIVE_CALLS = 64
 
 KEY_NEEDS_TLS = (
     " (the key was not used, because this web port has no TLS:"
@@ -56,13 +63,22 @@ class Request:
     body: bytes | None = None
     headers: Mapping[str, str] = field(default_factory=dict)
     timeout: float = ATTEMPT_TIMEOUT  # for each attempt
+    connect_timeout: float = ATTEMPT_TIMEOUT
     timing: Timing | None = None  # of the session, if the request is a heartbeat
     stream: bool = False
-    retry: bool = True
+    wait_until: float | None = None  # the node may hold the request until this time
+
+    @property
+    def wait(self) -> float:
+        """Seconds for which the node may hold an attempt that begins now."""
+        return max((self.wait_until or 0) - now(), 0)
 
     @property
     def url(self) -> str:
-        query = urlencode(self.params)
+        params = dict(self.params)
+        if self.wait_until is not None:
+            params["wait_ms"] = math.ceil(self.wait * 1000)
+        query = urlencode(params)
         return quote(self.path) + (f"?{query}" if query else "")
 
 
@@ -97,11 +113,13 @@ class AttemptFailed(Exception):
         sent: bool = False,
         delay: float = 0,
         permanent: bool = False,
+        node: Endpoint | None = None,
     ) -> None:
         super().__init__(str(reason) or type(reason).__name__)
         self.sent = sent
         self.delay = delay
         self.permanent = permanent
+        self.node = node
 
 
 @dataclass
@@ -130,12 +148,16 @@ class Transport:
     def __init__(self, target: Target, timeout: float, discover: bool) -> None:
         self.timeout = timeout
         self.reached = False  # whether a node has ever responded
+        self._last_response = -math.inf
+        self._slots: queue.SimpleQueue[None] = queue.SimpleQueue()
+        for _ in range(MAX_ACTIVE_CALLS):
+            self._slots.put(None)
         self._target = target
         self._pid = os.getpid()
         self._closed = False
-        self._mutex = threading.Lock()  # guards the attributes below
+        # Guards the attributes below. A signal handler may enter it a second time.
+        self._mutex = threading.RLock()
         self._nodes = list(target.endpoints)  # the first is in use
-        discover = discover and not target.named_only
         self._next_discovery = 0.0 if discover else float("inf")
         self._idle: list[Connection] = []
         self._open: weakref.WeakSet[Connection] = weakref.WeakSet()
@@ -146,76 +168,101 @@ class Transport:
         """Whether the transport belongs to the parent of this process."""
         return self._pid != os.getpid()
 
+    def deadline(self) -> Deadline:
+        """Return the deadline of a call that begins."""
+        return Deadline(self.timeout, lambda: self._last_response)
+
+    def read(self, request: Request) -> Response:
+        """Send a read of the program."""
+        with self._slot() as deadline:
+            return self.send(request, deadline)
+
+    def write(self, request: Request) -> int:
+        """Apply a write at most once, and return its rev."""
+        with self._slot() as deadline:
+            while True:
+                writer = self._idle_writer() or self._new_writer(deadline)
+                write_id = f"{writer.client}-{next(writer.numbers)}"
+                headers = {**request.headers, "Doozer-Write-Id": write_id}
+                try:
+                    response = self.send(replace(request, headers=headers), deadline)
+                except (Conflict, NotFound):
+                    self._keep_writer(writer)
+                    raise
+                except Error as error:
+                    if error.code != "CLIENT_EXPIRED":
+                        raise
+                else:
+                    writer.last_used = now()
+                    self._keep_writer(writer)
+                    return int(response.json()["rev"])
+
     def send(
-        self,
-        request: Request,
-        deadline: float | None = None,
-        scope: Scope | None = None,
+        self, request: Request, deadline: float, scope: Scope | None = None
     ) -> Response:
         """Send a request that is safe to repeat, until a node responds to it."""
-        deadline = deadline or now() + self.timeout
-        scope = scope or Scope()
+        scope, began = scope or Scope(), now()
         is_write = "Doozer-Write-Id" in request.headers
-        uncertain = False
+        uncertain = hopeless = False
         failures: dict[Endpoint, AttemptFailed] = {}
-        for attempt in itertools.count():
-            node = self._nodes[0]
-            timeout = min(request.timeout, max(deadline - now(), 0.01))
-            try:
-                response = self._attempt(node, request, timeout, scope)
-            except AttemptFailed as failure:
-                scope.check()
-                logger.debug("%s %s: %s", request.method, node, failure)
-                self.avoid(node)
-                failures[node] = failure
-                uncertain |= is_write and failure.sent
-                pause = backoff(attempt // len(self._nodes))
-                if request.timing:
-                    pause = min(pause, request.timing.retry)
-                delay = failure.delay or pause
-            except Error as error:
-                # Only errors of the store itself repeat the first attempt's result.
-                before_store = ("", "CLIENT_EXPIRED", "DENIED", "INTERNAL")
-                if uncertain and error.code in before_store:
-                    raise _unknown_outcome(error) from error
-                raise
-            else:
-                self.reached = True
-                if not (request.timing and failures):  # a late heartbeat has no time
-                    self._discover(node)
-                return response
-            hopeless = all(n in failures and failures[n].permanent for n in self._nodes)
-            if hopeless or not request.retry or now() + delay >= deadline:
-                break
-            scope.sleep(delay)
+        self._check_open()
+        with _unanswered_requests() as unanswered:
+            for attempt in itertools.count():
+                if now() >= deadline:
+                    break
+                asked = self._nodes[0]
+                try:
+                    response = self._attempt(
+                        asked, request, deadline, scope, unanswered
+                    )
+                except AttemptFailed as failure:
+                    scope.check()
+                    logger.debug("%s %s: %s", request.method, failure.node, failure)
+                    self.avoid(asked)
+                    failures[failure.node or asked] = failure
+                    uncertain |= is_write and failure.sent
+                    pause = backoff(attempt // len(self._nodes))
+                    if request.timing:
+                        pause = min(pause, request.timing.retry)
+                    else:  # A slow handshake can't go on beside the next attempt.
+                        longer = max(ATTEMPT_TIMEOUT, (now() - began) / 2)
+                        request = replace(request, connect_timeout=longer)
+                    delay = failure.delay or pause
+                except Error as error:
+                    if error.code:
+                        self._last_response = now()
+                    # Only errors of the store itself repeat the first attempt's result.
+                    before_store = ("", "CLIENT_EXPIRED", "DENIED", "INTERNAL")
+                    if uncertain and error.code in before_store:
+                        raise _unknown_outcome(error) from error
+                    raise
+                else:
+                    self.reached, self._last_response = True, now()
+                    if failures:
+                        self._prefer(response.connection.node)
+                    if not (
+                        request.timing and failures
+                    ):  # a late heartbeat has no time
+                        self._discover(response.connection.node, deadline)
+                    return response
+                refused = {node for node, why in failures.items() if why.permanent}
+                hopeless = refused.issuperset(self._nodes)
+                if hopeless or now() + delay >= deadline:
+                    break
+                scope.sleep(delay)
         reasons = "; ".join(f"{node}: {why}" for node, why in failures.items())
         if uncertain:
             raise _unknown_outcome(reasons)
         if hopeless:
             raise Error(reasons)
+        raise self.unavailable(reasons)
+
+    def unavailable(self, reasons: str = "") -> Unavailable:
+        """Return the error for a call that has reached its deadline."""
+        reasons = reasons or f"none has responded for {self.timeout:g} seconds"
         if not self.reached:
             reasons += f" (from other machines, nodes need --web :{WEB_PORT})"
-        raise Unavailable(f"no node is available: {reasons}")
-
-    def write(self, request: Request) -> int:
-        """Apply a write at most once, and return its rev."""
-        deadline = now() + self.timeout
-        while True:
-            writer = self._idle_writer() or self._new_writer(deadline)
-            write_id = f"{writer.client}-{next(writer.numbers)}"
-            headers = {**request.headers, "Doozer-Write-Id": write_id}
-            try:
-                response = self.send(replace(request, headers=headers), deadline)
-            except (Conflict, NotFound):
-                self._keep_writer(writer)
-                raise
-            except Error as error:
-                if error.code != "CLIENT_EXPIRED":
-                    raise
-            else:
-                writer.last_used = now()
-                self._keep_writer(writer)
-                return int(response.json()["rev"])
+        return Unavailable(f"no node is available: {reasons}")
 
     def avoid(self, node: Endpoint) -> None:
         """Continue with the next node if `node` is in use."""
@@ -235,30 +282,96 @@ class Transport:
         for connection in idle:
             connection.close()
 
+    def _prefer(self, node: Endpoint) -> None:
+        with self._mutex:
+            if node in self._nodes:
+                i = self._nodes.index(node)
+                self._nodes = [*self._nodes[i:], *self._nodes[:i]]
+
+    @contextmanager
+    def _slot(self) -> Iterator[float]:
+        """Wait until another call may be active. Yield its deadline."""
+
+        def take(seconds: float) -> bool:
+            with suppress(queue.Empty):
+                self._slots.get(seconds > 0, seconds or None)
+                return True
+            return False
+
+        self._check_open()
+        deadline = self.deadline()
+        if not deadline.wait_in_queue(take):
+            raise self.unavailable()
+        try:
+            yield deadline.at
+        finally:
+            self._slots.put(None)
+
     def _attempt(
-        self, node: Endpoint, request: Request, timeout: float, scope: Scope
+        self,
+        node: Endpoint,
+        request: Request,
+        deadline: float,
+        scope: Scope,
+        unanswered: list[Connection],
     ) -> Response:
-        connection = self._connect(node, min(timeout, ATTEMPT_TIMEOUT))
+        """Ask a node. Accept its response, or a late one to an earlier attempt."""
+        limit = Limit(request.timeout + request.wait, deadline)
+        while True:
+            try:
+                connection = first_to_respond(unanswered, 0)
+                connection = connection or self._ask(
+                    node, request, limit, scope, unanswered
+                )
+                unanswered.remove(connection)
+                node = connection.node
+                response = _receive(connection, request, scope)
+                if response.raw.status != 403 or not connection.has_old_key():
+                    return self._accept(response, request)
+                connection.close()
+            except AttemptFailed as failure:
+                failure.node = node
+                raise
+            except NETWORK_ERRORS as error:
+                raise AttemptFailed(error, sent=True, node=node) from error
+
+    def _ask(
+        self,
+        node: Endpoint,
+        request: Request,
+        limit: Limit,
+        scope: Scope,
+        unanswered: list[Connection],
+    ) -> Connection:
+        """Send a request. Return the first of `unanswered` that has a response.
+
+        For each node, `unanswered` keeps the oldest connection that has none yet.
+        """
         headers = dict(request.headers)
         if self._target.token:
             headers["Authorization"] = f"Bearer {self._target.token}"
+        connection = self._connect(node, Limit(request.connect_timeout, limit.deadline))
+        connection.wire.limit = limit
+        keep = False
         try:
             with scope.using(connection):
-                connection.set_timeout(timeout)
-                raw = connection.request(
-                    request.method, request.url, request.body, headers
-                )
-                if request.stream and raw.status == 200:
-                    return Response(connection, raw, b"")
-                response = Response(connection, raw, raw.read())
-        except BaseException as error:
-            connection.close()
-            if isinstance(error, NETWORK_ERRORS):
-                raise AttemptFailed(error, sent=True) from error
-            raise
-        if raw.status == 403 and connection.has_old_key():
-            connection.close()
-            return self._attempt(node, request, timeout, scope)
+                connection.send(request.method, request.url, request.body, headers)
+                first = first_to_respond([*unanswered, connection], limit.left())
+            keep = first is connection or all(c.node != node for c in unanswered)
+        finally:
+            if keep:
+                unanswered.append(connection)
+            else:
+                connection.close()
+        if first is None:
+            raise AttemptFailed("timed out", sent=True)
+        return first
+
+    def _accept(self, response: Response, request: Request) -> Response:
+        """Return a successful response, or raise the error that it contains."""
+        connection, raw = response.connection, response.raw
+        if request.stream and raw.status == 200:
+            return response
         self._keep_connection(connection)
         if raw.status < 300:
             return response
@@ -273,20 +386,25 @@ class Transport:
             raise AttemptFailed(reason, sent=True)
         raise AttemptFailed(reason, permanent=True)
 
-    def _connect(self, node: Endpoint, timeout: float) -> Connection:
+    def _check_open(self) -> None:
         if self._closed or self.inherited:
             raise Closed("the client is closed")
+
+    def _connect(self, node: Endpoint, limit: Limit) -> Connection:
+        self._check_open()
         while connection := self._idle_connection():
             if connection.node == node and connection.is_reusable():
                 return connection
             connection.close()
         try:
-            connection = Connection(self._target, node, timeout)
+            connection = Connection(self._target, node, limit)
         except ssl.SSLCertVerificationError as error:
             reason = f"{error.verify_message}: pass this cluster's key file or ca="
             raise AttemptFailed(reason, permanent=True) from error
         except ssl.SSLError as error:
-            if error.reason == "WRONG_VERSION_NUMBER":
+            if ssl_reason(error) == VERSION_REJECTED:
+                raise AttemptFailed(OLD_TLS, permanent=True) from error
+            if ssl_reason(error) == "WRONG_VERSION_NUMBER":
                 reason = f"the port has no TLS: use http://{node}"
                 raise AttemptFailed(reason, permanent=True) from error
             raise AttemptFailed(error) from error
@@ -301,7 +419,9 @@ class Transport:
 
     def _idle_connection(self) -> Connection | None:
         with self._mutex:
-            return self._idle.pop() if self._idle else None
+            with suppress(IndexError):
+                return self._idle.pop()
+        return None
 
     def _keep_connection(self, connection: Connection) -> None:
         with self._mutex:
@@ -326,7 +446,7 @@ class Transport:
         with self._mutex:
             self._writers.append(writer)
 
-    def _discover(self, node: Endpoint) -> None:
+    def _discover(self, node: Endpoint, deadline: float) -> None:
         """Learn the addresses of the other nodes from `node`, if that is due."""
         with self._mutex:
             if now() < self._next_discovery:
@@ -334,19 +454,41 @@ class Transport:
             self._next_discovery = now() + DISCOVERY_INTERVAL
         request = Request("GET", "/v1/status")
         try:
-            status = self._attempt(node, request, request.timeout, Scope()).json()
+            with _unanswered_requests() as unanswered:
+                response = self._attempt(node, request, deadline, Scope(), unanswered)
         except (AttemptFailed, Error):
             self._next_discovery = now() + DISCOVERY_RETRY_DELAY
             return
         # Credentials are never sent in plain text to a discovered address.
         scheme = "" if self._target.has_credentials else node.scheme
-        addresses = [m["web"] for m in status["members"] if m.get("web")]
+        addresses = [m["web"] for m in response.json()["members"] if m.get("web")]
         found = [replace(Endpoint.parse(a), scheme=scheme) for a in addresses]
         nodes: dict[str, Endpoint] = {}
         with self._mutex:
             for known in (self._nodes[0], *self._target.endpoints, *found):
                 nodes.setdefault(f"{known}{known.prefix}", known)
             self._nodes = list(nodes.values())
+
+
+@contextmanager
+def _unanswered_requests() -> Iterator[list[Connection]]:
+    connections: list[Connection] = []
+    try:
+        yield connections
+    finally:
+        for connection in connections:
+            connection.close()
+
+
+def _receive(connection: Connection, request: Request, scope: Scope) -> Response:
+    try:
+        with scope.using(connection):
+            raw = connection.response()
+            is_stream = request.stream and raw.status == 200
+            return Response(connection, raw, b"" if is_stream else raw.read())
+    except BaseException:
+        connection.close()
+        raise
 
 
 def _unknown_outcome(reason: object) -> UnknownOutcome:

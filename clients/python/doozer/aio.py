@@ -3,5 +3,6 @@
 from ._aioclient import AsyncClient as Client
 from ._aioclient import AsyncRegistration as Registration
 from ._aiolock import AsyncLock as Lock
+from ._aiowatch import AsyncWatch as Watch
 
-__all__ = ["Client", "Lock", "Registration"]
+__all__ = ["Client", "Lock", "Registration", "Watch"]

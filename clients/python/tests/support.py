@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import socket
 import subprocess
 import sys
@@ -75,6 +76,12 @@ def fetch(url: str, method: str = "GET") -> str:
 def read_line(process: subprocess.Popen[str]) -> str:
     assert process.stdout
     return process.stdout.readline().strip()
+
+
+def python_code(page: str) -> str:
+    """Return the Python code on a page of the documentation."""
+    text = (EXAMPLES.parent.parent / page).read_text(encoding="utf-8")
+    return "".join(re.findall(r"^```python\n(.*?)^```$", text, re.M | re.S))
 
 
 def entries(store: doozer.Client, lock: str) -> list[doozer.File]:

@@ -43,11 +43,15 @@ def test_same_methods_as_the_blocking_client() -> None:
 
 @in_loop
 async def test_update_with_a_coroutine(aio: doozer.aio.Client, name: str) -> None:
+    calls = []
+
     async def increment(file: doozer.File | None) -> int:
+        calls.append(file)
         return int(file or 0) + 1
 
-    files = await asyncio.gather(*(aio.update(f"/{name}", increment) for _ in "12345"))
-    assert sorted(map(int, files)) == [1, 2, 3, 4, 5]
+    updates = [aio.update(f"/{name}", increment) for _ in range(30)]
+    assert sorted(map(int, await asyncio.gather(*updates))) == list(range(1, 31))
+    assert len(calls) < 3 * 30
 
 
 @in_loop
@@ -93,6 +97,26 @@ async def test_many_tasks_need_one_thread(
     await asyncio.gather(*tasks[190:])
     assert len(holders) == 10 and holders == sorted(set(holders))
     eventually(lambda: not entries(store, name))
+
+
+@in_loop
+async def test_burst_of_locks_needs_few_threads(
+    aio: doozer.aio.Client, name: str
+) -> None:
+    before = threads()
+    locks = asyncio.gather(*(aio.lock(f"{name}/{i}").acquire() for i in range(100)))
+    while not locks.done():
+        assert threads() - before < 50
+        await asyncio.sleep(0.001)
+    assert all(await locks)
+
+
+@in_loop
+async def test_readers_are_not_busy_behind_each_other(
+    aio: doozer.aio.Client, name: str
+) -> None:
+    readers = [aio.lock(name, mode="read").acquire(timeout=0.001) for _ in range(10)]
+    assert all(await asyncio.gather(*readers))
 
 
 @in_loop

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import signal
 from datetime import datetime, timedelta, timezone
 from operator import attrgetter
@@ -23,13 +22,14 @@ from .support import (
     free_address,
     listens,
     long_tier,
+    python_code,
     read_line,
 )
 
 
 @pytest.mark.parametrize("path", sorted(EXAMPLES.glob("*.py")), ids=attrgetter("name"))
 def test_examples_are_short(path: Path) -> None:
-    assert len(path.read_text().splitlines()) <= 30
+    assert len(path.read_text().splitlines()) <= 40
 
 
 def test_counter(python: Start) -> None:
@@ -98,11 +98,6 @@ def test_celery_beat(store: doozer.Client, python: Start, tmp_path: Path) -> Non
     (second,) = processes
     eventually(lambda: runs("often").count(second) >= 3)
     assert runs("daily") == [first]
-
-
-def python_code(page: str) -> str:
-    text = (EXAMPLES.parent.parent / page).read_text(encoding="utf-8")
-    return "".join(re.findall(r"^```python\n(.*?)^```$", text, re.M | re.S))
 
 
 def test_manual(python: Start, own_node: Doozerd) -> None:

@@ -43,6 +43,14 @@ def test_conversions() -> None:
     assert doozer.File("/a", b"", 1)
 
 
+def test_comparisons() -> None:
+    on, ten = doozer.File("/a", "ön".encode(), 1), doozer.File("/a", b"10\n", 1)
+    assert on == "ön" and "ön" == on and on == "ön".encode() and on in {"ön", "yes"}
+    assert ten == 10 and ten != 11 and ten != "10" and on != 0 and on not in (None, "")
+    assert doozer.File("/a", b"true", 1) in [True]
+    assert on != doozer.File("/a", on.value, 2)
+
+
 def test_conditions(store: doozer.Client, name: str) -> None:
     path = f"/{name}"
     first = store.set(path, 1, if_rev=0)

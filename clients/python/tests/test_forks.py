@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
+import pickle
 from concurrent.futures import ThreadPoolExecutor
+from typing import cast
 
 import pytest
 
 import doozer
+from doozer.ring import Ring
 
 from .support import (
+    PATIENCE,
+    Doozerd,
     Start,
+    T,
     entries,
     eventually,
     fetch,
@@ -20,8 +27,30 @@ from .support import (
 )
 
 
-def test_multiprocessing(python: Start) -> None:
-    assert read_line(python("-m", "pool")) == "12"
+@pytest.mark.parametrize(
+    "method", ["fork", "forkserver", pytest.param("spawn", marks=long_tier)]
+)
+def test_multiprocessing(python: Start, method: str) -> None:
+    assert read_line(python("-m", "pool", method)) == "12"
+
+
+def test_pickled_objects(node: Doozerd, store: doozer.Client, name: str) -> None:
+    def copy(value: T) -> T:
+        return cast(T, pickle.loads(pickle.dumps(value)))
+
+    assert copy(Ring(["a"])).get("key") == "a"
+    with store.follow_service(name) as service, copy(service) as sent:
+        with store.join(name, "h:1") as registration:
+            eventually(lambda: sent.instances == [doozer.Instance("h:1")])
+            with pytest.raises(TypeError, match="belongs to this process"):
+                copy(registration)
+
+    async def lock() -> None:
+        async with copy(client), copy(client.lock(name)):
+            assert await client.locked(name)
+
+    client = doozer.aio.Client(node.url, timeout=PATIENCE)
+    asyncio.run(lock())
 
 
 @long_tier

@@ -30,7 +30,9 @@ def test_like_a_threading_lock(
     mine, theirs = store.lock(name), other.lock(name, timeout=0.01)
     with pytest.raises(RuntimeError, match="not acquired"):
         mine.release()
+    assert not mine.locked()
     assert mine.acquire() and mine.locked()
+    assert theirs.locked() and not theirs.held()
     token = mine.token
     assert not mine.acquire(blocking=False)
     assert not theirs.acquire(blocking=False)

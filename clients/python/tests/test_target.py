@@ -1,10 +1,12 @@
 from __future__ import annotations
 
 import socket
+import ssl
 import subprocess
 from collections.abc import Iterator
+from itertools import product
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 import pytest
 
@@ -73,6 +75,11 @@ def test_addresses_in_key_files(tmp_path: Path) -> None:
     assert nodes(doozer.Client(key)).startswith("h1:9000,")
 
 
+def everywhere() -> str:
+    with socket.create_server(("", 0)) as sock:
+        return f"0.0.0.0:{sock.getsockname()[1]}"
+
+
 class Secured(NamedTuple):
     address: str
     key: Path
@@ -86,9 +93,7 @@ def secured(
     """A node with keys. Its web port has TLS only if other machines can reach it."""
     directory = tmp_path_factory.mktemp("keys")
     key = init(directory, f"a={free_address()}")
-    with socket.create_server(("", 0)) as sock:
-        everywhere = f"0.0.0.0:{sock.getsockname()[1]}"
-    web = everywhere if request.param == "TLS" else ""
+    web = everywhere() if request.param == "TLS" else ""
     with Doozerd(directory, f"--node={directory}/a.node", web=web) as node:
         command = ["doozer", "-a", f"doozer:?ca={node.address}&key={key}", "access"]
         command += ["add", "app", "--write=/app/**", "--read=/app/**", "--token"]
@@ -115,6 +120,58 @@ def test_key(secured: Secured, tmp_path: Path) -> None:
         doozer.Client(secured.address, token=secured.token).get("/app/a")
     with pytest.raises(doozer.Error, match="HTTPS"):
         doozer.Client(f"http://{secured.address}").get("/app/a")
+
+
+@pytest.mark.parametrize("secured", ["TLS"], indirect=True)
+def test_key_saved_on_windows(secured: Secured, tmp_path: Path) -> None:
+    key, text = tmp_path / "saved.key", secured.key.read_text().replace("\n", "\r\n")
+    for encoding, mark in product(["utf-8", "utf-16-le", "utf-16-be"], ["", "\ufeff"]):
+        key.write_bytes((mark + text).encode(encoding))
+        assert nodes(doozer.Client(key)) == nodes(doozer.Client(secured.key))
+        assert doozer.Client(secured.address, key=key, timeout=PATIENCE).set("/a", 1)
+    key.write_bytes(text.encode("utf-32"))
+    with pytest.raises(ValueError, match="save it as UTF-8"):
+        doozer.Client(key)
+
+
+def change_tls_defaults(monkeypatch: pytest.MonkeyPatch, **settings: object) -> None:
+    def create(**options: Any) -> ssl.SSLContext:
+        context = original(**options)
+        for name, value in settings.items():
+            setattr(context, name, value)
+        return context
+
+    original = ssl.create_default_context
+    monkeypatch.setattr(ssl, "create_default_context", create)
+
+
+@pytest.mark.parametrize("secured", ["TLS"], indirect=True)
+def test_python_without_tls_13(
+    secured: Secured, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    change_tls_defaults(monkeypatch, maximum_version=ssl.TLSVersion.TLSv1_2)
+    store = doozer.Client(secured.address, key=secured.key, timeout=PATIENCE)
+    with pytest.raises(doozer.Error, match="TLS 1.3") as caught:
+        store.lock("a").acquire()
+    assert caught.type is doozer.Error  # and not Unavailable, after the timeout
+
+
+def test_plain_openssl_ca(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    new = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes"
+    (tmp_path / "ext").write_text("subjectAltName=IP:127.0.0.1,DNS:ops")
+    for command in (
+        f"req -x509 {new} -keyout ca.key -out ca.crt -subj /CN=corp",
+        f"req {new} -keyout tls.key -out csr -subj /CN=ops",
+        "x509 -req -in csr -CA ca.crt -CAkey ca.key -set_serial 1 -extfile ext"
+        " -out tls.crt",
+    ):
+        subprocess.run(["openssl", *command.split()], cwd=tmp_path, check=True)
+    change_tls_defaults(monkeypatch, verify_flags=ssl.VERIFY_X509_STRICT)  # as in 3.13
+    with Doozerd(
+        tmp_path, f"--tls={tmp_path}", "--admin=ops", web=everywhere()
+    ) as node:
+        url = node.url.replace("http://0.0.0.0", "https://127.0.0.1")
+        assert doozer.Client(url, key=tmp_path, timeout=PATIENCE).set("/a", 1)
 
 
 @pytest.mark.parametrize("secured", ["loopback"], indirect=True)

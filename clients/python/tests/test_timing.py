@@ -35,7 +35,9 @@ class Outage:
     def sleep(self, seconds: float) -> None:
         self.time += seconds
 
-    def attempt(self, node: Any, request: Any, timeout: float, scope: Scope) -> Any:
+    def attempt(self, node: Any, request: Any, deadline: float, *_: object) -> Any:
+        timeout = min(request.timeout, deadline - self.time)
+        self.connection, self.node = self, node
         if node.port == self.hung:
             self.sleep(timeout)
         elif self.time >= self.end:

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import json
+import socket
 import threading
+import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
 
@@ -12,9 +15,10 @@ import pytest
 
 import doozer
 
-from .support import free_address
+from .support import PATIENCE, free_address
 
 DROP = (0, {"": "close the connection without a response"})
+TRICKLE = (0, {"": "send a response that never ends"})
 OK = (200, {"rev": 7})
 BAD_GATEWAY = (502, {"message": "from a proxy"})
 
@@ -50,7 +54,13 @@ class Handler(BaseHTTPRequestHandler):
         self.server.write_ids.append(self.headers["Doozer-Write-Id"])
         script = self.server.script
         step = script.pop(0) if len(script) > 1 else script[0]
-        if step is not DROP:
+        if step is TRICKLE:
+            self.respond(*OK)
+            with suppress(OSError):
+                for _ in range(100 * int(PATIENCE)):
+                    self.wfile.write(b" ")
+                    time.sleep(0.01)
+        elif step is not DROP:
             self.respond(*step)
 
     def respond(self, status: int, body: dict[str, Any]) -> None:
@@ -116,6 +126,20 @@ def test_timeout_after_a_lost_response(serve: Serve) -> None:
     store.set("/a", 1)
     with pytest.raises(doozer.UnknownOutcome):
         store.set("/a", 2)
+
+
+def test_timeout_ends_a_response_that_trickles(serve: Serve) -> None:
+    store = doozer.Client(serve(TRICKLE).address, timeout=0.3)
+    with pytest.raises((doozer.UnknownOutcome, doozer.Unavailable)):
+        store.set("/a", 1)
+
+
+def test_timeout_ends_a_lookup_that_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
+    done = threading.Event()
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: done.wait(PATIENCE))
+    with pytest.raises(doozer.Unavailable):
+        doozer.Client("localhost", timeout=0.05).get("/a")
+    done.set()
 
 
 def test_timeout_without_a_connection() -> None:

@@ -4,6 +4,7 @@ import queue
 import shutil
 import threading
 from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -100,3 +101,26 @@ def test_close_ends_the_threads(store: doozer.Client, name: str) -> None:
     eventually(lambda: threads() == 1)
     store.close()
     eventually(lambda: threads() == 0)
+
+
+def test_callbacks_receive_what_differs(store: doozer.Client, name: str) -> None:
+    services: queue.Queue[list[doozer.Instance]] = queue.Queue()
+    leaders: queue.Queue[doozer.Leader | None] = queue.Queue()
+    store.follow_service(name, services.put)
+    store.follow_leader(name, leaders.put)
+    assert (services.get_nowait(), leaders.get_nowait()) == ([], None)
+    for junk in ("not JSON", [], {"v": 2, "addr": "h:2"}):
+        store.set(f"/service/{name}/junk", junk)
+    with store.join(name, "h:1", meta={"a": "b"}), store.lead(name, "me") as lock:
+        assert services.get(timeout=PATIENCE) == [doozer.Instance("h:1", {"a": "b"})]
+        assert leaders.get(timeout=PATIENCE) == doozer.Leader("me", lock.token)
+    assert (services.get(timeout=PATIENCE), leaders.get(timeout=PATIENCE)) == ([], None)
+
+
+def test_dropped_watch_ends_its_thread(store: doozer.Client, name: str) -> None:
+    before = set(threading.enumerate())
+    watch = store.watch(f"/{name}", timeout=0.01)
+    with suppress(TimeoutError):
+        list(watch)
+    del watch
+    eventually(lambda: set(threading.enumerate()) <= before)

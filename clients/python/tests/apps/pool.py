@@ -1,22 +1,36 @@
-"""Counts in a pool of forked processes, while the parent holds a lock."""
+"""Counts in a pool of processes, while the parent holds a lock.
 
+Run: python -m pool START_METHOD
+"""
+
+from __future__ import annotations
+
+import functools
 import multiprocessing
+import sys
+import threading
 
 import doozer
 
 store = doozer.Client()
-parent_lock = store.lock("pool-parent")
 
 
-def increment(_: int) -> bool:
+def increment(
+    sent: doozer.Client, held: doozer.Lock, settings: doozer.Follower, _: int
+) -> int:
     with store.lock("pool-count"):
-        store.set("/pool-count", int(store.get("/pool-count") or 0) + 1)
-    return parent_lock.held() or parent_lock.acquire(blocking=False)
+        total = int(sent.get("/pool-count") or 0) + int(settings["/pool-step"])
+        sent.set("/pool-count", total)
+    assert not held.held() and not held.acquire(blocking=False)
+    return sum("follow" in thread.name for thread in threading.enumerate())
 
 
-with parent_lock:
-    parent_lock.set("/pool-count", 0)
-    with multiprocessing.get_context("fork").Pool(3, maxtasksperchild=2) as pool:
-        assert not any(pool.map(increment, range(12), chunksize=1))
-    parent_lock.set("/pool-done", True)
-print(store.get("/pool-count"))
+if __name__ == "__main__":
+    with store.lock("pool-parent") as lock:
+        lock.txn(("/pool-count", 0), ("/pool-step", 1))
+        task = functools.partial(increment, store, lock, store.follow("/pool-step"))
+        context = multiprocessing.get_context(sys.argv[1])
+        with context.Pool(2, maxtasksperchild=4) as pool:
+            assert set(pool.map(task, range(12), chunksize=1)) == {1}
+        lock.set("/pool-done", True)
+    print(store.get("/pool-count"))
