@@ -35,16 +35,21 @@
 //	txn       [set: {path: value}],             rev. A rev of 0 requires a missing file
 //	          [delete: [path]],
 //	          [unchanged: {path: rev}]
-//	watch     glob                              creates an iterator
+//	watch     glob, [wait_ms]                   creates an iterator
 //	next      of                                files: {path: value}, changed: [path]; its next
-//	                                            element. The first has all files as changed
+//	                                            element. The first has all files as changed. Timeout
+//	                                            after wait_ms
+//	stop-watch      of                          a pending next fails with Cancelled
 //	follow    glob, [fail]                      when the first files have arrived. With fail, the
 //	                                            callback for changes fails each time
-//	view      of                                files, as the client has them now
+//	follow-service  name                        like follow, for the instances of a service
+//	follow-leader   name                        like follow, for the leader of an election
+//	view      of                                what the client has now: files; instances:
+//	                                            ["addr;key=value"]; or leader and its token
 //	lock      name, [mode: read or write],      token, when the lock is held; Busy after wait_ms
 //	          [limit], [wait_ms]
 //	lead      name, addr                        token, when the client leads and publishes addr
-//	join      name, addr                        when the instance is registered
+//	join      name, addr, [meta]                when the instance is registered
 //	members   name                              members: [addr]
 //	held      of                                held: true or false, without a request to a node
 //	lock-set  of, path, value                   rev
@@ -56,8 +61,8 @@
 //	close                                       closes the client
 //
 // A failed request has the fields error and message. error is the class: NotFound,
-// Conflict, Denied, Unavailable, UnknownOutcome, LockLost, Busy, Cancelled, or Error for
-// all other errors of doozer. A Conflict also has path and rev.
+// Conflict, Denied, Unavailable, UnknownOutcome, LockLost, Busy, Cancelled, Timeout, or
+// Error for all other errors of doozer. A Conflict also has path and rev.
 //
 // At the end of stdin and on SIGINT, the driver exits as a careful program in its
 // language does. Its locks and queue positions must be released then.

@@ -19,16 +19,17 @@ type driver struct {
 	//	http    the client uses the HTTP API
 	//	cancel  the driver has the verb cancel
 	//	loop    heartbeats share an event loop with the program; the driver has the verb block
+	//	follow  the driver has the verbs follow-service, follow-leader and stop-watch
 	//	fork    the driver has the verbs fork and end-child
 	features []string
 }
 
 var drivers = []driver{
-	{"go", []string{"godriver"}, []string{"cancel"}},
+	{"go", []string{"godriver"}, []string{"cancel", "follow"}},
 	{"js", []string{"node", "driver.js"}, []string{"http", "cancel", "loop"}},
-	{"python", []string{interpreter, "python/blocking.py"}, []string{"http", "fork"}},
-	{"asyncio", []string{interpreter, "python/asynchronous.py"}, []string{"http", "cancel"}},
-	{"gevent", []string{interpreter, "python/green.py"}, []string{"http", "cancel", "loop", "fork"}},
+	{"python", []string{interpreter, "python/blocking.py"}, []string{"http", "fork", "follow"}},
+	{"asyncio", []string{interpreter, "python/asynchronous.py"}, []string{"http", "cancel", "follow"}},
+	{"gevent", []string{interpreter, "python/green.py"}, []string{"http", "cancel", "loop", "fork", "follow"}},
 }
 
 // usualGroups limits two drivers to some files of scenarios, unless -client names them.

@@ -44,6 +44,9 @@ func (p place) request(args fields) map[string]any {
 				paths = append(paths, p.path(path))
 			}
 			req[name] = paths
+		case "meta":
+			key, value, _ := strings.Cut(text, "=")
+			req[name] = map[string]string{key: value}
 		case "set":
 			req[name] = p.byPath(text, encode)
 		case "unchanged":

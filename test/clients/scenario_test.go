@@ -24,7 +24,7 @@ var positional = map[string][]string{
 	"lose-request": {"prefix"}, "lose-reply": {"prefix"}, "bad-gateway": {"prefix"}, "delay": {"prefix"},
 
 	"history": {"path"}, "queue": {"name"}, "leader": {"name"}, "heartbeats": {"name"},
-	"end-session": {"name"}, "clone-session": {"name"},
+	"silent": {"name"}, "end-session": {"name"}, "clone-session": {"name"},
 	"contend": {"name", "path"},
 }
 
@@ -128,7 +128,7 @@ func (s *step) parse(words []string) (err error) {
 	if s.args, err = parseFields(words[2:], names); err != nil {
 		return err
 	}
-	referable := s.background || slices.Contains([]string{"lock", "lead", "join", "watch", "follow"}, s.verb)
+	referable := s.background || slices.Contains([]string{"lock", "lead", "join", "watch", "follow", "follow-service", "follow-leader"}, s.verb)
 	if s.label = s.args["as"]; s.label == "" && referable && len(names) > 0 && names[0] != "of" {
 		s.label = s.args[names[0]]
 	}

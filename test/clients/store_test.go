@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/registry"
@@ -30,6 +31,7 @@ import (
 //	leader NAME         addr: the value that the leader publishes, or NotFound
 //	members NAME        members: the addresses of a service
 //	heartbeats NAME     with least=N, enough: the holder's session has sent N heartbeats
+//	silent NAME         expired: no holder or waiter has sent a heartbeat within its TTL
 //	end-session NAME    deletes the session of the holder of a lock, or of an instance
 //	clone-session NAME  sends a heartbeat for that session, as a copy of its process would
 //	grant               key, token and ca of an identity that may write only below /app;
@@ -77,6 +79,8 @@ func (r *run) storeStep(verb string, args fields) (fields, error) {
 		return fields{"members": strings.Join(addrs, ",")}, err
 	case "heartbeats", "end-session", "clone-session":
 		return r.sessionStep(verb, name, args)
+	case "silent":
+		return r.silent(name)
 	case "grant":
 		return r.grant()
 	case "replace-key":
@@ -143,6 +147,24 @@ func (r *run) sessionStep(verb, name string, args fields) (fields, error) {
 	}
 	record, err := session.ParseRecord(f.Value)
 	return fields{"enough": strconv.FormatBool(record.Beat >= int64(args.number("least", 0)))}, err
+}
+
+// silent reports whether all sessions in the queue of a lock have been silent for their TTL.
+func (r *run) silent(name string) (fields, error) {
+	entries, err := r.files("/lock/" + name + "/e/*")
+	for _, e := range entries {
+		id, _, _ := strings.Cut(path.Base(e.Path), "-")
+		f, err := r.site.store.Get(r.t.Context(), session.PathOf(id))
+		if errors.Is(err, client.ErrNotExist) {
+			continue
+		} else if err != nil {
+			return nil, err
+		}
+		if record, err := session.ParseRecord(f.Value); err != nil || time.Since(f.Time) < record.TTL() {
+			return fields{"expired": "false"}, err
+		}
+	}
+	return fields{"expired": "true"}, err
 }
 
 // grant creates credentials in a cluster with keys.

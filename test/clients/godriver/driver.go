@@ -3,9 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"iter"
 	"log/slog"
-	"maps"
 	"net"
 	"strconv"
 	"sync"
@@ -38,7 +36,7 @@ func (d *driver) do(ctx context.Context, req request) (response, error) {
 		return nil, d.open(ctx, req)
 	case "close":
 		return nil, d.close()
-	case "cancel":
+	case "cancel", "stop-watch":
 		cancel, _ := d.cancels.Load(req.Of)
 		cancel.(context.CancelFunc)()
 		return nil, nil
@@ -53,7 +51,7 @@ func (d *driver) do(ctx context.Context, req request) (response, error) {
 		return written(c.Update(ctx, req.Path, increment))
 	case "txn":
 		return written(c.Txn(ctx, req.txn()))
-	case "watch", "follow":
+	case "watch", "follow", "follow-service", "follow-leader":
 		return nil, d.watch(ctx, c, req)
 	case "next", "view":
 		w, _ := d.objects.Load(req.Of)
@@ -126,54 +124,4 @@ func (r request) txn() (t client.Txn) {
 		t.Do = append(t.Do, client.DelOp(path))
 	}
 	return t
-}
-
-// watch is a copy of the files that match a glob.
-type watch struct {
-	pull func() (client.Step, error, bool)
-
-	mu    sync.Mutex
-	files map[string][]byte // guarded by mu
-}
-
-// watch creates a watch. It lasts until the process exits.
-func (d *driver) watch(ctx context.Context, c *client.Client, req request) error {
-	w := &watch{files: map[string][]byte{}}
-	w.pull, _ = iter.Pull2(c.WatchSteps(ctx, req.Glob, client.Snapshot()))
-	d.objects.Store(req.ID, w)
-	if req.Do == "watch" {
-		return nil
-	}
-	_, err := w.next()
-	go func(err error) {
-		for err == nil {
-			_, err = w.next()
-		}
-	}(err)
-	return err
-}
-
-// next waits for the next step and applies it.
-func (w *watch) next() (response, error) {
-	step, err, _ := w.pull() // the sequence ends only after an error
-	changed := []string{}
-	w.mu.Lock()
-	for _, e := range step.Events {
-		changed = append(changed, e.Path)
-		if e.Del {
-			delete(w.files, e.Path)
-		} else {
-			w.files[e.Path] = e.Value
-		}
-	}
-	w.mu.Unlock()
-	resp := w.view()
-	resp["changed"] = changed
-	return resp, err
-}
-
-func (w *watch) view() response {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return response{"files": maps.Clone(w.files)}
 }

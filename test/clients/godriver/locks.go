@@ -62,7 +62,7 @@ func (d *driver) acquire(ctx context.Context, req request) (holding, error) {
 	}
 	switch req.Do {
 	case "join":
-		m, err := registry.Join(ctx, s, req.Name, registry.Instance{Addr: req.Addr})
+		m, err := registry.Join(ctx, s, req.Name, registry.Instance{Addr: req.Addr, Meta: req.Meta})
 		return holding{release: m.Leave}, err
 	case "lead":
 		l, err := election.Campaign(ctx, s, req.Name, req.Addr)

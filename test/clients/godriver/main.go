@@ -38,6 +38,7 @@ type request struct {
 	Unchanged  map[string]int64
 
 	Name, Addr, Mode string
+	Meta             map[string]string
 	Limit            int
 	WaitMs           *int64 `json:"wait_ms"`
 }
@@ -96,6 +97,7 @@ var classes = []struct {
 }{
 	{session.ErrLost, "LockLost"},
 	{session.ErrClosed, "LockLost"},
+	{errTimeout, "Timeout"},
 	{lock.ErrHeld, "Busy"},
 	{lock.ErrConf, "Conflict"},
 	{client.ErrUnknownOutcome, "UnknownOutcome"},

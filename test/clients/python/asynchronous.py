@@ -34,7 +34,9 @@ class AsyncDriver:
             response = await perform(request)
         except doozer.Error as error:
             response = protocol.describe_error(error)
-        except asyncio.CancelledError:
+        except TimeoutError:
+            response = {"error": "Timeout"}
+        except (asyncio.CancelledError, StopAsyncIteration):
             response = {"error": "Cancelled"}
         protocol.respond(request, response)
 
@@ -66,7 +68,10 @@ class AsyncDriver:
         return {"rev": await self.store.txn(*changes, unchanged=r.get("unchanged"))}
 
     async def do_watch(self, r: Message) -> None:
-        self.objects[r["id"]] = self.store.watch(r["glob"])
+        self.objects[r["id"]] = self.store.watch(r["glob"], timeout=protocol.wait(r))
+
+    async def do_stop_watch(self, r: Message) -> None:
+        self.objects[r["of"]].close()
 
     async def do_next(self, r: Message) -> Message:
         files, changed = await self.objects[r["of"]].__anext__()
@@ -76,8 +81,14 @@ class AsyncDriver:
         on_change = protocol.fail if r.get("fail") else None
         self.objects[r["id"]] = await self.store.follow(r["glob"], on_change)
 
+    async def do_follow_service(self, r: Message) -> None:
+        self.objects[r["id"]] = await self.store.follow_service(r["name"])
+
+    async def do_follow_leader(self, r: Message) -> None:
+        self.objects[r["id"]] = await self.store.follow_leader(r["name"])
+
     async def do_view(self, r: Message) -> Message:
-        return protocol.describe_files(self.objects[r["of"]])
+        return protocol.describe_view(self.objects[r["of"]])
 
     async def do_lock(self, r: Message) -> Message:
         lock = self.store.lock(r["name"], ttl=self.ttl, **protocol.lock_options(r))
@@ -90,7 +101,9 @@ class AsyncDriver:
         return {"token": lock.token}
 
     async def do_join(self, r: Message) -> None:
-        registration = self.store.join(r["name"], r["addr"], ttl=self.ttl)
+        registration = self.store.join(
+            r["name"], r["addr"], meta=r.get("meta"), ttl=self.ttl
+        )
         self.objects[r["id"]] = await registration
 
     async def do_members(self, r: Message) -> Message:

@@ -49,6 +49,10 @@ class Driver:
             response = self.perform(request)
         except doozer.Error as error:
             response = protocol.describe_error(error)
+        except TimeoutError:
+            response = {"error": "Timeout"}
+        except StopIteration:
+            response = {"error": "Cancelled"}
         with self.output:
             protocol.respond(request, response)
 
@@ -80,7 +84,10 @@ class Driver:
         return {"rev": self.store.txn(*changes, unchanged=r.get("unchanged"))}
 
     def do_watch(self, r: Message) -> None:
-        self.objects[r["id"]] = self.store.watch(r["glob"])
+        self.objects[r["id"]] = self.store.watch(r["glob"], timeout=protocol.wait(r))
+
+    def do_stop_watch(self, r: Message) -> None:
+        self.objects[r["of"]].close()
 
     def do_next(self, r: Message) -> Message:
         files, changed = next(self.objects[r["of"]])
@@ -90,8 +97,14 @@ class Driver:
         on_change = protocol.fail if r.get("fail") else None
         self.objects[r["id"]] = self.store.follow(r["glob"], on_change)
 
+    def do_follow_service(self, r: Message) -> None:
+        self.objects[r["id"]] = self.store.follow_service(r["name"])
+
+    def do_follow_leader(self, r: Message) -> None:
+        self.objects[r["id"]] = self.store.follow_leader(r["name"])
+
     def do_view(self, r: Message) -> Message:
-        return protocol.describe_files(self.objects[r["of"]])
+        return protocol.describe_view(self.objects[r["of"]])
 
     def do_lock(self, r: Message) -> Message:
         lock = self.store.lock(r["name"], ttl=self.ttl, **protocol.lock_options(r))
@@ -104,7 +117,9 @@ class Driver:
         return {"token": lock.token}
 
     def do_join(self, r: Message) -> None:
-        self.objects[r["id"]] = self.store.join(r["name"], r["addr"], ttl=self.ttl)
+        self.objects[r["id"]] = self.store.join(
+            r["name"], r["addr"], meta=r.get("meta"), ttl=self.ttl
+        )
 
     def do_members(self, r: Message) -> Message:
         return {"members": self.store.members(r["name"])}

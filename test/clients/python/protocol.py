@@ -27,9 +27,11 @@ def client_options(request: Message) -> Message:
 
 def lock_options(request: Message) -> Message:
     options = {name: request[name] for name in ("mode", "limit") if name in request}
-    if "wait_ms" in request:
-        options["timeout"] = request["wait_ms"] / 1000
-    return options
+    return {**options, "timeout": wait(request)}
+
+
+def wait(request: Message) -> float | None:
+    return request["wait_ms"] / 1000 if "wait_ms" in request else None
 
 
 def value(request: Message) -> bytes:
@@ -57,6 +59,20 @@ def describe_file(file: doozer.File | None) -> Message:
 
 def describe_files(files: Mapping[str, doozer.File]) -> Message:
     return {"files": {path: describe_file(f)["value"] for path, f in files.items()}}
+
+
+def describe_view(view: object) -> Message:
+    if isinstance(view, doozer.ServiceFollower):
+        return {"instances": [describe_instance(i) for i in view.instances]}
+    if isinstance(view, doozer.LeaderFollower):
+        leader = view.leader or doozer.Leader("", 0)
+        return {"leader": leader.value, "token": leader.token}
+    assert isinstance(view, doozer.Follower)
+    return describe_files(view)
+
+
+def describe_instance(instance: doozer.Instance) -> str:
+    return ";".join([instance.addr, *map("=".join, sorted(instance.meta.items()))])
 
 
 def describe_error(error: doozer.Error) -> Message:
