@@ -34,6 +34,8 @@ type Options struct {
 	// use the administrator's key. The web ports have no TLS, so HTTP requests need a
 	// token.
 	Keys bool
+	// Etcd gives each node a port for programs that were written for etcd.
+	Etcd bool
 	// Configure, if not nil, can change the settings of a node before each start. It
 	// must not change Name, Network or the addresses.
 	Configure func(*boot.Config)
@@ -98,6 +100,10 @@ func (c *Cluster) add(name string) *Node {
 	m.Host = address.Host(m.Client)
 	n := &Node{c: c, member: m}
 	c.net.place(name, m.Client, m.Peer, m.Web)
+	if c.options.Etcd {
+		n.etcd = c.net.free()
+		c.net.place(name, n.etcd)
+	}
 	c.nodes = append(c.nodes, n)
 	return n
 }

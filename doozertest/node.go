@@ -19,6 +19,7 @@ import (
 type Node struct {
 	c      *Cluster
 	member keys.Member
+	etcd   string // the address of the etcd port, or ""
 	join   string // the value of --join; empty for a first member
 
 	// Both are nil while the node does not run.
@@ -34,6 +35,10 @@ func (n *Node) Addr() string { return n.member.Client }
 
 // URL returns the address of the node's web port, as http://host:port.
 func (n *Node) URL() string { return "http://" + n.member.Web }
+
+// EtcdAddr returns the address of the node's etcd port, as host:port, or "" without
+// Options.Etcd.
+func (n *Node) EtcdAddr() string { return n.etcd }
 
 // Dir returns the node's data directory.
 func (n *Node) Dir() string { return filepath.Join(n.c.dir, "data", n.Name()) }
@@ -56,6 +61,7 @@ func (n *Node) Restart() {
 		Name: n.Name(), DataDir: n.Dir(), Join: n.join, Network: p, Logger: c.log.With("at", n.Name()),
 		Listen: n.member.Client, PeerListen: n.member.Peer, Web: n.member.Web,
 	}
+	cfg.Etcd = n.etcd
 	if n.join == "" {
 		cfg.Cluster = c.members
 	}

@@ -6,6 +6,7 @@ import (
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/gate"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
@@ -25,6 +26,9 @@ type Local struct{ s *Server }
 // Local returns the methods of s for callers on another port.
 func (s *Server) Local() Local { return Local{s} }
 
+// Gate returns the gate of the client port.
+func (l Local) Gate() *gate.Gate { return l.s.gate }
+
 // WithCaller returns a context for a call from addr. info has the credentials that
 // the connection proved, and authorization is the Authorization header.
 func WithCaller(ctx context.Context, addr net.Addr, info credentials.AuthInfo, authorization string) context.Context {
@@ -38,7 +42,7 @@ func WithCaller(ctx context.Context, addr net.Addr, info credentials.AuthInfo, a
 // Identity returns the caller's name, or "" if the caller is unknown or the cluster has
 // no keys.
 func (l Local) Identity(ctx context.Context) string {
-	return l.s.machine.Permit(l.s.gate.Caller(ctx)).Identity()
+	return l.s.gate.Permit(ctx).Identity()
 }
 
 // Authorize returns the caller's Identity if check accepts the caller's rights. It
@@ -51,7 +55,7 @@ func (l Local) Authorize(ctx context.Context, check func(access.Permit) *store.E
 				return nil, wire.Status(e)
 			}
 		}
-		permit := l.s.machine.Permit(l.s.gate.Caller(ctx))
+		permit := l.s.gate.Permit(ctx)
 		identity = permit.Identity()
 		return new(doozerpb.TxnResponse), wire.Status(wire.ErrorOf(check(permit)))
 	})

@@ -66,7 +66,7 @@ var prohibitions = []struct {
 		reason: "the client and the recipes need only gRPC",
 	},
 	{
-		packages: "server/...", except: "server/boot/... server/restore",
+		packages: "server/...", except: "server/boot/... server/restore server/internal/etcd",
 		avoid:  "client/...",
 		reason: "the server has no code for recipes",
 	},

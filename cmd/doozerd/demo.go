@@ -28,7 +28,8 @@ func (p *program) demoCommand() *cobra.Command {
 		Short: "Run a cluster on this machine to try doozer",
 		Long: `demo runs a whole cluster in one process, on loopback. Clients use the ports 8046,
 8047 and 8048. Browsers, metrics and probes use 8000, 8001 and 8002. If a port is in
-use, demo takes the next free one. It prints the addresses.
+use, demo takes the next free one. Programs written for etcd use 2379, 2380 and 2381 in
+the same way. It prints the addresses.
 
 demo creates a key for clients, like init for a real cluster, but also serves clients
 without a key. By default, its data is in a temporary directory, which is removed at
@@ -50,7 +51,7 @@ func (p *program) demo(nodes int, dataDir string, options *logOptions) error {
 	if err != nil {
 		return err
 	}
-	members, err := demoMembers(nodes)
+	members, etcd, err := demoMembers(nodes)
 	if err != nil {
 		return err
 	}
@@ -71,9 +72,9 @@ func (p *program) demo(nodes int, dataDir string, options *logOptions) error {
 	gc := tuneGC(p.env, 0)
 	defer gc.stop()
 	var running []*boot.Node
-	for _, m := range members {
+	for i, m := range members {
 		n, err := boot.Start(boot.Config{
-			DataDir: filepath.Join(dataDir, m.Name), Cluster: strings.Join(cluster, ","), Listen: m.Client, Web: m.Web,
+			DataDir: filepath.Join(dataDir, m.Name), Cluster: strings.Join(cluster, ","), Listen: m.Client, Web: m.Web, Etcd: etcd[i],
 			NodeFile: filepath.Join(dataDir, keys.NodeFile(m.Name)), Insecure: true,
 			Version: version(), Logger: log.With("node", m.Name),
 		})
@@ -95,13 +96,17 @@ In another shell:
     %[2]s set /hello world
     %[2]s get /hello
     %[2]s watch --snapshot '/**'
-`, uri, clientProgram())
+
+Or with etcd's client:
+
+    etcdctl --endpoints %[3]s put /hello world
+`, uri, clientProgram(), etcd[0])
 	return p.waitForStop(running, log)
 }
 
 // demoMembers chooses the addresses of the nodes. Each kind of port has its default
 // range; ports in use are skipped.
-func demoMembers(nodes int) (members []keys.Member, err error) {
+func demoMembers(nodes int) (members []keys.Member, etcd []string, err error) {
 	var chosen []net.Listener // kept open, so that no port is chosen twice
 	defer func() {
 		for _, lis := range chosen {
@@ -123,12 +128,16 @@ func demoMembers(nodes int) (members []keys.Member, err error) {
 	}
 	for i := range nodes {
 		members = append(members, keys.Member{Name: demoName(i), Host: "127.0.0.1", Client: choose(clientPort), Peer: choose(peerPort), Web: choose(webPort)})
+		etcd = append(etcd, choose(etcdPort))
 	}
-	return members, err
+	return members, etcd, err
 }
 
-// demoPortRange limits the search for a free port.
-const demoPortRange = 1000
+const (
+	// demoPortRange limits the search for a free port.
+	demoPortRange = 1000
+	etcdPort      = 2379
+)
 
 // demoKeys creates the keys of a demo in its data directory, unless they exist, and
 // returns the target for clients.

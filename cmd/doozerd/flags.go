@@ -39,6 +39,7 @@ func (p *program) addNodeFlags(flags *pflag.FlagSet) {
 		f.StringVar(&c.PeerListen, "peer-listen", "", "`address` for peers (default: --cluster)")
 		f.StringVar(&c.PeerAdvertise, "peer-advertise", "", "`address` that peers dial (default: --cluster)")
 		f.StringVar(&c.Web, "web", boot.DefaultWeb, "`address` for browsers, metrics and probes, or false")
+		f.StringVar(&c.Etcd, "etcd", "", "`address` for programs written for etcd (default: none)")
 	})
 	addGroup(flags, "Cluster", func(f *pflag.FlagSet) {
 		f.StringVar(&c.Name, "name", "", "`name` of this node (default: its previous name)")

@@ -53,12 +53,15 @@ func (k *Keys) authenticate(f *File, c *Caller) *Client {
 
 // WebClient is like Client, for a connection to the web port. s is nil if the
 // connection does not use TLS.
-func (k *Keys) WebClient(s *tls.ConnectionState) *Client {
-	c := &Caller{}
-	if s != nil {
-		c.tls, c.chain = true, s.PeerCertificates
+func (k *Keys) WebClient(s *tls.ConnectionState) *Client { return k.Client(CallerOf(s)) }
+
+// CallerOf describes a connection whose handshake used the configuration of Keys.Web. s is
+// nil if the connection does not use TLS.
+func CallerOf(s *tls.ConnectionState) *Caller {
+	if s == nil {
+		return &Caller{}
 	}
-	return k.authenticate(k.File(), c)
+	return &Caller{tls: true, chain: s.PeerCertificates}
 }
 
 // identify returns the identity that a certificate proves.

@@ -10,6 +10,8 @@ package livestate
 import (
 	"encoding/hex"
 	"strings"
+
+	"github.com/doozer-store/doozer/internal/etcdfile"
 )
 
 // Kind is a kind of live state. String describes its files in the plural.
@@ -27,9 +29,10 @@ const (
 	Runs                      // client/once
 	Sequences                 // client/sequence
 	RedisFailover             // client/failover
+	EtcdLeases                // server/internal/etcd
 )
 
-var names = [...]string{"files", "sessions", "locks", "services", "barriers", "flag groups", "jobs", "runs of 'once'", "sequences", "Redis failover"}
+var names = [...]string{"files", "sessions", "locks", "services", "barriers", "flag groups", "jobs", "runs of 'once'", "sequences", "Redis failover", "etcd leases"}
 
 func (k Kind) String() string { return names[k] }
 
@@ -49,6 +52,7 @@ var dirs = [...]struct {
 	{"/once/", Runs, nil},
 	{"/sequence/", Sequences, nil},
 	{"/redis/", RedisFailover, func(path string) bool { return !strings.HasSuffix(path, "/conf") }},
+	{etcdfile.StateDir, EtcdLeases, nil},
 }
 
 // isOwned reports whether a file is deleted with its session.

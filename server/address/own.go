@@ -16,6 +16,8 @@ type Own struct {
 	// Web is the address at which other machines reach the web port, or "" if they
 	// can't.
 	Web string
+	// Etcd is the address at which clients reach the etcd port, or "" if there is none.
+	Etcd string
 }
 
 // AdvertiseWeb chooses Web. given is the value of --web; web, clients and peers are

@@ -46,6 +46,7 @@ type Node struct {
 	clientLis *ports.Port
 	peerLis   *ports.Port // nil once the transport owns it
 	webLis    *ports.Port // nil if disabled
+	etcdLis   *ports.Port // nil if disabled
 	db        *checkpoint.DB
 	wal       *wal.Log
 	disk      *disk
@@ -56,6 +57,7 @@ type Node struct {
 	server    *server.Server
 	sessions  *webSessions // nil without a web port
 	web       *web.Server
+	stopEtcd  func(context.Context) // nil without an etcd port
 
 	changed chan struct{} // member makes server check its health
 
@@ -89,7 +91,7 @@ func Start(cfg Config) (*Node, error) {
 
 // open performs all steps that can fail, in the order of their dependencies.
 func (n *Node) open() error {
-	for _, step := range []func() error{n.openDir, n.listen, n.openState, n.openConsensus, n.checkLevel, n.openServer} {
+	for _, step := range []func() error{n.openDir, n.listen, n.listenEtcd, n.openState, n.openConsensus, n.checkLevel, n.openServer, n.openEtcd} {
 		if err := step(); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/consensus/members"
+	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/datadir"
@@ -39,6 +40,9 @@ type Config struct {
 	PeerListen, PeerAdvertise string
 	// Web is the host:port of the web listener (127.0.0.1:8000), or "false".
 	Web string
+	// Etcd is the host:port for programs that were written for etcd. If it is empty, the
+	// node has no such port.
+	Etcd string
 	// Cluster lists the first members and their peer addresses,
 	// "a=host:port,b=host:port". If it is empty, the node uses the members in its
 	// data directory, and a new node starts a store of one node.
@@ -151,7 +155,7 @@ func (c *Config) prepare() error {
 		c.clock = time.Now
 	}
 	c.limits.MaxValue = c.MaxValue
-	for _, l := range []struct{ flag, addr string }{{"--listen", c.Listen}, {"--peer-listen", c.PeerListen}, {"--web", c.Web}} {
+	for _, l := range []struct{ flag, addr string }{{"--listen", c.Listen}, {"--peer-listen", c.PeerListen}, {"--web", c.Web}, {"--etcd", c.Etcd}} {
 		if l.addr == "" || l.flag == "--web" && l.addr == "false" {
 			continue
 		}
@@ -217,10 +221,14 @@ func (c *Config) resolveDataDir() error {
 	return nil
 }
 
-// volatile returns Volatile in the form that package store uses.
+// volatile returns Volatile in the form that package store uses. With Etcd, it includes the
+// leases, because their keep-alives would fill the history.
 func (c *Config) volatile() string {
 	if slices.Equal(c.Volatile, []string{"none"}) {
 		return store.NoVolatile
+	}
+	if leases := etcdfile.LeaseDir + "*"; c.Etcd != "" && !slices.Contains(c.Volatile, leases) {
+		return strings.Join(c.Volatile, "\n") + "\n" + leases
 	}
 	return strings.Join(c.Volatile, "\n")
 }

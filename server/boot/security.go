@@ -60,8 +60,13 @@ func (s *security) clients() server.Credentials {
 		return server.Credentials{}
 	}
 	return server.Credentials{Listener: s.keys.Serve(), Identify: func(info credentials.AuthInfo) access.Shown {
-		if web, ok := info.(webCall); ok {
-			return web.shown
+		switch info := info.(type) {
+		case webCall:
+			return info.shown
+		case loopbackConn:
+			shown := s.shown(s.keys.Client(info.AuthInfo))
+			shown.Plain = false
+			return shown
 		}
 		return s.shown(s.keys.Client(info))
 	}}

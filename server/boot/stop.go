@@ -68,6 +68,9 @@ func (n *Node) stop(ctx context.Context, transfer bool) {
 				n.cfg.Logger.Warn("transfer of leadership failed", "err", err)
 			}
 		}
+		if n.stopEtcd != nil {
+			n.stopEtcd(ctx)
+		}
 		n.cancel()
 		if n.sessions != nil {
 			n.sessions.close()
@@ -88,6 +91,9 @@ func (n *Node) close() {
 		_ = n.web.Close()
 	} else if n.webLis != nil {
 		_ = n.webLis.Close()
+	}
+	if n.etcdLis != nil {
+		_ = n.etcdLis.Close()
 	}
 	if n.server == nil && n.clientLis != nil {
 		_ = n.clientLis.Close()

@@ -1,8 +1,8 @@
 // Package ctl defines the files below /ctl that describe the nodes of a cluster. It
 // reads them from a state, and returns the commands that change them. It does no I/O.
 //
-//	/ctl/node/ID/         name, addr, peer-addr, web, version, incarnation, memory,
-//	                      role, speaks and wish of a node; see Node
+//	/ctl/node/ID/         name, addr, peer-addr, web, etcd, version, incarnation,
+//	                      memory, role, speaks and wish of a node; see Node
 //	/ctl/cal/SLOT         the id of a voter
 //	/ctl/cluster/size     the desired number of voters
 //	/ctl/cluster/last-id  the highest id ever assigned

@@ -34,6 +34,9 @@ func (g *Gate) Caller(ctx context.Context) access.Caller {
 	return access.NewCaller(addr, g.shown(p.AuthInfo), bearer(ctx))
 }
 
+// Permit returns the rights of an RPC's caller, by the rules that this node has applied.
+func (g *Gate) Permit(ctx context.Context) access.Permit { return g.cfg.Machine.Permit(g.Caller(ctx)) }
+
 // bearer returns the secret in the RPC's metadata: "authorization: Bearer SECRET".
 func bearer(ctx context.Context) string {
 	for _, v := range metadata.ValueFromIncomingContext(ctx, "authorization") {

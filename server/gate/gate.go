@@ -46,11 +46,25 @@ type Gate struct {
 	arrivals sync.Map
 	started  time.Time
 	behind   func() bool // tests replace it
+	// guest is nil at the client port. At another port, it has the methods that need no
+	// credentials.
+	guest map[string]entry
 }
 
 // New returns a Gate.
 func New(c Config) *Gate {
 	return &Gate{cfg: c, handshakes: make(chan struct{}, c.Limits.Handshakes), started: time.Now(), behind: processorsBehind}
+}
+
+// Guest returns a Gate for a gRPC port with another protocol. Its callers use the same
+// shares. All callers may call the open methods, and known callers all others.
+func (g *Gate) Guest(open ...string) *Gate {
+	guest := New(g.cfg)
+	guest.guest = map[string]entry{}
+	for _, method := range open {
+		guest.guest[method] = anybody
+	}
+	return guest
 }
 
 // Keyed reports whether the cluster has keys.

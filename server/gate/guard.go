@@ -62,10 +62,17 @@ var entries = map[string]entry{
 	reflectold.ServerReflection_ServerReflectionInfo_FullMethodName: known,
 }
 
+func (g *Gate) entryOf(method string) entry {
+	if g.guest != nil {
+		return max(g.guest[method], known)
+	}
+	return entries[method]
+}
+
 // guard returns an error if the caller may not call method.
 func (g *Gate) guard(ctx context.Context, method string) error {
 	allowed := access.Permit.Known
-	switch entries[method] {
+	switch g.entryOf(method) {
 	case anybody:
 		return nil
 	case closed:
@@ -83,7 +90,7 @@ func (g *Gate) guard(ctx context.Context, method string) error {
 	if err == nil {
 		g.recordUse(ctx, permit.Identity())
 	}
-	if err == nil && entries[method] == connect {
+	if err == nil && g.entryOf(method) == connect {
 		return nil
 	}
 	if err == nil {
@@ -120,7 +127,7 @@ func (g *Gate) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, n
 // Stream is Unary for streaming RPCs.
 func (g *Gate) Stream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
 	err := g.guard(stream.Context(), info.FullMethod)
-	if err == nil && entries[info.FullMethod] == anybody {
+	if err == nil && g.entryOf(info.FullMethod) == anybody {
 		stream = checkedStream{stream}
 	}
 	if err == nil {

@@ -128,7 +128,7 @@ func (g *Gate) Tap(ctx context.Context, call *tap.Info) (context.Context, error)
 	if conn == nil || conn.known.Load() {
 		return ctx, nil
 	}
-	if entries[call.FullMethodName] == anybody {
+	if g.entryOf(call.FullMethodName) == anybody {
 		return conn.accept(ctx), nil
 	}
 	who := g.Caller(ctx)

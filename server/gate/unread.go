@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/server/wire"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
 )
 
 // grpc keeps a response in memory until the client's flow control lets it send all of
@@ -120,19 +121,23 @@ func (g *Gate) encode(conn *countedConn, room *quota.Reservation, m any) (any, e
 
 // NewReservation returns an empty reservation in the share of the caller.
 func (g *Gate) NewReservation(ctx context.Context) *quota.Reservation {
-	return g.cfg.Shares.Of(g.cfg.Machine.Permit(g.Caller(ctx))).NewReservation()
+	return g.cfg.Shares.Of(g.Permit(ctx)).NewReservation()
 }
 
 // limitResponse returns out, the response of a unary call, in a form that counts against
-// the caller's share. Only the responses of Get can be large.
+// the caller's share. At the client port, only the responses of Get can be large.
 func (g *Gate) limitResponse(ctx context.Context, out any) (any, error) {
-	get, ok := out.(*doozerpb.GetResponse)
-	conn := connOf(ctx)
-	if !ok || conn == nil || len(get.GetFile().GetValue()) < quota.SmallResponse {
+	conn, size := connOf(ctx), 0
+	if get, ok := out.(*doozerpb.GetResponse); ok {
+		size = len(get.GetFile().GetValue())
+	} else if g.guest != nil && conn != nil {
+		size = proto.Size(out.(proto.Message))
+	}
+	if conn == nil || size < quota.SmallResponse {
 		return out, nil
 	}
 	room := g.NewReservation(ctx)
-	if err := room.Await(ctx, len(get.File.Value)); err != nil {
+	if err := room.Await(ctx, size); err != nil {
 		return nil, err
 	}
 	return g.encode(conn, room, out)
@@ -178,6 +183,10 @@ func (s *limitedStream) SendMsg(m any) error {
 	case *doozerpb.LogResponse:
 		for _, e := range m.Events {
 			size += len(e.Path) + len(e.Value) + len(e.Message)
+		}
+	case proto.Message:
+		if s.g.guest != nil {
+			size = proto.Size(m)
 		}
 	}
 	if err := s.room.Await(s.ctx, size); err != nil {

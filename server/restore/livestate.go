@@ -9,11 +9,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/store"
 )
 
 // A backup has an old copy of the live state (package livestate). Most of it corrects
-// itself: sessions expire, and their files are deleted. Sequences and jobs need help.
+// itself: sessions expire, and their files are deleted. Sequences, jobs and the keys of
+// the etcd port need help.
 
 // LiveState describes how a restore has changed sequences and jobs.
 type LiveState struct {
@@ -36,6 +38,7 @@ const (
 // the backup are unknown, and buries all jobs, because they may be done. node is the
 // name of the first node. It can't fail, so every backup that verifies can be restored.
 func fixLiveState(st *store.Store, node string) LiveState {
+	raiseEtcdKeys(st, node)
 	return LiveState{Sequences: raiseSequences(st, node), Buried: buryJobs(st, node)}
 }
 
@@ -69,6 +72,24 @@ func raiseSequences(st *store.Store, node string) map[string]int64 {
 	return raised
 }
 
+// raiseEtcdKeys raises the creation revisions in the messages of the etcd port's keys, as
+// the restore has raised all revs. Locks and elections depend on their order. Older
+// versions keep their messages, so they are marked as compacted.
+func raiseEtcdKeys(st *store.Store, node string) {
+	var files []*store.Event
+	st.Each(etcdfile.KeyDir+"**", func(e *store.Event) { files = append(files, e) })
+	if len(files) == 0 || st.Raised() == 0 {
+		return
+	}
+	for _, e := range files {
+		if m := etcdfile.MetaOf(etcdfile.Key(e.Path()), e.Message(), e.Rev); m.Key != nil && m.Version > 1 {
+			m.Created += st.Raised()
+			replay(st, node, etcdfile.Message("a restore", m), store.Op{Path: e.Path(), Value: e.Value()})
+		}
+	}
+	change(st, node, store.Op{Path: etcdfile.Compacted, Value: strconv.AppendInt(nil, st.Rev(), 10)})
+}
+
 // add returns a+b, but at most the highest number.
 func add(a, b int64) int64 { return min(a, math.MaxInt64-b) + b }
 
@@ -92,7 +113,11 @@ func buryJobs(st *store.Store, node string) (buried int) {
 
 // change applies ops regardless of size limits, and reports whether they were possible.
 func change(st *store.Store, node string, ops ...store.Op) bool {
-	c := store.Command{Kind: store.Write, Author: "node " + node, Message: "the backup may be older than this file", Ops: ops}
+	return replay(st, node, "the backup may be older than this file", ops...)
+}
+
+func replay(st *store.Store, node, message string, ops ...store.Op) bool {
+	c := store.Command{Kind: store.Write, Author: "node " + node, Message: message, Ops: ops}
 	return st.Replay(st.Rev()+1, time.Now().UnixNano(), &c) == nil
 }
 

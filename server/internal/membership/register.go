@@ -82,8 +82,10 @@ func (r *registrar) ownFiles() map[string]string {
 		ctl.Path(r.id.ID, "incarnation"):   r.id.Incarnation,
 		ctl.Path(r.id.ID, ctl.SpeaksField): strconv.Itoa(NewestLevel),
 	}
-	if _, ok := r.file(ctl.Path(r.id.ID, "web")); ok || r.cfg.Addrs.Web != "" {
-		want[ctl.Path(r.id.ID, "web")] = r.cfg.Addrs.Web
+	for field, addr := range map[string]string{"web": r.cfg.Addrs.Web, "etcd": r.cfg.Addrs.Etcd} {
+		if _, ok := r.file(ctl.Path(r.id.ID, field)); ok || addr != "" {
+			want[ctl.Path(r.id.ID, field)] = addr
+		}
 	}
 	if bytes := memory.Usable(); bytes > 0 {
 		want[ctl.Path(r.id.ID, ctl.MemoryField)] = strconv.FormatInt(bytes, 10)

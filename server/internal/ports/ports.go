@@ -68,6 +68,7 @@ type Kind struct {
 // The ports of a node.
 var (
 	Client = Kind{"--listen", "client", 4}
+	Etcd   = Kind{"--etcd", "etcd", 4}
 	Web    = Kind{"--web", "web", 3}
 	Peer   = Kind{"--peer-listen", "peer", 2}
 )

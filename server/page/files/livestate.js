@@ -15,6 +15,7 @@ const kinds = new Map([
   ['once', { kind: "runs of 'once'", view: 'services' }],
   ['sequence', { kind: 'sequences' }],
   ['redis', { kind: 'Redis failover', view: 'redis', has: (path) => !/^\/redis\/.*\/conf$/.test(path) }],
+  ['etcd-state', { kind: 'etcd leases' }],
   ['flag', { view: 'services' }],
   ['ring', { view: 'rings' }],
   ['ctl', { view: 'nodes' }],

@@ -1,0 +1,214 @@
+// Package etcdfile defines how the keys of the etcd port are stored as files. The port
+// is in server/internal/etcd. Restores and the commands that copy files need the format
+// too.
+//
+//	/etcd/service/db/leader=     the key /service/db/leader; the value is unchanged
+//	/etcd/%/foo=                 the key foo, which has no leading slash
+//	/etcd-state/lease/ID         a lease: its TTL in seconds and its owner
+//	/etcd-state/leased/ID/HASH   a key of that lease
+//	/etcd-state/lock             exists while a transaction on a range runs
+//	/etcd-state/compacted        the revision of the last compaction
+//
+// # Paths
+//
+// The file of a key ends in "=" and no directory does, so /a and /a/b can both exist.
+// These bytes become %XX: those that names can't have, "%", "=", all outside ASCII, a dot
+// that begins a name, and a slash that would leave a name empty. After 240 bytes, "%/"
+// ends a name and begins the next one. The encoding keeps prefixes, but not the order.
+//
+// # Messages
+//
+// The version, creation revision and lease of a key are in the message of its last
+// change: "etcd v3 c17 l5f by patroni". Version 1 has no c, because the rev of a write is
+// unknown before its commit. A transaction has one message for all files, so with several
+// keys each entry begins with a prefix of its key's hash: "etcd #4e v3 c17 #a0 v1 by ann".
+// A file with any other message counts as a new key without a lease.
+package etcdfile
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"strconv"
+	"strings"
+)
+
+// Paths of the port's directories and files.
+const (
+	KeyDir    = "/etcd/"
+	StateDir  = "/etcd-state/"
+	LeaseDir  = StateDir + "lease/"
+	LeasedDir = StateDir + "leased/"
+	Lock      = StateDir + "lock"
+	Compacted = StateDir + "compacted"
+)
+
+const (
+	// fold ends a name that has foldAt bytes. It also stands for a missing leading slash.
+	fold   = "%/"
+	foldAt = 240
+)
+
+// Stem returns the beginning of the paths of all keys with the given prefix.
+func Stem(prefix []byte) string {
+	b := append(make([]byte, 0, len(KeyDir)+len(prefix)+8), KeyDir...)
+	if len(prefix) > 0 && prefix[0] == '/' {
+		prefix = prefix[1:]
+	} else if len(prefix) > 0 {
+		b = append(b, fold...)
+	}
+	name := len(b) // where the current name begins
+	for _, c := range prefix {
+		if len(b)-name >= foldAt {
+			b = append(b, fold...)
+			name = len(b)
+		}
+		switch first := len(b) == name; {
+		case c == '/' && !first:
+			b = append(b, c)
+			name = len(b)
+		case c < ' ' || c > '~' || c == '.' && first || strings.IndexByte(`/%=*?[]{}\`, c) >= 0:
+			b = fmt.Appendf(b, "%%%02X", c)
+		default:
+			b = append(b, c)
+		}
+	}
+	return string(b)
+}
+
+// Path returns the path of a key.
+func Path(key []byte) string { return Stem(key) + "=" }
+
+// Key returns the key whose path is given, or nil if there is none.
+func Key(path string) []byte {
+	s, ok := strings.CutPrefix(path, KeyDir)
+	if !ok {
+		return nil
+	}
+	key := make([]byte, 0, len(s))
+	if !strings.HasPrefix(s, fold) {
+		key = append(key, '/')
+	}
+	s = strings.ReplaceAll(strings.TrimSuffix(s, "="), fold, "")
+	for i := 0; i < len(s); i++ {
+		if s[i] == '%' && i+2 < len(s) {
+			key, _ = hex.AppendDecode(key, []byte(s[i+1:i+3])) // the comparison below finds errors
+			i += 2
+		} else {
+			key = append(key, s[i])
+		}
+	}
+	if len(key) == 0 || Path(key) != path {
+		return nil
+	}
+	return key
+}
+
+// LeaseName returns the id of a lease as it appears in paths and messages.
+func LeaseName(id int64) string { return strconv.FormatUint(uint64(id), 16) }
+
+// LeaseID returns the id in the last name of a path, or 0 if it has none.
+func LeaseID(path string) int64 {
+	name := path[strings.LastIndexByte(path, '/')+1:]
+	if id, _ := strconv.ParseUint(name, 16, 64); LeaseName(int64(id)) == name {
+		return int64(id)
+	}
+	return 0
+}
+
+// Lease returns the path of a lease.
+func Lease(id int64) string { return LeaseDir + LeaseName(id) }
+
+// Leased returns the directory that lists the keys of a lease.
+func Leased(id int64) string { return LeasedDir + LeaseName(id) }
+
+// LeasedKey returns the path of a key in the list of a lease.
+func LeasedKey(id int64, key []byte) string { return Leased(id) + "/" + digest(key) }
+
+func digest(key []byte) string {
+	sum := sha256.Sum256(key)
+	return hex.EncodeToString(sum[:16])
+}
+
+// Meta is what etcd knows about a key, apart from its value and its last change.
+type Meta struct {
+	Key              []byte
+	Version, Created int64
+	Lease            int64 // 0 means none
+}
+
+// Message returns the message of a transaction in which who puts the given keys, which
+// must differ.
+func Message(who string, puts ...Meta) string {
+	b := []byte("etcd")
+	tags := tags(puts)
+	for i, m := range puts {
+		if tags != nil {
+			b = append(append(b, " #"...), tags[i]...)
+		}
+		b = strconv.AppendInt(append(b, " v"...), m.Version, 10)
+		if m.Version > 1 {
+			b = strconv.AppendInt(append(b, " c"...), m.Created, 10)
+		}
+		if m.Lease != 0 {
+			b = append(append(b, " l"...), LeaseName(m.Lease)...)
+		}
+	}
+	return string(b) + " by " + who
+}
+
+// tags returns the shortest prefixes that tell the hashes of the keys apart. A single
+// key needs none.
+func tags(puts []Meta) (tags []string) {
+	if len(puts) < 2 {
+		return nil
+	}
+	for _, m := range puts {
+		tags = append(tags, digest(m.Key))
+	}
+	width := 0
+	for used := map[string]bool{}; len(used) < len(tags); {
+		width++
+		clear(used)
+		for _, tag := range tags {
+			used[tag[:width]] = true
+		}
+	}
+	for i := range tags {
+		tags[i] = tags[i][:width]
+	}
+	return tags
+}
+
+// MetaOf returns the Meta of a key, given the message and rev of its file.
+func MetaOf(key []byte, message string, rev int64) Meta {
+	fresh := Meta{Key: key, Version: 1, Created: rev}
+	entries, ours := strings.CutPrefix(message, "etcd ")
+	entries, _, signed := strings.Cut(entries, " by ")
+	if !ours || !signed {
+		return fresh
+	}
+	m, hash := fresh, ""
+	if strings.HasPrefix(entries, "#") {
+		hash = digest(key)
+	}
+	for word := range strings.FieldsSeq(entries) {
+		switch rest := word[1:]; {
+		case word[0] == '#':
+			ours = strings.HasPrefix(hash, rest)
+		case !ours:
+		case word[0] == 'v':
+			m.Version, _ = strconv.ParseInt(rest, 10, 64)
+		case word[0] == 'c':
+			m.Created, _ = strconv.ParseInt(rest, 10, 64)
+		case word[0] == 'l':
+			m.Lease = LeaseID(rest)
+		default:
+			return fresh
+		}
+	}
+	if m.Version < 1 || m.Created < 1 || m.Created > rev {
+		return fresh
+	}
+	return m
+}

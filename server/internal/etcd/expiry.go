@@ -1,0 +1,198 @@
+package etcd
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/sleep"
+)
+
+// timers knows since when each lease has had no keep-alive, by this server's clock.
+type timers struct {
+	outage time.Duration // a longer time without a majority gives all leases their full TTL
+
+	mu      sync.Mutex // guards the fields below, and those of the timers
+	leases  map[int64]*timer
+	usage   usage
+	contact time.Time // of the last response of a majority
+	resumed time.Time // end of the last outage
+}
+
+// timer is the timer of a lease. If rev is 0, the lease is deleted but may still have keys.
+type timer struct {
+	lease
+	rev     int64     // of the last keep-alive
+	since   time.Time // when the server learned of that rev
+	running bool      // the server is revoking the lease
+}
+
+// set replaces the timer of a lease. A nil t removes it. The caller holds ts.mu.
+func (ts *timers) set(id int64, t *timer) {
+	if old := ts.leases[id]; old != nil && old.rev != 0 {
+		ts.usage.add(old.owner, -1)
+	}
+	if delete(ts.leases, id); t != nil {
+		ts.leases[id] = t
+	}
+	if t != nil && t.rev != 0 {
+		ts.usage.add(t.owner, 1)
+	}
+}
+
+// hasRoom reports whether identity may have another lease. The count lags by a moment.
+func (ts *timers) hasRoom(identity string) bool {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return ts.usage.hasRoom(identity)
+}
+
+func (ts *timers) count() int {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return ts.usage.total
+}
+
+// idle returns how much of its TTL a lease has used, if its last keep-alive was at rev.
+func (ts *timers) idle(id, rev int64) time.Duration {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if t := ts.leases[id]; t != nil && t.rev >= rev {
+		return min(time.Since(t.since), time.Since(ts.resumed))
+	}
+	return 0
+}
+
+// silence returns the time since a majority last responded, or since the start.
+func (ts *timers) silence() time.Duration {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	return time.Since(ts.contact)
+}
+
+// due records a response of a majority, and returns the leases to revoke.
+func (ts *timers) due() map[int64]*timer {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	now := time.Now()
+	if now.Sub(ts.contact) > ts.outage {
+		ts.resumed = now
+	}
+	ts.contact = now
+	due := map[int64]*timer{}
+	for id, t := range ts.leases {
+		limit := helpAfter
+		if t.rev != 0 {
+			limit = t.duration() + t.duration()/50 // the client's clock may be slower
+		}
+		if !t.running && min(now.Sub(t.since), now.Sub(ts.resumed)) > limit {
+			due[id], t.running = t, true
+		}
+	}
+	return due
+}
+
+// followLeases keeps the timers up to date until ctx is done.
+func (s *Server) followLeases(ctx context.Context) {
+	for ok := true; ok; ok = sleep.For(ctx, probeEvery) == nil {
+		if err := s.watchLeases(ctx); ctx.Err() == nil && !client.Retryable(err) {
+			s.cfg.Log.Warn("etcd port: following the leases failed", "err", err)
+		}
+	}
+}
+
+// watchLeases starts from the current state, and returns when its watch fails.
+func (s *Server) watchLeases(ctx context.Context) error {
+	ts, first := &s.timers, true
+	for step, err := range s.db.WatchSteps(ctx, etcdfile.LeaseDir+"*", client.Snapshot(), client.NoResync()) {
+		var lists []int64
+		if first && err == nil { // all servers may have stopped during a revocation
+			lists, err = s.lists(ctx, step.Rev)
+		}
+		if err != nil {
+			return err
+		}
+		ts.mu.Lock()
+		if first {
+			ts.leases, ts.usage, first = map[int64]*timer{}, newUsage(ts.usage.limit), false
+		}
+		for _, id := range lists {
+			ts.set(id, &timer{since: time.Now()})
+		}
+		for _, ev := range step.Events {
+			t := &timer{since: time.Now()}
+			if !ev.Del {
+				t.lease, t.rev = parseLease(ev.Value), ev.Rev
+			}
+			if id := etcdfile.LeaseID(ev.Path); id != 0 {
+				ts.set(id, t)
+			}
+		}
+		ts.mu.Unlock()
+	}
+	return ctx.Err()
+}
+
+// expireLeases revokes expired leases until ctx is done. All servers do that, and a
+// keep-alive that arrives first defeats them all.
+func (s *Server) expireLeases(ctx context.Context) {
+	slots := semaphore.NewWeighted(maxParallel)
+	for ok := true; ok; ok = sleep.For(ctx, probeEvery) == nil {
+		if _, err := s.db.Rev(ctx); err != nil {
+			continue
+		}
+		s.term.Store(s.cfg.Raft().Term)
+		due := s.timers.due()
+		if len(due) == 0 {
+			continue
+		}
+		s.wg.Go(func() { // if this loop waited for the slots, that would look like an outage
+			for id, t := range due {
+				if slots.Acquire(ctx, 1) == nil {
+					s.wg.Go(func() { s.expire(ctx, id, t); slots.Release(1) })
+				}
+			}
+		})
+	}
+}
+
+// expire revokes a lease whose timer has run out.
+func (s *Server) expire(ctx context.Context, id int64, t *timer) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	message, err := "", error(nil)
+	if t.rev != 0 {
+		message = "etcd lease " + etcdfile.LeaseName(id) + " has expired"
+		err = s.deleteExpired(ctx, id, t, message)
+	}
+	if err == nil {
+		_, err = s.finishRevocation(ctx, id, message)
+	}
+	if err != nil && !errors.Is(err, client.ErrRevMismatch) {
+		s.cfg.Log.Debug("etcd port: revoking a lease failed", "lease", etcdfile.LeaseName(id), "err", err)
+	}
+	ts := &s.timers
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if t.running = false; err == nil && ts.leases[id] == t {
+		ts.set(id, nil)
+	}
+}
+
+// deleteExpired deletes the file of a lease, unless it was renewed. It does not wait for the
+// end of an outage.
+func (s *Server) deleteExpired(ctx context.Context, id int64, t *timer, message string) error {
+	ctx, cancel := context.WithTimeout(ctx, s.timers.outage)
+	defer cancel()
+	path := etcdfile.Lease(id)
+	_, err := s.db.Txn(ctx, client.Txn{If: []client.Cond{client.Unchanged(path, t.rev)}, Do: []client.Op{client.DelOp(path)}, Message: message})
+	if err == nil {
+		s.expired.Inc()
+	}
+	return err
+}

@@ -1,0 +1,245 @@
+package etcd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/doozer-store/doozer/server/gate"
+	"github.com/doozer-store/doozer/server/quota"
+)
+
+// routes has the paths below /v3/ of each method. A path that ends in a slash also stands
+// for its siblings, which are refused in the same way.
+var routes = map[string][]string{
+	"Range": {"kv/range"}, "Put": {"kv/put"}, "DeleteRange": {"kv/deleterange"}, "Txn": {"kv/txn"}, "Compact": {"kv/compaction"},
+	"Watch":      {"watch"},
+	"LeaseGrant": {"lease/grant"}, "LeaseKeepAlive": {"lease/keepalive"}, "LeaseRevoke": {"lease/revoke", "kv/lease/revoke"},
+	"LeaseTimeToLive": {"lease/timetolive", "kv/lease/timetolive"}, "LeaseLeases": {"lease/leases", "kv/lease/leases"},
+	"MemberList": {"cluster/member/list"}, "MemberAdd": {"cluster/member/add"}, "MemberRemove": {"cluster/member/remove"},
+	"MemberUpdate": {"cluster/member/update"}, "MemberPromote": {"cluster/member/promote"},
+	"Status": {"maintenance/status"}, "Alarm": {"maintenance/alarm"}, "Defragment": {"maintenance/defragment"},
+	"Hash": {"maintenance/hash"}, "HashKV": {"maintenance/hashkv"}, "Snapshot": {"maintenance/snapshot"},
+	"MoveLeader": {"maintenance/transfer-leadership"}, "Downgrade": {"maintenance/downgrade"},
+	"Authenticate": {"auth/authenticate"}, "AuthStatus": {"auth/status"}, "AuthEnable": {"auth/enable"}, "AuthDisable": {"auth/disable"},
+	"UserAdd": {"auth/user/"}, "RoleAdd": {"auth/role/"},
+}
+
+// httpStatus has the status of each code, as in etcd's gateway. All others have 500.
+var httpStatus = map[codes.Code]int{
+	codes.InvalidArgument: 400, codes.FailedPrecondition: 400, codes.OutOfRange: 400, codes.Unauthenticated: 401, codes.PermissionDenied: 403,
+	codes.NotFound: 404, codes.ResourceExhausted: 429, codes.Unimplemented: 501, codes.Unavailable: 503, codes.DeadlineExceeded: 504,
+}
+
+// newGateway returns the server for calls as JSON, and for /version and /health.
+func (s *Server) newGateway() *http.Server {
+	mux := http.NewServeMux()
+	route := func(service, name string, serve func(x *exchange)) {
+		for _, path := range routes[name] {
+			h := func(w http.ResponseWriter, r *http.Request) { s.serveJSON(w, r, "/"+service+"/"+name, serve) }
+			mux.HandleFunc("POST /v3/"+path, h)
+			mux.HandleFunc("POST /v3beta/"+path, h)
+		}
+	}
+	for _, service := range services {
+		for _, m := range service.Methods {
+			route(service.ServiceName, m.MethodName, func(x *exchange) { x.unary(m.Handler) })
+		}
+		for _, m := range service.Streams {
+			route(service.ServiceName, m.StreamName, func(x *exchange) { x.stream(m.Handler) })
+		}
+	}
+	mux.HandleFunc("GET /version", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		fmt.Fprintf(w, `{"etcdserver":%q,"etcdcluster":%q}`, version, version)
+	})
+	mux.HandleFunc("GET /health", s.serveHealth)
+	return &http.Server{
+		Handler: mux, MaxHeaderBytes: maxHeader, ReadHeaderTimeout: s.limits.HandshakeTimeout, IdleTimeout: idleTimeout,
+		ErrorLog: slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
+		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			return peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr(), LocalAddr: c.LocalAddr(), AuthInfo: c.(*conn).info})
+		},
+		ConnState: func(_ net.Conn, state http.ConnState) {
+			switch state {
+			case http.StateNew:
+				s.wg.Add(1)
+			case http.StateClosed:
+				s.wg.Done()
+			}
+		},
+	}
+}
+
+// serveHealth reports whether the node can serve a linearizable read.
+func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	ctx, cancel := context.WithTimeout(r.Context(), s.timers.outage)
+	defer cancel()
+	if _, err := s.db.Rev(ctx); err != nil {
+		w.WriteHeader(http.StatusServiceUnavailable)
+		fmt.Fprint(w, `{"health":"false","reason":"RAFT NO LEADER"}`)
+		return
+	}
+	fmt.Fprint(w, `{"health":"true","reason":""}`)
+}
+
+// exchange is an HTTP request in the shape of a gRPC stream.
+type exchange struct {
+	grpc.ServerStream // nil; its other methods are not called
+
+	s      *Server
+	method string
+	w      http.ResponseWriter
+	r      *http.Request
+	ctx    context.Context
+	room   *quota.Reservation // for the request, and then for each response
+	in     *json.Decoder
+	sent   bool
+}
+
+func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request, method string, serve func(*exchange)) {
+	w.Header().Set("Content-Type", "application/json")
+	md := metadata.MD{rpctypes.MetadataRequireLeaderKey: r.Header.Values("Grpc-Metadata-" + rpctypes.MetadataRequireLeaderKey)}
+	if header := r.Header.Get("Authorization"); header != "" {
+		md.Set("authorization", "Bearer "+cmp.Or(gate.Token(header), header)) // etcd's tokens have no scheme
+	}
+	x := &exchange{s: s, method: method, w: w, r: r, ctx: metadata.NewIncomingContext(r.Context(), md)}
+	if r.Header.Get("Origin") != "" { // any web page could write through a browser on this machine
+		x.fail("%s", status.Error(codes.PermissionDenied, "the etcd port does not serve browsers; use doozer's web port"))
+		return
+	}
+	x.room = s.gate.NewReservation(x.ctx)
+	defer x.room.Release()
+	serve(x)
+}
+
+func (x *exchange) unary(handler grpc.MethodHandler) {
+	res, err := x.s.call(x.ctx, x.method, func(ctx context.Context) (any, error) {
+		if err := x.readBody(ctx); err != nil {
+			return nil, err
+		}
+		return handler(x.s, ctx, func(m any) error {
+			if err := x.RecvMsg(m); err != io.EOF {
+				return err
+			}
+			return nil // an empty body is an empty request
+		}, nil)
+	})
+	if err != nil {
+		x.fail("%s", err)
+		return
+	}
+	_ = x.write("%s", res) // the client is gone
+}
+
+func (x *exchange) stream(handler grpc.StreamHandler) {
+	err := x.s.callStream(x, x.method, func(srv any, st grpc.ServerStream) error {
+		if err := x.readBody(x.ctx); err != nil {
+			return err
+		}
+		return handler(srv, st)
+	})
+	if err != nil {
+		x.fail(`{"error":%s}`+"\n", err)
+	}
+}
+
+// readBody reads all requests, after the gate has admitted the caller.
+func (x *exchange) readBody(ctx context.Context) error {
+	limit := int64(2 * maxMessage) // values are in base64
+	if slices.Contains(openMethods, x.method) {
+		limit = maxHeader
+	}
+	if n := x.r.ContentLength; n >= 0 {
+		limit = min(limit, n)
+	}
+	if err := x.room.Await(ctx, int(limit)); err != nil {
+		return err
+	}
+	control := http.NewResponseController(x.w)
+	control.SetReadDeadline(time.Now().Add(requestTimeout))
+	body, err := io.ReadAll(io.LimitReader(x.r.Body, limit+1))
+	if err == nil && int64(len(body)) > limit {
+		return rpctypes.ErrGRPCRequestTooLarge
+	} else if err != nil {
+		return err
+	}
+	control.SetReadDeadline(time.Time{})
+	x.in = json.NewDecoder(bytes.NewReader(body))
+	return nil
+}
+
+func (x *exchange) Context() context.Context { return x.ctx }
+
+func (x *exchange) RecvMsg(m any) error {
+	var raw json.RawMessage
+	err := x.in.Decode(&raw)
+	if err == nil {
+		err = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(raw, m.(proto.Message))
+	}
+	if err != nil && err != io.EOF {
+		return status.Error(codes.InvalidArgument, err.Error())
+	}
+	return err
+}
+
+func (x *exchange) SendMsg(m any) error {
+	if err := x.write(`{"result":%s}`+"\n", m); err != nil {
+		return err
+	}
+	return http.NewResponseController(x.w).Flush()
+}
+
+// write writes m as the argument of format.
+func (x *exchange) write(format string, m any) error {
+	x.room.Release()
+	if err := x.room.Await(x.ctx, proto.Size(m.(proto.Message))); err != nil {
+		return err
+	}
+	defer x.room.Release()
+	b, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m.(proto.Message))
+	if err != nil {
+		return err
+	}
+	var compact bytes.Buffer // clients search the text, so it must not have protojson's random spaces
+	if err := json.Compact(&compact, b); err != nil {
+		return err
+	}
+	return x.print(format, compact.Bytes())
+}
+
+// fail writes an error as the argument of format. Older clients read the fields error and
+// grpc_code.
+func (x *exchange) fail(format string, err error) {
+	s := status.Convert(err)
+	if !x.sent {
+		x.w.WriteHeader(cmp.Or(httpStatus[s.Code()], http.StatusInternalServerError))
+	}
+	b, _ := json.Marshal(map[string]any{"error": s.Message(), "message": s.Message(), "code": s.Code(), "grpc_code": s.Code()})
+	_ = x.print(format, b) // the client is gone
+}
+
+func (x *exchange) print(format string, text []byte) error {
+	x.sent = true
+	http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(sendTimeout))
+	_, err := fmt.Fprintf(x.w, format, text)
+	return err
+}

@@ -1,0 +1,308 @@
+package etcd
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/store"
+)
+
+// lease is the contents of a lease's file.
+type lease struct {
+	ttl   int64  // in seconds
+	owner string // the identity that granted it; "" in a cluster without keys
+}
+
+func (l lease) encode() []byte { return bytes.TrimSpace(fmt.Appendf(nil, "%d %s", l.ttl, l.owner)) }
+
+// parseLease decodes a file. A lease with an invalid TTL has the shortest one.
+func parseLease(value []byte) lease {
+	seconds, owner, _ := strings.Cut(strings.TrimSpace(string(value)), " ")
+	ttl, _ := strconv.ParseInt(seconds, 10, 64)
+	return lease{min(max(ttl, minTTL), maxTTL), owner}
+}
+
+func (l lease) duration() time.Duration { return time.Duration(l.ttl) * time.Second }
+
+// halfRevoked is the error of an attempt that has found the list of a lease without the
+// lease. Its value is the id.
+type halfRevoked int64
+
+func (halfRevoked) Error() string { return "the lease is being revoked" }
+
+// lease reads a lease that must exist. That becomes a condition, but its last keep-alive
+// does not.
+func (a *attempt) lease(id int64) (lease, *client.File, error) {
+	path := etcdfile.Lease(id)
+	f, err := a.fileAt(a.ctx, path, a.rev)
+	if err != nil {
+		return lease{}, nil, err
+	}
+	if f != nil {
+		if !slices.Contains(a.exist, path) {
+			a.exist = append(a.exist, path)
+		}
+		return parseLease(f.Value), f, nil
+	}
+	list, err := a.leased(id, 1)
+	if len(list) > 0 {
+		err = halfRevoked(id)
+	}
+	return lease{}, nil, cmp.Or(err, rpctypes.ErrGRPCLeaseNotFound)
+}
+
+// leased returns up to limit files from the list of a lease, or all if limit is 0. Their
+// values are the keys.
+func (a *attempt) leased(id int64, limit int) (list []client.File, err error) {
+	for f, err := range a.db.Walk(a.ctx, etcdfile.Leased(id)+"/*", client.AtRev(a.rev), client.Local(), client.Limit(limit)) {
+		if err = cmp.Or(err, a.count(&f)); err != nil {
+			return nil, err
+		}
+		list = append(list, f)
+	}
+	slices.SortFunc(list, func(a, b client.File) int { return bytes.Compare(a.Value, b.Value) })
+	return list, nil
+}
+
+// useLease is like lease, for a caller that renews the lease, revokes it or adds a key. The
+// caller must be its owner or, as in etcd, have the right to write all its keys.
+func (a *attempt) useLease(id int64) (lease, *client.File, error) {
+	l, f, err := a.lease(id)
+	if err != nil || a.permit.Admin() == nil {
+		return l, f, err
+	}
+	if err := denied(a.permit.Session()); err != nil || l.owner == a.permit.Identity() {
+		return l, f, err
+	}
+	list, err := a.leased(id, 0)
+	for _, key := range list {
+		err = cmp.Or(err, mayWrite(a.permit, key.Value))
+	}
+	return l, f, err
+}
+
+// attach checks that a key may be put with the given lease.
+func (a *attempt) attach(id int64) error {
+	if slices.Contains(a.exist, etcdfile.Lease(id)) {
+		return nil
+	}
+	_, _, err := a.useLease(id)
+	return err
+}
+
+// LeaseGrant implements the Lease service.
+func (s *Server) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.LeaseGrantResponse, error) {
+	if r.TTL > maxTTL {
+		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
+	}
+	id, ttl := r.ID, max(r.TTL, minTTL)
+	for id == 0 {
+		id = rand.Int64()
+	}
+	plan := func(a *attempt) error {
+		if err := denied(a.permit.Session()); err != nil {
+			return err
+		}
+		if _, _, err := a.lease(id); err != rpctypes.ErrGRPCLeaseNotFound {
+			return cmp.Or(err, rpctypes.ErrGRPCLeaseExist)
+		}
+		if !s.timers.hasRoom(a.permit.Identity()) {
+			return errTooManyLeases
+		}
+		a.files[etcdfile.Lease(id)], a.files[etcdfile.Leased(id)] = nil, nil
+		a.ops = append(a.ops, client.SetOp(etcdfile.Lease(id), lease{ttl, a.permit.Identity()}.encode()))
+		return nil
+	}
+	rev, err := s.transact(ctx, unpinned, plan)
+	if errors.Is(err, client.ErrIsDir) { // an earlier lease with this id still has keys
+		rev, err = s.transact(ctx, latest, plan)
+	}
+	return &pb.LeaseGrantResponse{Header: s.header(rev), ID: id, TTL: ttl}, err
+}
+
+// LeaseRevoke implements the Lease service.
+func (s *Server) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
+	var who string
+	_, err := s.transact(ctx, unpinned, func(a *attempt) error {
+		_, _, err := a.useLease(r.ID)
+		who, a.ops = a.permit.Who(), append(a.ops, client.DelOp(etcdfile.Lease(r.ID)))
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	rev, err := s.finishRevocation(ctx, r.ID, etcdfile.Message(who))
+	if err != nil {
+		return nil, rpctypes.ErrGRPCTimeout // any other error would deny the revocation
+	}
+	return &pb.LeaseRevokeResponse{Header: s.header(rev)}, nil
+}
+
+// finishRevocation deletes the keys and the list of a lease that no longer exists. It does
+// that at one rev if they fit into a transaction.
+func (s *Server) finishRevocation(ctx context.Context, id int64, message string) (rev int64, err error) {
+	const room = store.MaxOps / 2
+	for more := true; more && err == nil; {
+		rev, err = s.transact(ctx, latest, func(a *attempt) error {
+			more, a.message = false, cmp.Or(message, "etcd lease "+etcdfile.LeaseName(id)+" has ended")
+			if again, err := a.file(etcdfile.Lease(id)); again != nil || err != nil {
+				return err // the id was granted again, so the revocation is complete
+			}
+			list, err := a.leased(id, room+1)
+			more = len(list) > room
+			for _, f := range list[:min(len(list), room)] {
+				kv, err := a.key(f.Value)
+				if err != nil {
+					return err
+				}
+				// A client of doozer may have changed or deleted the key.
+				if a.ops = append(a.ops, client.DelOp(f.Path)); kv.GetLease() == id {
+					a.ops = append(a.ops, client.DelOp(etcdfile.Path(kv.Key)))
+					a.changes = append(a.changes, &mvccpb.KeyValue{Key: kv.Key})
+				}
+			}
+			return err
+		})
+	}
+	return rev, err
+}
+
+// LeaseKeepAlive implements the Lease service. It renews many leases at a time, and
+// responds in order.
+func (s *Server) LeaseKeepAlive(out pb.Lease_LeaseKeepAliveServer) error {
+	return relay(s, out, func(st *stream[pb.LeaseKeepAliveResponse], requests <-chan *pb.LeaseKeepAliveRequest) {
+		var g errgroup.Group
+		g.SetLimit(maxParallel)
+		sent := make(chan struct{}) // closed when the previous response was sent
+		close(sent)
+		for r := range requests {
+			previous, done := sent, make(chan struct{})
+			sent = done
+			g.Go(func() error {
+				defer close(done)
+				res, err := s.call(st.ctx, pb.Lease_LeaseKeepAlive_FullMethodName, func(ctx context.Context) (any, error) {
+					return s.renew(ctx, r.ID)
+				})
+				if <-previous; err != nil {
+					st.fail(err)
+				} else {
+					st.send(res.(*pb.LeaseKeepAliveResponse))
+				}
+				return nil
+			})
+		}
+		_ = g.Wait()
+	})
+}
+
+// renew rewrites a lease. The response has no TTL if the lease does not exist.
+func (s *Server) renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
+	var ttl int64
+	rev, err := s.transact(ctx, unpinned, func(a *attempt) error {
+		l, f, err := a.useLease(id)
+		if ttl = l.ttl; err == nil {
+			a.files[f.Path], a.ops = f, append(a.ops, client.SetOp(f.Path, l.encode()))
+		}
+		return err
+	})
+	if err == rpctypes.ErrGRPCLeaseNotFound {
+		err = nil
+	}
+	return &pb.LeaseKeepAliveResponse{Header: s.header(rev), ID: id, TTL: ttl}, err
+}
+
+// LeaseTimeToLive implements the Lease service.
+func (s *Server) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveRequest) (*pb.LeaseTimeToLiveResponse, error) {
+	var res *pb.LeaseTimeToLiveResponse
+	rev, err := s.transact(ctx, latest, func(a *attempt) error {
+		res = &pb.LeaseTimeToLiveResponse{ID: r.ID, TTL: -1}
+		l, f, err := a.lease(r.ID)
+		if err != nil {
+			return err
+		}
+		res.GrantedTTL, res.TTL = l.ttl, max(l.ttl-1-int64(s.timers.idle(r.ID, f.Rev)/time.Second), 0)
+		if r.Keys {
+			res.Keys, err = a.leasedKeys(r.ID)
+		}
+		return err
+	})
+	if err != nil && err != rpctypes.ErrGRPCLeaseNotFound {
+		return nil, err
+	}
+	res.Header = s.header(rev)
+	return res, nil
+}
+
+// leasedKeys returns the keys that have a lease, if the caller may read all of them.
+func (a *attempt) leasedKeys(id int64) (keys [][]byte, err error) {
+	list, err := a.leased(id, 0)
+	for _, f := range list {
+		kv, err := a.key(f.Value)
+		if err = cmp.Or(err, mayRead(a.permit, keyRange{key: f.Value})); err != nil {
+			return nil, err
+		}
+		if kv.GetLease() == id {
+			keys = append(keys, kv.Key)
+		}
+	}
+	return keys, err
+}
+
+// LeaseLeases implements the Lease service. Like etcd, it lists the leases in the order of
+// their expiry. Only admins see the leases of other identities.
+func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
+	ends := map[int64]time.Time{}
+	rev, err := s.transact(ctx, latest, func(a *attempt) error {
+		clear(ends)
+		all := map[int64]bool{}
+		for f, err := range s.db.Walk(ctx, etcdfile.LeaseDir+"*", client.AtRev(a.rev)) {
+			if err != nil {
+				return err
+			}
+			id, l := etcdfile.LeaseID(f.Path), parseLease(f.Value)
+			if all[id] = true; id != 0 && (a.permit.Admin() == nil || l.owner == a.permit.Identity()) {
+				ends[id] = f.Time.Add(l.duration())
+			}
+		}
+		lists, err := s.lists(ctx, a.rev)
+		if i := slices.IndexFunc(lists, func(id int64) bool { return !all[id] }); i >= 0 {
+			return halfRevoked(lists[i])
+		}
+		return err
+	})
+	res := &pb.LeaseLeasesResponse{Header: s.header(rev)}
+	for _, id := range slices.SortedFunc(maps.Keys(ends), func(a, b int64) int { return ends[a].Compare(ends[b]) }) {
+		res.Leases = append(res.Leases, &pb.LeaseStatus{ID: id})
+	}
+	return res, err
+}
+
+// lists returns the leases that have a list of keys at rev.
+func (s *Server) lists(ctx context.Context, rev int64) (ids []int64, err error) {
+	for f, err := range s.db.Walk(ctx, etcdfile.LeasedDir+"*/*", client.AtRev(rev), client.NoValues()) {
+		if err != nil {
+			return nil, err
+		}
+		id := etcdfile.LeaseID(f.Path[:strings.LastIndexByte(f.Path, '/')])
+		if id != 0 && (len(ids) == 0 || ids[len(ids)-1] != id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids, nil
+}

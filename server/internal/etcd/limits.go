@@ -1,0 +1,91 @@
+package etcd
+
+import "time"
+
+// Limits that are the same as in etcd, with the same errors.
+const (
+	// version is the version of the API. Clients choose their features by it.
+	version = "3.6.0"
+	// maxTxnOps is the number of compares, and of operations in each branch.
+	maxTxnOps = 128
+	// maxRequest is the size of a request that writes, in bytes. maxMessage is the size
+	// of any message.
+	maxRequest = 1536 << 10
+	maxMessage = 2 << 20
+	// requestTimeout limits each request.
+	requestTimeout = 7 * time.Second
+	// minTTL and maxTTL bound the TTL of a lease, in seconds. A shorter one is raised.
+	minTTL = 2
+	maxTTL = 9_000_000_000
+	// progressEvery is the interval of notifications for watches that ask for them.
+	progressEvery = 10 * time.Minute
+	// noLeaderAfter is the number of election timeouts without a majority after which
+	// callers that require a leader get an error.
+	noLeaderAfter = 6
+)
+
+// Limits of the resources that callers can use. The limits of package quota apply too.
+const (
+	// maxConns is the number of connections. Further ones are closed.
+	maxConns = 10_000
+	// maxWatches is the number of watches at this port, and maxLeases that of leases in
+	// the cluster. One identity can use half of each. Further ones are rejected.
+	maxWatches = 20_000
+	maxLeases  = 100_000
+	// maxRead is the size of the keys and values that one request may read, in bytes.
+	// Each key counts keyOverhead more. A request that needs more is rejected.
+	maxRead     = 64 << 20
+	keyOverhead = 128
+	// maxBranchWrites is the number of puts and deletes in a branch, with those of nested
+	// transactions. The check for duplicates compares all pairs of them.
+	maxBranchWrites = 1024
+	// maxScans is the number of ranges that are read at once. Further ones wait.
+	maxScans = 16
+	// maxParallel is the number of concurrent calls to doozer for one request or stream.
+	maxParallel = 128
+	// sendTimeout is the time after which a stream or response that the client does not
+	// read is ended. Clients resume their watches.
+	sendTimeout = 30 * time.Second
+	// idleTimeout is the time after which an idle HTTP connection is closed.
+	idleTimeout = 2 * time.Minute
+	// maxHeader is the size of a request's headers, and of the body of a request that
+	// needs no credentials, in bytes.
+	maxHeader = 16 << 10
+)
+
+const (
+	// lockTimeout is the time after which the range lock counts as abandoned.
+	lockTimeout = time.Second
+	// probeEvery is the interval at which the server contacts a majority, and then
+	// revokes expired leases.
+	probeEvery = 250 * time.Millisecond
+	// outageAfter is the number of election timeouts without a majority that counts as an
+	// outage.
+	outageAfter = 2
+	// helpAfter is the time after which a server completes another one's revocation.
+	helpAfter = time.Second
+	// maxGlobKey is the number of bytes of a key that go into a glob. Each can take three
+	// there.
+	maxGlobKey = 1000
+)
+
+// usage counts a resource for each identity. Its owner guards it.
+type usage struct {
+	limit, total int
+	of           map[string]int
+}
+
+func newUsage(limit int) usage { return usage{limit: limit, of: map[string]int{}} }
+
+// hasRoom reports whether identity may use one more. Callers without an identity have
+// no share of their own.
+func (u *usage) hasRoom(identity string) bool {
+	return u.total < u.limit && (identity == "" || u.of[identity] < u.limit/2)
+}
+
+func (u *usage) add(identity string, n int) {
+	u.total += n
+	if u.of[identity] += n; u.of[identity] == 0 {
+		delete(u.of, identity)
+	}
+}

@@ -1,0 +1,82 @@
+package etcd
+
+import (
+	"context"
+	"io"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+)
+
+// stream is the sending side of a call that streams in both directions. Any goroutine may
+// use it.
+type stream[Res any] struct {
+	ctx  context.Context
+	fail context.CancelCauseFunc // ends the call with an error
+	out  chan *Res
+}
+
+// send sends res, unless the call has ended. It ends the call if the client doesn't read.
+func (st *stream[Res]) send(res *Res) {
+	stalled := time.NewTimer(sendTimeout)
+	defer stalled.Stop()
+	if st.ctx.Err() != nil {
+		return // an earlier message may be lost
+	}
+	select {
+	case st.out <- res:
+	case <-stalled.C:
+		st.fail(rpctypes.ErrGRPCTimeout)
+	case <-st.ctx.Done():
+	}
+}
+
+// relay runs serve for a call, and sends its responses. requests is closed when the client
+// has no more of them, or the call ends. relay returns when serve does, or when the call
+// fails. A blocked Recv returns only after that, so it is Stop that waits for the goroutines.
+func relay[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], serve func(st *stream[Res], requests <-chan *Req)) error {
+	st := &stream[Res]{out: make(chan *Res)}
+	st.ctx, st.fail = context.WithCancelCause(call.Context())
+	defer st.fail(nil)
+	requests, done := make(chan *Req), make(chan struct{})
+	s.wg.Go(func() {
+		defer close(requests)
+		for st.ctx.Err() == nil {
+			r, err := call.Recv()
+			if err != nil {
+				if err != io.EOF {
+					st.fail(err)
+				}
+				return
+			}
+			select {
+			case requests <- r:
+			case <-st.ctx.Done():
+			}
+		}
+	})
+	s.wg.Go(func() { defer close(done); serve(st, requests) })
+	var check <-chan time.Time
+	if requiresLeader(st.ctx) {
+		check = time.Tick(time.Second)
+	}
+	for {
+		select {
+		case res := <-st.out:
+			if err := call.Send(res); err != nil {
+				return err
+			}
+		case <-check:
+			if s.lacksLeader() {
+				return rpctypes.ErrGRPCNoLeader
+			}
+		case <-s.serving.Done():
+			return rpctypes.ErrGRPCStopped
+		case <-st.ctx.Done():
+			return context.Cause(st.ctx)
+		case <-done:
+			return context.Cause(st.ctx)
+		}
+	}
+}
