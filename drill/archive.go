@@ -39,9 +39,7 @@ func archived(x *scene) {
 	x.heal()
 
 	d, err := archive.Open(dir)
-	if err != nil {
-		x.c.TB().Fatalf("%v", err)
-	}
+	x.noError(err)
 	list := d.Ranges()
 	r := list[x.r.IntN(len(list))]
 	to := r.From + x.r.Int64N(r.To-r.From+1)
@@ -70,7 +68,7 @@ func (x *scene) moment() moment {
 	m := moment{at: x.load.history.Now()}
 	var err error
 	m.rev, err = x.load.clients[0].Rev(x.ctx)
-	x.must(m.rev, err)
+	x.noError(err)
 	return m
 }
 

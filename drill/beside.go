@@ -2,10 +2,10 @@ package drill
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -17,9 +17,7 @@ import (
 func restoreBeside(x *scene) {
 	file := x.backup()
 	dir := filepath.Join(filepath.Dir(file), "beside")
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		x.c.TB().Fatalf("%v", err)
-	}
+	x.noError(os.Mkdir(dir, 0o755))
 	x.addFault("restore", nil, "a copy is restored and runs beside the cluster")
 	other := x.c.Beside(dir, func(n *cluster.Node) {
 		status, out, err := x.c.RunOnce([]string{"restore", "--copy", "--from", file, "--name", n.Name, "--data-dir", n.DataDir()}, n.LogPath()+".restore")
@@ -29,7 +27,7 @@ func restoreBeside(x *scene) {
 	})
 	there := other.Nodes()[0]
 	own, copied := x.c.Client(), other.Client()
-	set := func(cl *client.Client, value string) { x.must(cl.Set(x.ctx, companyDir+"/side", []byte(value))) }
+	set := func(cl *client.Client, value string) { x.must(cl.Set(x.ctx, companionDir+"/side", []byte(value))) }
 	set(own, "living")
 	set(copied, "copy")
 	// These clients have addresses of both clusters, and the id of one of them.
@@ -50,7 +48,7 @@ func restoreBeside(x *scene) {
 
 // checkRead checks which cluster serves a client.
 func (x *scene) checkRead(cl *client.Client, want string) {
-	f, err := cl.Get(x.ctx, companyDir+"/side")
+	f, err := cl.Get(x.ctx, companionDir+"/side")
 	if err == nil && string(f.Value) != want {
 		err = fmt.Errorf("a client of the %s cluster read the value of the other cluster: %q", want, f.Value)
 	}
@@ -58,14 +56,14 @@ func (x *scene) checkRead(cl *client.Client, want string) {
 }
 
 // checkWrongCluster checks that a client tries node n of the other cluster and is
-// not served.
+// not served. Among the client's addresses, only n may belong to that cluster.
 func (x *scene) checkWrongCluster(which string, cl *client.Client, n *cluster.Node) {
 	var err error
 	x.await("a client of the "+which+" cluster tries the other cluster", func() bool {
 		ctx, cancel := context.WithTimeout(x.ctx, 300*time.Millisecond)
 		defer cancel()
-		_, err = cl.Get(ctx, companyDir+"/side", client.Local())
-		return err == nil || strings.Contains(err.Error(), n.Addr()+": "+client.ErrWrongCluster.Error())
+		_, err = cl.Get(ctx, companionDir+"/side", client.Local())
+		return err == nil || errors.Is(err, client.ErrWrongCluster)
 	})
 	if err == nil {
 		x.addCheck("other cluster refused", fmt.Errorf("a client of the %s cluster was served by %s of the other cluster", which, n.Addr()), "")

@@ -32,13 +32,13 @@ type companion struct {
 }
 
 const (
-	companyDir = "/told"
-	// companyTTL is the TTL of the sessions. Entries of a dead program remain that
+	companionDir = "/told"
+	// companionTTL is the TTL of the sessions. Entries of a dead program remain that
 	// long.
-	companyTTL = 3 * time.Second
-	// companyLimit bounds the time until a companion recovers. Only a bug exceeds
+	companionTTL = 3 * time.Second
+	// companionLimit bounds the time until a companion recovers. Only a bug exceeds
 	// it.
-	companyLimit = 20 * time.Second
+	companionLimit = 20 * time.Second
 )
 
 func (x *scene) startCompanions() []companion {
@@ -55,13 +55,10 @@ func (x *scene) newClient() *client.Client {
 // until fn returns. The end of the run does the same.
 func (x *scene) background(fn func(ctx context.Context)) (end func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	end = func() { cancel(); <-done }
+	var running sync.WaitGroup
+	running.Go(func() { fn(ctx) })
+	end = func() { cancel(); running.Wait() }
 	x.c.TB().Cleanup(end)
-	go func() {
-		defer close(done)
-		fn(ctx)
-	}()
 	return end
 }
 
@@ -69,23 +66,21 @@ func (x *scene) background(fn func(ctx context.Context)) (end func()) {
 // of the run.
 func (x *scene) newSession() (*session.Session, *client.Client) {
 	cl := x.newClient()
-	s, err := session.Open(x.ctx, cl, session.TTL(companyTTL))
-	if err != nil {
-		x.c.TB().Fatalf("%v", err)
-	}
+	s, err := session.Open(x.ctx, cl, session.TTL(companionTTL))
+	x.noError(err)
 	x.c.TB().Cleanup(func() { s.Close() })
 	return s, cl
 }
 
-// poll waits until problem returns "". After companyLimit it returns an error with
+// poll waits until problem returns "". After companionLimit it returns an error with
 // the last problem.
 func poll(problem func() string) error {
-	last, ok := cluster.Poll(companyLimit, func() (bool, string) {
+	last, ok := cluster.Poll(companionLimit, func() (bool, string) {
 		p := problem()
 		return p == "", p
 	})
 	if !ok {
-		return fmt.Errorf("after %v: %s", companyLimit, last)
+		return fmt.Errorf("after %v: %s", companionLimit, last)
 	}
 	return nil
 }
@@ -93,7 +88,7 @@ func poll(problem func() string) error {
 // watchCompanion maintains a copy of a directory with a watch.
 func (x *scene) watchCompanion() companion {
 	cl := x.newClient()
-	set := func(name, value string) { x.must(cl.Set(x.ctx, companyDir+"/"+name, []byte(value))) }
+	set := func(name, value string) { x.must(cl.Set(x.ctx, companionDir+"/"+name, []byte(value))) }
 	set("kept", "before")
 	set("changed", "before")
 	set("deleted", "before")
@@ -106,7 +101,7 @@ func (x *scene) watchCompanion() companion {
 			defer mu.Unlock()
 			events = []string{fmt.Sprintf("RESYNC from rev %d to %d", from, to)}
 		})
-		for ev, err := range cl.Watch(ctx, companyDir+"/*", client.Snapshot(), resynced) {
+		for ev, err := range cl.Watch(ctx, companionDir+"/*", client.Snapshot(), resynced) {
 			mu.Lock()
 			switch {
 			case err != nil:
@@ -126,12 +121,12 @@ func (x *scene) watchCompanion() companion {
 		changeStore: func() {
 			set("changed", "lost")
 			set("new", "lost")
-			x.must(cl.Del(x.ctx, companyDir+"/deleted"))
+			x.must(cl.Del(x.ctx, companionDir+"/deleted"))
 		},
 		verify: func() (string, error) {
 			want := map[string]string{}
 			for _, name := range []string{"kept", "changed", "deleted"} {
-				want[companyDir+"/"+name] = "before"
+				want[companionDir+"/"+name] = "before"
 			}
 			err := poll(func() string {
 				mu.Lock()
@@ -153,9 +148,7 @@ func (x *scene) lockCompanion() companion {
 	s, _ := x.newSession()
 	take := func(name string) *lock.Lock {
 		l, err := lock.Acquire(x.ctx, s, "told/"+name)
-		if err != nil {
-			x.c.TB().Fatalf("%v", err)
-		}
+		x.noError(err)
 		return l
 	}
 	locks := []*lock.Lock{take("early")}
@@ -165,7 +158,7 @@ func (x *scene) lockCompanion() companion {
 		verify: func() (string, error) {
 			var lines []string
 			for _, l := range locks {
-				ctx, cancel := context.WithTimeout(x.ctx, companyLimit)
+				ctx, cancel := context.WithTimeout(x.ctx, companionLimit)
 				defer cancel()
 				if err := poll(func() string {
 					if l.Valid() || l.Context().Err() == nil {
@@ -176,7 +169,7 @@ func (x *scene) lockCompanion() companion {
 					return "", err
 				}
 				cause := context.Cause(l.Context())
-				if _, err := l.Set(ctx, companyDir+"/kept", nil); !errors.Is(cause, session.ErrLost) || !errors.Is(err, session.ErrLost) {
+				if _, err := l.Set(ctx, companionDir+"/kept", nil); !errors.Is(cause, session.ErrLost) || !errors.Is(err, session.ErrLost) {
 					return "", fmt.Errorf("%s was lost with error %v, and a write with it returned %v; want %v for both", l.Name(), cause, err, session.ErrLost)
 				}
 				again, err := lock.Acquire(ctx, s, l.Name())
@@ -200,7 +193,7 @@ func (x *scene) electionCompanion() companion {
 	var mu sync.Mutex // guards the variables below
 	var terms []int64
 	var ends []error
-	var seen election.Leader
+	var observed election.Leader
 	x.background(func(ctx context.Context) {
 		_ = election.Run(ctx, s, "told/leader", "me", func(ctx context.Context, l *election.Leadership) error {
 			mu.Lock()
@@ -217,7 +210,7 @@ func (x *scene) electionCompanion() companion {
 		for l, err := range election.Observe(ctx, observer, "told/leader") {
 			if err == nil {
 				mu.Lock()
-				seen = l
+				observed = l
 				mu.Unlock()
 			}
 		}
@@ -229,8 +222,8 @@ func (x *scene) electionCompanion() companion {
 			err := poll(func() string {
 				mu.Lock()
 				defer mu.Unlock()
-				if n := len(terms); n < 2 || len(ends) != n-1 || !errors.Is(ends[0], session.ErrLost) || seen.Term != terms[n-1] || !slices.IsSorted(terms) {
-					return fmt.Sprintf("it led in the terms %v, which ended with the errors %v; an observer sees term %d", terms, ends, seen.Term)
+				if n := len(terms); n < 2 || len(ends) != n-1 || !errors.Is(ends[0], session.ErrLost) || observed.Term != terms[n-1] || !slices.IsSorted(terms) {
+					return fmt.Sprintf("it led in the terms %v, which ended with the errors %v; an observer sees term %d", terms, ends, observed.Term)
 				}
 				return ""
 			})
@@ -249,10 +242,8 @@ func (x *scene) flagsCompanion() companion {
 	cl := x.newClient()
 	set := func(name, value string) { x.must(cl.Set(x.ctx, flags.Dir+"/"+name, []byte(value))) }
 	set("changed", "before")
-	f, err := flags.Open(x.ctx, cl, "told", flags.Config{TTL: companyTTL})
-	if err != nil {
-		x.c.TB().Fatalf("%v", err)
-	}
+	f, err := flags.Open(x.ctx, cl, "told", flags.Config{TTL: companionTTL})
+	x.noError(err)
 	x.c.TB().Cleanup(func() { f.Close() })
 	changed, added := f.String("changed", "none"), f.String("added", "none")
 	return companion{
@@ -330,9 +321,7 @@ func (x *scene) ringCompanion() companion {
 	if err == nil {
 		live, err = hashring.Open(x.ctx, cl, "told", hashring.Config{})
 	}
-	if err != nil {
-		x.c.TB().Fatalf("%v", err)
-	}
+	x.noError(err)
 	x.c.TB().Cleanup(func() { live.Close() })
 	before := live.Epoch()
 	return companion{

@@ -139,9 +139,7 @@ func clientsCut(w selector) step {
 		nodes := w(x)
 		x.clientsCutOff = len(nodes) == len(x.c.Nodes())
 		for _, n := range nodes {
-			if err := n.Front().Cut(proxy.Both); err != nil {
-				x.c.TB().Fatalf("%v", err)
-			}
+			x.noError(n.Front().Cut(proxy.Both))
 			x.addFault("client cut", n.Front().Heal, "clients cut off from %s", x.label(n))
 		}
 	}
@@ -166,10 +164,10 @@ func clientsReset(times int) step {
 type replyLoser struct {
 	every int64
 	on    atomic.Bool
-	seen  atomic.Int64
+	count atomic.Int64
 }
 
-func (l *replyLoser) lose([]byte) bool { return l.on.Load() && l.seen.Add(1)%l.every == 0 }
+func (l *replyLoser) lose([]byte) bool { return l.on.Load() && l.count.Add(1)%l.every == 0 }
 
 // lostReplies drops replies to clients after their requests have been executed.
 func lostReplies(x *scene) {

@@ -49,9 +49,7 @@ func (b badDisk) inject(w selector) step {
 				files = []string{filepath.Join(n.DataDir(), b.file)}
 			}
 			undo, err := n.Inject(b.fault, files...)
-			if err != nil {
-				x.c.TB().Fatalf("%v", err)
-			}
+			x.noError(err)
 			x.markDown(n)
 			x.addFault(b.kind, func() {
 				if b.exitMessage != "" {

@@ -1,4 +1,5 @@
-// Package drill tests whether real clusters keep their guarantees during faults.
+// Package drill tests whether real clusters keep their guarantees during faults. It
+// implements "doozer firedrill". It is not meant for use outside doozer.
 //
 // [Drills] returns the available drills, and [Conduct] runs them. For each drill it
 // starts a cluster of doozerd processes on loopback (package cluster), with a link
@@ -8,34 +9,9 @@
 // [Report], which has a [Run] for each drill. A failed run keeps its directory,
 // with the logs and data of the nodes, and with all operations in history.txt.
 //
-// # How to write a drill
-//
-// A drill is a row of table (drills.go). It has a name, one line that describes the
-// faults and the expected behavior, and a list of steps. A step selects the
-// affected nodes, injects the fault, and passes the function that heals it to
-// scene.addFault. So a drill needs no code for healing. If a step checks something
-// itself, such as whether a node refused to start, it records the result with
-// scene.addCheck.
-//
-// Steps also call scene.markDown for each node that can't serve, and record each
-// direction that is cut in scene.cut. The run uses these marks to determine whether
-// a majority of nodes is still connected. If it is, writes must continue during the
-// fault. If the cluster is restored from a backup, scene.restoreNode records which
-// changes are lost, and the checks take that into account (restored.go).
-//
-// A row can also have requirements on the machine (needs), and change the settings
-// of the cluster (setUp).
-//
-// The steps are in these files: steps.go (processes and data directories), cuts.go
-// and shapes.go (the network), disks.go, members.go and joining.go (membership),
-// standbys.go (clients that stay at standbys),
-// upgrade.go (programs of another version), restore.go, archive.go, beside.go and
-// recover.go (backups), and histories.go (several restores of one cluster).
-// company.go has programs that use the cluster during a restore.
-//
 // # Load
 //
-// 8 callers (load.go), each with its own client, work on 10 files. They set and
+// 8 callers, each with its own client, work on 10 files. They set and
 // delete files with and without conditions, run transactions, read with
 // linearizable and local gets, and list files at current, past and future revs. In
 // addition, each node has a reader that never uses another node. 3 more callers
@@ -43,16 +19,16 @@
 // for other writes, as heartbeats do. Some calls have such short timeouts that they
 // expire during an outage. This produces unknown outcomes.
 //
-// 8 watchers (watchers.go) use one node after another, through the protocol or the
+// 8 watchers use one node after another, through the protocol or the
 // client library. Their watches begin with a snapshot, near the current rev, or
 // around the start of the history. In most runs, the history and the logs are so
 // short that some watches and followers fall behind them.
 //
 // # Checks
 //
-// An observer at each node (observer.go) watches all paths from the first rev on.
+// An observer at each node watches all paths from the first rev on.
 // It does not use the links. The run merges the events of all observers into the
-// committed log, which is the reference for most checks (judge.go):
+// committed log, which is the reference for most checks:
 //
 //   - one history: the observers agree, and no rev is missing or repeated. An
 //     observer that was disconnected may miss rewrites of sessions that its node
@@ -76,7 +52,7 @@
 //     again.
 //   - serves: writes continued during the fault if a majority of nodes were all
 //     connected to each other. Raft does not guarantee this if only one node is
-//     connected to a majority, as in a star: see scene.mustServe.
+//     connected to a majority, as in a star.
 //
 // A run is invalid if there was too little load before the first fault, or if some
 // revs left the history of every node before any observer received them. An invalid
@@ -89,16 +65,4 @@
 // cut, the waiting times and the operations of callers. It does not determine the
 // timing of processes, disks and the scheduler, so it may take several runs with
 // the same seed to reproduce a failure.
-//
-// # Goroutines
-//
-// A run has one goroutine that executes the drill (cluster.RunSolo), and one for
-// each caller, watcher and observer. They all stop before the run ends. Another
-// goroutine takes samples and calls Progress and Finished. Conduct waits for it.
-//
-// # Limits
-//
-// hangLimit, one minute, bounds the wait for each expected event. Nothing else
-// limits the duration of a run. callPause, the minimum time between two calls of a
-// caller, limits the size of histories.
 package drill

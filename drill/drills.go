@@ -5,6 +5,22 @@ import (
 	"time"
 )
 
+// A drill is a row of table. It has a name, one line that describes the
+// faults and the expected behavior, and a list of steps. A step selects the
+// affected nodes, injects the fault, and passes the function that heals it to
+// scene.addFault. So a drill needs no code for healing. If a step checks something
+// itself, such as whether a node refused to start, it records the result with
+// scene.addCheck.
+//
+// Steps also call scene.markDown for each node that can't serve, and record each
+// direction that is cut in scene.cut. The run uses these marks to determine whether
+// a majority of nodes is still connected. If it is, writes must continue during the
+// fault. If the cluster is restored from a backup, scene.restoreNode records which
+// changes are lost, and the checks take that into account (restored.go).
+//
+// A row can also have requirements on the machine (needs), and change the settings
+// of the cluster (setUp).
+
 // table lists all drills, from simple to unusual. A drill injects faults under
 // load, holds them for a while, heals them, and then runs all checks.
 var table = []Drill{

@@ -62,9 +62,7 @@ func joinWrong(x *scene) {
 func (x *scene) checkRejectedJoin(status int, name, words string, extra ...string) {
 	args, log := x.c.JoinArgs(name, extra...)
 	got, out, err := x.c.RunOnce(args, log)
-	if err != nil {
-		x.c.TB().Fatalf("%v", err)
-	}
+	x.noError(err)
 	x.checkExit("a new node "+name, got, status, out, words)
 }
 
@@ -84,8 +82,8 @@ func moveAll(x *scene) {
 	}
 	one := nodes[x.r.IntN(len(nodes))]
 	for _, how := range []struct {
-		what string
-		tell func(*cluster.Node)
+		what   string
+		inform func(*cluster.Node)
 	}{
 		{"--cluster has the new addresses", func(*cluster.Node) {}},
 		{"--join has " + one.Name + "'s address", func(n *cluster.Node) { n.FindBy(one) }},
@@ -96,7 +94,7 @@ func moveAll(x *scene) {
 		}
 		for _, n := range nodes {
 			n.Move()
-			how.tell(n)
+			how.inform(n)
 		}
 		for _, n := range nodes {
 			n.Start()

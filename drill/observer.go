@@ -2,17 +2,16 @@ package drill
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/drill/check"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -29,7 +28,6 @@ type observer struct {
 	mu        sync.Mutex
 	stretches []check.Stretch // guarded by mu
 	marked    int64           // all changes up to this rev were received or skipped; guarded by mu
-	errs      map[string]int  // number of streams that ended with each error; guarded by mu
 }
 
 const (
@@ -55,7 +53,7 @@ func observe(ctx context.Context, c *cluster.Cluster, n *cluster.Node, running *
 	if err != nil {
 		return nil, err
 	}
-	o := &observer{name: n.Name, node: n, conn: conn, errs: map[string]int{}}
+	o := &observer{name: n.Name, node: n, conn: conn}
 	running.Go(func() {
 		defer conn.Close()
 		o.run(ctx)
@@ -64,33 +62,22 @@ func observe(ctx context.Context, c *cluster.Cluster, n *cluster.Node, running *
 }
 
 func (o *observer) run(ctx context.Context) {
-	next := int64(1)
-	for ctx.Err() == nil {
-		var err error
-		next, err = o.stream(ctx, next)
-		o.mu.Lock()
-		if err != nil {
-			o.errs[err.Error()]++
-		}
-		o.mu.Unlock()
-		select {
-		case <-time.After(redialEvery):
-		case <-ctx.Done():
-		}
+	for next := o.stream(ctx, 1); sleep.For(ctx, redialEvery) == nil; {
+		next = o.stream(ctx, next)
 	}
 }
 
 // stream records one stream, starting at rev next, and returns the rev at which the
 // next stream should start. If the node no longer has rev next, the next stream
 // starts at the first change in its history.
-func (o *observer) stream(ctx context.Context, next int64) (int64, error) {
+func (o *observer) stream(ctx context.Context, next int64) int64 {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := doozerpb.NewDoozerClient(o.conn).Watch(ctx, &doozerpb.WatchRequest{
 		Glob: everything, From: next, Local: true, NoResync: true, ProgressMs: uint32(progressEach.Milliseconds()),
 	})
 	if err != nil {
-		return next, err
+		return next
 	}
 	o.mu.Lock()
 	o.stretches = append(o.stretches, check.Stretch{From: o.name})
@@ -98,10 +85,10 @@ func (o *observer) stream(ctx context.Context, next int64) (int64, error) {
 	for {
 		res, err := stream.Recv()
 		if late := errorDetail(err); late.GetCode() == doozerpb.Code_TOO_LATE {
-			return max(next, late.GetRev()+1), nil
+			return max(next, late.GetRev()+1)
 		}
 		if err != nil {
-			return next, err
+			return next
 		}
 		next = o.record(res, next)
 	}
@@ -144,14 +131,7 @@ func eventOf(e *doozerpb.Event) check.Event {
 // errorDetail returns the error message that a node sent when it ended a stream, or
 // nil if err has none.
 func errorDetail(err error) *doozerpb.Error {
-	if err == nil {
-		return nil
-	}
-	var s interface{ GRPCStatus() *status.Status }
-	if !errors.As(err, &s) || s.GRPCStatus().Code() == codes.OK {
-		return nil
-	}
-	for _, d := range s.GRPCStatus().Details() {
+	for _, d := range status.Convert(err).Details() {
 		if e, ok := d.(*doozerpb.Error); ok {
 			return e
 		}

@@ -46,7 +46,7 @@ func names(nodes []*cluster.Node) []string {
 func (x *scene) awaitStored(nodes []*cluster.Node) time.Duration {
 	sure := x.load.history.Now()
 	rev, err := x.c.Client().Rev(x.ctx)
-	x.must(rev, err)
+	x.noError(err)
 	x.await(fmt.Sprintf("the remaining nodes have rev %d", rev), func() bool {
 		all := x.c.Status()
 		return !slices.ContainsFunc(nodes, func(n *cluster.Node) bool { return all[n.Name].Rev < rev })

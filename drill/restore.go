@@ -47,20 +47,9 @@ func (x *scene) backup() string {
 	if err == nil {
 		err = errors.Join(x.c.Client().Backup(x.ctx, f), f.Close())
 	}
-	if err != nil {
-		x.c.TB().Fatalf("%v", err)
-	}
+	x.noError(err)
 	x.heal()
 	return name
-}
-
-// must fails the run if a call returned an error. It is for calls that no fault
-// affects.
-func (x *scene) must(_ int64, err error) {
-	x.c.TB().Helper()
-	if err != nil {
-		x.c.TB().Fatalf("%v", err)
-	}
 }
 
 // killAll kills all nodes and sets their data aside.

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,21 +43,22 @@ func Conduct(ctx context.Context, o Options) (*Report, error) {
 		return nil, err
 	}
 	defer g.cleanUp()
-	reported := make(chan struct{})
 	over := make(chan struct{})
-	go func() {
-		defer close(reported)
-		g.reportProgress(over)
-	}()
+	var reporting sync.WaitGroup
+	reporting.Go(func() { g.reportProgress(over) })
 	err = g.runAll(ctx)
 	close(over)
-	<-reported
+	reporting.Wait()
 	g.report.Length = g.meter.now()
 	g.report.Samples = g.meter.allSamples()
 	return g.report, err
 }
 
 // series holds the state of one call to Conduct.
+//
+// A run has one goroutine that executes the drill (cluster.RunSolo), and one for each
+// caller, watcher and observer. They all stop before the run ends. Another goroutine
+// takes samples and calls Progress and Finished. Conduct waits for it.
 type series struct {
 	o       Options
 	todo    []Drill
@@ -70,21 +72,13 @@ type series struct {
 
 // prepare checks the options and sets defaults.
 func prepare(o *Options) (*series, error) {
-	if o.Nodes == 0 {
-		o.Nodes = 3
-	}
+	o.Nodes = cmp.Or(o.Nodes, 3)
 	if o.Nodes != 3 && o.Nodes != 5 {
 		return nil, fmt.Errorf("%d nodes: a drill needs 3 or 5", o.Nodes)
 	}
-	if o.Seed == 0 {
-		o.Seed = uint64(time.Now().UnixNano())
-	}
-	if o.Hold == 0 {
-		o.Hold = defaultHold
-	}
-	if o.MinRate == 0 {
-		o.MinRate = defaultMinRate
-	}
+	o.Seed = cmp.Or(o.Seed, uint64(time.Now().UnixNano()))
+	o.Hold = cmp.Or(o.Hold, defaultHold)
+	o.MinRate = cmp.Or(o.MinRate, defaultMinRate)
 	g := &series{o: *o, meter: newMeter(), report: &Report{Started: time.Now(), Nodes: o.Nodes, Seed: o.Seed}}
 	if err := g.selectDrills(); err != nil {
 		return g, err

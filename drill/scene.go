@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // step injects one fault. It runs on the run's goroutine.
@@ -112,14 +113,20 @@ func (x *scene) addCheck(name string, err error, format string, args ...any) {
 }
 
 // wait waits while the load continues. It fails the run if the context is canceled.
-func (x *scene) wait(d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-x.ctx.Done():
-		x.c.TB().Fatalf("%v", x.ctx.Err())
+func (x *scene) wait(d time.Duration) { x.noError(sleep.For(x.ctx, d)) }
+
+// noError fails the run if err is not nil. It is for calls that no fault affects.
+func (x *scene) noError(err error) {
+	x.c.TB().Helper()
+	if err != nil {
+		x.c.TB().Fatalf("%v", err)
 	}
+}
+
+// must is noError for a call that also returns a rev.
+func (x *scene) must(_ int64, err error) {
+	x.c.TB().Helper()
+	x.noError(err)
 }
 
 // waitRandom waits for a random time up to most, so that faults hit nodes at any

@@ -65,13 +65,18 @@ func terminate(w selector) step {
 			x.addFault("terminate", func() { n.Start() }, "SIGTERM %s", x.label(n))
 		}
 		for _, n := range nodes {
-			var err error
-			if status := n.ExitStatus(); status != 0 {
-				err = fmt.Errorf("node %s exited with status %d after SIGTERM:\n%s", n.Name, status, n.Tail(20))
-			}
-			x.addCheck("exits after SIGTERM", err, "node %s exited with status 0 after SIGTERM", n.Name)
+			x.checkTerminated(n, n.ExitStatus())
 		}
 	}
+}
+
+// checkTerminated checks the exit status of a node after SIGTERM.
+func (x *scene) checkTerminated(n *cluster.Node, status int) {
+	var err error
+	if status != 0 {
+		err = fmt.Errorf("node %s exited with status %d after SIGTERM:\n%s", n.Name, status, n.Tail(20))
+	}
+	x.addCheck("exits after SIGTERM", err, "node %s exited with status 0 after SIGTERM", n.Name)
 }
 
 // pause pauses processes with SIGSTOP and resumes them later.
@@ -160,9 +165,7 @@ func swapped(x *scene) {
 	args := n.Args()
 	args[slices.Index(args, "--name")+1] = other.Name
 	status, out, err := x.c.RunOnce(args, n.LogPath()+".swapped")
-	if err != nil {
-		x.c.TB().Fatalf("%v", err)
-	}
+	x.noError(err)
 	x.checkRefused(fmt.Sprintf("%s as %s", n.Name, other.Name), status, out, regexp.QuoteMeta(n.DataDir()))
 }
 

@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -56,11 +55,7 @@ func upgrade(x *scene) {
 func (x *scene) replace(n *cluster.Node, bin, version string) {
 	x.leader()
 	x.addFault("replace", nil, "%s switches to the %s doozerd", x.label(n), version)
-	var err error
-	if status := n.Term(); status != 0 {
-		err = fmt.Errorf("node %s exited with status %d after SIGTERM:\n%s", n.Name, status, n.Tail(20))
-	}
-	x.addCheck("exits after SIGTERM", err, "node %s exited with status 0 after SIGTERM", n.Name)
+	x.checkTerminated(n, n.Term())
 	if version == "old" {
 		outrun(x)
 	}

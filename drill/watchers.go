@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/check"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -220,10 +221,7 @@ func (w *watchers) recordStream(r *rand.Rand, name string, conn *grpc.ClientConn
 
 // waitToRetry waits a moment before the next stream.
 func (w *watchers) waitToRetry(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(redialEvery):
-	}
+	_ = sleep.For(ctx, redialEvery) // ctx is only that of one turn
 	return true
 }
 
@@ -303,7 +301,6 @@ func (w *watchers) record(r *rand.Rand, cl *client.Client, rec recording, opts [
 		ctx, until = w.ctx, time.Now().Add(time.Hour)
 	}
 	mark, done := int64(0), false
-	var watch *client.Watcher
 	nextCtx, enough := context.WithCancel(ctx)
 	defer enough()
 	opts = append(opts, client.Progress(func(rev int64) {
@@ -313,7 +310,7 @@ func (w *watchers) record(r *rand.Rand, cl *client.Client, rec recording, opts [
 			enough()
 		}
 	}))
-	watch = cl.Watcher(rec.Glob, opts...)
+	watch := cl.Watcher(rec.Glob, opts...)
 	defer watch.Close()
 	for {
 		e, err := watch.Next(nextCtx)

@@ -1,4 +1,5 @@
 // Package cluster controls clusters of real doozerd processes.
+// It is not meant for use outside doozer.
 //
 // [Start] starts a [Cluster]. Each [Node] has its own data directory, ports and log
 // file. At the end of the test, the nodes are stopped, and a panic or data race in
@@ -18,9 +19,4 @@
 // The harness reports to a [TB], which is a test or, outside of tests, a [Solo]. If
 // DOOZER_TEST_KEEP=dir is set, a failed test saves logs, goroutines and metrics
 // there.
-//
-// # Goroutines
-//
-// Each running process, including each strace of [Node.Inject], has one goroutine
-// that waits for its exit.
 package cluster

@@ -9,8 +9,11 @@ import (
 )
 
 const (
+	// Each direction of a connection buffers up to queueLen chunks of chunkSize bytes.
+	// Then it stops reading, which blocks the sender.
 	chunkSize = 32 << 10
 	queueLen  = 64
+	// A link carries up to maxConns connections and resets any further ones.
 	maxConns  = 4096
 	dialLimit = 5 * time.Second
 )
@@ -39,6 +42,10 @@ type Options struct {
 }
 
 // Link forwards connections to one target. Its methods are safe for concurrent use.
+//
+// A link that accepts connections has one goroutine for that. Each connection has one
+// goroutine that dials the target, and a reader and a writer for each direction. Close
+// stops all of them and waits for them.
 type Link struct {
 	target  string
 	addr    string
