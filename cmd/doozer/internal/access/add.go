@@ -187,8 +187,8 @@ func (f *addFlags) lines() (lines []string) {
 	return lines
 }
 
-// spelledOut adds to each exception the files below it. Nodes of older versions don't
-// except them otherwise.
+// spelledOut adds to each exception the files below it. Nodes of the previous release
+// don't except them otherwise.
 func spelledOut(except []string) (globs []string) {
 	for _, glob := range except {
 		globs = append(globs, glob)

@@ -146,10 +146,10 @@ func findChanges(ctx context.Context, db *client.Client, want map[string]string)
 		}
 	}
 	slices.SortFunc(changes, func(a, b ruleChange) int {
-		if (a.text == nil) != (b.text == nil) {
-			if a.text == nil {
-				return -1
-			}
+		switch {
+		case a.text == nil && b.text != nil:
+			return -1
+		case a.text != nil && b.text == nil:
 			return 1
 		}
 		return strings.Compare(a.path, b.path)

@@ -15,8 +15,7 @@ import (
 
 // dumpFlags are the flags of dump.
 type dumpFlags struct {
-	rev    cli.RevFlag
-	local  bool
+	cli.ReadFlags
 	plain  bool
 	live   bool
 	follow bool
@@ -92,26 +91,16 @@ With --follow, dump then prints every change until it is interrupted. Piped into
 			})
 		},
 	})
-	cmd.Flags().Var(&flags.rev, "rev", "export the files in their state at this rev")
-	cmd.Flags().BoolVar(&flags.local, "local", false, "read from one node without a majority; the data may be outdated")
+	cmd.Flags().Var(&flags.Rev, "rev", "export the files in their state at this rev")
+	flags.AddLocal(cmd)
 	cmd.Flags().BoolVar(&flags.plain, "plain", false, "omit rev and time")
 	cmd.Flags().BoolVarP(&flags.follow, "follow", "f", false, "continue with every later change, for a copy in another cluster")
 	addLiveState(cmd, &flags.live)
 }
 
 func (c *command) dump(ctx context.Context, db *client.Client, glob string, flags *dumpFlags) error {
-	var from *client.Header
-	var opts []client.ReadOption
-	if flags.rev != 0 {
-		opts = append(opts, client.AtRev(int64(flags.rev)))
-	}
-	if flags.local {
-		opts = append(opts, client.Local(), client.Served(func(h client.Header) {
-			if from == nil {
-				from = &h
-			}
-		}))
-	}
+	var from cli.LocalRead
+	opts := flags.Options(&from)
 	progress, files, bytes := c.NewProgress(true), 0, int64(0)
 	defer progress.End()
 	selected := newSelection(glob, flags.live)
@@ -128,9 +117,7 @@ func (c *command) dump(ctx context.Context, db *client.Client, glob string, flag
 		files, bytes = files+1, bytes+f.Len
 		progress.Show(func() string { return fmt.Sprintf("%d files, %s", files, cli.Size(bytes)) })
 	}
-	if from != nil {
-		fmt.Fprintf(c.Stderr, "local read: node %d, rev %d, age %s\n", from.Node, from.Rev, cli.Span(from.Age))
-	}
+	c.ReportAge(&from)
 	c.warnOmitted(selected)
 	if files == 0 {
 		return cli.Exit(cli.StatusNoFile, noMatch(glob))

@@ -180,7 +180,7 @@ func (c *command) load(ctx context.Context, db *client.Client, list *entries, fl
 		}
 	}
 	if flags.dryRun {
-		return c.printLoaded(plan.text(), plan.loadedJSON)
+		return c.Print(plan.text(), plan.loadedJSON)
 	}
 	l := tree.NewLoader(db, flags.existing(), flags.message)
 	if err := c.write(ctx, l, plan.write.Sorted()); err != nil {
@@ -193,10 +193,8 @@ func (c *command) load(ctx context.Context, db *client.Client, list *entries, fl
 		}
 	}
 	c.Done = fmt.Sprintf("%d files were written, up to rev %d", l.Done.Files, l.Done.Rev)
-	return c.printLoaded(fmt.Sprint(l.Done.Rev), loadedJSON{l.Done.Rev, l.Done.Files, plan.Same + l.Same, plan.Kept + l.Kept})
+	return c.Print(fmt.Sprint(l.Done.Rev), loadedJSON{l.Done.Rev, l.Done.Files, plan.Same + l.Same, plan.Kept + l.Kept})
 }
-
-func (c *command) printLoaded(text string, result loadedJSON) error { return c.Print(text, result) }
 
 // check reads and checks the whole dump.
 func (c *command) check(ctx context.Context, list *entries, plan *checker) error {
@@ -265,16 +263,16 @@ func (p *checker) add(ctx context.Context, e entry) error {
 	if p.bytes += len(e.Value); len(p.next) < checkFiles && p.bytes < checkBytes {
 		return nil
 	}
-	return p.look(ctx)
+	return p.compare(ctx)
 }
 
-// look compares the pending files with the store.
-func (p *checker) look(ctx context.Context) error {
+// compare compares the pending files with the store.
+func (p *checker) compare(ctx context.Context) error {
 	files := make([]client.File, len(p.next))
 	for i, e := range p.next {
 		files[i] = e.File
 	}
-	found, err := tree.Look(ctx, p.db, files)
+	found, err := tree.Lookup(ctx, p.db, files)
 	if err != nil {
 		return err
 	}
@@ -305,7 +303,7 @@ func (p *checker) look(ctx context.Context) error {
 // written, because a path is below another file of the dump, or because a file
 // exists with another value and no flag allows that.
 func (p *checker) finish(ctx context.Context) error {
-	if err := p.look(ctx); err != nil {
+	if err := p.compare(ctx); err != nil {
 		return err
 	}
 	if below, file := p.nested(); below != "" {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/internal/backup"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // command is one invocation of the verb.
@@ -69,14 +71,11 @@ func isLast(ctx context.Context) bool {
 }
 
 func (c *command) run(ctx context.Context, file string) error {
-	if c.Timeout.Given {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.Timeout.Limit)
-		defer cancel()
-	}
+	ctx, stop := c.IfTimeoutGiven(ctx)
+	defer stop()
 	opening, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
 	defer cancel()
-	db, err := client.Open(opening, c.URI, append([]client.Option{client.WithTimeout(c.Timeout.Limit)}, c.Options...)...)
+	db, err := c.Open(opening)
 	if err != nil {
 		return err
 	}
@@ -94,7 +93,7 @@ func (c *command) run(ctx context.Context, file string) error {
 			break
 		}
 		c.Warn(cli.Reason(err) + "; starting again")
-		cli.Pause(ctx, pause)
+		_ = sleep.For(ctx, pause) // the next step notices if ctx is done
 		retry, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
 		err = c.checkMajority(retry, db)
 		if cancel(); err != nil {
@@ -122,8 +121,8 @@ func (c *command) checkMajority(ctx context.Context, db *client.Client) error {
 }
 
 func (c *command) save(ctx context.Context, db *client.Client, file string) (backup.Header, error) {
-	p := &progress{env: c.Env, quiet: !cli.IsTerminal(c.Stderr)}
-	defer p.end()
+	p := c.NewProgress(false)
+	defer p.End()
 	return backup.Save(ctx, file, c.options(p), c.source(ctx, db))
 }
 
@@ -132,17 +131,31 @@ func (c *command) toStdout(ctx context.Context, db *client.Client) error {
 	if !ok || cli.IsTerminal(out) {
 		return cli.Usagef("a backup is binary: redirect standard output or name a file")
 	}
-	p := &progress{env: c.Env, quiet: !cli.IsTerminal(c.Stderr)}
-	defer p.end()
+	p := c.NewProgress(false)
+	defer p.End()
 	_, err := backup.Write(ctx, out, c.options(p), c.source(ctx, db))
 	return err
 }
 
-func (c *command) options(p *progress) backup.Options {
+// options returns options that show a progress bar in p.
+func (c *command) options(p *cli.Progress) backup.Options {
+	var done, total int64
 	return backup.Options{
 		Filter: c.filter, Stderr: c.Stderr,
-		OnHeader: func(h backup.Header) { p.total = h.Size }, OnBytes: p.add,
+		OnHeader: func(h backup.Header) { total = h.Size },
+		OnBytes: func(n int) {
+			if done += int64(n); total > 0 {
+				p.Show(func() string { return bar(done, total) })
+			}
+		},
 	}
+}
+
+func bar(done, total int64) string {
+	const barWidth = 30
+	done = min(done, total)
+	full := int(done * barWidth / total)
+	return fmt.Sprintf("[%s%s] %3d %%  %s of %s ", strings.Repeat("#", full), strings.Repeat(" ", barWidth-full), done*100/total, cli.Size(done), cli.Size(total))
 }
 
 func (c *command) source(ctx context.Context, db *client.Client) func(io.Writer) error {

@@ -4,11 +4,10 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"strconv"
 
 	"github.com/spf13/cobra"
 )
-
-// Helpers of the verbs that run a command.
 
 // ArgsAndCommand checks that the command line has the named arguments, as Args
 // does, and a command after "--", unless the command is optional.
@@ -40,4 +39,14 @@ func FindProgram(name string) (string, error) {
 		return "", Exit(StatusCannotRun, err)
 	}
 	return path, nil
+}
+
+// LockEnv returns the variables that let a command prove that it holds a lock.
+func (c *Env) LockEnv(name, path string, token int64) []string {
+	return []string{
+		"DOOZER_URI=" + c.Target(),
+		"DOOZER_LOCK_NAME=" + name,
+		"DOOZER_LOCK_TOKEN=" + strconv.FormatInt(token, 10),
+		"DOOZER_LOCK_PATH=" + path,
+	}
 }

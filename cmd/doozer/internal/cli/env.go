@@ -164,41 +164,6 @@ func (c *Env) PrintError(verb *cobra.Command, text string) {
 // Warn writes one line to stderr. The verb continues.
 func (c *Env) Warn(text string) { c.PrintError(c.verb, text) }
 
-// WithClient runs fn with a client of the store. --timeout limits the whole call.
-func (c *Env) WithClient(ctx context.Context, fn func(ctx context.Context, db *client.Client) error, opts ...client.Option) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
-	defer cancel()
-	db, err := client.Open(ctx, c.URI, c.clientOptions(opts)...)
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	return fn(ctx, db)
-}
-
-// WithUnbounded is like WithClient, but for verbs that wait for changes. They also
-// wait until the store is reachable, and --timeout limits them only if the user set
-// it.
-func (c *Env) WithUnbounded(ctx context.Context, fn func(ctx context.Context, db *client.Client) error, opts ...client.Option) error {
-	if c.Timeout.Given {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.Timeout.Limit)
-		defer cancel()
-	}
-	db, err := c.OpenWaiting(ctx, c.clientOptions(opts)...)
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	return fn(ctx, db)
-}
-
-// clientOptions adds the options that all clients have. Requests to a single node
-// go to the node that the user named.
-func (c *Env) clientOptions(opts []client.Option) []client.Option {
-	return append(append(opts, client.WithTimeout(c.Timeout.Limit), client.WithTargetFirst()), c.Options...)
-}
-
 // Print writes a result that fits on one line: text, or obj with -o json.
 func (c *Env) Print(text string, obj any) error {
 	if c.Format == FormatJSON {

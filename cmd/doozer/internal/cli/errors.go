@@ -65,8 +65,7 @@ func Usagef(format string, args ...any) error {
 
 // AsUsage wraps err in a UsageError, unless it already is one.
 func AsUsage(err error) error {
-	var u *UsageError
-	if errors.As(err, &u) {
+	if _, ok := errors.AsType[*UsageError](err); ok {
 		return err
 	}
 	return &UsageError{err}
@@ -118,8 +117,7 @@ func (c *Env) describe(err error) (text string, status int) {
 // Reason returns the text of err without the operation and path that the client
 // adds. Lines on stderr already begin with them.
 func Reason(err error) string {
-	var op *client.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*client.OpError](err); ok {
 		return op.Err.Error()
 	}
 	return err.Error()

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"strconv"
 	"time"
+
+	"github.com/spf13/cobra"
 )
 
 // Flag types. Each rejects a bad value while the command line is parsed, so that it
@@ -94,4 +96,9 @@ func (c *CountFlag) Set(s string) error {
 	}
 	*c = CountFlag(n)
 	return nil
+}
+
+// AddMessage adds the flag --message to a verb.
+func AddMessage(cmd *cobra.Command, message *string) {
+	cmd.Flags().StringVarP(message, "message", "m", "", "reason for the change, shown in the history")
 }

@@ -23,6 +23,16 @@ func ReadAll(r io.Reader) ([]byte, error) {
 	return b, nil
 }
 
+// ReadFile is like ReadAll for the named file.
+func ReadFile(name string) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return ReadAll(f)
+}
+
 // ReadText is like ReadAll for text, which it converts to UTF-8.
 func ReadText(r io.Reader) ([]byte, error) {
 	b, err := ReadAll(r)

@@ -28,10 +28,10 @@ const (
 	// stop.
 	ChildGrace = 5 * time.Second
 
-	// RetrySlot and MaxRetrySlot are the first and the longest delay between
+	// RetryPause and MaxRetryPause are the first and the longest delay between
 	// attempts to reach the store.
-	RetrySlot    = 250 * time.Millisecond
-	MaxRetrySlot = 5 * time.Second
+	RetryPause    = 250 * time.Millisecond
+	MaxRetryPause = 5 * time.Second
 
 	// waitNoticeDelay is the time after which a verb that waits for the store
 	// prints the reason.

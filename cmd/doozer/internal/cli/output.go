@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -65,12 +66,10 @@ func Plain(s string) string {
 }
 
 // OrDash returns "-" for an empty cell.
-func OrDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func OrDash(s string) string { return cmp.Or(s, "-") }
+
+// Cell returns text from users as a cell of a table.
+func Cell(s string) string { return OrDash(Plain(s)) }
 
 // Size formats a number of bytes for people, in binary units.
 func Size(n int64) string {
@@ -98,3 +97,12 @@ func Span(d time.Duration) string {
 
 // HashText formats a tree's hash. Users compare the hashes of nodes.
 func HashText(h uint64) string { return fmt.Sprintf("%016x", h) }
+
+// PrintRev prints the rev of a write. If printing fails, the error still reports
+// that the write succeeded.
+func (c *Env) PrintRev(rev int64) error {
+	c.Done = fmt.Sprintf("the change was made, at rev %d", rev)
+	return c.Print(strconv.FormatInt(rev, 10), struct {
+		Rev int64 `json:"rev"`
+	}{rev})
+}

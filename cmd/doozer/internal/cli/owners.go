@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -24,12 +25,12 @@ type Owner struct {
 	// clock.
 	BeatMs int64
 
-	// Rev, Beat and Ttl describe the session's file: its rev (0 if it does not
+	// Rev, Heartbeat and TTL describe the session's file: its rev (0 if it does not
 	// exist), the time of its last write by the store's clock, and the TTL (0 if
 	// the session has none).
-	Rev  int64
-	Beat time.Time
-	Ttl  time.Duration
+	Rev       int64
+	Heartbeat time.Time
+	TTL       time.Duration
 }
 
 // Owners maps session ids to owners.
@@ -64,14 +65,14 @@ func readOwner(ctx context.Context, st session.Store, id string) (*Owner, error)
 	case err != nil:
 		return nil, err
 	}
-	o.Rev, o.Beat, o.BeatMs = f.Rev, f.Time, max(time.Since(f.Time), 0).Milliseconds()
+	o.Rev, o.Heartbeat, o.BeatMs = f.Rev, f.Time, max(time.Since(f.Time), 0).Milliseconds()
 	r, err := session.ParseRecord(f.Value)
 	if err != nil {
 		return o, nil // show it without the details of its record
 	}
 	o.Who, o.Host, o.Kept = r.Who, r.Host, r.Kept()
 	if !r.Kept() {
-		o.Ttl = r.TTL()
+		o.TTL = r.TTL()
 	}
 	if len(r.Procs) > 0 {
 		o.Pid = r.Procs[0].Pid
@@ -91,14 +92,14 @@ func (all Owners) markSilent(ctx context.Context, st session.Store) error {
 	silent, wait := Owners{}, time.Duration(0)
 	fresh, skewed := false, false
 	for id, s := range all {
-		age := time.Since(s.Beat)
+		age := time.Since(s.Heartbeat)
 		switch {
-		case s.Ttl == 0: // closed, or without a TTL
-		case age > s.Ttl, age < -clockSkew:
+		case s.TTL == 0: // closed, or without a TTL
+		case age > s.TTL, age < -clockSkew:
 			silent[id] = s
-			wait = max(wait, min(timing.Of(s.Ttl).Notice, ListenLimit))
+			wait = max(wait, min(timing.Of(s.TTL).Notice, ListenLimit))
 			skewed = skewed || age < 0
-		case age < timing.Of(s.Ttl).Gap:
+		case age < timing.Of(s.TTL).Gap:
 			fresh = true
 		}
 	}
@@ -109,7 +110,7 @@ func (all Owners) markSilent(ctx context.Context, st session.Store) error {
 		wait = min(wait, time.Until(end)/2)
 	}
 	for began := time.Now(); len(silent) > 0 && time.Since(began) < wait; {
-		if !Pause(ctx, ListenEvery) {
+		if sleep.For(ctx, ListenEvery) != nil {
 			return ctx.Err()
 		}
 		for id, s := range silent {

@@ -3,32 +3,19 @@ package cli
 import (
 	"context"
 	"errors"
-	"math/rand/v2"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
-
-// Verbs that wait for something in the store (watch, wait, lock, elect, run) also
-// wait until the store is reachable, because they may be started while the machine
-// boots.
-
-// OpenWaiting is like client.Open, but retries until a node responds or ctx is
-// done.
-func (c *Env) OpenWaiting(ctx context.Context, opts ...client.Option) (db *client.Client, err error) {
-	err = c.UntilReachable(ctx, func() error {
-		db, err = client.Open(ctx, c.URI, opts...)
-		return err
-	})
-	return db, err
-}
 
 // UntilReachable calls fn until it succeeds, fails for another reason than an
 // unreachable store, or ctx is done. After waitNoticeDelay it prints the reason on
 // stderr, and again whenever the reason changes. If ctx reaches its deadline,
 // UntilReachable returns the last error of fn.
 func (c *Env) UntilReachable(ctx context.Context, fn func() error) error {
-	retry := Backoff{First: RetrySlot, Limit: MaxRetrySlot}
+	retry := backoff.Backoff{Min: RetryPause, Max: MaxRetryPause}
 	reported, began := "", time.Now()
 	for {
 		err := fn()
@@ -39,7 +26,7 @@ func (c *Env) UntilReachable(ctx context.Context, fn func() error) error {
 			c.Warn(text + "; waiting for the store")
 			reported = text
 		}
-		if !Pause(ctx, retry.Next(0, rand.Float64())) {
+		if sleep.For(ctx, retry.Fail()) != nil {
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				return err
 			}

@@ -57,8 +57,8 @@ func newClusters(nodes []client.NodeStatus) clusters {
 }
 
 // sameHistory reports whether two nodes belong to the same cluster, and to the same
-// history of it. A restore begins a new history. Nodes of older versions report
-// only the epoch.
+// history of it. A restore begins a new history. What a node does not report counts
+// as equal.
 func sameHistory(a, b *client.NodeStatus) bool {
 	return bytes.Equal(a.ClusterID, b.ClusterID) && (a.Epoch == b.Epoch || a.Epoch == 0 || b.Epoch == 0) &&
 		(len(a.History) == 0 || len(b.History) == 0 || bytes.Equal(a.History, b.History))

@@ -72,9 +72,9 @@ func newHealth(nodes []client.NodeStatus) *health {
 // client can't reach that leader. Without such a node, it returns the zero status.
 func unreachedLeader(nodes []client.NodeStatus) client.NodeStatus {
 	for _, by := range nodes {
-		answers := func(n client.NodeStatus) bool { return n.Reachable && n.ID == by.Leader }
+		responds := func(n client.NodeStatus) bool { return n.Reachable && n.ID == by.Leader }
 		contacted := func(m client.Member) bool { return m.ID == by.Leader && m.Match != 0 }
-		if by.Reachable && slices.ContainsFunc(by.Members, contacted) && !slices.ContainsFunc(nodes, answers) {
+		if by.Reachable && slices.ContainsFunc(by.Members, contacted) && !slices.ContainsFunc(nodes, responds) {
 			return by
 		}
 	}
@@ -98,20 +98,20 @@ func (h *health) count() {
 	for _, m := range h.reference.Members {
 		h.voters[m.ID], names[m.ID] = m.Voter, m.Name
 	}
-	voters, answered := 0, 0
+	voters, responded := 0, 0
 	for _, votes := range h.voters {
 		voters += b2i(votes)
 	}
 	for i, n := range h.nodes {
 		h.nodes[i].Name = cmp.Or(n.Name, names[n.ID])
 		if len(h.voters) == 0 || h.voters[n.ID] {
-			answered += b2i(n.Reachable)
+			responded += b2i(n.Reachable)
 		}
 	}
 	if len(h.voters) == 0 {
 		voters = len(h.nodes)
 	}
-	h.majority = answered > voters/2
+	h.majority = responded > voters/2
 }
 
 // withMissingMembers adds the members that were not queried. A cluster that has not
@@ -222,7 +222,7 @@ func (h *health) print(out *bufio.Writer) error {
 	}
 	t := cli.NewTable(out, h.columns(">ID", "NAME", "ROLE", "ADDRESS", ">REV", ">LAG", ">AGE", ">DB", ">LOG", ">FREE", "VERSION", "REACHABLE")...)
 	for _, n := range h.nodes {
-		id, name, addr := idText(n.ID), cli.OrDash(cli.Plain(n.Name)), cli.OrDash(cli.Plain(n.Addr))
+		id, name, addr := idText(n.ID), cli.Cell(n.Name), cli.Cell(n.Addr)
 		note := cli.Plain(h.reportedTrouble(n))
 		if note != "" {
 			note = "; the others say: " + note
@@ -238,12 +238,12 @@ func (h *health) print(out *bufio.Writer) error {
 		if why := trouble(n); why != "" {
 			yes += ", not ready: " + cli.Plain(why)
 		}
-		free := "-" // older nodes don't report it
+		free := "-" // unknown
 		if n.DiskFree > 0 {
 			free = cli.Size(n.DiskFree)
 		}
 		t.Add(h.columns(id, name, h.role(n), addr, strconv.FormatInt(n.Rev, 10), strconv.FormatInt(h.lag(n), 10),
-			cli.Span(n.Age), cli.Size(n.DBSize), cli.Size(n.LogSize), free, cli.OrDash(cli.Plain(n.Version)), yes+note)...)
+			cli.Span(n.Age), cli.Size(n.DBSize), cli.Size(n.LogSize), free, cli.Cell(n.Version), yes+note)...)
 	}
 	if err := t.Flush(); err != nil {
 		return err

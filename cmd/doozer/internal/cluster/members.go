@@ -257,7 +257,7 @@ func (c *command) printMembers(j MembersJSON) error {
 		if n.ID == j.Leader {
 			role += "*"
 		}
-		t.Add(strconv.FormatUint(n.ID, 10), cli.OrDash(cli.Plain(n.Name)), role, cli.OrDash(cli.Plain(n.Addr)), cli.OrDash(cli.Plain(n.PeerAddr)), n.state())
+		t.Add(strconv.FormatUint(n.ID, 10), cli.Cell(n.Name), role, cli.Cell(n.Addr), cli.Cell(n.PeerAddr), n.state())
 	}
 	if err := t.Flush(); err != nil {
 		return err

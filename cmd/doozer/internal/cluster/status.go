@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // addStatus adds the verb status. It does not wait until a node responds, because
@@ -65,7 +66,7 @@ func (c *command) repeat(ctx context.Context, show func(context.Context, *client
 		if err != nil {
 			c.Warn(cli.Reason(err))
 		}
-		if !cli.Pause(ctx, time.Second) {
+		if sleep.For(ctx, time.Second) != nil {
 			return nil
 		}
 	}

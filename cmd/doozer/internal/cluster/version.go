@@ -74,7 +74,7 @@ func (c *command) serverVersions(ctx context.Context, build cli.Version) error {
 			if !n.Reachable {
 				version = "unreachable"
 			}
-			t.Add("node", idText(n.ID), cli.OrDash(cli.Plain(n.Name)), n.Addr, cli.OrDash(version))
+			t.Add("node", idText(n.ID), cli.Cell(n.Name), n.Addr, cli.OrDash(version))
 		}
 		return t.Flush()
 	})

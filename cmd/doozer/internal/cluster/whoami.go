@@ -65,9 +65,9 @@ func (c *command) printWhoami(self client.Self) error {
 	}
 	t := cli.NewTable(c.Stdout, "", "")
 	t.Add("node:", strconv.FormatUint(self.Node, 10))
-	t.Add("name:", cli.OrDash(cli.Plain(self.Name)))
-	t.Add("version:", cli.OrDash(cli.Plain(self.Version)))
-	t.Add("identity:", cli.OrDash(cli.Plain(self.Identity)))
+	t.Add("name:", cli.Cell(self.Name))
+	t.Add("version:", cli.Cell(self.Version))
+	t.Add("identity:", cli.Cell(self.Identity))
 	t.Add("cluster:", cli.OrDash(hex.EncodeToString(self.ClusterID)))
 	t.Add("epoch:", strconv.FormatUint(self.Epoch, 10))
 	t.Add("rev:", strconv.FormatInt(self.Rev, 10))

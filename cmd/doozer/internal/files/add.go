@@ -31,6 +31,6 @@ of the change. If several programs add the same path, exactly one succeeds.`,
 		},
 	})
 	c.valueFlags(cmd)
-	flags.addMessage(cmd)
+	cli.AddMessage(cmd, &flags.message)
 	flags.addFile(cmd)
 }

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -72,10 +73,7 @@ func (c *command) cp(ctx context.Context, db *client.Client, from, to string, fl
 	if err != nil {
 		return err
 	}
-	source := tree.Side{Path: from, Rev: now}
-	if flags.rev != 0 {
-		source.Rev = int64(flags.rev)
-	}
+	source := tree.Side{Path: from, Rev: cmp.Or(int64(flags.rev), now)}
 	isDir, err := sameKind(ctx, db, source, to)
 	if err != nil {
 		return err

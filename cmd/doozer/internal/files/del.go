@@ -66,7 +66,7 @@ error, repeat the same command to delete the remaining files.`,
 	})
 	cmd.Flags().BoolVarP(&recursive, "recursive", "r", false, "delete a directory with all files below it")
 	write.addRev(cmd)
-	write.addMessage(cmd)
+	cli.AddMessage(cmd, &write.message)
 }
 
 // delTree deletes a directory or, like rm -r, a file.

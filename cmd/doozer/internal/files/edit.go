@@ -2,6 +2,7 @@ package files
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,7 +71,7 @@ func (c *command) edit(ctx context.Context, name, message string) error {
 		return errors.Join(err, os.RemoveAll(dir))
 	}
 	editErr := c.runEditor(file)
-	value, err := readValue(file)
+	value, err := cli.ReadFile(file)
 	if err != nil {
 		return fmt.Errorf("%w; nothing was written", err)
 	}
@@ -100,24 +101,10 @@ func (c *command) edit(ctx context.Context, name, message string) error {
 	return os.RemoveAll(dir)
 }
 
-func readValue(file string) ([]byte, error) {
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return cli.ReadAll(f)
-}
-
 // runEditor runs the editor. Like git, it lets a shell split the value of VISUAL or
 // EDITOR into words.
 func (c *command) runEditor(file string) error {
-	editor := "vi"
-	for _, name := range []string{"EDITOR", "VISUAL"} {
-		if value := c.Getenv(name); value != "" {
-			editor = value
-		}
-	}
+	editor := cmp.Or(c.Getenv("VISUAL"), c.Getenv("EDITOR"), "vi")
 	// Ctrl-C is meant for the editor, and must not end this process.
 	interrupts := make(chan os.Signal, 1)
 	signal.Notify(interrupts, os.Interrupt)

@@ -16,7 +16,7 @@ it. '/app/**' matches all files below /app. The name of a directory is an error.
 
 // findFlags are the flags of find.
 type findFlags struct {
-	readFlags
+	cli.ReadFlags
 	long   bool
 	values bool
 }
@@ -54,14 +54,14 @@ the format of watch, and with -o json one object per line.
 	})
 	cmd.Flags().BoolVarP(&flags.long, "long", "l", false, "print rev, length, time and path")
 	cmd.Flags().BoolVar(&flags.values, "values", false, "also print the values")
-	flags.add(cmd)
+	flags.Add(cmd)
 }
 
 // find prints files as their pages arrive. After an error the output is incomplete,
 // and the exit status reports it.
 func (c *command) find(ctx context.Context, db *client.Client, glob string, flags *findFlags) error {
-	var from localSource
-	opts := flags.options(&from)
+	var from cli.LocalRead
+	opts := flags.Options(&from)
 	if !flags.values {
 		opts = append(opts, client.NoValues())
 	}
@@ -78,11 +78,11 @@ func (c *command) find(ctx context.Context, db *client.Client, glob string, flag
 		}
 	}
 	if none {
-		if err := cli.CheckGlob(ctx, db, glob, flags.options(&localSource{})...); err != nil {
+		if err := cli.CheckGlob(ctx, db, glob, flags.Options(&cli.LocalRead{})...); err != nil {
 			return err
 		}
 	}
-	c.reportAge(&from)
+	c.ReportAge(&from)
 	return t.Flush()
 }
 

@@ -13,7 +13,7 @@ import (
 type getJSON struct {
 	fileJSON
 	cli.ValueJSON
-	Local *localJSON `json:"local,omitempty"`
+	Local *cli.LocalJSON `json:"local,omitempty"`
 }
 
 // fileJSON is a file without its value.
@@ -34,7 +34,7 @@ func newFileJSON(f client.File) fileJSON {
 // redirected to a file. It adds a newline only on a terminal. The exit status
 // distinguishes an empty value from a missing file.
 func (c *command) addGet(root *cobra.Command) {
-	var read readFlags
+	var read cli.ReadFlags
 	cmd := c.Add(root, cli.Verb{
 		Use:      "get PATH",
 		Aliases:  []string{"cat"},
@@ -61,18 +61,18 @@ responds from its own state, and get prints the age of that state to stderr.`,
 			})
 		},
 	})
-	read.add(cmd)
+	read.Add(cmd)
 }
 
 // get prints a file. It reports the age of a local read first, for users who see
 // both streams.
-func (c *command) get(ctx context.Context, db *client.Client, path string, read *readFlags) error {
-	var from localSource
-	f, err := db.Get(ctx, path, read.options(&from)...)
+func (c *command) get(ctx context.Context, db *client.Client, path string, read *cli.ReadFlags) error {
+	var from cli.LocalRead
+	f, err := db.Get(ctx, path, read.Options(&from)...)
 	if err != nil {
 		return err
 	}
-	local := c.reportAge(&from)
+	local := c.ReportAge(&from)
 	if c.Format == cli.FormatJSON {
 		return cli.PrintJSON(c.Stdout, getJSON{newFileJSON(f), cli.NewValueJSON(f.Value), local})
 	}

@@ -27,12 +27,12 @@ type logJSON struct {
 type logFlags struct {
 	from, to cli.RevFlag
 	limit    cli.CountFlag
-	local    bool
+	read     cli.ReadFlags // only --local
 }
 
 // options converts the flags to client options. It never requests values. from
 // receives the node that served a local read.
-func (f *logFlags) options(from *localSource) []client.LogOption {
+func (f *logFlags) options(from *cli.LocalRead) []client.LogOption {
 	opts := []client.LogOption{client.NoValues()}
 	if f.from != 0 {
 		opts = append(opts, client.From(int64(f.from)))
@@ -43,8 +43,8 @@ func (f *logFlags) options(from *localSource) []client.LogOption {
 	if f.limit != 0 {
 		opts = append(opts, client.Last(int(f.limit)))
 	}
-	if f.local {
-		opts = append(opts, client.Local(), client.Served(from.note))
+	if f.read.Local {
+		opts = append(opts, client.Local(), client.Served(from.Note))
 	}
 	return opts
 }
@@ -86,12 +86,11 @@ other clients. Log prints what remains, and says where the complete part begins.
 	cmd.Flags().Var(&flags.from, "from", "print changes from this rev on")
 	cmd.Flags().Var(&flags.to, "to", "print changes up to this rev")
 	cmd.Flags().VarP(&flags.limit, "limit", "n", "print only the n newest changes")
-	cmd.Flags().BoolVar(&flags.local, "local", false,
-		"read from one node without a majority; the data may be outdated")
+	flags.read.AddLocal(cmd)
 }
 
 func (c *command) log(ctx context.Context, db *client.Client, glob string, flags *logFlags) error {
-	var from localSource
+	var from cli.LocalRead
 	t := c.NewList(">", "", "", "", "", ">", "")
 	none := true
 	var oldest int64
@@ -105,7 +104,7 @@ func (c *command) log(ctx context.Context, db *client.Client, glob string, flags
 		none, first = false, cmp.Or(first, ev.Rev)
 		err := t.Add(logJSON{
 			Rev: ev.Rev, Time: cli.StampJSON(ev.Time), Author: ev.Author, Kind: kindOf(ev), Path: ev.Path, Len: ev.Len, Message: ev.Message,
-		}, strconv.FormatInt(ev.Rev, 10), cli.Stamp(ev.Time), cli.OrDash(cli.Plain(ev.Author)), kindOf(ev),
+		}, strconv.FormatInt(ev.Rev, 10), cli.Stamp(ev.Time), cli.Cell(ev.Author), kindOf(ev),
 			ev.Path, strconv.FormatInt(ev.Len, 10), cli.Plain(ev.Message))
 		if err != nil {
 			return err
@@ -116,7 +115,7 @@ func (c *command) log(ctx context.Context, db *client.Client, glob string, flags
 			return err
 		}
 	}
-	c.reportAge(&from)
+	c.ReportAge(&from)
 	if err := t.Flush(); err != nil {
 		return err
 	}

@@ -46,19 +46,19 @@ line, in the format of stat.`,
 	})
 	cmd.Flags().BoolVarP(&flags.long, "long", "l", false, "print rev, length (for a directory, number of entries), time and name")
 	cmd.Flags().BoolVarP(&flags.recursive, "recursive", "R", false, "list all files below the directory")
-	flags.add(cmd)
+	flags.Add(cmd)
 }
 
 // lsFlags are the flags of ls.
 type lsFlags struct {
-	readFlags
+	cli.ReadFlags
 	long      bool
 	recursive bool
 }
 
 func (c *command) ls(ctx context.Context, db *client.Client, dir string, flags *lsFlags) error {
-	var from localSource
-	opts := flags.options(&from)
+	var from cli.LocalRead
+	opts := flags.Options(&from)
 	entries, err := db.List(ctx, dir, opts...)
 	name := cli.NameOf
 	if flags.recursive && err == nil {
@@ -69,7 +69,7 @@ func (c *command) ls(ctx context.Context, db *client.Client, dir string, flags *
 	if err != nil {
 		return err
 	}
-	c.reportAge(&from)
+	c.ReportAge(&from)
 	t := newLongTable(c)
 	for _, e := range entries {
 		switch {

@@ -12,14 +12,14 @@ import (
 
 // revJSON is the output of rev -o json.
 type revJSON struct {
-	Rev   int64      `json:"rev"`
-	Local *localJSON `json:"local,omitempty"`
+	Rev   int64          `json:"rev"`
+	Local *cli.LocalJSON `json:"local,omitempty"`
 }
 
 // addRev adds the verb rev. It is linearizable: it prints at least the rev of every
 // write, by any client, that was acknowledged before.
 func (c *command) addRev(root *cobra.Command) {
-	var read readFlags
+	var read cli.ReadFlags
 	cmd := c.Add(root, cli.Verb{
 		Use:   "rev",
 		Short: "Print the current rev of the store",
@@ -32,15 +32,15 @@ write that was acknowledged before the call.`,
 		Exit: cli.ExitPlain,
 		Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-				var from localSource
-				rev, err := db.Rev(ctx, read.options(&from)...)
+				var from cli.LocalRead
+				rev, err := db.Rev(ctx, read.Options(&from)...)
 				if err != nil {
 					return err
 				}
-				local := c.reportAge(&from)
+				local := c.ReportAge(&from)
 				return c.Print(strconv.FormatInt(rev, 10), revJSON{Rev: rev, Local: local})
 			})
 		},
 	})
-	read.addLocal(cmd)
+	read.AddLocal(cmd)
 }

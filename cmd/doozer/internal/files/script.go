@@ -61,7 +61,7 @@ func scriptLine(t *client.Txn, line string) error {
 		}
 		return fmt.Errorf("unknown word %q: use if, set, set64 or del", word)
 	}
-	path, rest, more, err := scriptPath(rest)
+	path, rest, err := scriptPath(rest)
 	if err != nil {
 		return err
 	}
@@ -84,7 +84,7 @@ func scriptLine(t *client.Txn, line string) error {
 		}
 		t.Do = append(t.Do, client.SetOp(path, value))
 	case "del":
-		if more && strings.TrimSpace(rest) != "" {
+		if strings.TrimSpace(rest) != "" {
 			return fmt.Errorf("del takes a single path; put a path with spaces in quotes")
 		}
 		t.Do = append(t.Do, client.DelOp(path))
@@ -108,37 +108,34 @@ func checkEnd(path, value string) error {
 }
 
 // scriptPath splits s after the path, which may be quoted, and the single space
-// after it. more reports whether there was such a space.
-func scriptPath(s string) (path, rest string, more bool, err error) {
+// after it.
+func scriptPath(s string) (path, rest string, err error) {
 	s = strings.TrimLeft(s, " ")
 	if !strings.HasPrefix(s, `"`) {
-		path, rest, more = strings.Cut(s, " ")
+		path, rest, _ = strings.Cut(s, " ")
 		if path = strings.TrimSpace(path); path == "" {
-			return "", "", false, fmt.Errorf("missing path")
+			return "", "", fmt.Errorf("missing path")
 		}
 		if i := strings.IndexFunc(path, unicode.IsSpace); i >= 0 {
-			return "", "", false, fmt.Errorf("%s is followed by a tab or a special space; put a path with spaces in quotes", path[:i])
+			return "", "", fmt.Errorf("%s is followed by a tab or a special space; put a path with spaces in quotes", path[:i])
 		}
-		return path, rest, more, nil
+		return path, rest, nil
 	}
 	quoted, err := strconv.QuotedPrefix(s)
 	if err != nil {
-		return "", "", false, fmt.Errorf("the quoted path has no closing quote")
+		return "", "", fmt.Errorf("the quoted path has no closing quote")
 	}
 	if path, err = strconv.Unquote(quoted); err != nil {
-		return "", "", false, fmt.Errorf("quoted path %s: %w", quoted, err)
+		return "", "", fmt.Errorf("quoted path %s: %w", quoted, err)
 	}
 	if path == "" {
-		return "", "", false, fmt.Errorf("the quoted path is empty")
+		return "", "", fmt.Errorf("the quoted path is empty")
 	}
-	rest = s[len(quoted):]
-	if rest == "" {
-		return path, "", false, nil
+	rest, ok := strings.CutPrefix(s[len(quoted):], " ")
+	if !ok && rest != "" {
+		return "", "", fmt.Errorf("missing space after the path %s", quoted)
 	}
-	if rest[0] != ' ' {
-		return "", "", false, fmt.Errorf("missing space after the path %s", quoted)
-	}
-	return path, rest[1:], true, nil
+	return path, rest, nil
 }
 
 // scriptCond parses the words after the path of an if.

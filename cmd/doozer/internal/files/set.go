@@ -3,7 +3,6 @@ package files
 import (
 	"context"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,9 +58,9 @@ file.`,
 	})
 	c.valueFlags(cmd)
 	flags.addRev(cmd)
-	flags.addExists(cmd)
-	flags.addMissing(cmd)
-	flags.addMessage(cmd)
+	cmd.Flags().BoolVar(&flags.exists, "if-exists", false, "write only if the file exists")
+	cmd.Flags().BoolVar(&flags.missing, "if-missing", false, "write only if the file does not exist")
+	cli.AddMessage(cmd, &flags.message)
 	flags.addFile(cmd)
 }
 
@@ -104,12 +103,7 @@ func (c *command) value(cmd *cobra.Command, args []string, file string) ([]byte,
 		}
 		return []byte(args[1]), nil
 	case file != "" && file != "-":
-		f, err := os.Open(file)
-		if err != nil {
-			return nil, err
-		}
-		defer f.Close()
-		return cli.ReadAll(f)
+		return cli.ReadFile(file)
 	case cli.IsTerminal(c.Stdin):
 		return nil, cli.Usagef("missing VALUE: add VALUE or --file FILE, because stdin is a terminal")
 	}

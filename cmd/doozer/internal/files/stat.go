@@ -13,15 +13,15 @@ import (
 // infoJSON describes a file or a directory. For a directory, only Path, Dir, Len
 // (its number of entries) and Hash are set.
 type infoJSON struct {
-	Path    string     `json:"path"`
-	Dir     bool       `json:"dir"`
-	Rev     int64      `json:"rev"`
-	Len     int64      `json:"len"`
-	Time    string     `json:"time"`
-	Author  string     `json:"author"`
-	Message string     `json:"message"`
-	Hash    string     `json:"hash,omitempty"`
-	Local   *localJSON `json:"local,omitempty"`
+	Path    string         `json:"path"`
+	Dir     bool           `json:"dir"`
+	Rev     int64          `json:"rev"`
+	Len     int64          `json:"len"`
+	Time    string         `json:"time"`
+	Author  string         `json:"author"`
+	Message string         `json:"message"`
+	Hash    string         `json:"hash,omitempty"`
+	Local   *cli.LocalJSON `json:"local,omitempty"`
 }
 
 // newInfoJSON returns the JSON form of a description. ls and find also use it.
@@ -40,7 +40,7 @@ func newInfoJSON(i client.Info) infoJSON {
 // its own. Its hash shows whether a file below it has changed, but exists only for
 // the current state.
 func (c *command) addStat(root *cobra.Command) {
-	var read readFlags
+	var read cli.ReadFlags
 	cmd := c.Add(root, cli.Verb{
 		Use:   "stat PATH",
 		Short: "Show the properties of a file or a directory",
@@ -61,25 +61,25 @@ it, which is the same on every node.`,
 			})
 		},
 	})
-	read.add(cmd)
+	read.Add(cmd)
 }
 
 // stat prints the properties of a file or a directory, one per row.
-func (c *command) stat(ctx context.Context, db *client.Client, path string, read *readFlags) error {
-	var from localSource
-	info, err := db.Stat(ctx, path, read.options(&from)...)
+func (c *command) stat(ctx context.Context, db *client.Client, path string, read *cli.ReadFlags) error {
+	var from cli.LocalRead
+	info, err := db.Stat(ctx, path, read.Options(&from)...)
 	if err != nil {
 		return err
 	}
-	local := c.reportAge(&from)
+	local := c.ReportAge(&from)
 	if c.Format == cli.FormatJSON {
 		j := newInfoJSON(info)
 		j.Local = local
 		return cli.PrintJSON(c.Stdout, j)
 	}
 	t := cli.NewTable(c.Stdout, "", "")
+	t.Add("path:", info.Path)
 	if info.IsDir {
-		t.Add("path:", info.Path)
 		t.Add("kind:", "directory")
 		t.Add("entries:", strconv.FormatInt(info.Len, 10))
 		if info.Hash != 0 {
@@ -87,12 +87,11 @@ func (c *command) stat(ctx context.Context, db *client.Client, path string, read
 		}
 		return t.Flush()
 	}
-	t.Add("path:", info.Path)
 	t.Add("kind:", "file")
 	t.Add("rev:", strconv.FormatInt(info.Rev, 10))
 	t.Add("length:", strconv.FormatInt(info.Len, 10))
 	t.Add("time:", cli.Stamp(info.Time))
-	t.Add("author:", cli.OrDash(cli.Plain(info.Author)))
-	t.Add("message:", cli.OrDash(cli.Plain(info.Message)))
+	t.Add("author:", cli.Cell(info.Author))
+	t.Add("message:", cli.Cell(info.Message))
 	return t.Flush()
 }

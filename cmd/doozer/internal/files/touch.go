@@ -14,7 +14,7 @@ import (
 // addTouch adds the verb touch. It reads the value and writes it back with
 // compare-and-set, and starts over if another client wrote the file in between.
 func (c *command) addTouch(root *cobra.Command) {
-	var write writeFlags
+	var message string
 	cmd := c.Add(root, cli.Verb{
 		Use:   "touch PATH",
 		Short: "Rewrite a file with the same value, or create an empty file",
@@ -31,7 +31,7 @@ the change. It never overwrites a write of another client.`,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-				rev, err := touch(ctx, db, args[0], write.message)
+				rev, err := touch(ctx, db, args[0], message)
 				if err != nil {
 					return err
 				}
@@ -39,7 +39,7 @@ the change. It never overwrites a write of another client.`,
 			})
 		},
 	})
-	write.addMessage(cmd)
+	cli.AddMessage(cmd, &message)
 }
 
 // touchTries limits how often touch reads and writes a file while other clients
@@ -48,21 +48,16 @@ const touchTries = 16
 
 // touch rewrites the value of path with compare-and-set, in at most touchTries
 // attempts. A missing file is created empty.
-func touch(ctx context.Context, db *client.Client, path, message string) (rev int64, err error) {
+func touch(ctx context.Context, db *client.Client, path, message string) (int64, error) {
 	for range touchTries {
-		f, getErr := db.Get(ctx, path)
-		write := writeFlags{rev: cli.RevFlag(f.Rev), message: message}
-		switch {
-		case errors.Is(getErr, client.ErrNotExist):
-			write = writeFlags{missing: true, message: message}
-		case getErr != nil:
-			return 0, getErr
-		}
-		opts, err := write.options()
-		if err != nil {
+		f, err := db.Get(ctx, path)
+		cond := client.IfRev(f.Rev)
+		if errors.Is(err, client.ErrNotExist) {
+			cond = client.IfMissing()
+		} else if err != nil {
 			return 0, err
 		}
-		if rev, err = db.Set(ctx, path, f.Value, opts...); !errors.Is(err, client.ErrRevMismatch) {
+		if rev, err := db.Set(ctx, path, f.Value, cond, client.Message(message)); !errors.Is(err, client.ErrRevMismatch) {
 			return rev, err
 		}
 	}

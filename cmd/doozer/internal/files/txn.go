@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -106,9 +107,7 @@ func (c *command) readTxn(args []string, flags *txnFlags) (client.Txn, error) {
 	if len(t.Do) == 0 && len(t.If) == 0 {
 		return t, cli.Usagef("the transaction is empty")
 	}
-	if flags.message != "" {
-		t.Message = flags.message
-	}
+	t.Message = cmp.Or(flags.message, t.Message)
 	return t, nil
 }
 

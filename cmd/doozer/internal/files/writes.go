@@ -31,22 +31,9 @@ type writeFlags struct {
 	message string
 }
 
-// addRev, addExists, addMissing and addMessage each add one flag, because not every
-// flag makes sense for every verb.
+// addRev adds --if-rev.
 func (f *writeFlags) addRev(cmd *cobra.Command) {
 	cmd.Flags().Var(&f.rev, "if-rev", "change the file only if it exists and has not changed since this rev")
-}
-
-func (f *writeFlags) addExists(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.exists, "if-exists", false, "write only if the file exists")
-}
-
-func (f *writeFlags) addMissing(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&f.missing, "if-missing", false, "write only if the file does not exist")
-}
-
-func (f *writeFlags) addMessage(cmd *cobra.Command) {
-	cli.AddMessage(cmd, &f.message)
 }
 
 // options converts the flags to client options.

@@ -2,6 +2,7 @@ package firedrill
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"math"
 	"os"
@@ -121,14 +122,11 @@ func (l *live) recordRate(p drill.Progress) {
 // paint replaces the progress lines. It disables line wrapping, so that a long line
 // does not take two lines on the screen.
 func (l *live) paint(p drill.Progress) {
-	name, harm, outage := p.Drill, p.Fault, "none"
+	name, fault, outage := p.Drill, cmp.Or(p.Fault, "none"), "none"
 	if name == "" {
 		name = "starting a cluster"
 	} else {
 		name += ", " + l.position(p.Runs)
-	}
-	if harm == "" {
-		harm = "none"
 	}
 	if p.Outage > 0 {
 		outage = cli.Span(p.Outage)
@@ -139,7 +137,7 @@ func (l *live) paint(p drill.Progress) {
 	}
 	lines := []string{
 		fmt.Sprintf("%s  %s (%s)", clock(p.At), cli.Plain(name), l.title),
-		"  harm    " + cli.Plain(harm),
+		"  harm    " + cli.Plain(fault),
 		"  outage  " + outage,
 		fmt.Sprintf("  rate    %.0f/s, p99 %.1f ms  %s", p.Rate, float64(p.P99)/float64(time.Millisecond), sparkline(l.spark)),
 		"  checks  " + checks,

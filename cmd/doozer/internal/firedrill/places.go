@@ -97,12 +97,10 @@ func executable(path string) (string, error) {
 	// LookPath does not search for a path that contains a slash.
 	if _, err := exec.LookPath(abs); err != nil {
 		// Remove the outer errors, because they name the absolute path.
-		var search *exec.Error
-		if errors.As(err, &search) {
+		if search, ok := errors.AsType[*exec.Error](err); ok {
 			err = search.Err
 		}
-		var stat *fs.PathError
-		if errors.As(err, &stat) {
+		if stat, ok := errors.AsType[*fs.PathError](err); ok {
 			err = stat.Err
 		}
 		return "", fmt.Errorf("%s: %w", path, err)

@@ -19,11 +19,8 @@ import (
 // firedrill runs the drills and reports the results. Before it starts, it checks
 // that the report can be written.
 func (c *command) firedrill(ctx context.Context, flags *drillFlags) error {
-	if c.Timeout.Given {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, c.Timeout.Limit)
-		defer cancel()
-	}
+	ctx, stop := c.IfTimeoutGiven(ctx)
+	defer stop()
 	places, err := c.drillPlaces(ctx, flags)
 	if err != nil {
 		return err

@@ -51,12 +51,11 @@ not show a leader that has expired, even if no other candidate has taken over ye
 		},
 		Args: electArgs(&flags),
 		Exit: exitTurn,
-		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			if flags.observe {
 				return lockError(c.observe(ctx))
 			}
-			flags.waitGiven(cmd)
 			return lockError(c.elect(ctx, &flags, args[1:]))
 		},
 	})
@@ -91,7 +90,7 @@ func (l leading) Token() int64                      { return l.Term() }
 func (l leading) Release(ctx context.Context) error { return l.Resign(ctx) }
 
 func (c *command) elect(ctx context.Context, flags *electFlags, argv []string) error {
-	r := &holder{c: c, argv: argv, ttl: flags.ttl, wait: flags.wait, storeWait: flags.wait, who: whoOf(argv), grace: flags.grace}
+	r := &holder{c: c, argv: argv, ttl: flags.ttl, wait: flags.wait, storeWait: flags.wait, grace: flags.grace}
 	r.busy = "another client is the leader"
 	r.acquire = func(ctx context.Context, s *session.Session, try bool) (turn, error) {
 		stand := election.Campaign

@@ -39,7 +39,6 @@ type holder struct {
 	ttl  time.Duration
 	// wait limits the wait for the turn. A negative value means no limit.
 	wait time.Duration
-	who  string
 	// storeWait limits the wait for a store that is not running yet, for example at
 	// boot. 0 means --timeout, and a negative value no limit.
 	storeWait time.Duration
@@ -79,32 +78,22 @@ func (r *holder) run(ctx context.Context) error {
 // withSession starts the guard, if there is a command, and opens a session. Other
 // clients on this host end the session early only when both doozer and the guard
 // have exited. The session and the guard have stopped when withSession returns.
-func (r *holder) withSession(ctx context.Context, stdin io.Reader, fn func(*client.Client, *session.Session) error) error {
-	opened, cancel := r.opening(ctx)
-	defer cancel()
-	var db *client.Client
-	err := r.open(opened, func() (err error) {
-		db, err = client.Open(opened, r.c.URI, client.WithTimeout(r.c.Timeout.Limit))
-		return err
-	})
-	if err != nil {
-		return unreachable(ctx, err)
-	}
-	defer db.Close()
+func (r *holder) withSession(ctx context.Context, stdin io.Reader, fn func(*client.Client, *session.Session) error) (err error) {
+	opts := []session.Option{session.TTL(r.ttl), session.Who(whoOf(r.argv))}
 	if len(r.argv) > 0 {
 		if r.guard, err = runner.Start(r.c.Env, stdin); err != nil {
 			return err
 		}
 		defer r.guard.Close()
+		opts = append(opts, r.guard.SessionOptions()...)
 	}
-	var s *session.Session
-	err = r.open(opened, func() (err error) {
-		s, err = session.Open(opened, db, r.options()...)
-		return err
-	})
+	opening, cancel := r.opening(ctx)
+	defer cancel()
+	db, s, err := r.c.OpenSession(opening, r.storeWait, opts...)
 	if err != nil {
 		return unreachable(ctx, err)
 	}
+	defer db.Close()
 	err = fn(db, s)
 	if closeErr := s.Close(); err == nil && closeErr != nil {
 		// The command has succeeded, so this is only a warning: other clients must
@@ -117,27 +106,10 @@ func (r *holder) withSession(ctx context.Context, stdin io.Reader, fn func(*clie
 // opening returns the context for the first requests to the store. Each of them may
 // take --timeout. A --timeout on the command line also limits all of them together.
 func (r *holder) opening(ctx context.Context) (context.Context, context.CancelFunc) {
-	if r.storeWait < 0 && !r.c.Timeout.Given {
-		return context.WithCancel(ctx)
+	if r.storeWait < 0 || r.c.Timeout.Given {
+		return r.c.IfTimeoutGiven(ctx)
 	}
-	limit := r.c.Timeout.Limit
-	if !r.c.Timeout.Given {
-		limit = max(limit, r.storeWait)
-	}
-	return context.WithTimeout(ctx, limit)
-}
-
-// open calls fn once or, if storeWait allows it, until the store responds.
-func (r *holder) open(ctx context.Context, fn func() error) error {
-	if r.storeWait == 0 {
-		return fn()
-	}
-	if r.storeWait > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, r.storeWait)
-		defer cancel()
-	}
-	return r.c.UntilReachable(ctx, fn)
+	return context.WithTimeout(ctx, max(r.c.Timeout.Limit, r.storeWait))
 }
 
 // findProgram runs before anything else, so that no lock is acquired for a
@@ -148,14 +120,6 @@ func (r *holder) findProgram() (err error) {
 	}
 	r.path, err = cli.FindProgram(r.argv[0])
 	return err
-}
-
-func (r *holder) options() []session.Option {
-	opts := []session.Option{session.TTL(r.ttl), session.Who(r.who)}
-	if r.guard == nil {
-		return opts
-	}
-	return append(opts, r.guard.SessionOptions()...)
 }
 
 // runInTurn waits for the turn and runs the command while it is held.
@@ -279,18 +243,7 @@ func (r *holder) execute(ctx context.Context, s *session.Session, t turn) (statu
 
 // job returns the description of the command to run under t.
 func (r *holder) job(t turn) runner.Job {
-	return runner.Job{Command: runner.Command{Path: r.path, Args: r.argv, Env: r.environment(t)}, Hold: t, TTL: r.ttl}
-}
-
-// environment returns the variables that let the command prove that it holds the
-// lock.
-func (r *holder) environment(t turn) []string {
-	return []string{
-		"DOOZER_URI=" + r.c.Target(),
-		"DOOZER_LOCK_NAME=" + r.c.Subject,
-		"DOOZER_LOCK_TOKEN=" + strconv.FormatInt(t.Token(), 10),
-		"DOOZER_LOCK_PATH=" + t.Path(),
-	}
+	return runner.Job{Command: runner.Command{Path: r.path, Args: r.argv, Env: r.c.LockEnv(r.c.Subject, t.Path(), t.Token())}, Hold: t, TTL: r.ttl}
 }
 
 // withoutName returns err without the name of the lock, because error lines already
@@ -311,4 +264,12 @@ func unreachable(ctx context.Context, err error) error {
 		return cli.Exit(cli.StatusUnreachable, err)
 	}
 	return err
+}
+
+// whoOf returns the description of a session: the command that it runs.
+func whoOf(argv []string) string {
+	if len(argv) == 0 {
+		return "doozer lock"
+	}
+	return argv[0]
 }

@@ -25,7 +25,7 @@ type lockFlags struct {
 
 // turnFlags are the flags that lock and elect share.
 type turnFlags struct {
-	wait time.Duration
+	wait time.Duration // negative means no limit
 	ttl  time.Duration
 	why  string
 	// grace is the time between SIGTERM and SIGKILL; negative means no limit.
@@ -82,14 +82,13 @@ doozer prints the token.`,
 		},
 		Args: lockArgs(&flags),
 		Exit: exitTurn,
-		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			if flags.breakIt != 0 {
 				return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 					return lockError(lock.Break(ctx, db, args[0], int64(flags.breakIt)))
 				})
 			}
-			flags.waitGiven(cmd)
 			return lockError(c.lock(ctx, &flags, args[1:]))
 		},
 	})
@@ -109,13 +108,6 @@ func (f *turnFlags) add(cmd *cobra.Command) {
 	cmd.Flags().DurationVar(&f.grace, "grace", -1, "time between SIGTERM and SIGKILL when doozer is stopped")
 	cmd.Flags().Lookup("wait").DefValue = "no limit"
 	cmd.Flags().Lookup("grace").DefValue = "no limit"
-}
-
-// waitGiven sets wait to -1, which means no limit, unless --wait was given.
-func (f *turnFlags) waitGiven(cmd *cobra.Command) {
-	if !cmd.Flags().Changed("wait") {
-		f.wait = -1
-	}
 }
 
 // check rejects values of --wait and --ttl that are out of range.
@@ -169,7 +161,7 @@ func (c *command) lock(ctx context.Context, flags *lockFlags, argv []string) err
 	if flags.write {
 		opts = append(opts, lock.Write())
 	}
-	r := &holder{c: c, argv: argv, ttl: flags.ttl, wait: flags.wait, storeWait: max(flags.wait, 0), who: whoOf(argv), keep: flags.keep, grace: flags.grace}
+	r := &holder{c: c, argv: argv, ttl: flags.ttl, wait: flags.wait, storeWait: max(flags.wait, 0), keep: flags.keep, grace: flags.grace}
 	r.busy = "another client holds the lock"
 	r.acquire = func(ctx context.Context, s *session.Session, try bool) (turn, error) {
 		get := lock.Acquire
@@ -185,14 +177,6 @@ func (c *command) lock(ctx context.Context, flags *lockFlags, argv []string) err
 	return r.run(ctx)
 }
 
-// whoOf returns the description of a session: the command that it runs.
-func whoOf(argv []string) string {
-	if len(argv) == 0 {
-		return "doozer lock"
-	}
-	return argv[0]
-}
-
 // lockError converts errors caused by the command line into usage errors.
 func lockError(err error) error {
 	var exit *cli.ExitError
@@ -200,10 +184,8 @@ func lockError(err error) error {
 		return err
 	}
 	err = withoutName(err)
-	for _, e := range [...]error{lock.ErrBadName, lock.ErrBadLimit} {
-		if errors.Is(err, e) {
-			return cli.Usagef("%w", err)
-		}
+	if errors.Is(err, lock.ErrBadName) || errors.Is(err, lock.ErrBadLimit) {
+		return cli.AsUsage(err)
 	}
 	if errors.Is(err, lock.ErrNotKept) {
 		return fmt.Errorf("%w; a lock whose holder has died is released without --break", err)

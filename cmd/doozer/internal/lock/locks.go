@@ -2,6 +2,7 @@ package lock
 
 import (
 	"context"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -34,7 +35,7 @@ type PlaceJSON struct {
 	Since   string `json:"since"`
 	BeatMs  int64  `json:"beat_age_ms"`
 
-	noBeat bool // the session sends no heartbeats or does not exist
+	noHeartbeat bool // the session sends no heartbeats or does not exist
 }
 
 // stateDead is the state of an entry whose owner is dead.
@@ -121,7 +122,7 @@ func readPlaces(ctx context.Context, st session.Store, lines []line.State) (cli.
 func placeOf(e line.Entry, o *cli.Owner) PlaceJSON {
 	p := PlaceJSON{
 		Token: e.Rev, Path: e.Path, Session: e.Session, Shared: e.Shared, Why: e.Why, Since: cli.StampJSON(e.Since),
-		Who: o.Who, Host: o.Host, Pid: o.Pid, Kept: o.Kept, BeatMs: o.BeatMs, noBeat: o.Kept || o.Rev == 0,
+		Who: o.Who, Host: o.Host, Pid: o.Pid, Kept: o.Kept, BeatMs: o.BeatMs, noHeartbeat: o.Kept || o.Rev == 0,
 	}
 	if o.Dead {
 		p.State = stateDead
@@ -130,16 +131,23 @@ func placeOf(e line.Entry, o *cli.Owner) PlaceJSON {
 }
 
 func (p *PlaceJSON) cells() []string {
-	beat, pid := cli.Span(time.Duration(p.BeatMs)*time.Millisecond), "-"
-	if p.noBeat {
-		beat = "-"
+	heartbeat := cli.Span(time.Duration(p.BeatMs) * time.Millisecond)
+	if p.noHeartbeat {
+		heartbeat = "-"
 	}
-	if p.Pid > 0 {
-		pid = strconv.Itoa(p.Pid)
+	return []string{cli.Plain(p.Lock), p.State, strconv.FormatInt(p.Token, 10), cli.Cell(p.Host), numberCell(p.Pid), cli.Cell(p.Who), sinceCell(p.Since), heartbeat, cli.Cell(p.Why)}
+}
+
+// numberCell returns n as a cell of a table, or a dash if n is not positive.
+func numberCell[N int | int64](n N) string {
+	if n <= 0 {
+		return "-"
 	}
-	since := "-"
-	if t, err := time.Parse(time.RFC3339Nano, p.Since); err == nil {
-		since = cli.Stamp(t)
-	}
-	return []string{cli.Plain(p.Lock), p.State, strconv.FormatInt(p.Token, 10), cli.OrDash(cli.Plain(p.Host)), pid, cli.OrDash(cli.Plain(p.Who)), since, beat, cli.OrDash(cli.Plain(p.Why))}
+	return fmt.Sprint(n)
+}
+
+// sinceCell converts a time of the JSON output to a cell of a table.
+func sinceCell(since string) string {
+	t, _ := time.Parse(time.RFC3339Nano, since) // the zero time becomes a dash
+	return cli.Stamp(t)
 }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
+	"sync"
 	"syscall"
 	"time"
 
@@ -14,6 +14,8 @@ import (
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // supervisor runs a command while it holds a slot. The goroutine of supervise owns
@@ -23,19 +25,30 @@ type supervisor struct {
 	count   int
 	why     string
 	grace   time.Duration
-	backoff cli.Backoff // between restarts of the command
-	retry   cli.Backoff // between requests to the store
-	last    int         // last slot held; 0 if none
+	restart pauses // between restarts of the command
+	retry   pauses // between requests to the store
+	last    int    // last slot held; 0 if none
 	signals chan os.Signal
+}
+
+// pauses is a backoff that starts over after an attempt that ran longer than Max.
+type pauses struct{ backoff.Backoff }
+
+// after returns the pause after an attempt that ran for the given time.
+func (p *pauses) after(ran time.Duration) time.Duration {
+	if ran > p.Max {
+		p.Reset()
+	}
+	return p.Fail()
 }
 
 // supervise keeps the command running until ctx is done, which is not an error.
 func (c *command) supervise(ctx context.Context, flags *runFlags, argv []string) error {
 	s := &supervisor{
-		holder: holder{c: c, argv: argv, ttl: flags.ttl, who: whoOf(argv)},
+		holder: holder{c: c, argv: argv, ttl: flags.ttl},
 		count:  int(flags.count), why: flags.why, grace: flags.grace,
-		backoff: cli.Backoff{First: flags.backoff, Limit: flags.maxBackoff},
-		retry:   cli.Backoff{First: cli.RetrySlot, Limit: cli.MaxRetrySlot},
+		restart: pauses{backoff.Backoff{Min: flags.backoff, Max: flags.maxBackoff}},
+		retry:   pauses{backoff.Backoff{Min: cli.RetryPause, Max: cli.MaxRetryPause}},
 	}
 	if err := s.findProgram(); err != nil {
 		return err
@@ -69,9 +82,9 @@ func (c *command) supervise(ctx context.Context, flags *runFlags, argv []string)
 // await logs err and waits for the retry delay. It returns false if ctx is done
 // first.
 func (s *supervisor) await(ctx context.Context, err error, ran time.Duration) bool {
-	wait := s.retry.Next(ran, rand.Float64())
+	wait := s.retry.after(ran)
 	s.logEvent(fmt.Sprintf("%s; retrying in %s", cli.Reason(err), cli.Span(wait)), map[string]any{"event": "failed", "error": cli.Reason(err)})
-	return cli.Pause(ctx, wait)
+	return sleep.For(ctx, wait) == nil
 }
 
 // holdPlaces holds one place after another within a single session. It returns when
@@ -188,15 +201,10 @@ func (s *supervisor) free(ctx context.Context, st session.Store) int {
 // command because of the deadline. A separate goroutine writes the slot's file, so
 // that the command never waits for the store.
 func (in *instance) keep(within context.Context, sess *session.Session) error {
-	written := make(chan struct{})
-	go func() {
-		defer close(written)
-		in.write(within)
-	}()
-	defer func() {
-		close(in.updates)
-		<-written
-	}()
+	var writer sync.WaitGroup
+	writer.Go(func() { in.write(within) })
+	defer writer.Wait()
+	defer close(in.updates)
 	event := in.event("acquired")
 	event["free"] = in.free
 	text := fmt.Sprintf("has slot %d", in.slot.number)
@@ -219,7 +227,7 @@ func (in *instance) keep(within context.Context, sess *session.Session) error {
 		if within.Err() != nil || lost {
 			return nil
 		}
-		wait := in.backoff.Next(time.Since(began), rand.Float64())
+		wait := in.restart.after(time.Since(began))
 		what := fmt.Sprintf("%s exited with status %d", in.argv[0], status)
 		if err != nil {
 			what = err.Error()
@@ -229,7 +237,7 @@ func (in *instance) keep(within context.Context, sess *session.Session) error {
 		in.logEvent(fmt.Sprintf("slot %d: %s; restarting in %s", in.slot.number, what, cli.Span(wait)), event)
 		in.slot.State, in.slot.Pid, in.slot.Exit = slotBackoff, 0, &status
 		in.publish()
-		if !cli.Pause(within, wait) {
+		if sleep.For(within, wait) != nil {
 			return nil
 		}
 		in.slot.Restarts++
@@ -285,7 +293,7 @@ func (in *instance) write(ctx context.Context) {
 	for f := range in.updates {
 		for {
 			_, err := in.place.Txn(ctx, client.Txn{Do: []client.Op{client.SetOp(path, f.encode())}})
-			if err == nil || !line.Transient(err) || len(in.updates) > 0 || !cli.Pause(ctx, cli.RetrySlot) {
+			if err == nil || !line.Transient(err) || len(in.updates) > 0 || sleep.For(ctx, cli.RetryPause) != nil {
 				break
 			}
 		}

@@ -1,10 +1,10 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
@@ -97,12 +97,7 @@ func runRows(ctx context.Context, db session.Store, l line.State, owners cli.Own
 		} else if s.State = SlotFree; s.number > l.Conf.Limit {
 			continue // left over from a larger --count
 		}
-		if r.State == "" {
-			r.State = s.State
-		}
-		if r.Host == "" {
-			r.Host = s.Host
-		}
+		r.State, r.Host = cmp.Or(r.State, s.State), cmp.Or(r.Host, s.Host)
 		r.Slot, r.Since, r.Restarts, r.LastExit = s.number, cli.StampJSON(s.since), s.Restarts, s.Exit
 		rows = append(rows, r)
 	}
@@ -111,9 +106,7 @@ func runRows(ctx context.Context, db session.Store, l line.State, owners cli.Own
 			continue
 		}
 		r := row(e)
-		if r.State == "" {
-			r.State = "standby"
-		}
+		r.State = cmp.Or(r.State, "standby")
 		rows = append(rows, r)
 	}
 	return rows, nil
@@ -137,23 +130,11 @@ func allSlots(slots []slotAt, count int) (all []slotAt) {
 }
 
 func (r *RunJSON) cells() []string {
-	slot, pid, since, exit, token := "-", "-", "-", "-", "-"
-	if r.Slot > 0 {
-		slot = strconv.Itoa(r.Slot)
-	}
-	if r.Pid > 0 {
-		pid = strconv.Itoa(r.Pid)
-	}
-	if at, err := time.Parse(time.RFC3339Nano, r.Since); err == nil {
-		since = cli.Stamp(at)
-	}
+	exit := "-"
 	if r.LastExit != nil {
 		exit = strconv.Itoa(*r.LastExit)
 	}
-	if r.Token > 0 {
-		token = strconv.FormatInt(r.Token, 10)
-	}
 	return []string{
-		cli.Plain(r.Name), slot, r.State, cli.OrDash(cli.Plain(r.Host)), pid, since, strconv.Itoa(r.Restarts), exit, token, cli.OrDash(cli.Plain(r.Who)),
+		cli.Plain(r.Name), numberCell(r.Slot), r.State, cli.Cell(r.Host), numberCell(r.Pid), sinceCell(r.Since), strconv.Itoa(r.Restarts), exit, numberCell(r.Token), cli.Cell(r.Who),
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // A slot is a number that belongs to one holder of a queue. The queue limits the
@@ -123,7 +124,7 @@ func claim(ctx context.Context, st session.Store, name string, p *line.Place, la
 			// with an earlier request whose response was lost.
 		case !line.Transient(err):
 			return slotAt{}, err
-		case !cli.Pause(ctx, cli.RetrySlot):
+		case sleep.For(ctx, cli.RetryPause) != nil:
 			return slotAt{}, ctx.Err()
 		}
 	}
@@ -148,7 +149,7 @@ func claimSlot(ctx context.Context, name string, p *line.Place, s slotAt) (slotA
 		if err == nil || !line.Transient(err) {
 			return s, err
 		}
-		if !cli.Pause(ctx, cli.RetrySlot) {
+		if sleep.For(ctx, cli.RetryPause) != nil {
 			return s, ctx.Err()
 		}
 	}

@@ -13,24 +13,23 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/backoff"
 )
 
 func TestRunBackoff(t *testing.T) {
-	const s = time.Second
-	b := cli.Backoff{First: s, Limit: 6 * s}
-	for i, tt := range []struct {
-		ran    time.Duration
-		random float64
-		want   time.Duration
-	}{
-		{0, 0, s}, {0, 0, 2 * s}, {6 * s, 0, 4 * s}, {0, 0, 6 * s}, {0, 1, 3 * s}, {0, 0.5, 4500 * time.Millisecond},
-		{6*s + 1, 0, s}, {0, 1, s}, {0, 0, 4 * s},
-	} {
-		if got := b.Next(tt.ran, tt.random); got != tt.want {
-			t.Errorf("%d: %v, want %v", i, got, tt.want)
+	synctest.Test(t, func(t *testing.T) {
+		const s = time.Second
+		p := pauses{backoff.Backoff{Min: s, Max: 6 * s}}
+		for i, tt := range []struct{ ran, most time.Duration }{
+			{0, s}, {0, 2 * s}, {6 * s, 4 * s}, {0, 6 * s}, {0, 6 * s}, {6*s + 1, s}, {0, 2 * s}, {0, 4 * s},
+		} {
+			got := p.after(tt.ran)
+			if got < tt.most/2 || got > tt.most {
+				t.Errorf("%d: %v, want %v to %v", i, got, tt.most/2, tt.most)
+			}
+			time.Sleep(got)
 		}
-	}
+	})
 }
 
 func TestRunPickSlot(t *testing.T) {

@@ -186,10 +186,9 @@ func (c *command) redisAgent(ctx context.Context, f *agentFlags) error {
 			db.Close()
 		}
 	}()
-	opts := append([]client.Option{client.WithTimeout(c.Timeout.Limit), client.WithLogger(log)}, c.Options...)
 	cfg.Open = func(ctx context.Context) (session.Store, error) {
 		var err error
-		db, err = client.Open(ctx, c.URI, opts...)
+		db, err = c.Open(ctx, client.WithLogger(log))
 		return db, err
 	}
 	if err := f.listen(&cfg); err != nil {

@@ -23,6 +23,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // demoJSON is the result of the demo.
@@ -112,7 +113,7 @@ func (d *demo) start(ctx context.Context, doozerd, server string) {
 		d.servers[name], err = cluster.StartProcess(filepath.Join(dir, "log"), server, "--bind", host, "--port", port, "--dir", dir, "--replicaof", host, "0")
 		d.check(err)
 		d.t.Cleanup(d.servers[name].Kill)
-		for !d.listens(ctx, addr) && cli.Pause(ctx, time.Millisecond) {
+		for !d.listens(ctx, addr) && sleep.For(ctx, time.Millisecond) == nil {
 			if !d.servers[name].Running() {
 				d.t.Fatalf("%s has exited: %s", server, cluster.Tail(filepath.Join(dir, "log"), 1))
 			}
@@ -160,7 +161,7 @@ func (d *demo) run(ctx context.Context) {
 	var acked []any
 	for id, after, last := 0, 0, time.Now(); after < demoWrites && ctx.Err() == nil; id++ {
 		if rdb.SAdd(ctx, "ids", id).Err() != nil {
-			cli.Pause(ctx, time.Millisecond)
+			_ = sleep.For(ctx, time.Millisecond) // the next step notices if ctx is done
 			continue
 		}
 		acked = append(acked, id)

@@ -151,13 +151,13 @@ func (g *groupJSON) lines() []string {
 // cells returns the row of a node. If the agent is dead, its last report may no
 // longer be true, except for the offset.
 func (g *groupJSON) cells(j *redisJSON) []string {
-	mark, role, lag, link, gate, beat := "", "unknown", "-", "-", "-", "dead"
+	mark, role, lag, link, gate, heartbeat := "", "unknown", "-", "-", "-", "dead"
 	notes := slices.DeleteFunc(slices.Clone(j.notes), func(note string) bool { return len(g.noteNodes(note)) > 1 })
 	if j.Master && j.Alive && j.Role != failover.RoleDown {
 		mark = "*"
 	}
 	if j.Alive {
-		role, link, gate, beat = cli.OrDash(cli.Plain(j.Role)), cli.OrDash(cli.Plain(j.Link)), cli.OrDash(cli.Plain(j.Gate)), "-"
+		role, link, gate, heartbeat = cli.Cell(j.Role), cli.Cell(j.Link), cli.Cell(j.Gate), "-"
 	} else if g.State != stateUnknown {
 		notes = slices.Insert(notes, 0, "its agent is dead")
 	}
@@ -165,10 +165,10 @@ func (g *groupJSON) cells(j *redisJSON) []string {
 		lag = cli.Span(time.Duration(*j.LagMs) * time.Millisecond)
 	}
 	if j.BeatMs != nil {
-		beat = cli.Span(time.Duration(*j.BeatMs) * time.Millisecond)
+		heartbeat = cli.Span(time.Duration(*j.BeatMs) * time.Millisecond)
 	}
 	return []string{
 		mark, cli.Plain(j.Node), role, strconv.FormatInt(j.Offset, 10), lag, link, gate,
-		beat, strconv.FormatInt(j.Epoch, 10), cli.Plain(j.Addr), cli.Plain(strings.Join(notes, "; ")),
+		heartbeat, strconv.FormatInt(j.Epoch, 10), cli.Plain(j.Addr), cli.Plain(strings.Join(notes, "; ")),
 	}
 }

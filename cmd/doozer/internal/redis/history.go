@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -52,7 +53,7 @@ func (c *command) redisHistory(_ context.Context, _ *client.Client, group *failo
 			text += "+"
 		}
 		err := t.Add(histJSON{Group: v.Group, Hist: h, TookMs: took}, strconv.FormatInt(h.Epoch, 10), cli.Stamp(time.UnixMilli(h.Began)),
-			cli.OrDash(cli.Plain(h.From)), cli.Plain(h.To), text, lostText(h), cli.OrDash(cli.Plain(h.Why)))
+			cli.Cell(h.From), cli.Plain(h.To), text, lostText(h), cli.Cell(h.Why))
 		if err != nil {
 			return err
 		}
@@ -62,21 +63,16 @@ func (c *command) redisHistory(_ context.Context, _ *client.Client, group *failo
 
 // lostText summarizes the lost data.
 func lostText(h failover.Hist) string {
-	text := ""
+	var parts []string
 	for _, node := range slices.Sorted(maps.Keys(h.Lost)) {
-		l := h.Lost[node]
-		if text != "" {
-			text += ", "
+		switch l := h.Lost[node]; {
+		case l.Keys > 0:
+			parts = append(parts, fmt.Sprintf("%s: a copy of %d keys", node, l.Keys))
+		case l.Commands < 0:
+			parts = append(parts, fmt.Sprintf("%s: %s, not saved", node, cli.Size(l.Bytes)))
+		default:
+			parts = append(parts, fmt.Sprintf("%s: %d commands", node, l.Commands))
 		}
-		if l.Keys > 0 {
-			text += fmt.Sprintf("%s: a copy of %d keys", cli.Plain(node), l.Keys)
-			continue
-		}
-		if l.Commands < 0 {
-			text += fmt.Sprintf("%s: %s, not saved", cli.Plain(node), cli.Size(l.Bytes))
-			continue
-		}
-		text += fmt.Sprintf("%s: %d commands", cli.Plain(node), l.Commands)
 	}
-	return cli.OrDash(text)
+	return cli.Cell(strings.Join(parts, ", "))
 }

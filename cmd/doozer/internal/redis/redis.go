@@ -16,8 +16,15 @@ import (
 // redisFlags are the flags of all verbs of redis except agent and init.
 type redisFlags struct{ group string }
 
-// addRedis adds the verb redis with its subcommands.
-func (c *command) addRedis(root *cobra.Command) {
+// command is one invocation of a verb of redis.
+type command struct {
+	*cli.Env
+	wide bool // status shows all columns
+}
+
+// Register adds the verb redis with its subcommands.
+func Register(env *cli.Env, root *cobra.Command) {
+	c := &command{Env: env}
 	cmd := c.AddGroup(root, cli.Verb{
 		Use:   "redis VERB",
 		Short: "Manage groups of Redis servers with automatic failover",
@@ -179,16 +186,4 @@ func redisError(err error) error {
 		return cli.Exit(cli.StatusCondition, err)
 	}
 	return err
-}
-
-// command is one invocation of a verb of redis.
-type command struct {
-	*cli.Env
-	wide bool // status shows all columns
-}
-
-// Register adds the verb redis.
-func Register(env *cli.Env, root *cobra.Command) {
-	c := &command{Env: env}
-	c.addRedis(root)
 }

@@ -1,6 +1,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -98,11 +99,8 @@ func (c *command) sendCommand(ctx context.Context, f *redisFlags, cmd failover.C
 			return err
 		}
 		j := masterJSON{
-			Group: v.Group, Node: v.Register.Node, Addr: v.Register.Addr, Epoch: v.Epoch, Prev: before.Register.Node,
+			Group: v.Group, Node: v.Register.Node, Addr: v.Register.Addr, Epoch: v.Epoch, Prev: cmp.Or(before.Register.Node, before.Register.Prev),
 			AskedMs: time.Since(asked).Milliseconds(),
-		}
-		if j.Prev == "" {
-			j.Prev = before.Register.Prev
 		}
 		took := ""
 		if h := len(v.History) - 1; h >= 0 && v.History[h].Epoch > before.Epoch && v.History[h].Ended >= v.History[h].Began {
@@ -118,7 +116,7 @@ func (c *command) sendCommand(ctx context.Context, f *redisFlags, cmd failover.C
 func (c *command) unknownOutcome(ctx context.Context, db *client.Client, cmd failover.Cmd, before failover.View) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askedTimeout)
 	defer cancel()
-	seen := "the store does not respond, so its state is unknown"
+	state := "the store does not respond, so its state is unknown"
 	p := failover.Paths(before.Group)
 	register, err := db.Get(ctx, p.Register())
 	if errors.Is(err, client.ErrNotExist) {
@@ -130,11 +128,11 @@ func (c *command) unknownOutcome(ctx context.Context, db *client.Client, cmd fai
 	}
 	switch {
 	case started:
-		seen = fmt.Sprintf("it started at epoch %d", register.Rev)
+		state = fmt.Sprintf("it started at epoch %d", register.Rev)
 	case errors.Is(err, client.ErrNotExist):
-		seen = "it was withdrawn before an agent started it"
+		state = "it was withdrawn before an agent started it"
 	case err == nil:
-		seen = "it is still waiting for an agent"
+		state = "it is still waiting for an agent"
 	}
-	return fmt.Errorf("%w: %s did not complete within --timeout: %s; see 'doozer redis status'", client.ErrUnknownOutcome, cmd.Verb, seen)
+	return fmt.Errorf("%w: %s did not complete within --timeout: %s; see 'doozer redis status'", client.ErrUnknownOutcome, cmd.Verb, state)
 }

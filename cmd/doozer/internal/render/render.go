@@ -14,6 +14,8 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/internal/usertext"
 )
 
@@ -118,8 +120,8 @@ func (c *command) run(ctx context.Context, args []string, once bool) error {
 // follow renders until ctx is done. It reports each error once, and retries after a
 // change or a delay.
 func (c *command) follow(ctx context.Context, db *client.Client) error {
-	retry := cli.Backoff{First: cli.RetrySlot, Limit: time.Minute}
-	reported := ""
+	retry := backoff.Backoff{Min: cli.RetryPause, Max: time.Minute}
+	failures, reported := 0, ""
 	for {
 		var p *page
 		err := c.UntilReachable(ctx, func() (err error) {
@@ -135,15 +137,16 @@ func (c *command) follow(ctx context.Context, db *client.Client) error {
 				c.Warn(text)
 				reported = text
 			}
-			limit = retry.Next(0, 0)
+			failures++
+			limit = retry.Pause(failures)
 		} else {
-			retry, reported = cli.Backoff{First: retry.First, Limit: retry.Limit}, ""
+			failures, reported = 0, ""
 		}
 		if err := p.awaitChange(limit); err != nil {
 			return err
 		}
 		if c.collect > 0 {
-			cli.Pause(ctx, c.collect)
+			_ = sleep.For(ctx, c.collect) // the next step notices if ctx is done
 		}
 	}
 }

@@ -97,7 +97,12 @@ func ringActions() []ringAction {
 	}
 }
 
-func (c *command) addRing(root *cobra.Command) {
+// command is one invocation of ring.
+type command struct{ *cli.Env }
+
+// Register adds the verb ring.
+func Register(env *cli.Env, root *cobra.Command) {
+	c := &command{env}
 	var flags ringFlags
 	cmd := c.Add(root, cli.Verb{
 		Use:   "ring [NAME [ACTION [ARG]...]]",
@@ -229,7 +234,7 @@ func (c *command) ringNew(ctx context.Context, r *ringCall) error {
 	}
 	c.Writes = true
 	return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-		rev, err := ring.Create(ctx, db, r.name, f, r.flags.options()...)
+		rev, err := ring.Create(ctx, db, r.name, f, client.Message(r.flags.message))
 		if err != nil {
 			return err
 		}
@@ -248,7 +253,7 @@ func (c *command) ringEdit(ctx context.Context, r *ringCall) error {
 		rev, err := ring.Edit(ctx, db, r.name, func(f *ring.File) error {
 			before, after = f.Clone(), f
 			return r.action.edit(r.flags, r.args)(f)
-		}, r.flags.options()...)
+		}, client.Message(r.flags.message))
 		if err != nil {
 			return err
 		}
@@ -257,20 +262,4 @@ func (c *command) ringEdit(ctx context.Context, r *ringCall) error {
 		}
 		return c.PrintRev(rev)
 	})
-}
-
-func (f *ringFlags) options() []client.WriteOption {
-	if f.message == "" {
-		return nil
-	}
-	return []client.WriteOption{client.Message(f.message)}
-}
-
-// command is one invocation of ring.
-type command struct{ *cli.Env }
-
-// Register adds the verb ring.
-func Register(env *cli.Env, root *cobra.Command) {
-	c := &command{env}
-	c.addRing(root)
 }

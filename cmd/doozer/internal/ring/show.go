@@ -143,7 +143,7 @@ func (c *command) printRing(j ringJSON) error {
 	fmt.Fprintln(c.Stdout)
 	t := cli.NewTable(c.Stdout, "node", "state", ">weight", "zone", ">owns", "addr")
 	for _, n := range j.Nodes {
-		addr := cli.Plain(cli.OrDash(n.Addr))
+		addr := cli.Cell(n.Addr)
 		if n.Ref != "" {
 			addr += " (" + cli.Plain(n.Ref) + ")"
 		}
@@ -152,7 +152,7 @@ func (c *command) printRing(j ringJSON) error {
 		if n.Next > 0 {
 			owns += fmt.Sprintf(" +%d slots", n.Next)
 		}
-		if err := t.Add(cli.Plain(n.Name), n.State, weight, cli.Plain(cli.OrDash(n.Zone)), owns, addr); err != nil {
+		if err := t.Add(cli.Plain(n.Name), n.State, weight, cli.Cell(n.Zone), owns, addr); err != nil {
 			return err
 		}
 	}
@@ -222,7 +222,7 @@ func (c *command) ringWho(ctx context.Context, call *ringCall) error {
 
 func (j whoJSON) print(t *cli.Table) error {
 	row := func(role string, o ownerJSON) error {
-		return t.Add(cli.Plain(j.Key), role, cli.Plain(o.Node), cli.Plain(cli.OrDash(o.Addr)))
+		return t.Add(cli.Plain(j.Key), role, cli.Plain(o.Node), cli.Cell(o.Addr))
 	}
 	if len(j.Owners) == 0 {
 		return row("owner", ownerJSON{"-", ""})

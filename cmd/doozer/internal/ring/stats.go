@@ -78,7 +78,7 @@ func (c *command) printPlan(before, after *ring.Ring) error {
 		if m.Parts > 0 {
 			parts = strconv.Itoa(m.Parts)
 		}
-		if err := t.Add(cli.Plain(cli.OrDash(m.From)), cli.Plain(cli.OrDash(m.To)), percent(m.Share), parts); err != nil {
+		if err := t.Add(cli.Cell(m.From), cli.Cell(m.To), percent(m.Share), parts); err != nil {
 			return err
 		}
 	}

@@ -218,7 +218,7 @@ func (c *command) addFlagLs(root *cobra.Command) {
 						return err
 					}
 					j := flagOf(f)
-					if err := l.Add(j, cli.Plain(j.Name), cli.OrDash(cli.Plain(string(f.Value))), cli.Stamp(f.Time), cli.OrDash(cli.Plain(f.Author))); err != nil {
+					if err := l.Add(j, cli.Plain(j.Name), cli.Cell(string(f.Value)), cli.Stamp(f.Time), cli.Cell(f.Author)); err != nil {
 						return err
 					}
 				}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"syscall"
 	"time"
 	_ "time/tzdata" // for machines without a database of time zones
@@ -138,9 +137,7 @@ func (f *onceFlags) schedule() (once.Schedule, error) {
 	if f.every != 0 {
 		ttl = min(max(f.every, session.DefaultTTL), ttl)
 	}
-	if f.ttl == 0 {
-		f.ttl = ttl
-	}
+	f.ttl = cmp.Or(f.ttl, ttl)
 	if f.at == "" && f.cron == "" {
 		s, err := once.Period(f.every)
 		if err != nil {
@@ -241,12 +238,7 @@ func (p *periodic) attempt(ctx context.Context, a *once.Attempt) error {
 		Hold: lk, TTL: p.ttl, Signals: signals, Stop: ctx.Done(),
 		Command: runner.Command{
 			Path: p.path, Args: p.argv, Grace: p.grace, OutputTail: outputTail,
-			Env: []string{
-				"DOOZER_URI=" + p.Target(),
-				"DOOZER_LOCK_NAME=" + name,
-				"DOOZER_LOCK_TOKEN=" + strconv.FormatInt(lk.Token(), 10),
-				"DOOZER_LOCK_PATH=" + lk.Path(),
-			},
+			Env: p.LockEnv(name, lk.Path(), lk.Token()),
 		},
 	})
 	a.Output = string(exit.Output)

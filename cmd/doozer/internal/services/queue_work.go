@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // worker runs a command for each job of a queue.
@@ -128,15 +130,13 @@ func (w *worker) perform(ctx context.Context, job *queue.Job, guard *runner.Guar
 	defer time.AfterFunc(job.TTR, func() { stop(errLate) }).Stop()
 	defer context.AfterFunc(job.Context(), func() { stop(context.Cause(job.Context())) })()
 	defer context.AfterFunc(ctx, func() {
-		if cli.Pause(running, w.grace) {
+		if sleep.For(running, w.grace) == nil {
 			stop(ctx.Err())
 		}
 	})()
-	exited, extended := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(extended)
-		w.extend(exited, job, guard)
-	}()
+	exited := make(chan struct{})
+	var extending sync.WaitGroup
+	extending.Go(func() { w.extend(exited, job, guard) })
 	exit, err := guard.Run(runner.Job{
 		Hold: job, TTL: min(w.ttl, job.TTR), Stop: running.Done(),
 		Command: runner.Command{
@@ -145,7 +145,7 @@ func (w *worker) perform(ctx context.Context, job *queue.Job, guard *runner.Guar
 		},
 	})
 	close(exited)
-	<-extended
+	extending.Wait()
 	if err == nil {
 		err = exit.Err()
 		if stopped := context.Cause(running); err != nil && stopped != nil {

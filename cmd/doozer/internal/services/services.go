@@ -35,22 +35,14 @@ func Register(env *cli.Env, root *cobra.Command) {
 // withSession calls fn with a session. It waits for a store that is not running
 // yet, for example at boot. --timeout limits each request, but not fn.
 func (c *command) withSession(ctx context.Context, ttl time.Duration, fn func(db *client.Client, s *session.Session) error, opts ...session.Option) error {
-	db, err := c.OpenWaiting(ctx, append([]client.Option{client.WithTimeout(c.Timeout.Limit)}, c.Options...)...)
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	var s *session.Session
-	err = c.UntilReachable(ctx, func() (err error) {
-		s, err = session.Open(ctx, db, append(opts, session.TTL(ttl))...)
-		return err
-	})
+	db, s, err := c.OpenSession(ctx, -1, append(opts, session.TTL(ttl))...)
 	if errors.Is(err, session.ErrBadTTL) {
 		return cli.AsUsage(err)
 	}
 	if err != nil {
 		return err
 	}
+	defer db.Close()
 	defer s.Close()
 	return usage(fn(db, s))
 }

@@ -2,6 +2,7 @@ package tree
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"iter"
 	"strings"
@@ -60,7 +61,7 @@ func compare(a, b source) iter.Seq2[Difference, error] {
 		defer right.stop()
 		for {
 			if left.err != nil || right.err != nil {
-				yield(Difference{}, firstOf(left.err, right.err))
+				yield(Difference{}, cmp.Or(left.err, right.err))
 				return
 			}
 			d := Difference{}
@@ -86,13 +87,6 @@ func compare(a, b source) iter.Seq2[Difference, error] {
 			}
 		}
 	}
-}
-
-func firstOf(a, b error) error {
-	if a != nil {
-		return a
-	}
-	return b
 }
 
 // cursor points to one file of a source.

@@ -43,9 +43,9 @@ type Present struct {
 	File *client.File // without its value; nil if it does not exist
 }
 
-// Look looks up the paths of files, and compares the existing values with those in
+// Lookup looks up the paths of files, and compares the existing values with those in
 // files.
-func Look(ctx context.Context, db *client.Client, files []client.File) ([]Present, error) {
+func Lookup(ctx context.Context, db *client.Client, files []client.File) ([]Present, error) {
 	found := make([]Present, len(files))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(maxReads)
@@ -109,7 +109,7 @@ func (l *Loader) Flush(ctx context.Context) error {
 		return nil
 	}
 	for range maxTries {
-		found, err := Look(ctx, l.db, l.files)
+		found, err := Lookup(ctx, l.db, l.files)
 		if err != nil {
 			return err
 		}

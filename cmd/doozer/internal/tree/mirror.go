@@ -41,7 +41,7 @@ func (c Changes) files() (files []client.File) {
 // Plan returns the changes that db does not have yet.
 func (c Changes) Plan(ctx context.Context, db *client.Client) (Plan, error) {
 	files := c.files()
-	found, err := Look(ctx, db, files)
+	found, err := Lookup(ctx, db, files)
 	if err != nil {
 		return nil, err
 	}

@@ -1,0 +1,108 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session"
+)
+
+// WithClient runs fn with a client of the store. --timeout limits the whole call.
+func (c *Env) WithClient(ctx context.Context, fn func(ctx context.Context, db *client.Client) error, opts ...client.Option) error {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
+	defer cancel()
+	return c.WithCalls(ctx, fn, opts...)
+}
+
+// WithCalls is like WithClient, but --timeout limits each call instead of all calls
+// together.
+func (c *Env) WithCalls(ctx context.Context, fn func(ctx context.Context, db *client.Client) error, opts ...client.Option) error {
+	opening, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
+	defer cancel()
+	db, err := client.Open(opening, c.URI, c.clientOptions(opts...)...)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	return fn(ctx, db)
+}
+
+// WithUnbounded is like WithClient, but for verbs that wait for changes. They also
+// wait until the store is reachable, because they may be started while the machine
+// boots. --timeout limits them only if the user set it.
+func (c *Env) WithUnbounded(ctx context.Context, fn func(ctx context.Context, db *client.Client) error, opts ...client.Option) error {
+	ctx, cancel := c.IfTimeoutGiven(ctx)
+	defer cancel()
+	var db *client.Client
+	err := c.UntilReachable(ctx, func() (err error) {
+		db, err = client.Open(ctx, c.URI, c.clientOptions(opts...)...)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	return fn(ctx, db)
+}
+
+// IfTimeoutGiven returns a context that --timeout limits only if the user set it.
+func (c *Env) IfTimeoutGiven(ctx context.Context) (context.Context, context.CancelFunc) {
+	if c.Timeout.Given {
+		return context.WithTimeout(ctx, c.Timeout.Limit)
+	}
+	return context.WithCancel(ctx)
+}
+
+// OpenOther returns a client of a second store. target has the format of -a, and
+// flag is the flag that it came from.
+func (c *Env) OpenOther(ctx context.Context, flag, target string) (*client.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
+	defer cancel()
+	db, err := client.Open(ctx, withPorts(target), c.clientOptions()...)
+	if errors.Is(err, client.ErrBadTarget) {
+		return nil, Usagef("%s %s: %s", flag, target, Reason(err))
+	}
+	if err != nil {
+		return nil, Exit(StatusError, fmt.Errorf("%s %s: %s", flag, target, Reason(err)))
+	}
+	return db, nil
+}
+
+// clientOptions adds the options that all clients have. Requests to a single node
+// go to the node that the user named.
+func (c *Env) clientOptions(opts ...client.Option) []client.Option {
+	return append(append(opts, client.WithTimeout(c.Timeout.Limit), client.WithTargetFirst()), c.Options...)
+}
+
+// Open is like client.Open for the store of this invocation. --timeout limits each call.
+func (c *Env) Open(ctx context.Context, opts ...client.Option) (*client.Client, error) {
+	return client.Open(ctx, c.URI, append(append(opts, client.WithTimeout(c.Timeout.Limit)), c.Options...)...)
+}
+
+// OpenSession opens a client and a session, which the caller must close. For each of
+// them, it waits up to wait for a store that is not reachable. A negative wait means
+// until ctx is done.
+func (c *Env) OpenSession(ctx context.Context, wait time.Duration, opts ...session.Option) (db *client.Client, s *session.Session, err error) {
+	retry := func(open func() error) error {
+		if wait == 0 {
+			return open()
+		}
+		if wait < 0 {
+			return c.UntilReachable(ctx, open)
+		}
+		limited, cancel := context.WithTimeout(ctx, wait)
+		defer cancel()
+		return c.UntilReachable(limited, open)
+	}
+	if err := retry(func() error { db, err = c.Open(ctx); return err }); err != nil {
+		return nil, nil, err
+	}
+	if err := retry(func() error { s, err = session.Open(ctx, db, opts...); return err }); err != nil {
+		db.Close()
+		return nil, nil, err
+	}
+	return db, s, nil
+}
