@@ -5,7 +5,4 @@
 // dump --follow prints a stream of steps (steps.go), which load applies to a copy
 // (copy.go). Neither keeps state: after a restart, the stream begins with all files,
 // and load writes the differences.
-//
-// The verb archive starts goroutines. So does load, to read its input and to serve
-// metrics.
 package archive

@@ -64,8 +64,8 @@ machine that has the slot, since when, the number of restarts and the last exit 
 The machines that are standing by follow.`
 
 // addRun adds the verb run. It is a semaphore with --count holders, each of which
-// keeps running the command. run_slot.go numbers the holders, and run_keep.go runs
-// the command.
+// keeps running the command. Slots number the holders, and a supervisor runs the
+// command.
 func (c *command) addRun(root *cobra.Command) {
 	var flags runFlags
 	cmd := c.Add(root, cli.Verb{

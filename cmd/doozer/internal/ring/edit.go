@@ -8,7 +8,6 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-// Functions that build the changes of a ring from arguments and flags.
 
 // weightFlag is a weight; 0 means not given.
 type weightFlag ring.Weight
