@@ -93,3 +93,13 @@ func (n *Node) JoinAgain(by *Node) {
 // FindBy makes the node start with --join and the client address of other, instead
 // of --cluster.
 func (n *Node) FindBy(other *Node) { n.join = n.c.URI(other) }
+
+// Beside starts a separate cluster of one node in dir, with the same program and
+// settings. prepare can fill the node's data directory before the node starts.
+func (c *Cluster) Beside(dir string, prepare func(*Node)) *Cluster {
+	c.t.Helper()
+	o := c.opts
+	o.Dir, o.Nodes, o.Proxy, o.LoseReply = dir, 1, false, nil
+	o.BeforeStart = func(other *Cluster) { prepare(other.Nodes()[0]) }
+	return Start(c.t, o)
+}

@@ -1,3 +1,4 @@
+// Package watches implements streams with many watches for the fake nodes of tests.
 package watches
 
 import (

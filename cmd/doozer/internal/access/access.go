@@ -1,6 +1,10 @@
+// Package access has the verbs that manage the rights of clients. All are
+// subcommands of access. Rules are files below /ctl/access. These verbs and the
+// nodes parse them with package server/access. A node rejects malformed rules.
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -284,4 +288,23 @@ func checkRight(may access.Permit, right string, g *store.Glob) *store.Error {
 		return may.Read(g.String())
 	}
 	return may.Whole(g)
+}
+
+// warnUnreached names the nodes that may not know a rule's removal: a node without
+// contact to the majority serves local reads by the last rules that it has.
+func (c *command) warnUnreached(ctx context.Context, db *client.Client) {
+	nodes, err := db.Status(ctx)
+	if err != nil {
+		return // the removal itself succeeded
+	}
+	var names []string
+	for _, n := range nodes {
+		if !n.Reachable {
+			names = append(names, cmp.Or(n.Name, n.Addr))
+		}
+	}
+	if names != nil {
+		c.Warn("no response from node " + strings.Join(names, ", ") +
+			": if it still runs, it serves local reads by the old rules until it reaches a majority; after a theft, stop it")
+	}
 }

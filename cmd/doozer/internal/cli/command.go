@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -49,4 +50,29 @@ func (c *Env) LockEnv(name, path string, token int64) []string {
 		"DOOZER_LOCK_TOKEN=" + strconv.FormatInt(token, 10),
 		"DOOZER_LOCK_PATH=" + path,
 	}
+}
+
+// FindServer returns the absolute path of doozerd, in the directory of this program or
+// in PATH.
+func (c *Env) FindServer() (path string, ok bool) {
+	var dirs []string
+	if self, err := os.Executable(); err == nil {
+		dirs = append(dirs, filepath.Dir(self))
+		if real, err := filepath.EvalSymlinks(self); err == nil {
+			dirs = append(dirs, filepath.Dir(real))
+		}
+	}
+	return c.FindProgram("doozerd", dirs...)
+}
+
+// FindProgram returns the absolute path of a program in one of dirs, or in PATH.
+func (c *Env) FindProgram(name string, dirs ...string) (path string, ok bool) {
+	for _, dir := range append(dirs, filepath.SplitList(c.Getenv("PATH"))...) {
+		if abs, err := filepath.Abs(filepath.Join(dir, name)); err == nil {
+			if _, err := exec.LookPath(abs); err == nil {
+				return abs, true
+			}
+		}
+	}
+	return "", false
 }

@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"runtime"
+	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -126,4 +128,71 @@ func quoteHint(names []string) string {
 		return fmt.Sprintf(" (put %s in quotes, or the shell splits it)", last)
 	}
 	return ""
+}
+
+func (c *Env) addHelp(root *cobra.Command) {
+	var all bool
+	help := &cobra.Command{
+		Use:         "help [VERB]",
+		Short:       "Explain a verb",
+		Long:        "Help explains a verb, as VERB --help does. Without a verb, it lists the common ones.",
+		Example:     "  doozer help watch\n  doozer help --all",
+		Annotations: map[string]string{"exit": "  0   done\n  64  no such verb"},
+		RunE: func(_ *cobra.Command, args []string) error {
+			if all {
+				root.Annotations[allVerbs] = "yes"
+			}
+			return c.help(root, args)
+		},
+	}
+	help.Flags().BoolVar(&all, "all", false, "list all verbs, each with a description")
+	root.SetHelpCommand(help)
+}
+
+func (c *Env) help(root *cobra.Command, args []string) error {
+	cmd, rest, err := root.Find(args)
+	if err != nil {
+		return err
+	}
+	if cmd == root && len(rest) > 0 {
+		return unknownVerb(root, rest)
+	}
+	cmd.InitDefaultHelpFlag()
+	cmd.InitDefaultVersionFlag()
+	return cmd.Help()
+}
+
+// Version is the build information that the Go toolchain embeds in the program.
+type Version struct {
+	Version string `json:"version"`
+	Commit  string `json:"commit,omitempty"`
+	Go      string `json:"go"`
+	OS      string `json:"os"`
+	Arch    string `json:"arch"`
+}
+
+// ThisVersion returns the version of this program.
+func ThisVersion() Version {
+	v := Version{Version: "unknown", Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return v
+	}
+	if info.Main.Version != "" {
+		v.Version = info.Main.Version
+	}
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" {
+			v.Commit = s.Value
+		}
+	}
+	return v
+}
+
+func (v Version) String() string {
+	s := fmt.Sprintf("doozer %s (%s %s/%s", v.Version, v.Go, v.OS, v.Arch)
+	if v.Commit != "" {
+		s += ", commit " + v.Commit
+	}
+	return s + ")"
 }

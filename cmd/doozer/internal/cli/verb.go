@@ -2,9 +2,13 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
 )
 
 // Verb describes a verb of the program.
@@ -49,4 +53,72 @@ func (c *Env) AddGroup(root *cobra.Command, v Verb) *cobra.Command {
 	v.Args = cobra.ArbitraryArgs
 	v.Run = func(_ context.Context, cmd *cobra.Command, given []string) error { return UnknownVerbOf(cmd, given) }
 	return c.Add(root, v)
+}
+
+// CompletePath completes the path of a file. It reads the local state of one node,
+// and returns nothing if the node does not respond within completionTimeout.
+func (c *Env) CompletePath(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	dir := typed[:strings.LastIndexByte(typed, '/')+1]
+	if dir == "" {
+		return []string{"/"}, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+	}
+	c.Timeout = TimeoutFlag{Limit: completionTimeout}
+	var found []string
+	err := c.WithClient(cmd.Context(), func(ctx context.Context, db *client.Client) error {
+		entries, err := db.List(ctx, DirPath(dir), client.Local())
+		for _, e := range entries {
+			path := dir + NameOf(e)
+			if strings.HasPrefix(path, typed) && len(found) < maxCompletions {
+				found = append(found, path)
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	directive := cobra.ShellCompDirectiveNoFileComp
+	if len(found) == 1 && strings.HasSuffix(found[0], "/") {
+		directive |= cobra.ShellCompDirectiveNoSpace
+	}
+	return found, directive
+}
+
+// NameOf returns the last element of an entry's path, with a trailing slash for a
+// directory.
+func NameOf(e client.Info) string {
+	name := e.Path[strings.LastIndexByte(e.Path, '/')+1:]
+	if e.IsDir {
+		name += "/"
+	}
+	return name
+}
+
+// DirPath returns the path of a directory without its trailing slash.
+func DirPath(dir string) string {
+	if dir == "/" {
+		return dir
+	}
+	return strings.TrimSuffix(dir, "/")
+}
+
+// CheckGlob returns an error if glob is the name of a directory, because it then
+// matches no file. It ignores errors of the store: the verb's own calls report them.
+func CheckGlob(ctx context.Context, db *client.Client, glob string, opts ...client.ReadOption) error {
+	if strings.ContainsAny(glob, "*?") {
+		return nil
+	}
+	// Unlike Stat, Get needs no rights besides those for the glob.
+	if _, err := db.Get(ctx, glob, opts...); errors.Is(err, client.ErrIsDir) {
+		return fmt.Errorf("this is a directory; %s", useGlob(glob))
+	}
+	return nil
+}
+
+// useGlob returns the advice for a directory in the place of a glob.
+func useGlob(dir string) string {
+	return fmt.Sprintf("to match the files below it, use '%s/**'", strings.TrimRight(dir, "/"))
 }

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"time"
 
@@ -90,4 +91,114 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 		return err
 	}
 	return found.err()
+}
+
+// Scripts rely on the JSON names here and in all *JSON types. Add fields, but never
+// change any. Fields without omitempty are printed even if they are 0 or empty, so
+// that scripts need not check whether they exist.
+
+// HealthJSON is the output of status -o json.
+type HealthJSON struct {
+	// OK is true if the exit status is 0.
+	OK        bool       `json:"ok"`
+	Cluster   string     `json:"cluster"`
+	Epoch     uint64     `json:"epoch"`
+	Leader    uint64     `json:"leader"` // id; 0 if there is none
+	Reachable int        `json:"reachable"`
+	Majority  bool       `json:"majority"`
+	Nodes     []nodeJSON `json:"nodes"`
+	// UnreachedLeader is the id of a leader that other nodes can reach, but this
+	// client can't.
+	UnreachedLeader uint64 `json:"unreached_leader,omitempty"`
+	// Others are the other clusters to which responding nodes belong.
+	Others []HealthJSON `json:"other_clusters,omitempty"`
+}
+
+// nodeJSON is the state of one node. If the node is not reachable, only its
+// identity, the error, Voter and Trouble are set.
+type nodeJSON struct {
+	ID        uint64 `json:"id"`
+	Name      string `json:"name"`
+	Addr      string `json:"addr"`
+	Reachable bool   `json:"reachable"`
+	Error     string `json:"error,omitempty"`
+	Role      string `json:"role,omitempty"`
+	Leader    bool   `json:"leader"`
+	Voter     bool   `json:"voter"`
+	NotReady  string `json:"not_ready,omitempty"`
+	// Warning asks the operator to act.
+	Warning string `json:"warning,omitempty"`
+	// Trouble describes the problems with this node that other nodes report.
+	Trouble    string `json:"trouble,omitempty"`
+	Version    string `json:"version,omitempty"`
+	Started    string `json:"started,omitempty"`
+	Clock      string `json:"clock,omitempty"`
+	Rev        int64  `json:"rev"`
+	Oldest     int64  `json:"oldest"`
+	Lag        int64  `json:"lag"`
+	AgeMS      int64  `json:"age_ms"`
+	Hash       string `json:"hash,omitempty"`
+	DBSize     int64  `json:"db_size"`
+	LogSize    int64  `json:"log_size"`
+	DiskFree   int64  `json:"disk_free,omitempty"`
+	Files      int64  `json:"files"`
+	Watchers   int64  `json:"watchers"`
+	Clients    int64  `json:"clients"`
+	Term       uint64 `json:"term"`
+	Applied    uint64 `json:"applied_index"`
+	Commit     uint64 `json:"commit_index"`
+	Last       uint64 `json:"last_index"`
+	Checkpoint uint64 `json:"checkpoint_index"`
+}
+
+func (h *health) json() HealthJSON {
+	j := HealthJSON{
+		OK: h.majority && h.leader != 0, Leader: h.leader, Reachable: h.reachable, Majority: h.majority,
+		Nodes: []nodeJSON{}, UnreachedLeader: h.unreached,
+	}
+	if h.reference != nil {
+		j.Cluster, j.Epoch = hex.EncodeToString(h.reference.ClusterID), h.reference.Epoch
+	}
+	for _, n := range h.nodes {
+		node := nodeJSON{ID: n.ID, Name: n.Name, Addr: n.Addr, Reachable: n.Reachable, Voter: h.voters[n.ID], Trouble: h.reportedTrouble(n)}
+		if n.Reachable {
+			node.fill(h, n)
+		} else {
+			node.Error = trouble(n)
+		}
+		j.Nodes = append(j.Nodes, node)
+	}
+	return j
+}
+
+// fill sets the fields that a node reports about itself.
+func (j *nodeJSON) fill(h *health, n client.NodeStatus) {
+	j.Role, j.Leader, j.NotReady, j.Version = string(n.Role), n.ID == h.leader, n.NotReady, n.Version
+	j.Started, j.Rev, j.Oldest, j.Lag = cli.StampJSON(n.Started), n.Rev, n.Oldest, h.lag(n)
+	j.AgeMS, j.Hash, j.DBSize, j.LogSize = n.Age.Milliseconds(), cli.HashText(n.Hash), n.DBSize, n.LogSize
+	j.Files, j.Watchers, j.Clients = n.Files, n.Watchers, n.Clients
+	j.Warning, j.DiskFree, j.Clock = n.Warning, n.DiskFree, cli.StampJSON(n.Clock)
+	j.Term, j.Applied, j.Commit, j.Last, j.Checkpoint = n.Term, n.AppliedIndex, n.CommitIndex, n.LastIndex, n.CheckpointIndex
+}
+
+// addCheck adds the cheapest check that the store accepts writes: a command that is
+// committed like a write and changes nothing.
+func (c *command) addCheck(root *cobra.Command) {
+	c.Add(root, cli.Verb{
+		Use:     "check",
+		Aliases: []string{"nop"},
+		Short:   "Check that the cluster accepts writes",
+		Long: `Check sends a command that a majority of the nodes must store, as they do for a write,
+but that changes nothing. If it succeeds, the cluster accepts writes. It prints nothing.`,
+		Examples: []string{
+			"doozer --timeout 2s check || echo 'the cluster accepts no writes' >&2",
+		},
+		Args: cli.Args(),
+		Exit: cli.ExitPlain,
+		Run: func(ctx context.Context, _ *cobra.Command, _ []string) error {
+			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+				return db.Nop(ctx)
+			})
+		},
+	})
 }

@@ -116,3 +116,98 @@ func longRow(rev, length int64, time, name string) []string {
 	}
 	return []string{revText, strconv.FormatInt(length, 10), time, name}
 }
+
+// globHelp explains globs in the help of verbs that accept one.
+const globHelp = `In a glob, ? matches one character of a name, * any number of them, and ** any number of
+characters including slashes. Put the glob in quotes, so that the shell does not expand
+it. '/app/**' matches all files below /app. The name of a directory is an error.`
+
+// findFlags are the flags of find.
+type findFlags struct {
+	cli.ReadFlags
+	long   bool
+	values bool
+}
+
+// addFind adds the verb find. It reads and prints page by page, all at the rev of
+// the first page. If that rev drops out of the history in the meantime, find fails
+// after some output. It fetches values only if it prints them.
+func (c *command) addFind(root *cobra.Command) {
+	var flags findFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:      "find GLOB",
+		Synonyms: []string{"tree"},
+		Short:    "List the files that match a glob",
+		Long: `Find prints the paths of the files that match a glob, one per line in byte order, all at
+the same rev. It also succeeds if no file matches. With --values it prints each file in
+the format of watch, and with -o json one object per line.
+
+` + globHelp,
+		Examples: []string{
+			"doozer find '/app/**'",
+			"doozer find -l '/**/owner'",
+			"doozer find '/app/*' --values -o json",
+		},
+		Args: cli.Args("GLOB"),
+		Exit: cli.ExitPlain,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			c.Subject = args[0]
+			if flags.long && flags.values {
+				return cli.Usagef("--long and --values can't be combined")
+			}
+			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+				return c.find(ctx, db, args[0], &flags)
+			})
+		},
+	})
+	cmd.Flags().BoolVarP(&flags.long, "long", "l", false, "print rev, length, time and path")
+	cmd.Flags().BoolVar(&flags.values, "values", false, "also print the values")
+	flags.Add(cmd)
+}
+
+// find prints files as their pages arrive. After an error the output is incomplete,
+// and the exit status reports it.
+func (c *command) find(ctx context.Context, db *client.Client, glob string, flags *findFlags) error {
+	var from cli.LocalRead
+	opts := flags.Options(&from)
+	if !flags.values {
+		opts = append(opts, client.NoValues())
+	}
+	t := newLongTable(c)
+	none := true
+	for f, err := range db.Walk(ctx, glob, opts...) {
+		if err != nil {
+			_ = t.Flush()
+			return err
+		}
+		none = false
+		if err := c.printFound(t, f, flags); err != nil {
+			return err
+		}
+	}
+	if none {
+		if err := cli.CheckGlob(ctx, db, glob, flags.Options(&cli.LocalRead{})...); err != nil {
+			return err
+		}
+	}
+	c.ReportAge(&from)
+	return t.Flush()
+}
+
+// printFound prints one file of find.
+func (c *command) printFound(t *cli.Table, f client.File, flags *findFlags) error {
+	switch {
+	case c.Format == cli.FormatJSON && flags.values:
+		return cli.PrintJSON(c.Stdout, getJSON{fileJSON: newFileJSON(f), ValueJSON: cli.NewValueJSON(f.Value)})
+	case c.Format == cli.FormatJSON && flags.long:
+		return cli.PrintJSON(c.Stdout, newInfoJSON(infoOf(f)))
+	case c.Format == cli.FormatJSON:
+		return cli.PrintJSON(c.Stdout, newFileJSON(f))
+	case flags.values:
+		return printEvent(c.Stdout, cli.FormatText, client.Event{File: f})
+	case flags.long:
+		return t.Add(longRow(f.Rev, f.Len, cli.Stamp(f.Time), f.Path)...)
+	}
+	_, err := c.Stdout.WriteString(f.Path + "\n")
+	return err
+}

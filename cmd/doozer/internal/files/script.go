@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/txnjson"
 )
 
 // parseScript parses a transaction in lines of this form:
@@ -185,4 +186,26 @@ func describeOddity(value string) string {
 		return "is not UTF-8 and is written unchanged; check the encoding of the input"
 	}
 	return ""
+}
+
+// parseJSON parses the input of txn --json, which is one object. note is called
+// with a warning for each probable mistake.
+func parseJSON(input []byte, note func(string)) (client.Txn, error) {
+	var t client.Txn
+	in, err := txnjson.Parse(input, note)
+	if err != nil {
+		return t, err
+	}
+	for _, c := range in.If {
+		if c.Missing {
+			t.If = append(t.If, client.Missing(c.Path))
+		} else {
+			t.If = append(t.If, client.Unchanged(c.Path, c.Rev))
+		}
+	}
+	for _, o := range in.Do {
+		t.Do = append(t.Do, client.Op{Path: o.Path, Value: o.Value, Del: o.Del})
+	}
+	t.Message = in.Message
+	return t, nil
 }

@@ -1,7 +1,9 @@
 package files
 
 import (
+	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -177,4 +179,119 @@ func (c *command) printChange(_ context.Context, ev client.Event) error {
 		return err
 	}
 	return c.Stdout.Flush()
+}
+
+// hintFrom warns if --from is far ahead of the store's current rev.
+func (c *command) hintFrom(ctx context.Context, db *client.Client, from int64, opts ...client.ReadOption) {
+	if rev, err := db.Rev(ctx, opts...); err == nil && from > rev+1 {
+		c.Warn(fmt.Sprintf("the store is at rev %d so far; waiting for changes from rev %d on", rev, from))
+	}
+}
+
+// recordHelp explains the output of watch and wait.
+const recordHelp = `The output for a change is
+
+    PATH REV set|del LEN
+    VALUE
+
+LEN is the number of bytes in VALUE, which may contain newlines. After del it is 0. With
+-o json, each change is one object on one line.`
+
+// addWait adds the verb wait. It is watch for a single change, with two
+// differences. It does not resync: a --from before the start of the history is an
+// error, because the first change may be missing from the history. And if --timeout
+// expires, the status is 2, because there is no change to print.
+func (c *command) addWait(root *cobra.Command) {
+	var from cli.RevFlag
+	cmd := c.Add(root, cli.Verb{
+		Use:   "wait GLOB",
+		Short: "Wait for a change of the files that match a glob",
+		Long: `Wait prints the next change of a file that matches a glob, and exits. With --from R, it
+prints the first change at rev R or later, which may already have happened. To miss no
+change, use the rev after the last change that you have seen. Wait has no time limit
+unless you set --timeout. It also waits for a store that is not running yet.
+
+` + recordHelp + "\n\n" + globHelp,
+		Examples: []string{
+			"doozer wait /app/config",
+			"doozer wait '/jobs/*/done' --from 121 --timeout 1m",
+		},
+		Args: cli.Args("GLOB"),
+		Exit: cli.ExitPlain,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			c.Subject = args[0]
+			within, cancel := c.UntilUnread(ctx)
+			defer cancel()
+			err := c.WithUnbounded(within, func(ctx context.Context, db *client.Client) error {
+				if err := cli.CheckGlob(ctx, db, args[0], client.Local()); err != nil {
+					return err
+				}
+				ev, err := db.Wait(ctx, args[0], int64(from))
+				if err != nil {
+					return c.waitError(ctx, err)
+				}
+				return printEvent(c.Stdout, c.Format, ev)
+			})
+			if within.Err() != nil && ctx.Err() == nil {
+				return nil // the reader of stdout is gone
+			}
+			return err
+		},
+	})
+	cmd.Flags().Var(&from, "from", "print the first change at this rev or later")
+}
+
+// errNoChange reports that --timeout has expired.
+var errNoChange = errors.New("no change within --timeout")
+
+// waitError returns errNoChange if ctx has reached its deadline, unless the store
+// is unreachable.
+func (c *command) waitError(ctx context.Context, err error) error {
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) && !errors.Is(err, client.ErrUnreachable) {
+		return errNoChange
+	}
+	return err
+}
+
+// Names for the kind of a change, in text output, JSON and DOOZER_KIND.
+const (
+	kindSet = "set"
+	kindDel = "del"
+)
+
+func kindOf(ev client.Event) string {
+	if ev.Del {
+		return kindDel
+	}
+	return kindSet
+}
+
+// eventJSON is a change with its value.
+type eventJSON struct {
+	Path    string `json:"path"`
+	Rev     int64  `json:"rev"`
+	Kind    string `json:"kind"`
+	Time    string `json:"time"`
+	Author  string `json:"author"`
+	Message string `json:"message"`
+	cli.ValueJSON
+}
+
+// printEvent writes one change. As text it is PATH REV set|del LEN LF VALUE LF. LEN
+// makes it possible to parse any value, and the last three words of the first line
+// are never part of the path. As JSON it is one object on one line.
+func printEvent(out *bufio.Writer, format cli.FormatFlag, ev client.Event) error {
+	if format == cli.FormatJSON {
+		j := eventJSON{
+			Path: ev.Path, Rev: ev.Rev, Kind: kindOf(ev), Time: cli.StampJSON(ev.Time),
+			Author: ev.Author, Message: ev.Message,
+		}
+		if !ev.Del {
+			j.ValueJSON = cli.NewValueJSON(ev.Value)
+		}
+		return cli.PrintJSON(out, j)
+	}
+	fmt.Fprintf(out, "%s %d %s %d\n", ev.Path, ev.Rev, kindOf(ev), len(ev.Value))
+	out.Write(ev.Value)
+	return out.WriteByte('\n')
 }

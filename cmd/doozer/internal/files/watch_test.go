@@ -1,6 +1,7 @@
 package files
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -214,4 +216,77 @@ func TestWatchers(t *testing.T) {
 	next.Expect(t, fmt.Sprintf("/w/b %d set 1\nx\n", base+2))
 	child.Expect(t, fmt.Sprintf("/w/b %d set x\n/w/a %d del \n", base+2, base+2))
 	child.End(t)
+}
+
+func TestPrintEvent(t *testing.T) {
+	at := time.Date(2026, 1, 2, 4, 4, 5, 600, time.FixedZone("", 3600))
+	file := client.File{Path: "/a b", Value: []byte("x\ny"), Rev: 7, Time: at, Author: "me", Message: "<why>"}
+	tests := []struct {
+		name, text, json string
+		ev               client.Event
+	}{
+		{"set", "/a b 7 set 3\nx\ny\n",
+			`{"path":"/a b","rev":7,"kind":"set","time":"2026-01-02T03:04:05.0000006Z","author":"me","message":"<why>","value":"x\ny"}` + "\n",
+			client.Event{File: file}},
+		{"empty", "/a 1 set 0\n\n",
+			`{"path":"/a","rev":1,"kind":"set","time":"","author":"","message":"","value":""}` + "\n",
+			client.Event{File: client.File{Path: "/a", Rev: 1}}},
+		{"binary", "/a 1 set 2\n\xff\x00\n",
+			`{"path":"/a","rev":1,"kind":"set","time":"","author":"","message":"","value_base64":"/wA="}` + "\n",
+			client.Event{File: client.File{Path: "/a", Rev: 1, Value: []byte("\xff\x00")}}},
+		{"del", "/a 2 del 0\n\n",
+			`{"path":"/a","rev":2,"kind":"del","time":"","author":"","message":""}` + "\n",
+			client.Event{File: client.File{Path: "/a", Rev: 2}, Del: true}},
+	}
+	for _, tt := range tests {
+		for format, want := range map[cli.FormatFlag]string{cli.FormatText: tt.text, cli.FormatJSON: tt.json} {
+			got := output.Written(t, func(out *bufio.Writer) error { return printEvent(out, format, tt.ev) })
+			if got != want {
+				t.Errorf("%s as %s: got %q, want %q", tt.name, format, got, want)
+			}
+		}
+	}
+}
+
+// If watch and wait start before the store, they print one message, wait for the
+// store and then work normally.
+func TestWaitForStore(t *testing.T) {
+	for _, verb := range []string{"watch", "wait"} {
+		program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+			n.Cluster.Nodes()[0].Stop()
+			w := n.Start(t, verb, "/a", "--from", "11")
+			time.Sleep(time.Minute) // simulated time
+			if got := w.Stderr.String(); strings.Count(got, "\n") != 1 ||
+				!strings.HasPrefix(got, "doozer: "+verb+" /a: no node can be reached") || !strings.HasSuffix(got, "; waiting for the store\n") {
+				t.Errorf("%s: stderr %q", verb, got)
+			}
+			n.Cluster.Nodes()[0].Restart()
+			w.Expect(t, fmt.Sprintf("/a %d set 1\nx\n", n.Write(t, "/a", "x")))
+			w.End(t)
+		})
+	}
+}
+
+// --timeout limits the wait for the store, and the error names the reason. An
+// interrupt ends the wait immediately. With a bad target there is no wait.
+func TestWaitForStoreEnds(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		n.Cluster.Nodes()[0].Stop()
+		began := time.Now()
+		w := n.Start(t, "watch", "/a", "--timeout", "20s")
+		if status := <-w.Status; status != cli.StatusError || time.Since(began) != 20*time.Second ||
+			!strings.Contains(w.Stderr.String(), "check that doozerd is running") {
+			t.Errorf("--timeout: status %d after %v, stderr %q", status, time.Since(began), w.Stderr)
+		}
+		w = n.Start(t, "wait", "/a")
+		time.Sleep(time.Second) // simulated time
+		w.Interrupt()
+		if status := <-w.Status; status != cli.StatusError || !strings.HasSuffix(w.Stderr.String(), "interrupted\n") {
+			t.Errorf("interrupt: status %d, stderr %q", status, w.Stderr)
+		}
+		w = program.Start(t, "doozer:?x=1", "watch", "/a")
+		if status := <-w.Status; status != cli.StatusUsage {
+			t.Errorf("bad target: status %d, stderr %q", status, w.Stderr)
+		}
+	})
 }

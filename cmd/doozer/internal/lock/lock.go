@@ -1,3 +1,8 @@
+// Package lock has the verbs that run a command while they hold a lock, a leadership
+// or a slot. They are lock, elect and run. The verb locks shows the holders.
+//
+// Package runner runs the command, and stops it before the lock can pass to another
+// client.
 package lock
 
 import (
@@ -12,6 +17,29 @@ import (
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// command is one invocation of lock, locks, elect or run.
+type command struct{ *cli.Env }
+
+// Register adds lock, locks, elect and run.
+func Register(env *cli.Env, root *cobra.Command) {
+	c := &command{env}
+	c.addLock(root)
+	c.addLocks(root)
+	c.addElect(root)
+	c.addRun(root)
+}
+
+// Limits of lock, elect and run, and what happens when they are reached.
+const (
+	// minLockTTL is the shortest TTL that lock, elect and run accept. With a
+	// shorter TTL, a slightly late heartbeat would end the command.
+	minLockTTL = 3 * time.Second
+
+	// minBackoff is the shortest --backoff of run. Each restart of a command that
+	// fails immediately costs two writes.
+	minBackoff = 10 * time.Millisecond
 )
 
 // lockFlags are the flags of lock.

@@ -1,3 +1,6 @@
+// Package redis has the verbs for groups of Redis servers. The verb agent runs next to a
+// server, as long as the server does. The other verbs communicate with the agents through
+// the store. Only if the store can't respond does status ask the agents directly.
 package redis
 
 import (
@@ -5,12 +8,42 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// Limits of the verbs of redis, and what happens when they are reached.
+const (
+	// askedTimeout limits how long redis switch and promote check the outcome of a
+	// command after --timeout has expired, and how long status then asks the agents.
+	askedTimeout = 2 * time.Second
+
+	// maxAnswer limits the report of an agent, in bytes.
+	maxAnswer = 64 << 10
+
+	// demoLimit limits the demo. Its client writes for demoWriting before the master
+	// is killed, and demoWrites times after that.
+	demoLimit   = time.Minute
+	demoWriting = time.Second
+	demoWrites  = 1000
+
+	// defaultClients is the default of --sentinel-max-clients, as in Sentinel. These
+	// clients must leave ownFiles file descriptors for the agents.
+	defaultClients = 10_000
+	ownFiles       = 500
+
+	// readTries limits how often status reads a group again because it has a new
+	// master.
+	readTries = 3
+
+	// redisTick is the interval at which redis status --watch updates the ages when
+	// nothing else changes.
+	redisTick = time.Second
 )
 
 // redisFlags are the flags of all verbs of redis except agent and init.

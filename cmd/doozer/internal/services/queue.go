@@ -2,6 +2,10 @@ package services
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -95,4 +99,242 @@ with the same priority, they get the oldest.`,
 	cmd.Flags().IntVar(&priority, "priority", queue.DefaultPriority, "priority of the job; 0 is the most urgent")
 	cmd.Flags().DurationVar(&delay, "delay", 0, "time until a worker can get the job")
 	cmd.Flags().DurationVar(&ttr, "ttr", queue.DefaultTTR, "time to run: after this time, another worker gets the job")
+}
+
+// jobJSON is the output of peek -o json.
+type jobJSON struct {
+	ID    string `json:"id"`
+	State string `json:"state"`
+	Path  string `json:"path"`
+	Tries int    `json:"tries"`
+	// Reason is missing if no try has failed.
+	Reason string `json:"reason,omitempty"`
+	Since  string `json:"since"`
+	cli.ValueJSON
+}
+
+func jobOf(m queue.Message, state queue.State) jobJSON {
+	return jobJSON{
+		ID: m.ID, State: string(state), Path: m.Path, Tries: m.Tries, Reason: m.Reason, Since: cli.StampJSON(m.Since),
+		ValueJSON: cli.NewValueJSON(m.Body),
+	}
+}
+
+// states are the states of a job, in the order in which ls lists them.
+var states = [...]queue.State{queue.Ready, queue.Reserved, queue.Delayed, queue.Buried}
+
+func checkState(state string) error {
+	if !slices.Contains(states[:], queue.State(state)) {
+		return cli.Usagef("--state must be ready, delayed, reserved or buried")
+	}
+	return nil
+}
+
+func (c *command) addPeek(root *cobra.Command) {
+	var state string
+	cmd := c.Add(root, cli.Verb{
+		Use:   "peek NAME",
+		Short: "Show the next job without removing it",
+		Long: `Peek prints the body of the job that the next worker will get. With --state, it prints
+the first job that is delayed, reserved or buried. With -o json it also prints the
+reason of the last failure and the path of the job's file.`,
+		Examples: []string{"doozer queue peek mail", "doozer queue peek mail --state buried -o json | jq -r .path"},
+		Args:     cli.Args("NAME"),
+		Exit:     exitPeek,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			if err := checkState(state); err != nil {
+				return err
+			}
+			return c.withQueue(ctx, args[0], func(ctx context.Context, q *queue.Queue) error {
+				m, err := q.Peek(ctx, queue.State(state))
+				if errors.Is(err, queue.ErrEmpty) {
+					return cli.Exit(cli.StatusNoFile, fmt.Errorf("no job is %s", state))
+				}
+				if err != nil {
+					return err
+				}
+				if c.Format == cli.FormatJSON {
+					return cli.PrintJSON(c.Stdout, jobOf(m, queue.State(state)))
+				}
+				_, err = c.Stdout.Write(m.Body)
+				return err
+			})
+		},
+	})
+	cmd.Flags().StringVar(&state, "state", string(queue.Ready), "state of the job to show: ready, delayed, reserved or buried")
+}
+
+func (c *command) addJobs(root *cobra.Command) {
+	var state string
+	cmd := c.Add(root, cli.Verb{
+		Use:   "ls NAME",
+		Short: "List jobs, with the reason of the last failure",
+		Long: `Ls lists the jobs in the queue NAME with their state, the number of tries, and the reason
+of the last failure. With -o json it also prints their bodies.`,
+		Examples: []string{"doozer queue ls mail --state buried", "doozer queue ls mail -o json | jq -r .reason"},
+		Args:     cli.Args("NAME"),
+		Exit:     "  0   done, even if the list is empty\n  2   any other error\n  64  usage",
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			list := states[:]
+			if state != "" {
+				if err := checkState(state); err != nil {
+					return err
+				}
+				list = []queue.State{queue.State(state)}
+			}
+			return c.withQueue(ctx, args[0], func(ctx context.Context, q *queue.Queue) error {
+				l := c.NewList("ID", "STATE", ">TRIES", "SINCE", "REASON")
+				for _, s := range list {
+					for m, err := range q.Jobs(ctx, s) {
+						if err != nil {
+							return err
+						}
+						if err := l.Add(jobOf(m, s), cli.Plain(m.ID), string(s), strconv.Itoa(m.Tries), cli.Stamp(m.Since), cli.Cell(m.Reason)); err != nil {
+							return err
+						}
+					}
+				}
+				return l.Flush()
+			})
+		},
+	})
+	cmd.Flags().StringVar(&state, "state", "", "list only jobs in this state: ready, delayed, reserved or buried")
+}
+
+// atLeastOne returns the check for a queue and the ids of jobs.
+func atLeastOne(names ...string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, given []string) error {
+		return cli.Args(names...)(cmd, given[:min(len(given), len(names))])
+	}
+}
+
+func (c *command) addKick(root *cobra.Command) {
+	var count cli.CountFlag = 1
+	cmd := c.Add(root, cli.Verb{
+		Use:   "kick NAME [ID]...",
+		Short: "Make buried or delayed jobs ready",
+		Long: `Kick makes the jobs with the given ids ready. Without an ID, it does that with the first
+--count buried jobs or, if no jobs are buried, delayed jobs. It prints the number of
+jobs. A buried job then has all its tries again.`,
+		Examples: []string{"doozer queue kick mail --count 100", "doozer queue kick mail 1000-000000000035-5H2XZAG5"},
+		Args:     atLeastOne("NAME", "[ID]"),
+		Exit:     exitJobs,
+		Writes:   true,
+		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
+			if len(args) > 1 && cmd.Flags().Changed("count") {
+				return cli.Usagef("--count can't be combined with an ID")
+			}
+			return c.withQueue(ctx, args[0], func(ctx context.Context, q *queue.Queue) (err error) {
+				var n int
+				if len(args) > 1 {
+					n, err = eachJob(ctx, q, args[1:], true)
+				} else if n, err = q.Kick(ctx, int(count)); err != nil && n > 0 {
+					err = cli.Exit(cli.StatusError, fmt.Errorf("%s; %d jobs were kicked; repeat the command with --count %d for the rest", cli.Reason(err), n, int(count)-n))
+				}
+				if err != nil {
+					return err
+				}
+				return c.Print(strconv.Itoa(n), struct {
+					Kicked int `json:"kicked"`
+				}{n})
+			})
+		},
+	})
+	cmd.Flags().VarP(&count, "count", "n", "maximum number of jobs")
+}
+
+func (c *command) addDelete(root *cobra.Command) {
+	c.Add(root, cli.Verb{
+		Use:   "delete NAME ID...",
+		Short: "Delete jobs that no worker has reserved",
+		Long: `Delete removes the jobs with the given ids from the queue NAME, in any state but
+reserved, and prints their number.`,
+		Examples: []string{"doozer queue delete mail 1000-000000000035-5H2XZAG5"},
+		Args:     atLeastOne("NAME", "ID"),
+		Exit:     exitJobs,
+		Writes:   true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			return c.withQueue(ctx, args[0], func(ctx context.Context, q *queue.Queue) error {
+				n, err := eachJob(ctx, q, args[1:], false)
+				if err != nil {
+					return err
+				}
+				return c.Print(strconv.Itoa(n), struct {
+					Deleted int `json:"deleted"`
+				}{n})
+			})
+		},
+	})
+}
+
+// exitJobs describes the exit statuses of verbs that change jobs by their ids.
+const exitJobs = `  0   done
+  2   any other error
+  3   no such job; nothing was changed
+  64  usage`
+
+// eachJob kicks or deletes the jobs with the given ids, and returns their number. It
+// first checks all ids.
+func eachJob(ctx context.Context, q *queue.Queue, given []string, kick bool) (int, error) {
+	change, done := q.Delete, "deleted"
+	if kick {
+		change, done = q.KickJob, "kicked"
+	}
+	var ids []string
+	for _, id := range given {
+		if slices.Contains(ids, id) {
+			continue
+		}
+		state, err := q.StateOf(ctx, id)
+		switch {
+		case kick && (errors.Is(err, queue.ErrEmpty) || state == queue.Ready):
+			return 0, cli.Exit(cli.StatusNoFile, fmt.Errorf("%w: %s is not buried or delayed", queue.ErrEmpty, id))
+		case err != nil:
+			return 0, noJob(err)
+		}
+		ids = append(ids, id)
+	}
+	for i, id := range ids {
+		if err := change(ctx, id); err != nil && i == 0 {
+			return 0, noJob(err)
+		} else if err != nil {
+			return i, cli.Exit(cli.StatusError, fmt.Errorf("%s: %s; %d jobs were %s; repeat the command for the rest, from that id on", id, cli.Reason(err), i, done))
+		}
+	}
+	return len(ids), nil
+}
+
+// noJob gives the error for a missing job its exit status.
+func noJob(err error) error {
+	if errors.Is(err, queue.ErrEmpty) {
+		return cli.Exit(cli.StatusNoFile, errors.Unwrap(err))
+	}
+	return err
+}
+
+func (c *command) addStats(root *cobra.Command) {
+	c.Add(root, cli.Verb{
+		Use:   "stats NAME",
+		Short: "Count jobs by state, and waiting workers",
+		Long: `Stats prints the number of jobs in the queue NAME by state, and the number of waiting
+workers.`,
+		Examples: []string{"doozer queue stats mail", "doozer queue stats mail -o json | jq .buried"},
+		Args:     cli.Args("NAME"),
+		Exit:     cli.ExitPlain,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			return c.withQueue(ctx, args[0], func(ctx context.Context, q *queue.Queue) error {
+				s, err := q.Stats(ctx)
+				if err != nil {
+					return err
+				}
+				return c.Print(fmt.Sprintf("ready:    %d\nreserved: %d\ndelayed:  %d\nburied:   %d\nwaiting:  %d", s.Ready, s.Reserved, s.Delayed, s.Buried, s.Waiting), struct {
+					Ready    int `json:"ready"`
+					Reserved int `json:"reserved"`
+					Delayed  int `json:"delayed"`
+					Buried   int `json:"buried"`
+					Waiting  int `json:"waiting"`
+				}(s))
+			})
+		},
+	})
 }

@@ -2,6 +2,9 @@ package tree
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/doozer-store/doozer/client"
@@ -73,4 +76,95 @@ func (p Plan) add(ctx context.Context, b *batch) error {
 		}
 	}
 	return nil
+}
+
+// Moment is the state of a store at a rev. A Rev of 0 means the current state.
+type Moment struct {
+	DB  *client.Client
+	Rev int64
+}
+
+// files returns the files that match glob, except those for which leave returns true.
+func (m Moment) files(ctx context.Context, glob string, leave func(path string) bool) source {
+	return source{files: func(yield func(client.File, error) bool) {
+		for f, err := range m.DB.Walk(ctx, glob, client.AtRev(m.Rev)) {
+			if err == nil && leave(f.Path) {
+				continue
+			}
+			if !yield(f, err) || err != nil {
+				return
+			}
+		}
+	}}
+}
+
+// PlanRevert compares the earlier and the current state of the files that match
+// glob. It skips paths for which leave returns true. The earlier state may be in
+// another store. The values to write are held in memory.
+func PlanRevert(ctx context.Context, glob string, was, now Moment, leave func(path string) bool) (Plan, error) {
+	return plan(was.files(ctx, glob, leave), now.files(ctx, glob, leave))
+}
+
+// Changes holds the last change of each path.
+type Changes map[string]client.Op
+
+// Merge adds the later changes to c if all of them together fit into one transaction.
+// It reports whether they do.
+func (c Changes) Merge(later Changes) bool {
+	if len(later) > 0 && (len(c)+len(later) > maxChanges || c.size()+later.size() > maxBytes) {
+		return false
+	}
+	maps.Copy(c, later)
+	return true
+}
+
+func (c Changes) size() (bytes int) {
+	for _, op := range c {
+		bytes += len(op.Value)
+	}
+	return bytes
+}
+
+// files returns the paths and values in byte order.
+func (c Changes) files() (files []client.File) {
+	for _, path := range slices.Sorted(maps.Keys(c)) {
+		files = append(files, client.File{Path: path, Value: c[path].Value})
+	}
+	return files
+}
+
+// Plan returns the changes that db does not have yet.
+func (c Changes) Plan(ctx context.Context, db *client.Client) (Plan, error) {
+	files := c.files()
+	found, err := Lookup(ctx, db, files)
+	if err != nil {
+		return nil, err
+	}
+	var p Plan
+	for i, now := range found {
+		if now.Err != nil && !errors.Is(now.Err, client.ErrIsDir) { // the other changes may delete a directory
+			return nil, fmt.Errorf("%s: %w", files[i].Path, now.Err)
+		}
+		d := Difference{Name: files[i].Path, B: now.File}
+		if !c[d.Name].Del {
+			d.A = &files[i]
+		}
+		if d.A == nil && d.B != nil || d.A != nil && !now.Same {
+			p = append(p, d)
+		}
+	}
+	return p, nil
+}
+
+// PlanAll is like Plan, but also deletes the other files of db that match glob. It
+// skips paths for which leave returns true.
+func (c Changes) PlanAll(ctx context.Context, db *client.Client, glob string, leave func(path string) bool) (Plan, error) {
+	want := source{files: func(yield func(client.File, error) bool) {
+		for _, f := range c.files() {
+			if !c[f.Path].Del && !yield(f, nil) {
+				return
+			}
+		}
+	}}
+	return plan(want, Moment{DB: db}.files(ctx, glob, leave))
 }

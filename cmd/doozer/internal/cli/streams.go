@@ -1,0 +1,132 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/doozer-store/doozer/internal/usertext"
+)
+
+// stream serializes writes to a stdout or stderr that is not a file. For each
+// process that uses such a stream, os/exec copies the output in a goroutine,
+// concurrently with this program's writes. stream has no method ReadFrom, because
+// io.Copy would call it and bypass the lock.
+type stream struct {
+	mu *sync.Mutex // guards w; shared by both streams, which may have the same writer
+	w  io.Writer
+}
+
+func (s *stream) Write(p []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.w.Write(p)
+}
+
+// streams makes stdout and stderr safe for concurrent use. Files are safe already.
+// They are returned unchanged, so that processes inherit their descriptors.
+func streams(stdout, stderr io.Writer) (io.Writer, io.Writer) {
+	mu := &sync.Mutex{}
+	guarded := func(w io.Writer) io.Writer {
+		if _, ok := w.(*os.File); ok || w == nil {
+			return w
+		}
+		return &stream{mu, w}
+	}
+	return guarded(stdout), guarded(stderr)
+}
+
+// ReadAll reads all of r. It returns an error if r has more than MaxInput bytes.
+func ReadAll(r io.Reader) ([]byte, error) {
+	b, err := io.ReadAll(io.LimitReader(r, MaxInput+1))
+	if err != nil {
+		return nil, fmt.Errorf("read input: %w", err)
+	}
+	if len(b) > MaxInput {
+		return nil, errors.New("the input is larger than " + Size(MaxInput) + ", the limit of the store")
+	}
+	return b, nil
+}
+
+// ReadFile is like ReadAll for the named file.
+func ReadFile(name string) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return ReadAll(f)
+}
+
+// ReadText is like ReadAll for text, which it converts to UTF-8.
+func ReadText(r io.Reader) ([]byte, error) {
+	b, err := ReadAll(r)
+	if err != nil {
+		return nil, err
+	}
+	return usertext.Decode(b)
+}
+
+// IsTerminal reports whether stream is a terminal.
+func IsTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
+	if !ok {
+		return false
+	}
+	conn, err := f.SyscallConn()
+	if err != nil {
+		return false
+	}
+	var sizeErr error
+	err = conn.Control(func(fd uintptr) { _, sizeErr = unix.IoctlGetWinsize(int(fd), unix.TIOCGWINSZ) })
+	return err == nil && sizeErr == nil
+}
+
+// UntilUnread returns a context that is also canceled when stdout is a pipe or
+// socket and its reader closes it. Without this, a verb that prints rarely would
+// notice the closed pipe only at its next line: 'doozer elect --observe NAME | head
+// -1' would wait for one more change. The caller must call cancel.
+func (c *Env) UntilUnread(ctx context.Context) (within context.Context, cancel func()) {
+	within, end := context.WithCancel(ctx)
+	out, ok := c.Out.(*os.File)
+	if !ok {
+		return within, end
+	}
+	stop, stopped, err := os.Pipe()
+	if err != nil {
+		return within, end // then only the next write notices a closed stdout
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if awaitUnread(int(out.Fd()), int(stop.Fd())) {
+			end()
+		}
+	})
+	return within, func() {
+		end()
+		stopped.Close()
+		wg.Wait()
+		stop.Close()
+	}
+}
+
+// awaitUnread returns true when all readers of out have closed it, and false when
+// the other end of stop is closed.
+func awaitUnread(out, stop int) bool {
+	for {
+		ends := []unix.PollFd{{Fd: int32(out)}, {Fd: int32(stop)}}
+		_, err := unix.Poll(ends, -1)
+		switch {
+		case err == unix.EINTR:
+		case err != nil || ends[1].Revents != 0:
+			return false
+		case ends[0].Revents != 0:
+			return ends[0].Revents&(unix.POLLERR|unix.POLLHUP) != 0
+		}
+	}
+}

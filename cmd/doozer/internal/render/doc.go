@@ -1,2 +1,0 @@
-// Package render has the verb render, which generates local files from the store.
-package render

@@ -1,2 +1,0 @@
-// Package ring has the verb ring, which manages the rings of package client/ring.
-package ring

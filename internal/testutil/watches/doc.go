@@ -1,2 +1,0 @@
-// Package watches implements streams with many watches for the fake nodes of tests.
-package watches
