@@ -133,16 +133,16 @@ func (c *command) addRequest(root *cobra.Command, use, short, long, example stri
 	return cmd
 }
 
-// MembersJSON is the output of cluster -o json.
-type MembersJSON struct {
+// membersJSON is the output of cluster -o json.
+type membersJSON struct {
 	Leader uint64       `json:"leader"`
 	Voters int          `json:"voters"`
 	Change string       `json:"change"`
-	Nodes  []MemberJSON `json:"nodes"`
+	Nodes  []memberJSON `json:"nodes"`
 }
 
-// MemberJSON is one node in MembersJSON.
-type MemberJSON struct {
+// memberJSON is one node in membersJSON.
+type memberJSON struct {
 	ID       uint64 `json:"id"`
 	Name     string `json:"name"`
 	Role     string `json:"role"`
@@ -193,7 +193,7 @@ func (c *command) showMembers(ctx context.Context, db *client.Client) error {
 	if leader.Role != client.RoleLeader {
 		c.Warn("this machine can't reach the leader: " + cli.Plain(leader.Name) + " reports the members, but not the current change")
 	}
-	j := MembersJSON{Leader: leader.Leader, Change: leader.Change, Nodes: []MemberJSON{}}
+	j := membersJSON{Leader: leader.Leader, Change: leader.Change, Nodes: []memberJSON{}}
 	var last uint64 // the leader's last log index at its last check of the followers; 0 before the first check after its election
 	for _, m := range leader.Members {
 		if m.ID == j.Leader {
@@ -201,7 +201,7 @@ func (c *command) showMembers(ctx context.Context, db *client.Client) error {
 		}
 	}
 	for _, m := range leader.Members {
-		is := MemberJSON{ID: m.ID, Name: m.Name, Role: "standby", Addr: m.Addr, PeerAddr: m.PeerAddr, Wish: files[m.ID]["wish"], Trouble: m.Trouble}
+		is := memberJSON{ID: m.ID, Name: m.Name, Role: "standby", Addr: m.Addr, PeerAddr: m.PeerAddr, Wish: files[m.ID]["wish"], Trouble: m.Trouble}
 		if m.Voter {
 			is.Role = "voter"
 			j.Voters++
@@ -214,9 +214,9 @@ func (c *command) showMembers(ctx context.Context, db *client.Client) error {
 		delete(files, m.ID)
 	}
 	for id, f := range files {
-		j.Nodes = append(j.Nodes, MemberJSON{ID: id, Name: f["name"], Role: cmp.Or(f["role"], "-"), Addr: f["addr"], PeerAddr: f["peer-addr"], Wish: f["wish"]})
+		j.Nodes = append(j.Nodes, memberJSON{ID: id, Name: f["name"], Role: cmp.Or(f["role"], "-"), Addr: f["addr"], PeerAddr: f["peer-addr"], Wish: f["wish"]})
 	}
-	slices.SortFunc(j.Nodes, func(a, b MemberJSON) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(j.Nodes, func(a, b memberJSON) int { return cmp.Compare(a.ID, b.ID) })
 	if c.Format == cli.FormatJSON {
 		return cli.PrintJSON(c.Stdout, j)
 	}
@@ -249,7 +249,7 @@ func nodeFiles(ctx context.Context, db *client.Client) (map[uint64]map[string]st
 const silentFrom = 2 * time.Second
 
 // state describes the node as the leader sees it, and the requested change.
-func (n *MemberJSON) state() string {
+func (n *memberJSON) state() string {
 	state := "ok"
 	silent := time.Duration(n.SilentMs) * time.Millisecond
 	switch {
@@ -266,7 +266,7 @@ func (n *MemberJSON) state() string {
 	return state
 }
 
-func (c *command) printMembers(j MembersJSON) error {
+func (c *command) printMembers(j membersJSON) error {
 	t := cli.NewTable(c.Stdout, ">ID", "NAME", "ROLE", "ADDRESS", "PEERS", "STATE")
 	for _, n := range j.Nodes {
 		role := n.Role

@@ -21,7 +21,7 @@ func TestStatus(t *testing.T) {
 	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
 		n.Addr = c.URI()
-		var h HealthJSON
+		var h healthJSON
 		inv := n.Do("", "status", "-o", "json")
 		if err := json.Unmarshal(inv.Stdout.Bytes(), &h); err != nil || !h.OK || h.Reachable != 3 || h.Leader == 0 || len(h.Nodes) != 3 {
 			t.Fatalf("%v: %s", err, &inv.Stdout)

@@ -103,7 +103,7 @@ func (c clusters) print(out *bufio.Writer) error {
 
 // json returns the first cluster, with the other clusters inside it. If there are
 // other clusters, OK is false.
-func (c clusters) json() HealthJSON {
+func (c clusters) json() healthJSON {
 	j := c[0].json()
 	for _, h := range c[1:] {
 		j.OK = false

@@ -281,13 +281,13 @@ func TestLeaderOf(t *testing.T) {
 // the leader knows it.
 func TestMemberState(t *testing.T) {
 	for _, c := range []struct {
-		member MemberJSON
+		member memberJSON
 		want   string
 	}{
-		{MemberJSON{SilentMs: 300}, "ok"},
-		{MemberJSON{SilentMs: 300, Behind: 7, Wish: "leave"}, "7 log entries behind; wished: it leaves"},
-		{MemberJSON{SilentMs: 5000, Behind: 7}, "no answer for 5.0s"},
-		{MemberJSON{SilentMs: 5000, Trouble: "b can't be reached at h9:1"}, "no answer for 5.0s: b can't be reached at h9:1"},
+		{memberJSON{SilentMs: 300}, "ok"},
+		{memberJSON{SilentMs: 300, Behind: 7, Wish: "leave"}, "7 log entries behind; wished: it leaves"},
+		{memberJSON{SilentMs: 5000, Behind: 7}, "no answer for 5.0s"},
+		{memberJSON{SilentMs: 5000, Trouble: "b can't be reached at h9:1"}, "no answer for 5.0s: b can't be reached at h9:1"},
 	} {
 		if got := c.member.state(); got != c.want {
 			t.Errorf("%+v: %q, want %q", c.member, got, c.want)

@@ -97,8 +97,8 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 // change any. Fields without omitempty are printed even if they are 0 or empty, so
 // that scripts need not check whether they exist.
 
-// HealthJSON is the output of status -o json.
-type HealthJSON struct {
+// healthJSON is the output of status -o json.
+type healthJSON struct {
 	// OK is true if the exit status is 0.
 	OK        bool       `json:"ok"`
 	Cluster   string     `json:"cluster"`
@@ -111,7 +111,7 @@ type HealthJSON struct {
 	// client can't.
 	UnreachedLeader uint64 `json:"unreached_leader,omitempty"`
 	// Others are the other clusters to which responding nodes belong.
-	Others []HealthJSON `json:"other_clusters,omitempty"`
+	Others []healthJSON `json:"other_clusters,omitempty"`
 }
 
 // nodeJSON is the state of one node. If the node is not reachable, only its
@@ -151,8 +151,8 @@ type nodeJSON struct {
 	Checkpoint uint64 `json:"checkpoint_index"`
 }
 
-func (h *health) json() HealthJSON {
-	j := HealthJSON{
+func (h *health) json() healthJSON {
+	j := healthJSON{
 		OK: h.majority && h.leader != 0, Leader: h.leader, Reachable: h.reachable, Majority: h.majority,
 		Nodes: []nodeJSON{}, UnreachedLeader: h.unreached,
 	}

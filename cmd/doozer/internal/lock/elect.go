@@ -20,8 +20,8 @@ type electFlags struct {
 	observe bool
 }
 
-// LeaderJSON is the leader in JSON output. Term is 0 without a leader.
-type LeaderJSON struct {
+// leaderJSON is the leader in JSON output. Term is 0 without a leader.
+type leaderJSON struct {
 	Name  string `json:"name"`
 	Term  int64  `json:"term"`
 	Value string `json:"value"`
@@ -139,7 +139,7 @@ func (c *command) leader(l election.Leader) error {
 	if l.Value != "" {
 		text += " " + cli.Plain(l.Value)
 	}
-	if err := c.Print(text, LeaderJSON{Name: c.Subject, Term: l.Term, Value: l.Value, Since: cli.StampJSON(l.Since)}); err != nil {
+	if err := c.Print(text, leaderJSON{Name: c.Subject, Term: l.Term, Value: l.Value, Since: cli.StampJSON(l.Since)}); err != nil {
 		return err
 	}
 	return c.Stdout.Flush()

@@ -71,7 +71,7 @@ func leaderPid(t *testing.T, c *cluster.Cluster, token string) int {
 	t.Helper()
 	inv := program.Do(c.URI(), "", "locks", "x", "-o", "json")
 	for line := range strings.Lines(inv.Stdout.String()) {
-		var p PlaceJSON
+		var p placeJSON
 		if err := json.Unmarshal([]byte(line), &p); err != nil {
 			t.Fatal(err)
 		}

@@ -201,7 +201,7 @@ func TestRealObserveHead(t *testing.T) {
 	if err := observer.Start(); err != nil {
 		t.Fatal(err)
 	}
-	var first LeaderJSON
+	var first leaderJSON
 	if err := json.NewDecoder(out).Decode(&first); err != nil || first.Value != "here" {
 		t.Errorf("%v: %+v", err, first)
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-// PlaceJSON is an entry in the queue of a lock: a holder or a waiter.
-type PlaceJSON struct {
+// placeJSON is an entry in the queue of a lock: a holder or a waiter.
+type placeJSON struct {
 	Lock  string `json:"lock"`
 	Mode  string `json:"mode"`
 	Limit int    `json:"limit"`
@@ -119,8 +119,8 @@ func readPlaces(ctx context.Context, st session.Store, lines []line.State) (cli.
 }
 
 // placeOf combines an entry and its owner.
-func placeOf(e line.Entry, o *cli.Owner) PlaceJSON {
-	p := PlaceJSON{
+func placeOf(e line.Entry, o *cli.Owner) placeJSON {
+	p := placeJSON{
 		Token: e.Rev, Path: e.Path, Session: e.Session, Shared: e.Shared, Why: e.Why, Since: cli.StampJSON(e.Since),
 		Who: o.Who, Host: o.Host, Pid: o.Pid, Kept: o.Kept, BeatMs: o.BeatMs, noHeartbeat: o.Kept || o.Rev == 0,
 	}
@@ -130,7 +130,7 @@ func placeOf(e line.Entry, o *cli.Owner) PlaceJSON {
 	return p
 }
 
-func (p *PlaceJSON) cells() []string {
+func (p *placeJSON) cells() []string {
 	heartbeat := cli.Span(time.Duration(p.BeatMs) * time.Millisecond)
 	if p.noHeartbeat {
 		heartbeat = "-"

@@ -12,8 +12,8 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-// RunJSON is a slot or a standby machine in the output of run --list.
-type RunJSON struct {
+// runJSON is a slot or a standby machine in the output of run --list.
+type runJSON struct {
 	Name  string `json:"name"`
 	Count int    `json:"count"`
 	// Slot is 0 for a standby machine.
@@ -67,7 +67,7 @@ func (c *command) runList(ctx context.Context, db *client.Client) error {
 
 // runRows returns the slots of a queue in order, followed by the standby machines
 // in order.
-func runRows(ctx context.Context, db session.Store, l line.State, owners cli.Owners) (rows []RunJSON, err error) {
+func runRows(ctx context.Context, db session.Store, l line.State, owners cli.Owners) (rows []runJSON, err error) {
 	slots, err := readSlots(ctx, db, l.Name)
 	if err != nil {
 		return nil, err
@@ -76,10 +76,10 @@ func runRows(ctx context.Context, db session.Store, l line.State, owners cli.Own
 	for _, e := range l.Entries {
 		byPath[e.Path] = e
 	}
-	row := func(e line.Entry) RunJSON {
+	row := func(e line.Entry) runJSON {
 		o := owners[e.Session]
 		p := placeOf(e, o)
-		r := RunJSON{
+		r := runJSON{
 			Name: l.Name, Count: l.Conf.Limit, State: p.State, Host: p.Host, Supervisor: p.Pid, Who: p.Who, Why: p.Why,
 			Token: p.Token, Session: p.Session, Since: p.Since,
 		}
@@ -89,12 +89,12 @@ func runRows(ctx context.Context, db session.Store, l line.State, owners cli.Own
 		return r
 	}
 	for _, s := range allSlots(slots, l.Conf.Limit) {
-		r := RunJSON{Name: l.Name, Count: l.Conf.Limit}
+		r := runJSON{Name: l.Name, Count: l.Conf.Limit}
 		if e, held := byPath[s.Entry]; held {
 			holders[e.Path] = true
 			r = row(e)
 			r.Pid = s.Pid
-		} else if s.State = SlotFree; s.number > l.Conf.Limit {
+		} else if s.State = slotFree; s.number > l.Conf.Limit {
 			continue // left over from a larger --count
 		}
 		r.State, r.Host = cmp.Or(r.State, s.State), cmp.Or(r.Host, s.Host)
@@ -129,7 +129,7 @@ func allSlots(slots []slotAt, count int) (all []slotAt) {
 	return all
 }
 
-func (r *RunJSON) cells() []string {
+func (r *runJSON) cells() []string {
 	exit := "-"
 	if r.LastExit != nil {
 		exit = strconv.Itoa(*r.LastExit)

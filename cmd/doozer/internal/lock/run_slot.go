@@ -51,11 +51,11 @@ const slotVersion = 1
 // States of a slot.
 const (
 	slotStarting = "starting"
-	SlotRunning  = "running"
+	slotRunning  = "running"
 	slotBackoff  = "backoff" // between two starts
 	slotStopped  = "stopped" // released on a normal stop
 	slotLost     = "lost"
-	SlotFree     = "free" // never written
+	slotFree     = "free" // never written
 )
 
 // slotAt is a slot and the state of its file.

@@ -166,7 +166,7 @@ func TestRunRows(t *testing.T) {
 			t.Fatal(err)
 		}
 		status := 3
-		slot.State, slot.Pid, slot.Host, slot.Restarts, slot.Exit = SlotRunning, 77, "alpha", 5, &status
+		slot.State, slot.Pid, slot.Host, slot.Restarts, slot.Exit = slotRunning, 77, "alpha", 5, &status
 		b.st.Set(slotPath("web", 2), string(slot.encode()))
 		second, _ := b.join()
 		b.enter(second, 2)

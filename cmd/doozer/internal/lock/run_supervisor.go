@@ -260,7 +260,7 @@ func (in *instance) once(ctx context.Context, sess *session.Session) (status int
 	}
 	job.Signals, job.Stop = in.signals, ctx.Done()
 	job.Started = func(pid int) {
-		in.slot.State, in.slot.Pid = SlotRunning, pid
+		in.slot.State, in.slot.Pid = slotRunning, pid
 		in.logEvent(fmt.Sprintf("slot %d: started, process %d", in.slot.number, pid), in.event("started"))
 		in.publish()
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-
 // weightFlag is a weight; 0 means not given.
 type weightFlag ring.Weight
 
