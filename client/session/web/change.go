@@ -73,6 +73,11 @@ func (c *call) sessionLost(why string) error {
 // the session. plan returns the changes of the request, which may be none. It may
 // modify the session's record. It is called again if a condition fails, and not at
 // all if an earlier attempt of the request was applied.
+//
+// One transaction makes the change and rewrites the session file, on condition that
+// this file is unchanged. The file records the random mark of the request, and a
+// request lists the marks that may precede it. So a retry finds its own mark, and a
+// delayed request finds a mark that it does not list.
 func (c *call) change(plan func(*sessionFile) (client.Txn, error)) (*sessionFile, error) {
 	for range maxAttempts {
 		f, err := c.readSession()

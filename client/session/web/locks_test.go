@@ -189,6 +189,22 @@ func TestOverdue(t *testing.T) {
 	}
 }
 
+// A semaphore is overdue only if its dead holders make room for the caller.
+func TestOverdueSemaphore(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		first, n := startNode(t, st), startNode(t, st)
+		const put = `PUT /v1/locks/a {"session":%q,"limit":2,"place":%d}`
+		id, _ := n.live(t)
+		n.want(t, 200, put, id, 1)
+		first.want(t, 200, put, first.open(t), 1)
+		first.Close()
+		time.Sleep(3 * ttl)
+		if second, third := n.want(t, 202, put, id, 2), n.want(t, 202, put, id, 3); !second.Overdue || third.Overdue {
+			t.Errorf("the first waiter got %+v, the second %+v", second, third)
+		}
+	})
+}
+
 // A request with another mode fails, but ends the sessions of dead holders.
 func TestOtherModeBehindTheDead(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {

@@ -36,7 +36,8 @@ type Config struct {
 }
 
 // Service serves the requests for sessions, locks and services. It is safe for
-// concurrent use.
+// concurrent use. Requests run on the goroutines of their callers, which limit their
+// number.
 type Service struct {
 	cfg   Config
 	store func() (session.Store, error)
@@ -48,7 +49,7 @@ type Service struct {
 
 	monitors tasks[monitor] // by session id
 	silences tasks[silence] // by session id
-	guards   tasks[*guard]  // by name of the service
+	guards   tasks[*guard]  // by directory of the service
 }
 
 // New returns a Service. It does nothing until the first request.

@@ -28,6 +28,12 @@ type turn struct {
 
 // awaitTurn responds when the caller holds the lock, or after wait. It waits for at
 // least overdueWait behind overdue sessions.
+//
+// The caller holds the lock if a read of the queue shows too few entries ahead of its
+// own, and a later read finds its session. Sessions never return, so both existed at
+// the first read. It may rely on the lock until lasts_ms after it first sent its last
+// acknowledged heartbeat. This is the deadline of package session, so
+// docs/lock-safety.md applies.
 func (c *call) awaitTurn(r renewal, wait time.Duration) (int, any, error) {
 	start := time.Now()
 	for {

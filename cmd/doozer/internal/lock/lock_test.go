@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
@@ -282,6 +284,33 @@ func TestRealLock(t *testing.T) {
 	}
 	if left := run("", "find", "/lock/**").Stdout.String(); strings.Contains(left, "/e/") {
 		t.Error("remaining:", left)
+	}
+}
+
+// A wait that is shorter than the TTL of a dead holder is enough to get its lock.
+func TestRealShortWait(t *testing.T) {
+	t.Parallel()
+	c := clitest.StartReal(t, 1)
+	db, err := client.Open(t.Context(), c.URI())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	const id = "0123456789abcdef0123456789abcdef" // a program on another machine
+	_, err = db.Txn(t.Context(), client.Txn{Do: []client.Op{
+		client.SetOp(session.PathOf(id), []byte(`{"v":1,"ttl_ms":1000}`)),
+		client.SetOp("/lock/x/e/"+id+"-1", []byte(`{"v":1}`)),
+		client.SetOp("/lock/y/e/"+id+"-2", []byte(`{"v":1}`)),
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(session.MinTTL) // its heartbeat is overdue
+	for _, args := range [][]string{{"lock", "x"}, {"elect", "y"}} {
+		args = append(args, "-a", c.URI(), "--timeout", clitest.Patience.String(), "--ttl", "10m", "--wait", "500ms", "--", "true")
+		if out, err := clitest.Command(t, args...).CombinedOutput(); err != nil {
+			t.Errorf("%s: %v: %s", args[0], err, out)
+		}
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"sync"
 	"syscall"
@@ -191,10 +192,8 @@ func writeOrder(to pipeEnd, text []byte) error {
 // Close makes the guard exit, which stops a running command, and waits for both.
 func (g *Guard) Close() {
 	g.mu.Lock()
-	if !g.closed {
-		g.closed = true
-		g.to.Close()
-	}
+	g.closed = true
+	g.to.Close()
 	g.mu.Unlock()
 	// The pipe may outlive the guard: see inheritable.
 	var wg sync.WaitGroup
@@ -232,7 +231,10 @@ func (g *Guard) Extend() {
 
 // start sends the order to start the command of j.
 func (g *Guard) start(j Job) {
-	l := g.launch(j)
+	times := timing.Guarded(j.TTL)
+	l := &launch{Command: j.Command, Forever: j.Hold == nil, Term: times.Term, Kill: times.Kill}
+	l.Env = slices.Concat(g.environ, j.Env)
+	l.Foreground = !j.HasInput && foreground(g.cmd.Stdin)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.hold, g.deadline = j.Hold, 0
@@ -302,8 +304,7 @@ func (g *Guard) due(before time.Duration) bool {
 	return session.BootTime() >= g.deadline-before
 }
 
-// ErrGuardGone reports that the guard was killed. On Linux, the kernel then kills
-// the command.
+// ErrGuardGone reports that the guard was killed. The command is then killed too.
 var ErrGuardGone = errors.New("the command was killed, because its guard process was killed")
 
 // endGroup kills the command's process group repeatedly until it is empty, for at
@@ -318,21 +319,4 @@ func endGroup(pid int) {
 		}
 		time.Sleep(20 * time.Millisecond)
 	}
-}
-
-// RunGuard is the main function of the guard process. guardArg describes its
-// arguments. The command does not inherit the two descriptors.
-func RunGuard(args []string) int {
-	var pipes [2]*os.File
-	for i, name := range []string{"orders", "reports"} {
-		fd, err := strconv.Atoi(args[2+i])
-		if err != nil {
-			return cli.StatusUsage
-		}
-		syscall.CloseOnExec(fd)
-		pipes[i] = os.NewFile(uintptr(fd), name)
-	}
-	w := &watchdog{orders: make(chan order), exits: make(chan exitEvent), reports: gob.NewEncoder(pipes[1])}
-	go w.read(pipes[0])
-	return w.run()
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"syscall"
 	"time"
 
@@ -124,14 +123,4 @@ func AwaitMargin(ctx context.Context, s *session.Session, h Hold) (held bool, er
 		}
 	}
 	return true, nil
-}
-
-// launch returns the order that starts the command of j.
-func (g *Guard) launch(j Job) *launch {
-	l := &launch{Command: j.Command, Forever: j.Hold == nil}
-	l.Env = append(slices.Clone(g.environ), j.Env...)
-	times := timing.Guarded(j.TTL)
-	l.Term, l.Kill = times.Term, times.Kill
-	l.Foreground = !j.HasInput && foreground(g.cmd.Stdin)
-	return l
 }

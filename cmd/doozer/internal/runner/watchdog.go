@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -16,10 +17,27 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
+// RunGuard is the main function of the guard process. guardArg describes its
+// arguments. The command does not inherit the two descriptors.
+func RunGuard(args []string) int {
+	var pipes [2]*os.File
+	for i, name := range []string{"orders", "reports"} {
+		fd, err := strconv.Atoi(args[2+i])
+		if err != nil {
+			return cli.StatusUsage
+		}
+		syscall.CloseOnExec(fd)
+		pipes[i] = os.NewFile(uintptr(fd), name)
+	}
+	w := &watchdog{orders: make(chan order), exits: make(chan Exit), reports: gob.NewEncoder(pipes[1])}
+	go w.read(pipes[0])
+	return w.run()
+}
+
 // watchdog is the state of the guard process. The goroutine of run owns it.
 type watchdog struct {
-	orders  chan order     // closed when doozer has exited
-	exits   chan exitEvent // exits of the command
+	orders  chan order // closed when doozer has exited
+	exits   chan Exit  // exits of the command
 	reports *gob.Encoder
 
 	start    *launch
@@ -34,9 +52,6 @@ type watchdog struct {
 	ending               bool
 	killAt               time.Duration
 }
-
-// exitEvent reports that the command has exited.
-type exitEvent struct{ Exit }
 
 // watchdogTick is the interval at which the watchdog checks the clock. A timer
 // would not advance while the machine sleeps.
@@ -70,13 +85,16 @@ func (w *watchdog) run() int {
 	for {
 		select {
 		case o, ok := <-orders:
-			if !ok {
-				orders = nil
-				if w.stopOrphan() {
-					return cli.StatusDone
-				}
-			} else {
+			switch {
+			case ok:
 				w.execute(o)
+			case w.pid == 0:
+				return cli.StatusDone
+			default:
+				// doozer has exited, so the deadline is no longer extended. The lock is
+				// held until then, which leaves time to send SIGTERM first.
+				orders = nil
+				w.endWithin(cli.ChildGrace)
 			}
 		case sig := <-passed:
 			if sig == syscall.SIGTERM {
@@ -141,18 +159,7 @@ func (w *watchdog) spawn(started chan<- notice) {
 	started <- notice{Pid: cmd.Process.Pid}
 	exit := reap(cmd.Process.Pid, s.Foreground)
 	exit.Output = out.tail()
-	w.exits <- exitEvent{exit}
-}
-
-// stopOrphan stops the command after doozer has exited, because the deadline is no
-// longer extended. The lock is held until the deadline, so there is time to send
-// SIGTERM first. It returns true if there is no command.
-func (w *watchdog) stopOrphan() bool {
-	if w.pid == 0 {
-		return true
-	}
-	w.endWithin(cli.ChildGrace)
-	return false
+	w.exits <- exit
 }
 
 // endWithin sends SIGTERM immediately, and SIGKILL after grace or before the
@@ -224,11 +231,11 @@ func (w *watchdog) signal(sig syscall.Signal) {
 // reportExit reports that the command has exited. If the guard stopped the command,
 // or the command is Clean, it first kills all remaining processes of the command,
 // inside and outside the process group.
-func (w *watchdog) reportExit(e exitEvent) {
+func (w *watchdog) reportExit(e Exit) {
 	if w.termed || w.killed || w.start.Clean {
 		syscall.Kill(-w.pid, syscall.SIGKILL)
 		endDescendants(w.earlier)
 	}
 	e.Lost = w.lost
-	_ = w.reports.Encode(notice{Ended: true, Exit: e.Exit})
+	_ = w.reports.Encode(notice{Ended: true, Exit: e})
 }
