@@ -87,7 +87,7 @@ func (e lockExample) start(t *testing.T, c *doozertest.Cluster) *worker {
 	return w
 }
 
-// job gives w a job. It returns the token with which the job ran, or 0 if w has failed.
+// job sends a line to w. It returns the token with which the job ran, or 0 if w has failed.
 func (w *worker) job() (token int64) {
 	fmt.Fprintln(w.jobs, "job")
 	fmt.Fscanln(w.tokens, &token)

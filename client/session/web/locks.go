@@ -194,8 +194,8 @@ type turn struct {
 	// Ahead is the number of entries that the caller waits for, or 0 if it holds the
 	// lock.
 	Ahead int `json:"ahead"`
-	// Overdue is set if the caller waits only for programs that seem to be dead. A
-	// client whose own wait has ended then keeps asking, as lock.Try keeps waiting.
+	// Overdue is set if the caller waits only for programs that seem to be dead.
+	// Clients then keep asking after their timeout, as lock.Try keeps waiting.
 	Overdue bool `json:"overdue,omitempty"`
 }
 
