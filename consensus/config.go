@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -82,10 +83,10 @@ func (c *Config) prepare() error {
 	if err := checkConfState(c.State.ConfState); err != nil {
 		return fmt.Errorf("consensus: the state at index %d: %w", c.State.Index, err)
 	}
-	setDefault(&c.Tick, 25*time.Millisecond)
-	setDefault(&c.HeartbeatTicks, 6)
-	setDefault(&c.ElectionTicks, 18)
-	setDefault(&c.CheckpointBytes, 128<<20)
+	c.Tick = cmp.Or(c.Tick, 25*time.Millisecond)
+	c.HeartbeatTicks = cmp.Or(c.HeartbeatTicks, 6)
+	c.ElectionTicks = cmp.Or(c.ElectionTicks, 18)
+	c.CheckpointBytes = cmp.Or(c.CheckpointBytes, 128<<20)
 	c.Limits = c.Limits.withDefaults()
 	if c.Readable == nil {
 		c.Readable = func([]byte) error { return nil }

@@ -1,15 +1,9 @@
-// Package consensus replicates commands with raft. Callers propose commands on any
-// node, and all nodes apply them in the same order. The package also decides when a
-// read may be served. It does not access files.
+// Package consensus replicates commands with raft. Callers propose commands on any node,
+// and all nodes apply them in the same order. The package also decides when a read may
+// be served. It does not access files. It is not meant for use outside doozer.
 //
-// Types:
-//
-//   - Node is a member of the cluster: Open, Propose, ReadIndex, Stop.
-//   - Log, Transport and StateMachine are the interfaces that a Node uses: the log
-//     on disk, the connections to its peers, and the state to which commands are
-//     applied.
-//   - core makes all decisions and does no I/O. A Node drives it with goroutines,
-//     and a simulator can call it directly.
+// A Node uses a Log, a Transport and a StateMachine. Its core makes all decisions and does
+// no I/O. A Node drives it with goroutines, and a simulation calls it directly.
 //
 // # Goroutines
 //
@@ -84,10 +78,6 @@
 //   - A learner never campaigns. It serves reads and forwards proposals.
 //   - Ids are never reused. Otherwise, raft could count votes and acknowledgements
 //     of the previous node for the new one.
-//
-// # Idle nodes
-//
-// Raft gets its ticks only when one of them may have an effect: see raftClock.
 //
 // # Errors
 //

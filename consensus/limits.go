@@ -1,6 +1,6 @@
 package consensus
 
-import "time"
+import "cmp"
 
 // Limits bounds the resources of a node. Zero fields take the value in parentheses.
 type Limits struct {
@@ -49,24 +49,18 @@ type Limits struct {
 }
 
 func (l Limits) withDefaults() Limits {
-	setDefault(&l.Pending, 200_000)
-	setDefault(&l.PendingBytes, 128<<20)
-	setDefault(&l.CommandBytes, 9<<20)
-	setDefault(&l.EntryBytes, 1<<20)
-	setDefault(&l.UncommittedBytes, 64<<20)
-	setDefault(&l.InflightMessages, 512)
-	setDefault(&l.InflightBytes, 16<<20)
-	setDefault(&l.MessageBytes, 1<<20)
-	setDefault(&l.WriteBytes, 2<<20)
-	setDefault(&l.ApplyBytes, 16<<20)
-	setDefault(&l.CatchUpBytes, 512<<20)
-	setDefault(&l.Pipeline, 1)
-	setDefault(&l.ReadBatches, 4)
+	l.Pending = cmp.Or(l.Pending, 200_000)
+	l.PendingBytes = cmp.Or(l.PendingBytes, 128<<20)
+	l.CommandBytes = cmp.Or(l.CommandBytes, 9<<20)
+	l.EntryBytes = cmp.Or(l.EntryBytes, 1<<20)
+	l.UncommittedBytes = cmp.Or(l.UncommittedBytes, 64<<20)
+	l.InflightMessages = cmp.Or(l.InflightMessages, 512)
+	l.InflightBytes = cmp.Or(l.InflightBytes, 16<<20)
+	l.MessageBytes = cmp.Or(l.MessageBytes, 1<<20)
+	l.WriteBytes = cmp.Or(l.WriteBytes, 2<<20)
+	l.ApplyBytes = cmp.Or(l.ApplyBytes, 16<<20)
+	l.CatchUpBytes = cmp.Or(l.CatchUpBytes, 512<<20)
+	l.Pipeline = cmp.Or(l.Pipeline, 1)
+	l.ReadBatches = cmp.Or(l.ReadBatches, 4)
 	return l
-}
-
-func setDefault[T int | int64 | uint64 | time.Duration](p *T, v T) {
-	if *p == 0 {
-		*p = v
-	}
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // mailbox is the common part of queue and inbox: a lock, and a signal channel with
@@ -29,7 +31,7 @@ func (m *mailbox) add(put func()) bool {
 	}
 	put()
 	m.mu.Unlock()
-	notify(m.signal)
+	sleep.Wake(m.signal)
 	return true
 }
 
@@ -39,15 +41,6 @@ func (m *mailbox) close() {
 	if !m.closed {
 		m.closed = true
 		close(m.done)
-	}
-}
-
-// notify puts a token into a signal channel with one slot, unless there is one
-// already.
-func notify(signal chan struct{}) {
-	select {
-	case signal <- struct{}{}:
-	default:
 	}
 }
 
@@ -160,7 +153,7 @@ func newWatermark(index uint64) *watermark {
 func (w *watermark) set(index uint64) {
 	w.index.Store(index)
 	if w.awaited.Load() {
-		notify(w.signal)
+		sleep.Wake(w.signal)
 	}
 }
 

@@ -1,3 +1,7 @@
+// Package doozerpb has the messages and gRPC services of doozer's client protocol, which
+// docs/protocol.md describes. Most programs use package client instead.
+//
+//	r, err := doozerpb.NewDoozerClient(conn).Get(ctx, &doozerpb.GetRequest{Path: "/a"})
 package doozerpb
 
 // CanWaitHeader is a key in the metadata of a Do stream. With it, a client declares

@@ -8,13 +8,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/internal/backup"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc"
 )
 
 // checkpointer is implemented by consensus.Node. CheckpointNow writes the current
@@ -157,7 +158,7 @@ func (b *backupSender) openExport() (io.ReadCloser, error) {
 // backupHeader returns the header of a backup of the state in export.
 func (s *Server) backupHeader(export io.Reader) ([]byte, error) {
 	m, ok := export.(interface {
-		Measure(look func(k, v []byte)) (int64, error)
+		Measure(visit func(k, v []byte)) (int64, error)
 	})
 	if !ok {
 		return nil, errors.New("server: the size of this snapshot is unknown")

@@ -7,18 +7,21 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/mem"
+
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/mem"
 )
 
 // doStream serves one Do call. The handler's goroutine is the sender: it performs
 // the reads and writes all responses. A second goroutine, the receiver, decodes
 // requests, proposes writes and requests read confirmations. The two goroutines and
-// the callbacks of consensus share the fields guarded by mu.
+// the callbacks of consensus share the fields guarded by mu. mu is held for a few
+// instructions, without calls to other parts.
 type doStream struct {
 	s      *Server
 	stream grpc.ServerStream
@@ -45,6 +48,15 @@ type doStream struct {
 	results *[readsPerLock]wire.Response // scratch space of writeReads
 }
 
+func (s *Server) newDoStream(stream grpc.ServerStream, who access.Caller) *doStream {
+	return &doStream{
+		s: s, stream: stream, ctx: stream.Context(), who: who,
+		wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
+		parked: map[*parkedRead]struct{}{}, results: new([readsPerLock]wire.Response),
+		outRoom: quota.ReservationOf(stream.Context()),
+	}
+}
+
 // Do implements doozerpb.DoozerServer.
 func (s *Server) Do(stream grpc.BidiStreamingServer[doozerpb.DoRequest, doozerpb.DoResponse]) error {
 	ctx := stream.Context()
@@ -53,12 +65,7 @@ func (s *Server) Do(stream grpc.BidiStreamingServer[doozerpb.DoRequest, doozerpb
 			return e
 		}
 		defer s.hub.CountStream()()
-		d := &doStream{
-			s: s, stream: stream, ctx: ctx, who: s.gate.Caller(ctx),
-			wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
-			parked: map[*parkedRead]struct{}{}, results: new([readsPerLock]wire.Response),
-			outRoom: quota.ReservationOf(ctx),
-		}
+		d := s.newDoStream(stream, s.gate.Caller(ctx))
 		s.wg.Go(d.receive) // exits when this handler returns, or earlier
 		defer d.close()
 		defer context.AfterFunc(ctx, d.signal)()
@@ -127,7 +134,7 @@ func (d *doStream) release(requests, bytes int) {
 	d.bytes -= bytes
 	d.mu.Unlock()
 	d.s.metrics.inFlight.Add(-int64(requests))
-	notify(d.room)
+	sleep.Wake(d.room)
 }
 
 // deliver implements sink. Responses come in bursts, and only the first of a burst
@@ -152,15 +159,7 @@ func (d *doStream) queueReads(g *readGroup) {
 	d.signal()
 }
 
-func (d *doStream) signal() { notify(d.wake) }
-
-// notify sends a token to c, which has capacity 1, unless c is full.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (d *doStream) signal() { sleep.Wake(d.wake) }
 
 // send writes responses until the caller has closed its side of the stream and has
 // no requests in flight.

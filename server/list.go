@@ -4,12 +4,13 @@ import (
 	"context"
 	"math"
 
+	"google.golang.org/grpc"
+
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc"
 )
 
 // This file has the reads with streamed responses. They never hold the state's lock
@@ -93,7 +94,7 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 			return e
 		}
 	}
-	for told, more := int64(-1), true; more; {
+	for sent, more := int64(-1), true; more; {
 		if e := s.unavailable(); e != nil {
 			return e
 		}
@@ -102,10 +103,10 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 		if events, more, e = s.nextChanges(c); e != nil {
 			return e
 		}
-		if len(events) == 0 && c.oldest == told {
+		if len(events) == 0 && c.oldest == sent {
 			continue
 		}
-		told = c.oldest
+		sent = c.oldest
 		m := &doozerpb.LogResponse{Header: s.header(), Oldest: c.oldest, Events: make([]*doozerpb.Event, len(events))}
 		for i, ev := range events {
 			m.Events[i] = wire.EventOf(ev, !req.NoValues)

@@ -10,6 +10,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/health"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/reflection"
+
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
@@ -18,12 +25,6 @@ import (
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/watch"
 	"github.com/doozer-store/doozer/server/wire"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/health"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/reflection"
 )
 
 // Config configures a Server. Machine and Consensus are required.
@@ -277,8 +278,8 @@ func (s *Server) setHealth(ready bool) {
 
 // unavailable returns an error if the node doesn't accept requests.
 func (s *Server) unavailable() *doozerpb.Error {
-	if reason := s.machine.Quarantined(); reason != "" {
-		return wire.Quarantined(reason)
+	if e := s.quarantineError(); e != nil {
+		return e
 	}
 	if s.serving.Err() != nil {
 		return wire.Stopping()

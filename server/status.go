@@ -2,10 +2,10 @@ package server
 
 import (
 	"context"
-	"strconv"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
 )
@@ -76,9 +76,8 @@ func (s *Server) membersOf(st Status) (list []*doozerpb.Member) {
 // memberOf returns a member with its progress, from consensus, and its name and
 // addresses, from the tree.
 func memberOf(tree *store.Store, m MemberStatus, st Status) *doozerpb.Member {
-	at := "/ctl/node/" + strconv.FormatUint(m.ID, 10) + "/"
 	text := func(name string) string {
-		if e, err := tree.Get(at+name, 0); err == nil {
+		if e, err := tree.Get(ctl.Path(m.ID, name), 0); err == nil {
 			return string(e.Value())
 		}
 		return ""

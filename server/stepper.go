@@ -5,11 +5,12 @@ import (
 	"errors"
 	"time"
 
+	"google.golang.org/grpc"
+
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/watch"
 	"github.com/doozer-store/doozer/server/wire"
-	"google.golang.org/grpc"
 )
 
 // Stepper runs the functions of a Server without a listener, goroutines or timers.
@@ -33,11 +34,7 @@ type DoStepper struct {
 // Do opens a stream for who. DoStepper.Send calls send with every encoded
 // DoResponse. send may keep the message.
 func (t *Stepper) Do(who access.Caller, send func(message []byte)) *DoStepper {
-	d := &doStream{
-		s: t.s, stream: manualStream{send: send}, ctx: context.Background(), who: who,
-		wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
-		parked: map[*parkedRead]struct{}{}, results: new([readsPerLock]wire.Response),
-	}
+	d := t.s.newDoStream(manualStream{send: send}, who)
 	return &DoStepper{d: d, in: intake{d: d}}
 }
 

@@ -4,12 +4,13 @@ import (
 	"context"
 	"time"
 
+	"google.golang.org/grpc/status"
+
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc/status"
 )
 
 // This file has the unary RPCs, for callers with any gRPC client. They share their
@@ -60,14 +61,10 @@ func (s *Server) Get(ctx context.Context, req *doozerpb.GetRequest) (*doozerpb.G
 			return nil, e
 		}
 		var ev *store.Event
-		var e *doozerpb.Error
-		s.machine.ViewFor(s.gate.Caller(ctx), func(v state.View) {
-			var err *store.Error
-			ev, err = v.Get(req.Path, req.Rev)
-			e = wire.ErrorOf(err)
-		})
-		if e != nil {
-			return nil, e
+		var err *store.Error
+		s.machine.ViewFor(s.gate.Caller(ctx), func(v state.View) { ev, err = v.Get(req.Path, req.Rev) })
+		if err != nil {
+			return nil, wire.ErrorOf(err)
 		}
 		return &doozerpb.GetResponse{Header: s.header(), File: wire.FileOf(ev, true)}, nil
 	})

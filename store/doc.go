@@ -1,5 +1,6 @@
-// Package store implements doozer's state machine. The state is a tree of small
-// files, its recent history, and the results of recent writes.
+// Package store implements doozer's state machine. The state is a tree of small files,
+// its recent history, and the results of recent writes.
+// It is not meant for use outside doozer.
 //
 // The package is pure. It reads no clock, does no I/O, starts no goroutines, uses
 // no random numbers and never depends on map order. The same commands at the same
@@ -7,27 +8,17 @@
 // matter when records were captured, or how often a Loader restored the state in
 // between.
 //
-// # Types
-//
-//   - Command is a log entry: a Write (conditions and operations), a System write, a
-//     Register, a Configure, a Nop or a Check. Append and DecodeCommand define its
-//     storage format. A server calls Validate before it proposes a command.
-//   - Store is the tree. Only Apply and Replay change it. Get, Stat, List, Find and
-//     Events read it at any rev in the history.
-//   - Scan and Span describe reads of many files or changes. Such a read can run in
-//     parts, each of which visits a limited number of nodes.
-//   - Event is one change of one file, and also the version of the file that the
-//     change created. Events returned by a Store are immutable.
-//   - Glob is a compiled pattern. Index finds the globs that match a path without
-//     trying all of them.
-//   - Capture contains the changes since the previous Capture, as records. Snapshot
-//     returns all records, and a Loader creates a Store from them.
+// A Command is a log entry, and Store.Apply executes it. A server calls Command.Validate
+// before it proposes one. An Event is one change of one file, and also the version that the
+// change created. A Capture has the changes since the previous one as records, and a Loader
+// creates a Store from records. The limits in Config are replicated, because a node's own
+// settings must never affect the result of Apply.
 //
 // # Ownership
 //
 // A Store has no lock; its caller provides one. Apply, Replay, Capture and
 // Uncapture need it exclusively, and all other methods can share it.
-// Capture.Records and the methods of Event need no lock.
+// Capture.Records and the methods of Event need no lock. Events are immutable.
 //
 // # History
 //
@@ -123,12 +114,6 @@
 // removed. A file of 256 bytes needs about 500 bytes of memory in total. Get costs
 // one map lookup, and at a past rev a search in the file's versions. Capture copies
 // the changed clients and a list of the new changes, with 16 bytes for each change.
-//
-// # Limits
-//
-// All limits are in limits.go, which also describes what happens when one is
-// exceeded. Config contains the limits that an operator can change. They are
-// replicated, because a node's own settings must never affect the result of Apply.
 //
 // # Errors
 //

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/internal/keys"
-	"github.com/doozer-store/doozer/server/boot"
+	"github.com/doozer-store/doozer/server/address"
 )
 
 // Default ports of the first node on a host. Further nodes on the same host use the
@@ -114,10 +114,8 @@ func parseMembers(args []string) ([]keys.Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := boot.CheckCluster(strings.Join(cluster, ",")); err != nil {
-		return nil, errors.New(strings.ReplaceAll(err.Error(), "--cluster", "the list"))
-	}
-	return members, nil
+	_, err = address.ParseMembers("the list", strings.Join(cluster, ","))
+	return members, err
 }
 
 // readMembers parses NAME=HOST[:PORT] and also returns each member in the syntax of
@@ -148,8 +146,8 @@ func readMembers(args []string) ([]keys.Member, []string, error) {
 				return nil, nil, fmt.Errorf("%q has no port from 1 to %d", arg, 65535-peerPort+clientPort)
 			}
 		}
-		address := func(port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
-		m := keys.Member{Name: name, Host: host, Client: address(port), Peer: address(port + peerPort - clientPort)}
+		at := func(port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
+		m := keys.Member{Name: name, Host: host, Client: at(port), Peer: at(port + peerPort - clientPort)}
 		if on[host] > 0 {
 			m.Web = net.JoinHostPort("127.0.0.1", strconv.Itoa(webPort+on[host]))
 		}
@@ -167,8 +165,8 @@ func (p *program) addNodes(dir, key string, args []string) error {
 		return err
 	}
 	for i, m := range members {
-		if err := boot.CheckCluster(cluster[i]); err != nil {
-			return errors.New(strings.ReplaceAll(err.Error(), "--cluster", "the list"))
+		if _, err := address.ParseMembers("the list", cluster[i]); err != nil {
+			return err
 		}
 		path, err := keys.AddNode(dir, m)
 		if err != nil {

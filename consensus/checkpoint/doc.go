@@ -1,15 +1,9 @@
-// Package checkpoint stores the durable state of a node in one bbolt file. The
-// state is a set of records (key, value). The Raft index that it corresponds to is
-// stored in the same transaction.
+// Package checkpoint stores the durable state of a node in one bbolt file. The state is
+// a set of records (key, value). The Raft index that it corresponds to is stored in the
+// same transaction. It is not meant for use outside doozer.
 //
-// # Types
-//
-//   - DB is the open file. Commit writes a checkpoint, Load reads all records.
-//   - Export reads a consistent state of a DB as a byte stream, for a snapshot to
-//     another node or a backup. Reader decodes such a stream.
-//   - Stage is a second file beside the DB. It is built from a stream and then
-//     replaces the DB's file.
-//   - Meta describes a state: index, term, members.
+// An Export reads a state as a stream, for another node or a backup, and a Reader decodes
+// it. A Stage is built from such a stream beside the DB, and then replaces its file.
 //
 // # Files
 //
@@ -72,7 +66,6 @@
 //
 // # Errors
 //
-// ErrInUse, ErrNewerFormat, ErrClosed, ErrStaging, ErrBadStream and *CorruptError.
 // bbolt has no checksums on its data pages, so *CorruptError reports only
 // structural damage. The state machine verifies the content by its own hash.
 package checkpoint

@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"io/fs"
 	"runtime/debug"
-	"syscall"
+
+	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
 // ErrInUse means that another process has the database open.
@@ -53,8 +54,5 @@ func guard(path string, fn func() error) (err error) {
 // errno.
 func diskFull(err error) bool {
 	var p *fs.PathError
-	if !errors.As(err, &p) || p.Op != "write" {
-		return false
-	}
-	return errors.Is(p.Err, syscall.ENOSPC) || errors.Is(p.Err, syscall.EDQUOT)
+	return errors.As(err, &p) && p.Op == "write" && wholefile.NoRoom(p.Err)
 }

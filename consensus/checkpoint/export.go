@@ -93,8 +93,8 @@ func (e *Export) addToSum(from int) {
 func (e *Export) Meta() Meta { return e.meta }
 
 // Measure returns the length of the stream in bytes. It reads the whole state and
-// calls look with each record, which is valid until look returns.
-func (e *Export) Measure(look func(k, v []byte)) (int64, error) {
+// calls visit with each record, which is valid until visit returns.
+func (e *Export) Measure(visit func(k, v []byte)) (int64, error) {
 	if e.tx == nil {
 		return 0, ErrClosed
 	}
@@ -112,7 +112,7 @@ func (e *Export) Measure(look func(k, v []byte)) (int64, error) {
 			return size + 4 + 8 + sha256.Size, nil
 		}
 		size += int64(4 + 4 + len(k) + len(v))
-		look(k, v)
+		visit(k, v)
 	}
 }
 

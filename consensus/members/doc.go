@@ -1,12 +1,8 @@
-// Package members decides which nodes vote. It runs on the leader, does no I/O and
-// has no clock: the node's controller and the simulation call it.
+// Package members decides which nodes vote. It runs on the leader, does no I/O and has
+// no clock: the node's controller and the simulation call it.
+// It is not meant for use outside doozer.
 //
-// # Types
-//
-//   - View is the leader's knowledge of the cluster. Next returns the Step that
-//     follows from it: a change, or a reason to wait.
-//   - Tracker observes the members over time, and so finds out which standbys keep
-//     up.
+// Next returns the Step that follows from the leader's View: a change, or a reason to wait.
 //
 // # Rules
 //
@@ -25,6 +21,4 @@
 //   - After a change, the next step waits until /ctl shows the new members. The
 //     write to /ctl is an entry after the change, so a majority has durable proof
 //     that the change is committed.
-//
-// The package starts no goroutines and returns no errors.
 package members

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"maps"
 	"time"
 
 	"github.com/doozer-store/doozer/consensus"
@@ -30,14 +31,14 @@ func NewTiming(swap time.Duration) Timing {
 type Tracker struct {
 	term     uint64
 	lastSwap time.Duration // time of the last swap of a silent voter, or of the first Look in this term
-	seen     map[uint64]*track
+	members  map[uint64]*track
 }
 
 // track contains the observations of one member.
 type track struct {
-	silent    time.Duration
-	ready     bool
-	firstSeen time.Duration // when it was first seen
+	silent time.Duration
+	ready  bool
+	since  time.Duration // when it was first observed
 	// testStart is the beginning of the member's current test, and testIndex the
 	// leader's last index at that time. A member that keeps up has stored that
 	// index after Timing.Ready.
@@ -48,16 +49,16 @@ type track struct {
 // Look records the status of the leader at now. now can come from any monotonic
 // clock.
 func (t *Tracker) Look(now time.Duration, s consensus.Status, timing Timing) {
-	if t.seen == nil || t.term != s.Term {
-		*t = Tracker{term: s.Term, lastSwap: now, seen: map[uint64]*track{}}
+	if t.members == nil || t.term != s.Term {
+		*t = Tracker{term: s.Term, lastSwap: now, members: map[uint64]*track{}}
 	}
 	is := map[uint64]bool{}
 	for _, m := range s.Members {
 		is[m.ID] = true
-		of := t.seen[m.ID]
+		of := t.members[m.ID]
 		if of == nil {
-			of = &track{firstSeen: now, testStart: now, testIndex: s.Last}
-			t.seen[m.ID] = of
+			of = &track{since: now, testStart: now, testIndex: s.Last}
+			t.members[m.ID] = of
 		}
 		of.silent = m.Silent
 		switch {
@@ -68,17 +69,13 @@ func (t *Tracker) Look(now time.Duration, s consensus.Status, timing Timing) {
 			of.testStart, of.testIndex = now, s.Last
 		}
 	}
-	for id := range t.seen {
-		if !is[id] {
-			delete(t.seen, id)
-		}
-	}
+	maps.DeleteFunc(t.members, func(id uint64, _ *track) bool { return !is[id] })
 }
 
 // Fill sets the fields of n that Look has observed.
 func (t *Tracker) Fill(now time.Duration, n *Node) {
-	if of := t.seen[n.ID]; of != nil {
-		n.Silent, n.Since, n.Ready = of.silent, now-of.firstSeen, of.ready
+	if of := t.members[n.ID]; of != nil {
+		n.Silent, n.Since, n.Ready = of.silent, now-of.since, of.ready
 	}
 }
 

@@ -7,7 +7,8 @@ import (
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
-// clockReading is a peer's clock as the peer reported it in a response.
+// clockReading is a peer's clock as the peer reported it in a Welcome, or in the response
+// to a Progress call.
 type clockReading struct {
 	// clock is the peer's time, in nanoseconds since 1970. 0 means unknown.
 	clock int64

@@ -1,13 +1,6 @@
-// Package transport connects the nodes of a cluster. It carries Raft messages,
-// forwarded commands, state hashes and snapshots. It uses grpc on a separate port.
-//
-// # Types
-//
-//   - Transport has all connections of a node to its peers. Config and Limits
-//     configure it; Handler receives messages and events.
-//   - link sends to one peer. It has a queue and the state of the connection.
-//   - session is an open Messages stream, with its outbox of envelopes.
-//   - peerServer handles calls from peers.
+// Package transport connects the nodes of a cluster. It carries Raft messages, forwarded
+// commands, state hashes and snapshots. It uses grpc on a separate port.
+// It is not meant for use outside doozer.
 //
 // # Delivery
 //
@@ -43,29 +36,9 @@
 // slow. Instead, when the stream from a peer ends, the node probes the peer's
 // address, and closes its own stream to the peer if there is no answer.
 //
-// # Clocks
-//
-// A Welcome and the response to a Progress call contain the peer's clock. Clock
-// estimates from the last of them what the clock shows now.
-//
-// # Goroutines
-//
-//   - link.run, one for each peer: dials, sends, and calls the Handler about the
-//     connection.
-//   - link.reportDrops, one for each peer: calls the Handler about dropped
-//     messages, even while run waits for a peer that does not read.
-//   - session.watch, one for each open stream: waits for the end of the stream.
-//     session.close waits for this goroutine.
-//   - one of grpc for each incoming call. In a Snapshot call, it calls the Handler.
-//   - one for each snapshot being sent, at most one for each peer.
-//   - one for each incoming call until its Hello is received.
-//   - one for each incoming Messages stream: receives, and calls the Handler.
-//
-// All of them stop before Close returns.
-//
 // # Limits
 //
-// See limits.go. Messages are dropped if the queue is full. A second snapshot from
+// Messages are dropped if the queue is full. A second snapshot from
 // the same peer is rejected. Connections above the limit are closed. A message that
 // is too large ends its stream.
 //

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/crc32"
@@ -67,26 +68,19 @@ const (
 var castagnoli = crc32.MakeTable(crc32.Castagnoli) // read only
 
 func (l Limits) withDefaults() Limits {
-	setDefault(&l.QueueBytes, 32<<20)
-	setDefault(&l.QueueMessages, 1<<16)
-	setDefault(&l.EnvelopeBytes, 1<<20)
-	setDefault(&l.MessageBytes, 16<<20)
-	setDefault(&l.Conns, 256)
-	setDefault(&l.Streams, 16)
-	setDefault(&l.Handshake, 2*time.Second)
-	setDefault(&l.Probe, 100*time.Millisecond)
-	setDefault(&l.MinBackoff, 20*time.Millisecond)
-	setDefault(&l.MaxBackoff, 500*time.Millisecond)
-	setDefault(&l.Ping, 5*time.Second)
-	setDefault(&l.Silence, 2*time.Second)
+	l.QueueBytes = cmp.Or(l.QueueBytes, 32<<20)
+	l.QueueMessages = cmp.Or(l.QueueMessages, 1<<16)
+	l.EnvelopeBytes = cmp.Or(l.EnvelopeBytes, 1<<20)
+	l.MessageBytes = cmp.Or(l.MessageBytes, 16<<20)
+	l.Conns = cmp.Or(l.Conns, 256)
+	l.Streams = cmp.Or(l.Streams, 16)
+	l.Handshake = cmp.Or(l.Handshake, 2*time.Second)
+	l.Probe = cmp.Or(l.Probe, 100*time.Millisecond)
+	l.MinBackoff = cmp.Or(l.MinBackoff, 20*time.Millisecond)
+	l.MaxBackoff = cmp.Or(l.MaxBackoff, 500*time.Millisecond)
+	l.Ping = cmp.Or(l.Ping, 5*time.Second)
+	l.Silence = cmp.Or(l.Silence, 2*time.Second)
 	return l
-}
-
-func setDefault[T comparable](p *T, v T) {
-	var zero T
-	if *p == zero {
-		*p = v
-	}
 }
 
 // keepAlive makes the kernel close an idle connection within three seconds if the

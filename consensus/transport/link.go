@@ -257,7 +257,7 @@ func (l *link) waitToDial() bool {
 func (l *link) probe() {
 	s := l.openSession()
 	if s == nil {
-		notify(l.redial)
+		sleep.Wake(l.redial)
 		return
 	}
 	for try := 0; ; try++ {
@@ -292,7 +292,7 @@ func (l *link) drain() {
 		return
 	}
 	l.draining.Store(true)
-	notify(l.wake)
+	sleep.Wake(l.wake)
 	time.AfterFunc(l.t.c.Limits.Handshake, l.cancel)
 }
 
@@ -310,15 +310,7 @@ func (l *link) disconnect() {
 	defer l.mu.Unlock()
 	l.session = nil
 	if !l.q.empty() {
-		notify(l.drops)
+		sleep.Wake(l.drops)
 	}
 	l.q = queue{}
-}
-
-// notify signals on a channel of capacity 1, without blocking.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

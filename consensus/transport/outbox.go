@@ -6,6 +6,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -93,7 +94,7 @@ func (o *outbox) add(l *link, m *raftpb.Message) bool {
 	b, err := proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(slices.Grow(o.buf, n), m)
 	if err != nil || n > l.t.c.Limits.MessageBytes {
 		l.t.c.Logger.Error("message dropped", "peer", l.id, "type", m.GetType(), "bytes", n, "err", err)
-		notify(l.drops)
+		sleep.Wake(l.drops)
 		return true
 	}
 	o.buf = b

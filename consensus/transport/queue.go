@@ -3,6 +3,7 @@ package transport
 import (
 	"go.etcd.io/raft/v3/raftpb"
 
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -94,7 +95,7 @@ func (l *link) push(m *raftpb.Message) {
 		l.q.normal = append(l.q.normal, m)
 	}
 	l.mu.Unlock()
-	notify(c)
+	sleep.Wake(c)
 }
 
 func (l *link) pushForward(f forward) bool {
@@ -111,7 +112,7 @@ func (l *link) pushForward(f forward) bool {
 	}
 	l.mu.Unlock()
 	if ok {
-		notify(l.wake)
+		sleep.Wake(l.wake)
 	}
 	return ok
 }
@@ -127,6 +128,6 @@ func (l *link) pushHash(h *peerpb.StateHash) {
 	}
 	l.mu.Unlock()
 	if ok {
-		notify(l.wake)
+		sleep.Wake(l.wake)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -94,7 +95,7 @@ func (p *peerServer) Messages(stream peerpb.Peer_MessagesServer) error {
 	l.incoming = current
 	l.mu.Unlock()
 	// Since the peer can connect, it can probably be reached.
-	notify(l.redial)
+	sleep.Wake(l.redial)
 	err = stream.Send(&peerpb.Welcome{
 		ClusterId: t.c.ClusterID(), Incarnation: t.c.Incarnation, Name: t.c.Name, Version: t.c.Version, Past: t.c.Past(),
 		Protocol: Protocol, Addr: t.c.ClientAddr, Clock: t.c.Now().UnixNano(),

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/proto/peerpb"
@@ -121,7 +122,7 @@ func TestRefusedHello(t *testing.T) {
 			return errors.New("bad test")
 		}
 		c2.Authorize = func(h *peerpb.Hello, _ credentials.AuthInfo) error {
-			notify(later)
+			sleep.Wake(later)
 			return fmt.Errorf("busy: %w", ErrLater)
 		}
 		start(t, c1)

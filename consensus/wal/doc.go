@@ -1,12 +1,9 @@
 // Package wal stores the Raft log on disk. It keeps entries and HardState in segment
 // files, with one write and one fdatasync per batch.
+// It is not meant for use outside doozer.
 //
-// Log is the package's main type, and Open returns it. Its main methods are Append,
-// Compact, Reset, CheckFiles, Close and the methods of raft.Storage that read
-// entries. Options configure it. FS and File abstract the disk; package faultfs
-// implements them in memory and simulates power cuts. The other types are private:
-// index describes the log without its data, cache holds the newest entries, segment
-// is one file, and replay reads the whole log at Open.
+// FS and File abstract the disk. Package faultfs implements them in memory, and simulates
+// power cuts.
 //
 // # File format
 //
@@ -112,8 +109,7 @@
 //
 // # Limits
 //
-// limits.go bounds the bytes of a batch, a segment, the cache and a read. Each
-// entry above the base uses 24 bytes of memory. Their number depends on how often
+// Each entry above the base uses 24 bytes of memory. Their number depends on how often
 // the caller calls Compact.
 //
 // # Goroutines

@@ -1,10 +1,7 @@
 package wal
 
 import (
-	"errors"
-	"io/fs"
 	"os"
-	"path/filepath"
 
 	"github.com/doozer-store/doozer/internal/wholefile"
 )
@@ -12,23 +9,7 @@ import (
 // osFS is the operating system's file system.
 type osFS struct{}
 
-func (osFS) MkdirAll(dir string) error {
-	if _, err := os.Stat(dir); err == nil {
-		return nil
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	parent := filepath.Dir(dir)
-	if parent != dir {
-		if err := (osFS{}).MkdirAll(parent); err != nil {
-			return err
-		}
-	}
-	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return osFS{}.SyncDir(parent)
-}
+func (osFS) MkdirAll(dir string) error { return wholefile.MkdirAll(dir) }
 
 func (osFS) Create(name string) (File, error) {
 	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)

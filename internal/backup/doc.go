@@ -15,14 +15,6 @@
 // The file may be compressed with gzip, and then encrypted by any command. Open
 // detects the compression, but needs the command that decrypts.
 //
-// # Types
-//
-//   - Header describes the content of a backup.
-//   - Checker receives a backup and checks that it is complete.
-//   - Save writes a backup to FILE.part, which is renamed when it has been checked
-//     and synced.
-//   - Open reads a backup.
-//
 // # Errors
 //
 // All errors about the content of a backup wrap ErrDamaged. Other errors come from

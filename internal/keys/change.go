@@ -18,7 +18,6 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/internal/usertext"
-	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
 // Renew replaces the keys of the named nodes in their files in dir. Without names,
@@ -56,9 +55,9 @@ func Renew(dir string, names []string) (changed []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		ca, known = next, append([]any{next.cert.Raw, cross}, known...)
+		ca, known = next, append([][]byte{next.cert.Raw, cross}, known...)
 		path := filepath.Join(dir, SigningFile)
-		if err := wholefile.Write(path, path+".new", join(signingText, append([]any{keyBlock(ca.key)}, known...)...)); err != nil {
+		if err := replace(path, signingText+ca.keyPEM()+certsPEM(known...)); err != nil {
 			return nil, err
 		}
 		changed = append(changed, path)
@@ -76,7 +75,7 @@ func Renew(dir string, names []string) (changed []string, err error) {
 		if err != nil {
 			return changed, err
 		}
-		if err := wholefile.Write(path, path+".new", join(text, append([]any{node.cert.Raw, keyBlock(node.key)}, known...)...)); err != nil {
+		if err := replace(path, text+node.ownPEM()+certsPEM(known...)); err != nil {
 			return changed, err
 		}
 		changed = append(changed, path)
@@ -105,12 +104,7 @@ func AddNode(dir string, m Member) (path string, err error) {
 	if len(by) == 0 { // flags set other ports for one of the nodes
 		by = nodes
 	}
-	text := fmt.Sprintf("# Keep it secret, on the machine of node %[1]s: doozerd --node %[2]s --data-dir DIR\n"+
-		"name    %[1]s\njoin    %[3]s\nlisten  %[4]s\n", m.Name, NodeFile(m.Name), strings.Join(by, ","), m.Client)
-	if m.Web != "" {
-		text += "web     " + m.Web + "\n"
-	}
-	text += nodesLine(nodes)
+	text := nodeLines(m, "join    "+strings.Join(by, ","), nodes)
 	for key, name := range files[0].admins {
 		text += "admin   " + name + " " + key + "\n"
 	}
@@ -122,7 +116,7 @@ func AddNode(dir string, m Member) (path string, err error) {
 	if _, err := os.Lstat(path); err == nil {
 		return "", fmt.Errorf("%s exists: if that node is gone for good, move its file away first", path)
 	}
-	return path, writeNew(map[string][]byte{path: join(text, append([]any{node.cert.Raw, keyBlock(node.key)}, known...)...)})
+	return path, writeNew(map[string]string{path: text + node.ownPEM() + certsPEM(known...)})
 }
 
 // enoughAddrs is the number of addresses at which clientAddrs stops adding older
@@ -198,7 +192,7 @@ func UpdateClient(dir, path string) (changed bool, err error) {
 		words := strings.Fields(line)
 		return len(words) > 0 && (words[0] == "nodes" || words[0] == "web")
 	})
-	if err := wholefile.Write(path, path+".new", []byte(strings.Join(lines, "")+clientLines(addrs, web)+"-----BEGIN"+keys)); err != nil {
+	if err := replace(path, strings.Join(lines, "")+clientLines(addrs, web)+"-----BEGIN"+keys); err != nil {
 		return false, err
 	}
 	return true, errors.Join(os.Chmod(path, info.Mode().Perm()), keepOwner(path, info))
@@ -238,12 +232,12 @@ func AddClient(dir, name string) (changed []string, err error) {
 			return changed, err
 		}
 		line := "admin   " + name + " " + key + "\n-----BEGIN"
-		if err := wholefile.Write(path, path+".new", bytes.Replace(data, []byte("-----BEGIN"), []byte(line), 1)); err != nil {
+		if err := replace(path, strings.Replace(string(data), "-----BEGIN", line, 1)); err != nil {
 			return changed, err
 		}
 		changed = append(changed, path)
 	}
-	if err := writeNew(map[string][]byte{keyPath: file}); err != nil {
+	if err := writeNew(map[string]string{keyPath: string(file)}); err != nil {
 		return changed, err
 	}
 	return append([]string{keyPath}, changed...), nil
@@ -272,16 +266,20 @@ func newClient(f *File, lines, name string) (file []byte, key string, err error)
 	if err != nil {
 		return nil, "", err
 	}
-	parts := []any{client.cert.Raw, keyBlock(client.key)}
+	return []byte(clientText + lines + client.ownPEM() + f.rootsPEM()), fingerprint(client.cert), nil
+}
+
+// rootsPEM returns the certificates that f trusts as PEM blocks.
+func (f *File) rootsPEM() (text string) {
 	for _, root := range f.roots {
-		parts = append(parts, root.Raw)
+		text += certsPEM(root.Raw)
 	}
-	return join(clientText+lines, parts...), fingerprint(client.cert), nil
+	return text
 }
 
 // readSigner reads the signing key in dir and its certificates. The key's own
 // certificate is the first.
-func readSigner(dir string) (*signer, []any, error) {
+func readSigner(dir string) (*signer, [][]byte, error) {
 	path := filepath.Join(dir, SigningFile)
 	data, err := usertext.ReadFile(path)
 	if err != nil {
@@ -295,17 +293,13 @@ func readSigner(dir string) (*signer, []any, error) {
 	if !ok {
 		return nil, nil, fmt.Errorf("%s has the wrong type of key: use the file that 'doozerd init' made", path)
 	}
-	var known []any
-	for _, c := range pair.Certificate {
-		known = append(known, c)
-	}
-	return &signer{key: key, cert: pair.Leaf}, known, nil
+	return &signer{key: key, cert: pair.Leaf}, pair.Certificate, nil
 }
 
 // readNodes reads the node files at paths. known has the certificates of the
 // signing key in dir. readNodes returns an error if a file belongs to another
 // cluster.
-func readNodes(dir string, paths []string, known []any) ([]*File, error) {
+func readNodes(dir string, paths []string, known [][]byte) ([]*File, error) {
 	var files []*File
 	for _, path := range paths {
 		f, err := read(path)
@@ -322,9 +316,9 @@ func readNodes(dir string, paths []string, known []any) ([]*File, error) {
 
 // trusts reports whether f has one of the certificates of a signing key, and
 // therefore belongs to the same cluster.
-func (f *File) trusts(known []any) bool {
+func (f *File) trusts(known [][]byte) bool {
 	return slices.ContainsFunc(f.roots, func(root *x509.Certificate) bool {
-		return slices.ContainsFunc(known, func(c any) bool { return bytes.Equal(c.([]byte), root.Raw) })
+		return slices.ContainsFunc(known, func(c []byte) bool { return bytes.Equal(c, root.Raw) })
 	})
 }
 
@@ -350,17 +344,10 @@ func (f *File) WritePEM(dir string) error {
 	if err != nil {
 		return err
 	}
-	var chain, roots []any
-	for _, raw := range f.cert.Certificate {
-		chain = append(chain, raw)
-	}
-	for _, c := range f.roots {
-		roots = append(roots, c.Raw)
-	}
-	return writeNew(map[string][]byte{
-		filepath.Join(dir, certFile): join("", chain...),
-		filepath.Join(dir, keyFile):  join("", &pem.Block{Type: "PRIVATE KEY", Bytes: key}),
-		filepath.Join(dir, rootFile): join("", roots...),
+	return writeNew(map[string]string{
+		filepath.Join(dir, certFile): certsPEM(f.cert.Certificate...),
+		filepath.Join(dir, keyFile):  string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})),
+		filepath.Join(dir, rootFile): f.rootsPEM(),
 	})
 }
 

@@ -24,14 +24,6 @@
 // be replaced by a directory with tls.crt, tls.key and ca.crt, issued by the user's
 // own PKI.
 //
-// # Types
-//
-//   - Member describes a node to Init, which creates the files of a cluster.
-//   - Keys is a file or directory in use. After a change, the next handshake reads
-//     it again.
-//   - Renewer moves the connections of a client to a changed file.
-//   - Caller describes the other side of a connection to a node.
-//
 // # Identity
 //
 // The certificate of a node contains the node's name in a URI, and is signed by
@@ -47,5 +39,5 @@
 // TLS 1.3 is the only version. Session tickets are disabled, because a resumed
 // session would skip the checks.
 //
-// The package starts no goroutines. Keys is safe for concurrent use.
+// After a change of the files, the next handshake reads them again.
 package keys

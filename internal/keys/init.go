@@ -18,6 +18,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
 // Member describes a node of a new cluster.
@@ -68,22 +70,17 @@ func Init(dir, admin string, members []Member) error {
 		nodes = append(nodes, m.Client)
 		cluster = append(cluster, m.Name+"="+m.Peer)
 	}
-	files := map[string][]byte{
-		filepath.Join(dir, SigningFile): join(signingText, keyBlock(ca.key), ca.cert.Raw),
-		admin:                           join(clientText+clientLines(nodes, webAddrs(own)), client.cert.Raw, keyBlock(client.key), ca.cert.Raw),
+	files := map[string]string{
+		filepath.Join(dir, SigningFile): signingText + ca.keyPEM() + certsPEM(ca.cert.Raw),
+		admin:                           clientText + clientLines(nodes, webAddrs(own)) + client.ownPEM() + certsPEM(ca.cert.Raw),
 	}
 	for _, m := range members {
-		text := fmt.Sprintf("# Keep it secret, on the machine of node %[1]s: doozerd --node %[2]s --data-dir DIR\n"+
-			"name    %[1]s\ncluster %[3]s\nlisten  %[4]s\n", m.Name, NodeFile(m.Name), strings.Join(cluster, ","), m.Client)
-		if m.Web != "" {
-			text += "web     " + m.Web + "\n"
-		}
-		text += nodesLine(nodes) + "admin   admin " + fingerprint(client.cert) + "\n"
+		text := nodeLines(m, "cluster "+strings.Join(cluster, ","), nodes) + "admin   admin " + fingerprint(client.cert) + "\n"
 		node, err := newNode(ca, m)
 		if err != nil {
 			return err
 		}
-		files[filepath.Join(dir, NodeFile(m.Name))] = join(text, node.cert.Raw, keyBlock(node.key), ca.cert.Raw)
+		files[filepath.Join(dir, NodeFile(m.Name))] = text + node.ownPEM() + certsPEM(ca.cert.Raw)
 	}
 	return writeNew(files)
 }
@@ -149,27 +146,38 @@ func newNode(ca *signer, m Member) (*signer, error) {
 // nodeURI returns the URI that identifies a node in its certificate.
 func nodeURI(name string) *url.URL { return &url.URL{Scheme: "doozer", Opaque: "node:" + name} }
 
-func keyBlock(key *ecdsa.PrivateKey) *pem.Block {
-	der, err := x509.MarshalPKCS8PrivateKey(key)
+// keyPEM returns s's secret key as a PEM block.
+func (s *signer) keyPEM() string {
+	der, err := x509.MarshalPKCS8PrivateKey(s.key)
 	if err != nil {
 		panic(fmt.Sprintf("keys: a P-256 key can't be encoded: %v", err)) // can't happen
 	}
-	return &pem.Block{Type: "PRIVATE KEY", Bytes: der}
+	return string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 }
 
-// join returns text followed by PEM blocks. A part that is a []byte is a
-// certificate.
-func join(text string, parts ...any) []byte {
-	out := []byte(text)
-	for _, p := range parts {
-		b, ok := p.(*pem.Block)
-		if !ok {
-			b = &pem.Block{Type: "CERTIFICATE", Bytes: p.([]byte)}
-		}
-		out = append(out, pem.EncodeToMemory(b)...)
+// ownPEM returns s's certificate and secret key, as the file of its owner has them.
+func (s *signer) ownPEM() string { return certsPEM(s.cert.Raw) + s.keyPEM() }
+
+// certsPEM returns certificates as PEM blocks.
+func certsPEM(certs ...[]byte) (text string) {
+	for _, c := range certs {
+		text += string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c}))
 	}
-	return out
+	return text
 }
+
+// nodeLines returns the first lines of a node's file. peers is its line cluster or join.
+func nodeLines(m Member, peers string, nodes []string) string {
+	text := fmt.Sprintf("# Keep it secret, on the machine of node %[1]s: doozerd --node %[2]s --data-dir DIR\n"+
+		"name    %[1]s\n%[3]s\nlisten  %[4]s\n", m.Name, NodeFile(m.Name), peers, m.Client)
+	if m.Web != "" {
+		text += "web     " + m.Web + "\n"
+	}
+	return text + nodesLine(nodes)
+}
+
+// replace replaces the content of a key file.
+func replace(path, text string) error { return wholefile.Write(path, path+".new", []byte(text)) }
 
 // blocks returns the content of all PEM blocks of the given type.
 func blocks(data []byte, kind string) (list [][]byte) {
@@ -186,7 +194,7 @@ func blocks(data []byte, kind string) (list [][]byte) {
 }
 
 // writeNew creates all files, or none if it fails. It never replaces a file.
-func writeNew(files map[string][]byte) (err error) {
+func writeNew(files map[string]string) (err error) {
 	var made []string
 	defer func() {
 		if err != nil {
@@ -206,7 +214,7 @@ func writeNew(files map[string][]byte) (err error) {
 			return err
 		}
 		made = append(made, path)
-		_, err = f.Write(data)
+		_, err = f.WriteString(data)
 		if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 			return err
 		}

@@ -71,7 +71,7 @@ func pki(t *testing.T, ca *signer, template *x509.Certificate) (string, *signer)
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	for name, data := range map[string][]byte{certFile: join("", s.cert.Raw), keyFile: join("", keyBlock(s.key)), rootFile: join("", ca.cert.Raw)} {
+	for name, data := range map[string][]byte{certFile: []byte(certsPEM(s.cert.Raw)), keyFile: []byte(s.keyPEM()), rootFile: []byte(certsPEM(ca.cert.Raw))} {
 		if err := os.WriteFile(filepath.Join(dir, name), data, 0o600); err != nil {
 			t.Fatal(err)
 		}

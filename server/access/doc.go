@@ -1,19 +1,9 @@
 // Package access implements the access rules. It does not depend on connections or
-// requests.
+// requests. It is not meant for use outside doozer.
 //
-// # Types
-//
-//   - Rule is a file below /ctl/access. It lists the credentials of an identity and
-//     the files that this identity may read and write. Parse decodes it.
-//   - Table has all rules at one state of the tree. Change checks whether a write
-//     may change them.
-//   - Caller has the credentials that a connection or call presented. Shown has the
-//     part that the connection itself proved.
-//   - Permit has the rights of a Caller according to a Table. Only this package can
-//     create a Permit that grants rights, and the functions that read the tree or
-//     build commands require one.
-//
-// All types are immutable and safe for concurrent use.
+// A Table has the rules of one state of the tree, and gives each Caller a Permit. Only this
+// package can create a Permit that grants rights, and the functions that read the tree or
+// build commands require one. All types are immutable and safe for concurrent use.
 //
 // # Rules
 //
@@ -39,9 +29,8 @@
 // An invalid file grants no rights. If two files have the same key, callers with
 // that key have no rights.
 //
-// A node rejects a rule with an unknown keyword as a whole. Nodes of the first
-// versions know neither except, lock, session nor until. So they give such a client
-// no rights, and never too many.
+// A node rejects a rule with an unknown keyword as a whole. So a rule for a newer version
+// never gives a client too many rights.
 //
 // # All or nothing
 //
@@ -57,5 +46,5 @@
 //
 // Clients write the sessions and queue entries of locks, and delete those of dead
 // clients. With a lock line, only the identity that wrote a file may change it.
-// Others may delete it once the session has expired. See locks.go.
+// Others may delete it once the session has expired.
 package access

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/doozer-store/doozer/store"
@@ -46,12 +47,7 @@ func (p Permit) Exceptions() string {
 
 // overlaps reports whether one of globs may match dir or a path below it.
 func overlaps(globs []*store.Glob, dir string) bool {
-	for _, g := range globs {
-		if within(g.Literal(), dir) || within(dir, g.Literal()) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(globs, func(g *store.Glob) bool { return within(g.Literal(), dir) || within(dir, g.Literal()) })
 }
 
 // within reports whether path is dir or lies below it.

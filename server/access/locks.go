@@ -3,6 +3,7 @@ package access
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -64,22 +65,12 @@ func (r *Rule) lockGlobs() (globs []*store.Glob) {
 
 // writesLock reports whether a lock line permits all clients to write the file.
 func (r *Rule) writesLock(path string) bool {
-	for _, l := range r.locks {
-		if matches(l.shared, path) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.locks, func(l lockFiles) bool { return matches(l.shared, path) })
 }
 
 // isEntry reports whether path is an entry of a lock that the identity may hold.
 func (r *Rule) isEntry(path string) bool {
-	for _, l := range r.locks {
-		if l.entries.Match(path) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.locks, func(l lockFiles) bool { return l.entries.Match(path) })
 }
 
 // Session returns nil if a node may keep a session for the caller. A caller that can
@@ -150,12 +141,7 @@ func (p Permit) writeOwned(c *store.Command, op *store.Op) *store.Error {
 
 // requiresMissing reports whether c has the condition that no file exists at path.
 func requiresMissing(c *store.Command, path string) bool {
-	for _, cond := range c.Conds {
-		if cond.Path == path && cond.Kind == store.Missing {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.Conds, func(cond store.Condition) bool { return cond.Path == path && cond.Kind == store.Missing })
 }
 
 // sessionOf returns the path of the session that owns an entry. The name of an

@@ -306,21 +306,11 @@ func (p Permit) WritesIn(dir string) bool {
 }
 
 func matches(globs []*store.Glob, path string) bool {
-	for _, g := range globs {
-		if g.Match(path) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(globs, func(g *store.Glob) bool { return g.Match(path) })
 }
 
 func covers(globs []*store.Glob, p *store.Glob) bool {
-	for _, g := range globs {
-		if g.Covers(p) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(globs, func(g *store.Glob) bool { return g.Covers(p) })
 }
 
 // denied returns the error for an action on path that the caller has no right to.

@@ -28,21 +28,10 @@ type Table struct {
 func Load(st *store.Store) *Table {
 	files := map[string]string{}
 	if st.Rules() > 0 {
-		for more, scan := true, (store.Scan{Visits: 1 << 10}); more; {
-			var err *store.Error
-			more, err = st.Find(ruleFiles, &scan, func(e *store.Event) bool {
-				files[e.Path()[len(Dir)+1:]] = string(e.Value())
-				return true
-			})
-			if err != nil { // never happens for the current rev
-				more = false
-			}
-		}
+		st.Each(Dir+"/**", func(e *store.Event) { files[e.Path()[len(Dir)+1:]] = string(e.Value()) })
 	}
 	return newTable(st.Rules(), files)
 }
-
-var ruleFiles = store.Below(Dir)
 
 // newTable returns the Table for the rules in files.
 func newTable(rev int64, files map[string]string) *Table {

@@ -19,29 +19,32 @@ type Member struct {
 // ParseCluster parses the list of the first members and returns them sorted by
 // name. A cluster has 1, 3 or 5 of them, since an even number tolerates no more
 // failures than the next lower odd one.
-func ParseCluster(s string) ([]Member, error) {
+func ParseCluster(s string) ([]Member, error) { return ParseMembers("--cluster", s) }
+
+// ParseMembers is like ParseCluster. Its errors call the list source.
+func ParseMembers(source, s string) ([]Member, error) {
 	var out []Member
 	for _, part := range strings.Split(s, ",") {
 		name, addr, ok := strings.Cut(strings.TrimSpace(part), "=")
 		if !ok {
-			return nil, fmt.Errorf("--cluster: %q is not NAME=HOST:PORT", part)
+			return nil, fmt.Errorf("%s: %q is not NAME=HOST:PORT", source, part)
 		}
 		if err := CheckName(name); err != nil {
-			return nil, fmt.Errorf("--cluster: %w", err)
+			return nil, fmt.Errorf("%s: %w", source, err)
 		}
 		if err := Check(addr); err != nil {
-			return nil, fmt.Errorf("--cluster: node %s: %w", name, err)
+			return nil, fmt.Errorf("%s: node %s: %w", source, name, err)
 		}
 		if slices.ContainsFunc(out, func(m Member) bool { return m.Name == name }) {
-			return nil, fmt.Errorf("--cluster names node %s twice", name)
+			return nil, fmt.Errorf("%s names node %s twice", source, name)
 		}
 		if i := slices.IndexFunc(out, func(m Member) bool { return m.Addr == addr }); i >= 0 {
-			return nil, fmt.Errorf("--cluster gives nodes %s and %s the same address %s", out[i].Name, name, addr)
+			return nil, fmt.Errorf("%s gives nodes %s and %s the same address %s", source, out[i].Name, name, addr)
 		}
 		out = append(out, Member{name, addr})
 	}
 	if n := len(out); n != 1 && n != 3 && n != 5 {
-		return nil, fmt.Errorf("--cluster has %d nodes; a cluster has 1, 3 or 5", n)
+		return nil, fmt.Errorf("%s has %d nodes; a cluster has 1, 3 or 5", source, n)
 	}
 	slices.SortFunc(out, func(a, b Member) int { return strings.Compare(a.Name, b.Name) })
 	return out, nil

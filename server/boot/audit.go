@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/store"
 )
@@ -89,12 +90,7 @@ func (a *auditFile) warning() string {
 }
 
 // reopen makes run open the file again, after a log rotation has moved it away.
-func (a *auditFile) reopen() {
-	select {
-	case a.reopens <- struct{}{}:
-	default:
-	}
-}
+func (a *auditFile) reopen() { sleep.Wake(a.reopens) }
 
 // close writes the queued notices, closes the file and waits for run to return.
 func (a *auditFile) close() {

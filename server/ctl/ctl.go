@@ -14,8 +14,8 @@ import (
 type Node struct {
 	ID                                                     uint64
 	Name, Addr, PeerAddr, Version, Incarnation, Role, Wish string
-	// wished is the author of the wish, if known.
-	wished string
+	// requester is the author of the wish, if known.
+	requester string
 	// namesake is the id of a removed node that had the same name, or "".
 	namesake string
 	paths    []string // of all its files
@@ -41,7 +41,7 @@ func Nodes(st *store.Store) []*Node {
 		}
 		f.paths = append(f.paths, e.Path())
 		if field == "wish" {
-			f.wished = e.Author()
+			f.requester = e.Author()
 		}
 		return true
 	})

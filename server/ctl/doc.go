@@ -1,5 +1,6 @@
 // Package ctl defines the files below /ctl that describe the nodes of a cluster. It
 // reads them from a state, and returns the commands that change them. It does no I/O.
+// It is not meant for use outside doozer.
 //
 //	/ctl/node/ID/         name, addr, peer-addr, web, etcd, version, incarnation,
 //	                      memory, role, speaks and wish of a node; see Node

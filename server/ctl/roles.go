@@ -66,8 +66,8 @@ func (f *Node) IsRemoved(m consensus.Members) bool {
 // removalMessage returns why f was removed, and by whom. files has the files of all
 // nodes before the removal.
 func (f *Node) removalMessage(files []*Node, m consensus.Members) string {
-	if f.Wish == string(members.Leave) && f.wished != "" {
-		return fmt.Sprintf("%s was removed by %s", f.Name, f.wished)
+	if f.Wish == string(members.Leave) && f.requester != "" {
+		return fmt.Sprintf("%s was removed by %s", f.Name, f.requester)
 	}
 	for _, by := range files {
 		switch {

@@ -12,7 +12,7 @@ import (
 // TestRemovalMessage checks the reasons for removals. Node 3 is the old c, node 4
 // the new one.
 func TestRemovalMessage(t *testing.T) {
-	files := []*Node{{ID: 1, Name: "a"}, {ID: 3, Name: "c"}, {ID: 4, Name: "c"}, {ID: 5, Name: "e", Wish: "leave", wished: "ann"}, {ID: 6, Name: "f"}}
+	files := []*Node{{ID: 1, Name: "a"}, {ID: 3, Name: "c"}, {ID: 4, Name: "c"}, {ID: 5, Name: "e", Wish: "leave", requester: "ann"}, {ID: 6, Name: "f"}}
 	for _, c := range []struct {
 		removed int
 		members []uint64

@@ -154,21 +154,21 @@ func (w *Wishes) Swap(out, in string) error {
 	}
 	// Each standby replaces one voter. /ctl records only which nodes should vote,
 	// not the pairs.
-	resting, wished := []string{}, []*Node{}
+	resting, promoted := []string{}, []*Node{}
 	for _, o := range w.files {
 		switch {
 		case o == from || o == to:
 		case w.isVoter(o) && o.Wish == string(members.Rest):
 			resting = append(resting, o.Name)
 		case !w.isVoter(o) && o.Wish == string(members.Vote):
-			wished = append(wished, o)
+			promoted = append(promoted, o)
 		}
 	}
-	if len(resting) > len(wished) {
+	if len(resting) > len(promoted) {
 		return fmt.Errorf("%s is already going to vote in place of %s: name another standby, or cancel that with 'doozer cluster cancel %s'", in, resting[0], resting[0])
 	}
 	if len(resting) == 0 {
-		for _, o := range wished { // left over from a canceled swap
+		for _, o := range promoted { // left over from a canceled swap
 			w.writes[Path(o.ID, "wish")] = ""
 		}
 	}

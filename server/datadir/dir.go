@@ -10,9 +10,10 @@ import (
 	"path/filepath"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/doozer-store/doozer/internal/wholefile"
 	"github.com/doozer-store/doozer/server/address"
-	"golang.org/x/sys/unix"
 )
 
 // CheckPath returns an error if the value of a flag was mangled by a shell or a
@@ -51,7 +52,7 @@ const (
 
 // Lock creates the data directory if necessary, and locks it for this process.
 func Lock(dir string) (*os.File, error) {
-	if err := makeDir(filepath.Clean(dir)); err != nil {
+	if err := wholefile.MkdirAll(filepath.Clean(dir)); err != nil {
 		return nil, FlagError(err)
 	}
 	f, err := os.OpenFile(filepath.Join(dir, LockFile), os.O_CREATE|os.O_RDWR, 0o600)
@@ -66,26 +67,6 @@ func Lock(dir string) (*os.File, error) {
 		return nil, fmt.Errorf("locking data directory %s: %w", dir, err)
 	}
 	return f, nil
-}
-
-// makeDir creates a directory and its parents, and syncs each parent. If a power
-// cut removed one of these names, everything below it would be lost.
-func makeDir(dir string) error {
-	info, err := os.Stat(dir)
-	if err == nil && !info.IsDir() {
-		return &fs.PathError{Op: "mkdir", Path: dir, Err: unix.ENOTDIR}
-	}
-	if !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	parent := filepath.Dir(dir)
-	if err := makeDir(parent); err != nil {
-		return err
-	}
-	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return wholefile.SyncDir(parent)
 }
 
 // writeJSON replaces a file in the data directory atomically and syncs it.

@@ -19,8 +19,7 @@ import (
 )
 
 // IdentityFormat is the version of the data directory's layout. First members have
-// version 1. Nodes that joined, and restored nodes, have version 2, which the first
-// release does not support.
+// version 1. Nodes that joined, and restored nodes, have version 2.
 const (
 	IdentityFormat = 2
 	firstFormat    = 1
@@ -198,12 +197,12 @@ func decodeIdentity(dir string, data []byte) (*Identity, error) {
 // knownNames reports whether --cluster names this node, and all other names in it
 // are in the node's roster. Members may have changed since the cluster was founded.
 func knownNames(dir, own string, given []string) bool {
-	places, err := readPeers(dir)
+	peers, err := readPeers(dir)
 	if err != nil {
 		return false
 	}
 	known := []string{own}
-	for _, p := range places {
+	for _, p := range peers {
 		known = append(known, p.Name)
 	}
 	return slices.Contains(given, own) && !slices.ContainsFunc(given, func(name string) bool { return !slices.Contains(known, name) })

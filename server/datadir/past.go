@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -117,9 +118,7 @@ func (p *Past) Change(f func(*Facts)) error {
 	defer p.mu.Unlock()
 	next := p.facts
 	next.Runs, next.Peers = slices.Clone(next.Runs), map[uint64]PeerRun{}
-	for id, m := range p.facts.Peers {
-		next.Peers[id] = m
-	}
+	maps.Copy(next.Peers, p.facts.Peers)
 	f(&next)
 	if err := writeJSON(p.dir, pastFile, &next); err != nil {
 		return err

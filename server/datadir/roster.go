@@ -53,12 +53,12 @@ type Roster struct {
 // OpenRoster reads the roster in a data directory. A new roster contains the first
 // members.
 func OpenRoster(dir string, id *Identity) (*Roster, error) {
-	places, err := readPeers(dir)
+	peers, err := readPeers(dir)
 	if err != nil {
 		return nil, err
 	}
-	r := &Roster{dir: dir, own: id, known: places}
-	if places == nil {
+	r := &Roster{dir: dir, own: id, known: peers}
+	if peers == nil {
 		r.known = map[uint64]KnownPeer{}
 		for i, name := range id.Members {
 			r.known[uint64(i+1)] = KnownPeer{Name: name, Given: id.Addresses[name]}
@@ -72,22 +72,22 @@ func OpenRoster(dir string, id *Identity) (*Roster, error) {
 }
 
 // readPeers reads the file of the roster. It returns nil if the file is missing.
-func readPeers(dir string) (places map[uint64]KnownPeer, err error) {
+func readPeers(dir string) (peers map[uint64]KnownPeer, err error) {
 	path := filepath.Join(dir, rosterFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err == nil {
-		err = json.Unmarshal(data, &places)
+		err = json.Unmarshal(data, &peers)
 	}
-	if err == nil && places == nil {
+	if err == nil && peers == nil {
 		err = errors.New("it is null")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s is damaged: %w; remove it to start with the addresses in --cluster", path, err)
 	}
-	return places, nil
+	return peers, nil
 }
 
 // SaveRoster writes the names and addresses of the other nodes to a data directory.

@@ -1,4 +1,5 @@
 // Package gate admits callers to the client port.
+// It is not meant for use outside doozer.
 //
 // A Gate checks a caller at three moments:
 //

@@ -1,5 +1,6 @@
 // Package history decides which of several restored copies of a cluster may serve
 // clients. It does no I/O, so real nodes and the simulation share it.
+// It is not meant for use outside doozer.
 //
 // Each restore or recovery begins a new history. Of two histories at most one may
 // serve, because each lacks writes that the other has acknowledged. No majority can

@@ -1,10 +1,12 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -28,11 +30,8 @@ func newRequest(r *http.Request, route *route) (*request, error) {
 		return nil, badRequest("invalid query: %v", err)
 	}
 	for name, values := range query {
-		if !route.hasParam(name) {
-			params := "none"
-			if len(route.query) > 0 {
-				params = strings.Join(route.query, ", ")
-			}
+		if !slices.Contains(route.query, name) {
+			params := cmp.Or(strings.Join(route.query, ", "), "none")
 			return nil, badRequest("%s %s has no parameter %q; valid parameters: %s", route.method, route.path, name, params)
 		}
 		if len(values) > 1 {

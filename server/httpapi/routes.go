@@ -84,6 +84,3 @@ func (r *route) matches(path string) bool {
 	}
 	return path == r.path
 }
-
-// hasParam reports whether r has the query parameter.
-func (r *route) hasParam(name string) bool { return slices.Contains(r.query, name) }

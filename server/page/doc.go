@@ -1,6 +1,7 @@
 // Package page provides the web page that a node serves on its web port. docs/page.md
 // describes what it shows. The page consists of HTML, style sheets and ES modules. They
 // are embedded from files/ without a build step, and load nothing from other sites.
+// It is not meant for use outside doozer.
 //
 // Handler serves these files, which contain no data. It joins the modules and the
 // style sheets, so that a browser needs one request for each (bundle.go). The page

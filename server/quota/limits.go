@@ -1,6 +1,7 @@
 package quota
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -139,47 +140,39 @@ type Limits struct {
 
 // OrDefault returns l with defaults for all zero fields.
 func (l Limits) OrDefault() Limits {
-	def(&l.MaxValue, 1<<20)
-	def(&l.MaxCommand, 8<<20)
-	def(&l.DefaultTimeout, 10*time.Second)
-	def(&l.MaxTimeout, 5*time.Minute)
-	def(&l.StreamRequests, 4096)
-	def(&l.StreamBytes, 64<<20)
-	def(&l.MessageBytes, 1<<20)
-	def(&l.PageEntries, 1000)
-	def(&l.RevWaiters, 100_000)
-	def(&l.Proposals, 200_000)
-	def(&l.ProposalBytes, 128<<20)
-	def(&l.Watchers, 100_000)
-	def(&l.GlobCost, 5000)
-	def(&l.WatchEvents, 1024)
-	def(&l.WatchBytes, 1<<20)
-	def(&l.HubBytes, 256<<20)
-	def(&l.WatchProgress, 30*time.Second)
-	def(&l.MinWatchProgress, 100*time.Millisecond)
-	def(&l.Backups, 4)
-	def(&l.BackupStall, time.Minute)
-	def(&l.ResponseBytes, 64<<20)
-	def(&l.ResponseStall, 5*time.Second)
-	def(&l.RequestBytes, 256<<20)
-	def(&l.Conns, 20_000)
-	def(&l.Handshakes, 1000)
-	def(&l.ConnStreams, 2000)
-	def(&l.MaxMessage, 16<<20)
-	def(&l.Window, 1<<20)
-	def(&l.HandshakeTimeout, 10*time.Second)
-	def(&l.KeepaliveTime, 30*time.Second)
-	def(&l.KeepaliveTimeout, 10*time.Second)
-	def(&l.MinPing, 5*time.Second)
+	l.MaxValue = cmp.Or(l.MaxValue, 1<<20)
+	l.MaxCommand = cmp.Or(l.MaxCommand, 8<<20)
+	l.DefaultTimeout = cmp.Or(l.DefaultTimeout, 10*time.Second)
+	l.MaxTimeout = cmp.Or(l.MaxTimeout, 5*time.Minute)
+	l.StreamRequests = cmp.Or(l.StreamRequests, 4096)
+	l.StreamBytes = cmp.Or(l.StreamBytes, 64<<20)
+	l.MessageBytes = cmp.Or(l.MessageBytes, 1<<20)
+	l.PageEntries = cmp.Or(l.PageEntries, 1000)
+	l.RevWaiters = cmp.Or(l.RevWaiters, 100_000)
+	l.Proposals = cmp.Or(l.Proposals, 200_000)
+	l.ProposalBytes = cmp.Or(l.ProposalBytes, 128<<20)
+	l.Watchers = cmp.Or(l.Watchers, 100_000)
+	l.GlobCost = cmp.Or(l.GlobCost, 5000)
+	l.WatchEvents = cmp.Or(l.WatchEvents, 1024)
+	l.WatchBytes = cmp.Or(l.WatchBytes, 1<<20)
+	l.HubBytes = cmp.Or(l.HubBytes, 256<<20)
+	l.WatchProgress = cmp.Or(l.WatchProgress, 30*time.Second)
+	l.MinWatchProgress = cmp.Or(l.MinWatchProgress, 100*time.Millisecond)
+	l.Backups = cmp.Or(l.Backups, 4)
+	l.BackupStall = cmp.Or(l.BackupStall, time.Minute)
+	l.ResponseBytes = cmp.Or(l.ResponseBytes, 64<<20)
+	l.ResponseStall = cmp.Or(l.ResponseStall, 5*time.Second)
+	l.RequestBytes = cmp.Or(l.RequestBytes, 256<<20)
+	l.Conns = cmp.Or(l.Conns, 20_000)
+	l.Handshakes = cmp.Or(l.Handshakes, 1000)
+	l.ConnStreams = cmp.Or(l.ConnStreams, 2000)
+	l.MaxMessage = cmp.Or(l.MaxMessage, 16<<20)
+	l.Window = cmp.Or(l.Window, 1<<20)
+	l.HandshakeTimeout = cmp.Or(l.HandshakeTimeout, 10*time.Second)
+	l.KeepaliveTime = cmp.Or(l.KeepaliveTime, 30*time.Second)
+	l.KeepaliveTimeout = cmp.Or(l.KeepaliveTimeout, 10*time.Second)
+	l.MinPing = cmp.Or(l.MinPing, 5*time.Second)
 	return l
-}
-
-// def sets *p to d if it is zero.
-func def[T comparable](p *T, d T) {
-	var zero T
-	if *p == zero {
-		*p = d
-	}
 }
 
 // Timeout returns the time limit of a request with a timeout of ms milliseconds; 0

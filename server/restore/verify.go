@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/doozer-store/doozer/client/archive"
@@ -79,9 +80,9 @@ func firstDifference(a, b *store.Store) string {
 		}
 	}
 	files := map[string]uint64{}
-	eachFile(a, func(e *store.Event) { files[e.Path()] = e.Hash() })
+	a.Each("/**", func(e *store.Event) { files[e.Path()] = e.Hash() })
 	found := ""
-	eachFile(b, func(e *store.Event) {
+	b.Each("/**", func(e *store.Event) {
 		if files[e.Path()] != e.Hash() && !matchesAny(volatile, e.Path()) {
 			found = e.Path()
 		}
@@ -96,23 +97,7 @@ func firstDifference(a, b *store.Store) string {
 }
 
 func matchesAny(globs []*store.Glob, path string) bool {
-	for _, g := range globs {
-		if g.Match(path) {
-			return true
-		}
-	}
-	return false
-}
-
-func eachFile(s *store.Store, fn func(*store.Event)) {
-	all, _ := store.CompileGlob("/**") // a valid glob
-	for more, scan := true, (store.Scan{Visits: 1 << 20}); more; {
-		var err *store.Error
-		more, err = s.Find(all, &scan, func(e *store.Event) bool { fn(e); return true })
-		if err != nil { // can't happen at the current rev
-			return
-		}
-	}
+	return slices.ContainsFunc(globs, func(g *store.Glob) bool { return g.Match(path) })
 }
 
 // Verify loads a backup as a restore would, and returns its header.

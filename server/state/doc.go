@@ -1,15 +1,8 @@
 // Package state connects the store of a node to consensus, which replicates it.
+// It is not meant for use outside doozer.
 //
-// # Types
-//
-//   - Machine is the store with its lock and its checkpoints. Consensus applies log
-//     entries to it. It notifies a Follower, the watches of the node, of each
-//     change.
-//   - View reads the state within the access rights of a caller.
-//   - DB stores the checkpoints.
-//
-// LoadRecords and LoadBackup build a store without a Machine, for programs that
-// restore or check data.
+// A Machine is the store with its lock and its checkpoints. A View reads it within the access
+// rights of a caller. LoadRecords and LoadBackup build a store without a Machine.
 //
 // # Long reads
 //

@@ -57,11 +57,11 @@ func (m *Machine) OpenRedacted(omit func(path string) bool) (*Redacted, error) {
 	return &Redacted{meta: meta, st: st}, nil
 }
 
-// Measure returns the length of the stream, and calls look with each record.
-func (r *Redacted) Measure(look func(k, v []byte)) (int64, error) {
+// Measure returns the length of the stream, and calls visit with each record.
+func (r *Redacted) Measure(visit func(k, v []byte)) (int64, error) {
 	return checkpoint.Write(io.Discard, r.meta, func(put func(k, v []byte) error) error {
 		return r.st.Snapshot(func(k, v []byte) error {
-			look(k, v)
+			visit(k, v)
 			return put(k, v)
 		})
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
@@ -201,7 +202,7 @@ func (a *awaiter) subscribe() *doozerpb.Error {
 		return e
 	}
 	a.share = h
-	if a.sub = a.h.subscribe(func() { notify(a.wake) }, true, globs...); a.sub == nil {
+	if a.sub = a.h.subscribe(func() { sleep.Wake(a.wake) }, true, globs...); a.sub == nil {
 		return wire.Overloaded("the node has reached its limit of %d watches", a.h.Limits.Watchers)
 	}
 	a.sub.onCutOff(func(e *doozerpb.Error) { a.cutOff <- e })

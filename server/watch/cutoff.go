@@ -53,7 +53,7 @@ func (s *subscription) onCutOff(end func(*doozerpb.Error)) {
 	defer h.mu.Unlock()
 	if _, open := h.subs[s]; open {
 		h.waiters[s] = end
-		notify(h.newWaiter)
+		sleep.Wake(h.newWaiter)
 	}
 }
 

@@ -1,14 +1,4 @@
-// Package watch notifies clients of changes.
-//
-// # Types
-//
-//   - Hub distributes changes to watches. Its methods serve the calls Watch,
-//     Watches and Await, and wait for future revs.
-//   - A watchSet serves the watches of one call, and a watcher is one of them. A
-//     Watch call is a watchSet with one watcher. message is sent to one or more
-//     watchers.
-//   - awaiter serves one Await call.
-//   - Stepper is a call without goroutines, for simulations.
+// Package watch notifies clients of changes. It is not meant for use outside doozer.
 //
 // # Life of an event
 //

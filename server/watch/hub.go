@@ -6,13 +6,14 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protowire"
+
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc/mem"
-	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // Config configures a Hub. All fields are required.
@@ -162,14 +163,14 @@ func (s *subscription) close() {
 	s.mu.Unlock()
 }
 
-// Len returns the number of open watches and pending awaits, and Queued the number
-// of bytes in their queues. An event counts once for each queue.
+// Len returns the number of open watches and pending awaits.
 func (h *Hub) Len() int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return len(h.subs)
 }
 
+// Queued returns the number of bytes in all queues. An event counts once for each queue.
 func (h *Hub) Queued() int64 { return h.queued.Load() }
 
 // waitPublish waits for a publish that began before the call, if there is one.

@@ -4,15 +4,19 @@ import (
 	"context"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc"
 )
 
 // watchSet serves the watches of one call: any number of them for Watches, and one
@@ -378,15 +382,7 @@ func (t *watchSet) closeWatch(id uint64, e *doozerpb.Error) {
 	}
 }
 
-func (t *watchSet) signal() { notify(t.wake) }
-
-// notify sends a token to c, which has capacity 1, unless c is full.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (t *watchSet) signal() { sleep.Wake(t.wake) }
 
 // close closes all watches and waits for their goroutines.
 func (t *watchSet) close() {
@@ -396,10 +392,7 @@ func (t *watchSet) close() {
 		t.hub.streams.Add(-1)
 	}
 	t.closed = true
-	ids := make([]uint64, 0, len(t.open))
-	for id := range t.open {
-		ids = append(ids, id)
-	}
+	ids := slices.Collect(maps.Keys(t.open))
 	t.mu.Unlock()
 	for _, id := range ids {
 		t.closeWatch(id, nil)

@@ -1,6 +1,6 @@
 // Package web serves the web port of a node. Its clients are browsers, probes and
-// Prometheus. It works on any listener and does not depend on the store. It queries
-// the node only through the functions in Config.
+// Prometheus. It works on any listener and does not depend on the store. It queries the
+// node only through the functions in Config. It is not meant for use outside doozer.
 //
 // Server has these paths:
 //
@@ -11,13 +11,4 @@
 //	/livez         200 if the process can acquire its own locks, otherwise 503
 //	/readyz        200 if a read that needs a majority succeeds, otherwise 503
 //	/debug/pprof/  profiles
-//
-// # Goroutines
-//
-// In addition to the goroutines of net/http, there is one for each running probe.
-// Close waits for all probes.
-//
-// # Limits
-//
-// The limits are constants in web.go and http2.go. Excess probes fail with 503.
 package web

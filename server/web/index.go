@@ -1,41 +1,27 @@
 package web
 
 import (
-	"html/template"
+	"fmt"
+	"html"
 	"net/http"
 )
 
-type page struct{ Path, What string }
-
-func pages() []page {
-	return []page{
-		{"/metrics", "measurements, for Prometheus"},
-		{"/livez", "200 while the process works"},
-		{"/readyz", "200 when a read that needs a majority succeeds within a second"},
-		{"/debug/pprof/", "profiles of the process"},
-	}
-}
-
 const indexHTML = `<!doctype html>
 <html lang="en">
-<head><meta charset="utf-8"><title>doozer {{.Name}}</title></head>
+<head><meta charset="utf-8"><title>doozer %[1]s</title></head>
 <body>
-<h1>doozer {{.Name}}</h1>
+<h1>doozer %[1]s</h1>
 <ul>
-{{range .Pages}}<li><a href="{{.Path}}">{{.Path}}</a> {{.What}}</li>
-{{end}}</ul>
+<li><a href="/metrics">/metrics</a> measurements, for Prometheus</li>
+<li><a href="/livez">/livez</a> 200 while the process works</li>
+<li><a href="/readyz">/readyz</a> 200 when a read that needs a majority succeeds within a second</li>
+<li><a href="/debug/pprof/">/debug/pprof/</a> profiles of the process</li>
+</ul>
 </body>
 </html>
 `
 
-func (s *Server) index(w http.ResponseWriter, r *http.Request) {
-	t := template.Must(template.New("index").Parse(indexHTML))
+func (s *Server) index(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	data := struct {
-		Name  string
-		Pages []page
-	}{s.cfg.Name, pages()}
-	if err := t.Execute(w, data); err != nil {
-		s.cfg.Log.Warn("index page", "err", err)
-	}
+	fmt.Fprintf(w, indexHTML, html.EscapeString(s.cfg.Name))
 }

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -109,15 +110,12 @@ func New(cfg Config) (*Server, error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
-	if cfg.Conns == 0 {
-		cfg.Conns = maxConns
-	}
 	s := &Server{
 		cfg:   cfg,
 		ready: make(chan struct{}, maxProbes),
 		live:  make(chan struct{}, maxProbes),
 		pages: make(chan struct{}, maxPages),
-		conns: conns{limit: cfg.Conns, surplus: cfg.Surplus},
+		conns: conns{limit: cmp.Or(cfg.Conns, maxConns), surplus: cfg.Surplus},
 	}
 	s.http = &http.Server{
 		Handler:           s.Handler(),

@@ -3,18 +3,19 @@ package wire
 import (
 	"fmt"
 
-	doozerpb "github.com/doozer-store/doozer/proto"
 	"google.golang.org/grpc/encoding"
 	grpcproto "google.golang.org/grpc/encoding/proto"
 	"google.golang.org/grpc/mem"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // codec is grpc's protobuf codec with shortcuts for two types on busy streams:
 //
-//   - encoded is a message that is already encoded. Do encodes its responses
+//   - Encoded is a message that is already encoded. Do encodes its responses
 //     directly from the store's events, and all watches that send an event share
 //     the encoded bytes.
-//   - rawDoRequest is a received DoRequest that stays encoded. Its requests are
+//   - RawDoRequest is a received DoRequest that stays encoded. Its requests are
 //     decoded one at a time, so a message with millions of empty requests needs no
 //     more memory than its own bytes.
 //
@@ -23,17 +24,17 @@ type codec struct{ encoding.CodecV2 }
 
 func NewCodec() codec { return codec{encoding.GetCodecV2(grpcproto.Name)} }
 
-// encoded is an encoded protobuf message. grpc frees the buffers after writing or
+// Encoded is an encoded protobuf message. grpc frees the buffers after writing or
 // dropping the message.
 type Encoded struct{ Parts mem.BufferSlice }
 
-// rawDoRequest holds the bytes of a received DoRequest until free is called.
+// RawDoRequest holds the bytes of a received DoRequest until Free is called.
 type RawDoRequest struct{ buf mem.Buffer }
 
-// bytes returns the message. The result is invalid after free.
+// Bytes returns the message. The result is invalid after Free.
 func (b *RawDoRequest) Bytes() []byte { return b.buf.ReadOnlyData() }
 
-// free releases the buffer. Then b can receive another message.
+// Free releases the buffer. Then b can receive another message.
 func (b *RawDoRequest) Free() {
 	if b.buf != nil {
 		b.buf.Free()

@@ -1,10 +1,11 @@
 package wire
 
 import (
-	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/store"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/store"
 )
 
 // This file encodes the most frequent messages directly from the store's events.
@@ -26,7 +27,7 @@ const (
 	FieldWatchProgress = 5
 )
 
-// appendUint appends a varint field unless v is zero. uintSize returns its length.
+// AppendUint appends a varint field unless v is zero.
 func AppendUint(b []byte, num protowire.Number, v uint64) []byte {
 	if v == 0 {
 		return b
@@ -34,7 +35,8 @@ func AppendUint(b []byte, num protowire.Number, v uint64) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(b, num, protowire.VarintType), v)
 }
 
-// The size assumes a tag of one byte, since all fields here have numbers below 16.
+// UintSize returns how many bytes AppendUint appends. It assumes a tag of one byte, since
+// all fields here have numbers below 16.
 func UintSize(v uint64) int {
 	if v == 0 {
 		return 0
@@ -42,7 +44,7 @@ func UintSize(v uint64) int {
 	return 1 + protowire.SizeVarint(v)
 }
 
-// appendBytes appends a length-delimited field unless v is empty.
+// AppendBytes appends a length-delimited field unless v is empty.
 func AppendBytes[T string | []byte](b []byte, num protowire.Number, v T) []byte {
 	if len(v) == 0 {
 		return b
@@ -51,6 +53,7 @@ func AppendBytes[T string | []byte](b []byte, num protowire.Number, v T) []byte 
 	return append(b, v...)
 }
 
+// BytesSize is like UintSize for AppendBytes and a value of n bytes.
 func BytesSize(n int) int {
 	if n == 0 {
 		return 0
@@ -58,7 +61,7 @@ func BytesSize(n int) int {
 	return 1 + protowire.SizeBytes(n)
 }
 
-// appendLen appends the tag and length of a message field of n bytes.
+// AppendLen appends the tag and length of a message field of n bytes.
 func AppendLen(b []byte, num protowire.Number, n int) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(b, num, protowire.BytesType), uint64(n))
 }
@@ -81,7 +84,7 @@ func appendFile(b []byte, e *store.Event) []byte {
 	return AppendUint(b, 9, 1)
 }
 
-// eventSize returns the length of e encoded as an Event.
+// EventSize returns the length of e encoded as an Event.
 func EventSize(e *store.Event) int {
 	n := BytesSize(len(e.Path())) + UintSize(uint64(e.Rev)) + UintSize(uint64(e.Time)) +
 		BytesSize(len(e.Author())) + BytesSize(len(e.Message()))
@@ -91,7 +94,7 @@ func EventSize(e *store.Event) int {
 	return n + BytesSize(len(e.Value())) + UintSize(uint64(len(e.Value())))
 }
 
-// watchEventBytes returns e encoded as an `events` field of a WatchResponse,
+// WatchEventBytes returns e encoded as an `events` field of a WatchResponse,
 // including the tag.
 func WatchEventBytes(e *store.Event) []byte {
 	n := EventSize(e)
@@ -111,8 +114,8 @@ func WatchEventBytes(e *store.Event) []byte {
 	return AppendUint(b, 8, uint64(len(e.Value())))
 }
 
-// response is the result of a request on a Do stream. If err is not nil, the
-// request failed. Otherwise the verb determines which of the fields below err is
+// Response is the result of a request on a Do stream. If Err is not nil, the
+// request failed. Otherwise the verb determines which of the fields below Err is
 // set.
 type Response struct {
 	Tag   uint64
@@ -139,7 +142,7 @@ func (a *Response) EncodedSize() int {
 	return 0
 }
 
-// appendResponse appends a, encoded as a `responses` field of a DoResponse.
+// AppendResponse appends a, encoded as a `responses` field of a DoResponse.
 func AppendResponse(b []byte, a *Response) []byte {
 	head := UintSize(a.Tag)
 	num := protowire.Number(a.Verb) + firstOp
@@ -175,7 +178,7 @@ func appendResponseMessage(b []byte, tag uint64, num protowire.Number, m proto.M
 	return b
 }
 
-// fileOf converts e, an existing file, to a File.
+// FileOf converts e, an existing file, to a File.
 func FileOf(e *store.Event, value bool) *doozerpb.File {
 	f := &doozerpb.File{
 		Path:    e.Path(),
@@ -192,7 +195,7 @@ func FileOf(e *store.Event, value bool) *doozerpb.File {
 	return f
 }
 
-// fileOfInfo converts i to a File for Stat and List. e is the file's event if the
+// FileOfInfo converts i to a File for Stat and List. e is the file's event if the
 // value is wanted, otherwise nil.
 func FileOfInfo(i store.Info, e *store.Event) *doozerpb.File {
 	f := &doozerpb.File{
@@ -214,6 +217,7 @@ func FileOfInfo(i store.Info, e *store.Event) *doozerpb.File {
 	return f
 }
 
+// EventOf converts e to an Event, with or without its value.
 func EventOf(e *store.Event, value bool) *doozerpb.Event {
 	out := &doozerpb.Event{
 		Path:    e.Path(),

@@ -6,13 +6,14 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/grpc/codes"
+
 	"github.com/doozer-store/doozer/consensus"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/grpc/codes"
 )
 
-// codeCount is one more than the largest doozerpb.Code.
+// CodeCount is one more than the largest doozerpb.Code.
 const CodeCount = int(doozerpb.Code_DENIED) + 1
 
 // grpcCodes maps doozer's codes to gRPC codes, for clients that don't know doozer.
@@ -59,13 +60,13 @@ var storeCodes = [...]doozerpb.Code{
 	store.Denied:        doozerpb.Code_DENIED,
 }
 
-// fail returns an Error of the protocol. The message is for people and names the
+// Errorf returns an Error of the protocol. The message is for people and names the
 // fix if there is one. Programs use the code.
 func Errorf(code doozerpb.Code, format string, args ...any) *doozerpb.Error {
 	return &doozerpb.Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// errorOf converts an error of the store to one of the protocol. If a condition
+// ErrorOf converts an error of the store to one of the protocol. If a condition
 // failed, the error includes the current file and its value, so that the writer can
 // try again without another read.
 func ErrorOf(err error) *doozerpb.Error {
@@ -99,7 +100,7 @@ func ErrorOf(err error) *doozerpb.Error {
 	return out
 }
 
-// consensusError converts an error of consensus to one of the protocol. age is the
+// ConsensusError converts an error of consensus to one of the protocol. age is the
 // time since the node last heard from a leader. Clients must know whether a write
 // may have been applied: only ErrUnknown leaves that open. An unexpected error is a
 // bug and becomes INTERNAL. TestEveryConsensusErrorHasARow fails if its table lacks
@@ -123,7 +124,7 @@ func ConsensusError(err error, age time.Duration) *doozerpb.Error {
 	}
 }
 
-// The errors that overloaded, stopping and quarantined return don't depend on the
+// The errors that Overloaded, Stopping and Quarantined return don't depend on the
 // request. The client can retry the request later or on another node.
 
 // retryOverloaded is the delay that OVERLOADED suggests before a retry.

@@ -3,13 +3,15 @@ package wire
 import (
 	"fmt"
 
-	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/store"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/doozer-store/doozer/internal/frame"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/store"
 )
 
-// verb is an operation of the protocol. Up to verbAwait, the value plus 3 is the
+// Verb is an operation of the protocol. Up to VerbAwait, the value plus 3 is the
 // field number in both Request.op and Response.result.
 type Verb uint8
 
@@ -31,19 +33,16 @@ const (
 	VerbDo
 	Verbs // number of verbs
 
-	firstOp = 3 // field number of verbGet
+	firstOp = frame.FirstVerb
 	ops     = VerbAwait + 1
 )
 
-var verbNames = [Verbs]string{
-	"get", "set", "del", "txn", "stat", "list", "rev", "self", "nop",
-	"register", "status", "await", "log", "watch", "do",
-}
+var verbNames = append(frame.Verbs[:], "log", "watch", "do")
 
 func (v Verb) String() string { return verbNames[v] }
 
-// request is a request of a Do stream. The most frequent verbs are decoded into its
-// fields by hand, to avoid allocating a message. All others are decoded into msg.
+// Request is a request of a Do stream. The most frequent verbs are decoded into its
+// fields by hand, to avoid allocating a message. All others are decoded into Msg.
 type Request struct {
 	Tag     uint64
 	Timeout uint32 // in milliseconds; 0 means the server's default
@@ -70,10 +69,10 @@ func WriteIDOf(id *doozerpb.WriteId) writeID {
 	return writeID{id.GetClient(), id.GetSeq(), id.GetAck()}
 }
 
-// nextRequest decodes the first request of b, an encoded DoRequest, into r and
+// NextRequest decodes the first request of b, an encoded DoRequest, into r and
 // returns the rest of b. ok is false at the end of b. If err is not nil, the
 // boundary of the next request is unknown and the stream can't continue. An error
-// that only affects this request is in r.err.
+// that only affects this request is in r.Err.
 func NextRequest(b []byte, r *Request) (rest []byte, ok bool, err error) {
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeTag(b)
@@ -98,79 +97,40 @@ func NextRequest(b []byte, r *Request) (rest []byte, ok bool, err error) {
 	return nil, false, nil
 }
 
-// field is a decoded field of a protobuf message.
-type field struct {
-	num  protowire.Number
-	u    uint64 // value of a varint field
-	data []byte // content of a length-delimited field
-}
-
-// eachField calls fn for each varint and length-delimited field of b. It skips
-// other types, like unknown fields.
-func eachField(b []byte, fn func(field) error) error {
-	for len(b) > 0 {
-		num, typ, n := protowire.ConsumeTag(b)
-		if n < 0 {
-			return protowire.ParseError(n)
-		}
-		b = b[n:]
-		f := field{num: num}
-		known := true
-		switch typ {
-		case protowire.VarintType:
-			f.u, n = protowire.ConsumeVarint(b)
-		case protowire.BytesType:
-			f.data, n = protowire.ConsumeBytes(b)
-		default:
-			n, known = protowire.ConsumeFieldValue(num, typ, b), false
-		}
-		if n < 0 {
-			return protowire.ParseError(n)
-		}
-		b = b[n:]
-		if known {
-			if err := fn(f); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // decode decodes a Request. If it has several operations, the last one wins, as in
-// protobuf. If it has none, r.verb remains verbs, which is no valid verb.
+// protobuf. If it has none, r.Verb remains Verbs, which is no valid verb.
 func (r *Request) decode(b []byte) error {
-	return eachField(b, func(f field) error {
+	return frame.EachField(b, func(f frame.Field) error {
 		switch {
-		case f.num == 1:
-			r.Tag = f.u
-		case f.num == 2:
-			r.Timeout = uint32(f.u)
-		case f.num >= firstOp && f.num < firstOp+protowire.Number(ops):
-			r.Verb = Verb(f.num - firstOp)
-			return r.decodeOp(f.data)
+		case f.Num == 1:
+			r.Tag = f.Varint
+		case f.Num == 2:
+			r.Timeout = uint32(f.Varint)
+		case f.Num >= firstOp && f.Num < firstOp+protowire.Number(ops):
+			r.Verb = Verb(f.Num - firstOp)
+			return r.decodeOp(f.Bytes)
 		}
 		return nil
 	})
 }
 
-// decodeOp decodes the operation of r.verb. Strings are copied, because the store
+// decodeOp decodes the operation of r.Verb. Strings are copied, because the store
 // keeps them. Values point into b, because encoding the command copies them anyway.
 func (r *Request) decodeOp(b []byte) error {
 	switch r.Verb {
 	case VerbGet, VerbStat:
-		return eachField(b, r.readField)
+		return frame.EachField(b, r.readField)
 	case VerbSet:
-		return eachField(b, r.setField)
+		return frame.EachField(b, r.setField)
 	case VerbDel:
-		return eachField(b, r.delField)
+		return frame.EachField(b, r.delField)
 	case VerbRev:
-		return eachField(b, func(f field) error {
-			switch f.num {
+		return frame.EachField(b, func(f frame.Field) error {
+			switch f.Num {
 			case 1:
-				r.Local = f.u != 0
+				r.Local = f.Varint != 0
 			case 2:
-				r.Limits = f.u != 0
+				r.Limits = f.Varint != 0
 			}
 			return nil
 		})
@@ -199,60 +159,60 @@ func (r *Request) decodeOp(b []byte) error {
 }
 
 // readField decodes a field of GetRequest or StatRequest.
-func (r *Request) readField(f field) error {
-	switch f.num {
+func (r *Request) readField(f frame.Field) error {
+	switch f.Num {
 	case 1:
-		r.Path = string(f.data)
+		r.Path = string(f.Bytes)
 	case 2:
-		r.Rev = int64(f.u)
+		r.Rev = int64(f.Varint)
 	case 3:
-		r.Local = f.u != 0
+		r.Local = f.Varint != 0
 	}
 	return nil
 }
 
 // setField decodes a field of SetRequest, and delField one of DelRequest.
-func (r *Request) setField(f field) error {
-	switch f.num {
+func (r *Request) setField(f frame.Field) error {
+	switch f.Num {
 	case 2:
-		r.Value = f.data
+		r.Value = f.Bytes
 	case 3, 4, 5:
-		f.num--
+		f.Num--
 		return r.delField(f)
 	case 1:
-		r.Path = string(f.data)
+		r.Path = string(f.Bytes)
 	}
 	return nil
 }
 
-func (r *Request) delField(f field) error {
-	switch f.num {
+func (r *Request) delField(f frame.Field) error {
+	switch f.Num {
 	case 1:
-		r.Path = string(f.data)
+		r.Path = string(f.Bytes)
 	case 2:
-		return eachField(f.data, func(f field) error {
-			switch f.num {
+		return frame.EachField(f.Bytes, func(f frame.Field) error {
+			switch f.Num {
 			case 1:
-				r.Cond = doozerpb.If_Kind(int32(f.u))
+				r.Cond = doozerpb.If_Kind(int32(f.Varint))
 			case 2:
-				r.CondRev = int64(f.u)
+				r.CondRev = int64(f.Varint)
 			}
 			return nil
 		})
 	case 3:
-		return eachField(f.data, func(f field) error {
-			switch f.num {
+		return frame.EachField(f.Bytes, func(f frame.Field) error {
+			switch f.Num {
 			case 1:
-				r.ID.Client = f.u
+				r.ID.Client = f.Varint
 			case 2:
-				r.ID.Seq = f.u
+				r.ID.Seq = f.Varint
 			case 3:
-				r.ID.Ack = f.u
+				r.ID.Ack = f.Varint
 			}
 			return nil
 		})
 	case 4:
-		r.Text = string(f.data)
+		r.Text = string(f.Bytes)
 	}
 	return nil
 }
@@ -265,7 +225,7 @@ const maxTxnParts = store.MaxConds + store.MaxOps + 3
 
 func countTxn(b []byte) error {
 	n := 0
-	return eachField(b, func(field) error {
+	return frame.EachField(b, func(frame.Field) error {
 		if n++; n > maxTxnParts {
 			return fmt.Errorf("a transaction can have at most %d conditions and %d operations", store.MaxConds, store.MaxOps)
 		}
@@ -287,7 +247,7 @@ func FillTxn(cmd *store.Command, m *doozerpb.TxnRequest) {
 }
 
 // CondKind converts k to the store's type. A kind that this version doesn't know
-// becomes an invalid one, which Validate rejects.
+// CondKind an invalid one, which Validate rejects.
 func CondKind(k doozerpb.If_Kind) store.CondKind {
 	switch k {
 	case doozerpb.If_ANY:

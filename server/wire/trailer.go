@@ -4,10 +4,11 @@ import (
 	"encoding/base64"
 	"strings"
 
-	doozerpb "github.com/doozer-store/doozer/proto"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // gRPC sends the error of a unary or streaming RPC in HTTP/2 headers. Most
@@ -24,7 +25,7 @@ const (
 	maxSentence = 300
 )
 
-// grpcError converts e to the error of a unary or streaming RPC: a gRPC status with
+// Status converts e to the error of a unary or streaming RPC: a gRPC status with
 // e as a detail, shortened if necessary.
 func Status(e *doozerpb.Error) error {
 	if e == nil {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doozer-store/doozer/internal/frame"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -20,25 +21,23 @@ import (
 type Verb protowire.Number
 
 const (
-	VerbGet      Verb = 3
-	VerbSet      Verb = 4
-	VerbDel      Verb = 5
-	VerbTxn      Verb = 6
-	VerbStat     Verb = 7
-	VerbList     Verb = 8
-	VerbRev      Verb = 9
-	VerbSelf     Verb = 10
-	VerbNop      Verb = 11
-	VerbRegister Verb = 12
-	VerbStatus   Verb = 13
-	VerbAwait    Verb = 14
+	VerbGet Verb = frame.FirstVerb + iota
+	VerbSet
+	VerbDel
+	VerbTxn
+	VerbStat
+	VerbList
+	VerbRev
+	VerbSelf
+	VerbNop
+	VerbRegister
+	VerbStatus
+	VerbAwait
 )
-
-var verbNames = [...]string{"get", "set", "del", "txn", "stat", "list", "rev", "self", "nop", "register", "status", "await"}
 
 // String returns the verb's name in errors and logs, which is also its name in the
 // protocol.
-func (v Verb) String() string { return verbNames[v-VerbGet] }
+func (v Verb) String() string { return frame.Verbs[v-frame.FirstVerb] }
 
 // idField returns the number of the WriteId field in the verb's request, or 0 if
 // the request has none.
@@ -178,15 +177,15 @@ type batch struct {
 // parse decodes a DoResponse into d and reuses d's memory.
 func (d *batch) parse(b []byte) error {
 	d.header, d.replies, d.goingAway = nil, d.replies[:0], false
-	return eachField(b, func(num protowire.Number, typ protowire.Type, varint uint64, body []byte) error {
+	return frame.EachField(b, func(f frame.Field) error {
 		switch {
-		case num == doHeader && typ == protowire.BytesType:
-			d.header = body
-		case num == doResponses && typ == protowire.BytesType:
-			r := reply{body: body}
-			err := eachField(body, func(num protowire.Number, typ protowire.Type, varint uint64, _ []byte) error {
-				if num == fieldTag && typ == protowire.VarintType {
-					r.tag = varint
+		case f.Num == doHeader && f.IsBytes:
+			d.header = f.Bytes
+		case f.Num == doResponses && f.IsBytes:
+			r := reply{body: f.Bytes}
+			err := frame.EachField(r.body, func(f frame.Field) error {
+				if f.Num == fieldTag && !f.IsBytes {
+					r.tag = f.Varint
 				}
 				return nil
 			})
@@ -194,56 +193,26 @@ func (d *batch) parse(b []byte) error {
 				return err
 			}
 			d.replies = append(d.replies, r)
-		case num == doGoingAway && typ == protowire.VarintType:
-			d.goingAway = varint != 0
+		case f.Num == doGoingAway && !f.IsBytes:
+			d.goingAway = f.Varint != 0
 		}
 		return nil
 	})
-}
-
-// eachField calls fn for each field of a message. Generated code ignores a known
-// field with an unexpected wire type; fn must check typ to do the same.
-func eachField(b []byte, fn func(num protowire.Number, typ protowire.Type, varint uint64, body []byte) error) error {
-	for len(b) > 0 {
-		num, typ, n := protowire.ConsumeTag(b)
-		if n < 0 {
-			return protowire.ParseError(n)
-		}
-		b = b[n:]
-		var varint uint64
-		var body []byte
-		switch typ {
-		case protowire.VarintType:
-			varint, n = protowire.ConsumeVarint(b)
-		case protowire.BytesType:
-			body, n = protowire.ConsumeBytes(b)
-		default:
-			n = protowire.ConsumeFieldValue(num, typ, b)
-		}
-		if n < 0 {
-			return protowire.ParseError(n)
-		}
-		b = b[n:]
-		if err := fn(num, typ, varint, body); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // decodeReply decodes the response of verb v into res, or returns the error that
 // the node sent. res does not share memory with body.
 func decodeReply(body []byte, v Verb, res proto.Message) (nodeErr *doozerpb.Error, err error) {
 	found := false
-	err = eachField(body, func(num protowire.Number, typ protowire.Type, _ uint64, field []byte) error {
+	err = frame.EachField(body, func(f frame.Field) error {
 		switch {
-		case typ != protowire.BytesType:
-		case num == fieldError:
+		case !f.IsBytes:
+		case f.Num == fieldError:
 			found, nodeErr = true, &doozerpb.Error{}
-			return proto.Unmarshal(field, nodeErr)
-		case num == protowire.Number(v):
+			return proto.Unmarshal(f.Bytes, nodeErr)
+		case f.Num == protowire.Number(v):
 			found = true
-			return proto.Unmarshal(field, res)
+			return proto.Unmarshal(f.Bytes, res)
 		}
 		return nil
 	})

@@ -1,5 +1,6 @@
 // Package faultfs implements wal.FS in memory. It can inject faults and power cuts.
 // Tests and simulations use it as the disk of consensus/wal.
+// It is not meant for use outside doozer.
 //
 // MemFS distinguishes what programs see from what is on the disk. Sync and SyncDir
 // make changes durable. CrashClone returns the file system after a power cut: each

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -53,7 +54,7 @@ func (m *Member) Now() time.Time {
 	offset := c.offset(now)
 	wrong := offset.Abs() > clockLimit
 	if wrong != c.deviates.Load() {
-		wake(c.wake) // a clock was set: read the others again
+		sleep.Wake(c.wake) // a clock was set: read the others again
 	}
 	if wrong {
 		return now.Add(-offset)

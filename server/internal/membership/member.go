@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/transport"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/datadir"
@@ -149,27 +150,23 @@ func (m *Member) Start(ctx context.Context, group *sync.WaitGroup, ready func(co
 
 // OnLeader is the hook of consensus for a change of the leader. Like the other hooks, it
 // does not block.
-func (m *Member) OnLeader(uint64, uint64) { wake(m.registrar.wake, m.control.wake, m.cfg.Changed) }
+func (m *Member) OnLeader(uint64, uint64) {
+	sleep.Wake(m.registrar.wake)
+	sleep.Wake(m.control.wake)
+	sleep.Wake(m.cfg.Changed)
+}
 
 // OnMembers is the hook of consensus for a change of the members.
 func (m *Member) OnMembers(now consensus.Members) {
 	m.verifier.voters.Store(&now.Voters)
-	wake(m.clocks.wake)
+	sleep.Wake(m.clocks.wake)
 	m.OnFiles()
 }
 
 // OnFiles is the hook of the state for a change below /ctl/node or /ctl/cluster.
-func (m *Member) OnFiles() { wake(m.peersChanged, m.control.wake, m.registrar.wake, m.cfg.Changed) }
-
-// wake sends a signal to each channel, which has a buffer of one. It does not
-// block.
-func wake(all ...chan struct{}) {
-	for _, c := range all {
-		select {
-		case c <- struct{}{}:
-		default:
-		}
-	}
+func (m *Member) OnFiles() {
+	sleep.Wake(m.peersChanged)
+	m.OnLeader(0, 0) // wakes the same parts
 }
 
 // NotReady returns why a healthy node does not serve clients, or "".

@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/transport"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/proto/peerpb"
 	"github.com/doozer-store/doozer/server/internal/ports"
 )
@@ -95,7 +96,7 @@ func (h peerHandler) PeerUp(id uint64) error {
 	}
 	// This node must know the clocks of a majority before it can lead.
 	h.clocks.update()
-	wake(h.clocks.wake)
+	sleep.Wake(h.clocks.wake)
 	if !h.founded.Load() {
 		return h.founding.peerUp(id)
 	}

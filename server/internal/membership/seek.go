@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/ctl"
@@ -164,7 +165,7 @@ func (m *Member) updatePeer(id uint64, name, addr string) {
 		m.log.Error("can't save the new address of a peer", "peer", id, "err", err)
 	}
 	m.transport.SetPeer(id, to)
-	wake(m.peersChanged) // the report may be about a node that has been removed
+	sleep.Wake(m.peersChanged) // the report may be about a node that has been removed
 }
 
 // wrongAddress returns a remedy if another node reaches this one but can't be
