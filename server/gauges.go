@@ -1,8 +1,11 @@
 package server
 
 import (
-	"github.com/doozer-store/doozer/server/state"
+	"encoding/hex"
+
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/doozer-store/doozer/server/state"
 )
 
 // queues is implemented by a Consensus, such as consensus.Node, that reports how
@@ -118,4 +121,19 @@ func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 	for i, d := range g.descs {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, g.read[i](&s))
 	}
+}
+
+// historyInfo is a collector with the ids of the cluster and of its history. They
+// are labels, so an alert can find nodes of one cluster that serve different
+// histories.
+type historyInfo struct{ s *Server }
+
+var historyDesc = prometheus.NewDesc("doozer_history_info", "Always 1. The labels are the ids of the cluster and of its history; a restore begins a new history.", []string{"cluster_id", "history"}, nil)
+
+// Describe implements prometheus.Collector.
+func (historyInfo) Describe(out chan<- *prometheus.Desc) { out <- historyDesc }
+
+// Collect implements prometheus.Collector.
+func (h historyInfo) Collect(out chan<- prometheus.Metric) {
+	out <- prometheus.MustNewConstMetric(historyDesc, prometheus.GaugeValue, 1, hex.EncodeToString(h.s.machine.Cluster().ID), hex.EncodeToString(h.s.cfg.History))
 }

@@ -137,7 +137,7 @@ func failing(err error) func(*node) {
 // TestGateHandshakes reach, and the limits that only grpc enforces and tests.
 var otherLimits = "Conns Handshakes Window KeepaliveTime KeepaliveTimeout MinPing"
 
-// TestEveryLimit reaches each limit and checks the effect that limits.go documents.
+// TestEveryLimit reaches each limit and checks the effect that quota.Limits documents.
 // The test fails if a limit has no row.
 func TestEveryLimit(t *testing.T) {
 	rows := map[string]func(*testing.T){

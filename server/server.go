@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/reflection"
 
+	"github.com/doozer-store/doozer/consensus"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
@@ -292,3 +293,58 @@ func (s *Server) clock() int64 { return int64(s.now().Sub(s.started)) }
 
 // timeOf converts a result of clock to a time.
 func (s *Server) timeOf(c int64) time.Time { return s.started.Add(time.Duration(c)) }
+
+// Consensus is the part of consensus.Node that the server uses. Its methods are
+// safe for concurrent use.
+type Consensus interface {
+	// Propose appends commands to the log, in order. It calls Done exactly once for
+	// each proposal, on any goroutine. Done must not block, because usually the
+	// applier calls it, for many proposals in a row. Done receives the result of
+	// Machine.Apply or an error. After ErrUnknown, the command may still be
+	// applied. After any other error, it will never be applied.
+	Propose(ps ...*consensus.Proposal)
+	// ReadIndex calls done as soon as the local state includes every write
+	// acknowledged by any node before the call. The rules for Done of a Proposal
+	// apply to done too.
+	ReadIndex(deadline time.Time, done func(err error))
+	// Status never blocks.
+	Status() Status
+}
+
+// Types of package consensus that this package returns or implements.
+type (
+	Status       = consensus.Status
+	MemberStatus = consensus.MemberStatus
+)
+
+var (
+	_ Consensus = (*consensus.Node)(nil)
+	_ queues    = (*consensus.Node)(nil)
+)
+
+const (
+	// maxHeader is the maximum size of an RPC's HTTP/2 headers (64 KiB; grpc's
+	// default is 16 MiB). grpc closes a stream with larger headers.
+	maxHeader = 64 << 10
+	// backupPart is the number of bytes of a backup in one message.
+	backupPart = 256 << 10
+	// When the node shuts down, drainGrace limits the wait for a client to close a
+	// Do stream that has no requests in flight.
+	drainGrace = 500 * time.Millisecond
+	// statusEvery is the maximum age of a cached result of Consensus.Status for
+	// response headers. Every response has a header, and Status costs an allocation
+	// and locks of consensus. headerAge adds the time since the call.
+	statusEvery = 50 * time.Millisecond
+	// leaderAnswers limits how long a Status request with AskLeader waits for the
+	// leader's information about the members. The leader needs one round trip to
+	// respond. An unresponsive leader must not delay the information that the node
+	// itself has.
+	leaderAnswers = 300 * time.Millisecond
+	// maxWriteDelay limits TxnRequest.max_delay_ms. After a second without a
+	// response, a client may suspect the node.
+	maxWriteDelay = time.Second
+	// readsPerLock is the maximum number of reads, not counting lists, that are
+	// performed before the store's lock is released. They take about 50 µs, so
+	// Apply never waits longer than that for them.
+	readsPerLock = 128
+)

@@ -1,16 +1,24 @@
 package server
 
 import (
+	"bytes"
+	"context"
+	"net"
+	"strings"
 	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
-	healthpb "google.golang.org/grpc/health/grpc_health_v1"
-	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/test/bufconn"
 )
 
 // TestUnknownCallers checks what callers without rights can send: nothing that is
@@ -65,4 +73,42 @@ func TestUnfinishedRequests(t *testing.T) {
 		t.Errorf("a message beyond the limit: %v", err)
 	}
 	write()
+}
+
+// TestGzip checks that compressed requests work, and that the limits apply to their
+// size after decompression.
+func TestGzip(t *testing.T) {
+	lis := bufconn.Listen(1 << 20)
+	n, ctx := startOn(t, quota.Limits{MaxMessage: 1 << 20}, lis, func(c *Config) {
+		c.Credentials.Identify = func(credentials.AuthInfo) access.Shown { return access.Shown{} }
+	}), testContext(t)
+	n.rule(t, "web", "write /**")
+	dial := func() *grpc.ClientConn {
+		//lint:ignore SA1019 its replacement would also register gzip for the server
+		conn, err := grpc.NewClient("passthrough:///node", grpc.WithCompressor(grpc.NewGZIPCompressor()), grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return lis.DialContext(ctx) }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { conn.Close() })
+		return conn
+	}
+	web, known := doozerpb.NewDoozerClient(dial()), metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer web")
+	value := make([]byte, 500<<10)
+	if _, err := web.Set(known, &doozerpb.SetRequest{Path: "/a", Value: value}); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := web.Get(known, &doozerpb.GetRequest{Path: "/a"}); err != nil || !bytes.Equal(got.File.Value, value) {
+		t.Errorf("get: %v", err)
+	}
+	if _, err := web.Set(known, &doozerpb.SetRequest{Path: "/a", Value: make([]byte, 1<<20)}); status.Code(err) != codes.ResourceExhausted {
+		t.Errorf("a message beyond the limit: %v", err)
+	}
+	probe := healthpb.NewHealthClient(dial())
+	if _, err := probe.Check(ctx, &healthpb.HealthCheckRequest{}); err != nil {
+		t.Errorf("a health check: %v", err)
+	}
+	if _, err := probe.Check(ctx, &healthpb.HealthCheckRequest{Service: strings.Repeat("x", 100<<10)}); status.Code(err) != codes.Unavailable {
+		t.Errorf("a large message without a key: %v", err)
+	}
 }

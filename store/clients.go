@@ -2,8 +2,10 @@ package store
 
 import (
 	"container/list"
+	"fmt"
 	"slices"
 	"sort"
+	"strconv"
 	"strings"
 )
 
@@ -262,4 +264,18 @@ func (s *Store) repeat(c *Command, r result) Result {
 		}
 	}
 	return Result{Err: err}
+}
+
+// MaxClientsFile contains the value that operators want for Config.MaxClients. Apply
+// ignores the file, because older versions don't know it. The leader copies its
+// value to a Configure command, which all versions apply.
+const MaxClientsFile = ctlDir + "/cluster/max-clients"
+
+// ParseMaxClients parses the content of MaxClientsFile.
+func ParseMaxClients(text string) (int, error) {
+	n, err := strconv.Atoi(strings.TrimSpace(text))
+	if err != nil || n < minWantedClients || n > maxWantedClients {
+		return 0, fmt.Errorf("write a number from %d to %d, without separators", minWantedClients, maxWantedClients)
+	}
+	return n, nil
 }

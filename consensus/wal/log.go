@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -153,4 +155,63 @@ func (l *Log) fail(err error) error {
 		l.err = err
 	}
 	return l.err
+}
+
+// Errors of Open.
+var (
+	// ErrForeign means that the directory has the log of another node or cluster.
+	ErrForeign = errors.New("wal: the log belongs to another node or cluster")
+	// ErrNewerFormat means that a newer version of this package wrote a segment.
+	ErrNewerFormat = errors.New("wal: the log was written by a newer version")
+)
+
+// Errors of Append, Compact and Reset. The call wrote nothing, and the log remains
+// usable.
+var (
+	// ErrGap means that the entries don't continue the log or are not consecutive.
+	ErrGap = errors.New("wal: entries are not consecutive")
+	// ErrCommitted means that an entry would replace a committed one of another
+	// term.
+	ErrCommitted = errors.New("wal: cannot replace a committed entry")
+	// ErrBeyond means that a commit or compaction index is not in the log.
+	ErrBeyond = errors.New("wal: index is beyond the last entry")
+	// ErrTooLarge means that the entries exceed MaxBatch.
+	ErrTooLarge = errors.New("wal: batch is too large")
+)
+
+// ErrClosed is returned by Append, Compact, Reset and Entries after Close.
+var ErrClosed = errors.New("wal: log is closed")
+
+// CorruptError reports damage other than the torn tail of an interrupted write.
+// Durable entries may be lost, so Open or Entries fails instead of returning wrong
+// data.
+type CorruptError struct {
+	Segment string // file name, without its directory
+	Offset  int64  // byte in the file where reading failed
+	Reason  string
+}
+
+func (e *CorruptError) Error() string {
+	return fmt.Sprintf("wal: segment %s is damaged at offset %d: %s", e.Segment, e.Offset, e.Reason)
+}
+
+// CheckFiles returns an error that wraps fs.ErrNotExist if the name of a segment no
+// longer exists. An open file can still be written and synced after someone deleted
+// it, so Append doesn't notice that its batches will be lost.
+func (l *Log) CheckFiles() error {
+	l.rmu.Lock() // the log removes no segment meanwhile
+	defer l.rmu.Unlock()
+	l.mu.RLock()
+	segments := slices.Clone(l.segments)
+	l.mu.RUnlock()
+	names, err := l.o.FS.ReadDir(l.o.Dir)
+	if err != nil {
+		return fmt.Errorf("wal: %w", err)
+	}
+	for _, s := range segments {
+		if !slices.Contains(names, s.name) {
+			return fmt.Errorf("wal: %w", &fs.PathError{Op: "find", Path: filepath.Join(l.o.Dir, s.name), Err: fs.ErrNotExist})
+		}
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -53,4 +54,74 @@ func overlaps(globs []*store.Glob, dir string) bool {
 // within reports whether path is dir or lies below it.
 func within(path, dir string) bool {
 	return dir == "/" || path == dir || strings.HasPrefix(path, dir+"/")
+}
+
+// A glob matches only files, but people write the name of a directory and mean its
+// content. The safe reading depends on the line. An exception includes the files below
+// the directory. A right does not, so a new line of this kind is rejected.
+
+// withBelow returns globs, followed by globs of the files below their matches.
+func withBelow(globs []*store.Glob) []*store.Glob {
+	all := slices.Clone(globs)
+	for _, g := range globs {
+		if strings.HasSuffix(g.String(), "**") {
+			continue
+		}
+		below, err := store.CompileGlob(g.String() + "/**")
+		if err != nil { // g is the root, or has the maximum length
+			below = store.Below(g.Literal())
+		}
+		all = append(all, below)
+	}
+	return all
+}
+
+// exceptions returns globs of all files that the except lines take away.
+func (r *Rule) exceptions() []*store.Glob {
+	if r.excepted == nil { // r may not come from Parse
+		return withBelow(r.Except)
+	}
+	return r.excepted
+}
+
+// checkDirectories returns an error if op adds a read or write line that names a
+// directory, unless the rule also gives that right to the files below it. op must set a
+// valid rule.
+func (p Permit) checkDirectories(op *store.Op) error {
+	name := strings.TrimPrefix(op.Path, Dir+"/")
+	r, err := Parse(name, string(op.Value))
+	if err != nil || p.state == nil {
+		return err
+	}
+	old := p.table.rules[name]
+	if old == nil {
+		old = &Rule{}
+	}
+	for _, right := range []struct {
+		word            string
+		globs, old, all []*store.Glob
+	}{{"read", r.Read, old.Read, slices.Concat(r.Read, r.Write)}, {"write", r.Write, old.Write, r.Write}} {
+		for _, g := range right.globs {
+			if !g.Exact() || slices.Contains(texts(right.old), g.String()) || !p.state.FileAt(g.String()).IsDir {
+				continue
+			}
+			if below := store.Below(g.String()); !covers(right.all, below) {
+				return fmt.Errorf("the rule %s has the line \"%s %s\", but that is a directory; to match the files below it, use '%s'", name, right.word, g, below)
+			}
+		}
+	}
+	return nil
+}
+
+// directoryHint returns advice if a read or write line names a directory above path,
+// and "" otherwise.
+func (r *Rule) directoryHint(path string) string {
+	for _, g := range slices.Concat(r.Read, r.Write) {
+		if dir := g.String(); g.Exact() && path != dir && within(path, dir) {
+			if below := store.Below(dir); !covers(r.Read, below) && !covers(r.Write, below) {
+				return fmt.Sprintf("; for the files below %s, its rule needs '%s'", dir, below)
+			}
+		}
+	}
+	return ""
 }

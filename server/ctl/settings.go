@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -61,4 +62,174 @@ func exactSize(n int64) string {
 		}
 	}
 	return strconv.FormatInt(n, 10)
+}
+
+// MaxClients returns the limit that the table of clients should have: the value in
+// store.MaxClientsFile, or the default. It depends only on the state, so all leaders
+// choose the same.
+func MaxClients(st *store.Store) int {
+	if e, err := st.Get(store.MaxClientsFile, 0); err == nil {
+		if n, err := store.ParseMaxClients(string(e.Value())); err == nil {
+			return n
+		}
+	}
+	return store.DefaultMaxClients
+}
+
+// ClientsWarning returns a warning if the table of clients is nearly full, and ""
+// otherwise.
+func ClientsWarning(clients, limit int) string {
+	if 100*clients < fullPercent*limit {
+		return ""
+	}
+	return fmt.Sprintf("the table of writing clients has %d of at most %d entries: raise the limit in %s; when it is full, clients must register again before they write",
+		clients, limit, store.MaxClientsFile)
+}
+
+const (
+	// MemoryField is the field of a node with the bytes of memory that it can use.
+	MemoryField = "memory"
+	// UsageFile shows the used part of each limit in store.LimitsFile.
+	UsageFile = "/ctl/cluster/usage"
+
+	// sizeLevel is the lowest level at which the store supports limits of its size
+	// and shares of the history.
+	sizeLevel = 2
+	// historyReserve is the share of the history, in percent, that a single author
+	// can't use at the expense of others. Below minSharedHistory revs, there is no
+	// reserve, because it would contain hardly any changes.
+	historyReserve   = 25
+	minSharedHistory = 1000
+	// fullPercent is the used part of a limit above which nodes warn.
+	fullPercent = 80
+	// minStoreSize is the lowest default for the size of the store.
+	minStoreSize = 64 << 20
+	// minHistoryBytes is the lowest limit for the size of the history. It has room for
+	// the largest transaction.
+	minHistoryBytes = store.DefaultMaxCommand
+	// baseMemory is the memory of a busy node apart from its files and its history.
+	baseMemory = 128 << 20
+)
+
+// defaultSize returns the default limit for the size of a store whose nodes have
+// the given memory. A node also needs memory for the history, its clients and the
+// garbage collector, and more memory while it starts.
+func defaultSize(memory int64) int64 {
+	return max(minStoreSize, memory/8, (memory-store.DefaultHistoryBytes)/2)
+}
+
+// historyBytes returns the limit for the size of the history if the nodes have the
+// given memory. The versions in the history need memory in addition to the files, even
+// if a single file is rewritten.
+func historyBytes(memory int64) int64 {
+	return min(max(minHistoryBytes, (memory-baseMemory)/4), store.DefaultHistoryBytes)
+}
+
+// chooseSize returns the limit for a store whose limit is now and whose size is
+// used. The default applies only if it leaves a fifth of the store free. So it
+// never makes a store full that has more files than a new store could have.
+func chooseSize(now, used, memory int64) int64 {
+	size := defaultSize(memory)
+	switch {
+	case size-size/5 >= used:
+		return size
+	case now > 0:
+		return now
+	}
+	return used + used/4
+}
+
+// SetSizes sets the settings in c for the size of the history and, if the level of the
+// cluster permits it, for the size of the store and for shares of the history. They
+// depend only on the state, so all leaders choose the same.
+func SetSizes(st *store.Store, c *store.Config) {
+	memory := smallestMemory(st)
+	if memory > 0 {
+		c.HistoryBytes = historyBytes(memory)
+	}
+	if Level(st) < sizeLevel {
+		return
+	}
+	if memory > 0 {
+		c.Size = chooseSize(c.Size, st.Size(), memory)
+	}
+	if c.History >= minSharedHistory {
+		c.Reserve = historyReserve
+	}
+}
+
+// smallestMemory returns the smallest memory of all voters, or 0 if it is unknown.
+func smallestMemory(st *store.Store) (least int64) {
+	for _, f := range Nodes(st) {
+		e, err := st.Get(Path(f.ID, MemoryField), 0)
+		if err != nil || f.Role != Voter {
+			continue
+		}
+		if memory, err := strconv.ParseInt(string(e.Value()), 10, 64); err == nil && (least == 0 || memory < least) {
+			least = memory
+		}
+	}
+	return least
+}
+
+// RaiseNew returns the command that raises a new cluster to the given level. It has
+// no Ops if the cluster is not new, or if a node does not support the level. The
+// operator of an existing cluster decides about its level, because its nodes can't
+// be downgraded afterwards. voters is the number of first members.
+func RaiseNew(st *store.Store, voters, level int) *store.Command {
+	w := NewWishes(Nodes(st), nil, nil)
+	if !isNew(st, w.files, voters) || w.Raise(st, level) != nil {
+		return &store.Command{Kind: store.System}
+	}
+	return w.Command(st)
+}
+
+// isNew reports whether the cluster has no level yet, has only its first members,
+// and all of them run the program with which they founded it. A node creates all
+// its files in one transaction, so the level that it supports has the same rev as
+// its name unless it has changed since then.
+func isNew(st *store.Store, files []*Node, voters int) bool {
+	_, noLevel := st.Get(levelFile, 0)
+	_, noneJoined := st.Get(LastIDFile, 0)
+	if noLevel == nil || noneJoined == nil || st.Config().Epoch != 1 || len(files) != voters {
+		return false
+	}
+	for _, f := range files {
+		name, noName := st.Get(Path(f.ID, "name"), 0)
+		speaks, noSpeaks := st.Get(Path(f.ID, SpeaksField), 0)
+		if noName != nil || noSpeaks != nil || name.Rev != speaks.Rev {
+			return false
+		}
+	}
+	return true
+}
+
+// UsageText returns the content of UsageFile. It has whole percents, so that the
+// file rarely changes.
+func UsageText(usage []store.Usage) string {
+	var b strings.Builder
+	for _, u := range usage {
+		fmt.Fprintf(&b, "%s %.0f%% of %s\n", u.Dir, u.Percent(), store.SizeText(u.Limit))
+	}
+	return b.String()
+}
+
+// SizeWarning returns a warning if the store or a directory is nearly full, and ""
+// otherwise.
+func SizeWarning(usage []store.Usage) string {
+	var full []string
+	for _, u := range usage {
+		if u.Percent() < fullPercent {
+			continue
+		}
+		what := "directory " + u.Dir
+		if u.Dir == "/" {
+			what = "the store"
+		}
+		full = append(full, fmt.Sprintf("%s uses %.0f%% of its limit of %s", what, u.Percent(), store.SizeText(u.Limit)))
+	}
+	if full == nil {
+		return ""
+	}
+	return strings.Join(full, ", ") + ": delete files, or raise the limit in " + store.LimitsFile + "; a full store or directory accepts no new data"
 }

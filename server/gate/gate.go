@@ -5,18 +5,23 @@ import (
 	"errors"
 	"io"
 	"net"
+	"runtime"
+	"runtime/metrics"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
+	"github.com/doozer-store/doozer/server/wire"
 )
 
 // Config configures a Gate.
@@ -176,4 +181,44 @@ func disconnected(err error) bool {
 	var timeout net.Error
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) ||
 		errors.As(err, &timeout) && timeout.Timeout()
+}
+
+// A client opens a Do stream before anything else, and then registers, starts its
+// watches and repeats its pending calls. When thousands arrive at once, this work
+// delays the heartbeats of the clients that are already there. So a node that has
+// fallen behind asks new clients to come back later.
+const (
+	// shedRate is the number of new streams per second, and their burst, that each
+	// identity may open however busy the node is. So a single program is never shed,
+	// and one identity can't lock out another.
+	shedRate = 500
+	// shedRunnable is the number of goroutines per processor that wait to run on a
+	// node that has fallen behind.
+	shedRunnable = 500
+	// shedPause is the minimum time after which a client should come back.
+	shedPause = 500 * time.Millisecond
+)
+
+// Shed returns an error if the caller should open its Do stream later. It sheds only
+// callers that declare that they wait; others would fail.
+func (g *Gate) Shed(ctx context.Context) *doozerpb.Error {
+	if len(metadata.ValueFromIncomingContext(ctx, doozerpb.CanWaitHeader)) == 0 {
+		return nil
+	}
+	identity := g.cfg.Machine.Permit(g.Caller(ctx)).Identity()
+	pacer, _ := g.arrivals.LoadOrStore(identity, new(quota.Pacer))
+	if pacer.(*quota.Pacer).Delay(int64(time.Since(g.started)), shedRate) == 0 || !g.behind() {
+		return nil
+	}
+	e := wire.Overloaded("the node is busy, and many clients are connecting")
+	e.RetryMs = uint32(shedPause.Milliseconds())
+	return e
+}
+
+// processorsBehind reports whether more than shedRunnable goroutines wait for each
+// processor.
+func processorsBehind() bool {
+	s := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	metrics.Read(s)
+	return s[0].Value.Kind() == metrics.KindUint64 && s[0].Value.Uint64() > uint64(shedRunnable*runtime.GOMAXPROCS(0))
 }

@@ -3,8 +3,18 @@ package history
 import (
 	"bytes"
 	"cmp"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/consensus/checkpoint"
+	"github.com/doozer-store/doozer/consensus/members"
 	"github.com/doozer-store/doozer/proto/peerpb"
+	"github.com/doozer-store/doozer/store"
 )
 
 // ID identifies a history. Random is the bootstrap id of its nodes.
@@ -59,4 +69,79 @@ func RefusedByMajority(voters []uint64, refuses func(id uint64) bool) bool {
 		}
 	}
 	return 2*others <= len(voters)
+}
+
+// formerFile lists the client addresses of the nodes of earlier histories, one on
+// each line. All nodes of a restored cluster look for other histories there.
+const formerFile = "/ctl/cluster/former"
+
+// maxRivals limits the number of rivals. Each restore adds the current nodes, and
+// drops the oldest addresses beyond the limit.
+const maxRivals = 32
+
+// OriginOf returns the origin of a new history that continues st. epoch is the
+// epoch of the data that was restored. The rivals are the nodes of the restored
+// history and those of the histories before it.
+func OriginOf(st *store.Store, epoch uint64) *Origin {
+	o := &Origin{Epoch: epoch}
+	st.Each("/ctl/node/*/addr", func(e *store.Event) { o.Rivals = append(o.Rivals, string(e.Value())) })
+	o.Rivals = Rivals(st, o)
+	o.Rivals = o.Rivals[:min(len(o.Rivals), maxRivals)]
+	return o
+}
+
+// Rivals returns the addresses at which a node with the state st must look for
+// other histories. o is nil unless the node is the first one of its history.
+func Rivals(st *store.Store, o *Origin) (addrs []string) {
+	if o != nil {
+		addrs = slices.Clone(o.Rivals)
+	}
+	if e, err := st.Get(formerFile, 0); err == nil {
+		for addr := range strings.Lines(string(e.Value())) {
+			if addr = strings.TrimSpace(addr); !slices.Contains(addrs, addr) {
+				addrs = append(addrs, addr)
+			}
+		}
+	}
+	return addrs
+}
+
+// Begin prepares a restored state for the first node of its history, which is the
+// only voter. The log starts after the state, so a joining node receives a
+// snapshot.
+//
+// Begin deletes the former nodes from /ctl and saves their addresses. The new node
+// and those that join it register when they start. Without the former voters, the
+// default size is 3, so Begin saves the size of a cluster that had more. It also
+// writes the cluster's id and epoch, so there is always a change. o is nil if the
+// cluster is a copy, which has no rivals. now is the current time in nanoseconds
+// since 1970.
+func Begin(st *store.Store, name string, o *Origin, now int64) (checkpoint.Meta, error) {
+	const sizeFile = "/ctl/cluster/size"
+	c := st.Config()
+	ops := []store.Op{
+		{Path: "/ctl/cluster/id", Value: []byte(hex.EncodeToString(c.ClusterID[:]))},
+		{Path: "/ctl/cluster/epoch", Value: []byte(strconv.FormatUint(c.Epoch, 10))},
+	}
+	if o != nil && len(o.Rivals) > 0 {
+		ops = append(ops, store.Op{Path: formerFile, Value: []byte(strings.Join(o.Rivals, "\n") + "\n")})
+	} else if _, err := st.Get(formerFile, 0); err == nil {
+		ops = append(ops, store.Op{Path: formerFile, Del: true})
+	}
+	voters := 0
+	remove := func(e *store.Event) { ops = append(ops, store.Op{Path: e.Path(), Del: true}) }
+	st.Each("/ctl/node/**", remove)
+	st.Each("/ctl/cal/**", func(e *store.Event) { voters++; remove(e) })
+	if _, err := st.Get(sizeFile, 0); err != nil && voters > 3 {
+		ops = append(ops, store.Op{Path: sizeFile, Value: fmt.Append(nil, members.MaxVoters)})
+	}
+	for len(ops) > 0 {
+		n := min(len(ops), store.MaxOps)
+		cmd := store.Command{Kind: store.System, Ops: ops[:n], Author: "node " + name, Message: "the first node of a restored cluster"}
+		if res, _ := st.Apply(st.Index()+1, now, cmd.Append(nil)); res.Err != nil {
+			return checkpoint.Meta{}, fmt.Errorf("remove the former nodes: %w", res.Err)
+		}
+		ops = ops[n:]
+	}
+	return checkpoint.Meta{Index: st.Index(), Term: 1, ConfState: &raftpb.ConfState{Voters: []uint64{1}}}, nil
 }

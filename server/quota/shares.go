@@ -3,12 +3,14 @@ package quota
 import (
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/server/wire"
-	"golang.org/x/sync/semaphore"
 )
 
 // Resource is a resource with a limit that all callers share.
@@ -131,4 +133,80 @@ func (h *Share) Request(rate int) *doozerpb.Error {
 // capacity returns the limit of t for all callers together.
 func (l *Limits) capacity(t Resource) int {
 	return [resources]int{l.Watchers, l.RevWaiters, l.Proposals, l.ProposalBytes, l.Conns, l.Backups}[t]
+}
+
+// Pacer limits a rate of events. The zero value is ready to use, and safe for
+// concurrent use.
+type Pacer struct {
+	// next is the time at which the next event is due if all events arrive evenly.
+	next atomic.Int64
+}
+
+// Delay counts an event and returns 0, or returns the time until an event is allowed
+// again. now is a monotonic time in nanoseconds. rate is in events per second, and
+// also the maximum burst.
+func (p *Pacer) Delay(now int64, rate int) time.Duration {
+	second := int64(time.Second)
+	for {
+		next := p.next.Load()
+		due := max(next, now-second) + second/int64(rate)
+		if due > now {
+			return time.Duration(due - now)
+		}
+		if p.next.CompareAndSwap(next, due) {
+			return 0
+		}
+	}
+}
+
+// globs contains the globs with a cost that an identity watches.
+type globs struct {
+	mu      sync.Mutex // guards the fields below
+	watches map[string]int
+	cost    int // of all different globs
+}
+
+// ReserveWatch adds a watch of glob to h's usage, or returns an error if that exceeds
+// the share of watches or Limits.GlobCost. Watches of equal globs cost as much as one.
+func (h *Share) ReserveWatch(glob string, cost int) *doozerpb.Error {
+	if h == nil {
+		return nil
+	}
+	if e := h.Reserve(Watches, 1); e != nil || cost == 0 {
+		return e
+	}
+	g, most := &h.globs, h.of.limits.GlobCost
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.watches[glob] == 0 {
+		if g.cost+cost > most {
+			h.Release(Watches, 1)
+			h.Refused()
+			return wire.Overloaded("%s watches too many different globs that are slow to match (%d); use globs like /app/NAME/*, /app/NAME/** or /app/**/NAME, whose text around the wildcards identifies them", h.identity, len(g.watches))
+		}
+		g.cost += cost
+	}
+	if g.watches == nil {
+		g.watches = map[string]int{}
+	}
+	g.watches[glob]++
+	return nil
+}
+
+// ReleaseWatch ends a watch. The arguments must be as for ReserveWatch.
+func (h *Share) ReleaseWatch(glob string, cost int) {
+	if h == nil {
+		return
+	}
+	h.Release(Watches, 1)
+	if cost == 0 {
+		return
+	}
+	g := &h.globs
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.watches[glob]--; g.watches[glob] == 0 {
+		delete(g.watches, glob)
+		g.cost -= cost
+	}
 }

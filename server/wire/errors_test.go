@@ -1,22 +1,25 @@
 package wire
 
 import (
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"net/url"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/consensus"
-	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/store"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/doozer-store/doozer/consensus"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/store"
 )
 
 func TestEveryCodeHasARow(t *testing.T) {
@@ -160,5 +163,31 @@ func TestConsensusError(t *testing.T) {
 	}
 	if e := ConsensusError(nil, 0); e != nil {
 		t.Errorf("nil became %v", e)
+	}
+}
+
+// TestTrailerSize compares the estimated size with the actual one.
+func TestTrailerSize(t *testing.T) {
+	texts := []string{"", "a", "why%", "\u2603\x01", strings.Repeat("long ", 400), strings.Repeat("\u2603%", 1200)}
+	for _, message := range texts {
+		for _, path := range texts {
+			for _, value := range texts {
+				e := &doozerpb.Error{Code: doozerpb.Code_REV_MISMATCH, Message: message, Path: path, Rev: 1 << 62, Index: 127,
+					Present: &doozerpb.File{Path: path, Value: []byte(value), Author: path, Message: message, Len: 1 << 62, Rev: 1 << 62, Time: 1 << 62, Exists: true}}
+				fit := fitTrailer(e)
+				st := status.Convert(Status(e))
+				b, err := proto.Marshal(st.Proto())
+				if err != nil {
+					t.Fatal(err)
+				}
+				sent := len(url.PathEscape(st.Message())) + base64.StdEncoding.EncodedLen(len(b))
+				if size := trailerSize(fit); size > maxTrailer || sent > size+2*strings.Count(st.Message(), " ") {
+					t.Errorf("the error has %d bytes, estimated %d: %.100q", sent, size, st.Message())
+				}
+				if fit.Code != e.Code || fit.Rev != e.Rev || fit.Index != e.Index || fit.Present.Rev != e.Present.Rev || !fit.Present.Exists {
+					t.Errorf("%v lost essential fields", fit)
+				}
+			}
+		}
 	}
 }

@@ -3,11 +3,12 @@ package server
 import (
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
-	"google.golang.org/protobuf/proto"
 )
 
 func TestWireHeader(t *testing.T) {

@@ -7,6 +7,14 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
+func TestClientsWarning(t *testing.T) {
+	for clients, want := range map[int]bool{0: false, 7999: false, 8000: true, 10_000: true} {
+		if got := ClientsWarning(clients, 10_000); (got != "") != want {
+			t.Errorf("%d clients: warning %q, want one: %v", clients, got, want)
+		}
+	}
+}
+
 func TestChooseSize(t *testing.T) {
 	const mib, gib = 1 << 20, 1 << 30
 	for _, row := range []struct {
