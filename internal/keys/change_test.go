@@ -52,7 +52,7 @@ func TestWebLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	path := filepath.Join(dir, "copy.key")
-	if err := writeNew(map[string][]byte{path: text}); err != nil {
+	if err := writeNew(map[string]string{path: string(text)}); err != nil {
 		t.Fatal(err)
 	}
 	check(path, first)

@@ -64,9 +64,10 @@ func TestPages(t *testing.T) {
 		if _, body := get(t, h, "/"); strings.Contains(body, "<a>") {
 			t.Error("the name is not escaped")
 		}
-		for _, p := range pages() {
-			if code, _ := get(t, h, p.Path); code != 200 {
-				t.Errorf("the index lists %s: %d", p.Path, code)
+		for _, link := range strings.Split(indexHTML, `href="`)[1:] {
+			path, _, _ := strings.Cut(link, `"`)
+			if code, _ := get(t, h, path); code != 200 {
+				t.Errorf("the index lists %s: %d", path, code)
 			}
 		}
 		if code, _ := ask(t, h, "POST", "/readyz"); code != 405 {
