@@ -40,6 +40,8 @@ var routes = map[string][]string{
 	"MoveLeader": {"maintenance/transfer-leadership"}, "Downgrade": {"maintenance/downgrade"},
 	"Authenticate": {"auth/authenticate"}, "AuthStatus": {"auth/status"}, "AuthEnable": {"auth/enable"}, "AuthDisable": {"auth/disable"},
 	"UserAdd": {"auth/user/"}, "RoleAdd": {"auth/role/"},
+	"Lock": {"lock/lock"}, "Unlock": {"lock/unlock"}, "Campaign": {"election/campaign"}, "Proclaim": {"election/proclaim"},
+	"Leader": {"election/leader"}, "Observe": {"election/observe"}, "Resign": {"election/resign"},
 }
 
 // httpStatus has the status of each code, as in etcd's gateway. All others have 500.
@@ -183,6 +185,7 @@ func (x *exchange) readBody(ctx context.Context) error {
 		return err
 	}
 	control.SetReadDeadline(time.Time{})
+	x.room.Release() // a call may wait for a long time
 	x.in = json.NewDecoder(bytes.NewReader(body))
 	return nil
 }
@@ -210,7 +213,6 @@ func (x *exchange) SendMsg(m any) error {
 
 // write writes m as the argument of format.
 func (x *exchange) write(format string, m any) error {
-	x.room.Release()
 	if err := x.room.Await(x.ctx, proto.Size(m.(proto.Message))); err != nil {
 		return err
 	}

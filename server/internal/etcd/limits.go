@@ -17,6 +17,8 @@ const (
 	// minTTL and maxTTL bound the TTL of a lease, in seconds. A shorter one is raised.
 	minTTL = 2
 	maxTTL = 9_000_000_000
+	// defaultLockTTL is the TTL of a lock whose request has no lease, in seconds.
+	defaultLockTTL = 60
 	// progressEvery is the interval of notifications for watches that ask for them.
 	progressEvery = 10 * time.Minute
 	// noLeaderAfter is the number of election timeouts without a majority after which

@@ -95,6 +95,7 @@ type Server struct {
 // services are the services of the port.
 var services = []*grpc.ServiceDesc{
 	&pb.KV_ServiceDesc, &pb.Watch_ServiceDesc, &pb.Lease_ServiceDesc, &pb.Cluster_ServiceDesc, &pb.Maintenance_ServiceDesc, &pb.Auth_ServiceDesc,
+	&lockService, &electionService,
 }
 
 // openMethods need no credentials. Clients such as Patroni look for the members before they
@@ -198,8 +199,12 @@ func (s *Server) tap(ctx context.Context, info *tap.Info) (context.Context, erro
 // call runs a unary method, if the gate admits the caller.
 func (s *Server) call(ctx context.Context, method string, run func(context.Context) (any, error)) (res any, err error) {
 	admitted := false
-	limited, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
+	limited := ctx
+	if !slices.Contains(waitingMethods, method) {
+		var cancel context.CancelFunc
+		limited, cancel = context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+	}
 	if err = s.checkLeader(ctx); err != nil {
 		return nil, s.result(ctx, method, true, err)
 	}
