@@ -181,7 +181,9 @@ func (s *Server) lockRanges(ctx context.Context) (int64, error) {
 	for {
 		rev, err := s.db.Set(ctx, etcdfile.Lock, nil, client.IfMissing())
 		held, ok := errors.AsType[*client.RevMismatchError](err)
-		if !ok {
+		if errors.Is(err, client.ErrTooLarge) {
+			return 0, errNoRoomForLock
+		} else if !ok {
 			return rev, err
 		}
 		s.awaitUnlock(ctx, held.Rev)

@@ -22,6 +22,7 @@ var (
 		"use smaller requests, or 'doozer del -r /etcd/DIR' to delete a large directory", store.MaxOps)
 	errTooMuchToRead = explain(rpctypes.ErrGRPCRequestTooLarge, "doozer reads at most %d MiB for one request; "+
 		"use a limit or a smaller range, or 'doozer dump'", maxRead>>20)
+	errNoRoomForLock  = explain(rpctypes.ErrGRPCNoSpace, "a transaction on a range needs some room; delete single keys, or use 'doozer del -r /etcd/DIR'")
 	errTooManyLeases  = explain(rpctypes.ErrGRPCRequestTooManyRequests, "doozer has at most %d leases, and half as many for one identity", maxLeases)
 	errTooManyWatches = explain(rpctypes.ErrGRPCRequestTooManyRequests, "a node has at most %d watches, and half as many for one identity", maxWatches)
 )
