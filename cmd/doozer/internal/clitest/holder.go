@@ -36,7 +36,7 @@ func StartHolder(t *testing.T, target, file, how string, args ...string) *Holder
 		t.Fatal(err)
 	}
 	go func() {
-		h.Cmd.Wait()
+		_ = h.Cmd.Wait() // Status reports the result
 		close(h.exited)
 	}()
 	t.Cleanup(func() {
@@ -59,7 +59,7 @@ func (h *Holder) String() string {
 }
 
 // Signal sends a signal to doozer.
-func (h *Holder) Signal(s syscall.Signal) { h.Cmd.Process.Signal(s) }
+func (h *Holder) Signal(s syscall.Signal) { _ = h.Cmd.Process.Signal(s) }
 
 // Status waits until doozer exits, and returns its exit status.
 func (h *Holder) Status(t *testing.T) int {
