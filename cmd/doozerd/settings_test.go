@@ -29,6 +29,7 @@ func TestWrongValueOfEveryFlag(t *testing.T) {
 			{"/var/lib/doozer\r", "save the file that it comes from with Unix line ends"}, {"/dev/null/x", "not a directory"},
 		},
 		"election-timeout": {{"500", "is not a time with its unit, such as 500ms"}, {"200ms", "is below three heartbeats of 165ms"}},
+		"etcd":             {{"2379", "is not HOST:PORT"}, {"192.0.2.1:2379", "this machine does not have the address"}},
 		"join":             {{"h1", "is not HOST:PORT"}, {"doozer:?x=1", "has no ca=HOST:PORT"}},
 		"swap-after":       {{"5", "is not a time with its unit, such as 5m0s"}, {"1ms", "is below 1s"}},
 		"heartbeat":        {{"fast", "is not a time with its unit, such as 165ms"}, {"1ms", "is below 10ms"}},
