@@ -45,6 +45,8 @@ type Options struct {
 	LoseReply func(payload []byte) bool
 	// Keys gives keys to nodes and clients, as 'doozerd init' does.
 	Keys bool
+	// Etcd gives each first node a port for programs that were written for etcd.
+	Etcd bool
 	// Args are additional arguments for every node.
 	Args []string
 	// Dir is the directory for data and logs. If it is empty, the cluster uses
@@ -177,7 +179,11 @@ func (c *Cluster) createNodes() error {
 			dataDir: filepath.Join(c.opts.Dir, name),
 			logPath: filepath.Join(c.opts.Dir, name+".log"),
 		}
-		for _, addr := range []*string{&n.addr, &n.peerAddr, &n.webAddr} {
+		addrs := []*string{&n.addr, &n.peerAddr, &n.webAddr}
+		if c.opts.Etcd {
+			addrs = append(addrs, &n.etcdAddr)
+		}
+		for _, addr := range addrs {
 			var err error
 			if *addr, err = free.FreeAddr(); err != nil {
 				return err

@@ -38,6 +38,7 @@ type Node struct {
 	addr       string // listens for clients
 	peerAddr   string
 	webAddr    string
+	etcdAddr   string      // empty without Options.Etcd
 	clientLink *proxy.Link // link between clients and the node, or nil
 	bin        string      // program of the next start; empty means the cluster's
 	join       string      // value of --join, which replaces --cluster; see Join and FindBy
@@ -64,6 +65,9 @@ func (n *Node) PeerListen() string { return n.peerAddr }
 
 // WebAddr returns the address of the node's web port.
 func (n *Node) WebAddr() string { return n.webAddr }
+
+// EtcdAddr returns the address of the node's etcd port, or "" without Options.Etcd.
+func (n *Node) EtcdAddr() string { return n.etcdAddr }
 
 // DataDir returns the node's data directory.
 func (n *Node) DataDir() string { return n.dataDir }
@@ -92,6 +96,9 @@ func (n *Node) Args(extra ...string) []string {
 	}
 	if n.clientLink != nil {
 		args = append(args, "--advertise", n.clientLink.Addr())
+	}
+	if n.etcdAddr != "" {
+		args = append(args, "--etcd", n.etcdAddr)
 	}
 	if o.Keys {
 		args = append(args, "--node", filepath.Join(o.Dir, keys.NodeFile(n.Name)))
