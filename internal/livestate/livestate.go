@@ -30,9 +30,10 @@ const (
 	Sequences                 // client/sequence
 	RedisFailover             // client/failover
 	EtcdLeases                // server/internal/etcd
+	LeasedKeys                // the same; see [IsLeasedKey]
 )
 
-var names = [...]string{"files", "sessions", "locks", "services", "barriers", "flag groups", "jobs", "runs of 'once'", "sequences", "Redis failover", "etcd leases"}
+var names = [...]string{"files", "sessions", "locks", "services", "barriers", "flag groups", "jobs", "runs of 'once'", "sequences", "Redis failover", "etcd leases", "etcd keys with a lease"}
 
 func (k Kind) String() string { return names[k] }
 
@@ -80,6 +81,13 @@ func KindOf(path string) Kind {
 		}
 	}
 	return None
+}
+
+// IsLeasedKey reports whether a version of a file is a key of the etcd port that has a
+// lease. Only its message shows that, so KindOf can't. A copy would never expire.
+func IsLeasedKey(path, message string, rev int64) bool {
+	key := etcdfile.Key(path)
+	return key != nil && etcdfile.MetaOf(key, message, rev).Lease != 0
 }
 
 // Requested reports whether a user who names glob means live state of kind k: glob

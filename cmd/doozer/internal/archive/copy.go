@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -216,7 +217,8 @@ func (k *copier) origin() string { return "copied from cluster " + k.source.Clus
 
 func (k *copier) plan(ctx context.Context, s *step) (tree.Plan, error) {
 	if s.start == nil {
-		return s.changes.Plan(ctx, k.db)
+		plan, err := s.changes.Plan(ctx, k.db)
+		return withoutLeasedKeys(plan), err
 	}
 	k.source = s.start
 	if err := k.checkLoop(ctx); err != nil {
@@ -227,7 +229,7 @@ func (k *copier) plan(ctx context.Context, s *step) (tree.Plan, error) {
 	plan, err := s.changes.PlanAll(ctx, k.db, under+k.source.Follow, func(path string) bool {
 		return dumped.omits(path[len(under):]) || livestate.KindOf(path) != livestate.None
 	})
-	if err != nil || k.flags.overwrite {
+	if plan = withoutLeasedKeys(plan); err != nil || k.flags.overwrite {
 		return plan, err
 	}
 	for _, d := range plan {
@@ -237,6 +239,11 @@ func (k *copier) plan(ctx context.Context, s *step) (tree.Plan, error) {
 		}
 	}
 	return plan, nil
+}
+
+// withoutLeasedKeys removes the changes of keys that belong to programs at the copy.
+func withoutLeasedKeys(plan tree.Plan) tree.Plan {
+	return slices.DeleteFunc(plan, func(d tree.Difference) bool { return isLeasedKey(d.B) })
 }
 
 // checkLoop returns an error if dump could see the changes that load makes.

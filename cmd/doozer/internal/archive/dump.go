@@ -108,7 +108,7 @@ func (c *command) dump(ctx context.Context, db *client.Client, glob string, flag
 		if err != nil {
 			return incomplete(err, files)
 		}
-		if selected.omits(f.Path) {
+		if selected.omits(f.Path, &f) {
 			continue
 		}
 		if err := cli.PrintJSON(c.Stdout, lineOf(client.Event{File: f}, flags.plain)); err != nil {

@@ -91,7 +91,10 @@ func (f *follower) run(ctx context.Context, glob string) error {
 }
 
 func (f *follower) print(ctx context.Context, ev client.Event) error {
-	if !f.selected.omits(ev.Path) {
+	if f.warned && isLeasedKey(&ev.File) { // the copy may have the key from before it got its lease
+		ev.Del, ev.Message = true, ""
+	}
+	if !f.selected.omits(ev.Path, &ev.File) {
 		f.changed = true
 		if err := cli.PrintJSON(f.Stdout, lineOf(ev, f.plain)); err != nil {
 			return err

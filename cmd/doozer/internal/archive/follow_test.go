@@ -146,6 +146,28 @@ func TestRealFollowRestarts(t *testing.T) {
 	clitest.Step{Line: "find '/lock/**'", Stdout: "/lock/ours/entry\n"}.Check(t, program, p.to.URI())
 }
 
+// TestRealFollowLeasedKeys checks that keys of the etcd port are neither copied nor
+// replaced while they have a lease.
+func TestRealFollowLeasedKeys(t *testing.T) {
+	t.Parallel()
+	p := newCopying(t)
+	putLeased := func(a *archiving, path string) {
+		if _, err := a.db.Set(t.Context(), path, []byte("leased"), client.Message("etcd v1 l5f by patroni")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p.from.txn(client.SetOp("/etcd/plain=", nil), client.SetOp("/etcd/later=", nil))
+	putLeased(p.from, "/etcd/theirs=")
+	putLeased(p.to, "/etcd/leader=")
+	p.start()
+	p.caughtUp()
+	putLeased(p.from, "/etcd/later=")
+	putLeased(p.from, "/etcd/leader=")
+	p.from.txn(client.DelOp("/etcd/leader="))
+	p.caughtUp()
+	clitest.Step{Line: "find '/etcd/**'", Stdout: "/etcd/leader=\n/etcd/plain=\n"}.Check(t, program, p.to.URI())
+}
+
 // TestRealFollowOutages stops each store. The lag must show it, and the pipeline must
 // continue afterwards, even if the history no longer has the missed changes.
 func TestRealFollowOutages(t *testing.T) {

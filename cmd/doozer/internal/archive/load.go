@@ -282,6 +282,7 @@ func (p *checker) compare(ctx context.Context) error {
 			return cli.Exit(cli.StatusError, fmt.Errorf("line %d: %s: %s; nothing was written", p.next[i].line, p.next[i].Path, cli.Reason(now.Err)))
 		case now.Same:
 			p.Same++
+		case isLeasedKey(now.File) && p.selected.omits(files[i].Path, now.File):
 		case p.flags.overwrite && now.Rev != 0 && livestate.KindOf(p.next[i].Path) == livestate.Sequences:
 			p.Kept++
 		case now.Rev == 0, p.flags.overwrite:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/internal/livestate"
 )
@@ -45,11 +46,16 @@ func newSelection(glob string, all bool) *selection {
 	return &selection{glob, all, make(map[livestate.Kind]int)}
 }
 
-func (s *selection) omits(path string) bool {
+// omits reports whether the file at path is omitted. versions are those that the verb would
+// read or replace; a nil one is ignored.
+func (s *selection) omits(path string, versions ...*client.File) bool {
 	if strings.HasPrefix(path, "/ctl/") {
 		return !strings.HasPrefix(s.glob, "/ctl/")
 	}
 	kind := livestate.KindOf(path)
+	if slices.ContainsFunc(versions, isLeasedKey) {
+		kind = livestate.LeasedKeys
+	}
 	if kind == livestate.None || livestate.Requested(s.glob, kind) || s.all && kind != livestate.Sessions {
 		return false
 	}
@@ -57,6 +63,10 @@ func (s *selection) omits(path string) bool {
 		s.omitted[kind]++
 	}
 	return true
+}
+
+func isLeasedKey(f *client.File) bool {
+	return f != nil && livestate.IsLeasedKey(f.Path, f.Message, f.Rev)
 }
 
 // String describes what was omitted. It is empty if nothing was.

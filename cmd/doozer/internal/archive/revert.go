@@ -185,7 +185,7 @@ func neverReverted(path string) bool {
 func (c *command) keepLiveState(ctx context.Context, db *client.Client, plan tree.Plan, selected *selection, since int64) (tree.Plan, error) {
 	kept := plan[:0]
 	for _, d := range plan {
-		if selected.omits(d.Name) {
+		if selected.omits(d.Name, d.A, d.B) {
 			continue
 		}
 		if livestate.KindOf(d.Name) == livestate.Sequences {
