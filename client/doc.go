@@ -17,8 +17,8 @@
 //
 // # Other packages
 //
-// This package is all that a program needs to read, write and watch files. The recipes
-// below it are built on these calls:
+// To read, write and watch files, a program needs only this package. The recipes below
+// it are built on these calls:
 //
 //   - session, lock and election: locks, semaphores and leader election
 //   - registry: the instances of a service
@@ -27,7 +27,7 @@
 //
 // Package fakestore is a store in memory for your tests.
 //
-// Package failover, with the packages below it, is a product of its own: it replaces
+// Package failover, with the packages below it, is a separate product: it replaces
 // Redis Sentinel. Programs that don't use Redis can ignore it.
 //
 // # Guarantees

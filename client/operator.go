@@ -75,7 +75,7 @@ func (c *Client) reachableNodes(ctx context.Context, named bool) ([]NodeStatus, 
 	return nodes, nil
 }
 
-// backupRank returns the order in which nodes are asked for a backup, lowest first.
+// backupRank orders the nodes for a backup. Backup tries the lowest rank first.
 func backupRank(n NodeStatus) int {
 	switch {
 	case n.NotReady != "":

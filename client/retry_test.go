@@ -189,3 +189,14 @@ func TestRetryable(t *testing.T) {
 		}
 	}
 }
+
+func TestUnavailable(t *testing.T) {
+	for err, want := range map[error]bool{
+		ErrUnreachable: true, ErrNoQuorum: true, ErrOverloaded: true, ErrStopping: true, ErrQuarantined: true, ErrUnknownOutcome: true,
+		ErrDenied: false, ErrTooLate: false, ErrClosed: false, ErrWrongCluster: false, context.DeadlineExceeded: false,
+	} {
+		if got := Unavailable(&OpError{Op: "set", Err: err}); got != want {
+			t.Errorf("%v: got %v, want %v", err, got, want)
+		}
+	}
+}

@@ -47,8 +47,8 @@ type Archiver struct {
 	newest string
 	made   time.Time
 
-	// storeTime is the last reading of the store's clock, or zero. clockRead is when it
-	// was received. Only the goroutine of confirm uses them.
+	// storeTime is the last reading of the store's clock, or zero. clockRead is the
+	// local time of that reading. Only the goroutine of confirm uses them.
 	storeTime, clockRead time.Time
 	// markPath is the mark file for the current range without a gap. Only the
 	// goroutine of record uses it.

@@ -1,5 +1,5 @@
 // Package sleep pauses a goroutine in a way that a context can interrupt, and wakes
-// one that waits for work.
+// a goroutine that waits for work.
 package sleep
 
 import (

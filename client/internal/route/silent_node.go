@@ -8,10 +8,10 @@ import (
 )
 
 // The pipe.Monitor of a connection decides when its node is silent. The router then
-// looks for another node, and moves the calls and watches as soon as one responds.
+// searches for another node, and moves the calls and watches as soon as one responds.
 
 // onSilent closes the streams of a silent connection if they can continue at main, or
-// if a new connection may do better. Otherwise run looks once for a node that responds.
+// if a new connection may do better. Otherwise run searches once for a node that responds.
 func (r *Router) onSilent(c *Conn, waited time.Duration) {
 	final := waited >= giveUpAfter || waited >= pipe.CloseAfter && len(r.Nodes.TargetAddrs()) == 1
 	if main := r.main.Load(); final || main != nil && main.responds() && main.conn != c {
