@@ -118,7 +118,7 @@ func (q *Queue) follow(ctx context.Context, s State) {
 func (q *Queue) makeReady(ctx context.Context, m Message) {
 	to := Ready
 	if m.delay > 0 {
-		sleep.For(ctx, time.Until(m.Since.Add(m.delay)))
+		_ = sleep.For(ctx, time.Until(m.Since.Add(m.delay))) // ctx is checked below
 		m.delay = 0
 	} else {
 		m, to = m.failed(q.awaitFailure(ctx, &m))
