@@ -147,7 +147,7 @@ func (s *Server) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	rev, err := s.finishRevocation(ctx, r.ID, etcdfile.Message(who))
+	rev, err := s.finishRevocation(ctx, r.ID, "etcd lease "+etcdfile.LeaseName(r.ID)+" was revoked by "+who)
 	if err != nil {
 		return nil, rpctypes.ErrGRPCTimeout // any other error would deny the revocation
 	}
