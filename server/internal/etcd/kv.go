@@ -204,8 +204,17 @@ func holds(c *pb.Compare, kv *mvccpb.KeyValue) bool {
 	case pb.Compare_LEASE:
 		sign = cmp.Compare(kv.GetLease(), c.GetLease())
 	}
-	return c.Result == pb.Compare_EQUAL && sign == 0 || c.Result == pb.Compare_NOT_EQUAL && sign != 0 ||
-		c.Result == pb.Compare_LESS && sign < 0 || c.Result == pb.Compare_GREATER && sign > 0
+	switch c.Result {
+	case pb.Compare_EQUAL:
+		return sign == 0
+	case pb.Compare_NOT_EQUAL:
+		return sign != 0
+	case pb.Compare_LESS:
+		return sign < 0
+	case pb.Compare_GREATER:
+		return sign > 0
+	}
+	return true // as in etcd
 }
 
 func (t *txn) put(r *pb.PutRequest) (*pb.PutResponse, error) {
