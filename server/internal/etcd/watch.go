@@ -7,7 +7,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -27,10 +26,17 @@ type watchStream struct {
 	*Server
 	*stream[pb.WatchResponse]
 
-	mu      sync.Mutex // guards the fields below and those of the watches; held while sending
+	mu      mutex // guards the fields below and those of the watches; held while sending
 	watches map[int64]*watch
 	nextID  int64
 }
+
+// mutex may be held during a call to the node. Waiting for a sync.Mutex would stop the
+// simulated time of package doozertest, and the call might never return.
+type mutex chan struct{}
+
+func (m mutex) Lock()   { m <- struct{}{} }
+func (m mutex) Unlock() { <-m }
 
 type watch struct {
 	*pb.WatchCreateRequest
@@ -43,7 +49,7 @@ type watch struct {
 // Watch implements the Watch service.
 func (s *Server) Watch(out pb.Watch_WatchServer) error {
 	return relay(s, out, func(st *stream[pb.WatchResponse], requests <-chan *pb.WatchRequest) {
-		ws := &watchStream{Server: s, stream: st, watches: map[int64]*watch{}}
+		ws := &watchStream{Server: s, stream: st, mu: make(mutex, 1), watches: map[int64]*watch{}}
 		for tick := time.Tick(progressEvery); st.ctx.Err() == nil; {
 			select {
 			case r, ok := <-requests:
