@@ -39,7 +39,7 @@ ATTEMPT_TIMEOUT = 2.0
 DISCOVERY_INTERVAL = 300.0
 DISCOVERY_RETRY_DELAY = 10.0
 MAX_IDLE_CONNECTIONS = 16
-# Further reads and writes wait, so that a burst can't use up the file descriptors.
+# Further calls wait, so that a burst can't use up the file descriptors.
 MAX_ACTIVE_CALLS = 64
 
 KEY_NEEDS_TLS = (
@@ -172,14 +172,33 @@ class Transport:
         """Return the deadline of a call that begins."""
         return Deadline(self.timeout, lambda: self._last_response)
 
+    @contextmanager
+    def slot(self) -> Iterator[float]:
+        """Wait until another call may be active. Yield its deadline."""
+
+        def take(seconds: float) -> bool:
+            with suppress(queue.Empty):
+                self._slots.get(seconds > 0, seconds or None)
+                return True
+            return False
+
+        self._check_open()
+        deadline = self.deadline()
+        if not deadline.wait_in_queue(take):
+            raise self.unavailable()
+        try:
+            yield deadline.at
+        finally:
+            self._slots.put(None)
+
     def read(self, request: Request) -> Response:
         """Send a read of the program."""
-        with self._slot() as deadline:
+        with self.slot() as deadline:
             return self.send(request, deadline)
 
     def write(self, request: Request) -> int:
         """Apply a write at most once, and return its rev."""
-        with self._slot() as deadline:
+        with self.slot() as deadline:
             while True:
                 writer = self._idle_writer() or self._new_writer(deadline)
                 write_id = f"{writer.client}-{next(writer.numbers)}"
@@ -243,7 +262,8 @@ class Transport:
                     if not (
                         request.timing and failures
                     ):  # a late heartbeat has no time
-                        self._discover(response.connection.node, deadline)
+                        took = now() - began
+                        self._discover(response.connection.node, took, deadline)
                     return response
                 refused = {node for node, why in failures.items() if why.permanent}
                 hopeless = refused.issuperset(self._nodes)
@@ -287,25 +307,6 @@ class Transport:
             if node in self._nodes:
                 i = self._nodes.index(node)
                 self._nodes = [*self._nodes[i:], *self._nodes[:i]]
-
-    @contextmanager
-    def _slot(self) -> Iterator[float]:
-        """Wait until another call may be active. Yield its deadline."""
-
-        def take(seconds: float) -> bool:
-            with suppress(queue.Empty):
-                self._slots.get(seconds > 0, seconds or None)
-                return True
-            return False
-
-        self._check_open()
-        deadline = self.deadline()
-        if not deadline.wait_in_queue(take):
-            raise self.unavailable()
-        try:
-            yield deadline.at
-        finally:
-            self._slots.put(None)
 
     def _attempt(
         self,
@@ -446,13 +447,16 @@ class Transport:
         with self._mutex:
             self._writers.append(writer)
 
-    def _discover(self, node: Endpoint, deadline: float) -> None:
-        """Learn the addresses of the other nodes from `node`, if that is due."""
+    def _discover(self, node: Endpoint, took: float, deadline: float) -> None:
+        """Learn the addresses of the other nodes from `node`, if that is due.
+
+        The node may take as long as the call that it has just served.
+        """
         with self._mutex:
             if now() < self._next_discovery:
                 return
             self._next_discovery = now() + DISCOVERY_INTERVAL
-        request = Request("GET", "/v1/status")
+        request = Request("GET", "/v1/status", timeout=max(ATTEMPT_TIMEOUT, took))
         try:
             with _unanswered_requests() as unanswered:
                 response = self._attempt(node, request, deadline, Scope(), unanswered)

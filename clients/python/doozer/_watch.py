@@ -8,7 +8,7 @@ import os
 import threading
 from collections.abc import Callable, Generator, Iterator, Mapping
 from concurrent import futures
-from contextlib import closing
+from contextlib import closing, nullcontext
 from types import MappingProxyType
 from typing import Any, NamedTuple, NoReturn
 
@@ -57,12 +57,16 @@ class Watcher:
 
     def updates(self, scope: Scope) -> Generator[Update, None, None]:
         """Yield a snapshot, and then each change. Once started, outlast outages."""
-        failures, began = 0, now()
+        failures, deadline = 0, 0.0
         while True:
             transport = self._transport()
-            deadline = (began if self.files is None else now()) + transport.timeout
+            if self.files is not None:
+                deadline = now() + transport.timeout
             try:
-                response = transport.send(self._request(), deadline, scope)
+                # The start is a call of the program, which takes its turn in a burst.
+                turn = nullcontext(deadline) if deadline else transport.slot()
+                with turn as deadline:
+                    response = transport.send(self._request(), deadline, scope)
             except Unavailable as error:
                 if self.files is None:
                     raise

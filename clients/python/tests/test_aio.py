@@ -10,7 +10,7 @@ import pytest
 
 import doozer
 
-from .support import PATIENCE, Doozerd, entries, eventually, session_path
+from .support import PATIENCE, Doozerd, entries, eventually, long_tier, session_path
 
 
 def in_loop(test: Callable[..., Coroutine[Any, Any, None]]) -> Callable[..., None]:
@@ -170,3 +170,15 @@ async def test_cancelled_holder_releases(
         await asyncio.sleep(0)
     assert task.cancelled()
     eventually(lambda: not entries(store, name) and not store.members(name))
+
+
+@long_tier
+@in_loop
+async def test_burst_outlasts_the_timeout(node: Doozerd, name: str) -> None:
+    async def watch(i: int) -> None:
+        async with store.watch(f"/{name}/{i}") as updates:
+            await updates.__anext__()
+
+    async with doozer.aio.Client(node.url, timeout=3) as store:
+        writes = [store.set(f"/{name}/{i}", i) for i in range(3000)]
+        await asyncio.gather(*writes, *map(watch, range(500)))
