@@ -67,6 +67,24 @@ func (w *world) undo() {
 
 	w.open(fmt.Sprintf("%s#change/%d", w.url, rev+1_000_000))
 	w.shows(".empty", "There is no change")
+	w.leasedKeys()
+}
+
+// leasedKeys checks that no plan changes or brings back an etcd key with a lease.
+func (w *world) leasedKeys() {
+	w.txn("etcd v1 by p", client.SetOp("/etcd/plain=", nil), client.SetOp("/etcd/held=", nil))
+	before := w.txn("etcd v1 l5f by p", client.SetOp("/etcd/gone=", nil))
+	rev := w.txn("etcd by p", client.DelOp("/etcd/plain="), client.DelOp("/etcd/held="), client.DelOp("/etcd/gone="))
+	w.txn("etcd #4e v3 c17 #a0 v1 l5f by p", client.SetOp("/etcd/held=", []byte("x")))
+	for _, plan := range []string{
+		fmt.Sprintf("m.planDir('/etcd', %d)", before),
+		fmt.Sprintf("m.planUndo({ changes: ['plain', 'held', 'gone'].map(key => ({ path: `/etcd/${key}=`, rev: %d, del: true })) })", rev),
+	} {
+		var got string
+		if w.call("restore", plan+".then(steps => steps.map(step => step.path).join())", &got); got != "/etcd/plain=" {
+			w.t.Errorf("%s changes %q", plan, got)
+		}
+	}
 }
 
 // bytes restores values that the editor can't represent.

@@ -55,7 +55,7 @@ export function headline({ author, changes }, { created = false, show = pathLink
 
 // undoButton returns null if there is nothing to undo: live state is never restored.
 export function undoButton(txn, spec, label) {
-  const possible = !place.at && txn.changes.some((change) => byPeople(change.path))
+  const possible = !place.at && txn.changes.some((change) => byPeople(change.path, change.message))
   return possible ? h(spec, { onclick: () => askUndo(txn) }, label) : null
 }
 

@@ -11,7 +11,7 @@ const pages = { first: 500, later: 10000 } // changes per request; more than any
 const most = 50000 // transactions that a journal keeps
 
 export class Journal {
-  // keep(path) selects the files. The journal starts at the rev to, or at the current rev
+  // keep(path, message) selects the changes. The journal starts at the rev to, or at the current rev
   // if that is 0. It reads until it has at least wanted transactions.
   constructor({ dir, keep, to = 0, wanted }) {
     Object.assign(this, { dir, keep, to, wanted, listeners: new Set() })
@@ -57,7 +57,9 @@ export class Journal {
     const complete = page.length < limit
     run.next = page[0]?.rev // a full page may lack a part of its first transaction
     const txns = []
-    for (const change of page) if ((complete || change.rev > run.next) && this.keep(change.path)) append(txns, change)
+    for (const change of page) {
+      if ((complete || change.rev > run.next) && this.keep(change.path, change.message)) append(txns, change)
+    }
     if (run.early) {
       for (const change of run.early) if (change.rev > (page.at(-1)?.rev ?? 0)) append(txns, change)
       run.early = null
@@ -67,7 +69,7 @@ export class Journal {
   }
 
   apply(change) {
-    if (this.to || !this.run || !below(this.dir, change.path) || !this.keep(change.path)) return
+    if (this.to || !this.run || !below(this.dir, change.path) || !this.keep(change.path, change.message)) return
     if (this.run.early) return void this.run.early.push(change)
     const last = this.txns.at(-1)
     if (

@@ -28,8 +28,14 @@ export function kindOf(path) {
   return rest !== undefined && (!has || has(path)) ? kind : ''
 }
 
+// leased reports whether a version or change of a file concerns an etcd key with a lease,
+// which only its message shows. All keys of a transaction count if one has a lease.
+export const leased = (file) =>
+  !!file?.path.startsWith('/etcd/') && /^etcd (lease |([#vc][0-9a-f]+ )+l[0-9a-f]+ )/.test(file.message ?? '')
+
 // byPeople reports whether a file is neither live state nor one of the cluster's own.
-export const byPeople = (path) => !path.startsWith('/ctl/') && !kindOf(path)
+// message is that of a change, if the caller has one.
+export const byPeople = (path, message) => !path.startsWith('/ctl/') && !kindOf(path) && !leased({ path, message })
 
 // onlyPrograms reports whether all files in a directory are rewritten by programs.
 export const onlyPrograms = (dir) => !byPeople(`${dir}/conf`)

@@ -5,7 +5,7 @@
 import * as api from './api.js'
 import { bytesOf, same, textOf } from './bytes.js'
 import { count, number, word } from './format.js'
-import { byPeople } from './livestate.js'
+import { byPeople, leased } from './livestate.js'
 import { merge } from './merge.js'
 import { sidesOf, version } from './versions.js'
 
@@ -20,9 +20,10 @@ const needed = (step) => !same(step.now, step.bytes)
 export async function planUndo(txn) {
   const steps = await Promise.all(
     txn.changes
-      .filter((change) => byPeople(change.path))
+      .filter((change) => byPeople(change.path, change.message))
       .map(async (change) => {
-        const [{ before, after }, file] = await Promise.all([sidesOf(change), version(change.path, 0)])
+        const [{ before, after, previous }, file] = await Promise.all([sidesOf(change), version(change.path, 0)])
+        if (leased(previous) || leased(file)) return []
         if (same(file?.bytes, after)) return stepOf(change.path, file, before)
         if (same(before, after)) return stepOf(change.path, file, file?.bytes)
         const texts = [after, before, file?.bytes].map((bytes) => (bytes ? textOf(bytes) : null))
@@ -31,13 +32,13 @@ export async function planUndo(txn) {
         return { ...stepOf(change.path, file, before), lost: file ?? { del: true } }
       }),
   )
-  return steps.filter(needed)
+  return steps.flat().filter(needed)
 }
 
 // planFile returns the plan that gives a file the value that it had at a rev.
 export async function planFile(path, at) {
   const [then, file] = await Promise.all([version(path, at), version(path, 0)])
-  return [stepOf(path, file, then?.bytes)].filter(needed)
+  return leased(then) || leased(file) ? [] : [stepOf(path, file, then?.bytes)].filter(needed)
 }
 
 // planDir returns the plan that returns a directory to its state at a rev.

@@ -199,7 +199,7 @@ export class Side {
     }
     if (this.doubted.size) this.settle()
     if (!change.del) for (const path of this.asked) if (below(path, change.path)) this.asked.delete(path)
-    if (byPeople(change.path)) this.light(this.shownAs(change.path))
+    if (byPeople(change.path, change.message)) this.light(this.shownAs(change.path))
     this.changed()
   }
 

@@ -85,7 +85,7 @@ function confirm({ title, action, done, message, plan }) {
       body,
       steps.slice(0, listed).map(stepView),
       steps.length > listed && h('p.dim', null, `and ${count(steps.length - listed, 'more file')}`),
-      !steps.length && h('p', null, 'There is nothing to do: the files already have these values.'),
+      !steps.length && h('p', null, 'There is nothing to do: the files already have these values, or are live state.'),
     )
     button.disabled = !steps.length
     if (!steps.some((step) => step.lost)) button.focus()

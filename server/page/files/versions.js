@@ -19,8 +19,8 @@ export async function version(path, rev) {
   }
 }
 
-// sidesOf returns the values of a file before and after a change.
+// sidesOf returns the values of a file before and after a change, and its previous version.
 export async function sidesOf({ path, rev, del }) {
   const [before, after] = await Promise.all([rev > 1 ? version(path, rev - 1) : null, del ? null : version(path, rev)])
-  return { before: before?.bytes, after: after?.bytes }
+  return { before: before?.bytes, after: after?.bytes, previous: before }
 }
