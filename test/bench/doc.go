@@ -35,6 +35,7 @@
 //     etcd, NATS and ZooKeeper.
 //   - doozer-keys and etcd-tls are doozer and etcd-spread with TLS on the ports of
 //     clients and peers, and certificates on both sides.
+//   - doozer-etcd is doozer through its etcd port, with the clients of etcd-spread.
 //   - caller and callers make the calls. throughput.go has callers that wait for
 //     each response, openloop.go callers with a fixed rate.
 //   - work is one measurement. work.go lists all works. growth.go measures how cost

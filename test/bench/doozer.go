@@ -23,6 +23,9 @@ type doozer struct {
 	bin   string // path of a doozerd to use instead
 	key   string // key file of clients, if keys is set
 	addrs []string
+	// If etcdPort is set, the first nodes serve etcd's API at etcdAddrs.
+	etcdPort  bool
+	etcdAddrs []string
 	servers
 }
 
@@ -49,10 +52,11 @@ func (d *doozer) settings() string {
 }
 
 func (d *doozer) start(bin, dir string, n int) error {
-	addrs, err := freeAddrs(3 * n)
+	addrs, err := freeAddrs(4 * n)
 	if err != nil {
 		return err
 	}
+	addrs, d.etcdAddrs = addrs[:3*n], addrs[3*n:]
 	var members []string
 	for i := range n {
 		members = append(members, fmt.Sprintf("n%d=%s", i, addrs[3*i+1]))
@@ -69,6 +73,9 @@ func (d *doozer) start(bin, dir string, n int) error {
 			"--peer-listen", addrs[3*i+1], "--web", addrs[3*i+2], "--cluster", strings.Join(members, ",")}
 		if d.keys {
 			argv = append(argv, "--node", filepath.Join(dir, name+".node"))
+		}
+		if d.etcdPort {
+			argv = append(argv, "--etcd", d.etcdAddrs[i])
 		}
 		if err := d.run(dir, name, argv...); err != nil {
 			return err

@@ -200,3 +200,27 @@ func (c *etcdConn) watch(ctx context.Context, dir string, ready func(), each fun
 }
 
 func (c *etcdConn) close() { c.Close() }
+
+// first reads the first key below dir.
+func (c *etcdConn) first(ctx context.Context, dir string) error {
+	r, err := c.Get(ctx, dir+"/", clientv3.WithPrefix(), clientv3.WithLimit(1))
+	if err == nil && !r.More {
+		err = errors.New("a range with at most one key")
+	}
+	return err
+}
+
+// doozerEtcd is doozer through its etcd port. Its clients are those of etcd-spread.
+type doozerEtcd struct{ doozer }
+
+func (d *doozerEtcd) name() string { return "doozer-etcd" }
+
+func (d *doozerEtcd) settings() string {
+	return d.doozer.settings() + ", with --etcd; a client of etcd has one endpoint, each server in turn"
+}
+
+func (d *doozerEtcd) clients() *etcd { return &etcd{spread: true, addrs: d.etcdAddrs} }
+
+func (d *doozerEtcd) dial(i int) (conn, error) { return d.clients().dial(i) }
+
+func (d *doozerEtcd) dialMoving(i, avoid int) (conn, error) { return d.clients().dialMoving(i, avoid) }

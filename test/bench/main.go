@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/pprof"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -66,8 +67,8 @@ func main() {
 func parse(args []string) (*options, error) {
 	o, c := &options{}, &choice{}
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	names := fs.String("systems", "doozer,etcd,zookeeper", "`list` of systems to compare: doozer, doozer@REV, doozer=PATH of a doozerd, doozer-keys, doozer-unary, etcd, etcd-spread, etcd-tls, nats, zookeeper. Ratios compare the first one with the others")
-	works := fs.String("work", "set,get,localget,mixed", "`list` of works, see -list; growth means how cost grows, scale means many programs and files, and all means all others")
+	names := fs.String("systems", "doozer,etcd,zookeeper", "`list` of systems to compare: doozer, doozer@REV, doozer=PATH of a doozerd, doozer-etcd, doozer-keys, doozer-unary, etcd, etcd-spread, etcd-tls, nats, zookeeper. Ratios compare the first one with the others")
+	works := fs.String("work", "set,get,localget,mixed", "`list` of works, see -list; growth means how cost grows, scale means many programs and files, and all means all others except set-one and first")
 	callers := fs.String("callers", "1:1,64:16,1000:100,1000:16", "`list` of callers:connections for throughput works")
 	watchers := fs.String("watchers", "1,100,1000,10000", "`list` of numbers of watchers")
 	waiters := fs.String("waiters", "1,10,100", "`list` of numbers of waiters for a lock")
@@ -91,13 +92,13 @@ func parse(args []string) (*options, error) {
 		return nil, err
 	}
 	if *list {
-		fmt.Println(strings.Join(append(workNames, growthNames...), "\n"))
+		fmt.Println(strings.Join(slices.Concat(workNames, etcdNames, growthNames), "\n"))
 		return nil, flag.ErrHelp
 	}
 	o.systems = strings.Split(*names, ",")
 	for _, n := range o.systems {
 		if newSystem(n) == nil {
-			return nil, fmt.Errorf("-systems: %q is not one of doozer, doozer@REV, doozer=PATH, doozer-keys, doozer-unary, etcd, etcd-spread, etcd-tls, nats, zookeeper", n)
+			return nil, fmt.Errorf("-systems: %q is not one of doozer, doozer@REV, doozer=PATH, doozer-etcd, doozer-keys, doozer-unary, etcd, etcd-spread, etcd-tls, nats, zookeeper", n)
 		}
 	}
 	if o.rounds < 1 || o.nodes < 1 || o.keys < 1000 || o.value < 8 || o.duration <= 0 || o.warmup < 0 || o.files < 1000 {

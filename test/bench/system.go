@@ -70,6 +70,7 @@ func newSystem(name string) system {
 // systems maps names to constructors.
 var systems = map[string]func() system{
 	"doozer":       func() system { return &doozer{} },
+	"doozer-etcd":  func() system { return &doozerEtcd{doozer{etcdPort: true}} },
 	"doozer-keys":  func() system { return &doozer{keys: true} },
 	"doozer-unary": func() system { return &doozer{unary: true} },
 	"etcd":         func() system { return &etcd{} },

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"path"
 	"time"
 )
 
@@ -26,6 +27,15 @@ var calls = map[string]call{
 			err = errors.New("an empty list")
 		}
 		return err
+	},
+	"set-one": func(c *caller, b *workload) error {
+		return c.conn.set(c.ctx, b.paths[0], b.value)
+	},
+	"first": func(c *caller, b *workload) error {
+		if conn, ok := c.conn.(*etcdConn); ok {
+			return conn.first(c.ctx, path.Dir(b.dirs[0]))
+		}
+		return errNotDone
 	},
 	"mixed": func(c *caller, b *workload) error {
 		if c.rand.IntN(10) == 0 {

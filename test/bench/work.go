@@ -32,6 +32,10 @@ var workNames = []string{
 	"lock", "handoff", "holders", "takeover", "hostloss", "elect", "ring", "kill", "freeze", "backup",
 }
 
+// etcdNames are the works in which the etcd port is slow: all callers write one key, or
+// read the first of all keys. They run only if they are named.
+var etcdNames = []string{"set-one", "first"}
+
 // groupOf maps names to groups. Other names are their own group.
 var groupOf = map[string]string{
 	"open-set": "open", "open-get": "open", "lock": "locks", "handoff": "locks",
@@ -54,8 +58,8 @@ func (c *choice) works(list string) ([]*work, error) {
 		want[n] = true
 	}
 	var out []*work
-	for _, n := range workNames {
-		if want[n] || want["all"] {
+	for _, n := range slices.Concat(workNames, etcdNames) {
+		if want[n] || want["all"] && !slices.Contains(etcdNames, n) {
 			for _, w := range c.worksOf(n) {
 				if w.group = groupOf[n]; w.group == "" {
 					w.group = n
@@ -75,7 +79,7 @@ func (c *choice) works(list string) ([]*work, error) {
 	delete(want, "growth")
 	delete(want, "scale")
 	for n := range want {
-		return nil, fmt.Errorf("-work: %q is not one of %s, all, %s, growth, scale", n, strings.Join(workNames, ", "), strings.Join(growthNames, ", "))
+		return nil, fmt.Errorf("-work: %q is not one of %s, all, %s, growth, scale", n, strings.Join(workNames, ", "), strings.Join(slices.Concat(etcdNames, growthNames), ", "))
 	}
 	return out, nil
 }
