@@ -2,7 +2,8 @@
 // programs. A test reads files and commands from the page, so the page can't be out
 // of date. It only replaces addresses and directories (see page_test.go).
 //
-// It also runs the locks for PHP and Java of docs/http-locks.md.
+// It also runs the programs of docs/etcd.md, and the locks for PHP and Java of
+// docs/http-locks.md.
 //
 // .ci/setup installs the programs: from Debian, and through ./install from
 // conda-forge. Neither has Envoy, so its test checks only the rendered file.

@@ -1,14 +1,13 @@
 package recipes
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 )
-
-const page = "../../docs/with-other-programs.md"
 
 // replacedDirs are the system's directories that the recipes use. The tests have their
 // own ones, below the directory of the stage.
@@ -28,7 +27,7 @@ func readRecipe(t *testing.T, text, title string) recipe {
 	t.Helper()
 	_, section, found := strings.Cut(text, "\n## "+title+"\n")
 	if !found {
-		t.Fatalf("%s has no section %q", page, title)
+		t.Fatalf("the page has no section %q", title)
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	r := recipe{files: map[string]string{}}
@@ -56,19 +55,22 @@ func readRecipe(t *testing.T, text, title string) recipe {
 
 // open reads a recipe, and writes its files below the directory of the stage. The
 // arguments are pairs of a text on the page and its replacement. Besides these, it
-// replaces replacedDirs and the address of doozerd.
+// replaces replacedDirs and the addresses of doozerd.
 func (s *stage) open(title string, replace ...string) recipe {
 	s.t.Helper()
-	text, err := os.ReadFile(page)
+	text, err := os.ReadFile("../../docs/" + s.page)
 	if err != nil {
 		s.t.Fatal(err)
 	}
 	for i := 0; i < len(replace); i += 2 {
 		if !strings.Contains(string(text), replace[i]) {
-			s.t.Fatalf("%s no longer contains %q", page, replace[i])
+			s.t.Fatalf("%s no longer contains %q", s.page, replace[i])
 		}
 	}
 	replace = append(replace, "127.0.0.1:8000", s.node.WebAddr())
+	for i, n := range s.cluster.Nodes() {
+		replace = append(replace, fmt.Sprintf("h%d:2379", i+1), n.EtcdAddr())
+	}
 	for _, dir := range replacedDirs {
 		replace = append(replace, dir, s.dir+dir)
 	}

@@ -47,23 +47,32 @@ func installed() string {
 	return filepath.Join(cache, "doozer-test/recipes/bin")
 }
 
-// stage is a node and a directory in which a test runs commands.
+// stage is a cluster and a directory in which a test runs the commands of a page.
 type stage struct {
 	t       *testing.T
 	dir     string
-	node    *cluster.Node
-	setup   string // shell commands before each command: the directory and the environment
-	started int    // number of calls of start
+	page    string // its name in docs
+	cluster *cluster.Cluster
+	node    *cluster.Node // the first one
+	setup   string        // shell commands before each command: the directory and the environment
+	started int           // number of calls of start
 }
 
 // newStage starts a node. Commands of the test find doozer and ./server, and connect
 // to this node. Tests with a stage run in parallel, since they mostly wait.
 func newStage(t *testing.T) *stage {
 	t.Helper()
+	return newStageFor(t, "with-other-programs.md", cluster.Options{Nodes: 1})
+}
+
+// newStageFor is like newStage, for any page and cluster.
+func newStageFor(t *testing.T, page string, o cluster.Options) *stage {
+	t.Helper()
 	t.Parallel()
 	bin := programs.Dir(t)
-	c := cluster.Start(t, cluster.Options{Nodes: 1, Binary: filepath.Join(bin, "doozerd")})
-	s := &stage{t: t, dir: t.TempDir(), node: c.Nodes()[0]}
+	o.Binary = filepath.Join(bin, "doozerd")
+	c := cluster.Start(t, o)
+	s := &stage{t: t, dir: t.TempDir(), page: page, cluster: c, node: c.Nodes()[0]}
 	for _, dir := range replacedDirs {
 		if err := os.MkdirAll(s.dir+dir, 0o755); err != nil {
 			t.Fatal(err)
@@ -76,7 +85,7 @@ func newStage(t *testing.T) *stage {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.setup = fmt.Sprintf("cd %s; export HOME=%[1]s DOOZER_URI=%[2]s PATH=%[1]s/bin:%[3]s:$PATH\n", s.dir, s.node.Addr(), bin)
+	s.setup = fmt.Sprintf("cd %s; export HOME=%[1]s DOOZER_URI=%[2]q PATH=%[1]s/bin:%[3]s:$PATH\n", s.dir, c.URI(), bin)
 	return s
 }
 

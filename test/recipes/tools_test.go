@@ -25,19 +25,24 @@ func TestCoreDNS(t *testing.T) {
 	s.until("web.internal", s.read("etc/coredns/hosts"))
 	s.start("coredns -conf etc/coredns/Corefile")
 	loopback.Await(t, addr)
+	lookup := s.lookup(addr, "web.internal")
+	s.until(host, lookup)
+	s.start("doozer registry join web 127.9.9.9:80 -- sleep infinity")
+	s.until("127.9.9.9", lookup)
+}
+
+// lookup returns a function that asks the DNS server at addr for the addresses of name.
+func (s *stage) lookup(addr, name string) func() string {
 	dns := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", addr)
 	}}
-	lookup := func() string {
-		addrs, err := dns.LookupHost(t.Context(), "web.internal")
+	return func() string {
+		addrs, err := dns.LookupHost(s.t.Context(), name)
 		if err != nil {
 			return err.Error()
 		}
 		return strings.Join(addrs, " ")
 	}
-	s.until(host, lookup)
-	s.start("doozer registry join web 127.9.9.9:80 -- sleep infinity")
-	s.until("127.9.9.9", lookup)
 }
 
 // TestTerraform changes a resource that needs no provider, twice. The second run must
