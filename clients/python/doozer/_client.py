@@ -87,7 +87,7 @@ class Client:
 
     def get(self, path: str, *, rev: int | None = None) -> File | None:
         """Return a file, or None if it is missing. With `rev`, read it as it was."""
-        if rev is not None:
+        if rev is not None and not str(rev).isdecimal():  # "5" works too
             check_integer("rev", rev, 0)
         params = {} if rev is None else {"rev": rev}
         try:
