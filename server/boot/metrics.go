@@ -10,7 +10,7 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// registerMetrics adds the metrics about the node as a whole to those of its server.
+// registerMetrics adds the metrics about the node as a whole to the server's metrics.
 func (n *Node) registerMetrics() {
 	gauge := func(name, help string, labels prometheus.Labels, value func() float64) {
 		n.metrics.Registry().MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help, ConstLabels: labels}, value))

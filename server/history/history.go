@@ -81,7 +81,7 @@ const maxRivals = 32
 
 // OriginOf returns the origin of a new history that continues st. epoch is the
 // epoch of the data that was restored. The rivals are the nodes of the restored
-// history and those of the histories before it.
+// history and of all earlier histories.
 func OriginOf(st *store.Store, epoch uint64) *Origin {
 	o := &Origin{Epoch: epoch}
 	st.Each("/ctl/node/*/addr", func(e *store.Event) { o.Rivals = append(o.Rivals, string(e.Value())) })

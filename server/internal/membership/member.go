@@ -83,7 +83,7 @@ type Member struct {
 }
 
 // Open reads the identity in a data directory, which the caller has locked. For an empty
-// directory, it joins the cluster in cfg.Join, or else creates an identity.
+// directory, it joins the cluster in cfg.Join, or creates an identity if that is empty.
 func Open(cfg Config) (_ *Member, err error) {
 	m := &Member{cfg: cfg, log: cfg.Logger, peersChanged: make(chan struct{}, 1)}
 	if err = m.checkNewStore(); err != nil {
@@ -110,7 +110,7 @@ func Open(cfg Config) (_ *Member, err error) {
 // Identity returns the identity of the node's data directory.
 func (m *Member) Identity() *datadir.Identity { return m.id }
 
-// BeginRun records this start of the node. voters are those of its checkpoint.
+// BeginRun records this start of the node. voters lists the voters in its checkpoint.
 // participated means that it has voted or stored log entries. In a directory without
 // past.json, that is the only proof that its cluster was founded.
 func (m *Member) BeginRun(voters []uint64, participated bool) error {

@@ -10,7 +10,7 @@ import (
 	"github.com/doozer-store/doozer/server/ctl"
 )
 
-// TestUnknownCaller checks that only a node with the current state tells a caller that it
+// TestUnknownCaller checks that only a node with the current state reports to a caller that it
 // was removed.
 func TestUnknownCaller(t *testing.T) {
 	withMember(t, func(t *testing.T, m *Member) {
