@@ -33,7 +33,7 @@ var workNames = []string{
 }
 
 // etcdNames are the works in which the etcd port is slow: all callers write one key, or
-// read the first of all keys. They run only if they are named.
+// one caller reads the first of all keys. They run only if they are named.
 var etcdNames = []string{"set-one", "first"}
 
 // groupOf maps names to groups. Other names are their own group.
@@ -139,8 +139,11 @@ func (c *choice) throughputWorks(name string) []*work {
 		}
 		return out
 	}
-	seen := map[int]bool{}
-	for _, p := range c.pairs {
+	pairs, seen := c.pairs, map[int]bool{}
+	if name == "first" { // with many callers, a call would take much of the measurement
+		pairs = [][2]int{{1, 1}}
+	}
+	for _, p := range pairs {
 		w := &work{name: fmt.Sprintf("%s, %d callers on %d", name, p[0], p[1]), needsFiles: true, series: name, x: p[0], notPlotted: seen[p[0]],
 			do: func(s system, o *options) (figures, error) { return throughput(s, o, name, p[0], p[1]) }}
 		seen[p[0]] = true
