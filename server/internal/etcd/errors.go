@@ -59,7 +59,7 @@ func convertError(ctx context.Context, method string, err error) error {
 	case errors.Is(err, client.ErrOverloaded):
 		return rpctypes.ErrGRPCRequestTooManyRequests
 	case errors.Is(err, client.ErrNotDir), errors.Is(err, client.ErrIsDir):
-		return status.Error(codes.FailedPrecondition, "a file that is not a key is in the way; find it with \"doozer find '/etcd*/**'\", and delete it")
+		return status.Errorf(codes.FailedPrecondition, "a file that is not a key is in the way (%v); find it along that path with 'doozer stat', and delete it", err)
 	}
 	return rpctypes.ErrGRPCTimeout
 }
@@ -81,7 +81,7 @@ func unsupported(method string) error {
 	case name == "Defragment", name == "Alarm":
 		advice = "it is not needed; 'doozer status' shows sizes and warnings"
 	case name == "Downgrade":
-		advice = "see 'doozer cluster level'"
+		advice = "see 'doozer cluster level --help'"
 	}
 	return status.Errorf(codes.Unimplemented, "doozer does not support etcd's %s: %s", name, advice)
 }
