@@ -34,7 +34,7 @@ export const leased = (file) =>
   !!file?.path.startsWith('/etcd/') && /^etcd (lease |([#vc][0-9a-f]+ )+l[0-9a-f]+ )/.test(file.message ?? '')
 
 // byPeople reports whether a file is neither live state nor one of the cluster's own.
-// message is that of a change, if the caller has one.
+// The message of a change is optional.
 export const byPeople = (path, message) => !path.startsWith('/ctl/') && !kindOf(path) && !leased({ path, message })
 
 // onlyPrograms reports whether all files in a directory are rewritten by programs.
