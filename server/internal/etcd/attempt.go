@@ -317,10 +317,11 @@ func (a *attempt) change(old, kv *mvccpb.KeyValue) error {
 	return err
 }
 
-// compacted returns the oldest revision that clients may ask for, or 0.
+// compacted returns the oldest revision that clients may ask for. Before the first
+// compaction that is -1, as in etcd.
 func (a *attempt) compacted() (rev int64, err error) {
 	f, err := a.file(etcdfile.Compacted)
-	if f != nil && err == nil {
+	if rev = -1; f != nil && err == nil {
 		rev, _ = strconv.ParseInt(string(f.Value), 10, 64)
 		rev = min(rev, f.Rev) // the file may be a copy from another cluster
 	}

@@ -386,7 +386,7 @@ func (s *Server) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Comp
 			return denied(a.permit.Admin())
 		case r.Revision > a.rev:
 			return rpctypes.ErrGRPCFutureRev
-		case r.Revision <= oldest && (oldest > 0 || r.Revision < 0):
+		case r.Revision <= oldest:
 			return rpctypes.ErrGRPCCompacted
 		}
 		a.ops = append(a.ops, client.SetOp(etcdfile.Compacted, strconv.AppendInt(nil, r.Revision, 10)))
