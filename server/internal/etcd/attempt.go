@@ -70,6 +70,8 @@ func (s *Server) transact(ctx context.Context, iso isolation, plan func(*attempt
 		switch {
 		case iso == unpinned && !writes:
 			err = errUnpinned
+		case iso == local && err == rpctypes.ErrGRPCFutureRev:
+			err = errConflict // the caller may have the revision from a node that is ahead
 		case iso != locked && writes && (a.ranged || len(a.files)+len(a.exist) >= store.MaxConds):
 			iso, err = locked, errConflict
 		case writes:
