@@ -15,6 +15,7 @@ import (
 	"runtime"
 	"runtime/debug"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 )
@@ -53,11 +54,11 @@ func Seed() uint64 {
 	return 1
 }
 
-// Tier skips the test unless the tests of a tier run. Other modules have no tiers, so
+// Tier skips the test unless the tests of a tier run. Other projects have no tiers, so
 // it skips nothing if their tests get here through a package such as redistest.
 func Tier(t testing.TB, tier int) {
 	t.Helper()
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Path != "github.com/doozer-store/doozer" {
+	if info, ok := debug.ReadBuildInfo(); ok && !strings.HasPrefix(info.Main.Path+"/", "github.com/doozer-store/doozer/") {
 		return
 	}
 	if !AtLeast(tier) {
