@@ -4,7 +4,7 @@
 #   make demo     start a three-node cluster on loopback
 #   make test     run the tests that need only Go
 #   make test-all install what is missing, and add the tests with real processes, Redis,
-#                 Python, Node.js, a browser and released versions
+#                 Python, Node.js, a browser, a real etcd and released versions
 #   make test-long  add random seeds, all drills, canaries, the recipes for other
 #                 programs, fuzzing, and the first tier ten times under load
 #   make race     run the tests of concurrent packages under the race detector
@@ -59,19 +59,22 @@ setup:
 # DOOZER_TEST_TIER selects the tests: see internal/testutil/need. Higher tiers run one
 # package at a time, because real processes have real deadlines. Some tests of the
 # first tier run sh and other standard commands, which a minimal PATH may lack.
+# test/etcd is a separate module. Only its top package is in the first tier.
 test: export PATH := $(PATH):/usr/bin:/bin
 test:
 	$(GO) test ./...
+	$(GO) test -C test/etcd .
 	@echo "More: 'make test-all' adds real processes, Redis, Python, Node.js, a browser and upgrades; 'make test-long' adds all drills, canaries and fuzzing."
 
 test-all: setup
 	DOOZER_TEST_TIER=2 $(GO) test -p 1 -timeout 20m ./...
+	DOOZER_TEST_TIER=2 $(GO) test -C test/etcd -timeout 20m ./conformance
 
 # It takes hours, so a part that fails doesn't keep the others from running.
-.PHONY: under-load long-tier
+.PHONY: under-load long-tier long-etcd
 test-long:
 	@.ci/setup long
-	$(MAKE) -k under-load long-tier fuzz
+	$(MAKE) -k under-load long-tier long-etcd fuzz
 
 under-load:
 	.ci/under-load 10
@@ -79,16 +82,21 @@ under-load:
 long-tier:
 	DOOZER_TEST_TIER=3 $(GO) test -count=1 -p 1 -timeout 4h ./...
 
+long-etcd:
+	DOOZER_TEST_TIER=3 $(GO) test -C test/etcd -count=1 -p 1 -timeout 2h ./...
+
 # The packages that share memory between goroutines. Tests that gain nothing from the
 # race detector skip themselves: see need.NoRace.
 concurrent = ./client/... ./consensus/... ./server/... ./internal/... ./cmd/...
 race:
 	$(GO) test -race -timeout 20m $(concurrent)
+	$(GO) test -C test/etcd -race -timeout 20m .
 
 # Fills the build cache for race.
 .PHONY: prebuild
 prebuild:
 	$(GO) list -race -test -export $(concurrent) >/dev/null
+	$(GO) list -C test/etcd -race -test -export . >/dev/null
 
 canaries:
 	DOOZER_TEST_TIER=3 $(GO) test -count=1 -v -timeout 4h ./test/canary
@@ -192,7 +200,7 @@ unchecked = ^(Close|Set(Read|Write)?Deadline|Pause|Sweep|Release)$$
 TOOL = $(GO) tool -modfile=$(CURDIR)/.ci/tools/go.mod
 STATICCHECK = $(TOOL) staticcheck -checks inherit,ST1020,ST1021,ST1022
 
-lint: python-lint js-lint examples-lint fmt-check bench-check
+lint: python-lint js-lint examples-lint fmt-check bench-check etcd-check
 	$(GO) vet ./...
 	$(STATICCHECK) ./...
 	$(TOOL) errcheck -ignoretests -exclude .ci/errcheck -ignore '$(unchecked)' ./...
@@ -206,8 +214,11 @@ cross-check:
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
 	GOOS=windows $(GO) build $$($(GO) list ./client/... | grep -Ev '$(unix-only)')
 
-# test/bench is a separate module, so ./... doesn't include it.
-.PHONY: bench-check
+# test/bench and test/etcd are separate modules, so ./... doesn't include them.
+.PHONY: bench-check etcd-check
+etcd-check:
+	cd test/etcd && $(GO) vet ./... && $(STATICCHECK) ./...
+
 bench-check:
 	cd test/bench && $(GO) vet ./... && $(STATICCHECK) ./... && $(GO) test ./...
 
