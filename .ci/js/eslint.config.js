@@ -21,8 +21,12 @@ export default defineConfig([
     languageOptions: { globals: globals.browser },
   },
   {
-    files: ['clients/js/test/**', 'test/**'],
+    files: ['clients/js/testing.cjs', 'clients/js/test/**', 'test/**'],
     languageOptions: { globals: globals.node },
+  },
+  {
+    files: ['clients/js/test/jest.cjs'],
+    languageOptions: { globals: globals.jest },
   },
   {
     files: ['clients/js/test/browser.js'],

@@ -10,7 +10,10 @@ export interface ClientOptions {
   token?: string
   /** Path of a file with the cluster's certificate, for a client without a key. Node.js only. */
   ca?: string
-  /** Milliseconds after which a call gives up, including all retries. Default: 10000. */
+  /**
+   * Milliseconds after which a call gives up, including all retries. They start again while the call waits behind calls
+   * of this client that the store serves. Default: 10000.
+   */
   timeout?: number
   /** Milliseconds without a heartbeat after which other clients take over this client's locks. Default: 15000. */
   ttl?: number
@@ -72,14 +75,48 @@ export interface Snapshot {
   readonly changed: readonly string[]
 }
 
-export interface FollowOptions extends Abortable {
-  /** Called with the first files and after each change, one call at a time. Its errors go to `onError`. */
-  onChange?: (snapshot: Snapshot) => unknown
+export interface WatchOptions extends Abortable {
+  /** Milliseconds to wait for each snapshot. Then `next` rejects with an error named `TimeoutError`. Default: no limit. */
+  timeout?: number
 }
 
-/** Files by path that stay up to date. They keep a Node.js process running until they are closed. */
-export interface LiveFiles extends ReadonlyMap<string, StoredFile>, Disposable {
+/** Snapshots in order. After a timeout, `next` can be called again and misses nothing. A loop over it closes it. */
+export interface Watch extends AsyncGenerator<Snapshot, void, undefined>, AsyncDisposable {
+  /** Closes the watch. A pending `next`, or a loop, ends without an error. */
+  return(value?: void | PromiseLike<void>): Promise<IteratorResult<Snapshot, void>>
+}
+
+export interface FollowOptions<T = Snapshot> extends Abortable {
+  /** Called with the first state and after each change, one call at a time. Its errors go to `onError`. */
+  onChange?: (state: T) => unknown
+}
+
+/** State that stays up to date. It keeps a Node.js process running until it is closed. */
+export interface Live extends Disposable {
+  /** Milliseconds since a node last confirmed the state: at most about 1000, unless no node responds. */
+  readonly age: number
+  /** Stops the updates. The last state remains. */
   close(): void
+}
+
+/** Files by path. */
+export interface LiveFiles extends ReadonlyMap<string, StoredFile>, Live {}
+
+export interface LiveService extends Live {
+  /** Sorted by address. Each change replaces the array. */
+  readonly instances: readonly Member[]
+}
+
+export interface Leader {
+  /** What the leader has published, such as its address. */
+  readonly value: string
+  /** Fencing token of its leadership. */
+  readonly token: number
+}
+
+export interface LiveLeader extends Live {
+  /** Null if there is none. A leader that has died remains until another candidate takes over. */
+  readonly leader: Leader | null
 }
 
 export interface LeadOptions extends Abortable {
@@ -161,14 +198,15 @@ export class Client implements AsyncDisposable {
   txn(transaction: Transaction, options?: UpdateOptions): Promise<number>
 
   /** Yields the files that match a glob, at once and after each change. It continues on another node if one fails. */
-  watch(glob: string, options?: Abortable): AsyncGenerator<Snapshot, void, undefined>
+  watch(glob: string, options?: WatchOptions): Watch
 
   /** Reads the files that match a glob and keeps them up to date. `signal` also closes them. */
   follow(glob: string, options?: FollowOptions): Promise<LiveFiles>
 
   /**
    * Waits for a lock, calls `callback`, releases the lock, and resolves to the callback's result. Rejects with a
-   * {@link LockLostError} if the lock was lost in between. Locks are not reentrant.
+   * {@link LockLostError} if the lock was lost in between. If the callback has thrown too, its error is the `cause`.
+   * Locks are not reentrant.
    */
   lock<T>(name: string, callback: (lock: Lock) => T): Promise<Awaited<T>>
   lock<T>(name: string, options: LockOptions, callback: (lock: Lock) => T): Promise<Awaited<T>>
@@ -183,13 +221,19 @@ export class Client implements AsyncDisposable {
   /** Resolves to the value that the leader of an election has published, or to null if there is no leader. */
   leader(name: string, options?: Abortable): Promise<string | null>
 
+  /** Reads the leader of an election and keeps it up to date. */
+  followLeader(name: string, options?: FollowOptions<Leader | null>): Promise<LiveLeader>
+
   /** Registers `host:port` as an instance of a service. */
   join(name: string, addr: string, options?: JoinOptions): Promise<Registration>
 
   /** Resolves to the instances of a service, sorted by address. */
   members(name: string, options?: Abortable): Promise<Member[]>
 
-  /** Releases all locks and registrations. Pending calls and watches reject with the code `CLOSED`. */
+  /** Reads the instances of a service and keeps them up to date. */
+  followService(name: string, options?: FollowOptions<readonly Member[]>): Promise<LiveService>
+
+  /** Releases all locks and registrations. After that, pending calls and watches reject with the code `CLOSED`. */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
 }

@@ -77,44 +77,116 @@ function errorFromResponse(status, body, url) {
 
 const hasCode = (error, code) => error instanceof DoozerError && error.code === code
 
+// What differs between Node.js, browsers and test runners.
+
+// Bundlers and browsers don't see modules that are loaded in this way.
+const nodejs = typeof globalThis.process?.getBuiltinModule === 'function' ? globalThis.process : undefined
+
+const classOf = (value) => Object.prototype.toString.call(value).slice(8, -1)
+
+const noop = () => {}
+
 // Checks of arguments, and the routes for paths and names.
 
+function badArgument(name, expected, value) {
+  const isPrimitive = Object(value) !== value
+  const got =
+    typeof value === 'string' ? JSON.stringify(value.slice(0, 40)) : isPrimitive ? String(value) : classOf(value)
+  return new TypeError(`${name} must be ${expected}, not ${got}`)
+}
+
 function checkString(value, name) {
-  if (typeof value !== 'string') throw new TypeError(`${name} must be a string, not ${typeof value}`)
+  if (typeof value !== 'string') throw badArgument(name, 'a string', value)
   return value
+}
+
+function checkFunction(value, name) {
+  if (typeof value !== 'function') throw badArgument(name, 'a function', value)
 }
 
 function checkInteger(value, name, min = 0, max = Number.MAX_SAFE_INTEGER) {
   if (typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max) return value
   const range = max === Number.MAX_SAFE_INTEGER ? `of at least ${min}` : `from ${min} to ${max}`
-  throw new TypeError(`${name} must be an integer ${range}, not ${typeof value === 'string' ? `"${value}"` : value}`)
+  throw badArgument(name, `an integer ${range}`, value)
+}
+
+const checkThat = (expected, isValid) => (value, name) => {
+  if (!isValid(value)) throw badArgument(name, expected, value)
+}
+
+function checkToken(token) {
+  // The message omits the value, which may be a secret.
+  const isValid = token === '' || (typeof token === 'string' && /^\s*[!-~]+\s*$/.test(token))
+  if (!isValid) throw new TypeError('bad token: use the output of "doozer access add --token"')
+  return token
+}
+
+const checkDuration = checkThat('milliseconds from 0', (value) => typeof value === 'number' && value >= 0)
+
+const OPTION_CHECKS = {
+  ca: checkString,
+  delete: checkThat('an array of paths', Array.isArray),
+  discover: checkThat('true or false', (value) => typeof value === 'boolean'),
+  fetch: checkFunction,
+  key: checkString,
+  limit: (value, name) => checkInteger(value, name, 1),
+  message: checkString,
+  mode: checkThat('read or write', (value) => value === 'read' || value === 'write'),
+  onChange: checkFunction,
+  onError: checkFunction,
+  rev: checkThat('an integer of at least 0', (value) => Object(value) !== value && /^\d+$/.test(String(value))),
+  signal: checkThat('an AbortSignal', (value) => typeof value.throwIfAborted === 'function'),
+  timeout: checkDuration,
+  token: checkToken,
+  wait: checkDuration,
+  why: checkString,
 }
 
 function checkOptions(options, known) {
   const expected = `an object with ${known.join(', ')}`
-  if (Object.prototype.toString.call(options) !== '[object Object]') throw new TypeError(`expected ${expected}`)
+  if (classOf(options) !== 'Object') throw new TypeError(`expected ${expected}`)
   const unknown = Object.keys(options).find((name) => !known.some((option) => option === name))
   if (unknown) throw new TypeError(`unknown option ${unknown}: expected ${expected}`)
+  for (const name of known) if (options[name] != null) OPTION_CHECKS[name]?.(options[name], name)
   return options
 }
 
-const entriesOf = (record) => (record instanceof Map ? [...record] : Object.entries(record))
-
-function encodePath(path) {
-  const names = path.split('/')
-  if (names.includes('.') || names.includes('..') || /\p{Surrogate}/u.test(path)) {
-    const message = `${JSON.stringify(path)}: bad path: a name can't be ".", ".." or invalid Unicode`
-    throw new DoozerError(message, { code: 'BAD_PATH', path })
-  }
-  return names.map(encodeURIComponent).join('/')
+function optionsAndCallback(rest) {
+  const [options = {}, callback, extra] = typeof rest[0] === 'function' ? [{}, ...rest] : rest
+  if (extra !== undefined) throw new TypeError('the callback must be the last argument: put the options before it')
+  if (callback != null) checkFunction(callback, 'the callback')
+  return [options, callback]
 }
 
+function entriesOf(record, name) {
+  if (classOf(record) === 'Object') return Object.entries(record)
+  if (classOf(record) !== 'Map') throw badArgument(name, 'an object or a Map', record)
+  return [...Object(record)].map(([key, value]) => [checkString(key, `a key of ${name}`), value])
+}
+
+const badPath = (path, problem) =>
+  new DoozerError(`${JSON.stringify(path)}: bad path: ${problem}`, { code: 'BAD_PATH', path })
+
+function checkPath(value) {
+  const path = checkString(value, 'path')
+  if (/(^|\/)\.\.?(\/|$)|\p{Surrogate}/u.test(path)) throw badPath(path, `a name can't be ".", ".." or invalid Unicode`)
+  return path
+}
+
+const encodePath = (path) => checkPath(path).split('/').map(encodeURIComponent).join('/')
+
 function fileRoute(path) {
-  if (checkString(path, 'path').startsWith('/')) return `/v1/files${encodePath(path)}`
-  throw new DoozerError(`${JSON.stringify(path)}: bad path: it must begin with a slash`, { code: 'BAD_PATH', path })
+  if (!checkString(path, 'path').startsWith('/')) throw badPath(path, 'it must begin with a slash')
+  return `/v1/files${encodePath(path)}`
 }
 
 const nameRoute = (kind, name) => `/v1/${kind}/${encodePath(checkString(name, 'name'))}`
+
+function checkName(kind, name) {
+  if (/^$|[*?[\]{}\\]/.test(checkString(name, 'name'))) throw badPath(name, "a name can't be empty or contain *?[]{}\\")
+  if (kind === 'services' && name.includes('/')) throw badPath(name, "the name of a service can't contain a slash")
+  return checkPath(name)
+}
 
 function requiredRev(options) {
   checkOptions(options, ['ifRev', 'message', 'signal'])
@@ -160,11 +232,11 @@ const sameFile = (a, b) =>
 
 function toBytes(value) {
   if (value instanceof StoredFile) return toBytes(value.value)
-  if (value instanceof ArrayBuffer) return new Uint8Array(value.slice(0))
+  if (classOf(value) === 'ArrayBuffer') return new Uint8Array(Object(value)).slice()
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice()
   if (typeof value === 'string' || typeof value === 'bigint') return encoder.encode(String(value))
   // JSON.stringify would turn these into null, {} or nothing.
-  const type = typeof value === 'number' ? String(value) : Object.prototype.toString.call(value).slice(8, -1)
+  const type = typeof value === 'number' ? String(value) : classOf(value)
   const json = JSON.stringify(value)
   if (json === undefined || (json === 'null' && value !== null) || (json === '{}' && type !== 'Object')) {
     throw new TypeError(`can't store ${type}: use a string, bytes, or a value that JSON can represent`)
@@ -178,16 +250,13 @@ function toBase64(bytes) {
   return btoa(binary)
 }
 
-// What differs between Node.js and browsers.
-
-// Bundlers and browsers don't see modules that are loaded in this way.
-const nodejs = typeof globalThis.process?.getBuiltinModule === 'function' ? globalThis.process : undefined
-
 // Deadlines, waits and cancellation. All times are in milliseconds.
 
 const MAX_TIMER = 2 ** 31 - 1 // setTimeout fires at once beyond this
 
 const now = () => ({ monotonic: performance.now(), wall: Date.now() })
+
+const since = (start) => Math.max(performance.now() - start.monotonic, Date.now() - start.wall)
 
 class Deadline {
   constructor(duration, start = now()) {
@@ -196,8 +265,7 @@ class Deadline {
   }
 
   get remaining() {
-    const elapsed = Math.max(performance.now() - this.start.monotonic, Date.now() - this.start.wall)
-    return Math.max(0, this.duration - elapsed)
+    return Math.max(0, this.duration - since(this.start))
   }
 
   get passed() {
@@ -205,57 +273,397 @@ class Deadline {
   }
 }
 
-const noop = () => {}
+class Timeout extends Deadline {
+  #queue
 
-function sharedController() {
-  const controller = new AbortController()
-  nodejs?.getBuiltinModule('node:events').setMaxListeners(0, controller.signal)
-  return controller
+  constructor(duration, error) {
+    super(duration)
+    this.error = error
+  }
+
+  get remaining() {
+    this.#restart()
+    return super.remaining
+  }
+
+  waitIn(queue) {
+    this.#restart()
+    this.#queue = queue
+  }
+
+  #restart() {
+    const served = this.#queue?.lastServed
+    if (served && served.monotonic > this.start.monotonic) this.start = served
+  }
+
+  postpone(duration) {
+    this.start = { monotonic: this.start.monotonic + duration, wall: this.start.wall + duration }
+  }
+
+  async waitFor(promise, signals) {
+    const result = await waitFor(promise, signals, this)
+    if (result === TIMED_OUT) throw this.error()
+    return result
+  }
 }
+
+const isAborted = (signals) => signals.some((signal) => signal?.aborted)
 
 function throwIfAborted(signals) {
   for (const signal of signals) signal?.throwIfAborted()
 }
 
+const abortListeners = new WeakMap()
+
+function dispatchAbort() {
+  for (const listener of [...(abortListeners.get(this) ?? [])]) listener()
+}
+
 function onAbort(signals, listener) {
+  const present = signals.filter((signal) => signal != null)
   const check = () => {
-    const aborted = signals.find((signal) => signal?.aborted)
+    const aborted = present.find((signal) => signal.aborted)
     if (aborted) listener(aborted.reason)
   }
-  for (const signal of signals) signal?.addEventListener('abort', check)
+  for (const signal of present) {
+    const listeners = abortListeners.get(signal) ?? new Set()
+    if (listeners.size === 0) signal.addEventListener('abort', dispatchAbort)
+    abortListeners.set(signal, listeners.add(check))
+  }
   check()
-  return () => signals.forEach((signal) => signal?.removeEventListener('abort', check))
-}
-
-function waitFor(promise, signals, timeout = Infinity) {
-  let cleanUp = noop
-  return new Promise((resolve, reject) => {
-    const expire = () => reject(new UnavailableError(`no node responded within ${timeout} ms`))
-    const timer = timeout <= MAX_TIMER ? setTimeout(expire, timeout) : undefined
-    const stopListening = onAbort(signals, reject)
-    cleanUp = () => {
-      clearTimeout(timer)
-      stopListening()
+  return () => {
+    for (const signal of present) {
+      const listeners = abortListeners.get(signal)
+      if (listeners?.delete(check) && listeners.size === 0) signal.removeEventListener('abort', dispatchAbort)
     }
-    promise.then(resolve, reject)
-  }).finally(() => cleanUp())
+  }
 }
 
-async function sleep(duration, signals, { ref = true } = {}) {
+const TIMED_OUT = Symbol('timed out')
+
+function waitFor(promise, signals, deadline = new Deadline(Infinity), { ref = true } = {}) {
   let timer
-  const elapsed = new Promise((resolve) => (timer = setTimeout(resolve, duration)))
-  if (!ref) timer?.unref?.()
-  await waitFor(elapsed, signals).finally(() => clearTimeout(timer))
+  let stopListening = noop
+  return new Promise((resolve, reject) => {
+    const setTimer = () => {
+      const delay = Math.min(Math.ceil(deadline.remaining), MAX_TIMER)
+      timer = setTimeout(() => (deadline.passed ? resolve(TIMED_OUT) : setTimer()), delay)
+      if (!ref) timer.unref?.()
+    }
+    if (deadline.remaining < Infinity) setTimer()
+    stopListening = onAbort(signals, reject)
+    promise.then(resolve, reject)
+  }).finally(() => {
+    clearTimeout(timer)
+    stopListening()
+  })
 }
+
+const sleep = (duration, signals, options) =>
+  waitFor(new Promise(noop), signals, new Deadline(duration), options)
 
 const backoff = (failures) => Math.min(20 * 1.3 ** failures, 500) * (0.5 + Math.random())
 
+// Watches.
+
+const WATCH_PROGRESS = 1000 // how often a node confirms that a watch is alive
+const WATCH_SILENCE = 3000 // then the watch moves to the next node
+
+async function* parseEvents(chunks) {
+  const streamDecoder = new TextDecoder()
+  let fields = {}
+  let partial = ''
+  for await (const chunk of chunks) {
+    const lines = streamDecoder.decode(chunk, { stream: true }).split('\n')
+    lines[0] = partial + lines[0]
+    partial = lines.pop() ?? ''
+    for (const line of lines) {
+      const colon = line.indexOf(':')
+      if (colon >= 0) {
+        fields[line.slice(0, colon)] = line.slice(colon + 1).trim()
+        continue
+      }
+      if (fields.data) yield { id: fields.id, type: fields.event ?? 'changes', data: JSON.parse(fields.data) }
+      fields = {}
+    }
+  }
+}
+
+async function* watchEvents({ transport, report }, glob, signals) {
+  const query = { glob, snapshot: true, store: true, progress_ms: WATCH_PROGRESS }
+  const retrier = transport.retrier()
+  let lastId = ''
+  let timeout = transport.startTimeout()
+  const patience = () => Math.min(retrier.patience(WATCH_SILENCE), lastId ? Infinity : timeout.remaining)
+  for (;;) {
+    const headers = lastId ? { 'last-event-id': lastId } : {}
+    const call = { route: '/v1/watch', query, headers, signals, timeout }
+    const started = await transport.startWatch(call, retrier).catch((cause) => {
+      if (!lastId || !(cause instanceof UnavailableError) || isAborted(signals)) throw cause
+      report(new UnavailableError(`the watch of ${glob} is out of date until a node responds`, { cause }))
+      timeout = transport.startTimeout(Infinity)
+    })
+    if (!started) continue
+    try {
+      for await (const event of parseEvents(started.attempt.stream(started.response, signals, patience))) {
+        if (event.type === 'problem') throw errorFromProblem(event.data)
+        throwIfAborted(signals)
+        yield event
+        lastId = event.id ?? lastId
+        timeout = transport.startTimeout()
+        retrier.reset()
+      }
+      throw new RetryableError('the node ended the watch', {})
+    } catch (error) {
+      throwIfAborted(signals)
+      retrier.recover(error, started.attempt)
+    }
+  }
+}
+
+async function* applyEvents(events, files) {
+  let incoming = new Map()
+  let isFirst = true
+  for await (const { type, data } of events) {
+    const changes = new Map()
+    if (type === 'changes') {
+      for (const change of data.changes)
+        changes.set(change.path, change.kind === 'del' ? undefined : StoredFile.from(change))
+    } else if (type === 'snapshot') {
+      if (data.first) incoming = new Map()
+      for (const file of data.files) incoming.set(file.path, StoredFile.from(file))
+      if (!data.last) continue
+      // A later snapshot stands for changes that the history no longer has.
+      for (const path of new Set([...files.keys(), ...incoming.keys()])) {
+        if (!sameFile(files.get(path), incoming.get(path))) changes.set(path, incoming.get(path))
+      }
+      incoming = new Map()
+    } else {
+      continue
+    }
+    for (const [path, file] of changes) file ? files.set(path, file) : files.delete(path)
+    if (changes.size > 0 || isFirst) yield { rev: Number(data.rev), changed: [...changes.keys()] }
+    isFirst = false
+  }
+}
+
+class Watch {
+  #owner
+  #timeout
+  #snapshots
+  #stopped = new AbortController()
+  #unclaimed = []
+
+  constructor(owner, glob, { timeout, signal }) {
+    this.#owner = owner
+    this.#timeout = timeout ?? Infinity
+    this.#snapshots = this.#generate(glob, [this.#stopped.signal, signal, owner.closed])
+  }
+
+  async *#generate(glob, signals) {
+    const files = new Map()
+    try {
+      for await (const step of applyEvents(watchEvents(this.#owner, glob, signals), files)) {
+        yield { ...step, files: new Map(files) }
+      }
+    } catch (error) {
+      if (!this.#stopped.signal.aborted) throw error
+    }
+  }
+
+  async next() {
+    const pending = this.#unclaimed.shift() ?? this.#snapshots.next()
+    const result = await this.#owner.call(() => waitFor(pending, [], new Deadline(this.#timeout)))
+    if (result !== TIMED_OUT) return result
+    this.#unclaimed.push(pending)
+    throw new DOMException(`the watch had no change for ${this.#timeout} ms`, 'TimeoutError')
+  }
+
+  return() {
+    this.#stopped.abort()
+    this.#unclaimed = []
+    return this.#snapshots.return()
+  }
+
+  async throw(error) {
+    await this.return()
+    throw error
+  }
+
+  async *[Symbol.asyncIterator]() {
+    try {
+      for (let next; !(next = await this.next()).done;) yield next.value
+    } finally {
+      await this.return()
+    }
+  }
+
+  async [Symbol.asyncDispose]() {
+    await this.return()
+  }
+}
+
+// Files, services and leaders that stay up to date.
+
+// A node removes the dead instances of a service only for a minute after a client has listed them.
+const LIST_INTERVAL = 20_000
+
+class Follower {
+  #owner
+  #glob
+  #controller = new AbortController()
+  #lastEvent = now()
+
+  constructor(owner, glob, signal) {
+    this.#owner = owner
+    this.#glob = glob
+    this.signals = [this.#controller.signal, signal, owner.closed]
+  }
+
+  get age() {
+    return since(this.#lastEvent)
+  }
+
+  async start(files, onChange) {
+    const { signals } = this
+    const { report, transport } = this.#owner
+    const notify = async (step) => onChange(step)
+
+    let steps = applyEvents(this.#events(), files)
+    const first = await steps.next()
+    const keepUp = async () => {
+      if (first.value) await notify(first.value).catch(report)
+      // Even an error such as a missing permission may be corrected later.
+      for (; !isAborted(signals); steps = applyEvents(this.#events(), files)) {
+        try {
+          for await (const step of steps) if (step.changed.length > 0) await notify(step).catch(report)
+        } catch (error) {
+          if (!isAborted(signals)) report(error)
+          await sleep(transport.timeout, signals).catch(noop)
+        }
+      }
+    }
+    keepUp()
+  }
+
+  async *#events() {
+    for await (const event of watchEvents(this.#owner, this.#glob, this.signals)) {
+      this.#lastEvent = now()
+      yield event
+    }
+  }
+
+  close() {
+    this.#controller.abort()
+  }
+}
+
+class LiveFiles extends Map {
+  #follower
+
+  constructor(follower) {
+    super()
+    this.#follower = follower
+  }
+
+  get age() {
+    return this.#follower.age
+  }
+
+  close() {
+    this.#follower.close()
+  }
+
+  [Symbol.dispose]() {
+    this.close()
+  }
+}
+
+async function followFiles(owner, glob, { onChange, signal }) {
+  const follower = new Follower(owner, glob, signal)
+  const files = new LiveFiles(follower)
+  await follower.start(files, (step) => onChange?.({ ...step, files: new Map(files) }))
+  return files
+}
+
+async function followValue(follower, property, derive, onChange) {
+  const close = () => follower.close()
+  const live = {
+    get age() {
+      return follower.age
+    },
+    close,
+    [Symbol.dispose]: close,
+  }
+  const files = new Map()
+  let previous = ''
+  await follower.start(files, () => {
+    const value = derive([...files.values()])
+    const text = JSON.stringify(value)
+    if (text === previous) return
+    previous = text
+    Object.assign(live, { [property]: value })
+    return onChange?.(value)
+  })
+  return /** @type {api.Live & Record<Property, T>} */ (live)
+}
+
+function recordIn(file) {
+  try {
+    const record = file?.json()
+    return record?.v === 1 ? record : {}
+  } catch {
+    return {}
+  }
+}
+
+function instancesIn(files) {
+  const instances = new Map()
+  for (const file of files.toSorted((a, b) => a.rev - b.rev)) {
+    const { addr, meta = null } = recordIn(file)
+    const isValid = addr && typeof addr === 'string' && (meta === null || isStrings(meta))
+    if (isValid) instances.set(addr, { addr, meta: meta ?? {} })
+  }
+  return [...instances.values()].sort((a, b) => (a.addr < b.addr ? -1 : 1))
+}
+
+const isStrings = (meta) => classOf(meta) === 'Object' && Object.values(meta).every((text) => typeof text === 'string')
+
+async function followService(owner, name, { onChange, signal }) {
+  const route = nameRoute('services', name)
+  const follower = new Follower(owner, `/service/${checkName('services', name)}/*`, signal)
+  const service = await followValue(follower, 'instances', instancesIn, onChange)
+  const { transport } = owner
+  const { signals } = follower
+  const keepListing = async () => {
+    for (;;) {
+      await transport.read({ route, signals, timeout: transport.startTimeout() }).catch(noop) // the watch reports outages
+      await sleep(LIST_INTERVAL, signals)
+    }
+  }
+  keepListing().catch(noop) // it ends with the follower
+  return service
+}
+
+const leaderPath = (name) => `/lock/${checkName('locks', name)}/val`
+
+function leaderIn([file]) {
+  const { term, value } = recordIn(file)
+  return term > 0 ? { value: value ?? '', token: term } : null
+}
+
+function followLeader(owner, name, { onChange, signal }) {
+  return followValue(new Follower(owner, leaderPath(name), signal), 'leader', leaderIn, onChange)
+}
+
 // What locks and registrations have in common.
+
+const LOCK_POLL = 5000 // how long a node holds a waiter's request; this bounds the delay that a hanging node causes
 
 class Place {
   #route
   #number
-  #confirmed = false
+  #state = 'new'
 
   constructor(session, route) {
     this.session = session
@@ -263,37 +671,51 @@ class Place {
     this.#number = session.nextPlace()
   }
 
-  async take(fields) {
-    const reply = await this.session.change('PUT', this.#route, { ...fields, place: this.#number })
-    this.#confirmed = true
-    return reply
-  }
-
-  poll(duration, signals) {
-    return this.session.poll(this.#route, this.#number, duration, signals)
-  }
-
-  async leave() {
-    try {
-      await this.session.change('DELETE', this.#route, { place: this.#number })
-    } catch (error) {
-      // Only the end of the session can free the place now.
-      if (this.#confirmed) this.session.lose(/** @type {Error} */ (error))
+  take(fields, signals, timeout) {
+    const { session } = this
+    const send = async () => {
+      this.#state = 'sent'
+      const reply = await session.change('PUT', this.#route, { ...fields, place: this.#number })
+      this.#state = 'confirmed'
+      return reply
     }
+    return timeout.waitFor(session.changes.run(send, [...signals, session.signal], timeout), signals)
+  }
+
+  waitForLock(wait, signals, timeout) {
+    const { session } = this
+    return session.waiters.use(this.#route, async (queue) => {
+      const leave = await queue.enter([...signals, session.signal], wait)
+      try {
+        for (;;) {
+          const duration = new Deadline(Math.min(wait.remaining, LOCK_POLL))
+          const entry = await session.poll(this.#route, this.#number, duration, { signals, timeout })
+          if (entry.held || wait.passed) return entry
+        }
+      } finally {
+        leave?.()
+      }
+    })
+  }
+
+  async leave(timeout) {
+    const { session } = this
+    const send = async () => this.#state !== 'new' && session.change('DELETE', this.#route, { place: this.#number })
+    const left = session.changes.run(send, [session.signal], timeout, { patient: true }).catch((error) => {
+      // Only the end of the session can free the place now.
+      if (this.#state === 'confirmed') session.lose(error)
+    })
+    if (timeout) await waitFor(left, [], timeout)
   }
 }
 
-const leavePlace = (place, owner) => waitFor(place.leave(), [], owner.timeout).catch(noop)
-
 // Locks and elections.
-
-const LOCK_POLL = 5000 // how long a node holds a waiter's request; this bounds the delay that a hanging node causes
 
 class Lock {
   #owner
   #place
   #path
-  #controller = sharedController()
+  #controller = new AbortController()
   #stopListening
   #released = false
 
@@ -303,35 +725,28 @@ class Lock {
     this.#owner = owner
     this.#place = place
     this.#path = path
+    // The holder may pass the signal to any number of calls.
+    nodejs?.getBuiltinModule('node:events').setMaxListeners(0, this.signal)
     this.#stopListening = onAbort([place.session.signal], (reason) => this.#controller.abort(reason))
   }
 
-  static async acquire(owner, name, fields, { wait = Infinity, signal }) {
-    if (typeof wait !== 'number' || !(wait >= 0)) throw new TypeError(`wait must be milliseconds from 0, not ${wait}`)
-    const [route, deadline, signals] = [nameRoute('locks', name), new Deadline(wait), [signal, owner.closed]]
-    const lastTry = new Deadline(wait + owner.timeout)
+  static async acquire(owner, name, fields, options) {
+    const [route, signals] = [nameRoute('locks', name), [options.signal, owner.closed]]
+    const [wait, timeout] = [new Deadline(options.wait ?? Infinity), owner.transport.startTimeout()]
     for (let hasQueued = false; ;) {
-      throwIfAborted(signals)
-      let place
+      const place = new Place(await owner.sessions.current(signals, timeout), route)
       try {
-        place = new Place(await waitFor(owner.session(), signals), route)
-        let entry = await waitFor(place.take(fields), signals, owner.timeout)
+        let entry = await place.take(fields, signals, timeout)
+        if (!hasQueued) timeout.postpone(wait.remaining)
         hasQueued = true
-        while (!entry.held) {
-          if (deadline.passed) throw new BusyError(`the lock ${name} is held by another client`)
-          entry = await place.poll(Math.min(deadline.remaining, LOCK_POLL), signals).catch((error) => {
-            if (error instanceof UnavailableError && !deadline.passed) return { held: false }
-            throw error
-          })
-        }
+        if (!entry.held && !wait.passed) entry = await place.waitForLock(wait, signals, timeout)
+        if (!entry.held) throw new BusyError(`the lock ${name} is held by another client`)
         return new Lock(owner, name, place, entry)
       } catch (error) {
-        if (place && error instanceof BusyError) await leavePlace(place, owner)
-        else place?.leave()
+        await place.leave(error instanceof BusyError ? timeout : undefined)
         throwIfAborted(signals)
         const lostPlace = error instanceof LockLostError || (error instanceof NotFoundError && error.path)
-        const mayWait = hasQueued && error instanceof UnavailableError && !deadline.passed
-        if ((!lostPlace && !mayWait) || lastTry.passed) throw error
+        if (!lostPlace) throw error
         await sleep(backoff(0), signals)
       }
     }
@@ -352,31 +767,36 @@ class Lock {
     return this.txn({ set: { [checkString(path, 'path')]: value }, unchanged }, { message, signal })
   }
 
-  async txn(transaction, options) {
-    if (!this.held) throw this.#released ? new LockLostError(`the lock ${this.name} was released`) : this.signal.reason
-    const { unchanged = {} } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
-    const fenced = Object.fromEntries([[this.#path, this.token], ...entriesOf(unchanged)])
-    try {
-      return await this.#owner.txn({ ...transaction, unchanged: fenced }, options)
-    } catch (cause) {
-      if (!(cause instanceof ConflictError && cause.path === this.#path)) throw cause
-      const error = new LockLostError(`the lock ${this.name} is lost, so the store rejected the write`, { cause })
-      this.#controller.abort(error)
-      throw error
-    }
+  txn(transaction, options) {
+    return this.#owner.call(async () => {
+      const { unchanged = {} } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
+      const fenced = Object.fromEntries([[this.#path, this.token], ...entriesOf(unchanged, 'unchanged')])
+      if (!this.held)
+        throw this.#released ? new LockLostError(`the lock ${this.name} was released`) : this.signal.reason
+      try {
+        return await this.#owner.txn({ ...transaction, unchanged: fenced }, options)
+      } catch (cause) {
+        if (!(cause instanceof ConflictError && cause.path === this.#path)) throw cause
+        const error = new LockLostError(`the lock ${this.name} is lost, so the store rejected the write`, { cause })
+        this.#controller.abort(error)
+        throw error
+      }
+    })
   }
 
-  async release() {
-    if (this.#released) return
-    const loss = this.held ? undefined : this.signal.reason
-    this.#released = true
-    this.#stopListening()
-    this.#controller.abort()
-    await leavePlace(this.#place, this.#owner)
-    if (loss) throw loss
-    // The response to the release may be the first sign that the session had expired.
-    const { reason } = this.#place.session.signal
-    if (hasCode(reason, 'NOENT')) throw reason
+  release() {
+    return this.#owner.call(async () => {
+      if (this.#released) return
+      const loss = this.held ? undefined : this.signal.reason
+      this.#released = true
+      this.#stopListening()
+      this.#controller.abort()
+      await this.#place.leave(this.#owner.transport.startTimeout())
+      if (loss) throw loss
+      // The response to the release may be the first sign that the session had expired.
+      const { reason } = this.#place.session.signal
+      if (hasCode(reason, 'NOENT')) throw reason
+    })
   }
 
   [Symbol.asyncDispose]() {
@@ -387,39 +807,93 @@ class Lock {
 async function hold(lock, callback) {
   // The callback may only wait for the signal, which does not keep Node.js running.
   const keepAlive = setInterval(noop, MAX_TIMER)
+  let result
   try {
-    const result = await callback(lock)
-    await lock.release()
-    return result
+    result = await callback(lock)
+  } catch (cause) {
+    await lock.release().catch((loss) => {
+      if (loss !== cause) throw new LockLostError(loss.message, { code: loss.code, cause })
+    })
+    throw cause
   } finally {
     clearInterval(keepAlive)
-    await lock.release().catch(noop) // the callback's error says more
   }
+  await lock.release()
+  return result
 }
 
 // Queues, in which the calls of one client take turns.
 
-class Queue {
-  #tail = Promise.resolve()
-  #lastSuccess = now()
-  size = 0
+const UNSERVED = [UnavailableError, UnknownOutcomeError, LockLostError]
 
-  async run(task, signals = [], timeout = Infinity) {
-    const deadline = new Deadline(timeout)
-    const previous = this.#tail
-    let finish = noop
-    const finished = new Promise((resolve) => (finish = () => resolve(undefined)))
-    this.#tail = previous.then(() => finished)
-    this.size++
+class Queue {
+  #limit
+  #running = 0
+  #waiting = new Set()
+  #next = this.#waiting.values() // a new iterator would have to skip the deleted elements
+  lastServed
+
+  constructor(limit = 1) {
+    this.#limit = limit
+  }
+
+  get size() {
+    return this.#running + this.#waiting.size
+  }
+
+  async enter(signals, deadline) {
+    throwIfAborted(signals)
+    const leave = () => this.#leave()
+    if (this.#running < this.#limit) {
+      this.#running++
+      return leave
+    }
+    let admit = noop
+    const admitted = new Promise((resolve) => this.#waiting.add((admit = () => resolve(undefined))))
+    let hasTurn = false
     try {
-      await waitFor(previous, signals)
-      const progressed = this.#lastSuccess.monotonic > deadline.start.monotonic
-      const result = await task(progressed ? new Deadline(timeout, this.#lastSuccess) : deadline)
-      this.#lastSuccess = now()
-      return result
+      hasTurn = (await waitFor(admitted, signals, deadline)) !== TIMED_OUT
+      return hasTurn ? leave : undefined
     } finally {
-      this.size--
-      finish()
+      // The turn may have come just after the wait ended.
+      if (!hasTurn && !this.#waiting.delete(admit)) leave()
+    }
+  }
+
+  #leave() {
+    const admit = this.#waiting.size > 0 ? this.#next.next().value : undefined
+    if (!admit) return void this.#running--
+    this.#waiting.delete(admit)
+    admit()
+  }
+
+  async run(task, signals, timeout, { patient = false } = {}) {
+    timeout?.waitIn(this)
+    const leave = await this.enter(signals, patient ? undefined : timeout).finally(() => timeout?.waitIn(undefined))
+    if (!leave) throw timeout?.error()
+    let served = true
+    try {
+      return await task()
+    } catch (error) {
+      served = !isAborted(signals) && !UNSERVED.some((type) => error instanceof type)
+      throw error
+    } finally {
+      if (served) this.lastServed = now()
+      leave()
+    }
+  }
+}
+
+class Queues {
+  #queues = new Map()
+
+  async use(key, enter) {
+    const queue = this.#queues.get(key) ?? new Queue()
+    this.#queues.set(key, queue)
+    try {
+      return await enter(queue)
+    } finally {
+      if (queue.size === 0 && this.#queues.get(key) === queue) this.#queues.delete(key)
     }
   }
 }
@@ -444,12 +918,12 @@ class Registration {
 
   async join(signal) {
     const signals = [signal, this.#left.signal, this.#owner.closed]
+    const timeout = this.#owner.transport.startTimeout()
     for (;;) {
-      throwIfAborted(signals)
-      const place = new Place(await waitFor(this.#owner.session(), signals), this.#route)
+      const place = new Place(await this.#owner.sessions.current(signals, timeout), this.#route)
       try {
         this.#place = place
-        await waitFor(place.take(this.#fields), signals, this.#owner.timeout)
+        await place.take(this.#fields, signals, timeout)
         this.#stopListening = onAbort([place.session.signal], (reason) => hasCode(reason, 'CLOSED') || this.#rejoin())
         return this
       } catch (error) {
@@ -462,12 +936,12 @@ class Registration {
 
   async #rejoin() {
     const signals = [this.#left.signal, this.#owner.closed]
-    while (!signals.some((signal) => signal.aborted)) {
+    while (!isAborted(signals)) {
       try {
         await this.join()
         return
       } catch (error) {
-        if (!signals.some((signal) => signal.aborted)) this.#owner.report(error)
+        if (!isAborted(signals)) this.#owner.report(error)
         await sleep(RECOVERY_DELAY, signals, { ref: false }).catch(noop)
       }
     }
@@ -477,7 +951,7 @@ class Registration {
     if (this.#left.signal.aborted) return
     this.#left.abort()
     this.#stopListening()
-    if (this.#place) await leavePlace(this.#place, this.#owner)
+    await this.#place?.leave(this.#owner.transport.startTimeout())
   }
 
   [Symbol.asyncDispose]() {
@@ -489,11 +963,23 @@ class Registration {
 
 const isFile = (path) => nodejs?.getBuiltinModule('node:fs').statSync(path, { throwIfNoEntry: false })?.isFile()
 
+function readText(path) {
+  const bytes = nodejs?.getBuiltinModule('node:fs').readFileSync(path)
+  if (!bytes) return ''
+  const head = bytes.toString('hex', 0, 4)
+  if (/^(fffe0000|0000feff|..000000|000000..)/.test(head)) throw new TypeError(`${path} is UTF-32: save it as UTF-8`)
+  const isBigEndian = /^(feff|00)/.test(head)
+  const isUtf16 = isBigEndian || /^(fffe|..00)/.test(head)
+  if (isUtf16 && bytes.length % 2 !== 0) throw new TypeError(`${path} is UTF-16, but truncated: copy the whole file`)
+  const text = (isBigEndian ? bytes.swap16() : bytes).toString(isUtf16 ? 'utf16le' : 'utf8')
+  return text.replace(/^\ufeff/, '').replace(/\r\n?/g, '\n')
+}
+
 function readPem(path) {
   if (path.includes('-----BEGIN')) throw new TypeError("this is the content of a key file: pass the file's path")
-  const text = nodejs?.getBuiltinModule('node:fs').readFileSync(path, 'utf8') ?? ''
+  const text = readText(path)
   if (!text.includes('-----BEGIN')) throw new TypeError(`${path} is not a key file or certificate`)
-  return text.replace(/^\ufeff/, '')
+  return text
 }
 
 function readCredentials({ key, ca }) {
@@ -505,7 +991,7 @@ function readCredentials({ key, ca }) {
 
 function settingIn(key, name) {
   const header = isFile(key) ? readPem(key).split('-----BEGIN')[0] : ''
-  return header.match(new RegExp(`^${name}\\s+(\\S+)`, 'm'))?.[1]
+  return header.match(new RegExp(`^[ \\t]*${name}\\s+(\\S+)`, 'm'))?.[1]
 }
 
 function tlsAgent(nodejs, paths) {
@@ -560,13 +1046,14 @@ function tlsAgent(nodejs, paths) {
 // Single HTTP requests, with node:http or with fetch.
 
 function fetchAdapter(fetch) {
-  const fail = (cause) => {
-    throw cause instanceof TypeError ? new RetryableError(cause.message, { cause }) : cause
-  }
-  async function* chunksOf({ body }) {
+  const step = (promise, signal) =>
+    /** @type {Promise<T>} */ (waitFor(promise, [signal])).catch((cause) => {
+      throw signal.aborted || cause?.name === 'TypeError' ? new RetryableError(cause.message, { cause }) : cause
+    })
+  async function* chunksOf({ body }, signal) {
     const reader = body?.getReader() // Safari can't iterate over a stream
     while (reader) {
-      const { done, value } = await reader.read().catch(fail)
+      const { done, value } = await step(reader.read(), signal)
       if (done) return
       yield value
     }
@@ -575,8 +1062,11 @@ function fetchAdapter(fetch) {
     async send(url, init) {
       // keepalive lets a page close its session while it unloads.
       const keepalive = init.method === 'DELETE'
-      const response = await fetch(url, { ...init, keepalive, cache: 'no-store', redirect: 'manual' }).catch(fail)
-      return { status: response.status, etag: response.headers.get('etag'), chunks: chunksOf(response) }
+      const response = await step(
+        fetch(url, { ...init, keepalive, cache: 'no-store', redirect: 'manual' }),
+        init.signal,
+      )
+      return { status: response.status, etag: response.headers.get('etag'), chunks: chunksOf(response, init.signal) }
     },
     close: noop,
   }
@@ -622,23 +1112,88 @@ function nodeAdapter(nodejs, paths) {
   }
 }
 
-async function readAll(chunks) {
-  const parts = []
-  for await (const chunk of chunks) parts.push(chunk)
-  const bytes = new Uint8Array(parts.reduce((length, part) => length + part.length, 0))
-  let offset = 0
-  for (const part of parts) {
-    bytes.set(part, offset)
-    offset += part.length
+function withToken(adapter, token) {
+  const authorization = `Bearer ${checkToken(token).trim()}`
+  return {
+    ...adapter,
+    send: (url, init) => adapter.send(url, { ...init, headers: { authorization, ...init.headers } }),
   }
-  return bytes
 }
+
+// One attempt of a request, at one node.
+
+class Attempt {
+  #adapter
+  #controller = new AbortController()
+  #generation
+  lastHeard = now()
+
+  constructor(adapter, endpoint) {
+    this.#adapter = adapter
+    this.#generation = adapter.key?.generation ?? 0
+    this.endpoint = endpoint
+  }
+
+  async send({ route, method = 'GET', query = {}, headers = {}, body }) {
+    const params = Object.entries(query).flatMap(([name, value]) => (value == null ? [] : [[name, `${value}`]]))
+    const url = this.endpoint.url + route + (params.length > 0 ? `?${new URLSearchParams(params)}` : '')
+    const response = await this.#adapter.send(url, { method, headers, body, signal: this.#controller.signal })
+    this.lastHeard = now()
+    if (response.status >= 200 && response.status <= 299) return response
+    throw errorFromResponse(response.status, await this.readAll(response), this.endpoint.url)
+  }
+
+  async readAll({ chunks }) {
+    const parts = []
+    for await (const chunk of chunks) {
+      this.lastHeard = now()
+      parts.push(chunk)
+    }
+    const bytes = new Uint8Array(parts.reduce((length, part) => length + part.length, 0))
+    let offset = 0
+    for (const part of parts) {
+      bytes.set(part, offset)
+      offset += part.length
+    }
+    return bytes
+  }
+
+  async *stream({ chunks }, signals, patience) {
+    const iterator = chunks[Symbol.asyncIterator]()
+    const stopListening = onAbort(signals, () => this.abort())
+    try {
+      for (;;) {
+        // Only the wait for a chunk counts, so a slow consumer does not look like a silent node.
+        const silence = new Deadline(patience())
+        const next = await waitFor(iterator.next(), signals, silence)
+        if (next === TIMED_OUT) throw silenceError(silence.duration)
+        if (next.done) return
+        yield next.value
+      }
+    } finally {
+      stopListening()
+      this.abort()
+    }
+  }
+
+  renewKey() {
+    return this.#adapter.key?.renew(this.#generation) ?? false
+  }
+
+  abort() {
+    this.#controller.abort()
+  }
+}
+
+const silenceError = (duration) =>
+  new RetryableError(`no response for ${Math.round(duration)} ms`, { timedOut: true })
 
 // The addresses of nodes, from a URI or a key file.
 
 function splitUri(uri) {
-  if (Array.isArray(uri)) return [uri.map(String)]
-  const text = uri instanceof URL ? uri.href : checkString(uri, 'uri')
+  const textOf = (/** @type {unknown} */ url) => (classOf(url) === 'URL' ? String(url) : checkString(url, 'a URL'))
+  if (Array.isArray(uri)) return [uri.map(textOf)]
+  const text = textOf(uri)
   if (text.startsWith('doozer:?')) {
     const query = new URLSearchParams(text.slice('doozer:?'.length))
     const unsupported = [...query.keys()].find((name) => !['ca', 'key', 'stay'].includes(name))
@@ -683,35 +1238,31 @@ function addressesIn(key) {
   return web ?? setting('nodes')?.map((address) => address.replace(/:\d+$/, '')) ?? []
 }
 
-// Requests to a cluster.
-
-const ATTEMPT_TIMEOUT = 2000 // then the next node is tried
+// The nodes of a cluster, and the choice among them.
 
 const DISCOVERY_INTERVAL = 30_000
 
 // Codes of Node.js for a handshake with a port that has no TLS.
 const NOT_TLS = ['EPROTO', 'ERR_SSL_WRONG_VERSION_NUMBER', 'ERR_SSL_PACKET_LENGTH_TOO_LONG']
 
-class Transport {
+class Nodes {
   #adapter
   #secure
   #seeds
   #endpoints
   #current
-  #headers = {}
+  #timeout
   #nextDiscovery
-  #closed = sharedController()
+  #closed = new AbortController()
+  #lastFailure
 
   constructor(uri, { key, ca, token = nodejs?.env.DOOZER_TOKEN, fetch, timeout, discover = Boolean(nodejs) }) {
     const [given, keyOfUri, stay] = uri === undefined && key ? [[]] : splitUri(uri ?? defaultUri())
     key ??= keyOfUri
     if ((key || ca) && (fetch || !nodejs)) throw new TypeError("fetch can't use a key or ca: use a token")
-    this.#adapter = nodejs && !fetch ? nodeAdapter(nodejs, { key, ca }) : fetchAdapter(fetch ?? globalThis.fetch)
+    const adapter = nodejs && !fetch ? nodeAdapter(nodejs, { key, ca }) : fetchAdapter(fetch ?? globalThis.fetch)
+    this.#adapter = token ? withToken(adapter, token) : adapter
 
-    if (token) {
-      if (!/^\s*[!-~]+\s*$/.test(token)) throw new TypeError('bad token: use the output of "doozer access add --token"')
-      this.#headers.authorization = `Bearer ${token.trim()}`
-    }
     this.#secure = Boolean(key || ca || token)
     const addresses = given.length === 0 && key ? addressesIn(key) : given
     if (addresses.length === 0) throw new TypeError('no address of a node: pass http://HOST:8000')
@@ -719,132 +1270,223 @@ class Transport {
     this.#current = this.#seeds[Math.floor(Math.random() * this.#seeds.length)]
     const namedOnly = (stay ?? (key && settingIn(key, 'stay'))) === 'named'
     this.#nextDiscovery = new Deadline(discover && !namedOnly ? 0 : Infinity)
-    this.timeout = timeout
+    this.#timeout = timeout
   }
 
-  async request(call) {
-    const { signals, deadline = new Deadline(this.timeout) } = call
-    const retrier = this.retrier(call.patience ?? ATTEMPT_TIMEOUT, call.times)
-    let mayBeApplied = false
-    try {
-      for (;;) {
-        throwIfAborted(signals)
-        if (deadline.passed) throw retrier.unavailable()
-        try {
-          const response = await retrier.attempt({ ...call, deadline })
-          const body = await readAll(response.chunks)
-          return { body, etag: response.etag, json: () => JSON.parse(decoder.decode(body)) }
-        } catch (error) {
-          if (error instanceof RetryableError && !error.rejected) mayBeApplied = true
-          await retrier.recover(error, signals, deadline)
-        }
-      }
-    } catch (cause) {
-      // The store remembers these errors as the result of a write, so all attempts have the same one.
-      const isResult = ['REV_MISMATCH', 'NOENT', 'ISDIR', 'NOTDIR'].some((code) => hasCode(cause, code))
-      if (!call.reportUnknown || !mayBeApplied || isResult) throw cause
-      const reason = cause instanceof Error ? cause.message : cause
-      throw new UnknownOutcomeError(`the write may or may not have been applied: ${reason}`, { cause })
-    }
+  get size() {
+    return this.#endpoints.length
   }
 
-  retrier(patience, times) {
-    let [endpoint, failures, timeouts] = [this.#current, 0, 0]
-    let last
-    let where = ''
-    const { key } = this.#adapter
-    let generation = 0
-    return {
-      attempt: (call) => {
-        endpoint = this.#current
-        generation = key?.generation ?? 0
-        // If all nodes time out, they may be slow rather than dead.
-        const limit = times?.attempt ?? patience * 2 ** Math.min(timeouts / this.#endpoints.length, 4)
-        return this.#attempt(endpoint, call, limit)
-      },
-      recover: async (error, signals, deadline = new Deadline(Infinity)) => {
-        throwIfAborted(signals)
-        if (error instanceof DeniedError && key?.renew(generation)) return
-        if (!(error instanceof RetryableError)) throw error
-        // The deadline usually cuts the last attempt short, so an earlier error says more.
-        if (!last || !deadline.passed) [last, where] = [error, endpoint.url]
-        if (error.timedOut) timeouts++
-        this.#leave(endpoint, error)
-        const pause = error.delay ?? Math.min(backoff(failures++), times?.retry ?? Infinity)
-        await sleep(Math.min(pause, deadline.remaining), signals)
-      },
-      reset: () => void (failures = timeouts = 0),
-      unavailable: () => {
-        const reason = last ? `${where}: ${last.message}` : 'earlier calls used up the time'
-        const code = last?.cause instanceof DoozerError ? last.cause.code : ''
-        return new UnavailableError(`no node served the request in time: ${reason}`, { code, cause: last?.cause })
-      },
-    }
+  attempt() {
+    return new Attempt(this.#adapter, this.#current)
   }
 
-  async #attempt(endpoint, { route, method = 'GET', query = {}, headers, body, signals, deadline }, patience) {
-    const params = Object.entries(query).flatMap(([name, value]) => (value === undefined ? [] : [[name, `${value}`]]))
-    const url = endpoint.url + route + (params.length > 0 ? `?${new URLSearchParams(params)}` : '')
-    const controller = new AbortController()
-    const { signal } = controller
-    const stopListening = onAbort(signals, () => controller.abort())
-
-    const guard = async (promise) => {
-      const limit = Math.min(patience, deadline?.remaining ?? Infinity)
-      const timer = setTimeout(() => controller.abort(), limit)
-      try {
-        return await promise
-      } catch (error) {
-        stopListening()
-        if (!signal.aborted) throw error
-        const rejected = error instanceof RetryableError && error.rejected
-        throw new RetryableError(`no response for ${Math.round(limit)} ms`, { rejected, timedOut: true })
-      } finally {
-        clearTimeout(timer)
-      }
-    }
-    const init = { method, headers: { ...this.#headers, ...headers }, body, signal }
-    const response = await guard(this.#adapter.send(url, init))
-
-    // The timer runs only while the consumer waits for a chunk, so a slow consumer does not look like a silent node.
-    async function* chunks() {
-      const iterator = response.chunks[Symbol.asyncIterator]()
-      let next
-      try {
-        while (!(next = await guard(iterator.next())).done) yield next.value
-      } finally {
-        stopListening()
-        if (!next?.done) controller.abort()
-      }
-    }
-    if (response.status < 200 || response.status > 299) {
-      throw errorFromResponse(response.status, await readAll(chunks()), endpoint.url)
-    }
+  served(endpoint, { late }) {
+    this.#lastFailure = undefined
+    if (late) this.#current = endpoint
     if (this.#nextDiscovery.passed) this.#discover(endpoint).catch(noop) // the known nodes remain
-    return { ...response, chunks: chunks() }
   }
 
-  #leave(endpoint, error) {
+  fail(endpoint, error) {
+    this.#lastFailure = { url: endpoint.url, error }
     if (endpoint.mayBePlain && NOT_TLS.includes(Object(error.cause).code)) {
       endpoint.url = endpoint.url.replace('https:', 'http:')
-    } else if (endpoint === this.#current) {
-      this.#current = this.#endpoints[(this.#endpoints.indexOf(endpoint) + 1) % this.#endpoints.length]
+    } else {
+      this.leave(endpoint)
     }
+    return this.#lastFailure
+  }
+
+  leave(endpoint) {
+    if (endpoint === this.#current) this.#current = this.#endpoints[(this.#endpoints.indexOf(endpoint) + 1) % this.size]
+  }
+
+  unavailable(failure = this.#lastFailure) {
+    const reason = failure ? `${failure.url}: ${failure.error.message}` : `${this.#current.url}: no response`
+    const cause = failure?.error.cause
+    const code = cause instanceof DoozerError ? cause.code : ''
+    return new UnavailableError(`no node served the request in time: ${reason}`, { code, cause })
   }
 
   async #discover(endpoint) {
     this.#nextDiscovery = new Deadline(DISCOVERY_INTERVAL)
-    const call = { route: '/v1/status', signals: [this.#closed.signal] }
-    const response = await this.#attempt(endpoint, call, Math.min(this.timeout, DISCOVERY_INTERVAL))
-    const { members } = JSON.parse(decoder.decode(await readAll(response.chunks)))
+    const attempt = new Attempt(this.#adapter, endpoint)
+    const status = attempt.send({ route: '/v1/status' }).then((response) => attempt.readAll(response))
+    const deadline = new Deadline(Math.min(this.#timeout, DISCOVERY_INTERVAL))
+    const body = await waitFor(status, [this.#closed.signal], deadline).finally(() => attempt.abort())
+    if (body === TIMED_OUT) return
+    const { members } = JSON.parse(decoder.decode(body))
     const scheme = this.#secure || endpoint.url.startsWith('https:') ? 'https' : 'http'
     const found = members.flatMap(({ web }) => (web ? [parseAddress(`${scheme}://${web}`, this.#secure)] : []))
-    this.#endpoints = [...this.#seeds, ...found.filter(({ url }) => !this.#seeds.some((seed) => seed.url === url))]
+    // Attempts refer to their endpoints, so known nodes keep theirs.
+    const known = found.map((node) => this.#endpoints.find(({ url }) => url === node.url) ?? node)
+    this.#endpoints = [...new Set([...this.#seeds, ...known])]
   }
 
   close() {
     this.#closed.abort()
     this.#adapter.close()
+  }
+}
+
+// The attempts of one request: when to ask the next node, and when to give up.
+
+const ATTEMPT_TIMEOUT = 2000 // then the next node is asked too
+
+class Retrier {
+  #nodes
+  #failures = 0
+  #silences = 0
+  #pause = new Deadline(0)
+  #lastFailure
+  mayBeApplied = false
+
+  constructor(nodes) {
+    this.#nodes = nodes
+  }
+
+  async send(call, read) {
+    const { signals, timeout, wait = 0, times } = call
+    const open = new Map()
+    let newest
+    try {
+      for (;;) {
+        throwIfAborted(signals)
+        const patience = wait + (times?.attempt ?? this.patience(Math.min(ATTEMPT_TIMEOUT, timeout.duration / 3)))
+        if (newest && since(newest.lastHeard) >= patience) {
+          const { endpoint } = newest
+          this.recover(silenceError(patience), newest, times?.retry)
+          if ([...open.keys()].filter((attempt) => attempt.endpoint === endpoint).length > 1) newest.abort()
+          newest = undefined
+        }
+        if (timeout.passed) throw this.unavailable()
+        if (!newest && this.#pause.passed) {
+          const attempt = (newest = this.#nodes.attempt())
+          const result = attempt.send(call).then((response) => read(response, attempt))
+          open.set(
+            attempt,
+            result.then(
+              (value) => ({ attempt, value }),
+              (error) => ({ attempt, error }),
+            ),
+          )
+        }
+
+        const delay = newest ? patience - since(newest.lastHeard) : this.#pause.remaining
+        const outcome = await waitFor(
+          Promise.race(open.values()),
+          signals,
+          new Deadline(Math.min(delay, timeout.remaining)),
+        )
+        if (outcome === TIMED_OUT) continue
+        const { attempt } = outcome
+        open.delete(attempt)
+        if ('value' in outcome) {
+          this.#nodes.served(attempt.endpoint, { late: attempt !== newest })
+          return outcome.value
+        }
+        this.#noteLoss(outcome.error)
+        if (attempt === newest) {
+          newest = undefined
+          this.recover(outcome.error, attempt, times?.retry)
+        } else if (!this.#isRetryable(outcome.error, attempt)) {
+          throw outcome.error
+        }
+      }
+    } catch (error) {
+      // If all signals of a program time out before its attempts do, it would otherwise never leave a node that hangs.
+      if (newest && wait === 0 && Object(error).name === 'TimeoutError') this.#nodes.leave(newest.endpoint)
+      for (const attempt of open.keys()) attempt.abort()
+      for (const outcome of await Promise.all(open.values())) {
+        if ('value' in outcome) this.mayBeApplied = true
+        else this.#noteLoss(outcome.error)
+      }
+      throw error
+    } finally {
+      for (const attempt of open.keys()) attempt.abort()
+    }
+  }
+
+  #noteLoss(error) {
+    if (error instanceof RetryableError && !error.rejected) this.mayBeApplied = true
+  }
+
+  #isRetryable(error, attempt) {
+    return error instanceof RetryableError || (error instanceof DeniedError && attempt.renewKey())
+  }
+
+  recover(error, attempt, maxPause = Infinity) {
+    if (!this.#isRetryable(error, attempt)) throw error
+    if (!(error instanceof RetryableError)) return // the new key gets a try at once
+    if (error.timedOut) this.#silences++
+    this.#lastFailure = this.#nodes.fail(attempt.endpoint, error)
+    this.#pause = new Deadline(error.delay ?? Math.min(backoff(this.#failures++), maxPause))
+  }
+
+  patience(initial) {
+    return initial * 2 ** Math.min(this.#silences / this.#nodes.size, 4)
+  }
+
+  reset() {
+    this.#failures = this.#silences = 0
+  }
+
+  unavailable() {
+    return this.#nodes.unavailable(this.#lastFailure)
+  }
+}
+
+// Requests to a cluster.
+
+// How many reads are on their way at a time, and how many watches are starting. Each needs a connection, and a node
+// rejects too many requests. Further ones wait in a queue.
+const MAX_CONCURRENT = 32
+
+class Transport {
+  #nodes
+  #reads = new Queue(MAX_CONCURRENT)
+  #watches = new Queue(MAX_CONCURRENT)
+
+  constructor(uri, options) {
+    this.#nodes = new Nodes(uri, options)
+    this.timeout = options.timeout
+  }
+
+  startTimeout(duration = this.timeout) {
+    return new Timeout(duration, () => this.#nodes.unavailable())
+  }
+
+  retrier() {
+    return new Retrier(this.#nodes)
+  }
+
+  async request(call) {
+    const retrier = this.retrier()
+    try {
+      return await retrier.send(call, async (response, attempt) => {
+        const body = await attempt.readAll(response)
+        return { body, etag: response.etag, json: () => JSON.parse(decoder.decode(body)) }
+      })
+    } catch (cause) {
+      // The store remembers these errors as the result of a write, so all attempts have the same one.
+      const isResult = ['REV_MISMATCH', 'NOENT', 'ISDIR', 'NOTDIR'].some((code) => hasCode(cause, code))
+      if (!call.reportUnknown || !retrier.mayBeApplied || isResult) throw cause
+      const reason = Object(cause).message ?? cause
+      throw new UnknownOutcomeError(`the write may or may not have been applied: ${reason}`, { cause })
+    }
+  }
+
+  read(call) {
+    return this.#reads.run(() => this.request(call), call.signals, call.timeout)
+  }
+
+  startWatch(call, retrier) {
+    const send = () => retrier.send(call, (response, attempt) => ({ response, attempt }))
+    return this.#watches.run(send, call.signals, call.timeout)
+  }
+
+  close() {
+    this.#nodes.close()
   }
 }
 
@@ -885,11 +1527,12 @@ class Session {
   #times
   #id = ''
   #marks = [randomMark()]
-  #queue = new Queue()
+  changes = new Queue()
+  waiters = new Queues()
   #deadline = new Deadline(0)
   #nextHeartbeat = new Deadline(0)
   #timer
-  #ended = sharedController()
+  #ended = new AbortController()
   #deleted = Promise.resolve()
   #places = 0
 
@@ -905,9 +1548,8 @@ class Session {
     const host = nodejs?.getBuiltinModule('node:os').hostname()
     const body = jsonBody({ ttl_ms: this.#ttl, mark: this.#marks[0], who, host })
     const sent = now()
-    const reply = (
-      await this.#transport.request({ method: 'POST', route: '/v1/sessions', ...body, signals: [signal] })
-    ).json()
+    const call = { method: 'POST', route: '/v1/sessions', ...body, signals: [signal] }
+    const reply = (await this.#transport.request({ ...call, timeout: this.#transport.startTimeout() })).json()
     this.#id = reply.session
     closeOnExit(this)
     this.#renew(sent, reply.lasts_ms)
@@ -927,11 +1569,13 @@ class Session {
     return ++this.#places
   }
 
-  change(method, route, fields) {
-    return this.#queue.run(async () => {
-      if (this.#marks.length > MAX_MARKS) await this.#send('PUT', `/v1/sessions/${this.#id}`)
-      return this.#send(method, route, { ...fields, session: this.#id })
-    })
+  async change(method, route, fields) {
+    if (this.#marks.length > MAX_MARKS) await this.#heartbeat()
+    return this.#send(method, route, { ...fields, session: this.#id })
+  }
+
+  #heartbeat() {
+    return this.#send('PUT', `/v1/sessions/${this.#id}`)
   }
 
   async #send(method, route, fields) {
@@ -939,28 +1583,31 @@ class Session {
     this.#marks = [...after, mark]
     const all = { ...fields, mark, after }
     const sent = now() // a retry may return the result of the first attempt
-    const reply = await this.#request({
-      method,
-      route,
-      ...(method === 'PUT' ? jsonBody(all) : { query: all }),
-      signals: [],
-      deadline: new Deadline(Infinity),
-      times: this.#times,
-    })
+    const call = { method, route, ...(method === 'PUT' ? jsonBody(all) : { query: all }), times: this.#times }
+    const timeout = this.#transport.startTimeout(Infinity)
+    const reply = await this.#receive(this.#transport.request({ ...call, signals: [this.signal], timeout }))
     this.#marks = [mark]
     this.#renew(sent, reply.lasts_ms)
     return reply
   }
 
-  poll(route, place, duration, signals) {
-    const query = { session: this.#id, place, wait_ms: Math.ceil(duration) }
-    const deadline = new Deadline(duration + this.#transport.timeout)
-    return this.#request({ route, query, signals, deadline, patience: duration + ATTEMPT_TIMEOUT })
+  poll(route, place, wait, { signals, timeout }) {
+    const query = {
+      session: this.#id,
+      place,
+      // Each attempt asks for the rest of the wait.
+      get wait_ms() {
+        return Math.ceil(wait.remaining)
+      },
+    }
+    const call = { route, query, wait: wait.duration, signals: [this.signal, ...signals], timeout }
+    // A request that waits must not hold up reads.
+    return this.#receive(wait.passed ? this.#transport.read(call) : this.#transport.request(call))
   }
 
-  async #request(call) {
+  async #receive(request) {
     try {
-      const reply = await this.#transport.request({ ...call, signals: [this.signal, ...call.signals] })
+      const reply = await request
       if (this.alive) return reply.json()
     } catch (error) {
       if (!(error instanceof NotFoundError && error.path === `/session/${this.#id}`)) throw error
@@ -979,8 +1626,8 @@ class Session {
     clearTimeout(this.#timer)
     if (!this.alive) return
     // A pending request is a heartbeat already.
-    if (this.#nextHeartbeat.passed && this.#queue.size === 0) {
-      this.#queue.run(() => this.#send('PUT', `/v1/sessions/${this.#id}`)).catch((error) => this.lose(error))
+    if (this.#nextHeartbeat.passed && this.changes.size === 0) {
+      this.changes.run(() => this.#heartbeat(), []).catch((error) => this.lose(error))
     }
     // Timers stand still while the machine is suspended, so none may be long.
     const delay = Math.min(this.#deadline.remaining, this.#nextHeartbeat.remaining || this.#times.retry, 1000)
@@ -1001,107 +1648,39 @@ class Session {
     clearTimeout(this.#timer)
     openSessions.delete(this)
     this.#ended.abort(reason)
-    const deadline = new Deadline(Math.min(this.#transport.timeout, this.#ttl))
-    const call = { method: 'DELETE', route: `/v1/sessions/${this.#id}`, signals: [], deadline }
+    const timeout = this.#transport.startTimeout(Math.min(this.#transport.timeout, this.#ttl))
+    const call = { method: 'DELETE', route: `/v1/sessions/${this.#id}`, signals: [], timeout }
     return (this.#deleted = this.#transport.request(call).then(noop, noop)) // otherwise it expires
   }
 }
 
-// Watches.
+class Sessions {
+  #open
+  #session
+  #opening
 
-const WATCH_PROGRESS = 1000 // how often a node confirms that a watch is alive
-const WATCH_SILENCE = 3000 // then the watch moves to the next node
+  constructor(transport, ttl, report, closed) {
+    this.#open = () => new Session(transport, ttl, report).open(closed)
+  }
 
-async function* parseEvents(chunks) {
-  const streamDecoder = new TextDecoder()
-  let fields = {}
-  let partial = ''
-  for await (const chunk of chunks) {
-    const lines = streamDecoder.decode(chunk, { stream: true }).split('\n')
-    lines[0] = partial + lines[0]
-    partial = lines.pop() ?? ''
-    for (const line of lines) {
-      const colon = line.indexOf(':')
-      if (colon >= 0) {
-        fields[line.slice(0, colon)] = line.slice(colon + 1).trim()
-        continue
-      }
-      if (fields.data) yield { id: fields.id, type: fields.event ?? 'changes', data: JSON.parse(fields.data) }
-      fields = {}
+  async current(signals, timeout) {
+    for (;;) {
+      throwIfAborted(signals)
+      if (timeout.passed) throw timeout.error()
+      if (this.#session?.alive) return this.#session
+      this.#opening ??= this.#open()
+        .then((session) => (this.#session = session))
+        .finally(() => (this.#opening = undefined))
+      // An earlier call may have begun to open the session, with an earlier timeout.
+      await timeout.waitFor(this.#opening, signals).catch((error) => {
+        if (!(error instanceof UnavailableError)) throw error
+      })
     }
   }
-}
 
-async function* watchEvents(transport, glob, signals, report) {
-  const query = { glob: checkString(glob, 'glob'), snapshot: true, store: true, progress_ms: WATCH_PROGRESS }
-  const retrier = transport.retrier(WATCH_SILENCE)
-  let lastId = ''
-  let outage = new Deadline(transport.timeout)
-  for (;;) {
-    throwIfAborted(signals)
-    try {
-      const headers = lastId ? { 'last-event-id': lastId } : {}
-      const response = await retrier.attempt({ route: '/v1/watch', query, headers, signals })
-      for await (const event of parseEvents(response.chunks)) {
-        if (event.type === 'problem') throw errorFromProblem(event.data)
-        throwIfAborted(signals)
-        yield event
-        lastId = event.id ?? lastId
-        outage = new Deadline(transport.timeout)
-        retrier.reset()
-      }
-      throw new RetryableError('the node ended the watch', {})
-    } catch (error) {
-      await retrier.recover(error, signals)
-      if (!outage.passed) continue
-      if (!lastId) throw retrier.unavailable()
-      const cause = retrier.unavailable()
-      report(new UnavailableError(`the watch of ${glob} is out of date until a node responds`, { cause }))
-      outage = new Deadline(Infinity)
-    }
-  }
-}
-
-async function* applyEvents(events, files) {
-  let incoming = new Map()
-  let isFirst = true
-  for await (const { type, data } of events) {
-    const changes = new Map()
-    if (type === 'changes') {
-      for (const change of data.changes)
-        changes.set(change.path, change.kind === 'del' ? undefined : StoredFile.from(change))
-    } else if (type === 'snapshot') {
-      if (data.first) incoming = new Map()
-      for (const file of data.files) incoming.set(file.path, StoredFile.from(file))
-      if (!data.last) continue
-      // A later snapshot stands for changes that the history no longer has.
-      for (const path of new Set([...files.keys(), ...incoming.keys()])) {
-        if (!sameFile(files.get(path), incoming.get(path))) changes.set(path, incoming.get(path))
-      }
-      incoming = new Map()
-    } else {
-      continue
-    }
-    for (const [path, file] of changes) file ? files.set(path, file) : files.delete(path)
-    if (changes.size > 0 || isFirst) yield { rev: Number(data.rev), changed: [...changes.keys()] }
-    isFirst = false
-  }
-}
-
-class LiveFiles extends Map {
-  #controller
-
-  constructor(controller) {
-    super()
-    this.#controller = controller
-  }
-
-  close() {
-    this.#controller.abort()
-  }
-
-  [Symbol.dispose]() {
-    this.close()
+  async close() {
+    if (this.#opening) await this.#opening.catch(noop)
+    await this.#session?.close(new LockLostError('the client was closed, which released its locks', { code: 'CLOSED' }))
   }
 }
 
@@ -1121,13 +1700,13 @@ class Writer {
   }
 
   write(call) {
-    return this.#queue.run((deadline) => this.#send({ ...call, deadline }), call.signals, this.#transport.timeout)
+    return this.#queue.run(() => this.#send(call), call.signals, call.timeout)
   }
 
   async #send(call) {
     for (;;) {
       if (this.#stale.passed) {
-        const registration = { method: 'POST', route: '/v1/clients', signals: call.signals, deadline: call.deadline }
+        const registration = { method: 'POST', route: '/v1/clients', signals: call.signals, timeout: call.timeout }
         const { client, ttl_ms: ttl } = (await this.#transport.request(registration)).json()
         this.#clientId = client
         this.#sequence = 0
@@ -1155,43 +1734,54 @@ const DEFAULT_TTL = 15_000
 export class Client {
   #transport
   #writer
-  #ttl
-  #onError
   #owner
-  #closed = sharedController()
-  #updates = new Map()
-  #session
-  #opening
+  #closed = new AbortController()
+  #closing
+  #updates = new Queues()
 
   constructor(uri, options) {
-    if (!options && Object.prototype.toString.call(uri) === '[object Object]') [uri, options] = [undefined, Object(uri)]
+    if (!options && classOf(uri) === 'Object') [uri, options] = [undefined, Object(uri)]
     options = checkOptions(options ?? {}, ['key', 'token', 'ca', 'timeout', 'ttl', 'discover', 'onError', 'fetch'])
     const timeout = checkInteger(options.timeout ?? DEFAULT_TIMEOUT, 'timeout (milliseconds)', 1, MAX_TIMER)
-    this.#ttl = checkInteger(options.ttl ?? DEFAULT_TTL, 'ttl (milliseconds)', 1000, 3_600_000)
-    this.#onError = options.onError ?? ((error) => console.warn('doozer:', error))
-    this.#transport = new Transport(uri, { ...options, timeout })
-    this.#writer = new Writer(this.#transport)
+    const ttl = checkInteger(options.ttl ?? DEFAULT_TTL, 'ttl (milliseconds)', 1000, 3_600_000)
+    const onError = options.onError ?? ((error) => console.warn('doozer:', error))
+    const report = (error) => queueMicrotask(() => onError(error))
+    const closed = this.#closed.signal
+    const transport = (this.#transport = new Transport(uri, { ...options, timeout }))
+    this.#writer = new Writer(transport)
     this.#owner = {
-      session: () => this.#currentSession(),
+      transport,
+      sessions: new Sessions(transport, ttl, report, closed),
       txn: (transaction, options) => this.txn(transaction, options),
-      report: (error) => queueMicrotask(() => this.#onError(error)),
-      closed: this.#closed.signal,
-      timeout,
+      call: (body) => this.#call(body),
+      report,
+      closed,
     }
   }
 
-  #signals({ signal }) {
-    return [signal, this.#closed.signal]
+  async #call(body) {
+    try {
+      return await body()
+    } catch (error) {
+      await this.#closing?.then(() => sleep(0, []))
+      throw error
+    }
   }
 
-  async get(path, options = {}) {
-    const { rev } = checkOptions(options, ['rev', 'signal'])
-    return this.#get(path, { query: { rev }, signals: this.#signals(options) })
+  #limits({ signal }) {
+    return { signals: [signal, this.#closed.signal], timeout: this.#transport.startTimeout() }
+  }
+
+  get(path, options = {}) {
+    return this.#call(() => {
+      const { rev } = checkOptions(options, ['rev', 'signal'])
+      return this.#get(path, { query: { rev }, ...this.#limits(options) })
+    })
   }
 
   async #get(path, call) {
     try {
-      const { body, etag } = await this.#transport.request({ ...call, route: fileRoute(path) })
+      const { body, etag } = await this.#transport.read({ ...call, route: fileRoute(path) })
       const rev = Number(etag?.match(/^(?:W\/)?"(\d+)/)?.[1])
       if (!rev) throw new DoozerError(`${path}: the response has no rev in its ETag: check the address and proxy`)
       return new StoredFile(path, rev, body)
@@ -1201,150 +1791,146 @@ export class Client {
     }
   }
 
-  async list(glob, options = {}) {
-    const query = { glob: checkString(glob, 'glob'), values: true, rev: checkOptions(options, ['rev', 'signal']).rev }
-    const reply = await this.#transport.request({ route: '/v1/list', query, signals: this.#signals(options) })
-    const files = reply.json().files
-    return new Map(files.map((file) => [file.path, StoredFile.from(file)]))
-  }
-
-  async set(path, value, options = {}) {
-    return this.#writeFile('PUT', path, toBytes(value), options)
-  }
-
-  async delete(path, options = {}) {
-    return this.#writeFile('DELETE', path, undefined, options)
-  }
-
-  #writeFile(method, path, body, options) {
-    const rev = requiredRev(options)
-    const headers = rev === undefined ? {} : rev === 0 ? { 'if-none-match': '*' } : { 'if-match': `"${rev}"` }
-    const query = { message: options.message }
-    return this.#writer.write({ method, route: fileRoute(path), query, headers, body, signals: this.#signals(options) })
-  }
-
-  async update(path, change, options = {}) {
-    const signals = this.#signals(checkOptions(options, ['message', 'signal']))
-    const queue = this.#updates.get(path) ?? new Queue()
-    this.#updates.set(path, queue)
-    const task = async (deadline) => {
-      for (let conflicts = 0; ; conflicts++) {
-        const file = await this.#get(path, { signals, deadline: conflicts === 0 ? deadline : undefined })
-        const value = await change(file)
-        try {
-          return await this.set(path, value, { ...options, ifRev: file?.rev ?? 0 })
-        } catch (error) {
-          if (!(error instanceof ConflictError) || deadline.passed) throw error
-        }
-        await sleep(backoff(conflicts), signals)
-      }
-    }
-    return queue.run(task, signals, this.#transport.timeout).finally(() => {
-      if (queue.size === 0 && this.#updates.get(path) === queue) this.#updates.delete(path)
+  list(glob, options = {}) {
+    return this.#call(async () => {
+      const query = { glob: checkString(glob, 'glob'), values: true, rev: checkOptions(options, ['rev', 'signal']).rev }
+      const { files } = (await this.#transport.read({ route: '/v1/list', query, ...this.#limits(options) })).json()
+      return new Map(files.map((file) => [file.path, StoredFile.from(file)]))
     })
   }
 
-  async txn(transaction, options = {}) {
-    const {
-      set = {},
-      delete: deletions = [],
-      unchanged = {},
-    } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
-    const { message } = checkOptions(options, ['message', 'signal'])
-    if (!Array.isArray(deletions)) throw new TypeError('delete must be an array of paths')
-    const conditions = entriesOf(unchanged).map(([path, rev]) =>
-      checkInteger(rev, `the rev of ${path} (0 for a missing file)`) === 0 ? { path, missing: true } : { path, rev },
-    )
-    const changes = [
-      ...deletions.map((path) => ({ del: path })),
-      ...entriesOf(set).map(([path, value]) => ({ set: path, value_base64: toBase64(toBytes(value)) })),
-    ]
-    const body = jsonBody({ if: conditions, do: changes, message })
-    return this.#writer.write({ method: 'POST', route: '/v1/txn', ...body, signals: this.#signals(options) })
+  set(path, value, options = {}) {
+    return this.#call(() => this.#writeFile('PUT', path, toBytes(value), options))
   }
 
-  async *watch(glob, options = {}) {
-    const signals = this.#signals(checkOptions(options, ['signal']))
-    const files = new Map()
-    for await (const step of applyEvents(watchEvents(this.#transport, glob, signals, this.#owner.report), files)) {
-      yield { ...step, files: new Map(files) }
-    }
+  delete(path, options = {}) {
+    return this.#call(() => this.#writeFile('DELETE', path, undefined, options))
   }
 
-  async follow(glob, options = {}) {
-    const { onChange } = checkOptions(options, ['onChange', 'signal'])
-    const { report } = this.#owner
-    const controller = new AbortController()
-    const signals = [controller.signal, ...this.#signals(options)]
-    const isClosed = () => signals.some((signal) => signal?.aborted)
-    const files = new LiveFiles(controller)
-    const start = () => applyEvents(watchEvents(this.#transport, glob, signals, report), files)
-    const notify = async (step) => onChange?.({ ...step, files: new Map(files) })
+  #writeFile(method, path, body, options, limits) {
+    const rev = requiredRev(options)
+    const headers = rev === undefined ? {} : rev === 0 ? { 'if-none-match': '*' } : { 'if-match': `"${rev}"` }
+    const query = { message: options.message }
+    return this.#writer.write({
+      method,
+      route: fileRoute(path),
+      query,
+      headers,
+      body,
+      ...(limits ?? this.#limits(options)),
+    })
+  }
 
-    let steps = start()
-    const first = await steps.next()
-    const keepUp = async () => {
-      if (first.value) await notify(first.value).catch(report)
-      // Even an error such as a missing permission may be corrected later.
-      for (; !isClosed(); steps = start()) {
-        try {
-          for await (const step of steps) if (step.changed.length > 0) await notify(step).catch(report)
-        } catch (error) {
-          if (!isClosed()) report(error)
-          await sleep(this.#transport.timeout, signals).catch(noop)
+  update(path, change, options = {}) {
+    return this.#call(() => {
+      checkFunction(change, 'the second argument')
+      const limits = this.#limits(checkOptions(options, ['message', 'signal']))
+      const { signals, timeout } = limits
+      const task = async () => {
+        for (let conflicts = 0; ; conflicts++) {
+          const file = await this.#get(path, limits)
+          const called = now()
+          const value = toBytes(await change(file))
+          timeout.postpone(since(called)) // the program's own time doesn't count
+          try {
+            return await this.#writeFile('PUT', path, value, { ...options, ifRev: file?.rev ?? 0 }, limits)
+          } catch (error) {
+            const pause = backoff(conflicts)
+            if (!(error instanceof ConflictError) || pause >= timeout.remaining) throw error
+            await sleep(pause, signals)
+          }
         }
       }
-    }
-    keepUp()
-    return files
+      // The earlier updates end by their own timeouts, unless their functions are slow.
+      return this.#updates.use(path, (queue) => queue.run(task, signals, timeout, { patient: true }))
+    })
   }
 
-  async lock(name, ...rest) {
-    const [options = {}, callback] = typeof rest[0] === 'function' ? [{}, rest[0]] : rest
-    const { mode, limit, why } = checkOptions(options, ['mode', 'limit', 'why', 'wait', 'signal'])
-    if (![undefined, 'read', 'write'].includes(mode)) throw new TypeError(`mode must be read or write, not ${mode}`)
-    if (limit !== undefined) checkInteger(limit, 'limit', 1)
-    const lock = await Lock.acquire(this.#owner, name, { mode, limit, why }, options)
-    return callback ? hold(lock, callback) : lock
+  txn(transaction, options = {}) {
+    return this.#call(() => {
+      const { set = {}, delete: paths = [], unchanged = {} } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
+      const { message } = checkOptions(options, ['message', 'signal'])
+      const conditions = entriesOf(unchanged, 'unchanged').map(([path, rev]) => ({
+        path: checkPath(path),
+        ...(checkInteger(rev, `the rev of ${path} (0 for a missing file)`) === 0 ? { missing: true } : { rev }),
+      }))
+      const changes = [
+        ...paths.map((path) => ({ del: checkPath(path) })),
+        ...entriesOf(set, 'set').map(([path, value]) => ({
+          set: checkPath(path),
+          value_base64: toBase64(toBytes(value)),
+        })),
+      ]
+      const body = jsonBody({ if: conditions, do: changes, message })
+      return this.#writer.write({ method: 'POST', route: '/v1/txn', ...body, ...this.#limits(options) })
+    })
   }
 
-  async lead(name, value, ...rest) {
-    const [options = {}, callback] = typeof rest[0] === 'function' ? [{}, rest[0]] : rest
-    const fields = { mode: 'election', value: checkString(value, 'value') }
-    const lock = await Lock.acquire(this.#owner, name, fields, checkOptions(options, ['wait', 'signal']))
-    return callback ? hold(lock, callback) : lock
+  watch(glob, options = {}) {
+    return new Watch(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['timeout', 'signal']))
   }
 
-  async leader(name, options = {}) {
-    const file = await this.get(`/lock/${checkString(name, 'name')}/val`, checkOptions(options, ['signal']))
-    return file && (Object(file.json()).value ?? '')
+  follow(glob, options = {}) {
+    return this.#call(() =>
+      followFiles(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['onChange', 'signal'])),
+    )
   }
 
-  async join(name, addr, options = {}) {
-    const { meta, signal } = checkOptions(options, ['meta', 'signal'])
-    return new Registration(this.#owner, name, { addr: checkString(addr, 'addr'), meta: { ...meta } }).join(signal)
+  followService(name, options = {}) {
+    return this.#call(() => followService(this.#owner, name, checkOptions(options, ['onChange', 'signal'])))
   }
 
-  async members(name, options = {}) {
-    const signals = this.#signals(checkOptions(options, ['signal']))
-    const { instances } = (await this.#transport.request({ route: nameRoute('services', name), signals })).json()
-    return instances.map(({ addr, meta = {} }) => ({ addr, meta }))
+  followLeader(name, options = {}) {
+    return this.#call(() => followLeader(this.#owner, name, checkOptions(options, ['onChange', 'signal'])))
   }
 
-  async #currentSession() {
-    if (this.#session?.alive) return this.#session
-    this.#opening ??= new Session(this.#transport, this.#ttl, this.#owner.report)
-      .open(this.#closed.signal)
-      .then((session) => (this.#session = session))
-      .finally(() => (this.#opening = undefined))
-    return this.#opening
+  lock(name, ...rest) {
+    return this.#call(async () => {
+      const [options, callback] = optionsAndCallback(rest)
+      const { mode, limit, why } = checkOptions(options, ['mode', 'limit', 'why', 'wait', 'signal'])
+      if (mode && limit && limit > 1) throw new TypeError("a read-write lock can't have a limit: omit mode or limit")
+      const lock = await Lock.acquire(this.#owner, name, { mode, limit, why }, options)
+      return callback ? hold(lock, callback) : lock
+    })
   }
 
-  async close() {
+  lead(name, value, ...rest) {
+    return this.#call(async () => {
+      const fields = { mode: 'election', value: checkString(value, 'value') }
+      const [options, callback] = optionsAndCallback(rest)
+      const lock = await Lock.acquire(this.#owner, name, fields, checkOptions(options, ['wait', 'signal']))
+      return callback ? hold(lock, callback) : lock
+    })
+  }
+
+  leader(name, options = {}) {
+    return this.#call(async () => {
+      const file = await this.#get(leaderPath(name), this.#limits(checkOptions(options, ['signal'])))
+      return file && (Object(file.json()).value ?? '')
+    })
+  }
+
+  join(name, addr, options = {}) {
+    return this.#call(() => {
+      const { meta, signal } = checkOptions(options, ['meta', 'signal'])
+      const entries = entriesOf(meta ?? {}, 'meta').filter(([, text]) => text != null)
+      for (const [key, text] of entries) checkString(text, `meta.${key}`)
+      const fields = { addr: checkString(addr, 'addr'), meta: Object.fromEntries(entries) }
+      return new Registration(this.#owner, name, fields).join(signal)
+    })
+  }
+
+  members(name, options = {}) {
+    return this.#call(async () => {
+      const call = { route: nameRoute('services', name), ...this.#limits(checkOptions(options, ['signal'])) }
+      const { instances } = (await this.#transport.read(call)).json()
+      return instances.map(({ addr, meta = {} }) => ({ addr, meta }))
+    })
+  }
+
+  close() {
     this.#closed.abort(new DoozerError('the client is closed', { code: 'CLOSED' }))
-    if (this.#opening) await this.#opening.catch(noop)
-    await this.#session?.close(new LockLostError('the client was closed, which released its locks', { code: 'CLOSED' }))
-    this.#transport.close()
+    return (this.#closing ??= this.#owner.sessions.close().then(() => this.#transport.close()))
   }
 
   [Symbol.asyncDispose]() {

@@ -11,6 +11,13 @@ const decode = (base64) => Buffer.from(base64, 'base64')
 const encode = (file) => Buffer.from(file.value).toString('base64')
 const mapValues = (entries, convert) => Object.fromEntries([...entries].map(([key, value]) => [key, convert(value)]))
 const condition = (ifRev) => (ifRev === undefined ? {} : { ifRev })
+const describe = ({ addr, meta }) =>
+  [
+    addr,
+    ...Object.entries(meta)
+      .sort()
+      .map((pair) => pair.join('=')),
+  ].join(';')
 const written = async (rev) => ({ rev: await rev })
 
 async function keep(id, promise) {
@@ -36,19 +43,27 @@ const verbs = {
   update: ({ path }) => written(client.update(path, (file) => Number(file?.text ?? 0) + 1)),
   txn: ({ set = {}, delete: paths, unchanged }) =>
     written(client.txn({ set: mapValues(Object.entries(set), decode), delete: paths, unchanged })),
-  watch: ({ id, glob }) => keep(id, client.watch(glob)),
+  watch: ({ id, glob, wait_ms: timeout }) => keep(id, client.watch(glob, { timeout })),
+  'stop-watch': async ({ of }) => void (await objects.get(of).return()),
   async next({ of }) {
-    const { files, changed } = (await objects.get(of).next()).value
-    return { files: mapValues(files, encode), changed }
+    const { done, value } = await objects.get(of).next()
+    return done ? { error: 'Cancelled' } : { files: mapValues(value.files, encode), changed: value.changed }
   },
   follow: ({ id, glob, fail: fails }) => keep(id, client.follow(glob, { onChange: fails && fail })),
-  view: ({ of }) => ({ files: mapValues(objects.get(of), encode) }),
+  'follow-service': ({ id, name }) => keep(id, client.followService(name)),
+  'follow-leader': ({ id, name }) => keep(id, client.followLeader(name)),
+  view({ of }) {
+    const live = objects.get(of)
+    if ('instances' in live) return { instances: live.instances.map(describe) }
+    if ('leader' in live) return { leader: live.leader?.value ?? '', token: live.leader?.token ?? 0 }
+    return { files: mapValues(live, encode) }
+  },
   lock({ id, name, mode, limit, wait_ms: wait }) {
     controllers.set(id, new AbortController())
     return keep(id, client.lock(name, { mode, limit, wait, signal: controllers.get(id).signal }))
   },
   lead: ({ id, name, addr }) => keep(id, client.lead(name, addr)),
-  join: ({ id, name, addr }) => keep(id, client.join(name, addr)),
+  join: ({ id, name, addr, meta }) => keep(id, client.join(name, addr, { meta })),
   members: async ({ name }) => ({ members: (await client.members(name)).map(({ addr }) => addr) }),
   held({ of }) {
     const { held, signal } = objects.get(of)
@@ -65,6 +80,7 @@ const verbs = {
 function failure(error) {
   const { name, message, path, rev } = error
   if (name === 'AbortError') return { error: 'Cancelled', message }
+  if (name === 'TimeoutError') return { error: 'Timeout', message }
   if (!(error instanceof DoozerError)) throw error
   return { error: name === 'DoozerError' ? 'Error' : name.replace(/Error$/, ''), message, path, rev }
 }

@@ -2,6 +2,7 @@ package clients_test
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -12,31 +13,68 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 const jsDir = "../../clients/js"
 
 // TestJavaScript runs the client's own tests, which include the examples of
 // docs/javascript.md.
-func TestJavaScript(t *testing.T) {
+func TestJavaScript(t *testing.T) { runNodeTests(t, "*.test.js", 3*time.Minute) }
+
+// TestJavaScriptRecipes runs the examples of docs/javascript.md through a lost lock, an
+// outage and SIGTERM.
+func TestJavaScriptRecipes(t *testing.T) {
+	need.Tier(t, need.Long)
+	runNodeTests(t, "recipes.long.js", 20*time.Minute)
+}
+
+// runNodeTests runs the files in clients/js/test that match a pattern.
+func runNodeTests(t *testing.T, pattern string, limit time.Duration) {
 	need.NoRace(t, "its programs run in other processes")
 	need.Program(t, "node")
 	t.Parallel()
 	s := startSite(t, fields{"nodes": "1"})
-	files, _ := filepath.Glob(jsDir + "/test/*.test.js") // the pattern is valid
+	files, _ := filepath.Glob(jsDir + "/test/" + pattern) // the pattern is valid
 	if len(files) == 0 {
 		t.Fatal("there are no tests in", jsDir)
 	}
-	cmd := exec.Command("node", append([]string{"--test", "--test-reporter=spec", "--test-timeout=180000"}, files...)...)
-	cmd.Env = append(os.Environ(), "DOOZER_TEST_URI=http://"+s.Nodes()[0].WebAddr(), "DOOZER_TOKEN=")
+	flags := []string{"--test", "--test-reporter=spec", fmt.Sprint("--test-timeout=", limit.Milliseconds())}
+	cmd := exec.Command("node", append(flags, files...)...)
+	cmd.Env = append(os.Environ(), "DOOZER_TEST_URI=http://"+s.Nodes()[0].WebAddr(), "DOOZER_TOKEN=",
+		"DOOZERD="+filepath.Join(s.programs, "doozerd"))
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
 	if err != nil {
 		t.Error(err)
+	}
+}
+
+// TestJest runs clients/js/test/jest.cjs in a new project, with the default settings of
+// Jest, which it installs from the npm registry.
+func TestJest(t *testing.T) {
+	need.Tier(t, need.Long)
+	need.Program(t, "npm")
+	t.Parallel()
+	root, err := filepath.Abs("../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("bash", "-euxc", `
+npm init -y
+npm install --ignore-scripts --no-audit --no-fund --save-exact jest@30.5.2 "./$(npm pack --silent "$ROOT")"
+cp "$ROOT/clients/js/test/jest.cjs" doozer.test.js
+node_modules/.bin/jest
+`)
+	cmd.Dir = t.TempDir()
+	cmd.Env = append(os.Environ(), "ROOT="+root, "DOOZERD="+filepath.Join(programs.Dir(t), "doozerd"), "DOOZER_TOKEN=")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
 	}
 }
 

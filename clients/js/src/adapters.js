@@ -1,8 +1,10 @@
 // Single HTTP requests, with node:http or with fetch.
 
+import { checkToken } from './arguments.js'
 import { RetryableError } from './errors.js'
 import { tlsAgent } from './keys.js'
-import { noop, onAbort } from './time.js'
+import { noop } from './runtime.js'
+import { onAbort, waitFor } from './time.js'
 
 /** @import * as api from '../doozer.js' */
 
@@ -20,17 +22,23 @@ import { noop, onAbort } from './time.js'
  */
 export function fetchAdapter(fetch) {
   /**
-   * @param {unknown} cause
-   * @returns {never}
+   * Waits for a step of a request, even if the user's fetch ignores the signal.
+   * @template T
+   * @param {Promise<T>} promise
+   * @param {AbortSignal} signal
    */
-  const fail = (cause) => {
-    throw cause instanceof TypeError ? new RetryableError(cause.message, { cause }) : cause
-  }
-  /** @param {Response} response */
-  async function* chunksOf({ body }) {
+  const step = (promise, signal) =>
+    /** @type {Promise<T>} */ (waitFor(promise, [signal])).catch((cause) => {
+      throw signal.aborted || cause?.name === 'TypeError' ? new RetryableError(cause.message, { cause }) : cause
+    })
+  /**
+   * @param {Response} response
+   * @param {AbortSignal} signal
+   */
+  async function* chunksOf({ body }, signal) {
     const reader = body?.getReader() // Safari can't iterate over a stream
     while (reader) {
-      const { done, value } = await reader.read().catch(fail)
+      const { done, value } = await step(reader.read(), signal)
       if (done) return
       yield value
     }
@@ -39,8 +47,11 @@ export function fetchAdapter(fetch) {
     async send(url, init) {
       // keepalive lets a page close its session while it unloads.
       const keepalive = init.method === 'DELETE'
-      const response = await fetch(url, { ...init, keepalive, cache: 'no-store', redirect: 'manual' }).catch(fail)
-      return { status: response.status, etag: response.headers.get('etag'), chunks: chunksOf(response) }
+      const response = await step(
+        fetch(url, { ...init, keepalive, cache: 'no-store', redirect: 'manual' }),
+        init.signal,
+      )
+      return { status: response.status, etag: response.headers.get('etag'), chunks: chunksOf(response, init.signal) }
     },
     close: noop,
   }
@@ -93,15 +104,15 @@ export function nodeAdapter(nodejs, paths) {
   }
 }
 
-/** @param {AsyncIterable<Uint8Array>} chunks */
-export async function readAll(chunks) {
-  const parts = []
-  for await (const chunk of chunks) parts.push(chunk)
-  const bytes = new Uint8Array(parts.reduce((length, part) => length + part.length, 0))
-  let offset = 0
-  for (const part of parts) {
-    bytes.set(part, offset)
-    offset += part.length
+/**
+ * @param {Adapter} adapter
+ * @param {string} token
+ * @returns {Adapter}
+ */
+export function withToken(adapter, token) {
+  const authorization = `Bearer ${checkToken(token).trim()}`
+  return {
+    ...adapter,
+    send: (url, init) => adapter.send(url, { ...init, headers: { authorization, ...init.headers } }),
   }
-  return bytes
 }

@@ -1,78 +1,114 @@
 // The calls of the API.
 
-import { checkInteger, checkOptions, checkString, entriesOf, fileRoute, nameRoute, requiredRev } from './arguments.js'
-import { ConflictError, DoozerError, LockLostError, NotFoundError } from './errors.js'
+import {
+  checkFunction,
+  checkInteger,
+  checkOptions,
+  checkPath,
+  checkString,
+  entriesOf,
+  fileRoute,
+  nameRoute,
+  optionsAndCallback,
+  requiredRev,
+} from './arguments.js'
+import { ConflictError, DoozerError, NotFoundError } from './errors.js'
 import { StoredFile, toBase64, toBytes } from './file.js'
+import { followFiles, followLeader, followService, leaderPath } from './follow.js'
 import { hold, Lock } from './lock.js'
-import { Queue } from './queue.js'
+import { Queues } from './queue.js'
 import { Registration } from './registration.js'
-import { Session } from './session.js'
-import { backoff, MAX_TIMER, noop, sharedController, sleep } from './time.js'
+import { classOf } from './runtime.js'
+import { Sessions } from './session.js'
+import { backoff, MAX_TIMER, now, since, sleep } from './time.js'
 import { jsonBody, Transport } from './transport.js'
-import { applyEvents, LiveFiles, watchEvents } from './watch.js'
+import { Watch } from './watch.js'
 import { Writer } from './writer.js'
 
 /** @import * as api from '../doozer.js' */
 /** @import { FileJSON } from './file.js' */
-/** @import { Owner } from './place.js' */
-/** @import { Deadline, Signals } from './time.js' */
 /** @import { Call } from './transport.js' */
 
 const DEFAULT_TIMEOUT = 10_000
 const DEFAULT_TTL = 15_000
 
+/**
+ * What watches, locks and registrations need from their client.
+ * @typedef {object} Owner
+ * @property {Transport} transport
+ * @property {Sessions} sessions
+ * @property {api.Client['txn']} txn
+ * @property {<T>(body: () => Promise<T>) => Promise<T>} call runs a call of the API
+ * @property {(error: unknown) => void} report
+ * @property {AbortSignal} closed
+ */
+
 /** @implements {api.Client} */
 export class Client {
   #transport
   #writer
-  #ttl
-  #onError
   /** @type {Owner} */
   #owner
-  #closed = sharedController()
-  /**
-   * Updates of one file take turns, because they would only conflict.
-   * @type {Map<string, Queue>}
-   */
-  #updates = new Map()
-  /** @type {Session | undefined} */
-  #session
-  /** @type {Promise<Session> | undefined} */
-  #opening
+  #closed = new AbortController()
+  /** @type {Promise<void> | undefined} */
+  #closing
+  /** Updates of one file take turns, because they would only conflict. */
+  #updates = new Queues()
 
   /**
    * @param {unknown} [uri]
    * @param {api.ClientOptions} [options]
    */
   constructor(uri, options) {
-    if (!options && Object.prototype.toString.call(uri) === '[object Object]') [uri, options] = [undefined, Object(uri)]
+    if (!options && classOf(uri) === 'Object') [uri, options] = [undefined, Object(uri)]
     options = checkOptions(options ?? {}, ['key', 'token', 'ca', 'timeout', 'ttl', 'discover', 'onError', 'fetch'])
     const timeout = checkInteger(options.timeout ?? DEFAULT_TIMEOUT, 'timeout (milliseconds)', 1, MAX_TIMER)
-    this.#ttl = checkInteger(options.ttl ?? DEFAULT_TTL, 'ttl (milliseconds)', 1000, 3_600_000)
-    this.#onError = options.onError ?? ((error) => console.warn('doozer:', error))
-    this.#transport = new Transport(uri, { ...options, timeout })
-    this.#writer = new Writer(this.#transport)
+    const ttl = checkInteger(options.ttl ?? DEFAULT_TTL, 'ttl (milliseconds)', 1000, 3_600_000)
+    const onError = options.onError ?? ((error) => console.warn('doozer:', error))
+    /** @param {unknown} error */
+    const report = (error) => queueMicrotask(() => onError(error))
+    const closed = this.#closed.signal
+    const transport = (this.#transport = new Transport(uri, { ...options, timeout }))
+    this.#writer = new Writer(transport)
     this.#owner = {
-      session: () => this.#currentSession(),
+      transport,
+      sessions: new Sessions(transport, ttl, report, closed),
       txn: (transaction, options) => this.txn(transaction, options),
-      report: (error) => queueMicrotask(() => this.#onError(error)),
-      closed: this.#closed.signal,
-      timeout,
+      call: (body) => this.#call(body),
+      report,
+      closed,
     }
   }
 
   /**
-   * @param {api.Abortable} options
-   * @returns {Signals}
+   * Runs a call of the API. While the client closes, errors wait until the callers of `close` have continued. Otherwise
+   * the calls that it interrupts would crash a program that is about to exit, before its locks are released.
+   * @template T
+   * @param {() => Promise<T>} body
    */
-  #signals({ signal }) {
-    return [signal, this.#closed.signal]
+  async #call(body) {
+    try {
+      return await body()
+    } catch (error) {
+      await this.#closing?.then(() => sleep(0, []))
+      throw error
+    }
+  }
+
+  /**
+   * Returns what ends a call that begins now.
+   * @param {api.Abortable} options
+   */
+  #limits({ signal }) {
+    return { signals: [signal, this.#closed.signal], timeout: this.#transport.startTimeout() }
   }
 
   /** @type {api.Client['get']} */
-  async get(path, options = {}) {
-    const { rev } = checkOptions(options, ['rev', 'signal'])
-    return this.#get(path, { query: { rev }, signals: this.#signals(options) })
+  get(path, options = {}) {
+    return this.#call(() => {
+      const { rev } = checkOptions(options, ['rev', 'signal'])
+      return this.#get(path, { query: { rev }, ...this.#limits(options) })
+    })
   }
 
   /**
@@ -81,7 +117,7 @@ export class Client {
    */
   async #get(path, call) {
     try {
-      const { body, etag } = await this.#transport.request({ ...call, route: fileRoute(path) })
+      const { body, etag } = await this.#transport.read({ ...call, route: fileRoute(path) })
       const rev = Number(etag?.match(/^(?:W\/)?"(\d+)/)?.[1])
       if (!rev) throw new DoozerError(`${path}: the response has no rev in its ETag: check the address and proxy`)
       return new StoredFile(path, rev, body)
@@ -92,22 +128,23 @@ export class Client {
   }
 
   /** @type {api.Client['list']} */
-  async list(glob, options = {}) {
-    const query = { glob: checkString(glob, 'glob'), values: true, rev: checkOptions(options, ['rev', 'signal']).rev }
-    const reply = await this.#transport.request({ route: '/v1/list', query, signals: this.#signals(options) })
-    /** @type {FileJSON[]} */
-    const files = reply.json().files
-    return new Map(files.map((file) => [file.path, StoredFile.from(file)]))
+  list(glob, options = {}) {
+    return this.#call(async () => {
+      const query = { glob: checkString(glob, 'glob'), values: true, rev: checkOptions(options, ['rev', 'signal']).rev }
+      /** @type {{ files: FileJSON[] }} */
+      const { files } = (await this.#transport.read({ route: '/v1/list', query, ...this.#limits(options) })).json()
+      return new Map(files.map((file) => [file.path, StoredFile.from(file)]))
+    })
   }
 
   /** @type {api.Client['set']} */
-  async set(path, value, options = {}) {
-    return this.#writeFile('PUT', path, toBytes(value), options)
+  set(path, value, options = {}) {
+    return this.#call(() => this.#writeFile('PUT', path, toBytes(value), options))
   }
 
   /** @type {api.Client['delete']} */
-  async delete(path, options = {}) {
-    return this.#writeFile('DELETE', path, undefined, options)
+  delete(path, options = {}) {
+    return this.#call(() => this.#writeFile('DELETE', path, undefined, options))
   }
 
   /**
@@ -115,95 +152,90 @@ export class Client {
    * @param {string} path
    * @param {Call['body']} body
    * @param {api.WriteOptions} options
+   * @param {Pick<Call, 'signals' | 'timeout'>} [limits]
    */
-  #writeFile(method, path, body, options) {
+  #writeFile(method, path, body, options, limits) {
     const rev = requiredRev(options)
     /** @type {Record<string, string>} */
     const headers = rev === undefined ? {} : rev === 0 ? { 'if-none-match': '*' } : { 'if-match': `"${rev}"` }
     const query = { message: options.message }
-    return this.#writer.write({ method, route: fileRoute(path), query, headers, body, signals: this.#signals(options) })
+    return this.#writer.write({
+      method,
+      route: fileRoute(path),
+      query,
+      headers,
+      body,
+      ...(limits ?? this.#limits(options)),
+    })
   }
 
   /** @type {api.Client['update']} */
-  async update(path, change, options = {}) {
-    const signals = this.#signals(checkOptions(options, ['message', 'signal']))
-    const queue = this.#updates.get(path) ?? new Queue()
-    this.#updates.set(path, queue)
-    /** @param {Deadline} deadline */
-    const task = async (deadline) => {
-      for (let conflicts = 0; ; conflicts++) {
-        const file = await this.#get(path, { signals, deadline: conflicts === 0 ? deadline : undefined })
-        const value = await change(file)
-        try {
-          return await this.set(path, value, { ...options, ifRev: file?.rev ?? 0 })
-        } catch (error) {
-          if (!(error instanceof ConflictError) || deadline.passed) throw error
+  update(path, change, options = {}) {
+    return this.#call(() => {
+      checkFunction(change, 'the second argument')
+      const limits = this.#limits(checkOptions(options, ['message', 'signal']))
+      const { signals, timeout } = limits
+      const task = async () => {
+        for (let conflicts = 0; ; conflicts++) {
+          const file = await this.#get(path, limits)
+          const called = now()
+          const value = toBytes(await change(file))
+          timeout.postpone(since(called)) // the program's own time doesn't count
+          try {
+            return await this.#writeFile('PUT', path, value, { ...options, ifRev: file?.rev ?? 0 }, limits)
+          } catch (error) {
+            const pause = backoff(conflicts)
+            if (!(error instanceof ConflictError) || pause >= timeout.remaining) throw error
+            await sleep(pause, signals)
+          }
         }
-        await sleep(backoff(conflicts), signals)
       }
-    }
-    return queue.run(task, signals, this.#transport.timeout).finally(() => {
-      if (queue.size === 0 && this.#updates.get(path) === queue) this.#updates.delete(path)
+      // The earlier updates end by their own timeouts, unless their functions are slow.
+      return this.#updates.use(path, (queue) => queue.run(task, signals, timeout, { patient: true }))
     })
   }
 
   /** @type {api.Client['txn']} */
-  async txn(transaction, options = {}) {
-    const {
-      set = {},
-      delete: deletions = [],
-      unchanged = {},
-    } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
-    const { message } = checkOptions(options, ['message', 'signal'])
-    if (!Array.isArray(deletions)) throw new TypeError('delete must be an array of paths')
-    const conditions = entriesOf(unchanged).map(([path, rev]) =>
-      checkInteger(rev, `the rev of ${path} (0 for a missing file)`) === 0 ? { path, missing: true } : { path, rev },
-    )
-    const changes = [
-      ...deletions.map((path) => ({ del: path })),
-      ...entriesOf(set).map(([path, value]) => ({ set: path, value_base64: toBase64(toBytes(value)) })),
-    ]
-    const body = jsonBody({ if: conditions, do: changes, message })
-    return this.#writer.write({ method: 'POST', route: '/v1/txn', ...body, signals: this.#signals(options) })
+  txn(transaction, options = {}) {
+    return this.#call(() => {
+      const { set = {}, delete: paths = [], unchanged = {} } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
+      const { message } = checkOptions(options, ['message', 'signal'])
+      const conditions = entriesOf(unchanged, 'unchanged').map(([path, rev]) => ({
+        path: checkPath(path),
+        ...(checkInteger(rev, `the rev of ${path} (0 for a missing file)`) === 0 ? { missing: true } : { rev }),
+      }))
+      const changes = [
+        ...paths.map((path) => ({ del: checkPath(path) })),
+        ...entriesOf(set, 'set').map(([path, value]) => ({
+          set: checkPath(path),
+          value_base64: toBase64(toBytes(value)),
+        })),
+      ]
+      const body = jsonBody({ if: conditions, do: changes, message })
+      return this.#writer.write({ method: 'POST', route: '/v1/txn', ...body, ...this.#limits(options) })
+    })
   }
 
   /** @type {api.Client['watch']} */
-  async *watch(glob, options = {}) {
-    const signals = this.#signals(checkOptions(options, ['signal']))
-    const files = new Map()
-    for await (const step of applyEvents(watchEvents(this.#transport, glob, signals, this.#owner.report), files)) {
-      yield { ...step, files: new Map(files) }
-    }
+  watch(glob, options = {}) {
+    return new Watch(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['timeout', 'signal']))
   }
 
   /** @type {api.Client['follow']} */
-  async follow(glob, options = {}) {
-    const { onChange } = checkOptions(options, ['onChange', 'signal'])
-    const { report } = this.#owner
-    const controller = new AbortController()
-    const signals = [controller.signal, ...this.#signals(options)]
-    const isClosed = () => signals.some((signal) => signal?.aborted)
-    const files = new LiveFiles(controller)
-    const start = () => applyEvents(watchEvents(this.#transport, glob, signals, report), files)
-    /** @param {Omit<api.Snapshot, 'files'>} step */
-    const notify = async (step) => onChange?.({ ...step, files: new Map(files) })
+  follow(glob, options = {}) {
+    return this.#call(() =>
+      followFiles(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['onChange', 'signal'])),
+    )
+  }
 
-    let steps = start()
-    const first = await steps.next()
-    const keepUp = async () => {
-      if (first.value) await notify(first.value).catch(report)
-      // Even an error such as a missing permission may be corrected later.
-      for (; !isClosed(); steps = start()) {
-        try {
-          for await (const step of steps) if (step.changed.length > 0) await notify(step).catch(report)
-        } catch (error) {
-          if (!isClosed()) report(error)
-          await sleep(this.#transport.timeout, signals).catch(noop)
-        }
-      }
-    }
-    keepUp()
-    return files
+  /** @type {api.Client['followService']} */
+  followService(name, options = {}) {
+    return this.#call(() => followService(this.#owner, name, checkOptions(options, ['onChange', 'signal'])))
+  }
+
+  /** @type {api.Client['followLeader']} */
+  followLeader(name, options = {}) {
+    return this.#call(() => followLeader(this.#owner, name, checkOptions(options, ['onChange', 'signal'])))
   }
 
   /**
@@ -211,13 +243,14 @@ export class Client {
    * @param {any[]} rest
    * @returns {Promise<any>}
    */
-  async lock(name, ...rest) {
-    const [options = {}, callback] = typeof rest[0] === 'function' ? [{}, rest[0]] : rest
-    const { mode, limit, why } = checkOptions(options, ['mode', 'limit', 'why', 'wait', 'signal'])
-    if (![undefined, 'read', 'write'].includes(mode)) throw new TypeError(`mode must be read or write, not ${mode}`)
-    if (limit !== undefined) checkInteger(limit, 'limit', 1)
-    const lock = await Lock.acquire(this.#owner, name, { mode, limit, why }, options)
-    return callback ? hold(lock, callback) : lock
+  lock(name, ...rest) {
+    return this.#call(async () => {
+      const [options, callback] = optionsAndCallback(rest)
+      const { mode, limit, why } = checkOptions(options, ['mode', 'limit', 'why', 'wait', 'signal'])
+      if (mode && limit && limit > 1) throw new TypeError("a read-write lock can't have a limit: omit mode or limit")
+      const lock = await Lock.acquire(this.#owner, name, { mode, limit, why }, options)
+      return callback ? hold(lock, callback) : lock
+    })
   }
 
   /**
@@ -226,47 +259,47 @@ export class Client {
    * @param {any[]} rest
    * @returns {Promise<any>}
    */
-  async lead(name, value, ...rest) {
-    const [options = {}, callback] = typeof rest[0] === 'function' ? [{}, rest[0]] : rest
-    const fields = { mode: 'election', value: checkString(value, 'value') }
-    const lock = await Lock.acquire(this.#owner, name, fields, checkOptions(options, ['wait', 'signal']))
-    return callback ? hold(lock, callback) : lock
+  lead(name, value, ...rest) {
+    return this.#call(async () => {
+      const fields = { mode: 'election', value: checkString(value, 'value') }
+      const [options, callback] = optionsAndCallback(rest)
+      const lock = await Lock.acquire(this.#owner, name, fields, checkOptions(options, ['wait', 'signal']))
+      return callback ? hold(lock, callback) : lock
+    })
   }
 
   /** @type {api.Client['leader']} */
-  async leader(name, options = {}) {
-    const file = await this.get(`/lock/${checkString(name, 'name')}/val`, checkOptions(options, ['signal']))
-    return file && (Object(file.json()).value ?? '')
+  leader(name, options = {}) {
+    return this.#call(async () => {
+      const file = await this.#get(leaderPath(name), this.#limits(checkOptions(options, ['signal'])))
+      return file && (Object(file.json()).value ?? '')
+    })
   }
 
   /** @type {api.Client['join']} */
-  async join(name, addr, options = {}) {
-    const { meta, signal } = checkOptions(options, ['meta', 'signal'])
-    return new Registration(this.#owner, name, { addr: checkString(addr, 'addr'), meta: { ...meta } }).join(signal)
+  join(name, addr, options = {}) {
+    return this.#call(() => {
+      const { meta, signal } = checkOptions(options, ['meta', 'signal'])
+      const entries = entriesOf(meta ?? {}, 'meta').filter(([, text]) => text != null)
+      for (const [key, text] of entries) checkString(text, `meta.${key}`)
+      const fields = { addr: checkString(addr, 'addr'), meta: Object.fromEntries(entries) }
+      return new Registration(this.#owner, name, fields).join(signal)
+    })
   }
 
   /** @type {api.Client['members']} */
-  async members(name, options = {}) {
-    const signals = this.#signals(checkOptions(options, ['signal']))
-    /** @type {{ instances: { addr: string, meta?: Record<string, string> }[] }} */
-    const { instances } = (await this.#transport.request({ route: nameRoute('services', name), signals })).json()
-    return instances.map(({ addr, meta = {} }) => ({ addr, meta }))
+  members(name, options = {}) {
+    return this.#call(async () => {
+      const call = { route: nameRoute('services', name), ...this.#limits(checkOptions(options, ['signal'])) }
+      /** @type {{ instances: { addr: string, meta?: Record<string, string> }[] }} */
+      const { instances } = (await this.#transport.read(call)).json()
+      return instances.map(({ addr, meta = {} }) => ({ addr, meta }))
+    })
   }
 
-  async #currentSession() {
-    if (this.#session?.alive) return this.#session
-    this.#opening ??= new Session(this.#transport, this.#ttl, this.#owner.report)
-      .open(this.#closed.signal)
-      .then((session) => (this.#session = session))
-      .finally(() => (this.#opening = undefined))
-    return this.#opening
-  }
-
-  async close() {
+  close() {
     this.#closed.abort(new DoozerError('the client is closed', { code: 'CLOSED' }))
-    if (this.#opening) await this.#opening.catch(noop)
-    await this.#session?.close(new LockLostError('the client was closed, which released its locks', { code: 'CLOSED' }))
-    this.#transport.close()
+    return (this.#closing ??= this.#owner.sessions.close().then(() => this.#transport.close()))
   }
 
   [Symbol.asyncDispose]() {

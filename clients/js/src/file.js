@@ -1,5 +1,7 @@
 // Files and their values.
 
+import { classOf } from './runtime.js'
+
 /** @import * as api from '../doozer.js' */
 
 export const encoder = new TextEncoder()
@@ -57,11 +59,11 @@ export const sameFile = (a, b) =>
  */
 export function toBytes(value) {
   if (value instanceof StoredFile) return toBytes(value.value)
-  if (value instanceof ArrayBuffer) return new Uint8Array(value.slice(0))
+  if (classOf(value) === 'ArrayBuffer') return new Uint8Array(Object(value)).slice()
   if (ArrayBuffer.isView(value)) return new Uint8Array(value.buffer, value.byteOffset, value.byteLength).slice()
   if (typeof value === 'string' || typeof value === 'bigint') return encoder.encode(String(value))
   // JSON.stringify would turn these into null, {} or nothing.
-  const type = typeof value === 'number' ? String(value) : Object.prototype.toString.call(value).slice(8, -1)
+  const type = typeof value === 'number' ? String(value) : classOf(value)
   const json = JSON.stringify(value)
   if (json === undefined || (json === 'null' && value !== null) || (json === '{}' && type !== 'Object')) {
     throw new TypeError(`can't store ${type}: use a string, bytes, or a value that JSON can represent`)

@@ -5,12 +5,29 @@ import { nodejs } from './runtime.js'
 /** @param {string} path */
 export const isFile = (path) => nodejs?.getBuiltinModule('node:fs').statSync(path, { throwIfNoEntry: false })?.isFile()
 
+/**
+ * Reads a text file as the Go package internal/usertext does. Editors and shells on Windows may save a byte-order mark,
+ * UTF-16 and CR LF. UTF-16 without a mark is recognized by a first character that is ASCII.
+ * @param {string} path
+ */
+function readText(path) {
+  const bytes = nodejs?.getBuiltinModule('node:fs').readFileSync(path)
+  if (!bytes) return ''
+  const head = bytes.toString('hex', 0, 4)
+  if (/^(fffe0000|0000feff|..000000|000000..)/.test(head)) throw new TypeError(`${path} is UTF-32: save it as UTF-8`)
+  const isBigEndian = /^(feff|00)/.test(head)
+  const isUtf16 = isBigEndian || /^(fffe|..00)/.test(head)
+  if (isUtf16 && bytes.length % 2 !== 0) throw new TypeError(`${path} is UTF-16, but truncated: copy the whole file`)
+  const text = (isBigEndian ? bytes.swap16() : bytes).toString(isUtf16 ? 'utf16le' : 'utf8')
+  return text.replace(/^\ufeff/, '').replace(/\r\n?/g, '\n')
+}
+
 /** @param {string} path */
-function readPem(path) {
+export function readPem(path) {
   if (path.includes('-----BEGIN')) throw new TypeError("this is the content of a key file: pass the file's path")
-  const text = nodejs?.getBuiltinModule('node:fs').readFileSync(path, 'utf8') ?? ''
+  const text = readText(path)
   if (!text.includes('-----BEGIN')) throw new TypeError(`${path} is not a key file or certificate`)
-  return text.replace(/^\ufeff/, '')
+  return text
 }
 
 /**
@@ -31,7 +48,7 @@ function readCredentials({ key, ca }) {
  */
 export function settingIn(key, name) {
   const header = isFile(key) ? readPem(key).split('-----BEGIN')[0] : ''
-  return header.match(new RegExp(`^${name}\\s+(\\S+)`, 'm'))?.[1]
+  return header.match(new RegExp(`^[ \\t]*${name}\\s+(\\S+)`, 'm'))?.[1]
 }
 
 /**

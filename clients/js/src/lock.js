@@ -1,31 +1,20 @@
 // Locks and elections.
 
 import { checkOptions, checkString, entriesOf, nameRoute, requiredRev } from './arguments.js'
-import { BusyError, ConflictError, hasCode, LockLostError, NotFoundError, UnavailableError } from './errors.js'
-import { leavePlace, Place } from './place.js'
-import {
-  backoff,
-  Deadline,
-  MAX_TIMER,
-  noop,
-  onAbort,
-  sharedController,
-  sleep,
-  throwIfAborted,
-  waitFor,
-} from './time.js'
+import { BusyError, ConflictError, hasCode, LockLostError, NotFoundError } from './errors.js'
+import { Place } from './place.js'
+import { nodejs, noop } from './runtime.js'
+import { backoff, Deadline, MAX_TIMER, onAbort, sleep, throwIfAborted } from './time.js'
 
 /** @import * as api from '../doozer.js' */
-/** @import { Owner } from './place.js' */
-
-const LOCK_POLL = 5000 // how long a node holds a waiter's request; this bounds the delay that a hanging node causes
+/** @import { Owner } from './client.js' */
 
 /** @implements {api.Lock} */
 export class Lock {
   #owner
   #place
   #path
-  #controller = sharedController()
+  #controller = new AbortController()
   #stopListening
   #released = false
 
@@ -41,42 +30,36 @@ export class Lock {
     this.#owner = owner
     this.#place = place
     this.#path = path
+    // The holder may pass the signal to any number of calls.
+    nodejs?.getBuiltinModule('node:events').setMaxListeners(0, this.signal)
     this.#stopListening = onAbort([place.session.signal], (reason) => this.#controller.abort(reason))
   }
 
   /**
-   * Joins the queue and waits. After a lost session it joins again, at the end.
+   * Joins the queue and waits. After a lost session it joins again, at the end. The call has its timeout to join the
+   * queue. From then on it also has the time of its wait, so it can outlast outages.
    * @param {Owner} owner
    * @param {string} name
    * @param {object} fields
    * @param {api.LeadOptions} options
    */
-  static async acquire(owner, name, fields, { wait = Infinity, signal }) {
-    if (typeof wait !== 'number' || !(wait >= 0)) throw new TypeError(`wait must be milliseconds from 0, not ${wait}`)
-    const [route, deadline, signals] = [nameRoute('locks', name), new Deadline(wait), [signal, owner.closed]]
-    const lastTry = new Deadline(wait + owner.timeout)
+  static async acquire(owner, name, fields, options) {
+    const [route, signals] = [nameRoute('locks', name), [options.signal, owner.closed]]
+    const [wait, timeout] = [new Deadline(options.wait ?? Infinity), owner.transport.startTimeout()]
     for (let hasQueued = false; ;) {
-      throwIfAborted(signals)
-      let place
+      const place = new Place(await owner.sessions.current(signals, timeout), route)
       try {
-        place = new Place(await waitFor(owner.session(), signals), route)
-        let entry = await waitFor(place.take(fields), signals, owner.timeout)
+        let entry = await place.take(fields, signals, timeout)
+        if (!hasQueued) timeout.postpone(wait.remaining)
         hasQueued = true
-        while (!entry.held) {
-          if (deadline.passed) throw new BusyError(`the lock ${name} is held by another client`)
-          entry = await place.poll(Math.min(deadline.remaining, LOCK_POLL), signals).catch((error) => {
-            if (error instanceof UnavailableError && !deadline.passed) return { held: false }
-            throw error
-          })
-        }
+        if (!entry.held && !wait.passed) entry = await place.waitForLock(wait, signals, timeout)
+        if (!entry.held) throw new BusyError(`the lock ${name} is held by another client`)
         return new Lock(owner, name, place, entry)
       } catch (error) {
-        if (place && error instanceof BusyError) await leavePlace(place, owner)
-        else place?.leave()
+        await place.leave(error instanceof BusyError ? timeout : undefined)
         throwIfAborted(signals)
         const lostPlace = error instanceof LockLostError || (error instanceof NotFoundError && error.path)
-        const mayWait = hasQueued && error instanceof UnavailableError && !deadline.passed
-        if ((!lostPlace && !mayWait) || lastTry.passed) throw error
+        if (!lostPlace) throw error
         await sleep(backoff(0), signals)
       }
     }
@@ -99,31 +82,36 @@ export class Lock {
   }
 
   /** @type {api.Lock['txn']} */
-  async txn(transaction, options) {
-    if (!this.held) throw this.#released ? new LockLostError(`the lock ${this.name} was released`) : this.signal.reason
-    const { unchanged = {} } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
-    const fenced = Object.fromEntries([[this.#path, this.token], ...entriesOf(unchanged)])
-    try {
-      return await this.#owner.txn({ ...transaction, unchanged: fenced }, options)
-    } catch (cause) {
-      if (!(cause instanceof ConflictError && cause.path === this.#path)) throw cause
-      const error = new LockLostError(`the lock ${this.name} is lost, so the store rejected the write`, { cause })
-      this.#controller.abort(error)
-      throw error
-    }
+  txn(transaction, options) {
+    return this.#owner.call(async () => {
+      const { unchanged = {} } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
+      const fenced = Object.fromEntries([[this.#path, this.token], ...entriesOf(unchanged, 'unchanged')])
+      if (!this.held)
+        throw this.#released ? new LockLostError(`the lock ${this.name} was released`) : this.signal.reason
+      try {
+        return await this.#owner.txn({ ...transaction, unchanged: fenced }, options)
+      } catch (cause) {
+        if (!(cause instanceof ConflictError && cause.path === this.#path)) throw cause
+        const error = new LockLostError(`the lock ${this.name} is lost, so the store rejected the write`, { cause })
+        this.#controller.abort(error)
+        throw error
+      }
+    })
   }
 
-  async release() {
-    if (this.#released) return
-    const loss = this.held ? undefined : this.signal.reason
-    this.#released = true
-    this.#stopListening()
-    this.#controller.abort()
-    await leavePlace(this.#place, this.#owner)
-    if (loss) throw loss
-    // The response to the release may be the first sign that the session had expired.
-    const { reason } = this.#place.session.signal
-    if (hasCode(reason, 'NOENT')) throw reason
+  release() {
+    return this.#owner.call(async () => {
+      if (this.#released) return
+      const loss = this.held ? undefined : this.signal.reason
+      this.#released = true
+      this.#stopListening()
+      this.#controller.abort()
+      await this.#place.leave(this.#owner.transport.startTimeout())
+      if (loss) throw loss
+      // The response to the release may be the first sign that the session had expired.
+      const { reason } = this.#place.session.signal
+      if (hasCode(reason, 'NOENT')) throw reason
+    })
   }
 
   [Symbol.asyncDispose]() {
@@ -132,19 +120,25 @@ export class Lock {
 }
 
 /**
- * Calls the callback with a lock and then releases it.
+ * Calls the callback with a lock and then releases it. After a loss it rejects with a LockLostError, whatever the
+ * callback has thrown: most functions turn an aborted signal into an error of their own.
  * @param {Lock} lock
  * @param {(lock: Lock) => unknown} callback
  */
 export async function hold(lock, callback) {
   // The callback may only wait for the signal, which does not keep Node.js running.
   const keepAlive = setInterval(noop, MAX_TIMER)
+  let result
   try {
-    const result = await callback(lock)
-    await lock.release()
-    return result
+    result = await callback(lock)
+  } catch (cause) {
+    await lock.release().catch((loss) => {
+      if (loss !== cause) throw new LockLostError(loss.message, { code: loss.code, cause })
+    })
+    throw cause
   } finally {
     clearInterval(keepAlive)
-    await lock.release().catch(noop) // the callback's error says more
   }
+  await lock.release()
+  return result
 }

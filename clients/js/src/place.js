@@ -1,26 +1,18 @@
 // What locks and registrations have in common.
 
-import { noop, waitFor } from './time.js'
+import { Deadline, waitFor } from './time.js'
 
-/** @import * as api from '../doozer.js' */
 /** @import { Session } from './session.js' */
-/** @import { Signals } from './time.js' */
+/** @import { Signals, Timeout } from './time.js' */
 
-/**
- * What locks and registrations need from their client.
- * @typedef {object} Owner
- * @property {() => Promise<Session>} session resolves to the current session, which it opens if necessary
- * @property {(transaction: api.Transaction, options?: api.UpdateOptions) => Promise<number>} txn
- * @property {(error: unknown) => void} report
- * @property {AbortSignal} closed
- * @property {number} timeout
- */
+const LOCK_POLL = 5000 // how long a node holds a waiter's request; this bounds the delay that a hanging node causes
 
 /** A position of a session in the queue of a lock, or an instance of a service. */
 export class Place {
   #route
   #number
-  #confirmed = false
+  /** @type {'new' | 'sent' | 'confirmed'} */
+  #state = 'new'
 
   /**
    * @param {Session} session
@@ -32,35 +24,60 @@ export class Place {
     this.#number = session.nextPlace()
   }
 
-  /** @param {object} fields */
-  async take(fields) {
-    const reply = await this.session.change('PUT', this.#route, { ...fields, place: this.#number })
-    this.#confirmed = true
-    return reply
+  /**
+   * Takes the place. If that fails, the caller must still leave it.
+   * @param {object} fields
+   * @param {Signals} signals
+   * @param {Timeout} timeout
+   */
+  take(fields, signals, timeout) {
+    const { session } = this
+    const send = async () => {
+      this.#state = 'sent'
+      const reply = await session.change('PUT', this.#route, { ...fields, place: this.#number })
+      this.#state = 'confirmed'
+      return reply
+    }
+    return timeout.waitFor(session.changes.run(send, [...signals, session.signal], timeout), signals)
   }
 
   /**
-   * @param {number} duration
+   * Waits until the place holds its lock or the wait is over, and returns its state.
+   *
+   * Of a session's places in one queue, no later one can get the lock before the first. So only the first asks a node,
+   * and any number of waiters needs one connection. A place whose wait is over asks once more.
+   * @param {Deadline} wait
    * @param {Signals} signals
+   * @param {Timeout} timeout
    */
-  poll(duration, signals) {
-    return this.session.poll(this.#route, this.#number, duration, signals)
+  waitForLock(wait, signals, timeout) {
+    const { session } = this
+    return session.waiters.use(this.#route, async (queue) => {
+      const leave = await queue.enter([...signals, session.signal], wait)
+      try {
+        for (;;) {
+          const duration = new Deadline(Math.min(wait.remaining, LOCK_POLL))
+          const entry = await session.poll(this.#route, this.#number, duration, { signals, timeout })
+          if (entry.held || wait.passed) return entry
+        }
+      } finally {
+        leave?.()
+      }
+    })
   }
 
-  /** Settles when the place is gone or the session has ended. It never rejects. */
-  async leave() {
-    try {
-      await this.session.change('DELETE', this.#route, { place: this.#number })
-    } catch (error) {
+  /**
+   * Leaves the place. It resolves when the place is gone, the session has ended, or the timeout has passed. In the last
+   * case, and without a timeout, the request continues in the background.
+   * @param {Timeout} [timeout]
+   */
+  async leave(timeout) {
+    const { session } = this
+    const send = async () => this.#state !== 'new' && session.change('DELETE', this.#route, { place: this.#number })
+    const left = session.changes.run(send, [session.signal], timeout, { patient: true }).catch((error) => {
       // Only the end of the session can free the place now.
-      if (this.#confirmed) this.session.lose(/** @type {Error} */ (error))
-    }
+      if (this.#state === 'confirmed') session.lose(error)
+    })
+    if (timeout) await waitFor(left, [], timeout)
   }
 }
-
-/**
- * Waits until a place is gone, but leaves it to the background during an outage.
- * @param {Place} place
- * @param {Owner} owner
- */
-export const leavePlace = (place, owner) => waitFor(place.leave(), [], owner.timeout).catch(noop)

@@ -2,11 +2,12 @@
 
 import { nameRoute } from './arguments.js'
 import { hasCode, LockLostError } from './errors.js'
-import { leavePlace, Place } from './place.js'
-import { backoff, noop, onAbort, sleep, throwIfAborted, waitFor } from './time.js'
+import { Place } from './place.js'
+import { noop } from './runtime.js'
+import { backoff, isAborted, onAbort, sleep } from './time.js'
 
 /** @import * as api from '../doozer.js' */
-/** @import { Owner } from './place.js' */
+/** @import { Owner } from './client.js' */
 
 const RECOVERY_DELAY = 1000 // before background work starts again after an error
 
@@ -34,12 +35,12 @@ export class Registration {
   /** @param {AbortSignal} [signal] */
   async join(signal) {
     const signals = [signal, this.#left.signal, this.#owner.closed]
+    const timeout = this.#owner.transport.startTimeout()
     for (;;) {
-      throwIfAborted(signals)
-      const place = new Place(await waitFor(this.#owner.session(), signals), this.#route)
+      const place = new Place(await this.#owner.sessions.current(signals, timeout), this.#route)
       try {
         this.#place = place
-        await waitFor(place.take(this.#fields), signals, this.#owner.timeout)
+        await place.take(this.#fields, signals, timeout)
         this.#stopListening = onAbort([place.session.signal], (reason) => hasCode(reason, 'CLOSED') || this.#rejoin())
         return this
       } catch (error) {
@@ -52,12 +53,12 @@ export class Registration {
 
   async #rejoin() {
     const signals = [this.#left.signal, this.#owner.closed]
-    while (!signals.some((signal) => signal.aborted)) {
+    while (!isAborted(signals)) {
       try {
         await this.join()
         return
       } catch (error) {
-        if (!signals.some((signal) => signal.aborted)) this.#owner.report(error)
+        if (!isAborted(signals)) this.#owner.report(error)
         await sleep(RECOVERY_DELAY, signals, { ref: false }).catch(noop)
       }
     }
@@ -67,7 +68,7 @@ export class Registration {
     if (this.#left.signal.aborted) return
     this.#left.abort()
     this.#stopListening()
-    if (this.#place) await leavePlace(this.#place, this.#owner)
+    await this.#place?.leave(this.#owner.transport.startTimeout())
   }
 
   [Symbol.asyncDispose]() {

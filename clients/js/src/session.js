@@ -1,12 +1,12 @@
 // Sessions, which own locks and registrations. docs/http-locks.md specifies the protocol.
 
-import { DoozerError, LockLostError, NotFoundError } from './errors.js'
-import { Queue } from './queue.js'
-import { nodejs } from './runtime.js'
-import { Deadline, noop, now, sharedController } from './time.js'
-import { ATTEMPT_TIMEOUT, jsonBody } from './transport.js'
+import { DoozerError, LockLostError, NotFoundError, UnavailableError } from './errors.js'
+import { Queue, Queues } from './queue.js'
+import { nodejs, noop } from './runtime.js'
+import { Deadline, now, throwIfAborted } from './time.js'
+import { jsonBody } from './transport.js'
 
-/** @import { Signals } from './time.js' */
+/** @import { Instant, Signals, Timeout } from './time.js' */
 /** @import { Call, Transport } from './transport.js' */
 
 const MAX_MARKS = 16 // unconfirmed requests of a session that fit into a URL
@@ -57,12 +57,15 @@ export class Session {
   #id = ''
   /** Marks of the last request that succeeded, and of all requests since. */
   #marks = [randomMark()]
-  #queue = new Queue()
+  /** Requests that change something run in this queue, because each lists the marks of the earlier ones. */
+  changes = new Queue()
+  /** The places that wait for a lock, by its route. */
+  waiters = new Queues()
   #deadline = new Deadline(0)
   #nextHeartbeat = new Deadline(0)
   /** @type {NodeJS.Timeout | undefined} */
   #timer
-  #ended = sharedController()
+  #ended = new AbortController()
   #deleted = Promise.resolve()
   #places = 0
 
@@ -84,9 +87,8 @@ export class Session {
     const host = nodejs?.getBuiltinModule('node:os').hostname()
     const body = jsonBody({ ttl_ms: this.#ttl, mark: this.#marks[0], who, host })
     const sent = now()
-    const reply = (
-      await this.#transport.request({ method: 'POST', route: '/v1/sessions', ...body, signals: [signal] })
-    ).json()
+    const call = { method: 'POST', route: '/v1/sessions', ...body, signals: [signal] }
+    const reply = (await this.#transport.request({ ...call, timeout: this.#transport.startTimeout() })).json()
     this.#id = reply.session
     closeOnExit(this)
     this.#renew(sent, reply.lasts_ms)
@@ -110,17 +112,19 @@ export class Session {
   }
 
   /**
-   * Sends a request that changes something, after all earlier ones. It is repeated while the session is alive.
-   * So a release always follows its acquisition, and is never given up.
+   * Sends a request that changes something. The caller has its turn in `changes`. The request is repeated while the
+   * session is alive, so a release always follows its acquisition, and is never given up.
    * @param {'PUT' | 'DELETE'} method
    * @param {string} route
    * @param {object} [fields]
    */
-  change(method, route, fields) {
-    return this.#queue.run(async () => {
-      if (this.#marks.length > MAX_MARKS) await this.#send('PUT', `/v1/sessions/${this.#id}`)
-      return this.#send(method, route, { ...fields, session: this.#id })
-    })
+  async change(method, route, fields) {
+    if (this.#marks.length > MAX_MARKS) await this.#heartbeat()
+    return this.#send(method, route, { ...fields, session: this.#id })
+  }
+
+  #heartbeat() {
+    return this.#send('PUT', `/v1/sessions/${this.#id}`)
   }
 
   /**
@@ -133,36 +137,39 @@ export class Session {
     this.#marks = [...after, mark]
     const all = { ...fields, mark, after }
     const sent = now() // a retry may return the result of the first attempt
-    const reply = await this.#request({
-      method,
-      route,
-      ...(method === 'PUT' ? jsonBody(all) : { query: all }),
-      signals: [],
-      deadline: new Deadline(Infinity),
-      times: this.#times,
-    })
+    const call = { method, route, ...(method === 'PUT' ? jsonBody(all) : { query: all }), times: this.#times }
+    const timeout = this.#transport.startTimeout(Infinity)
+    const reply = await this.#receive(this.#transport.request({ ...call, signals: [this.signal], timeout }))
     this.#marks = [mark]
     this.#renew(sent, reply.lasts_ms)
     return reply
   }
 
   /**
-   * Waits until a place holds its lock.
+   * Returns the state of a place when it holds its lock, or when the wait is over.
    * @param {string} route
    * @param {number} place
-   * @param {number} duration
-   * @param {Signals} signals
+   * @param {Deadline} wait
+   * @param {Pick<Call, 'signals' | 'timeout'>} limits
    */
-  poll(route, place, duration, signals) {
-    const query = { session: this.#id, place, wait_ms: Math.ceil(duration) }
-    const deadline = new Deadline(duration + this.#transport.timeout)
-    return this.#request({ route, query, signals, deadline, patience: duration + ATTEMPT_TIMEOUT })
+  poll(route, place, wait, { signals, timeout }) {
+    const query = {
+      session: this.#id,
+      place,
+      // Each attempt asks for the rest of the wait.
+      get wait_ms() {
+        return Math.ceil(wait.remaining)
+      },
+    }
+    const call = { route, query, wait: wait.duration, signals: [this.signal, ...signals], timeout }
+    // A request that waits must not hold up reads.
+    return this.#receive(wait.passed ? this.#transport.read(call) : this.#transport.request(call))
   }
 
-  /** @param {Call} call */
-  async #request(call) {
+  /** @param {ReturnType<Transport['request']>} request */
+  async #receive(request) {
     try {
-      const reply = await this.#transport.request({ ...call, signals: [this.signal, ...call.signals] })
+      const reply = await request
       if (this.alive) return reply.json()
     } catch (error) {
       if (!(error instanceof NotFoundError && error.path === `/session/${this.#id}`)) throw error
@@ -172,7 +179,7 @@ export class Session {
   }
 
   /**
-   * @param {ReturnType<typeof now>} sent
+   * @param {Instant} sent
    * @param {number} lasts
    */
   #renew(sent, lasts) {
@@ -185,8 +192,8 @@ export class Session {
     clearTimeout(this.#timer)
     if (!this.alive) return
     // A pending request is a heartbeat already.
-    if (this.#nextHeartbeat.passed && this.#queue.size === 0) {
-      this.#queue.run(() => this.#send('PUT', `/v1/sessions/${this.#id}`)).catch((error) => this.lose(error))
+    if (this.#nextHeartbeat.passed && this.changes.size === 0) {
+      this.changes.run(() => this.#heartbeat(), []).catch((error) => this.lose(error))
     }
     // Timers stand still while the machine is suspended, so none may be long.
     const delay = Math.min(this.#deadline.remaining, this.#nextHeartbeat.remaining || this.#times.retry, 1000)
@@ -212,8 +219,51 @@ export class Session {
     clearTimeout(this.#timer)
     openSessions.delete(this)
     this.#ended.abort(reason)
-    const deadline = new Deadline(Math.min(this.#transport.timeout, this.#ttl))
-    const call = { method: 'DELETE', route: `/v1/sessions/${this.#id}`, signals: [], deadline }
+    const timeout = this.#transport.startTimeout(Math.min(this.#transport.timeout, this.#ttl))
+    const call = { method: 'DELETE', route: `/v1/sessions/${this.#id}`, signals: [], timeout }
     return (this.#deleted = this.#transport.request(call).then(noop, noop)) // otherwise it expires
+  }
+}
+
+/** The session of a client. It is opened when a call needs it, and again after it was lost. */
+export class Sessions {
+  #open
+  /** @type {Session | undefined} */
+  #session
+  /** @type {Promise<Session> | undefined} */
+  #opening
+
+  /**
+   * @param {Transport} transport
+   * @param {number} ttl
+   * @param {(error: unknown) => void} report
+   * @param {AbortSignal} closed
+   */
+  constructor(transport, ttl, report, closed) {
+    this.#open = () => new Session(transport, ttl, report).open(closed)
+  }
+
+  /**
+   * @param {Signals} signals
+   * @param {Timeout} timeout
+   */
+  async current(signals, timeout) {
+    for (;;) {
+      throwIfAborted(signals)
+      if (timeout.passed) throw timeout.error()
+      if (this.#session?.alive) return this.#session
+      this.#opening ??= this.#open()
+        .then((session) => (this.#session = session))
+        .finally(() => (this.#opening = undefined))
+      // An earlier call may have begun to open the session, with an earlier timeout.
+      await timeout.waitFor(this.#opening, signals).catch((error) => {
+        if (!(error instanceof UnavailableError)) throw error
+      })
+    }
+  }
+
+  async close() {
+    if (this.#opening) await this.#opening.catch(noop)
+    await this.#session?.close(new LockLostError('the client was closed, which released its locks', { code: 'CLOSED' }))
   }
 }

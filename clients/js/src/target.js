@@ -2,7 +2,7 @@
 
 import { checkString } from './arguments.js'
 import { isFile, settingIn } from './keys.js'
-import { nodejs } from './runtime.js'
+import { classOf, nodejs } from './runtime.js'
 
 /** @typedef {{ url: string, mayBePlain?: boolean }} Endpoint */
 
@@ -12,8 +12,9 @@ import { nodejs } from './runtime.js'
  * @returns {[string[], string?, string?]}
  */
 export function splitUri(uri) {
-  if (Array.isArray(uri)) return [uri.map(String)]
-  const text = uri instanceof URL ? uri.href : checkString(uri, 'uri')
+  const textOf = (/** @type {unknown} */ url) => (classOf(url) === 'URL' ? String(url) : checkString(url, 'a URL'))
+  if (Array.isArray(uri)) return [uri.map(textOf)]
+  const text = textOf(uri)
   if (text.startsWith('doozer:?')) {
     const query = new URLSearchParams(text.slice('doozer:?'.length))
     const unsupported = [...query.keys()].find((name) => !['ca', 'key', 'stay'].includes(name))

@@ -1,12 +1,18 @@
 // Deadlines, waits and cancellation. All times are in milliseconds.
 
-import { UnavailableError } from './errors.js'
-import { nodejs } from './runtime.js'
+import { noop } from './runtime.js'
+
+/** @import { Queue } from './queue.js' */
 
 export const MAX_TIMER = 2 ** 31 - 1 // setTimeout fires at once beyond this
 
+/** @typedef {{ monotonic: number, wall: number }} Instant */
+
 /** Reads both clocks: the monotonic one may stand still while the machine is suspended, and the other can be set. */
 export const now = () => ({ monotonic: performance.now(), wall: Date.now() })
+
+/** @param {Instant} start */
+export const since = (start) => Math.max(performance.now() - start.monotonic, Date.now() - start.wall)
 
 /** A moment that has passed as soon as one of the clocks says so. */
 export class Deadline {
@@ -17,8 +23,7 @@ export class Deadline {
   }
 
   get remaining() {
-    const elapsed = Math.max(performance.now() - this.start.monotonic, Date.now() - this.start.wall)
-    return Math.max(0, this.duration - elapsed)
+    return Math.max(0, this.duration - since(this.start))
   }
 
   get passed() {
@@ -26,20 +31,78 @@ export class Deadline {
   }
 }
 
-export const noop = () => {}
+/**
+ * The deadline of a call, which all of its steps share. It counts from the moment of the call. While the call waits in
+ * a queue, it starts again whenever the store serves another call of that queue. So a burst of any length succeeds on
+ * a healthy cluster, and in an outage all of its calls fail together.
+ */
+export class Timeout extends Deadline {
+  /** @type {Queue | undefined} */
+  #queue
 
-/** Returns a controller whose signal can have any number of listeners without a warning. */
-export function sharedController() {
-  const controller = new AbortController()
-  nodejs?.getBuiltinModule('node:events').setMaxListeners(0, controller.signal)
-  return controller
+  /**
+   * @param {number} duration
+   * @param {() => Error} error returns the error of a call that has timed out
+   */
+  constructor(duration, error) {
+    super(duration)
+    this.error = error
+  }
+
+  get remaining() {
+    this.#restart()
+    return super.remaining
+  }
+
+  /** @param {Queue | undefined} queue in which the call waits from now on */
+  waitIn(queue) {
+    this.#restart()
+    this.#queue = queue
+  }
+
+  #restart() {
+    const served = this.#queue?.lastServed
+    if (served && served.monotonic > this.start.monotonic) this.start = served
+  }
+
+  /** @param {number} duration */
+  postpone(duration) {
+    this.start = { monotonic: this.start.monotonic + duration, wall: this.start.wall + duration }
+  }
+
+  /**
+   * Like the function `waitFor`, but rejects when the timeout passes.
+   * @template T
+   * @param {Promise<T>} promise
+   * @param {Signals} signals
+   */
+  async waitFor(promise, signals) {
+    const result = await waitFor(promise, signals, this)
+    if (result === TIMED_OUT) throw this.error()
+    return result
+  }
 }
 
 /** @typedef {(AbortSignal | undefined)[]} Signals */
 
 /** @param {Signals} signals */
+export const isAborted = (signals) => signals.some((signal) => signal?.aborted)
+
+/** @param {Signals} signals */
 export function throwIfAborted(signals) {
   for (const signal of signals) signal?.throwIfAborted()
+}
+
+/**
+ * The listeners of each signal, which share one event listener. An EventTarget compares each new listener with all
+ * others, which is too slow for a burst of calls.
+ * @type {WeakMap<EventTarget, Set<() => void>>}
+ */
+const abortListeners = new WeakMap()
+
+/** @this {AbortSignal} */
+function dispatchAbort() {
+  for (const listener of [...(abortListeners.get(this) ?? [])]) listener()
 }
 
 /**
@@ -49,47 +112,60 @@ export function throwIfAborted(signals) {
  * @param {(reason: unknown) => void} listener
  */
 export function onAbort(signals, listener) {
+  const present = signals.filter((signal) => signal != null)
   const check = () => {
-    const aborted = signals.find((signal) => signal?.aborted)
+    const aborted = present.find((signal) => signal.aborted)
     if (aborted) listener(aborted.reason)
   }
-  for (const signal of signals) signal?.addEventListener('abort', check)
+  for (const signal of present) {
+    const listeners = abortListeners.get(signal) ?? new Set()
+    if (listeners.size === 0) signal.addEventListener('abort', dispatchAbort)
+    abortListeners.set(signal, listeners.add(check))
+  }
   check()
-  return () => signals.forEach((signal) => signal?.removeEventListener('abort', check))
+  return () => {
+    for (const signal of present) {
+      const listeners = abortListeners.get(signal)
+      if (listeners?.delete(check) && listeners.size === 0) signal.removeEventListener('abort', dispatchAbort)
+    }
+  }
 }
 
+export const TIMED_OUT = Symbol('timed out')
+
 /**
- * Waits for a promise until a signal aborts or the timeout passes. The work behind the promise continues.
+ * Waits for a promise until a signal aborts or the deadline passes. The work behind the promise continues.
  * @template T
  * @param {Promise<T>} promise
  * @param {Signals} signals
- * @returns {Promise<T>}
+ * @returns {Promise<T | typeof TIMED_OUT>}
  */
-export function waitFor(promise, signals, timeout = Infinity) {
-  let cleanUp = noop
+export function waitFor(promise, signals, deadline = new Deadline(Infinity), { ref = true } = {}) {
+  /** @type {NodeJS.Timeout | undefined} */
+  let timer
+  let stopListening = noop
   return new Promise((resolve, reject) => {
-    const expire = () => reject(new UnavailableError(`no node responded within ${timeout} ms`))
-    const timer = timeout <= MAX_TIMER ? setTimeout(expire, timeout) : undefined
-    const stopListening = onAbort(signals, reject)
-    cleanUp = () => {
-      clearTimeout(timer)
-      stopListening()
+    const setTimer = () => {
+      const delay = Math.min(Math.ceil(deadline.remaining), MAX_TIMER)
+      timer = setTimeout(() => (deadline.passed ? resolve(TIMED_OUT) : setTimer()), delay)
+      if (!ref) timer.unref?.()
     }
+    if (deadline.remaining < Infinity) setTimer()
+    stopListening = onAbort(signals, reject)
     promise.then(resolve, reject)
-  }).finally(() => cleanUp())
+  }).finally(() => {
+    clearTimeout(timer)
+    stopListening()
+  })
 }
 
 /**
  * @param {number} duration
  * @param {Signals} signals
+ * @param {{ ref?: boolean }} [options] without ref, the pause doesn't keep Node.js running
  */
-export async function sleep(duration, signals, { ref = true } = {}) {
-  /** @type {NodeJS.Timeout | undefined} */
-  let timer
-  const elapsed = new Promise((resolve) => (timer = setTimeout(resolve, duration)))
-  if (!ref) timer?.unref?.()
-  await waitFor(elapsed, signals).finally(() => clearTimeout(timer))
-}
+export const sleep = (duration, signals, options) =>
+  waitFor(new Promise(noop), signals, new Deadline(duration), options)
 
 /**
  * Returns a random delay that grows with the number of failures.

@@ -1,13 +1,12 @@
 // Watches.
 
-import { checkString } from './arguments.js'
 import { errorFromProblem, RetryableError, UnavailableError } from './errors.js'
 import { sameFile, StoredFile } from './file.js'
-import { Deadline, throwIfAborted } from './time.js'
+import { Deadline, isAborted, throwIfAborted, TIMED_OUT, waitFor } from './time.js'
 
 /** @import * as api from '../doozer.js' */
+/** @import { Owner } from './client.js' */
 /** @import { Signals } from './time.js' */
-/** @import { Transport } from './transport.js' */
 
 const WATCH_PROGRESS = 1000 // how often a node confirms that a watch is alive
 const WATCH_SILENCE = 3000 // then the watch moves to the next node
@@ -40,45 +39,46 @@ async function* parseEvents(chunks) {
 /**
  * Yields the events of a watch, and resumes it on another node after a failure. It gives up at the timeout only if it
  * has not begun.
- * @param {Transport} transport
+ * @param {Owner} owner
  * @param {string} glob
  * @param {Signals} signals
- * @param {(error: unknown) => void} report
  */
-export async function* watchEvents(transport, glob, signals, report) {
-  const query = { glob: checkString(glob, 'glob'), snapshot: true, store: true, progress_ms: WATCH_PROGRESS }
-  const retrier = transport.retrier(WATCH_SILENCE)
+export async function* watchEvents({ transport, report }, glob, signals) {
+  const query = { glob, snapshot: true, store: true, progress_ms: WATCH_PROGRESS }
+  const retrier = transport.retrier()
   let lastId = ''
-  let outage = new Deadline(transport.timeout)
+  let timeout = transport.startTimeout()
+  const patience = () => Math.min(retrier.patience(WATCH_SILENCE), lastId ? Infinity : timeout.remaining)
   for (;;) {
-    throwIfAborted(signals)
+    /** @type {Record<string, string>} */
+    const headers = lastId ? { 'last-event-id': lastId } : {}
+    const call = { route: '/v1/watch', query, headers, signals, timeout }
+    const started = await transport.startWatch(call, retrier).catch((cause) => {
+      if (!lastId || !(cause instanceof UnavailableError) || isAborted(signals)) throw cause
+      report(new UnavailableError(`the watch of ${glob} is out of date until a node responds`, { cause }))
+      timeout = transport.startTimeout(Infinity)
+    })
+    if (!started) continue
     try {
-      /** @type {Record<string, string>} */
-      const headers = lastId ? { 'last-event-id': lastId } : {}
-      const response = await retrier.attempt({ route: '/v1/watch', query, headers, signals })
-      for await (const event of parseEvents(response.chunks)) {
+      for await (const event of parseEvents(started.attempt.stream(started.response, signals, patience))) {
         if (event.type === 'problem') throw errorFromProblem(event.data)
         throwIfAborted(signals)
         yield event
         lastId = event.id ?? lastId
-        outage = new Deadline(transport.timeout)
+        timeout = transport.startTimeout()
         retrier.reset()
       }
       throw new RetryableError('the node ended the watch', {})
     } catch (error) {
-      await retrier.recover(error, signals)
-      if (!outage.passed) continue
-      if (!lastId) throw retrier.unavailable()
-      const cause = retrier.unavailable()
-      report(new UnavailableError(`the watch of ${glob} is out of date until a node responds`, { cause }))
-      outage = new Deadline(Infinity)
+      throwIfAborted(signals)
+      retrier.recover(error, started.attempt)
     }
   }
 }
 
 /**
  * Applies the events of a watch to files, and yields what each has changed.
- * @param {ReturnType<typeof watchEvents>} events
+ * @param {AsyncIterable<{ type: string, data: any }>} events
  * @param {Map<string, StoredFile>} files
  */
 export async function* applyEvents(events, files) {
@@ -110,23 +110,79 @@ export async function* applyEvents(events, files) {
 }
 
 /**
- * @extends {Map<string, StoredFile>}
- * @implements {api.LiveFiles}
+ * The iterator of `Client.watch`. Unlike a generator, it survives a timeout, and `return` ends a pending `next`.
+ * @implements {api.Watch}
  */
-export class LiveFiles extends Map {
-  #controller
+export class Watch {
+  #owner
+  #timeout
+  #snapshots
+  #stopped = new AbortController()
+  /**
+   * Results of the generator whose `next` has timed out. Later calls get them.
+   * @type {Promise<IteratorResult<api.Snapshot, void>>[]}
+   */
+  #unclaimed = []
 
-  /** @param {AbortController} controller */
-  constructor(controller) {
-    super()
-    this.#controller = controller
+  /**
+   * @param {Owner} owner
+   * @param {string} glob
+   * @param {api.WatchOptions} options
+   */
+  constructor(owner, glob, { timeout, signal }) {
+    this.#owner = owner
+    this.#timeout = timeout ?? Infinity
+    this.#snapshots = this.#generate(glob, [this.#stopped.signal, signal, owner.closed])
   }
 
-  close() {
-    this.#controller.abort()
+  /**
+   * @param {string} glob
+   * @param {Signals} signals
+   */
+  async *#generate(glob, signals) {
+    const files = new Map()
+    try {
+      for await (const step of applyEvents(watchEvents(this.#owner, glob, signals), files)) {
+        yield { ...step, files: new Map(files) }
+      }
+    } catch (error) {
+      if (!this.#stopped.signal.aborted) throw error
+    }
   }
 
-  [Symbol.dispose]() {
-    this.close()
+  async next() {
+    const pending = this.#unclaimed.shift() ?? this.#snapshots.next()
+    const result = await this.#owner.call(() => waitFor(pending, [], new Deadline(this.#timeout)))
+    if (result !== TIMED_OUT) return result
+    this.#unclaimed.push(pending)
+    throw new DOMException(`the watch had no change for ${this.#timeout} ms`, 'TimeoutError')
+  }
+
+  return() {
+    this.#stopped.abort()
+    this.#unclaimed = []
+    return this.#snapshots.return()
+  }
+
+  /**
+   * @param {unknown} error
+   * @returns {Promise<never>}
+   */
+  async throw(error) {
+    await this.return()
+    throw error
+  }
+
+  /** A loop doesn't call `return` after an error, so a timeout would leave the connection open. */
+  async *[Symbol.asyncIterator]() {
+    try {
+      for (let next; !(next = await this.next()).done;) yield next.value
+    } finally {
+      await this.return()
+    }
+  }
+
+  async [Symbol.asyncDispose]() {
+    await this.return()
   }
 }

@@ -27,14 +27,14 @@ export class Writer {
    * @returns {Promise<number>}
    */
   write(call) {
-    return this.#queue.run((deadline) => this.#send({ ...call, deadline }), call.signals, this.#transport.timeout)
+    return this.#queue.run(() => this.#send(call), call.signals, call.timeout)
   }
 
   /** @param {Call} call */
   async #send(call) {
     for (;;) {
       if (this.#stale.passed) {
-        const registration = { method: 'POST', route: '/v1/clients', signals: call.signals, deadline: call.deadline }
+        const registration = { method: 'POST', route: '/v1/clients', signals: call.signals, timeout: call.timeout }
         const { client, ttl_ms: ttl } = (await this.#transport.request(registration)).json()
         this.#clientId = client
         this.#sequence = 0

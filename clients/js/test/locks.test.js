@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { describe, it } from 'node:test'
+import { setTimeout } from 'node:timers/promises'
 import { ConflictError, LockLostError } from 'doozer'
 import { hang, problem, setUp, suspend, until } from './helpers.js'
 
@@ -37,6 +38,40 @@ describe('lock', () => {
     }
     await assert.rejects(store.lock(name, work), LockLostError)
     assert.ok(errors.at(-1) instanceof LockLostError)
+  })
+
+  it('rejects with a LockLostError whatever the loss makes the callback throw', async (t) => {
+    const { store, name } = setUp(t)
+    const work = (lock) => {
+      suspend(t, 600_000)
+      assert.equal(lock.held, false)
+      return setTimeout(60_000, null, { signal: lock.signal })
+    }
+    await assert.rejects(store.lock(name, work), (e) => e instanceof LockLostError && e.cause.name === 'AbortError')
+  })
+
+  it('rejects only after the caller of close has continued', async (t) => {
+    const { store, name, path } = setUp(t)
+    const events = []
+    const note = (call) => call.catch((error) => events.push(error.code))
+    const watch = store.watch(path)
+    await watch.next()
+    const calls = [store.lock(name, ({ signal }) => once(signal, 'abort')), store.lock(name), watch.next()].map(note)
+    await until(t, async () => (await entries(store, name)).length === 2)
+    await Promise.all([store.close().then(() => events.push('closed')), ...calls])
+    assert.deepEqual(events, ['closed', 'CLOSED', 'CLOSED', 'CLOSED'])
+  })
+
+  it('needs one connection for any number of waiters', async (t) => {
+    const send = t.mock.fn(fetch)
+    const { store, name } = setUp(t, { fetch: send })
+    const first = await store.lock(name)
+    const waiters = Array.from({ length: 5 }, () => store.lock(name, () => {}))
+    await until(t, async () => (await entries(store, name)).length === 6)
+    const places = send.mock.calls.flatMap((call) => call.arguments[0].match(/place=\d+&wait_ms/) ?? [])
+    assert.equal(new Set(places).size, 1)
+    await assert.rejects(store.lock(name, { wait: 20 }), { name: 'BusyError' })
+    await Promise.all([first.release(), ...waiters])
   })
 
   it('is lost after the machine was suspended', async (t) => {

@@ -1,6 +1,7 @@
 // TypeScript checks this use of the types. It is never run.
 
 import { Client, ConflictError, type Lock, type Member, type StoredFile } from 'doozer'
+import { startNode } from 'doozer/testing'
 
 await using store = new Client(['http://h1:8000', new URL('http://h2:8000')], { timeout: 5000, fetch })
 new Client({ key: '/etc/app.key' })
@@ -27,6 +28,18 @@ await fetch('/', { signal: lock.signal })
 await using registration = await store.join('web', 'h1:1', { meta: { zone: 'a' } })
 await registration.leave()
 ;(await store.members('web')) satisfies Member[]
+
+using web = await store.followService('web', { onChange: (instances) => instances[0]?.meta.zone })
+web.instances satisfies readonly Member[]
+using election = await store.followLeader('a', { onChange: (leader) => leader?.token })
+election.leader?.value satisfies string | undefined
+await using watch = store.watch('/a', { timeout: 1000 })
+watch satisfies AsyncGenerator<unknown, void, undefined>
+await watch.return(undefined)
+await watch.return()
+
+await using node = await startNode()
+new Client(node.url)
 
 // @ts-expect-error: the file may be missing
 file.text

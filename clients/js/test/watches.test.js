@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { describe, it } from 'node:test'
 import { DeniedError, UnavailableError } from 'doozer'
-import { problem, setUp, until } from './helpers.js'
+import { hang, problem, setUp, suspend, until } from './helpers.js'
 
 /** Returns a response with a complete snapshot, in chunks of one byte. */
 function snapshot(rev, files) {
@@ -28,6 +28,19 @@ describe('watch', () => {
     controller.abort()
     await assert.rejects(aborted, { name: 'AbortError' })
     await Promise.all([assert.rejects(closed, { code: 'CLOSED' }), store.close()])
+  })
+
+  it('closes its connection if a timeout ends a loop', async (t) => {
+    const send = t.mock.fn((url, init) => hang(init))
+    const { store, path } = setUp(t, { fetch: send })
+    const loop = async () => {
+      for await (const snapshot of store.watch(path, { timeout: 10 })) assert.fail(snapshot)
+    }
+    await assert.rejects(loop, { name: 'TimeoutError' })
+    assert.deepEqual(
+      send.mock.calls.map((call) => call.arguments[1].signal.aborted),
+      [true],
+    )
   })
 
   it('gives up if it never began', async (t) => {
@@ -73,5 +86,27 @@ describe('follow', () => {
     assert.ok(send.mock.calls.every((call) => call.arguments[1].signal.aborted))
     await store.set(path, 1)
     assert.deepEqual([files.size, errors], [0, []])
+  })
+})
+
+describe('followService', () => {
+  it('skips files that are no instances, and changes that leave the list as it is', async (t) => {
+    const { store, name } = setUp(t)
+    const lists = []
+    const service = await store.followService(name, { onChange: (list) => lists.push(list) })
+    const invalid = ['text', Uint8Array.of(0xff), null, { v: 2, addr: 'h:2' }, { v: 1 }, { v: 1, addr: 'h:3', meta: 1 }]
+    for (const value of invalid) await store.set(`/service/${name}/other`, value)
+    await store.set(`/service/${name}/manual`, { v: 1, addr: 'h:1' })
+    await until(t, () => service.instances.length > 0)
+    assert.deepEqual(lists, [[], [{ addr: 'h:1', meta: {} }]])
+  })
+
+  it('has an age that grows without news from a node', async (t) => {
+    const { store, name } = setUp(t)
+    const service = await store.followService(name)
+    service.close()
+    assert.ok(service.age < 600_000)
+    suspend(t, 600_000)
+    assert.ok(service.age >= 600_000)
   })
 })

@@ -1,0 +1,217 @@
+// Files, services and leaders that stay up to date.
+
+import { checkName, nameRoute } from './arguments.js'
+import { classOf, noop } from './runtime.js'
+import { isAborted, now, since, sleep } from './time.js'
+import { applyEvents, watchEvents } from './watch.js'
+
+/** @import * as api from '../doozer.js' */
+/** @import { Owner } from './client.js' */
+/** @import { StoredFile } from './file.js' */
+
+// A node removes the dead instances of a service only for a minute after a client has listed them.
+const LIST_INTERVAL = 20_000
+
+/** Keeps the files that match a glob up to date, until it is closed. */
+class Follower {
+  #owner
+  #glob
+  #controller = new AbortController()
+  #lastEvent = now()
+
+  /**
+   * @param {Owner} owner
+   * @param {string} glob
+   * @param {AbortSignal | undefined} signal
+   */
+  constructor(owner, glob, signal) {
+    this.#owner = owner
+    this.#glob = glob
+    this.signals = [this.#controller.signal, signal, owner.closed]
+  }
+
+  get age() {
+    return since(this.#lastEvent)
+  }
+
+  /**
+   * Resolves when the first files have arrived.
+   * @param {Map<string, StoredFile>} files
+   * @param {(step: Omit<api.Snapshot, 'files'>) => unknown} onChange
+   */
+  async start(files, onChange) {
+    const { signals } = this
+    const { report, transport } = this.#owner
+    /** @param {Omit<api.Snapshot, 'files'>} step */
+    const notify = async (step) => onChange(step)
+
+    let steps = applyEvents(this.#events(), files)
+    const first = await steps.next()
+    const keepUp = async () => {
+      if (first.value) await notify(first.value).catch(report)
+      // Even an error such as a missing permission may be corrected later.
+      for (; !isAborted(signals); steps = applyEvents(this.#events(), files)) {
+        try {
+          for await (const step of steps) if (step.changed.length > 0) await notify(step).catch(report)
+        } catch (error) {
+          if (!isAborted(signals)) report(error)
+          await sleep(transport.timeout, signals).catch(noop)
+        }
+      }
+    }
+    keepUp()
+  }
+
+  async *#events() {
+    for await (const event of watchEvents(this.#owner, this.#glob, this.signals)) {
+      this.#lastEvent = now()
+      yield event
+    }
+  }
+
+  close() {
+    this.#controller.abort()
+  }
+}
+
+/**
+ * @extends {Map<string, StoredFile>}
+ * @implements {api.LiveFiles}
+ */
+class LiveFiles extends Map {
+  #follower
+
+  /** @param {Follower} follower */
+  constructor(follower) {
+    super()
+    this.#follower = follower
+  }
+
+  get age() {
+    return this.#follower.age
+  }
+
+  close() {
+    this.#follower.close()
+  }
+
+  [Symbol.dispose]() {
+    this.close()
+  }
+}
+
+/**
+ * @param {Owner} owner
+ * @param {string} glob
+ * @param {api.FollowOptions} options
+ */
+export async function followFiles(owner, glob, { onChange, signal }) {
+  const follower = new Follower(owner, glob, signal)
+  const files = new LiveFiles(follower)
+  await follower.start(files, (step) => onChange?.({ ...step, files: new Map(files) }))
+  return files
+}
+
+/**
+ * Returns an object whose property is a value that is derived from files. Changes of the files that leave the value as
+ * it is are ignored.
+ * @template {string} Property
+ * @template T
+ * @param {Follower} follower
+ * @param {Property} property
+ * @param {(files: StoredFile[]) => T} derive
+ * @param {(value: T) => unknown} [onChange]
+ */
+async function followValue(follower, property, derive, onChange) {
+  const close = () => follower.close()
+  const live = {
+    get age() {
+      return follower.age
+    },
+    close,
+    [Symbol.dispose]: close,
+  }
+  const files = new Map()
+  let previous = ''
+  await follower.start(files, () => {
+    const value = derive([...files.values()])
+    const text = JSON.stringify(value)
+    if (text === previous) return
+    previous = text
+    Object.assign(live, { [property]: value })
+    return onChange?.(value)
+  })
+  return /** @type {api.Live & Record<Property, T>} */ (live)
+}
+
+/**
+ * Returns the fields of a file that a recipe has written, or none if it has another format.
+ * @param {StoredFile | undefined} file
+ * @returns {Record<string, any>}
+ */
+function recordIn(file) {
+  try {
+    const record = file?.json()
+    return record?.v === 1 ? record : {}
+  } catch {
+    return {}
+  }
+}
+
+/**
+ * Decodes the files of a service as the Go package registry does. An instance that has restarted has two files until
+ * its old session has expired, and the newer one counts.
+ * @param {StoredFile[]} files
+ */
+function instancesIn(files) {
+  /** @type {Map<string, api.Member>} */
+  const instances = new Map()
+  for (const file of files.toSorted((a, b) => a.rev - b.rev)) {
+    const { addr, meta = null } = recordIn(file)
+    const isValid = addr && typeof addr === 'string' && (meta === null || isStrings(meta))
+    if (isValid) instances.set(addr, { addr, meta: meta ?? {} })
+  }
+  return [...instances.values()].sort((a, b) => (a.addr < b.addr ? -1 : 1))
+}
+
+/** @param {object} meta */
+const isStrings = (meta) => classOf(meta) === 'Object' && Object.values(meta).every((text) => typeof text === 'string')
+
+/**
+ * @param {Owner} owner
+ * @param {string} name
+ * @param {api.FollowOptions<readonly api.Member[]>} options
+ */
+export async function followService(owner, name, { onChange, signal }) {
+  const route = nameRoute('services', name)
+  const follower = new Follower(owner, `/service/${checkName('services', name)}/*`, signal)
+  const service = await followValue(follower, 'instances', instancesIn, onChange)
+  const { transport } = owner
+  const { signals } = follower
+  const keepListing = async () => {
+    for (;;) {
+      await transport.read({ route, signals, timeout: transport.startTimeout() }).catch(noop) // the watch reports outages
+      await sleep(LIST_INTERVAL, signals)
+    }
+  }
+  keepListing().catch(noop) // it ends with the follower
+  return service
+}
+
+/** @param {string} name */
+export const leaderPath = (name) => `/lock/${checkName('locks', name)}/val`
+
+/** @param {StoredFile[]} files */
+function leaderIn([file]) {
+  const { term, value } = recordIn(file)
+  return term > 0 ? { value: value ?? '', token: term } : null
+}
+
+/**
+ * @param {Owner} owner
+ * @param {string} name
+ * @param {api.FollowOptions<api.Leader | null>} options
+ */
+export function followLeader(owner, name, { onChange, signal }) {
+  return followValue(new Follower(owner, leaderPath(name), signal), 'leader', leaderIn, onChange)
+}
