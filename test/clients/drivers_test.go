@@ -26,7 +26,7 @@ type driver struct {
 
 var drivers = []driver{
 	{"go", []string{"godriver"}, []string{"cancel", "follow"}},
-	{"js", []string{"node", "driver.js"}, []string{"http", "cancel", "loop"}},
+	{"js", []string{"node", "driver.js"}, []string{"http", "cancel", "loop", "follow"}},
 	{"python", []string{interpreter, "python/blocking.py"}, []string{"http", "fork", "follow"}},
 	{"asyncio", []string{interpreter, "python/asynchronous.py"}, []string{"http", "cancel", "follow"}},
 	{"gevent", []string{interpreter, "python/green.py"}, []string{"http", "cancel", "loop", "fork", "follow"}},

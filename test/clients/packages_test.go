@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 // TestPackages installs the packages of "make dist" without a registry, and the npm
@@ -37,12 +38,18 @@ for source in "$PWD"/out/doozer-1.2.4-*.tgz "git+file://$PWD/repo"; do (
 	cd "$(mktemp -d "$PWD/app.XXXX")"
 	echo {} >package.json
 	npm install --offline --no-audit --no-fund "$source"
-	test -f node_modules/doozer/clients/js/doozer.d.ts
-	node --input-type=module -e 'import { Client } from "doozer"; console.log(Client.name)'
+	ls node_modules/doozer/clients/js/{doozer.d.ts,doozer.cjs}
+	test "$(ls node_modules)" = doozer
+	node --input-type=module -e '
+		import { Client } from "doozer"
+		import { startNode } from "doozer/testing"
+		const node = await startNode()
+		await new Client(node.url, { timeout: 60000 }).lock("x", (lock) => lock.set("/x", 1))'
 ) done
 `)
 	cmd.Dir = t.TempDir()
-	cmd.Env = append(os.Environ(), "ROOT="+root, "PYTHON="+interpreter, "npm_config_cache="+t.TempDir(), "npm_config_update_notifier=false")
+	cmd.Env = append(os.Environ(), "ROOT="+root, "PYTHON="+interpreter, "npm_config_cache="+t.TempDir(), "npm_config_update_notifier=false",
+		"DOOZERD="+filepath.Join(programs.Dir(t), "doozerd"), "DOOZER_TOKEN=")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

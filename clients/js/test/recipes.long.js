@@ -49,7 +49,11 @@ async function startProxy(t, node, admit) {
   return `http://127.0.0.1:${server.address().port}`
 }
 
-const held = async (store) => [...(await store.list('/lock/**')).keys(), ...(await store.list('/service/**')).keys()]
+/** Returns the paths of all entries of locks, leaders and instances. */
+async function held(store) {
+  const lists = await Promise.all(['/lock/*/e/*', '/lock/*/val', '/service/**'].map((glob) => store.list(glob)))
+  return lists.flatMap((files) => [...files.keys()])
+}
 
 // Each fault happens just before a request. It reports whether the request continues.
 const faults = {
