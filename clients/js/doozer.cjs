@@ -274,8 +274,19 @@ class Deadline {
   }
 }
 
+let currentTick
+
+function thisTick() {
+  if (currentTick) return currentTick
+  const tick = (currentTick = {})
+  queueMicrotask(() => (currentTick = undefined))
+  setTimeout(() => (tick.end = now()), 0)
+  return tick
+}
+
 class Timeout extends Deadline {
   #queue
+  #tick = thisTick()
 
   constructor(duration, error) {
     super(duration)
@@ -293,11 +304,13 @@ class Timeout extends Deadline {
   }
 
   #restart() {
-    const served = this.#queue?.lastServed
-    if (served && served.monotonic > this.start.monotonic) this.start = served
+    for (const moment of [this.#tick.end ?? now(), this.#queue?.lastServed]) {
+      if (moment && moment.monotonic > this.start.monotonic) this.start = moment
+    }
   }
 
   postpone(duration) {
+    this.#restart()
     this.start = { monotonic: this.start.monotonic + duration, wall: this.start.wall + duration }
   }
 

@@ -31,14 +31,29 @@ export class Deadline {
   }
 }
 
+/** @type {{ end?: Instant } | undefined} */
+let currentTick
+
+/** Returns the current tick of the event loop. It gets an end once the program has yielded. */
+function thisTick() {
+  if (currentTick) return currentTick
+  /** @type {{ end?: Instant }} */
+  const tick = (currentTick = {})
+  queueMicrotask(() => (currentTick = undefined))
+  setTimeout(() => (tick.end = now()), 0)
+  return tick
+}
+
 /**
- * The deadline of a call, which all of its steps share. It counts from the moment of the call. While the call waits in
- * a queue, it starts again whenever the store serves another call of that queue. So a burst of any length succeeds on
- * a healthy cluster, and in an outage all of its calls fail together.
+ * The deadline of a call, which all of its steps share. It counts from the end of the tick in which the call is made,
+ * because no response can arrive while the program is still making calls. While the call waits in a queue, it starts
+ * again whenever the store serves another call of that queue. So a burst of any length succeeds on a healthy cluster,
+ * and in an outage all of its calls fail together.
  */
 export class Timeout extends Deadline {
   /** @type {Queue | undefined} */
   #queue
+  #tick = thisTick()
 
   /**
    * @param {number} duration
@@ -61,12 +76,14 @@ export class Timeout extends Deadline {
   }
 
   #restart() {
-    const served = this.#queue?.lastServed
-    if (served && served.monotonic > this.start.monotonic) this.start = served
+    for (const moment of [this.#tick.end ?? now(), this.#queue?.lastServed]) {
+      if (moment && moment.monotonic > this.start.monotonic) this.start = moment
+    }
   }
 
   /** @param {number} duration */
   postpone(duration) {
+    this.#restart()
     this.start = { monotonic: this.start.monotonic + duration, wall: this.start.wall + duration }
   }
 

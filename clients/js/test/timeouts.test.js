@@ -37,6 +37,8 @@ async function settle(t, store, calls) {
     while ((await setImmediate(), !result)) t.mock.timers.tick(STEP)
     return result.value
   }
+  await setImmediate()
+  t.mock.timers.tick(1) // ends the tick of the calls
   const start = Date.now()
   const results = await run(Promise.allSettled(calls))
   const took = Date.now() - start
@@ -104,6 +106,14 @@ it('waits for the releases of a burst', async (t) => {
   assert.deepEqual((await settle(t, store, [all])).errors, [])
 })
 
+it('does not count the time in which the program makes a burst', async (t) => {
+  const store = simulate(t, () => {})
+  const first = store.get('/a')
+  const { now } = Date
+  t.mock.method(Date, 'now', () => now() + 2 * TIMEOUT)
+  assert.deepEqual((await settle(t, store, [first, store.get('/a')])).errors, [])
+})
+
 it('does not count the time of the function of an update', async (t) => {
   const store = simulate(t, () => {})
   const updates = burst(store, () => store.update('/a', () => delay(2 * TIMEOUT).then(() => 1)), 2)
@@ -131,7 +141,7 @@ it('leaves a node that hangs, even if a signal ends each call before', async (t)
   const store = simulate(t, (url, init) => (first ??= url) === url && hang(init))
   const controller = new AbortController()
   const aborted = store.get('/a', { signal: controller.signal })
-  setTimeout(() => controller.abort(new DOMException('too late', 'TimeoutError')), 500)
+  setTimeout(() => controller.abort(new DOMException('too late', 'TimeoutError')), 501)
   const { took, errors } = await settle(t, store, [aborted, aborted.catch(() => store.get('/a'))])
   assert.deepEqual([errors, took], [['TimeoutError'], 500])
 })
