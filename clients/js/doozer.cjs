@@ -701,10 +701,14 @@ class Place {
     return session.waiters.use(this.#route, async (queue) => {
       const leave = await queue.enter([...signals, session.signal], wait)
       try {
-        for (;;) {
+        for (let overdue = false; ;) {
           const duration = new Deadline(Math.min(wait.remaining, LOCK_POLL))
-          const entry = await session.poll(this.#route, this.#number, duration, { signals, timeout })
-          if (entry.held || wait.passed) return entry
+          const entry = await session.poll(this.#route, this.#number, duration, { signals, timeout }).catch((error) => {
+            if (overdue && error instanceof UnavailableError) return { held: false }
+            throw error
+          })
+          overdue = entry.overdue
+          if (entry.held || (wait.passed && !overdue)) return entry
         }
       } finally {
         leave?.()
@@ -753,7 +757,7 @@ class Lock {
         let entry = await place.take(fields, signals, timeout)
         if (!hasQueued) timeout.postpone(wait.remaining)
         hasQueued = true
-        if (!entry.held && !wait.passed) entry = await place.waitForLock(wait, signals, timeout)
+        if (!entry.held && (!wait.passed || entry.overdue)) entry = await place.waitForLock(wait, signals, timeout)
         if (!entry.held) throw new BusyError(`the lock ${name} is held by another client`)
         return new Lock(owner, name, place, entry)
       } catch (error) {

@@ -52,7 +52,7 @@ export class Lock {
         let entry = await place.take(fields, signals, timeout)
         if (!hasQueued) timeout.postpone(wait.remaining)
         hasQueued = true
-        if (!entry.held && !wait.passed) entry = await place.waitForLock(wait, signals, timeout)
+        if (!entry.held && (!wait.passed || entry.overdue)) entry = await place.waitForLock(wait, signals, timeout)
         if (!entry.held) throw new BusyError(`the lock ${name} is held by another client`)
         return new Lock(owner, name, place, entry)
       } catch (error) {

@@ -1,5 +1,6 @@
 // What locks and registrations have in common.
 
+import { UnavailableError } from './errors.js'
 import { Deadline, waitFor } from './time.js'
 
 /** @import { Session } from './session.js' */
@@ -42,7 +43,8 @@ export class Place {
   }
 
   /**
-   * Waits until the place holds its lock or the wait is over, and returns its state.
+   * Waits until the place holds its lock or the wait is over, and returns its state. If the holders are overdue, they
+   * may be dead, and the node will soon know. Then the wait continues until the timeout.
    *
    * Of a session's places in one queue, no later one can get the lock before the first. So only the first asks a node,
    * and any number of waiters needs one connection. A place whose wait is over asks once more.
@@ -55,10 +57,14 @@ export class Place {
     return session.waiters.use(this.#route, async (queue) => {
       const leave = await queue.enter([...signals, session.signal], wait)
       try {
-        for (;;) {
+        for (let overdue = false; ;) {
           const duration = new Deadline(Math.min(wait.remaining, LOCK_POLL))
-          const entry = await session.poll(this.#route, this.#number, duration, { signals, timeout })
-          if (entry.held || wait.passed) return entry
+          const entry = await session.poll(this.#route, this.#number, duration, { signals, timeout }).catch((error) => {
+            if (overdue && error instanceof UnavailableError) return { held: false }
+            throw error
+          })
+          overdue = entry.overdue
+          if (entry.held || (wait.passed && !overdue)) return entry
         }
       } finally {
         leave?.()

@@ -130,6 +130,13 @@ it('gives a waiter its wait and its timeout, and no more', async (t) => {
   assert.deepEqual(outcome, { took: 30_000 + TIMEOUT, errors: ['UnavailableError'] })
 })
 
+it('waits behind an overdue holder, but only until the timeout', async (t) => {
+  const store = simulate(t, () => delay(150).then(() => Response.json({ lasts_ms: 6e6, overdue: true })))
+  const { took, errors } = await settle(t, store, [store.lock('a', { wait: 0 })])
+  assert.deepEqual(errors, ['BusyError'])
+  assert.ok(took >= TIMEOUT && took <= TIMEOUT + 2 * STEP, `took ${took} ms`)
+})
+
 it('gives a call its own timeout while an earlier one opens the session', async (t) => {
   const store = simulate(t, () => Date.now() < TIMEOUT + 2000 && problem(503, 'NO_QUORUM'))
   const locks = [store.lock('a'), delay(5000).then(() => store.lock('b'))]
