@@ -285,6 +285,7 @@ function thisTick() {
 
 class Timeout extends Deadline {
   #queue
+  #servedBefore
   #tick = thisTick()
 
   constructor(duration, error) {
@@ -300,10 +301,12 @@ class Timeout extends Deadline {
   waitIn(queue) {
     this.#restart()
     this.#queue = queue
+    this.#servedBefore = queue?.lastServed
   }
 
   #restart() {
-    for (const moment of [this.#tick.end ?? now(), this.#queue?.lastServed]) {
+    const served = this.#queue?.lastServed
+    for (const moment of [this.#tick.end ?? now(), served !== this.#servedBefore && served]) {
       if (moment && moment.monotonic > this.start.monotonic) this.start = moment
     }
   }

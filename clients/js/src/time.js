@@ -53,6 +53,8 @@ function thisTick() {
 export class Timeout extends Deadline {
   /** @type {Queue | undefined} */
   #queue
+  /** @type {Instant | undefined} the last progress of that queue before the call has entered it */
+  #servedBefore
   #tick = thisTick()
 
   /**
@@ -73,10 +75,12 @@ export class Timeout extends Deadline {
   waitIn(queue) {
     this.#restart()
     this.#queue = queue
+    this.#servedBefore = queue?.lastServed
   }
 
   #restart() {
-    for (const moment of [this.#tick.end ?? now(), this.#queue?.lastServed]) {
+    const served = this.#queue?.lastServed
+    for (const moment of [this.#tick.end ?? now(), served !== this.#servedBefore && served]) {
       if (moment && moment.monotonic > this.start.monotonic) this.start = moment
     }
   }
