@@ -65,7 +65,7 @@ def test_conditions(store: doozer.Client, name: str) -> None:
     with pytest.raises(doozer.NotFound):
         store.delete(path)
     assert store.get(path, rev=first) == doozer.File(path, b"1", first)
-    assert store.get(path, rev=str(first)) == "1"
+    assert store.get(path, rev=str(first)) == "1"  # type: ignore[arg-type]
 
 
 def test_txn_is_all_or_nothing(store: doozer.Client, name: str) -> None:
