@@ -76,13 +76,12 @@ func uncontended(s system, o *options, callers, conns int) (figures, error) {
 	for i := range callers {
 		all.Go(func() {
 			for g.phase.Load() != over && g.firstErr.Load() == nil {
-				counted := g.phase.Load() == measuring
 				start := time.Now()
 				if err := withLock(ms[i%conns], fmt.Sprintf("own/%d", i), func() {}); err != nil {
 					g.recordErr(err)
 					return
 				}
-				if counted && g.phase.Load() == measuring {
+				if g.phase.Load() == measuring {
 					total.add(time.Since(start))
 				}
 			}

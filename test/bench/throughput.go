@@ -78,16 +78,13 @@ type workload struct {
 
 func (b *workload) key(c *caller) string { return b.paths[c.rand.IntN(len(b.paths))] }
 
-// closedLoop makes calls until the measurement is over. It counts the calls that
-// started and returned during the measurement. Each call starts when the previous
-// one returns.
+// closedLoop makes calls until the measurement is over. Each call starts when the
+// previous one returns. It counts the calls that return during the measurement,
+// whenever they started. Otherwise a system would lose one call of each caller, which
+// is a large share for a slow system in a short measurement.
 func (b *workload) closedLoop(all *callers, c *caller) {
 	began := all.now()
-	for {
-		phase := all.phase.Load()
-		if phase == over {
-			return
-		}
+	for all.phase.Load() != over {
 		c.reportStart(began)
 		err := b.call(c, b)
 		end := all.now()
@@ -95,7 +92,7 @@ func (b *workload) closedLoop(all *callers, c *caller) {
 			all.abort(err)
 			return
 		}
-		if phase == measuring && all.phase.Load() == measuring {
+		if all.phase.Load() == measuring {
 			all.latency.add(time.Duration(end - began))
 		}
 		began = end
