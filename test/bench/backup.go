@@ -2,10 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"syscall"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -107,13 +109,47 @@ func measureBackup(s system, o *options) (figures, error) {
 	return f, nil
 }
 
+// backupAndRestore times one backup of many files, during all of which 64 callers
+// write as fast as they can. Then it times the restore of that backup.
+func backupAndRestore(s system, o *options) (figures, error) {
+	b, ok := s.(saver)
+	if !ok {
+		return nil, errNotDone
+	}
+	p := o.manyFiles()
+	if err := p.fillOnce(s, o); err != nil {
+		return nil, err
+	}
+	cs, err := dialAll(s, 16)
+	if err != nil {
+		return nil, err
+	}
+	defer closeAll(cs)
+	writes, all := &workload{fileSet: p, call: calls["set"]}, newCallers(cs, 64)
+	all.start(func(c *caller) { writes.closedLoop(all, c) })
+	all.sleep(o.warmup + o.duration)
+	stop := o.startProfiles(s)
+	all.phase.CompareAndSwap(warming, measuring)
+	file, start := filepath.Join(o.dir, "backup"), time.Now()
+	saveErr := b.save(o.bin, file)
+	took := time.Since(start).Seconds()
+	all.phase.Store(over)
+	sets, err := all.wait()
+	stop()
+	if err := errors.Join(saveErr, err); err != nil {
+		return nil, err
+	}
+	syscall.Sync() // the restore must not wait for the servers' pending writes
+	start = time.Now()
+	err = b.restore(o.bin, file, filepath.Join(o.dir, "restored"))
+	return figures{"backup s": took, "sets during/s": float64(sets.n()) / took, "restore s": time.Since(start).Seconds()}, err
+}
+
 // command runs one of doozer's programs. The first call builds all of them, so that
 // later calls can be timed.
 func (d *doozer) command(dir, name string, args ...string) error {
-	for _, p := range []string{"doozer", "doozerd"} {
-		if err := build("../..", "./cmd/"+p, filepath.Join(dir, p)); err != nil {
-			return err
-		}
+	if err := buildDoozer("../..", dir); err != nil {
+		return err
 	}
 	if out, err := exec.Command(filepath.Join(dir, name), args...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s %s: %w\n%s", name, args[0], err, out)

@@ -13,8 +13,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/doozer-store/doozer/client"
 )
 
 // programsPerProcess limits the programs of one process. A program can have a
@@ -25,7 +23,7 @@ const programsPerProcess = 4000
 // failure of any program ends the measurement.
 type crowd struct {
 	ctx    context.Context
-	writer *client.Client
+	writer conn
 	parts  []*crowdPart
 }
 
@@ -38,9 +36,9 @@ type crowdPart struct {
 
 // startCrowd starts the processes of n programs that will connect to target. They
 // are killed when ctx is done. The caller must call stop, even after an error.
-func startCrowd(ctx context.Context, writer *client.Client, target string, n int) (*crowd, error) {
+func startCrowd(ctx context.Context, writer conn, target string, n int) (*crowd, error) {
 	c := &crowd{ctx: ctx, writer: writer}
-	if _, err := writer.Set(ctx, crowdFile, nil); err != nil {
+	if err := writer.set(ctx, crowdFile, nil); err != nil {
 		return c, err
 	}
 	for ; n > 0; n -= programsPerProcess {
@@ -67,6 +65,9 @@ func (c *crowd) stop() {
 	}
 }
 
+// first returns the part of c that is in its first process.
+func (c *crowd) first() *crowd { return &crowd{c.ctx, c.writer, c.parts[:1]} }
+
 // run makes all processes run each of the commands, and waits until they are done.
 func (c *crowd) run(commands ...string) error {
 	for _, command := range commands {
@@ -89,7 +90,7 @@ func (c *crowd) run(commands ...string) error {
 
 // change writes crowdFile, and waits until every program has received the change.
 func (c *crowd) change() error {
-	if _, err := c.writer.Set(c.ctx, crowdFile, nil); err != nil {
+	if err := c.writer.set(c.ctx, crowdFile, nil); err != nil {
 		return err
 	}
 	return c.run("await")

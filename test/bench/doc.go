@@ -1,6 +1,7 @@
 // Command bench compares the speed of doozer with other stores. It runs the same
 // measurements, called works, on doozer, etcd, NATS and ZooKeeper.
 //
+//	make bench-table REVS=v1,v2                     one table beside etcd; see below
 //	make bench-quick                                the main figures, in minutes
 //	make bench                                      all works, in hours
 //	cd test/bench && go run . -work set,get -callers 64:16 -systems doozer,etcd
@@ -26,6 +27,19 @@
 // The load shares the machine with the servers, so its own cost is part of the
 // measurement. caller describes what the load does for each call, and -profile
 // measures its cost.
+//
+// # The table
+//
+// The subcommand table measures a fixed list of rows for doozer and etcd, and
+// optionally for other revisions of doozer, each with its own client.
+//
+//	go run . table -list
+//	go run . table -rows 'get-|list' -revs HEAD~1 -etcd=false -for 3s
+//	go run . table -rows memory -rounds 1 -etcd=false -profile /tmp/p
+//	go tool pprof -top /tmp/p/memory.doozer/leader.cpu.*
+//
+// rows.go lists the rows. compare.go runs them in batches (batch.go), with the programs
+// that revision.go builds, and report.go prints them. profile.go names the profiles.
 //
 // # Types
 //

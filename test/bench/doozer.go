@@ -14,15 +14,18 @@ import (
 )
 
 // doozer is this project. Clients use its Go client or, if unary is set, plain
-// unary gRPC calls like the generated stubs of any language. With keys, nodes and
-// clients use the files that 'doozerd init' creates.
+// unary gRPC calls like the generated stubs of any language, or, if http is set, the
+// leader's web port. With keys, nodes and clients use the files
+// that 'doozerd init' creates.
 type doozer struct {
-	unary bool
-	keys  bool
-	rev   string // git revision of doozerd; empty for this tree
-	bin   string // path of a doozerd to use instead
-	key   string // key file of clients, if keys is set
-	addrs []string
+	unary    bool
+	http     bool
+	keys     bool
+	rev      string // git revision of doozerd; empty for this tree
+	bin      string // path of a doozerd to use instead
+	key      string // key file of clients, if keys is set
+	addrs    []string
+	webAddrs []string
 	// If etcdPort is set, the first nodes serve etcd's API at etcdAddrs.
 	etcdPort  bool
 	etcdAddrs []string
@@ -33,6 +36,8 @@ func (d *doozer) name() string {
 	switch {
 	case d.unary:
 		return "doozer-unary"
+	case d.http:
+		return "doozer-http"
 	case d.keys:
 		return "doozer-keys"
 	case d.rev != "":
@@ -48,6 +53,7 @@ func (d *doozer) settings() string {
 		return output(d.bin, "version") + ", defaults"
 	}
 	return "doozerd " + revision(d.rev) + ", defaults" + map[bool]string{true: ", plain unary gRPC calls to the leader"}[d.unary] +
+		map[bool]string{true: ", HTTP requests to the leader"}[d.http] +
 		map[bool]string{true: ", with the keys of 'doozerd init': TLS 1.3 between nodes and to clients, both sides with certificates"}[d.keys]
 }
 
@@ -68,7 +74,7 @@ func (d *doozer) start(bin, dir string, n int) error {
 	}
 	for i := range n {
 		name := fmt.Sprintf("n%d", i)
-		d.addrs = append(d.addrs, addrs[3*i])
+		d.addrs, d.webAddrs = append(d.addrs, addrs[3*i]), append(d.webAddrs, addrs[3*i+2])
 		argv := []string{bin, "--name", name, "--data-dir", filepath.Join(dir, name), "--listen", d.addrs[i],
 			"--peer-listen", addrs[3*i+1], "--web", addrs[3*i+2], "--cluster", strings.Join(members, ",")}
 		if d.keys {
@@ -141,13 +147,8 @@ func (d *doozer) program(dir string) (bin string, err error) {
 	if _, err := os.Stat(src); err == nil {
 		return bin, nil
 	}
-	if err := os.Mkdir(src, 0o755); err != nil {
+	if err := extract(d.rev, src); err != nil {
 		return "", err
-	}
-	tree := exec.Command("sh", "-c", `git archive "$1" | tar -x -C "$2"`, "sh", d.rev, src)
-	tree.Dir = "../.."
-	if out, err := tree.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("git archive %s: %w\n%s", d.rev, err, out)
 	}
 	return bin, build(src, "./cmd/doozerd", bin)
 }
@@ -223,6 +224,10 @@ func (d *doozer) caughtUp(i int) (bool, error) {
 func (d *doozer) dialMoving(i, _ int) (conn, error) { return d.dial(i) }
 
 func (d *doozer) dial(int) (conn, error) {
+	if d.http {
+		leader, err := leading(d)
+		return doozerHTTP{newHTTPConn("http://" + d.webAddrs[leader])}, err
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()
 	c, err := client.Open(ctx, d.target(), client.WithTimeout(callLimit))

@@ -18,10 +18,11 @@ import (
 // etcd is the etcd server of the version in go.mod, used through its Go client.
 // Each client has one connection to the leader, which saves a hop. If spread is
 // set, the clients are distributed over all servers instead. If secure is set, all
-// ports use etcd's TLS.
+// ports use etcd's TLS. If http is set, clients use the JSON gateway.
 type etcd struct {
 	spread bool
 	secure bool
+	http   bool
 	tls    *tls.Config // of clients, if secure is set
 	addrs  []string    // for clients
 	peers  []string
@@ -30,8 +31,14 @@ type etcd struct {
 
 func (e *etcd) name() string {
 	switch {
-	case e.secure:
+	case e.secure && e.spread:
 		return "etcd-tls"
+	case e.secure:
+		return "etcd-tls-leader"
+	case e.http && e.spread:
+		return "etcd-http-spread"
+	case e.http:
+		return "etcd-http"
 	case e.spread:
 		return "etcd-spread"
 	}
@@ -41,6 +48,7 @@ func (e *etcd) name() string {
 func (e *etcd) settings() string {
 	return "etcd " + version.Version + ", defaults; a client has one endpoint, " +
 		map[bool]string{false: "the leader", true: "each server in turn"}[e.spread] +
+		map[bool]string{true: "; HTTP requests to the JSON gateway"}[e.http] +
 		map[bool]string{true: "; its own TLS between servers and to clients, both sides with certificates; gRPC and HTTP on separate ports, which is faster"}[e.secure]
 }
 
@@ -148,9 +156,12 @@ func (e *etcd) dialMoving(i, avoid int) (conn, error) {
 func (e *etcd) dial(i int) (conn, error) {
 	if !e.spread {
 		var err error
-		if i, err = e.leader(); err != nil {
+		if i, err = leading(e); err != nil {
 			return nil, err
 		}
+	}
+	if e.http {
+		return etcdGateway{newHTTPConn(e.url(e.addrs[i%len(e.addrs)]))}, nil
 	}
 	c, err := e.clientOf(e.addrs[i%len(e.addrs)])
 	return &etcdConn{c}, err

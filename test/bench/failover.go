@@ -12,9 +12,6 @@ import (
 	"time"
 )
 
-// leaderFaults is the number of faults in a round.
-const leaderFaults = 3
-
 // leaderFault is a fault of the leader, and its repair.
 type leaderFault struct {
 	inject func(*process)
@@ -50,13 +47,13 @@ func freezeLeader(s system, o *options) (figures, error) {
 // longest outage.
 func leaderOutages(s system, o *options, f leaderFault) (figures, error) {
 	var outages []float64
-	for range leaderFaults {
+	for range o.faults {
 		d, err := leaderOutage(s, o, f)
 		if err != nil {
 			return nil, err
 		}
 		outages = append(outages, ms(d))
-		o.progress.note("leader fault %d of %d: %.1f ms", len(outages), leaderFaults, ms(d))
+		o.progress.note("leader fault %d of %d: %.1f ms", len(outages), o.faults, ms(d))
 	}
 	slices.Sort(outages)
 	return figures{"outage p50 ms": outages[len(outages)/2], "outage max ms": outages[len(outages)-1]}, nil

@@ -10,6 +10,25 @@ import (
 // Writers that load files, and their connections.
 const fillCallers, fillConns = 1000, 100
 
+// manyFiles returns the files of the works for memory and backups.
+func (o *options) manyFiles() *fileSet {
+	if o.many == nil {
+		o.many = newFileSet("/many", o.files, o.value)
+	}
+	return o.many
+}
+
+// fillOnce is like fill, but does nothing after it has succeeded. It is for a batch,
+// whose servers are never replaced.
+func (p *fileSet) fillOnce(s system, o *options) error {
+	if p.filled {
+		return nil
+	}
+	_, err := p.fill(s, o)
+	p.filled = err == nil
+	return err
+}
+
 // fill writes every file once. The figure "gap ms" is the longest time between two
 // completed writes.
 func (p *fileSet) fill(s system, o *options) (figures, error) {

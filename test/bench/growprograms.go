@@ -10,7 +10,6 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/store"
 )
 
 // Works that show what connected programs cost. Every program has its own client.
@@ -21,7 +20,7 @@ const heartbeatInterval = session.DefaultTTL / 3
 // growPrograms measures n programs that follow the leader: first with a watch each,
 // then with a session too.
 func growPrograms(ctx context.Context, d *doozer, c *client.Client, o *options, n int) (figures, error) {
-	all, err := startCrowd(ctx, c, d.target(), n)
+	all, err := startCrowd(ctx, &doozerConn{c}, d.target(), n)
 	defer all.stop()
 	if err != nil {
 		return nil, err
@@ -40,6 +39,9 @@ func growPrograms(ctx context.Context, d *doozer, c *client.Client, o *options, 
 	return f, nil
 }
 
+// maxClientsFile is store.MaxClientsFile, which older revisions lack; see buildRevision.
+const maxClientsFile = "/ctl/cluster/max-clients"
+
 // standbys is the number of standbys in growStandbys.
 const standbys = 4
 
@@ -52,10 +54,10 @@ func growStandbys(ctx context.Context, d *doozer, c *client.Client, o *options, 
 			return nil, err
 		}
 	}
-	if _, err := c.Set(ctx, store.MaxClientsFile, []byte(strconv.Itoa(max(2*n, 10_000)))); err != nil {
+	if _, err := c.Set(ctx, maxClientsFile, []byte(strconv.Itoa(max(2*n, 10_000)))); err != nil {
 		return nil, err
 	}
-	all, err := startCrowd(ctx, c, "doozer:?stay=named&ca="+strings.Join(d.addrs[voters:], "&ca="), n)
+	all, err := startCrowd(ctx, &doozerConn{c}, "doozer:?stay=named&ca="+strings.Join(d.addrs[voters:], "&ca="), n)
 	defer all.stop()
 	if err != nil {
 		return nil, err

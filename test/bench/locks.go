@@ -87,6 +87,7 @@ func uncontended(s system, o *options, callers, conns int) (figures, error) {
 			}
 		})
 	}
+	defer o.startProfiles(s)()
 	took := g.measure(o)
 	all.Wait()
 	if err := g.firstErr.Load(); err != nil {

@@ -33,7 +33,16 @@ type options struct {
 	out      string
 	docs     string
 	profile  string
+	faults   int // faults of the leader in a round
 
+	// Only batches set these. See sizes and batch.
+	settle   time.Duration
+	idle     time.Duration
+	programs int
+	bin      string
+	profiles string // directory for the profiles of the current work
+
+	many      *fileSet  // see manyFiles
 	loadFiles *fileSet  // the files that throughput work reads and writes
 	progress  *progress // of the run
 }
@@ -44,13 +53,12 @@ func main() {
 		os.Exit(2)
 	}
 	if len(os.Args) == 4 && os.Args[1] == programsArg {
-		setGC()
 		if runPrograms(os.Args[2], os.Args[3]) != nil {
 			os.Exit(2) // the parent reports the error
 		}
 		return
 	}
-	o, err := parse(os.Args[1:])
+	start, err := command(os.Args[1:])
 	switch {
 	case errors.Is(err, flag.ErrHelp):
 		return
@@ -58,16 +66,29 @@ func main() {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(64)
 	}
-	if err := run(o); err != nil {
+	if err := start(); err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
 		os.Exit(2)
 	}
 }
 
+// command returns the function that does what args ask for.
+func command(args []string) (func() error, error) {
+	switch {
+	case len(args) == 1 && args[0] == batchArg:
+		return runBatch, nil
+	case len(args) > 0 && args[0] == tableArg:
+		c, err := parseComparison(args[1:])
+		return c.run, err
+	}
+	o, err := parse(args)
+	return func() error { return run(o) }, err
+}
+
 func parse(args []string) (*options, error) {
-	o, c := &options{}, &choice{}
+	o, c := &options{faults: 3}, &choice{}
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	names := fs.String("systems", "doozer,etcd,zookeeper", "`list` of systems to compare: doozer, doozer@REV, doozer=PATH of a doozerd, doozer-etcd, doozer-keys, doozer-unary, etcd, etcd-spread, etcd-tls, nats, zookeeper. Ratios compare the first one with the others")
+	names := fs.String("systems", "doozer,etcd,zookeeper", "`list` of systems to compare: doozer@REV, doozer=PATH of a doozerd, "+systemNames()+". Ratios compare the first one with the others")
 	works := fs.String("work", "set,get,localget,mixed", "`list` of works, see -list; growth means how cost grows, scale means many programs and files, and all means all others except set-one and first")
 	callers := fs.String("callers", "1:1,64:16,1000:100,1000:16", "`list` of callers:connections for throughput works")
 	watchers := fs.String("watchers", "1,100,1000,10000", "`list` of numbers of watchers")
@@ -98,7 +119,7 @@ func parse(args []string) (*options, error) {
 	o.systems = strings.Split(*names, ",")
 	for _, n := range o.systems {
 		if newSystem(n) == nil {
-			return nil, fmt.Errorf("-systems: %q is not one of doozer, doozer@REV, doozer=PATH, doozer-etcd, doozer-keys, doozer-unary, etcd, etcd-spread, etcd-tls, nats, zookeeper", n)
+			return nil, fmt.Errorf("-systems: %q is not one of doozer@REV, doozer=PATH, %s", n, systemNames())
 		}
 	}
 	if o.rounds < 1 || o.nodes < 1 || o.keys < 1000 || o.value < 8 || o.duration <= 0 || o.warmup < 0 || o.files < 1000 {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -124,11 +125,11 @@ func storeMax(a *atomic.Int64, v int64) {
 
 // build builds a program of this repository or module once per run. bin must be in
 // the run's directory.
-func build(dir, pkg, bin string) error {
+func build(dir, pkg, bin string, flags ...string) error {
 	if _, err := os.Stat(bin); err == nil {
 		return nil
 	}
-	cmd := exec.Command("go", "build", "-o", bin, pkg)
+	cmd := exec.Command("go", slices.Concat([]string{"build", "-o", bin}, flags, []string{pkg})...)
 	cmd.Dir = dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("go build %s: %w (bench runs in test/bench of a checkout)\n%s", pkg, err, out)

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/doozer-store/doozer/client"
@@ -26,8 +27,10 @@ const startWidth, readWidth = 32, 512
 
 // program stands for a user's program: it has its own client and connections.
 type program struct {
+	index  int
 	client *client.Client
-	span   context.Context // of its session, or nil
+	etcd   *clientv3.Client // replaces client in a crowd of etcd's clients
+	lost   <-chan struct{}  // closed when its session misses a deadline; nil without one
 }
 
 // programs are the programs of one process.
@@ -44,7 +47,8 @@ type programs struct {
 }
 
 // runPrograms is the main function of a process of a crowd. It reads commands from
-// standard input, one in each line, and responds to each with "ok".
+// standard input, one in each line, and responds to each with "ok". Unlike the load,
+// the process collects garbage as any Go program does, because its memory is measured.
 func runPrograms(target, count string) error {
 	n, err := strconv.Atoi(count)
 	if err != nil {
@@ -52,16 +56,26 @@ func runPrograms(target, count string) error {
 	}
 	ps := &programs{target: target, list: make([]program, n), reached: make(chan struct{}, 1)}
 	ps.ctx, ps.fail = context.WithCancelCause(context.Background())
+	watch, openSession := ps.watch, ps.openSession
+	if strings.HasPrefix(target, etcdScheme) {
+		watch, openSession = ps.watchEtcd, ps.openLease
+	}
+	var arg string // of the current command
+	var profile ownProfile
 	commands := map[string]func() error{
-		"watch":   func() error { return ps.each(startWidth, ps.watch) },
-		"session": func() error { return ps.each(startWidth, ps.openSession) },
-		"read":    func() error { return ps.each(readWidth, ps.read) },
-		"await":   ps.awaitChange,
-		"check":   ps.check,
+		"watch":    func() error { return ps.each(startWidth, watch) },
+		"session":  func() error { return ps.each(startWidth, openSession) },
+		"read":     func() error { return ps.each(readWidth, ps.read) },
+		"await":    ps.awaitChange,
+		"check":    ps.check,
+		"profile":  func() error { return profile.start(arg) },
+		"profiled": profile.stop,
 	}
 	in := bufio.NewScanner(os.Stdin)
 	for in.Scan() {
-		if err := commands[in.Text()](); err != nil {
+		var name string
+		name, arg, _ = strings.Cut(in.Text(), " ")
+		if err := commands[name](); err != nil {
 			fmt.Println(strings.ReplaceAll(err.Error(), "\n", " "))
 			return err
 		}
@@ -75,6 +89,7 @@ func (ps *programs) each(width int, fn func(*program) error) error {
 	var g errgroup.Group
 	g.SetLimit(width)
 	for i := range ps.list {
+		ps.list[i].index = i
 		g.Go(func() error { return fn(&ps.list[i]) })
 	}
 	return g.Wait()
@@ -95,12 +110,17 @@ func (ps *programs) watch(p *program) (err error) {
 				ps.fail(err)
 				return
 			}
-			if ps.events.Add(1)%int64(len(ps.list)) == 0 {
-				ps.reached <- struct{}{}
-			}
+			ps.received()
 		}
 	}()
 	return nil
+}
+
+// received counts a change that a program has received.
+func (ps *programs) received() {
+	if ps.events.Add(1)%int64(len(ps.list)) == 0 {
+		ps.reached <- struct{}{}
+	}
 }
 
 func (ps *programs) openSession(p *program) error {
@@ -112,8 +132,12 @@ func (ps *programs) openSession(p *program) error {
 	if err != nil {
 		return err
 	}
-	p.span, err = life.Span(ps.ctx)
-	return err
+	span, err := life.Span(ps.ctx)
+	if err != nil {
+		return err
+	}
+	p.lost = span.Done()
+	return nil
 }
 
 func (ps *programs) read(p *program) error {
@@ -136,8 +160,10 @@ func (ps *programs) awaitChange() error {
 func (ps *programs) check() error {
 	lost := 0
 	for _, p := range ps.list {
-		if p.span != nil && p.span.Err() != nil {
+		select {
+		case <-p.lost:
 			lost++
+		default:
 		}
 	}
 	if lost > 0 {

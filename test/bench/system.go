@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 )
@@ -69,15 +71,52 @@ func newSystem(name string) system {
 
 // systems maps names to constructors.
 var systems = map[string]func() system{
-	"doozer":       func() system { return &doozer{} },
-	"doozer-etcd":  func() system { return &doozerEtcd{doozer{etcdPort: true}} },
-	"doozer-keys":  func() system { return &doozer{keys: true} },
-	"doozer-unary": func() system { return &doozer{unary: true} },
-	"etcd":         func() system { return &etcd{} },
-	"etcd-spread":  func() system { return &etcd{spread: true} },
-	"etcd-tls":     func() system { return &etcd{spread: true, secure: true} },
-	"nats":         func() system { return &nats{} },
-	"zookeeper":    func() system { return &zookeeper{} },
+	"doozer":           func() system { return &doozer{} },
+	"doozer-etcd":      func() system { return &doozerEtcd{doozer{etcdPort: true}} },
+	"doozer-http":      func() system { return &doozer{http: true} },
+	"doozer-keys":      func() system { return &doozer{keys: true} },
+	"doozer-unary":     func() system { return &doozer{unary: true} },
+	"etcd":             func() system { return &etcd{} },
+	"etcd-spread":      func() system { return &etcd{spread: true} },
+	"etcd-tls":         func() system { return &etcd{spread: true, secure: true} },
+	"etcd-tls-leader":  func() system { return &etcd{secure: true} },
+	"etcd-http":        func() system { return &etcd{http: true} },
+	"etcd-http-spread": func() system { return &etcd{http: true, spread: true} },
+	"nats":             func() system { return &nats{} },
+	"zookeeper":        func() system { return &zookeeper{} },
+}
+
+func systemNames() string { return strings.Join(slices.Sorted(maps.Keys(systems)), ", ") }
+
+// serversOf returns the name of the system whose servers the named system can use.
+func serversOf(name string) string {
+	switch s := newSystem(name).(type) {
+	case *doozer:
+		if !s.keys {
+			return "doozer"
+		}
+	case *etcd:
+		if s.secure {
+			return "etcd-tls"
+		}
+		return "etcd"
+	}
+	return name
+}
+
+// withClients returns the named system on the running servers of serversOf(name).
+func withClients(servers system, name string) system {
+	switch want := newSystem(name).(type) {
+	case *doozer:
+		d := *servers.(*doozer)
+		d.unary, d.http = want.unary, want.http
+		return &d
+	case *etcd:
+		e := *servers.(*etcd)
+		e.spread, e.http = want.spread, want.http
+		return &e
+	}
+	return servers
 }
 
 // rotate returns the addresses from the i-th on, without the address of server

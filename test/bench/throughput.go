@@ -56,6 +56,8 @@ type fileSet struct {
 	paths []string
 	dirs  []string // the directories with dirKeys files
 	value []byte   // the value to write
+	// filled is set by fillOnce.
+	filled bool
 }
 
 // newFileSet returns a set of n files below prefix. It doesn't write them.
@@ -116,6 +118,7 @@ func (p *fileSet) measure(s system, o *options, op string, n, conns int, span ti
 	all := newCallers(cs, n)
 	all.start(func(c *caller) { b.closedLoop(all, c) })
 	all.sleep(o.warmup)
+	defer o.startProfiles(s)()
 	before, own := usedCPU(s), ownCPU()
 	all.phase.CompareAndSwap(warming, measuring)
 	start := time.Now()

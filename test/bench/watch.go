@@ -133,6 +133,7 @@ func fanout(s system, o *options, n int) (figures, error) {
 		}
 	})
 	all.sleep(o.warmup)
+	defer o.startProfiles(s)()
 	start, events, written := time.Now(), w.events(), writes.Load()
 	cpu, own := usedCPU(s), ownCPU()
 	all.sleep(o.duration)

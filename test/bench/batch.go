@@ -1,0 +1,170 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/doozer-store/doozer/drill/cluster"
+)
+
+// batchArg as the first argument makes the process run the batch on its standard input.
+const batchArg = "-batch"
+
+// batch is a series of steps on one set of fresh servers. It runs in a process of its
+// own, so that it can use the client of another revision, and inherits no heap from
+// the previous batch.
+type batch struct {
+	Servers string // the system that starts the servers
+	Rev     string // git revision of doozer; empty for this tree
+	Steps   []step
+	Sizes   sizes
+	Bin     string // directory of the programs
+	Dir     string // directory for the data
+	Profile string // directory for profiles, or empty
+
+	group string
+}
+
+// sizes are the flags of the table that change its figures.
+type sizes struct {
+	For, Warm, Settle, Idle time.Duration
+	Keys, Files, Programs   int
+}
+
+// step is a work of tableWorks with one kind of client. Running it sets Figures or Err.
+type step struct {
+	Work, System string
+	Figures      figures
+	Err          string
+}
+
+// plan returns the batches that measure rows. Those of a group are adjacent.
+func plan(rows []row, revs []string, withEtcd bool) []*batch {
+	var all []*batch
+	add := func(w *work, system, rev string) {
+		servers := serversOf(system)
+		i := slices.IndexFunc(all, func(b *batch) bool { return b.group == w.group && b.Servers == servers && b.Rev == rev })
+		if i < 0 {
+			i, all = len(all), append(all, &batch{Servers: servers, Rev: rev, group: w.group})
+		}
+		if !slices.ContainsFunc(all[i].Steps, func(s step) bool { return s.Work == w.name && s.System == system }) {
+			all[i].Steps = append(all[i].Steps, step{Work: w.name, System: system})
+		}
+	}
+	for _, w := range tableWorks {
+		for _, r := range rows {
+			if r.work != w {
+				continue
+			}
+			add(w, r.doozer, "")
+			for _, rev := range revs {
+				if r.part == mainPart {
+					add(w, r.doozer, rev)
+				}
+			}
+			for _, system := range r.etcd {
+				if withEtcd {
+					add(w, system, "")
+				}
+			}
+		}
+	}
+	return all
+}
+
+// runIn runs b in a process of the program exe, and returns its steps with their
+// results.
+func (b *batch) runIn(exe string) ([]step, error) {
+	in, err := json.Marshal(b)
+	if err != nil {
+		return nil, err
+	}
+	cmd := exec.Command(exe, batchArg)
+	cmd.Stdin, cmd.Stderr = bytes.NewReader(in), os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("batch of %s: %w", b.Servers, err)
+	}
+	var steps []step
+	err = json.Unmarshal(out, &steps)
+	return steps, err
+}
+
+// runBatch is the main function of the process of a batch.
+func runBatch() error {
+	setGC()
+	var b batch
+	if err := json.NewDecoder(os.Stdin).Decode(&b); err != nil {
+		return err
+	}
+	if err := b.run(); err != nil {
+		return err
+	}
+	return json.NewEncoder(os.Stdout).Encode(b.Steps)
+}
+
+// run starts the servers, runs the steps and stops the servers.
+func (b *batch) run() error {
+	o := &options{
+		duration: b.Sizes.For, warmup: b.Sizes.Warm, settle: b.Sizes.Settle, idle: b.Sizes.Idle,
+		files: b.Sizes.Files, programs: b.Sizes.Programs,
+		value: tableValue, faults: 1, dir: b.Dir, bin: b.Bin,
+		loadFiles: newFileSet("/load", b.Sizes.Keys, tableValue), progress: &progress{},
+	}
+	servers := newSystem(b.Servers)
+	defer servers.stop()
+	bin, err := servers.program(b.Bin)
+	if err != nil {
+		return err
+	}
+	syscall.Sync() // pending writes of the previous batch must not slow this one down
+	if err := servers.start(bin, b.Dir, 3); err != nil {
+		for _, p := range servers.nodes() {
+			fmt.Fprintf(os.Stderr, "%s", cluster.Tail(p.log, 20))
+		}
+		return err
+	}
+	for i := range b.Steps {
+		t := &b.Steps[i]
+		if b.Profile != "" {
+			o.profiles = filepath.Join(b.Profile, t.Work+"."+atRev(t.System, b.Rev))
+		}
+		start := time.Now()
+		if t.Figures, err = t.run(servers, o); err != nil {
+			t.Figures, t.Err = nil, err.Error()
+		}
+		fmt.Fprintf(os.Stderr, "%-22s %-18s %4.1fs  %s\n", atRev(t.System, b.Rev), t.Work, time.Since(start).Seconds(), brief(t.Figures, err))
+	}
+	return nil
+}
+
+func (t *step) run(servers system, o *options) (figures, error) {
+	w := tableWorks[slices.IndexFunc(tableWorks, func(w *work) bool { return w.name == t.Work })]
+	if w.needsFiles {
+		if err := o.loadFiles.fillOnce(servers, o); err != nil {
+			return nil, err
+		}
+	}
+	f, err := w.do(withClients(servers, t.System), o)
+	if slices.ContainsFunc(servers.nodes(), func(p *process) bool { return !p.Running() }) {
+		err = errors.Join(err, errors.New("a server has exited"))
+	}
+	return f, err
+}
+
+// atRev returns the name under which the results of a system at a revision are kept.
+func atRev(system, rev string) string {
+	if rev == "" {
+		return system
+	}
+	return system + "@" + rev
+}

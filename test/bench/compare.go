@@ -1,0 +1,154 @@
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// tableArg as the first argument selects the table of doozer beside etcd.
+const tableArg = "table"
+
+// tableValue is the size of the values in the table, in bytes.
+const tableValue = 256
+
+// comparison is a run of the table.
+type comparison struct {
+	rows     []row
+	revs     []string
+	withEtcd bool
+	rounds   int
+	sizes
+	dir, out, profile string
+
+	*results
+}
+
+// parseComparison parses the arguments after tableArg.
+func parseComparison(args []string) (*comparison, error) {
+	c := &comparison{}
+	fs := flag.NewFlagSet("bench table", flag.ContinueOnError)
+	rows := fs.String("rows", "", "measure only the rows whose names match this `regexp`; see -list")
+	revs := fs.String("revs", "", "`list` of git revisions to measure beside this tree, each with its own client")
+	fs.BoolVar(&c.withEtcd, "etcd", true, "measure etcd too")
+	fs.IntVar(&c.rounds, "rounds", 3, "number of times that each row is measured")
+	fs.DurationVar(&c.For, "for", time.Second, "length of each measurement of a rate")
+	fs.DurationVar(&c.Warm, "warm", 400*time.Millisecond, "time for which callers run before each measurement")
+	fs.DurationVar(&c.Settle, "settle", 6*time.Second, "time without load before memory is measured")
+	fs.DurationVar(&c.Idle, "idle", 2*heartbeatInterval, "time for which idle programs are observed; use a multiple of their heartbeat interval, 5s")
+	fs.IntVar(&c.Keys, "keys", 10_000, "number of `files` that callers write and read")
+	fs.IntVar(&c.Files, "files", 200_000, "number of `files` for memory, backup and restore")
+	fs.IntVar(&c.Programs, "programs", 2000, "`number` of idle programs")
+	fs.StringVar(&c.dir, "dir", "", "`directory` for the servers' data; the default is a temporary one")
+	fs.StringVar(&c.out, "out", "bench-results", "`directory` for table.json, which has every figure of every round")
+	fs.StringVar(&c.profile, "profile", "", "write profiles of doozer's nodes and clients below this `directory`; profiling distorts the figures")
+	list := fs.Bool("list", false, "list the names of all rows")
+	if err := fs.Parse(args); err != nil {
+		return nil, err
+	}
+	if *list {
+		for _, r := range allRows {
+			fmt.Printf("%-22s%s\n", r.name, c.expand(r.title))
+		}
+		return nil, flag.ErrHelp
+	}
+	if fs.NArg() > 0 {
+		return nil, fmt.Errorf("%q is not a flag; select rows with -rows", fs.Arg(0))
+	}
+	if c.rounds < 1 || c.For <= 0 || c.Warm < 0 || c.Idle <= 0 || c.Programs < 1 || c.Keys < 1000 || c.Files < 1000 {
+		return nil, errors.New("-rounds, -for, -idle and -programs must be positive, -keys and -files at least 1000")
+	}
+	match, err := regexp.Compile(*rows)
+	if err != nil {
+		return nil, fmt.Errorf("-rows: %w", err)
+	}
+	c.rows = slices.DeleteFunc(slices.Clone(allRows), func(r row) bool { return !match.MatchString(r.name) })
+	if len(c.rows) == 0 {
+		return nil, fmt.Errorf("-rows: no name matches %q; see -list", *rows)
+	}
+	c.revs = strings.FieldsFunc(*revs, func(r rune) bool { return r == ',' })
+	return c, nil
+}
+
+// run measures and prints the table. It returns an error if a row of this tree or of
+// etcd has failed.
+func (c *comparison) run() error {
+	dir, err := os.MkdirTemp(c.dir, "bench-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	if err := os.MkdirAll(c.out, 0o755); err != nil {
+		return err
+	}
+	c.results = newResults(nil, machine(dir))
+	bins, err := c.build(dir)
+	if err != nil {
+		return err
+	}
+	batches := plan(c.rows, c.revs, c.withEtcd)
+	for round := range c.rounds {
+		fmt.Fprintf(os.Stderr, "round %d of %d, after %v\n", round+1, c.rounds, time.Since(c.Started).Round(time.Second))
+		for _, b := range inRound(batches, round) {
+			b.Sizes, b.Bin, b.Dir, b.Profile = c.sizes, bins[b.Rev], filepath.Join(dir, "data"), c.profile
+			if err := c.measure(b); err != nil {
+				return err
+			}
+		}
+	}
+	fmt.Printf("\n%s, commit %s, in %v\n", c.Machine, c.Revision, time.Since(c.Started).Round(time.Second))
+	for _, part := range []string{mainPart, morePart, portPart} {
+		if table := c.table(part); table != "" {
+			fmt.Print("\n", table)
+		}
+	}
+	return c.failures(os.Stdout)
+}
+
+// inRound returns the batches in the order of a round. Within each group, the order
+// rotates between rounds.
+func inRound(batches []*batch, round int) []*batch {
+	var out []*batch
+	for len(batches) > 0 {
+		n := 1
+		for n < len(batches) && batches[n].group == batches[0].group {
+			n++
+		}
+		out = slices.Concat(out, batches[round%n:n], batches[:round%n])
+		batches = batches[n:]
+	}
+	return out
+}
+
+// measure runs a batch and saves its results. If the batch fails, so do all its steps.
+func (c *comparison) measure(b *batch) error {
+	if err := os.Mkdir(b.Dir, 0o755); err != nil {
+		return err
+	}
+	exe := "/proc/self/exe"
+	if b.Rev != "" {
+		exe = filepath.Join(b.Bin, "bench")
+	}
+	steps, err := b.runIn(exe)
+	if err != nil {
+		steps = slices.Clone(b.Steps)
+		for i := range steps {
+			steps[i].Err = err.Error()
+		}
+	}
+	for _, s := range steps {
+		cell := c.cell(s.Work, atRev(s.System, b.Rev))
+		if s.Err != "" {
+			cell.Missing = s.Err
+		} else {
+			cell.Rounds = append(cell.Rounds, s.Figures)
+		}
+	}
+	return errors.Join(os.RemoveAll(b.Dir), c.save(filepath.Join(c.out, "table.json")))
+}

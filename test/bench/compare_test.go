@@ -1,0 +1,100 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func mustCompare(t *testing.T, args ...string) *comparison {
+	t.Helper()
+	c, err := parseComparison(args)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.results = &results{Machine: "a machine", Revision: "abc", Cells: map[string]map[string]*cell{}}
+	return c
+}
+
+func TestRowsAreConsistent(t *testing.T) {
+	for _, r := range allRows {
+		if !slices.Contains(tableWorks, r.work) {
+			t.Errorf("row %s: its work is not in tableWorks", r.name)
+		}
+		for _, name := range append([]string{r.doozer}, r.etcd...) {
+			if got := withClients(newSystem(serversOf(name)), name).name(); got != name {
+				t.Errorf("row %s: the clients of %s are those of %s", r.name, name, got)
+			}
+		}
+	}
+}
+
+// Rows share servers and figures, other revisions run only the main rows, and the
+// systems take turns at being first.
+func TestPlan(t *testing.T) {
+	c := mustCompare(t, "-rows", "^(get-1000|grpc-get|kill)$", "-revs", "old")
+	var got []string
+	for _, b := range inRound(plan(c.rows, c.revs, c.withEtcd), 1) {
+		line := atRev(b.Servers, b.Rev) + ":"
+		for _, s := range b.Steps {
+			line += fmt.Sprintf(" %s/%s", s.Work, s.System)
+		}
+		got = append(got, line)
+	}
+	want := []string{
+		"doozer@old: get-1000-on-100/doozer get-1000-on-100/doozer-unary",
+		"etcd: get-1000-on-100/etcd get-1000-on-100/etcd-spread",
+		"doozer: get-1000-on-100/doozer get-1000-on-100/doozer-unary",
+		"etcd: kill/etcd-spread",
+		"doozer: kill/doozer",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+	}
+}
+
+// etcd's better arrangement counts, and one failed round hides the others.
+func TestTable(t *testing.T) {
+	c := mustCompare(t, "-rows", "^(set-64|get-64|memory)$", "-revs", "old")
+	set := func(w *work, system, figure string, values ...float64) {
+		for _, v := range values {
+			cell := c.cell(w.name, system)
+			cell.Rounds = append(cell.Rounds, figures{figure: v})
+		}
+	}
+	set(set64, "doozer", "ops/s", 900, 400, 100)
+	set(set64, "doozer@old", "ops/s", 300)
+	set(set64, "etcd", "ops/s", 100)
+	set(set64, "etcd-spread", "ops/s", 200)
+	set(stored, "doozer", "nodes MB", 200)
+	set(stored, "etcd", "nodes MB", 100)
+	c.cell(stored.name, "doozer@old").Missing = "too old"
+	if err := c.failures(io.Discard); err != nil {
+		t.Errorf("a failure of another revision failed the run: %v", err)
+	}
+	set(get64, "doozer", "ops/s", 500)
+	c.cell(get64.name, "doozer").Missing = "out of order"
+	if c.failures(io.Discard) == nil {
+		t.Error("a failure of this tree didn't fail the run")
+	}
+	got := unpadded(c.table(mainPart))
+	for _, want := range []string{
+		"| sets/s, 64 callers | 400 | 200 | 2.0 | 300 |",
+		"| gets/s, 64 callers | failed | failed | – | – |",
+		"| 200,000 files: nodes, MB | 200 | 100 | **0.50** | – |",
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("%q is missing:\n%s", want, got)
+		}
+	}
+}
+
+func TestBadFlagsOfTheTable(t *testing.T) {
+	for _, args := range [][]string{{"-rows", "("}, {"-rows", "none"}, {"-rounds", "0"}, {"memory"}} {
+		if _, err := parseComparison(args); err == nil {
+			t.Errorf("%v was accepted", args)
+		}
+	}
+}

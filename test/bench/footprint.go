@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Works that measure what files and programs cost while nothing happens.
+
+// storeMemory loads many files, lets the servers settle, and measures their memory.
+func storeMemory(s system, o *options) (figures, error) {
+	stop := o.startProfiles(s)
+	defer stop()
+	if err := o.manyFiles().fillOnce(s, o); err != nil {
+		return nil, err
+	}
+	time.Sleep(o.settle)
+	for i := range s.nodes() {
+		if err := awaitCaughtUp(s, i); err != nil {
+			return nil, err
+		}
+	}
+	mb, err := residentMB(pidsOf(s))
+	return figures{"nodes MB": mb}, err
+}
+
+// idlePrograms measures programs that each have a client, a watch and a session, and
+// the servers that they use. Afterwards every watch and session must still work.
+func idlePrograms(s system, o *options) (figures, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute+o.settle+o.idle)
+	defer cancel()
+	target, err := crowdTarget(s)
+	if err != nil {
+		return nil, err
+	}
+	writer, err := s.dial(0)
+	if err != nil {
+		return nil, err
+	}
+	defer writer.close()
+	all, err := startCrowd(ctx, writer, target, o.programs)
+	defer all.stop()
+	if err != nil {
+		return nil, err
+	}
+	if err := all.run("watch", "session"); err != nil {
+		return nil, err
+	}
+	time.Sleep(o.settle)
+	stop := o.startProfiles(s, all)
+	defer stop()
+	nodes := pidsOf(s)
+	busy, err := loadOf(append(nodes, all.pids()...), o.idle)
+	if err != nil {
+		return nil, err
+	}
+	f := figures{"nodes %": sum(busy[:len(nodes)]), "programs %": sum(busy[len(nodes):])}
+	if f["nodes MB"], err = residentMB(nodes); err != nil {
+		return nil, err
+	}
+	if f["programs MB"], err = residentMB(all.pids()); err != nil {
+		return nil, err
+	}
+	stop()
+	if err := all.change(); err != nil {
+		return nil, err
+	}
+	return f, all.run("check")
+}
+
+// crowdTarget returns the target of programs that use s.
+func crowdTarget(s system) (string, error) {
+	switch s := s.(type) {
+	case *doozer:
+		return s.target(), nil
+	case *etcd:
+		if s.spread {
+			return etcdScheme + strings.Join(s.addrs, ","), nil
+		}
+		i, err := leading(s)
+		return etcdScheme + s.addrs[i], err
+	}
+	return "", errNotDone
+}
+
+func pidsOf(s system) []int {
+	var pids []int
+	for _, p := range s.nodes() {
+		pids = append(pids, p.Pid())
+	}
+	return pids
+}
+
+// residentMB returns the resident memory of the processes together.
+func residentMB(pids []int) (float64, error) {
+	var total float64
+	for _, pid := range pids {
+		kb, err := strconv.ParseFloat(strings.TrimSuffix(field(fmt.Sprintf("/proc/%d/status", pid), "VmRSS"), " kB"), 64)
+		if err != nil {
+			return 0, fmt.Errorf("memory of process %d: %w", pid, err)
+		}
+		total += kb * 1024 / 1e6
+	}
+	return total, nil
+}

@@ -1,0 +1,74 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+)
+
+// build builds the programs of the table below dir. It returns their directories by
+// revision.
+func (c *comparison) build(dir string) (map[string]string, error) {
+	fmt.Fprintln(os.Stderr, "building this tree")
+	bins := map[string]string{"": dir}
+	if err := buildDoozer("../..", dir); err != nil {
+		return nil, err
+	}
+	if c.withEtcd {
+		if _, err := new(etcd).program(dir); err != nil {
+			return nil, err
+		}
+	}
+	for i, rev := range c.revs {
+		fmt.Fprintln(os.Stderr, "building", rev)
+		bins[rev] = filepath.Join(dir, fmt.Sprint("rev", i))
+		if err := buildRevision(rev, bins[rev]); err != nil {
+			return nil, fmt.Errorf("revision %s: %w", rev, err)
+		}
+	}
+	return bins, nil
+}
+
+// buildDoozer builds doozer and doozerd of the tree src in dir.
+func buildDoozer(src, dir string, flags ...string) error {
+	for _, name := range []string{"doozer", "doozerd"} {
+		if err := build(src, "./cmd/"+name, filepath.Join(dir, name), flags...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// buildRevision builds doozer and doozerd of a revision in dir. It also builds this
+// program inside that revision's tree: the result measures in today's way, with that
+// revision's client. So this program may use only the API that those revisions have.
+func buildRevision(rev, dir string) error {
+	src := filepath.Join(dir, "src")
+	if err := extract(rev, src); err != nil {
+		return err
+	}
+	bench := filepath.Join(src, "test", "bench")
+	if err := errors.Join(os.RemoveAll(bench), os.CopyFS(bench, os.DirFS("."))); err != nil {
+		return err
+	}
+	const cached = "-trimpath" // lets the build cache work, although src is a new path
+	if err := buildDoozer(src, dir, cached); err != nil {
+		return err
+	}
+	return build(bench, ".", filepath.Join(dir, "bench"), cached, "-mod=mod")
+}
+
+// extract writes the tree of a git revision to dir.
+func extract(rev, dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	cmd := exec.Command("sh", "-c", `git archive "$1" | tar -x -C "$2"`, "sh", rev, dir)
+	cmd.Dir = "../.."
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("git archive %s: %w\n%s", rev, err, out)
+	}
+	return nil
+}

@@ -1,0 +1,119 @@
+package main
+
+import "fmt"
+
+// row is one line of the table: a figure of a work, for doozer and for etcd.
+type row struct {
+	name   string // for -rows
+	title  string // $files, $keys and $programs stand for the values of these flags
+	work   *work
+	figure string
+	// doozer is the system that stands for doozer. etcd lists the systems that stand
+	// for etcd; the best of them counts.
+	doozer string
+	etcd   []string
+	// part is the table that shows the row.
+	part string
+}
+
+// The parts of the table. Only the rows of mainPart run on other revisions.
+const mainPart, morePart, portPart = "main", "more", "port"
+
+// largeValue is the size of large values, and largeFiles the number of their files.
+const largeValue, largeFiles = 64 << 10, 128
+
+// Works of the table. A row that repeats another's work and system shares its figure,
+// so each figure is measured once. The works of a group share servers and run in this
+// order. Reads come first, because servers are still busy for a while after writes.
+var (
+	get64    = rateWork("rates", "get", 64, 16)
+	get1000  = rateWork("rates", "get", 1000, 100)
+	getHTTP  = rateWork("rates", "get", 64, 64)
+	list64   = rateWork("rates", "list", 64, 16)
+	set64    = rateWork("rates", "set", 64, 16)
+	set1000  = rateWork("rates", "set", 1000, 100)
+	setHTTP  = rateWork("rates", "set", 64, 64)
+	events   = &work{name: "events", group: "rates", do: func(s system, o *options) (figures, error) { return fanout(s, o, 1000) }}
+	getLarge = largeWork("get")
+	setLarge = largeWork("set")
+
+	getAlone = rateWork("more", "get", 1, 1)
+	getFirst = rateWork("more", "first", 1, 1)
+	setAlone = rateWork("more", "set", 1, 1)
+	setOne   = rateWork("more", "set-one", 64, 16)
+	locks    = &work{name: "lock", group: "more", do: func(s system, o *options) (figures, error) { return uncontended(s, o, 64, 16) }}
+	killed   = &work{name: "kill", group: "more", do: killLeader}
+	frozen   = &work{name: "freeze", group: "more", do: freezeLeader}
+
+	stored  = &work{name: "memory", group: "store", do: storeMemory}
+	backups = &work{name: "backup", group: "store", do: backupAndRestore}
+
+	idlers = &work{name: "programs", group: "programs", do: idlePrograms}
+
+	tableWorks = []*work{
+		get64, get1000, getHTTP, list64, set64, set1000, setHTTP, events, getLarge, setLarge,
+		getAlone, getFirst, setAlone, setOne, locks, killed, frozen, stored, backups, idlers,
+	}
+)
+
+// Arrangements of etcd's clients. Short works try both: at the leader, and spread over
+// the servers. Long works use one.
+var (
+	etcdBoth   = []string{"etcd", "etcd-spread"}
+	etcdHTTP   = []string{"etcd-http", "etcd-http-spread"}
+	etcdSecure = []string{"etcd-tls-leader", "etcd-tls"}
+	etcdLeader = []string{"etcd"}
+	etcdSpread = []string{"etcd-spread"}
+)
+
+// allRows are the rows in the order of the table.
+var allRows = []row{
+	{"set-64", "sets/s, 64 callers", set64, "ops/s", "doozer", etcdBoth, mainPart},
+	{"set-1000", "sets/s, 1000 callers", set1000, "ops/s", "doozer", etcdBoth, mainPart},
+	{"get-64", "gets/s, 64 callers", get64, "ops/s", "doozer", etcdBoth, mainPart},
+	{"get-1000", "gets/s, 1000 callers", get1000, "ops/s", "doozer", etcdBoth, mainPart},
+	{"events", "events/s to 1000 watchers", events, "events/s", "doozer", etcdBoth, mainPart},
+	{"list", "lists/s of 100 files, 64 callers", list64, "ops/s", "doozer", etcdBoth, mainPart},
+	{"large-set", "sets/s of 64 KiB, 64 callers", setLarge, "ops/s", "doozer", etcdBoth, mainPart},
+	{"large-get", "gets/s of 64 KiB, 64 callers", getLarge, "ops/s", "doozer", etcdBoth, mainPart},
+	{"http-put", "HTTP puts/s, 64 connections", setHTTP, "ops/s", "doozer-http", etcdHTTP, mainPart},
+	{"http-get", "HTTP gets/s, 64 connections", getHTTP, "ops/s", "doozer-http", etcdHTTP, mainPart},
+	{"grpc-get", "plain gRPC gets/s, 1000 callers", get1000, "ops/s", "doozer-unary", etcdBoth, mainPart},
+	{"memory", "$files files: nodes, MB", stored, "nodes MB", "doozer", etcdLeader, mainPart},
+	{"idle-nodes-cpu", "$programs programs: nodes, % of a core", idlers, "nodes %", "doozer", etcdLeader, mainPart},
+	{"idle-nodes-memory", "$programs programs: nodes, MB", idlers, "nodes MB", "doozer", etcdLeader, mainPart},
+	{"idle-programs-cpu", "the programs, % of a core", idlers, "programs %", "doozer", etcdLeader, mainPart},
+	{"idle-programs-memory", "the programs, MB", idlers, "programs MB", "doozer", etcdLeader, mainPart},
+	{"backup", "backup during writes, s", backups, "backup s", "doozer", etcdLeader, mainPart},
+	{"restore", "restore, s", backups, "restore s", "doozer", etcdLeader, mainPart},
+
+	{"alone-set", "sets/s, one caller", setAlone, "ops/s", "doozer", etcdLeader, morePart},
+	{"alone-get", "gets/s, one caller", getAlone, "ops/s", "doozer", etcdLeader, morePart},
+	{"lock", "locks and unlocks/s, 64 callers", locks, "ops/s", "doozer", etcdBoth, morePart},
+	{"tls-set", "sets/s with keys and TLS, 64 callers", set64, "ops/s", "doozer-keys", etcdSecure, morePart},
+	{"tls-get", "gets/s with keys and TLS, 64 callers", get64, "ops/s", "doozer-keys", etcdSecure, morePart},
+	{"kill", "outage after kill -9 of the leader, ms", killed, "outage p50 ms", "doozer", etcdSpread, morePart},
+	{"hang", "outage after the leader hangs, ms", frozen, "outage p50 ms", "doozer", etcdSpread, morePart},
+
+	{"port-put", "puts/s, 64 callers", set64, "ops/s", "doozer-etcd", etcdBoth, portPart},
+	{"port-get", "gets/s, 64 callers", get64, "ops/s", "doozer-etcd", etcdBoth, portPart},
+	{"port-one-key", "puts/s, 64 callers on one key", setOne, "ops/s", "doozer-etcd", etcdBoth, portPart},
+	{"port-first", "gets/s of the first of $keys keys, one caller", getFirst, "ops/s", "doozer-etcd", etcdLeader, portPart},
+}
+
+// rateWork returns a work in which callers share connections and repeat an operation.
+func rateWork(group, op string, callers, conns int) *work {
+	return &work{name: fmt.Sprintf("%s-%d-on-%d", op, callers, conns), group: group, needsFiles: true,
+		do: func(s system, o *options) (figures, error) { return throughput(s, o, op, callers, conns) }}
+}
+
+// largeWork is like rateWork for large values.
+func largeWork(op string) *work {
+	return &work{name: op + "-large", group: "rates", do: func(s system, o *options) (figures, error) {
+		p := newFileSet("/large", largeFiles, largeValue)
+		if _, err := p.fill(s, o); err != nil {
+			return nil, err
+		}
+		return p.measure(s, o, op, 64, 16, o.duration)
+	}}
+}
