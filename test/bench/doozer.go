@@ -29,6 +29,8 @@ type doozer struct {
 	// If etcdPort is set, the first nodes serve etcd's API at etcdAddrs.
 	etcdPort  bool
 	etcdAddrs []string
+	// dialed is the index of the leader when the current load made its first connection.
+	dialed int
 	servers
 }
 
@@ -223,10 +225,14 @@ func (d *doozer) caughtUp(i int) (bool, error) {
 // own doesn't respond.
 func (d *doozer) dialMoving(i, _ int) (conn, error) { return d.dial(i) }
 
-func (d *doozer) dial(int) (conn, error) {
+func (d *doozer) dial(i int) (_ conn, err error) {
+	if i == 0 && (d.http || d.unary) {
+		if d.dialed, err = leading(d); err != nil {
+			return nil, err
+		}
+	}
 	if d.http {
-		leader, err := leading(d)
-		return doozerHTTP{newHTTPConn("http://" + d.webAddrs[leader])}, err
+		return doozerHTTP{newHTTPConn("http://" + d.webAddrs[d.dialed])}, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 	defer cancel()

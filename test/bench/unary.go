@@ -22,11 +22,7 @@ type unaryConn struct {
 
 // dialUnary connects to the leader. Watches use c.
 func (d *doozer) dialUnary(c *client.Client) (conn, error) {
-	leader, err := leading(d)
-	if err != nil {
-		return nil, err
-	}
-	cc, err := grpc.NewClient(d.addrs[leader], grpc.WithTransportCredentials(insecure.NewCredentials()))
+	cc, err := grpc.NewClient(d.addrs[d.dialed], grpc.WithTransportCredentials(insecure.NewCredentials()))
 	return &unaryConn{doozerConn: doozerConn{Client: c}, cc: cc, api: doozerpb.NewDoozerClient(cc)}, err
 }
 
