@@ -69,7 +69,7 @@ func TestTable(t *testing.T) {
 	set(set64, "etcd", "ops/s", 100)
 	set(set64, "etcd-spread", "ops/s", 200)
 	set(stored, "doozer", "nodes MB", 200)
-	set(stored, "etcd", "nodes MB", 100)
+	set(stored, "etcd-spread", "nodes MB", 100)
 	c.cell(stored.name, "doozer@old").Missing = "too old"
 	if err := c.failures(io.Discard); err != nil {
 		t.Errorf("a failure of another revision failed the run: %v", err)

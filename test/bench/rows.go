@@ -57,7 +57,7 @@ var (
 )
 
 // Arrangements of etcd's clients. Short works try both: at the leader, and spread over
-// the servers. Long works use one.
+// the servers. Long works spread them, and a single caller is at the leader.
 var (
 	etcdBoth   = []string{"etcd", "etcd-spread"}
 	etcdHTTP   = []string{"etcd-http", "etcd-http-spread"}
@@ -79,13 +79,13 @@ var allRows = []row{
 	{"http-put", "HTTP puts/s, 64 connections", setHTTP, "ops/s", "doozer-http", etcdHTTP, mainPart},
 	{"http-get", "HTTP gets/s, 64 connections", getHTTP, "ops/s", "doozer-http", etcdHTTP, mainPart},
 	{"grpc-get", "plain gRPC gets/s, 1000 callers", get1000, "ops/s", "doozer-unary", etcdBoth, mainPart},
-	{"memory", "$files files: nodes, MB", stored, "nodes MB", "doozer", etcdLeader, mainPart},
-	{"idle-nodes-cpu", "$programs programs: nodes, % of a core", idlers, "nodes %", "doozer", etcdLeader, mainPart},
-	{"idle-nodes-memory", "$programs programs: nodes, MB", idlers, "nodes MB", "doozer", etcdLeader, mainPart},
-	{"idle-programs-cpu", "the programs, % of a core", idlers, "programs %", "doozer", etcdLeader, mainPart},
-	{"idle-programs-memory", "the programs, MB", idlers, "programs MB", "doozer", etcdLeader, mainPart},
-	{"backup", "backup during writes, s", backups, "backup s", "doozer", etcdLeader, mainPart},
-	{"restore", "restore, s", backups, "restore s", "doozer", etcdLeader, mainPart},
+	{"memory", "$files files: nodes, MB", stored, "nodes MB", "doozer", etcdSpread, mainPart},
+	{"idle-nodes-cpu", "$programs programs: nodes, % of a core", idlers, "nodes %", "doozer", etcdSpread, mainPart},
+	{"idle-nodes-memory", "$programs programs: nodes, MB", idlers, "nodes MB", "doozer", etcdSpread, mainPart},
+	{"idle-programs-cpu", "the programs, % of a core", idlers, "programs %", "doozer", etcdSpread, mainPart},
+	{"idle-programs-memory", "the programs, MB", idlers, "programs MB", "doozer", etcdSpread, mainPart},
+	{"backup", "backup during writes, s", backups, "backup s", "doozer", etcdSpread, mainPart},
+	{"restore", "restore, s", backups, "restore s", "doozer", etcdSpread, mainPart},
 
 	{"alone-set", "sets/s, one caller", setAlone, "ops/s", "doozer", etcdLeader, morePart},
 	{"alone-get", "gets/s, one caller", getAlone, "ops/s", "doozer", etcdLeader, morePart},
