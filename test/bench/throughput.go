@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"sync"
 	"time"
 )
 
@@ -116,7 +117,17 @@ func (p *fileSet) measure(s system, o *options, op string, n, conns int, span ti
 	defer closeAll(cs)
 	b := &workload{fileSet: p, call: calls[op]}
 	all := newCallers(cs, n)
-	all.start(func(c *caller) { b.closedLoop(all, c) })
+	var connected sync.WaitGroup // some clients connect in their first call
+	connected.Add(n)
+	all.start(func(c *caller) {
+		c.reportStart(all.now())
+		if err := b.call(c, b); err != nil {
+			all.abort(err)
+		}
+		connected.Done()
+		b.closedLoop(all, c)
+	})
+	connected.Wait()
 	all.sleep(o.warmup)
 	defer o.startProfiles(s)()
 	before, own := usedCPU(s), ownCPU()
