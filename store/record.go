@@ -264,17 +264,10 @@ func appendVersionKey(dst []byte, path string, rev int64) []byte {
 	return binary.BigEndian.AppendUint64(dst, uint64(rev))
 }
 
-// record returns the key and value of e's own record. The value contains flags and
+// appendRecord returns the key and value of e's own record. The value contains flags and
 // ordinal (1 byte each), the time as a uvarint, and the author, the message and the
-// file's value, each with its length. A deletion has no file value. The caller may
-// keep both slices.
-func (e *Event) record() (key, value []byte) {
-	key, value = e.appendRecord(nil)
-	return key[:len(key):len(key)], value
-}
-
-// appendRecord is like record, but uses the array of b if it is large enough. The
-// array then starts with the key.
+// file's value, each with its length. A deletion has no file value. appendRecord uses
+// the array of b if it is large enough. The array then starts with the key.
 func (e *Event) appendRecord(b []byte) (key, value []byte) {
 	b = slices.Grow(b[:0], len(e.path)+len(e.Author())+len(e.Message())+len(e.value)+48)
 	b = appendVersionKey(b, e.Path(), e.Rev)
@@ -338,9 +331,14 @@ func (v *Version) problem(d *decoder) string {
 	return ""
 }
 
-// Snapshot calls put with all records in key order and returns the first error. put
-// may keep its arguments.
+// Snapshot is like Records, but put may keep its arguments.
 func (s *Store) Snapshot(put func(key, value []byte) error) error {
+	return s.Records(func(key, value []byte) error { return put(bytes.Clone(key), bytes.Clone(value)) })
+}
+
+// Records calls put with all records in key order and returns the first error. put
+// must not retain its arguments.
+func (s *Store) Records(put func(key, value []byte) error) error {
 	ids := make([]uint64, 0, len(s.clients.byID))
 	for id := range s.clients.byID {
 		ids = append(ids, id)
@@ -356,11 +354,13 @@ func (s *Store) Snapshot(put func(key, value []byte) error) error {
 		return err
 	}
 	var err error
+	var key, value []byte
 	one := func(e *Event) bool {
 		if !e.hasRecord(s.oldest) {
 			return true
 		}
-		err = put(e.record())
+		key, value = e.appendRecord(key)
+		err = put(key, value)
 		return err == nil
 	}
 	w := walker{
@@ -383,6 +383,6 @@ func (s *Store) Snapshot(put func(key, value []byte) error) error {
 		if len(value) == 0 {
 			return nil
 		}
-		return put(bytes.Clone(key), bytes.Clone(value))
+		return put(key, value)
 	})
 }

@@ -88,7 +88,7 @@ func Recover(ctx context.Context, from, into string, lost []string) (*Recovery, 
 		}
 		now, origin := newHistory(), history.OriginOf(st, st.Config().Epoch)
 		// From here on, memory holds both the old and the new state.
-		st, err = state.LoadRecords(&now, st.Index(), st.Snapshot)
+		st, err = state.LoadRecords(&now, st.Index(), st.Records)
 		if err != nil {
 			return err
 		}

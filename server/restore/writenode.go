@@ -81,7 +81,7 @@ func writeState(ctx context.Context, path string, meta checkpoint.Meta, st *stor
 	}
 	stage, err := db.Stage(meta)
 	if err == nil {
-		if err = st.Snapshot(cancellable(ctx, stage.Put)); err == nil {
+		if err = st.Records(cancellable(ctx, stage.Put)); err == nil {
 			err = stage.Commit()
 		}
 		if err == nil {

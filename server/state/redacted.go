@@ -60,7 +60,7 @@ func (m *Machine) OpenRedacted(omit func(path string) bool) (*Redacted, error) {
 // Measure returns the length of the stream, and calls visit with each record.
 func (r *Redacted) Measure(visit func(k, v []byte)) (int64, error) {
 	return checkpoint.Write(io.Discard, r.meta, func(put func(k, v []byte) error) error {
-		return r.st.Snapshot(func(k, v []byte) error {
+		return r.st.Records(func(k, v []byte) error {
 			visit(k, v)
 			return put(k, v)
 		})
@@ -74,7 +74,7 @@ func (r *Redacted) Read(p []byte) (int, error) {
 		r.pipe, r.done = in, make(chan struct{})
 		go func() {
 			defer close(r.done)
-			_, err := checkpoint.Write(out, r.meta, r.st.Snapshot)
+			_, err := checkpoint.Write(out, r.meta, r.st.Records)
 			_ = out.CloseWithError(err) // always returns nil
 		}()
 	}
