@@ -44,16 +44,14 @@ type doStream struct {
 
 	// Owned by the sender.
 	out     outMessage
-	outRoom *quota.Reservation           // for out; nil in a cluster without keys
-	results *[readsPerLock]wire.Response // scratch space of writeReads
+	outRoom *quota.Reservation // for out; nil in a cluster without keys
 }
 
 func (s *Server) newDoStream(stream grpc.ServerStream, who access.Caller) *doStream {
 	return &doStream{
 		s: s, stream: stream, ctx: stream.Context(), who: who,
 		wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
-		parked: map[*parkedRead]struct{}{}, results: new([readsPerLock]wire.Response),
-		outRoom: quota.ReservationOf(stream.Context()),
+		parked: map[*parkedRead]struct{}{}, outRoom: quota.ReservationOf(stream.Context()),
 	}
 }
 

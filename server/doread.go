@@ -1,6 +1,7 @@
 package server
 
 import (
+	"sync"
 	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -65,7 +66,9 @@ func (g *readGroup) confirmed(err error) {
 // the state's lock for a few reads or one part of a list at a time, and never while
 // sending.
 func (d *doStream) writeReads(reads []read) error {
-	results := d.results[:]
+	scratch := readResults.Get().(*[readsPerLock]wire.Response)
+	defer readResults.Put(scratch)
+	results := scratch[:]
 	for len(reads) > 0 {
 		n := 1
 		if reads[0].list != nil {
@@ -89,6 +92,10 @@ func (d *doStream) writeReads(reads []read) error {
 	return nil
 }
 
+// readResults has the scratch space of writeReads, which would be most of the memory of
+// an idle stream.
+var readResults = sync.Pool{New: func() any { return new([readsPerLock]wire.Response) }}
+
 // errParked marks the response of a read whose rev does not exist yet.
 var errParked = &doozerpb.Error{Message: "parked"}
 
@@ -100,13 +107,12 @@ func (d *doStream) readPage(r *read) wire.Response {
 		a.Err = errParked
 		return a
 	}
-	m, _, e := d.s.page(r.list, func() *doozerpb.Error {
+	a.Page, _, a.Err = d.s.page(r.list, func() *doozerpb.Error {
 		if d.ctx.Err() != nil || d.s.clock() > r.deadline {
 			return wire.Errorf(doozerpb.Code_DEADLINE, "the deadline passed before the list was read")
 		}
 		return d.s.quarantineError()
 	})
-	a.Msg, a.Err = m, e
 	return a
 }
 

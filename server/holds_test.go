@@ -42,7 +42,7 @@ func TestListLetsApplyIn(t *testing.T) {
 		}
 		rev := n.machine.Rev()
 		holds := 0
-		m, ended, e := n.page(l, func() *doozerpb.Error {
+		p, ended, e := n.page(l, func() *doozerpb.Error {
 			if holds++; holds > 1 {
 				index++
 				cmd := setCmd(fmt.Sprintf("/big/%05d/y/x", holds), "new")
@@ -50,12 +50,15 @@ func TestListLetsApplyIn(t *testing.T) {
 			}
 			return nil
 		})
-		want := 3
+		if e != nil {
+			t.Fatal(e)
+		}
+		m, want := p.Message(), 3
 		if req.Glob == "/**/none" {
 			want = 0
 		}
-		if e != nil || !ended || m.More || m.Rev != rev || len(m.Files) < want || want == 0 && len(m.Files) > 0 {
-			t.Fatalf("%v: %d files at %d, %v", req, len(m.Files), m.GetRev(), e)
+		if !ended || m.More || m.Rev != rev || len(m.Files) < want || want == 0 && len(m.Files) > 0 {
+			t.Fatalf("%v: %d files at %d", req, len(m.Files), m.GetRev())
 		}
 		for _, f := range m.Files {
 			if f.Rev > rev {

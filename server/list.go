@@ -41,10 +41,11 @@ func (s *Server) List(req *doozerpb.ListRequest, stream grpc.ServerStreamingServ
 			return s.unavailable()
 		}
 		for ended := false; !ended; {
-			var m *doozerpb.ListResponse
-			if m, ended, e = s.page(l, alive); e != nil {
+			var p *wire.Page
+			if p, ended, e = s.page(l, alive); e != nil {
 				return e
 			}
+			m := p.Message()
 			// Only the last message may have More set. There it means that more
 			// entries exist beyond the caller's limit.
 			m.More = m.More && ended

@@ -110,53 +110,47 @@ func (s *Server) newLister(who access.Caller, req *doozerpb.ListRequest) (*liste
 
 // page reads the next page, up to the limits of a message. It acquires the state's
 // lock as often as necessary, and calls alive each time to check whether to
-// continue. ended is false if the request has further pages. More in the message is
+// continue. ended is false if the request has further pages. More in the page is
 // true if any entries remain, even beyond the request's limit.
-func (s *Server) page(l *lister, alive func() *doozerpb.Error) (m *doozerpb.ListResponse, ended bool, e *doozerpb.Error) {
-	m = new(doozerpb.ListResponse)
+func (s *Server) page(l *lister, alive func() *doozerpb.Error) (p *wire.Page, ended bool, e *doozerpb.Error) {
+	p = &wire.Page{Values: l.req.Values}
 	size := 0
 	room := min(l.remaining, s.limits.PageEntries)
 	// If an entry doesn't fit, the scan stops before that entry, and the next page
 	// begins with it.
-	take := func(path string, make func() *doozerpb.File) bool {
-		if len(m.Files) >= room || size >= s.limits.MessageBytes {
-			m.More = true
+	take := func(info store.Info, ev *store.Event) bool {
+		switch {
+		case len(p.Entries) >= room || size >= s.limits.MessageBytes:
+			p.More = true
 			return false
+		case ev == nil:
+			p.Entries = append(p.Entries, wire.Entry{Dir: wire.FileOfInfo(info, nil)})
+			size += len(info.Path) + 48
+		default:
+			p.Entries = append(p.Entries, wire.Entry{File: ev})
+			if size += len(ev.Path()) + len(ev.Author()) + len(ev.Message()) + 48; p.Values {
+				size += len(ev.Value())
+			}
 		}
-		f := make()
-		m.Files = append(m.Files, f)
-		size += len(path) + len(f.Value) + len(f.Author) + len(f.Message) + 48
 		return true
 	}
-	for more := true; more && !m.More; {
+	for more := true; more && !p.More; {
 		if e := alive(); e != nil {
 			return nil, true, e
 		}
 		var err *store.Error
-		s.machine.ViewFor(l.who, func(v state.View) { more, err = l.read(v, take) })
+		s.machine.ViewFor(l.who, func(v state.View) {
+			if l.glob == nil {
+				more, err = v.List(l.req.Dir, &l.scan, take)
+			} else {
+				more, err = v.Find(l.glob, &l.scan, func(ev *store.Event) bool { return take(store.Info{}, ev) })
+			}
+		})
 		if err != nil {
 			return nil, true, wire.ErrorOf(err)
 		}
 	}
-	m.Rev = l.scan.Rev
-	l.remaining -= len(m.Files)
-	return m, !m.More || l.remaining == 0, nil
-}
-
-// read continues the scan until take returns false or the visits are used up. The
-// caller holds the lock.
-func (l *lister) read(v state.View, take func(path string, make func() *doozerpb.File) bool) (more bool, err *store.Error) {
-	if l.glob != nil {
-		return v.Find(l.glob, &l.scan, func(ev *store.Event) bool {
-			return take(ev.Path(), func() *doozerpb.File { return wire.FileOf(ev, l.req.Values) })
-		})
-	}
-	return v.List(l.req.Dir, &l.scan, func(info store.Info, ev *store.Event) bool {
-		return take(info.Path, func() *doozerpb.File {
-			if !l.req.Values {
-				ev = nil
-			}
-			return wire.FileOfInfo(info, ev)
-		})
-	})
+	p.Rev = l.scan.Rev
+	l.remaining -= len(p.Entries)
+	return p, !p.More || l.remaining == 0, nil
 }

@@ -88,6 +88,9 @@ func (v View) List(dir string, scan *store.Scan, visit func(store.Info, *store.E
 		return false, err
 	}
 	scan.Visits = v.visits
+	if !v.Permit.HidesAny() {
+		return v.st.List(dir, scan, visit)
+	}
 	return v.st.List(dir, scan, func(info store.Info, e *store.Event) bool {
 		return v.redact(&info) || visit(info, e)
 	})

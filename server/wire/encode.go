@@ -1,6 +1,8 @@
 package wire
 
 import (
+	"encoding/binary"
+
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
@@ -18,7 +20,9 @@ const (
 	FieldDoGoingAway   = 3
 	fieldTag           = 1 // Response
 	fieldError         = 2
-	fieldResultRev     = 2 // SetResponse, DelResponse, TxnResponse, RevResponse
+	fieldResultRev     = 2 // SetResponse, DelResponse, TxnResponse, RevResponse, ListResponse
+	fieldListFiles     = 3 // ListResponse
+	fieldListMore      = 4
 	fieldGetFile       = 2 // GetResponse
 	FieldWatchHeader   = 1 // WatchResponse
 	FieldWatchKind     = 2
@@ -32,7 +36,7 @@ func AppendUint(b []byte, num protowire.Number, v uint64) []byte {
 	if v == 0 {
 		return b
 	}
-	return protowire.AppendVarint(protowire.AppendTag(b, num, protowire.VarintType), v)
+	return binary.AppendUvarint(binary.AppendUvarint(b, protowire.EncodeTag(num, protowire.VarintType)), v)
 }
 
 // UintSize returns how many bytes AppendUint appends. It assumes a tag of one byte, since
@@ -63,25 +67,84 @@ func BytesSize(n int) int {
 
 // AppendLen appends the tag and length of a message field of n bytes.
 func AppendLen(b []byte, num protowire.Number, n int) []byte {
-	return protowire.AppendVarint(protowire.AppendTag(b, num, protowire.BytesType), uint64(n))
+	return binary.AppendUvarint(binary.AppendUvarint(b, protowire.EncodeTag(num, protowire.BytesType)), uint64(n))
 }
 
 // fileSize returns the length of e encoded as a File by appendFile.
-func fileSize(e *store.Event) int {
-	return BytesSize(len(e.Path())) + BytesSize(len(e.Value())) + UintSize(uint64(e.Rev)) +
+func fileSize(e *store.Event, value bool) int {
+	n := BytesSize(len(e.Path())) + UintSize(uint64(e.Rev)) +
 		UintSize(uint64(len(e.Value()))) + UintSize(uint64(e.Time)) +
 		BytesSize(len(e.Author())) + BytesSize(len(e.Message())) + 2
+	if value {
+		n += BytesSize(len(e.Value()))
+	}
+	return n
 }
 
-func appendFile(b []byte, e *store.Event) []byte {
+// appendFile appends e as a File in field num, with or without its value.
+func appendFile(b []byte, num protowire.Number, e *store.Event, value bool) []byte {
+	b = AppendLen(b, num, fileSize(e, value))
 	b = AppendBytes(b, 1, e.Path())
-	b = AppendBytes(b, 2, e.Value())
+	if value {
+		b = AppendBytes(b, 2, e.Value())
+	}
 	b = AppendUint(b, 3, uint64(e.Rev))
 	b = AppendUint(b, 5, uint64(len(e.Value())))
 	b = AppendUint(b, 6, uint64(e.Time))
 	b = AppendBytes(b, 7, e.Author())
 	b = AppendBytes(b, 8, e.Message())
 	return AppendUint(b, 9, 1)
+}
+
+// Page is the content of a ListResponse.
+type Page struct {
+	Rev     int64
+	Entries []Entry
+	Values  bool // include the values of files
+	More    bool
+}
+
+// Entry is an entry of a Page. One of its fields is set.
+type Entry struct {
+	File *store.Event
+	Dir  *doozerpb.File
+}
+
+// Message returns p as a message without a header.
+func (p *Page) Message() *doozerpb.ListResponse {
+	m := &doozerpb.ListResponse{Rev: p.Rev, More: p.More, Files: make([]*doozerpb.File, len(p.Entries))}
+	for i, e := range p.Entries {
+		if m.Files[i] = e.Dir; e.Dir == nil {
+			m.Files[i] = FileOf(e.File, p.Values)
+		}
+	}
+	return m
+}
+
+// size returns how many bytes appendTo appends.
+func (p *Page) size() int {
+	n := UintSize(uint64(p.Rev)) + UintSize(protowire.EncodeBool(p.More))
+	for _, e := range p.Entries {
+		if e.Dir != nil {
+			n += BytesSize(proto.Size(e.Dir))
+		} else {
+			n += BytesSize(fileSize(e.File, p.Values))
+		}
+	}
+	return n
+}
+
+// appendTo appends the encoding of p.Message.
+func (p *Page) appendTo(b []byte) []byte {
+	b = AppendUint(b, fieldResultRev, uint64(p.Rev))
+	for _, e := range p.Entries {
+		if e.Dir != nil {
+			b = appendMessage(b, fieldListFiles, e.Dir, proto.Size(e.Dir))
+		} else {
+			b = appendFile(b, fieldListFiles, e.File, p.Values)
+		}
+	}
+	return AppendUint(b, fieldListMore, protowire.EncodeBool(p.More))
 }
 
 // EventSize returns the length of e encoded as an Event.
@@ -126,6 +189,7 @@ type Response struct {
 	Err   *doozerpb.Error
 	Rev   int64         // set, del, txn
 	Event *store.Event  // get
+	Page  *Page         // list
 	Msg   proto.Message // all others, without a header; nil for an empty message
 }
 
@@ -135,7 +199,9 @@ func (a *Response) EncodedSize() int {
 	case a.Err != nil:
 		return proto.Size(a.Err)
 	case a.Event != nil:
-		return fileSize(a.Event)
+		return fileSize(a.Event, true)
+	case a.Page != nil:
+		return a.Page.size()
 	case a.Msg != nil:
 		return proto.Size(a.Msg)
 	}
@@ -144,37 +210,31 @@ func (a *Response) EncodedSize() int {
 
 // AppendResponse appends a, encoded as a `responses` field of a DoResponse.
 func AppendResponse(b []byte, a *Response) []byte {
-	head := UintSize(a.Tag)
 	num := protowire.Number(a.Verb) + firstOp
-	switch {
+	// begin appends all that precedes field num of the Response, which has n bytes.
+	begin := func(n int) []byte {
+		return AppendUint(AppendLen(b, fieldDoResponses, UintSize(a.Tag)+1+protowire.SizeBytes(n)), fieldTag, a.Tag)
+	}
+	switch n := a.EncodedSize(); {
 	case a.Err != nil:
-		return appendResponseMessage(b, a.Tag, fieldError, a.Err)
+		return appendMessage(begin(n), fieldError, a.Err, n)
 	case a.Event != nil:
-		file := fileSize(a.Event)
-		get := 1 + protowire.SizeBytes(file)
-		b = AppendLen(b, fieldDoResponses, head+1+protowire.SizeBytes(get))
-		b = AppendUint(b, fieldTag, a.Tag)
-		b = AppendLen(b, num, get)
-		b = AppendLen(b, fieldGetFile, file)
-		return appendFile(b, a.Event)
+		n = BytesSize(n)
+		return appendFile(AppendLen(begin(n), num, n), fieldGetFile, a.Event, true)
+	case a.Page != nil:
+		return a.Page.appendTo(AppendLen(begin(n), num, n))
 	case a.Msg != nil:
-		return appendResponseMessage(b, a.Tag, num, a.Msg)
+		return appendMessage(begin(n), num, a.Msg, n)
 	default:
-		body := UintSize(uint64(a.Rev))
-		b = AppendLen(b, fieldDoResponses, head+1+protowire.SizeBytes(body))
-		b = AppendUint(b, fieldTag, a.Tag)
-		b = AppendLen(b, num, body)
-		return AppendUint(b, fieldResultRev, uint64(a.Rev))
+		n = UintSize(uint64(a.Rev))
+		return AppendUint(AppendLen(begin(n), num, n), fieldResultRev, uint64(a.Rev))
 	}
 }
 
-func appendResponseMessage(b []byte, tag uint64, num protowire.Number, m proto.Message) []byte {
-	n := proto.Size(m)
-	b = AppendLen(b, fieldDoResponses, UintSize(tag)+1+protowire.SizeBytes(n))
-	b = AppendUint(b, fieldTag, tag)
-	b = AppendLen(b, num, n)
+// appendMessage appends m as field num. size is the result of a call of proto.Size.
+func appendMessage(b []byte, num protowire.Number, m proto.Message, size int) []byte {
 	// Can't fail, because all strings were checked for valid UTF-8 when received.
-	b, _ = proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(b, m)
+	b, _ = proto.MarshalOptions{UseCachedSize: true}.MarshalAppend(AppendLen(b, num, size), m)
 	return b
 }
 

@@ -35,9 +35,6 @@ func checkEncoding(t *testing.T, b []byte, want proto.Message) {
 func TestWireEvents(t *testing.T) {
 	for _, e := range wireEvents() {
 		checkEncoding(t, WatchEventBytes(e), &doozerpb.WatchResponse{Events: []*doozerpb.Event{EventOf(e, true)}})
-		if b := appendFile(nil, e); len(b) != fileSize(e) {
-			t.Errorf("%s: the file has %d bytes, fileSize returned %d", e.Path(), len(b), fileSize(e))
-		}
 	}
 }
 
@@ -56,11 +53,16 @@ func TestWireAnswers(t *testing.T) {
 		{Response{Tag: 4, Verb: VerbGet, Err: Errorf(doozerpb.Code_NOENT, "no")}, &doozerpb.Response{Tag: 4, Result: &doozerpb.Response_Error{Error: Errorf(doozerpb.Code_NOENT, "no")}}},
 		{Response{Tag: 5, Verb: VerbRegister, Msg: &doozerpb.RegisterResponse{Client: 8, TtlMs: 9, Window: 10}}, &doozerpb.Response{Tag: 5, Result: &doozerpb.Response_Register{Register: &doozerpb.RegisterResponse{Client: 8, TtlMs: 9, Window: 10}}}},
 	}
+	entries := []Entry{{Dir: file}}
 	for _, e := range wireEvents() {
 		if !e.Del() {
+			entries = append(entries, Entry{File: e})
 			rows = append(rows, row{Response{Tag: 200, Verb: VerbGet, Event: e},
 				&doozerpb.Response{Tag: 200, Result: &doozerpb.Response_Get{Get: &doozerpb.GetResponse{File: FileOf(e, true)}}}})
 		}
+	}
+	for _, p := range []*Page{{}, {Rev: 7, Entries: entries}, {Rev: 300, Entries: entries, Values: true, More: true}} {
+		rows = append(rows, row{Response{Tag: 6, Verb: VerbList, Page: p}, &doozerpb.Response{Tag: 6, Result: &doozerpb.Response_List{List: p.Message()}}})
 	}
 	var all []byte
 	want := &doozerpb.DoResponse{}
