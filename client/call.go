@@ -7,8 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -52,14 +50,14 @@ func (p *callPool) put(k *call) {
 	p.pool.Put(k)
 }
 
-// do attempts k until it gets a definite response, which it decodes into res, or
+// do attempts k until it gets a definite response, which it passes to decode, or
 // until k's deadline. Its errors are of type *OpError.
-func (c *Client) do(ctx context.Context, k *call, res proto.Message) error {
+func (c *Client) do(ctx context.Context, k *call, decode func([]byte) error) error {
 	now := time.Now()
 	if k.Deadline.IsZero() {
 		k.SetDeadline(ctx, now, c.cfg.timeout)
 	}
-	err := c.attempts(ctx, k, res, now)
+	err := c.attempts(ctx, k, decode, now)
 	c.ids.release(k)
 	if err != nil {
 		return &OpError{Op: k.Verb.String(), Path: k.Path, Err: err}
@@ -73,7 +71,7 @@ func (c *Client) do(ctx context.Context, k *call, res proto.Message) error {
 // attempts is the retry loop. It assigns an id to a write, picks a node, makes an
 // attempt and follows the verdict. All attempts use the same id unless a verdict
 // requires a new one.
-func (c *Client) attempts(ctx context.Context, k *call, res proto.Message, now time.Time) error {
+func (c *Client) attempts(ctx context.Context, k *call, decode func([]byte) error, now time.Time) error {
 	if n := k.Length(); n > maxRequest {
 		return fmt.Errorf("%w: the request has %d bytes, the limit is %d", ErrTooLarge, n, maxRequest)
 	}
@@ -99,7 +97,7 @@ func (c *Client) attempts(ctx context.Context, k *call, res proto.Message, now t
 		if err != nil {
 			return c.abortError(k, err)
 		}
-		v, err := c.attempt(ctx, k, l, res, now)
+		v, err := c.attempt(ctx, k, l, decode, now)
 		if err == nil {
 			return nil
 		}
@@ -120,7 +118,7 @@ func (c *Client) attempts(ctx context.Context, k *call, res proto.Message, now t
 // attempt sends k to l once. It returns nil if the call succeeded. Otherwise it
 // returns the reason, which becomes the call's error if the verdict allows no retry
 // or if time runs out.
-func (c *Client) attempt(ctx context.Context, k *call, l *route.Link, res proto.Message, now time.Time) (verdict, error) {
+func (c *Client) attempt(ctx context.Context, k *call, l *route.Link, decode func([]byte) error, now time.Time) (verdict, error) {
 	k.attempts++
 	if k.lease != nil && k.lease.era.Compare(pipe.Era(l.Era.Load())) != 0 {
 		return decideExpired(true, k.unknown), fmt.Errorf("%w: the store was restored from a backup", ErrClientExpired)
@@ -128,7 +126,7 @@ func (c *Client) attempt(ctx context.Context, k *call, l *route.Link, res proto.
 	if out := l.RoundTrip(ctx, &k.Call, now); out != pipe.Replied {
 		return c.handleNoReply(k, l, out)
 	}
-	nodeErr, err := k.Decode(res)
+	nodeErr, err := k.Decode(decode)
 	if err != nil {
 		return verdict{unknown: k.IsWrite()}, fmt.Errorf("%w: %w", ErrInternal, err)
 	}
@@ -265,7 +263,7 @@ func (c *Client) register(ctx context.Context, deadline time.Time) (*doozerpb.Re
 	defer c.calls.put(k)
 	k.Deadline = deadline
 	var res doozerpb.RegisterResponse
-	if err := c.do(ctx, k, &res); err != nil {
+	if err := c.do(ctx, k, pipe.Into(&res)); err != nil {
 		return nil, 0, err
 	}
 	if res.GetWindow() == 0 {

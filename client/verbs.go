@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"iter"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -32,11 +33,11 @@ func (c *Client) Get(ctx context.Context, path string, opts ...ReadOption) (File
 	}
 	k.EncodeGet(cfg.Rev, cfg.Local)
 	k.Local, k.served = cfg.Local, cfg.Served
-	var res doozerpb.GetResponse
-	if err := c.do(ctx, k, &res); err != nil {
+	e := entry{File: File{Path: path}}
+	if err := c.do(ctx, k, e.decodeGet); err != nil {
 		return File{}, err
 	}
-	return fileOf(res.GetFile()), nil
+	return e.File, nil
 }
 
 // Stat describes a file or directory. It returns ErrNotExist if path does not
@@ -71,7 +72,7 @@ func (c *Client) Set(ctx context.Context, path string, value []byte, opts ...Wri
 	}
 	k.EncodeSet(value, cond, message)
 	var res doozerpb.SetResponse
-	if err := c.do(ctx, k, &res); err != nil {
+	if err := c.do(ctx, k, pipe.Into(&res)); err != nil {
 		return 0, err
 	}
 	return res.GetRev(), nil
@@ -199,7 +200,7 @@ func (c *Client) run(ctx context.Context, k *call, req, res proto.Message) error
 	if err := k.Encode(req); err != nil {
 		return k.utf8Error() // the only possible error
 	}
-	return c.do(ctx, k, res)
+	return c.do(ctx, k, pipe.Into(res))
 }
 
 // utf8Error returns the error of a request with invalid UTF-8.
@@ -337,8 +338,8 @@ func (c *Client) List(ctx context.Context, dir string, opts ...ReadOption) ([]In
 	cfg := ReadConfigOf(opts...)
 	var list []Info
 	req := &doozerpb.ListRequest{Dir: dir, Rev: cfg.Rev, Local: cfg.Local}
-	err := c.pages(ctx, req, dir, &cfg, func(f *doozerpb.File) bool {
-		list = append(list, infoOf(f))
+	err := c.pages(ctx, req, dir, &cfg, func(e entry, left int) bool {
+		list = append(slices.Grow(list, left), e.info())
 		return true
 	})
 	return list, err
@@ -357,7 +358,7 @@ func (c *Client) Walk(ctx context.Context, glob string, opts ...ReadOption) iter
 		req := &doozerpb.ListRequest{
 			Glob: glob, Rev: cfg.Rev, Local: cfg.Local, Values: !cfg.NoValues,
 		}
-		err := c.pages(ctx, req, glob, &cfg, func(f *doozerpb.File) bool { return yield(fileOf(f), nil) })
+		err := c.pages(ctx, req, glob, &cfg, func(e entry, _ int) bool { return yield(e.File, nil) })
 		if err != nil {
 			yield(File{}, err)
 		}
@@ -378,29 +379,35 @@ func checkGlob(glob string) error {
 
 // pages requests one page after another, all at the rev of the first page. It stops
 // after the last page, at the limit of cfg, or when fn returns false. Each page is
-// a separate call, so if a node fails, at most one page is requested again.
-func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name string, cfg *ReadConfig, fn func(*doozerpb.File) bool) error {
+// a separate call, so if a node fails, at most one page is requested again. fn also
+// gets the number of entries that are left in the page, including its own.
+func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name string, cfg *ReadConfig, fn func(e entry, left int) bool) error {
 	left := cmp.Or(cfg.Limit, math.MaxInt)
 	for {
 		req.Limit = uint32(min(left, listPage))
 		k := c.calls.get(pipe.VerbList, name)
 		k.Local, k.served = req.GetLocal(), cfg.Served
-		var page doozerpb.ListResponse
-		err := c.run(ctx, k, req, &page)
+		var p page
+		err := k.Encode(req)
+		if err != nil {
+			err = k.utf8Error()
+		} else {
+			err = c.do(ctx, k, p.decode)
+		}
 		c.calls.put(k)
 		if err != nil {
 			return err
 		}
-		for _, f := range page.GetFiles() {
-			if !fn(f) {
-				return nil
-			}
+		var e entry
+		n := 0
+		err = p.each(&e, func() bool { n++; return fn(e, p.entries-n+1) })
+		if err != nil && err != errStopped {
+			return &OpError{Op: "list", Path: name, Err: fmt.Errorf("%w: %w", ErrInternal, err)}
 		}
-		n := len(page.GetFiles())
-		if left -= n; !page.GetMore() || n == 0 || left == 0 {
+		if left -= n; err != nil || !p.more || n == 0 || left == 0 {
 			return nil
 		}
-		req.Rev, req.After = page.GetRev(), page.GetFiles()[n-1].GetPath()
+		req.Rev, req.After = p.rev, e.Path
 	}
 }
 

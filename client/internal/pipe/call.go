@@ -103,9 +103,19 @@ func (k *Call) Header() *doozerpb.Header {
 	return &h
 }
 
-// Decode decodes the response into res, or returns the error that the node sent.
-func (k *Call) Decode(res proto.Message) (nodeErr *doozerpb.Error, err error) {
-	return decodeReply(k.reply, k.Verb, res)
+// Decode calls decode with the encoded response, or returns the error that the node sent.
+// decode may keep its argument, but the responses of other calls then stay in memory too.
+func (k *Call) Decode(decode func([]byte) error) (nodeErr *doozerpb.Error, err error) {
+	result, nodeErr, err := decodeReply(k.reply, k.Verb)
+	if nodeErr == nil && err == nil {
+		err = decode(result)
+	}
+	return nodeErr, err
+}
+
+// Into returns a function for Decode that decodes into m.
+func Into(m proto.Message) func([]byte) error {
+	return func(b []byte) error { return proto.Unmarshal(b, m) }
 }
 
 // IsWrite reports whether the call needs a WriteID.

@@ -200,26 +200,24 @@ func (d *batch) parse(b []byte) error {
 	})
 }
 
-// decodeReply decodes the response of verb v into res, or returns the error that
-// the node sent. res does not share memory with body.
-func decodeReply(body []byte, v Verb, res proto.Message) (nodeErr *doozerpb.Error, err error) {
-	found := false
+// decodeReply returns the encoded response of verb v, which is a part of body, or the
+// error that the node sent.
+func decodeReply(body []byte, v Verb) (result []byte, nodeErr *doozerpb.Error, err error) {
 	err = frame.EachField(body, func(f frame.Field) error {
 		switch {
 		case !f.IsBytes:
 		case f.Num == fieldError:
-			found, nodeErr = true, &doozerpb.Error{}
+			nodeErr = &doozerpb.Error{}
 			return proto.Unmarshal(f.Bytes, nodeErr)
 		case f.Num == protowire.Number(v):
-			found = true
-			return proto.Unmarshal(f.Bytes, res)
+			result = f.Bytes
 		}
 		return nil
 	})
-	if err == nil && !found {
+	if err == nil && result == nil && nodeErr == nil {
 		err = fmt.Errorf("the response to %s has no result", v)
 	}
-	return nodeErr, err
+	return result, nodeErr, err
 }
 
 // outFrame and inFrame are the stream's messages in encoded form.
@@ -230,14 +228,14 @@ type (
 
 // rawCodec passes frames through unchanged. It has the name of the protobuf codec
 // because the frames are encoded protobuf messages.
-type rawCodec struct{ pool *Buffers }
+type rawCodec struct{}
 
 func (rawCodec) Name() string { return "proto" }
 
 // Marshal gives up ownership of the buffer. gRPC returns it to the pool after
 // writing it.
-func (c rawCodec) Marshal(v any) (mem.BufferSlice, error) {
-	return mem.BufferSlice{mem.NewBuffer(v.(*outFrame).buf, c.pool)}, nil
+func (rawCodec) Marshal(v any) (mem.BufferSlice, error) {
+	return mem.BufferSlice{mem.NewBuffer(v.(*outFrame).buf, &buffers)}, nil
 }
 
 // Unmarshal copies the message. All of its replies share this copy, which remains
@@ -247,11 +245,14 @@ func (rawCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-// Buffers keeps buffers for batches. It is safe for concurrent use.
-type Buffers struct{ pool sync.Pool }
+// buffers keeps the buffers for batches of all pipes, so that an idle pipe has none.
+var buffers bufferPool
+
+// bufferPool implements mem.BufferPool.
+type bufferPool struct{ pool sync.Pool }
 
 // Get returns an empty buffer with a capacity of at least length bytes.
-func (p *Buffers) Get(length int) *[]byte {
+func (p *bufferPool) Get(length int) *[]byte {
 	if b, ok := p.pool.Get().(*[]byte); ok && cap(*b) >= length {
 		*b = (*b)[:0]
 		return b
@@ -261,7 +262,7 @@ func (p *Buffers) Get(length int) *[]byte {
 }
 
 // Put returns a buffer to the pool. It drops very large buffers.
-func (p *Buffers) Put(b *[]byte) {
+func (p *bufferPool) Put(b *[]byte) {
 	if cap(*b) <= 2*batchBytes {
 		p.pool.Put(b)
 	}

@@ -38,7 +38,7 @@ func BenchmarkFrame(b *testing.B) {
 				b.Fatal(err)
 			}
 			var res doozerpb.GetResponse
-			if _, err := decodeReply(d.replies[0].body, VerbGet, &res); err != nil || res.GetFile().GetLen() != 256 {
+			if _, err := decodeInto(d.replies[0], VerbGet, &res); err != nil || res.GetFile().GetLen() != 256 {
 				b.Fatal(err)
 			}
 		}

@@ -99,17 +99,21 @@ func TestResponseFrames(t *testing.T) {
 		t.Fatalf("%+v", d)
 	}
 	var get doozerpb.GetResponse
-	if e, err := decodeReply(d.replies[0].body, VerbGet, &get); e != nil || err != nil || string(get.GetFile().GetValue()) != "v" {
+	if e, err := decodeInto(d.replies[0], VerbGet, &get); e != nil || err != nil || string(get.GetFile().GetValue()) != "v" {
 		t.Errorf("%v, %v, %v", &get, e, err)
 	}
-	if e, err := decodeReply(d.replies[1].body, VerbGet, &get); err != nil || e.GetCode() != doozerpb.Code_NOENT {
+	if e, err := decodeInto(d.replies[1], VerbGet, &get); err != nil || e.GetCode() != doozerpb.Code_NOENT {
 		t.Errorf("%v, %v", e, err)
 	}
 	for _, r := range []reply{d.replies[0], d.replies[2]} {
-		if _, err := decodeReply(r.body, VerbSet, &doozerpb.SetResponse{}); err == nil || err.Error() != "the response to set has no result" {
+		if _, err := decodeInto(r, VerbSet, &doozerpb.SetResponse{}); err == nil || err.Error() != "the response to set has no result" {
 			t.Errorf("a response without the requested result: %v", err)
 		}
 	}
+}
+
+func decodeInto(r reply, v Verb, m proto.Message) (*doozerpb.Error, error) {
+	return (&Call{Verb: v, reply: r.body}).Decode(Into(m))
 }
 
 // parse must accept the same messages as the generated code, find the same tags,
@@ -145,7 +149,7 @@ func FuzzParse(f *testing.F) {
 }
 
 func TestBufferPool(t *testing.T) {
-	var p Buffers
+	var p bufferPool
 	b := p.Get(10)
 	*b = append(*b, bytes.Repeat([]byte{1}, 100)...)
 	p.Put(b)

@@ -36,7 +36,6 @@ var (
 type Pipe struct {
 	stream grpc.ClientStream
 	cancel context.CancelFunc
-	pool   *Buffers
 	// monitored is the stream at the monitor of its connection.
 	monitored *Stream
 	// OnHeader is called with the header of each message before the responses of
@@ -95,11 +94,11 @@ type chunk struct {
 
 // Open opens a stream on conn. ctx limits only the opening, and life the pipe. The
 // caller sets OnHeader, OnClose and OnDown, and then calls Run.
-func Open(ctx, life context.Context, conn *grpc.ClientConn, pool *Buffers) (*Pipe, error) {
+func Open(ctx, life context.Context, conn *grpc.ClientConn) (*Pipe, error) {
 	life, cancel := context.WithCancel(life)
 	stop := context.AfterFunc(ctx, cancel)
 	desc := &grpc.StreamDesc{StreamName: "Do", ServerStreams: true, ClientStreams: true}
-	stream, err := conn.NewStream(metadata.AppendToOutgoingContext(life, doozerpb.CanWaitHeader, "1"), desc, doozerpb.Doozer_Do_FullMethodName, grpc.ForceCodecV2(rawCodec{pool: pool}))
+	stream, err := conn.NewStream(metadata.AppendToOutgoingContext(life, doozerpb.CanWaitHeader, "1"), desc, doozerpb.Doozer_Do_FullMethodName, grpc.ForceCodecV2(rawCodec{}))
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -107,12 +106,12 @@ func Open(ctx, life context.Context, conn *grpc.ClientConn, pool *Buffers) (*Pip
 		cancel()
 		return nil, err
 	}
-	return newPipe(stream, cancel, pool), nil
+	return newPipe(stream, cancel), nil
 }
 
-func newPipe(stream grpc.ClientStream, cancel context.CancelFunc, pool *Buffers) *Pipe {
+func newPipe(stream grpc.ClientStream, cancel context.CancelFunc) *Pipe {
 	p := &Pipe{
-		stream: stream, cancel: cancel, pool: pool,
+		stream: stream, cancel: cancel,
 		gone: make(chan struct{}), room: make(chan struct{}, 1),
 	}
 	p.expiry = time.AfterFunc(math.MaxInt64, p.expire)
@@ -181,7 +180,7 @@ func (p *Pipe) enqueue(ctx context.Context, k *Call, now time.Time) Outcome {
 	p.add(k, now)
 	n := len(p.out)
 	if n == 0 || p.out[n-1].calls >= batchCalls || len(*p.out[n-1].buf)+k.size > batchBytes {
-		p.out = append(p.out, chunk{buf: p.pool.Get(k.size)})
+		p.out = append(p.out, chunk{buf: buffers.Get(k.size)})
 		n++
 	}
 	c := &p.out[n-1]
@@ -464,7 +463,7 @@ func (p *Pipe) closeLocked(cause error) {
 
 // ping requests the node's identity, after all queued requests. No call has its tag.
 func (p *Pipe) ping() {
-	c := chunk{buf: p.pool.Get(smallBuffer)}
+	c := chunk{buf: buffers.Get(smallBuffer)}
 	*c.buf = appendRequest(*c.buf, &Call{Verb: VerbSelf}, pingTag, 0)
 	p.mu.Lock()
 	defer p.mu.Unlock()

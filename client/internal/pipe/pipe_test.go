@@ -71,7 +71,7 @@ func withPipe(t *testing.T, fn func(t *testing.T, p *Pipe, s *fakeStream)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		s := &fakeStream{ctx: ctx, sent: make(chan *doozerpb.DoRequest), back: make(chan *doozerpb.DoResponse)}
-		p := newPipe(s, cancel, &Buffers{})
+		p := newPipe(s, cancel)
 		p.OnHeader = func(*doozerpb.Header) error { return nil }
 		p.OnClose, p.OnDown = func(error) {}, func() {}
 		// As in a client that knows no other node.

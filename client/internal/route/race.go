@@ -110,7 +110,7 @@ func (r *Router) try(ctx context.Context, n *Node) attempt {
 // cluster, the epoch and the leader. The client therefore knows about a restore before
 // it sends a write to the restored store. ctx limits only the opening, not the pipe.
 func (r *Router) open(ctx context.Context, conn *Conn) (*Link, error) {
-	p, err := pipe.Open(ctx, r.ctx, conn.ClientConn, &r.buffers)
+	p, err := pipe.Open(ctx, r.ctx, conn.ClientConn)
 	if err != nil && ctx.Err() != nil {
 		return nil, errNoAnswer
 	}
@@ -144,7 +144,7 @@ func (r *Router) ask(ctx context.Context, l *Link, verb pipe.Verb, res proto.Mes
 	default:
 		return errNoAnswer
 	}
-	nodeErr, err := k.Decode(res)
+	nodeErr, err := k.Decode(pipe.Into(res))
 	if err == nil && nodeErr != nil {
 		err = r.NodeError(nodeErr)
 	}

@@ -53,7 +53,6 @@ type Router struct {
 	Config
 	Nodes   *Nodes
 	Cluster *Cluster
-	buffers pipe.Buffers
 
 	// ctx is canceled when the client closes. wg counts all goroutines of the
 	// client.
