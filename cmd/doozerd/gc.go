@@ -1,28 +1,46 @@
 package main
 
 import (
+	"math"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"strings"
 	"sync"
+	"time"
+
+	"google.golang.org/grpc/experimental"
+	"google.golang.org/grpc/mem"
 
 	"github.com/doozer-store/doozer/internal/memory"
 )
 
 // The garbage collector runs when the heap has grown by some percentage of the live
-// heap. For a small store, a large percentage costs little memory and saves time. A
-// store with a million files runs for years, and must not need twice its memory all
-// that time. So the percentage is gcSmallShare for a small heap and gcLargeShare
-// for a large one. In between, the allowed growth in bytes falls linearly.
+// heap. For a small store, a large percentage costs little memory and saves time. A store
+// with a million files runs for years, and must not need twice its memory all that time.
+// So the percentage allows gcRoom bytes of garbage, within these bounds.
 const (
-	gcSmallHeap  = 64 << 20
-	gcLargeHeap  = 448 << 20
+	gcRoom       = 64 << 20
 	gcSmallShare = 300 // percent
 	gcLargeShare = 14
 	// gcStartShare is the minimum while a node catches up, because its peers wait
 	// for it.
 	gcStartShare = 30
+)
+
+// gRPC's own pool has no size between 32 KiB and 1 MiB, and clears the whole buffer for
+// each message. This one has all powers of two.
+func init() {
+	pool, _ := mem.NewBinaryTieredBufferPool(8, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20) // fails only for huge sizes
+	experimental.SetDefaultBufferPool(pool)
+}
+
+// After a burst, the runtime keeps the memory of the garbage for minutes. A node returns
+// it when releaseAfter has passed without a collection, if it exceeds a sixth of the live
+// heap by minRelease bytes. A large heap never has that much, and needs no extra collection.
+const (
+	releaseAfter = 3 * time.Second
+	minRelease   = 8 << 20
 )
 
 // gcMinHeap is the heap size below which the runtime does not collect if the
@@ -31,15 +49,7 @@ const gcMinHeap = 4 << 20
 
 // gcPercent returns the percentage for a live heap of the given size in bytes.
 func gcPercent(live uint64) int {
-	const most, least = gcSmallHeap * gcSmallShare, gcLargeHeap * gcLargeShare
-	switch {
-	case live <= gcSmallHeap:
-		return gcSmallShare
-	case live >= gcLargeHeap:
-		return gcLargeShare
-	}
-	room := most - (live-gcSmallHeap)*(most-least)/(gcLargeHeap-gcSmallHeap)
-	return int(room / live)
+	return int(min(max(gcRoom*100/max(live, 1), gcLargeShare), gcSmallShare))
 }
 
 // gcCeiling returns the highest percentage for a process that can use the given bytes
@@ -53,7 +63,8 @@ func gcCeiling(live, usable uint64) int {
 // gcTuner adjusts the percentage to the live heap after each collection. It needs
 // no goroutine, and does not wake an idle process.
 type gcTuner struct {
-	usable uint64 // bytes of memory; 0 if unknown
+	usable uint64      // bytes of memory; 0 if unknown
+	quiet  *time.Timer // runs releaseMemory
 
 	mu       sync.Mutex
 	stopped  bool
@@ -68,6 +79,7 @@ type gcTuner struct {
 // collections during that time would free hardly anything.
 func tuneGC(env []string, reading int64) *gcTuner {
 	g := &gcTuner{usable: uint64(memory.Usable()), starting: true, reading: uint64(reading)}
+	g.quiet = time.AfterFunc(math.MaxInt64, releaseMemory)
 	for _, kv := range env {
 		if name, value, _ := strings.Cut(kv, "="); value != "" && (name == "GOGC" || name == "GOMEMLIMIT") {
 			g.stopped = true
@@ -81,7 +93,7 @@ func tuneGC(env []string, reading int64) *gcTuner {
 // caught up.
 func (g *gcTuner) started() { g.change(func() { g.starting, g.reading = false, 0 }) }
 
-func (g *gcTuner) stop() { g.change(func() { g.stopped = true }) }
+func (g *gcTuner) stop() { g.change(func() { g.stopped = true; g.quiet.Stop() }) }
 
 func (g *gcTuner) change(set func()) {
 	g.mu.Lock()
@@ -99,6 +111,7 @@ func (g *gcTuner) follow() {
 		return
 	}
 	g.tune()
+	g.quiet.Reset(releaseAfter)
 	garbage := new([64]byte) // large enough for an allocation of its own
 	runtime.AddCleanup(garbage, (*gcTuner).follow, g)
 }
@@ -108,9 +121,7 @@ func (g *gcTuner) tune() {
 	if g.stopped {
 		return
 	}
-	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	metrics.Read(sample)
-	if p := g.percent(sample[0].Value.Uint64()); p != g.last {
+	if p := g.percent(gcMetric("/gc/heap/live:bytes")); p != g.last {
 		debug.SetGCPercent(p)
 		g.last = p
 	}
@@ -130,4 +141,18 @@ func (g *gcTuner) percent(live uint64) int {
 		p = min(p, gcCeiling(live, g.usable))
 	}
 	return p
+}
+
+// releaseMemory returns unused memory to the system, if there is enough.
+func releaseMemory() {
+	live := gcMetric("/gc/heap/live:bytes")
+	if gcMetric("/memory/classes/heap/objects:bytes")+gcMetric("/memory/classes/heap/free:bytes") > live+live/6+minRelease {
+		debug.FreeOSMemory()
+	}
+}
+
+func gcMetric(name string) uint64 {
+	sample := []metrics.Sample{{Name: name}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64()
 }

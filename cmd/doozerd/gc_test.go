@@ -3,7 +3,6 @@ package main
 import (
 	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"testing"
 	"time"
 )
@@ -13,7 +12,7 @@ func TestGCPercent(t *testing.T) {
 		live uint64
 		want int
 	}{
-		{0, 300}, {64 << 20, 300}, {256 << 20, 49}, {448 << 20, 14}, {64 << 30, 14},
+		{0, 300}, {16 << 20, 300}, {64 << 20, 100}, {256 << 20, 25}, {448 << 20, 14}, {64 << 30, 14},
 	} {
 		if got := gcPercent(c.live); got != c.want {
 			t.Errorf("gcPercent(%d) = %d, want %d", c.live, got, c.want)
@@ -60,11 +59,7 @@ func TestTuneGCRespectsTheEnvironment(t *testing.T) {
 func TestTuneGCFollowsTheHeap(t *testing.T) {
 	before := debug.SetGCPercent(77)
 	defer debug.SetGCPercent(before)
-	percent := func() uint64 {
-		sample := []metrics.Sample{{Name: "/gc/gogc:percent"}}
-		metrics.Read(sample)
-		return sample[0].Value.Uint64()
-	}
+	percent := func() uint64 { return gcMetric("/gc/gogc:percent") }
 	g := tuneGC(nil, 0)
 	first := percent()
 	alive := make([]byte, 200<<20)
@@ -74,6 +69,20 @@ func TestTuneGCFollowsTheHeap(t *testing.T) {
 	}
 	runtime.KeepAlive(alive)
 	g.stop()
+}
+
+func TestReleaseMemory(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	forced := func() uint64 { return gcMetric("/gc/cycles/forced:gc-cycles") }
+	debug.FreeOSMemory()
+	before := forced()
+	if releaseMemory(); forced() != before {
+		t.Error("it collected although there was no garbage")
+	}
+	runtime.KeepAlive(make([]byte, gcMetric("/gc/heap/live:bytes")+2*minRelease))
+	if releaseMemory(); forced() == before {
+		t.Error("it kept the garbage")
+	}
 }
 
 // TestGCPercentOfAStart checks that a starting node collects less often than a
