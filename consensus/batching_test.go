@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
 )
 
 // testLatency is the commit latency of an entry in a gatherLab.
@@ -145,6 +147,29 @@ func TestBatching(t *testing.T) {
 	l.write(1)
 	if l.Loop(); l.core.uncommittedCount() != 1 {
 		t.Error("a write long after a batch was delayed")
+	}
+}
+
+// A batch of any size is one entry, for which each node syncs once: see TestWriterSyncs.
+// Each of two followers receives and acknowledges the entry, and then its commit.
+func TestCostOfABatch(t *testing.T) {
+	l := newLab(t, 3, nil)
+	l.runUntil(10, func() bool { return l.maxEntries() > 0 })
+	leader := l.cores[l.leader()-1]
+	var messages int
+	l.lose = func(*raftpb.Message) bool { messages++; return false }
+	for _, writes := range []int{1, 100, 1000} {
+		batch := make([]*Proposal, writes)
+		for i := range batch {
+			batch[i] = &Proposal{Data: []byte("write"), Deadline: l.now.Add(time.Hour), Done: func(any, error) {}}
+		}
+		leader.entries, messages = 0, 0
+		leader.c.propose(l.now, batch)
+		l.run(leader)
+		l.deliver()
+		if leader.entries != 1 || messages != 8 {
+			t.Errorf("%d writes: %d entries and %d messages, want 1 and 8", writes, leader.entries, messages)
+		}
 	}
 }
 
