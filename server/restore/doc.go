@@ -1,5 +1,6 @@
 // Package restore creates the data directory of a new cluster's first node from saved
-// data: a backup, an archive, or the directory of a stopped node.
+// data: a backup, an archive, or the directory of a stopped node. Programs that embed a
+// node use it as follows; others run doozerd restore.
 //
 //	r, err := restore.FromBackup(ctx, restore.Options{From: "store.backup", DataDir: dir})
 //	if err != nil {
