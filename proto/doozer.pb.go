@@ -1,5 +1,5 @@
 // The protocol between clients and nodes. docs/protocol.md explains how to write
-// a client, and docs/data-model.md what the operations do.
+// a client, and docs/concepts.md what the operations do.
 //
 // Field numbers and the meanings of fields never change. The number of a removed
 // field is reserved.

@@ -198,7 +198,7 @@ func (x *JoinResponse) GetMembers() []*Member {
 	return nil
 }
 
-// WishRequest is a requested change. docs/members.md describes the changes.
+// WishRequest is a requested change. docs/cluster.md describes the changes.
 type WishRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Reason for the change, for the history.

@@ -6,7 +6,7 @@
 //	addr := live.Ring().Get("user:42")
 //
 // The file of the ring NAME is /ring/NAME. Its rev is the ring's epoch.
-// docs/ring-format.md describes the format and the exact hash functions, with test
+// client/ring/FORMAT.md describes the format and the exact hash functions, with test
 // vectors. Keys are assigned to node names and not to addresses, so a node that
 // moves to another host keeps its keys.
 //

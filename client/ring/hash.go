@@ -15,7 +15,7 @@ import (
 
 // The hash functions of the algorithms hrw and slots. They use only integer
 // arithmetic, so they give the same result on every machine and in every language.
-// docs/ring-format.md contains test vectors.
+// client/ring/FORMAT.md contains test vectors.
 
 // Part returns the part that key belongs to, from 0 to n-1.
 func Part(key string, n int) int {

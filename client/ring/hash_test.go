@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// The hash functions match the test vectors in docs/ring-format.md.
+// The hash functions match the test vectors in client/ring/FORMAT.md.
 func TestHashVectors(t *testing.T) {
 	tests := []struct {
 		name      string

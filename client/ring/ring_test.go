@@ -15,7 +15,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// Owners for the three algorithms match the test vectors in docs/ring-format.md.
+// Owners for the three algorithms match the test vectors in client/ring/FORMAT.md.
 func TestOwnerVectors(t *testing.T) {
 	heavy := testFile(HRW, 10)
 	heavy.Nodes["node3"] = Spec{Weight: 5 * One}

@@ -44,7 +44,7 @@
 //
 // No clock protects against a process that is paused after it has checked its
 // context, and writes when it resumes. Writes that must never happen twice should
-// carry the token of the lock. docs/lock-safety.md has the full argument.
+// carry the token of the lock. client/session/SAFETY.md has the full argument.
 //
 // # Tests
 //

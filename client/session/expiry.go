@@ -23,7 +23,7 @@ func PathOf(id string) string { return Dir + "/" + id }
 // its processes have exited, AwaitDeath deletes the file at once.
 //
 // The deletion requires that the file has not changed in the meantime, so it fails
-// if a heartbeat arrives first. docs/lock-safety.md explains why this is safe.
+// if a heartbeat arrives first. client/session/SAFETY.md explains why this is safe.
 func AwaitDeath(ctx context.Context, st Store, id string) error {
 	return AwaitDeathTelling(ctx, st, id, func(bool) {})
 }

@@ -1516,7 +1516,7 @@ const jsonBody = (value) => ({
   headers: { 'content-type': 'application/json' },
 })
 
-// Sessions, which own locks and registrations. docs/http-locks.md specifies the protocol.
+// Sessions, which own locks and registrations. docs/http.md specifies the protocol.
 
 const MAX_MARKS = 16 // unconfirmed requests of a session that fit into a URL
 

@@ -223,7 +223,7 @@ func checkLine(t *testing.T, line string) {
 	}
 }
 
-// TestRealDocs runs the commands in README.md and docs/data-model.md, and compares
+// TestRealDocs runs the commands in README.md and docs/concepts.md, and compares
 // the output with what the pages show. Revs, times and addresses may differ.
 // TestRingPage does the same for docs/ring.md.
 func TestRealDocs(t *testing.T) {
@@ -231,7 +231,7 @@ func TestRealDocs(t *testing.T) {
 	c := clitest.StartReal(t, 1)
 	sh := newShell(t, c)
 	sh.must("doozer set /hello world")
-	for page, least := range map[string]int{"README.md": 2, "docs/data-model.md": 5} {
+	for page, least := range map[string]int{"README.md": 2, "docs/concepts.md": 5} {
 		compared := 0
 		for _, block := range blocks(t, "../../"+page) {
 			if script, want := typed(t, block); len(want) > 0 {

@@ -20,7 +20,7 @@ type verbRights struct {
 
 // needs is the source of the section "Access rights" in the help of each verb.
 // TestRealRights runs the verbs with these rights, and without each of them.
-// TestRightsPage compares the rows with docs/access.md.
+// TestRightsPage compares the rows with docs/security.md.
 var needs = []verbRights{
 	{"get, stat", "a file", "--read PATH"},
 	{"ls, stat", "a directory", "--read 'PATH/**'"},

@@ -249,9 +249,9 @@ func TestRightsInHelp(t *testing.T) {
 	visit(root(cli.New(nil, strings.NewReader(""), io.Discard, io.Discard)))
 }
 
-// docs/access.md has the rows of needs.
+// docs/security.md has the rows of needs.
 func TestRightsPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/access.md")
+	page, err := os.ReadFile("../../docs/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -267,6 +267,6 @@ func TestRightsPage(t *testing.T) {
 		table += "| " + verbs + " | " + rights + " |\n"
 	}
 	if !strings.Contains(string(page), table+"\n") {
-		t.Errorf("docs/access.md lacks this table:\n%s", table)
+		t.Errorf("docs/security.md lacks this table:\n%s", table)
 	}
 }

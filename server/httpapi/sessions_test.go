@@ -55,11 +55,11 @@ func (n *node) sessions() {
 	}
 }
 
-// TestLockWithCurl runs the script of docs/http-locks.md several times at once.
+// TestLockWithCurl runs the script of docs/http.md several times at once.
 func TestLockWithCurl(t *testing.T) {
 	need.Program(t, "curl")
 	need.Program(t, "jq")
-	page, err := os.ReadFile("../../docs/http-locks.md")
+	page, err := os.ReadFile("../../docs/http.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,7 @@
 // tables show the median of the rounds with the minimum and maximum, and the ratio
 // of the first system's median to the others'. results.json has every round, and
 // results.md has tables and plots. -docs updates the tables and plots of
-// docs/benchmark.md and docs/cost.md.
+// docs/performance.md and docs/performance.md.
 //
 // The load shares the machine with the servers, so its own cost is part of the
 // measurement. caller describes what the load does for each call, and -profile

@@ -23,7 +23,7 @@ import (
 // lockTTL replaces the TTL of 60 s in the examples.
 const lockTTL = 8 * time.Second
 
-// lockExamples complete the code blocks of docs/http-locks.md to programs. A job is a
+// lockExamples complete the code blocks of docs/http.md to programs. A job is a
 // line of the input, and running it prints the token.
 var lockExamples = []lockExample{{
 	language: "php", library: "lock.php", file: "main.php", run: "php main.php",
@@ -59,7 +59,7 @@ func (e lockExample) start(t *testing.T, c *doozertest.Cluster) *worker {
 		urls = append(urls, `"`+n.URL()+`"`)
 	}
 	nodes := strings.Join(urls, ",")
-	page, err := os.ReadFile("../../docs/http-locks.md")
+	page, err := os.ReadFile("../../docs/http.md")
 	must(t, err)
 	_, code, _ := strings.Cut(string(page), "```"+e.language+"\n")
 	code, _, _ = strings.Cut(code, "```")

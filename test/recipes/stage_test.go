@@ -62,7 +62,7 @@ type stage struct {
 // to this node. Tests with a stage run in parallel, since they mostly wait.
 func newStage(t *testing.T) *stage {
 	t.Helper()
-	return newStageFor(t, "with-other-programs.md", cluster.Options{Nodes: 1})
+	return newStageFor(t, "integrations.md", cluster.Options{Nodes: 1})
 }
 
 // newStageFor is like newStage, for any page and cluster.

@@ -19,7 +19,7 @@
 // clients may delete its entries, and the store checks that the session file is
 // missing. So the entry of a holder that is presumed dead is deleted before the
 // next entry can hold the lock. From then on the store rejects every write that
-// requires the old entry to be unchanged. docs/lock-safety.md has the full
+// requires the old entry to be unchanged. client/session/SAFETY.md has the full
 // argument.
 //
 // # Waiting

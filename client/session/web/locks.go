@@ -206,7 +206,7 @@ type turn struct {
 // own, and a later read finds its session. Sessions never return, so both existed at
 // the first read. It may rely on the lock until lasts_ms after it first sent its last
 // acknowledged heartbeat. This is the deadline of package session, so
-// docs/lock-safety.md applies.
+// client/session/SAFETY.md applies.
 func (c *call) awaitTurn(r renewal, wait time.Duration) (int, any, error) {
 	start := time.Now()
 	for {

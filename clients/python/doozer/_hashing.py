@@ -1,4 +1,4 @@
-"""The hash functions of rings, as defined in docs/ring-format.md."""
+"""The hash functions of rings, as defined in client/ring/FORMAT.md."""
 
 from __future__ import annotations
 

@@ -34,7 +34,7 @@ class Ring:
     '10.0.0.1:11211'
 
     `algo` is "hrw" (rendezvous hashing), "md5" (the classic ring) or "slots". The
-    other options are those of docs/ring-format.md, where `moving` is called `next`.
+    other options are those of client/ring/FORMAT.md, where `moving` is called `next`.
     """
 
     def __init__(

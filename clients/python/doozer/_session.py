@@ -1,4 +1,4 @@
-"""Sessions: how a process proves that it is alive. See docs/http-locks.md."""
+"""Sessions: how a process proves that it is alive. See docs/http.md."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The vectors are those of docs/ring-format.md. test/clients compares with Go."""
+"""The vectors are those of client/ring/FORMAT.md. test/clients compares with Go."""
 
 from __future__ import annotations
 
