@@ -108,7 +108,7 @@ func (e *election) await(since, sinceBid time.Duration) Choice {
 	const cold = "all servers were restarted; "
 	switch conf := &e.Conf; {
 	case e.Register.ReplID == "" && len(e.Nodes) < conf.Nodes:
-		return Choice{Why: fmt.Sprintf("%d of %d nodes are there", len(e.Nodes), conf.Nodes)}
+		return Choice{Why: fmt.Sprintf("%d of %d servers are there", len(e.Nodes), conf.Nodes)}
 	case len(e.missing) == 0:
 	case e.Register.ReplID == "":
 		return Choice{Why: why}

@@ -264,9 +264,9 @@ func (s *Situation) createRegister() Action {
 	case !s.usable():
 		return idle(s.Own.Absent())
 	case v.Alive() < v.Conf.Nodes:
-		return idle(fmt.Sprintf("%d of %d nodes are there", v.Alive(), v.Conf.Nodes))
+		return idle(fmt.Sprintf("%d of %d servers are there", v.Alive(), v.Conf.Nodes))
 	}
-	return Action{Kind: WriteRegister, Why: "all nodes are there", Live: []string{s.Session},
+	return Action{Kind: WriteRegister, Why: "all servers are there", Live: []string{s.Session},
 		Next: Register{State: Electing, Began: s.Now, Why: "first start"}}
 }
 

@@ -98,7 +98,7 @@ func Submit(ctx context.Context, st session.Store, f *Follower, cmd Cmd) (wait f
 	cmd.ID, cmd.Epoch = rand.Text(), v.Epoch
 	if cmd.To != "" {
 		if _, ok := v.Node(cmd.To); !ok {
-			return nil, fmt.Errorf("%w: there is no node %q", ErrRefused, cmd.To)
+			return nil, fmt.Errorf("%w: there is no server %q", ErrRefused, cmd.To)
 		}
 	}
 	cond := client.Missing(p.Cmd())
@@ -179,7 +179,7 @@ func withdraw(ctx context.Context, st session.Store, paths Paths, rev int64) err
 func Remove(ctx context.Context, st session.Store, v View, name string) error {
 	n, ok := v.Node(name)
 	if !ok {
-		return fmt.Errorf("%w: there is no node %q; there are: %s", ErrRefused, name, names(v.Nodes))
+		return fmt.Errorf("%w: there is no server %q; there are: %s", ErrRefused, name, names(v.Nodes))
 	}
 	if why := v.whyNeeded(name); why != "" {
 		return fmt.Errorf("%w: %s", ErrRefused, why)
@@ -224,13 +224,13 @@ func (v *View) whyNeeded(name string) string {
 	r := &v.Register
 	switch {
 	case len(v.Nodes) == 1:
-		return name + " is the only node; run the agent of another server first"
+		return name + " is the only server; run the agent of another server first"
 	case r.Node == name:
-		return name + " is the master; 'doozer redis switch' makes another node the master"
+		return name + " is the master; 'doozer redis switch' makes another server the master"
 	case v.Epoch == 0, r.State == Electing && r.ReplID == "" && r.Prev == "":
 		return "" // the first election waits until Conf.Nodes nodes have registered
 	case r.State == Electing, r.State == Running && !v.MasterAlive:
-		return "there is no master, and the data of " + name + " may be needed to choose one; to do without it, run 'doozer redis promote NODE --accept-loss' first"
+		return "there is no master, and the data of " + name + " may be needed to choose one; to do without it, run 'doozer redis promote SERVER --accept-loss' first"
 	case r.State != Running:
 		return "the master is being changed; try again"
 	}

@@ -29,7 +29,7 @@ func PathsOf(group string) (Paths, error) {
 }
 
 // CheckNode checks the name of a node. The rules are the same as for groups.
-func CheckNode(name string) error { return checkName("node", name) }
+func CheckNode(name string) error { return checkName("server", name) }
 
 func checkName(what, name string) error {
 	ok := len(name) > 0 && len(name) <= 63

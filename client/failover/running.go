@@ -119,7 +119,7 @@ func (s *Situation) handleDenied() Action {
 	to, unfit := s.successor("")
 	switch {
 	case to == nil:
-		return idle(why + "; no other node can take over: " + unfit)
+		return idle(why + "; no other server can take over: " + unfit)
 	case s.SwitchFailed:
 		return idle(why + "; the last switch failed")
 	}
@@ -159,20 +159,20 @@ func (s *Situation) handleHang() Action {
 		if a, ok := s.electByCommand(why); ok && c.Verb == VerbPromote && c.To != s.Name {
 			return a
 		}
-		return Action{Kind: Refuse, Why: "the Redis of " + s.Name + " does not answer; 'doozer redis promote NODE --accept-loss' continues without it"}
+		return Action{Kind: Refuse, Why: "the Redis of " + s.Name + " does not answer; 'doozer redis promote SERVER --accept-loss' continues without it"}
 	}
 	if a, ok := s.postpone(why); ok {
 		return a
 	}
 	if !v.Fresh {
-		return idle(why + "; waiting for it, because no other node could take over without the store")
+		return idle(why + "; waiting for it, because no other server could take over without the store")
 	}
 	choice := s.predictElection()
 	if choice.Winner == nil {
-		return idle(why + "; waiting for it, because no other node could take over: " + choice.Why)
+		return idle(why + "; waiting for it, because no other server could take over: " + choice.Why)
 	}
 	if !own.Killable {
-		return idle(why + " and can't be killed: " + own.NoKill + "; waiting for it; 'doozer redis promote NODE --accept-loss' continues without it")
+		return idle(why + " and can't be killed: " + own.NoKill + "; waiting for it; 'doozer redis promote SERVER --accept-loss' continues without it")
 	}
 	n, _ := v.Node(choice.Winner.Node)
 	return Action{Kind: Kill, Node: n.Name, Addr: n.Addr, Why: why}
@@ -285,7 +285,7 @@ func (s *Situation) handleCommand(c *Cmd) (Action, bool) {
 	to, why := s.successor(c.To)
 	switch {
 	case to == nil && c.To == "":
-		return refuse("no other node is fit to be the master: " + why)
+		return refuse("no other server is fit to be the master: " + why)
 	case to == nil:
 		return refuse("not fit to be the master: " + why)
 	}
@@ -311,9 +311,9 @@ func (s *Situation) successor(name string) (best *NodeView, why string) {
 	case len(unfit) > 0:
 		why = strings.Join(unfit, "; ")
 	case name != "":
-		why = name + ": there is no such node"
+		why = name + ": there is no such server"
 	default:
-		why = "the group has no other node"
+		why = "the group has no other server"
 	}
 	return best, why
 }

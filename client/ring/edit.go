@@ -12,8 +12,8 @@ import (
 
 var (
 	errNotSlots  = errors.New("this operation requires algo slots")
-	errNothing   = errors.New("no slots are moving to this node")
-	errNoMembers = errors.New("the ring has no other node yet")
+	errNothing   = errors.New("no slots are moving to this member")
+	errNoMembers = errors.New("the ring has no other member yet")
 )
 
 // Add adds a node. Unless s.State is Joining, the node is up and owns its share of
@@ -26,10 +26,10 @@ func (f *File) Add(name string, s Spec) error {
 	}
 	s.Weight, s.State = s.Weight.value(), cmp.Or(s.State, Up)
 	if err := checkSpec(name, s); err != nil {
-		return fmt.Errorf("node %.140q: %w", name, err)
+		return fmt.Errorf("member %.140q: %w", name, err)
 	}
 	if s.State != Up && s.State != Joining {
-		return fmt.Errorf("a node is added as up or joining, not as %s", s.State)
+		return fmt.Errorf("a member is added as up or joining, not as %s", s.State)
 	}
 	if s.State == Joining && f.count(isCurrent) == 0 {
 		return fmt.Errorf("%s cannot join: %w", name, errNoMembers)
@@ -97,7 +97,7 @@ func (f *File) Drain(name string) error {
 		return err
 	}
 	if s.State != Up {
-		return fmt.Errorf("%s is %s: only a node that is up can drain", name, s.State)
+		return fmt.Errorf("%s is %s: only a member that is up can drain", name, s.State)
 	}
 	if f.count(up) == 1 {
 		return fmt.Errorf("%w: %s", ErrLastNode, name)
@@ -201,7 +201,7 @@ func (f *File) node(name string) (Spec, error) {
 
 func (f *File) setNode(name string, s Spec) error {
 	if err := checkSpec(name, s); err != nil {
-		return fmt.Errorf("node %.140q: %w", name, err)
+		return fmt.Errorf("member %.140q: %w", name, err)
 	}
 	f.Nodes[name] = s
 	return nil

@@ -97,12 +97,12 @@ func brief(f *File) string {
 
 func TestEditSlots(t *testing.T) {
 	edits(t, &File{Algo: Slots, Parts: 12}, `
-		join a => cannot join: the ring has no other node
+		join a => cannot join: the ring has no other member
 		add a => aaaaaaaaaaaa
 		add b => aaaaaabbbbbb
 		add c => aaaaccbbbbcc
-		add c => has that node already
-		take c => no slots are moving to this node
+		add c => has that member already
+		take c => no slots are moving to this member
 		join d => aaaaccbbbbcc/---d-----d-d
 		take d 3 => aaadccbbbbcc/---------d-d
 		take d 0-2 => no slots are moving
@@ -118,12 +118,12 @@ func TestEditSlots(t *testing.T) {
 		take a 9 => aaaaccbbbacc/-----------a
 		up c => aaaaccbbbacc
 		balance => aaaaccbbbaca
-		rm nobody => no such node
+		rm nobody => no such member
 		drain a
 		drain b
-		drain c => no other active node
-		down c => no other active node
-		rm c => no other active node
+		drain c => no other active member
+		down c => no other active member
+		rm c => no other active member
 	`)
 }
 
@@ -132,24 +132,24 @@ func TestEditOthers(t *testing.T) {
 		edits(t, &File{Algo: algo}, `
 			add a => ok
 			add b/c => a name is
-			drain a => no other active node
-			down a => no other active node
+			drain a => no other active member
+			down a => no other active member
 			join b => ok
-			drain b => only a node that is up can drain
-			drain a => no other active node
+			drain b => only a member that is up can drain
+			drain a => no other active member
 			up b => ok
 			drain a => ok
 			drain a => ok
-			rm b => no other active node
+			rm b => no other active member
 			up a => ok
 			weight a 2 => ok
 			weight a 2 staged => this operation requires algo slots
-			weight z 2 => no such node
+			weight z 2 => no such member
 			addr b elsewhere => ok
 			take b => this operation requires algo slots
 			balance => this operation requires algo slots
 			down b => ok
-			rm a => no other active node
+			rm a => no other active member
 			rm b => ok
 			rm a => ok
 		`)

@@ -16,11 +16,11 @@ var (
 	// problem and its position.
 	ErrBadFile = errors.New("bad ring file")
 	// ErrNoNode means that the ring has no node with that name.
-	ErrNoNode = errors.New("no such node in the ring")
+	ErrNoNode = errors.New("no such member in the ring")
 	// ErrNodeExists means that the ring already has a node with that name.
-	ErrNodeExists = errors.New("the ring has that node already")
+	ErrNodeExists = errors.New("the ring has that member already")
 	// ErrLastNode means that the change would leave the keys without an owner.
-	ErrLastNode = errors.New("no other active node can take over its keys")
+	ErrLastNode = errors.New("no other active member can take over its keys")
 
 	errNumber = errors.New("not a number in range")
 )
@@ -155,14 +155,14 @@ func (f *File) check() error {
 	case f.Spread != "" && f.Spread != SpreadZone:
 		return fmt.Errorf("spread %.32q is not zone", f.Spread)
 	case len(f.Nodes) > MaxNodes:
-		return fmt.Errorf("there are %d nodes, more than %d", len(f.Nodes), MaxNodes)
+		return fmt.Errorf("there are %d members, more than %d", len(f.Nodes), MaxNodes)
 	}
 	refs := make(map[string]bool)
 	points := 0
 	for _, name := range f.names() {
 		s := f.Nodes[name]
 		if err := checkSpec(name, s); err != nil {
-			return fmt.Errorf("node %.140q: %w", name, err)
+			return fmt.Errorf("member %.140q: %w", name, err)
 		}
 		if s.Ref != "" {
 			refs[s.Ref] = true
@@ -170,7 +170,7 @@ func (f *File) check() error {
 		points += pointsOf(f.Points, s.Weight)
 	}
 	if len(refs) > MaxRefs {
-		return fmt.Errorf("the nodes refer to %d files, more than %d", len(refs), MaxRefs)
+		return fmt.Errorf("the members refer to %d files, more than %d", len(refs), MaxRefs)
 	}
 	if f.Algo == MD5 && points > MaxPoints {
 		return fmt.Errorf("the weights ask for %d points in all, more than %d", points, MaxPoints)
@@ -216,7 +216,7 @@ func (f *File) checkSlots() error {
 	for i, owner := range f.Slots {
 		_, known := f.Nodes[owner]
 		if !known && (owner != "" || len(f.Nodes) > 0) {
-			return fmt.Errorf("slot %d belongs to %.140q, which is not a node", i, owner)
+			return fmt.Errorf("slot %d belongs to %.140q, which is not a member", i, owner)
 		}
 		next := f.next(i)
 		if _, known := f.Nodes[next]; next != "" && (!known || next == owner) {

@@ -89,7 +89,7 @@ func (f *File) decodeNodes(data []byte) error {
 	f.Nodes = make(map[string]Spec)
 	return members(data, func(node string, value json.RawMessage) error {
 		if len(f.Nodes) == MaxNodes {
-			return fmt.Errorf("there are more than %d nodes", MaxNodes)
+			return fmt.Errorf("there are more than %d members", MaxNodes)
 		}
 		var s Spec
 		err := members(value, func(name string, value json.RawMessage) (err error) {

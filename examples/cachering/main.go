@@ -138,7 +138,7 @@ var errMiss = errors.New("no such entry")
 func get(ctx context.Context, r *ring.Ring, key string) (string, error) {
 	owner, other := r.Both(key)
 	if owner == nil {
-		return "", errors.New("the ring has no nodes")
+		return "", errors.New("the ring has no members")
 	}
 	value, err := ask(ctx, http.MethodGet, owner, key, "")
 	if errors.Is(err, errMiss) && other != nil {
@@ -154,7 +154,7 @@ func get(ctx context.Context, r *ring.Ring, key string) (string, error) {
 func put(ctx context.Context, r *ring.Ring, key, value string) error {
 	owner, other := r.Both(key)
 	if owner == nil {
-		return errors.New("the ring has no nodes")
+		return errors.New("the ring has no members")
 	}
 	_, err := ask(ctx, http.MethodPut, owner, key, value)
 	if err == nil && other != nil {

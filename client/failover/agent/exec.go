@@ -269,7 +269,7 @@ func (a *Agent) kill(ctx context.Context, v *failover.View, heir string) error {
 	a.gate.close("Redis hangs")
 	in, err := a.redis.infoAt(ctx, heir, "replication")
 	if err == nil && (in["master_replid"] != v.Register.ReplID || in["master_sync_in_progress"] == "1") {
-		err = errors.New("it has another history")
+		err = errors.New("it has another replication ID")
 	}
 	if err == nil {
 		err = a.floor.publish(ctx, v)

@@ -126,7 +126,7 @@ func (k *gatekeeper) check(ctx context.Context, v *failover.View) error {
 	if v.Register.State == failover.Running && k.gate.Size() < size {
 		// With fewer connections than size, Redis would reject writes whenever a
 		// replica is missing.
-		k.close("reopening, because the group has more nodes now")
+		k.close("reopening, because the group has more servers now")
 		return nil
 	}
 	want := fmt.Sprint(size)

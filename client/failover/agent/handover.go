@@ -177,7 +177,7 @@ func (h *handover) awaitEqual(ctx context.Context, target *server, own info) (th
 			return nil, err
 		}
 		if ctx.Err() != nil {
-			return nil, fmt.Errorf("the target does not have this server's history after %v", handOverLimit)
+			return nil, fmt.Errorf("the target does not have this server's replication ID after %v", handOverLimit)
 		}
 	}
 }

@@ -41,7 +41,7 @@ func TestHungOnlyCopy(t *testing.T) {
 		name    string
 		nothing bool // the other server has no data
 		why     string
-	}{{"others copy", true, "no other node could take over"}, {"not to be killed", false, "--no-kill"}} {
+	}{{"others copy", true, "no other server could take over"}, {"not to be killed", false, "--no-kill"}} {
 		t.Run(tt.name, func(t *testing.T) {
 			t.Parallel()
 			g := newGroupWith(t, 2, func(c *failover.Conf) { c.HangMs = 2000 }, func(n *node) { n.cfg.NoKill = !tt.nothing })

@@ -95,7 +95,7 @@ func (r *registration) update(ctx context.Context, v *failover.View, want failov
 		Do: []client.Op{client.SetOp(r.paths.Node(want.Name), want.Encode())},
 	})
 	if err != nil {
-		r.log.Warn("registering the node failed", "err", err)
+		r.log.Warn("registering the server failed", "err", err)
 		return nil
 	}
 	r.node = want
@@ -117,10 +117,10 @@ func (r *registration) contend(ctx context.Context, old *failover.NodeView) erro
 // node with a live agent.
 func (r *registration) takenError(n *failover.Node) error {
 	if n.Addr != r.cfg.Announce {
-		return fmt.Errorf("%w: an agent on %s is running as node %s of the group", ErrTaken, n.Host, n.Name)
+		return fmt.Errorf("%w: an agent on %s is running as server %s of the group", ErrTaken, n.Host, n.Name)
 	}
 	// Equal host names prove nothing: containers and cloned machines have them.
-	return fmt.Errorf("%w: node %s, on %s, also announces %s; if it has another Redis, start each agent with --announce and the address of its host", ErrTaken, n.Name, n.Host, n.Addr)
+	return fmt.Errorf("%w: server %s, on %s, also announces %s; if it has another Redis, start each agent with --announce and the address of its host", ErrTaken, n.Name, n.Host, n.Addr)
 }
 
 // unreachable warns if this node announces an address that nodes on other hosts

@@ -18,7 +18,7 @@ func TestLoopback(t *testing.T) {
 		{"a", "127.0.0.1:6379", "elsewhere", "start each agent with --announce"},
 		{"b", "127.0.0.1:6379", "elsewhere", "start each agent with --announce"},
 		{"a", "127.0.0.1:6379", hostname(), "start each agent with --announce"},
-		{"b", "10.0.0.1:6379", "elsewhere", "an agent on elsewhere is running as node b"},
+		{"b", "10.0.0.1:6379", "elsewhere", "an agent on elsewhere is running as server b"},
 	} {
 		err := r.takenError(&failover.Node{Name: tt.name, Addr: tt.addr, Host: tt.host})
 		if !errors.Is(err, ErrTaken) || !strings.Contains(err.Error(), tt.want) {

@@ -45,7 +45,7 @@ var (
 	// ErrRefused means that Redis replied with an error, which the text contains.
 	ErrRefused = errors.New("redis refused")
 	// ErrGone means that Redis does not have the requested part of the history.
-	ErrGone = errors.New("redis does not have the requested history")
+	ErrGone = errors.New("redis does not have the requested replication ID and offset")
 	// ErrProtocol means that Redis sent something that violates the protocol.
 	ErrProtocol = errors.New("not the replication protocol")
 )

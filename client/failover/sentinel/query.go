@@ -332,7 +332,7 @@ func (c *conn) failover(g *groupState, v view) {
 		c.out.fail(busy)
 		return
 	case !able:
-		c.s.cfg.Logger.Info("sentinel port: no node can take over", "group", v.Group, "why", why)
+		c.s.cfg.Logger.Info("sentinel port: no server can take over", "group", v.Group, "why", why)
 		c.out.fail("NOGOODSLAVE No suitable replica to promote")
 		return
 	}

@@ -34,17 +34,17 @@ func collect(v failover.View, ch chan<- prometheus.Metric) {
 	serving, _ := v.Serving()
 	lossless := func(h failover.Hist) bool { return len(h.Lost) == 0 && !h.AcceptedLoss }
 	gauge("view_fresh", truth(v.Fresh), "1 if the store responded within the TTL of a session")
-	gauge("epoch", float64(v.Epoch), "Rev of the register")
+	gauge("epoch", float64(v.Epoch), "Epoch of the group: the rev of its file 'master'")
 	gauge("has_master", truth(serving), "1 if there is a master that accepts writes")
 	gauge("paused", truth(v.Conf.Paused), "1 if automatic failovers are paused")
-	gauge("history_failovers", float64(len(v.History)), "Number of failovers and switches in the history")
-	gauge("history_losses", float64(len(slices.DeleteFunc(slices.Clone(v.History), lossless))), "Number of failovers in the history that lost data")
+	gauge("history_failovers", float64(len(v.History)), "Number of recorded failovers and switches")
+	gauge("history_losses", float64(len(slices.DeleteFunc(slices.Clone(v.History), lossless))), "Number of recorded failovers that lost data")
 	if v.Conf.Failsafe {
 		gauge("failsafe_effective", truth(!slices.ContainsFunc(v.Nodes, spoilsFailsafe)), "1 if the master would continue without the store")
 	}
 	for _, n := range v.Nodes {
 		labels["node"] = n.Name
-		gauge("node_alive", truth(n.Alive), "1 if the session of the node's agent is alive")
+		gauge("node_alive", truth(n.Alive), "1 if the session of the server's agent is alive")
 		gauge("node_offset_bytes", float64(n.Stat.Offset), "Replication offset last published by the agent")
 		gauge("node_gate_open", truth(n.Stat.Gate == "open"), "1 if the agent permits Redis to accept writes")
 		if n.Stat.Role == failover.RoleReplica {

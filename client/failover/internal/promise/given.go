@@ -150,7 +150,7 @@ func (p *Peer) promise(m *message, proven bool) string {
 	case !proven:
 		return cmp.Or(p.secret.unknown(), "the request is not signed by the master")
 	case m.To != p.cfg.Name:
-		return "the request is for another node"
+		return "the request is for another server"
 	case p.given.lastEpoch == m.Epoch && m.Seq <= p.given.lastSeq:
 		return "an old request"
 	case m.ForMs > longest(&v, &master).Milliseconds():

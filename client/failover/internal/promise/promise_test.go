@@ -170,7 +170,7 @@ func TestForgedPromises(t *testing.T) {
 	}{
 		{"an unsigned response", "not signed by b", func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"ok":true}`) }},
 		{"the response to another request", "not signed by b", func(w http.ResponseWriter, _ *http.Request) { replay(w, first) }},
-		{"the response of another node", "the request is for another node", c.ServeHTTP},
+		{"the response of another node", "the request is for another server", c.ServeHTTP},
 		{"a refusal changed into a promise", "not signed by b", func(w http.ResponseWriter, r *http.Request) {
 			no := httptest.NewRecorder()
 			c.ServeHTTP(no, r)

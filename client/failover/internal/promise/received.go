@@ -134,7 +134,7 @@ func names(v *failover.View) string {
 	return strings.Join(list, " ")
 }
 
-var errNoPromise = errors.New("not all other nodes promise")
+var errNoPromise = errors.New("not all other servers promise")
 
 // requestAll requests promises from all other nodes at the same time.
 func (s *received) requestAll(ctx context.Context, web *http.Client, v *failover.View, d time.Duration) error {

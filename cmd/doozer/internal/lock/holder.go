@@ -136,7 +136,7 @@ func (r *holder) runInTurn(ctx context.Context, s *session.Session) (status int,
 	}
 	r.logJSON(map[string]any{"event": "acquired", "token": t.Token(), "path": t.Path(), "waited_ms": time.Since(began).Milliseconds()})
 	if len(r.argv) == 0 {
-		r.c.Done = fmt.Sprintf("the lock is held, by token %d", t.Token())
+		r.c.Done = fmt.Sprintf("the lock is held with fencing token %d", t.Token())
 		return 0, r.c.Print(strconv.FormatInt(t.Token(), 10), lockedJSON{Name: r.c.Subject, Token: t.Token(), Path: t.Path()})
 	}
 	status, lost, err := r.execute(ctx, s, t)

@@ -71,9 +71,9 @@ const exitTurn = `  0   the command succeeded; otherwise its own exit status, or
 const turnHelp = `The command runs without a shell, in its own process group, and uses doozer's standard
 input and output. Doozer forwards signals to it, and nohup works as usual. With --grace,
 a command that is still running at that time after SIGTERM gets SIGKILL. Its environment
-has DOOZER_LOCK_NAME, DOOZER_LOCK_PATH and DOOZER_LOCK_TOKEN, a number that grows with
-every holder. The command can protect its writes with the condition 'if PATH rev TOKEN'
-(see doozer txn): the store rejects them once another client holds the lock.
+has DOOZER_LOCK_NAME, DOOZER_LOCK_PATH and DOOZER_LOCK_TOKEN, the fencing token, which
+grows with every holder. The store rejects writes with the condition 'if PATH rev TOKEN'
+(see doozer txn) once another client holds the lock.
 
 If the store does not respond in time, doozer stops the command before another client
 can acquire the lock. With a TTL of 15 s, the command gets SIGTERM 5 s and SIGKILL 1 s
@@ -101,7 +101,7 @@ not respond.
 
 With --keep, the lock remains held after the command exits and across reboots, until
 'doozer lock --break TOKEN NAME'. The command is then optional. Without a command,
-doozer prints the token.`,
+doozer prints the fencing token.`,
 		Examples: []string{
 			"doozer lock db/migrate -- ./migrate --to 7",
 			"doozer lock -w 0 nightly -- backup.sh || test $? = 75",
@@ -125,13 +125,13 @@ doozer prints the token.`,
 	cmd.Flags().BoolVar(&flags.read, "read", false, "share the lock with other readers")
 	cmd.Flags().BoolVar(&flags.write, "write", false, "hold the lock exclusively, if other clients use --read")
 	cmd.Flags().BoolVar(&flags.keep, "keep", false, "keep the lock after the command exits, until --break")
-	cmd.Flags().Var(&flags.breakIt, "break", "release a lock that is held with --keep and has this `token`")
+	cmd.Flags().Var(&flags.breakIt, "break", "release a lock that is held with --keep and has this fencing `token`")
 }
 
 // add adds the flags to cmd.
 func (f *turnFlags) add(cmd *cobra.Command) {
 	cmd.Flags().DurationVarP(&f.wait, "wait", "w", -1, "maximum time to wait; 0 fails immediately if it is not available")
-	cmd.Flags().DurationVar(&f.ttl, "ttl", session.DefaultTTL, "time without a heartbeat after which another client can take over")
+	cmd.Flags().DurationVar(&f.ttl, "ttl", session.DefaultTTL, "time without a heartbeat after which another client can take over; at least 3s")
 	cmd.Flags().StringVar(&f.why, "why", "", "reason, shown by 'doozer locks'")
 	cmd.Flags().DurationVar(&f.grace, "grace", -1, "time between SIGTERM and SIGKILL when doozer is stopped")
 	cmd.Flags().Lookup("wait").DefValue = "no limit"

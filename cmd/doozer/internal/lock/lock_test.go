@@ -260,7 +260,7 @@ func TestRealLock(t *testing.T) {
 		{[]string{"locks", "kept"}, 0, "doozer lock", ""},
 		{[]string{"locks", "none"}, 0, "", ""},
 		{[]string{"locks", "-o", "json"}, 0, `"state":"held"`, ""},
-		{[]string{"lock", "--break", "1", "kept"}, 3, "", "no queue entry has token 1"},
+		{[]string{"lock", "--break", "1", "kept"}, 3, "", "no queue entry has fencing token 1"},
 		{[]string{"lock", "-a", "127.0.0.1:1", "--timeout", "300ms", "x", "--", "true"}, 69, "", "127.0.0.1:1"},
 		{[]string{"elect", "y", "--value", "v", "--", "sh", "-c", "exit 4"}, 4, "", ""},
 	}

@@ -44,10 +44,9 @@ several times.
 Each instance has its own slot, numbered from 1 to N. The command runs without a shell
 and with empty standard input. Its environment has DOOZER_RUN_SLOT and DOOZER_RUN_COUNT
 and, as under 'doozer lock', DOOZER_LOCK_NAME (NAME), DOOZER_LOCK_PATH and
-DOOZER_LOCK_TOKEN, a number that grows with every holder. The command can protect its
-writes with the condition 'if PATH rev TOKEN' (see doozer txn): the store rejects them
-once another machine has taken over. Processes that the command leaves behind are
-killed.
+DOOZER_LOCK_TOKEN, the fencing token, which grows with every holder. The store rejects
+writes with the condition 'if PATH rev TOKEN' (see doozer txn) once another machine has
+taken over. Processes that the command leaves behind are killed.
 
 Run logs to stderr, with -o json as one JSON object per line. On SIGTERM or Ctrl-C it
 stops the command, with SIGKILL after --grace, and releases the slot immediately. It

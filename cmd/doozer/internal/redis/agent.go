@@ -68,10 +68,10 @@ the password without a restart. --sentinel-auth-file has the same format, for cl
 the Sentinel port.
 
 The command of --on-change runs without a shell whenever the master changes. Its
-environment contains DOOZER_REDIS_GROUP, _NODE, _ROLE (of the node), _STATE, _EPOCH,
+environment contains DOOZER_REDIS_GROUP, _NODE, _ROLE (of this server), _STATE, _EPOCH,
 _MASTER, _ADDR, _PREV and _WHY.
 
-On SIGTERM and SIGINT, the agent of a master first switches to another node. --timeout
+On SIGTERM and SIGINT, the agent of a master first switches to another server. --timeout
 limits each request to the store.`
 
 // addRedisAgent adds the verb agent, the only redis verb that runs until it is
@@ -102,9 +102,9 @@ func (c *command) addRedisAgent(parent *cobra.Command) {
 		name, usage string
 	}{
 		{&f.redis, "redis", "address of redis-server for the agent, as `host:port`"},
-		{&f.announce, "announce", "address at which clients and other nodes reach redis-server, as `host:port`, or only a host if the port is the same (default: --redis)"},
-		{&f.name, "name", "`name` of the node in the group (default: derived from --announce)"},
-		{&f.priority, "priority", "priority in elections among equal nodes, a `number`; with 0, the node never becomes the master (default 100)"},
+		{&f.announce, "announce", "address at which clients and other servers reach redis-server, as `host:port`, or only a host if the port is the same (default: --redis)"},
+		{&f.name, "name", "`name` of the server in the group (default: derived from --announce)"},
+		{&f.priority, "priority", "priority in elections among equal servers, a `number`; with 0, the server never becomes the master (default 100)"},
 		{&f.authFile, "auth-file", "`file` with the password, or user and password, of the Redis servers"},
 		{&f.dir, "dir", "`directory` for the agent's id and for data lost in failovers (default: ~/.local/state/doozer-redis/GROUP/NAME)"},
 	} {

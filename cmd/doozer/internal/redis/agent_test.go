@@ -24,7 +24,7 @@ func TestRedisAgentUsage(t *testing.T) {
 		{"redis agent", "missing flag --group"},
 		{"redis agent -g g", "missing flag --redis"},
 		{"redis agent -g g! --redis h:1", "bad name of a group"},
-		{"redis agent -g g --redis h:1 --name a/b", "bad name of a node"},
+		{"redis agent -g g --redis h:1 --name a/b", "bad name of a server"},
 		{"redis agent -g g --redis h:1 --priority -1", "--priority"},
 		{"redis agent -g g --redis h:1 --tls-cert x", "must be used together"},
 		{"redis agent -g g --redis h:1 --tls-ca x", "need --tls"},

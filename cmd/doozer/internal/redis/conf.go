@@ -73,7 +73,7 @@ func (c *command) redisPause(ctx context.Context, f *redisFlags, paused bool, wh
 func (c *command) addRedisConf(parent *cobra.Command) {
 	var f redisFlags
 	cmd := c.Add(parent, cli.Verb{
-		Use:   "conf [KEY=VALUE]...",
+		Use:   "conf [SETTING=VALUE]...",
 		Short: "Show or change the settings of a group",
 		Long: `Conf prints the settings of a group, after changing the settings that are given. All
 changes are made together, with compare-and-set, and take effect immediately.
@@ -83,16 +83,16 @@ Only a new ttl_ms needs a restart of the agents.
     ttl_ms         time without a heartbeat after which another host can take over
     gate_lag_s     if an agent stops responding, its Redis server rejects writes after
                    this many seconds plus two
-    gate_replicas  number of connections of the gate; 0 means one per node
+    gate_replicas  number of connections of the gate; 0 means one per server
     sync           k: never lose a write for which WAIT k returned k or more; 0 is off
     max_lag_s      never elect a server that may lack writes older than this many
                    seconds; 0 is no limit
     max_lag_bytes  never elect a server that is further behind; 0 is no limit
-    bid_ms         time that an election waits for the bids of live nodes
+    bid_ms         time that an election waits for the bids of live servers
     hang_ms        time without a response after which a master is killed, if another
-                   node has its data; otherwise the group waits for it
+                   server has its data; otherwise the group waits for it
     flap_ms        minimum time between automatic failovers; 0 is no limit
-    restart_wait_ms  time to wait for the data of all nodes if all available servers were
+    restart_wait_ms  time to wait for the data of all servers if all available ones were
                    restarted, for example after a power failure
     strict         true: after the loss of a host, the next master waits until the gate
                    of the previous master must have closed
@@ -161,7 +161,7 @@ func setConf(conf failover.Conf, given []string) (failover.Conf, error) {
 	for _, arg := range given {
 		key, value, ok := strings.Cut(arg, "=")
 		if !ok {
-			return conf, cli.Usagef("%q is not KEY=VALUE", arg)
+			return conf, cli.Usagef("%q is not SETTING=VALUE", arg)
 		}
 		old, ok := fields[key]
 		if !ok {
@@ -189,8 +189,8 @@ func (c *command) addRedisInit(parent *cobra.Command) {
 		Use:   "init --group G [HOST:PORT]...",
 		Short: "Create a group, and print the next steps",
 		Long: `Init writes the settings of a new group and prints the next steps. It does not contact
-any server. The group gets as many nodes as there are addresses, or --nodes, or three.
-The first master is elected when the agents of all nodes are running.
+any server. The group has one server for each address, or --nodes, or three.
+The first master is elected when the agents of all servers are running.
 
 The group is failsafe: during an outage of the store, the master continues to accept
 writes while its agent reaches all other agents at their --web or --sentinel ports.
@@ -246,7 +246,7 @@ func nextSteps(group string, conf failover.Conf, addrs []string) string {
 		addrs = []string{"HOST:PORT"}
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "Group %s of %d nodes is made. Next, on the host of each server:\n\n", group, conf.Nodes)
+	fmt.Fprintf(&b, "Created group %s of %d servers. Next, on the host of each server:\n\n", group, conf.Nodes)
 	b.WriteString("1. Add this line to the end of its redis.conf. It takes effect at the next start, so\n   don't restart a running server:\n\n       replicaof 127.0.0.1 0\n\n")
 	b.WriteString("2. Run its agent, with DOOZER_URI as here:\n\n")
 	on := map[string]int{} // agents on the same host need different ports
@@ -257,6 +257,6 @@ func nextSteps(group string, conf failover.Conf, addrs []string) string {
 	}
 	fmt.Fprintf(&b, "\n3. See the first master chosen, when all %d agents are there:\n\n       doozer redis status --group %s --watch\n\n", conf.Nodes, group)
 	fmt.Fprintf(&b, "4. Give clients of Redis Sentinel the agents' addresses, and the master's name %s.\n\n", group)
-	b.WriteString("Without doozer, the master continues while all agents reach each other (failsafe=true).\n'doozer redis status' shows if they can't.\n\nSee also https://github.com/doozer-store/doozer/blob/main/docs/redis.md")
+	b.WriteString("Without doozer, the master continues while all agents reach each other (failsafe=true).\n'doozer redis status' shows if they can't.\n\nSee also docs/redis.md.")
 	return b.String()
 }

@@ -330,7 +330,7 @@ func (g *groupJSON) lines() []string {
 	case g.State == stateUnknown:
 		head = fmt.Sprintf("%s: doozer does not answer, and no agent has a current master; the last one was %s", cmp.Or(g.Group, "?"), cmp.Or(g.Prev, "not reported"))
 	case g.Epoch == 0:
-		head = g.Group + ": no master so far: it is chosen when all nodes are there"
+		head = g.Group + ": no master so far: it is chosen when all servers are there"
 	case g.Master != "" && !g.MasterAlive:
 		head += fmt.Sprintf("%s was the master, at %s; its agent is dead", g.Master, g.Addr)
 	case slices.ContainsFunc(g.Nodes, func(n redisJSON) bool { return n.Master && n.Role == failover.RoleDown }):

@@ -29,9 +29,9 @@ func (c *command) addRedisHistory(parent *cobra.Command) {
 		Use:   "history",
 		Short: "Show the failovers of a group, and the data they lost",
 		Long: `History shows the recorded failovers and switches of a group, oldest first. LOST is the
-data that only other nodes had. It is known when these nodes have returned. Their agents
-save it to files on their hosts, which -o json names: commands or, if a server may have
-had more than the master, a copy of all its keys. A '+' after TOOK means that an
+data that only other servers had. It is known when these servers have returned. Their
+agents save it to files on their hosts, which -o json names: commands or, if a server may
+have had more than the master, a copy of all its keys. A '+' after TOOK means that an
 operator accepted the loss.`,
 		Examples: []string{"doozer redis history", "doozer redis history -o json | jq 'select(.lost)'"},
 		Args:     cli.Args(),

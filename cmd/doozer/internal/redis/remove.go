@@ -26,16 +26,16 @@ type removedJSON struct {
 func (c *command) addRedisRemove(parent *cobra.Command) {
 	var f redisFlags
 	cmd := c.Add(parent, cli.Verb{
-		Use:   "remove NODE",
+		Use:   "remove SERVER",
 		Short: "Remove a permanently lost server from its group",
-		Long: `Remove removes NODE from its group, so that elections no longer wait for its data. First
-stop its agent and its redis-server. The master can't be removed, and no node can be
-removed while there is no master.
+		Long: `Remove removes SERVER from its group, so that elections no longer wait for its data.
+First stop its agent and its redis-server. The master can't be removed, and no server can
+be removed while there is no master.
 
-The setting 'nodes' does not change, so that another server can replace NODE: just run
-its agent. If there will be no replacement, reduce 'nodes': see conf.`,
+The setting 'nodes' does not change, so that another server can replace SERVER: just
+run its agent. If there will be no replacement, reduce 'nodes': see conf.`,
 		Examples: []string{"doozer redis remove c", "doozer redis remove --group cache c"},
-		Args:     cli.Args("NODE"),
+		Args:     cli.Args("SERVER"),
 		Exit:     exitRedis,
 		Writes:   true,
 		Run: func(ctx context.Context, _ *cobra.Command, given []string) error {
@@ -61,7 +61,7 @@ func (c *command) redisRemove(ctx context.Context, db *client.Client, v failover
 		return err
 	}
 	j := removedJSON{Group: v.Group, Node: name, Left: len(v.Nodes) - 1, Nodes: v.Conf.Nodes}
-	text := fmt.Sprintf("%s is removed from %s, which has %d nodes now.", name, v.Group, j.Left)
+	text := fmt.Sprintf("%s is removed from %s, which has %d servers now.", name, v.Group, j.Left)
 	if j.Left < j.Nodes {
 		text += fmt.Sprintf(" It is set to have %d:\nrun the agent of another server, or 'doozer redis conf nodes=%d' if it is to stay smaller.", j.Nodes, j.Left)
 	}

@@ -36,11 +36,11 @@ func (c *command) addRedisStatus(parent *cobra.Command) {
 	var agents []string
 	cmd := c.Add(parent, cli.Verb{
 		Use:   "status [--watch] [--wide]",
-		Short: "Show the master and all nodes of each group",
-		Long: `Status shows the master (*) of a group and, for each node, the state that its agent last
-published: its role and offset, the time since it last had all data of the master (LAG),
-and the link to the master. All agents publish their offsets together, every few seconds
-while there are writes.
+		Short: "Show the master and all servers of each group",
+		Long: `Status shows the master (*) of a group and, for each server, the state that its agent
+last published: its role and offset, the time since it last had all data of the master
+(LAG), and the link to the master. All agents publish their offsets together, every few
+seconds while there are writes.
 
 --wide adds the gate, which only the master's agent opens, the time since the last
 heartbeat of the agent by the clock of this machine (SESSION), and the epoch that the

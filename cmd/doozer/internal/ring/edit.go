@@ -30,7 +30,7 @@ func (w *weightFlag) Set(s string) error {
 func (r *ringCall) check() error {
 	if len(r.args) > 0 {
 		if err := ring.CheckName(r.args[0]); err != nil {
-			return cli.Usagef("node %q: %w", r.args[0], err)
+			return cli.Usagef("member %q: %w", r.args[0], err)
 		}
 	}
 	if (r.action.name == "add" || r.action.name == "addr") && strings.ContainsAny(r.args[1], "\r\n") {

@@ -16,37 +16,35 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-const ringLong = `Ring shows and changes consistent hash rings, which map keys to nodes. A ring is one
-file, /ring/NAME, and its rev is the epoch of the ring. Programs follow it with package
-client/ring. Nodes are hashed by name, so a new address moves no keys.
+const ringLong = `Ring shows and changes consistent hash rings, which map keys to members, such as cache
+servers. A ring is one file, /ring/NAME, and its rev is the version of the ring. Programs
+follow it with package client/ring. Members are hashed by name, so a new address moves
+no keys.
 
 Without NAME, ring lists all rings. Without ACTION, it shows the ring. The actions are:
 
-    new               create a ring without nodes: --algo, --parts, --points, --copies,
-                      --spread zone
-    add NODE ADDR     add a node; with --ref, ADDR is the path of a file that contains
-                      the address. --weight, --zone. With --warm the node is joining:
-                      the previous owners remain second owners until 'up'
-    rm NODE           remove a node
-    addr NODE ADDR    change the address of a node (--ref: the file that contains it)
-    weight NODE W     change the share of a node, from 0.001 to 1000; the default is 1.
-                      With --warm, a ring of slots moves them with 'take'
-    drain NODE        move the keys of a node away; it remains their second owner until
-                      'rm'
-    up NODE           end the state joining, draining or down
-    down NODE         skip a node until 'up'; it keeps its place in the ring
-    take NODE [SLOTS] slots only: confirm that NODE has the data of SLOTS (0-40,77;
-                      default: all that are moving to it)
-    balance           slots only: balance the shares with as few moves as possible
-    who KEY...        show the owners of keys
-    plan ACTION ...   show what one of the changes above would move, without making it
-    stats             show the share of each node; with --words FILE, compare how the
-                      ring and three simpler methods distribute the words in FILE
-    show              show the ring
+    new                  create an empty ring: --algo, --parts, --points, --copies,
+                         --spread zone
+    add MEMBER ADDR      add a member: --ref, --weight, --zone. With --warm it is
+                         joining: the previous owners remain second owners until 'up'
+    rm MEMBER            remove a member
+    addr MEMBER ADDR     change its address (--ref: the file that contains it)
+    weight MEMBER W      change its share, from 0.001 to 1000; the default is 1.
+                         With --warm, a ring of slots moves them with 'take'
+    drain MEMBER         move its keys away; it remains their second owner until 'rm'
+    up MEMBER            end the state joining, draining or down
+    down MEMBER          skip a member until 'up'; it keeps its place in the ring
+    take MEMBER [SLOTS]  slots only: confirm that MEMBER has the data of SLOTS (0-40,77;
+                         default: all that are moving to it)
+    balance              slots only: balance the shares with as few moves as possible
+    who KEY...           show the owners of keys
+    plan ACTION ...      show what one of the changes above would move, without making it
+    stats                show the share of each member; with --words FILE, compare how
+                         the ring and three simpler methods distribute the words in FILE
+    show                 show the ring
 
 Changes print the new rev. They use compare-and-set, so several people can change a ring
-at the same time. The algorithms, the states and the file format are described in
-https://github.com/doozer-store/doozer/blob/main/docs/ring.md.`
+at the same time. See docs/ring.md for the algorithms and states.`
 
 // ringFlags are the flags of ring. Each action accepts some of them.
 type ringFlags struct {
@@ -82,14 +80,14 @@ func ringActions() []ringAction {
 	edit := (*command).ringEdit
 	return []ringAction{
 		{name: "new", flags: []string{"algo", "parts", "points", "copies", "spread", "message"}, run: (*command).ringNew},
-		{name: "add", args: []string{"NODE", "ADDR"}, flags: []string{"ref", "weight", "zone", "warm", "message"}, edit: ringAdd, run: edit},
-		{name: "rm", args: []string{"NODE"}, flags: []string{"message"}, edit: ringNode((*ring.File).Remove), run: edit},
-		{name: "addr", args: []string{"NODE", "ADDR"}, flags: []string{"ref", "message"}, edit: ringAddr, run: edit},
-		{name: "weight", args: []string{"NODE", "W"}, flags: []string{"warm", "message"}, edit: ringWeight, run: edit},
-		{name: "drain", args: []string{"NODE"}, flags: []string{"message"}, edit: ringNode((*ring.File).Drain), run: edit},
-		{name: "up", args: []string{"NODE"}, flags: []string{"message"}, edit: ringNode((*ring.File).Up), run: edit},
-		{name: "down", args: []string{"NODE"}, flags: []string{"message"}, edit: ringNode((*ring.File).Down), run: edit},
-		{name: "take", args: []string{"NODE", "[SLOTS]"}, flags: []string{"message"}, edit: ringTake, run: edit},
+		{name: "add", args: []string{"MEMBER", "ADDR"}, flags: []string{"ref", "weight", "zone", "warm", "message"}, edit: ringAdd, run: edit},
+		{name: "rm", args: []string{"MEMBER"}, flags: []string{"message"}, edit: ringNode((*ring.File).Remove), run: edit},
+		{name: "addr", args: []string{"MEMBER", "ADDR"}, flags: []string{"ref", "message"}, edit: ringAddr, run: edit},
+		{name: "weight", args: []string{"MEMBER", "W"}, flags: []string{"warm", "message"}, edit: ringWeight, run: edit},
+		{name: "drain", args: []string{"MEMBER"}, flags: []string{"message"}, edit: ringNode((*ring.File).Drain), run: edit},
+		{name: "up", args: []string{"MEMBER"}, flags: []string{"message"}, edit: ringNode((*ring.File).Up), run: edit},
+		{name: "down", args: []string{"MEMBER"}, flags: []string{"message"}, edit: ringNode((*ring.File).Down), run: edit},
+		{name: "take", args: []string{"MEMBER", "[SLOTS]"}, flags: []string{"message"}, edit: ringTake, run: edit},
 		{name: "balance", flags: []string{"warm", "message"}, edit: ringBalance, run: edit},
 		{name: "who", args: []string{"KEY"}, many: true, flags: []string{"owners"}, run: (*command).ringWho},
 		{name: "plan", args: []string{"ACTION"}, many: true, flags: []string{"ref", "weight", "zone", "warm"}, run: (*command).ringPlan},
@@ -122,7 +120,7 @@ func Register(env *cli.Env, root *cobra.Command) {
 		Args: cobra.ArbitraryArgs,
 		Exit: `  0   done
   1   new: the ring already exists; other actions: other clients kept changing the ring
-  2   any other error, such as an unknown node, a bad ring file or an unknown outcome
+  2   any other error, such as an unknown member, a bad ring file or an unknown outcome
   3   no such ring
   64  usage`,
 		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
@@ -135,14 +133,14 @@ func Register(env *cli.Env, root *cobra.Command) {
 
 func (f *ringFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.algo, "algo", "hrw", "new: `algorithm` that assigns keys to nodes: hrw, slots or md5")
+	flags.StringVar(&f.algo, "algo", "hrw", "new: `algorithm` that assigns keys to members: hrw, slots or md5")
 	flags.Var(&f.parts, "parts", "new: number of parts into which the keys are divided")
-	flags.Var(&f.points, "points", "new, with --algo md5: number of points of a node with weight 1")
+	flags.Var(&f.points, "points", "new, with --algo md5: number of points of a member with weight 1")
 	flags.Var(&f.copies, "copies", "new: number of owners of each key")
 	flags.StringVar(&f.spread, "spread", "", "new: 'zone' places the copies of a key in different zones")
 	flags.BoolVar(&f.ref, "ref", false, "add, addr: ADDR is the path of a file that contains the address")
-	flags.Var(&f.weight, "weight", "add: share of the node, relative to the other nodes")
-	flags.StringVar(&f.zone, "zone", "", "add: failure domain of the node, such as a rack or a site")
+	flags.Var(&f.weight, "weight", "add: share of the member, relative to the other members")
+	flags.StringVar(&f.zone, "zone", "", "add: failure domain of the member, such as a rack or a site")
 	flags.BoolVar(&f.warm, "warm", false, "add, weight, balance: keep the previous owners of moving keys as second owners")
 	flags.Var(&f.owners, "owners", "who: number of owners to show (default: the copies of the ring)")
 	flags.StringVar(&f.words, "words", "", "stats: `file` with one word per line; '-' is stdin")

@@ -39,7 +39,7 @@ func (c *command) ringPlan(ctx context.Context, call *ringCall) error {
 		return err
 	}
 	if action.edit == nil {
-		return cli.Usagef("plan needs an action that changes the nodes, not %s", action.name)
+		return cli.Usagef("plan needs an action that changes the members, not %s", action.name)
 	}
 	planned := &ringCall{name: call.name, action: action, args: call.args[1:], flags: call.flags}
 	if err := planned.check(); err != nil {
@@ -235,7 +235,7 @@ func methodsOf(r *ring.Ring) (servers []string, methods []ring.Method, err error
 		}
 	}
 	if len(servers) == 0 {
-		return nil, nil, fmt.Errorf("no node of the ring owns any keys")
+		return nil, nil, fmt.Errorf("no member of the ring owns any keys")
 	}
 	larger := r.File()
 	extra := "one more"
