@@ -41,6 +41,7 @@
 #                 Black, Flake8 and mypy
 #   make js       format the JavaScript, and join the modules of its client
 #   make vuln     run govulncheck
+#   make reference  rewrite the generated parts of docs/reference; make test checks them
 #   make proto    generate the protocol code; make proto-check: check that it is current
 
 SHELL := /bin/bash
@@ -269,6 +270,12 @@ fmt-check:
 
 vuln:
 	.ci/vuln
+
+# One package at a time, because several of them write to the same page.
+.PHONY: reference
+reference:
+	DOOZER_WRITE_REFERENCE=1 $(GO) test -count=1 -p 1 -vet=off -run '^TestReference' \
+		./cmd/doozer ./cmd/doozerd ./cmd/doozer/internal/archive ./cmd/doozer/internal/services ./client/failover/web
 
 proto:
 	proto/generate.sh

@@ -57,8 +57,8 @@ func (g *gauges) addConsensus() {
 	g.add("doozer_index_committed", "Last committed log index known.", func(s *sample) float64 { return float64(s.Commit) })
 	g.add("doozer_index_last", "Last log index stored.", func(s *sample) float64 { return float64(s.Last) })
 	g.add("doozer_index_checkpoint", "Log index of the last checkpoint.", func(s *sample) float64 { return float64(s.Checkpoint) })
-	g.add("doozer_log_size_bytes", "Bytes of the log on disk.", func(s *sample) float64 { return float64(s.LogSize) })
-	g.add("doozer_leader_age_seconds", "Seconds since this node heard from a leader; 0 on a leader that has a majority.", func(s *sample) float64 { return s.Age.Seconds() })
+	g.add("doozer_log_size_bytes", "Bytes of the log that a restart would replay.", func(s *sample) float64 { return float64(s.LogSize) })
+	g.add("doozer_leader_age_seconds", "Seconds since this node heard from a leader that it can reach. On the leader: since a majority last responded, or 0 while it responds.", func(s *sample) float64 { return s.Age.Seconds() })
 	g.add("doozer_is_leader", "1 if this node is the leader, otherwise 0.", func(s *sample) float64 { return oneIf(s.Leader != 0 && s.Leader == s.ID) })
 	g.add("doozer_members", "Members of the cluster, including this node.", func(s *sample) float64 { return float64(len(s.Members)) })
 	g.add("doozer_peers_connected", "Other members that this node is connected to.", func(s *sample) float64 {
@@ -70,12 +70,12 @@ func (g *gauges) addConsensus() {
 		}
 		return float64(n)
 	})
-	g.add("doozer_proposals_waiting", "Pending proposals.", func(s *sample) float64 { return float64(s.Waiting) })
+	g.add("doozer_proposals_waiting", "Pending writes.", func(s *sample) float64 { return float64(s.Waiting) })
 	g.add("doozer_reads_waiting", "Pending confirmations by a majority, each for any number of reads.", func(s *sample) float64 { return float64(s.WaitingReads) })
 	if _, ok := g.s.consensus.(queues); !ok {
 		return
 	}
-	const help = "Batches queued for a part of consensus."
+	const help = "Batches queued for the writer (grows with a slow disk), the applier (grows with expensive commands) or the reader."
 	g.add("doozer_queue_batches", help, func(s *sample) float64 { return float64(s.writer) }, "queue", "writer")
 	g.add("doozer_queue_batches", help, func(s *sample) float64 { return float64(s.applier) }, "queue", "applier")
 	g.add("doozer_queue_batches", help, func(s *sample) float64 { return float64(s.reader) }, "queue", "reader")
@@ -87,15 +87,15 @@ func (g *gauges) addConsensus() {
 func (g *gauges) addState() {
 	g.add("doozer_rev", "Last applied rev.", func(s *sample) float64 { return float64(s.Rev) })
 	g.add("doozer_rev_oldest", "Oldest rev that can be read.", func(s *sample) float64 { return float64(s.Oldest) })
-	g.add("doozer_files", "Files.", func(s *sample) float64 { return float64(s.Files) })
+	g.add("doozer_files", "Files in the store.", func(s *sample) float64 { return float64(s.Files) })
 	g.add("doozer_history_bytes", "Bytes of the history in memory: values and overhead.", func(s *sample) float64 { return float64(s.HistoryBytes) })
-	g.add("doozer_clients", "Registered clients, whose write results are stored.", func(s *sample) float64 { return float64(s.Clients) })
-	g.add("doozer_db_size_bytes", "Bytes of the checkpoint database on disk.", func(s *sample) float64 { return float64(s.DBSize) })
-	g.add("doozer_watchers", "Open watches and pending awaits.", func(s *sample) float64 { return float64(g.s.hub.Len()) })
+	g.add("doozer_clients", "Entries in the table of writing clients.", func(s *sample) float64 { return float64(s.Clients) })
+	g.add("doozer_db_size_bytes", "Bytes of the checkpoint database, state.db.", func(s *sample) float64 { return float64(s.DBSize) })
+	g.add("doozer_watchers", "Open watches and pending waits for a change.", func(s *sample) float64 { return float64(g.s.hub.Len()) })
 	g.add("doozer_watch_queue_bytes", "Bytes in the queues of all watches. An event counts once for each queue.", func(s *sample) float64 { return float64(g.s.hub.Queued()) })
 	g.add("doozer_rev_waiters", "Requests that wait for a future rev.", func(s *sample) float64 { return float64(g.s.hub.RevWaiters()) })
 	g.add("doozer_quarantined", "1 if the node is quarantined because its state differs from its peers', otherwise 0.", func(s *sample) float64 { return oneIf(s.Quarantined != "") })
-	g.add("doozer_start_time_seconds", "Start time of the server in seconds since 1970.", func(*sample) float64 { return float64(g.s.started.UnixNano()) / 1e9 })
+	g.add("doozer_start_time_seconds", "Start time of the node in seconds since 1970.", func(*sample) float64 { return float64(g.s.started.UnixNano()) / 1e9 })
 }
 
 func oneIf(b bool) float64 {
@@ -123,12 +123,12 @@ func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// historyInfo is a collector with the ids of the cluster and of its history. They
+// historyInfo is a collector with the ids of the cluster and of its timeline. They
 // are labels, so an alert can find nodes of one cluster that serve different
-// histories.
+// timelines.
 type historyInfo struct{ s *Server }
 
-var historyDesc = prometheus.NewDesc("doozer_history_info", "Always 1. The labels are the ids of the cluster and of its history; a restore begins a new history.", []string{"cluster_id", "history"}, nil)
+var historyDesc = prometheus.NewDesc("doozer_history_info", "Always 1. The label history is the id of the timeline, and changes with every restore. Nodes of one cluster on different timelines serve different data.", []string{"cluster_id", "history"}, nil)
 
 // Describe implements prometheus.Collector.
 func (historyInfo) Describe(out chan<- *prometheus.Desc) { out <- historyDesc }

@@ -20,7 +20,7 @@ type verbRights struct {
 
 // needs is the source of the section "Access rights" in the help of each verb.
 // TestRealRights runs the verbs with these rights, and without each of them.
-// TestRightsPage compares the rows with docs/security.md.
+// TestReference copies the rows to docs/reference/commands.md.
 var needs = []verbRights{
 	{"get, stat", "a file", "--read PATH"},
 	{"ls, stat", "a directory", "--read 'PATH/**'"},
@@ -77,7 +77,7 @@ var needs = []verbRights{
 func (n verbRights) text() string {
 	rights := n.rights
 	if rights == "" {
-		rights = "any key or token of the cluster"
+		rights = "any key file or access token of the cluster"
 	}
 	if n.when != "" {
 		rights += "   (" + n.when + ")"

@@ -248,25 +248,3 @@ func TestRightsInHelp(t *testing.T) {
 	}
 	visit(root(cli.New(nil, strings.NewReader(""), io.Discard, io.Discard)))
 }
-
-// docs/security.md has the rows of needs.
-func TestRightsPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/security.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	table := "| verbs | rights |\n|---|---|\n"
-	for _, n := range needs {
-		verbs, rights := "`"+strings.ReplaceAll(n.verbs, ", ", "`, `")+"`", "`"+n.rights+"`"
-		if n.when != "" {
-			verbs += ": " + n.when
-		}
-		if n.rights == "" {
-			rights = "any key or token"
-		}
-		table += "| " + verbs + " | " + rights + " |\n"
-	}
-	if !strings.Contains(string(page), table+"\n") {
-		t.Errorf("docs/security.md lacks this table:\n%s", table)
-	}
-}

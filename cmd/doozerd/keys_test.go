@@ -281,6 +281,24 @@ func TestPython(t *testing.T) {
 	}
 }
 
+// newAuthority returns the certificate and key of a PKI's issuer.
+func newAuthority(t *testing.T) (*x509.Certificate, *ecdsa.PrivateKey) {
+	t.Helper()
+	caKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true, Subject: pkix.Name{CommonName: "corp"}}
+	raw, err := x509.CreateCertificate(rand.Reader, ca, ca, &caKey.PublicKey, caKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if ca, err = x509.ParseCertificate(raw); err != nil {
+		t.Fatal(err)
+	}
+	return ca, caKey
+}
+
 // certify creates a directory like a PKI would: a certificate for hosts, signed by
 // ca, that is valid for the given time.
 func certify(t *testing.T, dir string, ca *x509.Certificate, caKey *ecdsa.PrivateKey, valid time.Duration, hosts ...string) {
@@ -316,18 +334,7 @@ func certify(t *testing.T, dir string, ca *x509.Certificate, caKey *ecdsa.Privat
 // reported and ignored.
 func TestOwnPKI(t *testing.T) {
 	k := newKeyed(t)
-	caKey, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ca := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true, Subject: pkix.Name{CommonName: "corp"}}
-	raw, err := x509.CreateCertificate(rand.Reader, ca, ca, &caKey.PublicKey, caKey)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if ca, err = x509.ParseCertificate(raw); err != nil {
-		t.Fatal(err)
-	}
+	ca, caKey := newAuthority(t)
 	dir := func(name string) string { return filepath.Join(k.dir, "tls-"+name) }
 	for _, m := range k.members {
 		certify(t, dir(m.Name), ca, caKey, time.Hour, m.Host)

@@ -1,19 +1,22 @@
 # Alert rules for Prometheus. Each scraped node has the labels job="doozer" and instance; if your
-# job has another name, change it here. docs/monitoring.md explains the metrics.
+# job has another name, change it here. docs/reference/metrics.md explains the metrics.
+# 'make reference' copies the comment above each rule to docs/reference/alerts.md.
 groups:
   - name: doozer
     rules:
-      # The last known cluster and history of each target, also while the node is down. Two
-      # clusters may have equal first members and thus the same history, or different
-      # histories of one cluster after a restore. So the rules compare both labels.
+      # The last known cluster and timeline of each target, also while the node is down. Two
+      # clusters with equal first members have the same timeline, and after a restore one
+      # cluster can have two timelines. So the rules compare both labels.
       - record: doozer:history:last
         expr: |
           doozer_history_info
             or on (job, instance) (doozer:history:last and on (job, instance) up)
+      # The data of a node differs from its peers', so the node is quarantined and no longer serves.
       - alert: DoozerWrongState
         expr: doozer_quarantined > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }}: its state differs from its peers', so it has stopped serving"}
+      # A cluster has no leader, or all of its nodes are down. Writes fail.
       - alert: DoozerNoLeader
         # A node that joins has no cluster_id yet, but it hears from the leader. The last
         # line is for nodes that have been down since before Prometheus started.
@@ -34,11 +37,15 @@ groups:
             {{- if $labels.history }}
             {{- range printf "doozer:history:last{cluster_id=%q,history=%q}" $labels.cluster_id $labels.history | query | sortByLabel "instance" }} {{ .Labels.instance }}{{ end }}
             {{- else }} all of job {{ $labels.job }}{{ end }}
+      # Prometheus has no target with job="doozer". All nodes are gone, or the job has another name.
+      # In both cases, the other alerts can't fire.
       - alert: DoozerNotScraped
         expr: absent(up{job="doozer"})
         for: 5m
         labels: {severity: critical}
         annotations: {summary: "Prometheus has no target with the label job=\"doozer\": all nodes are gone, or the job has another name"}
+      # Nodes of one cluster are on different timelines, because not all of them were restored.
+      # Clients see different data.
       - alert: DoozerTwoHistories
         expr: count by (cluster_id) (count by (cluster_id, history) (doozer_history_info{cluster_id!=""})) > 1
         for: 1m
@@ -46,32 +53,38 @@ groups:
         annotations:
           summary: >-
             Nodes of cluster {{ $labels.cluster_id }} serve different data, because not all of them were restored:
-            {{- range printf "doozer_history_info{cluster_id=%q}" $labels.cluster_id | query | sortByLabel "instance" }} {{ .Labels.instance }} has history {{ .Labels.history }};{{ end }}
+            {{- range printf "doozer_history_info{cluster_id=%q}" $labels.cluster_id | query | sortByLabel "instance" }} {{ .Labels.instance }} is on timeline {{ .Labels.history }};{{ end }}
+      # Prometheus can't scrape a node. One more loss may stop a cluster of three.
       - alert: DoozerNodeDown
         expr: up{job="doozer"} == 0
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} is not scraped: a cluster of three may stop if it loses another node"}
+      # A node has lost contact with the leader.
       - alert: DoozerNodeCutOff
         expr: doozer_leader_age_seconds > 5
         for: 10s
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has not heard from a leader for {{ $value | humanizeDuration }}"}
+      # A node is not connected to all other members: a node or a link is down.
       - alert: DoozerPeerMissing
         expr: doozer_peers_connected < doozer_members - 1
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has lost its connection to a peer: a node or link is down"}
+      # A node has no key file, so any program that reaches it can read and write everything.
       - alert: DoozerOpen
         expr: doozer_open > 0
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }}: any program that can connect may read and write everything"}
+      # A certificate of your own PKI was not renewed.
       - alert: DoozerCertificateExpires
         # The second condition is for certificates that live for less than a month.
         expr: doozer_certificate_expiry_seconds < 7 * 86400 and on (job, instance) doozer_certificate_overdue == 1
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }}: the node's certificate expires in {{ $value | humanizeDuration }}"}
+      # The key file or access token of a client expires soon, or has expired.
       - alert: DoozerAccessExpires
         # All nodes have the same rules, so one alert for each cluster is enough.
         expr: |
@@ -79,41 +92,50 @@ groups:
             doozer_access_expiring * on (job, instance) group_left (cluster_id) doozer_history_info
           ) > 0
         labels: {severity: warning}
-        annotations: {summary: "Keys or tokens of clients expire soon or have expired: 'doozer access ls' names them"}
+        annotations: {summary: "Key files or access tokens of clients expire soon or have expired: 'doozer access ls' names them"}
+      # 'doozer status' shows a warning that no other alert covers, for example that the audit log
+      # is not written.
       - alert: DoozerWarning
         # The other kinds have their own alerts.
         expr: doozer_warning{kind!~"access|certificate|clients|clock|disk|level|open|size"} > 0
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has a warning of the kind {{ $labels.kind }}: see 'doozer status'"}
+      # All nodes are upgraded, but the level of the cluster was not raised.
       - alert: DoozerOldLevel
         expr: max by (job) (doozer_warning{kind="level"}) > 0
         for: 1d
         labels: {severity: info}
         annotations: {summary: "All nodes of a cluster are upgraded, but its level was not raised: see 'doozer status'"}
+      # The copy that 'doozer load' keeps in another cluster is behind. The copy or its source is down.
       - alert: DoozerCopyBehind
         expr: doozer_copy_lag_seconds > 60
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }}: the copy of 'doozer load' is {{ $value | humanizeDuration }} behind its source"}
+      # The clock of a node differs from the clocks of a majority.
       - alert: DoozerClockWrong
         expr: abs(doozer_clock_offset_seconds) > 5
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }}: the node's clock differs by {{ $value | humanizeDuration }} from a majority's: synchronize the clocks with NTP"}
+      # A clock was ahead, so the last change has a time in the future and new changes get wrong times.
       - alert: DoozerTimeInFuture
         expr: doozer_time_ahead_seconds > 5
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }}: the last change has a time {{ $value | humanizeDuration }} in the future: set the node's clock, or name revs instead of times until then"}
+      # A node could not write a checkpoint to its disk. It exits after this error.
       - alert: DoozerCheckpointFailed
         expr: increase(doozer_checkpoint_failures_total[10m]) > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }}: a checkpoint failed, so the node exited: check the disk"}
+      # A node has less free disk space than it may need soon. A full disk stops the node.
       - alert: DoozerDiskFull
         expr: doozer_disk_free_bytes < doozer_disk_reserve_bytes
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of free disk space and will exit when the disk is full"}
+      # The store or a directory uses more than 80 % of its limit. At the limit, it accepts no new data.
       - alert: DoozerStoreFull
         # All nodes have the same sizes and limits, so one alert for each directory is enough.
         expr: |
@@ -124,6 +146,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "Directory {{ $labels.dir }} uses {{ $value | humanizePercentage }} of its limit: delete files, or raise the limit in /ctl/cluster/limits"}
+      # The table of writing clients is more than 80 % full. With a full table, writes cost more.
       - alert: DoozerClientsFull
         expr: |
           max by (job, cluster_id) (
@@ -133,6 +156,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "The table of writing clients is {{ $value | humanizePercentage }} full: raise the limit in /ctl/cluster/max-clients"}
+      # A node can't keep up: it has yet to apply more than 10,000 committed log entries.
       - alert: DoozerBehind
         expr: |
           doozer_history_info
@@ -143,26 +167,33 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} is lagging by {{ $value }} entries"}
+      # The disk of a node is slow: more than 1 % of the writes to its log take over 100 ms. If a
+      # write takes longer than the election timeout, the leader transfers leadership.
       - alert: DoozerSlowDisk
         expr: histogram_quantile(0.99, rate(doozer_log_sync_seconds_bucket[5m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }}: 1% of log writes take more than {{ $value | humanizeDuration }}"}
+      # The leader changes often. A disk or the network has problems, or the timeouts are too short.
       - alert: DoozerElections
         expr: increase(doozer_leader_changes_total[10m]) > 5
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} saw {{ $value | humanize }} leader changes in 10 minutes: check the disk, the network and the timeouts"}
+      # A node keeps returning errors that mean a bug (INTERNAL), too much load (OVERLOADED), or
+      # writes whose outcome the clients don't know (UNKNOWN_OUTCOME).
       - alert: DoozerErrors
         expr: sum by (instance, code) (rate(doozer_requests_total{code=~"INTERNAL|OVERLOADED|UNKNOWN_OUTCOME"}[5m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} returns {{ $labels.code }} errors"}
+      # A node closes new connections, because clients use up its file descriptors or a port's limit.
       - alert: DoozerConnectionsRefused
         expr: increase(doozer_connections_refused_total[5m]) > 0
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} rejects connections on port {{ $labels.port }}: clients use all file descriptors"}
+      # Watches fall behind the oldest readable rev, and so miss changes. Raise --history.
       - alert: DoozerWatchersBehind
         expr: increase(doozer_watch_resyncs_total[10m]) > 0
         for: 10m
         labels: {severity: info}
-        annotations: {summary: "Watchers of {{ $labels.instance }} are too slow for the history: increase --history"}
+        annotations: {summary: "Watches at {{ $labels.instance }} are too slow for the history: increase --history"}

@@ -101,7 +101,7 @@ tests:
         alertname: DoozerTwoHistories
         exp_alerts:
           - exp_labels: {severity: critical, cluster_id: c1}
-            exp_annotations: {summary: "Nodes of cluster c1 serve different data, because not all of them were restored: a has history h2; b has history h1;"}
+            exp_annotations: {summary: "Nodes of cluster c1 serve different data, because not all of them were restored: a is on timeline h2; b is on timeline h1;"}
       - {eval_time: 4m, alertname: DoozerTwoHistories}
       # Nobody has the old history any more, so it needs no leader.
       - {eval_time: 4m, alertname: DoozerNoLeader}
@@ -198,7 +198,7 @@ tests:
         alertname: DoozerAccessExpires
         exp_alerts:
           - exp_labels: {severity: warning, job: doozer, cluster_id: c1}
-            exp_annotations: {summary: "Keys or tokens of clients expire soon or have expired: 'doozer access ls' names them"}
+            exp_annotations: {summary: "Key files or access tokens of clients expire soon or have expired: 'doozer access ls' names them"}
       - eval_time: 3m
         alertname: DoozerWarning
         exp_alerts:

@@ -25,23 +25,23 @@ func (n *Node) registerMetrics() {
 		gauge("doozer_warning", "1 while 'doozer status' shows a warning of this kind for the node, otherwise 0.", prometheus.Labels{"kind": p.kind},
 			func() float64 { return flag(p.warning() != "") })
 	}
-	gauge("doozer_open", "1 if callers need no key, although --insecure is not set.", nil,
+	gauge("doozer_open", "1 if other machines can use the node without a key file, although --insecure is not set.", nil,
 		func() float64 { return flag(n.security.exposed) })
-	gauge("doozer_certificate_overdue", "1 if the node's certificate should have been renewed, otherwise 0.", nil,
+	gauge("doozer_certificate_overdue", "1 if the node's certificate should have been renewed: less than a quarter of its lifetime and less than 30 days remain.", nil,
 		func() float64 { return flag(n.security.expiryWarning() != "") })
 	if n.security.pki {
-		gauge("doozer_certificate_expiry_seconds", "Seconds until the node's certificate expires.", nil,
+		gauge("doozer_certificate_expiry_seconds", "Seconds until the node's certificate expires. Only with --tls.", nil,
 			func() float64 { return time.Until(n.security.keys.File().Expires()).Seconds() })
 	}
-	gauge("doozer_access_expiring", "Number of keys and tokens of clients that expire soon, or have expired without a successor.", nil,
+	gauge("doozer_access_expiring", "Key files and access tokens of clients that expire soon, or have expired without a successor.", nil,
 		func() float64 { return float64(len(n.machine.Rules().Due(time.Now()))) })
 	gauge("doozer_clock_offset_seconds", "This node's clock minus the time on which a majority of the voters agree.", nil,
 		func() float64 { return n.member.ClockOffset().Seconds() })
-	gauge("doozer_time_ahead_seconds", "Time until the clock reaches the time of the last change, if that is in the future.", nil,
+	gauge("doozer_time_ahead_seconds", "Seconds by which the time of the last change is in the future, or 0.", nil,
 		func() float64 { return n.member.TimeAhead().Seconds() })
 	gauge("doozer_disk_free_bytes", "Free bytes on the disk of the data directory.", nil,
 		func() float64 { return float64(n.disk.freeBytes.Load()) })
-	gauge("doozer_disk_reserve_bytes", "Free bytes that the node may need soon. It warns if there are fewer.", nil,
+	gauge("doozer_disk_reserve_bytes", "Free bytes that checkpoints, snapshots and the log may need soon. The node warns if there are fewer.", nil,
 		func() float64 { return float64(n.disk.reserve()) })
 	gauge("doozer_clients_limit", "Limit of doozer_clients. Beyond it, the cluster forgets the client that has been idle longest.", nil,
 		func() (limit float64) {

@@ -34,11 +34,11 @@ func collect(v failover.View, ch chan<- prometheus.Metric) {
 	serving, _ := v.Serving()
 	lossless := func(h failover.Hist) bool { return len(h.Lost) == 0 && !h.AcceptedLoss }
 	gauge("view_fresh", truth(v.Fresh), "1 if the store responded within the TTL of a session")
-	gauge("epoch", float64(v.Epoch), "Epoch of the group: the rev of its file 'master'")
+	gauge("epoch", float64(v.Epoch), "Epoch of the group. A switch changes it twice, a failover three times")
 	gauge("has_master", truth(serving), "1 if there is a master that accepts writes")
 	gauge("paused", truth(v.Conf.Paused), "1 if automatic failovers are paused")
-	gauge("history_failovers", float64(len(v.History)), "Number of recorded failovers and switches")
-	gauge("history_losses", float64(len(slices.DeleteFunc(slices.Clone(v.History), lossless))), "Number of recorded failovers that lost data")
+	gauge("history_failovers", float64(len(v.History)), "Failovers and switches that 'doozer redis history' lists")
+	gauge("history_losses", float64(len(slices.DeleteFunc(slices.Clone(v.History), lossless))), "Listed failovers that lost data, or whose loss an operator accepted")
 	if v.Conf.Failsafe {
 		gauge("failsafe_effective", truth(!slices.ContainsFunc(v.Nodes, spoilsFailsafe)), "1 if the master would continue without the store")
 	}

@@ -133,9 +133,9 @@ func Start(cfg Config) *Server {
 
 func (s *Server) registerMetrics() {
 	s.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "doozer_etcd_requests_total", Help: "Requests at the etcd port, by method and gRPC code.",
+		Name: "doozer_etcd_requests_total", Help: "Completed requests and streams at the etcd port, by method and gRPC code.",
 	}, []string{"method", "code"})
-	s.watchGauge = prometheus.NewGauge(prometheus.GaugeOpts{Name: "doozer_etcd_watches", Help: "Watches at the etcd port."})
+	s.watchGauge = prometheus.NewGauge(prometheus.GaugeOpts{Name: "doozer_etcd_watches", Help: "Watches at the etcd port of this node."})
 	s.expired = prometheus.NewCounter(prometheus.CounterOpts{Name: "doozer_etcd_leases_expired_total", Help: "Leases that this node has revoked after their TTL."})
 	leases := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "doozer_etcd_leases", Help: "Leases of etcd's clients in the cluster."},
 		func() float64 { return float64(s.timers.count()) })
