@@ -269,7 +269,7 @@ func TestCheckOrigin(t *testing.T) {
 	}{
 		{1004, 2, "<nil>"},
 		{5000, 3, "<nil>"},
-		{20, 1, "restored history (epoch 2, up to rev 1004), but the store has an older one (epoch 1, rev 20)"},
+		{20, 1, "after a restore (timeline 2, up to rev 1004), but the store is from before it (timeline 1, rev 20)"},
 		{1002, 2, "replaced without a restore"},
 	} {
 		if err := d.checkOrigin(c.rev, c.epoch); !strings.Contains(fmt.Sprint(err), c.want) {

@@ -182,7 +182,7 @@ func (d *Dir) checkOrigin(now int64, epoch uint64) error {
 	case to <= now:
 		return nil
 	case b.Epoch != epoch:
-		return fmt.Errorf("the archive continues with a restored history (epoch %d, up to rev %d), but the store has an older one (epoch %d, rev %d); use another directory", b.Epoch, to, epoch, now)
+		return fmt.Errorf("the archive continues after a restore (timeline %d, up to rev %d), but the store is from before it (timeline %d, rev %d); use another directory", b.Epoch, to, epoch, now)
 	}
 	return fmt.Errorf("the archive has rev %d, but the store is only at rev %d: the store's data was replaced without a restore; use another directory", to, now)
 }

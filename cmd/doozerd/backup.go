@@ -136,8 +136,8 @@ the start of the archive.
 Sequences continue at higher numbers, and jobs in queues are buried, because the backup
 doesn't show which numbers and jobs were used since. --live-state keeps both as they were.
 
-Access rules return as they were at that moment. Keys and tokens that were revoked later
-are valid again. restore lists the identities; --revoke leaves out their rules.`,
+Access rules return as they were at that moment. Key files and access tokens that were
+revoked later are valid again. restore lists the identities; --revoke omits their rules.`,
 		Example: `  doozerd restore --from store.backup --data-dir /var/lib/doozer-new
   doozerd restore --from store.backup --to 4711 --data-dir NEW
   doozerd restore --from store.backup --to '2026-12-23 15:04' --data-dir NEW
@@ -231,7 +231,7 @@ func (p *program) printIdentities(r *restore.Restored) {
 	}
 	fmt.Fprintf(p.stdout, `
 These identities have access again, as in the backup: %s%s.
-If the key or token of any of them was revoked later, it is valid again: start over with
+If the key or access token of any of them was revoked later, it is valid again: start over with
 --revoke NAME and a new directory, or run 'doozer access rm NAME' at once after the start.
 `, strings.Join(names, ", "), more)
 }

@@ -38,7 +38,7 @@ func (p *program) addNodeFlags(flags *pflag.FlagSet) {
 		f.StringVar(&c.Advertise, "advertise", "", "`address` that clients dial (default: --listen)")
 		f.StringVar(&c.PeerListen, "peer-listen", "", "`address` for peers (default: --cluster)")
 		f.StringVar(&c.PeerAdvertise, "peer-advertise", "", "`address` that peers dial (default: --cluster)")
-		f.StringVar(&c.Web, "web", boot.DefaultWeb, "`address` for browsers, metrics and probes, or false")
+		f.StringVar(&c.Web, "web", boot.DefaultWeb, "`address` for HTTP, the web UI and metrics, or false")
 		f.StringVar(&c.Etcd, "etcd", "", "`address` for programs written for etcd (default: none)")
 	})
 	addGroup(flags, "Cluster", func(f *pflag.FlagSet) {
@@ -50,7 +50,7 @@ func (p *program) addNodeFlags(flags *pflag.FlagSet) {
 		f.StringVar(&c.NodeFile, "node", "", "key `file` from 'doozerd init'; also sets --name, --cluster, --join, --listen and --web")
 		f.StringVar(&c.TLS, "tls", "", "`directory` with tls.crt, tls.key and ca.crt from your own PKI, instead of --node")
 		f.StringSliceVar(&c.Admins, "admin", nil, "certificate `names` of administrators (--tls) *")
-		f.BoolVar(&c.Insecure, "insecure", false, "also serve clients that have no key")
+		f.BoolVar(&c.Insecure, "insecure", false, "also serve clients that have no key file")
 		f.StringVar(&c.Audit, "audit", "", "`file` for an audit log in JSON")
 	})
 	addGroup(flags, "Storage", func(f *pflag.FlagSet) {

@@ -68,7 +68,7 @@ func (t *Transport) checkEpoch(h *peerpb.Hello) error {
 	if was == 0 || was >= is || len(id) == 0 || !bytes.Equal(id, h.GetClusterId()) {
 		return nil
 	}
-	return t.refusal(h, fmt.Errorf("the cluster continued from a backup or a recovery without node %s (epoch %d, not %d): "+
+	return t.refusal(h, fmt.Errorf("the cluster continued from a backup or a recovery without node %s (timeline %d, not %d): "+
 		"start that node with an empty data directory and --join", h.GetName(), is, was))
 }
 

@@ -102,7 +102,7 @@ func TestPermit(t *testing.T) {
 		}
 	}
 	for who, want := range map[string]string{
-		"zero":    "neither a key nor a token",
+		"zero":    "neither a key nor an access token",
 		"unknown": "doozer access add NAME --key " + key("z"),
 		"twin":    "two identities, twin1 and twin2",
 		"two":     "two identities, web and ops",

@@ -132,7 +132,7 @@ func (t *Table) Permit(c Caller) Permit {
 		p.table, p.expires = t, expires
 		return p
 	}
-	return Permit{why: "the call shows two identities, " + strings.Join(names, " and ") + ": use the key or the token of one"}
+	return Permit{why: "the call shows two identities, " + strings.Join(names, " and ") + ": use the key file or the access token of one"}
 }
 
 // defaultFounder is the name of the admin whose key "doozerd init" creates.
@@ -183,7 +183,7 @@ func (t *Table) unknownReason(c Caller) string {
 		return c.name + " is not a member of this cluster, so its key can only be used to join: use the key of a client"
 	}
 	if len(c.proofs) == 0 {
-		return "the call shows neither a key nor a token: give the client a key file, as \"doozer access add NAME\" prints it"
+		return "the call shows neither a key nor an access token: give the client a key file, as \"doozer access add NAME\" prints it"
 	}
 	word, value, _ := strings.Cut(c.proofs[0], " ")
 	return fmt.Sprintf("no rule has the line \"%s %s\": an admin adds it with \"doozer access add NAME --%s %s\"", word, value, word, value)

@@ -92,7 +92,7 @@ func (s *security) webCaller(r *http.Request) (context.Context, error) {
 		case authorization != "":
 			call.shown.Why = "" // the token's error is reported instead
 		case call.shown.Why != "":
-			call.shown.Why = "this cluster requires a key or a token: send \"authorization: Bearer TOKEN\"; an admin makes one with \"doozer access add NAME --token\""
+			call.shown.Why = "this cluster requires a key file or an access token: send \"authorization: Bearer TOKEN\"; an admin makes one with \"doozer access add NAME --token\""
 		}
 	}
 	return server.WithCaller(r.Context(), remote(r.RemoteAddr), call, authorization), nil

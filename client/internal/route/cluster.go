@@ -79,7 +79,7 @@ func (c *Cluster) record(h *doozerpb.Header) (restored bool, err error) {
 	case !bytes.Equal(id, c.id):
 		return false, fmt.Errorf("%w: node %d belongs to cluster %x, not %x", ErrWrongCluster, h.GetNode(), id, c.id)
 	case era.Compare(c.era) < 0:
-		return false, fmt.Errorf("%w: node %d is at epoch %d, from before a backup was restored; the cluster is at epoch %d",
+		return false, fmt.Errorf("%w: node %d is on timeline %d, from before a backup was restored; the cluster is on timeline %d",
 			ErrWrongCluster, h.GetNode(), era.Epoch(), c.era.Epoch())
 	}
 	restored = era.Compare(c.era) > 0

@@ -170,7 +170,7 @@ func (r *rivals) run(ctx context.Context) {
 		}
 		warning := ""
 		if len(serving) > 0 {
-			warning = "another history of this cluster is served at " + strings.Join(serving, ", ") + ": stop these nodes, and let them join with empty data directories"
+			warning = "another timeline of this cluster is served at " + strings.Join(serving, ", ") + ": stop these nodes, and let them join with empty data directories"
 		}
 		if old := r.served.Swap(&warning); warning != "" && (old == nil || *old != warning) {
 			r.log.Error(warning, "epoch", r.epoch())

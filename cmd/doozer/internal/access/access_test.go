@@ -153,7 +153,7 @@ func TestRealSharing(t *testing.T) {
 		{"admin", clitest.Step{Line: "access add ci --read /app/port --for 1h" + key("ci"), Stdout: `\d+\n`}},
 		{"ci", clitest.Step{Line: "get /app/port", Stdout: "80"}},
 		{"admin", clitest.Step{Line: "access ls", Stdout: `.*ci +1  read /app/port \(key expires 20\d\d-\d\d-\d\d \d\d:\d\d UTC\)\n.*`}},
-		{"admin", clitest.Step{Line: "access add ci --read /app/x --for 1h", Status: 64, Stderr: `.*--for needs a new key or token.*`}},
+		{"admin", clitest.Step{Line: "access add ci --read /app/x --for 1h", Status: 64, Stderr: `.*--for needs a new key or access token.*`}},
 		{"admin", clitest.Step{Line: "access add x --for 0d", Status: 64, Stderr: `.*use a time from 1m to 36500d.*`}},
 	})
 	if data, err := os.ReadFile(filepath.Join(dir, "page.backup")); err != nil || strings.Contains(string(data), "/secret/a") {

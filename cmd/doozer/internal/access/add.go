@@ -35,8 +35,8 @@ func (c *command) addAdd(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "add NAME",
 		Short: "Give a client access, or more rights",
-		Long: `Add creates the rule of an identity, and a key for it. It prints the key file, or writes
-it to --out. The key file is all that the client needs. Keep it secret.
+		Long: `Add creates the rule of an identity, and a key file for it. It prints the key file, or
+writes it to --out. The key file is all that the client needs. Keep it secret.
 
 If the identity already has a rule, add gives it more rights. With --new-key it also
 creates another key, so that you can remove the old key later.
@@ -46,15 +46,12 @@ and all files below a directory that it matches.
 
 --lock is for 'doozer lock', 'elect' and 'run', and for programs that use locks. The
 client can't end what other clients hold. --session permits what programs need to
-register services or to run Redis agents, without any locks.
-
-Nodes with an older version reject rules with --except, --lock, --session or --for, and
-give these clients no rights. So upgrade all nodes first.`,
+register services or to run Redis agents, without any locks.`,
 		Examples: []string{
 			"doozer access add web --read '/app/**' --write '/app/web/**' --out web.key",
 			"doozer access add web --write '/flag/*'",
 			"doozer access add deploy --lock 'deploy/**' --out deploy.key",
-			"doozer access add page --read '/**' --except '/secret/**' --token --for 90d",
+			"doozer access add viewer --read '/**' --except '/secret/**' --token --for 90d",
 			"doozer access add prometheus --read /ctl/metrics --token",
 			"doozer access add shop --cert spiffe://corp/ns/shop --read '/**'",
 			"doozer access add ops --admin --out ops.key",
@@ -78,13 +75,13 @@ give these clients no rights. So upgrade all nodes first.`,
 	flags.StringArrayVar(&f.except, "except", nil, "omit files that match this `glob` from --read and --write")
 	flags.StringArrayVar(&f.locks, "lock", nil, "allow holding locks with this `name`, which can be a glob")
 	flags.BoolVar(&f.session, "session", false, "allow sessions, for services and Redis agents; --lock includes it")
-	flags.Var(&f.lifetime, "for", "let the new key or token expire after this `time`, such as 90d or 12h")
+	flags.Var(&f.lifetime, "for", "let the new key file or access token expire after this `time`, such as 90d or 12h")
 	flags.BoolVar(&f.admin, "admin", false, "allow everything, including changes of rules")
 	flags.StringArrayVar(&f.keys, "key", nil, "accept the key with this `fingerprint` for the identity")
 	flags.StringArrayVar(&f.certs, "cert", nil, "accept certificates from your own issuer that have this `name`")
-	flags.BoolVar(&f.token, "token", false, "create a token, for programs without client certificates")
+	flags.BoolVar(&f.token, "token", false, "create an access token, for programs without client certificates")
 	flags.BoolVar(&f.newKey, "new-key", false, "create another key")
-	flags.StringVar(&f.out, "out", "", "write the key or token to this new `file`, readable only by you")
+	flags.StringVar(&f.out, "out", "", "write the key or access token to this new `file`, readable only by you")
 	cli.AddMessage(cmd, &f.message)
 }
 
@@ -114,7 +111,7 @@ func (c *command) add(ctx context.Context, db *client.Client, path, name string,
 		}
 		lines = append(lines, f.lifetime.apply("key    "+key, time.Now()))
 	case f.lifetime != 0:
-		return cli.Usagef("--for needs a new key or token: add --new-key or --token")
+		return cli.Usagef("--for needs a new key or access token: add --new-key or --token")
 	}
 	text := string(old.Value)
 	if secret == nil && f.out != "" {

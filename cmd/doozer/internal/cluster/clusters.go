@@ -126,7 +126,7 @@ func (c clusters) err() error {
 		for _, h := range c {
 			all = append(all, fmt.Sprintf("%x (epoch %d) at %s", h.reference.History, h.reference.Epoch, h.reference.Addr))
 		}
-		return fmt.Errorf("the cluster was restored, and %d histories are served: %s; keep one, and stop the nodes of the others", len(c), strings.Join(all, ", "))
+		return fmt.Errorf("the cluster was restored, and %d timelines are served: %s; keep one, and stop the nodes of the others", len(c), strings.Join(all, ", "))
 	case len(c) > 1:
 		var ids []string
 		for _, h := range c {
