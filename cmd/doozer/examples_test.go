@@ -223,29 +223,32 @@ func checkLine(t *testing.T, line string) {
 	}
 }
 
-// TestRealDocs runs the commands in README.md and docs/concepts.md, and compares
-// the output with what the pages show. Revs, times and addresses may differ.
+// TestRealDocs runs the commands in README.md, docs/concepts.md and docs/undo.md, and
+// compares the output with what the pages show. Revs, times and authors may differ.
 // TestRingPage does the same for docs/ring.md.
 func TestRealDocs(t *testing.T) {
 	t.Parallel()
 	c := clitest.StartReal(t, 1)
 	sh := newShell(t, c)
-	sh.must("doozer set /hello world")
-	for page, least := range map[string]int{"README.md": 2, "docs/concepts.md": 5} {
-		compared := 0
+	fillTo(t, c, 5) // the README begins at rev 6, as the demo does
+	for _, p := range []struct {
+		page  string
+		least int // lines of output
+	}{{"README.md", 6}, {"docs/concepts.md", 14}, {"docs/undo.md", 5}} {
+		page, compared := p.page, 0
 		for _, block := range blocks(t, "../../"+page) {
 			if script, want := typed(t, block); len(want) > 0 {
 				out, err := sh.command(t.Context(), script).CombinedOutput()
 				if masked(string(out)) != masked(strings.Join(want, "\n")+"\n") {
 					t.Errorf("%v; these lines:\n%sprint\n%s\n%s shows\n%s", err, script, out, page, strings.Join(want, "\n"))
 				}
-				compared++
+				compared += len(want)
 			} else {
 				sh.must(script)
 			}
 		}
-		if compared < least {
-			t.Errorf("%s shows output of doozer in only %d places", page, compared)
+		if compared < p.least {
+			t.Errorf("%s shows only %d lines of output", page, compared)
 		}
 	}
 }
@@ -321,9 +324,9 @@ func typed(t *testing.T, block string) (script string, shown []string) {
 	return script, shown
 }
 
-// masked replaces revs, times and addresses in text.
+// masked replaces revs, times and authors in text.
 func masked(text string) string {
-	return regexp.MustCompile(`(?m)^\d+\b|\bat (rev )?\d+|^/\S+ \d+|\d{4}-\d\d-\d\dT[\d:]+Z|127\.0\.0\.1:\d+`).ReplaceAllString(text, "N")
+	return regexp.MustCompile(`(?m)^\d+\b|\bat (rev )?\d+|^/\S+ \d+|\d{4}-\d\d-\d\dT[\d:]+Z|127\.0\.0\.1:\d+|\badmin\b`).ReplaceAllString(text, "N")
 }
 
 // example describes the effect of an example in a verb's help.

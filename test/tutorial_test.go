@@ -1,0 +1,250 @@
+package test
+
+import (
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
+)
+
+func TestMain(m *testing.M) {
+	defer programs.Remove()
+	m.Run()
+}
+
+// TestTutorial types the commands of docs/tutorial.md into three shells, and compares
+// their output with the page. A code block belongs to the shell that the text before
+// it names last.
+func TestTutorial(t *testing.T) {
+	r := newReader(t)
+	parts := strings.Split(readPage(t, "docs/tutorial.md"), "```")
+	named := regexp.MustCompile(`[Ss]hell (\d)(?: and shell (\d))?`)
+	var names []string
+	for i := 1; i < len(parts); i += 2 {
+		if m := named.FindAllStringSubmatch(parts[i-1], -1); m != nil {
+			names = m[len(m)-1][1:]
+		}
+		for _, name := range names {
+			if name != "" {
+				r.follow(r.shells[name], parts[i])
+			}
+		}
+	}
+	for _, sh := range r.shells {
+		sh.wait(t)
+	}
+	if r.commands < 20 {
+		t.Errorf("found only %d commands", r.commands)
+	}
+}
+
+// reader follows the tutorial.
+type reader struct {
+	t        *testing.T
+	shells   map[string]*shell
+	own      map[string]string // texts in the page's commands, and the reader's own ones
+	revs     map[string]string // revs on the page, and the real ones
+	commands int               // typed so far
+	locks    int               // lock commands among them
+}
+
+func newReader(t *testing.T) *reader {
+	checkout := t.TempDir()
+	if err := os.Symlink(programs.Dir(t), filepath.Join(checkout, "bin")); err != nil {
+		t.Fatal(err)
+	}
+	if signal.Ignored(os.Interrupt) { // the shells would inherit that
+		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
+		t.Cleanup(func() { signal.Ignore(os.Interrupt) })
+	}
+	r := &reader{t: t, shells: map[string]*shell{}, revs: map[string]string{}}
+	// The demo finds free ports itself. The second cluster moves to the test's address.
+	r.own = map[string]string{"make demo": "bin/doozerd demo"}
+	free := netip.MustParseAddrPort(loopback.Addr(t))
+	for i := range uint16(3) {
+		r.own[fmt.Sprint("127.0.0.1:", 9001+i)] = netip.AddrPortFrom(free.Addr(), free.Port()+i).String()
+	}
+	for _, name := range []string{"1", "2", "3"} {
+		r.shells[name] = startShell(t, checkout)
+	}
+	return r
+}
+
+// follow types the commands of a code block, and checks the output that it shows.
+func (r *reader) follow(sh *shell, block string) {
+	for step := range strings.SplitSeq(block, "\n$ ") {
+		command, shown, _ := strings.Cut(step, "\n")
+		shown, interrupt := strings.CutSuffix(shown, "^C\n")
+		if command != "" {
+			r.enter(sh, command, shown)
+		} else if shown != "" {
+			r.expect(sh, shown)
+		}
+		if interrupt {
+			syscall.Kill(-sh.cmd.Process.Pid, syscall.SIGINT)
+			sh.wait(r.t)
+		}
+	}
+}
+
+var (
+	number      = regexp.MustCompile(`\b\d+\b`)
+	revArgument = regexp.MustCompile(`(--to|--if-rev) \d+`)
+	demoKey     = regexp.MustCompile(`export DOOZER_URI='.*'`)
+	leader      = regexp.MustCompile(`leader [abc] \((\d)\)`)
+	// varying matches the output that differs between runs.
+	varying = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:]+Z|\b[0-9a-f]{32}\b|` + leader.String())
+	// jobNotice matches what bash says about a killed job.
+	jobNotice = regexp.MustCompile(`(?m)bash: line \d+: +\d+ Killed.*\n`)
+)
+
+// enter types a command, and checks that it prints what the page shows.
+func (r *reader) enter(sh *shell, command, shown string) {
+	t := r.t
+	r.commands++
+	for text, own := range r.own {
+		command = strings.ReplaceAll(command, text, own)
+	}
+	command = revArgument.ReplaceAllStringFunc(command, r.withRealRevs)
+	command = demoKey.ReplaceAllLiteralString(command, demoKey.FindString(r.shells["1"].output()))
+	sh.enter(t, command)
+	switch {
+	case strings.HasSuffix(command, " demo"):
+		poll.Until(t, "the demo's export line", func() bool { return demoKey.MatchString(sh.printed()) })
+	case strings.HasPrefix(command, "doozer lock "):
+		r.locks++
+		key := strings.Split(demoKey.FindString(r.shells["1"].output()), "'")[1]
+		poll.Until(t, "a place in the lock's queue", func() bool {
+			out, _ := exec.Command(programs.Doozer(t), "-a", key, "locks").Output()
+			return strings.Count(string(out), " held ") == 1 && strings.Count(string(out), " waiting ") == r.locks-1
+		})
+		r.expect(sh, shown)
+	case strings.HasPrefix(command, "doozer watch "):
+		r.expect(sh, shown)
+	case strings.HasPrefix(command, "doozer status "):
+		poll.Retry(t, command, func() error { // a person is slower than an election
+			sh.enter(t, command)
+			sh.wait(t)
+			return r.compare(sh, shown)
+		})
+		r.own["-9 %1"] = "-9 %" + leader.FindStringSubmatch(sh.printed())[1]
+	default:
+		sh.wait(t)
+		if strings.HasPrefix(command, "doozer set ") || strings.HasPrefix(command, "doozer revert ") {
+			if rev := strings.TrimSpace(sh.printed()); number.FindString(rev) == rev && rev != "" {
+				r.revs[strings.TrimSpace(shown)] = rev
+			}
+		}
+		if err := r.compare(sh, shown); err != nil {
+			t.Fatalf("%s: %v", command, err)
+		}
+	}
+}
+
+// expect waits until a running command has printed what the page shows.
+func (r *reader) expect(sh *shell, shown string) {
+	poll.Retry(r.t, "the output of "+sh.command, func() error { return r.compare(sh, shown) })
+	sh.seen = len(sh.output())
+}
+
+func (r *reader) compare(sh *shell, shown string) error {
+	got := strings.TrimSpace(varying.ReplaceAllString(jobNotice.ReplaceAllString(sh.printed(), ""), "*"))
+	want := strings.TrimSpace(r.withRealRevs(varying.ReplaceAllString(shown, "*")))
+	if got != want {
+		return fmt.Errorf("it prints %q, but the page shows %q", got, want)
+	}
+	return nil
+}
+
+// withRealRevs replaces the revs in text. They differ from the page only if a node
+// starts late.
+func (r *reader) withRealRevs(text string) string {
+	return number.ReplaceAllStringFunc(text, func(n string) string {
+		if rev, ok := r.revs[n]; ok {
+			return rev
+		}
+		return n
+	})
+}
+
+// shell is a bash that runs one line at a time, and keeps its variables and jobs.
+type shell struct {
+	cmd     *exec.Cmd
+	lines   *os.File
+	out     string // the file with stdout and stderr
+	seen    int    // bytes of out that are checked, or belong to earlier commands
+	command string // the last one
+	done    string // a file that exists while no command runs
+}
+
+// startShell starts a shell in dir. It is killed after the test, with its jobs.
+func startShell(t *testing.T, dir string) *shell {
+	home := t.TempDir()
+	sh := &shell{done: filepath.Join(home, "done")}
+	// Ctrl-C interrupts the command, but not the shell.
+	sh.cmd = exec.Command("bash", "-c", `trap : INT; while : >~/done; read -r -u 3 line; do eval "$line"; done`)
+	lines, typed, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lines.Close()
+	out, err := os.Create(filepath.Join(home, "out"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	sh.lines, sh.out = typed, out.Name()
+	sh.cmd.Dir, sh.cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home}
+	sh.cmd.Stdout, sh.cmd.Stderr, sh.cmd.ExtraFiles = out, out, []*os.File{lines}
+	sh.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := sh.cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		syscall.Kill(-sh.cmd.Process.Pid, syscall.SIGKILL)
+		sh.cmd.Wait()
+		typed.Close()
+		// The jobs must not write while their directory is removed.
+		poll.Until(t, "the removal of "+home, func() bool { return os.RemoveAll(home) == nil })
+	})
+	return sh
+}
+
+// enter starts a command when the previous one has exited.
+func (sh *shell) enter(t *testing.T, command string) {
+	sh.wait(t)
+	if err := os.Remove(sh.done); err != nil {
+		t.Fatal(err)
+	}
+	sh.command, sh.seen = command, len(sh.output())
+	if _, err := fmt.Fprintln(sh.lines, command); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// wait waits until the last command has exited.
+func (sh *shell) wait(t *testing.T) {
+	poll.Until(t, "the exit of "+sh.command, func() bool {
+		_, err := os.Stat(sh.done)
+		return err == nil
+	})
+}
+
+// output returns all that the shell's commands have printed.
+func (sh *shell) output() string {
+	text, _ := os.ReadFile(sh.out) // after an error, the comparison fails
+	return string(text)
+}
+
+// printed returns the output that is not yet checked.
+func (sh *shell) printed() string { return sh.output()[sh.seen:] }
