@@ -21,5 +21,5 @@
 //
 // Canaries belong to the long tier, so a stale patch fails no other.
 // DOOZER_TEST_CANARY=REGEXP selects those with a matching name, such as
-// consensus/lease-reads. docs/testing.md shows how to add one.
+// consensus/lease-reads. README.md shows how to add one.
 package canary
