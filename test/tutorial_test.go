@@ -240,7 +240,7 @@ func (sh *shell) wait(t *testing.T) {
 	})
 }
 
-// output returns all that the shell's commands have printed.
+// output returns the output of all commands of the shell.
 func (sh *shell) output() string {
 	text, _ := os.ReadFile(sh.out) // after an error, the comparison fails
 	return string(text)
