@@ -9,7 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 )
 
-// This is the example in docs/locks.md: the test of a program.
+// TestWorkerStops shows how to test a program that loses its lock. docs/locks.md links to it.
 func TestWorkerStops(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()

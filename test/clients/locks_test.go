@@ -15,21 +15,19 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// These tests run the code in the section of docs/locks.md about other languages.
+// These tests run the examples that hold a lock through 'doozer lock'.
 
-// lockCode returns the first block of code in that section, in the given language.
-func lockCode(t *testing.T, language string) string {
+// lockCode returns the first block of code on a page that is in the given language.
+func lockCode(t *testing.T, page, language string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/locks.md")
+	text, err := os.ReadFile("../../" + page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, section, _ := strings.Cut(string(text), "\n## Locks in Python and other languages\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	_, code, _ := strings.Cut(section, "\n```"+language+"\n")
+	_, code, _ := strings.Cut(string(text), "\n```"+language+"\n")
 	code, _, ok := strings.Cut(code, "\n```\n")
 	if !ok {
-		t.Fatalf("docs/locks.md has no %s code in the section about other languages", language)
+		t.Fatalf("%s has no %s code", page, language)
 	}
 	return code + "\n"
 }
@@ -45,7 +43,7 @@ func newPython(t *testing.T) *python {
 	need.NoRace(t, "its programs run in other processes")
 	need.Program(t, "python3")
 	p := &python{t, t.TempDir()}
-	if err := os.WriteFile(filepath.Join(p.dir, "locks.py"), []byte(lockCode(t, "python")), 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(p.dir, "locks.py"), []byte(lockCode(t, "examples/lock-helper/README.md", "python")), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	return p
@@ -229,7 +227,7 @@ func TestShellScript(t *testing.T) {
 	need.NoRace(t, "its programs run in other processes")
 	start(t, cluster.Options{Nodes: 1})
 	script := filepath.Join(t.TempDir(), "script")
-	code := lockCode(t, "sh") + `doozer lock --wait 0 nightly -- true 2>/dev/null; echo "$? $# $2"` + "\n"
+	code := lockCode(t, "docs/locks.md", "sh") + `doozer lock --wait 0 nightly -- true 2>/dev/null; echo "$? $# $2"` + "\n"
 	if err := os.WriteFile(script, []byte(code), 0o644); err != nil {
 		t.Fatal(err)
 	}
