@@ -60,5 +60,5 @@
 //
 // A master that hangs is killed only if another node would be elected at once. A server
 // that may have data that the master lacks ([View.Alone]) becomes a replica only after
-// that data was saved.
+// that data was saved. DESIGN.md has the limits of these guarantees.
 package failover
