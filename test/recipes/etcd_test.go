@@ -11,6 +11,9 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
+// etcdExamples is the page with the recipes for CoreDNS and Traefik, relative to docs.
+const etcdExamples = "../examples/etcd/README.md"
+
 // newEtcdStage starts three nodes with keys and etcd ports, for the given programs.
 func newEtcdStage(t *testing.T, programs ...string) *stage {
 	t.Helper()
@@ -106,6 +109,7 @@ func TestEtcdCoreDNS(t *testing.T) {
 	s.useAdmin()
 	addr := loopback.Addr(t)
 	host, port, _ := net.SplitHostPort(addr)
+	s.page = etcdExamples
 	s.runAll(s.open("CoreDNS", "internal:53 {\n", "internal:"+port+" {\n    bind "+host+"\n").commands)
 	s.start("coredns -conf etc/coredns/Corefile")
 	loopback.Await(t, addr)
@@ -121,6 +125,7 @@ func TestEtcdTraefik(t *testing.T) {
 	addr, first, second := loopback.Addr(t), loopback.Addr(t), loopback.Addr(t)
 	s.start("./server " + first)
 	s.start("./server " + second)
+	s.page = etcdExamples
 	s.runAll(s.open("Traefik", ":80\"", addr+"\"", "10.0.0.7:8080", first).commands)
 	s.run(`cp admin/ca.crt etc/traefik && sed -i "s|TOKEN|$(cat token)|" etc/traefik/traefik.yml`)
 	s.run("echo 'global: {checkNewVersion: false}' >>etc/traefik/traefik.yml")

@@ -63,7 +63,7 @@ func behindNginx(t *testing.T) *visitor {
 	need.Program(t, "openssl")
 	s := newStage(t)
 	addr := loopback.Addr(t)
-	r := s.open("The page and the API behind nginx", "listen 443", "listen "+addr, "passwd -6", "passwd -6 secret")
+	r := s.open("The web UI and the API behind nginx", "listen 443", "listen "+addr, "passwd -6", "passwd -6 secret")
 	s.run(r.commands[0])
 	s.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ops -addext subjectAltName=DNS:ops.example.com -keyout etc/nginx/ops.key -out etc/nginx/ops.crt")
 	// A worker process of root would run as a user who can't read the test's directory.

@@ -62,7 +62,9 @@ func TestTraefik(t *testing.T) {
 func TestEnvoy(t *testing.T) {
 	need.Tier(t, need.Long)
 	s := newStage(t)
+	s.page = "../examples/envoy/README.md"
 	r := s.open("Envoy")
+	s.page = "integrations.md" // for join
 	const name = "etc/envoy/web.yaml"
 	if !strings.Contains(s.read("etc/envoy/envoy.yaml")(), "path: "+s.dir+"/"+name+"}") {
 		t.Errorf("envoy.yaml does not name %s", name)
