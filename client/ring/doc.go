@@ -1,18 +1,18 @@
 // Package ring provides consistent hashing. The members of a ring are listed in a
-// file in the store, so all programs agree on which node owns a key, and a single
+// file in the store, so all programs agree on which member owns a key, and a single
 // write changes the ring for all of them.
 //
 //	live, err := ring.Open(ctx, c, "cache", ring.Config{Snapshot: "/var/cache/app/cache.ring"})
 //	addr := live.Ring().Get("user:42")
 //
-// The file of the ring NAME is /ring/NAME. Its rev is the ring's epoch.
+// The file of the ring NAME is /ring/NAME. Its rev is the ring's version, or Epoch.
 // client/ring/FORMAT.md describes the format and the exact hash functions, with test
-// vectors. Keys are assigned to node names and not to addresses, so a node that
+// vectors. Keys are assigned to names and not to addresses, so a member that
 // moves to another host keeps its keys.
 //
 // [Open] returns a [Live], which keeps the current [Ring] up to date and can keep a copy
-// of it on the local disk. A Ring is one epoch: it never changes, and its lookups make
-// no request. [Load] limits the load of each node.
+// of it on the local disk. A Ring is one version: it never changes, and its lookups make
+// no request. [Load] limits the load of each member.
 //
 // # Changing a ring
 //

@@ -21,7 +21,7 @@ export function ringsView() {
         : !files.error &&
           emptyView(
             'There is no ring',
-            'A ring distributes keys over nodes, in the same way for all programs: ',
+            'A ring distributes keys over members, in the same way for all programs: ',
             h('code', null, 'doozer ring NAME new'),
             '.',
           ),
@@ -69,7 +69,7 @@ function card(file) {
         ),
       ),
     ),
-    !nodes.length && h('p.dim', null, 'It has no nodes.'),
+    !nodes.length && h('p.dim', null, 'It has no members.'),
   )
 }
 
