@@ -9,7 +9,6 @@ maintainer: The doozer authors <doozer@localhost>
 description: |
   Consistent, highly available store for small amounts of important data
   doozerd is a node of a cluster, doozer the command line client.
-homepage: https://github.com/doozer-store/doozer
 license: MIT
 contents:
   - {src: "@DIR@/doozer", dst: /usr/bin/doozer}
