@@ -78,7 +78,7 @@ func (c heavyClient) send(request string) net.Conn {
 }
 
 // TestOneClient: a client that reaches a limit does not prevent other clients from
-// reading and writing, nor probes. docs/sizing.md has the same rows.
+// reading and writing, nor probes. server/quota/DESIGN.md has the same rows.
 func TestOneClient(t *testing.T) {
 	need.Tier(t, need.All)
 	c := start(t, cluster.Options{Nodes: 1, Keys: true, History: oneClientHistory})
