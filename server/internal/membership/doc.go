@@ -19,7 +19,7 @@
 //     writes waits for the founding again. The members that already take part
 //     accept the node, because they have its incarnation.
 //
-// docs/troubleshooting.md has a table of the consequences for directories that were
+// DESIGN.md has a table of the consequences for directories that were
 // restored, copied, wiped or swapped.
 //
 // # Setup
