@@ -11,7 +11,7 @@
 
 `doozer.aio` has the same client for asyncio, `doozer.ring` consistent hashing, and
 `doozer.testing` a node for tests.
-The manual is https://github.com/doozer-store/doozer/blob/main/docs/python.md.
+The manual is docs/python.md in a checkout of doozer.
 """
 
 from . import aio, ring, testing

@@ -26,7 +26,7 @@ class Conflict(Error):
 
 
 class Denied(Error):
-    """The key or token is unknown, or lacks the permission."""
+    """The key file or access token is unknown, or lacks the permission."""
 
 
 class Unavailable(Error):

@@ -1,4 +1,4 @@
-"""Sessions: how a process proves that it is alive. See docs/http.md."""
+"""Sessions: how a process proves that it is alive. See client/session/web."""
 
 from __future__ import annotations
 

@@ -100,8 +100,9 @@ def test_celery_beat(store: doozer.Client, python: Start, tmp_path: Path) -> Non
     assert runs("daily") == [first]
 
 
-def test_manual(python: Start, own_node: Doozerd) -> None:
-    code = python_code("docs/python.md")
+@pytest.mark.parametrize("page", ["docs/python.md", "clients/python/README.md"])
+def test_manual(python: Start, own_node: Doozerd, page: str) -> None:
+    code = python_code(page)
     assert "asyncio.run" in code
     assert python("-c", code, DOOZER_URI=own_node.url).wait() == 0
 
