@@ -30,12 +30,13 @@ func commands(t *testing.T, file string) (list []command) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in := false
+	fenced, in := false, false // in: the block names no language
 	for line := range strings.Lines(string(text)) {
 		begins, shown := strings.CutPrefix(line, "$ ")
 		switch {
 		case strings.HasPrefix(line, "```"):
-			in = !in && line == "```\n"
+			fenced = !fenced
+			in = fenced && line == "```\n"
 			list = append(list, command{}) // the next lines are not output of an earlier command
 		case in && shown:
 			list = append(list, command{line: begins})
@@ -85,7 +86,7 @@ func TestHTTPDocument(t *testing.T) {
 	}()
 	out := bufio.NewReader(pipe)
 	list := commands(t, "../../docs/http.md")
-	if len(list) < 15 {
+	if len(list) < 20 {
 		t.Fatalf("the document has %d commands", len(list))
 	}
 	for _, x := range list {

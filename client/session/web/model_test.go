@@ -21,7 +21,7 @@ const (
 	modelLength  = time.Minute
 )
 
-// model runs programs that follow the rules of docs/http.md. Their requests
+// model runs programs that follow the rules of PROTOCOL.md. Their requests
 // get lost, lose their responses or arrive late, and so do the writes of the nodes.
 type model struct {
 	nodes []*node
