@@ -2,7 +2,7 @@
 // Code generated from clients/js/src by "make js". DO NOT EDIT.
 
 // The JavaScript client of doozer, for Node.js and browsers. MIT license.
-// doozer.d.ts documents the API. Guide: https://github.com/doozer-store/doozer/blob/main/docs/javascript.md
+// doozer.d.ts documents the API. The manual is docs/javascript.md in a checkout of doozer.
 
 // The errors of the client, and their relation to the responses of a node.
 
@@ -1516,7 +1516,7 @@ const jsonBody = (value) => ({
   headers: { 'content-type': 'application/json' },
 })
 
-// Sessions, which own locks and registrations. docs/http.md specifies the protocol.
+// Sessions, which own locks and registrations. client/session/web/PROTOCOL.md specifies the protocol.
 
 const MAX_MARKS = 16 // unconfirmed requests of a session that fit into a URL
 

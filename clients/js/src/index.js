@@ -1,5 +1,5 @@
 // The JavaScript client of doozer, for Node.js and browsers. MIT license.
-// doozer.d.ts documents the API. Guide: https://github.com/doozer-store/doozer/blob/main/docs/javascript.md
+// doozer.d.ts documents the API. The manual is docs/javascript.md in a checkout of doozer.
 
 export { Client } from './client.js'
 export {
