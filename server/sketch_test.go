@@ -26,7 +26,7 @@ func python(t *testing.T) string {
 	return ""
 }
 
-// TestSketch runs the client in docs/protocol.md. The first node accepts
+// TestSketch runs examples/grpc/client.py. The first node accepts
 // connections but never responds. The second loses the response to the second
 // write.
 func TestSketch(t *testing.T) {
@@ -52,7 +52,7 @@ func TestSketch(t *testing.T) {
 	}
 	silent, lis := listen(), listen()
 	n := startOn(t, quota.Limits{}, lis)
-	cmd := exec.CommandContext(testContext(t), py, "testdata/sketch.py", dir, "../docs/protocol.md", silent.Addr().String(), lis.Addr().String())
+	cmd := exec.CommandContext(testContext(t), py, "testdata/sketch.py", dir, "../examples/grpc", silent.Addr().String(), lis.Addr().String())
 	var complaints strings.Builder
 	cmd.Stderr = &complaints
 	out, outErr := cmd.StdoutPipe()

@@ -1,11 +1,10 @@
-"""Runs the client of docs/protocol.md. Arguments: the directory of the generated modules, the page, the nodes' addresses."""
-import re, sys, threading, time
-import grpc
+"""Runs examples/grpc/client.py. Arguments: the directory of the generated modules, that of the client, the nodes' addresses."""
+import sys, types
 from google.protobuf import any_pb2, descriptor_pb2, descriptor_pool, message_factory
 
-sys.path.insert(0, sys.argv[1])
-from doozer.v1 import doozer_pb2, doozer_pb2_grpc
-from doozer.v1.doozer_pb2 import *
+sys.dont_write_bytecode = True
+sys.path[:0] = sys.argv[1:3]
+from doozer.v1.doozer_pb2 import Code, If
 
 
 def status_class():
@@ -37,7 +36,9 @@ class rpc_status:
                 return Status.FromString(value)
 
 
-exec(re.search(r"```python\n(.*?)```", open(sys.argv[2]).read(), re.S).group(1))
+sys.modules["grpc_status"] = types.SimpleNamespace(rpc_status=rpc_status)
+from client import Doozer, NothingDone, OutcomeUnknown, Refused
+
 doozer = Doozer(sys.argv[3:])
 missing = {"if": If(kind=If.MISSING)}
 
