@@ -2,6 +2,7 @@ package failover
 
 import (
 	"context"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"os"
@@ -20,7 +21,7 @@ var (
 	groups  = flag.Int("par", 1, "groups side by side")
 	systems = flag.String("systems", "doozer,doozer=redisdial,sentinel=1s,sentinel=5s", "comma-separated list of systems that manage the servers")
 	cases   = flag.String("cases", "", "comma-separated list of faults; all if empty")
-	out     = flag.String("out", "", "directory for the table, which is also printed; none if empty")
+	out     = flag.String("out", "", "directory for table.md, which is also printed, and summary.json; none if empty")
 )
 
 // passTrials is the number of trials that each fault gets before any fault gets more.
@@ -111,19 +112,32 @@ func TestCompare(t *testing.T) {
 	}
 	running.Wait()
 	table := tableHead
+	var summaries []summary
 	for _, f := range chosen {
 		for _, system := range all {
 			if r := c.rows[[2]string{f.name, system}]; r != nil {
 				table += fmt.Sprintf("| %s | %s | %s |\n", f.name, system, r)
+				summaries = append(summaries, r.summary(f.name, system))
 			}
 		}
 	}
 	fmt.Print("\n", table)
 	if *out != "" {
-		if err := os.WriteFile(filepath.Join(*out, "table.md"), []byte(table), 0o644); err != nil {
+		if err := writeResults(*out, table, summaries); err != nil {
 			t.Error(err)
 		}
 	}
+}
+
+func writeResults(dir, table string, summaries []summary) error {
+	data, err := json.MarshalIndent(summaries, "", "  ")
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(dir, "table.md"), []byte(table), 0o644); err != nil {
+		return err
+	}
+	return os.WriteFile(filepath.Join(dir, "summary.json"), data, 0o644)
 }
 
 func (c *comparison) next() (b batch, ok bool) {

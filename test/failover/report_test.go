@@ -74,3 +74,31 @@ func medianAndMax(all []time.Duration) string {
 	}
 	return fmt.Sprintf("%v / %v", median, longest)
 }
+
+// summary is a row in the form in which test/bench reads it. The fields are those of
+// outcome. Pairs of times are the median and the maximum.
+type summary struct {
+	Fault, System string
+	// Trials were completed, and Failed were not. Tilted trials are not in the times.
+	Trials, Failed, Tilted             int
+	FirstWrite, NoWrite, Two           [2]time.Duration
+	Acked, Lost, StuckAcked, StuckLost int
+}
+
+func (r *row) summary(fault, system string) summary {
+	s := summary{Fault: fault, System: system, Trials: len(r.outcomes), Failed: r.problems}
+	var first, none, two []time.Duration
+	for _, o := range r.outcomes {
+		s.Acked, s.Lost = s.Acked+o.acked, s.Lost+o.lost
+		s.StuckAcked, s.StuckLost = s.StuckAcked+o.stuckAcked, s.StuckLost+o.stuckLost
+		if o.tilted {
+			s.Tilted++
+			continue
+		}
+		first, none, two = append(first, o.firstWrite), append(none, o.noWrite), append(two, o.two)
+	}
+	s.FirstWrite[0], s.FirstWrite[1] = middle(first)
+	s.NoWrite[0], s.NoWrite[1] = middle(none)
+	s.Two[0], s.Two[1] = middle(two)
+	return s
+}
