@@ -27,10 +27,10 @@
 #                 rounds; takes hours. bench-quick: the main figures, about five minutes;
 #                 bench-growth: how cost grows, an hour; bench-growth-quick: the same
 #                 with small sizes; bench-scale: thousands of programs and ten million
-#                 files, in 24 GB of memory. Results go to OUT; DOCS=docs updates
-#                 the tables and plots in docs/
+#                 files, in 24 GB of memory. Results go to OUT
 #   make bench-table  compare doozer with etcd, and with the git revisions REVS=a,b, in
-#                 up to 20 minutes; ROWS=regexp selects rows
+#                 up to 20 minutes; ROWS=regexp selects rows; DOCS=docs adds Redis
+#                 failover, and updates docs/performance.md
 #   make bench-go run the Go benchmarks of the packages, with allocations
 #   make install  install both programs, completions, manual pages and units below
 #                 PREFIX (/usr/local) and DESTDIR
@@ -173,7 +173,7 @@ fuzz:
 # One harness for all systems. It is a separate module.
 BENCHED ?= doozer,doozer-unary,etcd,nats,zookeeper
 ROUNDS        ?= 5
-BENCH          = cd test/bench && $(GO) run . -out "$(abspath $(or $(OUT),bench-results))" $(if $(DOCS),-docs "$(abspath $(DOCS))")
+BENCH          = cd test/bench && $(GO) run . -out "$(abspath $(or $(OUT),bench-results))"
 
 .PHONY: bench bench-table bench-quick bench-growth bench-growth-quick bench-scale bench-go
 bench:
@@ -182,7 +182,8 @@ bench:
 # ROWS is a regexp for the names of rows, REVS a list of git revisions, and FLAGS has
 # other flags of 'go run . table'.
 bench-table:
-	cd test/bench && $(GO) run . table -out "$(abspath $(or $(OUT),bench-results))" -rows '$(value ROWS)' -revs "$(REVS)" $(FLAGS)
+	cd test/bench && $(GO) run . table -out "$(abspath $(or $(OUT),bench-results))" -rows '$(value ROWS)' -revs "$(REVS)" \
+		$(if $(DOCS),-docs "$(abspath $(DOCS))") $(FLAGS)
 
 bench-quick:
 	$(BENCH) -whole -work set,get,localget,fanout,kill -callers 1:1,64:16,1000:100 -watchers 1000 -keys 20000 \

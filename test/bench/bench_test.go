@@ -31,56 +31,24 @@ func example() *results {
 // unpadded removes the spaces that align tables.
 func unpadded(text string) string { return regexp.MustCompile(" +").ReplaceAllString(text, " ") }
 
-// If the end of a block is missing, the next block's end must not be used.
-func TestABlockWithoutEndIsLeftAlone(t *testing.T) {
-	r, o := example(), &options{out: t.TempDir(), docs: t.TempDir()}
-	page := filepath.Join(o.docs, "cost.md")
-	text := "<!-- bench machine -->\nProse\n<!-- bench grow-files -->\nold\n<!-- /bench -->\n"
-	if err := os.WriteFile(page, []byte(text), 0o644); err != nil {
+func TestResultsAreWritten(t *testing.T) {
+	o := &options{out: t.TempDir()}
+	if err := example().show(o); err != nil {
 		t.Fatal(err)
 	}
-	if err := r.show(o); err == nil || !strings.Contains(err.Error(), "has no end") {
-		t.Errorf("got %v, want an error about the missing end", err)
-	}
-	if got, err := os.ReadFile(page); err != nil || string(got) != text {
-		t.Errorf("the page was changed: %v, %q", err, got)
-	}
-}
-
-func TestEveryBlockOfAPageIsWritten(t *testing.T) {
-	r, o := example(), &options{out: t.TempDir(), docs: t.TempDir()}
-	page := filepath.Join(o.docs, "cost.md")
-	text := "# Prose\n<img src=\"cost/grow-files-cpu.svg\">\n<!-- bench grow-files -->\nold\n<!-- /bench -->\nmore\n<!-- bench get -->\nkept\n<!-- /bench -->\nend\n"
-	if err := os.WriteFile(page, []byte(text), 0o644); err != nil {
+	got, err := os.ReadFile(filepath.Join(o.out, "results.md"))
+	if err != nil {
 		t.Fatal(err)
 	}
-	for range 2 { // the second time nothing changes
-		if err := r.show(o); err != nil {
-			t.Fatal(err)
+	for _, want := range []string{"| doozer, files | 1,000 |", "| set server µs | 10.0 |", "etcd, set, 1 callers on 1: out of order"} {
+		if !strings.Contains(unpadded(string(got)), want) {
+			t.Errorf("%q is missing in:\n%s", want, got)
 		}
-		got, err := os.ReadFile(page)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, want := range []string{"# Prose\n<img src=\"cost/grow-files-cpu.svg\">\n<!-- bench grow-files -->\n| doozer, files | 1,000 |", "| set server µs | 10.0 |", "<!-- /bench -->\nmore\n", "\nkept\n", "end\n"} {
-			if !strings.Contains(unpadded(string(got)), want) {
-				t.Errorf("%q is missing in:\n%s", want, got)
-			}
-		}
-		if strings.Contains(string(got), "old") {
-			t.Errorf("the block was not replaced:\n%s", got)
-		}
-		if _, err := os.Stat(filepath.Join(o.docs, "cost", "grow-files-cpu.svg")); err != nil {
-			t.Error(err)
-		}
-	}
-	if all, err := os.ReadFile(filepath.Join(o.out, "results.md")); err != nil || !strings.Contains(string(all), "etcd, set, 1 callers on 1: out of order") || !strings.Contains(string(all), "set-rate.svg") {
-		t.Errorf("results.md is incomplete: %v\n%s", err, all)
 	}
 }
 
 func TestTheCommandSaysNothingOfTheMachine(t *testing.T) {
-	r := &results{Args: []string{"-out", "/a/b", "-work", "set", "--docs=/c", "-quick", "-profile", "/d"}}
+	r := &results{Args: []string{"-out", "/a/b", "-work", "set", "--dir=/c", "-quick", "-profile", "/d"}}
 	if got, want := r.commandLine(), "go run . -work set -quick"; got != want {
 		t.Errorf("command %q, want %q", got, want)
 	}

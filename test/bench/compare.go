@@ -25,9 +25,11 @@ type comparison struct {
 	withEtcd bool
 	rounds   int
 	sizes
-	dir, out, profile string
+	dir, out, profile, docs string
+	trials                  int // of each fault of Redis; 0 leaves Redis out
 
 	*results
+	failovers []failoverResult
 }
 
 // parseComparison parses the arguments after tableArg.
@@ -48,6 +50,9 @@ func parseComparison(args []string) (*comparison, error) {
 	fs.StringVar(&c.dir, "dir", "", "`directory` for the servers' data; the default is a temporary one")
 	fs.StringVar(&c.out, "out", "bench-results", "`directory` for table.json, which has every figure of every round")
 	fs.StringVar(&c.profile, "profile", "", "write profiles of doozer's nodes and clients below this `directory`; profiling distorts the figures")
+	fs.StringVar(&c.docs, "docs", "", "write the results to performance.md in this `directory`; implies -redis")
+	redis := fs.Bool("redis", false, "also measure Redis failover beside Sentinel")
+	fs.IntVar(&c.trials, "trials", 3, "`number` of trials of each fault of Redis")
 	list := fs.Bool("list", false, "list the names of all rows")
 	if err := fs.Parse(args); err != nil {
 		return nil, err
@@ -61,8 +66,8 @@ func parseComparison(args []string) (*comparison, error) {
 	if fs.NArg() > 0 {
 		return nil, fmt.Errorf("%q is not a flag; select rows with -rows", fs.Arg(0))
 	}
-	if c.rounds < 1 || c.For <= 0 || c.Warm < 0 || c.Idle <= 0 || c.Programs < 1 || c.Keys < 1000 || c.Files < 1000 {
-		return nil, errors.New("-rounds, -for, -idle and -programs must be positive, -keys and -files at least 1000")
+	if c.rounds < 1 || c.trials < 1 || c.For <= 0 || c.Warm < 0 || c.Idle <= 0 || c.Programs < 1 || c.Keys < 1000 || c.Files < 1000 {
+		return nil, errors.New("-rounds, -trials, -for, -idle and -programs must be positive, -keys and -files at least 1000")
 	}
 	match, err := regexp.Compile(*rows)
 	if err != nil {
@@ -72,6 +77,12 @@ func parseComparison(args []string) (*comparison, error) {
 	if len(c.rows) == 0 {
 		return nil, fmt.Errorf("-rows: no name matches %q; see -list", *rows)
 	}
+	if c.docs != "" && (len(c.rows) < len(allRows) || !c.withEtcd || c.profile != "") {
+		return nil, errors.New("-docs needs all rows, with etcd and without -profile")
+	}
+	if !*redis && c.docs == "" {
+		c.trials = 0
+	}
 	c.revs = strings.FieldsFunc(*revs, func(r rune) bool { return r == ',' })
 	return c, nil
 }
@@ -79,6 +90,11 @@ func parseComparison(args []string) (*comparison, error) {
 // run measures and prints the table. It returns an error if a row of this tree or of
 // etcd has failed.
 func (c *comparison) run() error {
+	if c.docs != "" { // a wrong page must be noticed before the run, not after it
+		if _, err := c.page(func(string) (string, bool) { return "", true }); err != nil {
+			return err
+		}
+	}
 	dir, err := os.MkdirTemp(c.dir, "bench-")
 	if err != nil {
 		return err
@@ -102,13 +118,17 @@ func (c *comparison) run() error {
 			}
 		}
 	}
+	var redisErr error
+	if c.trials > 0 {
+		redisErr = c.measureRedis()
+	}
 	fmt.Printf("\n%s, commit %s, in %v\n", c.Machine, c.Revision, time.Since(c.Started).Round(time.Second))
-	for _, part := range []string{mainPart, morePart, portPart} {
-		if table := c.table(part); table != "" {
+	for _, table := range []string{c.table(mainPart), c.table(morePart), c.table(portPart), c.redisTable()} {
+		if table != "" {
 			fmt.Print("\n", table)
 		}
 	}
-	return c.failures(os.Stdout)
+	return errors.Join(c.failures(os.Stdout), redisErr, c.writePage())
 }
 
 // inRound returns the batches in the order of a round. Within each group, the order

@@ -92,7 +92,7 @@ func TestTable(t *testing.T) {
 }
 
 func TestBadFlagsOfTheTable(t *testing.T) {
-	for _, args := range [][]string{{"-rows", "("}, {"-rows", "none"}, {"-rounds", "0"}, {"memory"}} {
+	for _, args := range [][]string{{"-rows", "("}, {"-rows", "none"}, {"-rounds", "0"}, {"memory"}, {"-docs", "d", "-rows", "set"}} {
 		if _, err := parseComparison(args); err == nil {
 			t.Errorf("%v was accepted", args)
 		}

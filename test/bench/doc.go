@@ -21,8 +21,7 @@
 // every few minutes, and a machine that becomes slower affects all of them. The
 // tables show the median of the rounds with the minimum and maximum, and the ratio
 // of the first system's median to the others'. results.json has every round, and
-// results.md has tables and plots. -docs updates the tables and plots of
-// docs/performance.md and docs/performance.md.
+// results.md has the tables. README.md describes the methods.
 //
 // The load shares the machine with the servers, so its own cost is part of the
 // measurement. caller describes what the load does for each call, and -profile
@@ -40,6 +39,8 @@
 //
 // rows.go lists the rows. compare.go runs them in batches (batch.go), with the programs
 // that revision.go builds, and report.go prints them. profile.go names the profiles.
+// With -docs, the same run measures Redis failover (redis.go), and writes everything to
+// docs/performance.md (page.go).
 //
 // # Types
 //
@@ -56,8 +57,8 @@
 //     grows, locks.go measures free locks and hand-offs, and recipes.go the
 //     guarantees of doozer's recipes. Each other kind has its own file.
 //   - crowd is thousands of programs in child processes, each with its own client.
-//   - results holds the figures by work, system and round. table.go, page.go and
-//     plots.go present them. progress reports the state of a run.
+//   - results holds the figures by work, system and round. table.go and show.go
+//     present them. progress reports the state of a run.
 //
 // A measurement starts its callers, watchdog and watches, and waits for all of them
 // before it returns. progress runs a goroutine until it is stopped.

@@ -19,17 +19,8 @@ const gcPercent = 400
 
 // machine describes the machine, with the disk that holds dir.
 func machine(dir string) string {
-	var u syscall.Utsname
-	_ = syscall.Uname(&u)
-	var release []byte
-	for _, c := range u.Release {
-		if c == 0 {
-			break
-		}
-		release = append(release, byte(c))
-	}
-	return fmt.Sprintf("%s, %d cores, %s of memory, %s %s/%s, data on %s, %s",
-		field("/proc/cpuinfo", "model name"), runtime.NumCPU(), memory(), runtime.GOOS, release, runtime.GOARCH, fileSystem(dir), diskSpeed(dir))
+	return fmt.Sprintf("%s, %d cores, %s of memory, %s/%s, data on %s, %s",
+		field("/proc/cpuinfo", "model name"), runtime.NumCPU(), memory(), runtime.GOOS, runtime.GOARCH, fileSystem(dir), diskSpeed(dir))
 }
 
 // loadSettings describes the settings of the load.
@@ -93,7 +84,7 @@ func diskSpeed(dir string) string {
 		}
 		h.add(time.Since(start))
 	}
-	return fmt.Sprintf("4 KiB + fdatasync p50 %v, p99 %v", h.quantile(0.5).Round(time.Microsecond), h.quantile(0.99).Round(time.Microsecond))
+	return fmt.Sprintf("a sync of 4 KiB takes %v (median; p99 %v)", h.quantile(0.5).Round(time.Microsecond), h.quantile(0.99).Round(time.Microsecond))
 }
 
 // revision describes a git revision, or this tree if rev is empty.

@@ -31,7 +31,6 @@ type options struct {
 	whole    bool
 	dir      string
 	out      string
-	docs     string
 	profile  string
 	faults   int // faults of the leader in a round
 
@@ -105,8 +104,7 @@ func parse(args []string) (*options, error) {
 	fs.IntVar(&o.files, "files", 1_000_000, "number of `files` in the work backup")
 	fs.BoolVar(&o.whole, "whole", false, "alternate the systems once a round instead of after each group of works, to start fewer servers")
 	fs.StringVar(&o.dir, "dir", "", "`directory` for the servers' data; the default is a temporary one")
-	fs.StringVar(&o.out, "out", "bench-results", "`directory` for results.json, results.md and plots")
-	fs.StringVar(&o.docs, "docs", "", "update the tables and plots of the documents in this `directory`")
+	fs.StringVar(&o.out, "out", "bench-results", "`directory` for results.json and results.md")
 	fs.StringVar(&o.profile, "profile", "", "write a processor profile of the load, which includes the clients, to this `file`")
 	list := fs.Bool("list", false, "list the names of all works")
 	if err := fs.Parse(args); err != nil {

@@ -1,152 +1,120 @@
 package main
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
+	"runtime"
 	"strings"
+	"unicode/utf8"
+
+	"go.etcd.io/etcd/api/v3/version"
 )
 
-// pages are the documents that contain figures of this program. The program updates
-// the text between "<!-- bench NAME -->" and "<!-- /bench -->", where NAME is a
-// name that block knows. The plots of a page are in a directory next to it.
-var pages = []string{"benchmark.md", "cost.md"}
+// pageName is the document with the results of the table. The text between
+// "<!-- bench NAME -->" and "<!-- /bench -->" is generated; see block.
+const pageName = "performance.md"
 
-const markEnd = "<!-- /bench -->"
+const markStart, markEnd = "<!-- bench ", "<!-- /bench -->"
 
-// show prints all tables and writes them to results.md, with the plots next to it.
-// If -docs is set, it also updates the documents.
-func (r *results) show(o *options) error {
-	if o.progress != nil {
-		o.progress.stop()
+// pageWidth is the width at which the prose of the page is wrapped.
+const pageWidth = 100
+
+// writePage updates the page, if -docs is set.
+func (c *comparison) writePage() error {
+	if c.docs == "" {
+		return nil
 	}
-	drawn, err := r.draw(o.out)
+	text, err := c.page(c.block)
 	if err != nil {
 		return err
 	}
-	text := r.environment() + "\n" + r.summary()
-	for _, w := range r.Works {
-		text += "\n" + r.workTable(w.Name)
-	}
-	for _, series := range growthNames {
-		text += "\n" + r.block(series)
-	}
-	text = strings.TrimRight(text, "\n") + "\n"
-	fmt.Print(text)
-	for _, p := range drawn {
-		text += fmt.Sprintf("\n![%s](%s.svg)\n", p, p)
-	}
-	if err := os.WriteFile(filepath.Join(o.out, "results.md"), []byte(text), 0o644); err != nil {
-		return err
-	}
-	fmt.Printf("\nresults.md, results.json and %d plots are in %s\n", len(drawn), o.out)
-	if o.docs == "" {
-		return nil
-	}
-	for _, page := range pages {
-		if err := r.updatePage(o, page, drawn); err != nil {
-			return err
-		}
-	}
-	return nil
+	return os.WriteFile(filepath.Join(c.docs, pageName), []byte(text), 0o644)
 }
 
-// environment describes the machine, the load and the systems.
-func (r *results) environment() string {
-	var b strings.Builder
-	rounds := "One round"
-	if n := r.rounds(); n > 1 {
-		rounds = fmt.Sprintf("Medians of %d rounds, [least .. greatest]", n)
-	}
-	fmt.Fprintf(&b, "%s. %s. %s.\n\n", r.Machine, strings.ToUpper(r.Load[:1])+r.Load[1:], rounds)
-	for _, s := range r.Systems {
-		fmt.Fprintf(&b, "- %s: %s\n", s, r.Settings[s])
-	}
-	fmt.Fprintf(&b, "\n`cd test/bench && %s`\n", r.commandLine())
-	return b.String()
-}
-
-// rounds returns the number of rounds with results.
-func (r *results) rounds() int {
-	most := 0
-	for _, w := range r.Works {
-		for _, s := range r.Systems {
-			most = max(most, len(r.cell(w.Name, s).Rounds))
-		}
-	}
-	return most
-}
-
-// updatePage updates the figures and plots of a document. It keeps blocks for which
-// there are no results.
-func (r *results) updatePage(o *options, page string, drawn []string) error {
-	path := filepath.Join(o.docs, page)
+// page returns the page with all blocks replaced, so that it never mixes two runs.
+func (c *comparison) page(block func(name string) (string, bool)) (string, error) {
+	path := filepath.Join(c.docs, pageName)
 	data, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	if err != nil {
-		return err
+		return "", err
 	}
-	text := string(data)
-	var out strings.Builder
-	any := false // the results have a block other than machine
-	for {
-		before, rest, ok := strings.Cut(text, "<!-- bench ")
-		out.WriteString(before)
+	parts := strings.Split(string(data), markStart)
+	for i := 1; i < len(parts); i++ {
+		name, rest, ok1 := strings.Cut(parts[i], " -->")
+		_, rest, ok2 := strings.Cut(rest, markEnd)
+		if !ok1 || !ok2 {
+			return "", fmt.Errorf("%s: a block of figures has no end", path)
+		}
+		text, ok := block(name)
 		if !ok {
-			break
+			return "", fmt.Errorf("%s: there is no block %q", path, name)
 		}
-		name, rest, ok1 := strings.Cut(rest, " -->")
-		old, rest, ok2 := strings.Cut(rest, markEnd)
-		if !ok1 || !ok2 || strings.Contains(old, "<!-- bench ") {
-			return fmt.Errorf("%s: a block of figures has no end", path)
-		}
-		text = rest
-		block := strings.Trim(r.block(name), "\n")
-		any = any || (block != "" && !strings.HasSuffix(name, "machine"))
-		if block == "" {
-			block = strings.Trim(old, "\n")
-		}
-		fmt.Fprintf(&out, "<!-- bench %s -->\n%s\n%s", name, block, markEnd)
+		parts[i] = name + " -->\n" + text + markEnd + rest
 	}
-	if !any || out.String() == string(data) {
-		return nil
-	}
-	for _, name := range shownOn(out.String(), drawn) {
-		data, err := os.ReadFile(filepath.Join(o.out, name+".svg"))
-		if err != nil {
-			return err
-		}
-		dir := filepath.Join(o.docs, strings.TrimSuffix(page, ".md"))
-		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name+".svg"), data, 0o644)); err != nil {
-			return err
-		}
-	}
-	return os.WriteFile(path, []byte(out.String()), 0o644)
+	return strings.Join(parts, markStart), nil
 }
 
-// block returns the text of a block: the machine, the summary, or a growth table.
-// It is "" if there are no results for it. The works of scaleNames have their own
-// block for the machine, because they run separately.
-func (r *results) block(name string) string {
-	atScale := func(w *workInfo) bool { return slices.Contains(scaleNames, w.Series) }
-	switch {
-	case name == "machine" && slices.ContainsFunc(r.Works, func(w *workInfo) bool { return !atScale(w) }),
-		name == "scale-machine" && slices.ContainsFunc(r.Works, atScale):
-		return r.environment()
-	case name == "summary":
-		return r.summary()
-	case slices.Contains(growthNames, name) && len(r.worksOf(name)) > 0:
-		return r.growthTable(name)
+// block returns the text of a block, and reports whether there is one of that name.
+func (c *comparison) block(name string) (string, bool) {
+	switch name {
+	case "run":
+		return wrap("", fmt.Sprintf("Commit %s beside etcd %s, built with %s. Machine: %s.",
+			c.Revision, version.Version, runtime.Version(), c.Machine)), true
+	case mainPart, morePart, portPart:
+		return c.table(name), true
+	case "redis":
+		return c.redisTable() + "\n" + wrap("", c.redisMethod()), true
+	case "method":
+		var text string
+		for _, item := range c.method() {
+			text += wrap("- ", c.expand(item))
+		}
+		return text, true
 	}
-	return ""
+	return "", false
 }
 
-// worksOf returns the works of a series.
-func (r *results) worksOf(series string) []*workInfo {
-	return slices.DeleteFunc(slices.Clone(r.Works), func(w *workInfo) bool { return w.Series != series })
+// method returns the statements of the method.
+func (c *comparison) method() []string {
+	items := []string{
+		fmt.Sprintf(`Each figure is the median of %d rounds. The systems take turns within a round, with
+		fresh nodes and default settings. Every acknowledged write is on the disks of a majority, and
+		every read is linearizable.`, c.rounds),
+		fmt.Sprintf(`A rate is measured for %v after a warm-up of %v, on $keys files of %d bytes, or on %d
+		of 64 KiB. Each caller waits for its response. 64 callers share 16 connections, and 1000 share 100.
+		A list returns names without values.`, c.For, c.Warm, tableValue, largeFiles),
+		`Doozer's callers use the leader. Rates of many callers are measured twice for etcd, at its leader
+		and spread over its nodes, and the better one counts. The clients of doozer's etcd port are spread.`,
+		fmt.Sprintf(`Memory is the resident memory of all three nodes, %v after $files files were written.
+		The backup has these files, and 64 callers write during it as fast as they can.`, c.Settle),
+		fmt.Sprintf(`Each idle program has its own client, a watch, and a session or lease with a TTL of %v.
+		They share a process, and are observed for %v.`, lockTTL, c.Idle),
+		`An outage is the longest time between two successful writes of 12 callers. The leader hangs by
+		SIGSTOP, so its connections stay open.`,
+	}
+	if len(c.revs) > 0 {
+		items = append(items, `A column named after a commit has that commit's nodes and its client. A dash
+		means that it could not do the work.`)
+	}
+	return items
+}
+
+// wrap returns text as a paragraph of pageWidth columns. The first line begins with
+// prefix, and the others are indented by as much.
+func wrap(prefix, text string) string {
+	var b strings.Builder
+	line := prefix
+	for i, word := range strings.Fields(text) {
+		switch {
+		case i == 0:
+			line += word
+		case utf8.RuneCountInString(line+" "+word) > pageWidth:
+			b.WriteString(line + "\n")
+			line = strings.Repeat(" ", len(prefix)) + word
+		default:
+			line += " " + word
+		}
+	}
+	return b.String() + line + "\n"
 }

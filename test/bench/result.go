@@ -37,7 +37,7 @@ type results struct {
 }
 
 // filePlaces are flags with paths. They depend on the machine, not on the run.
-var filePlaces = []string{"-out", "-docs", "-dir", "-profile"}
+var filePlaces = []string{"-out", "-dir", "-profile"}
 
 // commandLine returns the command that repeats the run.
 func (r *results) commandLine() string {
@@ -60,7 +60,6 @@ type workInfo struct {
 	Name   string `json:"name"`
 	Series string `json:"series,omitempty"`
 	X      int    `json:"x,omitempty"`
-	Beside bool   `json:"beside,omitempty"`
 }
 
 func newResults(systems []string, machine string) *results {
@@ -85,7 +84,7 @@ func (r *results) cell(work, system string) *cell {
 
 func (r *results) add(w *work, system string, f figures, err error) {
 	if r.Cells[w.name] == nil {
-		r.Works = append(r.Works, &workInfo{w.name, w.series, w.x, w.notPlotted})
+		r.Works = append(r.Works, &workInfo{w.name, w.series, w.x})
 	}
 	c := r.cell(w.name, system)
 	if err != nil {

@@ -121,7 +121,7 @@ func (r *results) missing(work string) string {
 var headlines = []string{"ops/s", "events/s", "p99 ms", "outage p50 ms", "all nodes, % of a core", "memory MB"}
 
 // summary returns a table with the median headline figures of all works. It omits
-// growth works, which have their own page. It returns "" if there are no other
+// growth works, which have their own tables. It returns "" if there are no other
 // works.
 func (r *results) summary() string {
 	rows := [][]string{append([]string{"", ""}, r.headings()...)}

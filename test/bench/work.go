@@ -18,12 +18,9 @@ type work struct {
 	needsFiles bool
 	// nodes is the number of servers; 0 means the value of -nodes.
 	nodes int
-	// series is the common name of works that differ only in the number x. If
-	// several works have the same x, only the first is plotted; the others have
-	// notPlotted set.
-	series     string
-	x          int
-	notPlotted bool
+	// series is the common name of works that differ only in the number x.
+	series string
+	x      int
 }
 
 // workNames are the names for -work, in the order in which the works run.
@@ -139,14 +136,13 @@ func (c *choice) throughputWorks(name string) []*work {
 		}
 		return out
 	}
-	pairs, seen := c.pairs, map[int]bool{}
+	pairs := c.pairs
 	if name == "first" { // with many callers, a call would take much of the measurement
 		pairs = [][2]int{{1, 1}}
 	}
 	for _, p := range pairs {
-		w := &work{name: fmt.Sprintf("%s, %d callers on %d", name, p[0], p[1]), needsFiles: true, series: name, x: p[0], notPlotted: seen[p[0]],
+		w := &work{name: fmt.Sprintf("%s, %d callers on %d", name, p[0], p[1]), needsFiles: true, series: name, x: p[0],
 			do: func(s system, o *options) (figures, error) { return throughput(s, o, name, p[0], p[1]) }}
-		seen[p[0]] = true
 		if name == "lock" {
 			w.name, w.series, w.needsFiles = fmt.Sprintf("lock+unlock, %d callers on %d", p[0], p[1]), "lock+unlock", false
 			w.do = func(s system, o *options) (figures, error) { return uncontended(s, o, p[0], p[1]) }

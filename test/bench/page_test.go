@@ -1,0 +1,86 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+	"unicode/utf8"
+)
+
+// withPage returns a comparison whose page has the given text, and the page's path.
+func withPage(t *testing.T, text string) (*comparison, string) {
+	t.Helper()
+	c := mustCompare(t, "-docs", t.TempDir(), "-revs", "12345678,1234567")
+	path := filepath.Join(c.docs, pageName)
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	return c, path
+}
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(data)
+}
+
+func TestABadPageIsLeftAlone(t *testing.T) {
+	for text, want := range map[string]string{
+		"<!-- bench run -->\nProse\n<!-- bench main -->\nold\n<!-- /bench -->\n": "has no end",
+		"<!-- bench other -->\nold\n<!-- /bench -->\n":                           "no block",
+	} {
+		c, path := withPage(t, text)
+		if err := c.writePage(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want an error with %q", err, want)
+		}
+		if got := readFile(t, path); got != text {
+			t.Errorf("the page was changed to %q", got)
+		}
+	}
+}
+
+// With long figures in every cell, the real page stays small and narrow.
+func TestThePageFits(t *testing.T) {
+	c, path := withPage(t, readFile(t, filepath.Join("../../docs", pageName)))
+	c.Machine = strings.Repeat("a machine ", 17)
+	for _, r := range allRows {
+		for _, system := range append([]string{r.doozer, atRev(r.doozer, c.revs[0]), atRev(r.doozer, c.revs[1])}, r.etcd...) {
+			cell := c.cell(r.work.name, system)
+			cell.Rounds = append(cell.Rounds, figures{r.figure: 1234567})
+		}
+	}
+	long := [2]time.Duration{11 * time.Second, 12 * time.Second}
+	for _, r := range redisRows {
+		for _, system := range []string{agents, sentinels} {
+			c.failovers = append(c.failovers, failoverResult{r.fault, system, c.trials, 0, 0, long, long, long, 5000, 4000, 5000, 4000})
+		}
+	}
+	for range 2 { // the second time replaces the first
+		if err := c.writePage(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	page := readFile(t, path)
+	t.Logf("%d bytes:\n%s", len(page), page)
+	if len(page) > 9000 {
+		t.Error("the page has more than 9000 bytes")
+	}
+	for _, r := range allRows {
+		if !strings.Contains(page, c.expand(r.title)) {
+			t.Errorf("row %s is missing", r.name)
+		}
+	}
+	if !strings.Contains(page, "11,000 / 12,000") || strings.Contains(page, "| failed") {
+		t.Error("figures are missing")
+	}
+	for line := range strings.SplitSeq(page, "\n") {
+		if utf8.RuneCountInString(line) > pageWidth {
+			t.Errorf("line too long: %s", line)
+		}
+	}
+}

@@ -1,0 +1,136 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// The systems of test/failover that the table compares.
+const agents, sentinels = "doozer", "sentinel=1s"
+
+// redisRow is a fault of test/failover in the table of Redis failover.
+type redisRow struct {
+	title, fault string
+	doozerOnly   bool
+	// cutOff is set if the old master still accepts writes, but from its own host only.
+	cutOff bool
+	// stuck selects the writes of the client on the old master's host.
+	stuck bool
+}
+
+var redisRows = []redisRow{
+	{title: "kill -9 of the master", fault: "kill-redis"},
+	{title: "restart of the master", fault: "restart-redis"},
+	{title: "restart without its data", fault: "empty-restart"},
+	{title: "planned switch", fault: "switch"},
+	{title: "the master hangs", fault: "stop-redis"},
+	{title: "the same with `hang_ms=1000`", fault: "stop-redis-1s", doozerOnly: true},
+	{title: "the master's host is cut off", fault: "cut-master", cutOff: true},
+	{title: "the same, a client on that host", fault: "cut-master", stuck: true},
+	{title: "agents or Sentinels down for 4 s", fault: "all-guards"},
+}
+
+// failoverResult is the type summary of test/failover.
+type failoverResult struct {
+	Fault, System                      string
+	Trials, Failed, Tilted             int
+	FirstWrite, NoWrite, Two           [2]time.Duration // median and maximum
+	Acked, Lost, StuckAcked, StuckLost int
+}
+
+// measureRedis runs the trials of redisRows. If some fail, it keeps the other results.
+func (c *comparison) measureRedis() error {
+	var faults []string
+	for _, r := range redisRows {
+		faults = append(faults, r.fault)
+	}
+	out, err := filepath.Abs(c.out)
+	if err != nil {
+		return err
+	}
+	summary := filepath.Join(out, "summary.json")
+	if err := os.Remove(summary); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	cmd := exec.Command("go", "run", "./test/failover/cmd/failover", "-trials", strconv.Itoa(c.trials), "-par", "2",
+		"-systems", agents+","+sentinels, "-cases", strings.Join(slices.Compact(faults), ","), "-out", out)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = "../..", os.Stderr, os.Stderr
+	runErr := cmd.Run()
+	data, err := os.ReadFile(summary)
+	if err == nil {
+		err = json.Unmarshal(data, &c.failovers)
+	}
+	if err := errors.Join(runErr, err); err != nil {
+		return fmt.Errorf("measure Redis failover: %w", err)
+	}
+	return nil
+}
+
+// redisTable returns the table of Redis failover, or "" if it was left out.
+func (c *comparison) redisTable() string {
+	if c.trials == 0 {
+		return ""
+	}
+	lines := [][]string{{"", "", "outage, ms", "lost writes", "two masters, ms"}}
+	for _, r := range redisRows {
+		lines = append(lines, append([]string{r.title, "doozer"}, c.redisFigures(r, agents)...))
+		if !r.doozerOnly {
+			lines = append(lines, append([]string{"", "Sentinel"}, c.redisFigures(r, sentinels)...))
+		}
+	}
+	return markdown(2, lines)
+}
+
+// redisFigures returns the figures of a system in a row. There are none unless every
+// trial was completed, and at least one has times.
+func (c *comparison) redisFigures(r redisRow, system string) []string {
+	i := slices.IndexFunc(c.failovers, func(f failoverResult) bool { return f.Fault == r.fault && f.System == system })
+	if i < 0 {
+		return []string{"failed", "", ""}
+	}
+	f := c.failovers[i]
+	outage := f.NoWrite
+	if r.cutOff {
+		outage = f.FirstWrite
+	}
+	if f.Trials != c.trials || outage[0] < 0 {
+		return []string{"failed", "", ""}
+	}
+	n := func(v int) string { return thousands(strconv.Itoa(v)) }
+	millis := func(d time.Duration) string { return n(int(d.Round(time.Millisecond).Milliseconds())) }
+	if r.stuck {
+		return []string{"", n(f.StuckLost) + " of " + n(f.StuckAcked), ""}
+	}
+	return []string{millis(outage[0]) + " / " + millis(outage[1]), n(f.Lost) + " of " + n(f.Acked), millis(f.Two[1])}
+}
+
+// redisMethod describes the table of Redis failover.
+func (c *comparison) redisMethod() string {
+	server := "Redis"
+	if m := regexp.MustCompile(`^(\w+) server v=(\S+)`).FindStringSubmatch(output("redis-server", "--version")); m != nil {
+		server = m[1] + " " + m[2]
+	}
+	text := fmt.Sprintf(`Three servers of %s, and %d trials of each fault: too few to show rare losses or delays.
+		The outage (median / worst) is the longest time in which no server accepted a write; for a host that is
+		cut off, it lasts until another server does. Lost writes are those of a client that follows the master, in all
+		trials together. The last column is the longest time in which two servers accepted writes. Doozer has its
+		defaults. Sentinel has a down-after-milliseconds of 1000; its default is 30,000.`, server, c.trials)
+	tilted := 0
+	for _, f := range c.failovers {
+		tilted += f.Tilted
+	}
+	if tilted > 0 {
+		text += fmt.Sprintf(" The times leave out trials in which a Sentinel was in TILT mode: %d.", tilted)
+	}
+	return text
+}
