@@ -120,7 +120,7 @@ func (c *comparison) redisMethod() string {
 	if m := regexp.MustCompile(`^(\w+) server v=(\S+)`).FindStringSubmatch(output("redis-server", "--version")); m != nil {
 		server = m[1] + " " + m[2]
 	}
-	text := fmt.Sprintf(`Three servers of %s, and %d trials of each fault: too few to show rare losses or delays.
+	text := fmt.Sprintf(`Three servers of %s. Trials of each fault: %d, so rare losses and delays may not show.
 		The outage (median / worst) is the longest time in which no server accepted a write; for a host that is
 		cut off, it lasts until another server does. Lost writes are those of a client that follows the master, in all
 		trials together. The last column is the longest time in which two servers accepted writes. Doozer has its
