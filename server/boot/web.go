@@ -7,11 +7,13 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/registry"
 	"github.com/doozer-store/doozer/client/session"
 	sessionweb "github.com/doozer-store/doozer/client/session/web"
 	"github.com/doozer-store/doozer/internal/keys"
@@ -139,6 +141,9 @@ func checkRight(p access.Permit, right sessionweb.Right, path string) *store.Err
 	case sessionweb.WriteFile:
 		return p.Write(path)
 	case sessionweb.ReadDir:
+		if files, err := store.CompileGlob(path + "/*"); err == nil && strings.HasPrefix(path, registry.Dir+"/") {
+			return p.Whole(files) // as for doozer registry ls
+		}
 		return p.Whole(store.Below(path))
 	}
 	return p.Admin()

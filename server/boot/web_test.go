@@ -152,6 +152,7 @@ func TestWebSessionRights(t *testing.T) {
 		"locker":   {"lock a", "yyyyy-----y"},
 		"writer":   {"write /lock/a/**", "yyyyy-----y"},
 		"service":  {"write /service/web/**", "y------yyyy"},
+		"router":   {"read /service/web/*", "---------y-"},
 		"except":   {"write /**\nexcept /lock/a/e/*\nexcept /service/**", "y----yy---y"},
 		"root":     {"admin", "yyyyyyyyyyy"},
 	} {

@@ -21,7 +21,8 @@ const (
 	HoldLock
 	// WriteFile is the right to write the file at a path.
 	WriteFile
-	// ReadDir is the right to read all files below a path.
+	// ReadDir is the right to read all files below a path. For a service, the files
+	// directly in its directory are enough.
 	ReadDir
 )
 
