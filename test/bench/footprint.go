@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -23,8 +24,9 @@ func storeMemory(s system, o *options) (figures, error) {
 			return nil, err
 		}
 	}
-	mb, err := residentMB(pidsOf(s))
-	return figures{"nodes MB": mb}, err
+	mb, err := memoryMB(pidsOf(s), "VmRSS")
+	peak, peakErr := memoryMB(pidsOf(s), "VmHWM")
+	return figures{"nodes MB": mb, "peak MB": peak}, errors.Join(err, peakErr)
 }
 
 // idlePrograms measures programs that each have a client, a watch and a session, and
@@ -58,10 +60,10 @@ func idlePrograms(s system, o *options) (figures, error) {
 		return nil, err
 	}
 	f := figures{"nodes %": sum(busy[:len(nodes)]), "programs %": sum(busy[len(nodes):])}
-	if f["nodes MB"], err = residentMB(nodes); err != nil {
+	if f["nodes MB"], err = memoryMB(nodes, "VmRSS"); err != nil {
 		return nil, err
 	}
-	if f["programs MB"], err = residentMB(all.pids()); err != nil {
+	if f["programs MB"], err = memoryMB(all.pids(), "VmRSS"); err != nil {
 		return nil, err
 	}
 	stop()
@@ -94,11 +96,11 @@ func pidsOf(s system) []int {
 	return pids
 }
 
-// residentMB returns the resident memory of the processes together.
-func residentMB(pids []int) (float64, error) {
+// memoryMB returns the sum of a line of /proc/PID/status over the processes.
+func memoryMB(pids []int, line string) (float64, error) {
 	var total float64
 	for _, pid := range pids {
-		kb, err := strconv.ParseFloat(strings.TrimSuffix(field(fmt.Sprintf("/proc/%d/status", pid), "VmRSS"), " kB"), 64)
+		kb, err := strconv.ParseFloat(strings.TrimSuffix(field(fmt.Sprintf("/proc/%d/status", pid), line), " kB"), 64)
 		if err != nil {
 			return 0, fmt.Errorf("memory of process %d: %w", pid, err)
 		}

@@ -87,6 +87,7 @@ func (c *comparison) method() []string {
 		`Doozer's callers use the leader. Rates of many callers are measured twice for etcd, at its leader
 		and spread over its nodes, and the better one counts. The clients of doozer's etcd port are spread.`,
 		fmt.Sprintf(`Memory is the resident memory of all three nodes, %v after $files files were written.
+		Doozer returns unused memory within that time, so plan for the peak.
 		The backup has these files, and 64 callers write during it as fast as they can.`, c.Settle),
 		fmt.Sprintf(`Each idle program has its own client, a watch, and a session or lease with a TTL of %v.
 		They share a process, and are observed for %v.`, lockTTL, c.Idle),

@@ -80,6 +80,7 @@ var allRows = []row{
 	{"http-get", "HTTP gets/s, 64 connections", getHTTP, "ops/s", "doozer-http", etcdHTTP, mainPart},
 	{"grpc-get", "plain gRPC gets/s, 1000 callers", get1000, "ops/s", "doozer-unary", etcdBoth, mainPart},
 	{"memory", "$files files: nodes, MB", stored, "nodes MB", "doozer", etcdSpread, mainPart},
+	{"memory-peak", "the same at its peak, MB", stored, "peak MB", "doozer", etcdSpread, mainPart},
 	{"idle-nodes-cpu", "$programs programs: nodes, % of a core", idlers, "nodes %", "doozer", etcdSpread, mainPart},
 	{"idle-nodes-memory", "$programs programs: nodes, MB", idlers, "nodes MB", "doozer", etcdSpread, mainPart},
 	{"idle-programs-cpu", "the programs, % of a core", idlers, "programs %", "doozer", etcdSpread, mainPart},
