@@ -95,6 +95,16 @@ func (g *generator) anyRev() int64 {
 	return pick(g, g.pastRev(), g.pastRev(), g.pastRev(), g.pastRev(), max(g.compacted+g.Int64N(3)-1, 0), g.rev+g.Int64N(2))
 }
 
+// filterRev is like anyRev, but skips the next revision. A transaction may create that one
+// before it reads, and its rev in doozer is not known when the request is translated.
+func (g *generator) filterRev() int64 {
+	rev := g.anyRev()
+	if rev == g.rev+1 {
+		rev++
+	}
+	return rev
+}
+
 func (g *generator) compaction() *pb.CompactionRequest {
 	return &pb.CompactionRequest{Revision: pick(g, g.anyRev(), g.anyRev(), g.anyRev(), g.Int64N(2)-1), Physical: g.oneIn(2)}
 }
@@ -167,8 +177,8 @@ func (g *generator) get() *pb.RangeRequest {
 		SortOrder:  sometimes(g, 2, pb.RangeRequest_SortOrder(g.IntN(3))) + sometimes[pb.RangeRequest_SortOrder](g, 200, 3),
 		SortTarget: sometimes(g, 2, pb.RangeRequest_SortTarget(g.IntN(5))) + sometimes[pb.RangeRequest_SortTarget](g, 200, 5),
 		KeysOnly:   g.oneIn(6), CountOnly: g.oneIn(10), Serializable: g.oneIn(5),
-		MinModRevision: sometimes(g, 12, g.anyRev()), MaxModRevision: sometimes(g, 12, g.anyRev()),
-		MinCreateRevision: sometimes(g, 12, g.anyRev()), MaxCreateRevision: sometimes(g, 12, g.anyRev()),
+		MinModRevision: sometimes(g, 12, g.filterRev()), MaxModRevision: sometimes(g, 12, g.filterRev()),
+		MinCreateRevision: sometimes(g, 12, g.filterRev()), MaxCreateRevision: sometimes(g, 12, g.filterRev()),
 	}
 	r.Key, r.RangeEnd = g.span(pick(g, 1, 2))
 	return r
