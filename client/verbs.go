@@ -380,7 +380,7 @@ func checkGlob(glob string) error {
 // pages requests one page after another, all at the rev of the first page. It stops
 // after the last page, at the limit of cfg, or when fn returns false. Each page is
 // a separate call, so if a node fails, at most one page is requested again. fn also
-// gets the number of entries that are left in the page, including its own.
+// gets the number of remaining entries in the page, including its own.
 func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name string, cfg *ReadConfig, fn func(e entry, left int) bool) error {
 	left := cmp.Or(cfg.Limit, math.MaxInt)
 	for {

@@ -17,7 +17,7 @@ import (
 
 // The garbage collector runs when the heap has grown by some percentage of the live
 // heap. For a small store, a large percentage costs little memory and saves time. A store
-// with a million files runs for years, and must not need twice its memory all that time.
+// with a million files runs for years, and must not need twice its memory.
 // So the percentage allows gcRoom bytes of garbage, within these bounds.
 const (
 	gcRoom       = 64 << 20
@@ -29,7 +29,7 @@ const (
 )
 
 // gRPC's own pool has no size between 32 KiB and 1 MiB, and clears the whole buffer for
-// each message. This one has all powers of two.
+// each message. This one has the powers of two in between.
 func init() {
 	pool, _ := mem.NewBinaryTieredBufferPool(8, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20) // fails only for huge sizes
 	experimental.SetDefaultBufferPool(pool)
@@ -61,7 +61,7 @@ func gcCeiling(live, usable uint64) int {
 }
 
 // gcTuner adjusts the percentage to the live heap after each collection. It needs
-// no goroutine, and does not wake an idle process.
+// no goroutine, and wakes an idle process only once after each collection.
 type gcTuner struct {
 	usable uint64      // bytes of memory; 0 if unknown
 	quiet  *time.Timer // runs releaseMemory

@@ -211,7 +211,7 @@ func (a *Response) EncodedSize() int {
 // AppendResponse appends a, encoded as a `responses` field of a DoResponse.
 func AppendResponse(b []byte, a *Response) []byte {
 	num := protowire.Number(a.Verb) + firstOp
-	// begin appends all that precedes field num of the Response, which has n bytes.
+	// begin appends the start of a Response whose result has n bytes.
 	begin := func(n int) []byte {
 		return AppendUint(AppendLen(b, fieldDoResponses, UintSize(a.Tag)+1+protowire.SizeBytes(n)), fieldTag, a.Tag)
 	}
