@@ -133,6 +133,8 @@ func TestStalledConnection(t *testing.T) {
 	n, read := largeFile(t, stall)
 	conn := n.slowAs("web")
 	sendOnly(t.Context(), t, conn, doozerpb.Doozer_Get_FullMethodName, &doozerpb.GetRequest{Path: "/a"})
+	// grpc lets calls use a connection just before it reports it as ready.
+	poll.Until(t, "the connection to be ready", func() bool { return conn.GetState() == connectivity.Ready })
 	brief, cancel := context.WithTimeout(t.Context(), 3*stall)
 	defer cancel()
 	if conn.WaitForStateChange(brief, connectivity.Ready) {
