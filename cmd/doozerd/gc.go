@@ -9,9 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/experimental"
-	"google.golang.org/grpc/mem"
-
 	"github.com/doozer-store/doozer/internal/memory"
 )
 
@@ -27,13 +24,6 @@ const (
 	// for it.
 	gcStartShare = 30
 )
-
-// gRPC's own pool has no size between 32 KiB and 1 MiB, and clears the whole buffer for
-// each message. This one has the powers of two in between.
-func init() {
-	pool, _ := mem.NewBinaryTieredBufferPool(8, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20) // fails only for huge sizes
-	experimental.SetDefaultBufferPool(pool)
-}
 
 // After a burst, the runtime keeps the memory of the garbage for minutes. A node returns
 // it when releaseAfter has passed without a collection, if it exceeds a sixth of the live
