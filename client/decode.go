@@ -10,7 +10,7 @@ import (
 )
 
 // This file decodes the responses to gets and lists without generated code, which
-// allocates twice as often. The field numbers are those of doozer.proto.
+// allocates more. The field numbers are those of doozer.proto.
 
 // entry is a decoded File message.
 type entry struct {

@@ -41,10 +41,11 @@
 // # Failures
 //
 // When a worker dies, its jobs become ready again as soon as its session has
-// expired (see package session). This happens at once if another worker runs on the
-// same machine, and otherwise after the TTL. A job also becomes ready again if a
-// worker has not called Touch within the job's time to run. To bury jobs that fail
-// again and again, or crash their workers, reserve them with Queue.BuryAfter:
+// expired (see package session). This happens at once if another worker with the same
+// identity runs on the same Linux machine, and otherwise after the TTL. A job also
+// becomes ready again if a worker has not called Touch within the job's time to run.
+// To bury jobs that fail again and again, or crash their workers, reserve them with
+// Queue.BuryAfter:
 //
 //	err = q.BuryAfter(5, time.Minute).Work(ctx, s, time.Minute, sendJob)
 //

@@ -29,7 +29,6 @@ Metadata-Version: 2.1
 Name: doozer-store
 Version: {version}
 Summary: Settings, locks, elections and service discovery with doozer
-Project-URL: Source, https://github.com/doozer-store/doozer
 License: MIT
 Classifier: Framework :: AsyncIO
 Classifier: Framework :: Pytest
