@@ -197,9 +197,9 @@ func (a *Agent) observe(ctx context.Context, v *failover.View) {
 		return
 	}
 	master := v.Register.Writable() && v.Register.Node == a.cfg.Name
-	// A node that should be the master may have been promoted by now.
-	late := master && !own.Master
-	if !late && !a.state.readAt.IsZero() && time.Since(a.state.readAt) < checkEvery && p.runID == own.RunID {
+	// Before the gate opens, Redis must have been promoted, and a recent full copy recorded.
+	opening := master && !a.gate.isOpen()
+	if !opening && !a.state.readAt.IsZero() && time.Since(a.state.readAt) < checkEvery && p.runID == own.RunID {
 		return
 	}
 	if err := a.state.reread(ctx, v); err != nil {

@@ -2,10 +2,12 @@ package agent
 
 import (
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -180,6 +182,46 @@ func TestRestartAfterCopy(t *testing.T) {
 	if got := keysIn(after, 0); got != want {
 		t.Errorf("%s is the master with %s keys, %s had %s", after.name, got, third.name, want)
 	}
+}
+
+// TestCopyIsRecordedBeforeWrites promotes a replica so soon after a full copy that its
+// agent has not recorded the copy. If it accepted writes first, its old append-only file
+// would win after a power cut.
+func TestCopyIsRecordedBeforeWrites(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 2, nil, "appendonly yes")
+	m, v := g.awaitMaster(0)
+	g.awaitReady(m)
+	next := g.others(m)[0]
+	next.awaitFile()
+	next.awaitRecord()
+	next.stop()
+	next.redis.Kill()
+	next.redis.Append("rdb-key-save-delay 60000000") // the new file is never complete
+	next.redis.Run()
+
+	held, resume := make(chan struct{}), make(chan struct{})
+	hold := sync.OnceFunc(func() {
+		close(held)
+		<-resume
+	})
+	next.cfg.Step = func(act failover.Action) error {
+		if act.Kind == failover.Replicate {
+			hold()
+		} else if file := next.agent.state.positions.last; act.Kind == failover.OpenGate && !file.Old {
+			t.Errorf("the gate opens, but the append-only file counts as current: %+v", file)
+		}
+		return nil
+	}
+	next.start()
+	<-held
+	host, port, _ := net.SplitHostPort(m.agent.cfg.Announce)
+	next.redis.Do("REPLICAOF", host, port)
+	g.awaitReplicas(m)
+	m.redis.Kill()
+	g.await("an election", func(v failover.View) bool { return v.Register.State == failover.Electing })
+	close(resume)
+	g.awaitMaster(v.Epoch)
 }
 
 // TestRestartOrders restarts the hosts in a random order after a power cut. The new
