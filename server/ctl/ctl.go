@@ -95,15 +95,16 @@ func unchanged(st *store.Store, path string) store.Condition {
 	return store.Condition{Path: path, Kind: store.Missing}
 }
 
-// LevelReminder returns a reminder if the level can be raised, and "" otherwise.
+// LevelReminder returns a reminder if the level can be raised, and "" otherwise. A new
+// cluster needs none: see RaiseNew.
 func LevelReminder(st *store.Store) string {
-	now, most := Level(st), 0
-	for _, f := range Nodes(st) {
+	nodes, now, most := Nodes(st), Level(st), 0
+	for _, f := range nodes {
 		if level := levelIn(st, Path(f.ID, SpeaksField)); most == 0 || level < most {
 			most = level
 		}
 	}
-	if most <= now {
+	if most <= now || isNew(st, nodes, len(nodes)) {
 		return ""
 	}
 	return fmt.Sprintf("all nodes speak level %d, but the cluster has level %d: when no node needs to be downgraded, run 'doozer cluster level %d'", most, now, most)

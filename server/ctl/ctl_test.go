@@ -62,3 +62,21 @@ func TestLevelRises(t *testing.T) {
 		})
 	}
 }
+
+// A new cluster raises its level by itself, so only an upgrade calls for a reminder.
+func TestNewClusterNeedsNoReminder(t *testing.T) {
+	st := store.New()
+	speaks := store.Op{Path: Path(1, SpeaksField), Value: []byte("2")}
+	for i, cmd := range []*store.Command{
+		{Kind: store.Configure, Config: &store.Config{Epoch: 1}},
+		{Kind: store.System, Ops: []store.Op{{Path: Path(1, "name"), Value: []byte("a")}, speaks}},
+		{Kind: store.System, Ops: []store.Op{speaks}}, // as after an upgrade
+	} {
+		if r, _ := st.Apply(uint64(i+1), 1, cmd.Append(nil)); r.Err != nil {
+			t.Fatal(r.Err)
+		}
+		if got, upgraded := LevelReminder(st), i == 2; (got != "") != upgraded {
+			t.Errorf("after command %d: reminder %q", i, got)
+		}
+	}
+}
