@@ -17,17 +17,15 @@ import (
 const learner = 9
 
 // addLearner proposes to add the learner, and retries until a leader accepts the
-// change.
+// change. It asks every node, because one that has failed may still call itself leader.
 func (c *cluster) addLearner() {
 	c.t.Helper()
 	cc := &raftpb.ConfChange{Type: raftpb.ConfChangeAddLearnerNode.Enum(), NodeId: new(uint64(learner))}
 	poll.Until(c.t, "a proposed membership change", func() bool {
-		for _, id := range c.ids {
-			if n := c.node(id); n != nil && n.Role() == "leader" {
-				return n.ProposeConfChange(c.t.Context(), cc) == nil
-			}
-		}
-		return false
+		return slices.ContainsFunc(c.ids, func(id uint64) bool {
+			n := c.node(id)
+			return n != nil && n.ProposeConfChange(c.t.Context(), cc) == nil
+		})
 	})
 }
 
