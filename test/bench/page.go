@@ -88,7 +88,7 @@ func (c *comparison) method() []string {
 		callers at the leader, and with the callers spread over the nodes. The better rate counts.
 		The clients of doozer's etcd port are spread.`,
 		fmt.Sprintf(`Memory is the resident memory of all three nodes, %v after $files files were written.
-		Doozer returns unused memory within that time, so plan for the peak.`, c.Settle),
+		By then doozer has returned unused memory. To size a machine, use the peak.`, c.Settle),
 		`The backup is taken of a store with the same number of files. Meanwhile, 64 callers write as fast
 		as they can.`,
 		fmt.Sprintf(`Each idle program has its own client, a watch, and a session or lease with a TTL of %v.
@@ -97,7 +97,7 @@ func (c *comparison) method() []string {
 		SIGSTOP, so its connections stay open.`,
 	}
 	if len(c.revs) > 0 {
-		items = append(items, `A column named after a commit has that commit's nodes and its client. A dash
+		items = append(items, `For an earlier commit, the nodes and the client are built from that commit. A dash
 		means that it could not do the work.`)
 	}
 	return items
