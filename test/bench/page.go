@@ -84,18 +84,18 @@ func (c *comparison) method() []string {
 		fmt.Sprintf(`A rate is measured for %v after a warm-up of %v, on $keys files of %d bytes, or on %d
 		of 64 KiB. Each caller waits for its response. 64 callers share 16 connections, and 1000 share 100.
 		A list returns names without values.`, c.For, c.Warm, tableValue, largeFiles),
-		`Doozer's callers use the leader. Rates of many callers are measured twice for etcd, at its leader
-		and spread over its nodes, and the better one counts. The clients of doozer's etcd port are spread.`,
+		`Doozer's callers use the leader. For etcd, rows with many callers run twice: with callers at the leader,
+		and spread over the nodes. The better rate counts. The clients of doozer's etcd port are spread.`,
 		fmt.Sprintf(`Memory is the resident memory of all three nodes, %v after $files files were written.
-		Doozer returns unused memory within that time, so plan for the peak.
-		The backup has these files, and 64 callers write during it as fast as they can.`, c.Settle),
+		By then doozer has returned unused memory. To size a machine, use the peak.
+		The backup has as many files, and runs while 64 callers write as fast as they can.`, c.Settle),
 		fmt.Sprintf(`Each idle program has its own client, a watch, and a session or lease with a TTL of %v.
 		They share a process, and are observed for %v.`, lockTTL, c.Idle),
 		`An outage is the longest time between two successful writes of 12 callers. The leader hangs by
 		SIGSTOP, so its connections stay open.`,
 	}
 	if len(c.revs) > 0 {
-		items = append(items, `A column named after a commit has that commit's nodes and its client. A dash
+		items = append(items, `A column named after a commit measures that commit's nodes and client. A dash
 		means that it could not do the work.`)
 	}
 	return items

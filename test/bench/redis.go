@@ -121,8 +121,8 @@ func (c *comparison) redisMethod() string {
 		server = m[1] + " " + m[2]
 	}
 	text := fmt.Sprintf(`Three servers of %s. Trials of each fault: %d, so rare losses and delays may not show.
-		The outage (median / worst) is the longest time in which no server accepted a write; for a host that is
-		cut off, it lasts until another server does. Lost writes are those of a client that follows the master, in all
+		The outage (median / worst trial) is the longest time without a write on any server. A write on a host
+		that is cut off doesn't end it. Lost writes are those of a client that follows the master, in all
 		trials together. The last column is the longest time in which two servers accepted writes. Doozer has its
 		defaults. Sentinel has a down-after-milliseconds of 1000; its default is 30,000.`, server, c.trials)
 	tilted := 0
