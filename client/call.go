@@ -94,6 +94,10 @@ func (c *Client) attempts(ctx context.Context, k *call, decode func([]byte) erro
 		}
 		key := c.cfg.keys.Generation()
 		l, err := c.router.Pick(ctx, k.Local, k.Deadline)
+		if c.keyRenewed(err, key) {
+			now = time.Now()
+			continue
+		}
 		if err != nil {
 			return c.abortError(k, err)
 		}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"math"
@@ -97,6 +98,29 @@ func TestDeniedStream(t *testing.T) {
 		if _, err := cl.Set(t.Context(), "/x", nil); !errors.Is(err, ErrUnknownOutcome) || !errors.Is(err, ErrDenied) {
 			t.Errorf("set = %v", err)
 		}
+	})
+}
+
+// A call that finds no connection ends with the denial too, and not at its deadline.
+// A denial from before the call does not count.
+func TestDeniedConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		cl := c.open(t)
+		mustSet(t, cl, "/x", "1")
+		denied := status.Error(codes.PermissionDenied, "not you")
+		c.nodes[0].setHook(func(*doozerpb.Request) fault { return fault{cutBefore: true} })
+		c.nodes[0].cutErr.Store(&denied)
+		_, first := cl.Get(t.Context(), "/x") // closes the connection
+		_, get := cl.Get(t.Context(), "/x")
+		_, set := cl.Set(t.Context(), "/x", nil)
+		for _, err := range []error{first, get, set} {
+			if !errors.Is(err, ErrDenied) || isAny(err, context.DeadlineExceeded, ErrUnknownOutcome) {
+				t.Errorf("got %v; want ErrDenied, before the deadline and with a known outcome", err)
+			}
+		}
+		c.nodes[0].setHook(func(*doozerpb.Request) fault { return fault{} })
+		mustSet(t, cl, "/x", "2")
 	})
 }
 

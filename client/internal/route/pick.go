@@ -38,13 +38,19 @@ func (l *Link) hasMajority() bool { return l.Leader.Load() != 0 && !l.Stale() }
 // wait returns when ready returns true, or with an error if the client is closed or
 // waiting would not help. With patient, it continues to wait after a round in which
 // no node responded. It always continues if a node may only be busy.
+//
+// A client that has lost its connection gets a denial, as it would have got on that
+// connection. The denial must come from the second round, because the first may have
+// begun before the call, and before the caller got its rights.
 func (r *Router) wait(ctx context.Context, patient bool, ready func() bool) error {
-	for {
+	for rounds := 0; ; rounds++ {
 		changed, failed := r.round() // before ready, so that no change is missed
 		switch {
 		case ready():
 			return nil
 		case failed != nil && !patient && !mayBeBusy(failed), errors.Is(failed, errClusters):
+			return failed
+		case rounds >= 2 && errors.Is(failed, ErrDenied) && r.main.Load() != nil:
 			return failed
 		case r.ctx.Err() != nil:
 			return ErrClosed
@@ -85,7 +91,8 @@ func (r *Router) AwaitCluster(ctx context.Context) error {
 	return err
 }
 
-// Pick returns the link for a local or other call. It waits until there is a node.
+// Pick returns the link for a local or other call. It waits until there is a node, or
+// the nodes deny the client.
 func (r *Router) Pick(ctx context.Context, local bool, deadline time.Time) (*Link, error) {
 	l := r.Choose(local)
 	if l != nil {
