@@ -47,6 +47,7 @@ type Cluster struct {
 	options Options
 	dir     string
 	net     *network
+	clients *process // opens the connections of Dial
 	nodes   []*Node
 	members string // the value of --cluster
 	log     *slog.Logger
@@ -73,6 +74,7 @@ func start(t testing.TB, o Options, w wires) *Cluster {
 		t.Fatalf("doozertest: can't start %d nodes", o.Nodes)
 	}
 	c := &Cluster{t: t, options: o, dir: t.TempDir(), net: newNetwork(w)}
+	c.clients = c.net.newProcess(clientMachine)
 	c.log = slog.New(slog.NewTextHandler(&c.logs, nil))
 	t.Cleanup(c.close)
 	var members []keys.Member
@@ -98,7 +100,7 @@ func start(t testing.TB, o Options, w wires) *Cluster {
 func (c *Cluster) add(name string) *Node {
 	m := keys.Member{Name: name, Client: c.net.free(), Peer: c.net.free(), Web: c.net.free()}
 	m.Host = address.Host(m.Client)
-	n := &Node{c: c, member: m}
+	n := &Node{c: c, member: m, disk: newDisk()}
 	c.net.place(name, m.Client, m.Peer, m.Web)
 	if c.options.Etcd {
 		n.etcd = c.net.free()
@@ -172,9 +174,51 @@ func (c *Cluster) Cut(a, b *Node) {
 // does. Nodes send their messages on their own connections, so from still hears to.
 func (c *Cluster) CutOneWay(from, to *Node) { c.net.silence(route{from.Name(), to.Name()}) }
 
-// Heal undoes all calls of Cut, CutOneWay, Isolate and Freeze. It does not wait for
-// the nodes to reconnect.
-func (c *Cluster) Heal() { c.net.heal() }
+// CutClients silences the connections of Client, HTTPClient and Dial to the given nodes,
+// or to all current nodes if none is given.
+func (c *Cluster) CutClients(nodes ...*Node) {
+	for _, n := range c.orAll(nodes) {
+		c.net.silence(route{clientMachine, n.Name()})
+	}
+}
+
+// Slow replaces the link between two nodes with l, also for open connections.
+func (c *Cluster) Slow(l Link, a, b *Node) {
+	c.t.Helper()
+	c.slow(l, a.Name(), b)
+}
+
+// SlowClients makes Client, HTTPClient and Dial reach the given nodes through l, or all
+// current nodes if none is given. The connections to these nodes share the one link. For
+// a client that stays fast, use [Node.Client].
+func (c *Cluster) SlowClients(l Link, nodes ...*Node) {
+	c.t.Helper()
+	c.slow(l, clientMachine, c.orAll(nodes)...)
+}
+
+func (c *Cluster) slow(l Link, machine string, nodes ...*Node) {
+	c.t.Helper()
+	if l.Delay < 0 || l.BitsPerSecond < 0 {
+		c.t.Fatalf("doozertest: the link %+v has a negative delay or rate", l)
+	}
+	c.net.slow(l, machine, nodes)
+}
+
+func (c *Cluster) orAll(nodes []*Node) []*Node {
+	if len(nodes) == 0 {
+		return c.nodes
+	}
+	return nodes
+}
+
+// Heal ends all faults of links and disks, including Isolate and Freeze. It does not wait
+// for the nodes to reconnect.
+func (c *Cluster) Heal() {
+	c.net.heal()
+	for _, n := range c.nodes {
+		n.disk.set(0)
+	}
+}
 
 // KeyFile returns the path of the administrator's key, or "" if the cluster has no
 // keys.
@@ -200,8 +244,8 @@ func (c *Cluster) uri(nodes ...*Node) string {
 	return "doozer:?" + url.Values{"ca": addrs, "key": {c.KeyFile()}}.Encode()
 }
 
-// Client returns a new client of all nodes. It runs on a separate machine, so no
-// cut affects it.
+// Client returns a new client of all nodes. It runs on a separate machine, so faults of
+// the links between nodes don't affect it.
 func (c *Cluster) Client(opts ...client.Option) *client.Client {
 	c.t.Helper()
 	return c.open(c.URI(), c.Dial, opts)
@@ -229,5 +273,5 @@ func (c *Cluster) HTTPClient() *http.Client {
 //
 //	client.WithDialOptions(grpc.WithContextDialer(c.Dial))
 func (c *Cluster) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	return c.net.dial(ctx, addr)
+	return c.clients.Dial(ctx, addr)
 }

@@ -28,15 +28,27 @@
 //
 // # Faults
 //
-//	fault            the others see                   undone by
-//	Node.Stop        an orderly shutdown              Node.Restart
-//	Node.Crash       closed and refused connections   Node.Restart
-//	Node.Freeze      silence, also the clients        Cluster.Heal
-//	Node.Isolate     silence, except the clients      Cluster.Heal
-//	Cluster.Cut      silence between two nodes        Cluster.Heal
+//	fault                 the others see                      undone by
+//	Node.Stop             an orderly shutdown                 Node.Restart
+//	Node.Crash            closed and refused connections      Node.Restart
+//	Node.Freeze           silence, also the clients           Cluster.Heal
+//	Node.Isolate          silence, except the clients         Cluster.Heal
+//	Node.SlowDisk         late votes and acknowledgements     Cluster.Heal
+//	Node.HangDisk         only responses to heartbeats        Cluster.Heal
+//	Cluster.Cut           silence between two nodes           Cluster.Heal
+//	Cluster.CutClients    silence between clients and nodes   Cluster.Heal
+//	Cluster.Slow          a slow link between two nodes       Cluster.Heal
+//	Cluster.SlowClients   a slow link to the clients          Cluster.Heal
 //
 // Silence delays bytes, and loses none. A connection that neither end has given up
 // continues after Heal.
+//
+// This gives the clients 1 Mbit/s, and round trips of 100 ms:
+//
+//	c.SlowClients(doozertest.Link{Delay: 50 * time.Millisecond, BitsPerSecond: 1e6})
+//
+// As with TCP, a write returns when its bytes are in a buffer of some hundred KiB, and
+// later bytes of the same connection wait behind them.
 //
 // # Errors and cleanup
 //

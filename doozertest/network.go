@@ -1,6 +1,7 @@
 package doozertest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -40,27 +41,37 @@ func overTCP(t testing.TB) wires {
 // route stands for the connections that the machine of one node opens to another.
 type route struct{ from, to string }
 
+func (r route) reverse() route { return route{r.to, r.from} }
+
+// clientMachine is the machine of Cluster.Dial. No node can have this name.
+const clientMachine = "(clients)"
+
 // anywhere, as the end of a route, stands for all connections of a machine, including
 // those that it accepts.
 const anywhere = "*"
 
 // network adds faults to wires. It relays each connection of a node, and holds its
-// bytes back while its route is silent.
+// bytes back while its route is silent or slow.
 type network struct {
 	wires
 	ctx    context.Context // done after close
 	cancel context.CancelFunc
 	relays sync.WaitGroup
+	fast   lane // of all links that are not slow
 
 	mu       sync.Mutex
 	machines map[string]string // names of nodes by address
 	silent   map[route]bool
-	healed   chan struct{} // closed and replaced by heal
+	lanes    map[route]*lane // by the direction of the bytes
+	// faults is done when the current faults end. heal replaces it.
+	faults    context.Context
+	endFaults context.CancelFunc
 }
 
 func newNetwork(w wires) *network {
-	n := &network{wires: w, machines: map[string]string{}, silent: map[route]bool{}, healed: make(chan struct{})}
+	n := &network{wires: w, machines: map[string]string{}, silent: map[route]bool{}, lanes: map[route]*lane{}}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
+	n.faults, n.endFaults = context.WithCancel(n.ctx)
 	return n
 }
 
@@ -93,12 +104,33 @@ func (n *network) silence(r route) {
 	n.silent[r] = true
 }
 
+// slow puts one link between a machine and all of the given nodes.
+func (n *network) slow(l Link, machine string, nodes []*Node) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	there := &lane{Link: l, ctx: n.faults}
+	back := &lane{Link: l, ctx: n.faults}
+	for _, node := range nodes {
+		r := route{machine, node.Name()}
+		n.lanes[r] = there
+		n.lanes[r.reverse()] = back
+	}
+}
+
+// lane returns the lane for bytes that travel in the given direction.
+func (n *network) lane(direction route) *lane {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return cmp.Or(n.lanes[direction], &n.fast)
+}
+
 func (n *network) heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.silent)
-	close(n.healed)
-	n.healed = make(chan struct{})
+	clear(n.lanes)
+	n.endFaults()
+	n.faults, n.endFaults = context.WithCancel(n.ctx)
 }
 
 func (n *network) isSilent(r route) bool { return n.blocker(r) != nil }
@@ -108,7 +140,7 @@ func (n *network) blocker(r route) <-chan struct{} {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.silent[r] || n.silent[route{r.from, anywhere}] {
-		return n.healed
+		return n.faults.Done()
 	}
 	return nil
 }

@@ -21,6 +21,9 @@ type Node struct {
 	member keys.Member
 	etcd   string // the address of the etcd port, or ""
 	join   string // the value of --join; empty for a first member
+	disk   *disk
+	// endSyncs makes the latest run of the node stop waiting for the disk.
+	endSyncs context.CancelFunc
 
 	// Both are nil while the node does not run.
 	running *boot.Node
@@ -43,7 +46,7 @@ func (n *Node) EtcdAddr() string { return n.etcd }
 // Dir returns the node's data directory.
 func (n *Node) Dir() string { return filepath.Join(n.c.dir, "data", n.Name()) }
 
-// Client returns a new client on the node's machine: Cut, Isolate and Freeze affect it
+// Client returns a new client on the node's machine: Cut, Slow, Isolate and Freeze affect it
 // as they affect the node. Its target is this node, and it learns of the others.
 func (n *Node) Client(opts ...client.Option) *client.Client {
 	n.c.t.Helper()
@@ -62,6 +65,9 @@ func (n *Node) Restart() {
 		Listen: n.member.Client, PeerListen: n.member.Peer, Web: n.member.Web,
 	}
 	cfg.Etcd = n.etcd
+	syncs, endSyncs := context.WithCancel(c.net.ctx)
+	n.endSyncs = endSyncs
+	cfg.BeforeSync = func() { n.disk.sync(syncs) }
 	if n.join == "" {
 		cfg.Cluster = c.members
 	}
@@ -99,6 +105,7 @@ func (n *Node) Stop() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
+	context.AfterFunc(ctx, n.endSyncs)
 	n.running.Stop(ctx)
 	n.process.exit()
 	n.running, n.process = nil, nil
@@ -114,6 +121,7 @@ func (n *Node) Crash() {
 	}
 	n.c.log.Info("doozertest: crash", "at", n.Name())
 	n.process.exit()
+	n.endSyncs()
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	boot.StopAll(ctx, []*boot.Node{n.running}) // without a transfer of leadership
@@ -133,6 +141,13 @@ func (n *Node) Isolate() {
 	}
 }
 
+// SlowDisk makes each sync of the node's log take d, also after a restart. Zero ends
+// the fault. Checkpoints and other files are not affected.
+func (n *Node) SlowDisk(d time.Duration) { n.disk.set(d) }
+
+// HangDisk is like SlowDisk, but no sync returns until the fault ends.
+func (n *Node) HangDisk() { n.disk.set(forever) }
+
 // leads reports whether a majority confirms within a second that n is the leader.
 func (n *Node) leads() bool {
 	c := n.c
@@ -146,7 +161,7 @@ func (n *Node) leads() bool {
 		c.check(err)
 		creds = k.Dial()
 	}
-	conn, err := grpc.NewClient("passthrough:///"+n.Addr(), grpc.WithTransportCredentials(creds), grpc.WithContextDialer(c.Dial))
+	conn, err := grpc.NewClient("passthrough:///"+n.Addr(), grpc.WithTransportCredentials(creds), grpc.WithContextDialer(c.net.dial))
 	c.check(err)
 	defer conn.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)

@@ -2,12 +2,12 @@ package doozertest
 
 import (
 	"context"
-	"io"
 	"net"
 	"sync"
 	"time"
 
 	"github.com/doozer-store/doozer/internal/memnet"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // process is the boot.Network of one run of a node, or of a client on its machine. It
@@ -58,6 +58,11 @@ func (p *process) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err := p.net.await(ctx, r); err != nil {
 		return nil, err
 	}
+	if delay := p.net.lane(r).Delay; delay > 0 {
+		if err := sleep.For(ctx, 2*delay); err != nil {
+			return nil, err
+		}
+	}
 	c, err := p.net.dial(ctx, addr)
 	if err != nil {
 		return nil, err
@@ -89,11 +94,18 @@ func (p *process) relay(far net.Conn, r route) (net.Conn, error) {
 	defer p.mu.Unlock()
 	own, near := memnet.Pipe(far.LocalAddr(), far.RemoteAddr())
 	hangUp := func() { _, _ = near.Close(), far.Close() }
+	carry := func(dst, src net.Conn, direction route) {
+		f := flow{net: p.net, opened: r, direction: direction, src: src, dst: dst}
+		// If only dst is closed, the other direction may still have bytes to deliver.
+		if f.copy() {
+			hangUp()
+		}
+	}
 	run := func() {
 		defer context.AfterFunc(p.net.ctx, hangUp)()
 		var both sync.WaitGroup
-		both.Go(func() { p.net.copy(far, near, r, hangUp) })
-		p.net.copy(near, far, r, hangUp)
+		both.Go(func() { carry(far, near, r) })
+		carry(near, far, r.reverse())
 		both.Wait()
 		hangUp()
 		p.mu.Lock()
@@ -106,25 +118,4 @@ func (p *process) relay(far net.Conn, r route) (net.Conn, error) {
 	}
 	p.conns[own] = true
 	return own, nil
-}
-
-// copy copies from src to dst while r is open, and calls hangUp at the end of src. If
-// dst is closed, it just returns: the other direction may still have bytes to deliver.
-func (n *network) copy(dst io.Writer, src io.Reader, r route, hangUp func()) {
-	buf := make([]byte, 32<<10)
-	for {
-		size, err := src.Read(buf)
-		if n.await(n.ctx, r) != nil {
-			return
-		}
-		if size > 0 {
-			if _, err := dst.Write(buf[:size]); err != nil {
-				return
-			}
-		}
-		if err != nil {
-			hangUp()
-			return
-		}
-	}
 }

@@ -200,7 +200,7 @@ func (n *Node) openConsensus() (err error) {
 	tick := n.cfg.Heartbeat / heartbeatTicks
 	n.consensus, err = consensus.Open(consensus.Config{
 		ID: n.id.ID, Nonce: binary.LittleEndian.Uint64(nonce[:]), State: consensus.Meta(n.db.Meta()),
-		Log: n.wal, Transport: n.member.Raft(), Machine: n.machine, Readable: store.Readable, Yield: yield,
+		Log: n.raftLog(), Transport: n.member.Raft(), Machine: n.machine, Readable: store.Readable, Yield: yield,
 		Tick: tick, HeartbeatTicks: heartbeatTicks, ElectionTicks: int(n.cfg.ElectionTimeout / tick),
 		CheckpointBytes: n.cfg.CheckpointBytes,
 		Hooks: consensus.Hooks{

@@ -91,6 +91,9 @@ type Config struct {
 	OnCaughtUp func()
 	// Network replaces TCP, for tests. Package doozertest uses it.
 	Network Network
+	// BeforeSync, if not nil, is called before the node syncs entries or a vote to its
+	// log. Package doozertest blocks in it to simulate a slow disk.
+	BeforeSync func()
 
 	// limits and clock are changed by tests.
 	limits quota.Limits

@@ -11,8 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
 	"golang.org/x/sys/unix"
 
+	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/server/datadir"
@@ -131,4 +133,26 @@ func (d *disk) checkFiles() error {
 		return err
 	}
 	return nil
+}
+
+// raftLog returns the log as package consensus uses it.
+func (n *Node) raftLog() consensus.Log {
+	if n.cfg.BeforeSync == nil {
+		return n.wal
+	}
+	return hookedLog{n.wal, n.cfg.BeforeSync}
+}
+
+// hookedLog calls Config.BeforeSync outside the locks of the log, because a goroutine
+// that waits for a mutex stops simulated time.
+type hookedLog struct {
+	*wal.Log
+	beforeSync func()
+}
+
+func (l hookedLog) Append(hs *raftpb.HardState, entries []*raftpb.Entry, sync bool) error {
+	if sync {
+		l.beforeSync()
+	}
+	return l.Log.Append(hs, entries, sync)
 }

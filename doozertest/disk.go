@@ -1,0 +1,52 @@
+package doozertest
+
+import (
+	"context"
+	"math"
+	"sync"
+	"time"
+)
+
+// forever is the duration of a sync on a disk that hangs.
+const forever time.Duration = math.MaxInt64
+
+// disk delays the syncs of a node.
+type disk struct {
+	mu       sync.Mutex
+	syncTime time.Duration
+	changed  chan struct{} // closed and replaced by set
+}
+
+func newDisk() *disk { return &disk{changed: make(chan struct{})} }
+
+// set changes the duration of syncs, including those that have begun.
+func (d *disk) set(syncTime time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.syncTime = syncTime
+	close(d.changed)
+	d.changed = make(chan struct{})
+}
+
+func (d *disk) get() (syncTime time.Duration, changed <-chan struct{}) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.syncTime, d.changed
+}
+
+// sync waits for the duration of a sync, or until ctx is done.
+func (d *disk) sync(ctx context.Context) {
+	began := time.Now()
+	for ctx.Err() == nil {
+		syncTime, changed := d.get()
+		left := syncTime - time.Since(began)
+		if left <= 0 {
+			return
+		}
+		select {
+		case <-time.After(left):
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+}
