@@ -107,12 +107,12 @@ canaries:
 # Compatibility with releases: test/release, and TestReleased of both programs.
 .PHONY: release-check release-snapshot
 released = DOOZER_TEST_TIER=3 $(GO) test -count=1 -timeout 20m -run
-release-check:
+release-check: js-tools
 	$(released) '^TestReleased$$' ./cmd/doozerd ./cmd/doozer
 	$(released) . ./test/release
 
 REV ?= $(shell git rev-parse --short HEAD)
-release-snapshot:
+release-snapshot: js-tools
 	@git rev-parse --quiet --verify "$(REV)^{commit}" >/dev/null || { echo "REV=$(REV) is not a git revision" >&2; exit 1; }
 	mkdir -p "test/release/testdata/$(REV)"
 	DOOZER_RELEASE="$(REV)" $(released) '^TestReleased$$' ./cmd/doozerd ./cmd/doozer

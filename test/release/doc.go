@@ -8,8 +8,8 @@
 //   - doozerd opens a data directory that the released doozerd wrote, keeps all
 //     data, and can write to it. Nodes can be upgraded one by one while clients
 //     write. Nodes of 88b5b89 are refused instead, and can be upgraded together.
-//   - The Go API, protocol fields, flags, command output, exit statuses, HTTP
-//     routes and metrics of the release still exist.
+//   - The Go, Python and JavaScript APIs, protocol fields, flags, command output, exit
+//     statuses, HTTP routes and metrics of the release still exist.
 //
 // Additions are always allowed.
 //

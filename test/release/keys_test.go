@@ -1,11 +1,7 @@
 package release
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -35,16 +31,7 @@ func recordKeys(t *testing.T, release string, old programs) {
 		}
 	}
 	n.Kill()
-	tar := exec.Command("sh", "-c", `mkdir holes && cp -a --sparse=always a.node cluster.key key web.key a holes && cd holes &&
-		exec tar --format=pax --pax-option=delete=atime,delete=ctime --sparse --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -c .`)
-	tar.Dir = dir
-	data, err := tar.Output()
-	if err == nil {
-		err = pack(filepath.Join(release, keysFile), data)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	packFiles(t, filepath.Join(release, keysFile), dir, "a.node cluster.key key web.key a")
 }
 
 // TestKeys checks that the key files of each release still work: the keys of the
@@ -54,12 +41,8 @@ func TestKeys(t *testing.T) {
 	if Recording() != "" {
 		return
 	}
-	now, checked := buildCurrent(t), 0
-	for _, release := range Releases(t) {
-		if _, err := os.Stat(filepath.Join(release, keysFile)); errors.Is(err, fs.ErrNotExist) {
-			continue // the release had no keys
-		}
-		checked++
+	now := buildCurrent(t)
+	for _, release := range releasesWith(t, keysFile) {
 		t.Run(filepath.Base(release), func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, filepath.Join(release, keysFile), dir)
@@ -86,9 +69,6 @@ func TestKeys(t *testing.T) {
 				t.Errorf("the node that joined returns %q", got.output)
 			}
 		})
-	}
-	if checked == 0 {
-		t.Error("no release has keys")
 	}
 }
 

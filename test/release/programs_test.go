@@ -17,7 +17,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -191,11 +190,14 @@ func source(t *testing.T, release string) string {
 	return dir
 }
 
+// previousRelease is the newest one in testdata.
+const previousRelease = "dc893739"
+
 // isBuilt reports whether the tests compile a release. That is slow, so only the long
 // tier does it for all. Below it, the previous release stands for the older ones, with
 // which it was found compatible.
 func isBuilt(release string) bool {
-	return need.AtLeast(need.Long) || !slices.Contains(firstReleases, filepath.Base(release))
+	return need.AtLeast(need.Long) || filepath.Base(release) == previousRelease
 }
 
 // buildCurrent builds the programs of this tree.

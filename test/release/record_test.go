@@ -37,6 +37,7 @@ func TestRecord(t *testing.T) {
 	old := buildIn(t, source(t, dir))
 	recordData(t, dir, old)
 	recordKeys(t, dir, old)
+	recordEtcd(t, dir, old)
 	c := reopen(t, dir, old.doozerd)
 	recordCommands(t, dir, c, old)
 	Keep(t, "http.txt", pages(t, c))
@@ -68,17 +69,22 @@ func recordData(t *testing.T, dir string, old programs) {
 	if err := was.save(dir); err != nil {
 		t.Fatal(err)
 	}
-	root := filepath.Dir(c.Node("a").DataDir())
+	packFiles(t, filepath.Join(dir, dataFile), filepath.Dir(c.Node("a").DataDir()), "a b c")
+}
+
+// packFiles writes the files and directories of dir with the given names to a tar.gz.
+func packFiles(t *testing.T, archive, dir, names string) {
+	t.Helper()
 	// Logs are preallocated. Their zeros become holes, which take no space in the
 	// archive.
-	tar := exec.Command("sh", "-c", `mkdir holes && cp -a --sparse=always a b c holes && cd holes &&
-		exec tar --format=pax --pax-option=delete=atime,delete=ctime --sparse --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -c a b c`)
-	tar.Dir = root
+	tar := exec.Command("sh", "-c", `mkdir holes && cp -a --sparse=always $0 holes && cd holes &&
+		exec tar --format=pax --pax-option=delete=atime,delete=ctime --sparse --sort=name --owner=0 --group=0 --numeric-owner --mtime=@0 -c $0`, names)
+	tar.Dir = dir
 	data, err := tar.Output()
 	if err != nil {
 		t.Fatalf("tar: %v", err)
 	}
-	if err := pack(filepath.Join(dir, dataFile), data); err != nil {
+	if err := pack(archive, data); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -1,10 +1,7 @@
 package release
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -83,12 +80,8 @@ func TestRestore(t *testing.T) {
 	if Recording() != "" {
 		return
 	}
-	now, restored := buildCurrent(t), 0
-	for _, release := range Releases(t) {
-		if _, err := os.Stat(filepath.Join(release, archiveFile)); errors.Is(err, fs.ErrNotExist) {
-			continue // the release had no archives
-		}
-		restored++
+	now := buildCurrent(t)
+	for _, release := range releasesWith(t, archiveFile) {
 		t.Run(filepath.Base(release), func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, filepath.Join(release, archiveFile), dir)
@@ -110,9 +103,6 @@ func TestRestore(t *testing.T) {
 				}
 			}
 		})
-	}
-	if restored == 0 {
-		t.Error("no release has an archive")
 	}
 }
 

@@ -1,6 +1,8 @@
 package release
 
 import (
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,6 +33,20 @@ func Releases(t testing.TB) []string {
 	})
 	if len(dirs) == 0 {
 		t.Fatalf("no releases in %s", home())
+	}
+	return dirs
+}
+
+// releasesWith returns the directories of the releases that have a file. Older releases
+// lack the files of newer features.
+func releasesWith(t testing.TB, file string) []string {
+	t.Helper()
+	dirs := slices.DeleteFunc(Releases(t), func(dir string) bool {
+		_, err := os.Stat(filepath.Join(dir, file))
+		return errors.Is(err, fs.ErrNotExist)
+	})
+	if len(dirs) == 0 {
+		t.Fatalf("no release has %s", file)
 	}
 	return dirs
 }
@@ -67,7 +83,7 @@ func Keep(t testing.TB, file string, has []string) {
 		}
 		return
 	}
-	for _, dir := range Releases(t) {
+	for _, dir := range releasesWith(t, file) {
 		text, err := os.ReadFile(filepath.Join(dir, file))
 		if err != nil {
 			t.Fatal(err)

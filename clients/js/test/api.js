@@ -1,0 +1,52 @@
+// Prints the public API of the package, for test/release to compare with releases.
+// Each line is one thing that a program may rely on. A compatible change only adds lines.
+
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+
+import * as doozer from 'doozer'
+
+const require = createRequire(import.meta.url)
+const ts = require('../../../.ci/js/node_modules/typescript')
+
+const textOf = (node) => node?.getText().replace(/\s+/g, ' ') ?? ''
+
+// Yields a line for each number of arguments that a function accepts.
+function* calls(name, { parameters, type }) {
+  const required = parameters.filter((p) => !p.questionToken).length
+  for (let n = required; n <= parameters.length; n++) {
+    const types = parameters.slice(0, n).map((p) => textOf(p.type))
+    yield `${name}(${types.join(', ')}): ${textOf(type) || 'this'}`
+  }
+}
+
+function* describe(owner, node) {
+  const name = `${owner}.${textOf(node.name) || 'constructor'}`
+  if (node.parameters) {
+    yield* calls(name, node)
+  } else if (node.members) {
+    yield name
+    for (const clause of node.heritageClauses ?? []) {
+      yield* clause.types.map((base) => `${name} is a ${textOf(base)}`)
+    }
+    for (const member of node.members) yield* describe(name, member)
+  } else {
+    const choices = ts.isUnionTypeNode(node.type) ? node.type.types : [node.type]
+    yield* choices.map((type) => `${name}${textOf(node.questionToken)}: ${textOf(type)}`)
+  }
+}
+
+function* declarations(module, file) {
+  const text = readFileSync(new URL(file, import.meta.url), 'utf8')
+  const source = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true)
+  for (const statement of source.statements) yield* describe(module, statement)
+}
+
+const lines = [
+  ...declarations('doozer', '../doozer.d.ts'),
+  ...declarations('doozer/testing', '../testing.d.cts'),
+  ...Object.keys(doozer).map((name) => `import doozer.${name}`),
+  ...Object.keys(require('../doozer.cjs')).map((name) => `require doozer.${name}`),
+  ...Object.keys(require('doozer/testing')).map((name) => `require doozer/testing.${name}`),
+]
+console.log(lines.join('\n'))
