@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"runtime/debug"
 
+	"github.com/doozer-store/doozer/internal/records"
 	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
@@ -22,7 +23,7 @@ var ErrClosed = errors.New("checkpoint: closed")
 var ErrStaging = errors.New("checkpoint: a stage is already being built")
 
 // ErrBadStream means that an exported stream is damaged, truncated or out of order.
-var ErrBadStream = errors.New("checkpoint: damaged stream")
+var ErrBadStream = records.ErrBadStream
 
 // CorruptError reports that a database file is damaged.
 type CorruptError struct {

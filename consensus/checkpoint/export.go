@@ -8,21 +8,16 @@ import (
 	"io"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/doozer-store/doozer/internal/records"
 )
 
-// The exported stream is big-endian:
-//
-//	header   "DOOZERCK" | length 4 | Meta, of format 1
-//	record   key length 4 (> 0) | value length 4 | key | value      in ascending order
-//	trailer  0 4 | count of records 8 | SHA-256 of everything before it 32
+// Package records describes the exported stream.
 const (
-	magic       = "DOOZERCK"
+	magic       = records.Magic
+	maxKey      = records.MaxKey
+	maxValue    = records.MaxValue
 	exportBlock = 64 << 10
-	// Limits for a reader, which must not trust the stream. Keys have the same
-	// limit as in bbolt.
-	maxMeta  = 1 << 20
-	maxKey   = bbolt.MaxKeySize
-	maxValue = 256 << 20
 )
 
 // Export reads one state of a DB as a stream. Only one goroutine may use it at a
