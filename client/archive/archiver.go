@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -27,7 +28,7 @@ import (
 // Archiver writes the archive of a store. Several archivers can write to the same
 // directory. An archiver uses the existing files to determine where to continue. It
 // can therefore continue after it was killed, or continue the work of another
-// archiver.
+// archiver. It loads each backup to verify it, which needs as much memory as a node.
 type Archiver struct {
 	DB  *client.Client
 	Dir string // created if it does not exist
@@ -42,10 +43,16 @@ type Archiver struct {
 
 	logMu sync.Mutex // held during a call of Log
 
+	// The fields of Health.
+	confirmed atomic.Pointer[time.Time]
+	backupOK  atomic.Bool
+
 	// newest is the path of the newest backup. made is its creation time by the
 	// monotonic clock. Only the goroutine of backups uses them.
 	newest string
 	made   time.Time
+	// verified is the path of the last backup that this goroutine has tried to load.
+	verified string
 
 	// storeTime is the last reading of the store's clock, or zero. clockRead is the
 	// local time of that reading. Only the goroutine of confirm uses them.
@@ -356,6 +363,9 @@ func (a *Archiver) backups(ctx context.Context, first int64) error {
 			}
 		}
 		if wait > 0 {
+			if a.verified != a.newest { // an earlier run or another archiver made it
+				a.verify(ctx, a.newest)
+			}
 			if sleep.For(ctx, wait) != nil {
 				return ctx.Err()
 			}
@@ -365,6 +375,7 @@ func (a *Archiver) backups(ctx context.Context, first int64) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
+			a.backupOK.Store(false)
 			a.log("backup failed: " + err.Error() + "; trying again")
 			if failures++; sleep.For(ctx, retryPause(failures)) != nil {
 				return ctx.Err()
@@ -404,5 +415,8 @@ func (a *Archiver) backup(ctx context.Context) error {
 		return errors.Join(err, os.Remove(path))
 	}
 	a.log(fmt.Sprintf("%s: rev %d, %d files", path, h.Rev, h.Files))
+	if !a.verify(ctx, path) {
+		return nil // another backup of the same state would be no better
+	}
 	return a.clean(ctx, path)
 }

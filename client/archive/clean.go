@@ -8,8 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-
-	"github.com/doozer-store/doozer/internal/backup"
 )
 
 // clean deletes files that are not needed to restore states of age Keep or less.
@@ -50,7 +48,7 @@ func inUse(path string) bool {
 
 // unneeded returns the files to delete. Backups come first, so that no backup
 // remains without its changes if the archiver is killed in between. It returns
-// nothing if the oldest backup to keep can't be read.
+// nothing if the oldest backup to keep does not load.
 //
 // The age of a backup is its distance from the newest one, by the clocks of the
 // nodes. If one of these clocks is ahead, old backups appear too old. Therefore at
@@ -68,7 +66,7 @@ func (d *Dir) unneeded(ctx context.Context, every, keep time.Duration) (paths []
 		}
 	}
 	if first > 0 {
-		if _, err := backup.Check(ctx, d.Backups[first].Path, ""); err != nil {
+		if err := load(ctx, d.Backups[first].Path); err != nil {
 			return nil
 		}
 	}

@@ -1,7 +1,7 @@
 package archive
 
 import (
-	"crypto/sha256"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -12,7 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/internal/backup"
+	"github.com/doozer-store/doozer/store"
 )
 
 // A backup is deleted together with its changes, once a newer readable backup is
@@ -120,18 +122,44 @@ func TestUntilBackup(t *testing.T) {
 	}
 }
 
-// save writes a valid backup file with an arbitrary state.
-func save(t *testing.T, path string) {
+// TestBackupThatDoesNotLoad checks that a backup with a valid checksum but an invalid state
+// replaces no other, and is reported.
+func TestBackupThatDoesNotLoad(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir, 10, 20, 30)
+	for i := range d.Backups {
+		d.Backups[i].Path = filepath.Join(dir, fmt.Sprint(i))
+		saveRecords(t, d.Backups[i].Path, func(put func(k, v []byte) error) error { return put([]byte("m"), nil) })
+	}
+	save(t, d.Backups[0].Path)
+	if got := d.unneeded(t.Context(), time.Second, time.Second); got != nil {
+		t.Errorf("unneeded: %q, want nothing", got)
+	}
+	var a Archiver
+	for i, want := range []bool{true, false} {
+		a.verify(t.Context(), d.Backups[i].Path)
+		if got := a.Health().BackupOK; got != want {
+			t.Errorf("after backup %d: BackupOK is %t, want %t", i, got, want)
+		}
+	}
+}
+
+// save writes the backup of an empty store.
+func save(t *testing.T, path string) { saveRecords(t, path, store.New().Records) }
+
+func saveRecords(t *testing.T, path string, records func(put func(k, v []byte) error) error) {
 	t.Helper()
-	state := make([]byte, 40)
-	head, err := backup.Header{Size: int64(len(state))}.Encode()
+	var state bytes.Buffer
+	size, err := checkpoint.Write(&state, checkpoint.Meta{Index: 1}, records)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sum := sha256.Sum256(state[:8])
-	copy(state[8:], sum[:])
+	head, err := backup.Header{Size: size}.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
 	_, err = backup.Save(t.Context(), path, backup.Options{}, func(w io.Writer) error {
-		_, err := w.Write(append(head, state...))
+		_, err := w.Write(append(head, state.Bytes()...))
 		return err
 	})
 	if err != nil {

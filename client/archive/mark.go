@@ -24,7 +24,8 @@ type mark struct {
 	Rev    int64     `json:"rev"`
 	Time   time.Time `json:"time"`
 
-	path string
+	path  string
+	asked time.Time // Time, by this machine's clock
 }
 
 // write replaces the mark file.
@@ -86,6 +87,7 @@ func isPart(name string) bool {
 // new mark, and the archive still ends at the last one.
 func (r *recorder) confirm(ctx context.Context) error {
 	for sleep.For(ctx, markEvery) == nil {
+		asked := time.Now()
 		now, ok := r.a.now(ctx) // before the rev, so that the store had no later change at this time
 		if !ok {
 			continue
@@ -95,7 +97,7 @@ func (r *recorder) confirm(ctx context.Context) error {
 			continue
 		}
 		select {
-		case r.confirmed <- mark{Rev: rev, Time: now.UTC()}:
+		case r.confirmed <- mark{Rev: rev, Time: now.UTC(), asked: asked}:
 		case <-ctx.Done():
 		}
 	}
@@ -114,7 +116,11 @@ func (r *recorder) writeMark() error {
 		r.a.markPath = r.a.name() + markSuffix
 	}
 	m.Rev, m.path = r.from-1, r.a.markPath
-	return m.write()
+	if err := m.write(); err != nil {
+		return err
+	}
+	r.a.confirmed.Store(&m.asked)
+	return nil
 }
 
 // ClockLimit is the largest difference between two clocks that is considered

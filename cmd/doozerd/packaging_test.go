@@ -163,7 +163,8 @@ func TestMetricsOfBoards(t *testing.T) {
 	known := map[string]bool{
 		"doozer_certificate_expiry_seconds": true, "doozer_requests_total": true, "doozer_request_seconds": true,
 		"doozer_connections_refused_total": true, "doozer_commit_seconds": true,
-		"doozer_copy_lag_seconds": true, // of doozer load
+		"doozer_copy_lag_seconds":    true, // of doozer load
+		"doozer_archive_lag_seconds": true, "doozer_archive_backup_ok": true,
 	}
 	for _, m := range regexp.MustCompile(`(?m)^# TYPE (\S+)`).FindAllStringSubmatch(string(page), -1) {
 		known[m[1]] = true

@@ -107,6 +107,18 @@ groups:
         for: 1d
         labels: {severity: info}
         annotations: {summary: "All nodes of a cluster are upgraded, but its level was not raised: see 'doozer status'"}
+      # The archiver is down, or can't record changes. It must be in a job named doozer-archive.
+      - alert: DoozerArchiveBehind
+        expr: doozer_archive_lag_seconds > 60 or up{job="doozer-archive"} == 0
+        for: 2m
+        labels: {severity: warning}
+        annotations: {summary: "The archiver {{ $labels.instance }} does not record changes"}
+      # The archiver can't save a backup, or the newest one does not load. It keeps the older ones.
+      - alert: DoozerBackupFailed
+        expr: doozer_archive_backup_ok == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "The last backup of the archiver {{ $labels.instance }} failed or does not load"}
       # The copy that 'doozer load' keeps in another cluster is behind. The copy or its source is down.
       - alert: DoozerCopyBehind
         expr: doozer_copy_lag_seconds > 60

@@ -212,6 +212,28 @@ tests:
           - exp_labels: {severity: warning, job: copy, instance: us}
             exp_annotations: {summary: "us: the copy of 'doozer load' is 1m 30s behind its source"}
 
+  - name: archivers that work, fail and are down
+    interval: 1m
+    input_series:
+      - {series: 'doozer_archive_lag_seconds{job="doozer-archive",instance="good"}', values: "5x20"}
+      - {series: 'doozer_archive_backup_ok{job="doozer-archive",instance="good"}', values: "0 1x19"}
+      - {series: 'doozer_archive_lag_seconds{job="doozer-archive",instance="bad"}', values: "0+60x20"}
+      - {series: 'doozer_archive_backup_ok{job="doozer-archive",instance="bad"}', values: "0x20"}
+      - {series: 'up{job="doozer-archive",instance="down"}', values: "0x20"}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: DoozerArchiveBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: doozer-archive, instance: bad}
+            exp_annotations: {summary: "The archiver bad does not record changes"}
+          - exp_labels: {severity: warning, job: doozer-archive, instance: down}
+            exp_annotations: {summary: "The archiver down does not record changes"}
+      - eval_time: 16m
+        alertname: DoozerBackupFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: doozer-archive, instance: bad}
+            exp_annotations: {summary: "The last backup of the archiver bad failed or does not load"}
+
   - name: a directory is nearly full
     interval: 10s
     input_series:

@@ -39,6 +39,7 @@ func (f *spanFlag) Set(s string) error {
 type archiveFlags struct {
 	every, keep spanFlag
 	list        bool
+	web         string
 }
 
 func (c *command) addArchive(root *cobra.Command) {
@@ -60,7 +61,8 @@ starts with a new backup.
 store, the last time is a few seconds ago, even if nothing changes.
 
 Backups older than --keep are deleted with their changes when they are no longer needed
-to restore that period. An archive contains every secret in the store.`,
+to restore that period, and a newer one has loaded. Loading needs as much memory as a
+node. An archive contains every secret in the store.`,
 		Examples: []string{
 			"doozer archive /backups/doozer",
 			"doozer archive /backups/doozer --every 1h --keep 7d",
@@ -76,16 +78,29 @@ to restore that period. An archive contains every secret in the store.`,
 			if flags.list {
 				return c.listArchive(args[0])
 			}
-			return c.WithUnbounded(ctx, func(ctx context.Context, db *client.Client) error {
-				a := archive.Archiver{DB: db, Dir: args[0], Every: time.Duration(flags.every), Keep: time.Duration(flags.keep), Log: c.Warn}
-				return a.Run(ctx)
-			})
+			return c.runArchiver(ctx, args[0], &flags)
 		},
 	})
 	cmd.ValidArgsFunction = nil
 	cmd.Flags().Var(&flags.every, "every", "time between two backups")
 	cmd.Flags().Var(&flags.keep, "keep", "period for which the archive can restore the store")
 	cmd.Flags().BoolVar(&flags.list, "list", false, "print what can be restored from DIR, without contacting the store")
+	cmd.Flags().StringVar(&flags.web, "web", "", "`address` at which to serve /metrics")
+}
+
+func (c *command) runArchiver(ctx context.Context, dir string, flags *archiveFlags) error {
+	a := &archive.Archiver{Dir: dir, Every: time.Duration(flags.every), Keep: time.Duration(flags.keep), Log: c.Warn}
+	if flags.web != "" {
+		stop, err := serveMetrics(archiveMetrics(a), flags.web)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
+	return c.WithUnbounded(ctx, func(ctx context.Context, db *client.Client) error {
+		a.DB = db
+		return a.Run(ctx)
+	})
 }
 
 // rangeJSON is a part of the history that can be restored.

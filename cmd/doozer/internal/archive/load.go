@@ -118,7 +118,7 @@ func (c *command) runLoad(ctx context.Context, name string, flags *loadFlags) er
 	defer in.Close()
 	metrics := newCopyMetrics()
 	if flags.web != "" { // already now, since the lag also grows while dump waits for its store
-		stop, err := metrics.serve(flags.web)
+		stop, err := serveMetrics(metrics.registry, flags.web)
 		if err != nil {
 			return err
 		}

@@ -4,14 +4,22 @@ import (
 	"net/http/httptest"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/doozer-store/doozer/client/archive"
 	"github.com/doozer-store/doozer/internal/testutil/reference"
 )
 
-// TestReference checks that docs/reference/metrics.md has the metrics of a copy.
+// TestReference checks that docs/reference/metrics.md has the metrics of a copy and of an
+// archiver.
 func TestReference(t *testing.T) {
-	scrape := httptest.NewRecorder()
-	promhttp.HandlerFor(newCopyMetrics().registry, promhttp.HandlerOpts{}).ServeHTTP(scrape, httptest.NewRequest("GET", "/metrics", nil))
-	reference.Check(t, "metrics.md", "copy", reference.MetricTable(reference.Metrics(scrape.Body.String())))
+	for name, registry := range map[string]*prometheus.Registry{
+		"copy":    newCopyMetrics().registry,
+		"archive": archiveMetrics(new(archive.Archiver)),
+	} {
+		scrape := httptest.NewRecorder()
+		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(scrape, httptest.NewRequest("GET", "/metrics", nil))
+		reference.Check(t, "metrics.md", name, reference.MetricTable(reference.Metrics(scrape.Body.String())))
+	}
 }
