@@ -18,8 +18,9 @@ const (
 	// A restore raises revs by a multiple of restoreStep. Their last five digits
 	// stay the same.
 	restoreStep = 100_000
-	// A restore raises revs by at least restoreRise. This covers the writes after a
-	// backup even if the clock is slow.
+	// If the clock is obviously wrong, a restore raises revs by at least restoreRise, to
+	// cover the writes after the backup. With a right clock it must not: the revs would
+	// run ahead of the clock, and the next restore of an older backup would lower them.
 	restoreRise = 1_000_000_000
 	// clockJitter is 30 days in milliseconds. If the clock is obviously wrong, a
 	// restore uses a random time up to clockJitter after the log time.
@@ -57,14 +58,17 @@ func pointAt(now int64) restorePoint {
 // by a minimum and by the age of the backup, so a later restore still gets higher ones.
 func (r *Restore) raise(m *meta) (shift int64) {
 	now := r.Now
+	rise := 2*(m.rev-m.oldest) + 1
 	if earliest := max(m.time, epochZero); now < earliest { // a machine whose clock is not set, for example
 		now = earliest + int64(r.Salt%clockJitter)*1e6
+		rise = max(rise, restoreRise)
 	}
 	p, saved := pointAt(now), pointAt(m.time)
 	if m.time < epochZero { // the age of the backup is unknown
 		saved = p
+		rise = max(rise, restoreRise)
 	}
-	shift = max(p.rev-m.rev, max(2*(m.rev-m.oldest), restoreRise)+p.rev-saved.rev)
+	shift = max(p.rev-m.rev, rise+p.rev-saved.rev)
 	shift = (shift + restoreStep - 1) / restoreStep * restoreStep
 	m.rev, m.oldest = m.rev+shift, m.oldest+shift
 	if m.complete > 0 {

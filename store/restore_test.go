@@ -192,6 +192,31 @@ func TestRestoreOfRestored(t *testing.T) {
 	}
 }
 
+// TestRestoresInAnyOrder restores any of the earlier backups every second, and makes
+// another one each time. The revs must always rise.
+func TestRestoresInAnyOrder(t *testing.T) {
+	const seed = 4
+	rnd := rand.New(rand.NewPCG(seed, 0))
+	r := newRig(t)
+	r.now = epochZero + 30*24*3600e9
+	r.must("/a=1")
+	backups := []records{snapshot(t, r.s)}
+	for i := range 100 {
+		r.now += 1e9
+		s, err := backups[rnd.IntN(len(backups))].restored(t, Restore{Now: r.now})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s.Oldest() <= r.s.Rev() {
+			t.Fatalf("seed %d, restore %d: the revs begin at %d, want more than %d", seed, i, s.Oldest(), r.s.Rev())
+		}
+		r.s = s
+		c := Command{Kind: Write, Ops: parseOps("/a=2")}
+		s.Apply(s.Index(), r.now, c.Append(nil))
+		backups = append(backups, snapshot(t, s))
+	}
+}
+
 func TestRestoreRefuses(t *testing.T) {
 	s := sampleStore(t).s
 	d := snapshot(t, s)

@@ -106,6 +106,11 @@ func Rivals(st *store.Store, o *Origin) (addrs []string) {
 	return addrs
 }
 
+// revsPerTerm derives the first term of a history from its rev, which follows the clock. So
+// terms keep rising through restores, by 16 a second. Programs written for etcd, such as
+// Patroni, reject a node whose term is lower than one that they have seen.
+const revsPerTerm = 100_000
+
 // Begin prepares a restored state for the first node of its history, which is the
 // only voter. The log starts after the state, so a joining node receives a
 // snapshot.
@@ -143,5 +148,6 @@ func Begin(st *store.Store, name string, o *Origin, now int64) (checkpoint.Meta,
 		}
 		ops = ops[n:]
 	}
-	return checkpoint.Meta{Index: st.Index(), Term: 1, ConfState: &raftpb.ConfState{Voters: []uint64{1}}}, nil
+	term := 1 + uint64(st.Rev())/revsPerTerm
+	return checkpoint.Meta{Index: st.Index(), Term: term, ConfState: &raftpb.ConfState{Voters: []uint64{1}}}, nil
 }
