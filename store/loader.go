@@ -28,10 +28,15 @@ type Loader struct {
 	clients       []*client   // ordered by id
 	clientRecords [][2][]byte // not decoded until the meta record arrives
 	restore       *restorer   // nil unless NewRestorer created the Loader
+	excluded      []*Event    // versions that restore excludes, for Salvage
 
 	// Fields used by Link. Decode uses them only before it returns the first event.
 	s      *Store
 	recent []*Event // versions newer than oldest, ordered by path and rev
+	// unlinked are the bases that don't fit into the tree, for Salvage. linkErr is the
+	// error of the first one, for Finish.
+	unlinked []*Event
+	linkErr  error
 }
 
 // NewLoader returns an empty Loader.
@@ -111,6 +116,8 @@ func (l *Loader) add(v Version) string {
 	e := v.event(l.origins.intern(v.Author, v.Message))
 	if l.restore == nil || l.restore.include(e) {
 		l.events = append(l.events, e)
+	} else if l.canSalvage() {
+		l.excluded = append(l.excluded, e)
 	}
 	return ""
 }
@@ -120,7 +127,11 @@ func (l *Loader) add(v Version) string {
 func (l *Loader) Link(events []*Event) error {
 	for _, e := range events {
 		if err := l.link(e); err != nil {
-			return err
+			if !l.canSalvage() {
+				return err
+			}
+			l.unlinked = append(l.unlinked, e)
+			l.linkErr = cmp.Or(l.linkErr, err)
 		}
 	}
 	return nil
@@ -168,7 +179,6 @@ func (l *Loader) addMeta(key, value []byte) error {
 		}
 		l.clients = append(l.clients, c)
 	}
-	l.clientRecords = nil
 	return nil
 }
 
@@ -195,6 +205,9 @@ func (s *Store) loadVersion(n *node, e *Event, rev int64) (*node, *Error) {
 func (l *Loader) Finish(index uint64) (*Store, error) {
 	if !l.hasMeta {
 		return nil, fmt.Errorf("%w: record %q is missing", ErrDamaged, metaKey)
+	}
+	if l.linkErr != nil {
+		return nil, l.linkErr
 	}
 	s := l.s
 	if l.restore != nil {
@@ -239,9 +252,7 @@ func (l *Loader) Finish(index uint64) (*Store, error) {
 // changes.
 func (l *Loader) finishHistory() error {
 	s := l.s
-	slices.SortFunc(l.recent, func(a, b *Event) int {
-		return cmp.Or(cmp.Compare(a.Rev, b.Rev), cmp.Compare(a.ordinal, b.ordinal))
-	})
+	slices.SortFunc(l.recent, compareChanges)
 	if l.restore != nil && l.restore.Omit != nil {
 		renumber(l.recent)
 	}

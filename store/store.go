@@ -10,6 +10,7 @@ type Store struct {
 	rev      int64
 	oldest   int64 // rev of the bases; below Oldest if the history has a thinned part
 	raised   int64 // by the restore that created the store
+	salvaged bool  // see Salvaged
 	rulesRev int64 // rev of the last change below rulesDir
 	config   Config
 	// volatile is config.Volatile, compiled.

@@ -51,6 +51,9 @@ type Header struct {
 	Nodes   []Node `json:"nodes"`
 	Node    string `json:"node"`
 	Version string `json:"version"`
+
+	// Salvaged is not stored. It means that loading has dropped a damaged history.
+	Salvaged bool `json:"-"`
 }
 
 // Node is a member of the cluster.

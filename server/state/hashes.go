@@ -2,9 +2,14 @@ package state
 
 import (
 	"strings"
+	"time"
 
 	"github.com/doozer-store/doozer/store"
 )
+
+// hashPeriod divides the timestamps of entries into periods. The hash is also reported
+// after the first entry of each, so that a slow stream of writes is compared soon.
+const hashPeriod = 20 * time.Second
 
 // hashes reports the root hash at each log index that is a multiple of the field
 // every, for comparison with the peers' hashes. Some log entries are not applied to
@@ -15,8 +20,9 @@ type hashes struct {
 	every  uint64
 	report func(index uint64, rev int64, hash uint64) // may be nil
 
-	last uint64      // last index included in the state
-	due  []hashEntry // not reported yet
+	last   uint64      // last index included in the state
+	period int64       // of the last entry
+	due    []hashEntry // not reported yet
 }
 
 type hashEntry struct {
@@ -32,12 +38,14 @@ func (h *hashes) before(index uint64, st *store.Store) {
 	}
 }
 
-// after is called after the entry at index was applied to st.
-func (h *hashes) after(index uint64, st *store.Store) {
-	h.last = index
-	if index%h.every == 0 {
+// after is called after the entry at index, with the timestamp now, was applied to st.
+func (h *hashes) after(index uint64, now int64, st *store.Store) {
+	period := now / int64(hashPeriod)
+	if index%h.every == 0 || period != h.period {
 		h.due = append(h.due, hashEntry{index, st.Rev(), st.Hash()})
 	}
+	h.last = index
+	h.period = period
 }
 
 // flush reports the recorded hashes. The caller must not hold the state's lock.

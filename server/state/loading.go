@@ -5,17 +5,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/internal/backup"
+	"github.com/doozer-store/doozer/internal/records"
 	"github.com/doozer-store/doozer/store"
 )
 
 // LoadRecords builds a store from the records that the function from passes to add.
 // They must be sorted by key. If restore is not nil, the store begins a new epoch.
+// A damaged history is dropped: see store.Loader.Salvage.
 func LoadRecords(restore *store.Restore, index uint64, from func(add func(k, v []byte) error) error) (*store.Store, error) {
 	p := &recordLoader{l: store.NewLoader(), batch: new(recordBatch)}
 	if restore != nil {
@@ -150,7 +151,7 @@ func (p *recordLoader) wait() error {
 	return p.group.Wait()
 }
 
-// finish returns the store, like store.Loader.Finish.
+// finish returns the store, like store.Loader.Salvage.
 func (p *recordLoader) finish(index uint64) (*store.Store, error) {
 	if err := p.wait(); err != nil {
 		return nil, err
@@ -162,7 +163,7 @@ func (p *recordLoader) finish(index uint64) (*store.Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return p.l.Finish(index)
+	return p.l.Salvage(index)
 }
 
 // LoadBackup reads a backup into a store. It validates the data like a node that
@@ -178,31 +179,19 @@ func LoadBackup(r *bufio.Reader, restore *store.Restore) (backup.Header, *store.
 		return h, nil, backupError(err)
 	}
 	st, err := LoadRecords(restore, in.Meta().Index, func(add func(k, v []byte) error) error {
-		return eachRecord(in, add)
+		return records.Each(in.Next, add)
 	})
 	if err != nil {
 		return h, nil, backupError(err)
+	}
+	if st.Salvaged() {
+		h.Salvaged = true
+		h.Oldest = st.Oldest() - st.Raised()
 	}
 	if restore == nil && (st.Rev() != h.Rev || st.Oldest() != h.Oldest || st.Files() != h.Files) {
 		return h, nil, fmt.Errorf("%w: the header does not match the data", backup.ErrDamaged)
 	}
 	return h, st, nil
-}
-
-// eachRecord calls fn for all records of in.
-func eachRecord(in *checkpoint.Reader, fn func(k, v []byte) error) error {
-	for {
-		k, v, err := in.Next()
-		if err == io.EOF {
-			return nil
-		}
-		if err == nil {
-			err = fn(k, v)
-		}
-		if err != nil {
-			return err
-		}
-	}
 }
 
 // backupError turns an error about a damaged state into one about a damaged backup.

@@ -22,7 +22,8 @@ type Config struct {
 	DB     DB
 	Limits Limits
 	// OnHash, if not nil, is called on the applier's goroutine with the root hash
-	// at log indexes that are multiples of Limits.HashEvery. It must not block.
+	// at log indexes that are multiples of Limits.HashEvery, and about every 20 s
+	// while entries arrive. All nodes choose the same indexes. It must not block.
 	OnHash func(index uint64, rev int64, hash uint64)
 	// OnRule, if not nil, is called on the applier's goroutine for each change of
 	// an access rule, including those in log entries that a restarted node applies
@@ -127,6 +128,9 @@ func loadStore(db DB) (*store.Store, error) {
 		return store.New(), nil
 	}
 	st, err := LoadRecords(nil, meta.Index, db.Load)
+	if err == nil && st.Salvaged() {
+		err = replaceRecords(db, st)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("state: load the checkpoint at index %d: %w", meta.Index, err)
 	}
@@ -183,7 +187,7 @@ func (m *Machine) Apply(index uint64, now int64, commands [][]byte, results []an
 		m.events = append(m.events, events...)
 		results[i] = &out[i]
 	}
-	m.hashes.after(index, m.st)
+	m.hashes.after(index, now, m.st)
 	m.publishCopies()
 	changed := m.st.Rules() != rules
 	follower := m.follower

@@ -7,6 +7,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
+	"github.com/doozer-store/doozer/internal/records"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -77,14 +78,48 @@ func (m *Machine) stage(meta consensus.Meta, r io.Reader) (Stage, *store.Store, 
 	if err != nil {
 		return nil, nil, errors.Join(err, stage.Abort())
 	}
-	return stage, st, nil
+	if st.Salvaged() { // the stage has the damaged records
+		if err := stage.Abort(); err != nil {
+			return nil, nil, err
+		}
+		stage, err = stageStore(m.db, checkpoint.Meta(meta), st)
+	}
+	return stage, st, err
+}
+
+// stageStore returns a committed stage with the records of st.
+func stageStore(db DB, meta checkpoint.Meta, st *store.Store) (Stage, error) {
+	stage, err := db.Stage(meta)
+	if err != nil {
+		return nil, err
+	}
+	err = st.Records(stage.Put)
+	if err == nil {
+		err = stage.Commit()
+	}
+	if err != nil {
+		return nil, errors.Join(err, stage.Abort())
+	}
+	return stage, nil
+}
+
+// replaceRecords replaces the records in db with those of st.
+func replaceRecords(db DB, st *store.Store) error {
+	stage, err := stageStore(db, db.Meta(), st)
+	if err != nil {
+		return err
+	}
+	if err := db.Install(stage); err != nil {
+		return errors.Join(err, stage.Abort())
+	}
+	return nil
 }
 
 // fillStage copies all records of in to the stage and to a new store. It commits
 // the stage after the store has validated them.
 func fillStage(stage Stage, in *checkpoint.Reader, index uint64) (*store.Store, error) {
 	st, err := LoadRecords(nil, index, func(add func(k, v []byte) error) error {
-		return eachRecord(in, func(k, v []byte) error {
+		return records.Each(in.Next, func(k, v []byte) error {
 			if err := stage.Put(k, v); err != nil {
 				return err
 			}

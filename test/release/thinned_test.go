@@ -3,6 +3,7 @@ package release
 import (
 	"errors"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
@@ -48,5 +49,28 @@ func TestThinnedBackup(t *testing.T) {
 			t.Errorf("wait from rev %d: %v", ev.Rev, err)
 		}
 		break
+	}
+}
+
+// TestDamagedBackup restores a backup in which thinning has discarded half of a move, as a
+// file and as the only backup of an archive.
+func TestDamagedBackup(t *testing.T) {
+	need.Tier(t, need.All)
+	if Recording() != "" {
+		return
+	}
+	now := buildCurrent(t)
+	backup := filepath.Join(home(), "36895c71", "damaged.backup.gz")
+	if got := play(t, "", now, "doozerd verify "+backup+" 2>&1"); got.status != 0 || !strings.Contains(got.output, "history is damaged") {
+		t.Errorf("verify: %+v, want status 0 and a warning", got)
+	}
+	archive := t.TempDir()
+	play(t, "", now, "cp "+backup+" "+archive)
+	for _, from := range []string{backup, archive} {
+		_, addr := restore(t, now, from, "")
+		got := play(t, addr, now, "echo $(doozer get /app/limit) $(doozer get /done/a) $(doozer get /in/a)")
+		if want := "10 1\n"; got.output != want {
+			t.Errorf("restored from %s: the values are %q, want %q", from, got.output, want)
+		}
 	}
 }
