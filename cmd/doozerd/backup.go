@@ -45,6 +45,9 @@ it, and compares the result with the next backup. That needs twice the memory.`,
 			if err != nil {
 				return err
 			}
+			if h.Salvaged {
+				p.warn([]string{fmt.Sprintf("the history is damaged, and a restore drops it up to rev %d; all files match their hash", h.Oldest)})
+			}
 			var nodes []string
 			for _, n := range h.Nodes {
 				nodes = append(nodes, n.Name)
@@ -184,11 +187,18 @@ revoked later are valid again. restore lists the identities; --revoke omits thei
 // warnIncomplete names the damaged files of an archive that were skipped. It also
 // warns if the archive ends before the moment in --to.
 func (p *program) warnIncomplete(r *restore.Options, out *restore.Restored) {
+	p.warn(out.Warnings)
 	for _, err := range out.Damaged {
 		fmt.Fprintf(p.stderr, "doozerd: %v; skipped, because other files have the same data\n", err)
 	}
 	if r.Time.Truncate(time.Second).After(out.Until) { // a time in seconds includes the rest of the second
 		fmt.Fprintf(p.stderr, "doozerd: %s ends at %s: changes between then and --to are missing\n", r.From, formatTime(out.Until))
+	}
+}
+
+func (p *program) warn(warnings []string) {
+	for _, w := range warnings {
+		fmt.Fprintln(p.stderr, "doozerd: warning:", w)
 	}
 }
 
@@ -199,6 +209,12 @@ func (p *program) printRestored(r *restore.Restored, dir string) {
 		{"epoch", strconv.FormatUint(r.Epoch, 10)},
 		{"start", fmt.Sprintf("node %s with --data-dir %s and its usual --node FILE or flags", r.Name, dir)},
 	})
+	if r.Leases > 0 {
+		fmt.Fprintf(p.stdout, `
+%d etcd leases have ended, and their keys are deleted. Their owners may not know that yet:
+start the node at least one TTL after the old nodes have stopped.
+`, r.Leases)
+	}
 }
 
 // printLiveState reports what the restore has changed so that no number and no job is
@@ -305,6 +321,7 @@ recovery was a mistake, stop its nodes, and run recover --reopen for each old no
 }
 
 func (p *program) printRecovery(r *restore.Recovery, into string, lost []string) {
+	p.warn(r.Warnings)
 	table(p.stdout, [][2]string{
 		{"node", r.Name},
 		{"log", fmt.Sprintf("ends at term %d, index %d", r.Term, r.Index)},

@@ -9,9 +9,12 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/restore"
 )
 
 // saveBackup writes a backup of n to file.
@@ -156,4 +159,52 @@ func TestRecoverNothing(t *testing.T) {
 	if _, err := Recover(c.config("c").DataDir, into, nil); err == nil || !strings.Contains(err.Error(), "has no data of its cluster") {
 		t.Errorf("recover: %v", err)
 	}
+}
+
+// TestEveryRestoreEndsLeases checks the promises to programs written for etcd: no lease or
+// leased key survives, and the term rises.
+func TestEveryRestoreEndsLeases(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		c.ready()
+		key := []byte("/lock/7")
+		files := []string{etcdfile.Lease(7), etcdfile.LeasedKey(7, key), etcdfile.Path(key)}
+		message := etcdfile.Message("ann", etcdfile.Meta{Key: key, Version: 1, Lease: 7})
+		for i, value := range []string{"60", string(key), "ann"} {
+			req := &doozerpb.SetRequest{Path: files[i], Value: []byte(value), Message: message}
+			if _, err := c.dial(c.nodes["a"]).Set(t.Context(), req); err != nil {
+				t.Fatal(err)
+			}
+		}
+		backup := filepath.Join(c.dir, "backup")
+		c.saveBackup(c.nodes["a"], backup)
+		term := c.nodes["a"].consensus.Term()
+		c.stop("a", "b", "c")
+
+		for _, way := range []string{"restore", "live state", "copy", "recover"} {
+			time.Sleep(time.Second)
+			dir := filepath.Join(c.dir, way)
+			var err error
+			if way == "recover" {
+				_, err = restore.Recover(t.Context(), filepath.Join(c.dir, "a"), dir, []string{"b", "c"})
+			} else {
+				_, err = restore.FromBackup(t.Context(), restore.Options{From: backup, DataDir: dir, KeepLiveState: way == "live state", Copy: way == "copy"})
+			}
+			if err != nil {
+				t.Fatalf("%s: %v", way, err)
+			}
+			n := c.alone(dir)
+			c.ready()
+			for _, path := range files {
+				if _, ok := n.file(path); ok {
+					t.Errorf("%s: %s still exists", way, path)
+				}
+			}
+			if n.consensus.Term() <= term {
+				t.Errorf("%s: term %d, want more than %d", way, n.consensus.Term(), term)
+			}
+			term = n.consensus.Term()
+			c.stop("a")
+		}
+	})
 }

@@ -47,6 +47,8 @@ type Facts struct {
 	Peers map[uint64]PeerRun `json:",omitempty"`
 	// Lost is the reason why the directory must not be used any more.
 	Lost string `json:",omitempty"`
+	// Quarantined means that the directory is Lost because its data is wrong.
+	Quarantined bool `json:",omitempty"`
 	// Removed is the reason that the node received when it was removed from its
 	// cluster.
 	Removed string `json:",omitempty"`
@@ -100,6 +102,13 @@ func OpenPast(dir string) (*Past, error) {
 		return nil, fmt.Errorf("data directory %s can't be used any more: %s", dir, p.facts.Lost)
 	}
 	return p, nil
+}
+
+// WasQuarantined reports whether the data in a directory is known to be wrong.
+func WasQuarantined(dir string) bool {
+	var f Facts
+	data, err := os.ReadFile(filepath.Join(dir, pastFile))
+	return err == nil && f.decode(data) == nil && f.Quarantined
 }
 
 func (f *Facts) decode(data []byte) error {

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -38,7 +37,6 @@ const (
 // the backup are unknown, and buries all jobs, because they may be done. node is the
 // name of the first node. It can't fail, so every backup that verifies can be restored.
 func fixLiveState(st *store.Store, node string) LiveState {
-	raiseEtcdKeys(st, node)
 	return LiveState{Sequences: raiseSequences(st, node), Buried: buryJobs(st, node)}
 }
 
@@ -54,7 +52,8 @@ func raiseSequences(st *store.Store, node string) map[string]int64 {
 			return // not written by package sequence
 		}
 		block := int64(0)
-		if before, err := st.Get(e.Path(), e.Rev-1); err == nil {
+		// The rise by an earlier restore is no block.
+		if before, err := st.Get(e.Path(), e.Rev-1); err == nil && e.Message() != changeMessage {
 			block = max(next-number(before.Value()), 0)
 		}
 		next = add(next, max(sequenceGap, min(block, math.MaxInt64/sequenceBlocks)*sequenceBlocks))
@@ -70,24 +69,6 @@ func raiseSequences(st *store.Store, node string) map[string]int64 {
 		change(st, node, op) // can't fail, because the file exists
 	}
 	return raised
-}
-
-// raiseEtcdKeys raises the creation revisions in the messages of the etcd port's keys, as
-// the restore has raised all revs. Locks and elections depend on their order. Older
-// versions keep their messages, so they are marked as compacted.
-func raiseEtcdKeys(st *store.Store, node string) {
-	var files []*store.Event
-	st.Each(etcdfile.KeyDir+"**", func(e *store.Event) { files = append(files, e) })
-	if len(files) == 0 || st.Raised() == 0 {
-		return
-	}
-	for _, e := range files {
-		if m := etcdfile.MetaOf(etcdfile.Key(e.Path()), e.Message(), e.Rev); m.Key != nil && m.Version > 1 {
-			m.Created += st.Raised()
-			replay(st, node, etcdfile.Message("a restore", m), store.Op{Path: e.Path(), Value: e.Value()})
-		}
-	}
-	change(st, node, store.Op{Path: etcdfile.Compacted, Value: strconv.AppendInt(nil, st.Rev(), 10)})
 }
 
 // add returns a+b, but at most the highest number.
@@ -111,9 +92,12 @@ func buryJobs(st *store.Store, node string) (buried int) {
 	return buried
 }
 
+// changeMessage is the message of the changes that change makes.
+const changeMessage = "the backup may be older than this file"
+
 // change applies ops regardless of size limits, and reports whether they were possible.
 func change(st *store.Store, node string, ops ...store.Op) bool {
-	return replay(st, node, "the backup may be older than this file", ops...)
+	return replay(st, node, changeMessage, ops...)
 }
 
 func replay(st *store.Store, node, message string, ops ...store.Op) bool {

@@ -63,11 +63,11 @@ func TestFixLiveState(t *testing.T) {
 	}
 }
 
-// TestRaiseEtcdKeys checks that a leader that has changed its key stays older than the next
-// candidate, and younger than the previous one.
+// TestRaiseEtcdKeys checks that a key that was updated stays older than the next
+// key, and younger than the previous one.
 func TestRaiseEtcdKeys(t *testing.T) {
 	old := store.New()
-	for _, m := range []etcdfile.Meta{{Key: []byte("a"), Version: 1}, {Key: []byte("b"), Version: 1}, {Key: []byte("c"), Version: 1}, {Key: []byte("b"), Version: 2, Created: 2, Lease: 7}} {
+	for _, m := range []etcdfile.Meta{{Key: []byte("a"), Version: 1}, {Key: []byte("b"), Version: 1}, {Key: []byte("c"), Version: 1}, {Key: []byte("b"), Version: 2, Created: 2}} {
 		replay(old, "a", etcdfile.Message("ann", m), store.Op{Path: etcdfile.Path(m.Key), Value: m.Key})
 	}
 	l := store.NewRestorer(store.Restore{Now: time.Now().UnixNano()})
@@ -78,13 +78,13 @@ func TestRaiseEtcdKeys(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fixLiveState(st, "a")
+	fixEtcdKeys(st, "a")
 	var got []string
 	st.Each("/etcd/**", func(e *store.Event) {
 		m := etcdfile.MetaOf(etcdfile.Key(e.Path()), e.Message(), e.Rev)
 		got = append(got, fmt.Sprintf("%s v%d c%d l%d", e.Value(), m.Version, m.Created-st.Raised(), m.Lease))
 	})
-	if want := []string{"a v1 c1 l0", "b v2 c2 l7", "c v1 c3 l0"}; !slices.Equal(got, want) || st.Raised() == 0 {
+	if want := []string{"a v1 c1 l0", "b v2 c2 l0", "c v1 c3 l0"}; !slices.Equal(got, want) || st.Raised() == 0 {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	if e, err := st.Get(etcdfile.Compacted, 0); err != nil || string(e.Value()) != fmt.Sprint(st.Rev()-1) {

@@ -21,9 +21,22 @@ import (
 // Header may still be set.
 type loaded struct {
 	backup.Header
-	store   *store.Store
-	until   time.Time // later changes are missing
-	damaged []error   // files of an archive that were skipped
+	store    *store.Store
+	until    time.Time // later changes are missing
+	damaged  []error   // files of an archive that were skipped
+	warnings []string  // see Restored.Warnings
+}
+
+// salvaged takes the result of loading a store. If only the proof of its files has failed,
+// it returns them with a warning instead of the error.
+func salvaged(st *store.Store, err error) (_ *store.Store, warnings []string, _ error) {
+	if unproven, ok := errors.AsType[*store.UnprovenError](err); ok {
+		return unproven.Store, []string{unproven.Error() + "; all other data is saved, without its history"}, nil
+	}
+	if err == nil && st.Salvaged() {
+		warnings = []string{fmt.Sprintf("the history was damaged, and is dropped up to rev %d; all files match their hash", st.Oldest()-st.Raised())}
+	}
+	return st, warnings, err
 }
 
 // load creates a store from a backup or from the directory of an archive. Its
@@ -35,7 +48,7 @@ func load(ctx context.Context, from, filter string, how *store.Restore) (loaded,
 		}
 		return loadArchive(ctx, from, how)
 	}
-	l, err := loadFile(ctx, from, filter, how)
+	l, err := salvageFile(ctx, from, filter, how)
 	return l, addRemedy(err, filter)
 }
 
@@ -50,6 +63,13 @@ func addRemedy(err error, filter string) error {
 		return fmt.Errorf("%w after --filter %q; check the command and its key", err, filter)
 	}
 	return fmt.Errorf("%w; use another copy of it, or another backup", err)
+}
+
+// salvageFile is like loadFile, but also accepts files that the backup's hash doesn't prove.
+func salvageFile(ctx context.Context, path, filter string, how *store.Restore) (loaded, error) {
+	l, err := loadFile(ctx, path, filter, how)
+	l.store, l.warnings, err = salvaged(l.store, err)
+	return l, err
 }
 
 func loadFile(ctx context.Context, path, filter string, how *store.Restore) (l loaded, err error) {
@@ -71,8 +91,29 @@ func loadFile(ctx context.Context, path, filter string, how *store.Restore) (l l
 
 // loadArchive loads the latest backup from which the requested moment can be
 // reached, and replays the changes after it. If that backup is damaged, loadArchive
-// uses the previous one and more changes.
+// uses the previous one and more changes. A backup with a damaged history is used only
+// if the others don't get as far.
 func loadArchive(ctx context.Context, dir string, how *store.Restore) (loaded, error) {
+	var damaged bool
+	intact, err := loadNewest(ctx, dir, how, func(l loaded) error {
+		if l.warnings == nil {
+			return nil
+		}
+		damaged = true
+		return fmt.Errorf("%w: its history is incomplete", backup.ErrDamaged)
+	})
+	if !damaged {
+		return intact, err
+	}
+	l, failed := loadNewest(ctx, dir, how, func(loaded) error { return nil })
+	if err == nil && (failed != nil || intact.Rev >= l.Rev) {
+		return intact, nil
+	}
+	return l, failed
+}
+
+// loadNewest loads an archive from the latest backup that loads and passes check.
+func loadNewest(ctx context.Context, dir string, how *store.Restore, check func(loaded) error) (loaded, error) {
 	d, err := archive.Open(dir)
 	if err != nil {
 		return loaded{}, err
@@ -90,6 +131,7 @@ func loadArchive(ctx context.Context, dir string, how *store.Restore) (loaded, e
 			return loaded{}, err
 		}
 		l, err := loadPlan(ctx, plan, how)
+		err = cmp.Or(check(l), err)
 		if errors.Is(err, backup.ErrDamaged) {
 			d.LeaveOut(plan.Backup, err)
 			continue
@@ -117,9 +159,9 @@ func checkArchive(dir string, d *archive.Dir) error {
 
 func loadPlan(ctx context.Context, plan *archive.Plan, how *store.Restore) (loaded, error) {
 	if plan.Whole() {
-		return loadFile(ctx, plan.Backup.Path, "", how)
+		return salvageFile(ctx, plan.Backup.Path, "", how)
 	}
-	l, err := loadFile(ctx, plan.Backup.Path, "", nil)
+	l, err := salvageFile(ctx, plan.Backup.Path, "", nil)
 	if err != nil {
 		return l, err
 	}

@@ -35,6 +35,8 @@ type Recovery struct {
 	Voters      []Voter   // including this node
 	Others      []string  // voters that are neither lost nor this node
 	Restored    *Restored // nil if nothing was written
+	// Warnings say what may be missing or wrong in the node's data.
+	Warnings []string
 }
 
 // Voter is a node that votes, according to /ctl.
@@ -114,6 +116,7 @@ func loadStopped(ctx context.Context, dir, scratch string, id *datadir.Identity)
 	defer db.Close()
 	meta := consensus.Meta(db.Meta())
 	st, err := state.LoadRecords(nil, meta.Index, func(add func(k, v []byte) error) error { return db.Load(cancellable(ctx, add)) })
+	st, warnings, err := salvaged(st, err)
 	if err != nil {
 		return nil, nil, fmt.Errorf("the checkpoint of %s: %w", dir, err)
 	}
@@ -122,7 +125,10 @@ func loadStopped(ctx context.Context, dir, scratch string, id *datadir.Identity)
 		return nil, nil, err
 	}
 	defer log.Close()
-	r := &Recovery{Name: id.Name}
+	if datadir.WasQuarantined(dir) {
+		warnings = append(warnings, "this node was quarantined because its data is wrong: prefer another node or a backup")
+	}
+	r := &Recovery{Name: id.Name, Warnings: warnings}
 	r.Index, r.Term, err = consensus.Replay(log, meta, store.Readable, func(index uint64, now int64, commands [][]byte) {
 		for _, c := range commands {
 			st.Apply(index, now, c)

@@ -65,6 +65,10 @@ type Restored struct {
 	// LiveState describes what was changed so that numbers and jobs are not used
 	// twice.
 	LiveState LiveState
+	// Leases is the number of etcd leases that were ended.
+	Leases int
+	// Warnings say what is missing, or may be, because the saved data was damaged.
+	Warnings []string
 }
 
 // FromBackup creates the data directory for the first node of a cluster that
@@ -101,10 +105,15 @@ func FromBackup(ctx context.Context, r Options) (*Restored, error) {
 		if !r.SameRevs && !r.KeepLiveState {
 			live = fixLiveState(l.store, r.Name)
 		}
-		if out, err = writeNode(ctx, dir, id, l.store); err == nil {
-			out.Damaged, out.Until, out.Identities, out.LiveState = l.damaged, l.until, identities, live
+		if out, err = writeNode(ctx, dir, id, l.store); err != nil {
+			return err
 		}
-		return err
+		out.Damaged = l.damaged
+		out.Until = l.until
+		out.Identities = identities
+		out.LiveState = live
+		out.Warnings = l.warnings
+		return nil
 	})
 	return out, err
 }

@@ -38,6 +38,7 @@ func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.
 		Name: id.Name, Rev: st.Rev(), Time: time.Unix(0, st.Time()).UTC(), Files: st.Files(), Epoch: st.Config().Epoch,
 		Risen: st.Raised(), History: st.Config().History,
 	}
+	out.Leases = fixEtcdKeys(st, id.Name)
 	meta, err := history.Begin(st, id.Name, id.Origin, time.Now().UnixNano())
 	if err != nil {
 		return nil, err
