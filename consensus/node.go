@@ -334,6 +334,7 @@ func (n *Node) Stop() error {
 		n.applies.close()
 		n.reads.close()
 		n.wg.Wait()
+		n.saveCommit()
 		n.staged.close()
 		n.failPending()
 	})

@@ -42,7 +42,7 @@ type writer struct {
 	// hardState is raft's last term, vote and commit index. hardStateDirty is set
 	// while the log does not have it, and voteUnsynced while the term or vote is
 	// not synced. A commit index alone needs no sync, since no response depends on
-	// it. It is stored with the next entries.
+	// it. It is stored with the next entries, or by saveCommit.
 	hardState                    *raftpb.HardState
 	hardStateDirty, voteUnsynced bool
 	// entries and responses wait for the next flush; bytes is the size of entries.
@@ -214,4 +214,19 @@ func (w *writer) install(m *raftpb.Message) error {
 	w.hardStateDirty, w.voteUnsynced, w.unsynced = w.hardState.GetCommit() > snap.GetIndex(), false, false
 	w.n.cfg.Logger.Info("snapshot installed", "index", snap.GetIndex())
 	return nil
+}
+
+// saveCommit records that all applied entries are committed, so that the next start
+// applies them without a majority. The node's goroutines must have stopped.
+func (n *Node) saveCommit() {
+	old := n.cfg.Log.HardState()
+	applied := n.Applied()
+	// After a snapshot, the log may not reach the checkpoint yet.
+	if n.Err() != nil || applied <= max(old.GetCommit(), n.storage.lastCheckpoint().Index) {
+		return
+	}
+	hs := &raftpb.HardState{Term: new(old.GetTerm()), Vote: new(old.GetVote()), Commit: &applied}
+	if err := n.cfg.Log.Append(hs, nil, true); err != nil {
+		n.cfg.Logger.Warn("can't save the commit index", "err", err)
+	}
 }
