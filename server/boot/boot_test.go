@@ -323,10 +323,21 @@ func flip(t *testing.T, path string, at int64) {
 }
 
 // TestDivergedNodeIsQuarantined changes the state of one node without going through
-// the log. The node must find and name the difference, and stop serving.
+// the log. The node must find and name the difference, and stop serving for good, within a
+// minute.
 func TestDivergedNodeIsQuarantined(t *testing.T) {
+	t.Run("quiet", func(t *testing.T) { testQuarantine(t, false) })
+	t.Run("with writes", func(t *testing.T) { testQuarantine(t, true) })
+}
+
+func testQuarantine(t *testing.T, writes bool) {
 	simulate(t, func(t *testing.T, c *testCluster) {
-		c.start("a", "b", "c")
+		for _, name := range []string{"a", "b", "c"} {
+			cfg := c.config(name)
+			cfg.limits.State.HashEvery = 0
+			c.startWith(name, cfg)
+			time.Sleep(3 * time.Second) // so that the nodes' timers differ
+		}
 		c.ready()
 		c.set("a", "/deep/down/x", "1")
 		c.set("a", "/deep/other", "1")
@@ -334,8 +345,7 @@ func TestDivergedNodeIsQuarantined(t *testing.T) {
 		if v, err := c.get("b", "/deep/down/x"); v != "1" || err != nil {
 			t.Fatalf("%q, %v", v, err)
 		}
-		// Change the file on b only, without a log entry. The nodes compare their
-		// hashes during the writes below.
+		// Change the file on b only, without a log entry.
 		cmd := &store.Command{Kind: store.Write, Ops: []store.Op{{Path: "/deep/down/x", Value: []byte("wrong")}}}
 		poll.Retry(t, "no pending entries", func() error {
 			st := b.consensus.Status()
@@ -346,13 +356,14 @@ func TestDivergedNodeIsQuarantined(t *testing.T) {
 		})
 		b.machine.Apply(b.consensus.Applied(), 0, [][]byte{cmd.Append(nil)}, make([]any, 1))
 
-		poll.Until(t, "b is quarantined", func() bool {
-			c.set("a", "/n", "again")
-			return b.machine.Quarantined() != ""
-		})
-		reason := b.machine.Quarantined()
-		if !strings.Contains(reason, "first at /deep/down/x") {
-			t.Errorf("b is quarantined for %q, want /deep/down/x named", reason)
+		for range 60 {
+			if writes {
+				c.set("a", "/n", "again")
+			}
+			time.Sleep(time.Second)
+		}
+		if !strings.Contains(c.logs.String(), "first at /deep/down/x") {
+			t.Error("the log does not name /deep/down/x")
 		}
 		if _, err := c.get("b", "/n"); status.Code(err) != codes.DataLoss {
 			t.Errorf("b still serves: %v", err)
@@ -365,6 +376,13 @@ func TestDivergedNodeIsQuarantined(t *testing.T) {
 		c.set("c", "/n", "on")
 		if !strings.Contains(c.logs.String(), "QUARANTINED") {
 			t.Error("the quarantine was not logged")
+		}
+		if b.consensus.Applied() >= c.nodes["c"].consensus.Applied() {
+			t.Error("b still takes part in consensus")
+		}
+		c.stop("b")
+		if err := c.refusal(c.config("b")); !strings.Contains(err.Error(), "quarantined") {
+			t.Errorf("the restart of b failed with %q, want the quarantine named", err)
 		}
 	})
 }

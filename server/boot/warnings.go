@@ -26,7 +26,8 @@ type problem struct {
 func (n *Node) problems() []problem {
 	return append(n.ownProblems(),
 		problem{"level", n.levelReminder}, problem{"clock", n.member.ClockWarning},
-		problem{"size", n.sizeWarning}, problem{"clients", n.clientsWarning}, problem{"volatile", n.volatileWarning})
+		problem{"size", n.sizeWarning}, problem{"clients", n.clientsWarning}, problem{"volatile", n.volatileWarning},
+		problem{"flags", n.flagsWarning}, problem{"memory", n.memoryWarning})
 }
 
 // ownProblems returns the problems that a node can find without its peers.
@@ -76,6 +77,10 @@ func (n *Node) ifLeader(warning func(*store.Store) string) (what string) {
 }
 
 func (n *Node) levelReminder() string { return n.ifLeader(ctl.LevelReminder) }
+
+func (n *Node) flagsWarning() string { return n.ifLeader(n.member.FlagsWarning) }
+
+func (n *Node) memoryWarning() string { return n.ifLeader(ctl.MemoryWarning) }
 
 func (n *Node) sizeWarning() string {
 	return n.ifLeader(func(st *store.Store) string { return ctl.SizeWarning(st.Usage()) })

@@ -125,6 +125,34 @@ func historyBytes(memory int64) int64 {
 	return min(max(minHistoryBytes, (memory-baseMemory)/4), store.DefaultHistoryBytes)
 }
 
+// chooseHistoryBytes returns the limit for a history whose limit is now and whose size is
+// used. It never lowers the limit so far that changes are dropped.
+func chooseHistoryBytes(now, used, memory int64) int64 {
+	fits := historyBytes(memory)
+	limit := fits
+	for limit-limit/5 < used {
+		limit *= 2
+	}
+	return max(fits, min(limit, now))
+}
+
+// MemoryWarning returns a warning if a voter is too small for the history, or limits it to
+// less than half of what another could keep. Otherwise it returns "".
+func MemoryWarning(st *store.Store) string {
+	least, most, name := voterMemory(st)
+	fits := historyBytes(least)
+	switch {
+	case least == 0:
+	case st.HistoryBytes() > fits:
+		return fmt.Sprintf("node %s has %s of memory, too little for the history of %s: give it more, or lower --history on all nodes",
+			name, store.SizeText(least), store.SizeText(st.HistoryBytes()))
+	case 2*fits < historyBytes(most):
+		return fmt.Sprintf("node %s has only %s of memory, which limits the history of all nodes to %s: give it more",
+			name, store.SizeText(least), store.SizeText(st.Config().HistoryBytes))
+	}
+	return ""
+}
+
 // chooseSize returns the limit for a store whose limit is now and whose size is
 // used. The default applies only if it leaves a fifth of the store free. So it
 // never makes a store full that has more files than a new store could have.
@@ -143,9 +171,9 @@ func chooseSize(now, used, memory int64) int64 {
 // cluster permits it, for the size of the store and for shares of the history. They
 // depend only on the state, so all leaders choose the same.
 func SetSizes(st *store.Store, c *store.Config) {
-	memory := smallestMemory(st)
+	memory, _, _ := voterMemory(st)
 	if memory > 0 {
-		c.HistoryBytes = historyBytes(memory)
+		c.HistoryBytes = chooseHistoryBytes(c.HistoryBytes, st.HistoryBytes(), memory)
 	}
 	if Level(st) < sizeLevel {
 		return
@@ -158,18 +186,25 @@ func SetSizes(st *store.Store, c *store.Config) {
 	}
 }
 
-// smallestMemory returns the smallest memory of all voters, or 0 if it is unknown.
-func smallestMemory(st *store.Store) (least int64) {
+// voterMemory returns the least and the most memory of all voters, or 0 if it is unknown,
+// and the name of the smallest voter.
+func voterMemory(st *store.Store) (least, most int64, smallest string) {
 	for _, f := range Nodes(st) {
 		e, err := st.Get(Path(f.ID, MemoryField), 0)
 		if err != nil || f.Role != Voter {
 			continue
 		}
-		if memory, err := strconv.ParseInt(string(e.Value()), 10, 64); err == nil && (least == 0 || memory < least) {
-			least = memory
+		memory, invalid := strconv.ParseInt(string(e.Value()), 10, 64)
+		if invalid != nil {
+			continue
 		}
+		if least == 0 || memory < least {
+			least = memory
+			smallest = f.Name
+		}
+		most = max(most, memory)
 	}
-	return least
+	return least, most, smallest
 }
 
 // RaiseNew returns the command that raises a new cluster to the given level. It has

@@ -51,6 +51,36 @@ func TestHistoryBytes(t *testing.T) {
 	}
 }
 
+// TestSmallNodeKeepsHistory checks that a small voter lowers the limit of the history only as
+// far as nothing is dropped, and causes a warning.
+func TestSmallNodeKeepsHistory(t *testing.T) {
+	for used, want := range map[int]int64{0: 8 << 20, 12: 16 << 20, 20: 32 << 20} {
+		st := store.New()
+		set := func(path, value string) {
+			c := store.Command{Kind: store.System, Ops: []store.Op{{Path: path, Value: []byte(value)}}}
+			if res, _ := st.Apply(1, 1, c.Append(nil)); res.Err != nil {
+				t.Fatal(res.Err)
+			}
+		}
+		for id, memory := range map[uint64]string{1: "8000000000", 2: "160000000"} {
+			set(Path(id, "name"), memory)
+			set(Path(id, "role"), Voter)
+			set(Path(id, MemoryField), memory)
+		}
+		for range used {
+			set("/ctl/large", strings.Repeat("x", 1<<20))
+		}
+		c := st.Config()
+		SetSizes(st, &c)
+		if c.HistoryBytes != want {
+			t.Errorf("with %d MiB of history: the limit is %d, want %d", used, c.HistoryBytes, want)
+		}
+		if got := MemoryWarning(st); !strings.Contains(got, "node 160000000") {
+			t.Errorf("with %d MiB of history: the warning is %q, want the small node named", used, got)
+		}
+	}
+}
+
 // TestIsNew checks which clusters get the newest level without an operator.
 func TestIsNew(t *testing.T) {
 	register := []string{"/ctl/node/1/name=a /ctl/node/1/speaks=2", "/ctl/node/2/name=b /ctl/node/2/speaks=2", "/ctl/node/3/name=c /ctl/node/3/speaks=2"}

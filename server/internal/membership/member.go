@@ -28,7 +28,7 @@ import (
 type Config struct {
 	Name, DataDir, Cluster, Join, Version string
 	Heartbeat, ElectionTimeout, SwapAfter time.Duration
-	// History and Volatile become the settings of the store when this node leads.
+	// History and Volatile are the settings of the store that this node asks for.
 	History  int64
 	Volatile string
 

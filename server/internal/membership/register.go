@@ -42,6 +42,10 @@ func (r *registrar) run(ctx context.Context) {
 		wait := registerEvery
 		if err := r.register(ctx); err != nil {
 			wait = registerRetry
+			if errors.Is(err, store.ErrBadRequest) { // another attempt would fail too
+				r.log.Error("can't write the settings of the cluster", "err", err)
+				wait = registerEvery
+			}
 		}
 		select {
 		case <-ctx.Done():
@@ -81,6 +85,7 @@ func (r *registrar) ownFiles() map[string]string {
 		ctl.Path(r.id.ID, "version"):       r.cfg.Version,
 		ctl.Path(r.id.ID, "incarnation"):   r.id.Incarnation,
 		ctl.Path(r.id.ID, ctl.SpeaksField): strconv.Itoa(NewestLevel),
+		ctl.Path(r.id.ID, flagsField):      r.ownFlags().encode(),
 	}
 	for field, addr := range map[string]string{"web": r.cfg.Addrs.Web, "etcd": r.cfg.Addrs.Etcd} {
 		if _, ok := r.file(ctl.Path(r.id.ID, field)); ok || addr != "" {
@@ -124,8 +129,8 @@ func (r *registrar) raiseNew(ctx context.Context) error {
 	return r.submit(ctx, "node "+r.id.Name, func(st *store.Store) *store.Command { return ctl.RaiseNew(st, len(r.id.Voters()), NewestLevel) })
 }
 
-// configure proposes the store's settings if they have changed. They come from this
-// node's flags and from the files in /ctl/cluster. A new cluster also gets its id.
+// configure proposes the store's settings if they have changed. They come from the
+// flags of all nodes and from the files in /ctl/cluster. A new cluster also gets its id.
 func (r *registrar) configure(ctx context.Context) error {
 	now := r.settings()
 	want := now
@@ -133,13 +138,16 @@ func (r *registrar) configure(ctx context.Context) error {
 		_, _ = rand.Read(want.ClusterID[:]) // never fails
 		want.Epoch = 1
 	}
-	want.History, want.Volatile = r.cfg.History, r.cfg.Volatile
 	r.machine.View(func(st *store.Store) {
+		applyFlags(&want, r.allFlags(st))
 		ctl.SetSizes(st, &want)
 		want.MaxClients = ctl.MaxClients(st)
 	})
 	if want == now {
 		return nil
+	}
+	if now.Epoch > 0 && want.History < now.History {
+		r.log.Warn("shortening the history, as the flags of all nodes ask", "revs", want.History, "was", now.History)
 	}
 	return r.propose(ctx, &store.Command{Kind: store.Configure, Config: &want})
 }

@@ -13,16 +13,22 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/proto/peerpb"
+	"github.com/doozer-store/doozer/server/datadir"
+	"github.com/doozer-store/doozer/store"
 )
 
 // verifyWindow is the number of log indexes for which the verifier keeps hashes.
 // Older hashes are dropped; a difference is then found at a later index.
 const verifyWindow = 64
 
+// announceEvery is the interval at which a node sends the hash of its current state. Nodes
+// without new entries are at the same index, so this covers the last change before a pause.
+const announceEvery = 10 * time.Second
+
 // verifier compares this node's state with the state of its peers. All nodes
 // exchange a hash of their state at the same log indexes. If a majority agrees on a
-// hash that differs from this node's, this node is wrong: it locates the
-// difference, logs it, and stops serving.
+// hash that differs from this node's, this node is wrong: it stops serving
+// for good, and logs where the difference is.
 type verifier struct {
 	*Member
 	// suspects receives comparisons in which this node was outvoted.
@@ -106,34 +112,63 @@ func outvoted(at map[uint64]fingerprint, mine fingerprint, members int) uint64 {
 	return found
 }
 
-// run quarantines the node when it is outvoted. It returns when ctx is done.
+// run announces the node's state until it is outvoted, and then quarantines it. It also
+// returns when ctx is done.
 func (v *verifier) run(ctx context.Context) {
+	ticker := time.NewTicker(announceEvery)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-ticker.C:
+			v.announce()
 		case s := <-v.suspects:
 			v.quarantine(ctx, s)
+			return
 		}
 	}
 }
 
+// announce sends the hash of the current state to the peers.
+func (v *verifier) announce() {
+	index := v.consensus.Applied() // includes entries without commands, unlike the store's
+	var now fingerprint
+	v.machine.View(func(st *store.Store) {
+		index = max(index, st.Index())
+		now = fingerprint{st.Rev(), st.Hash()}
+	})
+	v.OnHash(index, now.rev, now.hash)
+}
+
+// quarantine takes the node out of its cluster. The process keeps running, so that its
+// metrics and errors show the reason.
 func (v *verifier) quarantine(ctx context.Context, s suspect) {
-	if v.machine.Quarantined() != "" {
-		return
-	}
-	// Compare at the higher rev, so that changes that only one of the nodes has are
-	// found too.
-	where := v.locate(ctx, s.peer, max(s.ours.rev, s.theirs.rev))
-	reason := fmt.Sprintf("at log index %d this node is at rev %d with hash %016x, a majority at rev %d with hash %016x", s.index, s.ours.rev, s.ours.hash, s.theirs.rev, s.theirs.hash)
-	if where != "" {
-		reason += "; they differ first at " + where
-	}
+	reason := fmt.Sprintf("at log index %d this node is at rev %d with hash %016x, a majority at rev %d with hash %016x",
+		s.index, s.ours.rev, s.ours.hash, s.theirs.rev, s.theirs.hash)
 	v.machine.SetQuarantine(reason)
-	v.log.Error("QUARANTINED: this node does not serve until its data is replaced", "reason", reason)
-	if err := v.consensus.TransferLeadership(ctx); err != nil {
+	err := v.past.Change(func(f *datadir.Facts) {
+		f.Quarantined = true
+		f.Lost = "the node was quarantined: " + reason + "; start it with an empty directory and --join"
+	})
+	if err != nil {
+		v.log.Error("can't save the quarantine: don't start this node on its data directory again", "err", err)
+	}
+
+	// The node's log may be wrong too, so it must neither lead nor count as a copy.
+	transfer, cancel := context.WithTimeout(ctx, 4*v.cfg.ElectionTimeout)
+	defer cancel()
+	if err := v.consensus.TransferLeadership(transfer); err != nil {
 		v.log.Warn("transfer of leadership failed", "err", err)
 	}
+	_ = v.consensus.Stop() // a failure of consensus is reported when it happens
+
+	// Compare at the higher rev, so that changes that only one of the nodes has are
+	// found too.
+	if where := v.locate(ctx, s.peer, max(s.ours.rev, s.theirs.rev)); where != "" {
+		reason += "; they differ first at " + where
+	}
+	v.log.Error("QUARANTINED: this node does not serve until its data is replaced", "reason", reason)
 }
 
 // locateCalls limits the number of directories that are compared to locate a
