@@ -78,9 +78,9 @@ type Self struct {
 type Header struct {
 	// Node is the id of the node.
 	Node uint64
-	// Rev is the node's applied rev when it replied. Age is the time since it had
-	// last heard from a leader. The result of a Local read is therefore out of date
-	// by at most Age plus the duration of the call.
+	// Rev is the node's applied rev when it replied. The result of a Local read is out of
+	// date by at most Age plus the duration of the call. For other calls, Age is at least
+	// the time since the node last heard from a leader.
 	Rev int64
 	Age time.Duration
 	// Leader is the id of the leader that the node knows, or 0.

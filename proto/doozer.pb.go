@@ -389,7 +389,8 @@ type Header struct {
 	// The node's applied rev. The content of the message is not newer.
 	Rev int64 `protobuf:"varint,4,opt,name=rev,proto3" json:"rev,omitempty"`
 	// Milliseconds since the node last heard from a leader or, on a leader, since a
-	// majority last responded. 0 on a leader that has a majority.
+	// majority last responded. 0 on a leader that has a majority. In the response to a
+	// local read, it is also at least the age that the node's data had at the read.
 	AgeMs uint64 `protobuf:"varint,5,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// Id of the leader, or 0 if the node knows none.
 	Leader uint64 `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`

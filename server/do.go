@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"sync"
 	"time"
 
@@ -45,6 +46,7 @@ type doStream struct {
 	// Owned by the sender.
 	out     outMessage
 	outRoom *quota.Reservation // for out; nil in a cluster without keys
+	dataAge uint64             // of the reads in out; see Server.dataAge
 }
 
 func (s *Server) newDoStream(stream grpc.ServerStream, who access.Caller) *doStream {
@@ -227,6 +229,7 @@ func (d *doStream) done() (bool, *doozerpb.Error) {
 
 // write sends responses and performs the reads in groups.
 func (d *doStream) write(responses []wire.Response, groups []*readGroup) error {
+	d.dataAge = d.s.dataAge(slices.ContainsFunc(groups, func(g *readGroup) bool { return g.needsAge }))
 	now := d.s.clock()
 	for i := range responses {
 		if err := d.add(&responses[i], now); err != nil {
@@ -303,7 +306,7 @@ func (d *doStream) flush() error {
 			small = *o.buf
 		}
 	}
-	head := d.s.appendHeader(make([]byte, 0, 64+len(small)), wire.FieldDoHeader)
+	head := d.s.appendReadHeader(make([]byte, 0, 64+len(small)), wire.FieldDoHeader, d.dataAge)
 	if o.goingAway {
 		head = wire.AppendUint(head, wire.FieldDoGoingAway, 1)
 	}

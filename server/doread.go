@@ -34,6 +34,7 @@ type readGroup struct {
 	d        *doStream
 	reads    []read
 	deadline int64 // the latest deadline of the reads
+	needsAge bool  // one of them is a local read
 }
 
 // add appends r to g. If g is nil, add first creates a group with room for expect

@@ -179,6 +179,7 @@ func (in *intake) read(r *wire.Request) {
 	}
 	if local || x.rev > 0 {
 		in.local = in.local.add(in.d, x, in.expect())
+		in.local.needsAge = in.local.needsAge || local
 	} else {
 		in.global = in.global.add(in.d, x, in.expect())
 	}

@@ -40,6 +40,7 @@ func (s *Server) List(req *doozerpb.ListRequest, stream grpc.ServerStreamingServ
 			}
 			return s.unavailable()
 		}
+		age := s.dataAge(req.Local)
 		for ended := false; !ended; {
 			var p *wire.Page
 			if p, ended, e = s.page(l, alive); e != nil {
@@ -49,7 +50,7 @@ func (s *Server) List(req *doozerpb.ListRequest, stream grpc.ServerStreamingServ
 			// Only the last message may have More set. There it means that more
 			// entries exist beyond the caller's limit.
 			m.More = m.More && ended
-			m.Header = s.header()
+			m.Header = s.readHeader(age)
 			if stream.Send(m) != nil {
 				return nil
 			}
@@ -83,6 +84,7 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 	if e := s.prepare(ctx, 0, req.Local); e != nil {
 		return e
 	}
+	age := s.dataAge(req.Local)
 	c := &changeScan{who: s.gate.Caller(ctx), glob: glob, span: store.Span{From: req.From, To: req.To, Thinned: req.Thinned}}
 	s.machine.ViewFor(c.who, func(v state.View) {
 		c.oldest = v.Oldest()
@@ -108,7 +110,7 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 			continue
 		}
 		sent = c.oldest
-		m := &doozerpb.LogResponse{Header: s.header(), Oldest: c.oldest, Events: make([]*doozerpb.Event, len(events))}
+		m := &doozerpb.LogResponse{Header: s.readHeader(age), Oldest: c.oldest, Events: make([]*doozerpb.Event, len(events))}
 		for i, ev := range events {
 			m.Events[i] = wire.EventOf(ev, !req.NoValues)
 		}

@@ -61,6 +61,9 @@ type Config struct {
 	// DiskFree returns the free bytes on the disk of the data directory, or 0 if
 	// unknown. May be nil.
 	DiskFree func() int64
+	// DataAge returns the maximum age of the state: it has all writes that were
+	// acknowledged earlier. If it is nil, local reads report the age in Consensus.Status.
+	DataAge func() time.Duration
 
 	// Metrics must not be shared between Servers. Nil disables metrics.
 	Metrics     *Metrics

@@ -192,11 +192,33 @@ func (s *Server) header() *doozerpb.Header {
 	}
 }
 
+// dataAge returns the maximum age of a read's result in milliseconds. Call it before the
+// read, because the node may catch up afterwards.
+func (s *Server) dataAge(local bool) uint64 {
+	if !local || s.cfg.DataAge == nil {
+		return 0
+	}
+	return uint64((s.cfg.DataAge() + time.Millisecond - 1).Milliseconds())
+}
+
+// readHeader is like header, for a read with the given dataAge.
+func (s *Server) readHeader(dataAge uint64) *doozerpb.Header {
+	h := s.header()
+	h.AgeMs = max(h.AgeMs, dataAge)
+	return h
+}
+
 // appendHeader appends the encoded header as field num of a message.
 func (s *Server) appendHeader(b []byte, num protowire.Number) []byte {
+	return s.appendReadHeader(b, num, 0)
+}
+
+// appendReadHeader is like appendHeader, for reads with the given dataAge.
+func (s *Server) appendReadHeader(b []byte, num protowire.Number, dataAge uint64) []byte {
 	now := s.clock()
 	st, cluster := s.currentStatus(now), s.machine.Cluster()
-	rev, age := uint64(s.machine.Rev()), uint64(st.headerAge(now).Milliseconds())
+	rev := uint64(s.machine.Rev())
+	age := max(uint64(st.headerAge(now).Milliseconds()), dataAge)
 	n := wire.BytesSize(len(cluster.ID)) + wire.UintSize(cluster.Epoch) + wire.UintSize(s.cfg.Node) +
 		wire.UintSize(rev) + wire.UintSize(age) + wire.UintSize(st.Leader) + wire.BytesSize(len(s.cfg.History))
 	b = wire.AppendLen(b, num, n)

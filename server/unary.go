@@ -60,13 +60,14 @@ func (s *Server) Get(ctx context.Context, req *doozerpb.GetRequest) (*doozerpb.G
 		if e := s.prepare(ctx, req.Rev, req.Local); e != nil {
 			return nil, e
 		}
+		age := s.dataAge(req.Local)
 		var ev *store.Event
 		var err *store.Error
 		s.machine.ViewFor(s.gate.Caller(ctx), func(v state.View) { ev, err = v.Get(req.Path, req.Rev) })
 		if err != nil {
 			return nil, wire.ErrorOf(err)
 		}
-		return &doozerpb.GetResponse{Header: s.header(), File: wire.FileOf(ev, true)}, nil
+		return &doozerpb.GetResponse{Header: s.readHeader(age), File: wire.FileOf(ev, true)}, nil
 	})
 }
 
@@ -76,13 +77,14 @@ func (s *Server) Stat(ctx context.Context, req *doozerpb.StatRequest) (*doozerpb
 		if e := s.prepare(ctx, req.Rev, req.Local); e != nil {
 			return nil, e
 		}
+		age := s.dataAge(req.Local)
 		var info store.Info
 		var err *store.Error
 		s.machine.ViewFor(s.gate.Caller(ctx), func(v state.View) { info, err = v.Stat(req.Path, req.Rev) })
 		if err != nil {
 			return nil, wire.ErrorOf(err)
 		}
-		return &doozerpb.StatResponse{Header: s.header(), File: wire.FileOfInfo(info, nil)}, nil
+		return &doozerpb.StatResponse{Header: s.readHeader(age), File: wire.FileOfInfo(info, nil)}, nil
 	})
 }
 
@@ -92,13 +94,14 @@ func (s *Server) Rev(ctx context.Context, req *doozerpb.RevRequest) (*doozerpb.R
 		if e := s.prepare(ctx, 0, req.Local); e != nil {
 			return nil, e
 		}
+		age := s.dataAge(req.Local)
 		var m *doozerpb.RevResponse
 		var err *store.Error
 		s.machine.ViewFor(s.gate.Caller(ctx), func(v state.View) { m, err = revs(v, req.Limits) })
 		if err != nil {
 			return nil, wire.ErrorOf(err)
 		}
-		m.Header = s.header()
+		m.Header = s.readHeader(age)
 		return m, nil
 	})
 }

@@ -53,6 +53,7 @@ type Node struct {
 	machine   *state.Machine
 	transport *transport.Transport
 	consensus *consensus.Node
+	fresh     *freshness
 	waiting   *waitingRoom
 	server    *server.Server
 	sessions  *webSessions // nil without a web port
@@ -171,11 +172,25 @@ func (n *Node) openState() (err error) {
 		return err
 	}
 	n.disk = newDisk(&n.cfg, n.lock, n.wal, n.db)
-	n.machine, err = state.New(state.Config{DB: state.OnDisk{DB: n.db}, Limits: n.cfg.limits.State, OnHash: n.member.OnHash, OnRule: n.audit.recordRule, OnNodes: n.member.OnFiles})
+	n.machine, err = state.New(state.Config{
+		DB: state.OnDisk{DB: n.db}, Limits: n.cfg.limits.State,
+		OnHash: n.member.OnHash, OnRule: n.audit.recordRule, OnNodes: n.onControlFiles,
+	})
 	if err != nil {
 		return n.diskError(err)
 	}
+	n.machine.View(func(st *store.Store) {
+		if st.Salvaged() {
+			n.cfg.Logger.Warn("dropped a damaged part of the history; all files match their hash", "oldest", st.Oldest())
+		}
+	})
 	return n.member.Claim(n.machine, n.clientLis)
+}
+
+// onControlFiles is called when a file below /ctl/node or /ctl/cluster may have changed.
+func (n *Node) onControlFiles() {
+	n.fail(n.checkLevel())
+	n.member.OnFiles()
 }
 
 // CheckpointSize returns the size of the checkpoint in a data directory in bytes,
@@ -243,10 +258,11 @@ func (n *Node) waitApplied(index uint64) error {
 
 func (n *Node) openServer() (err error) {
 	history := n.id.BootstrapID()
-	n.waiting = newWaitingRoom(n.consensus, n.member.IsSetUp)
+	n.machine.View(func(st *store.Store) { n.fresh = newFreshness(n.consensus, time.Unix(0, st.Time())) })
+	n.waiting = newWaitingRoom(n.fresh, n.member.IsSetUp)
 	n.server, err = server.New(server.Config{
-		Members: n.member,
-		Node:    n.id.ID, Name: n.id.Name, Version: n.cfg.Version, History: history[:], ElectionTimeout: n.cfg.ElectionTimeout,
+		Members: n.member, DataAge: n.fresh.age,
+		Node: n.id.ID, Name: n.id.Name, Version: n.cfg.Version, History: history[:], ElectionTimeout: n.cfg.ElectionTimeout,
 		Machine: n.machine, Consensus: n.waiting, Leaders: n.changed, Limits: n.cfg.limits, Metrics: n.metrics, Log: n.cfg.Logger,
 		NotReady: n.member.NotReady, Trouble: n.member.Trouble, AskLeader: n.member.LeaderProgress, Warning: n.warnings, DiskFree: n.disk.free, Credentials: n.security.clients(), Audit: n.audit.recorder(),
 	})
@@ -274,7 +290,7 @@ func (n *Node) serve() {
 	if n.web != nil {
 		n.group.Go(func() { n.fail(n.web.Serve(n.webLis)) })
 	}
-	for _, run := range []func(context.Context){n.waiting.run, n.watchConsensus, n.watchDisk, n.notifyCaughtUp} {
+	for _, run := range []func(context.Context){n.fresh.run, n.waiting.run, n.watchConsensus, n.watchDisk, n.notifyCaughtUp} {
 		n.group.Go(func() { run(ctx) })
 	}
 	n.logWarnings()

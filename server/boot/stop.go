@@ -176,6 +176,8 @@ func (n *Node) diskError(err error) error {
 	switch {
 	case errors.Is(err, wal.ErrNewerFormat), errors.Is(err, checkpoint.ErrNewerFormat), errors.Is(err, consensus.ErrNewerFormat):
 		remedy = ": use a newer doozerd" + n.otherVersions()
+	case errors.As(err, new(*store.UnprovenError)):
+		remedy = ": while other nodes still run, save their files with 'doozer dump'; otherwise 'doozerd recover' saves all that is here"
 	case errors.As(err, new(*wal.CorruptError)), errors.As(err, new(*checkpoint.CorruptError)), errors.Is(err, store.ErrDamaged):
 		remedy = ": check the disk, then restore the directory as it was when the node last ran"
 	case errors.Is(err, wal.ErrForeign):
