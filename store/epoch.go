@@ -22,6 +22,8 @@ const (
 	// cover the writes after the backup. With a right clock it must not: the revs would
 	// run ahead of the clock, and the next restore of an older backup would lower them.
 	restoreRise = 1_000_000_000
+	// minAge is the lowest age of a backup, in revs. It is less than a second.
+	minAge = 1_000_000
 	// clockJitter is 30 days in milliseconds. If the clock is obviously wrong, a
 	// restore uses a random time up to clockJitter after the log time.
 	clockJitter = 30 * 24 * 3600 * 1000
@@ -68,7 +70,7 @@ func (r *Restore) raise(m *meta) (shift int64) {
 		saved = p
 		rise = max(rise, restoreRise)
 	}
-	shift = max(p.rev-m.rev, rise+p.rev-saved.rev)
+	shift = max(p.rev-m.rev, rise+max(p.rev-saved.rev, minAge))
 	shift = (shift + restoreStep - 1) / restoreStep * restoreStep
 	m.rev, m.oldest = m.rev+shift, m.oldest+shift
 	if m.complete > 0 {
