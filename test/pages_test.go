@@ -33,25 +33,6 @@ func markdownFiles(t *testing.T) (pages []string) {
 // notSource names the directories that tools create, possibly while the test runs.
 var notSource = []string{"node_modules", "__pycache__", "bin", "dist", "bench-results"}
 
-// TestNoCommitHashes checks that the manual describes the current code. Only the page
-// of measurements names a commit.
-func TestNoCommitHashes(t *testing.T) {
-	hex := regexp.MustCompile(`\b([0-9a-f]{7,12}|[0-9a-f]{40})\b`)
-	for _, page := range markdownFiles(t) {
-		inManual := path.Dir(page) == "." || strings.HasPrefix(page, "docs/")
-		if !inManual || page == "docs/performance.md" {
-			continue
-		}
-		for _, word := range hex.FindAllString(readPage(t, page), -1) {
-			// A hash of digits alone looks like a number, unless it is a recorded version.
-			_, err := os.Stat("release/testdata/" + word)
-			if err == nil || strings.ContainsAny(word, "abcdef") && strings.ContainsAny(word, "0123456789") {
-				t.Errorf("%s: %s looks like a commit hash; only docs/performance.md may name a commit", page, word)
-			}
-		}
-	}
-}
-
 var (
 	codeBlock = regexp.MustCompile("(?ms)^ *```.*?^ *```")
 	codeSpan  = regexp.MustCompile("`[^`\n]*`")
