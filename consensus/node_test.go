@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -50,6 +51,7 @@ func TestReadOfOneNodeWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1, nil)
 		c.must(1, "x")
+		c.hosts[1].log.setHook(func([]*raftpb.Entry) error { return errors.New("power cut") })
 		c.stop(1)
 		if s := c.hosts[1].log.state(); s.hs.GetCommit() >= s.last() {
 			t.Fatalf("the commit index is %d of %d, so the test is void", s.hs.GetCommit(), s.last())
