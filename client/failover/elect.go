@@ -27,7 +27,8 @@ type Choice struct {
 // negative if there is no bid.
 //
 // The bid with most of the last master's history wins, if it provably has the
-// group's recent data. Otherwise there is no winner until an operator chooses one.
+// group's recent data. A restarted server wins only if no other may have more.
+// Otherwise there is no winner until an operator chooses one.
 // Ties go to the node in Register.To, then to the oldest version of Redis, then to a
 // master that kept running, then to the higher priority, then to the first name.
 func Elect(v *View, since, sinceBid time.Duration) Choice {
@@ -46,9 +47,7 @@ func Elect(v *View, since, sinceBid time.Duration) Choice {
 	}
 	// A short wait for live agents needs no operator.
 	if c.Winner == nil && (c.Wait == 0 || e.cold) {
-		// The last master's append-only file is the best guess, even without proof.
-		w := cmp.Or(e.best(func(b *Bid) bool { return e.lastLog(b) && b.HeldID == "" }), &e.bids[0])
-		c.Why += fmt.Sprintf("; to continue anyway, run 'doozer redis promote %s --group %s --accept-loss'", w.Node, v.Group)
+		c.Why += "; " + e.advice()
 	}
 	return c
 }
@@ -80,8 +79,9 @@ func newElection(v *View) *election {
 			continue
 		}
 		e.bids = append(e.bids, v.Bids[i])
-		e.cold = e.cold && v.Bids[i].Restarted && !v.Bids[i].Live
+		e.cold = e.cold && fromDisk(&v.Bids[i])
 	}
+	e.shareOrigins()
 	slices.SortFunc(e.bids, func(a, b Bid) int { return e.compare(&a, &b) })
 	return e
 }
@@ -100,21 +100,23 @@ func (e *election) best(ok func(*Bid) bool) *Bid {
 //
 // If the store knows no history of the group, all nodes must bid. If all servers were
 // restarted, the first to start may lack the newest data, so the others get
-// restart_wait_ms. Otherwise, live agents whose Redis is up get bid_ms.
+// restart_wait_ms, unless the last master is back with every write. Otherwise, live
+// agents whose Redis is up get bid_ms.
 func (e *election) await(since, sinceBid time.Duration) Choice {
 	loading := slices.ContainsFunc(e.missing, func(n NodeView) bool { return n.Alive && n.Stat.Loading })
 	live := slices.ContainsFunc(e.missing, func(n NodeView) bool { return n.Alive && n.Stat.Role != RoleDown })
 	why := "waiting for the data of " + names(e.missing)
 	const cold = "all servers were restarted; "
+	patient := e.cold && e.best(e.complete) == nil
 	switch conf := &e.Conf; {
 	case e.Register.ReplID == "" && len(e.Nodes) < conf.Nodes:
 		return Choice{Why: fmt.Sprintf("%d of %d servers are there", len(e.Nodes), conf.Nodes)}
 	case len(e.missing) == 0:
 	case e.Register.ReplID == "":
 		return Choice{Why: why}
-	case !e.cold && live && sinceBid < conf.Bid():
+	case !patient && live && sinceBid < conf.Bid():
 		return Choice{Why: why, Wait: conf.Bid() - sinceBid}
-	case !e.cold:
+	case !patient:
 	case loading:
 		return Choice{Why: cold + why + ", which is being loaded"}
 	case conf.Sync > 0:
@@ -138,15 +140,15 @@ func (e *election) choose() Choice {
 		return e.firstMaster(w)
 	}
 	at := e.position(w)
-	if at < e.floor.Offset {
+	if why := e.doubt(w); why != "" {
 		// A cache starts empty rather than not at all, but never with old keys.
-		if empty := e.best(func(b *Bid) bool { return mayWin(b) && b.Keys == 0 }); empty != nil && e.cold && conf.RestartWaitMs == 0 {
+		empty := e.best(func(b *Bid) bool { return mayWin(b) && b.Keys == 0 })
+		if empty != nil && e.cold && conf.RestartWaitMs == 0 {
 			return Choice{Winner: empty}
 		}
-		return Choice{Why: fmt.Sprintf("no server that may be the master is known to have the last writes of %s (see max_lag_s)", r.Prev)}
+		return Choice{Why: why}
 	}
-	// A server that was promoted by hand has writes that no position shows.
-	if b := e.best(func(b *Bid) bool { return b.ReplID2 == r.ReplID && b.Offset >= b.Second && b.ReplID != w.ReplID }); b != nil {
+	if b := e.best(func(b *Bid) bool { return e.branched(b, w) }); b != nil {
 		return different(w, b)
 	}
 	switch lag, need := r.PrevOffset-at, e.witnessesNeeded(); {
@@ -190,7 +192,8 @@ func (e *election) lastLog(b *Bid) bool {
 	return e.Register.ReplID != "" && b.Node == e.Register.Prev && b.Restarted && b.Log && b.Keys > 0 && !b.Old
 }
 
-// keptAll reports whether the agent also knows that file, which then has all writes.
+// keptAll reports whether the agent also knows that file, which then should have all
+// writes. The bids of the others can refute that; see mayHaveMore.
 func (e *election) keptAll(b *Bid) bool { return e.lastLog(b) && b.HeldID != "" }
 
 // compare orders bids, the best first.

@@ -43,6 +43,9 @@ type Register struct {
 	PrevRunID string `json:"prev_run_id,omitempty"`
 	// PrevOffset is the last known offset of Prev. Zero means unknown.
 	PrevOffset int64 `json:"prev_offset,omitempty"`
+	// Orderly reports that Prev stopped in an orderly way, so that the floor includes
+	// its last write.
+	Orderly bool `json:"orderly,omitempty"`
 	// To is the node that is to take over in a switch. It is kept if an election
 	// follows.
 	To string `json:"to,omitempty"`
@@ -168,6 +171,9 @@ type Held struct {
 	Offset   int64  `json:"offset"`
 	// Empty reports that the master had no keys at this position.
 	Empty bool `json:"empty,omitempty"`
+	// Stopped is the epoch in which the master's agent stopped at this position, or
+	// zero. There are no further writes in that epoch.
+	Stopped int64 `json:"stopped,omitempty"`
 }
 
 // Bid is the contents of the file bid/E/N: the data of a node that is frozen.
@@ -203,6 +209,10 @@ type Bid struct {
 	// Old reports that the node lacks the data of the previous process. It has only
 	// what was in the append-only file before that process received a full copy.
 	Old bool `json:"old,omitempty"`
+	// Intact reports that the append-only file has at least the size that the agent
+	// recorded, and Short that it is smaller. Neither is set without such a record.
+	Intact bool `json:"intact,omitempty"`
+	Short  bool `json:"short,omitempty"`
 	// Leftover reports that the process has no persistence, but started with a file,
 	// such as its last full copy. The data in it is not the group's.
 	Leftover bool `json:"leftover,omitempty"`

@@ -40,6 +40,8 @@ type Own struct {
 	HeldID     string
 	HeldOffset int64
 	Held       bool
+	// Intact and Short have the same meaning as in a Bid.
+	Intact, Short bool
 	// GateOpen reports that the agent's gate is open.
 	GateOpen bool
 	// Ending reports that Redis is shutting down. It accepts no writes, and exits
@@ -47,7 +49,8 @@ type Own struct {
 	Ending bool
 	// Denied is the error with which Redis rejects writes because it can't save
 	// them to disk, or "". A replica has it too: it would reject writes as a
-	// master.
+	// master. It is also set if writes must be rejected because the agent can't
+	// write to its own directory.
 	Denied string
 	// Problem explains why Redis can't become a master or a replica.
 	Problem string
@@ -250,7 +253,7 @@ func (s *Situation) mayOpenGate() bool {
 
 // usable reports whether this node's Redis can take part.
 func (s *Situation) usable() bool {
-	return s.Own.Up && !s.Own.Loading && s.Own.Problem == ""
+	return s.Own.Up && !s.Own.Loading && !s.Own.Ending && s.Own.Problem == ""
 }
 
 // createRegister creates the register once all nodes have registered.
@@ -276,7 +279,7 @@ func (s *Situation) startElection(why string, auto bool) Action {
 	r := &s.View.Register
 	next := Register{
 		State: Electing, ReplID: r.ReplID, StartOffset: r.StartOffset, ReplID2: r.ReplID2,
-		Prev: r.Prev, PrevRunID: r.PrevRunID, PrevOffset: r.PrevOffset,
+		Prev: r.Prev, PrevRunID: r.PrevRunID, PrevOffset: r.PrevOffset, Orderly: r.Orderly,
 		To: r.To, Auto: r.Auto || auto, Began: r.Began, Why: truncateReason(why),
 	}
 	if r.Writable() {
@@ -284,6 +287,7 @@ func (s *Situation) startElection(why string, auto bool) Action {
 		next.PrevOffset = 0
 		if n, ok := s.View.Node(r.Node); ok {
 			next.PrevOffset = n.Stat.Offset
+			next.Orderly = n.Held.Stopped == s.View.Epoch
 		}
 	}
 	return Action{Kind: WriteRegister, Next: next, Live: []string{s.Session}, Why: why, DropCmd: s.View.Cmd != nil && s.View.Cmd.Epoch < s.View.Epoch}
@@ -323,7 +327,7 @@ func (s *Situation) electing() Action {
 		State: Promoting, Node: c.Winner.Node, Addr: n.Addr, Session: c.Winner.Session, RunID: c.Winner.RunID,
 		ReplID: r.ReplID, StartOffset: r.StartOffset, ReplID2: r.ReplID2,
 		Prev: r.Prev, PrevRunID: r.PrevRunID, PrevOffset: r.PrevOffset, AcceptedLoss: c.AcceptedLoss,
-		Election: v.Epoch, Auto: r.Auto, Began: r.Began, Why: r.Why,
+		Election: v.Epoch, Auto: r.Auto, Began: r.Began, Why: r.Why, Orderly: r.Orderly,
 	}}
 }
 
@@ -388,6 +392,9 @@ func (s *Situation) becomeMaster(bid *Bid) Action {
 	}
 	if e := newElection(&s.View); bid != nil && e.keptAll(bid) {
 		h.Kept = Held{ReplID: r.ReplID, Offset: e.floor.Offset}
+		if r.Orderly {
+			h.Kept.Offset = e.position(bid) // only pings follow the floor
+		}
 	}
 	// Other nodes can have the same history only up to the promotion.
 	switch {

@@ -11,6 +11,17 @@ import (
 // case changes that.
 func TestElectRestarted(t *testing.T) {
 	a := func(v *View) *NodeView { return &v.Nodes[0] }
+	lastLog := func(v *View, b *Bid) {
+		v.Register.Prev = b.Node
+		b.ReplID = "x"
+		b.Log = true
+		b.HeldID = "r"
+	}
+	shortLog := func(v *View, b *Bid) {
+		lastLog(v, b)
+		b.HeldID = ""
+		b.Short, b.Old = true, true
+	}
 	for _, tt := range []struct {
 		name   string
 		change func(v *View, b, c *Bid)
@@ -27,7 +38,33 @@ func TestElectRestarted(t *testing.T) {
 		{"a cache with an old file", func(v *View, b, c *Bid) { v.Conf.RestartWaitMs, b.Offset, c.ReplID, c.Keys = 0, 40, "y", 0 }, "c"},
 		{"a cache with only old files", func(v *View, b, c *Bid) { v.Conf.RestartWaitMs, b.Offset, c.Offset = 0, 40, 30 }, "max_lag_s"},
 		{"a file of a server without persistence", func(_ *View, b, _ *Bid) { b.Leftover = true }, "c"},
-		{"unknown data", func(_ *View, b, c *Bid) { b.ReplID, b.Keys = "x", 1000 }, "c"},
+		{"unknown data", func(_ *View, b, c *Bid) { b.ReplID, b.Keys = "x", 1000 }, "promote b"},
+		{"an unknown history with a higher offset", func(_ *View, b, _ *Bid) { b.ReplID = "x" }, "promote b"},
+		{"an unknown history with a lower offset", func(_ *View, _, c *Bid) { c.ReplID = "x" }, "promote SERVER"},
+		{"an unknown history with fewer keys", func(_ *View, b, _ *Bid) { b.ReplID, b.Keys = "x", 9 }, "promote SERVER"},
+		{"an unknown history beside an old file", func(_ *View, b, c *Bid) { b.ReplID, c.Offset = "x", 40 }, "promote b"},
+		{"one agent knows the origin of a history", func(_ *View, b, c *Bid) {
+			b.ReplID, c.ReplID = "x", "x"
+			c.ReplID2, c.Second = "r", 81
+		}, "b"},
+		{"the last master's file has fewer keys", func(v *View, b, c *Bid) {
+			lastLog(v, c)
+			c.Keys = 3
+		}, "c has 3 keys from its append-only file, b has 10 keys at offset 100; to continue anyway, run 'doozer redis promote b"},
+		{"an old file has keys that were deleted", func(v *View, b, c *Bid) {
+			lastLog(v, c)
+			c.Intact = true
+			b.Offset, b.Keys = 40, 1000
+		}, "c"},
+		{"an old file has more keys than an unchecked one", func(v *View, b, c *Bid) {
+			lastLog(v, c)
+			b.Offset, b.Keys = 40, 1000
+		}, "b may have writes that c lacks"},
+		{"a shortened file with fewer keys", func(v *View, b, c *Bid) {
+			shortLog(v, c)
+			c.Keys = 3
+		}, "b"},
+		{"a shortened file with as many keys", func(v *View, b, c *Bid) { shortLog(v, c) }, "shortened append-only file; compare"},
 		{"flushed since the old file", func(_ *View, b, _ *Bid) { b.Keys = 0 }, "b"},
 		{"the last master has an append-only file", func(v *View, b, c *Bid) {
 			v.Register.Prev, c.ReplID, c.Log, c.HeldID, a(v).Held = "c", "x", true, "r", Held{ReplID: "r", Offset: 101}
@@ -35,7 +72,7 @@ func TestElectRestarted(t *testing.T) {
 		{"its append-only file is outdated", func(v *View, b, c *Bid) {
 			v.Register.Prev, c.ReplID, c.Log, c.HeldID, c.Old = "c", "x", true, "r", true
 		}, "b"},
-		{"its agent does not know that file", func(v *View, b, c *Bid) { v.Register.Prev, c.ReplID, c.Log = "c", "x", true }, "b"},
+		{"its agent does not know that file", func(v *View, b, c *Bid) { v.Register.Prev, c.ReplID, c.Log = "c", "x", true }, "promote c"},
 		{"that file is the best guess", func(v *View, b, c *Bid) { v.Register.Prev, c.ReplID, c.Log, b.Offset = "c", "x", true, 40 }, "promote c"},
 		{"the same position with more keys", func(_ *View, _, c *Bid) { c.Offset, c.Keys = 100, 11 }, "c"},
 		{"an append-only file", func(_ *View, _, c *Bid) { c.ReplID, c.Log, c.HeldID, c.HeldOffset = "x", true, "r", 110 }, "c"},

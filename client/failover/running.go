@@ -142,7 +142,9 @@ func (s *Situation) handleShutdown() Action {
 	case to != nil && s.SwitchError == "":
 		return s.switchTo(to.Name, why)
 	}
-	return s.markDown(s.startElection(why, false))
+	a := s.markDown(s.startElection(why, false))
+	a.Next.Orderly = true
+	return a
 }
 
 // handleHang decides for the agent of a master whose Redis does not respond

@@ -272,12 +272,14 @@ func (v *View) Alone(own *Own) bool {
 
 // Knows reports whether the history of a Redis is, or once was, the history of the
 // group.
-func (v *View) Knows(own *Own) bool {
-	r := &v.Register
-	known := func(id string) bool {
-		return id != "" && (id == r.ReplID || id == r.ReplID2 || slices.ContainsFunc(v.History, func(h Hist) bool {
-			return id == h.ReplID || id == h.NewReplID
-		}))
+func (v *View) Knows(own *Own) bool { return v.knows(own.ReplID) || v.knows(own.ReplID2) }
+
+func (v *View) knows(id string) bool {
+	switch id {
+	case "":
+		return false
+	case v.Register.ReplID, v.Register.ReplID2:
+		return true
 	}
-	return known(own.ReplID) || known(own.ReplID2)
+	return slices.ContainsFunc(v.History, func(h Hist) bool { return id == h.ReplID || id == h.NewReplID })
 }

@@ -172,10 +172,13 @@ func newAgent(e *env, id *identity, s *session.Session) *Agent {
 		Store: e.cfg.Store, Follower: e.f, Group: e.cfg.Group, Name: e.cfg.Name, Instance: e.instance,
 		SentinelTLS: e.cfg.SentinelTLS, Logger: e.log, SessionLeft: a.tracker.left,
 		TTL: s.TTL(), Floor: a.floor.raise, IsMaster: func() bool { return a.stats.get().Role == failover.RoleMaster },
+		FloorError: a.floor.unrecorded,
 	})
 	a.gate = &gatekeeper{env: e, state: a.state, valid: func(session string, epoch int64) bool {
 		return (a.tracker.isValid(session) || a.promises.Protects(epoch)) && a.probe.responsive()
 	}}
+	a.floor.progress = a.gate.progress
+	a.probe.onExit = e.redis.disconnect
 	a.setup = setup{env: e, state: a.state, fence: fenceCheck{env: e, state: a.state}, rights: rightsCheck{env: e}}
 	a.registration = registration{env: e, state: a.state, promises: a.promises}
 	a.handover = handover{env: e, state: a.state}
@@ -229,12 +232,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	err := a.loop(ctx)
 	a.promises.Close()
 	a.gate.shut(back, "the agent is stopping")
-	// A master that could not hand over must not be replaced by a server with less.
-	if v := a.f.View(); v.Register.Node == a.cfg.Name && a.state.reread(back, &v) == nil {
-		a.state.catchUp(back, &v)
-		a.state.recordPosition()
-		a.floor.update(back, &v, &a.state.own, true)
-	}
+	a.recordEnd(back)
 	if ctx.Err() != nil {
 		err = nil
 	}
@@ -252,6 +250,23 @@ func (a *Agent) Run(ctx context.Context) error {
 		a.log.Warn("releasing the agent's directory failed", "err", err)
 	}
 	return err
+}
+
+// recordEnd records the state in which the agent leaves its Redis, after the gate is shut. A
+// master that could not hand over must not be replaced by a server with less.
+func (a *Agent) recordEnd(ctx context.Context) {
+	v := a.f.View()
+	if a.setup.prepared == "" || a.state.reread(ctx, &v) != nil {
+		return
+	}
+	a.state.recordOrigin(&v, &a.state.own)
+	if v.Register.Node != a.cfg.Name {
+		return
+	}
+	a.state.catchUp(ctx, &v)
+	a.state.recordPosition(true)
+	a.floor.stopped = v.Epoch
+	a.floor.update(ctx, &v, &a.state.own, true)
 }
 
 // View returns the agent's view of the group. It has the current state of the

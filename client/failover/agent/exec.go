@@ -28,6 +28,9 @@ func (a *Agent) do(ctx context.Context, v *failover.View, act failover.Action) e
 	case failover.CloseGate:
 		a.gate.close(act.Why)
 		a.state.expire()
+		if a.state.own.Dead {
+			return nil
+		}
 		return a.redis.rejectWrites(ctx)
 	case failover.OpenGate:
 		return a.gate.open(ctx, v)
@@ -142,7 +145,9 @@ func (a *Agent) bid(ctx context.Context, v *failover.View) error {
 		Node: a.cfg.Name, Session: id, RunID: o.RunID, ReplID: o.ReplID, Offset: o.Offset, ReplID2: o.ReplID2, Second: o.Second,
 		Priority: a.setup.priority(), Restarted: o.Restarted, Partial: o.Partial, Master: o.Master, Keys: o.Keys,
 		Live: o.Live || o.RunID == v.Register.PrevRunID, Log: o.Log, Old: o.Old, HeldID: o.HeldID, HeldOffset: o.HeldOffset,
+		Intact: o.Intact, Short: o.Short,
 	}
+	a.state.origins.complete(&b)
 	if b.Restarted && !b.Live && !b.Log && b.Keys > 0 {
 		save, err := a.redis.get(ctx, "save")
 		if err != nil {

@@ -13,15 +13,22 @@ import (
 // floor is the position that the next master must have reached (failover.Held). The
 // master's agent raises it and publishes it. During an outage of the store, its
 // requests for promises carry the floor to the other agents. They keep it on disk,
-// and publish it with their next bid. Only the loop uses floor, except for raise.
+// and publish it with their next bid. Only the loop uses floor, except for raise and
+// unrecorded.
 type floor struct {
 	*env
+	// progress is replica.Gate.Progress of the last gate.
+	progress func(replid string) (received, written int64)
+	// stopped is the epoch in which the agent has shut its gate for good, or zero.
+	stopped int64
+
 	next failover.Held // the master's position at the time at
 	at   time.Time
 	kept failover.Held // contents of the file
 
-	mu    sync.Mutex // guards known
+	mu    sync.Mutex // guards the fields below
 	known failover.Held
+	err   error // of the last write of the file
 }
 
 func openFloor(e *env) *floor {
@@ -51,14 +58,14 @@ func (f *floor) update(ctx context.Context, v *failover.View, o *failover.Own, f
 	if r := &v.Register; !r.Writable() || r.RunID != o.RunID || r.ReplID != o.ReplID || !o.Master {
 		return
 	}
-	now := failover.Held{ReplID: o.ReplID, Offset: o.Offset, Empty: o.Keys == 0}
+	now := f.withoutPings(failover.Held{ReplID: o.ReplID, Offset: o.Offset, Empty: o.Keys == 0})
 	switch age := time.Duration(v.Conf.MaxLagS) * time.Second / 3; {
 	case final:
 		f.raise(now)
 	case f.next.ReplID != now.ReplID:
 		f.next, f.at = now, time.Now()
 	case age > 0 && time.Since(f.at) >= age:
-		f.raise(f.next)
+		f.raise(f.withoutPings(f.next))
 		f.next, f.at = now, time.Now()
 	}
 	if n, _ := v.Node(f.cfg.Name); v.Fresh && f.held(v) != n.Held {
@@ -66,6 +73,15 @@ func (f *floor) update(ctx context.Context, v *failover.View, o *failover.Own, f
 			f.log.Warn("publishing the position of the master failed", "err", err)
 		}
 	}
+}
+
+// withoutPings moves a position back to the last write before it, if the gate has seen
+// where that is. A server that lacks only pings has lost nothing.
+func (f *floor) withoutPings(h failover.Held) failover.Held {
+	if received, written := f.progress(h.ReplID); received >= h.Offset {
+		h.Offset = min(h.Offset, written)
+	}
+	return h
 }
 
 // held returns what the node's file has to contain.
@@ -76,6 +92,7 @@ func (f *floor) held(v *failover.View) failover.Held {
 		return n.Held
 	}
 	h.Instance = f.instance
+	h.Stopped = f.stopped
 	return h
 }
 
@@ -94,10 +111,25 @@ func (f *floor) publish(ctx context.Context, v *failover.View) error {
 
 // keep writes the floor to disk while the store is not available.
 func (f *floor) keep(v *failover.View) {
-	if h := f.raise(failover.Held{}); !v.Fresh && h != f.kept {
-		f.kept = h
-		if err := writeJSON(f.file(), h); err != nil {
-			f.log.Warn("recording the position of the master failed", "err", err)
-		}
+	h := f.raise(failover.Held{})
+	failing := f.unrecorded() != nil
+	if !failing && (v.Fresh || h == f.kept) {
+		return
 	}
+	err := writeJSON(f.file(), h)
+	if err == nil {
+		f.kept = h
+	} else if !failing {
+		f.log.Warn("recording the position of the master failed", "err", err)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.err = err
+}
+
+// unrecorded returns the error of the last attempt to write the floor to disk.
+func (f *floor) unrecorded() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.err
 }

@@ -21,12 +21,21 @@ type gatekeeper struct {
 	valid func(session string, epoch int64) bool
 
 	gate  *replica.Gate // nil if there is no gate
+	last  *replica.Gate // the last gate that was opened, or nil
 	ready *readyGate    // attached ahead of time, or nil
 	// prepared is the epoch of the switch for which ready was prepared.
 	prepared int64
 }
 
 func (k *gatekeeper) isOpen() bool { return k.gate != nil && k.gate.IsOpen() }
+
+// progress returns the progress of the last gate, or zeros if there was none.
+func (k *gatekeeper) progress(replid string) (received, written int64) {
+	if k.last == nil {
+		return 0, 0
+	}
+	return k.last.Progress(replid)
+}
 
 // close closes the gate. Redis then rejects writes as soon as it notices the
 // closed connections.
@@ -86,6 +95,7 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 		return err
 	}
 	k.gate = g
+	k.last = g
 	k.wg.Go(func() {
 		<-g.Ended()
 		k.wake()

@@ -34,11 +34,11 @@ func (a *Agent) handOver(ctx context.Context, v *failover.View, act failover.Act
 		s := a.situation(*v)
 		err = a.write(ctx, v, s.HandedOver(own))
 		a.handover.resume(ctx, true)
-		// If Redis exits now, its next process needs no rescue copy.
-		if m, o := a.state.positions, &a.state.own; o.Log && !m.last.Old {
-			err = errors.Join(err, m.write(position{RunID: o.RunID, Replica: true, ReplID: own.ReplID, Offset: own.Second - 1}))
+		if err != nil {
+			a.state.recordOrigin(v, &own)
+			return err
 		}
-		return err
+		return a.state.positions.handedOver(&a.state.own, &own)
 	}
 	if paused {
 		a.handover.resume(ctx, false)

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -179,7 +180,8 @@ func (a *Agent) situation(v failover.View) failover.Situation {
 			break
 		}
 	}
-	s.Own.GateOpen, s.Own.Denied = a.gate.isOpen(), a.probe.get().denied
+	s.Own.GateOpen = a.gate.isOpen()
+	s.Own.Denied = cmp.Or(a.probe.get().denied, a.state.denied())
 	return s
 }
 
@@ -218,7 +220,10 @@ func (a *Agent) observe(ctx context.Context, v *failover.View) {
 	}
 	a.state.catchUp(ctx, v)
 	own.GateOpen = a.gate.isOpen()
-	a.state.recordPosition()
+	a.state.recordPosition(own.Ending)
+	if !v.Fresh {
+		a.state.recordOrigin(v, own)
+	}
 	// While the gate can't be open, the master's data is final.
 	id, _ := a.tracker.current()
 	a.floor.update(ctx, v, own, own.Ending || id != v.Register.Session)

@@ -26,7 +26,9 @@ type probe struct {
 	conf func() failover.Conf
 	// onChange is called after each change of the state.
 	onChange func()
-	log      *slog.Logger
+	// onExit is called when the process has exited.
+	onExit func()
+	log    *slog.Logger
 
 	mu    sync.Mutex // guards the fields below
 	state probeState
@@ -49,7 +51,7 @@ type probeState struct {
 }
 
 func newProbe(t replica.Target, conf func() failover.Conf, news func(), log *slog.Logger) *probe {
-	return &probe{target: t, conf: conf, onChange: news, log: log}
+	return &probe{target: t, conf: conf, onChange: news, onExit: func() {}, log: log}
 }
 
 func (p *probe) hang() time.Duration { return p.conf().Hang() }
@@ -124,11 +126,10 @@ func (p *probe) once(ctx context.Context) error {
 		return err
 	}
 	in := parseInfo(text)
-	list, _ := c.Do(dial, "CONFIG", "GET", "dir") // without the right to do so, the directory is unknown
-	_, dir, _ := strings.Cut(list, "\n")
+	proc := p.identify(dial, c, in)
 	now := time.Now()
 	p.change(func(s *probeState) {
-		*s = probeState{up: true, answered: now, denied: s.denied, runID: in["run_id"], proc: process.Find(c.RemoteAddr(), dir, in)}
+		*s = probeState{up: true, answered: now, denied: s.denied, runID: in["run_id"], proc: proc}
 	})
 	c.SetDeadline(time.Time{})
 	replies := make(chan error)
@@ -147,8 +148,32 @@ func (p *probe) once(ctx context.Context) error {
 			}
 		}
 	}()
-	p.ping(ctx, c, replies)
+	// A child that saves the data keeps all connections open after Redis has exited.
+	watch, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		if proc.Wait(watch) {
+			stop()
+		}
+	})
+	p.ping(watch, c, replies)
+	stop()
+	wg.Wait()
+	if proc.Pid != 0 && proc.Gone() {
+		p.onExit()
+	}
 	return nil
+}
+
+// identify returns the process that has sent in on c. The search takes milliseconds, and
+// each switch disconnects the probe, so it is not repeated for the same process.
+func (p *probe) identify(ctx context.Context, c *replica.Conn, in info) process.Process {
+	if s := p.get(); s.runID == in["run_id"] && s.proc.Pid != 0 {
+		return s.proc
+	}
+	list, _ := c.Do(ctx, "CONFIG", "GET", "dir") // without the right to do so, the directory is unknown
+	_, dir, _ := strings.Cut(list, "\n")
+	return process.Find(c.RemoteAddr(), dir, in)
 }
 
 // ping sends pings until the connection closes.

@@ -115,7 +115,7 @@ func lacksSync(ctx context.Context, t replica.Target) bool {
 // rejects it here, because the reply to PING is still pending. So the check starts
 // no copy.
 func (s *server) deniesSync(ctx context.Context) bool {
-	_, err := s.cl.Pipelined(ctx, func(p redis.Pipeliner) error {
+	_, err := s.cl.Load().Pipelined(ctx, func(p redis.Pipeliner) error {
 		p.Ping(ctx)
 		p.Do(ctx, "SYNC")
 		return nil

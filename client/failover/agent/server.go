@@ -6,6 +6,7 @@ import (
 	"net"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -25,10 +26,16 @@ const (
 // server is a client of a Redis. It is safe for concurrent use.
 type server struct {
 	target replica.Target
-	cl     *redis.Client
+	cl     atomic.Pointer[redis.Client]
 }
 
 func newServer(t replica.Target) *server {
+	s := &server{target: t}
+	s.cl.Store(newClient(t))
+	return s
+}
+
+func newClient(t replica.Target) *redis.Client {
 	o := &redis.Options{
 		Addr: t.Addr, CredentialsProvider: t.Credentials,
 		// The RESP2 handshake is at most one AUTH. Every command here may be
@@ -38,10 +45,19 @@ func newServer(t replica.Target) *server {
 		DialTimeout: callLimit, ReadTimeout: callLimit, WriteTimeout: callLimit, ContextTimeoutEnabled: true,
 		Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) { return t.Dial(ctx) },
 	}
-	return &server{target: t, cl: redis.NewClient(o)}
+	return redis.NewClient(o)
 }
 
-func (s *server) close() { s.cl.Close() }
+func (s *server) close() { s.cl.Load().Close() }
+
+// disconnect closes all connections, which ends the calls in progress. Later calls connect
+// again.
+func (s *server) disconnect() {
+	if r := s.target.Reserve; r != nil {
+		r.Drop()
+	}
+	s.cl.Swap(newClient(s.target)).Close()
+}
 
 // at returns a client of another Redis of the group.
 func (s *server) at(addr string) *server {
@@ -54,7 +70,7 @@ func (s *server) at(addr string) *server {
 func (s *server) do(ctx context.Context, args ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	return s.cl.Do(ctx, args...).Err()
+	return s.cl.Load().Do(ctx, args...).Err()
 }
 
 // set changes settings until Redis restarts.
@@ -71,7 +87,7 @@ func (s *server) rejectWrites(ctx context.Context) error {
 func (s *server) get(ctx context.Context, name string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	m, err := s.cl.ConfigGet(ctx, name).Result()
+	m, err := s.cl.Load().ConfigGet(ctx, name).Result()
 	return m[name], err
 }
 
@@ -91,7 +107,7 @@ type command []any
 func (s *server) then(ctx context.Context, commands ...command) (info, error) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	p := s.cl.Pipeline()
+	p := s.cl.Load().Pipeline()
 	var last *redis.Cmd
 	for _, c := range commands {
 		last = p.Do(ctx, c...)
@@ -149,7 +165,7 @@ type info map[string]string
 func (s *server) info(ctx context.Context, sections ...string) (info, error) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	text, err := s.cl.Info(ctx, sections...).Result()
+	text, err := s.cl.Load().Info(ctx, sections...).Result()
 	if err != nil {
 		return nil, err
 	}

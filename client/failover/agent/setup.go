@@ -155,7 +155,7 @@ func (s *setup) setAnnounceAddress(ctx context.Context) error {
 // readSettings reads the settings that Sentinel would follow. They can change at any
 // time. After an error, the last ones stay.
 func (s *setup) readSettings(ctx context.Context) {
-	if m, err := s.redis.cl.ConfigGet(ctx, "replica-*").Result(); err == nil {
+	if m, err := s.redis.cl.Load().ConfigGet(ctx, "replica-*").Result(); err == nil {
 		s.settings = m
 	}
 }
@@ -298,7 +298,7 @@ func (e *env) otherGroup(v *failover.View, text string) string {
 // sees the mark of the other, and restores it.
 func (e *env) claim(ctx context.Context, v *failover.View) error {
 	var old *redis.MapStringStringCmd
-	_, err := e.redis.cl.Pipelined(ctx, func(p redis.Pipeliner) error {
+	_, err := e.redis.cl.Load().Pipelined(ctx, func(p redis.Pipeliner) error {
 		old = p.ConfigGet(ctx, markSetting)
 		p.ConfigSet(ctx, markSetting, e.mark().String())
 		return nil

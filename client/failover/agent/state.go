@@ -1,8 +1,9 @@
 package agent
 
 import (
+	"cmp"
 	"context"
-	"log/slog"
+	"fmt"
 	"os"
 	"path/filepath"
 	"time"
@@ -24,10 +25,18 @@ type state struct {
 	need      int64
 	copied    fullCopy
 	positions *positionFile
+	origins   *originFile
+	// unrecorded is the error of the last attempt to record the position.
+	unrecorded error
 }
 
 func newState(e *env) *state {
-	return &state{env: e, copied: fullCopy{file: filepath.Join(e.cfg.Dir, "copy"), log: e.log}, positions: openPositionFile(e.cfg.Dir)}
+	return &state{
+		env:       e,
+		copied:    fullCopy{file: filepath.Join(e.cfg.Dir, "copy")},
+		positions: openPositionFile(e.cfg.Dir),
+		origins:   openOriginFile(e.cfg.Dir),
+	}
 }
 
 // expire makes the loop read the state again.
@@ -54,10 +63,14 @@ func (s *state) reread(ctx context.Context, v *failover.View) error {
 	last := s.info
 	s.own, s.info, s.readAt = in.own(), in, time.Now()
 	s.own.Problem = s.problem
+	if last == nil {
+		n, _ := v.Node(s.cfg.Name)
+		s.copied.recall(&n.Stat, in)
+	}
 	s.own.Partial = s.copied.incomplete(in, last)
 	s.own.Restarted = s.synced != s.own.RunID
 	s.own.Live = !s.own.Partial && in.received() > 0
-	s.positions.addHeld(&s.own)
+	s.positions.addHeld(&s.own, in.int("aof_current_size"))
 	return nil
 }
 
@@ -96,12 +109,39 @@ func (s *state) catchUp(ctx context.Context, v *failover.View) {
 	s.setSynced(s.own.RunID)
 }
 
-// recordPosition records on disk how far Redis is in the history of its group.
-func (s *state) recordPosition() {
-	rewriting := s.info["aof_rewrite_in_progress"] == "1" || s.info["aof_rewrite_scheduled"] == "1"
-	if err := s.positions.update(&s.own, rewriting, s.info.received()); err != nil {
+// recordPosition records on disk how far Redis is in the history of its group. final
+// reports that Redis accepts no more writes.
+func (s *state) recordPosition(final bool) {
+	s.positions.size.observe(s.info, final, time.Now())
+	err := s.positions.update(&s.own, s.info.rewriting(), s.info.received())
+	if err != nil && s.unrecorded == nil {
 		s.log.Warn("recording the position of Redis failed", "err", err)
 	}
+	s.unrecorded = err
+}
+
+// recordOrigin records where the history of o began, if the store may not know it.
+func (s *state) recordOrigin(v *failover.View, o *failover.Own) {
+	if err := s.origins.update(&v.Register, o); err != nil {
+		s.log.Warn("recording the new replication ID failed", "err", err)
+	}
+}
+
+// denied explains why Redis must reject writes, or returns "". If it accepted them, its
+// outdated append-only file could win the election after a power cut.
+func (s *state) denied() string {
+	if s.unrecorded == nil || !s.positions.misleading(&s.own) {
+		return ""
+	}
+	return "its agent can't record that the append-only file is outdated"
+}
+
+// warning describes a failure to write to the agent's directory, or returns "".
+func (s *state) warning() string {
+	if err := cmp.Or(s.unrecorded, s.copied.unrecorded); err != nil {
+		return "its agent can't write to --dir: " + err.Error()
+	}
+	return ""
 }
 
 // fullCopy finds out whether a full copy of the master's data is incomplete. Redis
@@ -109,34 +149,44 @@ func (s *state) recordPosition() {
 // complete. Only the loop uses it.
 type fullCopy struct {
 	file string
-	log  *slog.Logger
 	// from is the position of Redis at the start of a copy that may be incomplete,
 	// or "". It is also in file, since the agent may be restarted.
 	from string
+	// unrecorded is the error that keeps from out of the file.
+	unrecorded error
+}
+
+// recall restores from after a restart of the agent. If the previous agent could not write
+// the file, the state that it published shows the copy.
+func (c *fullCopy) recall(published *failover.Stat, in info) {
+	if c.from != "" {
+		return
+	}
+	text, _ := os.ReadFile(c.file) // without a copy, there is no file
+	c.from = string(text)
+	at := fmt.Sprintf("%s %s:%d", published.RunID, published.ReplID, published.Offset)
+	if published.Role == failover.RoleReplica && !published.Whole && at == in.position() {
+		c.from = at
+	}
 }
 
 // incomplete is called with each INFO. last is the previous INFO of the same
 // process, or nil.
 func (c *fullCopy) incomplete(in, last info) bool {
 	o, at := in.own(), in.position()
-	if last == nil && c.from == "" {
-		text, _ := os.ReadFile(c.file) // the agent may have been restarted
-		c.from = string(text)
-	}
+	before := c.from
 	// A copy can also fail between two checks. If it were complete, Redis would have
 	// a new position.
 	failed := o.Link == "down" && last != nil && at == last.position() && in.received() > last.received()
 	switch {
 	case o.Link == "sync" || failed:
-		if c.from == at {
-			break
-		}
-		if err := writeFile(c.file, []byte(at)); err != nil {
-			c.log.Warn("can't record that a copy is incomplete", "err", err)
-		}
 		c.from = at
 	case o.Link == "up", o.Master, at != c.from:
 		c.from = ""
+		c.unrecorded = nil
+	}
+	if c.from != "" && (c.from != before || c.unrecorded != nil) {
+		c.unrecorded = writeFile(c.file, []byte(c.from))
 	}
 	return c.from != ""
 }
@@ -166,86 +216,4 @@ func (in info) version() string {
 		return "Valkey " + v
 	}
 	return "Redis " + in["redis_version"]
-}
-
-// positionFile records on disk how far a Redis with an append-only file is in the
-// history of its group. Redis does not store that itself, so after a power cut it
-// would be unknown which server has the newest file. The file may lack the last second
-// before the position, since Redis syncs it once a second. Only the loop uses it.
-type positionFile struct {
-	path string
-	last position  // contents of the file
-	at   time.Time // when it was written
-
-	// received is the number of bytes that the process runID had received from masters
-	// when it was last checked outside a full copy.
-	runID    string
-	received int64
-	copied   bool // Redis is rewriting its file, perhaps because of a full copy
-}
-
-// position is a position in a replication history.
-type position struct {
-	RunID   string `json:"run_id"`
-	Replica bool   `json:"replica"`
-	ReplID  string `json:"replid"`
-	Offset  int64  `json:"offset"`
-	// Old reports that the append-only file may lack newer data, because the process
-	// received a full copy after it was at this position, or had no such file. The
-	// new data is not in the file until Redis has rewritten it.
-	Old bool `json:"old,omitempty"`
-}
-
-func openPositionFile(dir string) *positionFile {
-	path := filepath.Join(dir, "redis.json")
-	return &positionFile{path: path, last: readJSON[position](path)}
-}
-
-// addHeld sets the fields of a restarted Redis that describe the data of its
-// previous process.
-func (m *positionFile) addHeld(o *failover.Own) {
-	if o.Restarted && o.Log && o.Keys > 0 && m.last.RunID != o.RunID {
-		o.HeldID, o.HeldOffset, o.Held, o.Old = m.last.ReplID, m.last.Offset, m.last.Replica, m.last.Old
-	}
-}
-
-// update records the position of Redis if it has all of its master's data.
-// rewriting reports that Redis is rewriting its append-only file. received is the
-// number of bytes that it has received from masters.
-func (m *positionFile) update(o *failover.Own, rewriting bool, received int64) error {
-	if m.runID != o.RunID {
-		m.runID, m.received = o.RunID, 0
-	}
-	// The agent may miss a full copy, but it sees that data has arrived.
-	m.copied = rewriting && (m.copied || m.last.Old || received != m.received)
-	if !o.Loading && o.Link != "sync" {
-		m.received = received
-	}
-	p := position{RunID: o.RunID, Replica: !o.Master, ReplID: o.ReplID, Offset: o.Offset}
-	switch {
-	case o.Restarted || o.Loading || !o.Master && o.Link != "up":
-		return nil
-	case !o.Log && m.last.ReplID == "":
-		return nil
-	case !o.Log:
-		p = position{Old: true} // an append-only file from before becomes outdated
-	case m.copied:
-		p = m.last
-		p.RunID, p.Old = o.RunID, true
-	case m.last.Old, m.last.ReplID == "", p.Replica && p.ReplID != m.last.ReplID:
-	case time.Since(m.at) < memoryEvery, o.Master && !o.GateOpen: // clients wait for the gate
-		return nil
-	}
-	return m.write(p)
-}
-
-func (m *positionFile) write(p position) error {
-	if p == m.last {
-		return nil
-	}
-	err := writeJSON(m.path, p)
-	if err == nil {
-		m.last, m.at = p, time.Now()
-	}
-	return err
 }

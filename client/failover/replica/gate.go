@@ -16,14 +16,15 @@ import (
 // Gate is a set of connections to one Redis that count as its replicas while valid
 // returns true. It is safe for concurrent use.
 type Gate struct {
-	conns []*Conn
-	valid func() bool
-	stop  chan struct{}
-	ended chan struct{}
-	asked wait.Signal
-	once  sync.Once
-	wg    sync.WaitGroup
-	cause error // written before ended is closed
+	conns  []*Conn
+	valid  func() bool
+	stop   chan struct{}
+	ended  chan struct{}
+	asked  wait.Signal
+	once   sync.Once
+	wg     sync.WaitGroup
+	cause  error    // written before ended is closed
+	stream progress // of the first connection
 }
 
 // Prepare opens n connections to Redis for a gate. They are ordinary clients until
@@ -53,7 +54,10 @@ func Prepare(ctx context.Context, t Target, n int) (*Gate, error) {
 // fails, it closes the gate.
 func (g *Gate) Attach(ctx context.Context, replid string, offset int64) error {
 	err := g.each(func(i int) error {
-		_, err := g.conns[i].attach(ctx, replid, offset)
+		full, err := g.conns[i].attach(ctx, replid, offset)
+		if i == 0 && !full {
+			g.stream.start(replid, offset)
+		}
 		return err
 	})
 	if err != nil {
@@ -97,7 +101,7 @@ func (g *Gate) Open(valid func() bool) error {
 	}
 	for i, c := range g.conns {
 		if i == 0 {
-			g.wg.Go(func() { g.end(c.drain(g.noticeAck)) })
+			g.wg.Go(func() { g.end(c.drain(g.receive)) })
 			continue
 		}
 		g.wg.Go(func() { g.end(c.Drain()) })
@@ -138,8 +142,9 @@ func (g *Gate) ack() {
 // getAck is the command with which Redis asks its replicas for an acknowledgement.
 const getAck = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n"
 
-// noticeAck is called with each received part of the stream.
-func (g *Gate) noticeAck(part []byte) {
+// receive is called with each received part of the stream.
+func (g *Gate) receive(part []byte) {
+	g.stream.add(part)
 	if !bytes.HasSuffix(part, []byte(getAck)) {
 		return
 	}

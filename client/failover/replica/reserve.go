@@ -44,6 +44,11 @@ func (r *Reserve) Run(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+	r.Drop()
+}
+
+// Drop closes the connections that are in the reserve now.
+func (r *Reserve) Drop() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, c := range r.conns {

@@ -131,6 +131,32 @@ func (p Process) Gone() bool {
 	return len(f) < 20 || f[19] != p.start || f[0] == "Z" || f[0] == "X"
 }
 
+// Wait waits until the process exits. It returns false if ctx is done first, or if the
+// process can't be watched.
+func (p Process) Wait(ctx context.Context) (exited bool) {
+	if p.Pid == 0 {
+		return false
+	}
+	fd, err := unix.PidfdOpen(p.Pid, 0)
+	if err != nil {
+		return errors.Is(err, unix.ESRCH)
+	}
+	// Go's poller takes only descriptors that don't block.
+	if err := unix.SetNonblock(fd, true); err != nil {
+		unix.Close(fd)
+		return false
+	}
+	f := os.NewFile(uintptr(fd), "pidfd")
+	defer f.Close()
+	stop := context.AfterFunc(ctx, func() { f.Close() })
+	defer stop()
+	raw, err := f.SyscallConn()
+	if err != nil {
+		return false
+	}
+	return raw.Read(func(uintptr) bool { return p.Gone() }) == nil
+}
+
 // ErrUnknown means that the process was not found on this host.
 var ErrUnknown = errors.New("its process is not known to be on this host")
 

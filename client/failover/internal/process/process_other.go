@@ -24,3 +24,5 @@ func (p Process) Saving() int64 { return 0 }
 func (p Process) CPU() time.Duration { return 0 }
 
 func (p Process) Kill(context.Context) (sent bool, err error) { return false, ErrUnknown }
+
+func (p Process) Wait(context.Context) (exited bool) { return false }

@@ -157,6 +157,8 @@ func (p *Peer) promise(m *message, proven bool) string {
 		return "the request is for longer than ttl_ms"
 	case p.cfg.IsMaster():
 		return "its Redis is a master too"
+	case p.cfg.FloorError != nil && p.cfg.FloorError() != nil:
+		return "its agent can't write to --dir"
 	}
 	p.given.lastEpoch, p.given.lastSeq = m.Epoch, m.Seq
 	p.given.hold(time.Duration(m.ForMs) * time.Millisecond)

@@ -55,6 +55,9 @@ type Config struct {
 	IsMaster func() bool
 	// Floor raises the floor that the agent knows to h, and returns the result.
 	Floor func(h failover.Held) failover.Held
+	// FloorError returns the error that keeps the floor off the agent's disk. The
+	// master then gets no promise. It may be nil.
+	FloorError func() error
 }
 
 // Peer gives and requests the promises of one agent. It is safe for concurrent use.
