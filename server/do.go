@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -32,6 +33,8 @@ type doStream struct {
 	// wake has a token when the sender has work. room has a token when the receiver
 	// may call admit again.
 	wake, room chan struct{}
+	// receiptDue reports that the sender must send a receipt.
+	receiptDue atomic.Bool
 
 	mu        sync.Mutex
 	responses []wire.Response // ready to send
@@ -68,6 +71,7 @@ func (s *Server) Do(stream grpc.BidiStreamingServer[doozerpb.DoRequest, doozerpb
 		d := s.newDoStream(stream, s.gate.Caller(ctx))
 		s.wg.Go(d.receive) // exits when this handler returns, or earlier
 		defer d.close()
+		defer d.sendReceipts()()
 		defer context.AfterFunc(ctx, d.signal)()
 		defer context.AfterFunc(s.serving, d.signal)()
 		return d.send()
@@ -227,9 +231,14 @@ func (d *doStream) done() (bool, *doozerpb.Error) {
 	return d.receiveDone && d.requests == 0, d.err
 }
 
-// write sends responses and performs the reads in groups.
+// write sends a due receipt and responses, and performs the reads in groups.
 func (d *doStream) write(responses []wire.Response, groups []*readGroup) error {
 	d.dataAge = d.s.dataAge(slices.ContainsFunc(groups, func(g *readGroup) bool { return g.needsAge }))
+	if d.receiptDue.Swap(false) {
+		if err := d.flush(); err != nil {
+			return err
+		}
+	}
 	now := d.s.clock()
 	for i := range responses {
 		if err := d.add(&responses[i], now); err != nil {

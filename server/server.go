@@ -172,6 +172,10 @@ func newServer(cfg Config, now func() time.Time) *Server {
 // further call gets a new goroutine, so this is not a limit.
 const streamWorkers = 256
 
+// readBuffer is the size in bytes of the buffer that each connection keeps, also while it
+// is idle. Larger reads bypass it.
+const readBuffer = 4 << 10
+
 // options returns grpc's options. Most of them bound what a client can do. Dynamic
 // windows, larger read and write buffers, and a yield before each send made no
 // measurable difference in BenchmarkDoSet and BenchmarkDoGet. So the windows are
@@ -185,6 +189,7 @@ func (s *Server) options(c Credentials) []grpc.ServerOption {
 		grpc.StreamInterceptor(s.gate.Stream),
 		grpc.InTapHandle(s.gate.Tap),
 		grpc.NumStreamWorkers(streamWorkers),
+		grpc.ReadBufferSize(readBuffer),
 		grpc.MaxConcurrentStreams(l.ConnStreams),
 		grpc.MaxRecvMsgSize(l.MaxMessage),
 		grpc.MaxHeaderListSize(maxHeader),

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
@@ -92,6 +93,24 @@ type handshaker struct {
 
 // ServerHandshake implements credentials.TransportCredentials.
 func (g handshaker) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if g.guest != nil {
+		return g.admitConn(raw)
+	}
+	measured := transfer.NewConn(raw)
+	conn, info, err := g.admitConn(measured)
+	if err != nil {
+		return nil, nil, err
+	}
+	own, ok := info.(connInfo)
+	if !ok {
+		own.AuthInfo = info
+	}
+	own.measured = measured
+	return conn, own, nil
+}
+
+// admitConn performs the handshake. In a cluster with keys, it counts the connection.
+func (g handshaker) admitConn(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	if g.cfg.Identify == nil {
 		return g.handshake(raw)
 	}
@@ -119,7 +138,7 @@ func (g handshaker) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 		counted.unfinished.countAgainst(h)
 	}
 	counted.left.Store(maxUnknownBytes)
-	return counted, connInfo{info, counted}, nil
+	return counted, connInfo{AuthInfo: info, conn: counted}, nil
 }
 
 // Clone implements credentials.TransportCredentials.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/wire"
@@ -97,11 +98,16 @@ func (s checkedStream) RecvMsg(m any) error {
 	return err
 }
 
-// connInfo is the AuthInfo of a countedConn.
+// connInfo is the AuthInfo of a connection that is counted or measured.
 type connInfo struct {
 	credentials.AuthInfo
-	conn *countedConn
+	conn     *countedConn   // nil in a cluster without keys
+	measured *transfer.Conn // nil except at the client port
 }
+
+// OnUpload calls fn whenever an upload to the client port has made progress, until stop
+// is called.
+func (i connInfo) OnUpload(fn func()) (stop func()) { return i.measured.OnProgress(fn) }
 
 // connOf returns the connection of an RPC, or nil if it has no limits.
 func connOf(ctx context.Context) *countedConn {

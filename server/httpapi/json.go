@@ -11,6 +11,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -151,8 +152,9 @@ func (a *array) flush() error {
 
 func (a *array) send() error {
 	a.started = true
-	_, err := a.buf.WriteTo(a.body)
-	return err
+	defer a.buf.Reset()
+	control := http.NewResponseController(a.w)
+	return transfer.Write(a.body, a.buf.Bytes(), control.SetWriteDeadline, responseStall)
 }
 
 // end writes the text after the last element and sends the rest. If err is not nil,

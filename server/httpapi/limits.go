@@ -39,8 +39,12 @@ const (
 	progressEvery = 15 * time.Second
 	// maxProgress is the longest interval that a client can request.
 	maxProgress = time.Hour
-	// eventTimeout is the maximum time for sending an event. After that, the watch
-	// is closed. The client can resume it at the same position.
+	// A request fails if its body makes no progress for bodyStall, or its response for
+	// responseStall. Package web sets the first deadlines.
+	bodyStall     = 30 * time.Second
+	responseStall = 5 * time.Minute
+	// eventTimeout closes a watch whose client makes no progress in reading an event.
+	// The client can resume it at the same position.
 	eventTimeout = time.Minute
 	// maxKept is the size of the largest buffer that a watch keeps for its next event,
 	// in bytes. Thousands of watches must not keep the buffer of a large snapshot.

@@ -12,7 +12,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -147,7 +149,7 @@ func (h *Handler) body(w http.ResponseWriter, r *request, limit int64) (body []b
 		return nil, nil, err
 	}
 	counted := &countedBody{Reader: http.MaxBytesReader(w, r.Body, limit), in: &h.bodies, identity: self.GetIdentity()}
-	body, err = io.ReadAll(counted)
+	body, err = io.ReadAll(transfer.NewReader(counted, func() { confirmProgress(w, r) }))
 	switch {
 	case err == nil:
 		clearReadDeadline(w)
@@ -161,4 +163,18 @@ func (h *Handler) body(w http.ResponseWriter, r *request, limit int64) (body []b
 	}
 	counted.release()
 	return nil, nil, err
+}
+
+// confirmProgress gives the client more time for the rest of its body, and sends it a
+// receipt if it has asked for receipts. It asks in the Connection header, which proxies
+// don't forward, because many of them fail on repeated interim responses.
+func confirmProgress(w http.ResponseWriter, r *request) {
+	control := http.NewResponseController(w)
+	// These calls fail only if deadlines are not supported.
+	_ = control.SetReadDeadline(time.Now().Add(bodyStall))
+	_ = control.SetWriteDeadline(time.Now().Add(responseStall))
+	options, _ := header(r.Header, "Connection")
+	if strings.Contains(strings.ToLower(options), transfer.ReceiptsHeader) {
+		w.WriteHeader(http.StatusContinue)
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -196,11 +197,11 @@ func (e *events) flush() error {
 			return err
 		}
 	}
-	e.setDeadline(time.Now().Add(eventTimeout))
 	defer e.setDeadline(time.Time{}) // HTTP/2 resets a stream at its deadline, even if it is idle
-	if _, err := e.buf.WriteTo(e.w); err != nil {
+	if err := transfer.Write(e.w, e.buf.Bytes(), e.control.SetWriteDeadline, eventTimeout); err != nil {
 		return err
 	}
+	e.buf.Reset()
 	if e.buf.Cap() > maxKept {
 		e.buf = bytes.Buffer{}
 	}

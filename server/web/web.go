@@ -29,7 +29,8 @@ const (
 	// headerTimeout closes a connection that doesn't send the header of a request.
 	headerTimeout = 5 * time.Second
 	// readTimeout closes a connection that sends a request too slowly. idleTimeout
-	// closes a connection without further requests.
+	// closes a connection without further requests. The API extends readTimeout and
+	// writeTimeout while a transfer makes progress.
 	readTimeout = 30 * time.Second
 	idleTimeout = 2 * time.Minute
 	// writeTimeout leaves enough time for a profile, whose duration the client sets

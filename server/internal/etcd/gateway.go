@@ -22,6 +22,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doozer-store/doozer/internal/transfer"
 	"github.com/doozer-store/doozer/server/gate"
 	"github.com/doozer-store/doozer/server/quota"
 )
@@ -177,8 +178,9 @@ func (x *exchange) readBody(ctx context.Context) error {
 		return err
 	}
 	control := http.NewResponseController(x.w)
-	control.SetReadDeadline(time.Now().Add(requestTimeout))
-	body, err := io.ReadAll(io.LimitReader(x.r.Body, limit+1))
+	extend := func() { control.SetReadDeadline(time.Now().Add(requestTimeout)) }
+	extend()
+	body, err := io.ReadAll(io.LimitReader(transfer.NewReader(x.r.Body, extend), limit+1))
 	if err == nil && int64(len(body)) > limit {
 		return rpctypes.ErrGRPCRequestTooLarge
 	} else if err != nil {
@@ -241,7 +243,6 @@ func (x *exchange) fail(format string, err error) {
 
 func (x *exchange) print(format string, text []byte) error {
 	x.sent = true
-	http.NewResponseController(x.w).SetWriteDeadline(time.Now().Add(sendTimeout))
-	_, err := fmt.Fprintf(x.w, format, text)
-	return err
+	control := http.NewResponseController(x.w)
+	return transfer.Write(x.w, fmt.Appendf(nil, format, text), control.SetWriteDeadline, sendTimeout)
 }
