@@ -178,10 +178,14 @@ func (l *Leadership) wrap(err error) error {
 // fn's context is cancelled when ctx is cancelled or the leadership is lost. If the
 // leadership is lost, the cause wraps session.ErrLost.
 //
-// Run returns fn's error if fn returns while the caller leads, or after fn has
-// called Resign. When ctx is done, Run waits until fn returns, and returns ctx's
-// error joined with fn's. Run resigns even if fn panics or calls runtime.Goexit. It
-// retries while the store is unavailable.
+// Run also campaigns again if fn returns the error of a call that the store could not
+// serve in time, even if the leadership has outlasted that call. Wrap such errors
+// with %w.
+//
+// Otherwise Run returns fn's result if fn returns while the caller leads. It always
+// does so after fn has called Resign. When ctx is done, Run waits until fn returns, and
+// returns ctx's error joined with fn's. Run resigns even if fn panics or calls
+// runtime.Goexit. It retries while the store is unavailable.
 func Run(ctx context.Context, s *session.Session, name, text string, fn func(ctx context.Context, l *Leadership) error) error {
 	for {
 		var l *Leadership
@@ -192,22 +196,33 @@ func Run(ctx context.Context, s *session.Session, name, text string, fn func(ctx
 		if err != nil {
 			return err
 		}
-		lost, err := l.run(ctx, fn)
+		again, err := l.run(ctx, fn)
 		switch {
 		case ctx.Err() != nil && errors.Is(err, ctx.Err()):
 			return ctx.Err()
 		case ctx.Err() != nil:
 			return errors.Join(ctx.Err(), err)
-		case !lost:
+		case !again:
 			return err
+		case isOutage(err):
+			if err := recipe.Pause(ctx); err != nil {
+				return err
+			}
 		}
 	}
 }
 
+// isOutage reports whether err means that the store could not serve a call. The
+// timeout of anything else, such as a request to a database, is no outage.
+func isOutage(err error) bool {
+	call, ok := errors.AsType[*client.OpError](err)
+	return client.Unavailable(err) || ok && client.Retryable(call)
+}
+
 // run calls fn with a context that is cancelled when ctx or the leadership ends.
-// Then it resigns, even if fn panics. lost reports whether the leadership ended for
-// a reason other than Resign.
-func (l *Leadership) run(ctx context.Context, fn func(ctx context.Context, l *Leadership) error) (lost bool, err error) {
+// Then it resigns, even if fn panics. again reports whether the term ended because
+// the leadership was lost or the store was unavailable.
+func (l *Leadership) run(ctx context.Context, fn func(ctx context.Context, l *Leadership) error) (again bool, err error) {
 	within, cancel := context.WithCancelCause(ctx)
 	stop := context.AfterFunc(l.Context(), func() { cancel(context.Cause(l.Context())) })
 	defer func() {
@@ -215,7 +230,8 @@ func (l *Leadership) run(ctx context.Context, fn func(ctx context.Context, l *Le
 		cancel(ErrResigned)
 		ended := context.Cause(l.Context())
 		resignErr := l.Resign(context.WithoutCancel(ctx))
-		lost = ended != nil && !errors.Is(ended, ErrResigned) || errors.Is(resignErr, session.ErrLost)
+		lost := ended != nil || errors.Is(resignErr, session.ErrLost)
+		again = !errors.Is(ended, ErrResigned) && (lost || isOutage(err))
 	}()
 	return false, fn(within, l)
 }
