@@ -127,7 +127,7 @@ func (c *Client) attempt(ctx context.Context, k *call, l *route.Link, decode fun
 	if k.lease != nil && k.lease.era.Compare(pipe.Era(l.Era.Load())) != 0 {
 		return decideExpired(true, k.unknown), fmt.Errorf("%w: the store was restored from a backup", ErrClientExpired)
 	}
-	if out := l.RoundTrip(ctx, &k.Call, now); out != pipe.Replied {
+	if out := c.roundTrip(ctx, k, l, now); out != pipe.Replied {
 		return c.handleNoReply(k, l, out)
 	}
 	nodeErr, err := k.Decode(decode)
@@ -138,6 +138,19 @@ func (c *Client) attempt(ctx context.Context, k *call, l *route.Link, decode fun
 		return verdict{}, nil
 	}
 	return decideReply(nodeErr, k.IsWrite(), k.unknown), responseError(nodeErr, k, l)
+}
+
+// roundTrip sends k to l and waits for the response. A registration is always urgent,
+// because a heartbeat may be waiting for the client id.
+func (c *Client) roundTrip(ctx context.Context, k *call, l *route.Link, now time.Time) pipe.Outcome {
+	if k.Verb != pipe.VerbRegister && !route.IsUrgent(ctx) {
+		return l.RoundTrip(ctx, &k.Call, now)
+	}
+	out, copied := c.router.RoundTripUrgent(ctx, l, &k.Call)
+	if copied && k.IsWrite() {
+		k.unknown = true
+	}
+	return out
 }
 
 // handleNoReply returns the result of an attempt that got no response from l.

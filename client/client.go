@@ -80,7 +80,8 @@ func Open(ctx context.Context, target string, opts ...Option) (*Client, error) {
 	c.sets.by = map[*route.Conn]*watchSet{}
 	c.ids.register = c.register
 	c.router = route.New(c.life, route.Config{
-		Target: parsed, Dial: cfg.dialOptions(), Log: cfg.log, TargetFirst: cfg.targetFirst,
+		Target: parsed, Credentials: cfg.credentials(), Dial: cfg.dialOptions(),
+		Log: cfg.log, TargetFirst: cfg.targetFirst,
 		Members: c.readMembers, OnRestore: c.ids.forget, NodeError: errorOf,
 	})
 	c.router.Start()

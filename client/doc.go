@@ -81,7 +81,11 @@
 //   - 25 seconds, it reconnects. If the target is a single address, which may be a
 //     load balancer, it does so after 1.9 seconds.
 //
-// These times never change. Pauses between attempts double up to a limit, and are
+// These times begin again whenever a transfer has moved another 4 KiB, so only its
+// deadline limits a call on a slow link. If the heartbeat of a session waits behind such
+// a transfer, the client sends it on a second connection too.
+//
+// Pauses between attempts double up to a limit, and are
 // shortened by a random part of up to half. The limit is 0.1 seconds for a call, 0.5 for
 // the search for a node, 1 for a watch, and 10 for the move to the leader.
 //
@@ -91,4 +95,5 @@
 // wait. A request over 16 MiB fails with ErrTooLarge. A watch on a shared stream
 // queues up to 1024 messages or 4 MiB. If the consumer falls further behind, the
 // watch gets its own stream, which buffers a stream window (1 MiB) and two messages.
+// Beyond 1500 streams to a node, such a watch pauses until its queue is consumed.
 package client

@@ -7,13 +7,17 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/status"
+
 	"github.com/doozer-store/doozer/client/internal/route"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // Status requests the status of every node that the client knows. It asks all nodes
 // in parallel and directly, so it needs no majority. Each node has one second to
-// respond, or the time set by WithStatusTimeout.
+// accept a connection and one to respond, or the time set by WithStatusTimeout.
 //
 // Nodes that don't respond are included in the result, with the reason in Err.
 // Nodes of another cluster are also included, with their own ClusterID. If the
@@ -132,10 +136,7 @@ func (c *Client) statusOfAll(ctx context.Context, req *doozerpb.StatusRequest, b
 // connections.
 func (c *Client) statusOf(ctx context.Context, t route.Address, req *doozerpb.StatusRequest) NodeStatus {
 	s := NodeStatus{ID: t.ID, Addr: t.Addr}
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.status)
-	defer cancel()
-	defer context.AfterFunc(c.life, cancel)()
-	res, err := c.router.Nodes.Status(ctx, t.Addr, req)
+	res, err := c.requestStatus(ctx, t.Addr, req)
 	if err != nil {
 		s.Err = rpcError(err)
 		return s
@@ -148,6 +149,34 @@ func (c *Client) statusOf(ctx context.Context, t route.Address, req *doozerpb.St
 	s.fill(res)
 	return s
 }
+
+// requestStatus gives the node one timeout to accept a connection, and another one to
+// respond. Each of the two takes up to two round trips.
+func (c *Client) requestStatus(ctx context.Context, addr string, req *doozerpb.StatusRequest) (*doozerpb.StatusResponse, error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(c.life, func() { cancel(nil) })()
+	late := time.AfterFunc(c.cfg.status, func() { cancel(context.DeadlineExceeded) })
+	defer late.Stop()
+	restart := sync.OnceFunc(func() { late.Reset(c.cfg.status) })
+	res, err := c.router.Nodes.Status(ctx, addr, req, grpc.WithStatsHandler(onConnect(restart)))
+	if err != nil && ctx.Err() != nil {
+		return nil, status.FromContextError(context.Cause(ctx)).Err()
+	}
+	return res, err
+}
+
+// onConnect is a stats.Handler that is called after the handshakes of TCP and TLS.
+type onConnect func()
+
+func (f onConnect) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
+	f()
+	return ctx
+}
+
+func (onConnect) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+func (onConnect) HandleConn(context.Context, stats.ConnStats)                     {}
+func (onConnect) HandleRPC(context.Context, stats.RPCStats)                       {}
 
 // fill sets the fields from a response.
 func (s *NodeStatus) fill(res *doozerpb.StatusResponse) {

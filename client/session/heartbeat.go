@@ -10,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/client/internal/route"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
@@ -20,7 +21,12 @@ import (
 // a log entry and a sync. The deadline still counts from the moment it was sent.
 func (l *Life) sendHeartbeats(ctx context.Context) error {
 	cfg := &l.s.cfg
-	t := time.NewTimer(cfg.nextHeartbeat(time.Now()))
+	// The first interval also counts from the moment that the write was sent. A slow store
+	// may have used much of it to create the file.
+	l.mu.Lock()
+	age := cfg.clock() - (l.deadline - cfg.times.Lasts)
+	l.mu.Unlock()
+	t := time.NewTimer(cfg.nextHeartbeat(time.Now().Add(-age)) - age)
 	defer t.Stop()
 	regular := true // the next heartbeat is neither requested nor a retry
 	for {
@@ -99,9 +105,10 @@ func (l *Life) prepareHeartbeat() (sent time.Duration, mark string) {
 	return sent, l.record.Mark
 }
 
-// write writes the record. The node may delay the write by up to maxDelay.
+// write writes the record, ahead of the client's large values. The node may delay the
+// write by up to maxDelay.
 func (l *Life) write(ctx context.Context, cond client.Cond, maxDelay time.Duration) (int64, error) {
-	return l.s.st.Txn(ctx, client.Txn{
+	return l.s.st.Txn(route.Urgent(ctx), client.Txn{
 		If:       []client.Cond{cond},
 		Do:       []client.Op{client.SetOp(l.path, recipe.JSON(&l.record))},
 		MaxDelay: maxDelay,
@@ -126,7 +133,7 @@ func (l *Life) heartbeat(ctx context.Context, maxDelay time.Duration) error {
 // reconcile is called when the file is not at the last acknowledged rev. Either an
 // earlier heartbeat was applied but its reply was lost, or the life is over.
 func (l *Life) reconcile(ctx context.Context) error {
-	f, err := l.s.st.Get(ctx, l.path)
+	f, err := l.s.st.Get(route.Urgent(ctx), l.path)
 	if errors.Is(err, client.ErrNotExist) {
 		return fmt.Errorf("%w: its file was deleted", ErrLost)
 	}

@@ -79,6 +79,21 @@ func (k *Call) Reset() {
 	*k = Call{msg: msg, done: k.done}
 }
 
+// Copy returns a call with the same request and id, for another pipe. It shares k's
+// buffers. k must not be registered with a pipe.
+func (k *Call) Copy() *Call {
+	c := *k
+	c.done = nil
+	return &c
+}
+
+// TakeReply gives k the response that its copy has received.
+func (k *Call) TakeReply(from *Call) {
+	k.head = from.head
+	k.reply = from.reply
+	k.Era = from.Era
+}
+
 // Encode sets the request message.
 func (k *Call) Encode(req proto.Message) error {
 	var err error

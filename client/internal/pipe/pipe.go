@@ -15,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -98,7 +99,8 @@ func Open(ctx, life context.Context, conn *grpc.ClientConn) (*Pipe, error) {
 	life, cancel := context.WithCancel(life)
 	stop := context.AfterFunc(ctx, cancel)
 	desc := &grpc.StreamDesc{StreamName: "Do", ServerStreams: true, ClientStreams: true}
-	stream, err := conn.NewStream(metadata.AppendToOutgoingContext(life, doozerpb.CanWaitHeader, "1"), desc, doozerpb.Doozer_Do_FullMethodName, grpc.ForceCodecV2(rawCodec{}))
+	life = metadata.AppendToOutgoingContext(life, doozerpb.CanWaitHeader, "1", transfer.ReceiptsHeader, "1")
+	stream, err := conn.NewStream(life, desc, doozerpb.Doozer_Do_FullMethodName, grpc.ForceCodecV2(rawCodec{}))
 	if !stop() && err == nil {
 		err = ctx.Err()
 	}
@@ -130,6 +132,16 @@ func (p *Pipe) Run(wg *sync.WaitGroup, m *Monitor) {
 
 // Usable reports whether the pipe accepts new calls.
 func (p *Pipe) Usable() bool { return !p.closing.Load() }
+
+// Gone returns a channel that is closed when the pipe has closed.
+func (p *Pipe) Gone() <-chan struct{} { return p.gone }
+
+// Busy reports whether calls are pending.
+func (p *Pipe) Busy() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.pending > 0
+}
 
 // RoundTrip makes one attempt of k. It queues the request and waits for the
 // response, k's deadline or the end of ctx. When it returns, k is no longer
@@ -346,7 +358,11 @@ func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
 		calls = append(calls, k)
 	}
 	p.completed += len(calls)
-	if p.monitored.Responded(); p.pending > 0 {
+	if len(b.replies) == 0 { // a receipt for a part of an upload
+		p.monitored.m.Progress()
+	}
+	p.monitored.Responded()
+	if p.pending > 0 {
 		p.monitored.Expect(time.Now())
 	}
 	p.mu.Unlock()

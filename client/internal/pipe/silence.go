@@ -9,7 +9,8 @@ import (
 // MaxSilence bounds how long a pending call stays at a silent node after its response
 // was due, in every state of the client. A response is due at once, or after the
 // call's Delay. The call goes to another node, provided that one responds.
-// The times of sessions depend on this bound.
+// A node is not silent while a transfer makes progress. The times of sessions depend
+// on this bound.
 const MaxSilence = 2 * time.Second
 
 const (
@@ -27,6 +28,9 @@ const (
 // overdue by pingAfter, and times the ping. So the time before the ping, during which
 // this process may have been suspended, never counts against the node.
 //
+// A ping may wait behind a large message in either direction. So the time begins
+// again whenever a transfer on the connection makes progress.
+//
 // Set OnSilent before use. A Monitor is safe for concurrent use.
 type Monitor struct {
 	// OnSilent is called with the age of an unanswered ping: after silentAfter,
@@ -37,6 +41,8 @@ type Monitor struct {
 	streams map[*Stream]struct{}
 	timer   *time.Timer // runs check
 	next    time.Time   // when timer fires; zero if it doesn't
+	// progressed is the time of the last call of Progress.
+	progressed time.Time
 }
 
 // Stream is a monitored stream.
@@ -60,6 +66,13 @@ func (m *Monitor) Add(ping func(), close func(cause error)) *Stream {
 	s := &Stream{m: m, ping: ping, close: close}
 	m.streams[s] = struct{}{}
 	return s
+}
+
+// Streams returns the number of monitored streams.
+func (m *Monitor) Streams() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.streams)
 }
 
 // Remove stops monitoring s.
@@ -86,12 +99,35 @@ func (s *Stream) Responded() {
 	s.due, s.pinged = time.Time{}, time.Time{}
 }
 
+// Progress records that a transfer on the connection has made progress.
+func (m *Monitor) Progress() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.progressed = time.Now()
+	if !m.next.IsZero() { // after a long silence, the next check is far away
+		m.checkAt(m.progressed.Add(pingAfter + silentAfter))
+	}
+}
+
+// ProgressedSince reports whether Progress was called after t.
+func (m *Monitor) ProgressedSince(t time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.progressed.After(t)
+}
+
+// waited returns the age of the unanswered ping. After progress, the ping counts as
+// sent when a new one would be, so the age can be negative. The caller holds s.m.mu.
+func (s *Stream) waited(now time.Time) time.Duration {
+	return min(now.Sub(s.pinged), now.Sub(s.m.progressed)-pingAfter)
+}
+
 // Silent reports whether a ping has been unanswered for silentAfter.
 func (m *Monitor) Silent() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for s := range m.streams {
-		if !s.pinged.IsZero() && time.Since(s.pinged) >= silentAfter {
+		if !s.pinged.IsZero() && s.waited(time.Now()) >= silentAfter {
 			return true
 		}
 	}
@@ -123,7 +159,7 @@ func (m *Monitor) check() {
 	now := time.Now()
 	m.next = time.Time{}
 	for s := range m.streams {
-		switch waited := now.Sub(s.pinged); {
+		switch waited := s.waited(now); {
 		case s.due.IsZero():
 		case now.Sub(s.due) < pingAfter:
 			m.checkAt(s.due.Add(pingAfter))
@@ -131,7 +167,7 @@ func (m *Monitor) check() {
 			s.pinged, steps = now, append(steps, s.ping)
 			m.checkAt(now.Add(silentAfter))
 		case waited < silentAfter:
-			m.checkAt(s.pinged.Add(silentAfter))
+			m.checkAt(now.Add(silentAfter - waited))
 		default:
 			steps = append(steps, func() { m.OnSilent(waited) })
 			m.checkAt(now.Add(max(CloseAfter-waited, waited)))

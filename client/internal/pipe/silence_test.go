@@ -39,6 +39,13 @@ func TestMonitor(t *testing.T) {
 			time.Sleep(500 * ms)
 			b.Responded()
 		}, []string{"400ms ping a", "800ms silent", "1.9s final"}},
+		{"progress restarts the time", func(m *Monitor, a, b *Stream) {
+			a.Expect(time.Now())
+			for range 10 {
+				time.Sleep(700 * ms)
+				m.Progress()
+			}
+		}, []string{"400ms ping a", "7.8s silent", "8.9s final"}},
 		{"after a suspension", func(m *Monitor, a, b *Stream) { b.Expect(time.Now().Add(-time.Hour)) }, []string{"0s ping b", "400ms silent", "1.5s final"}},
 		{"removed", func(m *Monitor, a, b *Stream) {
 			a.Expect(time.Now())

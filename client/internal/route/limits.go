@@ -15,6 +15,8 @@ const (
 	dialTimeout  = 2 * time.Second
 	dialAttempts = 3
 	giveUpAfter  = 24 * time.Second
+	// closeGrace limits the orderly shutdown of a connection.
+	closeGrace = 20 * time.Millisecond
 	// lookupTimeout limits DNS lookups. The client then tries the nodes that it
 	// knows.
 	lookupTimeout = time.Second
@@ -41,6 +43,17 @@ const (
 	// supersededGrace is the time for a former leader to respond to pending calls after
 	// new calls go to the new leader. The pending calls are then sent there too.
 	supersededGrace = 200 * time.Millisecond
+	// commitGrace is the further time for calls that were still being transferred. It
+	// allows for slow disks.
+	commitGrace = 3 * time.Second
+	// A link is congested if a ping waits behind a transfer for congestedAfter. An
+	// urgent call that is overdue looks for a transfer every congestionCheck.
+	congestedAfter  = 400 * time.Millisecond
+	congestionCheck = 100 * time.Millisecond
+	// A bypass is closed if no call has needed it for bypassIdle, which spans several
+	// heartbeats, or if a ping on it is unanswered for bypassSilence.
+	bypassIdle    = 30 * time.Second
+	bypassSilence = 3 * time.Second
 	// refreshInterval is the time between two reads of the members' addresses.
 	refreshInterval = 30 * time.Second
 	// refreshPause is the minimum time between two such reads.

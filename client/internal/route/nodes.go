@@ -15,10 +15,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -46,6 +48,8 @@ type Conn struct {
 	*grpc.ClientConn
 	pipe.Monitor
 	Node *Node
+	// raw is the latest network connection. It is nil if it is not measured.
+	raw atomic.Pointer[transfer.Conn]
 	// failures counts the attempts in a row that got no answer on this connection.
 	failures atomic.Int32
 	overdue  atomic.Bool // the monitor has reported silence, and run has not reacted yet
@@ -54,7 +58,8 @@ type Conn struct {
 // Nodes is the table of addresses, from the target and from the cluster. It is safe
 // for concurrent use.
 type Nodes struct {
-	dial []grpc.DialOption
+	creds credentials.TransportCredentials
+	dial  []grpc.DialOption
 	// namedOnly limits calls and watches to the addresses of the target.
 	namedOnly bool
 	// onSilent is Monitor.OnSilent of all connections.
@@ -66,8 +71,8 @@ type Nodes struct {
 }
 
 // newNodes returns a table with the target's addresses.
-func newNodes(target Target, dial []grpc.DialOption) *Nodes {
-	t := &Nodes{dial: dial, namedOnly: target.Stay == keys.StayNamed}
+func newNodes(target Target, creds credentials.TransportCredentials, dial []grpc.DialOption) *Nodes {
+	t := &Nodes{creds: creds, dial: dial, namedOnly: target.Stay == keys.StayNamed}
 	for _, a := range target.Addrs {
 		t.all = append(t.all, &Node{Addr: a, inTarget: true})
 	}
@@ -105,11 +110,12 @@ func (t *Nodes) conn(n *Node) (*Conn, error) {
 	} else if n.conn != nil {
 		return n.conn, nil
 	}
-	conn, err := t.Dial(n.Addr)
+	c := &Conn{Node: n}
+	conn, err := t.Dial(n.Addr, grpc.WithTransportCredentials(measured{t.creds, c}))
 	if err != nil {
 		return nil, err
 	}
-	c := &Conn{ClientConn: conn, Node: n}
+	c.ClientConn = conn
 	c.OnSilent = func(waited time.Duration) { t.onSilent(c, waited) }
 	n.conn = c
 	return c, nil
@@ -118,12 +124,13 @@ func (t *Nodes) conn(n *Node) (*Conn, error) {
 // Dial returns a separate connection to addr, which the caller must close. It does
 // not wait until the connection is ready.
 func (t *Nodes) Dial(addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
-	return grpc.NewClient("passthrough:///"+addr, slices.Concat(opts, t.dial)...)
+	creds := []grpc.DialOption{grpc.WithTransportCredentials(t.creds)}
+	return grpc.NewClient("passthrough:///"+addr, slices.Concat(creds, opts, t.dial)...)
 }
 
 // Status requests the status of one node over a separate connection.
-func (t *Nodes) Status(ctx context.Context, addr string, req *doozerpb.StatusRequest) (*doozerpb.StatusResponse, error) {
-	conn, err := t.Dial(addr)
+func (t *Nodes) Status(ctx context.Context, addr string, req *doozerpb.StatusRequest, opts ...grpc.DialOption) (*doozerpb.StatusResponse, error) {
+	conn, err := t.Dial(addr, opts...)
 	if err != nil {
 		return nil, err
 	}

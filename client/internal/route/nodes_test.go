@@ -18,8 +18,7 @@ import (
 )
 
 func newTable(addrs ...string) *Nodes {
-	return newNodes(Target{Addrs: addrs}, []grpc.DialOption{
-		grpc.WithTransportCredentials(insecure.NewCredentials()),
+	return newNodes(Target{Addrs: addrs}, insecure.NewCredentials(), []grpc.DialOption{
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()

@@ -21,6 +21,8 @@ type Link struct {
 	crowding time.Duration
 	// rtt is the shortest round trip that was measured, or 0. Only search uses it.
 	rtt time.Duration
+	// bypass lets urgent calls overtake a transfer.
+	bypass bypass
 }
 
 // responds reports whether l accepts calls and its node is not silent.

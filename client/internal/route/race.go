@@ -118,6 +118,7 @@ func (r *Router) open(ctx context.Context, conn *Conn) (*Link, error) {
 		return nil, err
 	}
 	l := &Link{Pipe: p, Node: conn.Node, conn: conn}
+	l.bypass.turn = make(chan struct{}, 1)
 	l.OnHeader = func(h *doozerpb.Header) error { return r.handleHeader(l, h) }
 	l.OnClose = func(cause error) { r.linkClosed(l, cause) }
 	l.OnDown = r.notify

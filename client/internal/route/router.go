@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/backoff"
@@ -25,9 +26,10 @@ var errLeft = errors.New("it knows no leader")
 // Config configures a Router.
 type Config struct {
 	Target Target
-	// Dial is for all connections to nodes.
-	Dial []grpc.DialOption
-	Log  *slog.Logger
+	// Credentials and Dial are for all connections to nodes. Dial takes precedence.
+	Credentials credentials.TransportCredentials
+	Dial        []grpc.DialOption
+	Log         *slog.Logger
 	// TargetFirst sends requests that any node can serve to a node of the target. It
 	// has no effect if the target has Stay.
 	TargetFirst bool
@@ -95,7 +97,7 @@ type Router struct {
 func New(ctx context.Context, cfg Config) *Router {
 	cfg.TargetFirst = cfg.TargetFirst && cfg.Target.Stay == ""
 	r := &Router{
-		Config: cfg, Nodes: newNodes(cfg.Target, cfg.Dial), ctx: ctx,
+		Config: cfg, Nodes: newNodes(cfg.Target, cfg.Credentials, cfg.Dial), ctx: ctx,
 		Cluster: &Cluster{
 			id: cfg.Target.Cluster, Pinned: cfg.Target.Cluster != nil,
 			log: cfg.Log, onRestore: cfg.OnRestore, restored: make(chan struct{}),
@@ -285,8 +287,7 @@ func (r *Router) findLeader(main *Link) time.Duration {
 		return wait
 	}
 	r.setMain(l)
-	// The former leader's disk may have stalled, and the new leader can serve its calls.
-	time.AfterFunc(supersededGrace, main.Supersede)
+	r.wg.Go(func() { r.supersede(main) })
 	return 0
 }
 
