@@ -74,7 +74,7 @@ type Watcher struct {
 	avoid   *route.Node // the node that failed last
 	tries   int         // since the last received message
 	key     uint64      // generation of the key when queue was opened
-	own     bool        // don't share a set any more
+	own     bool        // the consumer was too slow for a shared set
 	err     error       // final
 
 	// watchedDone is the Done channel of the context whose end wakes queue.
@@ -172,7 +172,9 @@ func (w *Watcher) advance(ctx context.Context) error {
 		if ctx.Done() != w.watchedDone {
 			w.watchContext(ctx)
 		}
-		<-w.queue.signal
+		if ctx.Err() == nil { // ctx signals only once
+			<-w.queue.signal
+		}
 		if ctx.Err() != nil {
 			return w.contextError(ctx)
 		}
@@ -274,7 +276,7 @@ func (w *Watcher) connect(ctx context.Context) error {
 		req.MaxProgressMs = uint32(maxWatchProgress.Milliseconds())
 	}
 	q := newWatchQueue(conn, req.Local)
-	if err := w.c.openWatch(q, req, w.own || req.Snapshot); err != nil {
+	if err := w.c.openWatch(q, req, w.own); err != nil {
 		return err
 	}
 	w.queue, w.started = q, false

@@ -18,7 +18,9 @@ import (
 
 // Watches at the same node share a set, and a message for several watches is sent
 // only once. A watch that needs a snapshot or whose consumer is too slow has its own
-// set, which is read no faster than it is consumed.
+// set, which is read no faster than it is consumed. If the connection runs short of
+// streams, such watches share a set too. They then leave it whenever their queue is
+// full, and continue when it is consumed.
 
 // errSlow removes a watch from a shared set because its consumer is too slow.
 var errSlow = errors.New("the consumer is too slow")
@@ -95,37 +97,44 @@ func newWatchQueue(conn *route.Conn, local bool) *watchQueue {
 	return &watchQueue{conn: conn, local: local, progress: maxWatchProgress, signal: make(chan struct{}, 1), consumed: make(chan struct{}, 1)}
 }
 
-// openWatch opens a watch on the shared set of q's connection or, with own, on a new
-// set.
-func (c *Client) openWatch(q *watchQueue, req *doozerpb.WatchRequest, own bool) error {
-	if own {
-		x, err := c.newWatchSet(q.conn, q)
-		if err != nil {
-			return err
-		}
-		x.add(q, req)
-		q.close = x.cancel
-		return nil
-	}
-	x, err := c.sharedSet(q.conn)
+// openWatch opens a watch on q's connection. slow reports that its consumer was too slow
+// for a shared set.
+func (c *Client) openWatch(q *watchQueue, req *doozerpb.WatchRequest, slow bool) error {
+	x, err := c.setFor(q, req.Snapshot, slow)
 	if err != nil {
 		return err
 	}
 	id := x.add(q, req)
 	q.close = func() { x.close(id) }
+	if x.only != nil {
+		q.close = x.cancel
+	}
 	return nil
 }
 
-// sharedSet returns the shared set of conn.
-func (c *Client) sharedSet(conn *route.Conn) (x *watchSet, err error) {
+// setFor returns a new set for q if it needs one and the connection has streams to
+// spare, and otherwise the shared set.
+func (c *Client) setFor(q *watchQueue, snapshot, slow bool) (*watchSet, error) {
 	c.sets.mu.Lock()
 	defer c.sets.mu.Unlock()
-	if x = c.sets.by[conn]; x == nil {
-		if x, err = c.newWatchSet(conn, nil); err == nil {
-			c.sets.by[conn] = x
-		}
+	limit := 0
+	if slow {
+		limit = maxSlowStreams
+	} else if snapshot {
+		limit = maxSnapshotStreams
 	}
-	return x, err
+	if q.conn.Streams() < limit {
+		return c.newWatchSet(q.conn, q)
+	}
+	if x := c.sets.by[q.conn]; x != nil {
+		return x, nil
+	}
+	x, err := c.newWatchSet(q.conn, nil)
+	if err != nil {
+		return nil, err
+	}
+	c.sets.by[q.conn] = x
+	return x, nil
 }
 
 func (c *Client) newWatchSet(conn *route.Conn, only *watchQueue) (*watchSet, error) {
