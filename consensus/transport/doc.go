@@ -4,11 +4,15 @@
 //
 // # Delivery
 //
-// Messages to a peer arrive in the order in which they were sent, or not at all.
-// The same applies to forwarded commands. Small messages about leadership and reads
-// (votes, heartbeats, read indexes) may overtake others, so they wait for at most
-// one envelope. Messages that can't be delivered are dropped and reported, and raft
-// sends them again.
+// A node has one session with each peer, for sending. A session has two lanes, each
+// on its own connection. The main lane carries log entries, forwarded commands and
+// hashes. The control lane carries heartbeats, acknowledgements, votes and read
+// indexes, so that they don't wait while a large value crosses a thin link. An older
+// peer has no control lane, and gets everything on the main one.
+//
+// The Raft messages of a lane arrive in the order in which they were sent, or not at
+// all. The same applies to forwarded commands. Messages that can't be delivered are
+// dropped and reported, and raft sends them again.
 //
 // The Handler receives a message only if its From is the peer named by the stream's
 // Hello and its To is this node. Config.Authorize checks that a caller is that
@@ -31,10 +35,30 @@
 // peer connects to the node, the node dials immediately.
 //
 // If a machine is down or disconnected, the kernel closes the connection within
-// three seconds (keepAlive). If only a process hangs, the server's ping detects it
-// (Limits.Ping). grpc allows clients to ping only every ten seconds, which is too
-// slow. Instead, when the stream from a peer ends, the node probes the peer's
-// address, and closes its own stream to the peer if there is no answer.
+// three seconds (keepAlive). A node also pings each peer once a second, on the
+// control lane. A session is silent if no answer has arrived between two pings. It is
+// closed when another route works, or after Limits.Ping plus Limits.Silence.
+//
+// Without a control lane, the server's ping detects a process that hangs (Limits.Ping).
+// When the stream from such a peer ends, the node probes the peer's address, and closes
+// its own stream to the peer if there is no answer.
+//
+// # Broken links
+//
+// Suppose that a can't reach c, but a reaches b, and b reaches c. Then a asks b for a
+// tunnel. b connects to the peer port of c, and copies bytes in both directions. a uses
+// the tunnel like any other connection, so TLS and the Hello are between a and c. A relay
+// authenticates its caller, and dials only its own peers.
+//
+// Each node reports the routes of its working sessions to its peers. A node without a
+// working session picks the shortest route that its direct neighbors report. A route
+// lists all its relays, so it has no loops, and it has at most maxRelays of them. Each
+// direction has its own route. A node that accepts connections from no peer can't be
+// reached. Older nodes report no routes, and are on none.
+//
+// While a node uses a tunnel, it keeps dialing the peer directly. It leaves a session
+// only when the peer has answered on the better route. The Handler sees PeerDown and
+// PeerUp, since messages may be lost in between.
 //
 // # Limits
 //

@@ -24,9 +24,10 @@ type Limits struct {
 	// MessageBytes is the maximum size of a message (16 MiB). A larger one from a
 	// peer ends the stream. A larger one to a peer is dropped.
 	MessageBytes int
-	// Conns is the maximum number of connections to the listener (256); others are
-	// closed immediately. Streams is the maximum number of open calls on a
-	// connection (16).
+	// Conns is the maximum number of connections to the listener (512); others are
+	// closed immediately. A peer needs two. Tunnels may use half of all, and further
+	// ones are rejected. Streams is the maximum number of open calls on a connection
+	// (16).
 	Conns   int
 	Streams uint32
 
@@ -59,6 +60,27 @@ const (
 	// clientPing is the shortest interval of pings that grpc allows a client. The
 	// server's pings and the kernel detect a dead connection earlier.
 	clientPing = 10 * time.Second
+	// bulkPing replaces clientPing on connections that end with a session, if that has a
+	// control lane. On a thin link, a ping would time out behind the data. Window updates
+	// prevent these pings down to 30 kbit/s.
+	bulkPing = 5 * time.Minute
+	// pingInterval is the time between two pings on a control lane. A broken link is
+	// noticed after one to two intervals.
+	pingInterval = time.Second
+	// scoutDelay is the time for which a route must be wanted before it is tried. It lets
+	// the direct dial win when a peer starts, and lets relays withdraw their routes when
+	// it dies.
+	scoutDelay = 150 * time.Millisecond
+	// maxRelays limits the length of a route. A chain of five voters and a standby needs
+	// four relays. Longer routes are not tried, and a relay rejects them.
+	maxRelays = 4
+	// frameBytes is the maximum amount of data in a frame that this node sends through a
+	// tunnel.
+	frameBytes = 16 << 10
+	// confirmBytes is the size from which the peer confirms a forwarded command; see
+	// Transport.Forwarding.
+	confirmBytes = 32 << 10
+
 	// idleConn is the time after which a connection without a stream is closed.
 	idleConn = 10 * time.Second
 	// maxAddr limits the length of the address in a Hello: a host name and a port.
@@ -72,7 +94,7 @@ func (l Limits) withDefaults() Limits {
 	l.QueueMessages = cmp.Or(l.QueueMessages, 1<<16)
 	l.EnvelopeBytes = cmp.Or(l.EnvelopeBytes, 1<<20)
 	l.MessageBytes = cmp.Or(l.MessageBytes, 16<<20)
-	l.Conns = cmp.Or(l.Conns, 256)
+	l.Conns = cmp.Or(l.Conns, 512)
 	l.Streams = cmp.Or(l.Streams, 16)
 	l.Handshake = cmp.Or(l.Handshake, 2*time.Second)
 	l.Probe = cmp.Or(l.Probe, 100*time.Millisecond)

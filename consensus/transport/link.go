@@ -16,9 +16,9 @@ import (
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
-// link sends to one peer. It has a queue and two goroutines. run keeps a stream to
-// the peer open and sends the queued messages. reportDrops reports dropped
-// messages, even while run waits for the peer to read.
+// link sends to one peer. It has a queue and four goroutines. run keeps a session with
+// the peer open and sends the queued messages. Two scouts look for better routes.
+// reportDrops reports dropped messages, even while run waits for the peer to read.
 type link struct {
 	t      *Transport
 	id     uint64
@@ -27,13 +27,14 @@ type link struct {
 	ctx    context.Context                  // canceled when the peer is removed or the transport closes
 	cancel context.CancelFunc
 
-	wake   chan struct{} // capacity 1: something was queued
+	offers chan *session // from the scouts to run
 	drops  chan struct{} // capacity 1: something was dropped
 	redial chan struct{} // capacity 1: dial immediately
 
 	previous chan struct{} // done channel of the link that this one replaces, or nil
 	done     chan struct{} // closed when run returns
 
+	verified atomic.Bool // the peer has answered at addr
 	draining atomic.Bool // close the link when the peer has read the queued messages
 
 	mu                sync.Mutex
@@ -49,6 +50,7 @@ type link struct {
 	// Owned by run.
 	reported    peerState // last state reported to the handler
 	lost        bool      // a stream broke, and the handler was not informed yet
+	lostRoute   route     // of that stream
 	tries       int       // dials since the last success or redial signal
 	lastRefusal string    // last reported reason why either side refused the other
 	absence     absence
@@ -112,7 +114,13 @@ func probeWait(try int) (time.Duration, bool) {
 }
 
 func newLink(t *Transport, id uint64, addr string) *link {
-	l := &link{t: t, id: id, addr: addr, creds: t.c.DialCredentials(id), wake: make(chan struct{}, 1), drops: make(chan struct{}, 1), redial: make(chan struct{}, 1), done: make(chan struct{})}
+	l := &link{
+		t: t, id: id, addr: addr, creds: t.c.DialCredentials(id),
+		offers: make(chan *session),
+		drops:  make(chan struct{}, 1),
+		redial: make(chan struct{}, 1),
+		done:   make(chan struct{}),
+	}
 	l.ctx, l.cancel = context.WithCancel(t.ctx)
 	return l
 }
@@ -120,6 +128,8 @@ func newLink(t *Transport, id uint64, addr string) *link {
 // start starts the goroutines. The caller holds t.mu, and t is not closed.
 func (l *link) start() {
 	l.t.wg.Go(l.run)
+	l.t.wg.Go(func() { l.scout(l.wantedDirect) })
+	l.t.wg.Go(func() { l.scout(l.wantedDetours) })
 	l.t.wg.Go(l.reportDrops)
 }
 
@@ -135,51 +145,99 @@ func (l *link) reportDrops() {
 	}
 }
 
-// run dials the peer and sends messages until the link is closed. The first dials
-// after a lost stream also serve as probes. If the connection is refused, the
-// process has exited. If the peer answers, its process is still running.
+// run opens sessions and sends messages until the link is closed.
 func (l *link) run() {
 	defer close(l.done)
 	if l.previous != nil {
 		<-l.previous // previous is canceled; waiting keeps the calls to the Handler in order
 	}
-	for l.waitToDial() {
-		timeout := l.t.c.Limits.Handshake
-		if l.lost {
-			timeout = l.t.c.Limits.Probe
+	for l.ctx.Err() == nil {
+		s := l.find()
+		for s != nil {
+			s = l.use(s)
 		}
-		s, err := l.connect(timeout)
-		if err != nil {
-			l.handleDialError(err)
-			continue
+	}
+}
+
+// find dials the peer once, unless a scout is faster. It returns nil if the dial fails.
+//
+// The first dials after a lost stream take its route, and also serve as probes. If the
+// connection is refused, the process has exited. If the peer answers, its process is
+// still running.
+func (l *link) find() *session {
+	ctx, stop := l.awaitOffer()
+	if !l.waitToDial(ctx) {
+		return stop()
+	}
+	var via route
+	timeout := l.t.c.Limits.Handshake
+	if l.lost {
+		via = l.lostRoute
+		timeout = l.t.c.Limits.Probe
+	}
+	s, err := l.newSession(ctx, via, timeout)
+	offered := stop()
+	if err == nil {
+		if offered != nil {
+			offered.close()
 		}
-		l.reportDown()
-		if err := l.t.c.Handler.PeerUp(l.id); err != nil {
-			l.disconnect()
-			s.close()
-			l.tries++
-			if reason := err.Error(); reason != l.lastRefusal {
-				l.lastRefusal = reason
-				l.t.c.Logger.Error("unexpected peer", "peer", l.id, "addr", l.addr, "err", err)
-			}
-			continue
-		}
-		l.tries, l.lastRefusal, l.reported, l.absence = 0, "", stateUp, absence{}
-		l.t.c.Logger.Info("peer up", "peer", l.id, "addr", l.addr)
-		err = s.serve()
+		return s
+	}
+	if offered == nil {
+		l.handleDialError(err)
+	}
+	return offered
+}
+
+// use sends messages on s until it breaks, or until a scout offers a better session,
+// which use returns. It closes s.
+func (l *link) use(s *session) *session {
+	defer s.close()
+	if err := s.handshake(); err != nil {
+		l.handleDialError(err)
+		return nil
+	}
+	l.reportDown()
+	if err := l.t.c.Handler.PeerUp(l.id); err != nil {
 		l.disconnect()
-		s.close()
-		if l.draining.Load() {
-			l.cancel()
+		l.tries++
+		if reason := err.Error(); reason != l.lastRefusal {
+			l.lastRefusal = reason
+			l.t.c.Logger.Error("unexpected peer", "peer", l.id, "addr", l.addr, "err", err)
 		}
-		if l.ctx.Err() != nil {
-			return
-		}
-		l.t.c.Logger.Info("peer lost", "peer", l.id, "addr", l.addr, "err", err)
-		l.lost = true
-		if status.Code(err) == codes.FailedPrecondition {
-			l.reportRefusal(err)
-		}
+		return nil
+	}
+	l.recordUp(s.via)
+
+	ctx, stop := l.awaitOffer()
+	err := s.serve(ctx)
+	offered := stop()
+	l.disconnect()
+	if l.draining.Load() {
+		l.cancel()
+	}
+	if l.ctx.Err() != nil {
+		return offered // its handshake fails
+	}
+	l.t.c.Logger.Info("peer lost", "peer", l.id, "addr", l.addr, "err", err)
+	l.lost = true
+	l.lostRoute = s.via
+	if status.Code(err) == codes.FailedPrecondition {
+		l.reportRefusal(err)
+	}
+	return offered
+}
+
+// recordUp forgets earlier failures, and logs how the peer is reached.
+func (l *link) recordUp(via route) {
+	l.tries = 0
+	l.lastRefusal = ""
+	l.reported = stateUp
+	l.absence = absence{}
+	if via.direct() {
+		l.t.c.Logger.Info("peer up", "peer", l.id, "addr", l.addr)
+	} else {
+		l.t.c.Logger.Warn("peer reached only through other nodes", "peer", l.id, "addr", l.addr, "via", via)
 	}
 }
 
@@ -227,14 +285,14 @@ func (l *link) reportRefusal(err error) {
 	}
 }
 
-// waitToDial waits before the next dial. It returns false if the link is closed.
-func (l *link) waitToDial() bool {
+// waitToDial waits before the next dial. It returns false if ctx is done.
+func (l *link) waitToDial(ctx context.Context) bool {
 	wait, ok := probeWait(l.tries)
 	if l.tries > 0 && (!l.lost || !ok) {
 		wait = backoff.Backoff{Min: l.t.c.Limits.MinBackoff, Max: l.t.c.Limits.MaxBackoff}.Pause(l.tries)
 	}
 	if wait == 0 {
-		return l.ctx.Err() == nil
+		return ctx.Err() == nil
 	}
 	timer := time.NewTimer(wait)
 	defer timer.Stop()
@@ -244,7 +302,7 @@ func (l *link) waitToDial() bool {
 		if !l.lost { // while probing, tries must continue to count
 			l.tries = 0
 		}
-	case <-l.ctx.Done():
+	case <-ctx.Done():
 		return false
 	}
 	return true
@@ -259,6 +317,9 @@ func (l *link) probe() {
 	if s == nil {
 		sleep.Wake(l.redial)
 		return
+	}
+	if s.control != nil {
+		return // its pings show whether it is dead
 	}
 	for try := 0; ; try++ {
 		wait, more := probeWait(try)
@@ -279,7 +340,7 @@ func (l *link) probe() {
 			break
 		}
 	}
-	s.cancel() // only s, since the link may have a new session
+	s.cancel(errSilent) // only s, since the link may have a new session
 }
 
 // drain closes the link when the peer has read the queued messages, or after
@@ -292,7 +353,8 @@ func (l *link) drain() {
 		return
 	}
 	l.draining.Store(true)
-	sleep.Wake(l.wake)
+	sleep.Wake(l.session.main.wake)
+	sleep.Wake(l.session.urgentLane().wake)
 	time.AfterFunc(l.t.c.Limits.Handshake, l.cancel)
 }
 
@@ -313,4 +375,5 @@ func (l *link) disconnect() {
 		sleep.Wake(l.drops)
 	}
 	l.q = queue{}
+	l.t.routesChanged.notify()
 }

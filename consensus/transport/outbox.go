@@ -14,16 +14,19 @@ import (
 // its slices and the buffer that they refer to are reused. This is safe, because
 // grpc's codec encodes a message before Send returns.
 type outbox struct {
+	takesUrgent, takesRest bool // the parts of the queue that this outbox sends
+
 	urgent, normal []*raftpb.Message // not yet sent; normal[next] is the next normal message
 	next           int
 	forwards       []forward
 	hashes         []*peerpb.StateHash
 
-	env   peerpb.Envelope
-	buf   []byte
-	size  int // approximate encoded size of env
-	bytes int // space that env uses in the queue
-	count int // messages and commands in env
+	env      peerpb.Envelope
+	buf      []byte
+	size     int      // approximate encoded size of env
+	bytes    int      // space that env uses in the queue
+	count    int      // messages and commands in env
+	commands [][]byte // the forwarded commands in env
 }
 
 // fill builds the next envelope, urgent messages first, and reports whether it has
@@ -33,6 +36,8 @@ func (o *outbox) fill(l *link) bool {
 	o.dequeue(l)
 	o.env.Raft, o.env.Forward, o.env.Hash = o.env.Raft[:0], o.env.Forward[:0], o.hashes
 	o.buf, o.size, o.bytes, o.count = o.buf[:0], 0, 0, 0
+	clear(o.commands)
+	o.commands = o.commands[:0]
 	for i, m := range o.urgent {
 		if !o.add(l, m) {
 			o.urgent = append(o.urgent[:0], o.urgent[i:]...)
@@ -62,11 +67,13 @@ func (o *outbox) fill(l *link) bool {
 func (o *outbox) dequeue(l *link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(o.urgent) == 0 {
-		o.urgent, l.q.urgent = l.q.urgent, o.urgent
-	} else {
+	if o.takesUrgent {
 		o.urgent = append(o.urgent, l.q.urgent...)
+		clear(l.q.urgent)
 		l.q.urgent = l.q.urgent[:0]
+	}
+	if !o.takesRest {
+		return
 	}
 	if o.next == len(o.normal) {
 		o.normal, l.q.normal = l.q.normal, o.normal[:0]
@@ -122,6 +129,7 @@ func (o *outbox) addForward(l *link, f *forward) bool {
 			cmds[i] = &slab[i]
 		}
 		o.count += n
+		o.commands = append(o.commands, f.data[:n]...)
 		o.env.Forward = append(o.env.Forward, &peerpb.Forward{Term: f.term, Commands: cmds})
 		f.ids, f.data = f.ids[n:], f.data[n:]
 	}

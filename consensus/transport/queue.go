@@ -56,7 +56,7 @@ func (q *queue) reserve(l Limits, bytes, count int) bool {
 // relative to appends does not matter to raft.
 func urgent(m *raftpb.Message) bool {
 	switch m.GetType() {
-	case raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp,
+	case raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp, raftpb.MsgAppResp,
 		raftpb.MsgVote, raftpb.MsgVoteResp, raftpb.MsgPreVote, raftpb.MsgPreVoteResp,
 		raftpb.MsgTimeoutNow, raftpb.MsgReadIndex, raftpb.MsgReadIndexResp:
 		return true
@@ -84,15 +84,17 @@ func (f forward) estimate() int {
 // push queues a message, or drops it if there is no stream or no space.
 func (l *link) push(m *raftpb.Message) {
 	n := estimate(m)
-	c := l.wake
+	var c chan struct{}
 	l.mu.Lock()
 	switch {
 	case l.session == nil || !l.q.reserve(l.t.c.Limits, n, 1):
 		c = l.drops
 	case urgent(m):
 		l.q.urgent = append(l.q.urgent, m)
+		c = l.session.urgentLane().wake
 	default:
 		l.q.normal = append(l.q.normal, m)
+		c = l.session.main.wake
 	}
 	l.mu.Unlock()
 	sleep.Wake(c)
@@ -106,28 +108,28 @@ func (l *link) pushForward(f forward) bool {
 	}
 	n := f.estimate()
 	l.mu.Lock()
-	ok := l.session != nil && l.q.reserve(l.t.c.Limits, n, len(f.ids))
-	if ok && len(f.ids) > 0 {
+	defer l.mu.Unlock()
+	s := l.session
+	if s == nil || !l.q.reserve(l.t.c.Limits, n, len(f.ids)) {
+		return false
+	}
+	if len(f.ids) > 0 {
 		l.q.forwards = append(l.q.forwards, f)
+		s.forwarding += s.bytesToConfirm(f.data)
+		sleep.Wake(s.main.wake)
 	}
-	l.mu.Unlock()
-	if ok {
-		sleep.Wake(l.wake)
-	}
-	return ok
+	return true
 }
 
 func (l *link) pushHash(h *peerpb.StateHash) {
 	l.mu.Lock()
-	ok := l.session != nil
-	if ok {
-		if len(l.q.hashes) == maxHashes {
-			l.q.hashes = append(l.q.hashes[:0], l.q.hashes[1:]...)
-		}
-		l.q.hashes = append(l.q.hashes, h)
+	defer l.mu.Unlock()
+	if l.session == nil {
+		return
 	}
-	l.mu.Unlock()
-	if ok {
-		sleep.Wake(l.wake)
+	if len(l.q.hashes) == maxHashes {
+		l.q.hashes = append(l.q.hashes[:0], l.q.hashes[1:]...)
 	}
+	l.q.hashes = append(l.q.hashes, h)
+	sleep.Wake(l.session.main.wake)
 }

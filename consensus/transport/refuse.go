@@ -122,14 +122,27 @@ func (t *Transport) Reconsider() {
 	}
 }
 
+var errReplaced = status.Error(codes.Aborted, "replaced by another stream, or removed")
+
 // checkIncoming returns an error if the stream must end.
 func (l *link) checkIncoming(in *incoming) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.incoming != in {
-		return status.Error(codes.Aborted, "replaced by another stream, or removed")
+		return errReplaced
 	}
 	return in.refused
+}
+
+// checkControl returns an error if the Control stream of a session must end. It ends
+// for the same reasons as the Messages stream.
+func (l *link) checkControl(session uint64) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.incoming == nil || l.incoming.hello.GetSession() != session {
+		return errReplaced
+	}
+	return l.incoming.refused
 }
 
 // removeIncoming records the end of a stream from the peer. It reports whether in

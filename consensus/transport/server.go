@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
@@ -22,6 +23,12 @@ import (
 // which Server.Stop waits.
 type peerServer struct {
 	peerpb.UnimplementedPeerServer
+	t *Transport
+}
+
+// meshServer handles the calls of the Mesh service in the same way.
+type meshServer struct {
+	peerpb.UnimplementedMeshServer
 	t *Transport
 }
 
@@ -76,21 +83,30 @@ func authInfo(ctx context.Context) credentials.AuthInfo {
 	return nil
 }
 
+// receiveHello receives the first envelope of a stream, and authenticates the caller.
+func (t *Transport) receiveHello(ctx context.Context, recv func() (*peerpb.Envelope, error)) (*link, *peerpb.Hello, error) {
+	first, err := recvFirst(t, recv)
+	if err != nil {
+		return nil, nil, err
+	}
+	l, err := t.authenticate(ctx, first.GetHello())
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(first.GetRaft())+len(first.GetForward())+len(first.GetHash()) > 0 {
+		return nil, nil, status.Error(codes.InvalidArgument, "the first envelope must have only a hello")
+	}
+	return l, first.GetHello(), nil
+}
+
 // Messages handles a stream of messages from a peer.
 func (p *peerServer) Messages(stream peerpb.Peer_MessagesServer) error {
 	t := p.t
-	first, err := recvFirst(t, stream.Recv)
+	l, hello, err := t.receiveHello(stream.Context(), stream.Recv)
 	if err != nil {
 		return err
 	}
-	l, err := t.authenticate(stream.Context(), first.GetHello())
-	if err != nil {
-		return err
-	}
-	if len(first.GetRaft())+len(first.GetForward())+len(first.GetHash()) > 0 {
-		return status.Error(codes.InvalidArgument, "the first envelope must have only a hello")
-	}
-	current := &incoming{hello: first.GetHello(), by: authInfo(stream.Context())}
+	current := &incoming{hello: hello, by: authInfo(stream.Context())}
 	l.mu.Lock()
 	l.incoming = current
 	l.mu.Unlock()
@@ -101,7 +117,9 @@ func (p *peerServer) Messages(stream peerpb.Peer_MessagesServer) error {
 		Protocol: Protocol, Addr: t.c.ClientAddr, Clock: t.c.Now().UnixNano(),
 	})
 	if err == nil {
-		err = t.receiveAll(stream, l, current)
+		check := func() error { return l.checkIncoming(current) }
+		pong := func() error { return stream.Send(&peerpb.Welcome{}) }
+		err = t.receiveAll(stream, l, check, pong)
 	}
 	if l.removeIncoming(current) && t.ctx.Err() == nil {
 		l.probe()
@@ -114,8 +132,9 @@ func (p *peerServer) Messages(stream peerpb.Peer_MessagesServer) error {
 
 // receiveAll receives messages until the stream ends or the peer is removed. It
 // ends the stream of a removed peer even if no message arrives, so that the peer
-// dials again and is refused.
-func (t *Transport) receiveAll(stream peerpb.Peer_MessagesServer, l *link, current *incoming) error {
+// dials again and is refused. It calls check before each envelope is handled, and pong
+// after each ping. Their errors end the stream.
+func (t *Transport) receiveAll(stream grpc.ServerStream, l *link, check, pong func() error) error {
 	ended := make(chan error, 1)
 	if !t.spawn(func() {
 		in := t.inbound(l.id)
@@ -125,10 +144,13 @@ func (t *Transport) receiveAll(stream peerpb.Peer_MessagesServer, l *link, curre
 				err = errRemoved
 			}
 			if err == nil {
-				err = l.checkIncoming(current)
+				err = check()
 			}
 			if err == nil {
 				err = t.receive(l.id, in)
+			}
+			if err == nil && in.rest.GetPing() {
+				err = pong()
 			}
 			if err != nil {
 				ended <- err

@@ -3,169 +3,217 @@ package transport
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
+	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
-// session is an open Messages stream to a peer, on a separate connection. link.run
-// sends on it. A second goroutine, watch, waits for the end of the stream, and
-// close waits for watch.
+// Reasons for the end of a session.
+var (
+	errSilent      = errors.New("transport: the peer does not answer")
+	errBetterRoute = errors.New("transport: changing to a better route")
+	errNoMesh      = errors.New("transport: the peer is too old for tunnels")
+)
+
+// session is the pair of streams on which a link sends. newSession opens them, which
+// does not disturb an earlier session. handshake replaces that one, and serve sends.
 type session struct {
 	l      *link
+	id     uint64 // for each Hello
+	via    route
+	ctx    context.Context // its cause is the reason for the end of the session
+	cancel context.CancelCauseFunc
+
+	main    *lane // the Messages stream
+	control *lane // the Control stream; nil if the peer is too old
+
+	// Guarded by l.mu.
+	clock       clockReading // of the peer
+	routes      routeTable   // the peer's own routes
+	unanswered  int          // pings since the last answer
+	forwarding  int          // see Transport.Forwarding
+	unconfirmed []int        // the part of forwarding in each envelope that is on its way
+}
+
+// lane is a stream of envelopes, on its own connection.
+type lane struct {
 	cc     *client
-	stream peerpb.Peer_MessagesClient
-	cancel context.CancelFunc
-	broken chan struct{} // closed when the stream ends
-	err    error         // reason; set before broken is closed
-	out    outbox
-	clock  clockReading // of the peer; guarded by l.mu
+	stream grpc.ClientStream
+	wake   chan struct{} // capacity 1: there is something to send
+	ping   atomic.Bool   // a ping is due
+	out    outbox        // owned by session.send
 }
 
-// client is a grpc client on one connection.
-type client struct {
-	*grpc.ClientConn
-	raw net.Conn
+func newLane(cc *client, stream grpc.ClientStream) *lane {
+	return &lane{cc: cc, stream: stream, wake: make(chan struct{}, 1)}
 }
 
-// Close closes the connection, even if grpc has not started to use it.
-func (c *client) Close() error {
-	return errors.Join(c.ClientConn.Close(), c.raw.Close())
-}
-
-// dial opens one TCP connection and returns a grpc client for it. The client never
-// opens another connection, because grpc would use its own backoff.
-func (l *link) dial(ctx context.Context, timeout time.Duration) (*client, error) {
-	c := &l.t.c
-	dctx, cancel := context.WithTimeout(ctx, timeout)
-	raw, err := c.Dial(dctx, l.addr)
-	cancel()
-	if err != nil {
-		return nil, fmt.Errorf("transport: dial %s: %w", l.addr, err)
+// urgentLane returns the lane for messages that may overtake others.
+func (s *session) urgentLane() *lane {
+	if s.control != nil {
+		return s.control
 	}
-	var used atomic.Bool
-	once := func(context.Context, string) (net.Conn, error) {
-		if used.Swap(true) {
-			return nil, errors.New("transport: the connection is closed")
-		}
-		return raw, nil
-	}
-	cc, err := grpc.NewClient("passthrough:///"+l.addr,
-		grpc.WithTransportCredentials(l.creds),
-		grpc.WithContextDialer(once),
-		grpc.WithNoProxy(),
-		grpc.WithDisableRetry(),
-		grpc.WithDisableServiceConfig(),
-		grpc.WithIdleTimeout(0),
-		grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: c.Limits.Handshake}),
-		grpc.WithWriteBufferSize(ioBuffer),
-		grpc.WithDefaultCallOptions(
-			grpc.MaxCallSendMsgSize(c.Limits.MessageBytes+messageSlack),
-			grpc.MaxCallRecvMsgSize(c.Limits.MessageBytes+messageSlack)),
-		// The timeout is also used as TCP_USER_TIMEOUT of the connection, which
-		// limits how long data may remain unacknowledged.
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{
-			Time: clientPing, Timeout: c.Limits.Silence, PermitWithoutStream: true,
-		}),
-	)
-	if err != nil {
-		_ = raw.Close()
-		return nil, fmt.Errorf("transport: %w", err)
-	}
-	cc.Connect()
-	return &client{ClientConn: cc, raw: raw}, nil
+	return s.main
 }
 
-// connect opens a stream and exchanges Hello and Welcome, within timeout.
-func (l *link) connect(timeout time.Duration) (*session, error) {
-	cc, err := l.dial(l.ctx, timeout)
+// newSession opens the lanes of a session. timeout applies to each step and hop. ctx
+// has no effect on the returned session.
+func (l *link) newSession(ctx context.Context, via route, timeout time.Duration) (*session, error) {
+	s := &session{l: l, id: rand.Uint64(), via: via}
+	s.ctx, s.cancel = context.WithCancelCause(l.ctx)
+	stop := context.AfterFunc(ctx, func() { s.cancel(nil) })
+	err := s.openLanes(timeout)
+	if !stop() {
+		err = ctx.Err()
+	}
 	if err != nil {
+		s.close()
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(l.ctx)
-	s := &session{l: l, cc: cc, cancel: cancel, broken: make(chan struct{})}
-	deadline := time.AfterFunc(timeout, cancel)
-	w, err := s.handshake(ctx)
-	if !deadline.Stop() && err == nil {
-		err = context.DeadlineExceeded
-	}
-	if err != nil {
-		cancel()
-		_ = cc.Close()
-		return nil, err
-	}
-	l.mu.Lock()
-	l.session = s
-	l.info = PeerInfo{Name: w.GetName(), Version: w.GetVersion(), ClientAddr: w.GetAddr(), ClusterID: w.GetClusterId(), Incarnation: w.GetIncarnation(), Past: w.GetPast()}
-	l.known, l.misplaced = true, false
-	l.mu.Unlock()
-	go s.watch()
+	s.main.out.takesRest = true
+	s.urgentLane().out.takesUrgent = true
 	return s, nil
 }
 
-func (s *session) handshake(ctx context.Context) (*peerpb.Welcome, error) {
-	var err error
-	if s.stream, err = peerpb.NewPeerClient(s.cc).Messages(ctx); err != nil {
-		return nil, err
+func (s *session) openLanes(timeout time.Duration) error {
+	options := dialOptions{via: s.via, timeout: timeout, ping: clientPing}
+	_, err := s.l.call(s.ctx, options, func(cc *client) error {
+		err := s.openControl(cc)
+		if status.Code(err) != codes.Unimplemented {
+			return err
+		}
+		if !s.via.direct() {
+			return errNoMesh
+		}
+		return s.openMain(cc)
+	})
+	if err != nil || s.control == nil {
+		return err
 	}
-	hello, sent := s.l.t.hello(s.l.id), time.Now()
-	// If Send fails, Recv returns the reason.
-	_ = s.stream.Send(&peerpb.Envelope{Hello: hello})
-	w, err := s.stream.Recv()
-	s.clock = newClockReading(w.GetClock(), sent)
-	return w, err
+	options.ping = bulkPing
+	_, err = s.l.call(s.ctx, options, s.openMain)
+	return err
 }
 
-// watch waits for the end of the stream.
-func (s *session) watch() {
-	defer close(s.broken)
-	if _, s.err = s.stream.Recv(); s.err == nil {
-		s.err = status.Error(codes.InvalidArgument, "unexpected second welcome")
+func (s *session) openMain(cc *client) error {
+	stream, err := peerpb.NewPeerClient(cc).Messages(s.ctx)
+	if err != nil {
+		return err
 	}
-	s.cancel() // unblocks a Send that waits for flow control
+	s.main = newLane(cc, stream)
+	return nil
+}
+
+// greet sends the Hello on a new stream, and receives the response.
+func (s *session) greet(stream grpc.ClientStream, response any) error {
+	hello := s.l.t.hello(s.l.id)
+	hello.Session = s.id
+	_ = stream.SendMsg(&peerpb.Envelope{Hello: hello}) // if it fails, RecvMsg returns the reason
+	return stream.RecvMsg(response)
+}
+
+// handshake exchanges Hello and Welcome, and makes s the session of its link.
+func (s *session) handshake() error {
+	l := s.l
+	timer := time.AfterFunc(l.t.c.Limits.Handshake, func() { s.cancel(errSilent) })
+	sent := time.Now()
+	var w peerpb.Welcome
+	err := s.greet(s.main.stream, &w)
+	if !timer.Stop() {
+		return errSilent
+	}
+	if err != nil {
+		return err
+	}
+	if s.via.direct() {
+		l.verified.Store(true)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.clock = newClockReading(w.GetClock(), sent)
+	l.session = s
+	l.info = PeerInfo{
+		Name: w.GetName(), Version: w.GetVersion(), ClientAddr: w.GetAddr(),
+		ClusterID: w.GetClusterId(), Incarnation: w.GetIncarnation(), Past: w.GetPast(),
+	}
+	l.known = true
+	l.misplaced = false
+	l.t.routesChanged.notify()
+	return nil
 }
 
 func (s *session) close() {
-	s.cancel()
-	_ = s.cc.Close()
-	<-s.broken
+	s.cancel(nil)
+	if s.control != nil {
+		s.control.cc.close()
+	}
+	if s.main != nil {
+		s.main.cc.close()
+	}
 }
 
-// serve sends queued messages until the stream breaks, and returns the reason.
-func (s *session) serve() error {
+// serve sends queued messages until a stream ends or ctx is done, and returns the reason.
+// If the link is draining, it closes the streams, and the peer ends each one when it has
+// read everything.
+func (s *session) serve(ctx context.Context) error {
+	stop := context.AfterFunc(ctx, func() { s.cancel(errBetterRoute) })
+	defer stop()
+	var control, rest sync.WaitGroup
+	rest.Go(s.receiveConfirmations)
+	if s.control != nil {
+		rest.Go(s.keepPinging)
+		control.Go(s.receiveReports)
+		control.Go(func() {
+			s.send(s.control)
+			_ = s.control.stream.CloseSend()
+		})
+	}
+	s.send(s.main)
+	control.Wait() // the peer accepts nothing on that lane after the end of the main one
+	_ = s.main.stream.CloseSend()
+	rest.Wait()
+	return context.Cause(s.ctx)
+}
+
+// send sends the messages of a lane until it breaks, or until the link is drained.
+func (s *session) send(ln *lane) {
 	for {
 		last := s.l.draining.Load() // must be read before the queue
-		for s.out.fill(s.l) {
-			if err := s.stream.Send(&s.out.env); err != nil {
-				<-s.broken // Recv returns the reason, Send only EOF
-				return s.err
+		for s.nextEnvelope(ln) {
+			if err := ln.stream.SendMsg(&ln.out.env); err != nil {
+				return // the receiving goroutine gets the reason
 			}
-			s.l.sent(&s.out)
+			s.l.sent(&ln.out)
 		}
 		if last {
-			_ = s.stream.CloseSend() // the peer ends the stream when it has read everything
-			select {
-			case <-s.broken:
-			case <-s.l.ctx.Done():
-			}
-			return s.l.ctx.Err()
+			return
 		}
 		select {
-		case <-s.broken:
-			return s.err
-		case <-s.l.wake:
-		case <-s.l.ctx.Done():
-			return s.l.ctx.Err()
+		case <-ln.wake:
+		case <-s.ctx.Done():
+			return
 		}
 	}
+}
+
+// nextEnvelope fills the outbox of a lane, and reports whether there is anything to send.
+func (s *session) nextEnvelope(ln *lane) bool {
+	filled := ln.out.fill(s.l)
+	ln.out.env.Ping = ln.ping.Swap(false)
+	if n := s.bytesToConfirm(ln.out.commands); n > 0 {
+		ln.out.env.Ping = true
+		s.l.mu.Lock()
+		s.unconfirmed = append(s.unconfirmed, n)
+		s.l.mu.Unlock()
+	}
+	return filled || ln.out.env.Ping
 }
 
 // sent releases the queue space that the last envelope used.
@@ -176,60 +224,54 @@ func (l *link) sent(o *outbox) {
 	l.mu.Unlock()
 }
 
-// clockReading is a peer's clock as the peer reported it in a Welcome, or in the response
-// to a Progress call.
-type clockReading struct {
-	// clock is the peer's time, in nanoseconds since 1970. 0 means unknown.
-	clock int64
-	// at is the middle of the round trip, and tolerance half of its duration: the
-	// peer has read its clock at most this long before or after at.
-	at        time.Time
-	tolerance time.Duration
-}
-
-// newClockReading returns the reading of a response that has just arrived. sent is
-// the time of the request.
-func newClockReading(clock int64, sent time.Time) clockReading {
-	half := time.Since(sent) / 2
-	return clockReading{clock: clock, at: sent.Add(half), tolerance: half}
-}
-
-// Clock estimates what a connected peer's clock shows now. The estimate differs
-// from the peer's clock by at most tolerance, unless the clock was set since its
-// last reading. Steps of this node's own clock have no effect. Clock returns false
-// if the peer is not connected or does not report its clock.
-func (t *Transport) Clock(id uint64) (now time.Time, tolerance time.Duration, ok bool) {
-	l := t.link(id)
-	if l == nil {
-		return time.Time{}, 0, false
+// bytesToConfirm returns the size of those commands that the peer should confirm.
+func (s *session) bytesToConfirm(commands [][]byte) int {
+	if s.control == nil {
+		return 0
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.session == nil || l.session.clock.clock == 0 {
-		return time.Time{}, 0, false
+	n := 0
+	for _, c := range commands {
+		if len(c) >= confirmBytes {
+			n += len(c)
+		}
 	}
-	r := l.session.clock
-	return time.Unix(0, r.clock).Add(time.Since(r.at)), r.tolerance, true
+	return n
 }
 
-// ReadClock reads the clock of a connected peer again, for Clock. Its errors are
-// those of Progress.
-func (t *Transport) ReadClock(ctx context.Context, id uint64) error {
-	_, err := t.Progress(ctx, id)
-	return err
+// receiveConfirmations reads the main lane until it ends, and then ends the session.
+func (s *session) receiveConfirmations() {
+	for {
+		err := s.main.stream.RecvMsg(new(peerpb.Welcome))
+		if err == nil {
+			err = s.confirm()
+		}
+		if err != nil {
+			s.cancel(err)
+			return
+		}
+		s.recordAnswer()
+	}
 }
 
-// progress makes a Progress call on the session's connection, and updates the
-// reading of the peer's clock.
-func (s *session) progress(ctx context.Context) ([]*peerpb.MemberProgress, error) {
-	hello, sent := s.l.t.hello(s.l.id), time.Now()
-	r, err := peerpb.NewPeerClient(s.cc).Progress(ctx, &peerpb.ProgressRequest{Hello: hello})
-	if err != nil {
-		return nil, err
-	}
-	reading := newClockReading(r.GetClock(), sent)
+// confirm records that the oldest unconfirmed envelope has arrived.
+func (s *session) confirm() error {
 	s.l.mu.Lock()
-	s.clock = reading
-	s.l.mu.Unlock()
-	return r.GetMembers(), nil
+	defer s.l.mu.Unlock()
+	if len(s.unconfirmed) == 0 {
+		return status.Error(codes.InvalidArgument, "unexpected second welcome")
+	}
+	s.forwarding -= s.unconfirmed[0]
+	s.unconfirmed = s.unconfirmed[1:]
+	return nil
+}
+
+// besideSession returns the lifetime and the options for a further connection to the peer.
+// It takes the route of the session and ends with it, so it does not stay on a broken link.
+func (l *link) besideSession() (context.Context, dialOptions) {
+	timeout := l.t.c.Limits.Handshake
+	s := l.openSession()
+	if s == nil || s.control == nil {
+		return l.ctx, dialOptions{timeout: timeout, ping: clientPing}
+	}
+	return s.ctx, dialOptions{via: s.via, timeout: timeout, ping: bulkPing}
 }

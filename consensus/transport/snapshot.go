@@ -67,13 +67,14 @@ func (l *link) streamSnapshot(m *raftpb.Message) error {
 		return fmt.Errorf("transport: encode a snapshot message: %w", err)
 	}
 	// After an error, cancel ends the call, and the peer sees an incomplete stream.
-	ctx, cancel := context.WithCancel(l.ctx)
+	ctx, options := l.besideSession()
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	cc, err := l.dial(ctx, l.t.c.Limits.Handshake)
+	cc, err := l.dial(ctx, options)
 	if err != nil {
 		return err
 	}
-	defer cc.Close()
+	defer cc.close()
 	stream, err := peerpb.NewPeerClient(cc).Snapshot(ctx)
 	if err != nil {
 		return err

@@ -28,6 +28,11 @@ type Transport struct {
 	// links is immutable and replaced under mu. It may be read without mu.
 	links atomic.Pointer[map[uint64]*link]
 
+	// routesChanged is notified when a session begins, ends, falls silent or recovers, and
+	// when a peer reports other routes.
+	routesChanged broadcast
+	tunnels       atomic.Int64 // open tunnels that this node relays
+
 	refusals repeatlog.Log // a refused peer calls again about twice a second
 
 	mu      sync.Mutex
@@ -52,6 +57,7 @@ func New(c Config) (*Transport, error) {
 	t.links.Store(&links)
 	t.server = grpc.NewServer(t.serverOptions()...)
 	peerpb.RegisterPeerServer(t.server, &peerServer{t: t})
+	peerpb.RegisterMeshServer(t.server, &meshServer{t: t})
 	return t, nil
 }
 
@@ -163,6 +169,21 @@ func (t *Transport) Forward(to, term uint64, ids []uint64, data [][]byte) bool {
 	return l != nil && len(ids) == len(data) && l.pushForward(forward{term: term, ids: ids, data: data})
 }
 
+// Forwarding returns the size of the large commands that Forward has accepted, but that
+// have not reached the peer yet. It is 0 for a peer that is too old to confirm them.
+func (t *Transport) Forwarding(to uint64) int {
+	l := t.link(to)
+	if l == nil {
+		return 0
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.session == nil {
+		return 0
+	}
+	return l.session.forwarding
+}
+
 // SendHash sends this node's root hash at index to all connected peers.
 func (t *Transport) SendHash(index uint64, rev int64, hash uint64) {
 	h := &peerpb.StateHash{Index: index, Rev: rev, Hash: hash}
@@ -254,12 +275,13 @@ func (t *Transport) Tree(ctx context.Context, id uint64, dir string, rev int64) 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(l.ctx, cancel)()
-	cc, err := l.dial(ctx, t.c.Limits.Handshake)
+	life, options := l.besideSession()
+	defer context.AfterFunc(life, cancel)()
+	cc, err := l.dial(ctx, options)
 	if err != nil {
 		return nil, err
 	}
-	defer cc.Close()
+	defer cc.close()
 	r, err := peerpb.NewPeerClient(cc).Tree(ctx, &peerpb.TreeRequest{Hello: t.hello(id), Dir: dir, Rev: rev})
 	return r.GetEntries(), err
 }

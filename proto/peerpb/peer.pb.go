@@ -48,7 +48,9 @@ type Hello struct {
 	OldestProtocol uint32 `protobuf:"varint,11,opt,name=oldest_protocol,json=oldestProtocol,proto3" json:"oldest_protocol,omitempty"`
 	// The caller's epoch. It rises when a cluster is restored from a backup, or recovered
 	// from one node after the majority was lost. 0 if unknown.
-	Epoch         uint64 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Epoch uint64 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	// Random number that a Control stream shares with its Messages stream.
+	Session       uint64 `protobuf:"fixed64,13,opt,name=session,proto3" json:"session,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -163,6 +165,13 @@ func (x *Hello) GetOldestProtocol() uint32 {
 func (x *Hello) GetEpoch() uint64 {
 	if x != nil {
 		return x.Epoch
+	}
+	return 0
+}
+
+func (x *Hello) GetSession() uint64 {
+	if x != nil {
+		return x.Session
 	}
 	return 0
 }
@@ -438,8 +447,10 @@ type Envelope struct {
 	// Encoded raftpb.Message.
 	Raft [][]byte `protobuf:"bytes,2,rep,name=raft,proto3" json:"raft,omitempty"`
 	// Commands for the leader of a term.
-	Forward       []*Forward   `protobuf:"bytes,3,rep,name=forward,proto3" json:"forward,omitempty"`
-	Hash          []*StateHash `protobuf:"bytes,4,rep,name=hash,proto3" json:"hash,omitempty"`
+	Forward []*Forward   `protobuf:"bytes,3,rep,name=forward,proto3" json:"forward,omitempty"`
+	Hash    []*StateHash `protobuf:"bytes,4,rep,name=hash,proto3" json:"hash,omitempty"`
+	// Asks the callee to confirm this envelope. Only for callees that serve Mesh.
+	Ping          bool `protobuf:"varint,5,opt,name=ping,proto3" json:"ping,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -502,6 +513,192 @@ func (x *Envelope) GetHash() []*StateHash {
 	return nil
 }
 
+func (x *Envelope) GetPing() bool {
+	if x != nil {
+		return x.Ping
+	}
+	return false
+}
+
+// Report lists the members that the callee can reach.
+type Report struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Routes []*Route               `protobuf:"bytes,1,rep,name=routes,proto3" json:"routes,omitempty"`
+	// A ping has arrived since the last Report.
+	Pong          bool `protobuf:"varint,2,opt,name=pong,proto3" json:"pong,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Report) Reset() {
+	*x = Report{}
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Report) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Report) ProtoMessage() {}
+
+func (x *Report) ProtoReflect() protoreflect.Message {
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Report.ProtoReflect.Descriptor instead.
+func (*Report) Descriptor() ([]byte, []int) {
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Report) GetRoutes() []*Route {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
+func (x *Report) GetPong() bool {
+	if x != nil {
+		return x.Pong
+	}
+	return false
+}
+
+// Route is a way to a member.
+type Route struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Raft ids of the member, and of the relays on the way, the nearest first.
+	To            uint64   `protobuf:"varint,1,opt,name=to,proto3" json:"to,omitempty"`
+	Via           []uint64 `protobuf:"varint,2,rep,packed,name=via,proto3" json:"via,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Route) Reset() {
+	*x = Route{}
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Route) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Route) ProtoMessage() {}
+
+func (x *Route) ProtoReflect() protoreflect.Message {
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Route.ProtoReflect.Descriptor instead.
+func (*Route) Descriptor() ([]byte, []int) {
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Route) GetTo() uint64 {
+	if x != nil {
+		return x.To
+	}
+	return 0
+}
+
+func (x *Route) GetVia() []uint64 {
+	if x != nil {
+		return x.Via
+	}
+	return nil
+}
+
+type TunnelFrame struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only in the caller's first frame. The route begins at the callee.
+	Hello *Hello `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
+	Route *Route `protobuf:"bytes,2,opt,name=route,proto3" json:"route,omitempty"`
+	// Only in the callee's first frame: the port at the end of the route refuses
+	// connections.
+	Refused       bool   `protobuf:"varint,3,opt,name=refused,proto3" json:"refused,omitempty"`
+	Data          []byte `protobuf:"bytes,4,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TunnelFrame) Reset() {
+	*x = TunnelFrame{}
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TunnelFrame) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TunnelFrame) ProtoMessage() {}
+
+func (x *TunnelFrame) ProtoReflect() protoreflect.Message {
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TunnelFrame.ProtoReflect.Descriptor instead.
+func (*TunnelFrame) Descriptor() ([]byte, []int) {
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *TunnelFrame) GetHello() *Hello {
+	if x != nil {
+		return x.Hello
+	}
+	return nil
+}
+
+func (x *TunnelFrame) GetRoute() *Route {
+	if x != nil {
+		return x.Route
+	}
+	return nil
+}
+
+func (x *TunnelFrame) GetRefused() bool {
+	if x != nil {
+		return x.Refused
+	}
+	return false
+}
+
+func (x *TunnelFrame) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 // Forward carries commands to the leader of term. All other nodes drop them.
 type Forward struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -513,7 +710,7 @@ type Forward struct {
 
 func (x *Forward) Reset() {
 	*x = Forward{}
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -525,7 +722,7 @@ func (x *Forward) String() string {
 func (*Forward) ProtoMessage() {}
 
 func (x *Forward) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[5]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -538,7 +735,7 @@ func (x *Forward) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Forward.ProtoReflect.Descriptor instead.
 func (*Forward) Descriptor() ([]byte, []int) {
-	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{5}
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Forward) GetTerm() uint64 {
@@ -567,7 +764,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -579,7 +776,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[6]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -592,7 +789,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{6}
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Command) GetId() uint64 {
@@ -621,7 +818,7 @@ type StateHash struct {
 
 func (x *StateHash) Reset() {
 	*x = StateHash{}
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -633,7 +830,7 @@ func (x *StateHash) String() string {
 func (*StateHash) ProtoMessage() {}
 
 func (x *StateHash) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[7]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -646,7 +843,7 @@ func (x *StateHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateHash.ProtoReflect.Descriptor instead.
 func (*StateHash) Descriptor() ([]byte, []int) {
-	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{7}
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *StateHash) GetIndex() uint64 {
@@ -687,7 +884,7 @@ type SnapshotChunk struct {
 
 func (x *SnapshotChunk) Reset() {
 	*x = SnapshotChunk{}
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -699,7 +896,7 @@ func (x *SnapshotChunk) String() string {
 func (*SnapshotChunk) ProtoMessage() {}
 
 func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[8]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -712,7 +909,7 @@ func (x *SnapshotChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotChunk.ProtoReflect.Descriptor instead.
 func (*SnapshotChunk) Descriptor() ([]byte, []int) {
-	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{8}
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SnapshotChunk) GetHello() *Hello {
@@ -758,7 +955,7 @@ type SnapshotDone struct {
 
 func (x *SnapshotDone) Reset() {
 	*x = SnapshotDone{}
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -770,7 +967,7 @@ func (x *SnapshotDone) String() string {
 func (*SnapshotDone) ProtoMessage() {}
 
 func (x *SnapshotDone) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[9]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -783,7 +980,7 @@ func (x *SnapshotDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotDone.ProtoReflect.Descriptor instead.
 func (*SnapshotDone) Descriptor() ([]byte, []int) {
-	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{9}
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{12}
 }
 
 type TreeRequest struct {
@@ -797,7 +994,7 @@ type TreeRequest struct {
 
 func (x *TreeRequest) Reset() {
 	*x = TreeRequest{}
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -809,7 +1006,7 @@ func (x *TreeRequest) String() string {
 func (*TreeRequest) ProtoMessage() {}
 
 func (x *TreeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[10]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -822,7 +1019,7 @@ func (x *TreeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeRequest.ProtoReflect.Descriptor instead.
 func (*TreeRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{10}
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TreeRequest) GetHello() *Hello {
@@ -855,7 +1052,7 @@ type TreeResponse struct {
 
 func (x *TreeResponse) Reset() {
 	*x = TreeResponse{}
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -867,7 +1064,7 @@ func (x *TreeResponse) String() string {
 func (*TreeResponse) ProtoMessage() {}
 
 func (x *TreeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[11]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -880,7 +1077,7 @@ func (x *TreeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeResponse.ProtoReflect.Descriptor instead.
 func (*TreeResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{11}
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TreeResponse) GetEntries() []*TreeEntry {
@@ -902,7 +1099,7 @@ type TreeEntry struct {
 
 func (x *TreeEntry) Reset() {
 	*x = TreeEntry{}
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -914,7 +1111,7 @@ func (x *TreeEntry) String() string {
 func (*TreeEntry) ProtoMessage() {}
 
 func (x *TreeEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[12]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -927,7 +1124,7 @@ func (x *TreeEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeEntry.ProtoReflect.Descriptor instead.
 func (*TreeEntry) Descriptor() ([]byte, []int) {
-	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{12}
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TreeEntry) GetName() string {
@@ -967,7 +1164,7 @@ type ProgressRequest struct {
 
 func (x *ProgressRequest) Reset() {
 	*x = ProgressRequest{}
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -979,7 +1176,7 @@ func (x *ProgressRequest) String() string {
 func (*ProgressRequest) ProtoMessage() {}
 
 func (x *ProgressRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[13]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -992,7 +1189,7 @@ func (x *ProgressRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressRequest.ProtoReflect.Descriptor instead.
 func (*ProgressRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{13}
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ProgressRequest) GetHello() *Hello {
@@ -1013,7 +1210,7 @@ type ProgressResponse struct {
 
 func (x *ProgressResponse) Reset() {
 	*x = ProgressResponse{}
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +1222,7 @@ func (x *ProgressResponse) String() string {
 func (*ProgressResponse) ProtoMessage() {}
 
 func (x *ProgressResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[14]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +1235,7 @@ func (x *ProgressResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProgressResponse.ProtoReflect.Descriptor instead.
 func (*ProgressResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{14}
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ProgressResponse) GetMembers() []*MemberProgress {
@@ -1069,7 +1266,7 @@ type MemberProgress struct {
 
 func (x *MemberProgress) Reset() {
 	*x = MemberProgress{}
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1278,7 @@ func (x *MemberProgress) String() string {
 func (*MemberProgress) ProtoMessage() {}
 
 func (x *MemberProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_peer_v1_peer_proto_msgTypes[15]
+	mi := &file_doozer_peer_v1_peer_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1291,7 @@ func (x *MemberProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemberProgress.ProtoReflect.Descriptor instead.
 func (*MemberProgress) Descriptor() ([]byte, []int) {
-	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{15}
+	return file_doozer_peer_v1_peer_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *MemberProgress) GetId() uint64 {
@@ -1122,7 +1319,7 @@ var File_doozer_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_doozer_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x19doozer/peer/v1/peer.proto\x12\x0edoozer.peer.v1\"\xdf\x02\n" +
+	"\x19doozer/peer/v1/peer.proto\x12\x0edoozer.peer.v1\"\xf9\x02\n" +
 	"\x05Hello\x12!\n" +
 	"\fbootstrap_id\x18\x01 \x01(\fR\vbootstrapId\x12\x1d\n" +
 	"\n" +
@@ -1137,7 +1334,8 @@ const file_doozer_peer_v1_peer_proto_rawDesc = "" +
 	"\tpeer_addr\x18\n" +
 	" \x01(\tR\bpeerAddr\x12'\n" +
 	"\x0foldest_protocol\x18\v \x01(\rR\x0eoldestProtocol\x12\x14\n" +
-	"\x05epoch\x18\f \x01(\x04R\x05epoch\"\xe8\x01\n" +
+	"\x05epoch\x18\f \x01(\x04R\x05epoch\x12\x18\n" +
+	"\asession\x18\r \x01(\x06R\asession\"\xe8\x01\n" +
 	"\aWelcome\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\fR\tclusterId\x12 \n" +
@@ -1159,12 +1357,24 @@ const file_doozer_peer_v1_peer_proto_rawDesc = "" +
 	"\afounded\x18\x03 \x01(\bR\afounded\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\x04R\x03run\x12\x15\n" +
 	"\x06run_id\x18\x05 \x01(\x06R\x05runId\x12\x14\n" +
-	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"\xad\x01\n" +
+	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"\xc1\x01\n" +
 	"\bEnvelope\x12+\n" +
 	"\x05hello\x18\x01 \x01(\v2\x15.doozer.peer.v1.HelloR\x05hello\x12\x12\n" +
 	"\x04raft\x18\x02 \x03(\fR\x04raft\x121\n" +
 	"\aforward\x18\x03 \x03(\v2\x17.doozer.peer.v1.ForwardR\aforward\x12-\n" +
-	"\x04hash\x18\x04 \x03(\v2\x19.doozer.peer.v1.StateHashR\x04hash\"R\n" +
+	"\x04hash\x18\x04 \x03(\v2\x19.doozer.peer.v1.StateHashR\x04hash\x12\x12\n" +
+	"\x04ping\x18\x05 \x01(\bR\x04ping\"K\n" +
+	"\x06Report\x12-\n" +
+	"\x06routes\x18\x01 \x03(\v2\x15.doozer.peer.v1.RouteR\x06routes\x12\x12\n" +
+	"\x04pong\x18\x02 \x01(\bR\x04pong\")\n" +
+	"\x05Route\x12\x0e\n" +
+	"\x02to\x18\x01 \x01(\x04R\x02to\x12\x10\n" +
+	"\x03via\x18\x02 \x03(\x04R\x03via\"\x95\x01\n" +
+	"\vTunnelFrame\x12+\n" +
+	"\x05hello\x18\x01 \x01(\v2\x15.doozer.peer.v1.HelloR\x05hello\x12+\n" +
+	"\x05route\x18\x02 \x01(\v2\x15.doozer.peer.v1.RouteR\x05route\x12\x18\n" +
+	"\arefused\x18\x03 \x01(\bR\arefused\x12\x12\n" +
+	"\x04data\x18\x04 \x01(\fR\x04data\"R\n" +
 	"\aForward\x12\x12\n" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x123\n" +
 	"\bcommands\x18\x02 \x03(\v2\x17.doozer.peer.v1.CommandR\bcommands\"-\n" +
@@ -1206,7 +1416,10 @@ const file_doozer_peer_v1_peer_proto_rawDesc = "" +
 	"\bMessages\x12\x18.doozer.peer.v1.Envelope\x1a\x17.doozer.peer.v1.Welcome(\x010\x01\x12I\n" +
 	"\bSnapshot\x12\x1d.doozer.peer.v1.SnapshotChunk\x1a\x1c.doozer.peer.v1.SnapshotDone(\x01\x12A\n" +
 	"\x04Tree\x12\x1b.doozer.peer.v1.TreeRequest\x1a\x1c.doozer.peer.v1.TreeResponse\x12M\n" +
-	"\bProgress\x12\x1f.doozer.peer.v1.ProgressRequest\x1a .doozer.peer.v1.ProgressResponseB4Z2github.com/doozer-store/doozer/proto/peerpb;peerpbb\x06proto3"
+	"\bProgress\x12\x1f.doozer.peer.v1.ProgressRequest\x1a .doozer.peer.v1.ProgressResponse2\x8f\x01\n" +
+	"\x04Mesh\x12?\n" +
+	"\aControl\x12\x18.doozer.peer.v1.Envelope\x1a\x16.doozer.peer.v1.Report(\x010\x01\x12F\n" +
+	"\x06Tunnel\x12\x1b.doozer.peer.v1.TunnelFrame\x1a\x1b.doozer.peer.v1.TunnelFrame(\x010\x01B4Z2github.com/doozer-store/doozer/proto/peerpb;peerpbb\x06proto3"
 
 var (
 	file_doozer_peer_v1_peer_proto_rawDescOnce sync.Once
@@ -1220,50 +1433,60 @@ func file_doozer_peer_v1_peer_proto_rawDescGZIP() []byte {
 	return file_doozer_peer_v1_peer_proto_rawDescData
 }
 
-var file_doozer_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_doozer_peer_v1_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_doozer_peer_v1_peer_proto_goTypes = []any{
 	(*Hello)(nil),            // 0: doozer.peer.v1.Hello
 	(*Welcome)(nil),          // 1: doozer.peer.v1.Welcome
 	(*Past)(nil),             // 2: doozer.peer.v1.Past
 	(*Refusal)(nil),          // 3: doozer.peer.v1.Refusal
 	(*Envelope)(nil),         // 4: doozer.peer.v1.Envelope
-	(*Forward)(nil),          // 5: doozer.peer.v1.Forward
-	(*Command)(nil),          // 6: doozer.peer.v1.Command
-	(*StateHash)(nil),        // 7: doozer.peer.v1.StateHash
-	(*SnapshotChunk)(nil),    // 8: doozer.peer.v1.SnapshotChunk
-	(*SnapshotDone)(nil),     // 9: doozer.peer.v1.SnapshotDone
-	(*TreeRequest)(nil),      // 10: doozer.peer.v1.TreeRequest
-	(*TreeResponse)(nil),     // 11: doozer.peer.v1.TreeResponse
-	(*TreeEntry)(nil),        // 12: doozer.peer.v1.TreeEntry
-	(*ProgressRequest)(nil),  // 13: doozer.peer.v1.ProgressRequest
-	(*ProgressResponse)(nil), // 14: doozer.peer.v1.ProgressResponse
-	(*MemberProgress)(nil),   // 15: doozer.peer.v1.MemberProgress
+	(*Report)(nil),           // 5: doozer.peer.v1.Report
+	(*Route)(nil),            // 6: doozer.peer.v1.Route
+	(*TunnelFrame)(nil),      // 7: doozer.peer.v1.TunnelFrame
+	(*Forward)(nil),          // 8: doozer.peer.v1.Forward
+	(*Command)(nil),          // 9: doozer.peer.v1.Command
+	(*StateHash)(nil),        // 10: doozer.peer.v1.StateHash
+	(*SnapshotChunk)(nil),    // 11: doozer.peer.v1.SnapshotChunk
+	(*SnapshotDone)(nil),     // 12: doozer.peer.v1.SnapshotDone
+	(*TreeRequest)(nil),      // 13: doozer.peer.v1.TreeRequest
+	(*TreeResponse)(nil),     // 14: doozer.peer.v1.TreeResponse
+	(*TreeEntry)(nil),        // 15: doozer.peer.v1.TreeEntry
+	(*ProgressRequest)(nil),  // 16: doozer.peer.v1.ProgressRequest
+	(*ProgressResponse)(nil), // 17: doozer.peer.v1.ProgressResponse
+	(*MemberProgress)(nil),   // 18: doozer.peer.v1.MemberProgress
 }
 var file_doozer_peer_v1_peer_proto_depIdxs = []int32{
 	2,  // 0: doozer.peer.v1.Hello.past:type_name -> doozer.peer.v1.Past
 	2,  // 1: doozer.peer.v1.Welcome.past:type_name -> doozer.peer.v1.Past
 	0,  // 2: doozer.peer.v1.Envelope.hello:type_name -> doozer.peer.v1.Hello
-	5,  // 3: doozer.peer.v1.Envelope.forward:type_name -> doozer.peer.v1.Forward
-	7,  // 4: doozer.peer.v1.Envelope.hash:type_name -> doozer.peer.v1.StateHash
-	6,  // 5: doozer.peer.v1.Forward.commands:type_name -> doozer.peer.v1.Command
-	0,  // 6: doozer.peer.v1.SnapshotChunk.hello:type_name -> doozer.peer.v1.Hello
-	0,  // 7: doozer.peer.v1.TreeRequest.hello:type_name -> doozer.peer.v1.Hello
-	12, // 8: doozer.peer.v1.TreeResponse.entries:type_name -> doozer.peer.v1.TreeEntry
-	0,  // 9: doozer.peer.v1.ProgressRequest.hello:type_name -> doozer.peer.v1.Hello
-	15, // 10: doozer.peer.v1.ProgressResponse.members:type_name -> doozer.peer.v1.MemberProgress
-	4,  // 11: doozer.peer.v1.Peer.Messages:input_type -> doozer.peer.v1.Envelope
-	8,  // 12: doozer.peer.v1.Peer.Snapshot:input_type -> doozer.peer.v1.SnapshotChunk
-	10, // 13: doozer.peer.v1.Peer.Tree:input_type -> doozer.peer.v1.TreeRequest
-	13, // 14: doozer.peer.v1.Peer.Progress:input_type -> doozer.peer.v1.ProgressRequest
-	1,  // 15: doozer.peer.v1.Peer.Messages:output_type -> doozer.peer.v1.Welcome
-	9,  // 16: doozer.peer.v1.Peer.Snapshot:output_type -> doozer.peer.v1.SnapshotDone
-	11, // 17: doozer.peer.v1.Peer.Tree:output_type -> doozer.peer.v1.TreeResponse
-	14, // 18: doozer.peer.v1.Peer.Progress:output_type -> doozer.peer.v1.ProgressResponse
-	15, // [15:19] is the sub-list for method output_type
-	11, // [11:15] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	8,  // 3: doozer.peer.v1.Envelope.forward:type_name -> doozer.peer.v1.Forward
+	10, // 4: doozer.peer.v1.Envelope.hash:type_name -> doozer.peer.v1.StateHash
+	6,  // 5: doozer.peer.v1.Report.routes:type_name -> doozer.peer.v1.Route
+	0,  // 6: doozer.peer.v1.TunnelFrame.hello:type_name -> doozer.peer.v1.Hello
+	6,  // 7: doozer.peer.v1.TunnelFrame.route:type_name -> doozer.peer.v1.Route
+	9,  // 8: doozer.peer.v1.Forward.commands:type_name -> doozer.peer.v1.Command
+	0,  // 9: doozer.peer.v1.SnapshotChunk.hello:type_name -> doozer.peer.v1.Hello
+	0,  // 10: doozer.peer.v1.TreeRequest.hello:type_name -> doozer.peer.v1.Hello
+	15, // 11: doozer.peer.v1.TreeResponse.entries:type_name -> doozer.peer.v1.TreeEntry
+	0,  // 12: doozer.peer.v1.ProgressRequest.hello:type_name -> doozer.peer.v1.Hello
+	18, // 13: doozer.peer.v1.ProgressResponse.members:type_name -> doozer.peer.v1.MemberProgress
+	4,  // 14: doozer.peer.v1.Peer.Messages:input_type -> doozer.peer.v1.Envelope
+	11, // 15: doozer.peer.v1.Peer.Snapshot:input_type -> doozer.peer.v1.SnapshotChunk
+	13, // 16: doozer.peer.v1.Peer.Tree:input_type -> doozer.peer.v1.TreeRequest
+	16, // 17: doozer.peer.v1.Peer.Progress:input_type -> doozer.peer.v1.ProgressRequest
+	4,  // 18: doozer.peer.v1.Mesh.Control:input_type -> doozer.peer.v1.Envelope
+	7,  // 19: doozer.peer.v1.Mesh.Tunnel:input_type -> doozer.peer.v1.TunnelFrame
+	1,  // 20: doozer.peer.v1.Peer.Messages:output_type -> doozer.peer.v1.Welcome
+	12, // 21: doozer.peer.v1.Peer.Snapshot:output_type -> doozer.peer.v1.SnapshotDone
+	14, // 22: doozer.peer.v1.Peer.Tree:output_type -> doozer.peer.v1.TreeResponse
+	17, // 23: doozer.peer.v1.Peer.Progress:output_type -> doozer.peer.v1.ProgressResponse
+	5,  // 24: doozer.peer.v1.Mesh.Control:output_type -> doozer.peer.v1.Report
+	7,  // 25: doozer.peer.v1.Mesh.Tunnel:output_type -> doozer.peer.v1.TunnelFrame
+	20, // [20:26] is the sub-list for method output_type
+	14, // [14:20] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_doozer_peer_v1_peer_proto_init() }
@@ -1277,9 +1500,9 @@ func file_doozer_peer_v1_peer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_doozer_peer_v1_peer_proto_rawDesc), len(file_doozer_peer_v1_peer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   19,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_doozer_peer_v1_peer_proto_goTypes,
 		DependencyIndexes: file_doozer_peer_v1_peer_proto_depIdxs,

@@ -37,12 +37,12 @@ const (
 type PeerClient interface {
 	// Messages carries Raft messages, forwarded commands and state hashes from the
 	// caller to the callee. Each node keeps one such stream to every other node. The
-	// callee sends one Welcome and nothing else. When the stream ends, the connection
-	// is lost.
+	// callee sends one Welcome, and then an empty one for each ping. When the stream
+	// ends, the connection is lost.
 	//
-	// Messages arrive in order, except that votes, heartbeats and read indexes may
-	// overtake others. A Raft message must be from the authenticated caller and to the
-	// callee.
+	// Messages arrive in order, except that votes, heartbeats, acknowledgements and
+	// read indexes may overtake others. A Raft message must be from the authenticated
+	// caller and to the callee.
 	Messages(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Envelope, Welcome], error)
 	// Snapshot sends the whole state to the callee, on a separate connection.
 	Snapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[SnapshotChunk, SnapshotDone], error)
@@ -118,12 +118,12 @@ func (c *peerClient) Progress(ctx context.Context, in *ProgressRequest, opts ...
 type PeerServer interface {
 	// Messages carries Raft messages, forwarded commands and state hashes from the
 	// caller to the callee. Each node keeps one such stream to every other node. The
-	// callee sends one Welcome and nothing else. When the stream ends, the connection
-	// is lost.
+	// callee sends one Welcome, and then an empty one for each ping. When the stream
+	// ends, the connection is lost.
 	//
-	// Messages arrive in order, except that votes, heartbeats and read indexes may
-	// overtake others. A Raft message must be from the authenticated caller and to the
-	// callee.
+	// Messages arrive in order, except that votes, heartbeats, acknowledgements and
+	// read indexes may overtake others. A Raft message must be from the authenticated
+	// caller and to the callee.
 	Messages(grpc.BidiStreamingServer[Envelope, Welcome]) error
 	// Snapshot sends the whole state to the callee, on a separate connection.
 	Snapshot(grpc.ClientStreamingServer[SnapshotChunk, SnapshotDone]) error
@@ -252,6 +252,156 @@ var Peer_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Snapshot",
 			Handler:       _Peer_Snapshot_Handler,
+			ClientStreams: true,
+		},
+	},
+	Metadata: "doozer/peer/v1/peer.proto",
+}
+
+const (
+	Mesh_Control_FullMethodName = "/doozer.peer.v1.Mesh/Control"
+	Mesh_Tunnel_FullMethodName  = "/doozer.peer.v1.Mesh/Tunnel"
+)
+
+// MeshClient is the client API for Mesh service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// Mesh keeps nodes connected over thin and broken links. It shares the port and the
+// rules for a Hello with Peer. Older nodes answer UNIMPLEMENTED.
+type MeshClient interface {
+	// Control carries pings, and the Raft messages that may overtake others. It has its
+	// own connection, so that they never wait for large values. The caller opens it
+	// first, but sends only the Hello until the Messages stream of the same session is
+	// open. The callee sends a Report after the Hello, after a ping, and when its routes
+	// change.
+	Control(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Envelope, Report], error)
+	// Tunnel connects the caller to the peer port of another member, and then copies
+	// bytes in both directions. The callee's first frame has no data. It is sent when the
+	// connection is open, or was refused.
+	Tunnel(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TunnelFrame, TunnelFrame], error)
+}
+
+type meshClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewMeshClient(cc grpc.ClientConnInterface) MeshClient {
+	return &meshClient{cc}
+}
+
+func (c *meshClient) Control(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[Envelope, Report], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Mesh_ServiceDesc.Streams[0], Mesh_Control_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[Envelope, Report]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Mesh_ControlClient = grpc.BidiStreamingClient[Envelope, Report]
+
+func (c *meshClient) Tunnel(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TunnelFrame, TunnelFrame], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Mesh_ServiceDesc.Streams[1], Mesh_Tunnel_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[TunnelFrame, TunnelFrame]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Mesh_TunnelClient = grpc.BidiStreamingClient[TunnelFrame, TunnelFrame]
+
+// MeshServer is the server API for Mesh service.
+// All implementations must embed UnimplementedMeshServer
+// for forward compatibility.
+//
+// Mesh keeps nodes connected over thin and broken links. It shares the port and the
+// rules for a Hello with Peer. Older nodes answer UNIMPLEMENTED.
+type MeshServer interface {
+	// Control carries pings, and the Raft messages that may overtake others. It has its
+	// own connection, so that they never wait for large values. The caller opens it
+	// first, but sends only the Hello until the Messages stream of the same session is
+	// open. The callee sends a Report after the Hello, after a ping, and when its routes
+	// change.
+	Control(grpc.BidiStreamingServer[Envelope, Report]) error
+	// Tunnel connects the caller to the peer port of another member, and then copies
+	// bytes in both directions. The callee's first frame has no data. It is sent when the
+	// connection is open, or was refused.
+	Tunnel(grpc.BidiStreamingServer[TunnelFrame, TunnelFrame]) error
+	mustEmbedUnimplementedMeshServer()
+}
+
+// UnimplementedMeshServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedMeshServer struct{}
+
+func (UnimplementedMeshServer) Control(grpc.BidiStreamingServer[Envelope, Report]) error {
+	return status.Error(codes.Unimplemented, "method Control not implemented")
+}
+func (UnimplementedMeshServer) Tunnel(grpc.BidiStreamingServer[TunnelFrame, TunnelFrame]) error {
+	return status.Error(codes.Unimplemented, "method Tunnel not implemented")
+}
+func (UnimplementedMeshServer) mustEmbedUnimplementedMeshServer() {}
+func (UnimplementedMeshServer) testEmbeddedByValue()              {}
+
+// UnsafeMeshServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to MeshServer will
+// result in compilation errors.
+type UnsafeMeshServer interface {
+	mustEmbedUnimplementedMeshServer()
+}
+
+func RegisterMeshServer(s grpc.ServiceRegistrar, srv MeshServer) {
+	// If the following call panics, it indicates UnimplementedMeshServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&Mesh_ServiceDesc, srv)
+}
+
+func _Mesh_Control_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(MeshServer).Control(&grpc.GenericServerStream[Envelope, Report]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Mesh_ControlServer = grpc.BidiStreamingServer[Envelope, Report]
+
+func _Mesh_Tunnel_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(MeshServer).Tunnel(&grpc.GenericServerStream[TunnelFrame, TunnelFrame]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Mesh_TunnelServer = grpc.BidiStreamingServer[TunnelFrame, TunnelFrame]
+
+// Mesh_ServiceDesc is the grpc.ServiceDesc for Mesh service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var Mesh_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "doozer.peer.v1.Mesh",
+	HandlerType: (*MeshServer)(nil),
+	Methods:     []grpc.MethodDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "Control",
+			Handler:       _Mesh_Control_Handler,
+			ServerStreams: true,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Tunnel",
+			Handler:       _Mesh_Tunnel_Handler,
+			ServerStreams: true,
 			ClientStreams: true,
 		},
 	},

@@ -1,0 +1,126 @@
+package transport
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sleep"
+)
+
+// A scout opens a session on a better route, and offers it to link.run. A link has one
+// scout for the direct route and one for detours, because a dial on a broken link takes
+// seconds to fail.
+
+// wantedDirect returns the direct route if the session uses a tunnel. Without a session,
+// link.run dials that route itself.
+func (l *link) wantedDirect() []route {
+	if s := l.openSession(); s != nil && !s.via.direct() {
+		return []route{nil}
+	}
+	return nil
+}
+
+// wantedDetours returns the detours that are shorter than the route of the working
+// session. If no session works, it returns all detours.
+func (l *link) wantedDetours() []route {
+	s, _ := l.working()
+	if s == nil {
+		return l.t.detours(l.id)
+	}
+	if s.via.direct() {
+		return nil
+	}
+	return slices.DeleteFunc(l.t.detours(l.id), func(r route) bool { return len(r) >= len(s.via) })
+}
+
+// scout tries the wanted routes in turn, until the link is closed.
+func (l *link) scout(wanted func() []route) {
+	pauses := backoff.Backoff{Min: scoutDelay, Max: max(scoutDelay, l.t.c.Limits.MaxBackoff)}
+	for l.t.awaitRoutes(l.ctx, func() bool { return len(wanted()) > 0 }) {
+		pause := scoutDelay
+		for try := 0; sleep.For(l.ctx, pause) == nil; try++ {
+			routes := wanted()
+			if len(routes) == 0 {
+				break
+			}
+			l.offer(routes[try%len(routes)], wanted)
+			pause = pauses.Pause(try + 1)
+		}
+	}
+}
+
+// offer opens a session on a route, and passes it to link.run. It gives up as soon as the
+// route is no longer wanted.
+func (l *link) offer(via route, wanted func() []route) {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	ctx, cancel := context.WithCancel(l.ctx)
+	defer cancel()
+	watcher.Go(func() {
+		l.t.awaitRoutes(ctx, func() bool { return !via.in(wanted()) })
+		cancel()
+	})
+
+	s, err := l.newSession(ctx, via, l.t.c.Limits.Handshake)
+	if err != nil {
+		l.t.c.Logger.Debug("dial failed", "peer", l.id, "addr", l.addr, "via", via, "err", err)
+		return
+	}
+	if s.control == nil { // nothing proves yet that it was the peer who answered
+		s.close()
+		return
+	}
+	select {
+	case l.offers <- s:
+	case <-ctx.Done():
+		s.close()
+	}
+}
+
+// awaitOffer returns a context that is done when a scout has offered a session that is
+// still wanted. stop ends the wait, and returns that session or nil.
+func (l *link) awaitOffer() (ctx context.Context, stop func() *session) {
+	ctx, cancel := context.WithCancel(l.ctx)
+	result := make(chan *session, 1)
+	go func() {
+		result <- l.nextOffer(ctx)
+		cancel()
+	}()
+	return ctx, func() *session {
+		cancel()
+		return <-result
+	}
+}
+
+func (l *link) nextOffer(ctx context.Context) *session {
+	for {
+		select {
+		case s := <-l.offers:
+			wanted := s.via.in(l.wantedDirect()) || s.via.in(l.wantedDetours())
+			if wanted && !l.draining.Load() {
+				return s
+			}
+			s.close()
+		case <-ctx.Done():
+			return nil
+		}
+	}
+}
+
+// awaitRoutes waits until a condition about the routes holds. It returns false if ctx is
+// done.
+func (t *Transport) awaitRoutes(ctx context.Context, holds func() bool) bool {
+	for ctx.Err() == nil {
+		changed := t.routesChanged.next()
+		if holds() {
+			return true
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		}
+	}
+	return false
+}
