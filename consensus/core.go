@@ -39,6 +39,10 @@ type core struct {
 	// in an entry.
 	remote      [][]byte
 	remoteBytes int64
+	// large contains the large commands that wait for room in window. Its groups count
+	// towards remoteBytes.
+	large  []largeItem
+	window window
 	// entry is the buffer of the last proposed entry. It is reused, since raft
 	// copies the data.
 	entry []byte
@@ -94,6 +98,7 @@ type core struct {
 type proposedEntry struct {
 	index uint64
 	at    time.Time
+	bytes int
 }
 
 // sender is one process of one node.
@@ -406,6 +411,7 @@ func (c *core) ready(rd raft.Ready) {
 		case raft.None: // see holdVotes
 		default:
 			c.checks.recordSent(m)
+			c.trimProbe(m)
 			c.out.send = append(c.out.send, m)
 		}
 	}
@@ -431,7 +437,7 @@ func (c *core) handleAppend(m *raftpb.Message) {
 			c.termIndex = c.lastIndex
 		}
 		if c.role == raft.StateLeader {
-			c.uncommitted = append(c.uncommitted, proposedEntry{c.lastIndex, c.now})
+			c.uncommitted = append(c.uncommitted, proposedEntry{c.lastIndex, c.now, dataBytes(m.GetEntries())})
 		}
 	}
 	c.out.append = append(c.out.append, m)
@@ -486,8 +492,8 @@ func (c *core) observeState() {
 	if c.acceptedTerm != term {
 		clear(c.lastAccepted)
 		c.acceptedTerm, c.uncommitted = term, nil
-		c.remote, c.remoteBytes = nil, 0 // their senders submit them again
-		c.dropResends()                  // a leader of another term does not know the ids
+		c.dropRemote()
+		c.dropResends() // a leader of another term does not know the ids
 		c.lastForwarded, c.blocked = 0, false
 	}
 	c.out.stateChanged = true

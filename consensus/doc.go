@@ -43,6 +43,9 @@
 // leader accepts no group if earlier commands are missing. So for each process,
 // there is one id up to which the leader has accepted all commands.
 //
+// Large commands are passed on only as fast as the links carry them, and small ones
+// overtake those that wait (large.go).
+//
 // # Reads
 //
 // ReadIndex asks raft for an index that a majority confirms (ReadOnlySafe, which

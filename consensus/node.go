@@ -102,8 +102,10 @@ func newNode(cfg Config, now func() time.Time) (*Node, error) {
 	return n, nil
 }
 
-// Propose submits commands to the cluster, in order except for MaxDelay. Done of
-// each proposal is called once: with the state machine's result when this node has
+// Propose submits commands to the cluster, in order except that commands with a
+// MaxDelay or of at least 64 KiB may be overtaken.
+//
+// Done of each proposal is called once: with the state machine's result when this node has
 // applied the command, or with an error. ErrOverloaded, ErrTooLarge, ErrStopped and
 // ErrDeadline mean that nothing was done; ErrUnknown means that the outcome is
 // unknown. Done must not block. A goroutine of the node calls it, or Propose itself
@@ -348,7 +350,7 @@ func (n *Node) Stop() error {
 func (n *Node) failPending() {
 	discardInstalls(n.applies.popAll(nil))
 	b := n.inbox.popAll()
-	for _, p := range slices.Concat(n.core.queue, n.core.delayed, b.proposals) {
+	for _, p := range slices.Concat(n.core.queue, n.core.delayed, n.core.largeProposals(), b.proposals) {
 		if !p.resend {
 			n.failProposal(p, ErrStopped)
 		}

@@ -186,6 +186,19 @@ func (p *pending) hasUpTo(maxID, term uint64) bool {
 	return false
 }
 
+// largeSize returns the total size of the large commands.
+func (p *pending) largeSize() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	n := 0
+	for _, q := range p.byID {
+		if isLarge(q.Data) {
+			n += len(q.Data)
+		}
+	}
+	return n
+}
+
 // removeExpired removes and returns the proposals whose deadline has passed.
 func (p *pending) removeExpired(now time.Time) []*Proposal {
 	p.mu.Lock()

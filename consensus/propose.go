@@ -9,22 +9,25 @@ import (
 )
 
 // submit passes pending commands to the leader: as one entry to raft if this node
-// leads, otherwise by forwarding them. It reports whether it proposed an entry.
+// leads, otherwise by forwarding them. It reports whether another call may submit more.
 func (c *core) submit() bool {
 	c.endDelay()
+	hurry := c.releaseLarge()
 	switch {
 	case len(c.queue) == 0 && len(c.remote) == 0:
 		return false
 	case c.role == raft.StateLeader:
-		return c.proposeEntry()
+		return c.proposeEntry(hurry)
 	case c.leader != raft.None && c.leader != c.cfg.ID:
 		c.forward()
+		return hurry && c.queuedCount() == 0
 	}
 	return false
 }
 
-// proposeEntry proposes one entry of pending commands if the pipeline has room.
-func (c *core) proposeEntry() bool {
+// proposeEntry proposes one entry of pending commands if the pipeline has room, or if
+// hurry is set.
+func (c *core) proposeEntry(hurry bool) bool {
 	if c.blocked || c.gathering || c.uncommittedChange() {
 		return false
 	}
@@ -32,7 +35,8 @@ func (c *core) proposeEntry() bool {
 	// The next entry waits and grows while earlier entries are uncommitted, and
 	// then while their writers are expected to write again. A full entry does not
 	// wait.
-	if size < c.limits.EntryBytes && (c.uncommittedCount() >= c.limits.Pipeline || c.batcher.shouldWait(c.now, c.queuedCount())) {
+	mayWait := size < c.limits.EntryBytes && !hurry
+	if mayWait && (c.uncommittedCount() >= c.limits.Pipeline || c.batcher.shouldWait(c.now, c.queuedCount())) {
 		return false
 	}
 	if cap(c.entry) < size || cap(c.entry) > 2*c.limits.EntryBytes {
@@ -191,7 +195,11 @@ func (c *core) receiveForward(now time.Time, from, term uint64, data []byte) {
 	}
 	a.id = last
 	c.lastAccepted[key] = a
-	c.remote = append(c.remote, data)
+	if slices.ContainsFunc(r.commands, isLarge) {
+		c.large = append(c.large, largeItem{group: data})
+	} else {
+		c.remote = append(c.remote, data)
+	}
 	c.remoteBytes += int64(len(data))
 }
 
@@ -273,6 +281,10 @@ func (c *core) failSkipped(now time.Time, term uint64) {
 func (c *core) propose(now time.Time, ps []*Proposal) {
 	c.now = now
 	for _, p := range ps {
+		if isLarge(p.Data) {
+			c.large = append(c.large, largeItem{proposal: p})
+			continue
+		}
 		if p.MaxDelay <= 0 {
 			c.queue = append(c.queue, p)
 			continue
@@ -287,7 +299,7 @@ func (c *core) propose(now time.Time, ps []*Proposal) {
 // endDelay queues the delayed commands if there are others that they can share an
 // entry with, or if the first of them can't wait any longer.
 func (c *core) endDelay() {
-	if len(c.delayed) > 0 && (c.queuedCount() > 0 || !c.delayedUntil.After(c.now)) {
+	if len(c.delayed) > 0 && (c.queuedCount()+len(c.large) > 0 || !c.delayedUntil.After(c.now)) {
 		c.queue = append(c.queue, c.delayed...)
 		c.delayed = dropFront(c.delayed, len(c.delayed))
 	}
@@ -308,6 +320,7 @@ func (c *core) expire() {
 		c.resend.gaveUp = true
 		c.out.failed = append(c.out.failed, failure{proposal: p, err: ErrUnknown})
 	}
+	c.expireLarge()
 	c.reads.expire(c)
 }
 
@@ -318,6 +331,9 @@ type resendTimer struct {
 	started  time.Time
 	lastID   uint64 // last id assigned when started was set
 	interval time.Duration
+	// transit extends the current interval by the time that large commands may need on a
+	// thin link. Copies of them would only delay them further.
+	transit time.Duration
 	// gaveUp is set when this node has failed a proposal that the leader may not
 	// have received. The leader then accepts no later commands until a forward says
 	// that no commands precede it.
@@ -326,6 +342,13 @@ type resendTimer struct {
 
 // resendTimeouts is the first interval, in election timeouts.
 const resendTimeouts = 2
+
+// transitPerByte is the time that a byte takes at 1 Mbit/s, a tenth of a thin link.
+// maxTransit limits the sum, so that dropped commands are still sent again.
+const (
+	transitPerByte = 8 * time.Microsecond
+	maxTransit     = 30 * time.Second
+)
 
 func (r *resendTimer) check(c *core) {
 	first := resendTimeouts * c.cfg.electionTimeout()
@@ -336,13 +359,18 @@ func (r *resendTimer) check(c *core) {
 	if r.interval == 0 {
 		*r = resendTimer{started: c.now, lastID: c.pending.lastAssigned(), interval: first, gaveUp: r.gaveUp}
 	}
-	if c.now.Sub(r.started) < r.interval {
+	if c.now.Sub(r.started) < r.interval+r.transit {
 		return
 	}
 	// Sending everything again costs most when the leader is slow, so the interval
 	// grows.
 	stillPending := c.pending.hasUpTo(r.lastID, c.term)
 	if stillPending || r.gaveUp {
+		r.transit = min(time.Duration(c.pending.largeSize())*transitPerByte, maxTransit)
+		if c.now.Sub(r.started) < r.interval+r.transit {
+			c.reads.probe(c, c.now.Add(2*r.interval))
+			return
+		}
 		c.requeueForwarded()
 	}
 	if stillPending {
@@ -351,5 +379,6 @@ func (r *resendTimer) check(c *core) {
 	} else {
 		r.interval = first
 	}
+	r.transit = 0
 	r.started, r.lastID, r.gaveUp = c.now, c.pending.lastAssigned(), false
 }

@@ -59,6 +59,9 @@ func (w foundedTransport) Forward(to, term uint64, group []byte) bool {
 	return w.founded.Load() && w.transport.Forward(to, term, []uint64{0}, [][]byte{group})
 }
 
+// Forwarding lets consensus pace large commands.
+func (w foundedTransport) Forwarding(to uint64) int { return w.transport.Forwarding(to) }
+
 // peerHandler passes messages from peers to consensus and to the verifier.
 type peerHandler struct{ *Member }
 
