@@ -48,11 +48,36 @@ func (n *Node) registerMetrics() {
 			n.machine.View(func(st *store.Store) { limit = float64(st.Config().MaxClients) })
 			return limit
 		})
+	n.metrics.Registry().MustRegister(linkMetrics{
+		links: n.member.BrokenLinks,
+		broken: prometheus.NewDesc("doozer_link_broken",
+			"1 if this node reaches the peer only through other nodes, or not at all.", []string{"peer"}, nil),
+	})
 	n.metrics.Registry().MustRegister(sizeMetrics{
 		machine: n.machine,
 		used:    prometheus.NewDesc("doozer_directory_bytes", "Size of a directory that has a limit. The directory / is the whole store.", []string{"dir"}, nil),
 		limit:   prometheus.NewDesc("doozer_directory_limit_bytes", "Limit of a directory. Beyond it, the directory accepts no new data.", []string{"dir"}, nil),
 	})
+}
+
+// linkMetrics is a collector for the links to the peers.
+type linkMetrics struct {
+	links  func() map[string]bool
+	broken *prometheus.Desc
+}
+
+// Describe implements prometheus.Collector.
+func (l linkMetrics) Describe(ch chan<- *prometheus.Desc) { ch <- l.broken }
+
+// Collect implements prometheus.Collector.
+func (l linkMetrics) Collect(ch chan<- prometheus.Metric) {
+	for peer, broken := range l.links() {
+		value := 0.0
+		if broken {
+			value = 1
+		}
+		ch <- prometheus.MustNewConstMetric(l.broken, prometheus.GaugeValue, value, peer)
+	}
 }
 
 // sizeMetrics is a collector for the sizes and limits of directories.
