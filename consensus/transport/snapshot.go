@@ -86,20 +86,23 @@ func (l *link) streamSnapshot(m *raftpb.Message) error {
 	return err
 }
 
-// sendChunks sends all of r. head is the first chunk, without its data. If the
-// stream breaks, it returns nil, since CloseAndRecv returns the reason. One buffer
-// is enough, because grpc's codec encodes a message before Send returns.
+// sendChunks sends head, and then all of r. head has no data, so that the Hello arrives in
+// time on a thin link. If the stream breaks, sendChunks returns nil, since CloseAndRecv
+// returns the reason. One buffer is enough, because grpc's codec encodes a message before
+// Send returns.
 func sendChunks(stream peerpb.Peer_SnapshotClient, head *peerpb.SnapshotChunk, r io.Reader) error {
+	if err := stream.Send(head); err != nil && err != io.EOF {
+		return err
+	}
 	sum := sha256.New()
 	buf := make([]byte, chunkBytes)
-	chunk := head
 	for {
 		n, err := io.ReadFull(r, buf)
 		last := err == io.EOF || err == io.ErrUnexpectedEOF
 		if err != nil && !last {
 			return fmt.Errorf("transport: read a snapshot: %w", err)
 		}
-		chunk.Data = buf[:n]
+		chunk := &peerpb.SnapshotChunk{Data: buf[:n]}
 		chunk.Crc = crc32.Checksum(chunk.Data, castagnoli)
 		sum.Write(chunk.Data)
 		if last {
@@ -110,7 +113,6 @@ func sendChunks(stream peerpb.Peer_SnapshotClient, head *peerpb.SnapshotChunk, r
 		} else if last || err == io.EOF {
 			return nil
 		}
-		chunk = new(peerpb.SnapshotChunk)
 	}
 }
 
