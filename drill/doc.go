@@ -50,9 +50,8 @@
 //     time, only one of them served clients.
 //   - processes: no node exited unexpectedly or panicked, and all nodes are running
 //     again.
-//   - serves: writes continued during the fault if a majority of nodes were all
-//     connected to each other. Raft does not guarantee this if only one node is
-//     connected to a majority, as in a star.
+//   - serves: writes continued during the fault if a majority of nodes were
+//     connected, directly or through each other.
 //
 // A run is invalid if there was too little load before the first fault, or if some
 // revs left the history of every node before any observer received them. An invalid

@@ -3,9 +3,9 @@ package drill
 import (
 	"context"
 	"fmt"
-	"math/bits"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -175,38 +175,31 @@ func (x *scene) randomNodes(n int) []*cluster.Node {
 func (x *scene) majority() int { return len(x.c.Nodes())/2 + 1 }
 
 // mustServe reports whether the cluster must be able to serve clients. This
-// requires that clients can reach it, and that a majority of nodes can all exchange
-// messages with each other. It isn't enough for Raft that one node can exchange
-// messages with a majority. If the log of that node lacks an entry that its
-// neighbors have, they don't vote for it. They can't elect one of themselves if
-// they are not connected to each other.
+// requires that clients can reach it, and that a majority of nodes are connected,
+// directly or through each other.
 func (x *scene) mustServe() bool {
-	nodes := x.c.Nodes()
-	for set := 1; set < 1<<len(nodes) && !x.clientsCutOff; set++ {
-		if bits.OnesCount(uint(set)) == x.majority() && x.connected(nodes, set) {
-			return true
+	for _, n := range x.c.Nodes() {
+		if !x.down[n.Name] && len(x.connectedTo(n)) >= x.majority() {
+			return !x.clientsCutOff
 		}
 	}
 	return false
 }
 
-// connected reports whether all nodes in set are running and can exchange messages
-// with each other. set is a bit mask of indexes in nodes.
-func (x *scene) connected(nodes []*cluster.Node, set int) bool {
-	for i, n := range nodes {
-		if set>>i&1 == 0 {
-			continue
-		}
-		if x.down[n.Name] {
-			return false
-		}
-		for j, m := range nodes {
-			if set>>j&1 == 1 && x.cut[[2]string{n.Name, m.Name}] {
-				return false
+// connectedTo returns n and the running nodes to which it has a path. A link counts
+// only if both directions work, as TCP requires.
+func (x *scene) connectedTo(n *cluster.Node) []*cluster.Node {
+	found := []*cluster.Node{n}
+	for i := 0; i < len(found); i++ {
+		from := found[i].Name
+		for _, to := range x.c.Nodes() {
+			cut := x.cut[[2]string{from, to.Name}] || x.cut[[2]string{to.Name, from}]
+			if !cut && !x.down[to.Name] && !slices.Contains(found, to) {
+				found = append(found, to)
 			}
 		}
 	}
-	return true
+	return found
 }
 
 // overlap is the time for which a fault continues after the first write that

@@ -178,8 +178,8 @@ func TestWidened(t *testing.T) {
 	}
 }
 
-// TestServes: the cluster must serve if a majority of nodes are all connected to
-// each other.
+// TestServes: the cluster must serve if a majority of nodes are connected, directly
+// or through each other.
 func TestServes(t *testing.T) {
 	for name, c := range map[string]struct {
 		nodes int
@@ -195,11 +195,12 @@ func TestServes(t *testing.T) {
 		"leader mute":           {3, leaderMute, nil, true},
 		"two followers apart":   {3, twoFollowers, nil, true},
 		"every link":            {5, allApart, nil, false},
-		"ring of five":          {5, ring(nil, 5), nil, false},
+		"ring of five":          {5, ring(nil, 5), nil, true},
 		"chain of three":        {3, chain(nil, 3), nil, true},
-		"chain of five":         {5, chain(nil, 5), nil, false},
+		"chain of five":         {5, chain(nil, 5), nil, true},
+		"chain, middle down":    {5, chain(nil, 5), []int{2}, false},
 		"star of three":         {3, star(nil, 3), nil, true},
-		"star of five":          {5, star(nil, 5), nil, false},
+		"star of five":          {5, star(nil, 5), nil, true},
 	} {
 		x := &scene{c: cluster.Named(c.nodes), down: map[string]bool{}, cut: map[[2]string]bool{}}
 		nodes := x.c.Nodes()
