@@ -64,7 +64,7 @@ func TestReferenceOfCommands(t *testing.T) {
 // has a prefix of its name, after "doozer_".
 var metricGroups = []struct{ title, prefixes string }{
 	{"Requests", "request connections_refused refused"},
-	{"Cluster", "is_leader term leader members peers history_info quarantined"},
+	{"Cluster", "is_leader term leader members peers link history_info quarantined"},
 	{"Warnings", "warning open certificate access clock time_ahead start_time"},
 	{"Log and disk", "log commit apply checkpoint index db disk"},
 	{"Pending work", "proposals reads queue rev_waiters"},
@@ -76,7 +76,7 @@ var metricGroups = []struct{ title, prefixes string }{
 func TestReferenceOfMetrics(t *testing.T) {
 	var scrapes string
 	// Counters of requests appear with the first request.
-	doozertest.Run(t, doozertest.Options{Etcd: true}, func(t *testing.T, c *doozertest.Cluster) {
+	doozertest.Run(t, doozertest.Options{Nodes: 3, Etcd: true}, func(t *testing.T, c *doozertest.Cluster) {
 		n := c.Leader()
 		fetch(t, c, "GET", n.URL()+"/v1/list?dir=/", "")
 		fetch(t, c, "POST", "http://"+n.EtcdAddr()+"/v3/kv/range", `{"key": "YQ=="}`)
