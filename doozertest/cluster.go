@@ -164,7 +164,8 @@ func (c *Cluster) Leader() *Node {
 	return nil
 }
 
-// Cut silences the connections between two nodes.
+// Cut silences the connections between two nodes. After about two seconds, they reach each
+// other through other nodes, if they can.
 func (c *Cluster) Cut(a, b *Node) {
 	c.CutOneWay(a, b)
 	c.CutOneWay(b, a)

@@ -51,6 +51,16 @@ func TestWrongAddressOfTheLeader(t *testing.T) {
 		cfg, wrong := c.config(other), c.addr()
 		cfg.Cluster = strings.Replace(cfg.Cluster, c.nodes[name].PeerAddr(), wrong, 1)
 		n := c.startWith(other, cfg)
+		c.set(other, "/x", "relayed")
+		if warnings := n.warnings(); !strings.Contains(warnings, wrong) {
+			t.Errorf("warnings = %q, want the address %s in them", warnings, wrong)
+		}
+
+		// With a wrong address for the third node too, there is no relay.
+		c.stop(other)
+		third := map[string]string{"a": "c", "b": "a", "c": "b"}[name]
+		cfg.Cluster = strings.Replace(cfg.Cluster, c.nodes[third].PeerAddr(), c.addr(), 1)
+		n = c.startWith(other, cfg)
 		poll.Retry(t, "the node names the address", func() error {
 			if why := n.member.NotReady(); !strings.Contains(why, "node "+name) || !strings.Contains(why, wrong) {
 				return errors.New(why)

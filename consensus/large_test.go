@@ -1,0 +1,87 @@
+package consensus
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// The window grows on a fast link, even with a long round trip, but not on a thin one.
+func TestWindow(t *testing.T) {
+	for _, tt := range []struct {
+		name        string
+		every       time.Duration
+		arrive      int // at most so many values of 1 MiB arrive each time
+		least, most int
+	}{
+		{"10 Mbit/s", 840 * time.Millisecond, 1, 2, 2},
+		{"1 Gbit/s", 8 * time.Millisecond, 1, 30, 70},
+		{"round trips of 300 ms", 300 * time.Millisecond, 16, 16, 40},
+	} {
+		var w window
+		now := time.Unix(1e9, 0)
+		values := 0
+		for range 100 {
+			now = now.Add(tt.every)
+			values -= min(values, tt.arrive)
+			for w.update(now, values<<20); w.hasRoom(); w.update(now, values<<20) {
+				values++
+			}
+		}
+		if values < tt.least || values > tt.most {
+			t.Errorf("%s: %d values in flight, want %d to %d", tt.name, values, tt.least, tt.most)
+		}
+	}
+}
+
+func (h *handCore) proposeLarge(count int) {
+	for range count {
+		h.c.propose(h.now, []*Proposal{{Data: make([]byte, 1<<20), Deadline: h.now.Add(time.Second)}})
+	}
+	h.run()
+}
+
+// Large commands beyond the window are not in the log, so their outcome is known.
+func TestWaitingLargeCommandsExpire(t *testing.T) {
+	h := newHandCore(t).become("leader")
+	h.proposeLarge(5)
+	h.c.now = h.now.Add(time.Second)
+	h.c.expire()
+	notDone := 0
+	for _, f := range h.c.out.failed {
+		if errors.Is(f.err, ErrDeadline) {
+			notDone++
+		}
+	}
+	if failed := len(h.c.out.failed); failed != 5 || notDone != 3 {
+		t.Errorf("%d commands failed, %d with ErrDeadline; want 5 and 3", failed, notDone)
+	}
+}
+
+// A follower gets a large entry once, however often the leader repeats its probe.
+func TestProbesOmitLargeEntries(t *testing.T) {
+	h := newHandCore(t).become("leader")
+	last := h.c.lastIndex
+	acknowledge := func() {
+		h.receive(peerMessage(raftpb.MsgAppResp, h.c.term, func(m *raftpb.Message) { m.Index = &last }))
+	}
+	acknowledge()
+	h.c.unreachable(2)
+	h.sent = nil
+	h.proposeLarge(1)
+	for range 5 {
+		h.receive(peerMessage(raftpb.MsgHeartbeatResp, h.c.term, func(*raftpb.Message) {}))
+	}
+	acknowledge()
+	copies := 0
+	for _, m := range h.sent {
+		if m.GetTo() == 2 && dataBytes(m.GetEntries()) > 0 {
+			copies++
+		}
+	}
+	if copies != 1 {
+		t.Errorf("the entry was sent %d times, want once", copies)
+	}
+}
