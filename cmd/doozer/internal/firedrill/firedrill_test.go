@@ -133,17 +133,21 @@ func TestFiredrillRefuses(t *testing.T) {
 		{"--binary none", "--binary: none: no such file or directory"},
 		{"--binary .", "--binary: .: "},
 		{"", "doozerd is neither in the directory of doozer nor in PATH: install it, or use --binary PATH"},
-		{"--binary /bin/true", "/bin/true is not doozerd: its version is \"\"; use a different --binary"},
-		{"--binary /bin/false", "/bin/false is not doozerd: exit status 1; use a different --binary"},
+		{"--binary TESTDATA/silent", "/silent is not doozerd: its version is \"\"; use a different --binary"},
+		{"--binary TESTDATA/failing", "/failing is not doozerd: exit status 1; use a different --binary"},
 		{"--binary PROGRAM --old none", "--old: none: no such file or directory"},
-		{"--binary PROGRAM --old /bin/true", "/bin/true is not doozerd: its version is \"\"; use a different --old"},
+		{"--binary PROGRAM --old TESTDATA/silent", "/silent is not doozerd: its version is \"\"; use a different --old"},
 		{"--binary PROGRAM --out plain", "can't write the report: mkdir plain: not a directory; use a different --out"},
 		{"--binary PROGRAM --out plain/x", "not a directory; use a different --out"},
 		{"--binary PROGRAM pause slow-disk", "slow-disk can't run on this machine: strace is not installed: apt install strace"},
 	}
+	paths := strings.NewReplacer("PROGRAM", fakeServer, "TESTDATA", filepath.Dir(fakeServer))
 	for _, tt := range tests {
 		var stdout, stderr bytes.Buffer
-		args := strings.Fields(strings.ReplaceAll(tt.args, "PROGRAM", fakeServer))
+		args := strings.Fields(tt.args)
+		for i := range args {
+			args[i] = paths.Replace(args[i])
+		}
 		status := firedrillTo(t.Context(), &fakeDrills{}, &stdout, &stderr, args...)
 		if status != cli.StatusError || stdout.Len() > 0 || !strings.Contains(stderr.String(), tt.want) || strings.Count(stderr.String(), "\n") != 1 {
 			t.Errorf("%s: status %d, stdout %q, stderr %q", tt.args, status, &stdout, &stderr)
