@@ -114,12 +114,27 @@ func (c *conn) pump(d Direction, src, dst *net.TCPConn, lose func([]byte) bool) 
 		if f != nil {
 			data, lost = f.feed(k.data)
 		}
-		if _, err := dst.Write(data); err != nil || lost {
+		if err := c.write(d, dst, data); err != nil || lost {
 			return
 		}
 	}
 	// src is closed. While the link is cut, dst must not notice that.
 	c.pass(d)
+}
+
+// write writes data to dst at the link's rate.
+func (c *conn) write(d Direction, dst *net.TCPConn, data []byte) error {
+	for len(data) > 0 {
+		n, due := c.link.limits[d].reserve(len(data))
+		if !c.wait(due) {
+			return net.ErrClosed
+		}
+		if _, err := dst.Write(data[:n]); err != nil {
+			return err
+		}
+		data = data[n:]
+	}
+	return nil
 }
 
 func (c *conn) read(d Direction, src *net.TCPConn, queue chan<- chunk) {

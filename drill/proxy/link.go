@@ -52,6 +52,7 @@ type Link struct {
 	opts    Options
 	gates   [2]*gate
 	delay   [2]atomic.Int64 // nanoseconds, per direction
+	limits  [2]limiter
 	running sync.WaitGroup
 
 	mu         sync.Mutex
@@ -153,9 +154,10 @@ func (l *Link) affects(client *net.TCPConn) bool {
 	return only == nil || only(client)
 }
 
-// Heal resumes traffic in both directions and removes the delay.
+// Heal resumes traffic in both directions and removes the delay and the limit.
 func (l *Link) Heal() {
 	l.Delay(Both, 0)
+	l.Limit(Both, 0)
 	for _, g := range l.gates {
 		g.open()
 	}
@@ -168,6 +170,16 @@ func (l *Link) Delay(d Direction, by time.Duration) {
 	for i := range l.delay {
 		if d == Both || int(d) == i {
 			l.delay[i].Store(int64(by))
+		}
+	}
+}
+
+// Limit limits the rate in the given direction, for all connections together. Zero
+// means no limit.
+func (l *Link) Limit(d Direction, bitsPerSecond int) {
+	for i := range l.limits {
+		if d == Both || int(d) == i {
+			l.limits[i].set(bitsPerSecond)
 		}
 	}
 }
@@ -210,17 +222,23 @@ func (l *Link) accept(ln net.Listener) {
 		if err != nil {
 			return
 		}
-		c := &conn{link: l, near: nc.(*net.TCPConn), done: make(chan struct{})}
-		if !l.add(c) {
-			c.reset()
-			continue
-		}
-		go func() {
-			defer l.running.Done()
-			c.run()
-			l.remove(c)
-		}()
+		l.Carry(nc.(*net.TCPConn))
 	}
+}
+
+// Carry forwards a connection as if the link had accepted it, and closes it at the end.
+// It returns at once.
+func (l *Link) Carry(client *net.TCPConn) {
+	c := &conn{link: l, near: client, done: make(chan struct{})}
+	if !l.add(c) {
+		c.reset()
+		return
+	}
+	go func() {
+		defer l.running.Done()
+		c.run()
+		l.remove(c)
+	}()
 }
 
 // add registers c and counts its goroutine in running. It returns false if the link

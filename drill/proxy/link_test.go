@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -171,6 +172,32 @@ func TestDelay(t *testing.T) {
 	if took := time.Since(start); took < by {
 		t.Errorf("took %v with a delay of %v", took, by)
 	}
+}
+
+func TestConnectionsShareTheLimit(t *testing.T) {
+	l := link(t, echo(t), Options{})
+	conns := []net.Conn{dial(t, l), dial(t, l)}
+	data := strings.Repeat("0123456789", 1000)
+	l.Limit(Back, 800_000)
+	start := time.Now()
+	for _, c := range conns {
+		send(t, c, data)
+	}
+	for _, c := range conns {
+		expect(t, c, data)
+	}
+	const want = 200*time.Millisecond - burstTime
+	if took := time.Since(start); took < want {
+		t.Errorf("20 KB at 800 kbit/s took %v, want at least %v", took, want)
+	}
+}
+
+func TestHealRemovesTheLimit(t *testing.T) {
+	l, near, far := through(t, Options{})
+	l.Limit(Both, 1)
+	l.Heal()
+	send(t, near, "minutes at one bit per second")
+	expect(t, far, "minutes at one bit per second")
 }
 
 func TestResetEndsOpenConnectionsOnly(t *testing.T) {
