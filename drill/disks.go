@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"sync"
@@ -12,20 +11,18 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/internal/strace"
 )
 
 // need checks a requirement that a drill has on the machine. It returns "" if the
 // requirement is met. Otherwise it returns what is missing and how to get it.
 type need func() string
 
-// strace requires a working strace, which injects faults into system calls of other
+// tracing requires a working strace, which injects faults into system calls of other
 // processes.
-var strace = sync.OnceValue(func() string {
-	if _, err := exec.LookPath("strace"); err != nil {
-		return "strace is not installed: install it (Debian: apt install strace)"
-	}
-	if err := exec.Command("strace", "-o", os.DevNull, "-e", "trace=none", "true").Run(); err != nil {
-		return "strace is not allowed to trace processes: run as root, or allow ptrace"
+var tracing = sync.OnceValue(func() string {
+	if err := strace.Probe(); err != nil {
+		return err.Error()
 	}
 	return ""
 })
@@ -89,14 +86,24 @@ func stalled(w selector) step {
 	}.inject(w)
 }
 
-// sluggish delays every fdatasync by a few milliseconds.
+// sluggish delays every sync by a few milliseconds.
 func sluggish(w selector) step {
 	return func(x *scene) {
 		by := time.Duration(5+x.r.IntN(40)) * time.Millisecond
-		badDisk{
-			kind: "slow fsync", fault: fmt.Sprintf("fdatasync:delay_enter=%d", by.Microseconds()), description: fmt.Sprintf("each fdatasync takes %v more", by),
-		}.inject(w)(x)
-		clear(x.down) // slow nodes still count as working
+		slowSyncs(w, by)(x)
+	}
+}
+
+// slowSyncs delays every sync of nodes that must keep working.
+func slowSyncs(w selector, by time.Duration) step {
+	disk := badDisk{
+		kind:        "slow fsync",
+		fault:       strace.SlowSyncs(by),
+		description: fmt.Sprintf("%v more for each sync", by),
+	}
+	return func(x *scene) {
+		disk.inject(w)(x)
+		clear(x.down)
 	}
 }
 

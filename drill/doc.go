@@ -48,6 +48,9 @@
 //   - no other history: after a restore, no client that had reached the restored
 //     store was served by the old one. If several stores were restored at the same
 //     time, only one of them served clients.
+//   - every node serves: with slow disks, slow links or one cut link, no write with
+//     the default timeout failed at any node.
+//   - the leader stays: slow disks or links caused no election.
 //   - processes: no node exited unexpectedly or panicked, and all nodes are running
 //     again.
 //   - serves: writes continued during the fault if a majority of nodes were

@@ -17,6 +17,11 @@ const refusedStatus = 2
 // selector returns the nodes that a step affects.
 type selector func(*scene) []*cluster.Node
 
+// these selects the given nodes.
+func these(nodes ...*cluster.Node) selector {
+	return func(*scene) []*cluster.Node { return nodes }
+}
+
 func theLeader(x *scene) []*cluster.Node { return []*cluster.Node{x.leader()} }
 
 func aFollower(x *scene) []*cluster.Node { return []*cluster.Node{x.follower()} }

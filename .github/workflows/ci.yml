@@ -17,6 +17,7 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
+      - run: sudo sysctl kernel.yama.ptrace_scope=0 # strace attaches to nodes for disk faults
       - run: .ci/run
   macos:
     runs-on: macos-latest

@@ -19,6 +19,7 @@ jobs:
         with:
           go-version-file: go.mod
       - uses: mamba-org/setup-micromamba@v2 # for test/recipes/install
+      - run: sudo sysctl kernel.yama.ptrace_scope=0 # strace attaches to nodes for disk faults
       - run: make test-long
       - if: failure()
         run: gh issue create --title "The long tests failed at ${GITHUB_SHA::8}" --body "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/actions/runs/$GITHUB_RUN_ID"
