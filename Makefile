@@ -31,6 +31,8 @@
 #   make bench-table  compare doozer with etcd, and with the git revisions REVS=a,b, in
 #                 up to 20 minutes; ROWS=regexp selects rows; DOCS=docs adds Redis
 #                 failover, and updates docs/performance.md
+#   make bench-faults  compare doozer with etcd on slow disks and bad links, in about five
+#                 minutes; needs strace; DOCS=docs updates docs/performance.md
 #   make bench-go run the Go benchmarks of the packages, with allocations
 #   make install  install both programs, completions, manual pages and units below
 #                 PREFIX (/usr/local) and DESTDIR
@@ -175,7 +177,7 @@ BENCHED ?= doozer,doozer-unary,etcd,nats,zookeeper
 ROUNDS        ?= 5
 BENCH          = cd test/bench && $(GO) run . -out "$(abspath $(or $(OUT),bench-results))"
 
-.PHONY: bench bench-table bench-quick bench-growth bench-growth-quick bench-scale bench-go
+.PHONY: bench bench-table bench-faults bench-quick bench-growth bench-growth-quick bench-scale bench-go
 bench:
 	$(BENCH) -work all -systems "$(BENCHED)" -rounds $(ROUNDS)
 
@@ -184,6 +186,9 @@ bench:
 bench-table:
 	cd test/bench && $(GO) run . table -out "$(abspath $(or $(OUT),bench-results))" -rows '$(value ROWS)' -revs "$(REVS)" \
 		$(if $(DOCS),-docs "$(abspath $(DOCS))") $(FLAGS)
+
+bench-faults:
+	cd test/bench && $(GO) run . faults $(if $(DOCS),-docs "$(abspath $(DOCS))") $(FLAGS)
 
 bench-quick:
 	$(BENCH) -whole -work set,get,localget,fanout,kill -callers 1:1,64:16,1000:100 -watchers 1000 -keys 20000 \

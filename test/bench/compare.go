@@ -91,7 +91,7 @@ func parseComparison(args []string) (*comparison, error) {
 // etcd has failed.
 func (c *comparison) run() error {
 	if c.docs != "" { // a wrong page must be noticed before the run, not after it
-		if _, err := c.page(func(string) (string, bool) { return "", true }); err != nil {
+		if _, err := renderPage(c.docs, keepBlock); err != nil {
 			return err
 		}
 	}

@@ -91,6 +91,15 @@ func TestTable(t *testing.T) {
 	}
 }
 
+func TestRounded(t *testing.T) {
+	tests := map[float64]string{0.587: "0.59", 1.43: "1.4", 9.97: "10", 100.7: "100", 1910295: "1,900,000"}
+	for v, want := range tests {
+		if got := rounded(v); got != want {
+			t.Errorf("rounded(%v) = %s, want %s", v, got, want)
+		}
+	}
+}
+
 func TestBadFlagsOfTheTable(t *testing.T) {
 	for _, args := range [][]string{{"-rows", "("}, {"-rows", "none"}, {"-rounds", "0"}, {"memory"}, {"-docs", "d", "-rows", "set"}} {
 		if _, err := parseComparison(args); err == nil {

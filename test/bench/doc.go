@@ -42,6 +42,12 @@
 // With -docs, the same run measures Redis failover (redis.go), and writes everything to
 // docs/performance.md (page.go).
 //
+// # Faults
+//
+// The subcommand faults compares doozer and etcd on slow disks and on thin or broken
+// links. conditions.go lists the faults, network.go has the links, and schedule.go makes
+// and counts the calls. faults.go runs the rounds and prints the table.
+//
 // # Types
 //
 //   - system is a store under test, and conn a connection to it. The systems are

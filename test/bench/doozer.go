@@ -31,6 +31,7 @@ type doozer struct {
 	etcdAddrs []string
 	// dialed is the index of the leader when the current load made its first connection.
 	dialed int
+	net    *network
 	servers
 }
 
@@ -67,7 +68,12 @@ func (d *doozer) start(bin, dir string, n int) error {
 	addrs, d.etcdAddrs = addrs[:3*n], addrs[3*n:]
 	var members []string
 	for i := range n {
-		members = append(members, fmt.Sprintf("n%d=%s", i, addrs[3*i+1]))
+		front, err := d.net.front(i, ports{client: addrs[3*i], peer: addrs[3*i+1]})
+		if err != nil {
+			return err
+		}
+		d.addrs = append(d.addrs, front.client)
+		members = append(members, fmt.Sprintf("n%d=%s", i, front.peer))
 	}
 	if d.keys {
 		if err := d.makeKeys(bin, dir, addrs); err != nil {
@@ -76,11 +82,14 @@ func (d *doozer) start(bin, dir string, n int) error {
 	}
 	for i := range n {
 		name := fmt.Sprintf("n%d", i)
-		d.addrs, d.webAddrs = append(d.addrs, addrs[3*i]), append(d.webAddrs, addrs[3*i+2])
-		argv := []string{bin, "--name", name, "--data-dir", filepath.Join(dir, name), "--listen", d.addrs[i],
+		d.webAddrs = append(d.webAddrs, addrs[3*i+2])
+		argv := []string{bin, "--name", name, "--data-dir", filepath.Join(dir, name), "--listen", addrs[3*i],
 			"--peer-listen", addrs[3*i+1], "--web", addrs[3*i+2], "--cluster", strings.Join(members, ",")}
 		if d.keys {
 			argv = append(argv, "--node", filepath.Join(dir, name+".node"))
+		}
+		if d.net != nil {
+			argv = append(argv, "--advertise", d.addrs[i])
 		}
 		if d.etcdPort {
 			argv = append(argv, "--etcd", d.etcdAddrs[i])
@@ -89,8 +98,11 @@ func (d *doozer) start(bin, dir string, n int) error {
 			return err
 		}
 	}
+	d.net.admit(d.servers)
 	return d.serves()
 }
+
+func (d *doozer) use(n *network) { d.net = n }
 
 // join starts a standby, and waits until it has all data.
 func (d *doozer) join() error {
@@ -197,6 +209,21 @@ func (d *doozer) leader() (int, error) {
 	return 0, errors.New("no leader")
 }
 
+func (d *doozer) term() (uint64, error) {
+	all, err := d.status()
+	if err != nil {
+		return 0, err
+	}
+	var term uint64
+	for _, s := range all {
+		if !s.Reachable {
+			return 0, s.Err
+		}
+		term = max(term, s.Term)
+	}
+	return term, nil
+}
+
 func (d *doozer) index(addr string) int {
 	for i, a := range d.addrs {
 		if a == addr {
@@ -219,6 +246,13 @@ func (d *doozer) caughtUp(i int) (bool, error) {
 		most = max(most, s.CommitIndex)
 	}
 	return mine > 0 && mine >= most, nil
+}
+
+func (d *doozer) dialOnly(i int) (conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	c, err := client.Open(ctx, "doozer:?stay=named&ca="+d.addrs[i])
+	return &doozerConn{Client: c}, err
 }
 
 // dialMoving ignores avoid, because the client switches to another server if its

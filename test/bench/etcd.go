@@ -26,6 +26,7 @@ type etcd struct {
 	tls    *tls.Config // of clients, if secure is set
 	addrs  []string    // for clients
 	peers  []string
+	net    *network
 	servers
 }
 
@@ -71,8 +72,12 @@ func (e *etcd) start(bin, dir string, n int) error {
 	}
 	var members []string
 	for i := range n {
-		e.addrs = append(e.addrs, addrs[2*i])
-		e.peers = append(e.peers, addrs[2*i+1])
+		front, err := e.net.front(i, ports{client: addrs[2*i], peer: addrs[2*i+1]})
+		if err != nil {
+			return err
+		}
+		e.addrs = append(e.addrs, front.client)
+		e.peers = append(e.peers, front.peer)
 		members = append(members, fmt.Sprintf("n%d=%s", i, e.url(e.peers[i])))
 	}
 	var flags []string
@@ -84,12 +89,13 @@ func (e *etcd) start(bin, dir string, n int) error {
 	for i := range n {
 		name := fmt.Sprintf("n%d", i)
 		if err := e.run(dir, name, append([]string{bin, "--name", name, "--data-dir", filepath.Join(dir, name), "--log-level", "warn",
-			"--listen-client-urls", e.url(e.addrs[i]), "--advertise-client-urls", e.url(e.addrs[i]),
-			"--listen-peer-urls", e.url(e.peers[i]), "--initial-advertise-peer-urls", e.url(e.peers[i]),
+			"--listen-client-urls", e.url(addrs[2*i]), "--advertise-client-urls", e.url(e.addrs[i]),
+			"--listen-peer-urls", e.url(addrs[2*i+1]), "--initial-advertise-peer-urls", e.url(e.peers[i]),
 			"--initial-cluster", strings.Join(members, ",")}, flags...)...); err != nil {
 			return err
 		}
 	}
+	e.net.admit(e.servers)
 	return waitUntil(time.Minute, "etcd serves", func() (bool, error) {
 		c, err := e.client(0)
 		if err != nil {
@@ -102,6 +108,8 @@ func (e *etcd) start(bin, dir string, n int) error {
 		return err == nil, err
 	})
 }
+
+func (e *etcd) use(n *network) { e.net = n }
 
 // client returns a client with the addresses of all servers, starting with the
 // i-th. This client connects to all servers and spreads its calls.
@@ -127,6 +135,25 @@ func (e *etcd) leader() (int, error) {
 		}
 	}
 	return 0, errors.New("no leader")
+}
+
+func (e *etcd) term() (uint64, error) {
+	c, err := e.client(0)
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	var term uint64
+	for _, addr := range e.addrs {
+		s, err := c.Status(ctx, addr)
+		if err != nil {
+			return 0, err
+		}
+		term = max(term, s.RaftTerm)
+	}
+	return term, nil
 }
 
 func (e *etcd) caughtUp(i int) (bool, error) {
@@ -163,7 +190,11 @@ func (e *etcd) dial(i int) (conn, error) {
 	if e.http {
 		return etcdGateway{newHTTPConn(e.url(e.addrs[i%len(e.addrs)]))}, nil
 	}
-	c, err := e.clientOf(e.addrs[i%len(e.addrs)])
+	return e.dialOnly(i % len(e.addrs))
+}
+
+func (e *etcd) dialOnly(i int) (conn, error) {
+	c, err := e.clientOf(e.addrs[i])
 	return &etcdConn{c}, err
 }
 

@@ -79,6 +79,9 @@ func command(args []string) (func() error, error) {
 	case len(args) > 0 && args[0] == tableArg:
 		c, err := parseComparison(args[1:])
 		return c.run, err
+	case len(args) > 0 && args[0] == faultsArg:
+		f, err := parseFaultRun(args[1:])
+		return f.run, err
 	}
 	o, err := parse(args)
 	return func() error { return run(o) }, err

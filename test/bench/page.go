@@ -20,33 +20,41 @@ const markStart, markEnd = "<!-- bench ", "<!-- /bench -->"
 // pageWidth is the width at which the prose of the page is wrapped.
 const pageWidth = 100
 
+// blockFunc returns the new text of a block, and reports whether it knows that name.
+type blockFunc func(name, old string) (string, bool)
+
+func keepBlock(_, old string) (string, bool) { return old, true }
+
 // writePage updates the page, if -docs is set.
-func (c *comparison) writePage() error {
-	if c.docs == "" {
+func (c *comparison) writePage() error { return updatePage(c.docs, c.block) }
+
+// updatePage replaces the blocks of the page in dir. It does nothing if dir is "".
+func updatePage(dir string, block blockFunc) error {
+	if dir == "" {
 		return nil
 	}
-	text, err := c.page(c.block)
+	text, err := renderPage(dir, block)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(c.docs, pageName), []byte(text), 0o644)
+	return os.WriteFile(filepath.Join(dir, pageName), []byte(text), 0o644)
 }
 
-// page returns the page with all blocks replaced, so that it never mixes two runs.
-func (c *comparison) page(block func(name string) (string, bool)) (string, error) {
-	path := filepath.Join(c.docs, pageName)
+// renderPage returns the page in dir with its blocks replaced.
+func renderPage(dir string, block blockFunc) (string, error) {
+	path := filepath.Join(dir, pageName)
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return "", err
 	}
 	parts := strings.Split(string(data), markStart)
 	for i := 1; i < len(parts); i++ {
-		name, rest, ok1 := strings.Cut(parts[i], " -->")
-		_, rest, ok2 := strings.Cut(rest, markEnd)
+		name, rest, ok1 := strings.Cut(parts[i], " -->\n")
+		old, rest, ok2 := strings.Cut(rest, markEnd)
 		if !ok1 || !ok2 {
 			return "", fmt.Errorf("%s: a block of figures has no end", path)
 		}
-		text, ok := block(name)
+		text, ok := block(name, old)
 		if !ok {
 			return "", fmt.Errorf("%s: there is no block %q", path, name)
 		}
@@ -55,9 +63,12 @@ func (c *comparison) page(block func(name string) (string, bool)) (string, error
 	return strings.Join(parts, markStart), nil
 }
 
-// block returns the text of a block, and reports whether there is one of that name.
-func (c *comparison) block(name string) (string, bool) {
+// block is the blockFunc of the table. It replaces all its blocks, so that they never mix
+// two runs.
+func (c *comparison) block(name, old string) (string, bool) {
 	switch name {
+	case faultsArg:
+		return old, true
 	case "run":
 		return wrap("", fmt.Sprintf("Commit %s beside etcd %s, built with %s. Machine: %s.",
 			c.Revision, version.Version, runtime.Version(), c.Machine)), true
@@ -78,7 +89,8 @@ func (c *comparison) block(name string) (string, bool) {
 // method returns the statements of the method.
 func (c *comparison) method() []string {
 	items := []string{
-		fmt.Sprintf(`Each figure is the median of %d rounds. The systems take turns within a round, with
+		fmt.Sprintf(`Each figure is the median of %d rounds, rounded to two digits.
+		The systems take turns within a round, with
 		fresh nodes and default settings. Every acknowledged write is on the disks of a majority, and
 		every read is linearizable.`, c.rounds),
 		fmt.Sprintf(`A rate is measured for %v after a warm-up of %v, on $keys files of %d bytes, or on %d

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,10 +26,10 @@ func (c *comparison) table(part string) string {
 		etcd, ok2 := c.best(r, r.etcd...)
 		line := []string{c.expand(r.title), "failed", "–", "–"}
 		if ok1 {
-			line[1] = short(doozer)
+			line[1] = rounded(doozer)
 		}
 		if ok2 {
-			line[2] = short(etcd)
+			line[2] = rounded(etcd)
 		} else if c.withEtcd {
 			line[2] = "failed"
 		}
@@ -38,7 +39,7 @@ func (c *comparison) table(part string) string {
 		for _, rev := range revs {
 			text := "–"
 			if v, ok := c.best(r, atRev(r.doozer, rev)); ok {
-				text = short(v)
+				text = rounded(v)
 			}
 			line = append(line, text)
 		}
@@ -81,7 +82,19 @@ func ratio(figure string, doozer, etcd float64) string {
 	if v < 1 {
 		return "**" + short(v) + "**"
 	}
-	return strconv.FormatFloat(v, 'f', 1, 64)
+	return rounded(v)
+}
+
+// rounded formats a number with two digits. More would only show the noise of short rounds.
+func rounded(v float64) string {
+	switch {
+	case v < 0.995:
+		return strconv.FormatFloat(v, 'f', 2, 64)
+	case v < 9.95:
+		return strconv.FormatFloat(v, 'f', 1, 64)
+	}
+	unit := math.Pow(10, math.Floor(math.Log10(v))-1)
+	return thousands(strconv.FormatFloat(math.Round(v/unit)*unit, 'f', 0, 64))
 }
 
 // expand replaces $files, $keys and $programs in text.

@@ -43,15 +43,20 @@ func buildDoozer(src, dir string, flags ...string) error {
 
 // buildRevision builds doozer and doozerd of a revision in dir. It also builds this
 // program inside that revision's tree: the result measures in today's way, with that
-// revision's client. So this program may use only the API that those revisions have.
+// revision's client. So this program may use only the API that those revisions have,
+// except for the packages that inject faults, which it takes along.
 func buildRevision(rev, dir string) error {
 	src := filepath.Join(dir, "src")
 	if err := extract(rev, src); err != nil {
 		return err
 	}
 	bench := filepath.Join(src, "test", "bench")
-	if err := errors.Join(os.RemoveAll(bench), os.CopyFS(bench, os.DirFS("."))); err != nil {
-		return err
+	for _, pkg := range []string{"test/bench", "drill/proxy", "internal/strace"} {
+		from := os.DirFS(filepath.Join("../..", pkg))
+		to := filepath.Join(src, pkg)
+		if err := errors.Join(os.RemoveAll(to), os.CopyFS(to, from)); err != nil {
+			return err
+		}
 	}
 	const cached = "-trimpath" // lets the build cache work, although src is a new path
 	if err := buildDoozer(src, dir, cached); err != nil {
