@@ -252,7 +252,7 @@ func nextSteps(group string, conf failover.Conf, addrs []string) string {
 	on := map[string]int{} // agents on the same host need different ports
 	for _, addr := range addrs {
 		host, _, _ := net.SplitHostPort(addr)
-		fmt.Fprintf(&b, "       doozer redis agent --group %s --redis %s --sentinel :%d --web :%d\n", group, addr, 26379+on[host], 8009+on[host])
+		fmt.Fprintf(&b, "       doozer redis agent --group %s --redis %s --sentinel :%d --web :%d\n", group, addr, 26379+on[host], 9121+on[host])
 		on[host]++
 	}
 	fmt.Fprintf(&b, "\n3. See the first master chosen, when all %d agents are there:\n\n       doozer redis status --group %s --watch\n\n", conf.Nodes, group)

@@ -289,9 +289,9 @@ func TestRedisStatusOfSilentAgents(t *testing.T) {
 func TestNextStepsOnOneHost(t *testing.T) {
 	text := nextSteps("cache", failover.DefaultConf(), []string{"h1:7301", "h1:7302", "h2:7301"})
 	for _, want := range []string{
-		"--redis h1:7301 --sentinel :26379 --web :8009\n",
-		"--redis h1:7302 --sentinel :26380 --web :8010\n",
-		"--redis h2:7301 --sentinel :26379 --web :8009\n",
+		"--redis h1:7301 --sentinel :26379 --web :9121\n",
+		"--redis h1:7302 --sentinel :26380 --web :9122\n",
+		"--redis h2:7301 --sentinel :26379 --web :9121\n",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
