@@ -80,7 +80,12 @@ func Start(cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg, metrics: server.NewMetrics(), changed: make(chan struct{}, 1), failed: make(chan struct{})}
 	n.audit = newAudit(cfg.Audit, cfg.Logger)
 	n.addrs = address.Own{Listen: cfg.Listen, Advertise: cfg.Advertise, PeerListen: cfg.PeerListen, PeerAdvertise: cfg.PeerAdvertise}
-	n.network = ports.Network{Custom: cfg.Network, Refused: n.metrics.RefusedConnections, Log: cfg.Logger}
+	n.network = ports.Network{
+		Custom:       cfg.Network,
+		Refused:      n.metrics.RefusedConnections,
+		Log:          cfg.Logger,
+		KeysRequired: cfg.keys != nil && !cfg.Insecure,
+	}
 	n.security = &security{keys: cfg.keys, pki: cfg.TLS != "", insecure: cfg.Insecure}
 	if err := n.open(); err != nil {
 		n.close()

@@ -68,7 +68,7 @@ func (m *Member) joinCluster() error {
 		defer m.serveWho(lis, &doozerpb.WhoResponse{Incarnation: incarnation})()
 		*p.to = cmp.Or(p.advertise, address.WithHost(ports.DialAddr(*p.listen, lis), r.Addr))
 		if _, port, _ := net.SplitHostPort(*p.listen); port == "0" { // the node opens the same port again
-			*p.listen = lis.Addr().String()
+			*p.listen = ports.DialAddr(*p.listen, lis)
 		}
 	}
 	resp, err := m.requestJoin(r)

@@ -31,6 +31,8 @@ type Network struct {
 	// Refused returns the counter of the connections that the named port has closed.
 	Refused func(port string) prometheus.Counter
 	Log     *slog.Logger
+	// KeysRequired means that the node has a key, and serves no caller without credentials.
+	KeysRequired bool
 }
 
 func (n Network) listen(addr string) (net.Listener, error) {
@@ -103,9 +105,13 @@ type caller struct {
 // before the node serves clients.
 const HandshakeTimeout = 10 * time.Second
 
-// Open listens at addr.
+// Open listens at addr. If addr has this machine's name and that resolves to loopback,
+// Open may listen on all addresses instead; see leaveLoopback.
 func (n Network) Open(kind Kind, addr string) (*Port, error) {
 	lis, err := n.listen(addr)
+	if err == nil && isHiddenLoopback(addr, lis) {
+		lis, err = n.leaveLoopback(kind, addr, lis)
+	}
 	if err != nil {
 		return nil, listenError(kind.flag, addr, err)
 	}
