@@ -1,0 +1,285 @@
+package deployment
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/doozer-store/doozer/internal/testutil/need"
+)
+
+const (
+	// distEnv names the output directory of make dist.
+	distEnv = "DOOZER_TEST_DIST"
+	// isolatedEnv is set in the process that has its own namespaces.
+	isolatedEnv = "DOOZER_TEST_ISOLATED"
+)
+
+// site has the machines of docs/deployment.md.
+type site struct {
+	dist    string  // the output of make dist
+	nodes   []*host // h1, h2 and h3
+	admin   *host   // h4
+	app     *host
+	counter *counter
+}
+
+func TestDeployment(t *testing.T) {
+	need.Tier(t, need.Long)
+	if os.Getenv(isolatedEnv) == "" {
+		runIsolated(t)
+		return
+	}
+	hosts := startHosts(t, "h1", "h2", "h3", "h4", "app")
+	s := &site{dist: os.Getenv(distEnv), nodes: hosts[:3], admin: hosts[3], app: hosts[4]}
+	s.app.write(t, "/home/me/worker.py", between(t, "README.md", "```python\n", "```"))
+	s.follow(t, readFile(t, "../../docs/deployment.md"))
+	s.follow(t, between(t, "docs/redis.md", "\n### As a service\n", "\n##"))
+	password := strings.TrimSpace(s.admin.run(t, "cat ~/keys/redis.auth"))
+	s.counter = startCounter(t, s.nodes, password)
+	s.awaitHealth(t)
+
+	// Each step needs a healthy site, and leaves one.
+	step := func(name string, f func(*testing.T)) {
+		if !t.Run(name, f) {
+			out, _ := s.admin.try("doozer redis status --wide || true; doozer redis history")
+			t.Fatalf("the group after %s:\n%s", name, out)
+		}
+	}
+	step("program and alert", s.testProgramAndAlert)
+	step("open nodes stay on loopback", s.testOpenNodes)
+	step("Redis on one host", s.testRedisOnOneHost)
+	step("reboot", s.testReboot)
+	step("upgrade", s.testUpgrade)
+	for _, order := range []string{"123", "132", "213", "231", "312", "321"} {
+		step("shutdown "+order, func(t *testing.T) { s.testShutdown(t, order) })
+	}
+	step("shutdown at once", s.testShutdownAtOnce)
+	step("archive", s.testArchive)
+}
+
+// runIsolated builds the package, and runs the test again as root in new namespaces.
+func runIsolated(t *testing.T) {
+	if runtime.GOARCH != "amd64" {
+		t.Skip("the manual installs the package for amd64")
+	}
+	need.Program(t, "systemd-nspawn")
+	if _, err := os.Stat(image + ".made-by"); err != nil {
+		need.Skip(t, "there is no Debian system for the hosts: run .ci/setup long")
+	}
+	dist := os.Getenv(distEnv)
+	if dist == "" {
+		dist = t.TempDir()
+		shell(t, `make -C ../.. dist SYSTEMS=linux/amd64 OUT="$1"`, dist)
+	}
+	args := []string{
+		"env", "DOOZER_TEST_TIER=3", isolatedEnv + "=1", distEnv + "=" + dist,
+		"unshare", "--net", "--pid", "--mount-proc", "--kill-child", os.Args[0],
+	}
+	for _, name := range []string{"test.run", "test.skip", "test.timeout", "test.v"} {
+		args = append(args, fmt.Sprintf("-%s=%s", name, flag.Lookup(name).Value))
+	}
+	if os.Getuid() != 0 {
+		args = append([]string{"sudo", "-n"}, args...)
+	}
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Stdout = t.Output()
+	cmd.Stderr = cmd.Stdout
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Run(); err != nil {
+		t.Fatalf("the test in its own namespaces: %v", err)
+	}
+}
+
+// awaitHealth waits until all nodes and servers work, and the counter rises.
+func (s *site) awaitHealth(t *testing.T) {
+	t.Helper()
+	s.admin.await(t, "doozer status", "3 of 3 reachable")
+	s.counter.awaitWrites(t)
+	awaitReplicas(t, s.admin, "root")
+}
+
+// awaitReplicas waits until a user on h sees a master with two connected replicas.
+func awaitReplicas(t *testing.T, h *host, user string) {
+	t.Helper()
+	retry(t, "a master and two replicas", func() error {
+		out, err := h.tryAs(user, "doozer redis status -o json")
+		if err != nil {
+			return err
+		}
+		if strings.Count(out, `"link":"up"`) != 2 || strings.Count(out, `"alive":true`) != 3 {
+			return fmt.Errorf("the status is %s", out)
+		}
+		return nil
+	})
+}
+
+// makeMaster makes the named server the master, unless it already is.
+func (s *site) makeMaster(t *testing.T, name string) {
+	t.Helper()
+	if !strings.Contains(s.admin.run(t, "doozer redis status"), name+" is the master") {
+		s.admin.run(t, "doozer redis switch --to "+name)
+		s.awaitHealth(t)
+	}
+}
+
+// testProgramAndAlert checks what the last two sections of the deployment promise.
+func (s *site) testProgramAndAlert(t *testing.T) {
+	const (
+		output = "tail /home/me/worker.log"
+		query  = "promtool query instant http://localhost:9090 "
+	)
+	s.admin.run(t, "doozer set /worker/limit 20")
+	s.app.await(t, output, "limit: 20")
+	s.admin.await(t, query+`'sum(up{job="doozer"})'`, "=> 3 ")
+
+	s.nodes[0].run(t, "systemctl stop doozerd")
+	s.admin.run(t, "doozer set /worker/limit 30")
+	s.app.await(t, output, "limit: 30")
+	s.admin.await(t, query+`'ALERTS{alertname="DoozerNodeDown"}'`, "firing", "h1:8000")
+	s.nodes[0].run(t, "systemctl start doozerd")
+	s.awaitHealth(t)
+}
+
+// testOpenNodes checks that other hosts can't reach a node that serves callers without a
+// key, if its name resolves to loopback.
+func (s *site) testOpenNodes(t *testing.T) {
+	h := s.admin
+	h.run(t, "(mkdir /srv/open && cd /srv/open && HOME=$PWD doozerd init a=h4)")
+	for i, flags := range []string{
+		"--listen h4:8046",
+		"--listen h4:8046 --insecure",
+		"--node /srv/open/a.node --insecure",
+	} {
+		unit := fmt.Sprint("open", i)
+		h.run(t, fmt.Sprintf("systemd-run -u %s -p Type=notify doozerd --data-dir /srv/%[1]s %s", unit, flags))
+		for _, port := range []string{"8046", "8056"} {
+			conn, err := net.Dial("tcp", net.JoinHostPort(h.ip, port))
+			if err == nil {
+				conn.Close()
+			}
+			if !errors.Is(err, syscall.ECONNREFUSED) {
+				t.Fatalf("doozerd %s: dialing port %s returned %v, want a refusal", flags, port, err)
+			}
+		}
+		h.await(t, "journalctl -u "+unit, "resolves to loopback")
+		h.run(t, "systemctl stop "+unit)
+	}
+}
+
+// testRedisOnOneHost follows the first example of docs/redis.md.
+func (s *site) testRedisOnOneHost(t *testing.T) {
+	h := s.app
+	s.admin.run(t, "scp ~/doozer.deb app:")
+	h.run(t, "apt install ./doozer.deb redis-server")
+	h.run(t, "systemd-run -p Type=notify doozerd --data-dir /srv/doozer")
+	blocks := codeBlocks(between(t, "docs/redis.md", "\n## Set up\n", "\n##"))
+	for _, c := range slices.Concat(blocks...) {
+		h.enter(t, c)
+		switch {
+		case c.hasOutput:
+			awaitReplicas(t, h, "me")
+		case strings.HasPrefix(c.text, "kill "):
+			h.await(t, "doozer -a 127.0.0.1:8046 redis status | grep '[ac] is the master'")
+		}
+	}
+	awaitReplicas(t, h, "me")
+	shutDown(t, h)
+}
+
+// testReboot reboots each host while it has the master.
+func (s *site) testReboot(t *testing.T) {
+	for i, h := range s.nodes {
+		s.makeMaster(t, "abc"[i:i+1])
+		shutDown(t, h)
+		h.boot(t)
+		s.awaitHealth(t)
+		checkStopOrder(t, h)
+	}
+}
+
+// checkStopOrder checks that the agent had exited before systemd began to stop Redis and
+// the node, at the last shutdown. Another order does harm only if the agent loses a race.
+func checkStopOrder(t *testing.T, h *host) {
+	t.Helper()
+	log := h.run(t, "journalctl --boot=-1 --output=cat _PID=1 | grep -E 'doozer|redis'")
+	stopped := strings.LastIndex(log, "Stopped doozer-redis-agent.service")
+	for _, unit := range []string{"doozerd.service", "redis-server.service"} {
+		if stopped < 0 || strings.LastIndex(log, "Stopping "+unit) < stopped {
+			t.Errorf("%s did not stop the agent before %s:\n%s", h.name, unit, log)
+		}
+	}
+}
+
+// testUpgrade installs a package with a higher version, as docs/cluster.md describes. It
+// has the same programs; test/release mixes different ones.
+func (s *site) testUpgrade(t *testing.T) {
+	s.admin.run(t, `dpkg-deb --raw-extract ~/doozer.deb ~/next
+		sed -i 's/^Version: /&1:/' ~/next/DEBIAN/control
+		dpkg-deb -Znone --build ~/next ~/next.deb`)
+	const processes = "systemctl show -p MainPID -p UnitFileState doozerd doozer-redis-agent"
+	for i, h := range s.nodes {
+		s.makeMaster(t, "abc"[i:i+1])
+		s.admin.run(t, "scp ~/next.deb "+h.name+":")
+		before := h.run(t, processes)
+		h.run(t, "apt install ./next.deb && dpkg --status doozer | grep '^Version: 1:'")
+		if after := h.run(t, processes); after != before {
+			t.Errorf("the upgrade changed the units of %s from\n%s\nto\n%s", h.name, before, after)
+		}
+		h.run(t, "grep ^DOOZERD_WEB= /etc/doozer/doozerd.env")
+		for _, unit := range []string{"doozerd", "doozer-redis-agent"} {
+			h.run(t, "systemctl restart "+unit)
+			s.awaitHealth(t)
+		}
+	}
+}
+
+// testShutdown shuts the hosts down in an order such as "231", beginning with the master
+// on h1. They boot in the same order, so the oldest data returns first.
+func (s *site) testShutdown(t *testing.T, order string) {
+	var hosts []*host
+	for _, digit := range order {
+		hosts = append(hosts, s.nodes[digit-'1'])
+	}
+	s.makeMaster(t, "a")
+	shutDown(t, hosts[0])
+	s.counter.awaitWrites(t) // the first host lacks these
+	shutDown(t, hosts[1])
+	shutDown(t, hosts[2])
+	for _, h := range hosts {
+		h.boot(t)
+	}
+	s.awaitHealth(t)
+}
+
+// testShutdownAtOnce takes doozer's majority away while the master passes its role on.
+func (s *site) testShutdownAtOnce(t *testing.T) {
+	shutDown(t, s.nodes...)
+	for _, h := range s.nodes {
+		h.boot(t)
+	}
+	s.awaitHealth(t)
+}
+
+// testArchive checks that the archiver still records, also after a reboot of its host.
+func (s *site) testArchive(t *testing.T) {
+	h := s.admin
+	awaitPresent := func() {
+		now := strings.TrimSpace(h.run(t, "date +%s"))
+		h.await(t, `last=$(doozer archive /var/lib/doozer-archive --list | awk 'END {print $NF}')
+			test $(date +%s -d "$last") -gt `+now)
+	}
+	awaitPresent()
+	shutDown(t, h)
+	h.boot(t)
+	awaitPresent()
+	h.run(t, "doozerd verify /var/lib/doozer-archive")
+}
