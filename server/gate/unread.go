@@ -2,6 +2,7 @@ package gate
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,8 +20,36 @@ import (
 // the responses of the same identity need less than Limits.ResponseBytes.
 //
 // Many programs can share an identity, and one of them must not block the others
-// forever. So a connection is closed if it leaves a response unread for
+// forever. So a connection is closed if one of its calls reads nothing for
 // Limits.ResponseStall while other responses wait.
+
+// pieceBytes is the size of the pieces into which a response is cut. A client on a slow
+// link shows progress by reading one.
+const pieceBytes = 32 << 10
+
+// reading is the buffer pool of the pieces of one call's responses. It records when grpc
+// has last sent a piece.
+type reading struct {
+	mu   sync.Mutex // guards last
+	last time.Time
+}
+
+// Get implements mem.BufferPool. It is not called.
+func (r *reading) Get(n int) *[]byte { b := make([]byte, n); return &b }
+
+// Put implements mem.BufferPool.
+func (r *reading) Put(*[]byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.last = time.Now()
+}
+
+// stalled reports whether no piece was sent within d.
+func (r *reading) stalled(d time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Since(r.last) >= d
+}
 
 // unread contains the counted responses that grpc has not sent completely on one
 // connection.
@@ -30,13 +59,14 @@ type unread struct {
 	pending map[*response]struct{}
 }
 
-// response is the buffer pool of the last buffer of a response. grpc calls Put after
+// response is the buffer pool of the last piece of a response. grpc calls Put after
 // sending or dropping the response, but not always if the connection breaks.
 type response struct {
 	conn  *countedConn
 	room  *quota.Reservation
-	last  mem.Buffer  // the original buffer
-	stall *time.Timer // set under unread.mu
+	call  *reading
+	parts mem.BufferSlice // the buffers that the pieces refer to
+	stall *time.Timer     // set under unread.mu
 }
 
 // Get implements mem.BufferPool. It is not called.
@@ -44,7 +74,8 @@ func (r *response) Get(n int) *[]byte { b := make([]byte, n); return &b }
 
 // Put implements mem.BufferPool.
 func (r *response) Put(*[]byte) {
-	r.last.Free()
+	r.call.Put(nil)
+	r.parts.Free()
 	u := &r.conn.unread
 	u.mu.Lock()
 	_, ok := u.pending[r]
@@ -60,8 +91,8 @@ func (r *response) release() {
 	r.room.Release()
 }
 
-// add makes r pending. Once r has been pending for stall, its connection is closed as
-// soon as r blocks other responses.
+// add makes r pending. Once its call has read nothing for stall, its connection is closed
+// as soon as r blocks other responses.
 func (u *unread) add(r *response, stall time.Duration) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -76,7 +107,7 @@ func (u *unread) add(r *response, stall time.Duration) {
 	r.stall = time.AfterFunc(stall, func() {
 		u.mu.Lock()
 		_, pending := u.pending[r]
-		blocks := pending && r.room.Blocks()
+		blocks := pending && r.call.stalled(stall) && r.room.Blocks()
 		if pending && !blocks {
 			r.stall.Reset(stall / 5)
 		}
@@ -100,23 +131,37 @@ func (u *unread) close() {
 
 // encode encodes m. It moves the bytes that room has reserved for m to the result,
 // until grpc has sent it. If room is empty, encode returns m.
-func (g *Gate) encode(conn *countedConn, room *quota.Reservation, m any) (any, error) {
+func (g *Gate) encode(conn *countedConn, call *reading, room *quota.Reservation, m any) (any, error) {
 	if room.Empty() {
 		return m, nil
 	}
 	parts, err := wire.NewCodec().Marshal(m)
-	if err != nil || len(parts) == 0 {
+	if err != nil || parts.Len() == 0 {
 		room.Release()
 		return m, err
 	}
-	r := &response{conn: conn, room: room.Detach(parts.Len()), last: parts[len(parts)-1]}
-	data := r.last.ReadOnlyData()
-	if mem.IsBelowBufferPoolingThreshold(cap(data)) { // NewBuffer would ignore the pool
-		data = append(make([]byte, 0, quota.SmallResponse), data...)
-	}
+	r := &response{conn: conn, call: call, room: room.Detach(parts.Len()), parts: parts}
 	conn.unread.add(r, g.cfg.Limits.ResponseStall)
-	parts[len(parts)-1] = mem.NewBuffer(&data, r)
-	return &wire.Encoded{Parts: parts}, nil
+	return &wire.Encoded{Parts: r.pieces()}, nil
+}
+
+// pieces returns the bytes of r in buffers that report when grpc has sent them.
+func (r *response) pieces() (pieces mem.BufferSlice) {
+	left := r.parts.Len()
+	for _, part := range r.parts {
+		for data := range slices.Chunk(part.ReadOnlyData(), pieceBytes) {
+			left -= len(data)
+			if left > 0 {
+				pieces = append(pieces, mem.NewBuffer(&data, r.call))
+				continue
+			}
+			if mem.IsBelowBufferPoolingThreshold(cap(data)) { // NewBuffer would ignore the pool
+				data = append(make([]byte, 0, quota.SmallResponse), data...)
+			}
+			pieces = append(pieces, mem.NewBuffer(&data, r))
+		}
+	}
+	return pieces
 }
 
 // NewReservation returns an empty reservation in the share of the caller.
@@ -140,7 +185,7 @@ func (g *Gate) limitResponse(ctx context.Context, out any) (any, error) {
 	if err := room.Await(ctx, size); err != nil {
 		return nil, err
 	}
-	return g.encode(conn, room, out)
+	return g.encode(conn, new(reading), room, out)
 }
 
 // limitStream is limitResponse for streams. The caller must release the reservation
@@ -153,7 +198,7 @@ func (g *Gate) limitStream(stream grpc.ServerStream) (grpc.ServerStream, *quota.
 		return stream, nil
 	}
 	room := g.NewReservation(ctx)
-	return &limitedStream{stream, quota.WithReservation(ctx, room), g, conn, room}, room
+	return &limitedStream{stream, quota.WithReservation(ctx, room), g, conn, new(reading), room}, room
 }
 
 // limitedStream counts the messages of a stream.
@@ -162,6 +207,7 @@ type limitedStream struct {
 	ctx  context.Context
 	g    *Gate
 	conn *countedConn
+	call *reading
 	room *quota.Reservation
 }
 
@@ -192,7 +238,7 @@ func (s *limitedStream) SendMsg(m any) error {
 	if err := s.room.Await(s.ctx, size); err != nil {
 		return err
 	}
-	m, err := s.g.encode(s.conn, s.room, m)
+	m, err := s.g.encode(s.conn, s.call, s.room, m)
 	if err != nil {
 		return err
 	}

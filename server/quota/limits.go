@@ -95,7 +95,7 @@ type Limits struct {
 	// ResponseBytes bounds the large responses and watch messages of one identity that
 	// its clients have not read yet (64 MiB). Further ones wait until the clients read
 	// or cancel earlier ones. While some wait, a connection to the client port is
-	// closed if it has not read a message for ResponseStall (5 s: a third of the
+	// closed if one of its calls reads nothing for ResponseStall (5 s: a third of the
 	// default TTL of sessions, whose heartbeats may be queued behind a waiting response).
 	ResponseBytes int
 	ResponseStall time.Duration
