@@ -1066,6 +1066,10 @@ function tlsAgent(nodejs, paths) {
 
 // Single HTTP requests, with node:http or with fetch.
 
+// Sent bytes disappear into buffers, so only the node can see the progress of an upload. It confirms the parts of a large
+// body with receipts, which fetch can't receive.
+const LARGE_BODY = 8192
+
 function fetchAdapter(fetch) {
   const step = (promise, signal) =>
     /** @type {Promise<T>} */ (waitFor(promise, [signal])).catch((cause) => {
@@ -1107,10 +1111,12 @@ function nodeAdapter(nodejs, paths) {
   }
   return {
     key: secure,
-    send: (url, { body, signal, ...options }) =>
+    send: (url, { body, signal, ...options }, onReceipt) =>
       new Promise((resolve, reject) => {
         const agent = url.startsWith('https:') ? (secure ??= tlsAgent(nodejs, paths)) : plain
         const request = http.request(url, { ...options, agent })
+        if (body && body.length >= LARGE_BODY) request.setHeader('connection', 'keep-alive, doozer-receipts')
+        request.on('continue', onReceipt)
         let connected = false
         request.on('socket', (socket) => {
           connected = request.reusedSocket
@@ -1137,7 +1143,8 @@ function withToken(adapter, token) {
   const authorization = `Bearer ${checkToken(token).trim()}`
   return {
     ...adapter,
-    send: (url, init) => adapter.send(url, { ...init, headers: { authorization, ...init.headers } }),
+    send: (url, init, onReceipt) =>
+      adapter.send(url, { ...init, headers: { authorization, ...init.headers } }, onReceipt),
   }
 }
 
@@ -1158,7 +1165,8 @@ class Attempt {
   async send({ route, method = 'GET', query = {}, headers = {}, body }) {
     const params = Object.entries(query).flatMap(([name, value]) => (value == null ? [] : [[name, `${value}`]]))
     const url = this.endpoint.url + route + (params.length > 0 ? `?${new URLSearchParams(params)}` : '')
-    const response = await this.#adapter.send(url, { method, headers, body, signal: this.#controller.signal })
+    const init = { method, headers, body, signal: this.#controller.signal }
+    const response = await this.#adapter.send(url, init, () => (this.lastHeard = now()))
     this.lastHeard = now()
     if (response.status >= 200 && response.status <= 299) return response
     throw errorFromResponse(response.status, await this.readAll(response), this.endpoint.url)

@@ -8,11 +8,15 @@ import { onAbort, waitFor } from './time.js'
 
 /** @import * as api from '../doozer.js' */
 
+// Sent bytes disappear into buffers, so only the node can see the progress of an upload. It confirms the parts of a large
+// body with receipts, which fetch can't receive.
+const LARGE_BODY = 8192
+
 /**
  * @typedef {{ method: string, headers: Record<string, string>, body?: Uint8Array<ArrayBuffer>, signal: AbortSignal }} Init
  * @typedef {{ status: number, etag?: string | null, chunks: AsyncIterable<Uint8Array> }} Incoming
  * @typedef {{ generation: number, renew(generation: number): boolean }} Key
- * @typedef {{ send(url: string, init: Init): Promise<Incoming>, close(): void, key?: Key }} Adapter
+ * @typedef {{ send(url: string, init: Init, onReceipt: () => void): Promise<Incoming>, close(): void, key?: Key }} Adapter
  *   sends one request, and reports failures of the network as a RetryableError
  */
 
@@ -77,10 +81,12 @@ export function nodeAdapter(nodejs, paths) {
   }
   return {
     key: secure,
-    send: (url, { body, signal, ...options }) =>
+    send: (url, { body, signal, ...options }, onReceipt) =>
       new Promise((resolve, reject) => {
         const agent = url.startsWith('https:') ? (secure ??= tlsAgent(nodejs, paths)) : plain
         const request = http.request(url, { ...options, agent })
+        if (body && body.length >= LARGE_BODY) request.setHeader('connection', 'keep-alive, doozer-receipts')
+        request.on('continue', onReceipt)
         let connected = false
         request.on('socket', (socket) => {
           connected = request.reusedSocket
@@ -113,6 +119,7 @@ export function withToken(adapter, token) {
   const authorization = `Bearer ${checkToken(token).trim()}`
   return {
     ...adapter,
-    send: (url, init) => adapter.send(url, { ...init, headers: { authorization, ...init.headers } }),
+    send: (url, init, onReceipt) =>
+      adapter.send(url, { ...init, headers: { authorization, ...init.headers } }, onReceipt),
   }
 }

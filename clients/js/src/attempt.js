@@ -34,7 +34,8 @@ export class Attempt {
   async send({ route, method = 'GET', query = {}, headers = {}, body }) {
     const params = Object.entries(query).flatMap(([name, value]) => (value == null ? [] : [[name, `${value}`]]))
     const url = this.endpoint.url + route + (params.length > 0 ? `?${new URLSearchParams(params)}` : '')
-    const response = await this.#adapter.send(url, { method, headers, body, signal: this.#controller.signal })
+    const init = { method, headers, body, signal: this.#controller.signal }
+    const response = await this.#adapter.send(url, init, () => (this.lastHeard = now()))
     this.lastHeard = now()
     if (response.status >= 200 && response.status <= 299) return response
     throw errorFromResponse(response.status, await this.readAll(response), this.endpoint.url)

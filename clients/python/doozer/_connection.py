@@ -5,6 +5,7 @@ from __future__ import annotations
 import http.client
 import io
 import os
+import re
 import select
 import socket
 import ssl
@@ -20,6 +21,11 @@ from ._target import Endpoint, Target
 
 NETWORK_ERRORS = (OSError, http.client.HTTPException)
 CHUNK_SIZE = 1 << 16
+# Sent bytes disappear into buffers, so only the node can see the progress of an upload.
+# It confirms the parts of a large body with receipts.
+LARGE_BODY = 1 << 13
+RECEIPTS = re.compile(rb"(HTTP/1\.1 100 .*?\r\n\r\n)+", re.DOTALL)
+RECEIPT_CHECK_INTERVAL = 0.05  # in seconds, while the buffers are full
 
 _connections: weakref.WeakSet[Connection] = weakref.WeakSet()
 
@@ -31,14 +37,24 @@ class Wire:
         self.sock = sock
         self.limit = limit
         self._ahead = b""  # received by has_input
+        self._last_progress = now()  # of the request
+
+    def patience(self) -> float:
+        """Return the seconds until the node counts as silent."""
+        silent_at = self._last_progress + self.limit.silence
+        return min(silent_at, self.limit.deadline) - now()
 
     def has_input(self) -> bool:
-        """Report whether a read would return or fail at once."""
+        """Report whether a read would return or fail at once. Skip receipts."""
         # With TLS, a readable socket may have only a session ticket.
         try:
             self.sock.settimeout(0)
-            self._ahead = self._ahead or self.sock.recv(CHUNK_SIZE)
-        except (BlockingIOError, ssl.SSLWantReadError):
+            while not self._ahead and (data := self.sock.recv(CHUNK_SIZE)):
+                if receipts := RECEIPTS.match(data):
+                    self._last_progress = now()
+                    data = data[receipts.end() :]
+                self._ahead = data
+        except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
             return False
         except OSError:
             pass
@@ -52,9 +68,19 @@ class Wire:
         return self.sock.recv(size)
 
     def sendall(self, data: bytes) -> None:
-        for start in range(0, len(data), CHUNK_SIZE):
-            self.sock.settimeout(self.limit.left())
-            self.sock.sendall(data[start : start + CHUNK_SIZE])
+        self._last_progress = now()
+        rest = memoryview(data)
+        while rest:
+            if self.patience() <= 0:
+                raise socket.timeout("timed out")
+            self.sock.settimeout(RECEIPT_CHECK_INTERVAL)
+            try:
+                sent = self.sock.send(rest[:CHUNK_SIZE])
+            except socket.timeout:
+                self.has_input()
+            else:
+                rest = rest[sent:]
+                self._last_progress = now()
 
     def makefile(self, mode: str) -> io.BufferedReader:
         return io.BufferedReader(WireReader(self))
@@ -95,6 +121,8 @@ class Connection:
     def send(
         self, method: str, url: str, body: bytes | None, headers: dict[str, str]
     ) -> None:
+        if body and len(body) >= LARGE_BODY:
+            headers = {**headers, "Connection": "keep-alive, doozer-receipts"}
         # A server that rejects a large body responds before it has read the body.
         with suppress(BrokenPipeError, ConnectionResetError):
             self._http.request(method, self.node.prefix + url, body, headers)

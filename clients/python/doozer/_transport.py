@@ -17,7 +17,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 from urllib.parse import quote, urlencode
 
-from ._connection import NETWORK_ERRORS, Connection, Scope, first_to_respond
+from ._connection import LARGE_BODY, NETWORK_ERRORS, Connection, Scope, first_to_respond
 from ._deadline import Deadline, Limit
 from ._errors import (
     Closed,
@@ -246,6 +246,9 @@ class Transport:
                     else:  # A slow handshake can't go on beside the next attempt.
                         longer = max(ATTEMPT_TIMEOUT, (now() - began) / 2)
                         request = replace(request, connect_timeout=longer)
+                        if len(request.body or b"") >= LARGE_BODY:
+                            # Nor can an upload through a proxy, which has no receipts.
+                            request = replace(request, timeout=longer)
                     delay = failure.delay or pause
                 except Error as error:
                     if error.code:
@@ -357,7 +360,10 @@ class Transport:
         try:
             with scope.using(connection):
                 connection.send(request.method, request.url, request.body, headers)
-                first = first_to_respond([*unanswered, connection], limit.left())
+                asked = [*unanswered, connection]
+                first = first_to_respond(asked, limit.left())
+                while first is None and connection.wire.patience() > 0:
+                    first = first_to_respond(asked, connection.wire.patience())
             keep = first is connection or all(c.node != node for c in unanswered)
         finally:
             if keep:
