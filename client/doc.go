@@ -85,9 +85,9 @@
 // deadline limits a call on a slow link. If the heartbeat of a session waits behind such
 // a transfer, the client sends it on a second connection too.
 //
-// Pauses between attempts double up to a limit, and are
-// shortened by a random part of up to half. The limit is 0.1 seconds for a call, 0.5 for
-// the search for a node, 1 for a watch, and 10 for the move to the leader.
+// Pauses between attempts double up to a limit, and are shortened by a random part of
+// up to half. The limit is 0.1 seconds for a call, 0.5 for the search for a node, 1 for
+// a watch, and 10 for the move to the leader.
 //
 // # Limits
 //

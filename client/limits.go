@@ -24,6 +24,9 @@ const (
 	// not read. Together with two messages, it bounds the memory of a slow watch.
 	streamWindow = 1 << 20
 	connWindow   = 4 << 20
+	// readBuffer is the size of the buffer that each connection keeps, also while it is
+	// idle. Larger reads bypass it.
+	readBuffer = 4 << 10
 	// A connection without streams is closed after idleConnTimeout. Otherwise each
 	// search for a node would cost descriptors at both ends for good.
 	idleConnTimeout = 5 * time.Second

@@ -90,6 +90,7 @@ func (c *config) dialOptions() []grpc.DialOption {
 	opts := []grpc.DialOption{
 		grpc.WithInitialWindowSize(streamWindow),
 		grpc.WithInitialConnWindowSize(connWindow),
+		grpc.WithReadBufferSize(readBuffer),
 		grpc.WithIdleTimeout(idleConnTimeout),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDisableRetry(),

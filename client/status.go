@@ -15,9 +15,9 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// Status requests the status of every node that the client knows. It asks all nodes
-// in parallel and directly, so it needs no majority. Each node has one second to
-// accept a connection and one to respond, or the time set by WithStatusTimeout.
+// Status requests the status of every node that the client knows. It asks all nodes in
+// parallel and directly, so it needs no majority. Each node has one second to accept a
+// connection and one to respond, or the time set by WithStatusTimeout.
 //
 // Nodes that don't respond are included in the result, with the reason in Err.
 // Nodes of another cluster are also included, with their own ClusterID. If the
