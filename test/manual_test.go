@@ -58,6 +58,22 @@ func TestGoPage(t *testing.T) {
 	}
 }
 
+// TestTestOnGoPage runs the test in docs/go.md.
+func TestTestOnGoPage(t *testing.T) {
+	need.Tier(t, need.Long)
+	code := `package example
+		import ("context"; "testing"; "` + module + `/doozertest")
+		import ("` + module + `/client/election"; "` + module + `/client/session")
+		` + regexp.MustCompile(`(?ms)^func Test.*?^}`).FindString(readPage(t, "docs/go.md"))
+	file := filepath.Join(t.TempDir(), "example_test.go")
+	if err := os.WriteFile(file, []byte(code), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("go", "test", file).CombinedOutput(); err != nil {
+		t.Errorf("go test = %v, want success:\n%s", err, out)
+	}
+}
+
 // TestGoInReadme checks that the README's example prints each file, and then each change.
 func TestGoInReadme(t *testing.T) {
 	need.Tier(t, need.All)

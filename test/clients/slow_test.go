@@ -45,11 +45,12 @@ func TestThinLink(t *testing.T) {
 	})
 }
 
+// A commit takes up to 2.5 s: the rest of the sync in progress, and its own.
 func TestSlowCommits(t *testing.T) {
 	need.Tier(t, need.Long)
 	withSlowClients(t, func(t *testing.T, c *doozertest.Cluster, s *slowClient) {
 		c.SlowClients(doozertest.Link{Delay: 150 * time.Millisecond})
-		c.Nodes()[0].SlowDisk(2500 * time.Millisecond)
+		c.Nodes()[0].SlowDisk(1250 * time.Millisecond)
 		defer c.Heal()
 		lock := s.do("lock", object{"name": "x"})
 		for range 8 {
