@@ -218,7 +218,7 @@ func (f *agentFlags) config(p place, log *slog.Logger) (cfg agent.Config, err er
 		cfg.SentinelTLS = f.sentinelTLS.peers()
 	}
 	if f.tls {
-		if cfg.TLS, err = f.tlsFiles.client(); err != nil {
+		if cfg.TLS, err = f.tlsFiles.client(log); err != nil {
 			return cfg, err
 		}
 	}

@@ -74,8 +74,11 @@ type tlsFiles struct{ ca, cert, key string }
 
 func (f tlsFiles) any() bool { return f.ca+f.cert+f.key != "" }
 
-// client returns the configuration for connections to the Redis servers.
-func (f tlsFiles) client() (*tls.Config, error) {
+func (f tlsFiles) load() (tls.Certificate, error) { return tls.LoadX509KeyPair(f.cert, f.key) }
+
+// client returns the configuration for connections to the Redis servers. It reads the
+// certificate for each connection, so that the certificate can be renewed.
+func (f tlsFiles) client(log *slog.Logger) (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	var err error
 	if f.ca != "" {
@@ -84,11 +87,14 @@ func (f tlsFiles) client() (*tls.Config, error) {
 		}
 	}
 	if f.cert != "" {
-		pair, err := tls.LoadX509KeyPair(f.cert, f.key)
+		read, err := reloading(log, f.cert, f.load)
 		if err != nil {
 			return nil, err
 		}
-		cfg.Certificates = []tls.Certificate{pair}
+		cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			pair := read()
+			return &pair, nil
+		}
 	}
 	return cfg, nil
 }
@@ -97,7 +103,7 @@ func (f tlsFiles) client() (*tls.Config, error) {
 // connection, so that the certificate can be renewed. If ca is set, clients must
 // present a certificate too.
 func (f tlsFiles) server(log *slog.Logger) (*tls.Config, error) {
-	read, err := reloading(log, f.cert, func() (tls.Certificate, error) { return tls.LoadX509KeyPair(f.cert, f.key) })
+	read, err := reloading(log, f.cert, f.load)
 	if err != nil {
 		return nil, err
 	}

@@ -27,8 +27,8 @@ func handshake(server, client *tls.Config) (serverErr, clientErr error) {
 	return <-ended, clientErr
 }
 
-// The certificate of the Sentinel port can be renewed while the agent runs. A file
-// that can't be read changes nothing.
+// The certificates for the Sentinel port and for Redis can be renewed while the agent
+// runs. A file that can't be read changes nothing.
 func TestCertificateIsRenewed(t *testing.T) {
 	t.Parallel()
 	old, next := redistest.Certify(t), redistest.Certify(t)
@@ -37,8 +37,20 @@ func TestCertificateIsRenewed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	client, err := files.client(slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	client.InsecureSkipVerify = true
 	trusts := func(what string, c *redistest.Certificate) {
 		t.Helper()
+		redis := &tls.Config{
+			Certificates: []tls.Certificate{c.Pair}, SessionTicketsDisabled: true,
+			ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: c.Pool,
+		}
+		if err, _ := handshake(redis, client); err != nil {
+			t.Errorf("%s, as a client: %v", what, err)
+		}
 		if _, err := handshake(cfg, &tls.Config{RootCAs: c.Pool, ServerName: "127.0.0.1"}); err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
