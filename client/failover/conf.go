@@ -103,8 +103,8 @@ func (c Conf) Bid() time.Duration { return time.Duration(c.BidMs) * time.Millise
 // Hang returns HangMs as a duration.
 func (c Conf) Hang() time.Duration { return time.Duration(c.HangMs) * time.Millisecond }
 
-// Silence returns how long Redis may be silent before its agent closes the gate.
-// Redis then rejects writes until it responds again.
+// Silence returns how long an agent waits for the state of its Redis before it
+// continues with the last known state.
 func (c Conf) Silence() time.Duration { return min(c.Hang(), max(time.Second, c.Hang()/10)) }
 
 // Flap returns FlapMs as a duration.

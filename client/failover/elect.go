@@ -38,13 +38,13 @@ func Elect(v *View, since, sinceBid time.Duration) Choice {
 			return Choice{Winner: w, AcceptedLoss: true}
 		}
 	}
+	if w := e.best(func(b *Bid) bool { return b.Node == v.Register.To }); w != nil && v.Register.AcceptedLoss {
+		return Choice{Winner: w, AcceptedLoss: true}
+	}
 	if len(e.bids) == 0 {
 		return Choice{Why: "no bids"}
 	}
-	c := e.await(since, sinceBid)
-	if c.Why == "" {
-		c = e.choose()
-	}
+	c := e.decide(since, sinceBid)
 	// A short wait for live agents needs no operator.
 	if c.Winner == nil && (c.Wait == 0 || e.cold) {
 		c.Why += "; " + e.advice()
@@ -94,6 +94,14 @@ func (e *election) best(ok func(*Bid) bool) *Bid {
 		}
 	}
 	return nil
+}
+
+// decide returns the result of an election that has bids, without advice.
+func (e *election) decide(since, sinceBid time.Duration) Choice {
+	if c := e.await(since, sinceBid); c.Why != "" {
+		return c
+	}
+	return e.choose()
 }
 
 // await explains which bids are still needed. It returns the zero Choice if none are.

@@ -100,16 +100,24 @@ func (e *election) branched(b, w *Bid) bool {
 
 // advice tells an operator how to end an election that has bids but no winner.
 func (e *election) advice() string {
-	const command = "run 'doozer redis promote %s --group %s --accept-loss'"
 	var all []string
 	for i := range e.bids {
 		all = append(all, e.describe(&e.bids[i]))
 	}
 	evidence := strings.Join(all, ", ")
 	if w := e.guess(); w != nil {
-		return fmt.Sprintf("%s; to continue anyway, "+command, evidence, w.Node, e.Group)
+		return evidence + "; to continue anyway, " + e.promoteCommand(w)
 	}
-	return fmt.Sprintf("%s; compare their data, then "+command, evidence, "SERVER", e.Group)
+	return evidence + "; compare their data, then " + e.promoteCommand(nil)
+}
+
+// promoteCommand tells an operator how to promote w, or any server if w is nil.
+func (e *election) promoteCommand(w *Bid) string {
+	name := "SERVER"
+	if w != nil {
+		name = w.Node
+	}
+	return fmt.Sprintf("run 'doozer redis promote %s --group %s --accept-loss'", name, e.Group)
 }
 
 // guess returns the bid that has the most data by all evidence, or nil if there is none.

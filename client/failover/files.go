@@ -54,7 +54,8 @@ type Register struct {
 	Election int64 `json:"election,omitempty"`
 	// Auto reports that no operator requested the failover.
 	Auto bool `json:"auto,omitempty"`
-	// AcceptedLoss reports that an operator chose the bid.
+	// AcceptedLoss reports that an operator chose the bid. While electing, the
+	// operator has chosen the node To.
 	AcceptedLoss bool `json:"accepted_loss,omitempty"`
 	// Began is the start of the failover in Unix milliseconds, by the clock of the
 	// agent that started it.
@@ -138,6 +139,12 @@ type Stat struct {
 	Link string `json:"link,omitempty"`
 	// LinkWhy explains why a replica receives nothing from its master.
 	LinkWhy string `json:"link_why,omitempty"`
+	// NoMaster reports that the master of Epoch has not answered this node's agent for
+	// some seconds.
+	NoMaster bool `json:"no_master,omitempty"`
+	// Slow reports that a master keeps its own agent waiting, or has just done so, as
+	// during a slow command.
+	Slow bool `json:"slow,omitempty"`
 	// Whole reports that a replica has all of the history ReplID up to Offset, even
 	// if its link is down.
 	Whole bool `json:"whole,omitempty"`

@@ -25,6 +25,9 @@ const (
 	// promoteLimit limits the time from winning an election to becoming the master.
 	// After that there is another election.
 	promoteLimit = 3 * time.Second
+	// abstainLimit is the time that a master that has stepped down gives the others to
+	// elect one of them.
+	abstainLimit = 3 * time.Second
 	// handOverLimit limits the rest of a switch after the old master has become a
 	// replica.
 	handOverLimit = 2 * time.Second

@@ -12,6 +12,9 @@ type Own struct {
 	// not execute anything again. Hung reports that it has not responded for too
 	// long, and Killable that its agent can kill it and has not tried to yet.
 	Up, Dead, Hung, Killable bool
+	// Slow has the same meaning as in a Stat. If Redis is slow and not Up, the other
+	// fields have its last known state.
+	Slow bool
 	// NoKill explains why a Redis that hangs can't be killed.
 	NoKill string
 
@@ -247,8 +250,16 @@ func (s *Situation) ownsRegister() bool {
 }
 
 // mayOpenGate reports whether this agent's gate may be open.
+//
+// The gate stays open during a slow command, so that writes wait instead of failing. That
+// can't lead to two masters: while the session is valid, only this agent may replace the
+// master, and it closes the gate first. Neither rule depends on an answer from Redis.
 func (s *Situation) mayOpenGate() bool {
-	return s.ownsRegister() && s.Valid && s.View.Register.Writable() && s.Own.RunID == s.View.Register.RunID && s.Own.Up && s.Own.Master && s.Own.Denied == ""
+	r, own := &s.View.Register, &s.Own
+	entitled := s.ownsRegister() && s.Valid && r.Writable()
+	same := own.Master && own.RunID == r.RunID && own.ReplID == r.ReplID
+	able := (own.Up || own.Slow) && own.Denied == ""
+	return entitled && same && able
 }
 
 // usable reports whether this node's Redis can take part.
@@ -295,7 +306,7 @@ func (s *Situation) startElection(why string, auto bool) Action {
 
 func (s *Situation) electing() Action {
 	v := &s.View
-	if s.usable() {
+	if s.usable() && !s.abstains() {
 		b := slices.IndexFunc(v.Bids, func(b Bid) bool { return b.Node == s.Name })
 		if b < 0 || v.Bids[b].Session != s.Session || v.Bids[b].RunID != s.Own.RunID || !s.matchesBid(&v.Bids[b]) {
 			return Action{Kind: FreezeAndBid, Live: []string{s.Session}}

@@ -31,6 +31,9 @@ func (s *Situation) runMaster() Action {
 	if !own.Up || own.Loading {
 		return idle(own.Absent())
 	}
+	if own.ReplID != r.ReplID {
+		return s.adoptHistory()
+	}
 	if c := v.Cmd; c != nil && !c.Done {
 		if a, ok := s.handleCommand(c); ok {
 			return a
@@ -50,7 +53,22 @@ func (s *Situation) runMaster() Action {
 	if !own.GateOpen {
 		return Action{Kind: OpenGate, Node: r.Node}
 	}
+	if from := v.cutOff(); len(from) > 0 && !own.Slow {
+		return s.handleCutOff(from)
+	}
 	return idle("")
+}
+
+// adoptHistory records that the master has begun a new history, as it does after an import
+// with REPLICAOF. Until then, no replica can join or take over.
+func (s *Situation) adoptHistory() Action {
+	const why = "Redis has a new replication ID"
+	again := *s
+	again.View.Register = Register{Prev: s.Name, Election: s.View.Epoch, Began: s.Now, Why: why}
+	a := again.becomeMaster(nil)
+	a.Why = why
+	a.DropCmd = false
+	return a
 }
 
 // handleLoss decides for the agent of a master whose Redis exited, hangs, was
@@ -198,7 +216,15 @@ func (s *Situation) predictElection() Choice {
 			Keys: 1, // unknown, so it must not count as empty
 		})
 	}
-	return Elect(&v, forever, forever)
+	e := newElection(&v)
+	if len(e.bids) == 0 {
+		return Choice{Why: "no bids"}
+	}
+	c := e.decide(forever, forever)
+	if c.Winner == nil {
+		c.Why += "; to continue anyway, " + e.promoteCommand(e.guess())
+	}
+	return c
 }
 
 // forever is longer than any wait in an election.
@@ -275,8 +301,14 @@ func (s *Situation) handleCommand(c *Cmd) (Action, bool) {
 	v := &s.View
 	refuse := func(why string) (Action, bool) { return Action{Kind: Refuse, Why: why}, true }
 	switch {
+	case c.Epoch != v.Epoch && strings.HasPrefix(v.Register.Why, "the switch to "):
+		return refuse(v.Register.Why)
 	case c.Epoch != v.Epoch:
 		return refuse(fmt.Sprintf("the epoch is %d, not %d", v.Epoch, c.Epoch))
+	case c.Verb == VerbPromote && c.AcceptLoss && c.To != s.Name && len(v.cutOff()) > 0:
+		a, ok := s.electByCommand(unreachable)
+		a.Next.AcceptedLoss = true
+		return a, ok
 	case c.Verb == VerbPromote:
 		return refuse(s.Name + " is the master and is running; switch changes the master without loss")
 	case c.Verb != VerbSwitch:
@@ -403,6 +435,8 @@ func (s *Situation) handOver() Action {
 		return s.handleShutdown()
 	case s.SwitchError != "":
 		return cancelSwitch("the switch to " + r.To + " failed: " + s.SwitchError)
+	case own.ReplID != r.ReplID:
+		return cancelSwitch("the switch to " + r.To + " failed: Redis has a new replication ID")
 	case !ok || !to.Alive:
 		return cancelSwitch("the switch to " + r.To + " failed: its agent is gone")
 	case !own.GateOpen && !own.Ending && own.Denied == "":

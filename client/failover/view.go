@@ -76,22 +76,6 @@ func (v *View) Master() (NodeView, bool) {
 	return v.Node(v.Register.Node)
 }
 
-// Serving reports whether the master accepts writes, based on its agent's last
-// report. If not, why explains it. A group without a master does not serve clients.
-func (v *View) Serving() (ok bool, why string) {
-	n, ok := v.Master()
-	switch {
-	case !v.Register.Writable():
-		return false, "there is no master"
-	case ok && n.Stat.Epoch >= v.Epoch && n.Stat.Gate == "closed" && v.Register.State == Running:
-		if n.Stat.Note == "" {
-			return false, n.Name + " takes no writes yet"
-		}
-		return false, n.Name + " takes no writes: " + n.Stat.Note
-	}
-	return true, ""
-}
-
 // Alive returns the number of nodes whose agents are alive.
 func (v *View) Alive() (n int) {
 	for i := range v.Nodes {

@@ -84,6 +84,7 @@ type group struct {
 // newHosts creates three hosts with running servers.
 func newHosts(t *testing.T, n *network, conf ...string) []*host {
 	t.Helper()
+	conf = append([]string{"enable-debug-command yes"}, conf...)
 	var all []*host
 	for _, name := range []string{"a", "b", "c"} {
 		h := &host{name: name, redis: startServer(t, name, conf...), t: t, log: filepath.Join(t.TempDir(), "guard.log")}

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,7 +15,7 @@ import (
 )
 
 // TestWorkers checks that workers of Celery and BullMQ, with their default settings,
-// don't exit during maintenance and failovers, and run a job after each.
+// don't exit during slow commands, maintenance and failovers, and run a job after each.
 func TestWorkers(t *testing.T) {
 	need.Tier(t, need.Long)
 	need.Program(t, "celery")
@@ -37,30 +38,7 @@ func TestWorkers(t *testing.T) {
 	args := append([]string{groupName}, ports...)
 	bullmq := viewtest.Script(t, dir, "bullmq.js", args...)
 
-	for _, step := range []struct {
-		name string
-		do   func(master *host)
-	}{
-		{"the start", nil},
-		{"a switch", func(*host) {
-			if err := g.change(); err != nil {
-				t.Fatal(err)
-			}
-		}},
-		{"a restart of the master", func(m *host) { m.redis.Restart() }},
-		{"a restart of its agent", func(m *host) { m.signalGuard(syscall.SIGTERM) }},
-		{"kill -9 of the master", func(m *host) { m.redis.Kill() }},
-	} {
-		if old := g.host(g.master()); step.do != nil {
-			old.redis.Until("both workers wait for jobs", func() bool { return old.redis.Number("clients", "blocked_clients") == 2 })
-			step.do(old)
-			cluster.Eventually(t, cluster.RecoverLimit, "there is another master after "+step.name, func() (bool, string) {
-				m := g.master()
-				return m != "" && m != old.name, m
-			})
-			g.awaitRecovery()
-		}
-		job := "after " + step.name
+	runJobs := func(job string) {
 		if out, err := exec.Command("celery", append(app, "call", "job", "--args", `["`+job+`"]`)...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
@@ -75,5 +53,45 @@ func TestWorkers(t *testing.T) {
 			}
 			return strings.Contains(string(text), "done "+job), cluster.Tail(log, 40)
 		})
+	}
+	awaitIdle := func(m *host) {
+		// The agent has a blocked connection too.
+		m.redis.Until("both workers wait for jobs", func() bool { return m.redis.Number("clients", "blocked_clients") == 3 })
+	}
+	runJobs("after the start")
+
+	m := g.host(g.master())
+	rejected := m.redis.Section("errorstats")["errorstat_NOREPLICAS"]
+	for seconds := 1; seconds <= 5; seconds++ {
+		awaitIdle(m)
+		m.redis.Do("DEBUG", "SLEEP", seconds)
+		runJobs(fmt.Sprintf("after a stall of %d s", seconds))
+	}
+	if now := m.redis.Section("errorstats")["errorstat_NOREPLICAS"]; now != rejected {
+		t.Errorf("errorstat_NOREPLICAS is %q after the stalls, want %q", now, rejected)
+	}
+
+	for _, step := range []struct {
+		name string
+		do   func(master *host)
+	}{
+		{"a switch", func(*host) {
+			if err := g.change(); err != nil {
+				t.Fatal(err)
+			}
+		}},
+		{"a restart of the master", func(m *host) { m.redis.Restart() }},
+		{"a restart of its agent", func(m *host) { m.signalGuard(syscall.SIGTERM) }},
+		{"kill -9 of the master", func(m *host) { m.redis.Kill() }},
+	} {
+		old := g.host(g.master())
+		awaitIdle(old)
+		step.do(old)
+		cluster.Eventually(t, cluster.RecoverLimit, "there is another master after "+step.name, func() (bool, string) {
+			m := g.master()
+			return m != "" && m != old.name, m
+		})
+		g.awaitRecovery()
+		runJobs("after " + step.name)
 	}
 }

@@ -97,6 +97,7 @@ type Agent struct {
 	id       *identity
 	s        *session.Session
 	probe    *probe
+	witness  *witness
 	tracker  *tracker
 	stats    *stats
 	hook     *hook
@@ -163,6 +164,7 @@ func newAgent(e *env, id *identity, s *session.Session) *Agent {
 	a := &Agent{
 		env: e, id: id, s: s,
 		probe:   newProbe(e.redis.target, func() failover.Conf { return e.f.View().Conf }, e.wake, e.log),
+		witness: &witness{env: e},
 		tracker: &tracker{s: s, onChange: e.wake},
 		stats:   newStats(e), hook: newHook(e), state: newState(e), floor: openFloor(e),
 		challenges: challenges{env: e, stop: make(map[string]context.CancelFunc)},
@@ -175,7 +177,7 @@ func newAgent(e *env, id *identity, s *session.Session) *Agent {
 		FloorError: a.floor.unrecorded,
 	})
 	a.gate = &gatekeeper{env: e, state: a.state, valid: func(session string, epoch int64) bool {
-		return (a.tracker.isValid(session) || a.promises.Protects(epoch)) && a.probe.responsive()
+		return (a.tracker.isValid(session) || a.promises.Protects(epoch)) && !a.probe.lost()
 	}}
 	a.floor.progress = a.gate.progress
 	a.probe.onExit = e.redis.disconnect
@@ -225,6 +227,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	back, stop := context.WithCancel(context.WithoutCancel(ctx))
 	a.wg.Go(func() { a.redis.target.Reserve.Run(back) })
 	a.wg.Go(func() { a.probe.run(back) })
+	a.wg.Go(func() { a.witness.run(back) })
 	a.wg.Go(func() { a.tracker.run(back) })
 	a.wg.Go(func() { a.stats.run(back) })
 	a.wg.Go(func() { a.hook.run(back) })

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"errors"
+	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -26,7 +27,8 @@ func TestBlockedClients(t *testing.T) {
 		if err := c.Send(args...); err != nil {
 			t.Fatal(err)
 		}
-		n.until("a client is blocked", func() bool { return n.redis.Info("blocked_clients") == "1" })
+		command := "cmd=" + strings.ToLower(args[0])
+		n.until("a client is blocked", func() bool { return strings.Contains(n.redis.Do("CLIENT", "LIST"), command) })
 		conns[n] = c
 	}
 	if _, err := g.submit(failover.Cmd{Verb: failover.VerbSwitch, To: others[0].name}); err != nil {

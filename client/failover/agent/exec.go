@@ -64,6 +64,9 @@ func (a *Agent) do(ctx context.Context, v *failover.View, act failover.Action) e
 // hold.
 func (a *Agent) write(ctx context.Context, v *failover.View, act failover.Action) error {
 	if !act.Next.Writable() || act.Next.Node != a.cfg.Name {
+		if a.state.own.Up && a.gate.isOpen() && !a.state.own.Ending {
+			a.gate.shut(ctx, act.Why) // the master steps down while it accepts writes
+		}
 		a.gate.close(act.Why)
 	}
 	a.gate.attachAhead(ctx, v, act)

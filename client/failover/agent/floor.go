@@ -75,6 +75,16 @@ func (f *floor) update(ctx context.Context, v *failover.View, o *failover.Own, f
 	}
 }
 
+// updateBlind is like update for a master that is too slow to report its state, but may
+// still accept writes. last is its last known state.
+func (f *floor) updateBlind(ctx context.Context, v *failover.View, last failover.Own) {
+	if _, written := f.progress(last.ReplID); written > last.Offset {
+		last.Offset = written
+		last.Keys = 1 // unknown, so it must not count as empty
+	}
+	f.update(ctx, v, &last, false)
+}
+
 // withoutPings moves a position back to the last write before it, if the gate has seen
 // where that is. A server that lacks only pings has lost nothing.
 func (f *floor) withoutPings(h failover.Held) failover.Held {

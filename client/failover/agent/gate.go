@@ -75,7 +75,7 @@ func (k *gatekeeper) detach() *replica.Gate {
 }
 
 // open opens the gate. Redis then accepts writes while the session that the
-// register names is valid and Redis responds.
+// register names is valid and Redis does not hang.
 //
 // min-replicas-to-write is set last. Until then Redis rejects writes, however many
 // replicas are attached. Otherwise Redis would count two kinds of connections as
@@ -91,17 +91,23 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 		}
 	}
 	id, epoch := v.Register.Session, v.Epoch
-	if err := g.Open(func() bool { return k.valid(id, epoch) }); err != nil {
+	valid := func() bool { return k.valid(id, epoch) }
+	if err := g.Open(valid); err != nil {
 		return err
 	}
 	k.gate = g
 	k.last = g
+	whileOpen, closed := context.WithCancel(context.WithoutCancel(ctx))
 	k.wg.Go(func() {
 		<-g.Ended()
+		closed()
 		k.wake()
 	})
 	k.wg.Go(func() { k.watchShutdown(g) })
-	return k.redis.set(ctx, "min-replicas-to-write", n)
+	err := k.redis.set(ctx, "min-replicas-to-write", n)
+	grace := &grace{env: k.env, lagS: v.Conf.GateLagS, valid: valid}
+	k.wg.Go(func() { grace.run(whileOpen) })
+	return err
 }
 
 // attach attaches a gate to a Redis that rejects writes.

@@ -49,6 +49,28 @@ const (
 	// attempts to connect to Redis.
 	redialFirst = 5 * time.Millisecond
 	redialMax   = 200 * time.Millisecond
+	// slowAfter is the time without an answer to a ping after which Redis counts as slow.
+	// It is between the interval of the pings and Conf.Silence.
+	slowAfter = 700 * time.Millisecond
+	// slowFor is the time for which Redis still counts as slow afterwards. The other
+	// agents need it to withdraw their reports that the master does not answer.
+	slowFor = 3 * time.Second
+	// unreachableAfter is the least time for which the master must be silent before another
+	// agent reports that. With the default max_lag_s, the floor has not yet passed the
+	// replicas by then, so one of them can take over.
+	unreachableAfter = 3 * time.Second
+	// witnessLimit bounds one ping of another node's Redis, with the time to connect.
+	witnessLimit = 1500 * time.Millisecond
+	// graceRound is the duration of one round of a grace, and graceRounds the number of
+	// rounds that wait in Redis. Together they must be shorter than Conf.GateBound. Slow
+	// commands in a row need three: one that ends, one that begins, and one on its way.
+	graceRound  = 500 * time.Millisecond
+	graceRounds = 3
+	// graceLagS is min-replicas-max-lag during a round. After a longer stall, Redis drops
+	// its replicas anyway by default (repl-timeout).
+	graceLagS = 60
+	// graceRetryMax is the longest pause between attempts to begin a grace.
+	graceRetryMax = 30 * time.Second
 	// busyFactor extends hang_ms for a Redis that does not respond but keeps using
 	// the processor. Such a Redis is executing a long command.
 	busyFactor = 10

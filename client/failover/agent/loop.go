@@ -103,7 +103,7 @@ func (a *Agent) retry(ctx context.Context, changed <-chan struct{}, act failover
 // from taking part.
 func (a *Agent) statusNote(s *failover.Situation, act *failover.Action) string {
 	r := &s.View.Register
-	serves := r.Writable() && (r.Node != a.cfg.Name || s.Own.GateOpen)
+	follows := r.Writable() && r.Node != a.cfg.Name
 	switch {
 	case a.state.problem != "":
 		return a.state.problem
@@ -117,7 +117,7 @@ func (a *Agent) statusNote(s *failover.Situation, act *failover.Action) string {
 		return a.killer.absent(&a.state.own)
 	case s.Own.Denied != "" && !s.Own.Master:
 		return "Redis would reject writes: " + s.Own.Denied
-	case act.Kind != failover.Idle || serves && s.Own.Up && !s.Own.Loading:
+	case act.Kind != failover.Idle || follows && s.Own.Up && !s.Own.Loading:
 		return ""
 	}
 	return act.Why
@@ -181,6 +181,7 @@ func (a *Agent) situation(v failover.View) failover.Situation {
 		}
 	}
 	s.Own.GateOpen = a.gate.isOpen()
+	s.Own.Slow = a.probe.slow()
 	s.Own.Denied = cmp.Or(a.probe.get().denied, a.state.denied())
 	return s
 }
@@ -207,6 +208,9 @@ func (a *Agent) observe(ctx context.Context, v *failover.View) {
 	if err := a.state.reread(ctx, v); err != nil {
 		a.log.Debug("Redis did not respond", "err", err)
 		a.state.silence(wait.Reason(err))
+		if a.gate.isOpen() {
+			a.floor.updateBlind(ctx, v, *own)
+		}
 		return
 	}
 	if own.Ending && !master {

@@ -46,8 +46,20 @@ type probeState struct {
 	denied string
 	// answered is the time at which the last answered ping was sent.
 	answered time.Time
-	runID    string
-	proc     process.Process
+	// late is the time at which Redis last answered late, or replied that it is busy.
+	late  time.Time
+	runID string
+	proc  process.Process
+}
+
+// answer records the answer to a ping that was sent at the given time.
+func (s *probeState) answer(sent time.Time, denied string) {
+	if time.Since(s.answered) > slowAfter {
+		s.late = time.Now()
+	}
+	s.up, s.hung = true, false
+	s.denied = denied
+	s.answered = sent
 }
 
 func newProbe(t replica.Target, conf func() failover.Conf, news func(), log *slog.Logger) *probe {
@@ -62,12 +74,16 @@ func (p *probe) get() probeState {
 	return p.state
 }
 
-// responsive reports whether Redis answered a recent ping. The gate sends
-// acknowledgements only if it did. Otherwise they would pile up in a suspended
-// Redis, which would count them as new when it resumes.
-func (p *probe) responsive() bool {
+// lost reports whether Redis has exited or hangs.
+func (p *probe) lost() bool {
 	s := p.get()
-	return s.up && time.Since(s.answered) < p.conf().Silence()
+	return s.dead || s.hung
+}
+
+// slow reports whether a ping is overdue, or was so recently.
+func (p *probe) slow() bool {
+	s := p.get()
+	return s.up && time.Since(s.answered) > slowAfter || time.Since(s.late) < slowFor
 }
 
 func (p *probe) change(fn func(s *probeState)) {
@@ -195,12 +211,14 @@ func (p *probe) ping(ctx context.Context, c *replica.Conn, replies <-chan error)
 			}
 			waiting = false
 			if why, busy := refusal(err, "BUSY"); busy {
-				p.change(func(s *probeState) { s.up, s.why = false, why })
+				p.change(func(s *probeState) {
+					s.up, s.why = false, why
+					s.late = time.Now()
+				})
 				continue
 			}
 			// Any other response shows that Redis does not hang, even a LOADING error.
-			denied := cantSave(err)
-			p.change(func(s *probeState) { s.up, s.hung, s.denied, s.answered = true, false, denied, w.sent })
+			p.change(func(s *probeState) { s.answer(w.sent, cantSave(err)) })
 			w.stop()
 		case <-tick.C:
 			tick.Reset(every)

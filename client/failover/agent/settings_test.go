@@ -16,7 +16,7 @@ import (
 
 // agentRights are the minimum permissions of an agent's user. docs/redis.md has the
 // same list.
-const agentRights = "+ping +info +config|get +config|set +replicaof +replconf +psync +sync +client|kill +client|pause +client|unpause +script|kill +function|kill"
+const agentRights = "+ping +info +config|get +config|set +replicaof +replconf +psync +sync +client|kill +client|pause +client|unpause +script|kill +function|kill +xread %R~doozer:gate"
 
 // TestTLSAndUser checks failover of servers that require TLS, also for replication,
 // with an ACL user that has only the required permissions.

@@ -133,7 +133,12 @@ func (a *Agent) publish(note string) {
 	}
 	if a.gate.isOpen() {
 		s.Gate = "open"
+		s.Slow = a.probe.slow()
 	}
+	if s.Slow {
+		s.Role = failover.RoleMaster // writes wait, so its clients should stay
+	}
+	s.NoMaster = a.witness.misses(v.Epoch)
 	a.stats.set(s)
 	id, _ := a.tracker.current()
 	if id == "" {

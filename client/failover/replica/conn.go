@@ -180,11 +180,16 @@ func (c *Conn) Do(ctx context.Context, args ...string) (string, error) {
 }
 
 // Send sends a command without waiting for the reply.
-func (c *Conn) Send(args ...string) error {
+func (c *Conn) Send(args ...string) error { return c.SendAll(args) }
+
+// SendAll sends several commands in one write, without waiting for the replies.
+func (c *Conn) SendAll(commands ...[]string) error {
 	var b strings.Builder
-	fmt.Fprintf(&b, "*%d\r\n", len(args))
-	for _, a := range args {
-		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
+	for _, args := range commands {
+		fmt.Fprintf(&b, "*%d\r\n", len(args))
+		for _, a := range args {
+			fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(a), a)
+		}
 	}
 	_, err := io.WriteString(c.c, b.String())
 	return err

@@ -37,7 +37,8 @@
 //
 // If an election takes longer than Config.Hold, the server returns the last master,
 // as Sentinel does. In the replies to master and masters, that master has the flags
-// s_down, o_down and failover_in_progress.
+// s_down, o_down and failover_in_progress. A master that clients can't write to has
+// s_down, and CKQUORUM fails while no other server could take over.
 //
 // # Tested clients
 //

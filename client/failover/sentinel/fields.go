@@ -83,12 +83,27 @@ func downTime(n failover.NodeView, flags string) (list []field) {
 	return list
 }
 
-func masterFields(v failover.View) []field {
+// masterDown reports whether the master gets the flag s_down, at which some clients stop
+// using it. If only one other agent misses the master, that agent may be at fault, so the
+// master's own port still leads clients there.
+func (v view) masterDown() bool {
+	m, _ := v.Master()
+	if m.Name == v.self && m.Alive && m.Stat.Gate == "open" && v.Alive() <= 2 {
+		return false
+	}
+	serving, _ := v.Serving()
+	return !serving
+}
+
+func masterFields(own view) []field {
+	v := own.View
 	node, addr := lastMaster(v)
 	n, _ := v.Node(node)
 	flags := "master"
 	if _, ok := master(v); !ok {
 		flags = "s_down,o_down,master,failover_in_progress"
+	} else if own.masterDown() {
+		flags = "s_down,master"
 	}
 	ttl := strconv.FormatInt(v.Conf.TTLms, 10)
 	return append(append(instance(v.Group, addr, n.Stat.RunID, flags), downTime(n, flags)...),

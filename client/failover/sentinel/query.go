@@ -138,7 +138,7 @@ func (c *conn) general(sub string, args []string) bool {
 		list := c.masters()
 		c.out.array(len(list))
 		for _, v := range list {
-			c.out.fields(masterFields(v.View))
+			c.out.fields(masterFields(v))
 		}
 	case sub == "myid" && len(args) == 0:
 		first := c.s.groups[0].view()
@@ -165,7 +165,7 @@ func (c *conn) general(sub string, args []string) bool {
 // help is the reply to SENTINEL HELP.
 var help = [...]string{
 	"SENTINEL <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
-	"CKQUORUM <master-name>", "    Check if the group has a majority.",
+	"CKQUORUM <master-name>", "    Check if a failover is possible.",
 	"FAILOVER <master-name>", "    Make another server the master, without losing writes.",
 	"GET-MASTER-ADDR-BY-NAME <master-name>", "    Return the ip and port of the master with that name.",
 	"INFO-CACHE <master-name> [<master-name> ...]", "    Return the known state of the masters' servers in the format of INFO.",
@@ -229,7 +229,7 @@ func (c *conn) master(v view) {
 		c.out.fail("ERR No such master with that name")
 		return
 	}
-	c.out.fields(masterFields(v.View))
+	c.out.fields(masterFields(v))
 }
 
 func (c *conn) replicas(v view) {
@@ -249,8 +249,12 @@ func (c *conn) sentinels(v view) {
 }
 
 // ckquorum handles SENTINEL CKQUORUM. A fresh view implies that a majority of the
-// store responded.
+// store responded, so a failover needs only a server that can take over.
 func (c *conn) ckquorum(v view) {
+	if ok, why := v.CanFailOver(); !ok {
+		c.out.fail("NOQUORUM %d usable Sentinels. No failover is possible: %s", v.Alive(), why)
+		return
+	}
 	c.out.status(fmt.Sprintf("OK %d usable Sentinels. Quorum and failover authorization can be reached", v.Alive()))
 }
 
@@ -302,6 +306,8 @@ func (c *conn) infoSentinel(b *strings.Builder) {
 		status := "ok"
 		if _, ok := master(v.View); !ok {
 			status = "odown"
+		} else if v.masterDown() {
+			status = "sdown"
 		}
 		fmt.Fprintf(b, "master%d:name=%s,status=%s,address=%s,slaves=%d,sentinels=%d\r\n",
 			i, v.Group, status, addr, len(replicasOf(v.View)), len(sentinelsOf(v.View, "")))

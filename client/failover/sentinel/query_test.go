@@ -104,6 +104,23 @@ func TestQueries(t *testing.T) {
 	}
 }
 
+// TestHealth checks that monitoring sees a master that clients can't use, and a group that
+// can't fail over.
+func TestHealth(t *testing.T) {
+	src := three()
+	src.Change(func(v *failover.View) {
+		v.Nodes[0].Stat.Gate = "closed"
+		v.Nodes[0].Stat.Note = "Redis does not answer"
+		v.Nodes[1].Alive = false
+		v.Nodes[2].Alive = false
+	})
+	w := dial(t, serve(t, Config{Source: src, Self: "n1"}))
+	w.send(cmd("SENTINEL master g1"))
+	w.want("*42 " + masterEntry(`"ip" "10.0.0.1" "port" "6379"`, run1, "s_down,master", "11"))
+	w.send(cmd("SENTINEL ckquorum g1"))
+	w.want("-NOQUORUM~1~usable~Sentinels.~No~failover~is~possible:~n2:~its~agent~is~not~running;~n3:~its~agent~is~not~running")
+}
+
 // TestInfo checks the format of INFO that redis_exporter and clients read.
 func TestInfo(t *testing.T) {
 	w := dial(t, serve(t, Config{Source: three(), Self: "n1"}))
