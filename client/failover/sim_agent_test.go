@@ -27,7 +27,7 @@ func (w *world) step(a *simAgent) {
 		a.version += w.rng.IntN(len(w.versions) - a.version)
 	}
 	r := w.view(a.version).Register
-	late := r.Writable() && r.Node == a.name && !a.own.Master
+	late := r.Writable() && r.Node == a.name && (!a.own.Master || !a.gate)
 	if late || w.chance(80) || !a.own.Up {
 		w.inspect(a)
 	}
@@ -46,6 +46,9 @@ func (w *world) inspect(a *simAgent) {
 	switch {
 	case !r.up:
 		a.own = Own{Dead: true, RunID: fmt.Sprint(r.runID)}
+	case r.hung && r.slow:
+		a.own.Up = false
+		a.own.Slow = true
 	case r.hung:
 		a.own = Own{Hung: true, RunID: fmt.Sprint(r.runID), Killable: a.killed != r.runID}
 	default:
@@ -92,6 +95,11 @@ func (w *world) publish(a *simAgent) {
 	if own.Master {
 		s.Role, s.Whole = RoleMaster, false
 	}
+	if v := w.view(a.version); w.misses(a, &v) {
+		s.NoMaster = true
+		s.Epoch = v.Epoch
+	}
+	s.Slow = own.Slow
 	told := a.stat
 	told.Offset = s.Offset
 	if told == s || w.chance(20) {
@@ -150,6 +158,7 @@ func (w *world) act(a *simAgent) {
 	}
 	w.logf("%s@%d: %s %s %s %s", a.name, s.View.Epoch, act.Kind, act.Next.State, act.Next.Node, act.Why)
 	r := a.redis
+	w.checkStall(s, act)
 	if act.Kind != WriteRegister && act.Kind != ShutOld && act.Kind != Kill && act.Kind != Refuse && (!r.up || r.hung) {
 		w.inspect(a)
 		a.gate = a.gate && act.Kind != CloseGate
@@ -211,7 +220,7 @@ func (w *world) act(a *simAgent) {
 	case ShutOld:
 		a.asked = s.View.Epoch
 		for _, o := range w.redis {
-			if o.addr == act.Addr && o.up && !o.hung && w.chance(50) {
+			if o.addr == act.Addr && o.up && !o.hung && !o.blocked && w.chance(50) {
 				o.shut, a.oldShut = true, true
 			}
 		}
@@ -239,7 +248,7 @@ func (w *world) act(a *simAgent) {
 // hasMaster reports whether the master in the register is running with its history.
 func (w *world) hasMaster(v *View) bool {
 	return slices.ContainsFunc(w.redis, func(m *simRedis) bool {
-		return m.addr == v.Register.Addr && m.up && !m.hung && m.master && m.replid == v.Register.ReplID
+		return m.addr == v.Register.Addr && m.up && !m.hung && !m.blocked && m.master && m.replid == v.Register.ReplID
 	})
 }
 
@@ -303,6 +312,13 @@ func (w *world) bid(a *simAgent, s *Situation) {
 	b := Bid{Node: a.name, Session: a.session, RunID: o.RunID, ReplID: o.ReplID, Offset: o.Offset, ReplID2: o.ReplID2, Second: o.Second,
 		Priority: 100, Restarted: o.Restarted, Partial: o.Partial, Master: o.Master, Keys: o.Keys,
 		Live: o.Live || o.RunID == s.View.Register.PrevRunID, Log: o.Log, HeldID: o.HeldID, HeldOffset: o.HeldOffset}
+	if r.short && fromDisk(&b) {
+		b.Short, b.Old = true, true
+		b.HeldID, b.HeldOffset = "", 0
+	}
+	if b.ReplID2 == "" && b.ReplID == a.origin.ReplID {
+		b.ReplID2, b.Second = a.origin.ReplID2, a.origin.Second
+	}
 	p := Paths("g")
 	if w.write(func() bool { return w.files[p.Register()].Rev == s.View.Epoch && w.alive(a.session) },
 		func(set func(string, []byte), _ func(string)) { set(p.Bid(s.View.Epoch, a.name), b.Encode()) }) && w.chance(90) {
@@ -374,7 +390,7 @@ func (w *world) handOver(a *simAgent, s *Situation, addr string) {
 		a.failed, a.failReason = s.View.Epoch, why
 		w.logf("%s: the switch fails: %s", a.name, why)
 	}
-	if !t.up || t.hung || t.master || t.source != r.addr || !t.linked {
+	if !t.up || t.hung || t.blocked || t.master || t.source != r.addr || !t.linked {
 		fail("the target is not connected")
 		return
 	}
@@ -404,6 +420,7 @@ func (w *world) handOver(a *simAgent, s *Situation, addr string) {
 	run := t.own().RunID
 	w.promote(t)
 	own := t.own()
+	w.storeDown = w.storeDown || w.storeEnds
 	if !w.lossless && w.chance(5) {
 		w.kill(t)
 		w.boot(t) // the register then names a process that exited

@@ -46,6 +46,7 @@ func TestSimulation(t *testing.T) {
 		restores bool
 		stale    bool
 		logs     bool
+		hosts    bool
 		// shutdowns shuts down masters, and only if another node can take over.
 		shutdowns bool
 	}{
@@ -59,6 +60,8 @@ func TestSimulation(t *testing.T) {
 		{name: "restored store", nodes: 3, restores: true},
 		{name: "old data", nodes: 3, stale: true, saves: true},
 		{name: "old data, append-only files", nodes: 3, stale: true, logs: true},
+		{name: "hosts", nodes: 3, hosts: true, saves: true},
+		{name: "hosts, append-only files", nodes: 3, hosts: true, logs: true},
 		{name: "sync 2", nodes: 3, change: func(c *Conf) { c.Sync = 2 }},
 		{name: "five, sync 2", nodes: 5, change: func(c *Conf) { c.Sync = 2 }},
 		{name: "two", nodes: 2},
@@ -75,6 +78,9 @@ func TestSimulation(t *testing.T) {
 			if c.stale {
 				seeds /= 2 // each has many more steps
 			}
+			if c.hosts {
+				seeds /= 4
+			}
 			for seed := range seeds {
 				conf := DefaultConf()
 				if c.change != nil {
@@ -83,6 +89,7 @@ func TestSimulation(t *testing.T) {
 				w := newWorld(seed, c.nodes, conf)
 				w.lossless, w.restarts, w.shutdowns, w.copies, w.saves = c.lossless, c.restarts, c.shutdowns, c.copies, c.saves
 				w.stale, w.logs = c.stale, c.logs
+				w.hosts = c.hosts
 				w.run(1000)
 				if w.fail == "" {
 					w.heal()
@@ -111,6 +118,8 @@ func (w *world) run(steps int) {
 		switch {
 		case w.restarts:
 			w.randomRestartStep()
+		case w.hosts:
+			w.randomHostStep()
 		case w.stale:
 			w.randomStaleStep()
 		default:
@@ -269,6 +278,7 @@ func (w *world) heal() {
 					w.boot(a.redis)
 				}
 				a.redis.hung, a.redis.ending, a.redis.denied, a.redis.cut, a.paused = false, false, false, false, false
+				a.redis.blocked = false
 				if !a.up {
 					a.up, a.started, a.session = true, false, ""
 				}

@@ -27,6 +27,8 @@ type simRedis struct {
 	up, hung        bool
 	ending          bool // it accepts no writes and exits soon
 	denied          bool // it accepts no writes, because it can't save them
+	slow            bool // it is hung only for the time of a slow command
+	blocked         bool // other hosts can't reach its port
 	runID           int
 	master, fenced  bool
 	source          string
@@ -53,6 +55,7 @@ type simRedis struct {
 	// agent records it.
 	heldID     string
 	heldOffset int64
+	short      bool // the agent has found that file shorter than it recorded
 }
 
 // simSession is a session. Its owner relies on it until deadline. Other clients may
@@ -85,6 +88,7 @@ type simAgent struct {
 	leaving, started             bool
 	next                         Held // becomes the floor
 	nextAt                       int
+	origin                       Own // the last history that the store may not know; kept on disk
 }
 
 type simVersion struct {
@@ -125,6 +129,9 @@ type world struct {
 	logs      bool         // servers have append-only files
 	stale     bool         // replication breaks, hosts reboot, settings change and the store is restored
 	shutdowns bool         // masters are shut down
+	hosts     bool         // hosts shut down, files are shortened, commands are slow and ports are blocked
+	storeDown bool         // the store rejects all writes
+	storeEnds bool         // it goes down in the middle of the next switch
 	copies    int          // percentage of new links that need a full copy regardless of the history
 }
 
@@ -153,7 +160,7 @@ func (w *world) chance(percent int) bool { return w.rng.IntN(100) < percent }
 
 // boot starts the process, fenced and with the data from its disk.
 func (w *world) boot(r *simRedis) {
-	*r = simRedis{addr: r.addr, up: true, runID: w.id(), fenced: true, cut: r.cut, disk: r.disk, diskID: r.diskID, second: -1, saved: r.saved, savedID: r.savedID}
+	*r = simRedis{addr: r.addr, up: true, runID: w.id(), fenced: true, cut: r.cut, blocked: r.blocked, disk: r.disk, diskID: r.diskID, second: -1, saved: r.saved, savedID: r.savedID}
 	r.replid = fmt.Sprintf("r%d", w.id())
 	if r.disk != nil {
 		r.log, r.replid = slices.Clone(r.disk), r.diskID
@@ -179,7 +186,7 @@ func (r *simRedis) own() Own {
 
 // write runs a transaction if ok returns true. A nil ok means no condition.
 func (w *world) write(ok func() bool, fn func(set func(string, []byte), del func(string))) bool {
-	if ok != nil && !ok() {
+	if w.storeDown || ok != nil && !ok() {
 		return false
 	}
 	w.rev++
@@ -218,7 +225,7 @@ func (w *world) latest() View { return w.view(len(w.versions) - 1) }
 // Redis.
 func (w *world) acks(a *simAgent) bool {
 	s := w.sessions[a.gateSession]
-	return a.up && !a.paused && a.gate && s != nil && s.alive && w.now < s.deadline && a.gateSession == a.session && a.redis.up && !a.redis.hung
+	return a.up && !a.paused && a.gate && s != nil && s.alive && w.now < s.deadline && a.gateSession == a.session && a.redis.up && (!a.redis.hung || a.redis.slow)
 }
 
 // acceptsWrites reports whether a Redis may accept a write, in the worst case that
@@ -283,7 +290,7 @@ func (w *world) replicate(r *simRedis) {
 		return
 	}
 	m := w.redis[i]
-	if !m.up || m.hung || !m.master || r.cut {
+	if !m.up || m.hung || !m.master || r.cut || m.blocked {
 		r.linked = false
 		return
 	}
