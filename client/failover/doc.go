@@ -58,6 +58,8 @@
 // stop (Held). After a restore of the store, that position and the register may be
 // outdated, so all servers must agree instead ([View.Restored]).
 //
+// A restarted server is not elected while another one may have more data.
+//
 // A master that hangs is killed only if another node would be elected at once. A server
 // that may have data that the master lacks ([View.Alone]) becomes a replica only after
 // that data was saved. DESIGN.md has the limits of these guarantees.

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// This file decides whether the best bid is safe to elect, and what to tell the operator
+// This file decides whether the best bid is safe to elect, and what to show the operator
 // if it is not. The winner overwrites all other servers.
 //
 // A running Redis and an RDB file state their own position in a history. An append-only
@@ -98,7 +98,7 @@ func (e *election) branched(b, w *Bid) bool {
 	return b.ReplID2 != "" && b.ReplID2 == e.Register.ReplID && b.Offset >= b.Second && b.ReplID != w.ReplID
 }
 
-// advice tells an operator how to end an election that has bids but no winner.
+// advice explains how to end an election that has bids but no winner.
 func (e *election) advice() string {
 	var all []string
 	for i := range e.bids {
@@ -111,7 +111,7 @@ func (e *election) advice() string {
 	return evidence + "; compare their data, then " + e.promoteCommand(nil)
 }
 
-// promoteCommand tells an operator how to promote w, or any server if w is nil.
+// promoteCommand explains how to promote w, or any server if w is nil.
 func (e *election) promoteCommand(w *Bid) string {
 	name := "SERVER"
 	if w != nil {
@@ -120,7 +120,7 @@ func (e *election) promoteCommand(w *Bid) string {
 	return fmt.Sprintf("run 'doozer redis promote %s --group %s --accept-loss'", name, e.Group)
 }
 
-// guess returns the bid that has the most data by all evidence, or nil if there is none.
+// guess returns the bid that has the most data by all evidence, or nil if it disagrees.
 func (e *election) guess() *Bid {
 	first := &e.bids[0]
 	w := first
