@@ -162,7 +162,10 @@ func newGroup(v *failover.View, agents cli.Owners) *groupJSON {
 	if v.Register.Writable() {
 		g.Master, g.Addr = v.Register.Node, v.Register.Addr
 		g.MasterAlive = !agents[v.Register.Session].Dead
-		_, g.NoWrites = v.Serving()
+		// A dead agent is reported separately, from sessions that are newer than the view.
+		alive := *v
+		alive.MasterAlive = true
+		_, g.NoWrites = alive.Serving()
 	}
 	for _, n := range v.Waiting {
 		if !agents[n.Session].Dead {
