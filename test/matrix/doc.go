@@ -1,14 +1,16 @@
-// Package matrix checks every promise against every fault of one node.
+// Package matrix checks every promise against every fault.
 //
 // Features that work alone can break a promise when they meet. So the tests run all
 // promises at once, on real nodes in simulated time:
 //
 //	promises   the guarantees in ARCHITECTURE.md; a holder keeps its lock; a follower
-//	           becomes current
-//	faults     a node is killed, frozen, cut off, cut one way, or restarted
-//	nodes      a standby, a follower, the leader
+//	           becomes current; slow nodes serve; the leader stays
+//	faults     a node is killed, frozen, cut off, cut one way, or restarted; a disk is
+//	           slow or hangs; a link to peers or clients is long, thin or broken
+//	nodes      a standby, a follower, the leader; all at once, if they are only slow
 //	clusters   a new one; an aged one, with keys, standbys, a full history and a full
 //	           store, which was restored once and whose programs renew their key
 //
-// To add a promise, add a row to promises in promises_test.go.
+// To add a promise, add a row to promises in promises_test.go. The faults are in
+// faults_test.go. Those of disks and single links meet the aged cluster only in tier 3.
 package matrix

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 const (
@@ -20,64 +21,81 @@ const (
 	healTime = 5 * time.Second
 )
 
-// faults are the ways to lose a node. A reachable node still responds to its clients.
-var faults = []struct {
-	name         string
-	reachable    bool
-	inject, undo func(*world, *doozertest.Node)
-}{
-	{"killed", false, func(_ *world, n *doozertest.Node) { n.Crash() }, func(_ *world, n *doozertest.Node) { n.Restart() }},
-	{"frozen", false, func(_ *world, n *doozertest.Node) { n.Freeze() }, heal},
-	{"cut off", true, func(_ *world, n *doozertest.Node) { n.Isolate() }, heal},
-	{"cut one way", true, cutOneWay, heal},
-	{"restarted", true, func(_ *world, n *doozertest.Node) { n.Restart() }, heal},
-}
-
-func heal(w *world, _ *doozertest.Node) { w.c.Heal() }
-
-// cutOneWay lets n hear the other nodes, which don't hear n.
-func cutOneWay(w *world, n *doozertest.Node) {
-	for _, other := range w.others(n) {
-		w.c.CutOneWay(n, other)
-	}
-}
-
-// TestMatrix lets each kind of node fail in turn. It checks all promises at the end of
-// the fault, and again when the node is back.
 func TestMatrix(t *testing.T) {
 	for _, age := range ages {
-		for _, fault := range faults {
-			t.Run(age.name+"/"+fault.name, func(t *testing.T) {
-				t.Parallel()
-				run(t, age, func(w *world) {
-					for _, p := range promises {
-						w.checks = append(w.checks, p.start(promise{w, p.name}))
-					}
-					w.check("before the fault")
-					for _, role := range age.roles {
-						n := w.nodeWith(role)
-						w.faulty, w.reachable = n, fault.reachable
-						w.setMoment(fmt.Sprintf("while %s, a %s, is %s", n.Name(), role, fault.name))
-						fault.inject(w, n)
-						time.Sleep(time.Second)
-						if w.aged {
-							w.renewKey() // of which the faulty node may know nothing
-						}
-						time.Sleep(faultTime)
-						w.check("")
-
-						w.faulty = nil
-						fault.undo(w, n)
-						n.WaitReady()
-						time.Sleep(healTime)
-						w.check(fmt.Sprintf("when %s is back", n.Name()))
-					}
-					w.stop()
-					checkDurability(promise{w, "durability"})
-				})
+		for _, f := range cleanFaults {
+			t.Run(age.name+"/"+f.name, func(t *testing.T) { testRow(t, age, f) })
+		}
+		for _, f := range partialFaults {
+			t.Run(age.name+"/"+f.name, func(t *testing.T) {
+				if age.aged {
+					need.Tier(t, 3)
+				}
+				testRow(t, age, f)
 			})
 		}
 	}
+}
+
+// testRow lets the fault hit each kind of node in turn, or all nodes at once.
+func testRow(t *testing.T, a age, f fault) {
+	t.Parallel()
+	run(t, a, func(w *world) {
+		for _, p := range promises {
+			w.checks = append(w.checks, p.start(promise{w, p.name}))
+		}
+		w.check("before the fault")
+		if f.all {
+			w.suffer(f, "all nodes", w.c.Nodes()...)
+		} else {
+			for _, role := range a.roles {
+				n := w.nodeWith(role)
+				w.suffer(f, fmt.Sprintf("the %s %s", role, n.Name()), n)
+			}
+		}
+		w.stop()
+		checkDurability(promise{w, "durability"})
+	})
+}
+
+// suffer injects a fault. It checks all promises at the end of the fault, and again when
+// the nodes are back.
+func (w *world) suffer(f fault, who string, nodes ...*doozertest.Node) {
+	term := w.term()
+	leaderStays := f.leads || !slices.Contains(nodes, w.c.Leader())
+
+	w.fault = f
+	w.faulty = nodes
+	w.setMoment("during the fault of " + who)
+	for _, n := range nodes {
+		f.inject(w, n)
+	}
+	time.Sleep(time.Second)
+	if w.aged {
+		w.renewKey() // of which a faulty node may know nothing
+	}
+	var writers sync.WaitGroup
+	for range f.large {
+		writers.Go(func() { writeLarge(promise{w, "large values arrive"}) })
+	}
+	time.Sleep(faultTime)
+	writers.Wait()
+	w.check("")
+
+	w.fault = fault{}
+	w.faulty = nil
+	w.c.Heal()
+	for _, n := range nodes {
+		if f.undo != nil {
+			f.undo(n)
+		}
+		n.WaitReady()
+	}
+	time.Sleep(healTime)
+	if now := w.term(); leaderStays && now != term {
+		promise{w, "the leader stays"}.broken("the term rose from %d to %d", term, now)
+	}
+	w.check("after the fault of " + who)
 }
 
 // world is a cluster, and the programs that use it.
@@ -91,12 +109,11 @@ type world struct {
 	// restored is set once the cluster has been restored.
 	restored bool
 
-	// faulty is the node that has failed, or nil. If reachable is set, it still
-	// responds to clients.
-	faulty    *doozertest.Node
-	reachable bool
-	checks    []func()
-	counter   counter
+	// faulty lists the nodes that have the fault. Both are zero between faults.
+	fault   fault
+	faulty  []*doozertest.Node
+	checks  []func()
+	counter counter
 
 	ctx      context.Context // of the programs
 	cancel   context.CancelFunc

@@ -25,6 +25,7 @@ var promises = []struct {
 	start func(promise) (check func())
 }{
 	{"availability", availability},
+	{"slow is not dead", serving},
 	{"strict serializability", serializability},
 	{"exactly once, watch, and a follower becomes current", following},
 	{"a holder keeps its lock", holding},
@@ -111,13 +112,16 @@ func availability(p promise) func() {
 		return err == nil
 	})
 	return func() {
-		if p.faulty == nil || !p.reachable {
+		if p.fault.unreachable {
 			return
 		}
-		var h client.Header
-		f, err := p.openAs(p.c.KeyFile(), true, p.faulty).Get(p.ctx, countFile, client.Local(), client.Served(func(got client.Header) { h = got }))
-		if behind := p.counter.last() - number(f.Value); err != nil || behind > 2 && h.Age < time.Second {
-			p.broken("a local read at the faulty node is %d writes behind, with an age of %v: %v", behind, h.Age, err)
+		for _, n := range p.faulty {
+			var h client.Header
+			served := client.Served(func(got client.Header) { h = got })
+			f, err := p.openAs(p.c.KeyFile(), true, n).Get(p.ctx, countFile, client.Local(), served)
+			if behind := p.counter.last() - number(f.Value); err != nil || behind > 2 && h.Age < time.Second {
+				p.broken("a local read at %s is %d writes behind, with an age of %v: %v", n.Name(), behind, h.Age, err)
+			}
 		}
 	}
 }
@@ -176,7 +180,7 @@ func following(p promise) func() {
 	}
 	return func() {
 		last := p.counter.last()
-		time.Sleep(pace)
+		time.Sleep(pace + p.fault.lag)
 		for n, next := range seen {
 			if got := int(next.Load()) - 1; got < last {
 				p.broken("the watch that began at %s has %d, but %d was written", n.Name(), got, last)
