@@ -20,6 +20,10 @@ const (
 	batchPatience = 8
 )
 
+// maxBatchWait limits that wait if commits are slow. Otherwise a trickle of writes after
+// a burst could hold back the heartbeat of a session for many syncs.
+const maxBatchWait = 200 * time.Millisecond
+
 // batcher decides when a leader proposes its next entry. A single writer is never
 // delayed, since its command fills the batch. Owned by the core.
 type batcher struct {
@@ -34,7 +38,8 @@ func (b *batcher) recordEntry(size int) { b.lastSize, b.nextCheck, b.lastQueued 
 
 // recordCommit records the commit of the last entry, and its latency.
 func (b *batcher) recordCommit(now time.Time, latency time.Duration) {
-	b.commitLatency, b.deadline = latency, now.Add(batchPatience*latency)
+	b.commitLatency = latency
+	b.deadline = now.Add(min(batchPatience*latency, maxBatchWait))
 }
 
 // expectsMore reports whether more writes are expected than are queued.
@@ -53,7 +58,8 @@ func (b *batcher) shouldWait(now time.Time, queued int) bool {
 	case queued == b.lastQueued:
 		return false
 	}
-	b.nextCheck, b.lastQueued = now.Add(b.commitLatency/batchDivisor), queued
+	b.nextCheck = now.Add(min(b.commitLatency/batchDivisor, b.deadline.Sub(now)))
+	b.lastQueued = queued
 	return true
 }
 

@@ -76,6 +76,8 @@ type core struct {
 	clock    raftClock
 	reads    readQueue
 	election election
+	ballot   ballot
+	tie      tieBreaker
 	slowDisk slowDiskGuard
 	noLeader noLeaderLog
 	checks   peerChecks
@@ -199,6 +201,7 @@ func newCore(cfg *Config, d driver, st *storage, p *pending, now time.Time) (*co
 		return nil, err
 	}
 	c.raw = raw
+	c.ballot.term = raw.BasicStatus().HardState.GetTerm() // a vote of an earlier process opens no ballot
 	c.observeState()
 	return c, nil
 }
@@ -217,8 +220,12 @@ func (c *core) wake(now time.Time) {
 // tick advances raft's clock by n ticks and runs the periodic checks.
 func (c *core) tick(n int) {
 	c.blocked = false
-	for range n {
-		c.raw.Tick()
+	c.ballot.tick(c)
+	c.tie.tick(c)
+	if !c.ballot.isOpen(c.now) {
+		for range n {
+			c.raw.Tick()
+		}
 	}
 	c.observeState()
 	c.expire()
@@ -268,6 +275,14 @@ func (c *core) receive(now time.Time, from uint64, msgs []*raftpb.Message) {
 			if m.GetType() == raftpb.MsgSnap && c.driver.isStaged(m.GetSnapshot().GetMetadata()) {
 				c.out.discardSnapshot = true // otherwise no other snapshot could be staged
 			}
+			continue
+		}
+		if c.cannotStore(m) || c.tie.ignores(c, m) {
+			continue
+		}
+		c.tie.receive(c, m)
+		c.ballot.receive(c, m)
+		if c.ballot.ignores(c, m) {
 			continue
 		}
 		switch m.GetType() {
@@ -362,6 +377,7 @@ func (c *core) peerUp(now time.Time, id uint64) {
 func (c *core) peerDown(now time.Time, id uint64, refused bool) {
 	c.now = now
 	c.raw.ReportUnreachable(id)
+	c.ballot.withdraw(c, id)
 	c.election.down(c, id, refused)
 }
 
@@ -410,6 +426,8 @@ func (c *core) ready(rd raft.Ready) {
 			c.out.apply = append(c.out.apply, m)
 		case raft.None: // see holdVotes
 		default:
+			c.ballot.recordSent(m)
+			c.tie.recordSent(m)
 			c.checks.recordSent(m)
 			c.trimProbe(m)
 			c.out.send = append(c.out.send, m)
@@ -463,6 +481,7 @@ func (c *core) observeState() {
 	st := c.raw.BasicStatus()
 	term, role, leader := st.HardState.GetTerm(), st.RaftState, st.Lead
 	c.recordCommit(st.HardState.GetCommit())
+	c.ballot.observe(c, &st)
 	if term == c.term && role == c.role && leader == c.leader {
 		return
 	}
@@ -516,6 +535,7 @@ func (c *core) recordCommit(index uint64) {
 	for n < len(c.uncommitted) && c.uncommitted[n].index <= index {
 		latency := c.now.Sub(c.uncommitted[n].at)
 		c.batcher.recordCommit(c.now, latency)
+		c.slowDisk.recordCommit(c.now, latency)
 		if f := c.cfg.Hooks.Commit; f != nil {
 			f(latency)
 		}

@@ -58,8 +58,10 @@
 // PreVote and CheckQuorum are on. If the connection to the leader breaks and the
 // leader's address refuses a new one, the leader's process is dead. The node then
 // forgets the leader and campaigns after a few milliseconds, depending on its rank.
-// A leader whose disk does not finish a write within an election timeout transfers
-// leadership to the peer with the longest log.
+//
+// A slow disk is no failure. A leader transfers leadership only if the followers commit
+// much faster than it writes (slowdisk.go). A node that has voted waits for the result,
+// even if the syncs of the election take longer than its timeout (ballot.go).
 //
 // # Membership changes
 //

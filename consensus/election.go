@@ -17,7 +17,7 @@ const (
 	campaignRepeat = 40 * time.Millisecond
 	campaignTries  = 12
 	// candidateRepeats is the number of campaignRepeat periods in which a candidate
-	// waits for votes. By then, the votes are probably split between candidates.
+	// waits for votes once its ballot has closed. By then, the votes are probably split.
 	candidateRepeats = 3
 )
 
@@ -126,6 +126,10 @@ func (e *election) campaign(c *core) {
 	if c.leader != raft.None || c.role == raft.StateLeader || e.tries == 0 {
 		return
 	}
+	if c.ballot.isOpen(c.now) {
+		e.next = c.now.Add(campaignRepeat + e.jitter()*5)
+		return
+	}
 	e.tries--
 	if e.rounds++; c.role != raft.StateCandidate || e.rounds >= candidateRepeats {
 		e.rounds = 0
@@ -134,24 +138,6 @@ func (e *election) campaign(c *core) {
 	if e.tries > 0 {
 		e.next = c.now.Add(campaignRepeat + e.jitter()*5)
 	}
-}
-
-// slowDiskGuard checks how long the writer's current write has taken. Owned by the
-// core, which gets the start of the write from its driver.
-type slowDiskGuard struct{ lastTransfer time.Time }
-
-// check transfers leadership if the disk has not finished a write within an
-// election timeout. Otherwise, the followers would keep a leader that can't
-// respond.
-func (s *slowDiskGuard) check(c *core) {
-	timeout := c.cfg.electionTimeout()
-	since := c.driver.writeStarted()
-	if c.role != raft.StateLeader || since.IsZero() || c.now.Sub(since) < timeout || c.now.Sub(s.lastTransfer) < timeout {
-		return
-	}
-	s.lastTransfer = c.now
-	to := c.transfer()
-	c.log.Warn("the disk stalls: transferring leadership", "stalled", c.now.Sub(since), "to", to)
 }
 
 // noLeaderEvery is the interval at which a node logs that it has no leader.

@@ -84,6 +84,11 @@ func TestSplitVote(t *testing.T) {
 		h.c.receive(h.now, 3, []*raftpb.Message{granted})
 		h.run()
 	}
+	rejected := peerMessage(raftpb.MsgVoteResp, h.c.term, func(m *raftpb.Message) {
+		m.From = new(uint64(3))
+		m.Reject = new(true)
+	})
+	h.c.receive(h.now, 3, []*raftpb.Message{rejected})
 	begin, sent := h.now, len(h.sent)
 	again := func() bool {
 		return slices.ContainsFunc(h.sent[sent:], func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgPreVote })

@@ -1,0 +1,187 @@
+package consensus
+
+import (
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+)
+
+// ballotTimeouts is the number of election timeouts by which the disks of other voters
+// may be slower than this node's. It is a guess. A ballot lasts that long only if a
+// message is lost unnoticed, or if a node hangs in the middle of an election.
+const ballotTimeouts = 8
+
+// ballot keeps a node from interrupting an election that makes progress. An election
+// takes two syncs in a row: the candidate's, and then the voters'. On slow disks, a
+// timeout would start the next election before any could end.
+//
+// So a node opens a ballot when it votes, and neither starts nor supports another
+// campaign while that is open.
+//
+// A candidate waits while its supporters are a majority. These are the nodes that have just
+// granted their pre-votes, and have not rejected it, campaigned or disconnected since. So a
+// split vote is repeated as quickly as without a ballot. A voter waits until its candidate
+// campaigns again or disconnects.
+//
+// A ballot only delays campaigns, so safety doesn't depend on it. Owned by the core.
+type ballot struct {
+	// term is the last term that had a ballot or a leader.
+	term uint64
+	// candidate is the node that this one has voted for.
+	candidate uint64
+	// opened and deadline bound the ballot. deadline is zero once it is closed.
+	opened, deadline time.Time
+	// supporters lists the supporters of this node's latest campaign.
+	supporters []uint64
+}
+
+// observe opens or closes the ballot. st is raft's new state, and c still has the old one.
+func (b *ballot) observe(c *core, st *raft.BasicStatus) {
+	term, vote := st.HardState.GetTerm(), st.HardState.GetVote()
+	switch {
+	case st.Lead != raft.None:
+		*b = ballot{term: term}
+	case term == b.term:
+	case vote == raft.None:
+		b.close()
+	default:
+		*b = ballot{term: term, candidate: vote, opened: c.now, supporters: b.supporters}
+		b.extend(c)
+		if vote == c.cfg.ID && c.leader != raft.None {
+			// A transfer has no pre-votes. The old leader may be stuck or about to exit.
+			b.supporters = slices.DeleteFunc(memberIDs(c.storage.confState()), func(id uint64) bool {
+				return id == c.leader || !c.cfg.Transport.Connected(id)
+			})
+		}
+	}
+}
+
+// extend gives the other nodes as much time as this node's sync has taken so far, plus
+// ballotTimeouts.
+func (b *ballot) extend(c *core) {
+	b.deadline = c.now.Add(c.now.Sub(b.opened) + ballotTimeouts*c.cfg.electionTimeout())
+}
+
+// tick extends an open ballot while this node's own vote is being written.
+func (b *ballot) tick(c *core) {
+	if b.isOpen(c.now) && c.stalled() > 0 {
+		b.extend(c)
+	}
+}
+
+func (b *ballot) isOpen(now time.Time) bool { return now.Before(b.deadline) }
+
+func (b *ballot) close() { b.deadline = time.Time{} }
+
+// withdraw records that a peer no longer takes part in the ballot.
+func (b *ballot) withdraw(c *core, peer uint64) {
+	if !b.isOpen(c.now) {
+		return
+	}
+	b.supporters = slices.DeleteFunc(b.supporters, func(id uint64) bool { return id == peer })
+	supports := func(id uint64) bool { return id == c.cfg.ID || slices.Contains(b.supporters, id) }
+	lost := b.candidate == c.cfg.ID && !c.storage.members.Load().majority(supports)
+	if lost || peer == b.candidate {
+		b.close()
+	}
+}
+
+// recordSent must see each message that raft sends at once.
+func (b *ballot) recordSent(m *raftpb.Message) {
+	if m.GetType() == raftpb.MsgPreVote {
+		b.supporters = nil
+	}
+}
+
+// receive must see each message of a peer before raft does.
+func (b *ballot) receive(c *core, m *raftpb.Message) {
+	from := m.GetFrom()
+	switch m.GetType() {
+	case raftpb.MsgPreVoteResp:
+		if m.GetTerm() == c.campaignTerm() && !m.GetReject() && !slices.Contains(b.supporters, from) {
+			b.supporters = append(b.supporters, from)
+		}
+	case raftpb.MsgVoteResp:
+		if m.GetReject() && m.GetTerm() == c.term {
+			b.withdraw(c, from)
+		}
+	case raftpb.MsgPreVote:
+		if m.GetTerm() > c.term {
+			b.withdraw(c, from)
+		}
+	}
+}
+
+// ignores reports whether m must not reach raft, because it could depose the winner.
+func (b *ballot) ignores(c *core, m *raftpb.Message) bool {
+	switch m.GetType() {
+	case raftpb.MsgPreVote: // a rival that has lost asks for the next term at once
+		return m.GetTerm() > c.term && b.isOpen(c.now)
+	case raftpb.MsgPreVoteResp: // raft would count a late grant for the previous term
+		return !m.GetReject() && m.GetTerm() != c.campaignTerm()
+	}
+	return false
+}
+
+// campaignTerm returns the term that this node wants to lead, or 0.
+func (c *core) campaignTerm() uint64 {
+	switch c.role {
+	case raft.StatePreCandidate:
+		return c.term + 1
+	case raft.StateCandidate:
+		return c.term
+	}
+	return 0
+}
+
+// tieBreaker prevents a split vote between two nodes with equal logs whose pre-votes
+// cross. Each grants the other's request, and both would become candidates. That is
+// likely if messages or syncs take longer than campaignStep.
+//
+// The node with the higher id yields: it ignores its own pre-votes for an election
+// timeout. It does so only once in a term, since its rival may be unable to win. Owned by
+// the core.
+type tieBreaker struct {
+	// index and logTerm describe the end of the log in this node's latest request.
+	index, logTerm uint64
+	// term is the last term in which this node yielded, and until the end of that time.
+	term  uint64
+	until time.Time
+}
+
+// recordSent must see each message that raft sends at once.
+func (t *tieBreaker) recordSent(m *raftpb.Message) {
+	if m.GetType() == raftpb.MsgPreVote {
+		t.index, t.logTerm = m.GetIndex(), m.GetLogTerm()
+	}
+}
+
+// receive makes this node yield if m is the request of a rival that goes first.
+func (t *tieBreaker) receive(c *core, m *raftpb.Message) {
+	rival := m.GetType() == raftpb.MsgPreVote && c.role == raft.StatePreCandidate && m.GetTerm() == c.term+1
+	if !rival || m.GetFrom() > c.cfg.ID || t.term == m.GetTerm() {
+		return
+	}
+	if m.GetIndex() == t.index && m.GetLogTerm() == t.logTerm {
+		t.term = m.GetTerm()
+		t.until = c.now.Add(c.cfg.electionTimeout())
+	}
+}
+
+// tick restarts the time while the response to the rival waits for this node's disk.
+func (t *tieBreaker) tick(c *core) {
+	if t.yields(c) && c.stalled() > 0 {
+		t.until = c.now.Add(c.cfg.electionTimeout())
+	}
+}
+
+func (t *tieBreaker) yields(c *core) bool {
+	return c.role == raft.StatePreCandidate && t.term == c.term+1 && c.now.Before(t.until)
+}
+
+// ignores reports whether m must not reach raft.
+func (t *tieBreaker) ignores(c *core, m *raftpb.Message) bool {
+	return m.GetType() == raftpb.MsgPreVoteResp && !m.GetReject() && t.yields(c)
+}

@@ -1,0 +1,90 @@
+package consensus
+
+import (
+	"time"
+
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+	"go.etcd.io/raft/v3/tracker"
+)
+
+// HungAfter is the duration of a write to the log from which a disk counts as hung, and
+// no longer as slow. Requests with the default timeout have failed by then.
+//
+// A node with such a disk keeps running, because the disks of all nodes may hang at once
+// and then recover.
+const HungAfter = 10 * time.Second
+
+// Stalled returns how long the current write to the log has taken, or 0 if there is none.
+func (n *Node) Stalled() time.Duration { return stalledAt(n, n.now()) }
+
+func (c *core) stalled() time.Duration { return stalledAt(c.driver, c.now) }
+
+func stalledAt(d driver, now time.Time) time.Duration {
+	since := d.writeStarted()
+	if since.IsZero() {
+		return 0
+	}
+	return now.Sub(since)
+}
+
+// cannotStore reports whether m must be dropped because the disk hangs. The leader repeats
+// an unacknowledged append after each heartbeat, so the responses in the writer's queue
+// would grow without a limit.
+func (c *core) cannotStore(m *raftpb.Message) bool {
+	return m.GetType() == raftpb.MsgApp && c.stalled() >= HungAfter
+}
+
+// latencyMemory makes a slow commit count less over time: one that took a second is
+// forgotten after this many seconds.
+const latencyMemory = 30
+
+// slowDiskGuard transfers leadership if other voters have provably faster disks. A node
+// applies only what it has stored, so a leader with a stalled disk can't respond to its
+// clients. But if all disks are slow, an election only adds an outage. Owned by the core.
+type slowDiskGuard struct {
+	// slowest is the highest recent commit latency, as of lastCommit.
+	slowest    time.Duration
+	lastCommit time.Time
+	// outrunSince is when the followers were first seen to have committed an entry that
+	// this node has not stored, or the time of the last transfer. It counts only if it is
+	// within the current write.
+	outrunSince time.Time
+}
+
+func (s *slowDiskGuard) recordCommit(now time.Time, latency time.Duration) {
+	faded := s.slowest - now.Sub(s.lastCommit)/latencyMemory
+	s.slowest = min(max(latency, faded), HungAfter/2)
+	s.lastCommit = now
+}
+
+// check transfers leadership if the followers have been ahead of the current write for an
+// election timeout, and the write has taken twice as long as any recent commit. The first
+// condition alone proves nothing: equal disks get out of step by up to a whole sync.
+func (s *slowDiskGuard) check(c *core) {
+	began := c.driver.writeStarted()
+	if c.role != raft.StateLeader || began.IsZero() || !c.isOutrun() {
+		return
+	}
+	if s.outrunSince.Before(began) {
+		s.outrunSince = c.now
+	}
+	stalled := c.now.Sub(began)
+	if c.now.Sub(s.outrunSince) < c.cfg.electionTimeout() || stalled < 2*s.slowest {
+		return
+	}
+	s.outrunSince = c.now
+	to := c.transfer()
+	c.log.Warn("the disk stalls: transferring leadership", "stalled", stalled, "to", to)
+}
+
+// isOutrun reports whether an entry is committed that this leader has not stored.
+func (c *core) isOutrun() bool {
+	var stored uint64
+	c.raw.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+		if id == c.cfg.ID {
+			stored = pr.Match
+		}
+	})
+	return c.pending.commit.Load() > stored
+}
