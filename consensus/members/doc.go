@@ -18,6 +18,8 @@
 //     one silent voter loses its vote per Timing.Swap. It remains a standby: a node
 //     is removed only if an operator requests it, or if a new node has the same
 //     name.
+//   - A voter that responds but stores nothing, while the others commit, is treated
+//     like a silent one.
 //   - After a change, the next step waits until /ctl shows the new members. The
 //     write to /ctl is an entry after the change, so a majority has durable proof
 //     that the change is committed.

@@ -42,7 +42,13 @@ type Node struct {
 	Wish  Wish
 	// Replaces is the id of the node whose name this node was started with, or 0.
 	Replaces uint64
+	// Stuck is the time for which a voter has responded, but stored none of the committed
+	// entries that it lacks. It is 0 until that has lasted for consensus.HungAfter.
+	Stuck time.Duration
 }
+
+// absence returns the time for which a voter has been silent or stuck.
+func (n *Node) absence() time.Duration { return max(n.Silent, n.Stuck) }
 
 // View is the leader's view of the cluster, and the input of Next.
 type View struct {
@@ -146,8 +152,11 @@ func newPlanner(v View) *planner {
 	return p
 }
 
-// live reports whether a node is considered alive: it has not been silent for long.
-func (p *planner) live(n *Node) bool { return n.ID == p.Self || n.Silent < p.Timing.Lost }
+// live reports whether a node is considered alive: it has not been silent for long,
+// and is not stuck.
+func (p *planner) live(n *Node) bool {
+	return n.ID == p.Self || n.Silent < p.Timing.Lost && n.Stuck == 0
+}
 
 // hasReturned reports whether old has responded since the leader saw n, its
 // replacement, as a member. An earlier response proves nothing, since old may have
@@ -328,29 +337,36 @@ func (p *planner) keepsMajority(out, in *Node) bool {
 	return 2*live > len(p.voters)
 }
 
-// swapSilent replaces the voter that has been silent longest with a standby.
+// swapSilent replaces the voter that has been silent or stuck longest with a standby.
 func (p *planner) swapSilent() Step {
 	var out *Node
 	for _, n := range p.voters {
-		if n.ID != p.Self && !p.live(n) && (out == nil || n.Silent > out.Silent) {
+		if n.ID != p.Self && !p.live(n) && (out == nil || n.absence() > out.absence()) {
 			out = n
 		}
 	}
 	if out == nil {
 		return Step{}
 	}
+	problem, during := "does not respond", "of silence"
+	remedy := "if it is gone for good, start a new node with --join and --name " + out.Name
+	if out.Stuck > 0 {
+		problem, during = "stores no writes", "without progress"
+		remedy = "check its disk, unless it is loading a snapshot"
+	}
+	subject := out.Name + " " + problem
 	ready, later := p.candidates(true), p.candidates(false)
 	switch {
 	case len(ready) == 0 && len(later) > 0:
-		return Step{Reason: fmt.Sprintf("%s does not respond: a standby can replace it when %s", out.Name, p.readyWhen(later[0]))}
+		return Step{Reason: fmt.Sprintf("%s: a standby can replace it when %s", subject, p.readyWhen(later[0]))}
 	case len(ready) == 0:
-		return Step{Reason: fmt.Sprintf("%s does not respond, and no standby can replace it: if it is gone for good, start a new node with --join and --name %s", out.Name, out.Name)}
-	case out.Silent < p.Timing.Swap:
-		return Step{Reason: fmt.Sprintf("%s does not respond: %s replaces it after %v of silence", out.Name, ready[0].Name, p.Timing.Swap)}
+		return Step{Reason: fmt.Sprintf("%s, and no standby can replace it: %s", subject, remedy)}
+	case out.absence() < p.Timing.Swap:
+		return Step{Reason: fmt.Sprintf("%s: %s replaces it after %v %s", subject, ready[0].Name, p.Timing.Swap, during)}
 	case p.SinceSwap < p.Timing.Swap:
-		return Step{Reason: fmt.Sprintf("%s does not respond: %s replaces it %v after the last such change", out.Name, ready[0].Name, p.Timing.Swap)}
+		return Step{Reason: fmt.Sprintf("%s: %s replaces it %v after the last such change", subject, ready[0].Name, p.Timing.Swap)}
 	}
-	s := swap(out, ready[0], "does not respond")
+	s := swap(out, ready[0], problem)
 	s.Swap = true
 	return s
 }

@@ -44,6 +44,25 @@ type track struct {
 	// index after Timing.Ready.
 	testStart time.Duration
 	testIndex uint64
+	// match is the last index that the member has stored. progressAt is the last time
+	// at which match rose, or at which nothing could be expected of the member.
+	match      uint64
+	progressAt time.Duration
+	stuck      time.Duration // see Node.Stuck
+}
+
+// recordProgress updates stuck. Only committed entries are expected of a member, since
+// they prove that other disks work. So if all disks hang, no member is stuck.
+func (t *track) recordProgress(now time.Duration, m consensus.MemberStatus, commit uint64, timing Timing) {
+	expected := m.Voter && m.Match < commit && m.Silent < timing.Lost
+	if !expected || m.Match != t.match {
+		t.progressAt = now
+	}
+	t.match = m.Match
+	t.stuck = 0
+	if d := now - t.progressAt; d >= consensus.HungAfter {
+		t.stuck = d
+	}
 }
 
 // Look records the status of the leader at now. now can come from any monotonic
@@ -57,10 +76,11 @@ func (t *Tracker) Look(now time.Duration, s consensus.Status, timing Timing) {
 		is[m.ID] = true
 		of := t.members[m.ID]
 		if of == nil {
-			of = &track{since: now, testStart: now, testIndex: s.Last}
+			of = &track{since: now, testStart: now, testIndex: s.Last, progressAt: now}
 			t.members[m.ID] = of
 		}
 		of.silent = m.Silent
+		of.recordProgress(now, m, s.Commit, timing)
 		switch {
 		case m.Silent >= timing.Lost:
 			of.ready, of.testStart, of.testIndex = false, now, s.Last
@@ -76,6 +96,7 @@ func (t *Tracker) Look(now time.Duration, s consensus.Status, timing Timing) {
 func (t *Tracker) Fill(now time.Duration, n *Node) {
 	if of := t.members[n.ID]; of != nil {
 		n.Silent, n.Since, n.Ready = of.silent, now-of.since, of.ready
+		n.Stuck = of.stuck
 	}
 }
 

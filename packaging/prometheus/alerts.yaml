@@ -97,7 +97,7 @@ groups:
       # is not written.
       - alert: DoozerWarning
         # The other kinds have their own alerts.
-        expr: doozer_warning{kind!~"access|certificate|clients|clock|disk|level|open|size"} > 0
+        expr: doozer_warning{kind!~"access|certificate|clients|clock|disk|level|open|size|sync"} > 0
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has a warning of the kind {{ $labels.kind }}: see 'doozer status'"}
@@ -179,13 +179,18 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} is lagging by {{ $value }} entries"}
-      # The disk of a node is slow: more than 1 % of the writes to its log take over 100 ms. If a
-      # write takes longer than the election timeout, the leader transfers leadership.
+      # The disk of a node is slow: more than 1 % of the writes to its log take over 100 ms.
       - alert: DoozerSlowDisk
         expr: histogram_quantile(0.99, rate(doozer_log_sync_seconds_bucket[5m])) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }}: 1% of log writes take more than {{ $value | humanizeDuration }}"}
+      # A write to the log of a node does not finish. The node still responds, but it stores
+      # nothing, so it does not count towards a majority.
+      - alert: DoozerDiskHangs
+        expr: doozer_warning{kind="sync"} > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }}: the disk hangs, and the node stores no writes"}
       # The leader changes often. A disk or the network has problems, or the timeouts are too short.
       - alert: DoozerElections
         expr: increase(doozer_leader_changes_total[10m]) > 5

@@ -182,6 +182,20 @@ tests:
           - exp_labels: {severity: warning, job: doozer, instance: a}
             exp_annotations: {summary: "a has 100MiB of free disk space and will exit when the disk is full"}
 
+  - name: the disk of a node hangs
+    interval: 10s
+    input_series:
+      - {series: 'doozer_warning{job="doozer",instance="a",kind="sync"}', values: "1x12"}
+      - {series: 'doozer_warning{job="doozer",instance="b",kind="sync"}', values: "0x12"}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: DoozerDiskHangs
+        exp_alerts:
+          - exp_labels: {severity: critical, job: doozer, instance: a, kind: sync}
+            exp_annotations: {summary: "a: the disk hangs, and the node stores no writes"}
+      - eval_time: 2m
+        alertname: DoozerWarning
+
   - name: warnings of doozer status, and a copy
     interval: 1m
     input_series:

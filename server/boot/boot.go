@@ -295,7 +295,7 @@ func (n *Node) serve() {
 	if n.web != nil {
 		n.group.Go(func() { n.fail(n.web.Serve(n.webLis)) })
 	}
-	for _, run := range []func(context.Context){n.fresh.run, n.waiting.run, n.watchConsensus, n.watchDisk, n.notifyCaughtUp} {
+	for _, run := range []func(context.Context){n.fresh.run, n.waiting.run, n.watchConsensus, n.watchDisk, n.watchSyncs, n.notifyCaughtUp} {
 		n.group.Go(func() { run(ctx) })
 	}
 	n.logWarnings()

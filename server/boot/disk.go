@@ -17,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/consensus/wal"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/server/datadir"
 )
 
@@ -112,6 +113,25 @@ func (n *Node) watchDisk(ctx context.Context) {
 		clients.remind(n.clientsWarning)
 		volatile.remind(n.volatileWarning)
 		access.remind(n.accessWarning)
+	}
+}
+
+// syncWarning returns a warning while the disk hangs, or "".
+func (n *Node) syncWarning() string {
+	stalled := n.consensus.Stalled()
+	if stalled < consensus.HungAfter {
+		return ""
+	}
+	return fmt.Sprintf("the disk of data directory %s hangs: a write has not finished for %v; check the disk, or replace the node",
+		n.cfg.DataDir, stalled.Round(time.Second))
+}
+
+// watchSyncs logs syncWarning until ctx is done. watchDisk can't, because it may hang
+// with the disk.
+func (n *Node) watchSyncs(ctx context.Context) {
+	hung := reminder{log: n.cfg.Logger, every: time.Minute}
+	for sleep.For(ctx, consensus.HungAfter/2) == nil {
+		hung.remind(n.syncWarning)
 	}
 }
 

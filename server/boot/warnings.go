@@ -40,6 +40,7 @@ func (n *Node) ownProblems() []problem {
 		return ""
 	}
 	return []problem{
+		{"sync", n.syncWarning},
 		{"history", n.member.HistoryWarning}, {"disk", n.disk.warning}, {"open", open}, {"audit", n.audit.warning},
 		{"certificate", n.security.expiryWarning}, {"access", n.accessWarning},
 	}

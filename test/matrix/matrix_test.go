@@ -29,7 +29,7 @@ func TestMatrix(t *testing.T) {
 		for _, f := range partialFaults {
 			t.Run(age.name+"/"+f.name, func(t *testing.T) {
 				if age.aged {
-					need.Tier(t, 3)
+					need.Tier(t, need.Long)
 				}
 				testRow(t, age, f)
 			})
