@@ -42,6 +42,10 @@ func (b *ballot) observe(c *core, st *raft.BasicStatus) {
 	term, vote := st.HardState.GetTerm(), st.HardState.GetVote()
 	switch {
 	case st.Lead != raft.None:
+		won := st.Lead == c.cfg.ID && c.role == raft.StateCandidate
+		if won && c.now.Sub(b.opened) > c.cfg.heartbeat() {
+			c.announce(term)
+		}
 		*b = ballot{term: term}
 	case term == b.term:
 	case vote == raft.None:
@@ -54,6 +58,18 @@ func (b *ballot) observe(c *core, st *raft.BasicStatus) {
 			b.supporters = slices.DeleteFunc(memberIDs(c.storage.confState()), func(id uint64) bool {
 				return id == c.leader || !c.cfg.Transport.Connected(id)
 			})
+		}
+	}
+}
+
+// announce sends heartbeats for the winner of a slow election. It steps down unless a
+// majority responds within an election timeout. Responses to its first entry wait for the
+// disks, and raft's first heartbeat would leave too little time for a long round trip.
+func (c *core) announce(term uint64) {
+	for _, id := range memberIDs(c.storage.confState()) {
+		if id != c.cfg.ID {
+			m := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), From: new(c.cfg.ID), To: &id, Term: &term}
+			c.out.send = append(c.out.send, m)
 		}
 	}
 }

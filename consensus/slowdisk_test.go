@@ -110,8 +110,9 @@ func TestSlowElections(t *testing.T) {
 					}
 					t.Logf("a new leader after %v and %d terms", time.Since(began), c.node(f).Term()-term)
 					c.must(f, "after")
-					if terms := c.node(f).Term() - term; terms > 2 {
-						t.Errorf("the election took %d terms, want at most 2", terms)
+					// Votes can still split if two random timeouts coincide.
+					if terms := c.node(f).Term() - term; terms > 3 {
+						t.Errorf("the election took %d terms, want at most 3", terms)
 					}
 					for _, id := range c.ids {
 						if id != old {
