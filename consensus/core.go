@@ -287,7 +287,7 @@ func (c *core) receive(now time.Time, from uint64, msgs []*raftpb.Message) {
 		}
 		switch m.GetType() {
 		case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-			if m.GetTerm() >= c.term && c.isHeardBy(from) {
+			if m.GetTerm() >= c.term && c.isHeardBy(from) && c.keepsStoring() {
 				c.driver.setContact(now)
 			}
 		case raftpb.MsgAppResp, raftpb.MsgHeartbeatResp:

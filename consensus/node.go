@@ -282,7 +282,7 @@ func (n *Node) Leader() uint64 { return n.state.Load().leader }
 
 // Age returns the time since the node last heard from a leader that it can reach. On
 // a leader, it is the time since a majority last responded, or 0 if that was less than
-// three heartbeats ago.
+// three heartbeats ago. Messages that arrive while a follower's disk stalls don't count.
 func (n *Node) Age() time.Duration {
 	age := n.now().Sub(n.start) - time.Duration(n.lastContact.Load())
 	if n.state.Load().role == raft.StateLeader && age < 3*n.cfg.heartbeat() {
