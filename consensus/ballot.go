@@ -21,9 +21,11 @@ const ballotTimeouts = 8
 // campaign while that is open.
 //
 // A candidate waits while its supporters are a majority. These are the nodes that have just
-// granted their pre-votes, and have not rejected it, campaigned or disconnected since. So a
-// split vote is repeated as quickly as without a ballot. A voter waits until its candidate
-// campaigns again or disconnects.
+// granted their pre-votes, and have not rejected it, campaigned or disconnected since. If
+// they are too few, other nodes may still vote for it, and get as much time as its own sync
+// took. So on fast disks, a split vote is repeated as quickly as without a ballot.
+//
+// A voter waits until its candidate campaigns again or disconnects.
 //
 // A ballot only delays campaigns, so safety doesn't depend on it. Owned by the core.
 type ballot struct {
@@ -31,8 +33,12 @@ type ballot struct {
 	term uint64
 	// candidate is the node that this one has voted for.
 	candidate uint64
-	// opened and deadline bound the ballot. deadline is zero once it is closed.
-	opened, deadline time.Time
+	// opened is the time of the vote, or zero once the ballot is closed.
+	opened time.Time
+	// syncTime is how long the write of the vote has taken so far.
+	syncTime time.Duration
+	// doubtful is set once this candidate's supporters are no majority.
+	doubtful bool
 	// supporters lists the supporters of this node's latest campaign.
 	supporters []uint64
 }
@@ -52,7 +58,6 @@ func (b *ballot) observe(c *core, st *raft.BasicStatus) {
 		b.close()
 	default:
 		*b = ballot{term: term, candidate: vote, opened: c.now, supporters: b.supporters}
-		b.extend(c)
 		if vote == c.cfg.ID && c.leader != raft.None {
 			// A transfer has no pre-votes. The old leader may be stuck or about to exit.
 			b.supporters = slices.DeleteFunc(memberIDs(c.storage.confState()), func(id uint64) bool {
@@ -74,32 +79,36 @@ func (c *core) announce(term uint64) {
 	}
 }
 
-// extend gives the other nodes as much time as this node's sync has taken so far, plus
-// ballotTimeouts.
-func (b *ballot) extend(c *core) {
-	b.deadline = c.now.Add(c.now.Sub(b.opened) + ballotTimeouts*c.cfg.electionTimeout())
-}
-
-// tick extends an open ballot while this node's own vote is being written.
+// tick measures syncTime.
 func (b *ballot) tick(c *core) {
-	if b.isOpen(c.now) && c.stalled() > 0 {
-		b.extend(c)
+	if b.isOpen(c) && c.stalled() > 0 {
+		b.syncTime = c.now.Sub(b.opened)
 	}
 }
 
-func (b *ballot) isOpen(now time.Time) bool { return now.Before(b.deadline) }
+func (b *ballot) isOpen(c *core) bool {
+	if b.opened.IsZero() {
+		return false
+	}
+	margin := ballotTimeouts * c.cfg.electionTimeout()
+	wait := b.syncTime + margin
+	if b.doubtful {
+		wait = min(b.syncTime, margin)
+	}
+	return c.now.Sub(b.opened) < b.syncTime+wait
+}
 
-func (b *ballot) close() { b.deadline = time.Time{} }
+func (b *ballot) close() { b.opened = time.Time{} }
 
 // withdraw records that a peer no longer takes part in the ballot.
 func (b *ballot) withdraw(c *core, peer uint64) {
-	if !b.isOpen(c.now) {
+	if !b.isOpen(c) {
 		return
 	}
 	b.supporters = slices.DeleteFunc(b.supporters, func(id uint64) bool { return id == peer })
 	supports := func(id uint64) bool { return id == c.cfg.ID || slices.Contains(b.supporters, id) }
-	lost := b.candidate == c.cfg.ID && !c.storage.members.Load().majority(supports)
-	if lost || peer == b.candidate {
+	b.doubtful = b.candidate == c.cfg.ID && !c.storage.members.Load().majority(supports)
+	if peer == b.candidate {
 		b.close()
 	}
 }
@@ -134,7 +143,7 @@ func (b *ballot) receive(c *core, m *raftpb.Message) {
 func (b *ballot) ignores(c *core, m *raftpb.Message) bool {
 	switch m.GetType() {
 	case raftpb.MsgPreVote: // a rival that has lost asks for the next term at once
-		return m.GetTerm() > c.term && b.isOpen(c.now)
+		return m.GetTerm() > c.term && b.isOpen(c)
 	case raftpb.MsgPreVoteResp: // raft would count a late grant for the previous term
 		return !m.GetReject() && m.GetTerm() != c.campaignTerm()
 	}

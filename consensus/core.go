@@ -222,7 +222,7 @@ func (c *core) tick(n int) {
 	c.blocked = false
 	c.ballot.tick(c)
 	c.tie.tick(c)
-	if !c.ballot.isOpen(c.now) {
+	if !c.ballot.isOpen(c) {
 		for range n {
 			c.raw.Tick()
 		}

@@ -126,7 +126,7 @@ func (e *election) campaign(c *core) {
 	if c.leader != raft.None || c.role == raft.StateLeader || e.tries == 0 {
 		return
 	}
-	if c.ballot.isOpen(c.now) {
+	if c.ballot.isOpen(c) {
 		e.next = c.now.Add(campaignRepeat + e.jitter()*5)
 		return
 	}

@@ -103,16 +103,16 @@ func TestSlowElections(t *testing.T) {
 					term := c.node(f).Term()
 					lose(c, old)
 					for slices.Contains([]uint64{raft.None, old}, c.node(f).Leader()) {
-						if time.Since(began) > patience {
-							t.Fatalf("no new leader after %v", patience)
+						if time.Since(began) > time.Minute {
+							t.Fatalf("no new leader after %v", time.Since(began))
 						}
 						time.Sleep(50 * time.Millisecond)
 					}
 					t.Logf("a new leader after %v and %d terms", time.Since(began), c.node(f).Term()-term)
 					c.must(f, "after")
 					// Votes can still split if two random timeouts coincide.
-					if terms := c.node(f).Term() - term; terms > 3 {
-						t.Errorf("the election took %d terms, want at most 3", terms)
+					if terms := c.node(f).Term() - term; terms > 4 {
+						t.Errorf("the election took %d terms, want at most 4", terms)
 					}
 					for _, id := range c.ids {
 						if id != old {
