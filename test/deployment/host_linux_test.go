@@ -84,7 +84,7 @@ func newHost(t *testing.T, name string, number int) *host {
 	return h
 }
 
-// newCgroups creates a cgroup below that of the test, in each hierarchy that systemd uses.
+// newCgroups creates a cgroup below the test's own, in each hierarchy that systemd uses.
 // In a shared cgroup, the hosts would stop each other's services.
 func newCgroups(t *testing.T) (dirs []string) {
 	own := readFile(t, "/proc/self/cgroup")

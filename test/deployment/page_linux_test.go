@@ -87,7 +87,7 @@ func (h *host) enter(t *testing.T, c command) {
 	}
 }
 
-// follow runs the commands in text, each on the host in its prompt, or else on h4. It
+// follow runs the commands in text, each on the host in its prompt (default: h4). It
 // repeats a block for h1 on h2 and h3, with the changes that the pages ask for.
 func (s *site) follow(t *testing.T, text string) {
 	t.Helper()
