@@ -145,7 +145,7 @@ func TestCutOneWay(t *testing.T) {
 	doozertest.Run(t, three, func(t *testing.T, c *doozertest.Cluster) {
 		leader, n := c.Leader(), followers(c)[0]
 		inside := n.Client()
-		time.Sleep(time.Second) // it learns of the other nodes
+		time.Sleep(time.Second)         // it learns of the other nodes
 		c.CutOneWay(n, followers(c)[1]) // it would relay
 		c.CutOneWay(n, leader)
 		set(t, leader.Client(), "/x", "1")
