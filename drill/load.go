@@ -209,7 +209,7 @@ const pastHalves = 3
 // chooseForSession returns the next operation of a session writer. Most of the time
 // it rewrites the session.
 func (k *caller) chooseForSession() check.Op {
-	path := fmt.Sprintf("%s/%d", sessionDir, k.id)
+	path := fmt.Sprintf("%s/%032d", sessionDir, k.id) // as long as a real id, so it is volatile
 	switch n := k.r.IntN(100); {
 	case n < 3:
 		return check.Op{Kind: check.Del, Path: path}

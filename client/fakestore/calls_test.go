@@ -164,7 +164,7 @@ var calls = []struct {
 		p.wait("/x/a", p.at(2))
 		// The history doesn't keep all changes of volatile files.
 		for i := range 3 {
-			p.set("/session/s", fmt.Sprint(i))
+			p.set("/session/0123456789abcdef0123456789abcdef", fmt.Sprint(i))
 		}
 		p.log("/session/*")
 		p.watch(2, "/session/*", client.From(p.at(1)))
@@ -185,7 +185,7 @@ var calls = []struct {
 		}, client.Snapshot())
 		p.live("/session/*", func() {
 			for range 5 {
-				p.set("/session/s", "beat")
+				p.set("/session/0123456789abcdef0123456789abcdef", "beat")
 			}
 		}, client.NoResync())
 		p.results = p.results[len(p.results)-1:] // a slow watch may miss heartbeats, except the last one

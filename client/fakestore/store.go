@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -46,7 +47,7 @@ type Counts struct {
 // New returns an empty store with the default settings of a node.
 func New() *Store {
 	s := &Store{stamp: time.Now, tree: store.New(), all: store.Below("/"), waiters: make(map[*waiter]bool)}
-	_, _ = s.command(&store.Command{Kind: store.Configure, Config: &store.Config{Epoch: 1, Volatile: "/session/*"}})
+	_, _ = s.command(&store.Command{Kind: store.Configure, Config: &store.Config{Epoch: 1, Volatile: livestate.SessionGlob()}})
 	return s
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/internal/livestate"
 )
 
 // record is the content of the file for a name.
@@ -56,7 +57,15 @@ const dir = "/once"
 
 func pathOf(name string) string { return dir + "/" + name }
 
-// parseRecord decodes a file. An unreadable file counts as empty, so that fn may
+// checkRecord returns an error if f is a user's file, which a job must not overwrite.
+func checkRecord(f client.File) error {
+	if f.Rev != 0 && livestate.KindOf(f.Path, f.Value) != livestate.Runs {
+		return fmt.Errorf("%w: %s is not the record of a job: move the file, or use another name", line.ErrBadName, f.Path)
+	}
+	return nil
+}
+
+// parseRecord decodes a file. A damaged record counts as empty, so that fn may
 // run once too often.
 func parseRecord(value []byte) record {
 	var r record
@@ -120,6 +129,9 @@ func List(ctx context.Context, st session.Store) (list []Status, err error) {
 	for f, err := range st.Walk(ctx, dir+"/*") {
 		if err != nil {
 			return nil, fmt.Errorf("once: %w", err)
+		}
+		if livestate.KindOf(f.Path, f.Value) != livestate.Runs {
+			continue
 		}
 		s := statusOf(f)
 		if s.Running != "" {
@@ -243,6 +255,9 @@ func request(ctx context.Context, st session.Store, name string) (rev int64, err
 			}
 		}
 		if err != nil {
+			return 0, err
+		}
+		if err := checkRecord(f); err != nil {
 			return 0, err
 		}
 		r := parseRecord(f.Value)

@@ -204,6 +204,9 @@ func (r *runner) read(ctx context.Context) error {
 	if err != nil && !errors.Is(err, client.ErrNotExist) {
 		return err
 	}
+	if err := checkRecord(f); err != nil {
+		return err
+	}
 	r.last, r.rev = parseRecord(f.Value), f.Rev
 	return nil
 }

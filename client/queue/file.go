@@ -1,15 +1,13 @@
 package queue
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
-	"path"
 	"strings"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/internal/livestate"
 )
 
 // State is the state of a job.
@@ -17,10 +15,10 @@ type State string
 
 // The states of a job. A job that is done no longer exists.
 const (
-	Ready    State = "ready"
-	Reserved State = "reserved"
-	Delayed  State = "delayed"
-	Buried   State = "buried"
+	Ready    State = livestate.Ready
+	Reserved State = livestate.Reserved
+	Delayed  State = livestate.Delayed
+	Buried   State = livestate.Buried
 )
 
 // Message is a job as it is stored.
@@ -57,21 +55,6 @@ type limits struct {
 	pause time.Duration
 }
 
-// header is the first line of a job's file.
-type header struct {
-	V       int   `json:"v"`
-	Tries   int   `json:"tries"`
-	TTRms   int64 `json:"ttr_ms"`
-	DelayMs int64 `json:"delay_ms,omitempty"`
-	// Reason, MaxTries and PauseMs are missing in files of releases before
-	// Queue.BuryAfter, which ignore and drop them.
-	Reason   string `json:"reason,omitempty"`
-	MaxTries int    `json:"max_tries,omitempty"`
-	PauseMs  int64  `json:"pause_ms,omitempty"`
-}
-
-const headerVersion = 1
-
 // A full directory rejects a write that adds even one byte. But a job's path and header
 // grow when it is reserved. So the header is padded with spaces when the job is put,
 // and the file keeps its size from then on. Only a failure may add its reason.
@@ -94,15 +77,23 @@ func (q *Queue) fullSize(m *Message) int {
 // which write shortens the reason if necessary.
 func (m Message) write(path string) client.Op {
 	room := max(m.size, smallFile) - len(path) - len(m.Body) - len("\n")
-	line := m.header()
-	for len(line) > room && m.Reason != "" {
-		m.Reason = strings.ToValidUTF8(m.Reason[:len(m.Reason)*3/4], "")
-		line = m.header()
+	j := livestate.Job{
+		V:        livestate.JobVersion,
+		Tries:    m.Tries,
+		TTRms:    m.TTR.Milliseconds(),
+		DelayMs:  m.delay.Milliseconds(),
+		Reason:   m.Reason,
+		MaxTries: m.limits.tries,
+		PauseMs:  m.limits.pause.Milliseconds(),
+		Body:     m.Body,
+	}
+	for j.Reason != "" && len(j.Header()) > room {
+		j.Reason = strings.ToValidUTF8(j.Reason[:len(j.Reason)*3/4], "")
 	}
 	if m.size > smallFile {
-		line = append(line, strings.Repeat(" ", max(room-len(line), 0))...)
+		j.Padding = max(room-len(j.Header()), 0)
 	}
-	return client.SetOp(path, append(append(line, '\n'), m.Body...))
+	return client.SetOp(path, j.Encode())
 }
 
 // withRoom calls write with a job that has its full size. If the store has no room for
@@ -118,32 +109,18 @@ func (q *Queue) withRoom(m Message, write func(Message) error) error {
 	return write(m)
 }
 
-func (m *Message) header() []byte {
-	return recipe.JSON(header{
-		V: headerVersion, Tries: m.Tries, TTRms: m.TTR.Milliseconds(), DelayMs: m.delay.Milliseconds(),
-		Reason: m.Reason, MaxTries: m.limits.tries, PauseMs: m.limits.pause.Milliseconds(),
-	})
-}
-
 // parse decodes a job's file. If the file has no header, it was created by hand and
 // all of it is the body.
 func parse(f client.File) Message {
 	m := Message{Body: f.Value, TTR: DefaultTTR, Path: f.Path, Since: f.Time, rev: f.Rev, size: len(f.Path) + len(f.Value)}
-	line, body, ok := bytes.Cut(f.Value, []byte("\n"))
-	var h header
-	if ok && json.Unmarshal(line, &h) == nil && h.V == headerVersion {
-		m.Body, m.Tries = body, h.Tries
+	if h, ok := livestate.ParseJob(f.Value); ok {
+		m.Body = h.Body
+		m.Tries = h.Tries
 		m.TTR = max(time.Duration(h.TTRms)*time.Millisecond, MinTTR)
 		m.delay = time.Duration(h.DelayMs) * time.Millisecond
 		m.Reason, m.limits = h.Reason, limits{h.MaxTries, time.Duration(h.PauseMs) * time.Millisecond}
 	}
-	dir, name := path.Split(f.Path)
-	if strings.HasSuffix(dir, "/"+string(Reserved)+"/") {
-		if parts := strings.SplitN(name, "-", 3); len(parts) == 3 {
-			name = parts[2]
-		}
-	}
-	m.ID = name
+	_, _, m.ID = livestate.SplitJobPath(f.Path)
 	return m
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/internal/livestate"
 )
 
 const (
@@ -82,7 +83,7 @@ func (q *Queue) wrap(err error) error {
 	return fmt.Errorf("queue %s: %w", q.name, err)
 }
 
-func (q *Queue) dir(s State) string             { return "/queue/" + q.name + "/" + string(s) }
+func (q *Queue) dir(s State) string             { return livestate.JobDir(q.name, string(s)) }
 func (q *Queue) path(s State, id string) string { return q.dir(s) + "/" + id }
 
 // Option configures a job for Put.

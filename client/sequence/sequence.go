@@ -1,17 +1,16 @@
 package sequence
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"math"
-	"strconv"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/internal/livestate"
 )
 
 // MaxBlock is the largest size of a block.
@@ -51,7 +50,7 @@ func Open(st session.Store, name string, block int) (*Sequence, error) {
 	if block < 1 || block > MaxBlock {
 		return nil, fmt.Errorf("sequence %s: %w: %d is not between 1 and %d", name, ErrBadBlock, block, MaxBlock)
 	}
-	return &Sequence{st: st, path: "/sequence/" + name, block: int64(block), sem: make(chan struct{}, 1), next: 1}, nil
+	return &Sequence{st: st, path: livestate.SequenceDir + name, block: int64(block), sem: make(chan struct{}, 1), next: 1}, nil
 }
 
 // Next returns the next number. It returns the errors of client.Client.Set and
@@ -79,8 +78,8 @@ func (s *Sequence) refill(ctx context.Context) error {
 		f, err := s.st.Get(ctx, s.path)
 		if err == nil {
 			cond = client.Unchanged(s.path, f.Rev)
-			first, err = strconv.ParseInt(string(bytes.TrimSpace(f.Value)), 10, 64)
-			if err != nil || first < 1 || first > math.MaxInt64-s.block {
+			first = livestate.ParseSequence(f.Value)
+			if first == 0 || first > math.MaxInt64-s.block {
 				return fmt.Errorf("%w: %s contains %q", ErrBadFile, s.path, f.Value)
 			}
 		} else if errors.Is(err, client.ErrNotExist) {
@@ -91,7 +90,7 @@ func (s *Sequence) refill(ctx context.Context) error {
 		}
 		_, err = s.st.Txn(ctx, client.Txn{
 			If: []client.Cond{cond},
-			Do: []client.Op{client.SetOp(s.path, strconv.AppendInt(nil, first+s.block, 10))},
+			Do: []client.Op{client.SetOp(s.path, livestate.EncodeSequence(first+s.block))},
 		})
 		if errors.Is(err, client.ErrRevMismatch) {
 			continue // another program has reserved this block

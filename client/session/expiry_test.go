@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
 	"runtime"
@@ -293,6 +294,7 @@ func TestEndExited(t *testing.T) {
 		t.Fatal(err)
 	}
 	st := fakestore.New()
+	pathOf := func(name string) string { return PathOf(fmt.Sprintf("%032x", name)) }
 	for _, id := range []string{"ended", "runs", "kept"} {
 		p := exec.Command("sleep", "1000")
 		if err := p.Start(); err != nil {
@@ -305,14 +307,14 @@ func TestEndExited(t *testing.T) {
 		if id == "kept" {
 			r.TTLms = 0
 		}
-		st.Set(PathOf(id), string(recipe.JSON(r)))
+		st.Set(pathOf(id), string(recipe.JSON(r)))
 		if id != "runs" {
 			p.Process.Kill()
 		}
 	}
-	st.Set(PathOf("elsewhere"), `{"v":1,"ttl_ms":1000,"host":"h","boot":"b","ns":"n","procs":[{"pid":1,"start":1}]}`)
-	st.Set(PathOf("odd"), "?")
-	for deadline := time.Now().Add(time.Minute); len(st.Files(PathOf("ended"))) > 0; {
+	st.Set(pathOf("elsewhere"), `{"v":1,"ttl_ms":1000,"host":"h","boot":"b","ns":"n","procs":[{"pid":1,"start":1}]}`)
+	st.Set(pathOf("odd"), "?")
+	for deadline := time.Now().Add(time.Minute); len(st.Files(pathOf("ended"))) > 0; {
 		if err := EndExited(t.Context(), st.Client()); err != nil || time.Now().After(deadline) {
 			t.Fatal("still there:", err)
 		}

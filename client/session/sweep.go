@@ -5,11 +5,13 @@ import (
 	"errors"
 	"maps"
 	"path"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
@@ -93,13 +95,16 @@ func EndExited(ctx context.Context, st Store) error {
 	return err
 }
 
-// forEach calls fn concurrently for each session file. It returns the number of files
-// and the first error.
+// forEach calls fn concurrently for each session, but not for other files in Dir. It
+// returns the number of sessions and the first error.
 func forEach(ctx context.Context, st Store, fn func(client.File) error) (int, error) {
 	list, err := recipe.List(ctx, st, Dir+"/*")
 	if err != nil {
 		return 0, err
 	}
+	list = slices.DeleteFunc(list, func(f client.File) bool {
+		return livestate.KindOf(f.Path, f.Value) != livestate.Sessions
+	})
 	var g errgroup.Group
 	g.SetLimit(sweepConcurrency)
 	for _, f := range list {

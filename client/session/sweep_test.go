@@ -12,12 +12,13 @@ import (
 // All recipes of a session share one sweep, which first ends the expired sessions.
 func TestAfterSweep(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		st.Set(PathOf("dead"), `{"v":1,"ttl_ms":1000}`)
+		dead := PathOf(randomText())
+		st.Set(dead, `{"v":1,"ttl_ms":1000}`)
 		s := open(t, st.Client())
 		var locks, services int // read after Close
 		for key, calls := range map[string]*int{"locks": &locks, "services": &services} {
 			s.AfterSweep(key, func(ctx context.Context, _ Store) error {
-				if len(st.Files(PathOf("dead"))) > 0 {
+				if len(st.Files(dead)) > 0 {
 					t.Error("the expired session still exists")
 				}
 				*calls++

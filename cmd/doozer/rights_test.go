@@ -75,7 +75,7 @@ var uses = []use{
 	{row: "lock, elect, run, locks", line: "locks held"},
 	{row: "locks, run: to list all names", line: "locks"},
 	{row: "once", line: "once --every 1s NAME -- echo ran", until: "ran"},
-	{row: "once: with --list or --metrics", before: `set /once/m '{"running":"h"}'`, line: "once --list"},
+	{row: "once: with --list or --metrics", before: `set /once/m '{"v":1,"due":null,"running":"h"}'`, line: "once --list"},
 	{row: "once: with --now", line: "once --now held"},
 	{row: "queue put, queue kick, queue delete", line: job},
 	{row: "queue put, queue kick, queue delete", before: "set /queue/NAME/buried/x x", line: "queue kick NAME"},

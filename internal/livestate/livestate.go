@@ -5,6 +5,10 @@
 //
 // Commands that copy files through time or between clusters therefore omit live
 // state, unless the user requests it.
+//
+// Users may have files in the same directories, such as /session/timeout or /redis/host.
+// So a file is live state only if its path and its value have a [Shape]. Code that
+// deletes, omits or rewrites files without being asked to must decide with [KindOf].
 package livestate
 
 import (
@@ -37,50 +41,43 @@ var names = [...]string{"files", "sessions", "locks", "services", "barriers", "f
 
 func (k Kind) String() string { return names[k] }
 
-// dirs has the directory of each kind. has reports whether a file is live state,
-// given its path below the directory. If has is nil, all files are.
-var dirs = [...]struct {
-	dir  string
-	kind Kind
-	has  func(path string) bool
-}{
-	{"/session/", Sessions, nil},
-	{"/lock/", Locks, nil},
-	{"/service/", Services, isOwned},
-	{"/barrier/", Barriers, isOwned},
-	{"/flag-seen/", FlagGroups, nil},
-	{"/queue/", Jobs, nil},
-	{"/once/", Runs, nil},
-	{"/sequence/", Sequences, nil},
-	{"/redis/", RedisFailover, func(path string) bool { return !strings.HasSuffix(path, "/conf") }},
-	{etcdfile.StateDir, EtcdLeases, nil},
-}
+// sessionIDLen is the number of hex digits in the id of a session.
+const sessionIDLen = 32
 
-// isOwned reports whether a file is deleted with its session.
-func isOwned(path string) bool { return SessionOf(path) != "" }
+// SessionGlob returns the narrowest glob that matches the files of all sessions.
+func SessionGlob() string { return dirs[Sessions] + strings.Repeat("?", sessionIDLen) }
 
 // SessionOf returns the id of the session in the name of a file that is deleted with
 // its session: <session>-<n>. It returns "" for any other file, such as a service
 // that was registered by hand.
 func SessionOf(path string) string {
 	id, _, ok := strings.Cut(path[strings.LastIndexByte(path, '/')+1:], "-")
-	if b, err := hex.DecodeString(id); !ok || err != nil || len(b) != 16 {
+	if _, err := hex.DecodeString(id); !ok || err != nil || len(id) != sessionIDLen {
 		return ""
 	}
 	return id
 }
 
-// KindOf returns the kind of the file at path, or None.
-func KindOf(path string) Kind {
-	for _, d := range dirs {
-		if rest, ok := strings.CutPrefix(path, d.dir); ok {
-			if d.has == nil || d.has(rest) {
-				return d.kind
-			}
-			return None
+// KindOf returns the kind of a file, or None.
+func KindOf(path string, value []byte) Kind {
+	s := shapeAt(path)
+	if s.Value != nil && !s.Value.Match(value) {
+		return None
+	}
+	return s.Kind
+}
+
+// KindAt returns the kind that a file at path has if its value fits too, or None.
+func KindAt(path string) Kind { return shapeAt(path).Kind }
+
+// shapeAt returns the shape whose path matches, or the zero Shape.
+func shapeAt(path string) Shape {
+	for _, s := range Shapes() {
+		if strings.HasPrefix(path, dirs[s.Kind]) && s.Path.MatchString(path) {
+			return s
 		}
 	}
-	return None
+	return Shape{}
 }
 
 // IsLeasedKey reports whether a version of a file is a key of the etcd port that has a
@@ -95,12 +92,7 @@ func IsLeasedKey(path, message string, rev int64) bool {
 // settings, so there glob must be the path of a file.
 func Requested(glob string, k Kind) bool {
 	if k == RedisFailover {
-		return KindOf(glob) == k && !strings.ContainsAny(glob, "*?")
+		return KindAt(glob) == k && !strings.ContainsAny(glob, "*?")
 	}
-	for _, d := range dirs {
-		if d.kind == k {
-			return strings.HasPrefix(glob, d.dir)
-		}
-	}
-	return false
+	return dirs[k] != "" && strings.HasPrefix(glob, dirs[k])
 }

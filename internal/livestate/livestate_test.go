@@ -2,14 +2,15 @@ package livestate_test
 
 import (
 	"context"
+	"encoding/json"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/barrier"
 	"github.com/doozer-store/doozer/client/election"
+	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/flags"
 	"github.com/doozer-store/doozer/client/lock"
@@ -18,24 +19,71 @@ import (
 	"github.com/doozer-store/doozer/client/registry"
 	"github.com/doozer-store/doozer/client/sequence"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/livestate"
 )
 
-const owned = "0123456789abcdef0123456789abcdef-1"
+const (
+	id    = "0123456789abcdef0123456789abcdef"
+	owned = id + "-1"
+)
 
 func TestKindOf(t *testing.T) {
-	for path, want := range map[string]livestate.Kind{
-		"/app/limit": livestate.None, "/flag/read-only": livestate.None, "/lock": livestate.None, "/locks/a": livestate.None, "/a/lock/b": livestate.None,
-		"/session/x": livestate.Sessions, "/lock/a/conf": livestate.Locks, "/lock/a/b/e/x": livestate.Locks,
-		"/service/web/" + owned: livestate.Services, "/service/web/db-1": livestate.None, "/service/web/by-hand": livestate.None,
-		"/barrier/start/" + owned: livestate.Barriers, "/barrier/settings": livestate.None, "/flag-seen/web/" + owned: livestate.FlagGroups,
-		"/queue/mail/ready/1-2-3": livestate.Jobs, "/once/report": livestate.Runs, "/sequence/invoice": livestate.Sequences,
-		"/redis/cache/conf": livestate.None, "/redis/cache/master": livestate.RedisFailover, "/redis/cache/node/a": livestate.RedisFailover, "/redis-secret/cache": livestate.None,
+	redis := failover.Paths("cache")
+	for want, files := range map[livestate.Kind]map[string]string{
+		livestate.None: {
+			"/app/limit":               "1",
+			"/session/timeout":         `{"v":1,"ttl_ms":1000}`,
+			"/session/" + id:           `{"user":"ann"}`,
+			"/lock/door/conf":          `{"v":1}`,
+			"/lock/door/e/key-1":       "",
+			"/a/lock/b/e/" + owned:     "",
+			"/service/web/db-1":        "",
+			"/service/" + owned:        "",
+			"/queue/mail/delayed/max":  "5",
+			"/once/banner":             "true",
+			"/sequence/format":         "INV-1",
+			"/sequence/invoice/digits": "6",
+			redis.Register():           "10.0.0.1:6379",
+			redis.Node("a"):            `{"addr":"10.0.0.1:6379"}`,
+			redis.Conf():               `{"v":1}`,
+		},
+		livestate.Sequences: {"/sequence/invoice": "1000\n"},
+		livestate.Jobs: { // as the restore of an earlier release has left it
+			"/queue/mail/buried/1-2-3": `{"reason":"x","tries":0,"ttr_ms":1000,"v":1}` + "\n\xff",
+		},
+		livestate.RedisFailover: {
+			redis.Register():    encode(t, failover.Register{}),
+			redis.Cmd():         encode(t, failover.Cmd{}),
+			redis.Node("a"):     encode(t, failover.Node{}),
+			redis.Stat("a"):     encode(t, failover.Stat{}),
+			redis.Held("a"):     encode(t, failover.Held{}),
+			redis.Bid(7, "a"):   encode(t, failover.Bid{}),
+			redis.Hist(7):       encode(t, failover.Hist{}),
+			redis.Spare("conf"): "   ",
+		},
+		livestate.EtcdLeases: {
+			etcdfile.Lease(-1):                 "10 ann",
+			etcdfile.LeasedKey(7, []byte("a")): "a",
+			etcdfile.Lock:                      "",
+			etcdfile.Compacted:                 "12",
+		},
 	} {
-		if got := livestate.KindOf(path); got != want {
-			t.Errorf("KindOf(%s) = %v, want %v", path, got, want)
+		for path, value := range files {
+			if got := livestate.KindOf(path, []byte(value)); got != want {
+				t.Errorf("KindOf(%s, %q) = %v, want %v", path, value, got, want)
+			}
 		}
 	}
+}
+
+func encode(t *testing.T, v any) string {
+	t.Helper()
+	text, err := json.Marshal(v)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }
 
 func TestRequested(t *testing.T) {
@@ -110,14 +158,14 @@ func TestRecipes(t *testing.T) {
 				go func() { done <- c.run(ctx, p) }()
 				synctest.Wait()
 				seen := false
-				for f, err := range p.Client.Walk(t.Context(), "/**", client.NoValues()) {
+				for f, err := range p.Client.Walk(t.Context(), "/**") {
 					if err != nil {
 						t.Fatal(err)
 					}
 					if strings.HasPrefix(f.Path, "/ctl/") {
 						continue
 					}
-					kind := livestate.KindOf(f.Path)
+					kind := livestate.KindOf(f.Path, f.Value)
 					seen = seen || kind == c.kind
 					if kind == livestate.None {
 						t.Errorf("%s is not live state", f.Path)

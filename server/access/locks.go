@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -127,7 +128,7 @@ func (p Permit) writeOwned(c *store.Command, op *store.Op) *store.Error {
 			return nil
 		case f.Author == p.who:
 			return nil
-		case op.Del && isSession && f.expired():
+		case op.Del && isSession && f.expired(op.Path):
 			return nil
 		case op.Del && isEntry && requiresMissing(c, sessionOf(op.Path)):
 			return nil
@@ -160,8 +161,9 @@ const (
 )
 
 // expired reports whether the session in f has sent no heartbeat for its TTL.
-// Sessions with the TTL 0 never expire.
-func (f *File) expired() bool {
+// Sessions with the TTL 0 never expire. Nor do the files of users, which the sweeps of
+// earlier releases try to delete.
+func (f *File) expired(path string) bool {
 	var record struct {
 		V     int   `json:"v"`
 		TTLms int64 `json:"ttl_ms"`
@@ -172,6 +174,8 @@ func (f *File) expired() bool {
 			return false
 		}
 		ttl = time.Duration(min(max(record.TTLms, minTTL.Milliseconds()), maxTTL.Milliseconds())) * time.Millisecond
+	} else if livestate.KindAt(path) != livestate.Sessions {
+		return false
 	}
 	return f.Unchanged >= ttl-ttlMargin
 }

@@ -30,6 +30,7 @@ func TestLocks(t *testing.T) {
 		"/session/expired": session("b", 15000, 15*time.Second),
 		"/session/kept":    session("b", 0, 24*time.Hour),
 		"/session/odd":     {Rev: 10, Author: "b", Value: []byte("odd"), Unchanged: time.Minute},
+		"/session/timeout": {Rev: 10, Author: "b", Value: []byte("1800"), Unchanged: 24 * time.Hour},
 		"/session/brief":   session("b", 1, 900*time.Millisecond),
 		"/lock/x/e/mine-1": {Rev: 10, Author: "a"},
 		"/lock/x/e/live-1": {Rev: 10, Author: "b"},
@@ -57,6 +58,7 @@ func TestLocks(t *testing.T) {
 		{"del /session/expired", 10, "", ""},
 		{"set /session/expired", 10, "", "may not end"},
 		{"del /session/kept", 10, "", "may not end"},
+		{"del /session/timeout", 10, "", "may not end"},
 		{"del /session/odd", 10, "", "may not end"},
 		{"del /session/brief", 10, "", ""}, // the shortest TTL is 1 s
 		{"set /session/a/b", missing, "", "may not"},

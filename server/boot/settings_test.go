@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/internal/membership"
 	"github.com/doozer-store/doozer/store"
@@ -34,7 +35,7 @@ func TestFlagsThatDropHistory(t *testing.T) {
 			})
 			time.Sleep(time.Minute)
 
-			want := "100000 /session/* true"
+			want := "100000 " + livestate.SessionGlob() + " true"
 			if name == "c" {
 				want = "50 /app/** false"
 			}

@@ -2,8 +2,6 @@ package page_test
 
 import (
 	"fmt"
-	"os"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -58,27 +56,23 @@ func (w *world) globs() {
 }
 
 // livestate checks that the page and package livestate agree about the files of
-// programs. It reads the directories from the package's source, so a new kind fails
-// here until the page knows it.
+// programs.
 func (w *world) livestate() {
-	const owned = "0123456789abcdef0123456789ABCDEF"
-	dirs := append(w.sourceMatches("../../internal/livestate/livestate.go", `\{"(/[^"]+)/",`), "/app", "/flag", "/ring", "/locks", "/redis-secret", "/a/lock")
-	dirs = append(dirs, w.sourceMatches("files/livestate.js", `\['([^']+)', \{`)...)
-	kinds := map[livestate.Kind]bool{}
-	for _, dir := range dirs {
-		dir = "/" + strings.TrimPrefix(dir, "/")
-		for _, rest := range []string{"", "/x", "/conf", "/x/conf", "/x/y/conf", "/x/db-1", "/x/" + owned, "/x/" + owned + "-1", "/x/0" + owned + "-1", "/" + owned + "-1/x"} {
-			kind := livestate.KindOf(dir + rest)
-			kinds[kind] = true
+	const id = "0123456789abcdef0123456789ABCDEF"
+	paths := []string{
+		"/app/x", "/session/timeout", "/session/" + id, "/lock/a/b/conf", "/lock/a/e/" + id + "-1",
+		"/service/web/db-1", "/sequence/n", "/redis/host", "/redis/a/master", "/queue/a/ready/x",
+	}
+	values := []string{"", "7\n", `{"v":1,"ttl_ms":1}`, `{"v":1,"mode":"mutex","limit":1}`, `{"tries":0,"ttr_ms":1}` + "\nx"}
+	for _, path := range paths {
+		for _, value := range values {
 			var got string
-			w.call("livestate", fmt.Sprintf("m.kindOf(%s) || 'files'", quote(dir+rest)), &got)
-			if got != kind.String() {
-				w.t.Errorf("%s: the page has %q, package livestate %q", dir+rest, got, kind)
+			call := fmt.Sprintf("m.kindOf(%s, new TextEncoder().encode(%s))", quote(path), quote(value))
+			w.call("livestate", call+" || 'files'", &got)
+			if want := livestate.KindOf(path, []byte(value)); got != want.String() {
+				w.t.Errorf("%s = %q, want %q", call, got, want)
 			}
 		}
-	}
-	if len(kinds) <= int(livestate.RedisFailover) {
-		w.t.Errorf("the paths cover only %v", kinds)
 	}
 }
 
@@ -159,16 +153,4 @@ func (w *world) times() {
 	if got[0] > 0.05 || got[1] < 0.45 || got[1] > 0.55 || got[2] < 0.9 {
 		w.t.Errorf("edits at 0, 12 and 23 o'clock are at %v of a day's axis", got)
 	}
-}
-
-func (w *world) sourceMatches(file, pattern string) (matches []string) {
-	w.t.Helper()
-	source, err := os.ReadFile(file)
-	if err != nil {
-		w.t.Fatal(err)
-	}
-	for _, m := range regexp.MustCompile(pattern).FindAllSubmatch(source, -1) {
-		matches = append(matches, string(m[1]))
-	}
-	return matches
 }

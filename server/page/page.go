@@ -94,13 +94,13 @@ func acceptsGzip(r *http.Request) bool {
 	return false
 }
 
-// load returns the embedded files, and all.js and all.css, which join them.
+// load returns the embedded files, shapes.js, and all.js and all.css, which join them.
 func load() (map[string]file, error) {
 	entries, err := files.ReadDir("files")
 	if err != nil {
 		return nil, err
 	}
-	sources := map[string][]byte{}
+	sources := map[string][]byte{"shapes.js": shapesModule()}
 	for _, e := range entries {
 		if sources[e.Name()], err = files.ReadFile("files/" + e.Name()); err != nil {
 			return nil, err

@@ -265,7 +265,7 @@ func (w *world) moment() {
 	w.shows(".tree .row", "later")
 	w.shows(".pane", "deleted this file")
 
-	w.set("/session/noise", "1") // sessions do this all the time, so the step buttons skip it
+	w.set("/session/0123456789abcdef0123456789abcdef", "1") // sessions do this all the time, so the step buttons skip it
 	w.press("[")
 	w.shows(".time", "deleted", "/then/gone")
 	w.press("[")

@@ -68,6 +68,22 @@ func (w *world) undo() {
 	w.open(fmt.Sprintf("%s#change/%d", w.url, rev+1_000_000))
 	w.shows(".empty", "There is no change")
 	w.leasedKeys()
+	w.userFiles()
+}
+
+// userFiles checks that plans distinguish a user's file from live state by its value.
+func (w *world) userFiles() {
+	rev := w.txn("", client.SetOp("/sequence/format", []byte("INV")), client.SetOp("/sequence/n", []byte("7")))
+	for _, plan := range []string{
+		fmt.Sprintf("m.planDir('/sequence', %d)", rev-1),
+		fmt.Sprintf("m.planUndo({ changes: ['/sequence/format', '/sequence/n'].map(path => ({ path, rev: %d })) })", rev),
+	} {
+		var got string
+		w.call("restore", plan+".then(steps => steps.map(step => step.path).join())", &got)
+		if got != "/sequence/format" {
+			w.t.Errorf("%s changes %q, want only /sequence/format", plan, got)
+		}
+	}
 }
 
 // leasedKeys checks that no plan changes or brings back an etcd key with a lease.

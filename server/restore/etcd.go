@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -21,7 +22,7 @@ func fixEtcdKeys(st *store.Store, node string) (leases int) {
 		replay(st, node, "a restore ends all etcd leases", store.Op{Path: e.Path(), Del: true})
 	}
 	for _, e := range filesOf(st, etcdfile.LeaseDir+"*") {
-		if id := etcdfile.LeaseID(e.Path()); id != 0 {
+		if id := etcdfile.LeaseID(e.Path()); id != 0 && livestate.KindOf(e.Path(), e.Value()) == livestate.EtcdLeases {
 			leases++
 			end(e)
 			for _, key := range filesOf(st, etcdfile.Leased(id)+"/*") {

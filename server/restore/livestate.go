@@ -1,14 +1,11 @@
 package restore
 
 import (
-	"bytes"
-	"encoding/json"
 	"math"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -46,15 +43,15 @@ func fixLiveState(st *store.Store, node string) LiveState {
 func raiseSequences(st *store.Store, node string) map[string]int64 {
 	raised := make(map[string]int64)
 	var ops []store.Op
-	st.Each("/sequence/*", func(e *store.Event) {
-		next := number(e.Value())
+	st.Each(livestate.SequenceDir+"*", func(e *store.Event) {
+		next := livestate.ParseSequence(e.Value())
 		if next == 0 {
 			return // not written by package sequence
 		}
 		block := int64(0)
 		// The rise by an earlier restore is no block.
 		if before, err := st.Get(e.Path(), e.Rev-1); err == nil && e.Message() != changeMessage {
-			block = max(next-number(before.Value()), 0)
+			block = max(next-livestate.ParseSequence(before.Value()), 0)
 		}
 		next = add(next, max(sequenceGap, min(block, math.MaxInt64/sequenceBlocks)*sequenceBlocks))
 		if next < st.Rev() {
@@ -62,8 +59,8 @@ func raiseSequences(st *store.Store, node string) map[string]int64 {
 		} else { // the sequence is ahead of the clock
 			next = add(next, st.Raised())
 		}
-		raised[strings.TrimPrefix(e.Path(), "/sequence/")] = next
-		ops = append(ops, store.Op{Path: e.Path(), Value: strconv.AppendInt(nil, next, 10)})
+		raised[strings.TrimPrefix(e.Path(), livestate.SequenceDir)] = next
+		ops = append(ops, store.Op{Path: e.Path(), Value: livestate.EncodeSequence(next)})
 	})
 	for _, op := range ops {
 		change(st, node, op) // can't fail, because the file exists
@@ -78,13 +75,22 @@ func add(a, b int64) int64 { return min(a, math.MaxInt64-b) + b }
 // is if another file is in the way, which only files that were written by hand can be.
 func buryJobs(st *store.Store, node string) (buried int) {
 	var jobs []*store.Event
-	st.Each("/queue/*/*/*", func(e *store.Event) { jobs = append(jobs, e) })
+	st.Each(livestate.QueueDir+"**", func(e *store.Event) {
+		if livestate.KindOf(e.Path(), e.Value()) == livestate.Jobs {
+			jobs = append(jobs, e)
+		}
+	})
 	for _, e := range jobs {
-		to := buriedPath(e.Path())
-		if _, err := st.Get(to, 0); to == "" || err == nil {
+		queue, _, id := livestate.SplitJobPath(e.Path())
+		to := livestate.JobDir(queue, livestate.Buried) + "/" + id
+		if _, err := st.Get(to, 0); err == nil { // also if the job is buried already
 			continue
 		}
-		job := withReason(e.Value(), "the store was restored; the job may be done")
+		job := e.Value()
+		if j, ok := livestate.ParseJob(job); ok {
+			j.Reason = "the store was restored; the job may be done"
+			job = j.Encode()
+		}
 		if change(st, node, store.Op{Path: e.Path(), Del: true}, store.Op{Path: to, Value: job}) {
 			buried++
 		}
@@ -103,49 +109,4 @@ func change(st *store.Store, node string, ops ...store.Op) bool {
 func replay(st *store.Store, node, message string, ops ...store.Op) bool {
 	c := store.Command{Kind: store.Write, Author: "node " + node, Message: message, Ops: ops}
 	return st.Replay(st.Rev()+1, time.Now().UnixNano(), &c) == nil
-}
-
-// number returns the number in the file of a sequence, or 0.
-func number(value []byte) int64 {
-	n, err := strconv.ParseInt(string(bytes.TrimSpace(value)), 10, 64)
-	if err != nil || n < 1 {
-		return 0
-	}
-	return n
-}
-
-// buriedPath returns the path at which a job of package queue is buried. It returns
-// "" for a buried job, and for other files.
-func buriedPath(path string) string {
-	dir, id := path[:strings.LastIndexByte(path, '/')], path[strings.LastIndexByte(path, '/')+1:]
-	queue, state := dir[:strings.LastIndexByte(dir, '/')], dir[strings.LastIndexByte(dir, '/')+1:]
-	switch state {
-	case "ready", "delayed":
-	case "reserved": // its name begins with the session and a number
-		parts := strings.SplitN(id, "-", 3)
-		if len(parts) < 3 {
-			return ""
-		}
-		id = parts[2]
-	default:
-		return ""
-	}
-	return queue + "/buried/" + id
-}
-
-// withReason adds a reason to the header of a job, which is a line of JSON. It keeps
-// the spaces after the JSON, which the job needs to run in a full directory.
-func withReason(job []byte, reason string) []byte {
-	line, body, ok := bytes.Cut(job, []byte("\n"))
-	var header map[string]any
-	if !ok || json.Unmarshal(line, &header) != nil || header == nil {
-		return job
-	}
-	header["reason"] = reason
-	text, err := json.Marshal(header)
-	if err != nil {
-		return job
-	}
-	padding := line[len(bytes.TrimRight(line, " ")):]
-	return slices.Concat(text, padding, []byte("\n"), body)
 }

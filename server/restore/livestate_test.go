@@ -21,7 +21,7 @@ func TestFixLiveState(t *testing.T) {
 		}
 	}
 	const session = "0123456789abcdef0123456789abcdef"
-	const job = `{"v":1,"tries":2}` + "\nto: ann\n"
+	const job = `{"v":1,"tries":2,"ttr_ms":1000}` + "\nto: ann\n"
 	set("/sequence/small", "4")
 	set("/sequence/blocks", "2000001")
 	set("/sequence/blocks", "4000001")
@@ -35,19 +35,19 @@ func TestFixLiveState(t *testing.T) {
 	set("/queue/settings", "x")
 	set("/queue/odd/buried", "a file")
 	set("/queue/odd/ready/1000-5-E", job)
-	set("/queue/mail/ready/1000-4-D", "same id")
-	set("/queue/mail/ready/1000-6-F", `{"v":1}  `+"\nx")
+	set("/queue/mail/ready/1000-4-D", job + "same id")
+	set("/queue/mail/ready/1000-6-F", `{"v":1,"tries":0,"ttr_ms":1000}  `+"\nx")
 	got := fixLiveState(st, "a")
 	want := map[string]int64{"small": 1000004, "blocks": 2004000001, "full": 9223372036854775807}
-	if got.Buried != 5 || !maps.Equal(got.Sequences, want) {
+	if got.Buried != 4 || !maps.Equal(got.Sequences, want) {
 		t.Errorf("%+v", got)
 	}
-	const buried = `{"reason":"the store was restored; the job may be done","tries":2,"v":1}` + "\nto: ann\n"
+	const buried = `{"v":1,"tries":2,"ttr_ms":1000,"reason":"the store was restored; the job may be done"}` + "\nto: ann\n"
 	files := map[string]string{
-		"/sequence/notes": "by hand", "/queue/settings": "x", "/queue/mail/buried/note": "no header", "/queue/mail/buried/1000-4-D": job,
+		"/sequence/notes": "by hand", "/queue/settings": "x", "/queue/mail/ready/note": "no header", "/queue/mail/buried/1000-4-D": job,
 		"/queue/mail/buried/1000-1-A": buried, "/queue/mail/buried/1000-2-B": buried, "/queue/mail/buried/1000-3-C": buried,
-		"/queue/odd/buried": "a file", "/queue/odd/ready/1000-5-E": job, "/queue/mail/ready/1000-4-D": "same id",
-		"/queue/mail/buried/1000-6-F": `{"reason":"the store was restored; the job may be done","v":1}  ` + "\nx",
+		"/queue/odd/buried": "a file", "/queue/odd/ready/1000-5-E": job, "/queue/mail/ready/1000-4-D": job + "same id",
+		"/queue/mail/buried/1000-6-F": `{"v":1,"tries":0,"ttr_ms":1000,"reason":"the store was restored; the job may be done"}  ` + "\nx",
 	}
 	for name, next := range want {
 		files["/sequence/"+name] = fmt.Sprint(next)

@@ -3,7 +3,6 @@ package line
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"sync"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/internal/timing"
 )
@@ -303,7 +303,7 @@ func deleteUnused(ctx context.Context, st session.Store) error {
 	for _, l := range lines {
 		left := len(l.Entries)
 		for _, e := range l.Entries {
-			if !generatedName(e) || alive[session.PathOf(e.Session)] {
+			if e.Session == "" || alive[session.PathOf(e.Session)] {
 				continue
 			}
 			if err := removeEntry(ctx, st, e); err != nil {
@@ -321,13 +321,6 @@ func deleteUnused(ctx context.Context, st session.Store) error {
 	return nil
 }
 
-// generatedName reports whether newEntry generated the name of an entry. Files that
-// were created by hand are never deleted.
-func generatedName(e Entry) bool {
-	id, err := hex.DecodeString(e.Session)
-	return err == nil && len(id) == 16
-}
-
 // Tidy deletes the configuration of an empty queue, and the value that a dead
 // leader has left behind. The next users of the queue write them again. If there
 // are files below val, Tidy keeps everything: "doozer run" uses them to show what
@@ -342,13 +335,27 @@ func Tidy(ctx context.Context, st session.Store, name string) error {
 	})
 	var mismatch *client.RevMismatchError
 	if errors.As(err, &mismatch) && mismatch.Path == val {
-		_, err = st.Txn(ctx, client.Txn{
-			If: []client.Cond{unused, client.Exists(val), client.Exists(conf)},
-			Do: []client.Op{client.DelOp(val), client.DelOp(conf)},
-		})
+		err = tidyWithValue(ctx, st, root)
 	}
-	if errors.Is(err, client.ErrIsDir) || errors.Is(err, client.ErrRevMismatch) {
+	if errors.Is(err, client.ErrIsDir) || errors.Is(err, client.ErrRevMismatch) || errors.Is(err, client.ErrNotExist) {
 		return nil
 	}
+	return err
+}
+
+// tidyWithValue is Tidy for a queue whose val exists. It keeps a file that no leader
+// has written.
+func tidyWithValue(ctx context.Context, st session.Store, root string) error {
+	val, err := st.Get(ctx, root+"/val")
+	if err != nil {
+		return err
+	}
+	conf := root + "/conf"
+	t := client.Txn{If: []client.Cond{client.Missing(root + "/e"), client.Unchanged(val.Path, val.Rev), client.Exists(conf)}}
+	if livestate.KindOf(val.Path, val.Value) == livestate.Locks {
+		t.Do = append(t.Do, client.DelOp(val.Path))
+	}
+	t.Do = append(t.Do, client.DelOp(conf))
+	_, err = st.Txn(ctx, t)
 	return err
 }

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/livestate"
 )
 
 // Root is the directory of all queues. The files of a queue are in Root/<name>.
@@ -71,10 +71,12 @@ func (sp *Spec) entryPath(id, n string) string {
 
 // parseEntry decodes the name of an entry, and its content if f has any.
 func parseEntry(f client.File) Entry {
-	name, shared := strings.CutSuffix(path.Base(f.Path), sharedSuffix)
-	e := Entry{Path: f.Path, Rev: f.Rev, Since: f.Time, Shared: shared}
-	if i := strings.LastIndexByte(name, '-'); i > 0 {
-		e.Session = name[:i]
+	e := Entry{
+		Session: livestate.SessionOf(f.Path),
+		Shared:  strings.HasSuffix(f.Path, sharedSuffix),
+		Path:    f.Path,
+		Rev:     f.Rev,
+		Since:   f.Time,
 	}
 	if len(f.Value) > 0 && json.Unmarshal(f.Value, &e.body) != nil {
 		e.Why = "unreadable"
@@ -153,7 +155,7 @@ func All(ctx context.Context, st session.Store, prefix string) ([]State, error) 
 			s.Entries = append(s.Entries, parseEntry(f))
 		case confPart:
 			var conf Conf
-			if json.Unmarshal(f.Value, &conf) == nil {
+			if livestate.KindOf(f.Path, f.Value) == livestate.Locks && json.Unmarshal(f.Value, &conf) == nil {
 				of(name).Conf = conf
 			}
 		}

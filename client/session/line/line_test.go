@@ -26,14 +26,15 @@ func TestNames(t *testing.T) {
 
 // The session and the kind of an entry are in its name, whatever the file contains.
 func TestEntryNames(t *testing.T) {
+	id := nonce()
 	for _, shared := range []bool{false, true} {
-		e := newEntry(&Spec{Name: "a", Shared: shared, Why: "because"}, "0123abcd")
+		e := newEntry(&Spec{Name: "a", Shared: shared, Why: "because"}, id)
 		got := parseEntry(client.File{Path: e.Path, Rev: 7, Value: recipe.JSON(e.body)})
-		if got.Session != "0123abcd" || got.Shared != shared || got.Rev != 7 || got.Nonce != e.Nonce || got.Why != "because" {
+		if got.Session != id || got.Shared != shared || got.Rev != 7 || got.Nonce != e.Nonce || got.Why != "because" {
 			t.Errorf("%+v", got)
 		}
 	}
-	for path, session := range map[string]string{"/lock/a/e/x": "", "/lock/a/e/-x": "", "/lock/a/e/x-y": "x", "/lock/a/e/a-b-c": "a-b"} {
+	for path, session := range map[string]string{"/lock/a/e/x": "", "/lock/a/e/-x": "", "/lock/a/e/x-y": "", "/lock/a/e/" + id + "-y": id} {
 		if e := parseEntry(client.File{Path: path, Value: []byte("?")}); e.Session != session || e.Why != "unreadable" {
 			t.Errorf("%s: %+v", path, e)
 		}
@@ -77,12 +78,13 @@ func TestPartOf(t *testing.T) {
 }
 
 func TestAll(t *testing.T) {
+	zeros := strings.Repeat("0", 30)
 	st := fakestore.New()
-	st.Set("/lock/b/e/s2-1", `{"v":1,"nonce":"n","why":"y"}`)
+	st.Set("/lock/b/e/"+zeros+"a2-1", `{"v":1,"nonce":"n","why":"y"}`)
 	st.Set("/lock/b/conf", `{"v":1,"mode":"semaphore","limit":2}`)
-	st.Set("/lock/a/x/e/s1-1-r", `{"v":1}`)
-	st.Set("/lock/b/e/s1-1", `{"v":1}`)
-	st.Set("/lock/b/e/s0-1", `{"v":1}`)
+	st.Set("/lock/a/x/e/"+zeros+"a1-1-r", `{"v":1}`)
+	st.Set("/lock/b/e/"+zeros+"a1-1", `{"v":1}`)
+	st.Set("/lock/b/e/"+zeros+"a0-1", `{"v":1}`)
 	st.Set("/lock/b/val", `{"v":1}`)
 	all, err := All(t.Context(), st.Client(), "")
 	if err != nil {
@@ -92,11 +94,11 @@ func TestAll(t *testing.T) {
 	for _, l := range all {
 		text += fmt.Sprintf("%s %s %d %d:", l.Name, l.Conf.Mode, l.Conf.Limit, l.Holders)
 		for _, e := range l.Entries {
-			text += fmt.Sprintf(" %s@%d", e.Session, e.Rev)
+			text += fmt.Sprintf(" %s@%d", strings.TrimPrefix(e.Session, zeros), e.Rev)
 		}
 		text += "\n"
 	}
-	if want := "a/x  0 1: s1@3\nb semaphore 2 2: s2@1 s1@4 s0@5\n"; text != want {
+	if want := "a/x  0 1: a1@3\nb semaphore 2 2: a2@1 a1@4 a0@5\n"; text != want {
 		t.Errorf("got\n%swant\n%s", text, want)
 	}
 	if some, err := All(t.Context(), st.Client(), "a"); err != nil || len(some) != 1 || some[0].Name != "a/x" {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
@@ -126,7 +127,7 @@ func (s *Server) watchLeases(ctx context.Context) error {
 		}
 		for _, ev := range step.Events {
 			t := &timer{since: time.Now()}
-			if !ev.Del {
+			if !ev.Del && livestate.KindOf(ev.Path, ev.Value) == livestate.EtcdLeases {
 				t.lease, t.rev = parseLease(ev.Value), ev.Rev
 			}
 			if id := etcdfile.LeaseID(ev.Path); id != 0 {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
 )
@@ -41,12 +42,20 @@ func (f clusterFlags) encode() string {
 	return string(text)
 }
 
-// splitGlobs returns the globs in a value of store.Config.Volatile.
+// sessionsFlag is the glob of --volatile that stands for the sessions. The store gets
+// livestate.SessionGlob instead, so that a setting such as /session/timeout has a history.
+const sessionsFlag = "/session/*"
+
+// splitGlobs returns the globs in a value of store.Config.Volatile, as flags name them.
 func splitGlobs(volatile string) []string {
 	if volatile == "" || volatile == store.NoVolatile {
 		return []string{}
 	}
-	return strings.Split(volatile, "\n")
+	globs := strings.Split(volatile, "\n")
+	if i := slices.Index(globs, livestate.SessionGlob()); i >= 0 {
+		globs[i] = sessionsFlag
+	}
+	return globs
 }
 
 // allFlags returns the flags of all members, those of this node first. A node of an older
@@ -85,6 +94,9 @@ func applyFlags(c *store.Config, all []clusterFlags) {
 				volatile = append(volatile, glob)
 			}
 		}
+	}
+	if i := slices.Index(volatile, sessionsFlag); i >= 0 {
+		volatile[i] = livestate.SessionGlob()
 	}
 	c.Volatile = cmp.Or(strings.Join(volatile, "\n"), store.NoVolatile)
 }

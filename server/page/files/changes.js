@@ -6,7 +6,7 @@ import { h, paced, patch, soon } from './dom.js'
 import { on } from './feed.js'
 import { who } from './format.js'
 import { Journal, people } from './journal.js'
-import { byPeople, onlyPrograms } from './livestate.js'
+import { byPeople, ofPrograms } from './livestate.js'
 import { link, place } from './place.js'
 import { heading, thinnedNote } from './view.js'
 
@@ -47,7 +47,7 @@ on('status', () => shown?.draw())
 // includes the changes by programs.
 export class Changes {
   constructor(dir, all) {
-    all ||= onlyPrograms(dir)
+    all ||= ofPrograms(dir)
     this.own = all || dir !== api.root()
     this.journal = this.own
       ? new Journal({ dir, keep: all ? () => true : byPeople, to: place.at, wanted: step })

@@ -12,8 +12,9 @@ import { version } from './versions.js'
 
 export class Collection {
   // most limits the number of files. A view does not wait for an optional collection.
-  constructor(glob, { values = true, most = 20000, optional = false } = {}) {
-    Object.assign(this, { glob, values, most, optional, files: new Map(), error: null, cut: false, ready: false })
+  // keep selects the files that all and groups return.
+  constructor(glob, { values = true, most = 20000, optional = false, keep = () => true } = {}) {
+    Object.assign(this, { glob, values, most, optional, keep, files: new Map(), error: null, cut: false, ready: false })
     this.changed = null // the function that draws the view, while it is shown
     this.loading = null // identifies the read in progress
     this.pending = new Map() // the last change of each file that is not applied yet
@@ -100,7 +101,7 @@ export class Collection {
 
   // all returns the files, sorted by path.
   all() {
-    return [...this.files.values()].sort((a, b) => order(a.path, b.path))
+    return [...this.files.values()].filter(this.keep).sort((a, b) => order(a.path, b.path))
   }
 
   // groups returns [name, files] for each name at the second level, such as the queue

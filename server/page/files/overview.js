@@ -9,6 +9,7 @@ import { feed } from './feed.js'
 import { clock, count, now, roughlyAgo, span, word } from './format.js'
 import { people } from './journal.js'
 import { linesOf } from './lines.js'
+import { isLive } from './livestate.js'
 import { ownerView } from './locks.js'
 import { lagOf, membersOf } from './members.js'
 import { health } from './nodes.js'
@@ -19,7 +20,7 @@ import { command, view } from './view.js'
 const most = { changes: 8, problems: 8, locks: 5 }
 
 export function overview() {
-  const optional = (glob, values = true) => new Collection(glob, { values, optional: true })
+  const optional = (glob, values = true) => new Collection(glob, { values, optional: true, keep: isLive })
   const files = {
     locks: optional('/lock/**'),
     sessions: optional('/session/*'),

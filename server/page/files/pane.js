@@ -7,7 +7,7 @@ import { Editor, hasDraft } from './editor.js'
 import { feed, on } from './feed.js'
 import { below, clock, roughlyAgo, size, stamp, who } from './format.js'
 import { History } from './history.js'
-import { byPeople, onlyPrograms, viewOf } from './livestate.js'
+import { isLive, ofCluster, ofPrograms, viewOf } from './livestate.js'
 import { go, link, place, titles } from './place.js'
 import { moment } from './time.js'
 import { askBack, askDelete, askRestore } from './undo.js'
@@ -121,7 +121,7 @@ export class Pane {
       ),
       !editing() && [
         file && [about(file), h('nav.tabs', { 'aria-label': 'Parts' }, tab('', 'Value'), tab('history', 'History'))],
-        dir && !onlyPrograms(path) && authorTabs(),
+        dir && !ofPrograms(path) && authorTabs(),
         !file && !dir && !error && missing(this.shown),
       ],
     )
@@ -166,14 +166,14 @@ function crumbs(path) {
   ])
 }
 
-const restorable = (path, dir) => (dir ? !onlyPrograms(path) : byPeople(path))
+const restorable = (path, file) => (file ? !isLive(file) : !ofCluster(path))
 
 function buttons({ path, file, dir }) {
   if (!file && !dir) return null
   if (place.at) {
     const restore = () => askRestore({ path, dir, at: place.at, time: moment() })
     return (
-      restorable(path, dir) &&
+      restorable(path, file) &&
       h('button.restore', { onclick: restore }, dir ? 'Restore this directory' : 'Restore this file')
     )
   }
@@ -225,6 +225,6 @@ function missing({ path, deleted }) {
       message && prose(message, 'p.message'),
     ),
     !dir && create,
-    restorable(path, dir) && h('button.main', { onclick: () => askBack({ path, dir, at }) }, 'Bring it back'),
+    !ofCluster(path) && h('button.main', { onclick: () => askBack({ path, dir, at }) }, 'Bring it back'),
   )
 }

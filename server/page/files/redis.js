@@ -5,13 +5,15 @@ import { Collection } from './collection.js'
 import { h, icon, name, prose } from './dom.js'
 import { clock, count, roughlyAgo, span, took } from './format.js'
 import { gone, ownerOf } from './lines.js'
+import { isLive } from './livestate.js'
 import { link } from './place.js'
 import { emptyView, heading, problems, view } from './view.js'
 
 const failovers = 3
 
 export function redisView() {
-  const files = new Collection('/redis/**')
+  const keep = (file) => isLive(file) || /^\/redis\/[^/]+\/conf$/.test(file.path)
+  const files = new Collection('/redis/**', { keep })
   const sessions = new Collection('/session/*')
   return view([files, sessions], () => {
     const groups = files.groups().map(([group]) => group)

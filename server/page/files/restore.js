@@ -5,7 +5,7 @@
 import * as api from './api.js'
 import { bytesOf, same, textOf } from './bytes.js'
 import { count, number, word } from './format.js'
-import { byPeople, leased } from './livestate.js'
+import { isLive, kindOf, ofCluster } from './livestate.js'
 import { merge } from './merge.js'
 import { sidesOf, version } from './versions.js'
 
@@ -20,10 +20,10 @@ const needed = (step) => !same(step.now, step.bytes)
 export async function planUndo(txn) {
   const steps = await Promise.all(
     txn.changes
-      .filter((change) => byPeople(change.path, change.message))
+      .filter((change) => !ofCluster(change.path))
       .map(async (change) => {
         const [{ before, after, previous }, file] = await Promise.all([sidesOf(change), version(change.path, 0)])
-        if (leased(previous) || leased(file)) return []
+        if ([previous, { ...change, bytes: after ?? before }, file].some(isLive)) return []
         if (same(file?.bytes, after)) return stepOf(change.path, file, before)
         if (same(before, after)) return stepOf(change.path, file, file?.bytes)
         const texts = [after, before, file?.bytes].map((bytes) => (bytes ? textOf(bytes) : null))
@@ -38,7 +38,7 @@ export async function planUndo(txn) {
 // planFile returns the plan that gives a file the value that it had at a rev.
 export async function planFile(path, at) {
   const [then, file] = await Promise.all([version(path, at), version(path, 0)])
-  return leased(then) || leased(file) ? [] : [stepOf(path, file, then?.bytes)].filter(needed)
+  return isLive(then) || isLive(file) ? [] : [stepOf(path, file, then?.bytes)].filter(needed)
 }
 
 // planDir returns the plan that returns a directory to its state at a rev.
@@ -55,8 +55,17 @@ export async function planDir(dir, at) {
 
 async function revsOf(dir, at) {
   const revs = new Map()
+  const doubtful = new Set() // directories in which only the values show what is live state
   for await (const page of api.list({ glob: api.globBelow(dir), at })) {
-    for (const file of page.files) if (byPeople(file.path)) revs.set(file.path, file.rev)
+    for (const file of page.files) {
+      if (kindOf(file.path)) doubtful.add(dir === '/' ? file.path.split('/', 2).join('/') : dir)
+      else if (!ofCluster(file.path)) revs.set(file.path, file.rev)
+    }
+  }
+  for (const below of doubtful) {
+    for await (const page of api.list({ glob: api.globBelow(below), at, values: true })) {
+      for (const file of page.files) if (!isLive(file)) revs.set(file.path, file.rev)
+    }
   }
   return revs
 }

@@ -5,6 +5,7 @@ import { Collection } from './collection.js'
 import { h, name, prose } from './dom.js'
 import { base, clock, count, now, number, roughlyAgo, span, took, who, word } from './format.js'
 import { gone, ownerOf } from './lines.js'
+import { isLive } from './livestate.js'
 import { link, place } from './place.js'
 import { command, heading, problems, view } from './view.js'
 
@@ -18,7 +19,7 @@ export function servicesView() {
     '/flag/*',
     '/flag-seen/*/*',
   ].map((glob) => new Collection(glob))
-  const jobs = new Collection('/queue/*/*/*', { values: false })
+  const jobs = new Collection('/queue/*/*/*', { values: false, keep: isLive })
   const buried = new Collection('/queue/*/buried/*', { most: 100 })
   return view(
     [services, sessions, jobs, buried, runs, flags, seen],
@@ -40,7 +41,7 @@ export function servicesView() {
       table(
         'Cron jobs',
         ['Job', 'State', 'Last run', 'Next run', 'Output'],
-        runs.all().map(runRow),
+        runs.all().filter(isLive).map(runRow),
         !runs.error && 'doozer once --every 24h report -- ./send-report',
       ),
       table(

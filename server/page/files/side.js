@@ -7,7 +7,7 @@ import { fill, h, icon, late, name, paced, patch, soon, tail } from './dom.js'
 import { feed, on } from './feed.js'
 import { below } from './format.js'
 import { List } from './list.js'
-import { byPeople } from './livestate.js'
+import { byPeople, ofPrograms } from './livestate.js'
 import { go, place } from './place.js'
 import { Found } from './search.js'
 import { Tree } from './tree.js'
@@ -177,7 +177,7 @@ export class Side {
     const open = entry.dir && this.opened.has(entry.path)
     if (entry.dir) row.setAttribute('aria-expanded', open)
     else row.removeAttribute('aria-expanded')
-    row.classList.toggle('programs', !byPeople(entry.dir ? `${entry.path}/conf` : entry.path))
+    row.classList.toggle('programs', entry.dir ? ofPrograms(entry.path) : !byPeople(entry.path))
     row.setAttribute('aria-level', depth + 1)
     row.setAttribute('aria-selected', entry.path === place.path)
     const lit = this.fresh.get(entry.path)

@@ -212,7 +212,7 @@ func (k *copier) origin() string { return "copied from cluster " + k.source.Clus
 func (k *copier) plan(ctx context.Context, s *step) (tree.Plan, error) {
 	if s.start == nil {
 		plan, err := s.changes.Plan(ctx, k.db)
-		return withoutLeasedKeys(plan), err
+		return withoutLiveState(plan), err
 	}
 	k.source = s.start
 	if err := k.checkLoop(ctx); err != nil {
@@ -220,10 +220,13 @@ func (k *copier) plan(ctx context.Context, s *step) (tree.Plan, error) {
 	}
 	// A file that dump omits is not missing from the source.
 	under, dumped := k.flags.under, newSelection(k.source.Follow, false)
-	plan, err := s.changes.PlanAll(ctx, k.db, under+k.source.Follow, func(path string) bool {
-		return dumped.omits(path[len(under):]) || livestate.KindOf(path) != livestate.None
+	plan, err := s.changes.PlanAll(ctx, k.db, under+k.source.Follow, func(f client.File) bool {
+		f.Path = f.Path[len(under):]
+		_, wanted := s.changes[under+f.Path]
+		return !wanted && dumped.omits(f.Path, &f)
 	})
-	if plan = withoutLeasedKeys(plan); err != nil || k.flags.overwrite {
+	plan = withoutLiveState(plan)
+	if err != nil || k.flags.overwrite {
 		return plan, err
 	}
 	for _, d := range plan {
@@ -235,9 +238,9 @@ func (k *copier) plan(ctx context.Context, s *step) (tree.Plan, error) {
 	return plan, nil
 }
 
-// withoutLeasedKeys removes the changes of keys that belong to programs at the copy.
-func withoutLeasedKeys(plan tree.Plan) tree.Plan {
-	return slices.DeleteFunc(plan, func(d tree.Difference) bool { return isLeasedKey(d.B) })
+// withoutLiveState removes the changes of files that belong to programs at the copy.
+func withoutLiveState(plan tree.Plan) tree.Plan {
+	return slices.DeleteFunc(plan, func(d tree.Difference) bool { return kindOf(d.B) != livestate.None })
 }
 
 // checkLoop returns an error if dump could see the changes that load makes.

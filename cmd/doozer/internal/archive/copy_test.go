@@ -17,7 +17,7 @@ import (
 )
 
 // TestLoadFollow loads recorded outputs of dump --follow into a store that has the
-// files /app/mine, /other and /lock/a/entry.
+// files /app/mine, /other and the entry of a lock.
 func TestLoadFollow(t *testing.T) {
 	const (
 		start    = `{"follow":"/app/**","cluster":"aa","epoch":1}` + "\n"
@@ -27,7 +27,8 @@ func TestLoadFollow(t *testing.T) {
 		deleteA  = `{"path":"/app/a","deleted":true}` + "\n"
 		complete = `{"complete":7}` + "\n"
 		ended    = "dump has stopped"
-		before   = "/app/mine /lock/a/entry /other"
+		entry    = "/lock/a/e/0123456789abcdef0123456789abcdef-1"
+		before   = "/app/mine " + entry + " /other"
 	)
 	for _, c := range []struct {
 		name, flags, input string
@@ -38,12 +39,14 @@ func TestLoadFollow(t *testing.T) {
 		{"incomplete snapshot", "--overwrite", start + a, 2, ended, before},
 		{"incomplete step", "", start + mine + complete + a + b[:9], 2, ended, before},
 		{"a file that was not copied", "", start + a + complete, 1, "/app/mine differs from the source", before},
-		{"overwrite", "--overwrite", start + a + complete, 2, ended, "/app/a /lock/a/entry /other"},
+		{"overwrite", "--overwrite", start + a + complete, 2, ended, "/app/a " + entry + " /other"},
 		{"dry run", "--overwrite --dry-run", start + a + b + complete, 0, "would write 2 files and delete 1", before},
 		{"restart", "", start + a + mine + complete + b + start + mine + complete, 2, ended, before},
 		{"another source", "", start + a + mine + complete + strings.Replace(start, "aa", "bb", 1) + mine + complete, 1, "/app/a differs", "/app/a " + before},
-		{"live state", "--overwrite", all + a + `{"path":"/lock/b/entry","value":""}` + complete, 2, ended, "/app/a /lock/a/entry"},
-		{"under", "--under /eu", start + a + complete, 2, ended, "/app/mine /eu/app/a /lock/a/entry /other"},
+		{"live state", "--overwrite", all + a + `{"path":"/sequence/n","value":"7"}` + complete, 2, ended, "/app/a " + entry},
+		{"deletion of live state", "", start + mine + complete + `{"path":"` + entry + `","deleted":true}` + complete, 2, ended, before},
+		{"settings beside live state", "--overwrite", all + `{"path":"/once/x","value":"1"}` + complete, 2, ended, entry + " /once/x"},
+		{"under", "--under /eu", start + a + complete, 2, ended, "/app/mine /eu/app/a " + entry + " /other"},
 		{"own cluster", "--overwrite", strings.Replace(start, "aa", "SELF", 1) + complete, 64, "overlap", before},
 		{"own directory", "--under /app/x", strings.Replace(start, "aa", "SELF", 1) + complete, 64, "overlap", before},
 		{"ctl", "", all + `{"path":"/ctl/x","value":""}` + complete, 64, "line 2: /ctl/x belongs to doozer", before},
@@ -131,5 +134,17 @@ func TestMergeSteps(t *testing.T) {
 	}
 	if !s.merge(of("/b", 28, 1)) || len(s.changes) != 128 || s.Complete != 28 {
 		t.Errorf("after a step that fits: %d files, rev %d", len(s.changes), s.Complete)
+	}
+}
+
+// A deletion has no value, so dump --follow must remember whose file it was.
+func TestFollowSelectsDeletions(t *testing.T) {
+	for value, want := range map[string]bool{"7": false, "a setting": true} {
+		f := &follower{selected: newSelection("/**", false), printed: map[string]bool{}}
+		set := f.selects(client.Event{File: client.File{Path: "/sequence/n", Value: []byte(value)}})
+		del := f.selects(client.Event{File: client.File{Path: "/sequence/n"}, Del: true})
+		if set != want || del != want {
+			t.Errorf("selects = %t for the value %q, and %t for its deletion; want %t", set, value, del, want)
+		}
 	}
 }

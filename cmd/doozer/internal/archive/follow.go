@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/livestate"
 )
 
 // probeEvery is the minimum interval at which dump --follow asks a majority for the
@@ -26,6 +27,7 @@ func (c *command) dumpFollow(ctx context.Context, glob string, flags *dumpFlags)
 	err := c.UntilReachable(ctx, func() error {
 		return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
 			f := &follower{command: c, db: db, plain: flags.plain, selected: newSelection(glob, false), snapshot: true}
+			f.printed = make(map[string]bool)
 			return f.run(ctx, glob)
 		})
 	})
@@ -41,6 +43,9 @@ type follower struct {
 	db       *client.Client
 	plain    bool
 	selected *selection
+	// printed has the printed files at paths that live state can have too. A deletion
+	// has no value that would tell them apart.
+	printed map[string]bool
 
 	snapshot bool // the current step is a snapshot or a resync, which a progress mark ends
 	changed  bool // the current step has lines
@@ -91,10 +96,10 @@ func (f *follower) run(ctx context.Context, glob string) error {
 }
 
 func (f *follower) print(ctx context.Context, ev client.Event) error {
-	if f.warned && isLeasedKey(&ev.File) { // the copy may have the key from before it got its lease
+	if f.warned && kindOf(&ev.File) == livestate.LeasedKeys { // the copy may have the key from before it got its lease
 		ev.Del, ev.Message = true, ""
 	}
-	if !f.selected.omits(ev.Path, &ev.File) {
+	if f.selects(ev) {
 		f.changed = true
 		if err := cli.PrintJSON(f.Stdout, lineOf(ev, f.plain)); err != nil {
 			return err
@@ -104,6 +109,23 @@ func (f *follower) print(ctx context.Context, ev client.Event) error {
 		return nil
 	}
 	return f.endStep(ctx, ev.Rev)
+}
+
+// selects reports whether ev belongs in the output, and updates f.printed.
+func (f *follower) selects(ev client.Event) bool {
+	mayBeLive := livestate.KindAt(ev.Path) != livestate.None
+	if mayBeLive && ev.Del {
+		printed := f.printed[ev.Path]
+		delete(f.printed, ev.Path)
+		return printed
+	}
+	if f.selected.omits(ev.Path, &ev.File) {
+		return false
+	}
+	if mayBeLive {
+		f.printed[ev.Path] = true
+	}
+	return true
 }
 
 // endStep reports that all changes up to rev were printed. It prints nothing if the

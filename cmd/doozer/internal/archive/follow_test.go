@@ -118,8 +118,8 @@ func (a *archiving) txn(ops ...client.Op) int64 {
 func TestRealFollowRestarts(t *testing.T) {
 	t.Parallel()
 	p := newCopying(t)
-	p.from.txn(client.SetOp("/binary", []byte{0, 0xff}), client.SetOp("/empty", nil), client.SetOp("/swap/a", nil), client.SetOp("/lock/theirs/entry", nil))
-	p.to.txn(client.SetOp("/lock/ours/entry", nil))
+	p.from.txn(client.SetOp("/binary", []byte{0, 0xff}), client.SetOp("/empty", nil), client.SetOp("/swap/a", nil), client.SetOp("/lock/theirs/e/0123456789abcdef0123456789abcdef-1", nil))
+	p.to.txn(client.SetOp("/lock/ours/e/0123456789abcdef0123456789abcdef-1", nil))
 	p.start()
 	p.caughtUp()
 
@@ -143,7 +143,7 @@ func TestRealFollowRestarts(t *testing.T) {
 	p.start()
 	p.caughtUp()
 	p.stop(p.load, syscall.SIGTERM, 0, 0)
-	clitest.Step{Line: "find '/lock/**'", Stdout: "/lock/ours/entry\n"}.Check(t, program, p.to.URI())
+	clitest.Step{Line: "find '/lock/**'", Stdout: "/lock/ours/e/0123456789abcdef0123456789abcdef-1\n"}.Check(t, program, p.to.URI())
 }
 
 // TestRealFollowLeasedKeys checks that keys of the etcd port are neither copied nor

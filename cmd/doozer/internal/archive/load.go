@@ -256,7 +256,7 @@ func (p *checker) add(ctx context.Context, e entry) error {
 		return cli.Usagef("line %d: %s belongs to doozer itself and can't be written: remove it, or use --under", e.line, e.Path)
 	}
 	p.lines[e.Path] = e.line
-	if p.selected.omits(e.Path) {
+	if p.selected.omits(e.Path, &e.File) {
 		return nil
 	}
 	p.next = append(p.next, e)
@@ -282,8 +282,8 @@ func (p *checker) compare(ctx context.Context) error {
 			return cli.Exit(cli.StatusError, fmt.Errorf("line %d: %s: %s; nothing was written", p.next[i].line, p.next[i].Path, cli.Reason(now.Err)))
 		case now.Same:
 			p.Same++
-		case isLeasedKey(now.File) && p.selected.omits(files[i].Path, now.File):
-		case p.flags.overwrite && now.Rev != 0 && livestate.KindOf(p.next[i].Path) == livestate.Sequences:
+		case p.selected.omits(files[i].Path, now.File):
+		case p.flags.overwrite && kindOf(now.File) == livestate.Sequences:
 			p.Kept++
 		case now.Rev == 0, p.flags.overwrite:
 			p.Written++

@@ -52,10 +52,7 @@ func (s *selection) omits(path string, versions ...*client.File) bool {
 	if strings.HasPrefix(path, "/ctl/") {
 		return !strings.HasPrefix(s.glob, "/ctl/")
 	}
-	kind := livestate.KindOf(path)
-	if slices.ContainsFunc(versions, isLeasedKey) {
-		kind = livestate.LeasedKeys
-	}
+	kind := kindOf(versions...)
 	if kind == livestate.None || livestate.Requested(s.glob, kind) || s.all && kind != livestate.Sessions {
 		return false
 	}
@@ -65,8 +62,21 @@ func (s *selection) omits(path string, versions ...*client.File) bool {
 	return true
 }
 
-func isLeasedKey(f *client.File) bool {
-	return f != nil && livestate.IsLeasedKey(f.Path, f.Message, f.Rev)
+// kindOf returns the kind of the first version of a file that is live state, or None. It
+// ignores nil versions.
+func kindOf(versions ...*client.File) livestate.Kind {
+	for _, f := range versions {
+		if f == nil {
+			continue
+		}
+		if livestate.IsLeasedKey(f.Path, f.Message, f.Rev) {
+			return livestate.LeasedKeys
+		}
+		if kind := livestate.KindOf(f.Path, f.Value); kind != livestate.None {
+			return kind
+		}
+	}
+	return livestate.None
 }
 
 // String describes what was omitted. It is empty if nothing was.

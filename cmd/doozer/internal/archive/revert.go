@@ -174,8 +174,8 @@ func (c *command) revert(ctx context.Context, db, from *client.Client, glob stri
 }
 
 // neverReverted reports whether a file has no meaning at another time.
-func neverReverted(path string) bool {
-	return strings.HasPrefix(path, "/ctl/") || livestate.KindOf(path) == livestate.Sessions
+func neverReverted(f client.File) bool {
+	return strings.HasPrefix(f.Path, "/ctl/") || kindOf(&f) == livestate.Sessions
 }
 
 // keepLiveState removes the changes that the user did not select. It also removes
@@ -188,7 +188,7 @@ func (c *command) keepLiveState(ctx context.Context, db *client.Client, plan tre
 		if selected.omits(d.Name, d.A, d.B) {
 			continue
 		}
-		if livestate.KindOf(d.Name) == livestate.Sequences {
+		if kindOf(d.A, d.B) == livestate.Sequences {
 			if d.B != nil {
 				c.Warn(d.Name + " was not changed: a sequence never goes back")
 				continue
@@ -197,7 +197,7 @@ func (c *command) keepLiveState(ctx context.Context, db *client.Client, plan tre
 				if err != nil {
 					return nil, err
 				}
-				if !ev.Del {
+				if kindOf(&ev.File) == livestate.Sequences {
 					d.A.Value = ev.Value
 				}
 			}

@@ -130,12 +130,12 @@ func (r *stepReader) next() (*step, error) {
 	}
 }
 
-// add adds op to s, unless its file would be live state in the copy.
+// add adds op to s, unless it would write live state in the copy.
 func (r *stepReader) add(s *step, op client.Op) error {
 	if op.Path = r.under + op.Path; strings.HasPrefix(op.Path, "/ctl/") {
 		return fmt.Errorf("%s belongs to doozer itself and can't be written: use --under", op.Path)
 	}
-	if livestate.KindOf(op.Path) == livestate.None {
+	if op.Del || livestate.KindOf(op.Path, op.Value) == livestate.None {
 		s.changes[op.Path] = op
 	}
 	return nil

@@ -170,7 +170,7 @@ func TestRunRows(t *testing.T) {
 		b.st.Set(slotPath("web", 2), string(slot.encode()))
 		second, _ := b.join()
 		b.enter(second, 2)
-		b.st.Set("/lock/web/e/gone-1", `{"v":1}`)
+		b.st.Set("/lock/web/e/0123456789abcdef0123456789abcdef-1", `{"v":1}`)
 		third, _ := b.join()
 		life, err := third.Life(t.Context())
 		if err != nil {

@@ -40,7 +40,7 @@ type Present struct {
 	Rev  int64        // of the file, or 0 if it does not exist
 	Same bool         // the file has the expected value
 	Err  error        // why the file can't exist: ErrIsDir or ErrBadPath
-	File *client.File // without its value; nil if it does not exist
+	File *client.File // after dropValue; nil if it does not exist
 }
 
 // Lookup looks up the paths of files, and compares the existing values with those in
@@ -60,7 +60,7 @@ func Lookup(ctx context.Context, db *client.Client, files []client.File) ([]Pres
 				return err
 			default:
 				found[i] = Present{Rev: now.Rev, Same: bytes.Equal(now.Value, f.Value), File: &now}
-				now.Value = nil
+				dropValue(&now)
 			}
 			return nil
 		})

@@ -8,11 +8,12 @@ import (
 	"slices"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/livestate"
 )
 
 // Plan lists the changes that bring files into a given state. In each Difference, Name
-// is the path, A is the file in that state, and B is the current file without its
-// value.
+// is the path, A is the file in that state, and B is the current file after
+// dropValue.
 type Plan []Difference
 
 // plan compares the wanted files with the current ones.
@@ -23,11 +24,18 @@ func plan(want, now source) (Plan, error) {
 			return nil, err
 		}
 		if d.B != nil {
-			d.B.Value = nil
+			dropValue(d.B)
 		}
 		p = append(p, d)
 	}
 	return p, nil
+}
+
+// dropValue frees the value of f, unless it shows whether f is live state.
+func dropValue(f *client.File) {
+	if livestate.KindAt(f.Path) == livestate.None {
+		f.Value = nil
+	}
 }
 
 // Transactions returns the number of transactions that the plan needs.
@@ -85,10 +93,10 @@ type Moment struct {
 }
 
 // files returns the files that match glob, except those for which leave returns true.
-func (m Moment) files(ctx context.Context, glob string, leave func(path string) bool) source {
+func (m Moment) files(ctx context.Context, glob string, leave func(client.File) bool) source {
 	return source{files: func(yield func(client.File, error) bool) {
 		for f, err := range m.DB.Walk(ctx, glob, client.AtRev(m.Rev)) {
-			if err == nil && leave(f.Path) {
+			if err == nil && leave(f) {
 				continue
 			}
 			if !yield(f, err) || err != nil {
@@ -99,9 +107,9 @@ func (m Moment) files(ctx context.Context, glob string, leave func(path string) 
 }
 
 // PlanRevert compares the earlier and the current state of the files that match
-// glob. It skips paths for which leave returns true. The earlier state may be in
+// glob. It skips files for which leave returns true. The earlier state may be in
 // another store. The values to write are held in memory.
-func PlanRevert(ctx context.Context, glob string, was, now Moment, leave func(path string) bool) (Plan, error) {
+func PlanRevert(ctx context.Context, glob string, was, now Moment, leave func(client.File) bool) (Plan, error) {
 	return plan(was.files(ctx, glob, leave), now.files(ctx, glob, leave))
 }
 
@@ -157,8 +165,8 @@ func (c Changes) Plan(ctx context.Context, db *client.Client) (Plan, error) {
 }
 
 // PlanAll is like Plan, but also deletes the other files of db that match glob. It
-// skips paths for which leave returns true.
-func (c Changes) PlanAll(ctx context.Context, db *client.Client, glob string, leave func(path string) bool) (Plan, error) {
+// skips files for which leave returns true.
+func (c Changes) PlanAll(ctx context.Context, db *client.Client, glob string, leave func(client.File) bool) (Plan, error) {
 	want := source{files: func(yield func(client.File, error) bool) {
 		for _, f := range c.files() {
 			if !c[f.Path].Del && !yield(f, nil) {
