@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -41,7 +41,10 @@ func (m mark) write() error {
 // addMark reads a mark file. It ignores damaged ones, since they contain no
 // changes.
 func (d *Dir) addMark(path string) error {
-	line, err := os.ReadFile(path)
+	line, err := wholefile.Read(path)
+	if errors.Is(err, wholefile.ErrTooLarge) {
+		return nil
+	}
 	if err != nil {
 		return err
 	}

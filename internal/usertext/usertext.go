@@ -14,14 +14,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
-// ReadFile returns the converted content of a file.
+// ReadFile returns the converted content of a file. It has the limit of wholefile.Read.
 func ReadFile(name string) ([]byte, error) {
-	b, err := os.ReadFile(name)
+	b, err := wholefile.Read(name)
 	if err != nil {
 		return nil, err
 	}

@@ -1,9 +1,10 @@
 // Package wholefile replaces files atomically: after a crash, the old or the new
-// version is complete.
+// version is complete. It also reads small files.
 package wholefile
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -94,4 +95,25 @@ func MkdirAll(dir string) error {
 		return err
 	}
 	return SyncDir(parent)
+}
+
+// maxRead limits Read. Keys, rules and templates are far smaller, so a larger file was
+// named by mistake, and could exhaust the memory.
+const maxRead = 8 << 20
+
+// ErrTooLarge means that a file exceeds the limit of Read.
+var ErrTooLarge = fmt.Errorf("it has more than %d MiB: check that this is the right file", maxRead>>20)
+
+// Read is like os.ReadFile, but refuses a file that is huge or endless.
+func Read(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxRead+1))
+	if len(data) > maxRead {
+		return nil, &fs.PathError{Op: "read", Path: path, Err: ErrTooLarge}
+	}
+	return data, err
 }

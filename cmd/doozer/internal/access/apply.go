@@ -19,6 +19,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
 	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/internal/wholefile"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/store"
 )
@@ -90,7 +91,7 @@ func readRules(dir string) (map[string]string, error) {
 			continue
 		}
 		path := filepath.Join(dir, f.Name())
-		text, err := os.ReadFile(path)
+		text, err := wholefile.Read(path)
 		if err != nil {
 			return nil, err
 		}

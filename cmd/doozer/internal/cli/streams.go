@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/store"
 )
 
 // stream serializes writes to a stdout or stderr that is not a file. For each
@@ -41,31 +41,35 @@ func streams(stdout, stderr io.Writer) (io.Writer, io.Writer) {
 	return guarded(stdout), guarded(stderr)
 }
 
-// ReadAll reads all of r. It returns an error if r has more than MaxInput bytes.
-func ReadAll(r io.Reader) ([]byte, error) {
+// ReadAll reads all of r. If r has more than MaxInput bytes, the error says that what
+// can have only limit bytes. The caller or the store checks that limit exactly.
+func ReadAll(r io.Reader, what string, limit int64) ([]byte, error) {
 	b, err := io.ReadAll(io.LimitReader(r, MaxInput+1))
 	if err != nil {
 		return nil, fmt.Errorf("read input: %w", err)
 	}
 	if len(b) > MaxInput {
-		return nil, errors.New("the input is larger than " + Size(MaxInput) + ", the limit of the store")
+		return nil, fmt.Errorf("the input is larger than %s, the limit of %s", Size(limit), what)
 	}
 	return b, nil
 }
 
-// ReadFile is like ReadAll for the named file.
+// ReadValue is like ReadAll for the value of a file.
+func ReadValue(r io.Reader) ([]byte, error) { return ReadAll(r, "a value", store.DefaultMaxValue) }
+
+// ReadFile is like ReadValue for the named file.
 func ReadFile(name string) ([]byte, error) {
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	return ReadAll(f)
+	return ReadValue(f)
 }
 
 // ReadText is like ReadAll for text, which it converts to UTF-8.
 func ReadText(r io.Reader) ([]byte, error) {
-	b, err := ReadAll(r)
+	b, err := ReadAll(r, "a transaction", MaxInput)
 	if err != nil {
 		return nil, err
 	}

@@ -112,7 +112,7 @@ func (c *command) value(cmd *cobra.Command, args []string, file string) ([]byte,
 	if last := c.Args[len(c.Args)-1]; file == "" && strings.HasPrefix(last, "-m") && len(last) > 2 && !strings.Contains(last, " ") {
 		c.Warn(fmt.Sprintf("%s was parsed as --message, so the value comes from stdin; put a value that begins with '-' after '--'", last))
 	}
-	return cli.ReadAll(c.Stdin)
+	return cli.ReadValue(c.Stdin)
 }
 
 // valueFlags makes -h after a path an error. The user probably means -h as a value,

@@ -46,7 +46,7 @@ func TestValues(t *testing.T) {
 		// changed.
 		before := revOf(t, n)
 		clitest.Step{Line: "set /big", Stdin: strings.Repeat("x", 1<<20+1), Status: 2, Stderr: `doozer: set /big: too large: .*\n`}.On(t, n)
-		clitest.Step{Line: "set /big", Stdin: strings.Repeat("x", cli.MaxInput+1), Status: 2, Stderr: `doozer: set /big: .*8\.0 MiB.*\n`}.On(t, n)
+		clitest.Step{Line: "set /big", Stdin: strings.Repeat("x", cli.MaxInput+1), Status: 2, Stderr: `doozer: set /big: .*1\.0 MiB.*\n`}.On(t, n)
 		if after := revOf(t, n); after != before {
 			t.Errorf("rev %d, was %d", after, before)
 		}
@@ -201,7 +201,7 @@ func TestSetFromTerminal(t *testing.T) {
 func TestInputBound(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		inv := n.Do(strings.Repeat("x", cli.MaxInput+1), "set", "/a")
-		if inv.Status != cli.StatusError || !strings.Contains(inv.Stderr.String(), "8.0 MiB") {
+		if inv.Status != cli.StatusError || !strings.Contains(inv.Stderr.String(), "1.0 MiB") {
 			t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 		}
 		if got := n.Do("", "rev"); got.Stdout.String() != "10\n" {

@@ -233,7 +233,7 @@ func (f tlsFiles) peers() *tls.Config {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, InsecureSkipVerify: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			pair, err := tls.LoadX509KeyPair(f.cert, f.key)
+			pair, err := readKeyPair(f.cert, f.key)
 			return &pair, err
 		},
 	}

@@ -4,12 +4,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"log/slog"
-	"os"
 	"strings"
 	"sync"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/internal/usertext"
+	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
 // reloading returns a function that calls read each time, so that the file can
@@ -50,9 +50,22 @@ func credentials(path string, log *slog.Logger) (func() (user, password string),
 	return func() (string, string) { l := read(); return l.user, l.password }, nil
 }
 
+// readKeyPair is tls.LoadX509KeyPair with a limit on the size of the files.
+func readKeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, err := wholefile.Read(certFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	key, err := wholefile.Read(keyFile)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
+
 // readAuth reads the first line of a file: a password, or a user and a password.
 func readAuth(path string) (login, error) {
-	text, err := os.ReadFile(path)
+	text, err := wholefile.Read(path)
 	if err != nil {
 		return login{}, err
 	}
@@ -74,7 +87,7 @@ type tlsFiles struct{ ca, cert, key string }
 
 func (f tlsFiles) any() bool { return f.ca+f.cert+f.key != "" }
 
-func (f tlsFiles) load() (tls.Certificate, error) { return tls.LoadX509KeyPair(f.cert, f.key) }
+func (f tlsFiles) load() (tls.Certificate, error) { return readKeyPair(f.cert, f.key) }
 
 // client returns the configuration for connections to the Redis servers. It reads the
 // certificate for each connection, so that the certificate can be renewed.
@@ -119,7 +132,7 @@ func (f tlsFiles) server(log *slog.Logger) (*tls.Config, error) {
 }
 
 func readPool(path string) (*x509.CertPool, error) {
-	text, err := os.ReadFile(path)
+	text, err := wholefile.Read(path)
 	if err != nil {
 		return nil, err
 	}

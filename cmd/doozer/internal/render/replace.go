@@ -51,12 +51,14 @@ func replace(name string, text []byte, check func(path string) error) (changed b
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
-	mode := fs.FileMode(0o644) // the umask applies to it
-	if err == nil {
+	if old != nil && old.Size() == int64(len(text)) {
 		was, err := os.ReadFile(name)
 		if err != nil || bytes.Equal(was, text) {
 			return false, err
 		}
+	}
+	mode := fs.FileMode(0o644) // the umask applies to it
+	if old != nil {
 		mode = 0o600 // until the owner is set
 	}
 	dir, base := filepath.Split(name)

@@ -81,7 +81,7 @@ with the same priority, they get the oldest.`,
 				return cli.Usagef("missing argument BODY: stdin is a terminal")
 			default:
 				var err error
-				if body, err = cli.ReadAll(c.Stdin); err != nil {
+				if body, err = cli.ReadAll(c.Stdin, "a job", queue.MaxBody); err != nil {
 					return err
 				}
 			}
