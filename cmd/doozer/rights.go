@@ -33,7 +33,6 @@ var needs = []verbRights{
 	{"txn", "each condition", "--read PATH"},
 	{"txn, load", "each changed file", "--write PATH"},
 	{"revert", "", "--write GLOB"},
-	{"revert", "to a time", "--write GLOB --read '/**'"},
 	{"render", "each get and find", "--read GLOB"},
 	{"render", "each service", "--read '/service/NAME/*'"},
 

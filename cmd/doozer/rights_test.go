@@ -65,7 +65,7 @@ var uses = []use{
 	{row: "find, log, wait, watch, dump", line: "watch GLOB --snapshot", until: "/g/a"},
 	{row: "find, log, wait, watch, dump", line: "dump GLOB"},
 	{row: "revert", line: "revert GLOB --to 1"},
-	{row: "revert: to a time", before: "set /g/a x", line: "revert GLOB --to 1ms", part: true},
+	{row: "revert", before: "set /g/a x", line: "revert GLOB --to 1ms"},
 	{row: "render: each get and find", line: "render --once DIR/find DIR/out"},
 	{row: "render: each service", line: "render --once DIR/service DIR/out"},
 

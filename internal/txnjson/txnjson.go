@@ -13,6 +13,8 @@ import (
 	"reflect"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/doozer-store/doozer/internal/usertext"
 )
 
 // Txn is a transaction: if all conditions in If hold, all operations in Do are
@@ -99,12 +101,19 @@ func Parse(input []byte, note func(string)) (*Txn, error) {
 		}
 		t.If = append(t.If, cond)
 	}
+	var doubtful strings.Builder // the values that have replacement characters
 	for i, o := range in.Do {
 		op, err := o.operation()
 		if err != nil {
 			return nil, fmt.Errorf("do[%d]: %w", i, err)
 		}
 		t.Do = append(t.Do, op)
+		if o.Value != nil && strings.ContainsRune(*o.Value, utf8.RuneError) {
+			doubtful.WriteString(*o.Value)
+		}
+	}
+	if usertext.Replaced(input, doubtful.String()) {
+		return nil, errors.New(`a value has an incomplete \u escape: half of a surrogate pair`)
 	}
 	return t, nil
 }

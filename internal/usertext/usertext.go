@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"unicode/utf16"
 	"unicode/utf8"
 
@@ -86,6 +87,13 @@ func NewReader(r io.Reader) (io.Reader, error) {
 		return skip(0, binary.BigEndian)
 	}
 	return in, nil
+}
+
+// Replaced reports whether text has more replacement characters than the JSON from which
+// it was decoded. Package json inserts them for bytes and escapes that it can't decode.
+func Replaced(json []byte, text string) bool {
+	n := strings.Count(text, "\ufffd")
+	return n > 0 && n > bytes.Count(json, []byte("\ufffd"))+bytes.Count(bytes.ToLower(json), []byte(`\ufffd`))
 }
 
 // isUTF32 reports whether head is a byte-order mark or an ASCII character in UTF-32.

@@ -2,13 +2,11 @@ package archive
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/doozer-store/doozer/client"
@@ -25,13 +23,12 @@ type entry struct {
 
 // entries reads a dump in any form in which people may save it: with any line ends,
 // in any encoding that package usertext supports, with objects that span several
-// lines, or as one JSON array.
+// lines, or in JSON arrays.
 type entries struct {
-	in     *lineReader
-	dec    *json.Decoder
-	list   bool    // the dump is a JSON array
-	closed bool    // the end of the array has been read
-	peeked *object // the next object, if peek has read it
+	in      *lineReader
+	dec     *json.Decoder
+	inArray bool    // the next object is an element of an array
+	peeked  *object // the next object, if peek has read it
 }
 
 // object is a JSON value in a dump, and the line on which it ends.
@@ -50,12 +47,9 @@ func newEntries(r io.Reader) (*entries, error) {
 	if first == 0x1f {
 		return nil, errors.New("the dump is compressed: use 'gunzip -c FILE | doozer load -'")
 	}
-	e := &entries{in: &lineReader{r: in, line: 1, limit: cli.MaxInput}, list: first == '['}
+	e := &entries{in: &lineReader{r: in, line: 1, limit: cli.MaxInput}}
 	e.dec = json.NewDecoder(e.in)
-	if e.list {
-		_, err = e.dec.Token()
-	}
-	return e, err
+	return e, nil
 }
 
 // firstOf returns the first byte that is not white space, without consuming it. It
@@ -99,24 +93,31 @@ func (e *entries) read() (*object, error) {
 		e.peeked = nil
 		return o, nil
 	}
-	if e.closed {
-		return nil, io.EOF
-	}
 	e.in.limit = e.dec.InputOffset() + cli.MaxInput
-	if e.list && !e.dec.More() {
+	for e.atBracket() {
 		if _, err := e.dec.Token(); err != nil {
 			return nil, e.jsonError(err)
 		}
-		e.closed = true
-		return nil, io.EOF
+		e.inArray = !e.inArray
 	}
 	var text json.RawMessage
-	if err := e.dec.Decode(&text); err == io.EOF {
+	if err := e.dec.Decode(&text); err == io.EOF && !e.inArray {
 		return nil, err
 	} else if err != nil {
 		return nil, e.jsonError(err)
 	}
 	return &object{text, e.in.lineAt(e.dec.InputOffset())}, nil
+}
+
+// atBracket reports whether the next token begins an array, or has to end one.
+func (e *entries) atBracket() bool {
+	more := e.dec.More() // it also skips white space
+	if e.inArray {
+		return !more
+	}
+	var next [1]byte
+	_, err := e.dec.Buffered().Read(next[:])
+	return err == nil && next[0] == '['
 }
 
 var errTruncated = errors.New("the dump is truncated: it ends in the middle of a file")
@@ -189,17 +190,10 @@ func parseFile(object []byte) (client.File, error) {
 		return client.File{Path: *in.Path, Value: value}, nil
 	case in.Value == nil:
 		return client.File{}, fmt.Errorf(`%s has no value; for an empty file, use "value":""`, *in.Path)
-	case replaced(object, *in.Path+*in.Value):
+	case usertext.Replaced(object, *in.Path+*in.Value):
 		return client.File{}, fmt.Errorf(`%s has an incomplete \u escape: half of a surrogate pair`, *in.Path)
 	}
 	return client.File{Path: *in.Path, Value: []byte(*in.Value)}, nil
-}
-
-// replaced reports whether text has more replacement characters than its JSON.
-// Package json inserts them for escapes that it can't decode.
-func replaced(object []byte, text string) bool {
-	n := strings.Count(text, "\ufffd")
-	return n > 0 && n > bytes.Count(object, []byte("\ufffd"))+bytes.Count(bytes.ToLower(object), []byte(`\ufffd`))
 }
 
 // lineReader records the offsets of line ends until lineAt has passed them.

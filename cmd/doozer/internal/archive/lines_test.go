@@ -34,3 +34,26 @@ func TestOverlongLine(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestJoinedDumps(t *testing.T) {
+	const refused = -1
+	for form, want := range map[string]int{
+		"[F]\n[F,F]": 3, "[F] F": 2, "F\n [F]": 2, "[][][F]\n": 1,
+		"[F] x": refused, "[F]]": refused, "[F],[F]": refused, "[F,": refused, "[F][": refused, "[[F]]": refused,
+	} {
+		list, err := newEntries(strings.NewReader(strings.ReplaceAll(form, "F", `{"path":"/a","value":""}`)))
+		got := 0
+		for err == nil {
+			_, err = list.next()
+			if err == nil {
+				got++
+			}
+		}
+		if err != io.EOF {
+			got = refused
+		}
+		if got != want {
+			t.Errorf("%q: read %d files, then %v; want %d", form, got, err, want)
+		}
+	}
+}

@@ -170,7 +170,27 @@ func (c *command) revert(ctx context.Context, db, from *client.Client, glob stri
 	if err != nil {
 		return revertError(err, done, rev)
 	}
+	c.warnDeleted(plan, rev, now)
 	return c.PrintRev(done.Rev)
+}
+
+// warnDeleted reports the files that a revert to rev has deleted, since a rev that is too
+// early deletes all of them. before is the rev before the revert.
+func (c *command) warnDeleted(plan tree.Plan, rev, before int64) {
+	var paths []string
+	for _, d := range plan {
+		if d.A == nil {
+			paths = append(paths, d.Name)
+		}
+	}
+	if len(paths) == 0 {
+		return
+	}
+	what := paths[0]
+	if len(paths) > 1 {
+		what += fmt.Sprintf(" and %d more", len(paths)-1)
+	}
+	c.Warn(fmt.Sprintf("deleted %s, which did not exist at rev %d; to undo this, revert --to %d", what, rev, before))
 }
 
 // neverReverted reports whether a file has no meaning at another time.
@@ -328,6 +348,9 @@ func (t *targetFlag) revAt(ctx context.Context, db *client.Client, glob string) 
 	// The files did not change between the start of the history and t. Use the
 	// first rev, unless t is before it.
 	for ev, err := range db.Log(ctx, "/**", client.NoValues()) {
+		if errors.Is(err, client.ErrDenied) {
+			return 0, errors.New("the history has no change of these files up to that time: use a rev from 'doozer log' instead")
+		}
 		if err != nil {
 			return 0, err
 		}
