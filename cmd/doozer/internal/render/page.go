@@ -3,7 +3,6 @@ package render
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -14,7 +13,6 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/registry"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/internal/usertext"
 )
 
 // page is one execution of the template.
@@ -34,14 +32,41 @@ type instance struct {
 	Meta             map[string]string
 }
 
-// parse parses a template. Each execution replaces its functions with the methods
+// parseTemplate parses a template. Each execution replaces its functions with the methods
 // of a page.
-func parse(name, text string) (*template.Template, error) {
-	return template.New(name).Option("missingkey=error").Funcs((&page{}).funcs()).Parse(text)
+func parseTemplate(name, text string) (*template.Template, error) {
+	t, err := template.New(name).Option("missingkey=error").Funcs((&page{}).funcs()).Parse(text)
+	if err != nil {
+		return nil, err
+	}
+	for _, part := range t.Templates() {
+		addOutput(part.Tree, part.Root)
+	}
+	return t, nil
 }
 
 func (p *page) funcs() template.FuncMap {
-	return template.FuncMap{"get": p.get, "find": p.find, "service": p.service, "json": parseJSON}
+	return template.FuncMap{
+		"get":     p.get,
+		"find":    p.find,
+		"service": p.service,
+		"json":    parseJSON,
+
+		outputFunc: output,
+		"print":    strict(fmt.Sprint),
+		"println":  strict(fmt.Sprintln),
+		"printf":   printf,
+		"html":     strict(template.HTMLEscaper),
+		"js":       strict(template.JSEscaper),
+		"urlquery": strict(template.URLQueryEscaper),
+
+		"eq": equals,
+		"ne": differs,
+		"lt": ordered(-1),
+		"le": ordered(-1, 0),
+		"gt": ordered(1),
+		"ge": ordered(0, 1),
+	}
 }
 
 // text executes the template on the store at p.rev.
@@ -93,17 +118,6 @@ func (p *page) files(glob string) (found []client.File, err error) {
 		found = append(found, f)
 	}
 	return found, nil
-}
-
-func parseJSON(text string) (v any, err error) {
-	b, err := usertext.Decode([]byte(text))
-	if err == nil {
-		err = json.Unmarshal(b, &v)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("not JSON: %w", err)
-	}
-	return v, nil
 }
 
 // named adds the path to an error. It leaves transient errors unchanged.

@@ -65,7 +65,8 @@ these additional functions:
     {{(json (get "/app/db")).user}}   a member of a JSON value
 
 The template reads all files at the same rev. If it fails, for example because a file is
-missing, or if --check rejects the result, FILE remains unchanged.
+missing, or if --check rejects the result, FILE remains unchanged. It also fails if it
+prints a JSON member that is missing or null. Numbers are printed as they are stored.
 
 FILE keeps its owner, group and mode. A new file gets the mode that the umask allows.`,
 		Examples: []string{
@@ -97,11 +98,14 @@ func (c *command) run(ctx context.Context, args []string, once bool) error {
 	if err := checkTarget(c.file); err != nil {
 		return err
 	}
+	if sameFile(args[0], c.file) {
+		return cli.Usagef("the result would overwrite the template: name another FILE")
+	}
 	text, err := usertext.ReadFile(args[0])
 	if err != nil {
 		return err
 	}
-	if c.page, err = parse(args[0], string(text)); err != nil {
+	if c.page, err = parseTemplate(args[0], string(text)); err != nil {
 		return cli.AsUsage(err)
 	}
 	if len(c.argv) > 0 {

@@ -39,6 +39,13 @@ func checkTarget(name string) error {
 	return nil
 }
 
+// sameFile reports whether a and b are names of one existing file.
+func sameFile(a, b string) bool {
+	infoA, errA := os.Stat(a)
+	infoB, errB := os.Stat(b)
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
 // replace atomically replaces the contents of the named file, and reports whether
 // they changed. The file keeps its owner, group and mode. If name is a symbolic link,
 // replace changes the file that the link points to. It first calls check with the

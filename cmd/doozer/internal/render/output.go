@@ -1,0 +1,80 @@
+package render
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"text/template/parse"
+)
+
+// Packages template and fmt write placeholders such as "<no value>", "<nil>" and
+// "%!d(MISSING)". The functions in this file fail instead.
+
+// outputFunc is the name of output in templates.
+const outputFunc = "output"
+
+// output returns what to print for v. Objects and arrays are printed as JSON.
+func output(v any) (any, error) {
+	switch v.(type) {
+	case nil:
+		return nil, errors.New("the value is missing or null: test it with 'if', or give a default with 'or'")
+	case map[string]any, []any:
+		var text strings.Builder
+		enc := json.NewEncoder(&text)
+		enc.SetEscapeHTML(false)
+		err := enc.Encode(v)
+		return strings.TrimSuffix(text.String(), "\n"), err
+	}
+	return v, nil
+}
+
+// addOutput pipes each action of list that prints a value into output.
+func addOutput(tree *parse.Tree, list *parse.ListNode) {
+	if list == nil {
+		return
+	}
+	for _, node := range list.Nodes {
+		var branch parse.BranchNode
+		switch n := node.(type) {
+		case *parse.ActionNode:
+			if len(n.Pipe.Decl) == 0 {
+				call := n.Pipe.Cmds[0].Copy().(*parse.CommandNode) // errors get its position
+				call.Args = []parse.Node{parse.NewIdentifier(outputFunc).SetTree(tree).SetPos(n.Pos)}
+				n.Pipe.Cmds = append(n.Pipe.Cmds, call)
+			}
+		case *parse.IfNode:
+			branch = n.BranchNode
+		case *parse.RangeNode:
+			branch = n.BranchNode
+		case *parse.WithNode:
+			branch = n.BranchNode
+		}
+		addOutput(tree, branch.List)
+		addOutput(tree, branch.ElseList)
+	}
+}
+
+// strict returns a function that passes its arguments through output, and then to format.
+func strict(format func(...any) string) func(...any) (string, error) {
+	return func(args ...any) (string, error) {
+		for i, arg := range args {
+			v, err := output(arg)
+			if err != nil {
+				return "", err
+			}
+			args[i] = v
+		}
+		return format(args...), nil
+	}
+}
+
+// printf is a strict fmt.Sprintf, which also fails if the arguments don't fit the format.
+func printf(format string, args ...any) (string, error) {
+	const mark = "%!" // begins each of fmt's placeholders
+	text, err := strict(func(args ...any) string { return fmt.Sprintf(format, args...) })(args...)
+	if strings.Count(text, mark) > strings.Count(format+fmt.Sprint(args...), mark) {
+		return "", fmt.Errorf("the arguments don't fit the format %q", format)
+	}
+	return text, err
+}
