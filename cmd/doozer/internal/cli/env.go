@@ -38,6 +38,8 @@ type Env struct {
 	Stdout  *bufio.Writer // flushed by Run; verbs that stream also flush it after each result
 	Stderr  io.Writer
 
+	terminal *terminal // between Stdout and Out; nil unless Out is a terminal
+
 	// Options are added to the options of every client.
 	Options []client.Option
 	// Dial connects to servers other than doozerd, such as Redis.
@@ -74,6 +76,10 @@ func New(env []string, stdin io.Reader, stdout, stderr io.Writer) *Env {
 		Environ: env, Stdin: stdin, Out: stdout, Stdout: bufio.NewWriter(stdout), Stderr: stderr,
 		URI: defaultURI, Format: FormatText, Timeout: TimeoutFlag{Limit: defaultTimeout},
 		Dial: (&net.Dialer{}).DialContext,
+	}
+	if IsTerminal(stdout) {
+		c.terminal = &terminal{w: stdout}
+		c.Stdout.Reset(c.terminal)
 	}
 	if uri := c.Getenv("DOOZER_URI"); uri != "" {
 		c.URI = withPorts(uri)

@@ -54,9 +54,7 @@ it shows each cluster and fails.`,
 // nodes may change. On a terminal, each output replaces the previous one.
 func (c *command) repeat(ctx context.Context, show func(context.Context, *client.Client) error) error {
 	for {
-		if cli.IsTerminal(c.Out) && c.Format == cli.FormatText {
-			c.Stdout.WriteString("\x1b[H\x1b[2J")
-		}
+		c.ClearScreen()
 		err := c.WithClient(ctx, show, client.WithoutWait())
 		if flushErr := c.Stdout.Flush(); flushErr != nil || errors.Is(err, client.ErrBadTarget) {
 			return errors.Join(flushErr, err)

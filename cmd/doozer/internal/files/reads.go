@@ -83,7 +83,7 @@ func (c *command) get(ctx context.Context, db *client.Client, path string, read 
 	if c.Format == cli.FormatJSON {
 		return cli.PrintJSON(c.Stdout, getJSON{newFileJSON(f), cli.NewValueJSON(f.Value), local})
 	}
-	if _, err = c.Stdout.Write(f.Value); err != nil || len(f.Value) == 0 {
+	if err := c.PrintValue(f.Value); err != nil || len(f.Value) == 0 {
 		return err
 	}
 	if cli.IsTerminal(c.Out) && f.Value[len(f.Value)-1] != '\n' {

@@ -1,6 +1,7 @@
 package files
 
 import (
+	"bufio"
 	"bytes"
 	"io"
 	"os"
@@ -16,8 +17,8 @@ import (
 )
 
 // On a terminal, get adds a final newline if the value has none. Otherwise it adds
-// nothing.
-func TestGetOnTerminal(t *testing.T) {
+// nothing. Listings show control codes as text.
+func TestOnTerminal(t *testing.T) {
 	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
 		need.Skip(t, err.Error())
@@ -48,6 +49,18 @@ func TestGetOnTerminal(t *testing.T) {
 		got := make([]byte, len(want)+1)
 		if _, err := io.ReadFull(ours, got); err != nil || string(got) != want+"$" {
 			t.Errorf("%q is shown as %q, %v", value, got, err)
+		}
+	}
+	before := strconv.FormatInt(n.Write(t, "/a", "\x1b[31mred")-1, 10)
+	for line, want := range map[string]string{
+		"get /a":                     "\x1b[31mred",
+		"find --values /a":           `\x1b[31mred`,
+		"diff -u /a --rev " + before: `\x1b[31mred`,
+	} {
+		program.Run(t.Context(), strings.Fields("-a "+n.Addr+" "+line), nil, nil, tty, tty)
+		io.WriteString(tty, "$")
+		if got, err := bufio.NewReader(ours).ReadString('$'); !strings.Contains(got, want) {
+			t.Errorf("%s shows %q, %v; want %q in it", line, got, err, want)
 		}
 	}
 }

@@ -133,11 +133,7 @@ func (c *command) repaint(ctx context.Context, db *client.Client, groups []*fail
 		if err != nil && ctx.Err() != nil {
 			return err
 		}
-		if c.Format == cli.FormatText && cli.IsTerminal(c.Out) {
-			// Move the cursor to the top left corner, and clear the screen below
-			// it.
-			c.Stdout.WriteString("\x1b[H\x1b[J")
-		}
+		c.ClearScreen()
 		if err != nil {
 			// The store may be available again at the next attempt.
 			fmt.Fprintln(c.Stdout, cli.Plain(cli.Reason(err)))

@@ -156,8 +156,7 @@ reason of the last failure and the path of the job's file.`,
 				if c.Format == cli.FormatJSON {
 					return cli.PrintJSON(c.Stdout, jobOf(m, queue.State(state)))
 				}
-				_, err = c.Stdout.Write(m.Body)
-				return err
+				return c.PrintValue(m.Body)
 			})
 		},
 	})
