@@ -29,14 +29,38 @@ export function merge(base, mine, theirs) {
     done = group.to
   }
   text += parts.slice(done).join('')
-  return {
-    text,
-    clean:
-      clean &&
-      (!json ||
-        (Boolean(parse(text)) &&
-          duplicates(parse(text)) <= Math.max(duplicates(parse(mine)), duplicates(parse(theirs))))),
+  return { text, clean: clean && (json ? soundJSON : soundLines)(text, [mine, theirs]) }
+}
+
+// soundJSON reports whether a merged text is JSON, and repeats no more keys than its sides.
+function soundJSON(text, sides) {
+  const tree = parse(text)
+  return Boolean(tree) && sides.some((side) => duplicates(tree) <= duplicates(parse(side)))
+}
+
+// soundLines reports whether a merged text repeats only keys that one of its sides repeats.
+function soundLines(text, sides) {
+  const allowed = new Set(sides.flatMap(repeatedKeys))
+  return repeatedKeys(text).every((key) => allowed.has(key))
+}
+
+// repeatedKeys returns the keys that occur twice in one [section] or indented block, as in
+// YAML, TOML, INI and .env files. The key of a line is its first word.
+function repeatedKeys(text) {
+  const repeated = []
+  const blocks = [{ indent: -2, key: '', seen: new Set() }]
+  for (const line of text.split('\n')) {
+    const [, space, dash, key] = /^(\s*)(- +)?(?:export +)?["']?(\[.*\]|[^\s"':=#;{}\]]+)/.exec(line) ?? []
+    if (!key) continue
+    const indent = key[0] === '[' && !space && !dash ? -1 : space.length
+    while (blocks.at(-1).indent >= indent) blocks.pop()
+    const parent = blocks.at(-1)
+    const path = `${parent.key}\n${key}`
+    if (parent.seen.has(key) && !dash) repeated.push(path)
+    if (!dash) parent.seen.add(key)
+    blocks.push({ indent, key: path, seen: new Set(dash ? [key] : []) })
   }
+  return repeated
 }
 
 export const hasMarkers = (text) => /^<{7} mine$/m.test(text)

@@ -7,11 +7,21 @@ import { parse } from './json.js'
 
 const longest = 80 // characters of a value
 
-// secret matches paths and keys whose values should not appear on a shared screen
-// unless the user opens them.
-export const secret = /secret|passw|token|credential|private|api[-_]?key|\.(key|pem)$/i
+// secret matches the paths, keys and lines whose values should not appear on a shared
+// screen unless the user opens them.
+export const secret = new RegExp(
+  [
+    /secret|passw|passphrase|token|credential|private|authorization|bearer/,
+    /(?<!by|com|proxy_)pass(?![a-z])|pwd|masterauth/,
+    /(api|access)[-_]?key|_key\b|\.(key|pem)$/,
+    /:\/\/[^\s/:@]*:[^\s@]+@/, // a URL with a password
+  ]
+    .map((part) => part.source)
+    .join('|'),
+  'i',
+)
 
-// summarize returns the differences as rows {key, before, after}, or as a sentence.
+// summarize returns the differences as rows {key, before, after, hidden}, or as a sentence.
 // A missing file is undefined.
 export function summarize(before, after) {
   if (same(before, after)) return 'written again with the same value'
@@ -23,21 +33,35 @@ export function summarize(before, after) {
         .map((bytes) => size(bytes.length))
         .join(' → ') + ' of binary data'
     )
+  if (texts.some((text) => /PRIVATE KEY.*-----\r?$/m.test(text))) return 'value hidden'
+  const hasSecret = texts.some((text) => secret.test(text))
   const [a, b] = texts.map(settingsOf)
   const rows = [...new Set([...b.keys(), ...a.keys()])]
     .filter((id) => a.get(id)?.value !== b.get(id)?.value)
-    .map((id) => ({ key: (a.get(id) ?? b.get(id)).key, before: a.get(id)?.value, after: b.get(id)?.value }))
+    .map((id) => ({
+      key: (a.get(id) ?? b.get(id)).key,
+      before: a.get(id)?.value,
+      after: b.get(id)?.value,
+      hidden: [a.get(id), b.get(id)].some((setting) => setting && isSecret(setting, hasSecret)),
+    }))
   return rows.length ? rows : before && after ? 'only spacing or order changed' : 'empty'
 }
 
-// settingsOf returns the settings {key, value} in a text, by an id that other
+// isSecret reports whether to hide a setting. If it has no name of its own, the name may be
+// on another line, so any secret in its text counts.
+function isSecret({ key, value, bare }, hasSecret) {
+  const unnamed = bare || /(^|\.)value$/i.test(key)
+  return secret.test(key) || secret.test(value) || (unnamed && hasSecret)
+}
+
+// settingsOf returns the settings {key, value, bare} in a text, by an id that other
 // versions share.
 function settingsOf(text) {
   const settings = new Map()
   const seen = new Map()
   const add = (key, value, id = key) => {
     seen.set(id, (seen.get(id) ?? 0) + 1)
-    settings.set(`${seen.get(id)} ${id}`, { key, value })
+    settings.set(`${seen.get(id)} ${id}`, { key, value, bare: id !== key })
   }
   const tree = parse(text)
   if (tree) addMembers(tree, '', add)
@@ -54,25 +78,29 @@ function addMembers(node, key, add) {
   })
 }
 
-// addLines reads "key: value" and "key=value". Indented lines belong to the key above.
+// addLines reads "key: value" and "key=value". Indented lines belong to the key above,
+// and all lines to their [section].
 function addLines(lines, add) {
-  const parents = []
+  let parents = []
   for (const line of lines.filter((text) => text.trim())) {
+    const [, section] = /^\[+([^\]]+)\]+\s*$/.exec(line) ?? []
+    if (section) parents = []
     const indent = line.length - line.trimStart().length
     while (parents.at(-1)?.indent >= indent) parents.pop()
     const path = parents.map((parent) => parent.key)
-    const [, key, value] = /^([\w./-]+)(?::(?=\s|$)| *=)\s*(.*)$/.exec(line.trim()) ?? []
+    const [, key, value] = /^(?:export +)?([\w./-]+)(?::(?=\s|$)| *=)\s*(.*)$/.exec(line.trim()) ?? []
     if (!key) add(path.join('.'), line.trim(), lines.length > 1 ? `${path}\n${line.trim()}` : '')
     else if (value || !line.trimEnd().endsWith(':')) add([...path, key].join('.'), value || '""')
-    else parents.push({ indent, key })
+    if (key) parents.push({ indent, key })
+    if (section) parents.push({ indent: -1, key: section })
   }
 }
 
 const cut = (text) => (text.length > longest ? `${text.slice(0, longest)}…` : text)
 
-function row({ key, before, after }) {
+function row({ key, before, after, hidden }) {
   const label = key && [name(cut(key), 'bdi.setting'), ' ']
-  if (secret.test(key)) return h('div', null, label, h('span.dim', null, 'value hidden'))
+  if (hidden) return h('div', null, label, h('span.dim', null, 'value hidden'))
   if (before === undefined) return h('div', null, h('ins.added', null, label, prose(cut(after))))
   if (after === undefined) return h('div', null, h('del.removed', null, label, prose(cut(before))))
   return h('div', null, label, prose(cut(before), 'del'), ' → ', prose(cut(after), 'ins'))

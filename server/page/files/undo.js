@@ -7,7 +7,7 @@ import { fill, h, name } from './dom.js'
 import { clock, count, who } from './format.js'
 import { go, place } from './place.js'
 import { execute, planDir, planFile, planUndo } from './restore.js'
-import { summarize, summaryView } from './summary.js'
+import { secret, summarize, summaryView } from './summary.js'
 import { toast } from './toast.js'
 
 const listed = 50 // files in a preview
@@ -123,7 +123,7 @@ function stepView({ path, now, bytes, kept, lost }) {
       !bytes && h('span.tag.bad', null, 'will be deleted'),
       !now && h('span.tag.good', null, 'comes back'),
     ),
-    now && bytes && summaryView(summarize(now, bytes), 8),
+    now && bytes && summaryView(secret.test(path) ? 'value hidden' : summarize(now, bytes), 8),
     kept && h('p.dim', null, later(kept), ' That change stays.'),
     lost && h('p.note.past', null, later(lost), ' That will be undone too.'),
   )
