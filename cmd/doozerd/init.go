@@ -33,15 +33,19 @@ func (p *program) initCommand() *cobra.Command {
 authenticate each other and encrypt their connections:
 
   NAME.node             for each node: copy it to its machine, and use it with --node
-  ~/.config/doozer/key  for clients: doozer finds it there; copy it to other clients
+  ~/.config/doozer/key  the administrator's client key: doozer finds it there
   cluster.key           signs the keys of nodes: keep it offline
 
 All files are secret. init never replaces a file. PORT is the port for clients, by
 default 8046. Nodes use PORT+10 among themselves.
 
---client creates the key of another client, NAME.key. --renew replaces the keys of the
-named nodes or, without names, of all nodes and cluster.key. Both change the files of
-the nodes. Copy these to their machines; running nodes read them without a restart.
+--client creates the key of another administrator, NAME.key. Like the first client key,
+it has all rights, and no access rule can limit or revoke it. For programs, create keys
+with 'doozer access add' instead.
+
+--renew replaces the keys of the named nodes or, without names, of all nodes and
+cluster.key. --client and --renew change the files of the nodes. Copy these to their
+machines; running nodes read them without a restart.
 
 --add creates the file of a new node, or of a node that replaces a dead one on another
 host. Started with this file, the node joins the running cluster. --add also updates the
@@ -49,7 +53,7 @@ addresses of the nodes in ~/.config/doozer/key.`,
 		Example: `  doozerd init a=h1 b=h2 c=h3
   doozerd --node a.node --data-dir /var/lib/doozer       # on h1; with b.node on h2 ...
   doozer status
-  doozerd init --client web
+  doozerd init --client ops
   doozerd init --renew a
   doozerd init --add d=h4                                # then, on h4, with an empty directory:
   doozerd --node d.node --data-dir /var/lib/doozer`,
@@ -66,7 +70,7 @@ addresses of the nodes in ~/.config/doozer/key.`,
 			case client != "" && (renew || len(args) > 0):
 				return errors.New("--client can't be combined with --renew or node names")
 			case client != "":
-				return p.printFiles(keys.AddClient(dir, client))
+				return p.addAdmin(dir, client)
 			case renew:
 				return p.printFiles(keys.Renew(dir, args))
 			}
@@ -82,10 +86,19 @@ addresses of the nodes in ~/.config/doozer/key.`,
 	}
 	cmd.Flags().StringVar(&dir, "dir", ".", "`directory` for cluster.key and the files of the nodes")
 	cmd.Flags().StringVar(&key, "key", "", "`file` for the client key (default ~/.config/doozer/key)")
-	cmd.Flags().StringVar(&client, "client", "", "create the key of another client with this `name`")
+	cmd.Flags().StringVar(&client, "client", "", "create the key of another administrator, with all rights and this `name`")
 	cmd.Flags().BoolVar(&add, "add", false, "create files for new nodes of the cluster whose files are in --dir")
 	cmd.Flags().BoolVar(&renew, "renew", false, "replace the keys of the named nodes, or of all nodes and cluster.key")
 	return cmd
+}
+
+// addAdmin creates the key of another administrator.
+func (p *program) addAdmin(dir, name string) error {
+	if err := p.printFiles(keys.AddClient(dir, name)); err != nil {
+		return err
+	}
+	fmt.Fprintf(p.stderr, "doozerd: %s is an administrator whom no access rule can limit; for a program, use 'doozer access add'\n", name)
+	return nil
 }
 
 // printFiles prints the names of the changed files, even if the command then

@@ -1,6 +1,10 @@
 package main
 
-import "testing"
+import (
+	"io"
+	"strings"
+	"testing"
+)
 
 func TestMembers(t *testing.T) {
 	for arg, want := range map[string]string{
@@ -30,5 +34,20 @@ func TestMembers(t *testing.T) {
 		case want != "" && (err != nil || members[0].Client != want):
 			t.Errorf("%s: %+v, %v; want %s", arg, members, err, want)
 		}
+	}
+}
+
+func TestInitClientSaysAdministrator(t *testing.T) {
+	dir := t.TempDir()
+	var stderr strings.Builder
+	for _, arg := range []string{"a=h1", "--client=web"} {
+		cmd := (&program{stdout: io.Discard, stderr: &stderr}).initCommand()
+		cmd.SetArgs([]string{arg, "--dir", dir, "--key", dir + "/key"})
+		if err := cmd.Execute(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want := "web is an administrator"; !strings.Contains(stderr.String(), want) {
+		t.Errorf("init --client web says %q, want %q in it", &stderr, want)
 	}
 }

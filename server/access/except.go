@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/doozer-store/doozer/internal/exception"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -60,8 +61,16 @@ func within(path, dir string) bool {
 // content. The safe reading depends on the line. An exception includes the files below
 // the directory. A right does not, so a new line of this kind is rejected.
 
-// withBelow returns globs, followed by globs of the files below their matches.
-func withBelow(globs []*store.Glob) []*store.Glob {
+// widen returns all readings of the exceptions, followed by globs of the files below their
+// matches.
+func widen(except []*store.Glob) []*store.Glob {
+	globs := slices.Clone(except)
+	for _, g := range except {
+		for _, text := range exception.Readings(g.String())[1:] {
+			reading, _ := store.CompileGlob(text) // readings are valid
+			globs = append(globs, reading)
+		}
+	}
 	all := slices.Clone(globs)
 	for _, g := range globs {
 		if strings.HasSuffix(g.String(), "**") {
@@ -79,7 +88,7 @@ func withBelow(globs []*store.Glob) []*store.Glob {
 // exceptions returns globs of all files that the except lines take away.
 func (r *Rule) exceptions() []*store.Glob {
 	if r.excepted == nil { // r may not come from Parse
-		return withBelow(r.Except)
+		return widen(r.Except)
 	}
 	return r.excepted
 }

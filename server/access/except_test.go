@@ -1,6 +1,10 @@
 package access
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/doozer-store/doozer/internal/etcdfile"
+)
 
 // A caller learns the limits only of directories in which it writes.
 func TestWritesIn(t *testing.T) {
@@ -18,5 +22,32 @@ func TestWritesIn(t *testing.T) {
 	}
 	if (Permit{}).WritesIn("/") {
 		t.Error("a caller without rights writes")
+	}
+}
+
+func TestExceptHidesWhatWasMeant(t *testing.T) {
+	key := func(k string) string { return etcdfile.Path([]byte(k)) }
+	for _, c := range []struct{ except, hidden, shown string }{
+		{"/app/secret,/app/keys", "/app/secret/x", "/app/x"},
+		{"/app/secret/,/app/keys/**", "/app/secret/x", "/app/secrets"},
+		{"/app/a,b", "/app/a,b", "/app/a"},
+		{"/a,/etcd/b", key("/b"), key("/a")},
+		{"/etcd/app/password", key("/app/password"), key("/app/passwords")},
+		{"/etcd/%/app/.env", key("app/.env"), key("app/env")},
+		{"/etcd/*/schlüssel", key("/app/schlüssel/a"), key("/app/a")},
+		{"/etcd/app/.env=", key("/app/.env"), key("/app/env")},
+		{"/**.pem", key("/app/a.pem"), key("/app/a.txt")},
+	} {
+		r, err := Parse("web", "write /**\nexcept "+c.except)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for path, want := range map[string]bool{c.hidden: false, c.shown: true} {
+			reads := r.Permit().Read(path) == nil
+			writes := r.Permit().Write(path) == nil
+			if reads != want || writes != want {
+				t.Errorf("except %s: %s is readable: %t, writable: %t; want %t", c.except, path, reads, writes, want)
+			}
+		}
 	}
 }

@@ -48,7 +48,7 @@ type Rule struct {
 
 	issued   map[string]time.Time // of the Proofs that follow a line of IssuedLine
 	locks    []lockFiles          // of Locks
-	excepted []*store.Glob        // Except, and the files below
+	excepted []*store.Glob        // Except, after widen
 	// always are the readable files to which Except does not apply.
 	always []*store.Glob
 }
@@ -100,7 +100,7 @@ func Parse(name, text string) (*Rule, error) {
 	if r.Admin && len(r.Except) > 0 {
 		return nil, errors.New("a rule with an admin line can't have exceptions: admins can change their own rule")
 	}
-	r.always, r.excepted = append(r.lockGlobs(), publicGlobs...), withBelow(r.Except)
+	r.always, r.excepted = append(r.lockGlobs(), publicGlobs...), widen(r.Except)
 	return r, nil
 }
 

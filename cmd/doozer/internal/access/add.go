@@ -17,6 +17,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/exception"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/server/access"
 )
@@ -42,7 +43,7 @@ If the identity already has a rule, add gives it more rights. With --new-key it 
 creates another key, so that you can remove the old key later.
 
 The right to write includes the right to read. --except takes files away from both,
-and all files below a directory that it matches.
+and all files below a directory that it matches. Repeat a flag for several values.
 
 --lock is for 'doozer lock', 'elect' and 'run', and for programs that use locks. The
 client can't end what other clients hold. --session permits what programs need to
@@ -93,6 +94,9 @@ func (c *command) add(ctx context.Context, db *client.Client, path, name string,
 		return err
 	}
 	lines := f.lines()
+	if strings.Contains(strings.Join(lines, ""), "\n") { // the next line could give any right
+		return cli.Usagef("the value of a flag has several lines: repeat the flag for each value")
+	}
 	if found && len(lines) == 0 && !f.token && !f.newKey {
 		return cli.Usagef("%s already has a rule: choose what to add to it, such as --read or --new-key", name)
 	}
@@ -141,6 +145,7 @@ func (c *command) add(ctx context.Context, db *client.Client, path, name string,
 	if err != nil { // after an unknown outcome, the rule may exist
 		return errors.Join(withoutKeys(err), show(f.out != "" && errors.Is(err, client.ErrUnknownOutcome)))
 	}
+	c.warnDoubts(name, string(old.Value), text)
 	if f.writesSessions() {
 		c.Warn("with --write for /session, " + name + " can end the locks of all clients; --lock NAME or --session is enough to hold its own")
 	}
@@ -187,9 +192,13 @@ func (f *addFlags) lines() (lines []string) {
 	return lines
 }
 
-// spelledOut adds to each exception the files below it. Nodes of the previous release
-// don't except them otherwise.
-func spelledOut(except []string) (globs []string) {
+// spelledOut adds to each exception its other readings, and the files below them. Nodes of
+// earlier releases don't except those otherwise.
+func spelledOut(given []string) (globs []string) {
+	var except []string
+	for _, glob := range given {
+		except = append(except, exception.Readings(glob)...)
+	}
 	for _, glob := range except {
 		globs = append(globs, glob)
 		if below := strings.TrimSuffix(glob, "/") + "/**"; !strings.HasSuffix(glob, "**") && !slices.Contains(except, below) {

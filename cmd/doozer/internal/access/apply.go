@@ -58,6 +58,9 @@ together, and admins last. After an error, repeat the command for the remaining 
 				if err != nil || len(changes) == 0 {
 					return err
 				}
+				for _, ch := range changes {
+					c.warnDoubts(filepath.Base(ch.path), ch.old, ch.newText())
+				}
 				txns, err := transactions(changes, message)
 				if err != nil {
 					return err
