@@ -2,6 +2,9 @@
 
 import { nodejs } from './runtime.js'
 
+// A larger file was named by mistake, and could exhaust the memory.
+const maxKeyFile = 8 << 20
+
 /** @param {string} path */
 export const isFile = (path) => nodejs?.getBuiltinModule('node:fs').statSync(path, { throwIfNoEntry: false })?.isFile()
 
@@ -11,8 +14,10 @@ export const isFile = (path) => nodejs?.getBuiltinModule('node:fs').statSync(pat
  * @param {string} path
  */
 function readText(path) {
-  const bytes = nodejs?.getBuiltinModule('node:fs').readFileSync(path)
-  if (!bytes) return ''
+  const fs = nodejs?.getBuiltinModule('node:fs')
+  if (!fs) return ''
+  if (fs.statSync(path).size > maxKeyFile) throw new TypeError(`${path} is too large for a key file or certificate`)
+  const bytes = fs.readFileSync(path)
   const head = bytes.toString('hex', 0, 4)
   if (/^(fffe0000|0000feff|..000000|000000..)/.test(head)) throw new TypeError(`${path} is UTF-32: save it as UTF-8`)
   const isBigEndian = /^(feff|00)/.test(head)

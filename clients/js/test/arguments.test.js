@@ -104,6 +104,7 @@ it('reads key files as editors on Windows save them', (t) => {
   for (const [bytes, message] of [
     [utf16(text).subarray(0, -1), /truncated/],
     [utf16('\ufeff\0w\0'), /UTF-32/],
+    [Buffer.alloc(9 << 20, 'x'), /too large/],
   ]) {
     writeFileSync(path, bytes)
     assert.throws(() => new Client(path), message)

@@ -13,6 +13,9 @@ OLD_TLS = (
     " use a Python with OpenSSL 1.1.1 or later, such as the one from python.org"
 )
 
+# A larger file was named by mistake, and could exhaust the memory.
+_MAX_FILE = 8 << 20
+
 
 def tls_context(key: Path | None, ca: Path | None) -> ssl.SSLContext:
     """Return the settings for TLS. `key` is a key file or a directory."""
@@ -38,9 +41,17 @@ def tls_context(key: Path | None, ca: Path | None) -> ssl.SSLContext:
 
 def key_settings(key: Path) -> dict[str, str]:
     """Return the lines above the certificates of a key file."""
-    header = _decode_text(key, key.read_bytes()).partition("-----BEGIN")[0]
+    header = _decode_text(key, _read(key)).partition("-----BEGIN")[0]
     lines = (line.split() for line in header.splitlines())
     return {words[0]: words[1] for words in lines if len(words) == 2}
+
+
+def _read(path: Path) -> bytes:
+    with path.open("rb") as file:
+        data = file.read(_MAX_FILE + 1)
+    if len(data) > _MAX_FILE:
+        raise ValueError(f"{path} is too large for a key file or certificate")
+    return data
 
 
 def _decode_text(path: Path, data: bytes) -> str:
@@ -60,7 +71,7 @@ def _decode_text(path: Path, data: bytes) -> str:
 @contextmanager
 def _as_utf8(path: Path) -> Iterator[Path]:
     """Yield the file, or a private copy in UTF-8: ssl reads keys only from files."""
-    data = path.read_bytes()
+    data = _read(path)
     if b"\0" not in data[:4]:
         yield path
         return

@@ -129,6 +129,9 @@ def test_key_saved_on_windows(secured: Secured, tmp_path: Path) -> None:
         key.write_bytes((mark + text).encode(encoding))
         assert nodes(doozer.Client(key)) == nodes(doozer.Client(secured.key))
         assert doozer.Client(secured.address, key=key, timeout=PATIENCE).set("/a", 1)
+    key.write_bytes(b"x" * (9 << 20))
+    with pytest.raises(ValueError, match="too large"):
+        doozer.Client(key)
     key.write_bytes(text.encode("utf-32"))
     with pytest.raises(ValueError, match="save it as UTF-8"):
         doozer.Client(key)
