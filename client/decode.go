@@ -47,6 +47,10 @@ func (e *entry) decode(b []byte) error {
 			e.Author = text(f.Bytes, like.Author)
 		case 8:
 			e.Message = text(f.Bytes, like.Message)
+		case 11:
+			e.Created = int64(f.Varint)
+		case 12:
+			e.Version = int64(f.Varint)
 		}
 		return nil
 	})
@@ -69,7 +73,10 @@ func (e *entry) decodeGet(b []byte) error {
 }
 
 func (e *entry) info() Info {
-	return Info{Path: e.Path, IsDir: e.isDir, Rev: e.Rev, Len: e.Len, Time: e.Time, Author: e.Author, Message: e.Message, Hash: e.hash}
+	return Info{
+		Path: e.Path, IsDir: e.isDir, Rev: e.Rev, Len: e.Len, Time: e.Time, Author: e.Author, Message: e.Message,
+		Hash: e.hash, Created: e.Created, Version: e.Version,
+	}
 }
 
 // page is a ListResponse whose entries are still encoded.

@@ -149,10 +149,15 @@ type TooLateError struct {
 	// Kept is an earlier rev at which the requested file can still be read, or 0. The
 	// file may have changed between Kept and the requested rev. See Thinned.
 	Kept int64
+	// Since is the time to which the history reaches back, or zero if it is unknown.
+	Since time.Time
 }
 
 func (e *TooLateError) Error() string {
 	text := fmt.Sprintf("rev is older than the history: the oldest is %d", e.Oldest)
+	if !e.Since.IsZero() {
+		text += ", of " + e.Since.UTC().Format(time.RFC3339)
+	}
 	if e.Kept != 0 {
 		text += fmt.Sprintf(", but this file can still be read at rev %d", e.Kept)
 	}
@@ -174,7 +179,7 @@ func errorOf(e *doozerpb.Error) error {
 		}
 		return m
 	case doozerpb.Code_TOO_LATE:
-		return &TooLateError{Oldest: e.GetRev(), Kept: e.GetPresent().GetRev()}
+		return &TooLateError{Oldest: e.GetRev(), Kept: e.GetPresent().GetRev(), Since: timeOf(e.GetOldestTime())}
 	case doozerpb.Code_NOENT, doozerpb.Code_ISDIR, doozerpb.Code_NOTDIR:
 		return sentinel
 	case doozerpb.Code_OK:

@@ -26,6 +26,9 @@ type File struct {
 	Author string
 	// Message is the author's description of the change.
 	Message string
+	// Created is the rev at which the file was created. Version counts its writes since
+	// then, from 1. Both are 0 for a deletion, and in a cluster below level 3.
+	Created, Version int64
 }
 
 // Info describes a file or directory, without its value.
@@ -43,6 +46,8 @@ type Info struct {
 	// Hash is a hash of everything below a directory. It is available for the
 	// current rev only, and otherwise 0.
 	Hash uint64
+	// Created and Version are as in File. They are 0 for a directory.
+	Created, Version int64
 }
 
 // Event is one change of one file. Don't modify its Value: other watches may share
@@ -185,6 +190,8 @@ const (
 	CondMissing
 	// CondUnchanged holds if the file exists and its rev is at most Cond.Rev.
 	CondUnchanged
+	// CondDirUnchanged holds if nothing below the directory has changed after Cond.Rev.
+	CondDirUnchanged
 )
 
 // Cond is a condition on a file, for use in a transaction. Create it with Missing,
@@ -210,6 +217,15 @@ func Unchanged(path string, rev int64) Cond {
 	return Cond{Path: path, Kind: CondUnchanged, Rev: rev}
 }
 
+// DirUnchanged requires that no file below dir has changed, appeared or disappeared since
+// rev, the rev at which the caller has read it. dir need not exist. It may also be a prefix
+// that is followed by **. The condition also fails if rev has left the history of dir.
+//
+// It needs the right to read all these files, and a cluster of level 3.
+func DirUnchanged(dir string, rev int64) Cond {
+	return Cond{Path: dir, Kind: CondDirUnchanged, Rev: rev}
+}
+
 // Op is an operation of a transaction: it sets or deletes a file. Create it with
 // SetOp or DelOp.
 type Op struct {
@@ -225,8 +241,10 @@ func SetOp(path string, value []byte) Op { return Op{Path: path, Value: value} }
 func DelOp(path string) Op { return Op{Path: path, Del: true} }
 
 // Txn is a transaction. If all conditions hold, all operations are applied at one
-// rev; otherwise none are. A transaction can have up to 128 conditions and 128
-// operations. Conditions may name files that the transaction does not write. For
+// rev; otherwise none are. A transaction can have up to 8 MiB, with 65,535 conditions and
+// as many operations; below level 3 only 128 of each.
+//
+// Conditions may name files that the transaction does not write. For
 // example, a write can depend on the token of a lock.
 type Txn struct {
 	If []Cond
@@ -261,14 +279,14 @@ func headerOf(h *doozerpb.Header) Header {
 func fileOf(f *doozerpb.File) File {
 	return File{
 		Path: f.GetPath(), Value: f.GetValue(), Len: f.GetLen(), Rev: f.GetRev(), Time: timeOf(f.GetTime()),
-		Author: f.GetAuthor(), Message: f.GetMessage(),
+		Author: f.GetAuthor(), Message: f.GetMessage(), Created: f.GetCreated(), Version: f.GetVersion(),
 	}
 }
 
 func infoOf(f *doozerpb.File) Info {
 	return Info{
 		Path: f.GetPath(), IsDir: f.GetIsDir(), Rev: f.GetRev(), Len: f.GetLen(), Time: timeOf(f.GetTime()),
-		Author: f.GetAuthor(), Message: f.GetMessage(), Hash: f.GetHash(),
+		Author: f.GetAuthor(), Message: f.GetMessage(), Created: f.GetCreated(), Version: f.GetVersion(), Hash: f.GetHash(),
 	}
 }
 
@@ -276,7 +294,7 @@ func eventOf(e *doozerpb.Event) Event {
 	return Event{
 		File: File{
 			Path: e.GetPath(), Value: e.GetValue(), Len: e.GetLen(), Rev: e.GetRev(), Time: timeOf(e.GetTime()),
-			Author: e.GetAuthor(), Message: e.GetMessage(),
+			Author: e.GetAuthor(), Message: e.GetMessage(), Created: e.GetCreated(), Version: e.GetVersion(),
 		},
 		Del: e.GetKind() == doozerpb.Event_DEL,
 	}

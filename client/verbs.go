@@ -125,15 +125,43 @@ func (c *Client) Rev(ctx context.Context, opts ...ReadOption) (int64, error) {
 	return rev, err
 }
 
-// Window returns the oldest rev that can be read and the current rev.
+// Window returns the oldest rev at which the whole tree can be read, and the current rev.
 func (c *Client) Window(ctx context.Context, opts ...ReadOption) (oldest, rev int64, err error) {
+	r, err := c.Reach(ctx, "", opts...)
+	return r.Oldest, r.Rev, err
+}
+
+// Reach says how far back some files can be read, and so be reverted.
+type Reach struct {
+	// The files can be read at all revs from Oldest to Rev, the current one.
+	Oldest, Rev int64
+	// Since is the earliest time at which their state is known. It is zero if they have lost
+	// no history, or if the node is too old to report it.
+	Since time.Time
+}
+
+// Reach returns the reach of the files that glob can match. The empty glob stands for the
+// whole tree, and needs no right to read it.
+func (c *Client) Reach(ctx context.Context, glob string, opts ...ReadOption) (Reach, error) {
+	res, err := c.revs(ctx, glob, opts...)
+	return Reach{Oldest: res.GetOldest(), Rev: res.GetRev(), Since: timeOf(res.GetOldestTime())}, err
+}
+
+// MaxTxnBytes returns the size of the largest transaction, as store/RULES.md counts it. It
+// returns 0 if the cluster is below level 3.
+func (c *Client) MaxTxnBytes(ctx context.Context) (int, error) {
+	res, err := c.revs(ctx, "")
+	return int(res.GetMaxTxnBytes()), err
+}
+
+func (c *Client) revs(ctx context.Context, glob string, opts ...ReadOption) (*doozerpb.RevResponse, error) {
 	cfg := ReadConfigOf(opts...)
-	k := c.calls.get(pipe.VerbRev, "")
+	k := c.calls.get(pipe.VerbRev, glob)
 	defer c.calls.put(k)
 	k.Local, k.served = cfg.Local, cfg.Served
 	var res doozerpb.RevResponse
-	err = c.run(ctx, k, &doozerpb.RevRequest{Local: cfg.Local}, &res)
-	return res.GetOldest(), res.GetRev(), err
+	err := c.run(ctx, k, &doozerpb.RevRequest{Local: cfg.Local, Glob: glob}, &res)
+	return &res, err
 }
 
 // DirLimit is the size of a directory and its limit, in bytes.
@@ -243,6 +271,8 @@ func ifOf(c Cond) (*doozerpb.If, error) {
 		return &doozerpb.If{Kind: doozerpb.If_MISSING}, nil
 	case c.Kind == CondUnchanged:
 		return &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: c.Rev}, nil
+	case c.Kind == CondDirUnchanged:
+		return &doozerpb.If{Kind: doozerpb.If_DIR_UNCHANGED, Rev: c.Rev}, nil
 	case c.Kind != CondAny:
 		return nil, fmt.Errorf("%w: unknown kind of condition: %d", ErrBadRequest, c.Kind)
 	case c.Rev != 0:

@@ -47,7 +47,7 @@ const (
 	// The request is incomplete or contradictory. gRPC: INVALID_ARGUMENT.
 	Code_BAD_REQUEST Code = 7
 	// The history no longer has the rev or the changes. Error.rev is the oldest
-	// rev at which the tree can be read; changes are available from the next rev
+	// rev at which these files can be read; changes are available from the next rev
 	// on. gRPC: OUT_OF_RANGE.
 	Code_TOO_LATE Code = 8
 	// A value, message or write exceeds its limit. gRPC: INVALID_ARGUMENT.
@@ -169,6 +169,10 @@ const (
 	// The file exists and its rev is at most rev. A future rev, such as 2^62,
 	// therefore only requires that the file exists.
 	If_UNCHANGED If_Kind = 2
+	// No file below the directory has changed, appeared or disappeared after rev. The
+	// path may also be a prefix that is followed by **. It needs level 3, and the right
+	// to read all these files. It fails if rev is not in their history.
+	If_DIR_UNCHANGED If_Kind = 3
 )
 
 // Enum value maps for If_Kind.
@@ -177,11 +181,13 @@ var (
 		0: "ANY",
 		1: "MISSING",
 		2: "UNCHANGED",
+		3: "DIR_UNCHANGED",
 	}
 	If_Kind_value = map[string]int32{
-		"ANY":       0,
-		"MISSING":   1,
-		"UNCHANGED": 2,
+		"ANY":           0,
+		"MISSING":       1,
+		"UNCHANGED":     2,
+		"DIR_UNCHANGED": 3,
 	}
 )
 
@@ -500,7 +506,9 @@ type Error struct {
 	// version that can still be read at its own rev, without its value, if there is one.
 	Present *File `protobuf:"bytes,7,opt,name=present,proto3" json:"present,omitempty"`
 	// OVERLOADED: milliseconds to wait before a retry.
-	RetryMs       uint32 `protobuf:"varint,8,opt,name=retry_ms,json=retryMs,proto3" json:"retry_ms,omitempty"`
+	RetryMs uint32 `protobuf:"varint,8,opt,name=retry_ms,json=retryMs,proto3" json:"retry_ms,omitempty"`
+	// TOO_LATE: see RevResponse.oldest_time.
+	OldestTime    int64 `protobuf:"varint,9,opt,name=oldest_time,json=oldestTime,proto3" json:"oldest_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -587,6 +595,13 @@ func (x *Error) GetPresent() *File {
 func (x *Error) GetRetryMs() uint32 {
 	if x != nil {
 		return x.RetryMs
+	}
+	return 0
+}
+
+func (x *Error) GetOldestTime() int64 {
+	if x != nil {
+		return x.OldestTime
 	}
 	return 0
 }
@@ -734,7 +749,11 @@ type File struct {
 	// False only in Error.present, if there is no file.
 	Exists bool `protobuf:"varint,9,opt,name=exists,proto3" json:"exists,omitempty"`
 	// Hash of all files below a directory. Only at the current rev.
-	Hash          uint64 `protobuf:"fixed64,10,opt,name=hash,proto3" json:"hash,omitempty"`
+	Hash uint64 `protobuf:"fixed64,10,opt,name=hash,proto3" json:"hash,omitempty"`
+	// Rev at which the file was created, and the number of its writes since then, from 1.
+	// Both are 0 for a directory, and in a cluster below level 3.
+	Created       int64 `protobuf:"varint,11,opt,name=created,proto3" json:"created,omitempty"`
+	Version       int64 `protobuf:"varint,12,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -839,6 +858,20 @@ func (x *File) GetHash() uint64 {
 	return 0
 }
 
+func (x *File) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
+func (x *File) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
 // Event is one change to one file.
 type Event struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -851,7 +884,10 @@ type Event struct {
 	Author  string `protobuf:"bytes,6,opt,name=author,proto3" json:"author,omitempty"`
 	Message string `protobuf:"bytes,7,opt,name=message,proto3" json:"message,omitempty"`
 	// Size of the value in bytes, even if value is omitted.
-	Len           int64 `protobuf:"varint,8,opt,name=len,proto3" json:"len,omitempty"`
+	Len int64 `protobuf:"varint,8,opt,name=len,proto3" json:"len,omitempty"`
+	// created and version are as in File. They are 0 for DEL.
+	Created       int64 `protobuf:"varint,9,opt,name=created,proto3" json:"created,omitempty"`
+	Version       int64 `protobuf:"varint,10,opt,name=version,proto3" json:"version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -938,6 +974,20 @@ func (x *Event) GetMessage() string {
 func (x *Event) GetLen() int64 {
 	if x != nil {
 		return x.Len
+	}
+	return 0
+}
+
+func (x *Event) GetCreated() int64 {
+	if x != nil {
+		return x.Created
+	}
+	return 0
+}
+
+func (x *Event) GetVersion() int64 {
+	if x != nil {
+		return x.Version
 	}
 	return 0
 }
@@ -1421,7 +1471,8 @@ func (x *Op) GetDel() bool {
 
 type TxnRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Up to 128 conditions and 128 operations.
+	// Up to 65,535 conditions and as many operations, within RevResponse.max_txn_bytes.
+	// Below level 3, up to 128 of each.
 	Conditions []*Condition `protobuf:"bytes,1,rep,name=conditions,proto3" json:"conditions,omitempty"`
 	Ops        []*Op        `protobuf:"bytes,2,rep,name=ops,proto3" json:"ops,omitempty"`
 	Id         *WriteId     `protobuf:"bytes,3,opt,name=id,proto3" json:"id,omitempty"`
@@ -1944,7 +1995,7 @@ type LogRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Glob  string                 `protobuf:"bytes,1,opt,name=glob,proto3" json:"glob,omitempty"`
 	// First and last rev to include. 0 means the first and last rev of the history.
-	// The first is RevResponse.oldest + 1; a lower from is TOO_LATE.
+	// The first is RevResponse.oldest of the glob + 1; a lower from is TOO_LATE.
 	From int64 `protobuf:"varint,2,opt,name=from,proto3" json:"from,omitempty"`
 	To   int64 `protobuf:"varint,3,opt,name=to,proto3" json:"to,omitempty"`
 	// Maximum number of changes. The newest are returned. 0 means all.
@@ -1952,8 +2003,8 @@ type LogRequest struct {
 	Local bool   `protobuf:"varint,5,opt,name=local,proto3" json:"local,omitempty"`
 	// Omit the values.
 	NoValues bool `protobuf:"varint,6,opt,name=no_values,json=noValues,proto3" json:"no_values,omitempty"`
-	// Include what remains of the changes up to RevResponse.oldest. Some of them are
-	// missing, because a client had more than its share of the history.
+	// Include what remains of the changes up to RevResponse.oldest. Some revs are
+	// missing there, because busy directories or clients have lost them.
 	Thinned       bool `protobuf:"varint,7,opt,name=thinned,proto3" json:"thinned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2044,7 +2095,9 @@ type LogResponse struct {
 	Events []*Event               `protobuf:"bytes,2,rep,name=events,proto3" json:"events,omitempty"`
 	// The log lacks no change after this rev. It is RevResponse.oldest at the beginning
 	// of the call. With thinned, a later message may have a higher one.
-	Oldest        int64 `protobuf:"varint,3,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	Oldest int64 `protobuf:"varint,3,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	// See RevResponse.oldest_time.
+	OldestTime    int64 `protobuf:"varint,4,opt,name=oldest_time,json=oldestTime,proto3" json:"oldest_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2100,11 +2153,21 @@ func (x *LogResponse) GetOldest() int64 {
 	return 0
 }
 
+func (x *LogResponse) GetOldestTime() int64 {
+	if x != nil {
+		return x.OldestTime
+	}
+	return 0
+}
+
 type RevRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Local bool                   `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
 	// Also return limits.
-	Limits        bool `protobuf:"varint,2,opt,name=limits,proto3" json:"limits,omitempty"`
+	Limits bool `protobuf:"varint,2,opt,name=limits,proto3" json:"limits,omitempty"`
+	// Files whose oldest rev to return. The caller must have the right to read them. Empty
+	// means the whole tree.
+	Glob          string `protobuf:"bytes,3,opt,name=glob,proto3" json:"glob,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2153,16 +2216,29 @@ func (x *RevRequest) GetLimits() bool {
 	return false
 }
 
+func (x *RevRequest) GetGlob() string {
+	if x != nil {
+		return x.Glob
+	}
+	return ""
+}
+
 type RevResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Rev    int64                  `protobuf:"varint,2,opt,name=rev,proto3" json:"rev,omitempty"`
-	// Oldest rev at which the tree can be read. Log and Watch have the changes from
+	// Oldest rev at which the files can be read. Log and Watch have the changes from
 	// oldest + 1 on.
 	Oldest int64 `protobuf:"varint,3,opt,name=oldest,proto3" json:"oldest,omitempty"`
 	// The directories with a size limit in which the caller may write, ordered by path.
 	// Older nodes send none.
-	Limits        []*DirLimit `protobuf:"bytes,4,rep,name=limits,proto3" json:"limits,omitempty"`
+	Limits []*DirLimit `protobuf:"bytes,4,rep,name=limits,proto3" json:"limits,omitempty"`
+	// Earliest time at which the state of the files is known, in nanoseconds since 1970. 0
+	// if they have lost no history, and from older nodes.
+	OldestTime int64 `protobuf:"varint,5,opt,name=oldest_time,json=oldestTime,proto3" json:"oldest_time,omitempty"`
+	// From level 3 on, the size of the largest transaction that the node accepts, as
+	// store/RULES.md counts it. Below that level it is 0.
+	MaxTxnBytes   int64 `protobuf:"varint,6,opt,name=max_txn_bytes,json=maxTxnBytes,proto3" json:"max_txn_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2223,6 +2299,20 @@ func (x *RevResponse) GetLimits() []*DirLimit {
 		return x.Limits
 	}
 	return nil
+}
+
+func (x *RevResponse) GetOldestTime() int64 {
+	if x != nil {
+		return x.OldestTime
+	}
+	return 0
+}
+
+func (x *RevResponse) GetMaxTxnBytes() int64 {
+	if x != nil {
+		return x.MaxTxnBytes
+	}
+	return 0
 }
 
 // DirLimit is the size of a directory and its limit, in bytes. The directory / is the
@@ -4146,7 +4236,7 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x03rev\x18\x04 \x01(\x03R\x03rev\x12\x15\n" +
 	"\x06age_ms\x18\x05 \x01(\x04R\x05ageMs\x12\x16\n" +
 	"\x06leader\x18\x06 \x01(\x04R\x06leader\x12\x18\n" +
-	"\ahistory\x18\a \x01(\fR\ahistory\"\xd8\x01\n" +
+	"\ahistory\x18\a \x01(\fR\ahistory\"\xf9\x01\n" +
 	"\x05Error\x12#\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x0f.doozer.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x12\n" +
@@ -4155,18 +4245,21 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x05index\x18\x05 \x01(\rR\x05index\x12\x0e\n" +
 	"\x02op\x18\x06 \x01(\bR\x02op\x12)\n" +
 	"\apresent\x18\a \x01(\v2\x0f.doozer.v1.FileR\apresent\x12\x19\n" +
-	"\bretry_ms\x18\b \x01(\rR\aretryMs\"k\n" +
+	"\bretry_ms\x18\b \x01(\rR\aretryMs\x12\x1f\n" +
+	"\voldest_time\x18\t \x01(\x03R\n" +
+	"oldestTime\"~\n" +
 	"\x02If\x12&\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x12.doozer.v1.If.KindR\x04kind\x12\x10\n" +
-	"\x03rev\x18\x02 \x01(\x03R\x03rev\"+\n" +
+	"\x03rev\x18\x02 \x01(\x03R\x03rev\">\n" +
 	"\x04Kind\x12\a\n" +
 	"\x03ANY\x10\x00\x12\v\n" +
 	"\aMISSING\x10\x01\x12\r\n" +
-	"\tUNCHANGED\x10\x02\"E\n" +
+	"\tUNCHANGED\x10\x02\x12\x11\n" +
+	"\rDIR_UNCHANGED\x10\x03\"E\n" +
 	"\aWriteId\x12\x16\n" +
 	"\x06client\x18\x01 \x01(\x04R\x06client\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x10\n" +
-	"\x03ack\x18\x03 \x01(\x04R\x03ack\"\xdd\x01\n" +
+	"\x03ack\x18\x03 \x01(\x04R\x03ack\"\x91\x02\n" +
 	"\x04File\x12\x12\n" +
 	"\x04path\x18\x01 \x01(\tR\x04path\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x10\n" +
@@ -4178,7 +4271,9 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\amessage\x18\b \x01(\tR\amessage\x12\x16\n" +
 	"\x06exists\x18\t \x01(\bR\x06exists\x12\x12\n" +
 	"\x04hash\x18\n" +
-	" \x01(\x06R\x04hash\"\xe0\x01\n" +
+	" \x01(\x06R\x04hash\x12\x18\n" +
+	"\acreated\x18\v \x01(\x03R\acreated\x12\x18\n" +
+	"\aversion\x18\f \x01(\x03R\aversion\"\x94\x02\n" +
 	"\x05Event\x12)\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x15.doozer.v1.Event.KindR\x04kind\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
@@ -4187,7 +4282,10 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x04time\x18\x05 \x01(\x03R\x04time\x12\x16\n" +
 	"\x06author\x18\x06 \x01(\tR\x06author\x12\x18\n" +
 	"\amessage\x18\a \x01(\tR\amessage\x12\x10\n" +
-	"\x03len\x18\b \x01(\x03R\x03len\"\x18\n" +
+	"\x03len\x18\b \x01(\x03R\x03len\x12\x18\n" +
+	"\acreated\x18\t \x01(\x03R\acreated\x12\x18\n" +
+	"\aversion\x18\n" +
+	" \x01(\x03R\aversion\"\x18\n" +
 	"\x04Kind\x12\a\n" +
 	"\x03SET\x10\x00\x12\a\n" +
 	"\x03DEL\x10\x01\"H\n" +
@@ -4283,20 +4381,26 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x05limit\x18\x04 \x01(\rR\x05limit\x12\x14\n" +
 	"\x05local\x18\x05 \x01(\bR\x05local\x12\x1b\n" +
 	"\tno_values\x18\x06 \x01(\bR\bnoValues\x12\x18\n" +
-	"\athinned\x18\a \x01(\bR\athinned\"z\n" +
+	"\athinned\x18\a \x01(\bR\athinned\"\x9b\x01\n" +
 	"\vLogResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12(\n" +
 	"\x06events\x18\x02 \x03(\v2\x10.doozer.v1.EventR\x06events\x12\x16\n" +
-	"\x06oldest\x18\x03 \x01(\x03R\x06oldest\":\n" +
+	"\x06oldest\x18\x03 \x01(\x03R\x06oldest\x12\x1f\n" +
+	"\voldest_time\x18\x04 \x01(\x03R\n" +
+	"oldestTime\"N\n" +
 	"\n" +
 	"RevRequest\x12\x14\n" +
 	"\x05local\x18\x01 \x01(\bR\x05local\x12\x16\n" +
-	"\x06limits\x18\x02 \x01(\bR\x06limits\"\x8f\x01\n" +
+	"\x06limits\x18\x02 \x01(\bR\x06limits\x12\x12\n" +
+	"\x04glob\x18\x03 \x01(\tR\x04glob\"\xd4\x01\n" +
 	"\vRevResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12\x10\n" +
 	"\x03rev\x18\x02 \x01(\x03R\x03rev\x12\x16\n" +
 	"\x06oldest\x18\x03 \x01(\x03R\x06oldest\x12+\n" +
-	"\x06limits\x18\x04 \x03(\v2\x13.doozer.v1.DirLimitR\x06limits\"F\n" +
+	"\x06limits\x18\x04 \x03(\v2\x13.doozer.v1.DirLimitR\x06limits\x12\x1f\n" +
+	"\voldest_time\x18\x05 \x01(\x03R\n" +
+	"oldestTime\x12\"\n" +
+	"\rmax_txn_bytes\x18\x06 \x01(\x03R\vmaxTxnBytes\"F\n" +
 	"\bDirLimit\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x03R\x04used\x12\x14\n" +

@@ -19,7 +19,7 @@ type read struct {
 	start    int64 // by Server.clock
 	deadline int64 // by Server.clock
 
-	path   string  // get, stat
+	path   string  // get, stat; for rev the glob
 	rev    int64   // get, stat, list; 0 means the latest
 	list   *lister // only for a list
 	limits bool    // rev
@@ -131,7 +131,7 @@ func (d *doStream) readSome(reads []read, results []wire.Response) (n int) {
 	d.s.machine.ViewFor(d.who, func(v state.View) {
 		for n < min(len(reads), len(results)) && reads[n].list == nil {
 			results[n] = reads[n].response()
-			reads[n].execute(v, &results[n])
+			reads[n].execute(d.s, v, &results[n])
 			n++
 		}
 	})
@@ -139,7 +139,7 @@ func (d *doStream) readSome(reads []read, results []wire.Response) (n int) {
 }
 
 // execute performs r, which is not a list, and stores the result in a.
-func (r *read) execute(from state.View, a *wire.Response) {
+func (r *read) execute(s *Server, from state.View, a *wire.Response) {
 	if r.rev > from.Rev() {
 		a.Err = errParked
 		return
@@ -154,7 +154,7 @@ func (r *read) execute(from state.View, a *wire.Response) {
 			a.Msg = &doozerpb.StatResponse{File: wire.FileOfInfo(info, nil)}
 		}
 	case wire.VerbRev:
-		a.Msg, err = revs(from, r.limits)
+		a.Msg, err = s.revs(from, r.path, r.limits)
 	}
 	a.Err = wire.ErrorOf(err)
 }

@@ -87,7 +87,7 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 	age := s.dataAge(req.Local)
 	c := &changeScan{who: s.gate.Caller(ctx), glob: glob, span: store.Span{From: req.From, To: req.To, Thinned: req.Thinned}}
 	s.machine.ViewFor(c.who, func(v state.View) {
-		c.oldest = v.Oldest()
+		c.reach, _ = v.Reach(c.glob) // Events reports a denial
 		if c.span.To == 0 || c.span.To > v.Rev() {
 			c.span.To = v.Rev()
 		}
@@ -106,11 +106,11 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 		if events, more, e = s.nextChanges(c); e != nil {
 			return e
 		}
-		if len(events) == 0 && c.oldest == sent {
+		if len(events) == 0 && c.reach.Oldest == sent {
 			continue
 		}
-		sent = c.oldest
-		m := &doozerpb.LogResponse{Header: s.readHeader(age), Oldest: c.oldest, Events: make([]*doozerpb.Event, len(events))}
+		sent = c.reach.Oldest
+		m := &doozerpb.LogResponse{Header: s.readHeader(age), Oldest: c.reach.Oldest, OldestTime: c.reach.Time, Events: make([]*doozerpb.Event, len(events))}
 		for i, ev := range events {
 			m.Events[i] = wire.EventOf(ev, !req.NoValues)
 		}
@@ -123,19 +123,19 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 
 // changeScan is the state of a read of changes.
 type changeScan struct {
-	who    access.Caller
-	glob   *store.Glob
-	span   store.Span   // changes that are not yet read
-	oldest int64        // no change after this rev was missing when it was read
-	first  *store.Event // if not nil, earlier changes of its rev are skipped
+	who   access.Caller
+	glob  *store.Glob
+	span  store.Span   // changes that are not yet read
+	reach store.Reach  // no change after it was missing when it was read
+	first *store.Event // if not nil, earlier changes of its rev are skipped
 }
 
 // read acquires the lock once and calls fn with the next changes of span.
 func (c *changeScan) read(m *state.Machine, span *store.Span, fn func(*store.Event) bool) (more bool, e *doozerpb.Error) {
 	var err *store.Error
 	m.ViewFor(c.who, func(v state.View) {
-		if span.From <= v.Oldest() {
-			c.oldest = v.Oldest()
+		if reach, _ := v.Reach(c.glob); span.From <= reach.Oldest {
+			c.reach = reach
 		}
 		more, err = v.Events(c.glob, span, fn)
 	})

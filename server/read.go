@@ -57,11 +57,26 @@ func (s *Server) prepare(ctx context.Context, rev int64, local bool) *doozerpb.E
 }
 
 // revs returns the range of readable revs, without a header, to any known caller.
-func revs(v state.View, limits bool) (*doozerpb.RevResponse, *store.Error) {
+// If pattern is not empty, it is the range of the files that match.
+func (s *Server) revs(v state.View, pattern string, limits bool) (*doozerpb.RevResponse, *store.Error) {
 	if err := v.Permit.Known(); err != nil {
 		return nil, err
 	}
-	m := &doozerpb.RevResponse{Rev: v.Rev(), Oldest: v.Oldest()}
+	var glob *store.Glob
+	if pattern != "" {
+		var err error
+		if glob, err = store.CompileGlob(pattern); err != nil {
+			return nil, err.(*store.Error)
+		}
+	}
+	reach, err := v.Reach(glob)
+	if err != nil {
+		return nil, err
+	}
+	m := &doozerpb.RevResponse{Rev: v.Rev(), Oldest: reach.Oldest, OldestTime: reach.Time}
+	if s.machine.Level3() {
+		m.MaxTxnBytes = int64(s.limits.MaxCommand)
+	}
 	if limits {
 		for _, u := range v.Usage() {
 			m.Limits = append(m.Limits, &doozerpb.DirLimit{Dir: u.Dir, Used: u.Used, Limit: u.Limit})

@@ -97,7 +97,7 @@ func (s *Server) Rev(ctx context.Context, req *doozerpb.RevRequest) (*doozerpb.R
 		age := s.dataAge(req.Local)
 		var m *doozerpb.RevResponse
 		var err *store.Error
-		s.machine.ViewFor(s.gate.Caller(ctx), func(v state.View) { m, err = revs(v, req.Limits) })
+		s.machine.ViewFor(s.gate.Caller(ctx), func(v state.View) { m, err = s.revs(v, req.Glob, req.Limits) })
 		if err != nil {
 			return nil, wire.ErrorOf(err)
 		}

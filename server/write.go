@@ -93,8 +93,12 @@ func (c *pendingWrite) recheck(err error) {
 	}
 	permit := c.s.machine.Permit(*c.who)
 	permit.Sign(&cmd)
-	if denied := permit.Check(&cmd); denied != nil {
-		a.Err = wire.ErrorOf(denied)
+	refused := permit.Check(&cmd)
+	if refused == nil {
+		refused = c.s.machine.Prepare(&cmd)
+	}
+	if refused != nil {
+		a.Err = wire.ErrorOf(refused)
 		c.deliver(a)
 		return
 	}
@@ -106,10 +110,10 @@ func (c *pendingWrite) recheck(err error) {
 }
 
 // permitted reports whether cmd can be proposed now. If not, this node may lack the
-// newest access rules. So permitted starts a ReadIndex call, after which recheck
-// checks the command again.
+// newest access rules, level or files. So permitted starts a ReadIndex call, after which
+// recheck checks the command again.
 func (c *pendingWrite) permitted(permit access.Permit, cmd *store.Command) bool {
-	if permit.Check(cmd) == nil {
+	if !cmd.NeedsPrepare() && permit.Check(cmd) == nil {
 		return true
 	}
 	c.s.consensus.ReadIndex(c.Deadline, c.recheck)
@@ -188,7 +192,8 @@ func (s *Server) buildCommand(cmd *store.Command, r *wire.Request, permit access
 		}
 	}
 	permit.Sign(cmd)
-	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: s.limits.MaxValue, MaxCommand: s.limits.MaxCommand}))
+	cmd.UseReserve = s.machine.Level3() && mayUseReserve(cmd)
+	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: s.limits.MaxValue, MaxCommand: s.limits.MaxCommand, Level3: true}))
 }
 
 // maxDelay returns how long r, a write with the given timeout, may wait for others

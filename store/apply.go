@@ -39,6 +39,9 @@ func (s *Store) Apply(index uint64, now int64, cmd []byte) (Result, []*Event) {
 	if err := c.check(); err != nil {
 		return rejected(err)
 	}
+	if err := c.checkLevel(s.Level3()); err != nil {
+		return rejected(err)
+	}
 	// Check the rules before looking up the result of an earlier attempt: the
 	// author may have lost the right to see it.
 	if c.Checked != 0 && int64(c.Checked-1) != s.rulesRev {
@@ -67,6 +70,9 @@ func (s *Store) Apply(index uint64, now int64, cmd []byte) (Result, []*Event) {
 
 // release drops all references to the bytes that c was decoded from.
 func (c *Command) release() {
+	if c.isLarge() {
+		*c = Command{}
+	}
 	clear(c.Conds)
 	clear(c.Ops)
 	*c = Command{Conds: c.Conds[:0], Ops: c.Ops[:0]}
@@ -95,6 +101,10 @@ func (s *Store) write(c *Command) (Result, []*Event) {
 // directory would grow beyond its limit.
 func (s *Store) applyOps(c *Command, rev int64, limited bool) (Result, []*Event) {
 	events, nodes := s.events[:0], s.opNodes[:0]
+	if c.isLarge() { // the buffers of s stay small
+		events = make([]*Event, 0, len(c.Ops))
+		nodes = make([]*node, 0, len(c.Ops))
+	}
 	o := s.origins.intern(c.Author, c.Message)
 	for i := range c.Ops {
 		op := &c.Ops[i]
@@ -105,6 +115,9 @@ func (s *Store) applyOps(c *Command, rev int64, limited bool) (Result, []*Event)
 			return rejected(err)
 		}
 		v := Version{Path: n.path, Rev: rev, Time: s.time, Ordinal: i, Del: op.Del, Last: i == len(c.Ops)-1, Value: op.Value}
+		if s.Level3() {
+			v.succeed(n.file())
+		}
 		e := v.event(o)
 		e.markStandalone(n)
 		s.link(n, e)
@@ -112,7 +125,7 @@ func (s *Store) applyOps(c *Command, rev int64, limited bool) (Result, []*Event)
 		nodes = append(nodes, n)
 	}
 	if limited {
-		if err := s.checkLimits(nodes, events); err != nil {
+		if err := s.checkLimits(nodes, events, c.UseReserve); err != nil {
 			s.undo(nodes, events)
 			return rejected(err)
 		}
@@ -126,7 +139,12 @@ func (s *Store) applyOps(c *Command, rev int64, limited bool) (Result, []*Event)
 		}
 	}
 	clear(nodes)
-	s.events = events
+	if !c.isLarge() {
+		s.events = events
+	}
+	if !s.Level3() && c.raisesLevel() {
+		s.beginLevel3()
+	}
 	s.trimHistory(maxVisits)
 	s.compact()
 	return Result{Rev: s.rev}, events
@@ -147,16 +165,17 @@ func (s *Store) addVersion(n *node, e *Event) {
 	s.versions++
 	s.hashSum += e.hash
 	s.history.push(n, e)
+	n.markChanged(e.Rev)
 	if e.standalone {
 		s.unsaved.puts = append(s.unsaved.puts, e)
 	}
 }
 
 // dropVersion updates the totals after e was removed from the tree.
-func (s *Store) dropVersion(e *Event) {
+func (s *Store) dropVersion(e *Event, wasBase bool) {
 	s.versions--
 	s.hashSum -= e.hash
-	if e.hasRecord(s.oldest) {
+	if e.standalone || wasBase {
 		s.unsaved.addDrop(e)
 	}
 }
@@ -177,6 +196,9 @@ func (s *Store) checkCondition(c *Condition) *Error {
 	if c.Kind == Any {
 		return nil
 	}
+	if c.OnDir() {
+		return s.checkDir(c)
+	}
 	var file *Event
 	n := s.lookup(c.Path)
 	if n != nil {
@@ -192,7 +214,7 @@ func (s *Store) checkCondition(c *Condition) *Error {
 		}
 		code = IsDir
 	}
-	err := &Error{Code: code, Path: strings.Clone(c.Path), Present: file}
+	err := &Error{Code: code, Path: strings.Clone(c.Path), Present: s.shown(file)}
 	if file != nil {
 		err.Rev = file.Rev
 	}
@@ -249,6 +271,9 @@ func (s *Store) Replay(rev, now int64, c *Command) error {
 		return badRequest("the command makes no change, or its rev is too low")
 	}
 	if err := c.check(); err != nil {
+		return err
+	}
+	if err := c.checkLevel(s.Level3()); err != nil {
 		return err
 	}
 	s.time = max(s.time, now)

@@ -302,15 +302,15 @@ func BenchmarkLoad(b *testing.B) {
 func BenchmarkMemory(b *testing.B) {
 	const n = 1_000_000
 	for b.Loop() {
-		before := heap()
+		before := heapBytes()
 		s, _ := filledStore(b, n)
 		s.Capture()
-		b.ReportMetric(float64(heap()-before)/n, "B/file")
+		b.ReportMetric(float64(heapBytes()-before)/n, "B/file")
 		runtime.KeepAlive(s)
 	}
 }
 
-func heap() uint64 {
+func heapBytes() uint64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)

@@ -2,6 +2,7 @@ package store
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -21,7 +22,10 @@ type unsaved struct {
 	droppedBytes int64 // memory held by dropped versions in puts
 	droppedPuts  int   // number of dropped versions in puts
 
-	dirtyGroups []int64 // groups whose record still contains a discarded volatile version
+	dirtyGroups []int64 // groups whose record still contains a version that has left the history
+	// sections has the names whose section has begun, ended or lost a rev, with their
+	// horizons at the last Capture.
+	sections map[string]int64
 }
 
 // versionID identifies a version that may no longer be in the tree.
@@ -30,8 +34,21 @@ type versionID struct {
 	rev  int64
 }
 
+// hadRecord reports whether e had its own record at the last Capture. If e is a base, its
+// section must have been touched.
+func (u *unsaved) hadRecord(e *Event) bool {
+	if e.Rev > u.rev {
+		return false
+	}
+	oldest, ok := u.sections[topName(e.path)]
+	if !ok || oldest == noSection {
+		oldest = u.oldest
+	}
+	return e.hasRecord(oldest)
+}
+
 func (u *unsaved) addDrop(e *Event) {
-	if e.Rev <= u.rev && e.hasRecord(u.oldest) {
+	if u.hadRecord(e) {
 		u.drops = append(u.drops, versionID{e.path, e.Rev})
 		return
 	}
@@ -63,10 +80,11 @@ func (s *Store) compact() {
 // it needs no lock: the store continues with new lists, and the events in a Capture
 // never change.
 type Capture struct {
-	unsaved unsaved // changes until the Capture
-	groups  []groupRange
-	meta    []byte
-	clients []clientRecord
+	unsaved  unsaved // changes until the Capture
+	groups   []group
+	sections []sectionRecord
+	meta     []byte
+	clients  []clientRecord
 }
 
 // clientRecord is a client at the time of a Capture. value is nil if the client had
@@ -84,6 +102,7 @@ func (s *Store) Capture() *Capture {
 	m := s.meta()
 	groups := s.unsavedGroups()
 	c := &Capture{unsaved: s.unsaved, groups: groups, meta: m.record(), clients: s.clients.capture()}
+	c.sections = s.sections.records(maps.Keys(s.unsaved.sections))
 	// The next Capture will probably have a similar size, so allocate its lists
 	// now.
 	s.unsaved = unsaved{
@@ -118,6 +137,11 @@ func (s *Store) Uncapture(c *Capture) {
 	u := &s.unsaved
 	u.rev, u.oldest = c.unsaved.rev, c.unsaved.oldest
 	u.dirtyGroups = append(c.unsaved.dirtyGroups, u.dirtyGroups...)
+	since := u.sections
+	u.sections = c.unsaved.sections
+	for name, saved := range since {
+		u.touchSection(name, saved)
+	}
 	u.puts = append(c.unsaved.puts, u.puts...)
 	u.drops = append(c.unsaved.drops, u.drops...)
 	u.reconcile(s.nodes)
@@ -150,17 +174,17 @@ func (u *unsaved) reconcile(nodes map[string]*node) {
 func (c *Capture) Records(put func(key, value []byte) error, del func(key []byte) error) error {
 	slices.SortFunc(c.clients, func(a, b clientRecord) int { return cmp.Compare(a.id, b.id) })
 	for _, r := range c.clients {
-		key := appendClientKey(nil, r.id)
-		if r.value == nil {
-			if err := del(key); err != nil {
-				return err
-			}
-		} else if err := put(key, r.value); err != nil {
+		if err := putOrDelete(appendClientKey(nil, r.id), r.value, put, del); err != nil {
 			return err
 		}
 	}
 	if err := put(metaRecordKey(), c.meta); err != nil {
 		return err
+	}
+	for _, r := range c.sections {
+		if err := putOrDelete(r.key, r.value, put, del); err != nil {
+			return err
+		}
 	}
 	var buf []byte // holds the current record
 	for _, v := range c.versions() {
@@ -178,18 +202,15 @@ func (c *Capture) Records(put func(key, value []byte) error, del func(key []byte
 			return err
 		}
 	}
-	for _, sp := range c.groups {
-		err := sp.records(func(key, value []byte) error {
-			if len(value) == 0 {
-				return del(key)
-			}
-			return put(key, value)
-		})
-		if err != nil {
-			return err
-		}
+	return groupRecords(c.groups, put, del)
+}
+
+// putOrDelete calls put with a record, or del if it has no value.
+func putOrDelete(key, value []byte, put func(key, value []byte) error, del func(key []byte) error) error {
+	if len(value) == 0 {
+		return del(key)
 	}
-	return nil
+	return put(key, value)
 }
 
 // changedVersion is a version that was added or, if event is nil, dropped.

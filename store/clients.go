@@ -45,7 +45,7 @@ type result struct {
 	rev   int64 // of the change or, if code is not OK, from the error
 	code  Code
 	op    bool
-	index uint8
+	index uint16
 }
 
 func (t *clients) init() {
@@ -209,7 +209,7 @@ func (s *Store) writeOnce(c *Command) (Result, []*Event) {
 	r := &cl.results[i]
 	r.seq, r.rev = c.Seq, res.Rev
 	if err := res.Err; err != nil {
-		r.code, r.rev, r.index, r.op = err.Code, err.Rev, uint8(err.Index), err.Op
+		r.code, r.rev, r.index, r.op = err.Code, err.Rev, uint16(err.Index), err.Op
 	}
 	s.clients.results++
 	s.limitClients()
@@ -257,10 +257,13 @@ func (s *Store) repeat(c *Command, r result) Result {
 		err.Path = strings.Clone(c.Ops[err.Index].Path)
 	case !r.op && err.Index < len(c.Conds):
 		err.Path = strings.Clone(c.Conds[err.Index].Path)
+		if c.Conds[err.Index].OnDir() {
+			err.Msg = dirChanged
+		}
 	}
 	if n := s.lookup(err.Path); n != nil && r.code == RevMismatch {
 		if e := n.fileAt(r.rev); e != nil && e.Rev == r.rev {
-			err.Present = e
+			err.Present = s.shown(e)
 		}
 	}
 	return Result{Err: err}

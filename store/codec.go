@@ -9,26 +9,35 @@ import (
 
 // The first byte of an encoded command is its version. It is 2 for a Configure with
 // volatile globs, 3 for a command that was checked by access rules, 4 for a Configure
-// with Size or Reserve, and 1, the original version, for all others.
+// with Size or Reserve, and 1, the original version, for most others. It is 5 for a write
+// that needs level 3 or begins it, so that an older node stops there.
 const (
 	commandVersion  = 1
 	volatileVersion = 2
 	checkedVersion  = 3
 	sizeVersion     = 4
+	level3Version   = 5
 
-	newestVersion = sizeVersion
+	newestVersion = level3Version
 )
 
 // opDel is the flag of a delete operation.
 const opDel = 1
 
+// useReserve is the flag of Command.UseReserve.
+const useReserve = 1
+
+// isLevel3 reports whether c is encoded with level3Version.
+func (c *Command) isLevel3() bool {
+	return c.Kind != Configure && (c.UseReserve || c.NeedsPrepare() || c.raisesLevel())
+}
+
 // Append appends the encoding of c to dst:
 //
-//	version  1 byte: 2 for a Configure with volatile globs, 3 for a command
-//	         checked by access rules, 4 for a Configure with Size or Reserve, 1
-//	         for all others
+//	version  1 byte
 //	kind     1 byte
-//	checked  uvarint, only in version 3
+//	flags    1 byte (1: use the reserve), only in version 5
+//	checked  uvarint, only in versions 3 and 5
 //	client   uvarint; unless it is 0, followed by seq and ack as uvarints
 //	author   uvarint length, bytes
 //	message  uvarint length, bytes
@@ -49,11 +58,20 @@ func (c *Command) Append(dst []byte) []byte {
 		version = sizeVersion
 	case c.Kind == Configure && c.Config != nil && c.Config.Volatile != "":
 		version = volatileVersion
+	case c.isLevel3():
+		version = level3Version
 	case c.Checked != 0:
 		version = checkedVersion
 	}
 	dst = append(dst, version, byte(c.Kind))
-	if version == checkedVersion {
+	if version == level3Version {
+		var flags byte
+		if c.UseReserve {
+			flags |= useReserve
+		}
+		dst = append(dst, flags)
+	}
+	if version == checkedVersion || version == level3Version {
 		dst = binary.AppendUvarint(dst, c.Checked)
 	}
 	dst = binary.AppendUvarint(dst, c.Client)
@@ -92,8 +110,10 @@ func (c *Command) Append(dst []byte) []byte {
 	return dst
 }
 
-// size returns an upper bound for the length of c's encoding.
-func (c *Command) size() int {
+// Size returns the number of bytes that count toward Options.MaxCommand. It is at least the
+// length of c's encoding. A watch gets all changes of a rev in one message, and each repeats
+// the author and the message. So these count again for each operation beyond MaxOps.
+func (c *Command) Size() int {
 	n := 128 + len(c.Author) + len(c.Message)
 	for i := range c.Conds {
 		n += 16 + len(c.Conds[i].Path)
@@ -101,7 +121,7 @@ func (c *Command) size() int {
 	for i := range c.Ops {
 		n += 16 + len(c.Ops[i].Path) + len(c.Ops[i].Value)
 	}
-	return n
+	return n + max(0, len(c.Ops)-MaxOps)*(len(c.Author)+len(c.Message))
 }
 
 // DecodeCommand is the inverse of Append. The command aliases b, which must not
@@ -137,16 +157,22 @@ func (c *Command) decode(b []byte) *Error {
 			d.fail()
 		}
 	}
+	maxParts := uint64(MaxOps)
+	if version == level3Version {
+		c.UseReserve = d.flags(useReserve) != 0
+		c.Checked = d.uvarint()
+		maxParts = min(MaxTxnParts, uint64(len(b)))
+	}
 	if c.Client = d.uvarint(); c.Client != 0 {
 		c.Seq = d.uvarint()
 		c.Ack = d.uvarint()
 	}
 	c.Author = d.string()
 	c.Message = d.string()
-	for range d.count(MaxConds) {
+	for range d.count(maxParts) {
 		c.Conds = append(c.Conds, Condition{Kind: CondKind(d.byte()), Path: d.string(), Rev: d.int63()})
 	}
-	for range d.count(MaxOps) {
+	for range d.count(maxParts) {
 		op := Op{Del: d.flags(opDel)&opDel != 0, Path: d.string()}
 		if !op.Del {
 			op.Value = d.bytes()
@@ -168,7 +194,7 @@ func (c *Command) decode(b []byte) *Error {
 			d.fail()
 		}
 	}
-	if d.bad || len(d.b) > 0 {
+	if d.bad || len(d.b) > 0 || c.isLevel3() != (version == level3Version) {
 		return badRequest("the command does not decode")
 	}
 	return nil

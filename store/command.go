@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -38,6 +39,12 @@ const (
 	Missing
 	// Unchanged holds if the file exists and its rev is at most Rev.
 	Unchanged
+	// DirUnchanged holds if no file below the directory has changed, appeared or
+	// disappeared after Rev. Path may also be a prefix that is followed by **. The
+	// condition needs level 3, and holds only after Store.Prepare.
+	DirUnchanged
+	// dirHash is what Prepare makes of it. Rev has 63 bits of the files' hash.
+	dirHash
 	numCondKinds
 )
 
@@ -73,6 +80,8 @@ type Command struct {
 	Conds           []Condition
 	Ops             []Op
 	Config          *Config // only for Configure
+	// UseReserve lets a write grow a full store by its reserve. It needs level 3.
+	UseReserve bool
 }
 
 // Config contains the replicated settings.
@@ -99,8 +108,7 @@ type Config struct {
 	// in LimitsFile.
 	Size int64
 	// Reserve is the share of the history, in percent, that a single author can't
-	// use at the expense of others. See Shares of the history in the package
-	// comment.
+	// use at the expense of others. It has an effect only at level 2; see thinning.go.
 	Reserve int
 }
 
@@ -112,6 +120,8 @@ const NoVolatile = "/"
 type Options struct {
 	MaxValue   int // bytes; 0 means DefaultMaxValue
 	MaxCommand int // bytes; 0 means DefaultMaxCommand
+	// Level3 accepts commands that need level 3. The caller must check NeedsPrepare.
+	Level3 bool
 }
 
 // Validate returns nil if a server may propose c: c is within the limits of o, and
@@ -131,7 +141,7 @@ func (c *Command) validate(o Options) *Error {
 	if o.MaxCommand == 0 {
 		o.MaxCommand = DefaultMaxCommand
 	}
-	if err := c.check(); err != nil {
+	if err := cmp.Or(c.checkLevel(o.Level3), c.check()); err != nil {
 		return err
 	}
 	switch {
@@ -157,7 +167,7 @@ func (c *Command) validate(o Options) *Error {
 			return &Error{Code: BadRequest, Path: strings.Clone(c.Ops[i].Path), Index: i, Op: true, Msg: err.Error()}
 		}
 	}
-	if c.size() > o.MaxCommand {
+	if c.Size() > o.MaxCommand {
 		return &Error{Code: TooLarge, Msg: "the write has more than " + strconv.Itoa(o.MaxCommand) + " bytes"}
 	}
 	return nil
@@ -201,8 +211,8 @@ func (c *Command) check() *Error {
 
 func (c *Command) checkWrite() *Error {
 	switch {
-	case len(c.Conds) > MaxConds || len(c.Ops) > MaxOps:
-		return badRequest("more than 128 conditions or operations")
+	case len(c.Conds) > MaxTxnParts || len(c.Ops) > MaxTxnParts:
+		return badRequest("more than 65535 conditions or operations")
 	case len(c.Conds) == 0 && len(c.Ops) == 0:
 		return badRequest("neither conditions nor operations")
 	case c.Client != 0 && (c.Seq == 0 || c.Ack > c.Seq):
@@ -210,15 +220,18 @@ func (c *Command) checkWrite() *Error {
 	case !utf8.ValidString(c.Author) || !utf8.ValidString(c.Message):
 		return badRequest("the author or the message is not valid UTF-8")
 	}
+	dirs := 0
 	for i := range c.Conds {
-		cond := &c.Conds[i]
-		if err := checkPath(cond.Path); err != nil {
+		if err := c.Conds[i].check(); err != nil {
 			err.Index = i
 			return err
 		}
-		if cond.Kind >= numCondKinds || cond.Rev < 0 {
-			return &Error{Code: BadRequest, Index: i, Msg: "unknown condition kind, or a negative rev"}
+		if c.Conds[i].OnDir() {
+			dirs++
 		}
+	}
+	if dirs > MaxConds {
+		return badRequest("more than 128 conditions on directories")
 	}
 	for i := range c.Ops {
 		if err := c.checkOp(i); err != nil {
@@ -228,6 +241,18 @@ func (c *Command) checkWrite() *Error {
 	}
 	if i := duplicate(c.Ops); i >= 0 {
 		return &Error{Code: BadRequest, Index: i, Op: true, Msg: "two operations on the same path"}
+	}
+	return nil
+}
+
+func (c Condition) check() *Error {
+	if !c.OnDir() || c.Files() == nil {
+		if err := checkPath(c.Path); err != nil {
+			return err
+		}
+	}
+	if c.Kind >= numCondKinds || c.Rev < 0 {
+		return badRequest("unknown condition kind, or a negative rev")
 	}
 	return nil
 }

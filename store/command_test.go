@@ -25,6 +25,8 @@ func sampleCommands() []Command {
 		{Kind: System, Ops: []Op{{Path: LimitsFile, Value: []byte("/a 2KiB")}}},
 		{Kind: Register, Author: "web", Checked: 1},
 		{Kind: Write, Checked: 300, Client: 7, Seq: 1, Author: "web", Ops: []Op{{Path: "/a", Value: []byte("v")}}},
+		raiseCommand(),
+		{Kind: Write, UseReserve: true, Conds: []Condition{{"/d/e**", dirHash, 0}}, Ops: []Op{{Path: "/d/e", Value: []byte("1")}}},
 	}
 }
 
@@ -42,8 +44,8 @@ func TestCommandRoundTrip(t *testing.T) {
 		if again := got.Append(nil); !bytes.Equal(again, b) || !reflect.DeepEqual(normal(got), normal(c)) {
 			t.Errorf("%+v decoded as %+v", c, got)
 		}
-		if len(b) > c.size() {
-			t.Errorf("%+v: size %d, length %d", c, c.size(), len(b))
+		if len(b) > c.Size() {
+			t.Errorf("%+v: size %d, length %d", c, c.Size(), len(b))
 		}
 		for i := range b {
 			if _, err := DecodeCommand(b[:i]); !errors.Is(err, ErrBadRequest) {

@@ -22,11 +22,13 @@
 //
 // # History
 //
-// The history contains the changes that the store keeps readable. Oldest is the
-// lowest rev at which the whole tree can be read, and the last rev is always
-// readable. The changes themselves are available for revs after Oldest. A file
-// keeps all its versions after Oldest. It also keeps the last version before them,
-// which is called its base.
+// The history contains the changes that the store keeps readable. Each top-level name has a
+// horizon, the oldest rev at which it can be read; see sections.go. Oldest is the highest
+// horizon, and the last rev is always readable. A file keeps all its versions after its
+// horizon. It also keeps the last version before them, which is called its base.
+//
+// Below level 3, all names have the same horizon, and level 2 thins a full history; see
+// level.go and thinning.go. RULES.md has the rules of all levels.
 //
 // # Volatile files
 //
@@ -42,18 +44,6 @@
 // the file existed is always exact. Events returns all creations and deletions and
 // the newest version, but not every version in between. Conditions, live events and
 // reads of the latest rev are not affected.
-//
-// # Shares of the history
-//
-// With Config.Reserve, a single author can't push the changes of all others out of
-// the history. If an author has more than its share, and the oldest change is
-// another author's, a write first discards what the author rewrote, or created and
-// deleted again. Only the oldest changes are thinned in this way. The thinned part
-// is limited by Config.Reserve and ends at Oldest, so the bases are older than Oldest.
-//
-// Nothing records which files have lost versions. Reads in the thinned part therefore
-// fail with TooLate, with two exceptions: Events returns the remaining changes if
-// Span.Thinned is set, and each remaining version of a file can be read at its own rev.
 //
 // # Limits of directories
 //
@@ -113,7 +103,7 @@
 // its siblings. For each version that enters the history, about one old version is
 // removed. A file of 256 bytes needs about 500 bytes of memory in total. Get costs
 // one map lookup, and at a past rev a search in the file's versions. Capture copies
-// the changed clients and a list of the new changes, with 16 bytes for each change.
+// the changed clients and a list of the new changes, with 32 bytes for each change.
 //
 // # Errors
 //

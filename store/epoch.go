@@ -60,7 +60,11 @@ func pointAt(now int64) restorePoint {
 // by a minimum and by the age of the backup, so a later restore still gets higher ones.
 func (r *Restore) raise(m *meta) (shift int64) {
 	now := r.Now
-	rise := 2*(m.rev-m.oldest) + 1
+	first := m.oldest
+	if m.level3 {
+		first = m.lowest
+	}
+	rise := 2*(m.rev-first) + 1
 	if earliest := max(m.time, epochZero); now < earliest { // a machine whose clock is not set, for example
 		now = earliest + int64(r.Salt%clockJitter)*1e6
 		rise = max(rise, restoreRise)
@@ -73,6 +77,10 @@ func (r *Restore) raise(m *meta) (shift int64) {
 	shift = max(p.rev-m.rev, rise+max(p.rev-saved.rev, minAge))
 	shift = (shift + restoreStep - 1) / restoreStep * restoreStep
 	m.rev, m.oldest = m.rev+shift, m.oldest+shift
+	if m.level3 {
+		m.newest.rev += shift
+		m.aged += shift
+	}
 	if m.complete > 0 {
 		m.complete += shift
 	}

@@ -99,6 +99,8 @@ type Error struct {
 	// Rev depends on the code. For RevMismatch, it is the current rev of the file,
 	// or 0 if there is no file. For TooLate, it is the oldest readable rev.
 	Rev int64
+	// Time is the time of Rev for TooLate, as in Reach.
+	Time int64
 	// Index is the index of the failed condition or, if Op is true, of the failed
 	// operation.
 	Index int
@@ -119,7 +121,9 @@ func (e *Error) Error() string {
 	case RevMismatch, TooLate:
 		s += " (" + strconv.FormatInt(e.Rev, 10) + ")"
 	}
-	if e.Msg != "" {
+	if e.Msg == dirChanged {
+		s = dirChanged
+	} else if e.Msg != "" {
 		s += ": " + e.Msg
 	}
 	if e.Path == "" {

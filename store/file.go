@@ -13,12 +13,14 @@ type Event struct {
 	Rev  int64
 	Time int64 // nanoseconds since 1970, by the leader's clock; never decreases from rev to rev
 
-	path    string // shared by all versions of a file
-	value   []byte // nil if and only if the file was deleted
-	origin  *origin
-	hash    uint64
-	ordinal uint8 // index among the events of its rev
-	last    bool  // the last event of its rev
+	path   string // shared by all versions of a file
+	value  []byte // nil if and only if the file was deleted
+	origin *origin
+	hash   uint64
+	// created and version are 0 for a deletion, and for a change below level 3.
+	created, version int64
+	ordinal          uint16 // index among the events of its rev
+	last             bool   // the last event of its rev
 
 	// standalone versions have their own record from the start: see group.go.
 	standalone bool
@@ -35,10 +37,11 @@ type origin struct{ author, message string }
 type Version struct {
 	Path            string // at most MaxPath bytes
 	Rev, Time       int64
-	Ordinal         int // less than MaxOps
+	Ordinal         int // less than MaxTxnParts
 	Del, Last       bool
 	Value           []byte // ignored if Del is true
 	Author, Message string
+	Created, Number int64 // the results of Event.Created and Event.Version
 }
 
 // Event returns an event with the data of v. Only Author and Message may share
@@ -55,10 +58,11 @@ func (v Version) Event() *Event {
 // event is like Event, but takes the origin as an argument and does not copy the
 // path.
 func (v *Version) event(o *origin) *Event {
-	e := &Event{Rev: v.Rev, Time: v.Time, path: v.Path, origin: o, ordinal: uint8(v.Ordinal), last: v.Last}
+	e := &Event{Rev: v.Rev, Time: v.Time, path: v.Path, origin: o, ordinal: uint16(v.Ordinal), last: v.Last}
 	if !v.Del {
 		e.value = make([]byte, len(v.Value))
 		copy(e.value, v.Value)
+		e.created, e.version = v.Created, v.Number
 	}
 	e.hash = e.computeHash()
 	return e
@@ -70,6 +74,14 @@ func (e *Event) Path() string { return e.path }
 // Value returns the file's value, or nil if the file was deleted. The caller must
 // not modify it.
 func (e *Event) Value() []byte { return e.value }
+
+// Created returns the rev at which the file was created. It is 0 for a deletion, and below
+// level 3.
+func (e *Event) Created() int64 { return e.created }
+
+// Version returns how often the file was written since it was created, counting from 1. It
+// is 0 if Created is.
+func (e *Event) Version() int64 { return e.version }
 
 // Del reports whether the file was deleted.
 func (e *Event) Del() bool { return e.value == nil }
@@ -104,8 +116,10 @@ func (e *Event) Message() string {
 func (e *Event) Hash() uint64 { return e.hash }
 
 const (
-	eventDel  = 1
-	eventLast = 2
+	eventDel     = 1
+	eventLast    = 2
+	eventWide    = 4 // the ordinal is at least MaxOps, and its high byte follows
+	eventCounted = 8 // the version and the revs since the creation follow, as uvarints
 )
 
 func (e *Event) flags() byte {
@@ -116,7 +130,27 @@ func (e *Event) flags() byte {
 	if e.Last() {
 		f |= eventLast
 	}
+	if e.ordinal >= MaxOps {
+		f |= eventWide
+	}
+	if e.version > 0 {
+		f |= eventCounted
+	}
 	return f
+}
+
+// appendPosition appends the flags of e, and its place in its rev and in the life of its file.
+func (e *Event) appendPosition(b []byte) []byte {
+	f := e.flags()
+	b = append(b, f, byte(e.ordinal))
+	if f&eventWide != 0 {
+		b = append(b, byte(e.ordinal>>8))
+	}
+	if f&eventCounted != 0 {
+		b = binary.AppendUvarint(b, uint64(e.version))
+		b = binary.AppendUvarint(b, uint64(e.Rev-e.created))
+	}
+	return b
 }
 
 // computeHash returns the hash of e. Each field has a fixed position or is preceded
@@ -130,7 +164,7 @@ func (e *Event) computeHash() uint64 {
 	head = binary.BigEndian.AppendUint32(head, uint32(len(author)))
 	head = binary.BigEndian.AppendUint32(head, uint32(len(message)))
 	head = binary.BigEndian.AppendUint32(head, uint32(len(e.value)))
-	head = append(head, e.flags(), byte(e.Ordinal()))
+	head = e.appendPosition(head)
 	head = append(head, e.path...)
 	head = append(append(head, author...), message...)
 	var d xxhash.Digest
@@ -170,9 +204,11 @@ type Info struct {
 	// Hash is the hash of the file. For a directory, it is the hash of all files
 	// below at the current rev, and 0 at a past rev.
 	Hash uint64
+	// Created and Version are as for an Event. They are 0 for a directory.
+	Created, Version int64
 }
 
 func fileInfo(e *Event) Info {
 	return Info{Path: e.Path(), Rev: e.Rev, Time: e.Time, Len: int64(len(e.value)),
-		Author: e.Author(), Message: e.Message(), Hash: e.hash}
+		Author: e.Author(), Message: e.Message(), Hash: e.hash, Created: e.created, Version: e.version}
 }

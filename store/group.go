@@ -3,6 +3,7 @@ package store
 import (
 	"encoding/binary"
 	"slices"
+	"sort"
 )
 
 // Most versions in the history have been overwritten and are deleted soon. Writing
@@ -17,17 +18,17 @@ import (
 const (
 	// groupRevs is the number of revs that share a record.
 	groupRevs = 64
-	// maxGrouped is the maximum cost of a version in a group. Together with MaxOps
-	// and groupRevs, it keeps each record below 16 MiB.
+	// maxGrouped is the maximum cost of a version in a group. A group has only the
+	// first MaxOps changes of each rev, so this keeps each record below 16 MiB.
 	maxGrouped = 1024 + eventOverhead
 )
 
 func groupOf(rev int64) int64 { return rev / groupRevs }
 
-// markStandalone marks e as standalone if it is large or creates a file. e is about
-// to become the newest version of n.
+// markStandalone marks e as standalone if it creates a file or does not fit into a group.
+// e is about to become the newest version of n.
 func (e *Event) markStandalone(n *node) {
-	if !e.Del() && n.file() == nil || e.cost() > maxGrouped {
+	if !e.Del() && n.file() == nil || e.cost() > maxGrouped || e.ordinal >= MaxOps {
 		e.standalone = true
 	}
 }
@@ -36,64 +37,71 @@ func (e *Event) markStandalone(n *node) {
 // history starts after oldest.
 func (e *Event) hasRecord(oldest int64) bool { return e.standalone || e.Rev <= oldest && !e.Del() }
 
-// groupRange contains the changes in the history that belong to the groups from
-// "from" up to, but not including, "to".
-type groupRange struct {
-	from, to int64
-	changes  []change
+// group has the changes in the history whose revs share a record.
+type group struct {
+	number  int64
+	changes []change
 }
 
-// groupRange returns the changes of the given groups. It copies the list.
-func (h *history) groupRange(from, to int64) groupRange {
-	list := h.since(from * groupRevs)
-	n := len(list) - len(h.since(to*groupRevs))
-	return groupRange{from, to, append([]change(nil), list[:n]...)}
+// splitGroups returns the groups that have a change in list. They alias list.
+func splitGroups(list []change) (groups []group) {
+	for len(list) > 0 {
+		number := groupOf(list[0].rev)
+		n := sort.Search(len(list), func(i int) bool { return groupOf(list[i].rev) > number })
+		groups = append(groups, group{number, list[:n]})
+		list = list[n:]
+	}
+	return groups
 }
 
-// records calls fn with the key and value of each group's record, in order, and
-// returns the first error. The value is empty if the group has no changes. fn must
-// not retain its arguments.
-func (r groupRange) records(fn func(key, value []byte) error) error {
+// groupRecords calls put with the record of each group, or del if it has none, and returns
+// the first error. put and del must not retain their arguments.
+func groupRecords(groups []group, put func(key, value []byte) error, del func(key []byte) error) error {
 	var key, value []byte
-	rest := r.changes
-	for g := r.from; g < r.to; g++ {
+	for _, g := range groups {
+		key = appendGroupKey(key[:0], g.number)
 		value = value[:0]
-		for len(rest) > 0 && groupOf(rest[0].event.Rev) == g {
-			if c := rest[0]; !c.discarded() && !c.event.standalone {
+		for _, c := range g.changes {
+			if !c.discarded() && !c.event.standalone {
 				value = c.event.appendGrouped(value)
 			}
-			rest = rest[1:]
 		}
-		key = appendGroupKey(key[:0], g)
-		if err := fn(key, value); err != nil {
+		if err := putOrDelete(key, value, put, del); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// unsavedGroups returns the groups that have changed since the last Capture.
-func (s *Store) unsavedGroups() []groupRange {
-	u, h := &s.unsaved, &s.history
-	if s.rev == u.rev && s.oldest == u.oldest {
-		return nil
+// touchGroup marks the record of e's group as changed, because e has left the history.
+func (u *unsaved) touchGroup(e *Event) {
+	if e.Rev > u.rev || e.standalone {
+		return // no record of a group has it
 	}
-	var groups []groupRange
-	first, fresh := groupOf(s.oldest+1), groupOf(u.rev+1)
-	if end := min(first, groupOf(u.rev)+1); u.oldest < u.rev && groupOf(u.oldest+1) < end {
-		groups = append(groups, groupRange{from: groupOf(u.oldest + 1), to: end})
+	if n := len(u.dirtyGroups); n == 0 || u.dirtyGroups[n-1] != groupOf(e.Rev) {
+		u.dirtyGroups = append(u.dirtyGroups, groupOf(e.Rev))
 	}
-	if first < fresh {
-		groups = append(groups, h.groupRange(first, first+1))
+}
+
+// unsavedGroups returns copies of the groups that have changed since the last Capture.
+func (s *Store) unsavedGroups() (groups []group) {
+	u := &s.unsaved
+	last := groupOf(u.rev) // later groups have no record yet
+	if s.rev > u.rev {
+		u.dirtyGroups = append(u.dirtyGroups, last)
 	}
 	slices.Sort(u.dirtyGroups)
 	u.dirtyGroups = slices.Compact(u.dirtyGroups)
-	for _, g := range u.dirtyGroups {
-		if first < g && g < fresh {
-			groups = append(groups, h.groupRange(g, g+1))
+	for _, number := range u.dirtyGroups {
+		if number > last { // after Uncapture
+			break
 		}
+		list := s.history.since(number * groupRevs)
+		n := len(list) - len(s.history.since((number+1)*groupRevs))
+		groups = append(groups, group{number, slices.Clone(list[:n])})
 	}
-	return append(groups, h.groupRange(max(first, fresh), groupOf(s.rev)+1))
+	fresh := slices.Clone(s.history.since((last + 1) * groupRevs))
+	return append(groups, splitGroups(fresh)...)
 }
 
 func appendGroupKey(dst []byte, group int64) []byte {
@@ -130,7 +138,7 @@ func decodeGroup(key, value []byte, fn func(Version) string) string {
 			return problem
 		}
 		place := at*MaxOps + v.Ordinal
-		if place <= last {
+		if place <= last || v.Ordinal >= MaxOps {
 			return "its versions are out of order"
 		}
 		last = place

@@ -179,7 +179,7 @@ func checkInvariants(t testing.TB, s *Store) {
 			if e.hash != e.computeHash() || e.Path() != path {
 				t.Fatalf("version %+v of %q: wrong hash or path", e, path)
 			}
-			if e.Rev <= s.oldest && (i > 0 || e.Del()) {
+			if e.Rev <= s.baseOf(path).rev && (i > 0 || e.Del()) {
 				t.Fatalf("version %d of %q is neither in the history nor a base", e.Rev, path)
 			}
 		}
@@ -272,8 +272,12 @@ func checkDirectory(t testing.TB, s *Store, n *node) {
 			t.Fatalf("directory %q: %d entries exist, the separate list has %d", n.path, len(present), len(kept))
 		}
 	}
+	oldest := s.baseOf(n.path).rev
+	if n == s.root { // it keeps the counts of all sections
+		oldest, _ = s.basesOf(nil)
+	}
 	for i, c := range n.dir.pastCounts {
-		if c.rev <= s.oldest || i > 0 && c.rev <= n.dir.pastCounts[i-1].rev {
+		if c.rev <= oldest || i > 0 && c.rev <= n.dir.pastCounts[i-1].rev {
 			t.Fatalf("directory %q: counts %v, oldest %d", n.path, n.dir.pastCounts, s.oldest)
 		}
 	}

@@ -9,12 +9,15 @@ const (
 	// MaxPath is the maximum length of a path, in bytes. A longer path fails with
 	// BadPath.
 	MaxPath = 4096
-	// MaxConds is the maximum number of conditions in a write. More fail with
-	// BadRequest.
+	// MaxConds is the maximum number of conditions in a write below level 3.
+	// More fail with BadRequest.
 	MaxConds = 128
-	// MaxOps is the maximum number of operations in a write. More fail with
-	// BadRequest.
+	// MaxOps is the maximum number of operations in a write below level 3.
+	// More fail with BadRequest.
 	MaxOps = 128
+	// MaxTxnParts replaces both at level 3, except that at most MaxConds conditions may be on
+	// directories. Most writes reach Options.MaxCommand first.
+	MaxTxnParts = 1<<16 - 1
 	// MaxResults is the maximum number of stored write results, over all clients.
 	// If there are more, the client that has been idle longest is removed.
 	MaxResults = 1_000_000
@@ -75,17 +78,11 @@ const (
 	// minFileSize is the size of a small file. Because of this minimum, heartbeats
 	// and other rewrites of small files never grow a full store.
 	minFileSize = 1024
+	// The reserve of a full store is a twentieth of its limit, but has room for at least
+	// 256 small files. Beyond it, Command.UseReserve no longer helps.
+	reserveDivisor = 20
+	minReserve     = 256 * minFileSize
 )
-
-// maxLife is the maximum number of revs between a creation and a deletion that are
-// discarded together. It limits the number of past entry counts that change. Like
-// the limits above, it affects the results of Apply.
-const maxLife = 4096
-
-// maxVisits limits the number of changes that a write visits to drop versions of an
-// author with too many changes. Like the limits above, it affects the results of
-// Apply.
-const maxVisits = 4096
 
 // maxSlack limits the number of revs that a large history may have beyond
 // Config.History before it is trimmed. Like the limits above, it can't change

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 	"strings"
 )
 
@@ -30,7 +31,8 @@ type Loader struct {
 	restore       *restorer   // nil unless NewRestorer created the Loader
 	excluded      []*Event    // versions that restore excludes, for Salvage
 
-	// Fields used by Link. Decode uses them only before it returns the first event.
+	// Fields used by Link. Decode changes them only before it returns the first event.
+	// After that, it reads the horizons, which Link does not change.
 	s      *Store
 	recent []*Event // versions newer than oldest, ordered by path and rev
 	// unlinked are the bases that don't fit into the tree, for Salvage. linkErr is the
@@ -70,10 +72,12 @@ func (l *Loader) Decode(key, value []byte) ([]*Event, error) {
 		l.clientRecords = append(l.clientRecords, [2][]byte{bytes.Clone(key), bytes.Clone(value)})
 	case len(key) == 1 && key[0] == metaKey:
 		return nil, l.addMeta(key, value)
-	case len(key) == 0 || key[0] != versionKey && key[0] != groupKey:
+	case len(key) == 0 || key[0] != sectionKey && key[0] != versionKey && key[0] != groupKey:
 		problem = "it has an unknown kind"
 	case !l.hasMeta:
 		problem = "it comes before " + string(rune(metaKey))
+	case key[0] == sectionKey:
+		problem = l.addSection(key, value)
 	case key[0] == versionKey:
 		problem = l.addStandalone(decodeVersion(key, value))
 	default:
@@ -91,7 +95,7 @@ func (l *Loader) addStandalone(v Version, problem string) string {
 	switch {
 	case problem != "":
 		return problem
-	case v.Rev <= l.meta.oldest && v.Del:
+	case v.Del && l.isBase(&v):
 		return "it is a deletion that is not in the history"
 	}
 	problem = l.add(v)
@@ -102,13 +106,25 @@ func (l *Loader) addStandalone(v Version, problem string) string {
 }
 
 func (l *Loader) addGrouped(v Version) string {
-	if v.Rev <= l.meta.oldest {
+	if l.isBase(&v) {
 		return "it has a version that is not in the history"
 	}
 	return l.add(v)
 }
 
+// isBase reports whether v has left the history.
+func (l *Loader) isBase(v *Version) bool {
+	oldest := l.s.baseOf(v.Path).rev
+	if l.restore != nil {
+		oldest -= l.restore.shift
+	}
+	return v.Rev <= oldest
+}
+
 func (l *Loader) add(v Version) string {
+	if !l.meta.level3 && (v.Number > 0 || v.Ordinal >= MaxOps) {
+		return "it needs level 3"
+	}
 	if v.Rev > l.meta.rev || v.Time > l.meta.time {
 		return "it is newer than the state"
 	}
@@ -139,13 +155,13 @@ func (l *Loader) Link(events []*Event) error {
 
 func (l *Loader) link(e *Event) error {
 	s := l.s
-	if e.Rev > s.oldest {
+	if e.Rev > s.baseOf(e.path).rev {
 		l.recent = append(l.recent, e)
 		return nil
 	}
 	problem := "the file has a second version that is not in the history"
 	if n := s.lookup(e.Path()); n == nil || n.head == nil {
-		_, err := s.loadVersion(n, e, s.oldest)
+		_, err := s.loadVersion(n, e, 0)
 		if err == nil {
 			return nil
 		}
@@ -168,6 +184,12 @@ func (l *Loader) addMeta(key, value []byte) error {
 	}
 	s.rev, s.oldest, s.time, s.rulesRev, s.history.old.complete = m.rev, m.oldest, m.time, m.rulesRev, m.complete
 	s.configure(m.config)
+	if m.level3 {
+		s.beginLevel3()
+		s.sections.floor.time = m.floorTime
+		s.sections.newest = m.newest
+		s.sections.aged = m.aged
+	}
 	s.clients.lastID, s.clients.useCount = m.lastClient, m.useCount
 	for _, r := range l.clientRecords {
 		c, problem := decodeClient(r[0], r[1])
@@ -187,7 +209,7 @@ func (l *Loader) addMeta(key, value []byte) error {
 // now holds e.
 //
 // Directories record the change at rev. The bases arrive in order of path, not of
-// rev, so they all use the rev at which the history begins.
+// rev, so they all use rev 0.
 func (s *Store) loadVersion(n *node, e *Event, rev int64) (*node, *Error) {
 	n, err := s.target(n, &Op{Path: e.Path(), Del: e.Del()})
 	if err != nil {
@@ -195,6 +217,7 @@ func (s *Store) loadVersion(n *node, e *Event, rev int64) (*node, *Error) {
 	}
 	e.path = n.path // releases the event's own copy
 	s.linkAt(n, e, rev)
+	n.markChanged(rev)
 	s.versions++
 	s.hashSum += e.hash
 	return n, nil
@@ -219,6 +242,11 @@ func (l *Loader) Finish(index uint64) (*Store, error) {
 	if err := l.finishHistory(); err != nil {
 		return nil, err
 	}
+	if s.Level3() {
+		if err := l.finishSections(); err != nil {
+			return nil, err
+		}
+	}
 	if err := l.finishClients(); err != nil {
 		return nil, err
 	}
@@ -228,12 +256,12 @@ func (l *Loader) Finish(index uint64) (*Store, error) {
 	if have := s.meta(); l.restore == nil && have != l.meta {
 		return nil, fmt.Errorf("%w: the meta record does not match the records: computed %+v, stored %+v", ErrDamaged, have, l.meta)
 	}
-	if s.rev-s.oldest > 1 && s.history.needsTrim(&s.config) {
+	if s.history.revs > 1 && s.history.needsTrim(&s.config) {
 		return nil, fmt.Errorf("%w: the history exceeds its limits with %d revs and %d bytes", ErrDamaged, s.history.revs, s.history.bytes)
 	}
 	for _, n := range s.nodes {
 		if n.dir != nil {
-			n.dir.trim(s.oldest)
+			n.dir.trim(s.baseOf(n.path).rev)
 		}
 	}
 	s.loadLimits()
@@ -249,31 +277,30 @@ func (l *Loader) Finish(index uint64) (*Store, error) {
 // If there are volatile files or authors with more than their share, revs other
 // than the newest may have been discarded.
 // In that case, the counts and the hash sum in the meta record reveal missing
-// changes.
+// changes. The same goes for the revs up to the highest horizon of level 3.
 func (l *Loader) finishHistory() error {
 	s := l.s
 	slices.SortFunc(l.recent, compareChanges)
-	if l.restore != nil && l.restore.Omit != nil {
-		renumber(l.recent)
+	whole := s.baseOf("/").rev + 1 // the first rev that no section has lost
+	n := sort.Search(len(l.recent), func(i int) bool { return l.recent[i].Rev >= whole })
+	for i, e := range l.recent[:n] {
+		if err := l.replay(e, i == 0 || compareChanges(l.recent[i-1], e) < 0); err != nil {
+			return err
+		}
 	}
-	rev, ordinal := s.oldest+1, 0
-	for _, e := range l.recent {
-		key := func() []byte { return appendVersionKey(nil, e.Path(), e.Rev) }
+	if l.restore != nil && l.restore.Omit != nil {
+		renumber(l.recent[n:])
+	}
+	rev, ordinal := whole, 0
+	for _, e := range l.recent[n:] {
 		if ordinal == 0 && (len(s.volatile) > 0 || s.history.old.complete > 0) {
 			rev = max(rev, e.Rev)
 		}
-		if e.Rev != rev || e.Ordinal() != ordinal {
-			return damaged(key(), "it does not follow the previous change")
+		if err := l.replay(e, e.Rev == rev && e.Ordinal() == ordinal); err != nil {
+			return err
 		}
-		n, err := s.loadVersion(s.lookup(e.Path()), e, e.Rev)
-		if err != nil {
-			return damaged(key(), err.Error())
-		}
-		s.history.push(n, e)
-		if e.Rev <= s.history.old.complete {
-			s.history.old.count(e, 1)
-		}
-		if ordinal++; e.Last() {
+		ordinal++
+		if e.Last() {
 			rev, ordinal = rev+1, 0
 		}
 	}
@@ -281,6 +308,24 @@ func (l *Loader) finishHistory() error {
 		return fmt.Errorf("%w: the changes end at rev %d of %d", ErrDamaged, rev-1, s.rev)
 	}
 	l.recent = nil
+	return nil
+}
+
+// replay adds e to the tree and the history. follows reports whether it is in its place.
+func (l *Loader) replay(e *Event, follows bool) error {
+	s := l.s
+	n := s.lookup(e.path)
+	if !follows || n != nil && n.head != nil && n.head.Rev == e.Rev {
+		return damaged(appendVersionKey(nil, e.path, e.Rev), "it does not follow the previous change")
+	}
+	n, err := s.loadVersion(n, e, e.Rev)
+	if err != nil {
+		return damaged(appendVersionKey(nil, e.path, e.Rev), err.Error())
+	}
+	s.history.push(n, e)
+	if e.Rev <= s.history.old.complete {
+		s.history.old.count(e, 1)
+	}
 	return nil
 }
 

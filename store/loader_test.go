@@ -30,6 +30,18 @@ func sampleStore(t testing.TB) *rig {
 	return r
 }
 
+// sampleRecords returns the records of sampleStore, and those after more writes at level 3.
+func sampleRecords(t testing.TB) [2]records {
+	r := sampleStore(t)
+	before := snapshot(t, r.s)
+	r.apply(raiseCommand())
+	r.must("/q/x=1", "/a/2=2")
+	for range 5 {
+		r.must("/a/2=3")
+	}
+	return [2]records{before, snapshot(t, r.s)}
+}
+
 func TestLoader(t *testing.T) {
 	r := sampleStore(t)
 	d := snapshot(t, r.s)
@@ -56,7 +68,12 @@ func TestLoader(t *testing.T) {
 // TestLoaderDamage checks that a Loader detects a missing record, an additional
 // one, and a change of any byte.
 func TestLoaderDamage(t *testing.T) {
-	good := snapshot(t, sampleStore(t).s)
+	for _, good := range sampleRecords(t) {
+		checkDamage(t, good)
+	}
+}
+
+func checkDamage(t *testing.T, good records) {
 	for _, k := range good.keys() {
 		d := maps.Clone(good)
 		delete(d, k)
@@ -129,8 +146,8 @@ func TestLoaderOrder(t *testing.T) {
 	if err := l.Add([]byte{metaKey}, m.record()); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a repeated key: %v", err)
 	}
-	if err := NewLoader().Add([]byte{metaKey}, append([]byte{sizeFormat + 1}, m.record()[1:]...)); err == nil ||
-		!strings.Contains(err.Error(), "it has format 6") {
+	if err := NewLoader().Add([]byte{metaKey}, append([]byte{level3Format + 1}, m.record()[1:]...)); err == nil ||
+		!strings.Contains(err.Error(), "it has format 7") {
 		t.Errorf("a newer format: %v", err)
 	}
 	if _, err := NewLoader().Finish(1); !errors.Is(err, ErrDamaged) {
@@ -268,12 +285,13 @@ func TestDeterminism(t *testing.T) {
 	}
 }
 
-func isSealed(kind byte) bool { return kind == clientKey || kind == metaKey }
+func isSealed(kind byte) bool { return kind == clientKey || kind == metaKey || kind == sectionKey }
 
 // FuzzLoader deletes, inserts or changes records of a valid state, and loads the
 // result.
 func FuzzLoader(f *testing.F) {
-	good := snapshot(f, sampleStore(f).s)
+	samples := sampleRecords(f)
+	good := samples[0]
 	keys := good.keys()
 	f.Add(uint16(0), 0, []byte{}, []byte{})
 	f.Add(uint16(2), 1, []byte("v/b\x00\x00\x00\x00\x00\x00\x00\x00\x05"), []byte("\x00\x00\x01\x00\x00\x01v"))
@@ -282,9 +300,16 @@ func FuzzLoader(f *testing.F) {
 		f.Add(uint16(i), 7, []byte{}, v[:len(v)-8])
 	}
 	f.Add(uint16(3), 2, []byte(keys[3]), []byte(good[keys[3]]))
+	for i, k := range samples[1].keys() {
+		v := []byte(samples[1][k])
+		if isSealed(k[0]) {
+			v = v[:len(v)-8]
+		}
+		f.Add(uint16(i), 15, []byte{}, v)
+	}
 	f.Fuzz(func(t *testing.T, at uint16, what int, key, value []byte) {
-		d := maps.Clone(good)
-		k := keys[int(at)%len(keys)]
+		d := maps.Clone(samples[what>>3&1])
+		k := d.keys()[int(at)%len(d)]
 		if c := what & 4; c != 0 && len(key) > 0 && isSealed(key[0]) {
 			value = seal(key, value)
 		}

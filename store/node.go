@@ -9,7 +9,7 @@ import (
 // node represents a path that is a file or a directory, or was one in the history.
 //
 // Invariants: head is the newest version, and past holds the older ones. Only the
-// oldest version may have a rev <= Store.oldest, and then it is not a deletion. dir is
+// oldest version may have left the history, and then it is not a deletion. dir is
 // non-nil if and only if there are nodes below, or for the root. Every node except
 // the root has a head or a dir. At any rev of the history, a node is a file, a
 // directory or neither, but never both.
@@ -29,8 +29,9 @@ type directory struct {
 	hash     uint64    // sum of the hashes of all files below, at any depth
 	bytes    int64     // total size of all files below, at any depth
 	limit    int64     // writes must not grow the directory beyond it; 0 means no limit
+	changed  int64     // rev of the last change below; may be lower once that has left the history
 	entries  int64     // number of children that exist now
-	// pastCounts contains the number of entries before each rev > Store.oldest that
+	// pastCounts contains the number of entries before each rev in the history that
 	// changed it, in ascending order. A single search finds the number at a past
 	// rev.
 	pastCounts []entryCount
@@ -116,47 +117,6 @@ func (d *directory) trim(oldest int64) {
 	}
 }
 
-// revRange contains the revs from "from" up to, but not including, "to".
-type revRange struct{ from, to int64 }
-
-// removePast subtracts 1 from the number of entries at each rev from "from" up to,
-// but not including, "to". Both revs must be in the history. It returns the ranges
-// in which the directory then has no entries.
-func (d *directory) removePast(from, to int64) (empty []revRange) {
-	first := sort.Search(len(d.pastCounts), func(i int) bool { return d.pastCounts[i].rev >= from })
-	end := sort.Search(len(d.pastCounts), func(i int) bool { return d.pastCounts[i].rev > to })
-	var counts []entryCount
-	before, at, n := d.entriesAt(from-1), from, d.entriesAt(from)-1
-	add := func(rev, next int64) { // the number changes from before to next at rev
-		if next != before {
-			counts = append(counts, entryCount{rev, before})
-		}
-		before = next
-	}
-	leave := func(rev int64) { // n was the number from at until rev
-		if n == 0 {
-			if k := len(empty) - 1; k >= 0 && empty[k].to == at {
-				empty[k].to = rev
-			} else {
-				empty = append(empty, revRange{at, rev})
-			}
-		}
-	}
-	add(from, n)
-	for _, c := range d.pastCounts[first:end] {
-		if c.rev == from || c.rev == to {
-			continue
-		}
-		leave(c.rev)
-		at, n = c.rev, d.entriesAt(c.rev)-1
-		add(at, n)
-	}
-	leave(to)
-	add(to, d.entriesAt(to))
-	d.pastCounts = slices.Replace(d.pastCounts, first, end, counts...)
-	return empty
-}
-
 // push makes e the newest version.
 func (n *node) push(e *Event) {
 	if n.head != nil {
@@ -172,17 +132,6 @@ func (n *node) pop() {
 		n.head, n.past[last] = n.past[last], nil
 		n.past = n.past[:last]
 	}
-}
-
-// pastIndex returns the index of e, a version of n, in n.past. It returns
-// len(n.past) for the newest version. The search starts at the oldest versions.
-func (n *node) pastIndex(e *Event) int {
-	end := 4
-	for end < len(n.past) && n.past[end-1].Rev < e.Rev {
-		end *= 2
-	}
-	end = min(end, len(n.past))
-	return sort.Search(end, func(i int) bool { return n.past[i].Rev >= e.Rev })
 }
 
 // removePast removes n.past[i]. It moves the versions on the shorter side.

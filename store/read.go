@@ -2,47 +2,10 @@ package store
 
 import (
 	"cmp"
-	"strconv"
 )
 
 // This file contains the reads of a single path, which take the same time in a tree
 // of any size. Reads of many paths are in scan.go. All results are immutable.
-
-// readableRev returns the rev for a read, where 0 means the current rev. It returns
-// an error if the tree can't be read at that rev.
-func (s *Store) readableRev(rev int64) (int64, *Error) {
-	switch {
-	case rev == 0:
-		return s.rev, nil
-	case rev < 0 || rev > s.rev:
-		return 0, badRequest("the rev is negative or in the future")
-	case rev < s.Oldest():
-		return 0, &Error{Code: TooLate, Rev: s.Oldest()}
-	}
-	return rev, nil
-}
-
-// kept reads the file at path at a rev that readableRev has rejected with err.
-//
-// Thinning leaves no trace of the files that it changed, so the thinned part of the
-// history proves only one thing: each version that remains was current at its own
-// rev. kept returns such a version. Otherwise it returns err, and adds the version
-// before rev if one remains.
-func (s *Store) kept(path string, rev int64, err *Error) (*Event, *Error) {
-	n := s.lookup(path)
-	if err.Code != TooLate || s.Oldest() == s.oldest || n == nil {
-		return nil, err
-	}
-	e := n.fileAt(rev)
-	switch {
-	case e == nil:
-	case e.Rev == rev:
-		return e, nil
-	default:
-		err.Present, err.Msg = e, "this file can still be read at rev "+strconv.FormatInt(e.Rev, 10)
-	}
-	return nil, err
-}
 
 // noEnt returns the error for a path where nothing exists.
 func noEnt(path string) *Error {
@@ -55,7 +18,7 @@ func noEnt(path string) *Error {
 // Get returns the file at path as of rev, where 0 means the latest rev. The error
 // is BadPath, NoEnt, IsDir, TooLate, or BadRequest for a rev in the future.
 func (s *Store) Get(path string, rev int64) (*Event, *Error) {
-	at, err := s.readableRev(rev)
+	at, err := s.readableRev(path, nil, rev)
 	if err != nil {
 		return s.kept(path, rev, err)
 	}
@@ -64,7 +27,7 @@ func (s *Store) Get(path string, rev int64) (*Event, *Error) {
 		return nil, noEnt(path)
 	}
 	if e := n.fileAt(at); e != nil {
-		return e, nil
+		return s.shown(e), nil
 	}
 	if n.isDirAt(at) {
 		return nil, &Error{Code: IsDir, Path: path}

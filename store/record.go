@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,13 +16,14 @@ import (
 //
 //	"c" client id, 8 bytes      one client
 //	"m"                         the meta record: everything else
+//	"n" name                    one section of the history, at level 3
 //	"v" path 0x00 rev, 8 bytes  one version
 //	"w" group, 8 bytes          the versions of several revs of the history
 //
 // Numbers in keys are big endian, so that records of one kind are in order. Paths
 // have no bytes below 0x20, so versions are ordered by path and rev.
 //
-// Records of the first two kinds end with an 8-byte hash of key and value. The meta
+// Records of the first three kinds end with an 8-byte hash of key and value. The meta
 // record contains the sum of the hashes of all versions. Together, these hashes
 // detect any changed byte.
 //
@@ -33,12 +35,14 @@ import (
 const (
 	clientKey  = 'c'
 	metaKey    = 'm'
+	sectionKey = 'n'
 	versionKey = 'v'
 	groupKey   = 'w'
 
 	recordFormat = 3
 	rulesFormat  = 4 // of the meta record, if access rules ever changed
 	sizeFormat   = 5 // of the meta record, if Config.Size or Config.Reserve is set
+	level3Format = 6 // of the meta record, at level 3
 )
 
 func metaRecordKey() []byte { return []byte{metaKey} }
@@ -46,7 +50,8 @@ func metaRecordKey() []byte { return []byte{metaKey} }
 // meta is the meta record: the format, then each field as a uvarint. Hashes have 8
 // bytes, and the volatile globs have a length and bytes. Format 4 adds the rev of
 // the access rules, which is never 0. Format 5 adds this rev, which may be 0, and
-// then Size, Reserve and the first complete rev.
+// then Size, Reserve and the first complete rev. Format 6 adds the fields of level 3 to
+// those.
 type meta struct {
 	rev, oldest, time int64
 	rulesRev          int64
@@ -58,24 +63,49 @@ type meta struct {
 	hashSum           uint64 // sum of the hashes of all versions
 	files, versions   int64
 	clients, results  int64
+
+	// The fields of level 3. See type sections; oldest is the rev of its floor.
+	level3         bool
+	floorTime      int64
+	newest         horizon
+	lowest         int64 // the rev of the lowest horizon
+	aged, sections int64
+	historyBytes   int64
 }
 
 // firstComplete returns the first rev from which on the history is complete.
-func (m *meta) firstComplete() int64 { return max(m.complete, m.oldest) }
+func (m *meta) firstComplete() int64 { return max(m.complete, m.oldest, m.newest.rev) }
 
 func (s *Store) meta() meta {
-	return meta{
+	m := meta{
 		rev: s.rev, oldest: s.oldest, time: s.time, rulesRev: s.rulesRev, complete: s.history.old.complete, config: s.config,
 		lastClient: s.clients.lastID, useCount: s.clients.useCount,
 		hash: s.Hash(), hashSum: s.hashSum, files: s.files, versions: s.versions,
 		clients: int64(len(s.clients.byID)), results: int64(s.clients.results),
 	}
+	if t := s.sections; t != nil {
+		m.level3 = true
+		m.floorTime = t.floor.time
+		m.newest = t.newest
+		m.lowest, _ = s.basesOf(nil)
+		m.aged = t.aged
+		m.sections = int64(len(t.byName))
+		m.historyBytes = s.history.bytes
+	}
+	return m
+}
+
+// level3Fields returns the fields that format 6 adds, in their order.
+func (m *meta) level3Fields() []*int64 {
+	return []*int64{&m.floorTime, &m.newest.rev, &m.newest.time, &m.lowest, &m.aged, &m.sections, &m.historyBytes}
 }
 
 // record returns the encoded record.
 func (m *meta) record() []byte {
 	dst := append(make([]byte, 0, 128), recordFormat)
 	switch {
+	case m.level3:
+		dst[0] = level3Format
 	case m.config.Size != 0 || m.config.Reserve != 0:
 		dst[0] = sizeFormat
 	case m.rulesRev > 0:
@@ -92,8 +122,13 @@ func (m *meta) record() []byte {
 	if dst[0] != recordFormat {
 		dst = binary.AppendUvarint(dst, uint64(m.rulesRev))
 	}
-	if dst[0] == sizeFormat {
+	if dst[0] >= sizeFormat {
 		dst = binary.AppendUvarint(m.config.appendSizes(dst), uint64(m.complete))
+	}
+	if m.level3 {
+		for _, v := range m.level3Fields() {
+			dst = binary.AppendUvarint(dst, uint64(*v))
+		}
 	}
 	return seal(metaRecordKey(), dst)
 }
@@ -101,8 +136,8 @@ func (m *meta) record() []byte {
 // decode sets m to the record b. It returns the reason why b is invalid, or "" if
 // it is valid.
 func (m *meta) decode(b []byte) string {
-	if len(b) > 0 && (b[0] < recordFormat || b[0] > sizeFormat) {
-		return fmt.Sprintf("it has format %d, but this program supports only formats up to %d", b[0], sizeFormat)
+	if len(b) > 0 && (b[0] < recordFormat || b[0] > level3Format) {
+		return fmt.Sprintf("it has format %d, but this program supports only formats up to %d", b[0], level3Format)
 	}
 	b, ok := unseal(metaRecordKey(), b)
 	d := decoder{b: b}
@@ -124,10 +159,17 @@ func (m *meta) decode(b []byte) string {
 			return "the rev of its access rules is out of range"
 		}
 	}
-	if format == sizeFormat {
+	if format >= sizeFormat {
 		d.sizes(&m.config)
-		if m.complete = d.int63(); m.config.Size == 0 && m.config.Reserve == 0 {
+		m.complete = d.int63()
+		if format == sizeFormat && m.config.Size == 0 && m.config.Reserve == 0 {
 			d.fail()
+		}
+	}
+	if format == level3Format {
+		m.level3 = true
+		for _, v := range m.level3Fields() {
+			*v = d.int63()
 		}
 	}
 	switch {
@@ -137,6 +179,8 @@ func (m *meta) decode(b []byte) string {
 		return "a setting is out of range"
 	case m.rev == 0 && m.oldest != 0 || m.rev > 0 && m.oldest >= m.rev || m.complete > 0 && m.complete >= m.rev:
 		return "its history is out of range"
+	case m.level3 && !slices.IsSorted([]int64{m.lowest, m.oldest, m.newest.rev, m.aged, m.rev - 1}):
+		return "its sections are out of range"
 	case m.lastClient < m.config.Epoch*epochClients:
 		return "its client ids belong to an earlier epoch"
 	case m.clients > int64(m.config.MaxClients) || m.results > MaxResults:
@@ -239,8 +283,8 @@ func decodeClient(key, value []byte) (*client, string) {
 			break
 		}
 		r := result{seq: c.floor + d.uvarint()}
-		what := d.count(1<<9 - 1)
-		r.op, r.index = what&1 != 0, uint8(what>>1)
+		what := d.count(2*MaxTxnParts + 1)
+		r.op, r.index = what&1 != 0, uint16(what>>1)
 		r.code = Code(d.count(uint64(numCodes) - 1))
 		r.rev = d.int63()
 		if r.seq < c.floor || len(c.results) > 0 && r.seq <= c.results[len(c.results)-1].seq {
@@ -265,7 +309,8 @@ func appendVersionKey(dst []byte, path string, rev int64) []byte {
 }
 
 // appendRecord returns the key and value of e's own record. The value contains flags and
-// ordinal (1 byte each), the time as a uvarint, and the author, the message and the
+// ordinal (1 byte each), the fields of level 3 that the flags announce, the time as a
+// uvarint, and the author, the message and the
 // file's value, each with its length. A deletion has no file value. appendRecord uses
 // the array of b if it is large enough. The array then starts with the key.
 func (e *Event) appendRecord(b []byte) (key, value []byte) {
@@ -278,7 +323,7 @@ func (e *Event) appendRecord(b []byte) (key, value []byte) {
 
 // appendBody appends all fields of e except its path and rev.
 func (e *Event) appendBody(b []byte) []byte {
-	b = append(b, e.flags(), byte(e.Ordinal()))
+	b = e.appendPosition(b)
 	b = binary.AppendUvarint(b, uint64(e.Time))
 	b = appendString(b, e.Author())
 	b = appendString(b, e.Message())
@@ -307,9 +352,22 @@ func decodeVersion(key, value []byte) (v Version, problem string) {
 
 // eventBody decodes the fields that appendBody encodes.
 func (d *decoder) eventBody(v *Version) {
-	f := d.flags(eventDel | eventLast)
+	f := d.flags(eventDel | eventLast | eventWide | eventCounted)
 	v.Del, v.Last = f&eventDel != 0, f&eventLast != 0
 	v.Ordinal = int(d.byte())
+	if f&eventWide != 0 {
+		v.Ordinal |= int(d.byte()) << 8
+	}
+	if f&eventCounted != 0 {
+		v.Number = d.int63()
+		v.Created = v.Rev - d.int63()
+		if v.Del || v.Number == 0 || v.Created <= 0 {
+			d.fail()
+		}
+	}
+	if (f&eventWide != 0) != (v.Ordinal >= MaxOps) {
+		d.fail()
+	}
 	v.Time = d.int63()
 	v.Author = d.string()
 	v.Message = d.string()
@@ -323,7 +381,7 @@ func (v *Version) problem(d *decoder) string {
 	switch {
 	case d.bad:
 		return "it does not decode"
-	case v.Rev <= 0 || v.Ordinal >= MaxOps:
+	case v.Rev <= 0 || v.Ordinal >= MaxTxnParts:
 		return "its rev or ordinal is out of range"
 	case v.Path == "/" || pathProblem(v.Path) != "":
 		return "its path is not well formed"
@@ -353,10 +411,17 @@ func (s *Store) Records(put func(key, value []byte) error) error {
 	if err := put(metaRecordKey(), m.record()); err != nil {
 		return err
 	}
+	if s.Level3() {
+		for _, r := range s.sections.records(maps.Keys(s.sections.byName)) {
+			if err := put(r.key, r.value); err != nil {
+				return err
+			}
+		}
+	}
 	var err error
 	var key, value []byte
 	one := func(e *Event) bool {
-		if !e.hasRecord(s.oldest) {
+		if !e.hasRecord(s.baseOf(e.path).rev) {
 			return true
 		}
 		key, value = e.appendRecord(key)
@@ -379,10 +444,5 @@ func (s *Store) Records(put func(key, value []byte) error) error {
 	if err != nil || s.rev == 0 {
 		return err
 	}
-	return s.history.groupRange(groupOf(s.oldest+1), groupOf(s.rev)+1).records(func(key, value []byte) error {
-		if len(value) == 0 {
-			return nil
-		}
-		return put(key, value)
-	})
+	return groupRecords(splitGroups(s.history.since(0)), put, func([]byte) error { return nil })
 }

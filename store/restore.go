@@ -105,6 +105,10 @@ func (r *restorer) include(e *Event) bool {
 		return false
 	}
 	r.lastRev, r.lastTime = max(r.lastRev, e.Rev), max(r.lastTime, e.Time)
+	if r.meta.level3 && r.shift != 0 && !e.Del() {
+		e.created, e.version = e.counts()
+		e.created += r.shift
+	}
 	e.Rev += r.shift
 	e.hash = e.computeHash()
 	return true
@@ -125,10 +129,13 @@ func (r *restorer) finish(s *Store, clients []*client) error {
 	if r.Time < r.firstTime {
 		return &ReachError{Oldest: m.firstComplete(), Rev: m.rev, First: r.firstTime}
 	}
-	s.rev, s.time, s.rulesRev = max(r.lastRev, m.oldest)+r.shift, r.lastTime, 0
+	s.rev, s.time, s.rulesRev = max(r.lastRev, m.oldest, m.newest.rev)+r.shift, r.lastTime, 0
 	s.raised = r.shift
 	// The last revs of the thinned part may have been discarded or omitted.
 	s.history.old.complete = min(s.history.old.complete, s.rev)
+	if t := s.sections; t != nil {
+		t.aged = max(t.newest.rev, min(t.aged, s.rev-1))
+	}
 	if m.rulesRev > 0 {
 		s.rulesRev = s.rev
 	}
@@ -152,7 +159,7 @@ func renumber(list []*Event) {
 		}
 		for i, e := range list[:n] {
 			if e.Ordinal() != i || e.last != (i == n-1) {
-				e.ordinal, e.last = uint8(i), i == n-1
+				e.ordinal, e.last = uint16(i), i == n-1
 				e.hash = e.computeHash()
 			}
 		}

@@ -69,9 +69,9 @@ func (l *Loader) Salvage(index uint64) (*Store, error) {
 	return s, nil
 }
 
-// canSalvage reports whether the history was ever thinned, and all files are wanted.
+// canSalvage reports whether the history is a thinned one of level 2, and all files are wanted.
 func (l *Loader) canSalvage() bool {
-	return l.meta.complete > 0 && (l.restore == nil || l.restore.Omit == nil)
+	return l.meta.complete > 0 && !l.meta.level3 && (l.restore == nil || l.restore.Omit == nil)
 }
 
 // takeVersions returns all versions as the records had them, in the order in which they

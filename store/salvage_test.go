@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -17,7 +18,12 @@ func damagedStore(t *testing.T, txn, later string) *Store {
 	r.must("/in/a=1")
 	r.must(strings.Fields(txn)...)
 	r.s.history.old.complete = r.must("/hot=1")
+	// That release made a hole of the first slot of the rev, whichever change it had.
+	slots, _ := cutRev(r.s.history.since(3))
+	before := slices.Clone(slots)
 	r.s.discardLife(r.s.lookup("/in/a"), 1)
+	copy(slots, before)
+	slots[0] = change{rev: 3}
 	for op := range strings.FieldsSeq(later) {
 		r.must(op)
 	}

@@ -27,8 +27,8 @@ type Span struct {
 	From, To int64
 	// Visits limits the work of a call, as in Scan. A rev is never split.
 	Visits int
-	// Thinned includes the thinned part of the history, which ends at Oldest. Some
-	// changes of this part are missing.
+	// Thinned also includes what remains of the changes before the reach of the glob.
+	// Some revs are missing there, but none is incomplete.
 	Thinned bool
 }
 
@@ -49,9 +49,9 @@ func (g *Glob) visitCost(path string) int {
 }
 
 // beginScan sets sc.Rev to the rev to read, or returns an error if that rev can't
-// be read.
-func (s *Store) beginScan(sc *Scan) *Error {
-	rev, err := s.readableRev(sc.Rev)
+// be read. path and g are as for readableRev.
+func (s *Store) beginScan(path string, g *Glob, sc *Scan) *Error {
+	rev, err := s.readableRev(path, g, sc.Rev)
 	if err == nil {
 		sc.Rev = rev
 	}
@@ -65,7 +65,7 @@ func (s *Store) beginScan(sc *Scan) *Error {
 // same as for Get, with NotDir for a file instead of IsDir for a directory. The
 // root is a directory even if it is empty.
 func (s *Store) List(dir string, sc *Scan, fn func(Info, *Event) bool) (more bool, err *Error) {
-	if err = s.beginScan(sc); err != nil {
+	if err = s.beginScan(dir, nil, sc); err != nil {
 		return false, err
 	}
 	d, err := s.directory(dir, sc.Rev)
@@ -96,7 +96,7 @@ func (s *Store) List(dir string, sc *Scan, fn func(Info, *Event) bool) (more boo
 
 // listNode calls fn with n if it existed at rev. It returns false if fn does.
 func (s *Store) listNode(n *node, rev int64, fn func(Info, *Event) bool) bool {
-	if e := n.fileAt(rev); e != nil {
+	if e := s.shown(n.fileAt(rev)); e != nil {
 		return fn(fileInfo(e), e)
 	}
 	return !n.isDirAt(rev) || fn(s.dirInfo(n, rev), nil)
@@ -117,7 +117,7 @@ func (s *Store) Find(g *Glob, sc *Scan, fn func(*Event) bool) (more bool, err *E
 	if g.Exact() {
 		return s.findOne(g.pattern, sc, fn)
 	}
-	if err = s.beginScan(sc); err != nil {
+	if err = s.beginScan("/", g, sc); err != nil {
 		return false, err
 	}
 	rev := sc.Rev
@@ -140,7 +140,7 @@ func (s *Store) Find(g *Glob, sc *Scan, fn func(*Event) bool) (more bool, err *E
 				return false
 			}
 			e := n.fileAt(rev)
-			if e != nil && g.Match(n.path) && !fn(e) {
+			if e != nil && g.Match(n.path) && !fn(s.shown(e)) {
 				return false
 			}
 			visits.spent += g.visitCost(n.path)
@@ -154,54 +154,60 @@ func (s *Store) Find(g *Glob, sc *Scan, fn func(*Event) bool) (more bool, err *E
 // findOne is Find for a glob without wildcards. It can read the same revs as Get.
 func (s *Store) findOne(path string, sc *Scan, fn func(*Event) bool) (more bool, err *Error) {
 	var e *Event
-	if err = s.beginScan(sc); err != nil {
+	if err = s.beginScan(path, nil, sc); err != nil {
 		e, err = s.kept(path, sc.Rev, err)
 	} else if n := s.lookup(path); n != nil {
 		e = n.fileAt(sc.Rev)
 	}
-	return e != nil && path > sc.After && !fn(e), err
+	return e != nil && path > sc.After && !fn(s.shown(e)), err
 }
 
 // Events calls fn with the changes of the files that g matches, in order, until fn
 // returns false. If g is nil, it matches all files. more reports whether fn or
 // sp.Visits stopped the call before sp.To. To continue, call Events again with the
 // same sp. If fn stopped the call, the next call starts again with the first change
-// of that rev. The error is TooLate if sp.From is not in the history, which starts
-// after Oldest, or BadRequest for a negative rev.
+// of that rev. The error is TooLate if sp.From is not after the reach of g, or
+// BadRequest for a negative rev.
 func (s *Store) Events(g *Glob, sp *Span, fn func(*Event) bool) (more bool, err *Error) {
-	oldest := s.Oldest()
-	if sp.Thinned {
-		oldest = s.oldest
-	}
-	switch {
-	case sp.From < 0 || sp.To < 0:
+	if sp.From < 0 || sp.To < 0 {
 		return false, badRequest("the rev is negative")
-	case sp.From == 0:
-		sp.From = oldest + 1
-	case sp.From <= oldest:
-		return false, &Error{Code: TooLate, Rev: s.Oldest()}
+	}
+	var exact horizon // g matches no missing change after it
+	if sp.From <= s.Oldest() {
+		exact = s.horizonOfGlob(g)
+		oldest := exact.rev
+		if sp.Thinned {
+			oldest, _ = s.basesOf(g)
+		}
+		switch {
+		case sp.From == 0:
+			sp.From = oldest + 1
+		case sp.From <= oldest:
+			return false, s.tooLate(exact)
+		}
 	}
 	to := sp.To
 	if to == 0 || to > s.rev {
 		to = s.rev
 	}
 	visits := meter{limit: sp.Visits}
-	for _, c := range s.history.since(sp.From) {
-		e := c.event
-		if e.Rev > to {
-			break
-		}
-		if visits.full() && e.Rev != sp.From {
-			sp.From = e.Rev
+	for rest := s.history.since(sp.From); len(rest) > 0 && rest[0].rev <= to; {
+		var changes []change
+		changes, rest = cutRev(rest)
+		sp.From = changes[0].rev
+		if visits.full() {
 			return true, nil
 		}
-		visits.spent += g.visitCost(e.Path())
-		sp.From = e.Rev
-		if c.discarded() {
-			continue
-		}
-		if (g == nil || g.Match(e.Path())) && !fn(e) {
-			return true, nil
+		partial := sp.From <= exact.rev && !isWhole(changes)
+		for _, c := range changes {
+			if c.discarded() || partial {
+				visits.spent++
+				continue
+			}
+			visits.spent += g.visitCost(c.event.path)
+			if (g == nil || g.Match(c.event.path)) && !fn(s.shown(c.event)) {
+				return true, nil
+			}
 		}
 	}
 	sp.From = max(sp.From, to+1)

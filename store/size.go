@@ -120,18 +120,25 @@ func (s *Store) setLimit(dir string, limit int64) {
 // checkLimits returns an error if a write would grow a directory beyond its limit.
 // events are the changes of the write, which are already in the tree, and nodes are
 // their nodes. A write may always shrink a directory or leave its size unchanged.
-func (s *Store) checkLimits(nodes []*node, events []*Event) *Error {
+// With useReserve, it may exceed the limit of the root by the reserve.
+func (s *Store) checkLimits(nodes []*node, events []*Event, useReserve bool) *Error {
 	if len(s.limits) <= 1 && s.root.dir.bytes <= s.root.dir.limit {
 		return nil // only the root has a limit
 	}
+	passed := map[*node]bool{} // full directories that don't grow
 	for i, n := range nodes {
 		for up := n.parent; up != nil; up = up.parent {
-			if up.dir.limit == 0 || up.dir.bytes <= up.dir.limit {
+			excess := up.dir.bytes - up.dir.limit
+			if useReserve && up == s.root {
+				excess -= max(minReserve, up.dir.limit/reserveDivisor)
+			}
+			if up.dir.limit == 0 || excess <= 0 || passed[up] {
 				continue
 			}
 			if grown := growth(up, nodes, events); grown > 0 {
 				return fullError(up, grown, i, events[i].path)
 			}
+			passed[up] = true
 		}
 	}
 	return nil
@@ -140,8 +147,9 @@ func (s *Store) checkLimits(nodes []*node, events []*Event) *Error {
 // growth returns the number of bytes by which events have grown the directory at
 // dir.
 func growth(dir *node, nodes []*node, events []*Event) (grown int64) {
+	prefix := dir.path + "/"
 	for i, n := range nodes {
-		if !strings.HasPrefix(n.path, dir.path+"/") {
+		if !strings.HasPrefix(n.path, prefix) {
 			continue
 		}
 		if e := live(events[i]); e != nil {

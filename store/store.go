@@ -8,7 +8,7 @@ type Store struct {
 	index    uint64 // of the last command
 	time     int64  // log time: the highest timestamp of any command
 	rev      int64
-	oldest   int64 // rev of the bases; below Oldest if the history has a thinned part
+	oldest   int64 // rev of the bases; at level 3 only of those without a section
 	raised   int64 // by the restore that created the store
 	salvaged bool  // see Salvaged
 	rulesRev int64 // rev of the last change below rulesDir
@@ -23,6 +23,7 @@ type Store struct {
 	versions int64  // number of versions in all nodes
 	hashSum  uint64 // sum of the hashes of all versions
 	history  history
+	sections *sections // nil below level 3
 	clients  clients
 	unsaved  unsaved
 
@@ -40,7 +41,7 @@ func New() *Store {
 	}
 	s.nodes = map[string]*node{"": s.root}
 	s.clients.init()
-	s.history.authors.byName = map[string]*author{}
+	s.history.authors = &authors{byName: map[string]*author{}}
 	s.history.authors.configure(&s.config)
 	return s
 }
@@ -49,8 +50,8 @@ func New() *Store {
 func (s *Store) Rev() int64 { return s.rev }
 
 // Oldest returns the oldest rev at which the whole tree can be read. The history has
-// all changes after it, except rewrites of volatile files.
-func (s *Store) Oldest() int64 { return max(s.history.old.complete, s.oldest) }
+// all changes after it, except rewrites of volatile files. Most directories Reach further.
+func (s *Store) Oldest() int64 { return s.horizonOf("/").rev }
 
 // Complete returns the same as Oldest.
 //

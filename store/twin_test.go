@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -23,6 +24,11 @@ type twin struct {
 	events  []*Event
 	clients []*twinClient // ordered by last use
 	nextID  uint64
+
+	// Level 3: the horizons of the names with aged changes, and the last aged rev. horizons
+	// is nil below that level.
+	horizons map[string]int64
+	aged     int64
 }
 
 type twinClient struct {
@@ -58,6 +64,10 @@ func (w *twin) expire() {
 }
 
 func (w *twin) trimHistory(thin bool) {
+	if w.horizons != nil {
+		w.trimSections()
+		return
+	}
 	bytes := func() (n int64) {
 		for _, e := range w.events {
 			if e.Rev > w.oldest {
@@ -86,7 +96,7 @@ func (w *twin) trimHistory(thin bool) {
 func (w *twin) apply(now int64, c Command) Result {
 	w.time = max(w.time, now)
 	w.expire()
-	if err := c.check(); err != nil {
+	if err := cmp.Or(c.check(), c.checkLevel(w.horizons != nil)); err != nil {
 		return Result{Err: err}
 	}
 	switch c.Kind {
@@ -148,6 +158,8 @@ func (w *twin) write(c Command) Result {
 			err.Rev = e.Rev
 		}
 		switch {
+		case cond.Kind == DirUnchanged && !w.dirUnchanged(cond):
+			return Result{Err: &Error{Code: RevMismatch, Path: cond.Path, Index: i}}
 		case cond.Kind == Missing && e == nil && isDirIn(tree, cond.Path):
 			return Result{Err: &Error{Code: IsDir, Path: cond.Path, Index: i}}
 		case cond.Kind == Missing && e != nil, cond.Kind == Unchanged && (e == nil || e.Rev > cond.Rev):
@@ -173,6 +185,7 @@ func (w *twin) write(c Command) Result {
 		if err.Code != OK {
 			return Result{Err: err}
 		}
+		w.count(&v, tree[op.Path])
 		e := v.Event()
 		if op.Del {
 			delete(tree, op.Path)
@@ -192,6 +205,10 @@ func (w *twin) write(c Command) Result {
 				w.discardRewrite(e)
 			}
 		}
+		if tree[LevelFile] != nil && w.horizons == nil {
+			w.horizons = map[string]int64{}
+			w.aged = w.oldest
+		}
 		w.trimHistory(true)
 	}
 	return Result{Rev: w.rev()}
@@ -208,7 +225,7 @@ func (w *twin) isVolatile(path string) bool {
 // only change of its rev. The trees that contain it then get its predecessor.
 func (w *twin) discardRewrite(e *Event) bool {
 	was := w.trees[e.Rev-1][e.Path()]
-	if was == nil || was.Rev <= w.oldest || was.Ordinal() > 0 || !was.Last() {
+	if was == nil || was.Rev <= w.base(was.path) || was.Ordinal() > 0 || !was.Last() {
 		return false
 	}
 	before := w.trees[was.Rev-1][e.Path()]

@@ -61,10 +61,10 @@ func (s *Store) discardVersion(n *node, i int) bool {
 // was removed from the tree.
 func (s *Store) forget(e *Event) {
 	s.history.discard(e)
-	s.dropVersion(e)
-	u := &s.unsaved
-	if g := groupOf(e.Rev); e.Rev <= u.rev && !e.standalone && (len(u.dirtyGroups) == 0 || u.dirtyGroups[len(u.dirtyGroups)-1] != g) {
-		u.dirtyGroups = append(u.dirtyGroups, g)
+	s.dropVersion(e, false)
+	s.unsaved.touchGroup(e)
+	if s.Level3() && e.Rev <= s.sections.aged {
+		s.forgetAged(e)
 	}
 }
 

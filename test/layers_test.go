@@ -143,7 +143,7 @@ func TestStoreIsPure(t *testing.T) {
 		"time": "time comes from the log", "os": "no I/O", "net": "no I/O", "math/rand": "no randomness", "math/rand/v2": "no randomness",
 		"crypto/rand": "no randomness", "hash/maphash": "its seed differs in every process", "sync": "no goroutines", "context": "no goroutines",
 	}
-	pkgs, store := listPackages(t), set("store/...")
+	pkgs, store := listPackages(t), set("store/... internal/etcdfile")
 	for _, p := range pkgs {
 		if !store.MatchString(p.ImportPath) {
 			impure[p.ImportPath] = "only store is checked for purity"

@@ -55,7 +55,7 @@ func (p Permit) Check(c *store.Command) *store.Error {
 		return err
 	}
 	for i := range c.Conds {
-		if err := p.Read(c.Conds[i].Path); err != nil {
+		if err := p.readCondition(c.Conds[i]); err != nil {
 			err.Index = i
 			return err
 		}
@@ -81,6 +81,14 @@ func (p Permit) Check(c *store.Command) *store.Error {
 		return &store.Error{Code: store.BadRequest, Msg: err.Error()}
 	}
 	return nil
+}
+
+// readCondition returns nil if the caller may read all that c depends on.
+func (p Permit) readCondition(c store.Condition) *store.Error {
+	if c.OnDir() {
+		return p.Whole(c.Files())
+	}
+	return p.Read(c.Path)
 }
 
 // writeOp is like Write, for an operation of c. The operation may change a setting,

@@ -120,7 +120,7 @@ func (p Permit) writeOwned(c *store.Command, op *store.Op) *store.Error {
 	f := p.state.FileAt(op.Path)
 	for _, cond := range c.Conds {
 		switch {
-		case cond.Path != op.Path || cond.Kind == store.Any:
+		case cond.Path != op.Path || cond.Kind == store.Any || cond.OnDir():
 		case cond.Kind == store.Missing:
 			return nil
 		case cond.Rev > f.Applied: // may hold for a later version of another client

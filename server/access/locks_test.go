@@ -96,6 +96,11 @@ func TestLocks(t *testing.T) {
 	if err := tab.Permit(NewCaller("", Shown{Key: key("b")}, "")).In(st).Check(&del); err != nil {
 		t.Errorf("a rule of an earlier version lost a right: %v", err)
 	}
+	del.Conds = []store.Condition{{Path: "/session/live", Kind: store.DirUnchanged, Rev: 9}}
+	reader := table(map[string]string{"a": "key " + key("a") + "\nlock x\nread /**\n"})
+	if reader.Permit(NewCaller("", Shown{Key: key("a")}, "")).In(st).Check(&del) == nil {
+		t.Error("a condition on a directory passed for one on the file with its path")
+	}
 	for path, want := range map[string]bool{"/session/live": true, "/lock/x/e": true, "/lock/x/e/live-1": true, "/lock/y/conf": false, "/lock": false} {
 		if err := p.Read(path); (err == nil) != want {
 			t.Errorf("read %s: %v", path, err)

@@ -69,8 +69,8 @@ const (
 )
 
 const (
-	levelFile   = "/ctl/cluster/level" // missing: 1
-	SpeaksField = "speaks"             // field of a node: the newest level that it supports; missing: 1
+	levelFile   = store.LevelFile // missing: 1
+	SpeaksField = "speaks"        // field of a node: the newest level that it supports; missing: 1
 )
 
 // Level returns the level of the cluster's data formats.

@@ -207,12 +207,15 @@ func voterMemory(st *store.Store) (least, most int64, smallest string) {
 	return least, most, smallest
 }
 
-// RaiseNew returns the command that raises a new cluster to the given level. It has
-// no Ops if the cluster is not new, or if a node does not support the level. The
+// RaiseNew returns the command that raises a new cluster to the given level, or to the
+// highest that all nodes support. It has no Ops if the cluster is not new. The
 // operator of an existing cluster decides about its level, because its nodes can't
 // be downgraded afterwards. voters is the number of first members.
 func RaiseNew(st *store.Store, voters, level int) *store.Command {
 	w := NewWishes(Nodes(st), nil, nil)
+	for _, f := range w.files {
+		level = min(level, levelIn(st, Path(f.ID, SpeaksField)))
+	}
 	if !isNew(st, w.files, voters) || w.Raise(st, level) != nil {
 		return &store.Command{Kind: store.System}
 	}

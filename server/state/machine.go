@@ -73,9 +73,10 @@ type Machine struct {
 	// held.
 	installs uint64
 
-	// rev, cluster and rules are copies from st for readers that don't hold mu.
+	// rev, level3, cluster and rules are copies from st for readers that don't hold mu.
 	// They are updated before any watch receives the changes.
 	rev     atomic.Int64
+	level3  atomic.Bool
 	rules   atomic.Pointer[access.Table]
 	cluster atomic.Pointer[Cluster]
 
@@ -156,6 +157,7 @@ func (m *Machine) setStore(st *store.Store) {
 // publishCopies updates rev, cluster and rules. The caller holds mu, or m is not
 // shared yet.
 func (m *Machine) publishCopies() {
+	m.level3.Store(m.st.Level3())
 	m.rev.Store(m.st.Rev())
 	if m.rules.Load().Rev() != m.st.Rules() {
 		m.rules.Store(access.Load(m.st))
@@ -238,6 +240,15 @@ func (m *Machine) Cluster() *Cluster { return m.cluster.Load() }
 
 // Rev returns the last applied rev.
 func (m *Machine) Rev() int64 { return m.rev.Load() }
+
+// Level3 reports whether the state has level 3.
+func (m *Machine) Level3() bool { return m.level3.Load() }
+
+// Prepare calls store.Store.Prepare. The caller has checked the rights of c's author.
+func (m *Machine) Prepare(c *store.Command) (err *store.Error) {
+	m.View(func(st *store.Store) { err = st.Prepare(c) })
+	return err
+}
 
 // Oldest returns the oldest rev that can be read.
 func (m *Machine) Oldest() (rev int64) {

@@ -30,6 +30,17 @@ func (v View) Rev() int64 { return v.st.Rev() }
 
 func (v View) Oldest() int64 { return v.st.Oldest() }
 
+// Reach shows when the files of g have changed, so it requires the right to read them. A nil
+// g stands for the whole tree, and requires none.
+func (v View) Reach(g *store.Glob) (store.Reach, *store.Error) {
+	if g != nil {
+		if err := v.Permit.Find(g); err != nil {
+			return store.Reach{}, err
+		}
+	}
+	return v.st.Reach(g), nil
+}
+
 func (v View) Get(path string, rev int64) (*store.Event, *store.Error) {
 	if err := v.Permit.Read(path); err != nil {
 		return nil, err

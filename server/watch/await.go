@@ -104,6 +104,9 @@ func (a *awaiter) parse() *doozerpb.Error {
 	var cmd store.Command
 	cmd.Kind = store.Write
 	wire.FillTxn(&cmd, &doozerpb.TxnRequest{Conditions: a.req.Conditions})
+	if cmd.NeedsPrepare() {
+		return wire.Errorf(doozerpb.Code_BAD_REQUEST, "await takes up to %d conditions, and none on a directory", store.MaxConds)
+	}
 	a.conds = cmd.Conds
 	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: a.h.Limits.MaxValue, MaxCommand: a.h.Limits.MaxCommand}))
 }

@@ -76,11 +76,19 @@ func (w *watcher) toError(err error) *doozerpb.Error {
 		return sent.e
 	case errors.Is(err, errTooLate):
 		e := wire.Errorf(doozerpb.Code_TOO_LATE, "the history no longer has all changes after rev %d", w.cursor)
-		e.Rev = w.hub.Machine.Oldest()
+		reach := w.reach()
+		e.Rev, e.OldestTime = reach.Oldest, reach.Time
 		return e
 	default:
 		return nil // the stream is broken or was canceled
 	}
+}
+
+// reach returns how far back the watched files can be read. If the caller has lost the right
+// to them, the result is zero, and the next read fails.
+func (w *watcher) reach() (r store.Reach) {
+	w.hub.Machine.ViewFor(w.set.who, func(v state.View) { r, _ = v.Reach(w.glob) })
+	return r
 }
 
 // wireError wraps an Error of the protocol as a Go error.
@@ -98,8 +106,7 @@ func (w *watcher) start() error {
 	if w.req.Snapshot {
 		return w.snapshot(doozerpb.WatchResponse_PROGRESS)
 	}
-	var oldest int64
-	w.hub.Machine.ViewFor(w.set.who, func(v state.View) { w.cursor, oldest = v.Rev(), v.Oldest() })
+	w.hub.Machine.ViewFor(w.set.who, func(v state.View) { w.cursor = v.Rev() })
 	if w.req.From == 0 {
 		return w.sendMark(doozerpb.WatchResponse_PROGRESS, w.cursor)
 	}
@@ -108,7 +115,7 @@ func (w *watcher) start() error {
 	if err := w.sendMark(doozerpb.WatchResponse_PROGRESS, w.cursor); err != nil {
 		return err
 	}
-	switch {
+	switch oldest := w.reach().Oldest; {
 	case w.cursor < oldest:
 		return w.resync()
 	case behind:

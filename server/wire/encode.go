@@ -74,7 +74,7 @@ func AppendLen(b []byte, num protowire.Number, n int) []byte {
 func fileSize(e *store.Event, value bool) int {
 	n := BytesSize(len(e.Path())) + UintSize(uint64(e.Rev)) +
 		UintSize(uint64(len(e.Value()))) + UintSize(uint64(e.Time)) +
-		BytesSize(len(e.Author())) + BytesSize(len(e.Message())) + 2
+		BytesSize(len(e.Author())) + BytesSize(len(e.Message())) + 2 + countsSize(e)
 	if value {
 		n += BytesSize(len(e.Value()))
 	}
@@ -93,7 +93,14 @@ func appendFile(b []byte, num protowire.Number, e *store.Event, value bool) []by
 	b = AppendUint(b, 6, uint64(e.Time))
 	b = AppendBytes(b, 7, e.Author())
 	b = AppendBytes(b, 8, e.Message())
-	return AppendUint(b, 9, 1)
+	b = AppendUint(b, 9, 1)
+	b = AppendUint(b, 11, uint64(e.Created()))
+	return AppendUint(b, 12, uint64(e.Version()))
+}
+
+// countsSize returns the encoded length of the creation rev and the version of e.
+func countsSize(e *store.Event) int {
+	return UintSize(uint64(e.Created())) + UintSize(uint64(e.Version()))
 }
 
 // Page is the content of a ListResponse.
@@ -154,7 +161,7 @@ func EventSize(e *store.Event) int {
 	if e.Del() {
 		return n + 2
 	}
-	return n + BytesSize(len(e.Value())) + UintSize(uint64(len(e.Value())))
+	return n + BytesSize(len(e.Value())) + UintSize(uint64(len(e.Value()))) + countsSize(e)
 }
 
 // WatchEventBytes returns e encoded as an `events` field of a WatchResponse,
@@ -174,7 +181,9 @@ func WatchEventBytes(e *store.Event) []byte {
 	b = AppendUint(b, 5, uint64(e.Time))
 	b = AppendBytes(b, 6, e.Author())
 	b = AppendBytes(b, 7, e.Message())
-	return AppendUint(b, 8, uint64(len(e.Value())))
+	b = AppendUint(b, 8, uint64(len(e.Value())))
+	b = AppendUint(b, 9, uint64(e.Created()))
+	return AppendUint(b, 10, uint64(e.Version()))
 }
 
 // Response is the result of a request on a Do stream. If Err is not nil, the
@@ -247,6 +256,8 @@ func FileOf(e *store.Event, value bool) *doozerpb.File {
 		Time:    e.Time,
 		Author:  e.Author(),
 		Message: e.Message(),
+		Created: e.Created(),
+		Version: e.Version(),
 		Exists:  true,
 	}
 	if value {
@@ -266,6 +277,8 @@ func FileOfInfo(i store.Info, e *store.Event) *doozerpb.File {
 		Time:    i.Time,
 		Author:  i.Author,
 		Message: i.Message,
+		Created: i.Created,
+		Version: i.Version,
 		Exists:  true,
 	}
 	if i.IsDir {
@@ -285,6 +298,8 @@ func EventOf(e *store.Event, value bool) *doozerpb.Event {
 		Time:    e.Time,
 		Author:  e.Author(),
 		Message: e.Message(),
+		Created: e.Created(),
+		Version: e.Version(),
 		Len:     int64(len(e.Value())),
 	}
 	if e.Del() {

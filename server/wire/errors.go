@@ -91,6 +91,10 @@ func ErrorOf(err error) *doozerpb.Error {
 		Index:   uint32(e.Index),
 		Op:      e.Op,
 	}
+	if e.Time != 0 {
+		out.OldestTime = e.Time
+		out.Message += "; the history reaches back to " + time.Unix(0, e.Time).UTC().Format(time.RFC3339)
+	}
 	if int(e.Code) < len(storeCodes) {
 		out.Code = storeCodes[e.Code]
 	}

@@ -52,7 +52,7 @@ type Request struct {
 	Verb    Verb
 	Size    int // encoded size in bytes
 
-	Path    string
+	Path    string // for rev: the glob
 	Rev     int64  // get, stat
 	Local   bool   // get, stat, rev
 	Limits  bool   // rev
@@ -134,6 +134,8 @@ func (r *Request) decodeOp(b []byte) error {
 				r.Local = f.Varint != 0
 			case 2:
 				r.Limits = f.Varint != 0
+			case 3:
+				r.Path = string(f.Bytes)
 			}
 			return nil
 		})
@@ -220,17 +222,18 @@ func (r *Request) delField(f frame.Field) error {
 	return nil
 }
 
-// maxTxnParts is the maximum number of fields in a TxnRequest: 128 conditions, 128
+// maxTxnParts is the maximum number of fields in a TxnRequest: the conditions, the
 // operations, an id, a message and a delay. countTxn checks it before unmarshaling,
 // because an empty operation has two bytes when encoded and about a hundred in
 // memory.
-const maxTxnParts = store.MaxConds + store.MaxOps + 3
+const maxTxnParts = 2*store.MaxTxnParts + 3
 
 func countTxn(b []byte) error {
 	n := 0
 	return frame.EachField(b, func(frame.Field) error {
-		if n++; n > maxTxnParts {
-			return fmt.Errorf("a transaction can have at most %d conditions and %d operations", store.MaxConds, store.MaxOps)
+		n++
+		if n > maxTxnParts {
+			return fmt.Errorf("a transaction can have at most %d conditions and %d operations", store.MaxTxnParts, store.MaxTxnParts)
 		}
 		return nil
 	})
@@ -250,7 +253,7 @@ func FillTxn(cmd *store.Command, m *doozerpb.TxnRequest) {
 }
 
 // CondKind converts k to the store's type. A kind that this version doesn't know
-// CondKind an invalid one, which Validate rejects.
+// becomes an invalid one, which Validate rejects.
 func CondKind(k doozerpb.If_Kind) store.CondKind {
 	switch k {
 	case doozerpb.If_ANY:
@@ -259,6 +262,8 @@ func CondKind(k doozerpb.If_Kind) store.CondKind {
 		return store.Missing
 	case doozerpb.If_UNCHANGED:
 		return store.Unchanged
+	case doozerpb.If_DIR_UNCHANGED:
+		return store.DirUnchanged
 	default:
 		return ^store.CondKind(0)
 	}

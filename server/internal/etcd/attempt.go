@@ -336,6 +336,9 @@ func (a *attempt) compacted() (rev int64, err error) {
 // keyValue converts the file of a key.
 func keyValue(key []byte, f *client.File) *mvccpb.KeyValue {
 	m := etcdfile.MetaOf(key, f.Message, f.Rev)
+	if f.Version > 0 { // level 3
+		m.Created, m.Version = f.Created, f.Version
+	}
 	return &mvccpb.KeyValue{Key: key, Value: f.Value, ModRevision: f.Rev, CreateRevision: m.Created, Version: m.Version, Lease: m.Lease}
 }
 

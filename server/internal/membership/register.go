@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -126,7 +127,9 @@ func (r *registrar) clusterFiles() map[string]string {
 // raiseNew gives a new cluster the newest level, if all first members have published
 // that they support it.
 func (r *registrar) raiseNew(ctx context.Context) error {
-	return r.submit(ctx, "node "+r.id.Name, func(st *store.Store) *store.Command { return ctl.RaiseNew(st, len(r.id.Voters()), NewestLevel) })
+	return r.submit(ctx, "node "+r.id.Name, func(st *store.Store) *store.Command {
+		return ctl.RaiseNew(st, len(r.id.Voters()), cmp.Or(r.cfg.Level, NewestLevel))
+	})
 }
 
 // configure proposes the store's settings if they have changed. They come from the
@@ -171,7 +174,7 @@ func (r *registrar) publish(ctx context.Context, want map[string]string) error {
 // level when all nodes support the next one; until then, each node can return to
 // the previous version. To introduce a format, increase NewestLevel, and write the
 // format only from that level on.
-const NewestLevel = 2 // all older levels are supported too
+const NewestLevel = 3 // all older levels are supported too
 
 // logMove logs changes of the addresses that this node advertises.
 func (m *Member) logMove() {

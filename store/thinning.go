@@ -2,8 +2,33 @@ package store
 
 import (
 	"math"
+	"slices"
+	"sort"
+	"strconv"
 	"strings"
 )
+
+// This file has the thinning of level 2. It is frozen, faults included: nodes of all versions
+// must thin in the same way. Level 3 thins no more, but may still have a thinned part.
+//
+// With Config.Reserve, a single author can't push the changes of all others out of
+// the history. If an author has more than its share, and the oldest change is
+// another author's, a write first discards what the author rewrote, or created and
+// deleted again. Only the oldest changes are thinned in this way. The thinned part
+// is limited by Config.Reserve and ends at Oldest, so the bases are older than Oldest.
+//
+// Nothing records which files have lost versions. Reads in the thinned part therefore
+// fail with TooLate, with two exceptions: Events returns the remaining changes if
+// Span.Thinned is set, and each remaining version of a file can be read at its own rev.
+
+// maxLife is the maximum number of revs between a creation and a deletion that are
+// discarded together. It limits the number of past entry counts that change. It
+// affects the results of Apply.
+const maxLife = 4096
+
+// maxVisits limits the number of changes that a write visits to drop versions of an
+// author with too many changes. It affects the results of Apply.
+const maxVisits = 4096
 
 // authors counts the changes of each author in the history. It finds authors with
 // more than the share that Config.Reserve leaves to one of them.
@@ -43,6 +68,9 @@ func (t *authors) get(e *Event) *author {
 
 // count adds e to the counts of its author, or subtracts it if by is -1.
 func (t *authors) count(e *Event, by int64) {
+	if t == nil {
+		return
+	}
 	a := t.get(e)
 	was := t.isHeavy(a)
 	a.bytes += by * e.cost()
@@ -66,6 +94,9 @@ func (t *authors) isHeavy(a *author) bool { return a.revs > t.maxRevs || a.bytes
 
 // configure sets the share of an author.
 func (t *authors) configure(c *Config) {
+	if t == nil {
+		return
+	}
 	t.maxRevs, t.maxBytes = math.MaxInt64, math.MaxInt64
 	if c.Reserve > 0 {
 		rest := int64(100 - c.Reserve)
@@ -201,4 +232,83 @@ func hideEntry(n *node, from, to int64) {
 			hideEntry(up, empty.from, empty.to)
 		}
 	}
+}
+
+// afterThinning returns h, or the end of the thinned part if that is later.
+func (s *Store) afterThinning(h horizon) horizon {
+	return later(h, horizon{rev: s.history.old.complete})
+}
+
+// kept reads the file at path at a rev that readableRev has rejected with err.
+//
+// Thinning leaves no trace of the files that it changed, so the thinned part of the
+// history proves only one thing: each version that remains was current at its own
+// rev. kept returns such a version. Otherwise it returns err, and adds the version
+// before rev if one remains.
+func (s *Store) kept(path string, rev int64, err *Error) (*Event, *Error) {
+	n := s.lookup(path)
+	if err.Code != TooLate || s.history.old.complete <= s.baseOf(path).rev || n == nil {
+		return nil, err
+	}
+	e := n.fileAt(rev)
+	switch {
+	case e == nil:
+	case e.Rev == rev:
+		return s.shown(e), nil
+	default:
+		err.Present, err.Msg = e, "this file can still be read at rev "+strconv.FormatInt(e.Rev, 10)
+	}
+	return nil, err
+}
+
+// revRange contains the revs from "from" up to, but not including, "to".
+type revRange struct{ from, to int64 }
+
+// removePast subtracts 1 from the number of entries at each rev from "from" up to,
+// but not including, "to". Both revs must be in the history. It returns the ranges
+// in which the directory then has no entries.
+func (d *directory) removePast(from, to int64) (empty []revRange) {
+	first := sort.Search(len(d.pastCounts), func(i int) bool { return d.pastCounts[i].rev >= from })
+	end := sort.Search(len(d.pastCounts), func(i int) bool { return d.pastCounts[i].rev > to })
+	var counts []entryCount
+	before, at, n := d.entriesAt(from-1), from, d.entriesAt(from)-1
+	add := func(rev, next int64) { // the number changes from before to next at rev
+		if next != before {
+			counts = append(counts, entryCount{rev, before})
+		}
+		before = next
+	}
+	leave := func(rev int64) { // n was the number from at until rev
+		if n == 0 {
+			if k := len(empty) - 1; k >= 0 && empty[k].to == at {
+				empty[k].to = rev
+			} else {
+				empty = append(empty, revRange{at, rev})
+			}
+		}
+	}
+	add(from, n)
+	for _, c := range d.pastCounts[first:end] {
+		if c.rev == from || c.rev == to {
+			continue
+		}
+		leave(c.rev)
+		at, n = c.rev, d.entriesAt(c.rev)-1
+		add(at, n)
+	}
+	leave(to)
+	add(to, d.entriesAt(to))
+	d.pastCounts = slices.Replace(d.pastCounts, first, end, counts...)
+	return empty
+}
+
+// pastIndex returns the index of e, a version of n, in n.past. It returns
+// len(n.past) for the newest version. The search starts at the oldest versions.
+func (n *node) pastIndex(e *Event) int {
+	end := 4
+	for end < len(n.past) && n.past[end-1].Rev < e.Rev {
+		end *= 2
+	}
+	end = min(end, len(n.past))
+	return sort.Search(end, func(i int) bool { return n.past[i].Rev >= e.Rev })
 }

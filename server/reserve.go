@@ -1,0 +1,35 @@
+package server
+
+import (
+	"math"
+
+	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/store"
+)
+
+// maxReserveValue is the size of the largest value that may use the reserve of a full store.
+// Larger ones would use it up with a few writes.
+const maxReserveValue = 4 << 10
+
+// mayUseReserve reports whether cmd writes only what a program needs to lock and lead.
+func mayUseReserve(cmd *store.Command) bool {
+	writes := false
+	for _, op := range cmd.Ops {
+		if op.Del {
+			continue
+		}
+		if len(op.Value) > maxReserveValue || !coordinates(op, cmd.Message) {
+			return false
+		}
+		writes = true
+	}
+	return writes
+}
+
+func coordinates(op store.Op, message string) bool {
+	switch livestate.KindOf(op.Path, op.Value) {
+	case livestate.Sessions, livestate.Locks, livestate.Services, livestate.Runs, livestate.EtcdLeases:
+		return true
+	}
+	return livestate.IsLeasedKey(op.Path, message, math.MaxInt64)
+}
