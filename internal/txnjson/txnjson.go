@@ -32,6 +32,9 @@ type Cond struct {
 	Path    string
 	Missing bool
 	Rev     int64
+	// Dir means that Path is a directory, below which no file has changed, appeared or
+	// disappeared since Rev.
+	Dir bool
 }
 
 // Op writes Value to the file at Path, or deletes the file.
@@ -48,12 +51,13 @@ type txn struct {
 	Message string `json:"message"`
 }
 
-// cond has exactly one of Missing (true), Exists (true) and Rev.
+// cond has exactly one of Missing (true), Exists (true), Rev and DirRev.
 type cond struct {
 	Path    string `json:"path"`
 	Missing bool   `json:"missing"`
 	Exists  bool   `json:"exists"`
 	Rev     *int64 `json:"rev"`
+	DirRev  *int64 `json:"dir_rev"`
 }
 
 // op has exactly one of Set and Del. Set needs either Value or Base64, and Del
@@ -186,7 +190,12 @@ func checkMembers(dec *json.Decoder, name string, note func(string)) error {
 }
 
 func (c cond) condition() (Cond, error) {
+	onFile := c.Missing || c.Exists || c.Rev != nil
 	switch {
+	case c.DirRev != nil && (onFile || *c.DirRev < 1):
+		return Cond{}, errors.New(`a condition on a directory takes only "path" and "dir_rev": R, from 1`)
+	case c.DirRev != nil:
+		return Cond{Path: c.Path, Rev: *c.DirRev, Dir: true}, nil
 	case c.Missing && !c.Exists && c.Rev == nil:
 		return Cond{Path: c.Path, Missing: true}, nil
 	case c.Exists && !c.Missing && c.Rev == nil:
