@@ -303,8 +303,8 @@ func TestWhoRemoved(t *testing.T) {
 	})
 }
 
-// TestNewerLevel checks that a node does not start if it does not support the level
-// of its cluster.
+// TestNewerLevel checks that a node stops, and does not start again, if it does not
+// support the level of its cluster.
 func TestNewerLevel(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.start("a", "b", "c")
@@ -323,9 +323,9 @@ func TestNewerLevel(t *testing.T) {
 		if err := c.nodes["a"].propose(cmd); err != nil {
 			t.Fatal(err)
 		}
-		c.set("a", "/x", "1") // a node stores the commit index only with a later entry
-		c.ready()
-		c.stop("a")
+		if err := c.exit("a"); !strings.Contains(err.Error(), "the cluster has level 9") {
+			t.Errorf("a stopped with %q, want the level named", err)
+		}
 		if _, err := Start(c.config("a")); err == nil || !strings.Contains(err.Error(), "the cluster has level 9") {
 			t.Errorf("started in a cluster of level 9: %v", err)
 		}

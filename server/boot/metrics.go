@@ -1,6 +1,7 @@
 package boot
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -53,6 +54,9 @@ func (n *Node) registerMetrics() {
 		broken: prometheus.NewDesc("doozer_link_broken",
 			"1 if this node reaches the peer only through other nodes, or not at all.", []string{"peer"}, nil),
 	})
+	n.metrics.Registry().MustRegister(reachMetric{n.machine, prometheus.NewDesc("doozer_undo_reach_seconds",
+		"How far back the whole tree (/) and the 20 directories with most history can be reverted. +Inf if no change was dropped.",
+		[]string{"dir"}, nil)})
 	n.metrics.Registry().MustRegister(sizeMetrics{
 		machine: n.machine,
 		used:    prometheus.NewDesc("doozer_directory_bytes", "Size of a directory that has a limit. The directory / is the whole store.", []string{"dir"}, nil),
@@ -102,5 +106,31 @@ func (s sizeMetrics) Collect(ch chan<- prometheus.Metric) {
 	for _, u := range usage {
 		ch <- prometheus.MustNewConstMetric(s.used, prometheus.GaugeValue, float64(u.Used), u.Dir)
 		ch <- prometheus.MustNewConstMetric(s.limit, prometheus.GaugeValue, float64(u.Limit), u.Dir)
+	}
+}
+
+// maxReaches limits the directories in reachMetric. The others have fewer changes, so they
+// lose theirs later.
+const maxReaches = 20
+
+// reachMetric is a collector for the reach of the history.
+type reachMetric struct {
+	machine *state.Machine
+	desc    *prometheus.Desc
+}
+
+// Describe implements prometheus.Collector.
+func (m reachMetric) Describe(ch chan<- *prometheus.Desc) { ch <- m.desc }
+
+// Collect implements prometheus.Collector.
+func (m reachMetric) Collect(ch chan<- prometheus.Metric) {
+	var reaches []store.Reach
+	m.machine.View(func(st *store.Store) { reaches = append(st.Reaches(maxReaches), st.Reach(nil)) })
+	for _, r := range reaches {
+		seconds := math.Inf(1)
+		if r.Oldest > 0 {
+			seconds = max(0, time.Since(time.Unix(0, r.Time)).Seconds())
+		}
+		ch <- prometheus.MustNewConstMetric(m.desc, prometheus.GaugeValue, seconds, cmp.Or(r.Dir, "/"))
 	}
 }

@@ -2,14 +2,13 @@ package boot
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/internal/livestate"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
-	"github.com/doozer-store/doozer/server/internal/membership"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -49,17 +48,32 @@ func TestFlagsThatDropHistory(t *testing.T) {
 	})
 }
 
-// TestLevelRaisedWhileRunning checks that a node stops when it applies a level that it does
-// not support.
-func TestLevelRaisedWhileRunning(t *testing.T) {
+// TestReachMetric checks that a busy and a quiet directory each report their own reach.
+func TestReachMetric(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
-		c.start("a", "b", "c")
-		c.ready()
-		level := fmt.Append(nil, membership.NewestLevel+1)
-		cmd := store.Command{Kind: store.System, Ops: []store.Op{{Path: "/ctl/cluster/level", Value: level}}}
-		c.nodes["a"].consensus.Propose(&consensus.Proposal{Data: cmd.Append(nil), Deadline: time.Now().Add(patience), Done: func(any, error) {}})
-		if err := c.exit("b"); !strings.Contains(err.Error(), "use a newer one") {
-			t.Errorf("b stopped with %q, want the advice to use a newer doozerd", err)
+		cfg := c.config("a")
+		cfg.Cluster = "a=" + c.addr()
+		cfg.History = 20
+		n := c.startWith("a", cfg)
+		c.set("a", "/app/x", "1")
+		for range 40 {
+			time.Sleep(time.Second)
+			c.set("a", "/busy/x", "1")
+		}
+		families, err := n.metrics.Registry().Gather()
+		if err != nil {
+			t.Fatal(err)
+		}
+		reach := map[string]float64{}
+		for _, f := range families {
+			for _, m := range f.Metric {
+				if f.GetName() == "doozer_undo_reach_seconds" {
+					reach[m.Label[0].GetValue()] = m.Gauge.GetValue()
+				}
+			}
+		}
+		if busy := reach["/busy"]; busy < 10 || busy > 20 || reach["/"] != busy || !math.IsInf(reach["/app"], 1) {
+			t.Errorf("the reaches are %v, want 10 to 20 s for / and /busy, and no end for /app", reach)
 		}
 	})
 }
