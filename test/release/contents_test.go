@@ -141,7 +141,15 @@ func compare(t *testing.T, what string, was contents, cl *client.Client) {
 	if err != nil {
 		t.Fatalf("window: %v", err)
 	}
-	if oldest-was.oldest > rev-was.rev {
+	// At level 3, the revs that were dropped need not be the oldest.
+	revs := map[int64]bool{}
+	for e, err := range cl.Log(ctx, "/**", client.Thinned(func(int64) {})) {
+		if err != nil {
+			t.Fatalf("history: %v", err)
+		}
+		revs[e.Rev] = true
+	}
+	if oldest-was.oldest > rev-was.rev && len(revs) < int(settings("").History) {
 		t.Errorf("%s: the history was from rev %d to %d and is now from rev %d to %d, which is shorter", what, was.oldest, was.rev, oldest, rev)
 	}
 	seen := 0

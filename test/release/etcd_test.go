@@ -76,6 +76,10 @@ func TestEtcdKeys(t *testing.T) {
 			if got := n.describe(t); got != string(want) {
 				t.Errorf("the keys and leases are\n%swant\n%s", got, want)
 			}
+			raiseLevel(t, n.addr, now)
+			if got := n.describe(t); got != string(want) {
+				t.Errorf("at level 3, the keys and leases are\n%swant\n%s", got, want)
+			}
 
 			n.put(t, "/app/limit", 0)
 			if _, err := n.leases.LeaseRevoke(testContext(t), &etcdpb.LeaseRevokeRequest{ID: 1}); err != nil {
@@ -94,6 +98,7 @@ func TestEtcdKeys(t *testing.T) {
 // etcdNode is a node with an etcd port, and clients of that port.
 type etcdNode struct {
 	*cluster.Process
+	addr   string // for doozer's clients
 	kv     etcdpb.KVClient
 	leases etcdpb.LeaseClient
 }
@@ -118,7 +123,7 @@ func startEtcd(t *testing.T, p programs, dir string) *etcdNode {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	return &etcdNode{process, etcdpb.NewKVClient(conn), etcdpb.NewLeaseClient(conn)}
+	return &etcdNode{process, addr, etcdpb.NewKVClient(conn), etcdpb.NewLeaseClient(conn)}
 }
 
 func (n *etcdNode) put(t *testing.T, key string, lease int64) {

@@ -42,16 +42,7 @@ func TestRecordArchive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	covers := func(rev int64) {
-		t.Helper()
-		cluster.Eventually(t, readLimit, fmt.Sprintf("the archive has rev %d", rev), func() (bool, string) {
-			list := play(t, c.URI(), now, "doozer archive --list -o json "+archive+" | jq .to").output
-			var to int64
-			_, err := fmt.Sscan(list, &to)
-			return err == nil && to >= rev, list + cluster.Tail(filepath.Join(tmp, "log"), 5)
-		})
-	}
-	covers(saved(t, dir).rev)
+	waitArchived(t, now, archive, saved(t, dir).rev)
 	rev := int64(0)
 	for i := range archivedFiles {
 		path, value := archivedFile(i)
@@ -59,7 +50,7 @@ func TestRecordArchive(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	covers(rev)
+	waitArchived(t, now, archive, rev)
 	p.Signal(syscall.SIGTERM)
 	cluster.Eventually(t, readLimit, "the archiver exits", func() (bool, string) { return !p.Running(), "" })
 	tar := exec.Command("tar", "--format=pax", "--pax-option=delete=atime,delete=ctime", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0", "-c", ".")
@@ -71,6 +62,17 @@ func TestRecordArchive(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// waitArchived waits until an archive can restore rev.
+func waitArchived(t *testing.T, now programs, archive string, rev int64) {
+	t.Helper()
+	cluster.Eventually(t, readLimit, fmt.Sprintf("the archive has rev %d", rev), func() (bool, string) {
+		list := play(t, "", now, "doozer archive --list -o json "+archive+" | jq .to").output
+		var to int64
+		_, err := fmt.Sscan(list, &to)
+		return err == nil && to >= rev, list
+	})
 }
 
 // TestRestore restores the archive of each release twice: to the recorded rev, and

@@ -51,6 +51,8 @@ func upgradeAllAtOnce(t *testing.T, release string, now programs) {
 	stop(t, c.Node("b"))
 	c.Node("b").Restart()
 	compare(t, "one node started again", was, cl)
+	raiseLevel(t, c.URI(), now)
+	compare(t, "the level raised", was, cl)
 	for _, n := range c.Nodes() {
 		stop(t, n)
 	}
