@@ -109,9 +109,14 @@ type RevMismatchError struct {
 	// Present is the current file at Path if a transaction failed. It is nil if the
 	// file does not exist or the node did not send it.
 	Present *File
+	// Dir reports whether the condition was DirUnchanged. Rev is then 0.
+	Dir bool
 }
 
 func (e *RevMismatchError) Error() string {
+	if e.Dir {
+		return "revision mismatch: a file below it has changed, appeared or disappeared"
+	}
 	if e.Rev == 0 {
 		return "revision mismatch: there is no file"
 	}

@@ -114,6 +114,9 @@ func (c *Client) Txn(ctx context.Context, t Txn) (int64, error) {
 	}
 	var res doozerpb.TxnResponse
 	if err := c.run(ctx, k, req, &res); err != nil {
+		if m, ok := errors.AsType[*RevMismatchError](err); ok && m.Index < len(t.If) {
+			m.Dir = t.If[m.Index].Kind == CondDirUnchanged
+		}
 		return 0, err
 	}
 	return res.GetRev(), nil

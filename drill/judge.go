@@ -66,7 +66,7 @@ func (e *evidence) verdict() (checks []Check, holes []int64) {
 		own = own[:1]
 	}
 	add("exactly once", check.Applied(e.ops, l, own...), "%d writes, %d of unknown outcome: each was applied completely and once, or not at all", writes, lost)
-	add("answers", check.Answers(e.ops, l, e.history), "local reads, reads of past revs and failed conditions agree with the log")
+	add("answers", check.Answers(e.ops, l, e.recent()), "local reads, reads of past revs and failed conditions agree with the log")
 	add("watches", e.watches(l), "%d watches", len(e.watched))
 	add("equal nodes", e.equal(l), "%d nodes have the same files and the same history", len(e.trees))
 	return checks, nil
@@ -97,7 +97,7 @@ func (e *evidence) watches(l *check.Ledger) error {
 		case w.mirror:
 			err = check.Mirror(w.Recording, l)
 		default:
-			err = check.Recorded(w.Recording, l, e.history)
+			err = check.Recorded(w.Recording, l, e.recent())
 		}
 		if err != nil {
 			p = append(p, fmt.Sprintf("%s of %s from %d (snapshot %v): %v", w.who, w.Glob, w.From, w.Snapshot, err))
@@ -127,3 +127,6 @@ func (e *evidence) equal(l *check.Ledger) error {
 	}
 	return nil
 }
+
+// recent returns the number of revs that all directories keep: the newest half of the history.
+func (e *evidence) recent() int64 { return max(1, e.history/2) }

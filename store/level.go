@@ -12,6 +12,13 @@ import (
 // switches at the same rev.
 const LevelFile = ctlDir + "/cluster/level"
 
+// NewLevel3 returns an empty store that has level 3 without a write of LevelFile.
+func NewLevel3() *Store {
+	s := New()
+	s.beginLevel3()
+	return s
+}
+
 // Level3 reports whether the store follows the rules of level 3.
 func (s *Store) Level3() bool { return s.sections != nil }
 

@@ -179,7 +179,7 @@ func (m *meta) decode(b []byte) string {
 		return "a setting is out of range"
 	case m.rev == 0 && m.oldest != 0 || m.rev > 0 && m.oldest >= m.rev || m.complete > 0 && m.complete >= m.rev:
 		return "its history is out of range"
-	case m.level3 && !slices.IsSorted([]int64{m.lowest, m.oldest, m.newest.rev, m.aged, m.rev - 1}):
+	case m.level3 && !slices.IsSorted([]int64{m.lowest, m.oldest, m.newest.rev, m.aged, max(m.rev-1, 0)}):
 		return "its sections are out of range"
 	case m.lastClient < m.config.Epoch*epochClients:
 		return "its client ids belong to an earlier epoch"

@@ -17,7 +17,7 @@ import (
 func fileOf(e *store.Event) client.File {
 	f := client.File{
 		Path: strings.Clone(e.Path()), Len: int64(len(e.Value())), Rev: e.Rev, Time: time.Unix(0, e.Time),
-		Author: e.Author(), Message: e.Message(),
+		Author: e.Author(), Message: e.Message(), Created: e.Created(), Version: e.Version(),
 	}
 	if len(e.Value()) > 0 {
 		f.Value = append([]byte(nil), e.Value()...)
@@ -30,7 +30,7 @@ func eventOf(e *store.Event) client.Event { return client.Event{File: fileOf(e),
 func infoOf(i store.Info) client.Info {
 	info := client.Info{
 		Path: strings.Clone(i.Path), IsDir: i.IsDir, Rev: i.Rev, Len: i.Len,
-		Author: i.Author, Message: i.Message, Hash: i.Hash,
+		Author: i.Author, Message: i.Message, Hash: i.Hash, Created: i.Created, Version: i.Version,
 	}
 	if i.Time != 0 {
 		info.Time = time.Unix(0, i.Time)
@@ -50,6 +50,8 @@ func conditionsOf(list []client.Cond) (conds []store.Condition) {
 			kind = store.Missing
 		case c.Kind == client.CondUnchanged:
 			kind = store.Unchanged
+		case c.Kind == client.CondDirUnchanged:
+			kind = store.DirUnchanged
 		}
 		conds = append(conds, store.Condition{Path: c.Path, Kind: kind, Rev: c.Rev})
 	}
@@ -95,6 +97,7 @@ func reasonOf(e *store.Error) error {
 	switch e.Code {
 	case store.RevMismatch:
 		m := &client.RevMismatchError{Path: e.Path, Rev: e.Rev, Index: e.Index}
+		m.Dir = e.Msg != "" // only the condition on a directory has details
 		if e.Present != nil {
 			f := fileOf(e.Present)
 			m.Present = &f

@@ -46,7 +46,7 @@ type Counts struct {
 
 // New returns an empty store with the default settings of a node.
 func New() *Store {
-	s := &Store{stamp: time.Now, tree: store.New(), all: store.Below("/"), waiters: make(map[*waiter]bool)}
+	s := &Store{stamp: time.Now, tree: store.NewLevel3(), all: store.Below("/"), waiters: make(map[*waiter]bool)}
 	_, _ = s.command(&store.Command{Kind: store.Configure, Config: &store.Config{Epoch: 1, Volatile: livestate.SessionGlob()}})
 	return s
 }
@@ -137,7 +137,7 @@ func (s *Store) find(g *store.Glob, rev int64) (list []client.File, err error) {
 func (s *Store) changes(g *store.Glob, from, to int64) (list []client.Event, err error) {
 	switch {
 	case from == 0:
-		from = max(s.tree.Oldest(), s.oldest) + 1
+		from = s.oldestOf(g) + 1
 	case from > 0 && from <= s.oldest:
 		return nil, &store.Error{Code: store.TooLate, Rev: s.oldest}
 	}
@@ -166,6 +166,9 @@ func (s *Store) waitRev(ctx context.Context, rev int64) error {
 		}
 	}
 }
+
+// oldestOf returns the oldest rev at which the files of g can be read. The caller holds s.mu.
+func (s *Store) oldestOf(g *store.Glob) int64 { return max(s.tree.Reach(g).Oldest, s.oldest) }
 
 // readable returns an error if the history no longer has rev. The caller holds
 // s.mu.
@@ -205,11 +208,14 @@ func (s *Store) apply(author string, t client.Txn) (int64, error) {
 	for _, op := range t.Do {
 		c.Ops = append(c.Ops, store.Op{Path: op.Path, Value: op.Value, Del: op.Del})
 	}
-	if err := c.Validate(store.Options{}); err != nil {
+	if err := c.Validate(store.Options{Level3: true}); err != nil {
 		return 0, err
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.tree.Prepare(c); err != nil {
+		return 0, err
+	}
 	return s.command(c)
 }
 

@@ -244,7 +244,7 @@ func (c *Client) Log(ctx context.Context, glob string, opts ...client.LogOption)
 			}
 			c.s.mu.Lock()
 			defer c.s.mu.Unlock()
-			oldest = max(c.s.tree.Oldest(), c.s.oldest)
+			oldest = c.s.oldestOf(g)
 			list, err = c.s.changes(g, cfg.From, cfg.To)
 			return err
 		})

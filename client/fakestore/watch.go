@@ -174,7 +174,7 @@ func (w *watch) fill() (*waiter, error) {
 // of them. The caller holds s.mu.
 func (w *watch) catchUp() (err error) {
 	s := w.c.s
-	if oldest := max(s.tree.Oldest(), s.oldest); w.pos < oldest {
+	if oldest := s.oldestOf(w.glob); w.pos < oldest {
 		if w.cfg.NoResync {
 			return &store.Error{Code: store.TooLate, Rev: oldest}
 		}

@@ -94,16 +94,22 @@ func (s *Server) begin(ctx context.Context, iso isolation) (a *attempt, err erro
 	a = &attempt{Server: s, ctx: ctx, files: map[string]*client.File{}}
 	switch iso {
 	case local:
-		a.oldest, a.rev, err = s.db.Window(ctx, client.Local())
+		a.oldest, a.rev, err = s.window(ctx, client.Local())
 	case latest:
-		a.oldest, a.rev, err = s.db.Window(ctx)
+		a.oldest, a.rev, err = s.window(ctx)
 	case locked:
-		if a.oldest, _, err = s.db.Window(ctx, client.Local()); err == nil {
+		if a.oldest, _, err = s.window(ctx, client.Local()); err == nil {
 			a.rev, err = s.lockRanges(ctx)
 		}
 	}
 	a.permit = s.gate.Permit(ctx) // the node has applied the rules up to a.rev
 	return a, err
+}
+
+// window returns the oldest rev at which the keys can be read, and the current rev.
+func (s *Server) window(ctx context.Context, opts ...client.ReadOption) (oldest, rev int64, err error) {
+	r, err := s.db.Reach(ctx, etcdfile.KeyDir+"**", opts...)
+	return r.Oldest, r.Rev, err
 }
 
 // commit writes the changes on condition that all that was read is unchanged. It releases
