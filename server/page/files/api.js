@@ -8,7 +8,7 @@ import { setClock } from './format.js'
 class Refusal extends Error {
   constructor(status, code, body) {
     super((body?.detail || `The node returned ${status} ${code ?? ''}`).replace(/^\p{Ll}/u, (c) => c.toUpperCase()))
-    Object.assign(this, { status, code: code ?? body?.code ?? '', rev: body?.rev ?? 0 })
+    Object.assign(this, { status, code: code ?? body?.code ?? '', rev: body?.rev ?? 0, path: body?.path ?? '' })
   }
 }
 
@@ -26,6 +26,10 @@ if (brought) {
 export const root = () => kept.getItem('doozer.root') || '/'
 export const globBelow = (dir) => (dir === '/' ? '/**' : `${dir}/**`)
 export const scope = () => globBelow(root())
+
+// topOf returns the widest directory around a path that has one history. Other top-level
+// directories may have lost more of theirs.
+export const topOf = (path) => (root() === '/' && path ? path.split('/', 2).join('/') : root())
 
 // setToken stores a token if it may read dir. dir need not exist yet.
 export async function setToken(token, dir) {
@@ -211,11 +215,12 @@ function fileOf(f) {
 const changeOf = (change) => ({ ...change, del: change.kind === 'del' })
 
 // log returns changes without values, starting with the oldest. oldest is the
-// lowest rev at which the tree can be read. thinned includes what remains of the
-// changes up to that rev.
+// lowest rev at which the files can be read, and since is its time. thinned includes what
+// remains of the changes up to that rev.
 export async function log({ glob, from, to, limit, thinned }) {
-  const { changes, oldest } = await json('v1/log', { query: { glob, from, to, limit, thinned, ...present() } })
-  return Object.assign(changes.map(changeOf), { oldest })
+  const query = { glob, from, to, limit, thinned, ...present() }
+  const { changes, oldest, oldest_time: since } = await json('v1/log', { query })
+  return Object.assign(changes.map(changeOf), { oldest, since })
 }
 
 // status returns quickly, regardless of the other nodes.

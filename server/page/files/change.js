@@ -5,10 +5,12 @@ import { avatar, headline, undoButton } from './cards.js'
 import { diffView } from './diffview.js'
 import { fill, h, name, prose } from './dom.js'
 import { on } from './feed.js'
-import { clock, stamp } from './format.js'
+import { clock, count, stamp } from './format.js'
 import { go, link, place } from './place.js'
 import { sidesOf } from './versions.js'
 import { copyButton, emptyView } from './view.js'
+
+const mostShown = 200 // files of a transaction
 
 // txnAt returns the transaction with a rev, or null if the history does not have it.
 export async function txnAt(rev) {
@@ -59,7 +61,8 @@ function content(txn) {
       ),
       h('div.buttons', null, copyButton(location.href, 'Copy link'), undoButton(txn, 'button.main', 'Undo this')),
     ),
-    txn.changes.map(difference),
+    txn.changes.slice(0, mostShown).map(difference),
+    txn.changes.length > mostShown && h('p.dim', null, `and ${count(txn.changes.length - mostShown, 'more file')}`),
   ]
 }
 

@@ -8,7 +8,7 @@ import { who } from './format.js'
 import { Journal, people } from './journal.js'
 import { byPeople, ofPrograms } from './livestate.js'
 import { link, place } from './place.js'
-import { heading, thinnedNote } from './view.js'
+import { heading, reachNote, thinnedNote } from './view.js'
 
 const step = 25 // cards
 const longestRun = 3 // similar transactions that get a card each
@@ -86,6 +86,7 @@ export class Changes {
       cards.length === this.most &&
         (more || !journal.complete) &&
         h('button.older', { onclick: older }, 'Show older changes'),
+      journal.ready && !journal.error && reachNote(journal),
     ]
   }
 }

@@ -7,7 +7,7 @@ import { feed, on } from './feed.js'
 import { below } from './format.js'
 import { byPeople } from './livestate.js'
 
-const pages = { first: 500, later: 10000 } // changes per request; more than any transaction has
+const pages = { first: 500, later: 10000, huge: 70000 } // changes per request; no transaction fills the last
 const most = 50000 // transactions that a journal keeps
 
 export class Journal {
@@ -19,8 +19,9 @@ export class Journal {
     this.ready = false // the first page has arrived
     this.complete = false // there are no older transactions
     this.oldest = 0 // changes up to this rev may be missing
+    this.since = '' // the time of that rev
     this.error = null
-    this.run = null // the current load: {next, busy, early}
+    this.run = null // the current load: {next, busy, early, huge, logged}
   }
 
   // load reads the journal from the start. The previous transactions remain until
@@ -51,11 +52,12 @@ export class Journal {
   }
 
   async readPage(run) {
-    const limit = run.early ? pages.first : pages.later
+    const limit = run.early ? pages.first : run.huge ? pages.huge : pages.later
     const page = await api.log({ glob: api.globBelow(this.dir), to: run.next, limit, thinned: true })
     if (run !== this.run) return
     const complete = page.length < limit
     run.next = page[0]?.rev // a full page may lack a part of its first transaction
+    run.huge = run.next === page.at(-1)?.rev
     const txns = []
     for (const change of page) {
       if ((complete || change.rev > run.next) && this.keep(change.path, change.message)) append(txns, change)
@@ -63,20 +65,16 @@ export class Journal {
     if (run.early) {
       for (const change of run.early) if (change.rev > (page.at(-1)?.rev ?? 0)) append(txns, change)
       run.early = null
+      run.logged = page.at(-1)?.rev
       this.txns = txns
     } else this.txns = txns.concat(this.txns)
-    Object.assign(this, { complete, oldest: page.oldest, ready: true, error: null }).changed()
+    Object.assign(this, { complete, oldest: page.oldest, since: page.since, ready: true, error: null }).changed()
   }
 
   apply(change) {
     if (this.to || !this.run || !below(this.dir, change.path) || !this.keep(change.path, change.message)) return
     if (this.run.early) return void this.run.early.push(change)
-    const last = this.txns.at(-1)
-    if (
-      last &&
-      (change.rev < last.rev || (change.rev === last.rev && last.changes.some((c) => c.path === change.path)))
-    )
-      return // the log was faster
+    if (change.rev <= this.run.logged) return // the log was faster
     append(this.txns, change)
     if (this.txns.length > most * 1.2) {
       this.txns = this.txns.slice(-most)

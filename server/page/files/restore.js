@@ -7,10 +7,11 @@ import { bytesOf, same, textOf } from './bytes.js'
 import { count, number, word } from './format.js'
 import { isLive, kindOf, ofCluster } from './livestate.js'
 import { merge } from './merge.js'
-import { sidesOf, version } from './versions.js'
+import { readerOf, sidesOf, version } from './versions.js'
 
 const mostFiles = 2000 // in a plan
-const txnLimit = { steps: 128, bytes: 6 << 20 }
+const txnLimit = { steps: 128, bytes: 6 << 20 } // of a plan that one transaction can't hold
+const mostBytes = 8 << 20 // of any transaction
 
 const stepOf = (path, file, bytes) => ({ path, rev: file?.rev ?? 0, now: file?.bytes, bytes })
 const needed = (step) => !same(step.now, step.bytes)
@@ -18,11 +19,12 @@ const needed = (step) => !same(step.now, step.bytes)
 // planUndo returns the plan that undoes a transaction. If a file has changed again,
 // its step has the later version as kept, or as lost if the two can't be merged.
 export async function planUndo(txn) {
+  const read = readerOf(txn.changes.map((change) => change.path))
   const steps = await Promise.all(
     txn.changes
       .filter((change) => !ofCluster(change.path))
       .map(async (change) => {
-        const [{ before, after, previous }, file] = await Promise.all([sidesOf(change), version(change.path, 0)])
+        const [{ before, after, previous }, file] = await Promise.all([sidesOf(change, read), read(change.path, 0)])
         if ([previous, { ...change, bytes: after ?? before }, file].some(isLive)) return []
         if (same(file?.bytes, after)) return stepOf(change.path, file, before)
         if (same(before, after)) return stepOf(change.path, file, file?.bytes)
@@ -74,6 +76,14 @@ async function revsOf(dir, at) {
 // Deletions come first, because a file may replace a directory.
 export async function execute(plan, message) {
   const steps = [...plan.filter((step) => !step.bytes), ...plan.filter((step) => step.bytes)]
+  if (steps.reduce((sum, step) => sum + (step.bytes?.length ?? 0), 0) <= mostBytes) {
+    try {
+      return [(await api.txn(steps, message)).rev]
+    } catch (error) {
+      // The plan is too large, or the cluster is below level 3. Other errors name a file.
+      if (!['BAD_REQUEST', 'TOO_LARGE'].includes(error.code) || error.path) throw error
+    }
+  }
   const revs = []
   for (let done = 0; done < steps.length;) {
     let bytes = 0

@@ -86,10 +86,11 @@ export class Side {
   }
 
   // load reads the tree and the search results as of the selected rev. The previous
-  // rows stay visible until then.
-  async load() {
+  // rows stay visible until then. If the whole tree does not reach that far back, it shows
+  // the selected top-level directory.
+  async load(root = api.root()) {
     const tree = new Tree({
-      root: api.root(),
+      root,
       at: place.at,
       opened: this.opened,
       changed: () => tree === this.tree && this.changed(),
@@ -104,6 +105,8 @@ export class Side {
     this.tree = tree
     this.changed()
     await loaded
+    const top = api.topOf(place.path)
+    if (tree === this.next && tree.root.error?.code === 'TOO_LATE' && top !== root) return this.load(top)
     this.reveal(place.path)
   }
 

@@ -78,7 +78,10 @@ export async function travel({ rev, time }) {
   try {
     if (rev > feed.rev) throw new Error(`There is no rev ${rev} yet. The newest is ${feed.rev}.`)
     if (time > now() + 1000) throw new Error(`${clock(time)} is in the future.`)
-    visit(rev ?? (await revAt(time, feed.rev)), time)
+    const everywhere = rev ?? (await revAt(time, feed.rev).catch(() => 0))
+    if (everywhere) return visit(everywhere, time)
+    // This rev stands for the time only in the selected directory.
+    visit(await revAt(time, feed.rev, api.globBelow(api.topOf(place.path))))
   } catch (error) {
     toast(error.message)
   }
@@ -166,7 +169,7 @@ const draw = soon(() => {
 // readMoment finds the time of the selected rev.
 async function readMoment() {
   const { at } = place
-  const [change] = at ? await api.log({ glob: api.scope(), to: at, limit: 1 }).catch(() => []) : []
+  const [change] = at ? await api.log({ glob: api.scope(), to: at, limit: 1, thinned: true }).catch(() => []) : []
   if (change && at === place.at) last = { ...change, at }
   draw()
 }

@@ -2,8 +2,10 @@
 // a browser has only six connections to a node.
 
 import * as api from './api.js'
+import { parent } from './format.js'
 
 const parallel = 4
+const manyFiles = 200 // of a directory; reading all its files is then faster
 const waiting = []
 let running = 0
 
@@ -20,7 +22,29 @@ export async function version(path, rev) {
 }
 
 // sidesOf returns the values of a file before and after a change, and its previous version.
-export async function sidesOf({ path, rev, del }) {
-  const [before, after] = await Promise.all([rev > 1 ? version(path, rev - 1) : null, del ? null : version(path, rev)])
+export async function sidesOf({ path, rev, del }, read = version) {
+  const [before, after] = await Promise.all([rev > 1 ? read(path, rev - 1) : null, del ? null : read(path, rev)])
   return { before: before?.bytes, after: after?.bytes, previous: before }
+}
+
+// readerOf returns a function like version for the given paths. It lists the directories
+// that have many of them.
+export function readerOf(paths) {
+  const counts = new Map()
+  for (const dir of paths.map(parent)) counts.set(dir, (counts.get(dir) ?? 0) + 1)
+  const lists = new Map()
+  return async (path, rev) => {
+    const dir = parent(path)
+    if (dir === '/' || counts.get(dir) < manyFiles) return version(path, rev)
+    if (!lists.has(rev + dir)) lists.set(rev + dir, filesIn(dir, rev))
+    return (await lists.get(rev + dir)).get(path) ?? null
+  }
+}
+
+async function filesIn(dir, at) {
+  const files = new Map()
+  for await (const page of api.list({ glob: `${dir}/*`, at, values: true })) {
+    for (const file of page.files) files.set(file.path, file)
+  }
+  return files
 }

@@ -27,13 +27,14 @@ export function parseWhen(text, present = now()) {
 
 const valid = (time) => (time > 0 ? { time } : null)
 
-// revAt returns the rev of the store at a time. Times never decrease with the rev, so
+// revAt returns the rev of the files of glob at a time. Times never decrease with the rev, so
 // it bisects the log. It throws if the history starts later.
-export async function revAt(time, newest) {
-  const upTo = (to) => api.log({ glob: api.scope(), to, limit: 1 })
-  let low = Math.max((await upTo(0)).oldest, 0) // the result is between low and high
+export async function revAt(time, newest, glob = api.scope()) {
+  const upTo = (to) => api.log({ glob, to, limit: 1 })
+  const { oldest, since } = await upTo(0)
+  let low = oldest // the result is between low and high
   let high = newest
-  let found = false
+  let found = Date.parse(since) <= time
   let next = null // the first known change after the time
   while (low < high) {
     const middle = Math.ceil((low + high) / 2)
