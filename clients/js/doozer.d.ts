@@ -51,7 +51,10 @@ export interface Transaction {
   set?: Record<string, Value>
   /** Paths of files to delete. */
   delete?: string[]
-  /** Revs by path. Each file must not have changed since its rev. 0 requires a missing file. */
+  /**
+   * Revs by path. Each file must not have changed since its rev. 0 requires a missing file.
+   * A key such as `/app/**` covers a whole directory: use the `rev` of a list.
+   */
   unchanged?: Record<string, number>
 }
 
@@ -60,6 +63,10 @@ export interface StoredFile {
   readonly path: string
   /** Rev of the file's last change. */
   readonly rev: number
+  /** Rev of the file's creation. 0 in a cluster below level 3. */
+  readonly created: number
+  /** Number of writes since the creation, from 1. 0 in a cluster below level 3. */
+  readonly version: number
   readonly value: Uint8Array
   /** The value as a string. Throws a `TypeError` if it is not UTF-8. */
   readonly text: string
@@ -179,7 +186,7 @@ export class Client implements AsyncDisposable {
   get(path: string, options?: GetOptions): Promise<StoredFile | null>
 
   /** Reads the files that match a glob such as `/app/**`, all at one rev. */
-  list(glob: string, options?: GetOptions): Promise<Map<string, StoredFile>>
+  list(glob: string, options?: GetOptions): Promise<Map<string, StoredFile> & { readonly rev: number }>
 
   /** Writes a file and resolves to the rev of the change. Writes are applied in the order of the calls. */
   set(path: string, value: Value, options?: WriteOptions): Promise<number>

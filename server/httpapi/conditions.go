@@ -150,7 +150,7 @@ func (h *Handler) checkRevs(r *request, conditions ...*doozerpb.Condition) error
 	var known int64 // a rev that the store has reached
 	for i, c := range conditions {
 		rev := c.If.GetRev()
-		if rev == math.MaxInt64 || rev <= known {
+		if rev == math.MaxInt64 || rev <= known || c.If.Kind == doozerpb.If_DIR_UNCHANGED { // the store checks the last
 			continue
 		}
 		self, err := h.cfg.Node.Self(r.ctx, &doozerpb.SelfRequest{})

@@ -66,6 +66,10 @@ func (h *Handler) writeFileHeader(w http.ResponseWriter, r *request, from *dooze
 	}
 	w.Header().Set("ETag", etag(f.Rev))
 	w.Header().Set("Last-Modified", lastModified(f.Time).Format(http.TimeFormat))
+	if f.Version > 0 {
+		w.Header().Set("Doozer-Created", strconv.FormatInt(f.Created, 10))
+		w.Header().Set("Doozer-Version", strconv.FormatInt(f.Version, 10))
+	}
 	if status == http.StatusNotModified {
 		w.Header().Del("Content-Type")
 		w.WriteHeader(status)
@@ -185,6 +189,9 @@ func (h *Handler) txn(w http.ResponseWriter, r *request) error {
 		if c.Missing {
 			is = &doozerpb.If{Kind: doozerpb.If_MISSING}
 		}
+		if c.Dir {
+			is.Kind = doozerpb.If_DIR_UNCHANGED
+		}
 		req.Conditions = append(req.Conditions, &doozerpb.Condition{Path: c.Path, If: is})
 	}
 	for _, o := range t.Do {
@@ -198,6 +205,9 @@ func (h *Handler) txn(w http.ResponseWriter, r *request) error {
 		p := problemOf(err)
 		if p.Path != "" {
 			p.Index, p.Op = &p.index, p.op
+		}
+		if p.is(doozerpb.Code_REV_MISMATCH) && int(p.index) < len(t.If) && t.If[p.index].Dir {
+			p.Detail = "the condition failed: a file below " + p.Path + " has changed, appeared or disappeared"
 		}
 		return p
 	}

@@ -31,10 +31,14 @@ type file struct {
 	// other values.
 	Value  *string `json:"value,omitempty"`
 	Base64 *string `json:"value_base64,omitempty"`
+	// Created and Version exist only for a file, and from level 3 on.
+	Created int64 `json:"created,omitempty"`
+	Version int64 `json:"version,omitempty"`
 }
 
 func fileOf(f *doozerpb.File, values bool) *file {
 	out := &file{Path: f.Path, Dir: f.IsDir, Rev: f.Rev, Len: f.Len, Time: formatTime(f.Time), Author: f.Author, Message: f.Message}
+	out.Created, out.Version = f.Created, f.Version
 	if f.Hash != 0 {
 		out.Hash = fmt.Sprintf("%016x", f.Hash)
 	}
@@ -47,6 +51,7 @@ func fileOf(f *doozerpb.File, values bool) *file {
 // changeOf converts an event to a change. A file in a snapshot has an empty kind.
 func changeOf(e *doozerpb.Event, kind string, values bool) *file {
 	out := &file{Path: e.Path, Kind: kind, Rev: e.Rev, Len: e.Len, Time: formatTime(e.Time), Author: e.Author, Message: e.Message}
+	out.Created, out.Version = e.Created, e.Version
 	if values && e.Kind != doozerpb.Event_DEL {
 		out.setValue(e.Value)
 	}

@@ -53,9 +53,14 @@ func (h *Handler) log(w http.ResponseWriter, r *request) error {
 	}
 	a, end, rev := h.newArray(w, r), "]}\n", int64(0)
 	err := h.cfg.Node.Log(r.ctx, req, func(m *doozerpb.LogResponse) error {
-		begin := fmt.Sprintf(`{"oldest":%d,"changes":[`, m.Oldest)
-		if req.Thinned { // only the last message has the final oldest
-			begin, end = `{"changes":[`, fmt.Sprintf("],\"oldest\":%d}\n", m.Oldest)
+		reach := fmt.Sprintf(`"oldest":%d`, m.Oldest)
+		if m.OldestTime != 0 {
+			reach += fmt.Sprintf(`,"oldest_time":%q`, formatTime(m.OldestTime))
+		}
+		begin := "{" + reach + `,"changes":[`
+		if req.Thinned { // only the last message has the final reach
+			begin = `{"changes":[`
+			end = "]," + reach + "}\n"
 		}
 		if a.n == 0 && !a.started && a.buf.Len() == 0 {
 			setHeader(w, m.Header, m.Header.GetRev())

@@ -14,7 +14,7 @@ const LARGE_BODY = 8192
 
 /**
  * @typedef {{ method: string, headers: Record<string, string>, body?: Uint8Array<ArrayBuffer>, signal: AbortSignal }} Init
- * @typedef {{ status: number, etag?: string | null, chunks: AsyncIterable<Uint8Array> }} Incoming
+ * @typedef {{ status: number, header(name: string): string | undefined, chunks: AsyncIterable<Uint8Array> }} Incoming
  * @typedef {{ generation: number, renew(generation: number): boolean }} Key
  * @typedef {{ send(url: string, init: Init, onReceipt: () => void): Promise<Incoming>, close(): void, key?: Key }} Adapter
  *   sends one request, and reports failures of the network as a RetryableError
@@ -55,7 +55,7 @@ export function fetchAdapter(fetch) {
         fetch(url, { ...init, keepalive, cache: 'no-store', redirect: 'manual' }),
         init.signal,
       )
-      return { status: response.status, etag: response.headers.get('etag'), chunks: chunksOf(response, init.signal) }
+      return { status: response.status, header: (name) => response.headers.get(name) ?? undefined, chunks: chunksOf(response, init.signal) }
     },
     close: noop,
   }
@@ -93,7 +93,7 @@ export function nodeAdapter(nodejs, paths) {
           if (!connected) socket.once(agent === plain ? 'connect' : 'secureConnect', () => (connected = true))
         })
         request.on('response', (response) => {
-          resolve({ status: response.statusCode ?? 0, etag: response.headers.etag, chunks: chunksOf(response) })
+          resolve({ status: response.statusCode ?? 0, header: (name) => response.headers[name]?.toString(), chunks: chunksOf(response) })
         })
         /** @param {Error & { code?: string }} cause */
         const fail = (cause) =>

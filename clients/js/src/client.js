@@ -117,10 +117,12 @@ export class Client {
    */
   async #get(path, call) {
     try {
-      const { body, etag } = await this.#transport.read({ ...call, route: fileRoute(path) })
-      const rev = Number(etag?.match(/^(?:W\/)?"(\d+)/)?.[1])
+      const { body, header } = await this.#transport.read({ ...call, route: fileRoute(path) })
+      const rev = Number(header('etag')?.match(/^(?:W\/)?"(\d+)/)?.[1])
       if (!rev) throw new DoozerError(`${path}: the response has no rev in its ETag: check the address and proxy`)
-      return new StoredFile(path, rev, body)
+      const created = Number(header('doozer-created') ?? 0)
+      const version = Number(header('doozer-version') ?? 0)
+      return new StoredFile(path, rev, body, { created, version })
     } catch (error) {
       if (error instanceof NotFoundError) return null
       throw error
@@ -131,9 +133,10 @@ export class Client {
   list(glob, options = {}) {
     return this.#call(async () => {
       const query = { glob: checkString(glob, 'glob'), values: true, rev: checkOptions(options, ['rev', 'signal']).rev }
-      /** @type {{ files: FileJSON[] }} */
-      const { files } = (await this.#transport.read({ route: '/v1/list', query, ...this.#limits(options) })).json()
-      return new Map(files.map((file) => [file.path, StoredFile.from(file)]))
+      /** @type {{ files: FileJSON[], rev: number }} */
+      const { files, rev } = (await this.#transport.read({ route: '/v1/list', query, ...this.#limits(options) })).json()
+      const listed = Object.assign(new Map(files.map((file) => [file.path, StoredFile.from(file)])), { rev })
+      return Object.defineProperty(listed, 'rev', { enumerable: false }) // it equals a plain Map
     })
   }
 
@@ -200,10 +203,12 @@ export class Client {
     return this.#call(() => {
       const { set = {}, delete: paths = [], unchanged = {} } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
       const { message } = checkOptions(options, ['message', 'signal'])
-      const conditions = entriesOf(unchanged, 'unchanged').map(([path, rev]) => ({
-        path: checkPath(path),
-        ...(checkInteger(rev, `the rev of ${path} (0 for a missing file)`) === 0 ? { missing: true } : { rev }),
-      }))
+      const conditions = entriesOf(unchanged, 'unchanged').map(([path, rev]) => {
+        checkPath(path)
+        checkInteger(rev, `the rev of ${path} (0 for a missing file)`)
+        if (path.endsWith('**')) return { path, dir_rev: rev }
+        return rev === 0 ? { path, missing: true } : { path, rev }
+      })
       const changes = [
         ...paths.map((path) => ({ del: checkPath(path) })),
         ...entriesOf(set, 'set').map(([path, value]) => ({

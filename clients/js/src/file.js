@@ -7,7 +7,8 @@ import { classOf } from './runtime.js'
 export const encoder = new TextEncoder()
 export const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
-/** @typedef {{ path: string, rev: number, value?: string, value_base64?: string }} FileJSON */
+/** @typedef {{ created?: number, version?: number }} Counts */
+/** @typedef {{ path: string, rev: number, value?: string, value_base64?: string } & Counts} FileJSON */
 
 /** @implements {api.StoredFile} */
 export class StoredFile {
@@ -15,17 +16,20 @@ export class StoredFile {
    * @param {string} path
    * @param {number} rev
    * @param {Uint8Array} value
+   * @param {Counts} counts
    */
-  constructor(path, rev, value) {
+  constructor(path, rev, value, { created = 0, version = 0 }) {
     this.path = path
     this.rev = rev
     this.value = value
+    this.created = created
+    this.version = version
   }
 
   /** @param {FileJSON} json */
-  static from({ path, rev, value, value_base64: base64 }) {
+  static from({ path, rev, value, value_base64: base64, created, version }) {
     const bytes = base64 ? Uint8Array.from(atob(base64), (c) => c.charCodeAt(0)) : encoder.encode(value)
-    return new StoredFile(path, rev, bytes)
+    return new StoredFile(path, rev, bytes, { created, version })
   }
 
   get text() {

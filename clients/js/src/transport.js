@@ -61,7 +61,7 @@ export class Transport {
     try {
       return await retrier.send(call, async (response, attempt) => {
         const body = await attempt.readAll(response)
-        return { body, etag: response.etag, json: () => JSON.parse(decoder.decode(body)) }
+        return { body, header: response.header, json: () => JSON.parse(decoder.decode(body)) }
       })
     } catch (cause) {
       // The store remembers these errors as the result of a write, so all attempts have the same one.

@@ -16,7 +16,9 @@ function* calls(name, { parameters, type }) {
   const required = parameters.filter((p) => !p.questionToken).length
   for (let n = required; n <= parameters.length; n++) {
     const types = parameters.slice(0, n).map((p) => textOf(p.type))
-    yield `${name}(${types.join(', ')}): ${textOf(type) || 'this'}`
+    const line = `${name}(${types.join(', ')}): ${textOf(type) || 'this'}`
+    yield line
+    yield line.replace(/ & \{[^{}]*\}(?=>*$)/, '') // a result with more members also serves without them
   }
 }
 

@@ -212,3 +212,19 @@ describe('addresses', () => {
     }
   })
 })
+
+it('writes a large directory at one rev, and notices a change in it', async (t) => {
+  const { store, path } = setUp(t)
+  const glob = `${path}/**`
+  const watch = store.watch(glob)
+  await watch.next()
+  const set = Object.fromEntries(Array.from({ length: 10000 }, (_, i) => [`${path}/${i}`, i]))
+  const rev = await store.txn({ set })
+  assert.equal((await watch.next()).value.changed.length, 10000)
+  await watch.return()
+  const guarded = { set: { [`${path}/0`]: 1 }, unchanged: { [glob]: (await store.list(glob)).rev } }
+  await store.txn(guarded)
+  await assert.rejects(store.txn(guarded), ConflictError)
+  const { created, version } = await store.get(`${path}/0`)
+  assert.deepEqual({ created, version }, { created: rev, version: 2 })
+})

@@ -17,7 +17,7 @@ from ._client import DEFAULT_TIMEOUT, DEFAULT_TTL, Client, LockMode
 from ._deadline import run_queued
 from ._discovery import Instance, Leader, LeaderFollower, ServiceFollower
 from ._errors import Conflict
-from ._file import File, encode_value
+from ._file import File, Files, encode_value
 from ._follow import Follower, OnChange
 from ._livering import LiveRing
 from ._registry import Registration
@@ -80,7 +80,7 @@ class AsyncClient:
         """Return a file, or None if it is missing."""
         return await self._run(lambda: self._client.get(path, rev=rev))
 
-    async def glob(self, pattern: str) -> dict[str, File]:
+    async def glob(self, pattern: str) -> Files:
         """Return the files that match a glob."""
         return await self._run(lambda: self._client.glob(pattern))
 

@@ -28,7 +28,7 @@ from ._discovery import (
     when_different,
 )
 from ._errors import Closed, Conflict, NotFound
-from ._file import File, decode_file, encode_value
+from ._file import File, Files, decode_file, encode_value
 from ._follow import Follower, OnChange
 from ._livering import LiveRing
 from ._lock import Lock
@@ -94,13 +94,18 @@ class Client:
             response = self._send(Request("GET", file_url(path), params))
         except NotFound:
             return None
-        return File(path, response.body, response.etag)
+        created = int(response.raw.headers.get("Doozer-Created", 0))
+        version = int(response.raw.headers.get("Doozer-Version", 0))
+        return File(path, response.body, response.etag, created, version)
 
-    def glob(self, pattern: str) -> dict[str, File]:
+    def glob(self, pattern: str) -> Files:
         """Return the files that match a glob such as "/app/**", all from one rev."""
         check_text(pattern=pattern)
         request = Request("GET", "/v1/list", {"glob": pattern, "values": "true"})
-        return {f["path"]: decode_file(f) for f in self._send(request).json()["files"]}
+        listed = self._send(request).json()
+        files = Files({f["path"]: decode_file(f) for f in listed["files"]})
+        files.rev = listed["rev"]
+        return files
 
     def set(
         self, path: str, value: object, *, if_rev: int | None = None, message: str = ""
@@ -157,6 +162,7 @@ class Client:
 
         A value of None deletes the file. Raise `Conflict` if a file in `unchanged`
         has changed since its rev there, where 0 means that it must be missing.
+        A key such as "/app/**" covers a whole directory: use the `rev` of a `glob`.
         """
         request = txn_request(changes, conditions_in(unchanged), message)
         return self._transport.get().write(request)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import base64
 import json
-from dataclasses import dataclass
-from typing import Any
+from dataclasses import dataclass, field
+from typing import Any, Dict
 
 
 @dataclass(frozen=True, eq=False)
@@ -23,6 +23,10 @@ class File:
     path: str
     value: bytes
     rev: int
+    # The rev of the file's creation, and the number of its writes since then. Both are
+    # 0 in a cluster below level 3, and in the result of `update`.
+    created: int = field(default=0, repr=False)
+    version: int = field(default=0, repr=False)
 
     @property
     def text(self) -> str:
@@ -35,7 +39,8 @@ class File:
 
     def __eq__(self, other: object) -> bool:
         if isinstance(other, File):
-            return vars(self) == vars(other)
+            same_change = (self.path, self.rev) == (other.path, other.rev)
+            return same_change and self.value == other.value
         if isinstance(other, str):
             return self.value == other.encode(errors="surrogatepass")
         if isinstance(other, (bytes, bytearray, memoryview)):
@@ -63,11 +68,20 @@ class File:
         return float(self.text)
 
 
+class Files(Dict[str, File]):
+    """Files by path, as they were at `rev`."""
+
+    rev: int
+
+
 def decode_file(item: dict[str, Any]) -> File:
     """Convert an element of a list or watch response."""
     if "value_base64" in item:
-        return File(item["path"], base64.b64decode(item["value_base64"]), item["rev"])
-    return File(item["path"], item["value"].encode(), item["rev"])
+        value = base64.b64decode(item["value_base64"])
+    else:
+        value = item["value"].encode()
+    created = item.get("created", 0)
+    return File(item["path"], value, item["rev"], created, item.get("version", 0))
 
 
 def encode_value(value: object) -> bytes:

@@ -44,9 +44,12 @@ def txn_request(
     for path, rev in unchanged:
         check_text(path=path)
         check_integer(f"the rev of {path}", rev, 0)
-        conditions.append(
-            {"path": path, "rev": rev} if rev else {"path": path, "missing": True}
-        )
+        if path.endswith("**"):
+            conditions.append({"path": path, "dir_rev": rev})
+        elif rev:
+            conditions.append({"path": path, "rev": rev})
+        else:
+            conditions.append({"path": path, "missing": True})
     operations = []
     for change in changes:
         if not isinstance(change, (tuple, list)) or len(change) != 2:

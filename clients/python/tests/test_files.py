@@ -112,3 +112,15 @@ def test_closed_client(store: doozer.Client) -> None:
     store.close()
     with pytest.raises(doozer.Closed):
         store.get("/a")
+
+
+def test_large_directory(store: doozer.Client, name: str) -> None:
+    pattern = f"/{name}/**"
+    rev = store.txn(*[(f"/{name}/{i}", i) for i in range(10_000)])
+    files = store.glob(pattern)
+    assert {(f.rev, f.created, f.version) for f in files.values()} == {(rev, rev, 1)}
+    store.txn((f"/{name}/0", 1), unchanged={pattern: files.rev})
+    with pytest.raises(doozer.Conflict, match="below"):
+        store.txn((f"/{name}/0", 2), unchanged={pattern: files.rev})
+    file = store.get(f"/{name}/0")
+    assert file and (file.created, file.version) == (rev, 2)
