@@ -149,7 +149,11 @@ func (s scene) restore(file string) {
 // whatever is deleted.
 func (s scene) limit(dir string) {
 	s.Helper()
-	s.Write(s.T, strings.TrimSuffix(dir, "/")+"/ballast", large)
+	ballast := large
+	if dir == "/" { // use up the reserve for locks too
+		ballast = strings.Repeat("x", 300<<10)
+	}
+	s.Write(s.T, strings.TrimSuffix(dir, "/")+"/ballast", ballast)
 	s.Write(s.T, store.LimitsFile, dir+" 1KiB")
 }
 

@@ -21,13 +21,18 @@ import (
 	"github.com/doozer-store/doozer/server/boot"
 )
 
-// manyFiles is a number of files that takes three transactions.
+// manyFiles is a number of files that takes three transactions below level 3.
 const manyFiles = 260
 
 // TestNeverHalfway runs the verbs that can take several transactions. With an obstacle
 // for their last change, they must change nothing, and --dry-run must find it too.
 // After an interrupt, they must say what they have done.
 func TestNeverHalfway(t *testing.T) {
+	t.Run("level 2", func(t *testing.T) { testNeverHalfway(t, 2) })
+	t.Run("level 3", func(t *testing.T) { testNeverHalfway(t, 3) })
+}
+
+func testNeverHalfway(t *testing.T, level int) {
 	// The last file of each directory is z/last. prepare is a command line, or names a
 	// case in the switch below.
 	type obstacle struct{ prepare, flags, stderr string }
@@ -69,7 +74,11 @@ func TestNeverHalfway(t *testing.T) {
 		t.Run(verb, func(t *testing.T) {
 			need.Tier(t, need.All) // it is slow; the check above runs in every tier
 			maxValue := 0
-			withKeys(t, func(c *boot.Config) { c.MaxValue = maxValue }, func(t *testing.T, n *clitest.Node) {
+			configure := func(c *boot.Config) {
+				c.MaxValue = maxValue
+				c.Level = level
+			}
+			withKeys(t, configure, func(t *testing.T, n *clitest.Node) {
 				line := prepareMany(t, n, rows[verb].line)
 				restart := func(limit int) {
 					maxValue = limit
@@ -99,7 +108,9 @@ func TestNeverHalfway(t *testing.T) {
 					}
 					undo()
 				}
-				interrupt(t, n, line)
+				if level == 2 { // at level 3, these files take one transaction
+					interrupt(t, n, line)
+				}
 				clitest.Step{Line: "-a writer.key set /still/works x"}.On(t, n)
 				if !strings.HasPrefix(verb, "queue") {
 					clitest.Step{Line: line, Stderr: `.*`}.On(t, n)

@@ -5,6 +5,7 @@ package main
 var helpLines = []helpLine{
 	{line: "doozer get /app/config", out: "limit=20"},
 	{line: "doozer get /app/config --rev 120", out: "limit=20"},
+	{line: "doozer get /app/config --rev 'yesterday 14:00'", swap: [2]string{"yesterday 14:00", "0s"}, out: "limit=20"},
 	{line: "doozer get /app/config -o json | jq .rev", out: `120\n`},
 	{line: "doozer stat /app/config", out: `path: +/app/config\n.*`},
 	{line: "doozer stat / -o json | jq -r .hash", out: `[0-9a-f]{16}\n`},
@@ -28,6 +29,7 @@ var helpLines = []helpLine{
 	{line: "doozer revert '/app/**' --to 10m -m 'the new limits were wrong'", swap: [2]string{"10m", "120"}, out: `\d+\n`, after: `[ "$(doozer get /app/config)" = limit=20 ]`},
 	{line: "doozer revert '/app/**' --from /tmp/doozerd-look-1201338104/key --dry-run", swap: [2]string{"/tmp/doozerd-look-1201338104/key", `"$DOOZER_URI"`}},
 	{line: "doozer log /app/config", out: `.* set  /app/config  8\n120 .* set  /app/config  8\n`},
+	{line: "doozer log '/app/**' --from 2h --values", out: `.*\n    limit=20\n`},
 	{line: "doozer log '/**' --limit 20", out: `(\d+ .*\n){20}`},
 	{line: "doozer log '/app/**' --from 100 --to 120 -o json", out: `\{"rev":120,.*\}\n`},
 
@@ -47,6 +49,7 @@ var helpLines = []helpLine{
 	{line: "doozer edit /app/config", swap: [2]string{"doozer", "EDITOR='sed -i s/20/25/' doozer"}, out: `\d+\n`, after: `[ "$(doozer get /app/config)" = limit=25 ]`},
 	{line: "EDITOR=nano doozer edit /app/config -m 'raise the limit'", swap: [2]string{"nano", "'sed -i s/25/30/'"}, out: `\d+\n`, after: `[ "$(doozer get /app/config)" = limit=30 ]`},
 	{line: "doozer diff /app --rev 120   # what has changed since", swap: [2]string{"   #", "; [ $? = 1 ]   #"}, out: `changed /app/config\nadded /app/.*`},
+	{line: "doozer diff /app --rev 2h", swap: [2]string{"2h", "0s"}},
 	{line: "doozer diff /app /backup/app", swap: [2]string{"/backup/app", "/backup/app; [ $? = 1 ]"}, out: `changed /backup/app/config\n`},
 	{line: "doozer diff -u /app/config --rev 120", swap: [2]string{"120", "120; [ $? = 1 ]"}, out: `--- /app/config	rev 120
 .*-limit=20

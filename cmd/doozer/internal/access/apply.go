@@ -39,8 +39,9 @@ add --yes. With --dry-run, or without a terminal and --yes, it changes nothing a
 with status 1 if the rules differ. A rule that somebody changes in the meantime makes
 apply fail.
 
-More than 128 changes take several transactions. Rules with the same key change
-together, and admins last. After an error, repeat the command for the remaining rules.`,
+All rules change in one transaction, if they fit: see 'doozer txn --help'. Otherwise,
+rules with the same key change together, and admins last. After an error, repeat the
+command for the remaining rules.`,
 		Examples: []string{
 			"doozer access apply rules",
 			"doozer access apply rules --yes -m \"$(git log -1 --format=%h)\"",
@@ -54,14 +55,18 @@ together, and admins last. After an error, repeat the command for the remaining 
 				return cli.AsUsage(err)
 			}
 			return c.WithUnbounded(ctx, func(ctx context.Context, db *client.Client) error {
-				changes, err := findChanges(ctx, db, want)
+				rev, err := db.Rev(ctx)
+				if err != nil {
+					return err
+				}
+				changes, err := findChanges(ctx, db, want, rev)
 				if err != nil || len(changes) == 0 {
 					return err
 				}
 				for _, ch := range changes {
 					c.warnDoubts(filepath.Base(ch.path), ch.old, ch.newText())
 				}
-				txns, err := transactions(changes, message)
+				txns, send, err := plan(ctx, db, changes, message, rev)
 				if err != nil {
 					return err
 				}
@@ -73,7 +78,7 @@ together, and admins last. After an error, repeat the command for the remaining 
 				if err := cmp.Or(c.confirm(changes, yes, dryRun), problem); err != nil {
 					return err
 				}
-				return c.apply(ctx, db, txns)
+				return c.apply(ctx, db, txns, send)
 			})
 		},
 	})
@@ -128,11 +133,11 @@ func (ch ruleChange) newText() string {
 	return *ch.text
 }
 
-// findChanges returns the changes that make the cluster's rules equal to want, apart
+// findChanges returns the changes that make the rules of rev equal to want, apart
 // from their line ends. Deletions come first.
-func findChanges(ctx context.Context, db *client.Client, want map[string]string) (changes []ruleChange, err error) {
+func findChanges(ctx context.Context, db *client.Client, want map[string]string, rev int64) (changes []ruleChange, err error) {
 	found := map[string]bool{}
-	for f, err := range db.Walk(ctx, access.Dir+"/*") {
+	for f, err := range db.Walk(ctx, access.Dir+"/*", client.AtRev(rev)) {
 		if err != nil {
 			return nil, err
 		}
@@ -230,12 +235,37 @@ func check(ctx context.Context, db *client.Client, txns []client.Txn) error {
 	return nil
 }
 
+// sender sends a transaction, and returns its rev.
+type sender func(context.Context, client.Txn) (int64, error)
+
+// plan returns the transactions for the changes, and their sender. If the changes fit into
+// one transaction of level 3, it requires that no rule at all has changed since rev.
+func plan(ctx context.Context, db *client.Client, changes []ruleChange, message string, rev int64) ([]client.Txn, sender, error) {
+	limit, err := db.MaxTxnBytes(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	all := client.Txn{Message: message}
+	for _, ch := range changes {
+		ch.addTo(&all)
+	}
+	authors := len(changes) * store.MaxName // the author is the name of a rule
+	if !tree.Fits(all, limit-authors) {
+		txns, err := transactions(changes, message)
+		return txns, db.Txn, err
+	}
+	guard := tree.Guard{Dir: access.Dir, Rev: rev}
+	send := func(ctx context.Context, t client.Txn) (int64, error) { return guard.Send(ctx, db, t, limit) }
+	return []client.Txn{all}, send, nil
+}
+
 // apply sends the transactions, and prints their revs.
-func (c *command) apply(ctx context.Context, db *client.Client, txns []client.Txn) error {
+func (c *command) apply(ctx context.Context, db *client.Client, txns []client.Txn, send sender) error {
 	var done tree.Done
 	for _, t := range txns {
-		rev, err := db.Txn(ctx, t)
+		rev, err := send(ctx, t)
 		if err != nil {
+			done.Failed = len(t.Do)
 			return done.Stopped(err, "rules were changed", "repeat the command")
 		}
 		done = tree.Done{Files: done.Files + len(t.Do), Rev: rev}

@@ -61,8 +61,9 @@ written, and no files are deleted. If files exist with other values, load names 
 first one and writes nothing, unless you use --overwrite or --if-missing.
 
 Load first checks the whole dump, also against your rights and the limits of the store.
-Then it writes up to 128 files with a total of 1 MiB in one transaction. After an error,
-repeat the same command to write the remaining files.
+Then it writes all files in one transaction, if they fit: see 'doozer txn --help'.
+Otherwise it takes several. After an error, repeat the same command to write the
+remaining files.
 
 Load omits live state, such as locks, services, jobs and sequences, unless you use
 --live-state. It never replaces a sequence, which would give out numbers twice.
@@ -174,16 +175,14 @@ func (c *command) load(ctx context.Context, db *client.Client, list *entries, fl
 	if len(plan.lines) == 0 {
 		c.Warn("the dump contains no files")
 	}
-	if flags.dryRun || plan.write.Transactions() > 1 {
+	if flags.dryRun {
 		if err := plan.checkWrites(ctx); err != nil {
 			return err
 		}
-	}
-	if flags.dryRun {
 		return c.Print(plan.text(), plan.loadedJSON)
 	}
 	l := tree.NewLoader(db, flags.existing(), flags.message)
-	if err := c.write(ctx, l, plan.write.Sorted()); err != nil {
+	if err := c.write(ctx, l, &plan); err != nil {
 		return l.Done.Stopped(err, "files were written", "repeat the command")
 	}
 	if l.Done.Rev == 0 { // nothing was written
@@ -216,7 +215,17 @@ func (c *command) check(ctx context.Context, list *entries, plan *checker) error
 	}
 }
 
-func (c *command) write(ctx context.Context, l *tree.Loader, files tree.Plan) error {
+// write writes the files of plan, in one transaction if possible.
+func (c *command) write(ctx context.Context, l *tree.Loader, plan *checker) error {
+	if plan.write.Transactions() > 1 {
+		if err := l.AtOnce(ctx, plan.write); !errors.Is(err, tree.ErrNeedsBatches) {
+			return plan.withLine(err)
+		}
+		if err := plan.checkWrites(ctx); err != nil {
+			return err
+		}
+	}
+	files := plan.write.Sorted()
 	progress := c.NewProgress(false)
 	defer progress.End()
 	for _, f := range files {
@@ -327,6 +336,11 @@ func (p *checker) checkWrites(ctx context.Context) error {
 	if errors.Is(err, client.ErrRevMismatch) {
 		return nil // another client has just created a file, which the Loader will compare
 	}
+	return p.withLine(err)
+}
+
+// withLine adds the line of the dump to an error about one of its files.
+func (p *checker) withLine(err error) error {
 	if problem, ok := errors.AsType[*tree.Problem](err); ok && problem.Path != "" {
 		return cli.Exit(cli.StatusError, fmt.Errorf("line %d: %w", p.lines[problem.Path], err))
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -19,7 +18,7 @@ import (
 
 // revertFlags are the flags of revert.
 type revertFlags struct {
-	to      targetFlag
+	to      tree.When
 	from    string
 	dryRun  bool
 	live    bool
@@ -34,25 +33,27 @@ func (c *command) addRevert(root *cobra.Command) {
 		Short:    "Restore files to an earlier rev or time",
 		Long: `Revert restores the files that match a glob to an earlier state. Files that have changed
 get their old values, deleted files are restored, and new files are deleted. Revert
-prints the rev of the change, which you can revert like any other. --to is a rev, a time
-(local unless it has a zone), or a time span before now: 10m, 2h, 3d. A time can also be
-14:00, 'yesterday 14:00', a date, or what date and git log print.
+prints the rev of the change, which you can revert like any other. --to is a rev or a time.
 
-Up to 128 files with a total of 1 MiB change in one transaction. Larger reverts take
-several transactions. Revert then prints their number first, and other clients may see
-only some of the files reverted. If a file changes in the meantime, revert does not
-change it and stops with an error. After an error, repeat the same command for the
-remaining files, but use the rev that was printed instead of a time span.
+` + tree.TimeHelp + `
+
+All files change in one transaction, if they fit: see 'doozer txn --help'. If one of
+them changes in the meantime, revert stops with an error. With a glob like '/app/**',
+any other change in that directory stops it too.
+
+Larger reverts take several transactions. Revert then prints their number first, and
+other clients may see only some of the files reverted. After an error, repeat the same
+command for the remaining files, but use the rev that was printed instead of a time span.
 
 Revert does not change sessions, files below /ctl and other live state: files by which
 running programs coordinate, such as locks, services, jobs and sequences. They are
 included if GLOB begins with their directory, or with --live-state. A sequence never goes
 back, but a deleted one returns with its last number.
 
-'doozer log' shows how far back the history goes. Where it is not complete, revert one
-file at a time, to a rev that log prints for it. For an older state, use a backup:
-'doozerd look BACKUP' serves it, and --from copies the files from there, in the last
-state of the backup or as of --to.`,
+'doozer log GLOB' shows how far back the history goes. Each top-level directory has its
+own, so a narrower glob may reach further. For an older state, use a backup: 'doozerd
+look BACKUP' serves it, and --from copies the files from there, in the last state of the
+backup or as of --to.`,
 		Examples: []string{
 			"doozer revert '/app/**' --to 120 --dry-run",
 			"doozer revert '/app/**' --to 10m -m 'the new limits were wrong'",
@@ -83,7 +84,7 @@ state of the backup or as of --to.`,
 			})
 		},
 	})
-	cmd.Flags().Var(&flags.to, "to", "rev or time to restore")
+	flags.to.Add(cmd, "to", "rev or time to restore")
 	cmd.Flags().StringVar(&flags.from, "from", "", "copy the files from the store at these `addresses`, or with this key file; 'doozerd look' prints its own")
 	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "print and check what would change, without changing it")
 	addLiveState(cmd, &flags.live)
@@ -115,7 +116,7 @@ func (c *command) revert(ctx context.Context, db, from *client.Client, glob stri
 	}
 	rev := last
 	if flags.to.Target != (archive.Target{}) {
-		rev, err = flags.to.revAt(ctx, from, glob)
+		rev, err = flags.to.RevOf(ctx, from, glob)
 	}
 	if err != nil {
 		return err
@@ -131,15 +132,8 @@ func (c *command) revert(ctx context.Context, db, from *client.Client, glob stri
 			return err
 		}
 	}
-	plan, err := tree.PlanRevert(ctx, glob, tree.Moment{DB: from, Rev: rev}, tree.Moment{DB: db, Rev: now}, neverReverted)
+	plan, guard, err := c.planRevert(ctx, glob, tree.Moment{DB: from, Rev: rev}, tree.Moment{DB: db, Rev: now}, flags.live)
 	if err != nil {
-		return err
-	}
-	since := rev + 1
-	if from != db {
-		since = 0
-	}
-	if plan, err = c.keepLiveState(ctx, db, plan, newSelection(glob, flags.live), since); err != nil {
 		return err
 	}
 	if len(plan) == 0 {
@@ -163,15 +157,43 @@ func (c *command) revert(ctx context.Context, db, from *client.Client, glob stri
 		}
 		return revertError(plan.Check(ctx, db, flags.message), tree.Done{}, rev)
 	}
-	if n := plan.Transactions(); n > 1 {
-		c.Warn(fmt.Sprintf("reverting %d files to rev %d in %d transactions", len(plan), rev, n))
+	done, err := plan.AtOnce(ctx, db, flags.message, guard)
+	if errors.Is(err, tree.ErrNeedsBatches) {
+		if n := plan.Transactions(); n > 1 {
+			c.Warn(fmt.Sprintf("reverting %d files to rev %d in %d transactions", len(plan), rev, n))
+		}
+		done, err = plan.InBatches(ctx, db, flags.message)
 	}
-	done, err := plan.Do(ctx, db, flags.message)
 	if err != nil {
 		return revertError(err, done, rev)
 	}
 	c.warnDeleted(plan, rev, now)
 	return c.PrintRev(done.Rev)
+}
+
+// planRevert returns the changes of a revert. It also returns a guard if glob is a whole
+// directory without live state, which would change all the time.
+func (c *command) planRevert(ctx context.Context, glob string, was, now tree.Moment, live bool) (tree.Plan, tree.Guard, error) {
+	var guard tree.Guard
+	dir, deep := strings.CutSuffix(glob, "/**")
+	if deep && dir != "" && !strings.ContainsAny(dir, "*?") {
+		guard = tree.Guard{Dir: dir, Rev: now.Rev}
+	}
+	plan, err := tree.PlanRevert(ctx, glob, was, now, func(f client.File) bool {
+		if kindOf(&f) != livestate.None {
+			guard = tree.Guard{}
+		}
+		return neverReverted(f)
+	})
+	if err != nil {
+		return nil, guard, err
+	}
+	since := was.Rev + 1
+	if was.DB != now.DB {
+		since = 0
+	}
+	plan, err = c.keepLiveState(ctx, now.DB, plan, newSelection(glob, live), since)
+	return plan, guard, err
 }
 
 // warnDeleted reports the files that a revert to rev has deleted, since a rev that is too
@@ -264,100 +286,4 @@ func revertError(err error, done tree.Done, rev int64) error {
 		return cli.Exit(cli.StatusCondition, fmt.Errorf("%s was changed by another client; nothing was reverted; try again", mismatch.Path))
 	}
 	return done.Stopped(err, "files were reverted", fmt.Sprintf("repeat the command with --to %d", rev))
-}
-
-// targetFlag is a rev or a time. future is the error for a time that is in the
-// future. The store may have later times if a clock was ahead, so revAt returns
-// this error only if the files have no change at that time or later.
-type targetFlag struct {
-	archive.Target
-	text   string
-	future error
-}
-
-func (t *targetFlag) Type() string { return "rev|time" }
-
-func (t *targetFlag) String() string {
-	if t.Target == (archive.Target{}) {
-		return ""
-	}
-	return t.Target.String()
-}
-
-func (t *targetFlag) Set(s string) error {
-	t.text = s
-	return t.parse(time.Now())
-}
-
-func (t *targetFlag) parse(now time.Time) (err error) {
-	t.Target, err = archive.ParseTarget(t.text, now)
-	t.future = nil
-	if errors.Is(err, archive.ErrFuture) {
-		t.future, err = err, nil
-	}
-	return err
-}
-
-// useStoreTime returns the store's time, or zero if its nodes don't report it. If
-// this machine's clock differs from it, useStoreTime parses the flag again: "10m"
-// means ten minutes ago by the clocks that the changes have their times from.
-func (t *targetFlag) useStoreTime(ctx context.Context, db *client.Client) (time.Time, error) {
-	now, err := archive.StoreTime(ctx, db)
-	if err != nil || now.IsZero() || time.Until(now).Abs() <= archive.ClockLimit {
-		return now, err
-	}
-	return now, t.parse(now.Local())
-}
-
-// revAt returns the rev of a target. For a time, it is the rev of the last change
-// up to that time of a file that matches glob.
-func (t *targetFlag) revAt(ctx context.Context, db *client.Client, glob string) (int64, error) {
-	if t.Rev != 0 {
-		return t.Rev, nil
-	}
-	now, err := t.useStoreTime(ctx, db)
-	if err != nil {
-		return 0, err
-	}
-	// last is the time of the last change that was read, and since the first rev
-	// with this time.
-	rev, since, last := int64(0), int64(0), time.Time{}
-	for ev, err := range db.Log(ctx, glob, client.NoValues()) {
-		if err != nil {
-			return 0, err
-		}
-		if !ev.Time.Equal(last) {
-			since, last = ev.Rev, ev.Time
-		}
-		if last.After(t.Time) {
-			break
-		}
-		rev = ev.Rev
-	}
-	if !now.IsZero() && since != rev { // there is a later change, or another one at the same time
-		if err := archive.CheckTime(since, last, now); err != nil {
-			return 0, fmt.Errorf("--to %s: %w", t.text, err)
-		}
-	}
-	if t.future != nil && t.Time.Truncate(time.Second).After(last) {
-		return 0, cli.Usagef("--to: %w", t.future)
-	}
-	if rev != 0 {
-		return rev, nil
-	}
-	// The files did not change between the start of the history and t. Use the
-	// first rev, unless t is before it.
-	for ev, err := range db.Log(ctx, "/**", client.NoValues()) {
-		if errors.Is(err, client.ErrDenied) {
-			return 0, errors.New("the history has no change of these files up to that time: use a rev from 'doozer log' instead")
-		}
-		if err != nil {
-			return 0, err
-		}
-		if !ev.Time.After(t.Time) {
-			return ev.Rev, nil
-		}
-		return 0, fmt.Errorf("the history starts at %s with rev %d; for an earlier state, use a rev that 'doozer log' shows, an archive or a backup", cli.Stamp(ev.Time), ev.Rev)
-	}
-	return 0, errors.New("the store has no history")
 }

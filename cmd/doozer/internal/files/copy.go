@@ -36,9 +36,11 @@ version.
 
 With -r, FROM can be a directory. Cp copies all files below it, in their state at one
 rev. Files that exist only in TO remain, and files that already have the same value are
-not written. Up to 128 files with a total of 1 MiB are copied in one transaction. Larger
-directories take several transactions, and other clients may see a part of the copy. Cp
-does not overwrite a file in TO that changes in the meantime; it stops with an error.
+not written. Cp does not overwrite a file in TO that changes in the meantime; it stops
+with an error.
+
+All files are copied in one transaction, if they fit: see 'doozer txn --help'. Larger
+directories take several transactions, and other clients may see a part of the copy.
 After an error, repeat the same command to copy the remaining files.`,
 		Examples: []string{
 			"doozer cp /app/config /app/config.old",
@@ -97,11 +99,13 @@ last change. TO is always the new path, never a directory that will contain FROM
 is an existing directory, its files remain. Mv never overwrites a file. The history
 remains at the old path.
 
-At every rev, each file is at exactly one of its two paths. Up to 64 files with a total
-of 1 MiB move in one transaction. Larger directories take several transactions, and
-other clients may see only some of the files moved. If a file changes in the meantime,
-mv does not move it and stops with an error. After an error, repeat the same command to
-move the remaining files.`,
+All files move in one transaction, if they fit: see 'doozer txn --help'. Each counts as
+two changes. If another client writes below FROM in the meantime, mv moves nothing and
+fails.
+
+Larger directories take several transactions, but at every rev, each file is at exactly
+one of its two paths. Mv then leaves new files, and stops at a file that has changed.
+After an error, repeat the same command to move the remaining files.`,
 		Examples: []string{
 			"doozer mv /app/config.old /archive/config",
 			"doozer mv /app /service/app -m 'services have a directory'",

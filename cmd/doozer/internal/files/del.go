@@ -25,10 +25,12 @@ func (c *command) addDel(root *cobra.Command) {
 		Long: `Del deletes a file and prints the rev of the change. The store keeps its recent history:
 'doozer log PATH' shows the revs, and 'doozer get PATH --rev R' the value.
 
-With -r, PATH can be a directory. Del deletes all files below it, and prints the rev of
-the last change. Up to 128 files are deleted in one transaction. Larger directories take
-several transactions, and other clients may see only some of the files deleted. If a
-file changes in the meantime, del does not delete it and stops with an error. After an
+With -r, PATH can be a directory. Del deletes all files below it in one transaction, if
+they fit: see 'doozer txn --help'. If another client writes there in the meantime, del
+deletes nothing and fails.
+
+Larger directories take several transactions, and other clients may see only some of the
+files deleted. Del then leaves new files, and stops at a file that has changed. After an
 error, repeat the same command to delete the remaining files.`,
 		Examples: []string{
 			"doozer del /motd",

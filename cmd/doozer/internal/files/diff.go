@@ -25,7 +25,7 @@ type diffJSON struct {
 // addDiff adds the verb diff. It compares values, not revs: a file that was
 // rewritten with the same value is unchanged.
 func (c *command) addDiff(root *cobra.Command) {
-	var rev, to cli.RevFlag
+	var rev, to tree.When
 	var unified bool
 	cmd := c.Add(root, cli.Verb{
 		Use:      "diff PATH [PATH]",
@@ -41,10 +41,13 @@ With -u it prints the lines that differ, like 'diff -u'. For binary files, it on
 reports that they differ. With -o json it prints one object per line, with both files
 and their values.
 
-The sides are two paths, or one path at two revs: --rev applies to the first side, and
---to to the second. The default is the current state.`,
+The sides are two paths, or one path at two revs or times: --rev applies to the first
+side, and --to to the second. The default is the current state.
+
+` + tree.TimeHelp,
 		Examples: []string{
 			"doozer diff /app --rev 120   # what has changed since",
+			"doozer diff /app --rev 2h",
 			"doozer diff /app /backup/app",
 			"doozer diff -u /app/config --rev 120",
 		},
@@ -56,10 +59,10 @@ The sides are two paths, or one path at two revs: --rev applies to the first sid
   64  usage`,
 		Complete: true,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
-			a := tree.Side{Path: cli.DirPath(args[0]), Rev: int64(rev)}
-			b := tree.Side{Path: cli.DirPath(args[len(args)-1]), Rev: int64(to)}
+			a := tree.Side{Path: cli.DirPath(args[0])}
+			b := tree.Side{Path: cli.DirPath(args[len(args)-1])}
 			c.Subject = a.Path
-			if a == b {
+			if a == b && rev.String() == to.String() {
 				return cli.Usagef("both sides are the same; add a second PATH, or --rev R to see the changes since rev R")
 			}
 			show := c.printDifference
@@ -67,12 +70,21 @@ The sides are two paths, or one path at two revs: --rev applies to the first sid
 				show = c.printLines
 			}
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+				var err error
+				a.Rev, err = rev.RevOfPath(ctx, db, a.Path)
+				if err != nil {
+					return err
+				}
+				b.Rev, err = to.RevOfPath(ctx, db, b.Path)
+				if err != nil {
+					return err
+				}
 				return c.diff(ctx, db, a, b, show)
 			})
 		},
 	})
-	cmd.Flags().Var(&rev, "rev", "rev of the first side")
-	cmd.Flags().Var(&to, "to", "rev of the second side")
+	rev.Add(cmd, "rev", "rev or time of the first side")
+	to.Add(cmd, "to", "rev or time of the second side")
 	cmd.Flags().BoolVarP(&unified, "unified", "u", false, "show the lines that differ, like 'diff -u'")
 }
 

@@ -5,14 +5,17 @@ import (
 	"context"
 	"fmt"
 	"strconv"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
 )
 
-// logJSON is a change in the history, without its value.
+// logJSON is a change in the history. It has a value only with --values.
 type logJSON struct {
 	Rev     int64  `json:"rev"`
 	Time    string `json:"time"`
@@ -21,24 +24,30 @@ type logJSON struct {
 	Path    string `json:"path"`
 	Len     int64  `json:"len"`
 	Message string `json:"message"`
+	versionJSON
+	cli.ValueJSON
 }
 
 // logFlags are the flags of log.
 type logFlags struct {
-	from, to cli.RevFlag
+	from, to tree.When
+	values   bool
 	limit    cli.CountFlag
 	read     cli.ReadFlags // only --local
 }
 
-// options converts the flags to client options. It never requests values. from
-// receives the node that served a local read.
-func (f *logFlags) options(from *cli.LocalRead) []client.LogOption {
-	opts := []client.LogOption{client.NoValues()}
-	if f.from != 0 {
-		opts = append(opts, client.From(int64(f.from)))
+// options converts the flags to client options. to is the rev of --to. from receives the
+// node that served a local read.
+func (f *logFlags) options(to int64, from *cli.LocalRead) []client.LogOption {
+	var opts []client.LogOption
+	if !f.values {
+		opts = append(opts, client.NoValues())
 	}
-	if f.to != 0 {
-		opts = append(opts, client.To(int64(f.to)))
+	if f.from.Rev != 0 {
+		opts = append(opts, client.From(f.from.Rev))
+	}
+	if to != 0 {
+		opts = append(opts, client.To(to))
 	}
 	if f.limit != 0 {
 		opts = append(opts, client.Last(int(f.limit)))
@@ -49,7 +58,7 @@ func (f *logFlags) options(from *cli.LocalRead) []client.LogOption {
 	return opts
 }
 
-// addLog adds the verb log. It prints changes as they arrive, without values. If
+// addLog adds the verb log. It prints changes as they arrive. If
 // the store drops old changes in the meantime, log may fail after some output, but
 // never omits a change in the middle.
 func (c *command) addLog(root *cobra.Command) {
@@ -59,58 +68,86 @@ func (c *command) addLog(root *cobra.Command) {
 		Synonyms: []string{"history"},
 		Short:    "Print the history of the files that match a glob",
 		Long: `Log prints the changes of the files that match a glob, oldest first: rev, time, author,
-kind, path, length and message. It covers the history that the store keeps. To print an
-earlier value, use 'doozer get PATH --rev REV'.
+kind, path, length and message. With --values, each value follows in indented lines, with
+unprintable characters escaped. 'doozer get PATH --rev REV' prints its exact bytes.
 
-If one client fills the history, the store drops its oldest changes and keeps those of
-other clients. Log prints what remains, and says where the complete part begins.
+A full history drops the oldest changes of the busiest top-level directory. If the files
+may have lost changes, log says on stderr from which rev and time on their history is
+complete. Diff and revert reach back that far.
+
+` + tree.TimeHelp + `
 
 ` + globHelp,
 		Examples: []string{
 			"doozer log /app/config",
 			"doozer log '/**' --limit 20",
+			"doozer log '/app/**' --from 2h --values",
 			"doozer log '/app/**' --from 100 --to 120 -o json",
 		},
 		Args: cli.Args("GLOB"),
 		Exit: cli.ExitPlain,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
-			if flags.to != 0 && flags.from > flags.to {
-				return cli.Usagef("--from %d is after --to %d", flags.from, flags.to)
+			if flags.to.Rev != 0 && flags.from.Rev > flags.to.Rev {
+				return flags.orderError()
 			}
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 				return c.log(ctx, db, args[0], &flags)
 			})
 		},
 	})
-	cmd.Flags().Var(&flags.from, "from", "print changes from this rev on")
-	cmd.Flags().Var(&flags.to, "to", "print changes up to this rev")
+	flags.from.Add(cmd, "from", "print changes from this rev or time on")
+	flags.to.Add(cmd, "to", "print changes up to this rev or time")
+	cmd.Flags().BoolVar(&flags.values, "values", false, "print the values too")
 	cmd.Flags().VarP(&flags.limit, "limit", "n", "print only the n newest changes")
 	flags.read.AddLocal(cmd)
 }
 
+func (f *logFlags) orderError() error {
+	return cli.Usagef("--from %s is after --to %s", &f.from, &f.to)
+}
+
+// period returns the time of --from and the rev of --to. Each is zero if there is none.
+func (f *logFlags) period(ctx context.Context, db *client.Client, glob string) (start time.Time, to int64, err error) {
+	start, err = f.from.Start(ctx, db)
+	if err != nil {
+		return start, 0, err
+	}
+	f.to.Local = f.read.Local
+	to, err = f.to.RevOf(ctx, db, glob)
+	if err == nil && !f.to.Time.IsZero() && start.After(f.to.Time) {
+		err = f.orderError()
+	}
+	return start, to, err
+}
+
 func (c *command) log(ctx context.Context, db *client.Client, glob string, flags *logFlags) error {
+	start, to, err := flags.period(ctx, db, glob)
+	if err != nil {
+		return err
+	}
+	if to != 0 && to < flags.from.Rev {
+		return nil // the files did not change between that rev and the time of --to
+	}
 	var from cli.LocalRead
-	t := c.NewList(">", "", "", "", "", ">", "")
-	none := true
 	var oldest int64
-	first := int64(flags.from) // the first rev that was requested or printed
-	opts := append(flags.options(&from), client.Thinned(func(rev int64) { oldest = max(oldest, rev) }))
+	var first int64 // the first rev that was printed
+	t := c.NewList(">", "", "", "", "", ">", "")
+	opts := append(flags.options(to, &from), client.Thinned(func(rev int64) { oldest = max(oldest, rev) }))
 	for ev, err := range db.Log(ctx, glob, opts...) {
 		if err != nil {
 			_ = t.Flush()
 			return err
 		}
-		none, first = false, cmp.Or(first, ev.Rev)
-		err := t.Add(logJSON{
-			Rev: ev.Rev, Time: cli.StampJSON(ev.Time), Author: ev.Author, Kind: kindOf(ev), Path: ev.Path, Len: ev.Len, Message: ev.Message,
-		}, strconv.FormatInt(ev.Rev, 10), cli.Stamp(ev.Time), cli.Cell(ev.Author), kindOf(ev),
-			ev.Path, strconv.FormatInt(ev.Len, 10), cli.Plain(ev.Message))
-		if err != nil {
+		if ev.Time.Before(start) {
+			continue
+		}
+		first = cmp.Or(first, ev.Rev)
+		if err := c.addChange(t, ev, flags.values && !ev.Del); err != nil {
 			return err
 		}
 	}
-	if none {
+	if first == 0 {
 		if err := cli.CheckGlob(ctx, db, glob, client.Local()); err != nil {
 			return err
 		}
@@ -119,8 +156,53 @@ func (c *command) log(ctx context.Context, db *client.Client, glob string, flags
 	if err := t.Flush(); err != nil {
 		return err
 	}
-	if first = cmp.Or(first, int64(flags.to)); first != 0 && first <= oldest {
-		c.Warn(fmt.Sprintf("the history is complete from rev %d on; before that, get and revert work for one file at a rev that is listed for it", oldest+1))
+	if oldest == 0 || flags.from.Rev > oldest {
+		return nil
+	}
+	reach, err := db.Reach(ctx, glob, flags.read.Options(&from)...)
+	if err != nil {
+		reach = client.Reach{Oldest: oldest} // the log is printed, so do without the time
+	}
+	if reach.Since.IsZero() || !start.After(reach.Since) {
+		c.Warn(reachText(reach, first))
+	}
+	return nil
+}
+
+// reachText says how far back a history is complete. first is the first rev that log has
+// printed, or 0.
+func reachText(reach client.Reach, first int64) string {
+	text := fmt.Sprintf("the history is complete from rev %d on", reach.Oldest+1)
+	if !reach.Since.IsZero() {
+		text += ", and undo reaches back to " + cli.Stamp(reach.Since)
+	}
+	if first != 0 && first <= reach.Oldest {
+		text += "; before that, get and revert work for one file at a rev that is listed for it"
+	}
+	return text
+}
+
+// addChange adds ev to t.
+func (c *command) addChange(t *cli.List, ev client.Event, withValue bool) error {
+	j := logJSON{
+		Rev: ev.Rev, Time: cli.StampJSON(ev.Time), Author: ev.Author, Kind: kindOf(ev), Path: ev.Path, Len: ev.Len,
+		Message: ev.Message, versionJSON: versionJSON{ev.Created, ev.Version},
+	}
+	if withValue {
+		j.ValueJSON = cli.NewValueJSON(ev.Value)
+	}
+	err := t.Add(j, strconv.FormatInt(ev.Rev, 10), cli.Stamp(ev.Time), cli.Cell(ev.Author), kindOf(ev),
+		ev.Path, strconv.FormatInt(ev.Len, 10), cli.Plain(ev.Message))
+	if err != nil || !withValue || c.Format == cli.FormatJSON {
+		return err
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	for line := range strings.Lines(string(ev.Value)) {
+		if _, err := fmt.Fprintf(c.Stdout, "    %s\n", cli.Plain(strings.TrimSuffix(line, "\n"))); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -101,7 +101,10 @@ func filesIn(ctx context.Context, db *client.Client, base string, opts []client.
 
 // infoOf returns the description of a file in the form that List returns.
 func infoOf(f client.File) client.Info {
-	return client.Info{Path: f.Path, Rev: f.Rev, Len: f.Len, Time: f.Time, Author: f.Author, Message: f.Message}
+	return client.Info{
+		Path: f.Path, Rev: f.Rev, Len: f.Len, Time: f.Time, Author: f.Author, Message: f.Message,
+		Created: f.Created, Version: f.Version,
+	}
 }
 
 // newLongTable returns the table of ls -l and find -l: rev, length, time, name.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
 )
 
 // exitRead describes the exit statuses of the verbs that read one path.
@@ -30,11 +31,22 @@ type fileJSON struct {
 	Time    string `json:"time"`
 	Author  string `json:"author"`
 	Message string `json:"message"`
+	versionJSON
+}
+
+// versionJSON is the creation rev and the version of a file. Both are omitted for a
+// directory, for a deletion, and below level 3.
+type versionJSON struct {
+	Created int64 `json:"created,omitempty"`
+	Version int64 `json:"version,omitempty"`
 }
 
 // newFileJSON returns the JSON form of a file without its value.
 func newFileJSON(f client.File) fileJSON {
-	return fileJSON{Path: f.Path, Rev: f.Rev, Time: cli.StampJSON(f.Time), Author: f.Author, Message: f.Message}
+	return fileJSON{
+		Path: f.Path, Rev: f.Rev, Time: cli.StampJSON(f.Time), Author: f.Author, Message: f.Message,
+		versionJSON: versionJSON{f.Created, f.Version},
+	}
 }
 
 // addGet adds the verb get. It prints exactly the value, so that the output can be
@@ -42,20 +54,25 @@ func newFileJSON(f client.File) fileJSON {
 // distinguishes an empty value from a missing file.
 func (c *command) addGet(root *cobra.Command) {
 	var read cli.ReadFlags
+	var when tree.When
 	cmd := c.Add(root, cli.Verb{
 		Use:      "get PATH",
 		Aliases:  []string{"cat"},
 		Synonyms: []string{"read", "show"},
 		Short:    "Print the value of a file",
 		Long: `Get prints the value of a file, byte for byte. On a terminal, it adds a final newline if
-there is none. With -o json it prints an object with path, rev, time, author, message
-and the value: as "value" if it is valid UTF-8, otherwise as "value_base64".
+there is none. With -o json it prints an object with path, rev, time, author, message,
+created, version and the value: as "value" if it is valid UTF-8, otherwise as
+"value_base64".
 
 Get sees every write that was acknowledged before it. With --local, a single node
-responds from its own state, and get prints the age of that state to stderr.`,
+responds from its own state, and get prints the age of that state to stderr.
+
+` + tree.TimeHelp,
 		Examples: []string{
 			"doozer get /app/config",
 			"doozer get /app/config --rev 120",
+			"doozer get /app/config --rev 'yesterday 14:00'",
 			"doozer get /app/config -o json | jq .rev",
 		},
 		Args:     cli.Args("PATH"),
@@ -64,11 +81,18 @@ responds from its own state, and get prints the age of that state to stderr.`,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+				when.Local = read.Local
+				rev, err := when.RevOf(ctx, db, args[0])
+				if err != nil {
+					return err
+				}
+				read.Rev = cli.RevFlag(rev)
 				return c.get(ctx, db, args[0], &read)
 			})
 		},
 	})
-	read.Add(cmd)
+	when.Add(cmd, "rev", "read the state at this rev or time; waits for a rev that is in the future")
+	read.AddLocal(cmd)
 }
 
 // get prints a file. It reports the age of a local read first, for users who see
@@ -95,22 +119,23 @@ func (c *command) get(ctx context.Context, db *client.Client, path string, read 
 // infoJSON describes a file or a directory. For a directory, only Path, Dir, Len
 // (its number of entries) and Hash are set.
 type infoJSON struct {
-	Path    string         `json:"path"`
-	Dir     bool           `json:"dir"`
-	Rev     int64          `json:"rev"`
-	Len     int64          `json:"len"`
-	Time    string         `json:"time"`
-	Author  string         `json:"author"`
-	Message string         `json:"message"`
-	Hash    string         `json:"hash,omitempty"`
-	Local   *cli.LocalJSON `json:"local,omitempty"`
+	Path    string `json:"path"`
+	Dir     bool   `json:"dir"`
+	Rev     int64  `json:"rev"`
+	Len     int64  `json:"len"`
+	Time    string `json:"time"`
+	Author  string `json:"author"`
+	Message string `json:"message"`
+	versionJSON
+	Hash  string         `json:"hash,omitempty"`
+	Local *cli.LocalJSON `json:"local,omitempty"`
 }
 
 // newInfoJSON returns the JSON form of a description. ls and find also use it.
 func newInfoJSON(i client.Info) infoJSON {
 	j := infoJSON{
 		Path: i.Path, Dir: i.IsDir, Rev: i.Rev, Len: i.Len, Time: cli.StampJSON(i.Time),
-		Author: i.Author, Message: i.Message,
+		Author: i.Author, Message: i.Message, versionJSON: versionJSON{i.Created, i.Version},
 	}
 	if i.Hash != 0 {
 		j.Hash = cli.HashText(i.Hash)
@@ -127,8 +152,11 @@ func (c *command) addStat(root *cobra.Command) {
 		Use:   "stat PATH",
 		Short: "Show the properties of a file or a directory",
 		Long: `Stat prints the rev and length of a file, and the time, author and message of its last
-change. For a directory, it prints the number of entries and a hash of all files below
-it, which is the same on every node.`,
+change. From level 3 on, it adds the rev at which the file was created, and its version:
+the number of writes since then, from 1.
+
+For a directory, it prints the number of entries and a hash of all files below it, which
+is the same on every node.`,
 		Examples: []string{
 			"doozer stat /app/config",
 			"doozer stat / -o json | jq -r .hash",
@@ -175,6 +203,10 @@ func (c *command) stat(ctx context.Context, db *client.Client, path string, read
 	t.Add("time:", cli.Stamp(info.Time))
 	t.Add("author:", cli.Cell(info.Author))
 	t.Add("message:", cli.Cell(info.Message))
+	if info.Version != 0 {
+		t.Add("created:", strconv.FormatInt(info.Created, 10))
+		t.Add("version:", strconv.FormatInt(info.Version, 10))
+	}
 	return t.Flush()
 }
 

@@ -20,6 +20,7 @@ import (
 //	if PATH missing
 //	if PATH exists
 //	if PATH rev R
+//	if DIR dir-rev R
 //	set PATH VALUE
 //	set64 PATH BASE64
 //	del PATH
@@ -147,14 +148,17 @@ func scriptCond(path string, words []string) (client.Cond, error) {
 	if len(words) == 1 && words[0] == "exists" {
 		return client.Exists(path), nil
 	}
-	if len(words) == 2 && words[0] == "rev" {
+	if len(words) == 2 && (words[0] == "rev" || words[0] == "dir-rev") {
 		var rev cli.RevFlag
 		if err := rev.Set(words[1]); err != nil {
-			return client.Cond{}, fmt.Errorf("if %s rev %s: %w", path, words[1], err)
+			return client.Cond{}, fmt.Errorf("if %s %s %s: %w", path, words[0], words[1], err)
+		}
+		if words[0] == "dir-rev" {
+			return client.DirUnchanged(path, int64(rev)), nil
 		}
 		return client.Unchanged(path, int64(rev)), nil
 	}
-	return client.Cond{}, fmt.Errorf("if needs a path and then missing, exists or rev R; put a path with spaces in quotes")
+	return client.Cond{}, fmt.Errorf("if needs a path and then missing, exists, rev R or dir-rev R; put a path with spaces in quotes")
 }
 
 // normalizeLineEnds replaces CR LF with LF at the ends of lines, if all lines end
@@ -197,9 +201,12 @@ func parseJSON(input []byte, note func(string)) (client.Txn, error) {
 		return t, err
 	}
 	for _, c := range in.If {
-		if c.Missing {
+		switch {
+		case c.Dir:
+			t.If = append(t.If, client.DirUnchanged(c.Path, c.Rev))
+		case c.Missing:
 			t.If = append(t.If, client.Missing(c.Path))
-		} else {
+		default:
 			t.If = append(t.If, client.Unchanged(c.Path, c.Rev))
 		}
 	}

@@ -65,11 +65,11 @@ func TestParseScriptRefuses(t *testing.T) {
 		{`set "/a b`, "no closing quote"},
 		{`set ""`, "the quoted path is empty"},
 		{`set "/a"b`, "missing space"},
-		{"if /a", "missing, exists or rev R"},
-		{"if /a rev", "missing, exists or rev R"},
+		{"if /a", "missing, exists, rev R or dir-rev R"},
+		{"if /a rev", "missing, exists, rev R or dir-rev R"},
 		{"if /a rev x", "must be a number"},
 		{"if /a rev 0", "revs start at 1"},
-		{"if /a missing please", "missing, exists or rev R"},
+		{"if /a missing please", "missing, exists, rev R or dir-rev R"},
 	}
 	for _, tt := range tests {
 		if got, err := parseScript([]byte(tt.script), func(string) {}); err == nil || !strings.Contains(err.Error(), tt.want) {

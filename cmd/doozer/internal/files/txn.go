@@ -28,12 +28,12 @@ func (c *command) addTxn(root *cobra.Command) {
 		Short: "Change several files in one transaction",
 		Long: `Txn reads a transaction from FILE. Without FILE, or if it is "-", txn reads stdin. If
 all conditions of the transaction hold, txn makes all changes at the same rev and prints
-that rev. Otherwise it changes nothing. A transaction can have up to 128 conditions and
-128 changes. These are the possible lines:
+that rev. Otherwise it changes nothing. These are the possible lines:
 
     if PATH missing      the file does not exist
     if PATH exists       the file exists
     if PATH rev R        the file exists and has not changed since rev R
+    if DIR dir-rev R     no file below DIR has changed, appeared or disappeared since rev R
     set PATH VALUE       VALUE is the rest of the line, byte for byte
     set64 PATH BASE64    for values that contain newlines or binary data
     del PATH
@@ -42,10 +42,14 @@ Empty lines and lines that begin with '#' are ignored. Put a path with spaces in
 Conditions can name files that the transaction does not change. Lines end in LF or CR
 LF.
 
+A transaction can have up to 8 MiB of paths, values and messages, with 65,535 conditions
+and as many changes. A cluster below level 3 allows 128 of each, and no dir-rev. For
+dir-rev, you need the right to read everything below DIR.
+
 With --json the input is a single object:
 
     {"if": [{"path": "/a", "missing": true}, {"path": "/b", "rev": 12},
-            {"path": "/c", "exists": true}],
+            {"path": "/c", "exists": true}, {"path": "/dir", "dir_rev": 12}],
      "do": [{"set": "/a", "value": "x"}, {"set": "/c", "value_base64": "AAE="},
             {"del": "/b"}],
      "message": "why"}`,
@@ -68,7 +72,7 @@ With --json the input is a single object:
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 				rev, err := db.Txn(ctx, t)
 				if err != nil {
-					return err
+					return cli.ExplainTxn(t, err)
 				}
 				for _, cond := range t.If {
 					if cond != client.Exists(cond.Path) {

@@ -274,6 +274,7 @@ type eventJSON struct {
 	Time    string `json:"time"`
 	Author  string `json:"author"`
 	Message string `json:"message"`
+	versionJSON
 	cli.ValueJSON
 }
 
@@ -284,7 +285,7 @@ func printEvent(out *bufio.Writer, format cli.FormatFlag, ev client.Event) error
 	if format == cli.FormatJSON {
 		j := eventJSON{
 			Path: ev.Path, Rev: ev.Rev, Kind: kindOf(ev), Time: cli.StampJSON(ev.Time),
-			Author: ev.Author, Message: ev.Message,
+			Author: ev.Author, Message: ev.Message, versionJSON: versionJSON{ev.Created, ev.Version},
 		}
 		if !ev.Del {
 			j.ValueJSON = cli.NewValueJSON(ev.Value)

@@ -85,7 +85,7 @@ func TestWrongInput(t *testing.T) {
 			{Line: "set /d x", Status: 2}, {Line: "set /d/f/g x", Status: 2}, {Line: "del /d", Status: 2}, {Line: "del /ctl/cluster/id", Status: 2},
 			{Line: "txn", Stdin: strings.Repeat("set /t x\n", 2), Status: 2},
 			{Line: "txn", Stdin: "set /t/1 x\nset /t x\n", Status: 2},
-			{Line: "txn", Stdin: manySets(129), Status: 2}, {Line: "txn --json", Stdin: "{", Status: 64}, {Line: "txn", Stdin: "set64 /t =\n", Status: 64},
+			{Line: "txn", Stdin: manySets(1 << 16), Status: 2}, {Line: "txn --json", Stdin: "{", Status: 64}, {Line: "txn", Stdin: "set64 /t =\n", Status: 64},
 			{Line: "txn /no/such/file", Status: 2}, {Line: "set /a x y", Status: 64}, {Line: "get", Status: 64}, {Line: "get /a --rev -1", Status: 64},
 			{Line: "get /a -o xml", Status: 64}, {Line: "set /a x --if-rev 1 --if-missing", Status: 64}, {Line: "nop x", Status: 64},
 			{Line: "get /a --timeout 1", Status: 64}, {Line: "-a :1 get /a", Status: 64}, {Line: "-a host:http get /a", Status: 64}, {Line: "-a doozer: get /a", Status: 64},
@@ -97,7 +97,7 @@ func TestWrongInput(t *testing.T) {
 			t.Errorf("rev %d, was %d", after, before)
 		}
 		file := t.TempDir() + "/txn"
-		if err := os.WriteFile(file, []byte(manySets(128)), 0o666); err != nil {
+		if err := os.WriteFile(file, []byte(manySets(1000)), 0o666); err != nil {
 			t.Fatal(err)
 		}
 		clitest.Step{Line: "txn " + file, Stdout: fmt.Sprintln(before + 1)}.On(t, n)

@@ -5,16 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/store"
 )
 
-// Limits of one transaction.
+// Limits of one batch.
 const (
-	// maxChanges is the store's own limit for changes, and for conditions.
+	// maxChanges is the store's own limit for changes, and for conditions, below level 3.
 	maxChanges = 128
 	// maxBytes is far below the store's limit, to avoid delaying other writes. A
 	// larger value gets its own transaction.
@@ -25,6 +24,8 @@ const (
 type Done struct {
 	Files int
 	Rev   int64 // of the last transaction; Copy sets it to the rev of its target if nothing has changed
+	// Failed is the number of files in the transaction that has failed, if it is known.
+	Failed int
 }
 
 // batch groups changes into transactions.
@@ -35,6 +36,11 @@ type batch struct {
 	bytes int // total size of txn's values
 	done  Done
 	sizes map[string]int64 // receives the sizes of changed files; nil unless a checker needs them
+
+	// If limit is not 0, all changes must fit into one transaction of that many bytes.
+	// Only such a transaction uses guard.
+	limit int
+	guard Guard
 }
 
 func newBatch(db *client.Client, message string) *batch {
@@ -45,8 +51,8 @@ func newBatch(db *client.Client, message string) *batch {
 // call, unless other clients change the files.
 type changes func(ctx context.Context, b *batch) error
 
-// run makes the changes. If they need several transactions, it first checks all of them.
-func (add changes) run(ctx context.Context, db *client.Client, message string) (Done, error) {
+// inBatches makes the changes. If they need several batches, it first checks all of them.
+func (add changes) inBatches(ctx context.Context, db *client.Client, message string) (Done, error) {
 	c := newChecker(db)
 	var first client.Txn // it is checked when the second one follows
 	count := 0
@@ -119,7 +125,12 @@ func (b *batch) add(ctx context.Context, cond []client.Cond, ops ...client.Op) e
 	for _, op := range ops {
 		size += len(op.Value)
 	}
-	if len(b.txn.If)+len(cond) > maxChanges || len(b.txn.Do)+len(ops) > maxChanges || b.bytes+size > maxBytes {
+	switch {
+	case b.limit > 0:
+		if len(b.txn.Do)+len(ops) > store.MaxTxnParts || b.bytes+size > b.limit {
+			return ErrNeedsBatches // don't read the rest into memory
+		}
+	case len(b.txn.If)+len(cond) > maxChanges || len(b.txn.Do)+len(ops) > maxChanges || b.bytes+size > maxBytes:
 		if err := b.flush(ctx); err != nil {
 			return err
 		}
@@ -136,9 +147,10 @@ func (b *batch) flush(ctx context.Context) error {
 	if b.steps == 0 {
 		return nil
 	}
-	b.txn.If = slices.DeleteFunc(b.txn.If, b.replacesDir)
+	b.allowReplacedDirs()
 	rev, err := b.send(ctx, b.txn)
 	if err != nil {
+		b.done.Failed = b.steps
 		return err
 	}
 	b.done = Done{Files: b.done.Files + b.steps, Rev: rev}
@@ -146,14 +158,21 @@ func (b *batch) flush(ctx context.Context) error {
 	return nil
 }
 
-// replacesDir reports whether c requires that there is no file where the transaction
-// deletes files of a directory. The store would reject c, because it checks conditions
+// allowReplacedDirs removes the conditions that there is no file where the transaction
+// deletes files of a directory. The store would reject them, because it checks conditions
 // while the directory still exists. The conditions of the deletions already ensure
 // that there is no file.
-func (b *batch) replacesDir(c client.Cond) bool {
-	dir := c.Path + "/"
-	return c.Kind == client.CondMissing && slices.ContainsFunc(b.txn.Do, func(op client.Op) bool {
-		return op.Del && strings.HasPrefix(op.Path, dir)
+func (b *batch) allowReplacedDirs() {
+	shrunk := map[string]bool{}
+	for _, op := range b.txn.Do {
+		if op.Del {
+			for dir := range parents(op.Path) {
+				shrunk[dir] = true
+			}
+		}
+	}
+	b.txn.If = slices.DeleteFunc(b.txn.If, func(c client.Cond) bool {
+		return c.Kind == client.CondMissing && shrunk[c.Path]
 	})
 }
 
@@ -177,7 +196,7 @@ func (d Done) Stopped(err error, done, finish string) error {
 	}
 	switch {
 	case d.Files == 0:
-		reason += fmt.Sprintf("; perhaps up to %d %s", maxChanges, done)
+		reason += fmt.Sprintf("; perhaps up to %d %s", max(d.Failed, maxChanges), done)
 	case unknown:
 		reason += fmt.Sprintf("; %d %s, up to rev %d, and perhaps up to %d more", d.Files, done, d.Rev, maxChanges)
 	default:

@@ -14,7 +14,11 @@ import (
 // only in to.
 func Copy(ctx context.Context, db *client.Client, from, to Side, message string) (Done, error) {
 	done, err := changes(func(ctx context.Context, b *batch) error {
+		b.guard = Guard{to.Path, to.Rev}
 		for d, err := range Compare(ctx, db, from, to) {
+			if d.A == nil {
+				b.guard = Guard{} // the target has other files, which may change
+			}
 			if err == nil && d.A != nil {
 				path := to.Path + d.Name
 				err = b.add(ctx, []client.Cond{b.expect(path, d.B)}, client.SetOp(path, d.A.Value))
@@ -41,6 +45,7 @@ func (e *ExistsError) Error() string {
 // not changed since it was read and its new path is free.
 func Move(ctx context.Context, db *client.Client, from Side, to, message string) (Done, error) {
 	done, err := changes(func(ctx context.Context, b *batch) error {
+		b.guard = Guard{from.Path, from.Rev}
 		for f, err := range from.files(ctx, db) {
 			if err != nil {
 				return err
@@ -60,13 +65,14 @@ func Move(ctx context.Context, db *client.Client, from Side, to, message string)
 }
 
 // Remove deletes all files that exist below dir at one rev. It stops at a file that
-// was written since that rev, and leaves files that were created since.
+// was written since that rev. A new file stops it too if it has a Guard, and otherwise remains.
 func Remove(ctx context.Context, db *client.Client, dir, message string) (Done, error) {
 	rev, err := db.Rev(ctx)
 	if err != nil {
 		return Done{}, err
 	}
 	return changes(func(ctx context.Context, b *batch) error {
+		b.guard = Guard{dir, rev}
 		for f, err := range db.Walk(ctx, dir+"/**", client.NoValues(), client.AtRev(rev)) {
 			if err == nil {
 				err = b.add(ctx, []client.Cond{b.expect(f.Path, &f)}, client.DelOp(f.Path))

@@ -1,11 +1,15 @@
 // Package tree implements operations on whole directories of a store. The verbs of
 // packages files and archive use it to remove, copy, move, compare, load, revert and
-// mirror directories.
+// mirror directories, and to find their rev at a given time.
 //
-// A transaction holds at most 128 changes, so a large directory takes several. Each
-// transaction is atomic. For every file that it replaces or deletes, it has a
-// condition that the file has not changed since it was read. If an operation stops
-// between two transactions, repeating the same call completes it.
+// An operation is one transaction if it fits into one. For every file that it replaces or
+// deletes, it has a condition that the file has not changed since it was read. If it
+// determines all files of a directory, one Guard replaces these conditions, and also
+// notices new files.
+//
+// A larger operation, and any below level 3, is divided into batches of 128 changes. Each
+// is a transaction with conditions on its files. If an operation stops between two
+// batches, repeating the same call completes it.
 //
 // Before the first of several transactions, a checker asks whether the store would
 // accept them all: their paths and values, the caller's rights, and the size limits.

@@ -90,6 +90,24 @@ func NewLoader(db *client.Client, existing Existing, message string) *Loader {
 	return &Loader{db: db, existing: existing, message: message}
 }
 
+// AtOnce writes the files of p in one transaction, or returns ErrNeedsBatches. It must be
+// called before Add, and p must have no deletions.
+func (l *Loader) AtOnce(ctx context.Context, p Plan) error {
+	done, err := p.AtOnce(ctx, l.db, l.message, Guard{})
+	if errors.Is(err, ErrNeedsBatches) {
+		return err
+	}
+	l.Done = done
+	if !errors.Is(err, client.ErrRevMismatch) {
+		return err
+	}
+	// The store has accepted the size, so Flush can compare all files again.
+	for _, d := range p.Sorted() {
+		l.files = append(l.files, *d.A)
+	}
+	return l.Flush(ctx)
+}
+
 // Add adds a file. Only its path and value are used.
 func (l *Loader) Add(ctx context.Context, f client.File) error {
 	if len(l.files) == maxChanges || l.bytes+len(f.Value) > maxBytes {

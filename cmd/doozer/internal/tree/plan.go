@@ -38,17 +38,33 @@ func dropValue(f *client.File) {
 	}
 }
 
-// Transactions returns the number of transactions that the plan needs.
+// Transactions returns the number of transactions that InBatches needs.
 func (p Plan) Transactions() (n int) {
 	b := &batch{send: func(context.Context, client.Txn) (int64, error) { n++; return 0, nil }}
 	_ = changes(p.add).fill(context.Background(), b) // nothing is sent
 	return n
 }
 
-// Do makes the changes. It stops with an error at a file that has changed since the
-// plan was made.
+// Do makes the changes, in one transaction if possible. It stops with an error at a file
+// that has changed since the plan was made.
 func (p Plan) Do(ctx context.Context, db *client.Client, message string) (Done, error) {
+	if p.Transactions() <= 1 { // saves the request for the limit
+		return p.InBatches(ctx, db, message)
+	}
 	return changes(p.add).run(ctx, db, message)
+}
+
+// AtOnce is like Do, but uses one transaction or returns ErrNeedsBatches.
+func (p Plan) AtOnce(ctx context.Context, db *client.Client, message string, guard Guard) (Done, error) {
+	return changes(func(ctx context.Context, b *batch) error {
+		b.guard = guard
+		return p.add(ctx, b)
+	}).atOnce(ctx, db, message)
+}
+
+// InBatches is like Do, but always uses batches.
+func (p Plan) InBatches(ctx context.Context, db *client.Client, message string) (Done, error) {
+	return changes(p.add).inBatches(ctx, db, message)
 }
 
 // Check returns an error if the store would reject a part of the plan. It changes
@@ -116,7 +132,7 @@ func PlanRevert(ctx context.Context, glob string, was, now Moment, leave func(cl
 // Changes holds the last change of each path.
 type Changes map[string]client.Op
 
-// Merge adds the later changes to c if all of them together fit into one transaction.
+// Merge adds the later changes to c if all of them together fit into one batch.
 // It reports whether they do.
 func (c Changes) Merge(later Changes) bool {
 	if len(later) > 0 && (len(c)+len(later) > maxChanges || c.size()+later.size() > maxBytes) {

@@ -40,8 +40,8 @@ func paths(t *testing.T, db *client.Client, glob string) (found []string) {
 	return found
 }
 
-// Removing a large directory takes several transactions. The removal stops at a
-// file that was written after the list was read, and a second run completes it.
+// A removal in batches stops at a file that was written after the list was read. A
+// second run completes it, in one transaction.
 func TestRemove(t *testing.T) {
 	onNode(t, func(t *testing.T, n *clitest.Node, db *client.Client) {
 		fill(t, n, "/d", 300)
@@ -61,7 +61,7 @@ func TestRemove(t *testing.T) {
 			t.Errorf("with a changed file: %v, done %+v, %d files remain", err, b.done, remaining)
 		}
 		done, err := Remove(ctx, db, "/d", "")
-		if err != nil || done.Files != 172 || done.Rev != 315 {
+		if err != nil || done.Files != 172 || done.Rev != 314 {
 			t.Errorf("second run: %+v, %v", done, err)
 		}
 		if remaining := paths(t, db, "/d**"); !slices.Equal(remaining, []string{"/dd"}) {

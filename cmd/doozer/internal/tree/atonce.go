@@ -1,0 +1,101 @@
+package tree
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/store"
+)
+
+// ErrNeedsBatches means that some changes are too large for one transaction, or that the
+// cluster is below level 3. Nothing was changed.
+var ErrNeedsBatches = errors.New("the changes don't fit into one transaction")
+
+// Guard requires that no file below Dir has changed, appeared or disappeared since Rev, at
+// which the caller has read them. The zero Guard requires nothing.
+type Guard struct {
+	Dir string
+	Rev int64
+}
+
+// apply replaces the conditions of t on files below g.Dir with one on the directory. It
+// reports whether there were any.
+func (g Guard) apply(t client.Txn) (client.Txn, bool) {
+	prefix := g.Dir + "/"
+	covered := func(c client.Cond) bool { return strings.HasPrefix(c.Path, prefix) }
+	if g.Rev == 0 || !slices.ContainsFunc(t.If, covered) {
+		return t, false
+	}
+	t.If = slices.DeleteFunc(slices.Clone(t.If), covered)
+	t.If = append(t.If, client.DirUnchanged(g.Dir, g.Rev))
+	return t, true
+}
+
+// Send sends t with the guard. If the caller lacks the right to that, it sends t as it is.
+// It returns ErrNeedsBatches if the transaction exceeds limit, in bytes.
+func (g Guard) Send(ctx context.Context, db *client.Client, t client.Txn, limit int) (rev int64, err error) {
+	sent, guarded := g.apply(t)
+	if !Fits(sent, limit) {
+		return 0, ErrNeedsBatches
+	}
+	rev, err = db.Txn(ctx, sent)
+	if guarded && errors.Is(err, client.ErrDenied) {
+		return Guard{}.Send(ctx, db, t, limit)
+	}
+	return rev, cli.ExplainTxn(sent, err)
+}
+
+// Fits reports whether t is within limit, the result of Client.MaxTxnBytes. It doesn't count
+// the author, which only the node knows.
+func Fits(t client.Txn, limit int) bool {
+	if max(len(t.If), len(t.Do)) > store.MaxTxnParts {
+		return false
+	}
+	cmd := store.Command{Message: t.Message}
+	for _, c := range t.If {
+		cmd.Conds = append(cmd.Conds, store.Condition{Path: c.Path})
+	}
+	for _, op := range t.Do {
+		cmd.Ops = append(cmd.Ops, store.Op{Path: op.Path, Value: op.Value})
+	}
+	return cmd.Size() <= limit
+}
+
+// run makes the changes in one transaction if possible, and otherwise in batches.
+func (add changes) run(ctx context.Context, db *client.Client, message string) (Done, error) {
+	done, err := add.atOnce(ctx, db, message)
+	if errors.Is(err, ErrNeedsBatches) {
+		return add.inBatches(ctx, db, message)
+	}
+	return done, err
+}
+
+// atOnce makes the changes in one transaction, or returns ErrNeedsBatches.
+func (add changes) atOnce(ctx context.Context, db *client.Client, message string) (Done, error) {
+	limit, err := db.MaxTxnBytes(ctx)
+	if err != nil {
+		return Done{}, err
+	}
+	if limit == 0 {
+		return Done{}, ErrNeedsBatches
+	}
+	b := &batch{txn: client.Txn{Message: message}, limit: limit}
+	b.send = func(ctx context.Context, t client.Txn) (int64, error) {
+		rev, err := b.guard.Send(ctx, db, t, limit)
+		switch {
+		case len(t.Do) <= maxChanges && b.bytes <= maxBytes: // a batch would be the same
+			return rev, err
+		case errors.Is(err, client.ErrTooLarge):
+			// The author may have made it too large. If a value or a directory is
+			// the cause, the check before the first batch says so.
+			return 0, ErrNeedsBatches
+		}
+		return rev, AsProblem(err)
+	}
+	err = add.fill(ctx, b)
+	return b.done, err
+}

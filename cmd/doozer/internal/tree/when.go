@@ -1,0 +1,216 @@
+package tree
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/archive"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// TimeHelp describes the times that a When accepts.
+const TimeHelp = `A time is local unless it has a zone. It can be 14:00, 'yesterday 14:00', a date, what
+date and git log print, or a time span before now: 10m, 2h, 3d.`
+
+// When is a flag whose value is a rev or a time.
+type When struct {
+	archive.Target
+	// Local makes a single node convert the time to a rev.
+	Local bool
+
+	name, text string
+	parsed     time.Time // the "now" to which text refers
+	// future is the error for a time in the future. The store may have later times if a
+	// clock was ahead, so it applies only if the files have no change at that time or later.
+	future error
+}
+
+// Add adds w to the flags of cmd.
+func (w *When) Add(cmd *cobra.Command, name, usage string) {
+	w.name = "--" + name
+	cmd.Flags().Var(w, name, usage)
+}
+
+func (w *When) Type() string { return "rev|time" }
+
+func (w *When) String() string { return w.text }
+
+func (w *When) Set(s string) error {
+	w.text = s
+	return w.parse(time.Now())
+}
+
+func (w *When) parse(now time.Time) (err error) {
+	w.Target, err = archive.ParseTarget(w.text, now)
+	w.parsed = now
+	w.future = nil
+	if errors.Is(err, archive.ErrFuture) {
+		w.future = cli.Usagef("%s: %w", w.name, err)
+		return nil
+	}
+	return err
+}
+
+// useStoreTime returns the store's time, or zero if its nodes don't report it. If
+// this machine's clock differs from it, useStoreTime parses the flag again: "10m"
+// means ten minutes ago by the clocks that the changes have their times from.
+func (w *When) useStoreTime(ctx context.Context, db *client.Client) (time.Time, error) {
+	now, err := archive.StoreTime(ctx, db)
+	if err != nil || now.IsZero() || time.Until(now).Abs() <= archive.ClockLimit {
+		return now, err
+	}
+	return now, w.parse(now.Local())
+}
+
+// Start returns the time at which a period from w on begins, or zero if w is not a time.
+func (w *When) Start(ctx context.Context, db *client.Client) (time.Time, error) {
+	if w.Time.IsZero() {
+		return time.Time{}, nil
+	}
+	if _, err := w.useStoreTime(ctx, db); err != nil {
+		return time.Time{}, err
+	}
+	// ParseTarget moves a time in whole seconds to the end of that second, or to now.
+	if w.Time.Add(time.Nanosecond).Nanosecond() == 0 || w.Time.Equal(w.parsed) {
+		return w.Time.Truncate(time.Second), w.future
+	}
+	return w.Time, w.future
+}
+
+// RevOf returns the rev of w, or 0 if the flag was not given. For a time, it returns a rev
+// at which the files that match glob are as they were then. Other files may not be.
+func (w *When) RevOf(ctx context.Context, db *client.Client, glob string) (int64, error) {
+	return w.resolve(ctx, db, glob, "")
+}
+
+// RevOfPath is like RevOf for a file or directory.
+func (w *When) RevOfPath(ctx context.Context, db *client.Client, path string) (int64, error) {
+	if path == "/" {
+		return w.RevOf(ctx, db, "/**")
+	}
+	return w.resolve(ctx, db, path, path+"/**")
+}
+
+// resolve is like RevOf. It also covers the glob below, if that is not empty and the caller
+// may read it. Both globs must be in the same top-level directory.
+func (w *When) resolve(ctx context.Context, db *client.Client, glob, below string) (int64, error) {
+	if w.Time.IsZero() {
+		return w.Rev, nil
+	}
+	now, err := w.useStoreTime(ctx, db)
+	if err != nil {
+		return 0, err
+	}
+	current, err := db.Rev(ctx, w.readOptions()...)
+	if err != nil {
+		return 0, err
+	}
+	s := revSearch{When: w, now: now, until: current}
+	if err := s.scan(ctx, db, glob); err != nil {
+		return 0, err
+	}
+	if below != "" {
+		if err := s.scan(ctx, db, below); err != nil && !errors.Is(err, client.ErrDenied) {
+			return 0, err
+		}
+	}
+	if w.future != nil && w.Time.Truncate(time.Second).After(s.latest) {
+		return 0, w.future
+	}
+	// Ask only now, because the history may have lost changes before the scan began.
+	reach, err := db.Reach(ctx, glob, w.readOptions()...)
+	switch {
+	case err != nil:
+		return 0, err
+	case s.changed > reach.Oldest:
+		return s.changed, nil
+	case reach.Since.IsZero():
+		return w.firstRev(ctx, db, reach)
+	case w.Time.Before(reach.Since):
+		return 0, tooEarly(reach.Since, reach.Oldest)
+	}
+	return s.until, nil // reach.Oldest has the same files, but may leave the history at any moment
+}
+
+// revSearch finds the revs at which some files are as they were at a time.
+type revSearch struct {
+	*When
+	now     time.Time // of the store, or zero
+	changed int64     // rev of their last change up to the time; 0 if the history has none
+	until   int64     // last rev before their next change
+	latest  time.Time // of all changes that were read
+}
+
+// scan adds the files that match glob to the search.
+func (s *revSearch) scan(ctx context.Context, db *client.Client, glob string) error {
+	var changed int64
+	var last time.Time // of the last change that was read
+	var since int64    // first rev with that time
+	for ev, err := range db.Log(ctx, glob, s.logOptions()...) {
+		if err != nil {
+			return err
+		}
+		if !ev.Time.Equal(last) {
+			since = ev.Rev
+			last = ev.Time
+		}
+		if last.After(s.Time) {
+			s.until = min(s.until, ev.Rev-1)
+			break
+		}
+		changed = ev.Rev
+	}
+	if !s.now.IsZero() && since != changed { // there is a later change, or another one at the same time
+		if err := archive.CheckTime(since, last, s.now); err != nil {
+			return fmt.Errorf("%s %s: %w", s.name, s.text, err)
+		}
+	}
+	s.changed = max(s.changed, changed)
+	if last.After(s.latest) {
+		s.latest = last
+	}
+	return nil
+}
+
+// firstRev returns the first rev of the store's history, unless w is before it. It is for
+// files whose reach has no time: they have lost no history, or the node is too old to say.
+func (w *When) firstRev(ctx context.Context, db *client.Client, reach client.Reach) (int64, error) {
+	opts := w.logOptions()
+	if reach.Oldest == 0 { // it doesn't matter what other directories have lost
+		opts = append(opts, client.Thinned(func(int64) {}))
+	}
+	for ev, err := range db.Log(ctx, "/**", opts...) {
+		switch {
+		case errors.Is(err, client.ErrDenied):
+			return 0, errors.New("the history has no change of these files up to that time: use a rev from 'doozer log' instead")
+		case err == nil && ev.Time.After(w.Time):
+			return 0, tooEarly(ev.Time, ev.Rev)
+		}
+		return ev.Rev, err
+	}
+	return 0, errors.New("the store has no history")
+}
+
+func tooEarly(start time.Time, rev int64) error {
+	return fmt.Errorf("the history starts at %s with rev %d; for an earlier state, "+
+		"use a rev that 'doozer log' shows, an archive or a backup", cli.Stamp(start), rev)
+}
+
+func (w *When) readOptions() []client.ReadOption {
+	if w.Local {
+		return []client.ReadOption{client.Local()}
+	}
+	return nil
+}
+
+func (w *When) logOptions() []client.LogOption {
+	if w.Local {
+		return []client.LogOption{client.NoValues(), client.Local()}
+	}
+	return []client.LogOption{client.NoValues()}
+}

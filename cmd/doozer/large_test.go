@@ -1,0 +1,133 @@
+package main
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/boot"
+)
+
+// dumpOf returns a dump of count files in dir.
+func dumpOf(dir string, count int, value string) string {
+	var dump strings.Builder
+	for i := range count {
+		fmt.Fprintf(&dump, `{"path":"%s/%04d","value":%q}`+"\n", dir, i, value)
+	}
+	return dump.String()
+}
+
+// wantChanges runs a step, and checks how many changes it makes in how many revs.
+func wantChanges(t *testing.T, n *clitest.Node, step clitest.Step, changes, revs int) {
+	t.Helper()
+	before := currentRev(t, n.DB)
+	step.On(t, n)
+	count := 0
+	seen := map[int64]bool{}
+	for ev, err := range n.DB.Log(t.Context(), "/**", client.From(before+1), client.NoValues()) {
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.HasPrefix(ev.Author, "node ") {
+			count++
+			seen[ev.Rev] = true
+		}
+	}
+	if count != changes || len(seen) != revs {
+		t.Errorf("%s: %d changes in %d revs, want %d in %d", step.Line, count, len(seen), changes, revs)
+	}
+}
+
+// TestLargeChanges checks that each verb is one rev at level 3, and uses batches below.
+func TestLargeChanges(t *testing.T) {
+	for _, level := range []int{2, 3} {
+		withKeys(t, func(c *boot.Config) { c.Level = level }, func(t *testing.T, n *clitest.Node) {
+			run := func(step clitest.Step, changes, revs int) {
+				t.Helper()
+				if level == 3 {
+					revs = 1
+				}
+				wantChanges(t, n, step, changes, revs)
+			}
+			run(clitest.Step{Line: "load -", Stdin: dumpOf("/d/a", manyFiles, "x")}, manyFiles, 3)
+			run(clitest.Step{Line: "cp -r /d/a /d/b"}, manyFiles, 3)
+			good := currentRev(t, n.DB)
+			run(clitest.Step{Line: "mv /d/b /d/c"}, 2*manyFiles, 5)
+			run(clitest.Step{Line: "del -r /d"}, 2*manyFiles, 5)
+			run(clitest.Step{Line: fmt.Sprint("revert '/d/**' --to ", good), Stderr: ".*"}, 2*manyFiles, 5)
+			clitest.Step{Line: fmt.Sprint("diff /d --rev ", good)}.On(t, n)
+
+			// This client may not put a condition on /d.
+			clitest.Step{Line: "access add most --write '/d/**' --except '/d/b/**' --out most.key"}.On(t, n)
+			run(clitest.Step{Line: "del -r /d -a most.key"}, manyFiles, 3)
+
+			for i := range manyFiles {
+				saveAs(t, fmt.Sprint("rules/team", i), "read /team/**\n")
+			}
+			run(clitest.Step{Line: "access apply rules --yes", Stderr: ".*"}, manyFiles+1, 3)
+
+			followed := `{"follow":"/m/**","cluster":"aa","epoch":1}{"complete":7}` + dumpOf("/m", manyFiles, "x") + `{"complete":8}`
+			run(clitest.Step{Line: "load -", Stdin: followed, Status: 2, Stderr: ".*dump has stopped.*"}, manyFiles, 3)
+
+			if level == 2 {
+				clitest.Step{Line: "txn", Stdin: "if /d dir-rev 1", Status: 2, Stderr: ".*doozer cluster level 3.*"}.On(t, n)
+			}
+		})
+	}
+}
+
+// TestBeyondOneTransaction checks that changes above the limit still succeed.
+func TestBeyondOneTransaction(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		wantChanges(t, n, clitest.Step{Line: "load -", Stdin: dumpOf("/a", 9, strings.Repeat("x", 1<<20))}, 9, 9)
+		wantChanges(t, n, clitest.Step{Line: "mv /a /b"}, 18, 9)
+		// These exceed the limit only together with their author.
+		line := "load - -m " + strings.Repeat("m", 4096)
+		wantChanges(t, n, clitest.Step{Line: line, Stdin: dumpOf("/c", 2148, "x")}, 2148, 17)
+	})
+}
+
+// TestWriteMeanwhile creates a file after a verb has read the directory.
+func TestWriteMeanwhile(t *testing.T) {
+	for _, tt := range []struct {
+		line, path string
+		changes    int // of the verb; 0 if it must fail
+	}{
+		{"del -r /a", "/a/new", 0},
+		{"del -r /a", "/ab", 1},
+		{"mv /a /c", "/a/new", 0},
+		{"cp -r /a /c", "/c/new", 0},
+		{"cp -r /a /b", "/b/new", 1},
+		{"revert '/a/**' --to REV", "/a/new", 0},
+		{"revert '/**' --to REV", "/b/new", 1},
+		{"access apply rules --yes", "/ctl/access/new", 0},
+		{"load dump --if-missing", "/d/0200", manyFiles - 1},
+	} {
+		withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+			const rule = "read /team/**\n"
+			saveAs(t, "rules/team", rule)
+			saveAs(t, "dump", dumpOf("/d", manyFiles, "x"))
+			n.Write(t, "/b/other", "1")
+			good := n.Write(t, "/a/x", "1")
+			n.Write(t, "/a/x", "2")
+			write := sync.OnceFunc(func() { n.Write(t, tt.path, rule) })
+			n.Intercept(func(m any) {
+				if req, ok := m.(*doozerpb.Request); ok && req.GetTxn() != nil {
+					write()
+				}
+			})
+			step := clitest.Step{Line: strings.Replace(tt.line, "REV", fmt.Sprint(good), 1), Stdout: ".*"}
+			if tt.changes > 0 {
+				wantChanges(t, n, step, 1+tt.changes, 2)
+				return
+			}
+			step.Status = 1
+			step.Stderr = ".*a file below it has changed, appeared or disappeared.*"
+			wantChanges(t, n, step, 1, 1)
+		})
+	}
+}

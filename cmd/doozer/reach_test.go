@@ -1,0 +1,48 @@
+package main
+
+import (
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/server/boot"
+)
+
+// TestReach checks that verbs reach as far back as their own files, while another directory
+// overflows the history.
+func TestReach(t *testing.T) {
+	withKeys(t, func(c *boot.Config) { c.History = 100 }, func(t *testing.T, n *clitest.Node) {
+		clitest.Step{Line: "access add busy --read '/busy/**' --out busy.key"}.On(t, n)
+		n.Write(t, "/app/limit", "10")
+		n.Write(t, "/busy/setting", "old")
+		time.Sleep(10 * time.Second)
+		n.Write(t, "/app/limit", "1000")
+		n.Write(t, "/young/file", "x")
+		for range 300 {
+			n.Write(t, "/busy/count", "1")
+		}
+		time.Sleep(10 * time.Second)
+		n.Write(t, "/busy/setting", "new")
+
+		const since = `2026-01-02T03:04:11Z`
+		for _, step := range []clitest.Step{
+			{Line: "get /app/limit --rev 15s", Stdout: "10"},
+			{Line: "diff /app --rev 15s", Status: 1, Stdout: "changed /app/limit\n", Stderr: "^$"},
+			{Line: "diff /young --rev 15s", Status: 1, Stdout: "added /young/file\n", Stderr: "^$"},
+			{Line: "log '/app/**' --to 15s --values", Stdout: `[^\n]*/app/limit  2\n    10\n`},
+			{Line: "revert '/app/**' --to 15s", Stderr: ".* was rev .*"},
+			{Line: "get /app/limit", Stdout: "10"},
+
+			{Line: "get /busy/setting --rev 5s -a busy.key", Stdout: "old"},
+			{Line: "diff /busy --rev 5s -a busy.key", Status: 1, Stdout: "changed /busy/setting\n", Stderr: "^$"},
+			{Line: "log /busy/setting --from 5s", Stdout: `[^\n]*/busy/setting  3\n`},
+			{Line: "log /busy/setting --from 15s", Stderr: ".*undo reaches back to " + since + "\n"},
+			{Line: "log /busy/setting", Stderr: ".*undo reaches back to " + since + "\n"},
+			{Line: "get /busy/setting --rev 13", Status: 2, Stderr: ".*older than the history.*" + since + ".*"},
+			{Line: "get /busy/setting --rev 15s", Status: 2, Stderr: ".*the history starts at " + since + ".*"},
+			{Line: "revert '/**' --to 15s", Status: 2, Stderr: ".*the history starts at " + since + ".*"},
+		} {
+			step.On(t, n)
+		}
+	})
+}
