@@ -68,7 +68,7 @@ var metricGroups = []struct{ title, prefixes string }{
 	{"Warnings", "warning open certificate access clock time_ahead start_time"},
 	{"Log and disk", "log commit apply checkpoint index db disk"},
 	{"Pending work", "proposals reads queue rev_waiters"},
-	{"Data", "rev files history clients directory"},
+	{"Data", "rev files history undo clients directory"},
 	{"Watches", "watch"},
 	{"The etcd port", "etcd"},
 }
