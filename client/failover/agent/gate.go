@@ -105,8 +105,10 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 	})
 	k.wg.Go(func() { k.watchShutdown(g) })
 	err := k.redis.set(ctx, "min-replicas-to-write", n)
-	grace := &grace{env: k.env, lagS: v.Conf.GateLagS, valid: valid}
-	k.wg.Go(func() { grace.run(whileOpen) })
+	if !v.Conf.Strict { // a client could end a round halfway, which leaves the lag high
+		grace := &grace{env: k.env, lagS: v.Conf.GateLagS, valid: valid}
+		k.wg.Go(func() { grace.run(whileOpen) })
+	}
 	return err
 }
 
