@@ -29,19 +29,23 @@ const history = 1000
 type age struct {
 	name  string
 	aged  bool
+	level int
 	roles []string
 }
 
 var ages = []age{
-	{"new", false, []string{"follower", "leader"}},
-	{"aged", true, []string{"standby", "follower", "leader"}},
+	{"new", false, 3, []string{"follower", "leader"}},
+	{"aged", true, 3, []string{"standby", "follower", "leader"}},
+	{"new at level 2", false, 2, []string{"follower", "leader"}},
+	{"aged at level 2", true, 2, []string{"standby", "follower", "leader"}},
 }
 
 // run calls f with a cluster of the given age.
 func run(t *testing.T, a age, f func(*world)) {
-	w := &world{aged: a.aged}
+	w := &world{aged: a.aged, level: a.level}
 	configure := func(c *boot.Config) {
 		c.History, c.SwapAfter = history, time.Hour // a standby stays one
+		c.Level = a.level
 		if w.restored && c.Name != "a" {
 			c.Cluster, c.Join = "", w.c.Nodes()[0].Addr()
 		}

@@ -23,12 +23,17 @@ const (
 
 func TestMatrix(t *testing.T) {
 	for _, age := range ages {
-		for _, f := range cleanFaults {
-			t.Run(age.name+"/"+f.name, func(t *testing.T) { testRow(t, age, f) })
+		for i, f := range cleanFaults {
+			t.Run(age.name+"/"+f.name, func(t *testing.T) {
+				if age.level < 3 && i > 0 {
+					need.Tier(t, need.Long)
+				}
+				testRow(t, age, f)
+			})
 		}
 		for _, f := range partialFaults {
 			t.Run(age.name+"/"+f.name, func(t *testing.T) {
-				if age.aged {
+				if age.aged || age.level < 3 {
 					need.Tier(t, need.Long)
 				}
 				testRow(t, age, f)
@@ -105,7 +110,8 @@ type world struct {
 	db   *client.Client // of the administrator
 	aged bool
 	// key is the key file of the programs, or "" in a cluster without keys.
-	key string
+	key   string
+	level int
 	// restored is set once the cluster has been restored.
 	restored bool
 

@@ -286,8 +286,12 @@ func checkThinned(p promise) {
 	if f, err := p.db.Get(p.ctx, "/setting", client.AtRev(setting.Rev)); err != nil || f.Rev != setting.Rev {
 		p.broken("the setting of rev %d is lost: %v", setting.Rev, err)
 	}
-	if f, err := p.db.Get(p.ctx, busyFile, client.AtRev(busy.Rev+10)); !errors.Is(err, client.ErrTooLate) {
-		p.broken("a read of a dropped version returns rev %d instead of %d: %v", f.Rev, busy.Rev+10, err)
+	dropped := busy.Rev - 10
+	if p.level == 2 { // thinning keeps the first version
+		dropped = busy.Rev + 10
+	}
+	if f, err := p.db.Get(p.ctx, busyFile, client.AtRev(dropped)); !errors.Is(err, client.ErrTooLate) {
+		p.broken("a read of a dropped version returns rev %d instead of %d: %v", f.Rev, dropped, err)
 	}
 }
 
