@@ -65,6 +65,8 @@ type Config struct {
 	// the cluster is restored. A peer of the same cluster with a lower epoch is
 	// refused permanently. 0 means unknown, and so does a nil function.
 	Epoch func() uint64
+	// Level is the newest level that the node supports, for each Hello.
+	Level uint32
 	// Past returns the record of earlier runs in the node's data directory, for
 	// each Hello, Welcome and Refusal. A nil function means that peers don't
 	// receive it.

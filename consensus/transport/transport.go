@@ -305,6 +305,6 @@ func (t *Transport) hello(to uint64) *peerpb.Hello {
 	return &peerpb.Hello{
 		BootstrapId: t.c.BootstrapID, ClusterId: t.c.ClusterID(), Incarnation: t.c.Incarnation,
 		From: t.c.ID, To: to, Protocol: Protocol, Name: t.c.Name, Version: t.c.Version, Past: t.c.Past(),
-		PeerAddr: t.c.Advertise, OldestProtocol: OldestProtocol, Epoch: t.c.Epoch(),
+		PeerAddr: t.c.Advertise, OldestProtocol: OldestProtocol, Epoch: t.c.Epoch(), Level: t.c.Level,
 	}
 }

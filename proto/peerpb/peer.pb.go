@@ -50,7 +50,9 @@ type Hello struct {
 	// from one node after the majority was lost. 0 if unknown.
 	Epoch uint64 `protobuf:"varint,12,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	// Random number that a Control stream shares with its Messages stream.
-	Session       uint64 `protobuf:"fixed64,13,opt,name=session,proto3" json:"session,omitempty"`
+	Session uint64 `protobuf:"fixed64,13,opt,name=session,proto3" json:"session,omitempty"`
+	// Newest level of the data formats that the caller supports. 0 means at most 2.
+	Level         uint32 `protobuf:"varint,14,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -172,6 +174,13 @@ func (x *Hello) GetEpoch() uint64 {
 func (x *Hello) GetSession() uint64 {
 	if x != nil {
 		return x.Session
+	}
+	return 0
+}
+
+func (x *Hello) GetLevel() uint32 {
+	if x != nil {
+		return x.Level
 	}
 	return 0
 }
@@ -1319,7 +1328,7 @@ var File_doozer_peer_v1_peer_proto protoreflect.FileDescriptor
 
 const file_doozer_peer_v1_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x19doozer/peer/v1/peer.proto\x12\x0edoozer.peer.v1\"\xf9\x02\n" +
+	"\x19doozer/peer/v1/peer.proto\x12\x0edoozer.peer.v1\"\x8f\x03\n" +
 	"\x05Hello\x12!\n" +
 	"\fbootstrap_id\x18\x01 \x01(\fR\vbootstrapId\x12\x1d\n" +
 	"\n" +
@@ -1335,7 +1344,8 @@ const file_doozer_peer_v1_peer_proto_rawDesc = "" +
 	" \x01(\tR\bpeerAddr\x12'\n" +
 	"\x0foldest_protocol\x18\v \x01(\rR\x0eoldestProtocol\x12\x14\n" +
 	"\x05epoch\x18\f \x01(\x04R\x05epoch\x12\x18\n" +
-	"\asession\x18\r \x01(\x06R\asession\"\xe8\x01\n" +
+	"\asession\x18\r \x01(\x06R\asession\x12\x14\n" +
+	"\x05level\x18\x0e \x01(\rR\x05level\"\xe8\x01\n" +
 	"\aWelcome\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\fR\tclusterId\x12 \n" +

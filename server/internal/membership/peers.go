@@ -23,7 +23,7 @@ func (m *Member) Connect(lis *ports.Port) (_ *transport.Transport, err error) {
 	c := transport.Config{
 		ID: m.id.ID, Name: m.id.Name, Version: m.cfg.Version,
 		Listener: lis, Peers: m.roster.Peers(), Advertise: m.cfg.Addrs.PeerAdvertise, ClientAddr: m.cfg.Addrs.Advertise,
-		BootstrapID: bootstrap[:], Incarnation: m.id.IncarnationID(),
+		BootstrapID: bootstrap[:], Incarnation: m.id.IncarnationID(), Level: NewestLevel,
 		ClusterID: m.clusterID, Epoch: m.epoch, Past: m.past.Message, Authorize: m.trust.authorize, Unknown: m.trust.authorizeUnknown,
 		// A peer that has moved may be unable to update /ctl before the other nodes can
 		// reach it.

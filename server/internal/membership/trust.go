@@ -56,6 +56,11 @@ func (t *trust) authorize(h *peerpb.Hello, by credentials.AuthInfo) error {
 	if t.isOtherCluster(h.GetClusterId()) {
 		return fmt.Errorf("node %s belongs to cluster %x, this node to cluster %x", h.GetName(), h.GetClusterId(), t.clusterID())
 	}
+	// Such a node stops at the entry that raised the level. But if it needs a snapshot, it
+	// would never get there.
+	if t.machine.Level3() && h.GetLevel() < 3 {
+		return fmt.Errorf("the cluster has level 3, and node %s speaks up to level 2: use a newer doozerd than %s", h.GetName(), h.GetVersion())
+	}
 	isNew := t.clusterID() == nil // before checkPeer, because the id may arrive meanwhile
 	err := t.checkPeer(h.GetFrom(), h.GetName(), h.GetIncarnation(), h.GetPast(), t.transport.Incoming(h.GetFrom()))
 	if err != nil && isNew && len(h.GetClusterId()) > 0 {
