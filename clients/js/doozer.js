@@ -199,15 +199,17 @@ const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 
 class StoredFile {
-  constructor(path, rev, value) {
+  constructor(path, rev, value, { created = 0, version = 0 }) {
     this.path = path
     this.rev = rev
     this.value = value
+    this.created = created
+    this.version = version
   }
 
-  static from({ path, rev, value, value_base64: base64 }) {
+  static from({ path, rev, value, value_base64: base64, created, version }) {
     const bytes = base64 ? Uint8Array.from(atob(base64), (c) => c.charCodeAt(0)) : encoder.encode(value)
-    return new StoredFile(path, rev, bytes)
+    return new StoredFile(path, rev, bytes, { created, version })
   }
 
   get text() {
@@ -1095,7 +1097,11 @@ function fetchAdapter(fetch) {
         fetch(url, { ...init, keepalive, cache: 'no-store', redirect: 'manual' }),
         init.signal,
       )
-      return { status: response.status, etag: response.headers.get('etag'), chunks: chunksOf(response, init.signal) }
+      return {
+        status: response.status,
+        header: (name) => response.headers.get(name) ?? undefined,
+        chunks: chunksOf(response, init.signal),
+      }
     },
     close: noop,
   }
@@ -1127,7 +1133,11 @@ function nodeAdapter(nodejs, paths) {
           if (!connected) socket.once(agent === plain ? 'connect' : 'secureConnect', () => (connected = true))
         })
         request.on('response', (response) => {
-          resolve({ status: response.statusCode ?? 0, etag: response.headers.etag, chunks: chunksOf(response) })
+          resolve({
+            status: response.statusCode ?? 0,
+            header: (name) => response.headers[name]?.toString(),
+            chunks: chunksOf(response),
+          })
         })
         const fail = (cause) =>
           reject(new RetryableError(cause.message || `${cause.code}`, { rejected: !connected, cause }))
@@ -1498,7 +1508,7 @@ class Transport {
     try {
       return await retrier.send(call, async (response, attempt) => {
         const body = await attempt.readAll(response)
-        return { body, etag: response.etag, json: () => JSON.parse(decoder.decode(body)) }
+        return { body, header: response.header, json: () => JSON.parse(decoder.decode(body)) }
       })
     } catch (cause) {
       // The store remembers these errors as the result of a write, so all attempts have the same one.
@@ -1814,10 +1824,12 @@ export class Client {
 
   async #get(path, call) {
     try {
-      const { body, etag } = await this.#transport.read({ ...call, route: fileRoute(path) })
-      const rev = Number(etag?.match(/^(?:W\/)?"(\d+)/)?.[1])
+      const { body, header } = await this.#transport.read({ ...call, route: fileRoute(path) })
+      const rev = Number(header('etag')?.match(/^(?:W\/)?"(\d+)/)?.[1])
       if (!rev) throw new DoozerError(`${path}: the response has no rev in its ETag: check the address and proxy`)
-      return new StoredFile(path, rev, body)
+      const created = Number(header('doozer-created') ?? 0)
+      const version = Number(header('doozer-version') ?? 0)
+      return new StoredFile(path, rev, body, { created, version })
     } catch (error) {
       if (error instanceof NotFoundError) return null
       throw error
@@ -1827,8 +1839,9 @@ export class Client {
   list(glob, options = {}) {
     return this.#call(async () => {
       const query = { glob: checkString(glob, 'glob'), values: true, rev: checkOptions(options, ['rev', 'signal']).rev }
-      const { files } = (await this.#transport.read({ route: '/v1/list', query, ...this.#limits(options) })).json()
-      return new Map(files.map((file) => [file.path, StoredFile.from(file)]))
+      const { files, rev } = (await this.#transport.read({ route: '/v1/list', query, ...this.#limits(options) })).json()
+      const listed = Object.assign(new Map(files.map((file) => [file.path, StoredFile.from(file)])), { rev })
+      return Object.defineProperty(listed, 'rev', { enumerable: false }) // it equals a plain Map
     })
   }
 
@@ -1883,10 +1896,12 @@ export class Client {
     return this.#call(() => {
       const { set = {}, delete: paths = [], unchanged = {} } = checkOptions(transaction, ['set', 'delete', 'unchanged'])
       const { message } = checkOptions(options, ['message', 'signal'])
-      const conditions = entriesOf(unchanged, 'unchanged').map(([path, rev]) => ({
-        path: checkPath(path),
-        ...(checkInteger(rev, `the rev of ${path} (0 for a missing file)`) === 0 ? { missing: true } : { rev }),
-      }))
+      const conditions = entriesOf(unchanged, 'unchanged').map(([path, rev]) => {
+        checkPath(path)
+        checkInteger(rev, `the rev of ${path} (0 for a missing file)`)
+        if (path.endsWith('**')) return { path, dir_rev: rev }
+        return rev === 0 ? { path, missing: true } : { path, rev }
+      })
       const changes = [
         ...paths.map((path) => ({ del: checkPath(path) })),
         ...entriesOf(set, 'set').map(([path, value]) => ({

@@ -55,7 +55,11 @@ export function fetchAdapter(fetch) {
         fetch(url, { ...init, keepalive, cache: 'no-store', redirect: 'manual' }),
         init.signal,
       )
-      return { status: response.status, header: (name) => response.headers.get(name) ?? undefined, chunks: chunksOf(response, init.signal) }
+      return {
+        status: response.status,
+        header: (name) => response.headers.get(name) ?? undefined,
+        chunks: chunksOf(response, init.signal),
+      }
     },
     close: noop,
   }
@@ -93,7 +97,11 @@ export function nodeAdapter(nodejs, paths) {
           if (!connected) socket.once(agent === plain ? 'connect' : 'secureConnect', () => (connected = true))
         })
         request.on('response', (response) => {
-          resolve({ status: response.statusCode ?? 0, header: (name) => response.headers[name]?.toString(), chunks: chunksOf(response) })
+          resolve({
+            status: response.statusCode ?? 0,
+            header: (name) => response.headers[name]?.toString(),
+            chunks: chunksOf(response),
+          })
         })
         /** @param {Error & { code?: string }} cause */
         const fail = (cause) =>
