@@ -91,20 +91,24 @@ func TestBeyondOneTransaction(t *testing.T) {
 	})
 }
 
-// TestWriteMeanwhile creates a file after a verb has read the directory.
+// TestWriteMeanwhile writes a file after a verb has read the directory. Only a change of a
+// file that the verb changes too is a conflict.
 func TestWriteMeanwhile(t *testing.T) {
 	for _, tt := range []struct {
 		line, path string
 		changes    int // of the verb; 0 if it must fail
 	}{
-		{"del -r /a", "/a/new", 0},
+		{"del -r /a", "/a/new", 1},
 		{"del -r /a", "/ab", 1},
-		{"mv /a /c", "/a/new", 0},
-		{"cp -r /a /c", "/c/new", 0},
+		{"del -r /a", "/a/x", 0},
+		{"mv /a /c", "/a/x", 0},
+		{"revert '/a/**' --to REV", "/a/x", 0},
+		{"mv /a /c", "/a/new", 1},
+		{"cp -r /a /c", "/c/new", 1},
 		{"cp -r /a /b", "/b/new", 1},
-		{"revert '/a/**' --to REV", "/a/new", 0},
+		{"revert '/a/**' --to REV", "/a/new", 1},
 		{"revert '/**' --to REV", "/b/new", 1},
-		{"access apply rules --yes", "/ctl/access/new", 0},
+		{"access apply rules --yes", "/ctl/access/new", 1},
 		{"load dump --if-missing", "/d/0200", manyFiles - 1},
 	} {
 		withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
@@ -126,7 +130,7 @@ func TestWriteMeanwhile(t *testing.T) {
 				return
 			}
 			step.Status = 1
-			step.Stderr = ".*a file below it has changed, appeared or disappeared.*"
+			step.Stderr = ".*/a/x.*"
 			wantChanges(t, n, step, 1, 1)
 		})
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -35,7 +34,8 @@ func (g Guard) apply(t client.Txn) (client.Txn, bool) {
 	return t, true
 }
 
-// Send sends t with the guard. If the caller lacks the right to that, it sends t as it is.
+// Send sends t with the guard, which makes it much smaller. If the guard fails, or the caller
+// lacks the right to it, Send sends t as it is: a new file in a busy directory is no conflict.
 // It returns ErrNeedsBatches if the transaction exceeds limit, in bytes.
 func (g Guard) Send(ctx context.Context, db *client.Client, t client.Txn, limit int) (rev int64, err error) {
 	sent, guarded := g.apply(t)
@@ -43,10 +43,10 @@ func (g Guard) Send(ctx context.Context, db *client.Client, t client.Txn, limit 
 		return 0, ErrNeedsBatches
 	}
 	rev, err = db.Txn(ctx, sent)
-	if guarded && errors.Is(err, client.ErrDenied) {
+	if guarded && (errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrRevMismatch)) {
 		return Guard{}.Send(ctx, db, t, limit)
 	}
-	return rev, cli.ExplainTxn(sent, err)
+	return rev, err
 }
 
 // Fits reports whether t is within limit, the result of Client.MaxTxnBytes. It doesn't count
