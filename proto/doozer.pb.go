@@ -4023,7 +4023,7 @@ func (x *DoRequest) GetRequests() []*Request {
 
 type DoResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Header for all responses in the message. Their own headers are empty.
+	// Header for all responses in the message. Only a status has its own, too.
 	Header    *Header     `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
 	Responses []*Response `protobuf:"bytes,2,rep,name=responses,proto3" json:"responses,omitempty"`
 	// The node is shutting down. Send new requests to another node.

@@ -14,7 +14,9 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// statusResponse returns the node's status, without a header, to any known caller.
+// statusResponse returns the node's status to any known caller. The rev in its header
+// is the one that the hash belongs to.
+//
 // The hash of the tree requires the right to read all files, because a caller could
 // use it to test guesses about their content. statusResponse only blocks while
 // others hold the state's lock.
@@ -25,6 +27,7 @@ func (s *Server) statusResponse(who access.Caller) (*doozerpb.StatusResponse, *d
 	}
 	st, m := s.consensus.Status(), s.machine.Stats()
 	r := &doozerpb.StatusResponse{
+		Header:          s.header(),
 		Name:            s.cfg.Name,
 		Role:            role(st.Role),
 		Term:            st.Term,
@@ -44,6 +47,7 @@ func (s *Server) statusResponse(who access.Caller) (*doozerpb.StatusResponse, *d
 		Clock:           s.now().UnixNano(),
 		NotReady:        s.notReady(),
 	}
+	r.Header.Rev = m.Rev
 	if permit.Whole(store.Below("/")) != nil {
 		r.Hash = 0
 	}

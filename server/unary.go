@@ -177,7 +177,6 @@ func (s *Server) Await(ctx context.Context, req *doozerpb.AwaitRequest) (*doozer
 		if e != nil {
 			return nil, e
 		}
-		r.Header = s.header()
 		return r, nil
 	})
 }
