@@ -10,7 +10,9 @@
 //	nodes      a standby, a follower, the leader; all at once, if they are only slow
 //	clusters   a new one; an aged one, with keys, standbys, a full history and a full
 //	           store, which was restored once and whose programs renew their key
+//	levels     2 and 3
 //
 // To add a promise, add a row to promises in promises_test.go. The faults are in
-// faults_test.go. Those of disks and single links meet the aged cluster only in tier 3.
+// faults_test.go. Those of disks and single links meet the aged cluster and level 2 only
+// in tier 3.
 package matrix
