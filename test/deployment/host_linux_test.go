@@ -2,6 +2,7 @@ package deployment
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
 	"os/exec"
@@ -87,6 +88,8 @@ func newHost(t *testing.T, name string, number int) *host {
 // newCgroups creates a cgroup below the test's own, in each hierarchy that systemd uses.
 // In a shared cgroup, the hosts would stop each other's services.
 func newCgroups(t *testing.T) (dirs []string) {
+	// systemd-nspawn copies the name from one hierarchy to the other.
+	name := "doozer-test-" + rand.Text()
 	own := readFile(t, "/proc/self/cgroup")
 	for mount, prefix := range map[string]string{".": "0::", "unified": "0::", "systemd": "name=systemd:"} {
 		_, path, _ := strings.Cut(own, prefix)
@@ -95,12 +98,11 @@ func newCgroups(t *testing.T) (dirs []string) {
 		if _, err := os.Stat(parent + "/cgroup.procs"); err != nil {
 			continue
 		}
-		dir, err := os.MkdirTemp(parent, "doozer-test-")
-		if err != nil {
+		dir := filepath.Join(parent, name)
+		if err := os.Mkdir(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { shell(t, `find "$1" -depth -type d -delete`, dir) })
-		shell(t, `chmod 755 "$1"`, dir)
 		dirs = append(dirs, dir)
 	}
 	return dirs
