@@ -103,7 +103,7 @@ func TestWriteMeanwhile(t *testing.T) {
 		{"del -r /a", "/a/x", 0},
 		{"mv /a /c", "/a/x", 0},
 		{"revert '/a/**' --to REV", "/a/x", 0},
-		{"mv /a /c", "/a/new", 1},
+		{"mv /a /c", "/a/new", 2},
 		{"cp -r /a /c", "/c/new", 1},
 		{"cp -r /a /b", "/b/new", 1},
 		{"revert '/a/**' --to REV", "/a/new", 1},

@@ -33,7 +33,8 @@ func (c *command) addRevert(root *cobra.Command) {
 		Short:    "Restore files to an earlier rev or time",
 		Long: `Revert restores the files that match a glob to an earlier state. Files that have changed
 get their old values, deleted files are restored, and new files are deleted. Revert
-prints the rev of the change, which you can revert like any other. --to is a rev or a time.
+prints the rev of the change, which you can revert like any other. --to is a rev or
+a time.
 
 ` + tree.TimeHelp + `
 

@@ -33,7 +33,7 @@ that rev. Otherwise it changes nothing. These are the possible lines:
     if PATH missing      the file does not exist
     if PATH exists       the file exists
     if PATH rev R        the file exists and has not changed since rev R
-    if DIR dir-rev R     no file below DIR has changed, appeared or disappeared since rev R
+    if DIR dir-rev R     no file below DIR was created, changed or deleted since rev R
     set PATH VALUE       VALUE is the rest of the line, byte for byte
     set64 PATH BASE64    for values that contain newlines or binary data
     del PATH

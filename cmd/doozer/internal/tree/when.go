@@ -111,7 +111,11 @@ func (w *When) resolve(ctx context.Context, db *client.Client, glob, below strin
 		return 0, err
 	}
 	s := revSearch{When: w, now: now, until: current}
-	if err := s.scan(ctx, db, glob); err != nil {
+	err = s.scan(ctx, db, glob)
+	if below != "" && errors.Is(err, client.ErrDenied) { // the right to DIR/** doesn't cover DIR
+		return w.resolve(ctx, db, below, "")
+	}
+	if err != nil {
 		return 0, err
 	}
 	if below != "" {
