@@ -143,6 +143,7 @@ func TestCatchUpUnderWrites(t *testing.T) {
 				for range n {
 					writes++
 					w.must(l, fmt.Sprint("write ", writes))
+					synctest.Wait() // for a checkpoint, which would otherwise skip later ones
 				}
 			}
 			sent := make(chan chan struct{}) // receives a channel for each snapshot, and closes it

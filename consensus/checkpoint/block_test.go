@@ -61,7 +61,7 @@ func TestBlocks(t *testing.T) {
 	seed := need.Seed()
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	db := openWith(t, tempPath(t), Options{smallOps: 200, partOps: 150})
-	want := records{}
+	want := contents{}
 	for i := range uint64(60) {
 		changes := map[string]int{} // length of the value, or -1 to delete the record
 		for range 1 << rnd.IntN(10) {
@@ -106,13 +106,13 @@ func TestBlocks(t *testing.T) {
 func TestBlockThatMakesNoSense(t *testing.T) {
 	for _, block := range []string{"", "\x00\x00", "\x01", "\x01\x05kv", "\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff\xff", "\x01\x01kv\x02"} {
 		db := open(t, tempPath(t))
-		commit(t, db, 1, records{"k": "v"})
+		commit(t, db, 1, contents{"k": "v"})
 		editDB(t, db, func(tx *bbolt.Tx) error { return tx.Bucket([]byte(recordsBucket)).Put([]byte("k"), []byte(block)) })
 		var corrupt *CorruptError
 		if err := db.Load(func(_, _ []byte) error { return nil }); !errors.As(err, &corrupt) {
 			t.Errorf("%q: load: %v", block, err)
 		}
-		if err := db.Commit(Meta{Index: 2}, records{"l": "w"}.all); block != "" && !errors.As(err, &corrupt) {
+		if err := db.Commit(Meta{Index: 2}, contents{"l": "w"}.all); block != "" && !errors.As(err, &corrupt) {
 			t.Errorf("%q: commit: %v", block, err)
 		}
 	}
@@ -127,7 +127,7 @@ func TestBlockThatMakesNoSense(t *testing.T) {
 			return b.Put(k, v[:len(v)-1])
 		})
 		var corrupt *CorruptError
-		if err := db.Commit(Meta{Index: 2}, records{"k000000": "w", last: "w"}.all); !errors.As(err, &corrupt) {
+		if err := db.Commit(Meta{Index: 2}, contents{"k000000": "w", last: "w"}.all); !errors.As(err, &corrupt) {
 			t.Errorf("%s: %v", last, err)
 		}
 	}

@@ -24,11 +24,11 @@ import (
 func TestEmpty(t *testing.T) {
 	path := tempPath(t)
 	db := open(t, path)
-	check(t, db, 0, records{})
+	check(t, db, 0, contents{})
 	if err := db.Close(); err != nil {
 		t.Fatal(err)
 	}
-	check(t, open(t, path), 0, records{})
+	check(t, open(t, path), 0, contents{})
 }
 
 func TestCommitSurvivesReopen(t *testing.T) {
@@ -63,7 +63,7 @@ func TestTwin(t *testing.T) {
 	o := Options{smallOps: 10 + rnd.IntN(200), partOps: 10 + rnd.IntN(100)}
 	path := tempPath(t)
 	db := openWith(t, path, o)
-	want := records{}
+	want := contents{}
 	index := uint64(0)
 	for range 120 {
 		switch op := rnd.IntN(10); {
@@ -93,7 +93,7 @@ func TestTwin(t *testing.T) {
 	}
 }
 
-func commitRandom(t *testing.T, db *DB, rnd *rand.Rand, index uint64, state records) {
+func commitRandom(t *testing.T, db *DB, rnd *rand.Rand, index uint64, state contents) {
 	t.Helper()
 	var scratch []byte // reused: Commit must not keep it
 	err := db.Commit(Meta{Index: index}, func(put func(k, v []byte) error, del func([]byte) error) error {
@@ -179,7 +179,7 @@ func TestFailureOfDiskIsFinal(t *testing.T) {
 	db := open(t, path)
 	commit(t, db, 1, numbered(1000, "a"))
 	db.cur.b.MaxSize = int(db.Size()) // growing fails inside bbolt's commit
-	big := records{"big": strings.Repeat("x", 64<<20)}
+	big := contents{"big": strings.Repeat("x", 64<<20)}
 	if err := db.Commit(Meta{Index: 2}, big.all); !errors.Is(err, berrors.ErrMaxSizeReached) {
 		t.Fatalf("got %v", err)
 	}
@@ -316,7 +316,7 @@ func TestClosed(t *testing.T) {
 	_, stageErr := db.Stage(Meta{})
 	for i, err := range []error{
 		exportErr, stageErr,
-		db.Commit(Meta{}, records{}.all), db.Load(func(_, _ []byte) error { return nil }),
+		db.Commit(Meta{}, contents{}.all), db.Load(func(_, _ []byte) error { return nil }),
 	} {
 		if !errors.Is(err, ErrClosed) {
 			t.Errorf("%d: %v", i, err)

@@ -77,7 +77,7 @@ func TestExportImport(t *testing.T) {
 	if !bytes.Equal(export(t, to), stream) {
 		t.Fatal("the export of the import differs")
 	}
-	commit(t, to, 10, records{"after": "install"})
+	commit(t, to, 10, contents{"after": "install"})
 	want["after"] = "install"
 	if err := to.Close(); err != nil {
 		t.Fatal(err)

@@ -230,7 +230,7 @@ func TestInstallWhoseRenameFails(t *testing.T) {
 	if err := db.Install(s); err != nil {
 		t.Fatal(err)
 	}
-	check(t, db, 20, records{"k": "new"})
+	check(t, db, 20, contents{"k": "new"})
 }
 
 // If a rename may not be durable, the error is final.
@@ -251,7 +251,7 @@ func TestInstallWhoseSyncFails(t *testing.T) {
 	if err := os.Rename(dir+".away", dir); err != nil {
 		t.Fatal(err)
 	}
-	check(t, db, 20, records{"k": "new"})
+	check(t, db, 20, contents{"k": "new"})
 	if err := db.Commit(Meta{Index: 21}, numbered(1, "x").all); err == nil {
 		t.Error("a commit succeeded after the error")
 	}

@@ -165,7 +165,7 @@ func checkResult(t *testing.T, path string, r injected, fails, full bool) {
 	}
 	want := stateOf(index)
 	if index == 0 {
-		want = records{}
+		want = contents{}
 	}
 	check(t, db, index, want)
 	if _, err := os.Stat(path + ".staged"); err == nil {

@@ -54,7 +54,7 @@ func limitFileSize(t *testing.T, n int64) (restore func()) {
 }
 
 // stateAt10 creates a database at index 10 and returns its path.
-func stateAt10(t *testing.T, r records) string {
+func stateAt10(t *testing.T, r contents) string {
 	t.Helper()
 	path := tempPath(t)
 	db, err := Open(path, Options{})
@@ -78,7 +78,7 @@ func TestWritesFailFromEveryPageOn(t *testing.T) {
 	}
 	page := int64(os.Getpagesize())
 	src := open(t, tempPath(t))
-	want := records{}
+	want := contents{}
 	for i := range 40 {
 		want[fmt.Sprintf("k%03d", i)] = strings.Repeat("new", 1000)
 	}
@@ -98,7 +98,7 @@ func TestWritesFailFromEveryPageOn(t *testing.T) {
 		fresh, createErr := Open(filepath.Join(t.TempDir(), "new.db"), Options{})
 		lift()
 		if createErr == nil {
-			check(t, fresh, 0, records{})
+			check(t, fresh, 0, contents{})
 			if err := fresh.Close(); err != nil {
 				t.Error(err)
 			}
@@ -115,7 +115,7 @@ func TestWritesFailFromEveryPageOn(t *testing.T) {
 		if _, err := os.Stat(path + ".staged"); err == nil {
 			t.Errorf("%d pages: the staged file remains", pages)
 		}
-		index, now := uint64(11), records{}
+		index, now := uint64(11), contents{}
 		for k, v := range numbered(200, "old") {
 			now[k] = v
 		}

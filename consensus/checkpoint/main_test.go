@@ -28,11 +28,11 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// records is the expected content of a DB.
-type records map[string]string
+// contents are the expected records of a DB.
+type contents map[string]string
 
 // all puts all records of r. It is an argument of Commit.
-func (r records) all(put func(k, v []byte) error, _ func(k []byte) error) error {
+func (r contents) all(put func(k, v []byte) error, _ func(k []byte) error) error {
 	for _, k := range slices.Sorted(maps.Keys(r)) {
 		if err := put([]byte(k), []byte(r[k])); err != nil {
 			return err
@@ -45,9 +45,9 @@ type loader interface {
 	Load(fn func(k, v []byte) error) error
 }
 
-func loadAll(t *testing.T, db loader) records {
+func loadAll(t *testing.T, db loader) contents {
 	t.Helper()
-	r := records{}
+	r := contents{}
 	last := ""
 	err := db.Load(func(k, v []byte) error {
 		if string(k) <= last {
@@ -63,7 +63,7 @@ func loadAll(t *testing.T, db loader) records {
 	return r
 }
 
-func check(t *testing.T, db *DB, index uint64, want records) {
+func check(t *testing.T, db *DB, index uint64, want contents) {
 	t.Helper()
 	if got := db.Meta().Index; got != index {
 		t.Fatalf("index %d, want %d", got, index)
@@ -92,15 +92,15 @@ func openWith(t *testing.T, path string, o Options) *DB {
 	return db
 }
 
-func commit(t *testing.T, db *DB, index uint64, r records) {
+func commit(t *testing.T, db *DB, index uint64, r contents) {
 	t.Helper()
 	if err := db.Commit(Meta{Index: index, Term: 1}, r.all); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func numbered(n int, v string) records {
-	r := records{}
+func numbered(n int, v string) contents {
+	r := contents{}
 	for i := range n {
 		r[fmt.Sprintf("k%06d", i)] = v
 	}

@@ -59,7 +59,7 @@ func TestCrashAtEveryStepOfALargeCommit(t *testing.T) {
 		if names[i] == "redo renamed" && len(again) != 9 {
 			t.Errorf("completion took %d steps", len(again))
 		}
-		commit(t, got, 21, records{"goes": "on"})
+		commit(t, got, 21, contents{"goes": "on"})
 		if err := got.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -323,7 +323,7 @@ func TestLargeCommitWhoseDiskFails(t *testing.T) {
 				}
 			}
 			err = db.Commit(Meta{Index: 20}, want.all)
-			again := db.Commit(Meta{Index: 21}, records{"k": "v"}.all)
+			again := db.Commit(Meta{Index: 21}, contents{"k": "v"}.all)
 			if err == nil || again == nil || db.Meta().Index != 10 {
 				t.Fatalf("got %v, and then %v, at index %d", err, again, db.Meta().Index)
 			}
@@ -360,7 +360,7 @@ func TestReadersOfALargeCommit(t *testing.T) {
 	old, want := numbered(100, "old"), numbered(150, "new")
 	var db *DB
 	began := make(chan struct{})
-	seen := make(chan records, 1)
+	seen := make(chan contents, 1)
 	first := true
 	o := lowLimits
 	o.step = func(name string) {
@@ -370,7 +370,7 @@ func TestReadersOfALargeCommit(t *testing.T) {
 		first = false
 		go func() {
 			close(began)
-			r := records{}
+			r := contents{}
 			if err := db.Load(func(k, v []byte) error { r[string(k)] = string(v); return nil }); err != nil {
 				t.Error(err)
 			}

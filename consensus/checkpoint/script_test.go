@@ -27,8 +27,8 @@ func childOptions() Options {
 const snapshotIndex = 20
 
 // stateOf returns the state at an index. Each commit replaces all records.
-func stateOf(index uint64) records {
-	r := records{}
+func stateOf(index uint64) contents {
+	r := contents{}
 	for i := range 40 {
 		r[fmt.Sprintf("k%03d", i)] = fmt.Sprintf("%d %s", index, strings.Repeat("v", 300))
 	}

@@ -59,7 +59,7 @@ func TestStageLife(t *testing.T) {
 	if err := db.Install(s); err == nil {
 		t.Fatal("installed twice")
 	}
-	check(t, db, 5, records{"a": "1"})
+	check(t, db, 5, contents{"a": "1"})
 	if s, err = db.Stage(Meta{Index: 6}); err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 		got := open(t, images[name])
 		switch name {
 		case "create", "created":
-			check(t, got, 0, records{})
+			check(t, got, 0, contents{})
 		case "stage", "batch", "whole", "synced":
 			check(t, got, 10, old)
 		case "renamed", "installed":
@@ -117,7 +117,7 @@ func TestCrashAtEveryStep(t *testing.T) {
 		if _, err := os.Stat(images[name] + ".staged"); err == nil {
 			t.Errorf("%s: the staged file remains", name)
 		}
-		commit(t, got, 21, records{"goes": "on"})
+		commit(t, got, 21, contents{"goes": "on"})
 	}
 	if len(order) != 8 {
 		t.Errorf("steps %v", order)
