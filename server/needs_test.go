@@ -34,7 +34,7 @@ var needs = map[string]string{
 	"ListRequest.dir": "below", "ListRequest.glob": "glob", "ListRequest.after": "", "ListRequest.limit": "",
 	"ListRequest.rev": "", "ListRequest.local": "", "ListRequest.values": "",
 	"LogRequest.glob": "glob", "LogRequest.from": "", "LogRequest.to": "", "LogRequest.limit": "", "LogRequest.local": "", "LogRequest.no_values": "", "LogRequest.thinned": "",
-	"RevRequest.local": "", "RevRequest.limits": "",
+	"RevRequest.local": "", "RevRequest.limits": "", "RevRequest.glob": "glob",
 	"AwaitRequest.glob": "glob", "AwaitRequest.before": "", "AwaitRequest.known": "", "AwaitRequest.wait_ms": "",
 	"WatchRequest.glob": "glob", "WatchRequest.from": "", "WatchRequest.snapshot": "", "WatchRequest.progress_ms": "",
 	"WatchRequest.local": "", "WatchRequest.no_resync": "", "WatchRequest.max_progress_ms": "",

@@ -66,7 +66,7 @@ func TestRefusals(t *testing.T) {
 	set := func(r *doozerpb.SetRequest) error { _, err := n.client.Set(ctx, r); return err }
 	get := func(r *doozerpb.GetRequest) error { _, err := n.client.Get(ctx, r); return err }
 	txn := func(r *doozerpb.TxnRequest) error { _, err := n.client.Txn(ctx, r); return err }
-	ops := make([]*doozerpb.Op, 129)
+	ops := make([]*doozerpb.Op, store.MaxTxnParts+1)
 	for i := range ops {
 		ops[i] = &doozerpb.Op{Path: fmt.Sprintf("/o/%d", i)}
 	}
@@ -92,7 +92,7 @@ func TestRefusals(t *testing.T) {
 		{"no file", get(&doozerpb.GetRequest{Path: "/nope"}), doozerpb.Code_NOENT},
 		{"get a directory", get(&doozerpb.GetRequest{Path: "/d"}), doozerpb.Code_ISDIR},
 		{"rev below 0", get(&doozerpb.GetRequest{Path: "/d/f", Rev: -1}), doozerpb.Code_BAD_REQUEST},
-		{"129 operations", txn(&doozerpb.TxnRequest{Ops: ops}), doozerpb.Code_BAD_REQUEST},
+		{"too many operations", txn(&doozerpb.TxnRequest{Ops: ops}), doozerpb.Code_BAD_REQUEST},
 		{"empty transaction", txn(&doozerpb.TxnRequest{}), doozerpb.Code_BAD_REQUEST},
 	} {
 		if got, _ := codeOf(c.err); got != c.want {

@@ -269,7 +269,7 @@ func TestRequests(t *testing.T) {
 		{"GET", f + "/app/d%20%C3%A9%23%25", "", "-", 200, []string{"\x00\xff", "Content-Type: application/octet-stream"}},
 		{"PUT", f + "/app/page.html", "", "<script>alert(1)</script>", 200, nil},
 		{"GET", f + "/app/page.html", "", "-", 200, []string{"<script>alert(1)</script>", "Content-Type: text/plain; charset=utf-8"}},
-		{"GET", "/v1/list?glob=/app/**", "", "-", 200, []string{`{"rev":9,"files":[{"path":"/app/a","rev":6,"len":4,`, `"message":"why"},`, `"more":false}`}},
+		{"GET", "/v1/list?glob=/app/**", "", "-", 200, []string{`{"rev":9,"files":[{"path":"/app/a","rev":6,"len":4,`, `"message":"why","created":5,"version":2},`, `"more":false}`}},
 		{"GET", "/v1/list?glob=/app/**&values&limit=3", "", "-", 200, []string{`"value":"two\n"`, `"value":""`, `"path":"/app/d é#%"`, `"value_base64":"AP8="`, `"more":true}`}},
 		{"GET", "/v1/list?dir=/", "", "-", 200, []string{`{"path":"/app","dir":true,"rev":0,"len":4,`, `"hash":"`}},
 		{"GET", "/v1/list?dir=/app&rev=5", "Accept: application/jsonl", "-", 200, []string{"{\"path\":\"/app/a\",\"rev\":5,", "}\n", "Doozer-Rev: 5"}},

@@ -25,7 +25,7 @@ func requests() *doozerpb.DoRequest {
 		{Tag: 5, Op: &doozerpb.Request_Stat{Stat: &doozerpb.StatRequest{Path: "/s", Rev: 3, Local: true}}},
 		{Tag: 6, Op: &doozerpb.Request_List{List: &doozerpb.ListRequest{Glob: "/**", Limit: 3, After: "/a", Values: true}}},
 		{Tag: 14, Op: &doozerpb.Request_List{List: &doozerpb.ListRequest{Dir: "/a", Rev: 3, Local: true}}},
-		{Tag: 7, Op: &doozerpb.Request_Rev{Rev: &doozerpb.RevRequest{Local: true, Limits: true}}},
+		{Tag: 7, Op: &doozerpb.Request_Rev{Rev: &doozerpb.RevRequest{Local: true, Limits: true, Glob: "/a/**"}}},
 		{Tag: 8, Op: &doozerpb.Request_Self{Self: &doozerpb.SelfRequest{}}},
 		{Tag: 9, Op: &doozerpb.Request_Nop{Nop: &doozerpb.NopRequest{}}},
 		{Tag: 10, Op: &doozerpb.Request_Register{Register: &doozerpb.RegisterRequest{}}},
@@ -63,7 +63,7 @@ func toProto(r *Request) *doozerpb.Request {
 	case VerbList:
 		out.Op = &doozerpb.Request_List{List: r.Msg.(*doozerpb.ListRequest)}
 	case VerbRev:
-		out.Op = &doozerpb.Request_Rev{Rev: &doozerpb.RevRequest{Local: r.Local, Limits: r.Limits}}
+		out.Op = &doozerpb.Request_Rev{Rev: &doozerpb.RevRequest{Local: r.Local, Limits: r.Limits, Glob: r.Path}}
 	case VerbSelf:
 		out.Op = &doozerpb.Request_Self{Self: &doozerpb.SelfRequest{}}
 	case VerbNop:

@@ -73,12 +73,13 @@ func TestEditsByHand(t *testing.T) {
 		}
 
 		id := leased("/edited")
+		created := e.get("/edited").CreateRevision
 		rev := must(db.Set(ctx, "/etcd/edited=", []byte("new"), client.Message("etcd values fixed by hand")))
 		if keys := must(e.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: id, Keys: true})).Keys; len(keys) != 0 {
 			t.Errorf("the lease still has %q", keys)
 		}
 		e.wants("revoking the former lease of a key", e.revoke(id), nil)
-		if kv := e.get("/edited"); kv.GetVersion() != 1 || kv.CreateRevision != rev || kv.Lease != 0 {
+		if kv := e.get("/edited"); kv.GetVersion() != 2 || kv.CreateRevision != created || kv.ModRevision != rev || kv.Lease != 0 {
 			t.Errorf("an edited key: %v", kv)
 		}
 
