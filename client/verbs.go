@@ -134,7 +134,7 @@ func (c *Client) Window(ctx context.Context, opts ...ReadOption) (oldest, rev in
 	return r.Oldest, r.Rev, err
 }
 
-// Reach says how far back some files can be read, and so be reverted.
+// Reach describes how far back some files can be read and reverted.
 type Reach struct {
 	// The files can be read at all revs from Oldest to Rev, the current one.
 	Oldest, Rev int64

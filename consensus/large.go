@@ -12,7 +12,7 @@ import (
 
 // Large commands on thin links. Nothing can overtake a command once it is in the log, or
 // on its way to the leader. At 10 Mbit/s, ten values of 1 MiB would delay the heartbeat of
-// a session by eight seconds. So large commands wait in a queue of their own, and only
+// a session by eight seconds. So large commands wait in a separate queue, and only
 // enough of them are in flight to keep the link busy. Small commands don't wait for that
 // queue.
 

@@ -16,7 +16,7 @@ type uploadReporter interface {
 // if the client has asked for that. A receipt is a DoResponse without responses.
 //
 // On a slow link, a client's ping waits behind its large request. Without receipts, the
-// client could not tell this node from one that hangs.
+// client would take this node for a hung node.
 func (d *doStream) sendReceipts() (stop func()) {
 	asked := len(metadata.ValueFromIncomingContext(d.ctx, transfer.ReceiptsHeader)) > 0
 	p, ok := peer.FromContext(d.ctx)

@@ -83,7 +83,7 @@ func (p Permit) Check(c *store.Command) *store.Error {
 	return nil
 }
 
-// readCondition returns nil if the caller may read all that c depends on.
+// readCondition returns nil if the caller may read all files that c depends on.
 func (p Permit) readCondition(c store.Condition) *store.Error {
 	if c.OnDir() {
 		return p.Whole(c.Files())

@@ -108,7 +108,7 @@ func Rivals(st *store.Store, o *Origin) (addrs []string) {
 
 // revsPerTerm derives the first term of a history from its rev, which follows the clock. So
 // terms keep rising through restores, by 16 a second. Programs written for etcd, such as
-// Patroni, reject a node whose term is lower than one that they have seen.
+// Patroni, reject a node whose term is lower than the last term they saw.
 const revsPerTerm = 100_000
 
 // Begin prepares a restored state for the first node of its history, which is the

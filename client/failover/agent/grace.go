@@ -11,7 +11,7 @@ import (
 	"github.com/doozer-store/doozer/internal/backoff"
 )
 
-// grace keeps Redis from blaming the gate for a stall of its own.
+// grace keeps Redis from blaming the gate for its own stall.
 //
 // After a slow command, Redis may count its replicas before it reads the acknowledgements
 // that have arrived meanwhile. They all seem late, and it rejects writes until the next

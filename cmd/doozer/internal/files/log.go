@@ -169,7 +169,7 @@ func (c *command) log(ctx context.Context, db *client.Client, glob string, flags
 	return nil
 }
 
-// reachText says how far back a history is complete. first is the first rev that log has
+// reachText describes how far back a history is complete. first is the first rev that log has
 // printed, or 0.
 func reachText(reach client.Reach, first int64) string {
 	text := fmt.Sprintf("the history is complete from rev %d on", reach.Oldest+1)
