@@ -35,7 +35,7 @@ func TestFixLiveState(t *testing.T) {
 	set("/queue/settings", "x")
 	set("/queue/odd/buried", "a file")
 	set("/queue/odd/ready/1000-5-E", job)
-	set("/queue/mail/ready/1000-4-D", job + "same id")
+	set("/queue/mail/ready/1000-4-D", job+"same id")
 	set("/queue/mail/ready/1000-6-F", `{"v":1,"tries":0,"ttr_ms":1000}  `+"\nx")
 	got := fixLiveState(st, "a")
 	want := map[string]int64{"small": 1000004, "blocks": 2004000001, "full": 9223372036854775807}

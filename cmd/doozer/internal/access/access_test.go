@@ -143,7 +143,7 @@ func TestRealSharing(t *testing.T) {
 		{"page", clitest.Step{Line: "ls /", Stdout: `app/\nctl/\n`}},
 		{"page", clitest.Step{Line: "dump --plain /a**", Stdout: `[^\n]*/app/port[^\n]*\n`}},
 		{"page", clitest.Step{Line: "log /app/**", Stdout: `[^\n]* /app/port [^\n]*\n`}},
-		{"page", clitest.Step{Line: "get /secret/a", Status: 2, Stderr: `.*denied: page may not read it; it may: read /\*\*, except /secret/\*\* /\*\*/password /\*\*/password/\*\*\n`}},
+		{"page", clitest.Step{Line: "get /secret/a", Status: 2, Stderr: `.*denied: page may not read it; it may: read /\*\*, except /secret/\*\* /\*\*/password /\*\*/password/\*\* /\*\*/password= /\*\*/password=/\*\*\n`}},
 		{"page", clitest.Step{Line: "find /secret/*", Status: 2, Stderr: `.*denied.*`}},
 		{"page", clitest.Step{Line: "backup " + filepath.Join(dir, "page.backup"), Stdout: `.*page.backup: rev .*\n`}},
 		{"shop", clitest.Step{Line: "backup " + filepath.Join(dir, "shop.backup"), Status: 2, Stderr: `.*denied.*`}},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"strings"
 
@@ -25,6 +26,9 @@ func (s Side) files(ctx context.Context, db *client.Client) iter.Seq2[client.Fil
 	return func(yield func(client.File, error) bool) {
 		for _, glob := range []string{s.Path, s.base() + "/**"} {
 			for f, err := range db.Walk(ctx, glob, client.AtRev(s.Rev)) {
+				if glob == s.Path && errors.Is(err, client.ErrDenied) && s.isDir(ctx, db) {
+					break // the right to DIR/** doesn't cover DIR
+				}
 				if err == nil && s.Path == "/" && strings.HasPrefix(f.Path, "/ctl/") {
 					continue
 				}
@@ -34,6 +38,12 @@ func (s Side) files(ctx context.Context, db *client.Client) iter.Seq2[client.Fil
 			}
 		}
 	}
+}
+
+// isDir reports whether s is known to be a directory.
+func (s Side) isDir(ctx context.Context, db *client.Client) bool {
+	info, err := db.Stat(ctx, s.Path, client.AtRev(s.Rev))
+	return err == nil && info.IsDir
 }
 
 // Difference is a file that exists on only one side or has different values.
