@@ -177,6 +177,7 @@ func (s *Server) Await(ctx context.Context, req *doozerpb.AwaitRequest) (*doozer
 		if e != nil {
 			return nil, e
 		}
+		r.Header = s.header()
 		return r, nil
 	})
 }
@@ -215,7 +216,6 @@ func (s *Server) Status(ctx context.Context, req *doozerpb.StatusRequest) (*dooz
 		if req.AskLeader {
 			s.addProgress(ctx, r.Members)
 		}
-		r.Header = s.header()
 		return r, nil
 	})
 }
