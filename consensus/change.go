@@ -152,14 +152,30 @@ func (c *core) recordQuorumContact() {
 	}
 }
 
-// transfer asks raft to transfer leadership to a connected voter. It prefers voters
-// that responded recently, and among these the longest log. It returns 0 if no
-// voter can take over.
+// transfer asks raft to transfer leadership to a connected voter, and returns its id. It
+// returns 0 if no voter can take over.
+//
+// A successor is silent while it stores its vote. Choosing another one meanwhile would
+// split the vote, so a repeated call gives it twice the time of a slow commit.
 func (c *core) transfer() uint64 {
 	if c.role != raft.StateLeader {
 		return 0
 	}
 	voters := c.storage.confState().GetVoters() // in a joint state, those that remain voters
+	available := slices.Contains(voters, c.successor) && c.cfg.Transport.Connected(c.successor)
+	if !available || !c.now.Before(c.successorUntil) {
+		c.successor = c.bestSuccessor(voters)
+		c.successorUntil = c.now.Add(2 * c.slowDisk.slowest)
+	}
+	if c.successor != 0 {
+		c.raw.TransferLeader(c.successor)
+	}
+	return c.successor
+}
+
+// bestSuccessor returns one of the connected voters, or 0. It prefers voters that responded
+// recently, and among these the longest log.
+func (c *core) bestSuccessor(voters []uint64) uint64 {
 	var best uint64
 	var bestProgress tracker.Progress
 	c.raw.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
@@ -174,8 +190,5 @@ func (c *core) transfer() uint64 {
 			best, bestProgress = id, pr
 		}
 	})
-	if best != 0 {
-		c.raw.TransferLeader(best)
-	}
 	return best
 }

@@ -68,6 +68,10 @@ type core struct {
 	// jointTransferTerm is the last term in which transferBeforeLeave tried to
 	// transfer leadership.
 	jointTransferTerm uint64
+	// successor is the target of the last transfer. It may need until successorUntil to
+	// store its vote.
+	successor      uint64
+	successorUntil time.Time
 
 	// lastResponse is the time of each member's last response to this leader. Until
 	// the first response, it is the time from which the member could respond.
