@@ -12,6 +12,9 @@ const forever time.Duration = math.MaxInt64
 
 // disk delays the syncs of a node.
 type disk struct {
+	// endSyncs makes the latest run of the node stop waiting for the disk.
+	endSyncs context.CancelFunc
+
 	mu       sync.Mutex
 	syncTime time.Duration
 	changed  chan struct{} // closed and replaced by set

@@ -22,8 +22,6 @@ type Node struct {
 	etcd   string // the address of the etcd port, or ""
 	join   string // the value of --join; empty for a first member
 	disk   *disk
-	// endSyncs makes the latest run of the node stop waiting for the disk.
-	endSyncs context.CancelFunc
 
 	// Both are nil while the node does not run.
 	running *boot.Node
@@ -66,7 +64,7 @@ func (n *Node) Restart() {
 	}
 	cfg.Etcd = n.etcd
 	syncs, endSyncs := context.WithCancel(c.net.ctx)
-	n.endSyncs = endSyncs
+	n.disk.endSyncs = endSyncs
 	cfg.BeforeSync = func() { n.disk.sync(syncs) }
 	if n.join == "" {
 		cfg.Cluster = c.members
@@ -105,7 +103,7 @@ func (n *Node) Stop() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
-	context.AfterFunc(ctx, n.endSyncs)
+	context.AfterFunc(ctx, n.disk.endSyncs)
 	n.running.Stop(ctx)
 	n.process.exit()
 	n.running, n.process = nil, nil
@@ -121,7 +119,7 @@ func (n *Node) Crash() {
 	}
 	n.c.log.Info("doozertest: crash", "at", n.Name())
 	n.process.exit()
-	n.endSyncs()
+	n.disk.endSyncs()
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	boot.StopAll(ctx, []*boot.Node{n.running}) // without a transfer of leadership
