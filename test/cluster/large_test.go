@@ -21,7 +21,7 @@ func BenchmarkLargestTxn(b *testing.B) {
 	writer, other := c.Client(), c.Client()
 
 	var txn client.Txn
-	value := make([]byte, 90) // almost 8 MiB in all
+	value := make([]byte, 84) // almost 8 MiB in all, with paths and the author
 	for i := range store.MaxTxnParts {
 		txn.Do = append(txn.Do, client.SetOp(fmt.Sprintf("/large/%05d", i), value))
 	}
