@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 const (
@@ -51,6 +52,7 @@ func testRow(t *testing.T, a age, f fault) {
 		}
 		w.check("before the fault")
 		if f.all {
+			w.awaitVoters()
 			w.suffer(f, "all nodes", w.c.Nodes()...)
 		} else {
 			for _, role := range a.roles {
@@ -164,6 +166,16 @@ func (w *world) must(err error) {
 // others returns all nodes except n.
 func (w *world) others(n *doozertest.Node) []*doozertest.Node {
 	return slices.DeleteFunc(w.c.Nodes(), func(other *doozertest.Node) bool { return other == n })
+}
+
+// awaitVoters waits until three nodes vote. A restored cluster starts with one voter.
+func (w *world) awaitVoters() {
+	poll.Until(w.t, "three voters", func() bool {
+		members, err := w.db.Members(w.ctx)
+		w.must(err)
+		voters := slices.DeleteFunc(members, func(m client.Member) bool { return !m.Voter })
+		return len(voters) == 3
+	})
 }
 
 // nodeWith returns a node that is a standby, a follower or the leader.
