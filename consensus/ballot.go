@@ -35,7 +35,7 @@ type ballot struct {
 	candidate uint64
 	// opened is the time of the vote, or zero once the ballot is closed.
 	opened time.Time
-	// syncTime is how long the write of the vote has taken so far.
+	// syncTime is the time spent so far on storing the vote.
 	syncTime time.Duration
 	// doubtful is set once this candidate's supporters are no majority.
 	doubtful bool

@@ -15,7 +15,7 @@ import (
 // and then recover.
 const HungAfter = 10 * time.Second
 
-// Stalled returns how long the current write to the log has taken, or 0 if there is none.
+// Stalled returns how long the current write to the log has taken, or 0 between writes.
 func (n *Node) Stalled() time.Duration { return stalledAt(n, n.now()) }
 
 func (c *core) stalled() time.Duration { return stalledAt(c.driver, c.now) }

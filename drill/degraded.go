@@ -25,7 +25,7 @@ const (
 	largeValue = 1 << 20
 )
 
-// enduranceTime is how long endure observes a cluster: several election timeouts.
+// enduranceTime lets endure observe a cluster for several election timeouts.
 const enduranceTime = 5 * time.Second
 
 // defaultSizes gives the nodes a history and a log of the usual lengths, as the promises

@@ -14,8 +14,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// statusResponse returns the node's status to any known caller. The rev in its header
-// is the one that the hash belongs to.
+// statusResponse returns the node's status to any known caller. Its hash belongs to
+// the rev in its header.
 //
 // The hash of the tree requires the right to read all files, because a caller could
 // use it to test guesses about their content. statusResponse only blocks while

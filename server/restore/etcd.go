@@ -9,11 +9,11 @@ import (
 )
 
 // fixEtcdKeys adapts the keys of the etcd port to the revs that a restore has raised. It
-// returns the number of leases that it has ended.
+// returns the number of revoked leases.
 //
-// Programs decide who has a lock by comparing revisions with one that they remember. After
+// Programs decide who has a lock by comparing revisions with a saved revision. After
 // a restore, each waiter would find no older key than its own. So all leases end, which
-// tells their owners to start over.
+// makes their owners start over.
 func fixEtcdKeys(st *store.Store, node string) (leases int) {
 	if st.Raised() == 0 {
 		return 0

@@ -29,7 +29,7 @@ type gatekeeper struct {
 
 func (k *gatekeeper) isOpen() bool { return k.gate != nil && k.gate.IsOpen() }
 
-// progress returns the progress of the last gate, or zeros if there was none.
+// progress returns the progress of the last gate, or zeros before the first gate.
 func (k *gatekeeper) progress(replid string) (received, written int64) {
 	if k.last == nil {
 		return 0, 0

@@ -63,7 +63,7 @@ const (
 	witnessLimit = 1500 * time.Millisecond
 	// graceRound is the duration of one round of a grace, and graceRounds the number of
 	// rounds that wait in Redis. Together they must be shorter than Conf.GateBound. Slow
-	// commands in a row need three: one that ends, one that begins, and one on its way.
+	// commands in a row need three: the current round, the next, and a third in transit.
 	graceRound  = 500 * time.Millisecond
 	graceRounds = 3
 	// graceLagS is min-replicas-max-lag during a round. After a longer stall, Redis drops

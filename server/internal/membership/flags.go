@@ -42,10 +42,6 @@ func (f clusterFlags) encode() string {
 	return string(text)
 }
 
-// sessionsFlag is the glob of --volatile that stands for the sessions. The store gets
-// livestate.SessionGlob instead, so that a setting such as /session/timeout has a history.
-const sessionsFlag = "/session/*"
-
 // splitGlobs returns the globs in a value of store.Config.Volatile, as flags name them.
 func splitGlobs(volatile string) []string {
 	if volatile == "" || volatile == store.NoVolatile {
@@ -53,12 +49,12 @@ func splitGlobs(volatile string) []string {
 	}
 	globs := strings.Split(volatile, "\n")
 	if i := slices.Index(globs, livestate.SessionGlob()); i >= 0 {
-		globs[i] = sessionsFlag
+		globs[i] = sessionGlob
 	}
 	return globs
 }
 
-// allFlags returns the flags of all members, those of this node first. A node of an older
+// allFlags returns the flags of all members, starting with this node. A node of an older
 // version publishes none, and counts as asking for the current settings.
 func (m *Member) allFlags(st *store.Store) []clusterFlags {
 	all := []clusterFlags{m.ownFlags()}
@@ -95,7 +91,8 @@ func applyFlags(c *store.Config, all []clusterFlags) {
 			}
 		}
 	}
-	if i := slices.Index(volatile, sessionsFlag); i >= 0 {
+	// The store gets a narrower glob, so that a setting such as /session/timeout has a history.
+	if i := slices.Index(volatile, sessionGlob); i >= 0 {
 		volatile[i] = livestate.SessionGlob()
 	}
 	c.Volatile = cmp.Or(strings.Join(volatile, "\n"), store.NoVolatile)

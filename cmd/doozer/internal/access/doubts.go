@@ -46,7 +46,7 @@ func doubts(name, text string) (found []string) {
 	return found
 }
 
-// mayOverlap reports whether the fixed beginning of one glob continues that of the other.
+// mayOverlap reports whether one glob's fixed prefix starts with the other's.
 func mayOverlap(a, b *store.Glob) bool {
 	return strings.HasPrefix(a.Literal(), b.Literal()) || strings.HasPrefix(b.Literal(), a.Literal())
 }

@@ -17,8 +17,8 @@ func (e dirChangedError) Error() string {
 
 func (e dirChangedError) Is(target error) bool { return target == client.ErrRevMismatch }
 
-// ExplainTxn returns err, the result of t. It replaces the error of a failed condition on a
-// directory, which looks like that of a missing file.
+// ExplainTxn returns err, the result of t. If a condition on a directory failed, the error
+// names the directory and the rev.
 func ExplainTxn(t client.Txn, err error) error {
 	m, ok := errors.AsType[*client.RevMismatchError](err)
 	if ok && m.Index < len(t.If) && t.If[m.Index].Kind == client.CondDirUnchanged {

@@ -107,7 +107,7 @@ func (f *logFlags) orderError() error {
 	return cli.Usagef("--from %s is after --to %s", &f.from, &f.to)
 }
 
-// period returns the time of --from and the rev of --to. Each is zero if there is none.
+// period returns the time of --from and the rev of --to. A missing flag yields zero.
 func (f *logFlags) period(ctx context.Context, db *client.Client, glob string) (start time.Time, to int64, err error) {
 	start, err = f.from.Start(ctx, db)
 	if err != nil {
