@@ -43,6 +43,22 @@ func (k *Keys) Web() *tls.Config {
 	return c
 }
 
+// Etcd is like Web, for a node's etcd port. Some of etcd's clients have only TLS 1.2, so it
+// also accepts that, with forward secrecy and authenticated encryption.
+func (k *Keys) Etcd() *tls.Config {
+	c := k.Web()
+	c.MinVersion = tls.VersionTLS12
+	c.CipherSuites = []uint16{
+		tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
+		tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
+		tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
+		tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+		tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+		tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+	}
+	return c
+}
+
 // Caller describes the other side of a connection to a port. It is the AuthInfo of
 // each call on that connection.
 type Caller struct {

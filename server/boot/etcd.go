@@ -54,7 +54,7 @@ func (n *Node) openEtcd() error {
 		ElectionTimeout: n.cfg.ElectionTimeout, Metrics: n.metrics.Registry(), Log: n.cfg.Logger,
 	}
 	if n.cfg.keys != nil {
-		cfg.TLS = n.cfg.keys.Web()
+		cfg.TLS = n.cfg.keys.Etcd()
 	}
 	s := etcd.Start(cfg)
 	n.stopEtcd = func(ctx context.Context) {
