@@ -53,7 +53,7 @@ type Gate struct {
 	started  time.Time
 	behind   func() bool // tests replace it
 	// guest is nil at the client port. At another port, it has the methods that need no
-	// credentials.
+	// credentials, and those without a rate limit.
 	guest map[string]entry
 }
 
@@ -71,6 +71,14 @@ func (g *Gate) Guest(open ...string) *Gate {
 		guest.guest[method] = anybody
 	}
 	return guest
+}
+
+// Exempt exempts methods from the rate limits of access rules. g must be the result of
+// Guest, and not yet in use.
+func (g *Gate) Exempt(methods ...string) {
+	for _, method := range methods {
+		g.guest[method] = max(g.guest[method], connect)
+	}
 }
 
 // Keyed reports whether the cluster has keys.

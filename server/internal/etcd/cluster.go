@@ -64,10 +64,18 @@ func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRes
 	if err != nil {
 		return nil, err
 	}
-	st, size := s.cfg.Raft(), s.cfg.DBSize()
+	st := s.cfg.Raft()
+	size := s.cfg.DBSize()
 	res := &pb.StatusResponse{
-		Header: s.header(rev), Version: version, DbSize: size, DbSizeInUse: size, Leader: st.Leader,
-		RaftIndex: st.Commit, RaftAppliedIndex: st.Applied, RaftTerm: st.Term, IsLearner: st.Role == "learner",
+		Header:           s.header(rev),
+		Version:          version,
+		DbSize:           size,
+		DbSizeInUse:      size,
+		Leader:           st.Leader,
+		RaftIndex:        st.Commit,
+		RaftAppliedIndex: st.Applied,
+		RaftTerm:         st.Term,
+		IsLearner:        st.Role == "learner",
 	}
 	if st.Leader == 0 {
 		res.Errors = []string{rpctypes.ErrNoLeader.Error()}

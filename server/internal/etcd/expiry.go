@@ -38,7 +38,8 @@ func (ts *timers) set(id int64, t *timer) {
 	if old := ts.leases[id]; old != nil && old.rev != 0 {
 		ts.usage.add(old.owner, -1)
 	}
-	if delete(ts.leases, id); t != nil {
+	delete(ts.leases, id)
+	if t != nil {
 		ts.leases[id] = t
 	}
 	if t != nil && t.rev != 0 {
@@ -69,6 +70,16 @@ func (ts *timers) idle(id, rev int64) time.Duration {
 	return 0
 }
 
+// pause returns what remains of the renewalPause of a lease.
+func (ts *timers) pause(id int64) time.Duration {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if t := ts.leases[id]; t != nil {
+		return max(renewalPause-time.Since(t.since), 0)
+	}
+	return renewalPause
+}
+
 // silence returns the time since a majority last responded, or since the start.
 func (ts *timers) silence() time.Duration {
 	ts.mu.Lock()
@@ -92,7 +103,8 @@ func (ts *timers) due() map[int64]*timer {
 			limit = t.duration() + t.duration()/50 // the client's clock may be slower
 		}
 		if !t.running && min(now.Sub(t.since), now.Sub(ts.resumed)) > limit {
-			due[id], t.running = t, true
+			t.running = true
+			due[id] = t
 		}
 	}
 	return due
@@ -100,16 +112,21 @@ func (ts *timers) due() map[int64]*timer {
 
 // followLeases keeps the timers up to date until ctx is done.
 func (s *Server) followLeases(ctx context.Context) {
-	for ok := true; ok; ok = sleep.For(ctx, probeEvery) == nil {
-		if err := s.watchLeases(ctx); ctx.Err() == nil && !client.Retryable(err) {
+	for {
+		err := s.watchLeases(ctx)
+		if ctx.Err() == nil && !client.Retryable(err) {
 			s.cfg.Log.Warn("etcd port: following the leases failed", "err", err)
+		}
+		if err := sleep.For(ctx, probeEvery); err != nil {
+			return
 		}
 	}
 }
 
 // watchLeases starts from the current state, and returns when its watch fails.
 func (s *Server) watchLeases(ctx context.Context) error {
-	ts, first := &s.timers, true
+	ts := &s.timers
+	first := true
 	for step, err := range s.db.WatchSteps(ctx, etcdfile.LeaseDir+"*", client.Snapshot(), client.NoResync()) {
 		var lists []int64
 		if first && err == nil { // all servers may have stopped during a revocation
@@ -120,7 +137,9 @@ func (s *Server) watchLeases(ctx context.Context) error {
 		}
 		ts.mu.Lock()
 		if first {
-			ts.leases, ts.usage, first = map[int64]*timer{}, newUsage(ts.usage.limit), false
+			ts.leases = map[int64]*timer{}
+			ts.usage = newUsage(ts.usage.limit)
+			first = false
 		}
 		for _, id := range lists {
 			ts.set(id, &timer{since: time.Now()})
@@ -128,7 +147,8 @@ func (s *Server) watchLeases(ctx context.Context) error {
 		for _, ev := range step.Events {
 			t := &timer{since: time.Now()}
 			if !ev.Del && livestate.KindOf(ev.Path, ev.Value) == livestate.EtcdLeases {
-				t.lease, t.rev = parseLease(ev.Value), ev.Rev
+				t.lease = parseLease(ev.Value)
+				t.rev = ev.Rev
 			}
 			if id := etcdfile.LeaseID(ev.Path); id != 0 {
 				ts.set(id, t)
@@ -139,34 +159,32 @@ func (s *Server) watchLeases(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// expireLeases revokes expired leases until ctx is done. All servers do that, and a
-// keep-alive that arrives first defeats them all.
-func (s *Server) expireLeases(ctx context.Context) {
-	slots := semaphore.NewWeighted(maxParallel)
-	for ok := true; ok; ok = sleep.For(ctx, probeEvery) == nil {
-		if _, err := s.db.Rev(ctx); err != nil {
-			continue
-		}
-		s.term.Store(s.cfg.Raft().Term)
-		due := s.timers.due()
-		if len(due) == 0 {
-			continue
-		}
-		s.wg.Go(func() { // if this loop waited for the slots, that would look like an outage
-			for id, t := range due {
-				if slots.Acquire(ctx, 1) == nil {
-					s.wg.Go(func() { s.expire(ctx, id, t); slots.Release(1) })
-				}
-			}
-		})
+// expireLeases starts to revoke the expired leases, after a majority has responded. All servers
+// do that, and a keep-alive that arrives first defeats them all. Each revocation takes a slot.
+func (s *Server) expireLeases(ctx context.Context, slots *semaphore.Weighted) {
+	due := s.timers.due()
+	if len(due) == 0 {
+		return
 	}
+	s.wg.Go(func() { // if the caller waited for the slots, that would look like an outage
+		for id, t := range due {
+			if err := slots.Acquire(ctx, 1); err != nil {
+				return
+			}
+			s.wg.Go(func() {
+				defer slots.Release(1)
+				s.expire(ctx, id, t)
+			})
+		}
+	})
 }
 
 // expire revokes a lease whose timer has run out.
 func (s *Server) expire(ctx context.Context, id int64, t *timer) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	message, err := "", error(nil)
+	var message string
+	var err error
 	if t.rev != 0 {
 		message = "etcd lease " + etcdfile.LeaseName(id) + " has expired"
 		err = s.deleteExpired(ctx, id, t, message)
@@ -180,7 +198,8 @@ func (s *Server) expire(ctx context.Context, id int64, t *timer) {
 	ts := &s.timers
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	if t.running = false; err == nil && ts.leases[id] == t {
+	t.running = false
+	if err == nil && ts.leases[id] == t {
 		ts.set(id, nil)
 	}
 }
@@ -191,7 +210,11 @@ func (s *Server) deleteExpired(ctx context.Context, id int64, t *timer, message 
 	ctx, cancel := context.WithTimeout(ctx, s.timers.outage)
 	defer cancel()
 	path := etcdfile.Lease(id)
-	_, err := s.db.Txn(ctx, client.Txn{If: []client.Cond{client.Unchanged(path, t.rev)}, Do: []client.Op{client.DelOp(path)}, Message: message})
+	_, err := s.db.Txn(ctx, client.Txn{
+		If:      []client.Cond{client.Unchanged(path, t.rev)},
+		Do:      []client.Op{client.DelOp(path)},
+		Message: message,
+	})
 	if err == nil {
 		s.expired.Inc()
 	}

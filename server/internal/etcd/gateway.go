@@ -23,35 +23,75 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/internal/transfer"
-	"github.com/doozer-store/doozer/server/gate"
 	"github.com/doozer-store/doozer/server/quota"
 )
 
 // routes has the paths below /v3/ of each method. A path that ends in a slash also stands
 // for its siblings, which are refused in the same way.
 var routes = map[string][]string{
-	"Range": {"kv/range"}, "Put": {"kv/put"}, "DeleteRange": {"kv/deleterange"}, "Txn": {"kv/txn"}, "Compact": {"kv/compaction"},
-	"Watch":      {"watch"},
-	"LeaseGrant": {"lease/grant"}, "LeaseKeepAlive": {"lease/keepalive"}, "LeaseRevoke": {"lease/revoke", "kv/lease/revoke"},
-	"LeaseTimeToLive": {"lease/timetolive", "kv/lease/timetolive"}, "LeaseLeases": {"lease/leases", "kv/lease/leases"},
-	"MemberList": {"cluster/member/list"}, "MemberAdd": {"cluster/member/add"}, "MemberRemove": {"cluster/member/remove"},
-	"MemberUpdate": {"cluster/member/update"}, "MemberPromote": {"cluster/member/promote"},
-	"Status": {"maintenance/status"}, "Alarm": {"maintenance/alarm"}, "Defragment": {"maintenance/defragment"},
-	"Hash": {"maintenance/hash"}, "HashKV": {"maintenance/hashkv"}, "Snapshot": {"maintenance/snapshot"},
-	"MoveLeader": {"maintenance/transfer-leadership"}, "Downgrade": {"maintenance/downgrade"},
-	"Authenticate": {"auth/authenticate"}, "AuthStatus": {"auth/status"}, "AuthEnable": {"auth/enable"}, "AuthDisable": {"auth/disable"},
-	"UserAdd": {"auth/user/"}, "RoleAdd": {"auth/role/"},
-	"Lock": {"lock/lock"}, "Unlock": {"lock/unlock"}, "Campaign": {"election/campaign"}, "Proclaim": {"election/proclaim"},
-	"Leader": {"election/leader"}, "Observe": {"election/observe"}, "Resign": {"election/resign"},
+	"Range":           {"kv/range"},
+	"Put":             {"kv/put"},
+	"DeleteRange":     {"kv/deleterange"},
+	"Txn":             {"kv/txn"},
+	"Compact":         {"kv/compaction"},
+	"Watch":           {"watch"},
+	"LeaseGrant":      {"lease/grant"},
+	"LeaseKeepAlive":  {"lease/keepalive"},
+	"LeaseRevoke":     {"lease/revoke", "kv/lease/revoke"},
+	"LeaseTimeToLive": {"lease/timetolive", "kv/lease/timetolive"},
+	"LeaseLeases":     {"lease/leases", "kv/lease/leases"},
+	"MemberList":      {"cluster/member/list"},
+	"MemberAdd":       {"cluster/member/add"},
+	"MemberRemove":    {"cluster/member/remove"},
+	"MemberUpdate":    {"cluster/member/update"},
+	"MemberPromote":   {"cluster/member/promote"},
+	"Status":          {"maintenance/status"},
+	"Alarm":           {"maintenance/alarm"},
+	"Defragment":      {"maintenance/defragment"},
+	"Hash":            {"maintenance/hash"},
+	"HashKV":          {"maintenance/hashkv"},
+	"Snapshot":        {"maintenance/snapshot"},
+	"MoveLeader":      {"maintenance/transfer-leadership"},
+	"Downgrade":       {"maintenance/downgrade"},
+	"Authenticate":    {"auth/authenticate"},
+	"AuthStatus":      {"auth/status"},
+	"AuthEnable":      {"auth/enable"},
+	"AuthDisable":     {"auth/disable"},
+	"UserAdd":         {"auth/user/"},
+	"RoleAdd":         {"auth/role/"},
+	"Lock":            {"lock/lock"},
+	"Unlock":          {"lock/unlock"},
+	"Campaign":        {"election/campaign"},
+	"Proclaim":        {"election/proclaim"},
+	"Leader":          {"election/leader"},
+	"Observe":         {"election/observe"},
+	"Resign":          {"election/resign"},
 }
 
 // httpStatus has the status of each code, as in etcd's gateway. All others have 500.
 var httpStatus = map[codes.Code]int{
-	codes.InvalidArgument: 400, codes.FailedPrecondition: 400, codes.OutOfRange: 400, codes.Unauthenticated: 401, codes.PermissionDenied: 403,
-	codes.NotFound: 404, codes.ResourceExhausted: 429, codes.Unimplemented: 501, codes.Unavailable: 503, codes.DeadlineExceeded: 504,
+	codes.InvalidArgument:    400,
+	codes.FailedPrecondition: 400,
+	codes.OutOfRange:         400,
+	codes.Unauthenticated:    401,
+	codes.PermissionDenied:   403,
+	codes.NotFound:           404,
+	codes.ResourceExhausted:  429,
+	codes.Unimplemented:      501,
+	codes.Unavailable:        503,
+	codes.DeadlineExceeded:   504,
 }
 
-// newGateway returns the server for calls as JSON, and for /version and /health.
+// envelope is the format of the text around a response or an error.
+type envelope string
+
+const (
+	noEnvelope   envelope = "%s"
+	streamResult envelope = `{"result":%s}` + "\n"
+	streamError  envelope = `{"error":%s}` + "\n"
+)
+
+// newGateway returns the server for calls as JSON, /version and the health probes.
 func (s *Server) newGateway() *http.Server {
 	mux := http.NewServeMux()
 	route := func(service, name string, serve func(x *exchange)) {
@@ -73,10 +113,13 @@ func (s *Server) newGateway() *http.Server {
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprintf(w, `{"etcdserver":%q,"etcdcluster":%q}`, version, version)
 	})
-	mux.HandleFunc("GET /health", s.serveHealth)
+	s.routeProbes(mux)
 	return &http.Server{
-		Handler: mux, MaxHeaderBytes: maxHeader, ReadHeaderTimeout: s.limits.HandshakeTimeout, IdleTimeout: idleTimeout,
-		ErrorLog: slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
+		Handler:           mux,
+		MaxHeaderBytes:    maxHeader,
+		ReadHeaderTimeout: s.limits.HandshakeTimeout,
+		IdleTimeout:       idleTimeout,
+		ErrorLog:          slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr(), LocalAddr: c.LocalAddr(), AuthInfo: c.(*conn).info})
 		},
@@ -89,19 +132,6 @@ func (s *Server) newGateway() *http.Server {
 			}
 		},
 	}
-}
-
-// serveHealth reports whether the node can serve a linearizable read.
-func (s *Server) serveHealth(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Content-Type", "application/json")
-	ctx, cancel := context.WithTimeout(r.Context(), s.timers.outage)
-	defer cancel()
-	if _, err := s.db.Rev(ctx); err != nil {
-		w.WriteHeader(http.StatusServiceUnavailable)
-		fmt.Fprint(w, `{"health":"false","reason":"RAFT NO LEADER"}`)
-		return
-	}
-	fmt.Fprint(w, `{"health":"true","reason":""}`)
 }
 
 // exchange is an HTTP request in the shape of a gRPC stream.
@@ -122,11 +152,11 @@ func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request, method string
 	w.Header().Set("Content-Type", "application/json")
 	md := metadata.MD{rpctypes.MetadataRequireLeaderKey: r.Header.Values("Grpc-Metadata-" + rpctypes.MetadataRequireLeaderKey)}
 	if header := r.Header.Get("Authorization"); header != "" {
-		md.Set("authorization", "Bearer "+cmp.Or(gate.Token(header), header)) // etcd's tokens have no scheme
+		md.Set("authorization", bearer(header))
 	}
 	x := &exchange{s: s, method: method, w: w, r: r, ctx: metadata.NewIncomingContext(r.Context(), md)}
 	if r.Header.Get("Origin") != "" { // any web page could write through a browser on this machine
-		x.fail("%s", status.Error(codes.PermissionDenied, "the etcd port does not serve browsers; use doozer's web port"))
+		x.fail(noEnvelope, status.Error(codes.PermissionDenied, "the etcd port does not serve browsers; use doozer's web port"))
 		return
 	}
 	x.room = s.gate.NewReservation(x.ctx)
@@ -147,21 +177,21 @@ func (x *exchange) unary(handler grpc.MethodHandler) {
 		}, nil)
 	})
 	if err != nil {
-		x.fail("%s", err)
+		x.fail(noEnvelope, err)
 		return
 	}
-	_ = x.write("%s", res) // the client is gone
+	_ = x.write(noEnvelope, res) // the client is gone
 }
 
 func (x *exchange) stream(handler grpc.StreamHandler) {
-	err := x.s.callStream(x, x.method, func(srv any, st grpc.ServerStream) error {
+	err := x.s.callStream(x.s, x, x.method, func(srv any, st grpc.ServerStream) error {
 		if err := x.readBody(x.ctx); err != nil {
 			return err
 		}
 		return handler(srv, st)
 	})
 	if err != nil {
-		x.fail(`{"error":%s}`+"\n", err)
+		x.fail(streamError, err)
 	}
 }
 
@@ -181,10 +211,11 @@ func (x *exchange) readBody(ctx context.Context) error {
 	extend := func() { control.SetReadDeadline(time.Now().Add(requestTimeout)) }
 	extend()
 	body, err := io.ReadAll(io.LimitReader(transfer.NewReader(x.r.Body, extend), limit+1))
-	if err == nil && int64(len(body)) > limit {
-		return rpctypes.ErrGRPCRequestTooLarge
-	} else if err != nil {
+	if err != nil {
 		return err
+	}
+	if int64(len(body)) > limit {
+		return rpctypes.ErrGRPCRequestTooLarge
 	}
 	control.SetReadDeadline(time.Time{})
 	x.room.Release() // a call may wait for a long time
@@ -207,14 +238,14 @@ func (x *exchange) RecvMsg(m any) error {
 }
 
 func (x *exchange) SendMsg(m any) error {
-	if err := x.write(`{"result":%s}`+"\n", m); err != nil {
+	if err := x.write(streamResult, m); err != nil {
 		return err
 	}
 	return http.NewResponseController(x.w).Flush()
 }
 
-// write writes m as the argument of format.
-func (x *exchange) write(format string, m any) error {
+// write writes m in an envelope.
+func (x *exchange) write(e envelope, m any) error {
 	if err := x.room.Await(x.ctx, proto.Size(m.(proto.Message))); err != nil {
 		return err
 	}
@@ -227,22 +258,30 @@ func (x *exchange) write(format string, m any) error {
 	if err := json.Compact(&compact, b); err != nil {
 		return err
 	}
-	return x.print(format, compact.Bytes())
+	return x.print(e, compact.Bytes())
 }
 
-// fail writes an error as the argument of format. Older clients read the fields error and
-// grpc_code.
-func (x *exchange) fail(format string, err error) {
+// fail writes an error in an envelope. It has the fields of all versions of etcd's gateway,
+// because clients still read the old ones. APISIX needs http_code and http_status.
+func (x *exchange) fail(e envelope, err error) {
 	s := status.Convert(err)
+	httpCode := cmp.Or(httpStatus[s.Code()], http.StatusInternalServerError)
 	if !x.sent {
-		x.w.WriteHeader(cmp.Or(httpStatus[s.Code()], http.StatusInternalServerError))
+		x.w.WriteHeader(httpCode)
 	}
-	b, _ := json.Marshal(map[string]any{"error": s.Message(), "message": s.Message(), "code": s.Code(), "grpc_code": s.Code()})
-	_ = x.print(format, b) // the client is gone
+	b, _ := json.Marshal(map[string]any{
+		"error":       s.Message(),
+		"message":     s.Message(),
+		"code":        s.Code(),
+		"grpc_code":   s.Code(),
+		"http_code":   httpCode,
+		"http_status": http.StatusText(httpCode),
+	})
+	_ = x.print(e, b) // the client is gone
 }
 
-func (x *exchange) print(format string, text []byte) error {
+func (x *exchange) print(e envelope, text []byte) error {
 	x.sent = true
 	control := http.NewResponseController(x.w)
-	return transfer.Write(x.w, fmt.Appendf(nil, format, text), control.SetWriteDeadline, sendTimeout)
+	return transfer.Write(x.w, fmt.Appendf(nil, string(e), text), control.SetWriteDeadline, sendTimeout)
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -80,30 +81,55 @@ func (a *attempt) leased(id int64, limit int) (list []client.File, err error) {
 	return list, nil
 }
 
-// useLease is like lease, for a caller that renews the lease, revokes it or adds a key. The
-// caller must be its owner or, as in etcd, have the right to write all its keys.
+// useLease is like lease, for a caller that renews or revokes the lease.
 func (a *attempt) useLease(id int64) (lease, *client.File, error) {
 	l, f, err := a.lease(id)
-	if err != nil || a.permit.Admin() == nil {
+	if err != nil {
 		return l, f, err
 	}
-	if err := denied(a.permit.Session()); err != nil || l.owner == a.permit.Identity() {
-		return l, f, err
-	}
-	list, err := a.leased(id, 0)
-	for _, key := range list {
-		err = cmp.Or(err, mayWrite(a.permit, key.Value))
-	}
-	return l, f, err
+	return l, f, a.mayUseLease(id)
 }
 
-// attach checks that a key may be put with the given lease.
+// mayUseLease returns an error unless the caller may write all keys of a lease. As in etcd,
+// its owner is no exception.
+func (a *attempt) mayUseLease(id int64) error {
+	if a.permit.Admin() == nil {
+		return nil
+	}
+	if err := denied(a.permit.Session()); err != nil {
+		return err
+	}
+	list, err := a.leased(id, 0)
+	if err != nil {
+		return err
+	}
+	for _, entry := range list {
+		refusal := mayWrite(a.permit, entry.Value)
+		if refusal == nil {
+			continue
+		}
+		f, err := a.fileAt(a.ctx, etcdfile.Path(entry.Value), a.rev)
+		if err != nil {
+			return err
+		}
+		if f != nil && keyValue(entry.Value, f).Lease == id { // the list may be outdated
+			return refusal
+		}
+	}
+	return nil
+}
+
+// attach checks that a key may be put with the given lease. That doesn't affect the other keys
+// of the lease, so its owner is spared the cost of checking them.
 func (a *attempt) attach(id int64) error {
 	if slices.Contains(a.exist, etcdfile.Lease(id)) {
 		return nil
 	}
-	_, _, err := a.useLease(id)
-	return err
+	l, _, err := a.lease(id)
+	if err != nil || l.owner == a.permit.Identity() {
+		return err
+	}
+	return a.mayUseLease(id)
 }
 
 // LeaseGrant implements the Lease service.
@@ -111,7 +137,8 @@ func (s *Server) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 	if r.TTL > maxTTL {
 		return nil, rpctypes.ErrGRPCLeaseTTLTooLarge
 	}
-	id, ttl := r.ID, max(r.TTL, minTTL)
+	ttl := max(r.TTL, minTTL)
+	id := r.ID
 	for id == 0 {
 		id = rand.Int64()
 	}
@@ -125,7 +152,8 @@ func (s *Server) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 		if !s.timers.hasRoom(a.permit.Identity()) {
 			return errTooManyLeases
 		}
-		a.files[etcdfile.Lease(id)], a.files[etcdfile.Leased(id)] = nil, nil
+		a.files[etcdfile.Lease(id)] = nil
+		a.files[etcdfile.Leased(id)] = nil
 		a.ops = append(a.ops, client.SetOp(etcdfile.Lease(id), lease{ttl, a.permit.Identity()}.encode()))
 		return nil
 	}
@@ -192,14 +220,16 @@ func (s *Server) LeaseKeepAlive(out pb.Lease_LeaseKeepAliveServer) error {
 		sent := make(chan struct{}) // closed when the previous response was sent
 		close(sent)
 		for r := range requests {
-			previous, done := sent, make(chan struct{})
+			previous := sent
+			done := make(chan struct{})
 			sent = done
 			g.Go(func() error {
 				defer close(done)
 				res, err := s.call(st.ctx, pb.Lease_LeaseKeepAlive_FullMethodName, func(ctx context.Context) (any, error) {
 					return s.renew(ctx, r.ID)
 				})
-				if <-previous; err != nil {
+				<-previous
+				if err != nil {
 					st.fail(err)
 				} else {
 					st.send(res.(*pb.LeaseKeepAliveResponse))
@@ -213,13 +243,21 @@ func (s *Server) LeaseKeepAlive(out pb.Lease_LeaseKeepAliveServer) error {
 
 // renew rewrites a lease. The response has no TTL if the lease does not exist.
 func (s *Server) renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveResponse, error) {
+	if s.gate.Permit(ctx).Limit() > 0 { // the gate doesn't count keep-alives, but each is a write
+		if err := sleep.For(ctx, s.timers.pause(id)); err != nil {
+			return nil, err
+		}
+	}
 	var ttl int64
 	rev, err := s.transact(ctx, unpinned, func(a *attempt) error {
 		l, f, err := a.useLease(id)
-		if ttl = l.ttl; err == nil {
-			a.files[f.Path], a.ops = f, append(a.ops, client.SetOp(f.Path, l.encode()))
+		ttl = l.ttl
+		if err != nil {
+			return err
 		}
-		return err
+		a.files[f.Path] = f
+		a.ops = append(a.ops, client.SetOp(f.Path, l.encode()))
+		return nil
 	})
 	if err == rpctypes.ErrGRPCLeaseNotFound {
 		err = nil
@@ -236,7 +274,9 @@ func (s *Server) LeaseTimeToLive(ctx context.Context, r *pb.LeaseTimeToLiveReque
 		if err != nil {
 			return err
 		}
-		res.GrantedTTL, res.TTL = l.ttl, max(l.ttl-1-int64(s.timers.idle(r.ID, f.Rev)/time.Second), 0)
+		idle := int64(s.timers.idle(r.ID, f.Rev) / time.Second)
+		res.TTL = max(l.ttl-1-idle, 0)
+		res.GrantedTTL = l.ttl
 		if r.Keys {
 			res.Keys, err = a.leasedKeys(r.ID)
 		}
@@ -254,7 +294,10 @@ func (a *attempt) leasedKeys(id int64) (keys [][]byte, err error) {
 	list, err := a.leased(id, 0)
 	for _, f := range list {
 		kv, err := a.key(f.Value)
-		if err = cmp.Or(err, mayRead(a.permit, keyRange{key: f.Value})); err != nil {
+		if err != nil {
+			return nil, err
+		}
+		if err := mayRead(a.permit, keyRange{key: f.Value}); err != nil {
 			return nil, err
 		}
 		if kv.GetLease() == id {
@@ -275,8 +318,10 @@ func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb
 			if err != nil {
 				return err
 			}
-			id, l := etcdfile.LeaseID(f.Path), parseLease(f.Value)
-			if all[id] = true; id != 0 && (a.permit.Admin() == nil || l.owner == a.permit.Identity()) {
+			id := etcdfile.LeaseID(f.Path)
+			all[id] = true
+			l := parseLease(f.Value)
+			if id != 0 && (a.permit.Admin() == nil || l.owner == a.permit.Identity()) {
 				ends[id] = f.Time.Add(l.duration())
 			}
 		}

@@ -66,6 +66,12 @@ const (
 	outageAfter = 2
 	// helpAfter is the time after which a server completes another one's revocation.
 	helpAfter = time.Second
+	// renewalPause is the time between two keep-alives of a lease, if the caller has a rate
+	// limit. An earlier one waits.
+	renewalPause = 100 * time.Millisecond
+	// withdrawalGrace is the time for which a stopping server tries to delete the keys of
+	// callers that wait for a lock. Keys that remain end with their leases.
+	withdrawalGrace = time.Second
 	// maxGlobKey is the number of bytes of a key that go into a glob. Each can take three
 	// there.
 	maxGlobKey = 1000

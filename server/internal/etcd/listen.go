@@ -29,19 +29,25 @@ func (s *Server) accept(forGRPC, forHTTP *branch) {
 	var conns atomic.Int64
 	for {
 		raw, err := s.cfg.Listener.Accept()
-		if errors.Is(err, net.ErrClosed) || err != nil && sleep.For(s.serving, probeEvery) != nil {
+		if errors.Is(err, net.ErrClosed) {
 			return
-		} else if err != nil {
+		}
+		if err != nil {
+			if err := sleep.For(s.serving, probeEvery); err != nil {
+				return
+			}
 			continue
 		}
 		c := &conn{Conn: raw, closed: sync.OnceFunc(func() { conns.Add(-1) })}
-		if conns.Add(1) > maxConns {
+		open := conns.Add(1)
+		if open > maxConns {
 			c.Close()
 			s.cfg.Surplus(maxConns)
 			continue
 		}
 		s.wg.Go(func() {
-			switch isGRPC, err := s.handshake(c); {
+			isGRPC, err := s.handshake(c)
+			switch {
 			case err != nil:
 				c.Close()
 			case isGRPC:
@@ -56,27 +62,40 @@ func (s *Server) accept(forGRPC, forHTTP *branch) {
 // handshake prepares c for a branch, and reports which.
 func (s *Server) handshake(c *conn) (isGRPC bool, err error) {
 	raw := c.Conn
-	defer context.AfterFunc(s.serving, func() { raw.Close() })()
+	release := context.AfterFunc(s.serving, func() { raw.Close() })
+	defer release()
 	raw.SetDeadline(time.Now().Add(s.limits.HandshakeTimeout))
-	var state *tls.ConnectionState
-	secure, err := c.begins(tlsHandshake)
-	if secure && s.cfg.TLS == nil {
-		return false, errors.New("this node has no key")
-	}
-	if secure {
-		config := s.cfg.TLS.Clone()
-		config.NextProtos = []string{"http/1.1", "h2"}
-		t := tls.Server(&conn{Conn: raw, r: c.r, closed: func() {}}, config)
-		err = t.Handshake()
-		c.Conn, c.r, state = t, nil, new(t.ConnectionState())
-	}
+	c.secure, err = c.begins(tlsHandshake)
 	if err != nil {
 		return false, err
 	}
-	c.info, c.secure = s.cfg.Identify(raw.RemoteAddr(), state), secure
+	var state *tls.ConnectionState
+	if c.secure {
+		state, err = s.startTLS(c)
+		if err != nil {
+			return false, err
+		}
+	}
+	c.info = s.cfg.Identify(raw.RemoteAddr(), state)
 	isGRPC, err = c.begins(http2Preface)
 	raw.SetDeadline(time.Time{})
 	return isGRPC, err
+}
+
+// startTLS performs the TLS handshake. From then on, c encrypts and decrypts.
+func (s *Server) startTLS(c *conn) (*tls.ConnectionState, error) {
+	if s.cfg.TLS == nil {
+		return nil, errors.New("this node has no key")
+	}
+	config := s.cfg.TLS.Clone()
+	config.NextProtos = []string{"http/1.1", "h2"}
+	t := tls.Server(&conn{Conn: c.Conn, r: c.r, closed: func() {}}, config)
+	if err := t.Handshake(); err != nil {
+		return nil, err
+	}
+	c.Conn = t
+	c.r = nil
+	return new(t.ConnectionState()), nil
 }
 
 // conn is a connection to the port.

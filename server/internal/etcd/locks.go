@@ -3,7 +3,6 @@ package etcd
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -64,14 +63,26 @@ func (message) Reset()         {}
 func (message) String() string { return "" }
 func (message) ProtoMessage()  {}
 
-var lockService = grpc.ServiceDesc{ServiceName: "v3lockpb.Lock", HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
-	unaryMethod("Lock", (*Server).lock), unaryMethod("Unlock", (*Server).unlock),
-}}
+var lockService = grpc.ServiceDesc{
+	ServiceName: "v3lockpb.Lock",
+	HandlerType: (*any)(nil),
+	Methods: []grpc.MethodDesc{
+		unaryMethod("Lock", (*Server).lock),
+		unaryMethod("Unlock", (*Server).unlock),
+	},
+}
 
-var electionService = grpc.ServiceDesc{ServiceName: "v3electionpb.Election", HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
-	unaryMethod("Campaign", (*Server).campaign), unaryMethod("Proclaim", (*Server).proclaim),
-	unaryMethod("Leader", (*Server).leader), unaryMethod("Resign", (*Server).resign),
-}, Streams: []grpc.StreamDesc{{StreamName: "Observe", ServerStreams: true, Handler: observe}}}
+var electionService = grpc.ServiceDesc{
+	ServiceName: "v3electionpb.Election",
+	HandlerType: (*any)(nil),
+	Methods: []grpc.MethodDesc{
+		unaryMethod("Campaign", (*Server).campaign),
+		unaryMethod("Proclaim", (*Server).proclaim),
+		unaryMethod("Leader", (*Server).leader),
+		unaryMethod("Resign", (*Server).resign),
+	},
+	Streams: []grpc.StreamDesc{{StreamName: "Observe", ServerStreams: true, Handler: observe}},
+}
 
 // waitingMethods have no time limit.
 var waitingMethods = []string{"/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"}
@@ -86,7 +97,8 @@ func unaryMethod[Req any, Res protoadapt.MessageV1](name string, f func(*Server,
 			res, err := f(s.(*Server), ctx, r)
 			return protoadapt.MessageV2Of(res), err
 		}
-		if method, _ := grpc.Method(ctx); intercept != nil {
+		if intercept != nil {
+			method, _ := grpc.Method(ctx)
 			return intercept(ctx, r, &grpc.UnaryServerInfo{FullMethod: method}, run)
 		}
 		return run(ctx, r)
@@ -107,88 +119,54 @@ func (s *Server) unlock(ctx context.Context, r *unlockRequest) (*lockResponse, e
 	return &lockResponse{Header: res.GetHeader()}, err
 }
 
-// campaign puts the caller's key, and waits until it is the oldest. A key that exists keeps
-// its place.
-func (s *Server) campaign(ctx context.Context, r *nameRequest) (*campaignResponse, error) {
-	if r.Lease == 0 {
-		granted, err := s.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: defaultLockTTL})
-		if err != nil {
-			return nil, err
-		}
-		r.Lease = granted.ID
-	}
-	me := &leaderKey{Name: r.Name, Key: fmt.Appendf(nil, "%s/%x", r.Name, r.Lease), Lease: r.Lease}
-	put, err := s.Put(ctx, &pb.PutRequest{Key: me.Key, Value: r.Value, Lease: r.Lease, PrevKv: true})
-	if err != nil {
-		return nil, err
-	}
-	if me.Rev = put.Header.Revision; put.PrevKv != nil {
-		me.Rev = put.PrevKv.CreateRevision
-	}
-	for {
-		query := candidates(r.Name, pb.RangeRequest_DESCEND, 2)
-		query.MaxCreateRevision = me.Rev
-		res, err := s.Range(ctx, query)
-		switch {
-		case err != nil:
-		case len(res.Kvs) == 0 || !slices.Equal(res.Kvs[0].Key, me.Key):
-			return nil, status.Error(codes.Unknown, "mutex: session is expired")
-		case len(res.Kvs) == 1:
-			return &campaignResponse{Header: res.Header, Leader: me}, nil
-		default:
-			_, err = s.awaitChange(ctx, keyRange{key: res.Kvs[1].Key}.glob(), res.Header.Revision)
-		}
-		if ctx.Err() != nil { // the caller has left, but may have put the key again at another port
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), lockTimeout)
-			defer cancel()
-			mod := &pb.Compare{Key: me.Key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: put.Header.Revision}}
-			_, _ = s.Txn(ctx, &pb.TxnRequest{Compare: []*pb.Compare{mod}, Success: []*pb.RequestOp{deleteOp(me.Key)}})
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-}
-
 // candidates returns the request for the first keys of an election in the order of creation.
 func candidates(name []byte, order pb.RangeRequest_SortOrder, limit int64) *pb.RangeRequest {
 	return &pb.RangeRequest{
-		Key: fmt.Appendf(nil, "%s/", name), RangeEnd: fmt.Appendf(nil, "%s0", name), SortTarget: pb.RangeRequest_CREATE, SortOrder: order, Limit: limit,
+		Key:        fmt.Appendf(nil, "%s/", name),
+		RangeEnd:   fmt.Appendf(nil, "%s0", name),
+		SortTarget: pb.RangeRequest_CREATE,
+		SortOrder:  order,
+		Limit:      limit,
 	}
+}
+
+func putOp(l *leaderKey, value []byte) *pb.RequestOp {
+	put := &pb.PutRequest{Key: l.Key, Value: value, Lease: l.Lease}
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
 }
 
 func deleteOp(key []byte) *pb.RequestOp {
-	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key}}}
+	del := &pb.DeleteRangeRequest{Key: key}
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: del}}
 }
 
-// awaitChange returns the first rev after rev that changes a matching file. It counts as a
-// watch, and fails when the server stops.
-func (s *Server) awaitChange(ctx context.Context, glob string, rev int64) (int64, error) {
-	identity := s.gate.Permit(ctx).Identity()
-	if !s.countWatch(identity, 1) {
-		return 0, errTooManyWatches
-	}
-	defer s.countWatch(identity, -1)
+// whileServing returns a context that also ends when the server begins to stop.
+func (s *Server) whileServing(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(s.serving, cancel)()
-	ev, err := s.db.Wait(ctx, glob, rev+1)
-	return ev.Rev, err
+	release := context.AfterFunc(s.serving, cancel)
+	return ctx, func() {
+		release()
+		cancel()
+	}
 }
+
+var errNoLeaderField = status.Error(codes.Unknown, `"leader" field must be provided`)
 
 // asLeader executes op if the key of l has existed since its campaign.
-func (s *Server) asLeader(ctx context.Context, l *leaderKey, op func() *pb.RequestOp) (*pb.TxnResponse, error) {
-	if l == nil {
-		return nil, status.Error(codes.Unknown, `"leader" field must be provided`)
+func (s *Server) asLeader(ctx context.Context, l *leaderKey, op *pb.RequestOp) (*pb.TxnResponse, error) {
+	created := &pb.Compare{
+		Key:         l.Key,
+		Target:      pb.Compare_CREATE,
+		TargetUnion: &pb.Compare_CreateRevision{CreateRevision: l.Rev},
 	}
-	created := &pb.Compare{Key: l.Key, Target: pb.Compare_CREATE, TargetUnion: &pb.Compare_CreateRevision{CreateRevision: l.Rev}}
-	return s.Txn(ctx, &pb.TxnRequest{Compare: []*pb.Compare{created}, Success: []*pb.RequestOp{op()}})
+	return s.Txn(ctx, &pb.TxnRequest{Compare: []*pb.Compare{created}, Success: []*pb.RequestOp{op}})
 }
 
 func (s *Server) proclaim(ctx context.Context, r *leaderRequest) (*lockResponse, error) {
-	res, err := s.asLeader(ctx, r.Leader, func() *pb.RequestOp {
-		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: r.Leader.Key, Value: r.Value, Lease: r.Leader.Lease}}}
-	})
+	if r.Leader == nil {
+		return nil, errNoLeaderField
+	}
+	res, err := s.asLeader(ctx, r.Leader, putOp(r.Leader, r.Value))
 	if err == nil && !res.Succeeded {
 		err = status.Error(codes.Unknown, "election: not leader")
 	}
@@ -196,7 +174,10 @@ func (s *Server) proclaim(ctx context.Context, r *leaderRequest) (*lockResponse,
 }
 
 func (s *Server) resign(ctx context.Context, r *leaderRequest) (*lockResponse, error) {
-	res, err := s.asLeader(ctx, r.Leader, func() *pb.RequestOp { return deleteOp(r.Leader.Key) })
+	if r.Leader == nil {
+		return nil, errNoLeaderField
+	}
+	res, err := s.asLeader(ctx, r.Leader, deleteOp(r.Leader.Key))
 	return &lockResponse{Header: res.GetHeader()}, err
 }
 
@@ -204,32 +185,48 @@ func (s *Server) leader(ctx context.Context, r *nameRequest) (*leaderResponse, e
 	res, err := s.Range(ctx, candidates(r.Name, pb.RangeRequest_ASCEND, 1))
 	if err != nil {
 		return nil, err
-	} else if len(res.Kvs) == 0 {
+	}
+	if len(res.Kvs) == 0 {
 		return nil, status.Error(codes.Unknown, "election: no leader")
 	}
 	return &leaderResponse{Header: res.Header, Kv: res.Kvs[0]}, nil
 }
 
-// observe sends the current leader, and then each new leader or value.
+// observe sends the current leader, and then each new leader or value. It counts as a watch.
 func observe(server any, st grpc.ServerStream) error {
-	s, r, sent := server.(*Server), new(nameRequest), int64(0)
+	s := server.(*Server)
+	r := new(nameRequest)
 	if err := st.RecvMsg(protoadapt.MessageV2Of(r)); err != nil {
 		return err
 	}
+	ctx, cancel := s.whileServing(st.Context())
+	defer cancel()
+	identity := s.gate.Permit(ctx).Identity()
+	if err := s.reserveWatch(identity); err != nil {
+		return err
+	}
+	defer s.releaseWatch(identity)
 	query := candidates(r.Name, pb.RangeRequest_ASCEND, 1)
+	var sent int64 // the rev of the last value that was sent
 	for {
-		res, err := s.Range(st.Context(), query)
-		if err == nil && len(res.Kvs) > 0 && res.Kvs[0].ModRevision != sent {
-			sent, err = res.Kvs[0].ModRevision, st.SendMsg(protoadapt.MessageV2Of(&leaderResponse{Header: res.Header, Kv: res.Kvs[0]}))
-		}
-		if err == nil && query.Revision == 0 {
-			query.Revision = res.Header.Revision
-		}
-		if err == nil {
-			query.Revision, err = s.awaitChange(st.Context(), keyRange{query.Key, query.RangeEnd}.glob(), query.Revision)
-		}
+		res, err := s.Range(ctx, query)
 		if err != nil {
 			return err
 		}
+		if len(res.Kvs) > 0 && res.Kvs[0].ModRevision != sent {
+			leader := &leaderResponse{Header: res.Header, Kv: res.Kvs[0]}
+			if err := st.SendMsg(protoadapt.MessageV2Of(leader)); err != nil {
+				return err
+			}
+			sent = leader.Kv.ModRevision
+		}
+		if query.Revision == 0 {
+			query.Revision = res.Header.Revision
+		}
+		change, err := s.db.Wait(ctx, keyRange{query.Key, query.RangeEnd}.glob(), query.Revision+1)
+		if err != nil {
+			return err
+		}
+		query.Revision = change.Rev
 	}
 }

@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"hash/maphash"
@@ -21,6 +22,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
@@ -86,29 +88,62 @@ type Server struct {
 
 	watchMu    sync.Mutex // guards watchUsage
 	watchUsage usage
+	// horizon is the middle of the history when it last dropped a rev, or 0. Earlier revs
+	// will be dropped next.
+	horizon atomic.Int64
 
 	requests   *prometheus.CounterVec
 	watchGauge prometheus.Gauge
 	expired    prometheus.Counter
 }
 
-// services are the services of the port.
+// services are the services that a Server implements.
 var services = []*grpc.ServiceDesc{
-	&pb.KV_ServiceDesc, &pb.Watch_ServiceDesc, &pb.Lease_ServiceDesc, &pb.Cluster_ServiceDesc, &pb.Maintenance_ServiceDesc, &pb.Auth_ServiceDesc,
-	&lockService, &electionService,
+	&pb.KV_ServiceDesc,
+	&pb.Watch_ServiceDesc,
+	&pb.Lease_ServiceDesc,
+	&pb.Cluster_ServiceDesc,
+	&pb.Maintenance_ServiceDesc,
+	&pb.Auth_ServiceDesc,
+	&lockService,
+	&electionService,
 }
 
-// openMethods need no credentials. Clients such as Patroni look for the members before they
-// authenticate.
-var openMethods = []string{pb.Auth_Authenticate_FullMethodName, pb.Auth_AuthStatus_FullMethodName, pb.Cluster_MemberList_FullMethodName}
+// openMethods need no credentials. Probes have none, and clients such as Patroni look for the
+// members before they authenticate.
+var openMethods = []string{
+	pb.Auth_Authenticate_FullMethodName,
+	pb.Auth_AuthStatus_FullMethodName,
+	pb.Cluster_MemberList_FullMethodName,
+	healthpb.Health_Check_FullMethodName,
+	healthpb.Health_List_FullMethodName,
+	healthpb.Health_Watch_FullMethodName,
+}
+
+// exemptMethods don't count against a rate limit. Otherwise, a program that reads too often
+// would lose its leases, and its watches when it reconnects.
+var exemptMethods = []string{
+	pb.Lease_LeaseKeepAlive_FullMethodName,
+	pb.Watch_Watch_FullMethodName,
+}
 
 // Start returns a Server that serves until Stop.
 func Start(cfg Config) *Server {
 	s := &Server{
-		cfg: cfg, db: cfg.Store, gate: cfg.Gate.Guest(openMethods...), limits: cfg.Limits.OrDefault(),
-		seed: maphash.MakeSeed(), scans: semaphore.NewWeighted(maxScans), watchUsage: newUsage(maxWatches),
-		timers: timers{outage: outageAfter * cfg.ElectionTimeout, usage: newUsage(maxLeases), contact: time.Now()},
+		cfg:        cfg,
+		db:         cfg.Store,
+		gate:       cfg.Gate.Guest(openMethods...),
+		limits:     cfg.Limits.OrDefault(),
+		seed:       maphash.MakeSeed(),
+		scans:      semaphore.NewWeighted(maxScans),
+		watchUsage: newUsage(maxWatches),
+		timers: timers{
+			outage:  outageAfter * cfg.ElectionTimeout,
+			usage:   newUsage(maxLeases),
+			contact: time.Now(),
+		},
 	}
+	s.gate.Exempt(exemptMethods...)
 	s.serving, s.stop = context.WithCancel(context.Background())
 	for i := range s.turns {
 		s.turns[i] = make(chan struct{}, 1)
@@ -121,24 +156,35 @@ func Start(cfg Config) *Server {
 	for _, service := range services {
 		s.grpc.RegisterService(service, s)
 	}
+	healthpb.RegisterHealthServer(s.grpc, newHealthService(s.serving))
 	s.http = s.newGateway()
-	forGRPC, forHTTP := newBranch(cfg.Listener), newBranch(cfg.Listener)
+	forGRPC := newBranch(cfg.Listener)
+	forHTTP := newBranch(cfg.Listener)
 	s.wg.Go(func() { s.accept(forGRPC, forHTTP) })
 	s.wg.Go(func() { _ = s.grpc.Serve(forGRPC) }) // a branch fails only when it is closed
 	s.wg.Go(func() { _ = s.http.Serve(forHTTP) })
 	s.wg.Go(func() { s.followLeases(s.serving) })
-	s.wg.Go(func() { s.expireLeases(s.serving) })
+	s.wg.Go(func() { s.probeMajority(s.serving) })
 	return s
 }
 
 func (s *Server) registerMetrics() {
 	s.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "doozer_etcd_requests_total", Help: "Completed requests and streams at the etcd port, by method and gRPC code.",
+		Name: "doozer_etcd_requests_total",
+		Help: "Completed requests and streams at the etcd port, by method and gRPC code.",
 	}, []string{"method", "code"})
-	s.watchGauge = prometheus.NewGauge(prometheus.GaugeOpts{Name: "doozer_etcd_watches", Help: "Watches at the etcd port of this node."})
-	s.expired = prometheus.NewCounter(prometheus.CounterOpts{Name: "doozer_etcd_leases_expired_total", Help: "Leases that this node has revoked after their TTL."})
-	leases := prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "doozer_etcd_leases", Help: "Leases of etcd's clients in the cluster."},
-		func() float64 { return float64(s.timers.count()) })
+	s.watchGauge = prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "doozer_etcd_watches",
+		Help: "Watches at the etcd port of this node.",
+	})
+	s.expired = prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "doozer_etcd_leases_expired_total",
+		Help: "Leases that this node has revoked after their TTL.",
+	})
+	leases := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "doozer_etcd_leases",
+		Help: "Leases of etcd's clients in the cluster.",
+	}, func() float64 { return float64(s.timers.count()) })
 	s.cfg.Metrics.MustRegister(s.requests, s.watchGauge, s.expired, leases)
 }
 
@@ -152,11 +198,11 @@ func (s *Server) grpcOptions() []grpc.ServerOption {
 		grpc.UnaryInterceptor(func(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			return s.call(ctx, info.FullMethod, func(ctx context.Context) (any, error) { return next(ctx, req) })
 		}),
-		grpc.StreamInterceptor(func(_ any, st grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
-			return s.callStream(st, info.FullMethod, next)
+		grpc.StreamInterceptor(func(srv any, st grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+			return s.callStream(srv, st, info.FullMethod, next)
 		}),
-		grpc.NumStreamWorkers(maxParallel), // their stacks have already grown
-		grpc.MaxConcurrentStreams(l.ConnStreams),
+		grpc.NumStreamWorkers(maxParallel),                  // their stacks have already grown
+		grpc.MaxConcurrentStreams(l.ConnStreams+maxWatches), // some clients open a stream for each watch
 		grpc.MaxRecvMsgSize(maxMessage),
 		grpc.MaxHeaderListSize(maxHeader),
 		grpc.StaticStreamWindowSize(l.Window),
@@ -173,9 +219,10 @@ func (s *Server) grpcOptions() []grpc.ServerOption {
 func (s *Server) Stop(ctx context.Context) {
 	s.stop()
 	s.cfg.Listener.Close()
-	defer context.AfterFunc(ctx, s.grpc.Stop)()
+	release := context.AfterFunc(ctx, s.grpc.Stop)
+	defer release()
 	s.wg.Go(s.grpc.GracefulStop)
-	if s.http.Shutdown(ctx) != nil {
+	if err := s.http.Shutdown(ctx); err != nil {
 		s.http.Close()
 	}
 	s.wg.Wait()
@@ -184,9 +231,10 @@ func (s *Server) Stop(ctx context.Context) {
 // tap runs when the headers of a gRPC call arrive. It moves etcd's token to where the gate
 // looks for it.
 func (s *Server) tap(ctx context.Context, info *tap.Info) (context.Context, error) {
-	if token := info.Header.Get(rpctypes.TokenFieldNameGRPC); len(token) > 0 {
+	tokens := slices.Concat(info.Header.Get(rpctypes.TokenFieldNameGRPC), info.Header.Get("authorization"))
+	if len(tokens) > 0 {
 		md := info.Header.Copy()
-		md.Set("authorization", "Bearer "+token[0])
+		md.Set("authorization", bearer(tokens[0]))
 		ctx = metadata.NewIncomingContext(ctx, md)
 	}
 	ctx, err := s.gate.Tap(ctx, info)
@@ -196,70 +244,75 @@ func (s *Server) tap(ctx context.Context, info *tap.Info) (context.Context, erro
 	return ctx, nil
 }
 
+// bearer returns a token as the gate expects it. etcd's clients send it without a scheme.
+func bearer(token string) string {
+	return "Bearer " + cmp.Or(gate.Token(token), token)
+}
+
 // call runs a unary method, if the gate admits the caller.
-func (s *Server) call(ctx context.Context, method string, run func(context.Context) (any, error)) (res any, err error) {
-	admitted := false
+func (s *Server) call(ctx context.Context, method string, run func(context.Context) (any, error)) (any, error) {
+	if err := s.checkLeader(ctx); err != nil {
+		s.countCall(method, err)
+		return nil, err
+	}
 	limited := ctx
 	if !slices.Contains(waitingMethods, method) {
 		var cancel context.CancelFunc
 		limited, cancel = context.WithTimeout(ctx, requestTimeout)
 		defer cancel()
 	}
-	if err = s.checkLeader(ctx); err != nil {
-		return nil, s.result(ctx, method, true, err)
-	}
-	res, err = s.gate.Unary(limited, nil, &grpc.UnaryServerInfo{FullMethod: method}, func(ctx context.Context, _ any) (any, error) {
+	admitted := false
+	info := &grpc.UnaryServerInfo{FullMethod: method}
+	res, err := s.gate.Unary(limited, nil, info, func(ctx context.Context, _ any) (any, error) {
 		admitted = true
 		return run(ctx)
 	})
-	return res, s.result(ctx, method, admitted, err)
+	if !admitted {
+		err = s.convertRefusal(ctx, err)
+	} else if err != nil {
+		err = convertError(ctx, method, err)
+	}
+	s.countCall(method, err)
+	return res, err
 }
 
-// callStream is like call, for a streaming method.
-func (s *Server) callStream(st grpc.ServerStream, method string, run grpc.StreamHandler) error {
-	admitted := false
-	if err := s.checkLeader(st.Context()); err != nil {
-		return s.result(st.Context(), method, true, err)
+// callStream is like call, for a streaming method of the service srv.
+func (s *Server) callStream(srv any, st grpc.ServerStream, method string, run grpc.StreamHandler) error {
+	ctx := st.Context()
+	if err := s.checkLeader(ctx); err != nil {
+		s.countCall(method, err)
+		return err
 	}
-	err := s.gate.Stream(s, st, &grpc.StreamServerInfo{FullMethod: method}, func(srv any, st grpc.ServerStream) error {
+	admitted := false
+	info := &grpc.StreamServerInfo{FullMethod: method}
+	err := s.gate.Stream(srv, st, info, func(srv any, st grpc.ServerStream) error {
 		admitted = true
 		return run(srv, st)
 	})
-	return s.result(st.Context(), method, admitted, err)
-}
-
-// result counts a call, and converts its error. Unless the call was admitted, that is an
-// error of the gate.
-func (s *Server) result(ctx context.Context, method string, admitted bool, err error) error {
-	switch code := status.Code(err); {
-	case err == nil:
-	case admitted:
+	if !admitted {
+		err = s.convertRefusal(ctx, err)
+	} else if err != nil {
 		err = convertError(ctx, method, err)
-	case code == codes.ResourceExhausted:
-		err = rpctypes.ErrGRPCRequestTooManyRequests
-	case code != codes.PermissionDenied:
-		err = rpctypes.ErrGRPCTimeout
-	case len(metadata.ValueFromIncomingContext(ctx, "authorization")) > 0:
-		err = rpctypes.ErrGRPCInvalidAuthToken // clients authenticate again
-	case s.gate.Caller(ctx).Shows():
-		err = rpctypes.ErrGRPCPermissionDenied
-	default:
-		err = rpctypes.ErrGRPCUserEmpty
 	}
-	s.requests.WithLabelValues(path.Base(method), status.Code(err).String()).Inc()
+	s.countCall(method, err)
 	return err
 }
 
-// checkLeader returns an error if the caller requires a leader, and there is none.
-func (s *Server) checkLeader(ctx context.Context) error {
-	if requiresLeader(ctx) && s.lacksLeader() {
-		return rpctypes.ErrGRPCNoLeader
+// convertRefusal converts the error with which the gate has refused a caller.
+func (s *Server) convertRefusal(ctx context.Context, err error) error {
+	switch code := status.Code(err); {
+	case code == codes.ResourceExhausted:
+		return rpctypes.ErrGRPCRequestTooManyRequests
+	case code != codes.PermissionDenied:
+		return rpctypes.ErrGRPCTimeout
+	case len(metadata.ValueFromIncomingContext(ctx, "authorization")) > 0:
+		return rpctypes.ErrGRPCInvalidAuthToken // clients authenticate again
+	case s.gate.Caller(ctx).Shows():
+		return rpctypes.ErrGRPCPermissionDenied
 	}
-	return nil
+	return rpctypes.ErrGRPCUserEmpty
 }
 
-func requiresLeader(ctx context.Context) bool {
-	return slices.Contains(metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey), rpctypes.MetadataHasLeader)
+func (s *Server) countCall(method string, err error) {
+	s.requests.WithLabelValues(path.Base(method), status.Code(err).String()).Inc()
 }
-
-func (s *Server) lacksLeader() bool { return s.timers.silence() > noLeaderAfter*s.cfg.ElectionTimeout }

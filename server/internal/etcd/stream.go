@@ -39,7 +39,7 @@ func relay[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], ser
 	st := &stream[Res]{out: make(chan *Res)}
 	st.ctx, st.fail = context.WithCancelCause(call.Context())
 	defer st.fail(nil)
-	requests, done := make(chan *Req), make(chan struct{})
+	requests := make(chan *Req)
 	s.wg.Go(func() {
 		defer close(requests)
 		for st.ctx.Err() == nil {
@@ -56,7 +56,11 @@ func relay[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], ser
 			}
 		}
 	})
-	s.wg.Go(func() { defer close(done); serve(st, requests) })
+	done := make(chan struct{})
+	s.wg.Go(func() {
+		defer close(done)
+		serve(st, requests)
+	})
 	var check <-chan time.Time
 	if requiresLeader(st.ctx) {
 		check = time.Tick(time.Second)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // allWatches is the id in a response that is about no single watch.
@@ -29,6 +30,8 @@ type watchStream struct {
 	mu      mutex // guards the fields below and those of the watches; held while sending
 	watches map[int64]*watch
 	nextID  int64
+
+	ended chan struct{} // wakes serve after a watch has ended
 }
 
 // mutex may be held during a call to the node. Waiting for a sync.Mutex would stop the
@@ -43,25 +46,52 @@ type watch struct {
 	keys   keyRange
 	stop   context.CancelFunc
 	next   int64 // all earlier changes were sent
+	told   int64 // the last rev that the client knows of; it would resume from there
 	active bool  // it has had events in this progressEvery
 }
 
 // Watch implements the Watch service.
 func (s *Server) Watch(out pb.Watch_WatchServer) error {
-	return relay(s, out, func(st *stream[pb.WatchResponse], requests <-chan *pb.WatchRequest) {
-		ws := &watchStream{Server: s, stream: st, mu: make(mutex, 1), watches: map[int64]*watch{}}
-		for tick := time.Tick(progressEvery); st.ctx.Err() == nil; {
-			select {
-			case r, ok := <-requests:
-				if ws.handle(r); !ok {
-					requests = nil // the client still gets its events
-				}
-			case <-tick:
-				ws.notifyIdle()
-			case <-st.ctx.Done():
-			}
+	err := relay(s, out, func(st *stream[pb.WatchResponse], requests <-chan *pb.WatchRequest) {
+		ws := &watchStream{
+			Server:  s,
+			stream:  st,
+			mu:      make(mutex, 1),
+			watches: map[int64]*watch{},
+			ended:   make(chan struct{}, 1),
 		}
+		ws.serve(requests)
 	})
+	if errors.Is(err, client.ErrOverloaded) {
+		return rpctypes.ErrGRPCTimeout // after "too many requests", clients would not resume
+	}
+	return err
+}
+
+// serve handles requests. After the last one, it continues until no watch is left.
+func (ws *watchStream) serve(requests <-chan *pb.WatchRequest) {
+	tick := time.Tick(progressEvery)
+	for requests != nil || ws.hasWatches() {
+		select {
+		case r, ok := <-requests:
+			if ok {
+				ws.handle(r)
+			} else {
+				requests = nil
+			}
+		case <-tick:
+			ws.notifyIdle()
+		case <-ws.ended:
+		case <-ws.ctx.Done():
+			return
+		}
+	}
+}
+
+func (ws *watchStream) hasWatches() bool {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	return len(ws.watches) > 0
 }
 
 func (ws *watchStream) handle(r *pb.WatchRequest) {
@@ -89,6 +119,7 @@ func (ws *watchStream) notifyIdle() {
 	}
 }
 
+// create starts a watch. As in etcd, that needs no majority.
 func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 	w := &watch{WatchCreateRequest: r, keys: keyRange{r.Key, r.RangeEnd}}
 	if len(r.Key) == 0 {
@@ -97,8 +128,10 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 	var oldest int64
 	var identity string
 	var refusal error
-	rev, err := ws.transact(ws.ctx, latest, func(a *attempt) (err error) {
-		identity, refusal = a.permit.Identity(), mayRead(a.permit, w.keys)
+	ws.tryToSync(ws.ctx)
+	rev, err := ws.transact(ws.ctx, local, func(a *attempt) (err error) {
+		identity = a.permit.Identity()
+		refusal = mayRead(a.permit, w.keys)
 		if r.StartRevision > 0 {
 			oldest, err = a.compacted()
 		}
@@ -119,39 +152,63 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 		res.CancelReason = "mvcc: watcher range is empty"
 	case r.WatchId != 0 && ws.watches[r.WatchId] != nil:
 		res.CancelReason = "mvcc: duplicate watch ID provided on the WatchStream"
-	case !ws.countWatch(identity, 1):
-		res.CancelReason = status.Convert(errTooManyWatches).Message()
+	default:
+		if err := ws.reserveWatch(identity); err != nil {
+			res.CancelReason = status.Convert(err).Message()
+		}
 	}
 	if res.CancelReason != "" {
 		ws.send(res)
 		return
 	}
-	for chosen := r.WatchId != 0; !chosen; ws.nextID++ {
-		r.WatchId, chosen = ws.nextID, ws.watches[ws.nextID] == nil
+	if w.WatchId == 0 {
+		w.WatchId = ws.newID()
 	}
 	ctx, stop := context.WithCancel(ws.ctx)
 	from := cmp.Or(r.StartRevision, rev+1)
-	w.stop, w.next, ws.watches[r.WatchId] = stop, from, w
-	res.WatchId, res.Canceled = r.WatchId, false
-	if ws.send(res); from < oldest {
+	w.stop = stop
+	w.next = from
+	w.told = from - 1
+	ws.watches[w.WatchId] = w
+	ws.send(&pb.WatchResponse{Header: res.Header, WatchId: w.WatchId, Created: true})
+	if from < oldest {
 		ws.cancel(w, &pb.WatchResponse{CompactRevision: oldest})
 	}
 	ws.wg.Go(func() {
-		defer ws.countWatch(identity, -1)
+		defer ws.releaseWatch(identity)
 		ws.follow(ctx, w, from)
 	})
 }
 
-// countWatch adds n to the watches of an identity, and reports whether the limits allow it.
-func (s *Server) countWatch(identity string, n int) bool {
+// newID returns the next id that no watch has.
+func (ws *watchStream) newID() int64 {
+	for {
+		id := ws.nextID
+		ws.nextID++
+		if ws.watches[id] == nil {
+			return id
+		}
+	}
+}
+
+// reserveWatch counts a watch of an identity, or returns an error if it has too many.
+func (s *Server) reserveWatch(identity string) error {
 	s.watchMu.Lock()
 	defer s.watchMu.Unlock()
-	if n > 0 && !s.watchUsage.hasRoom(identity) {
-		return false
+	if !s.watchUsage.hasRoom(identity) {
+		return errTooManyWatches
 	}
-	s.watchUsage.add(identity, n)
-	s.watchGauge.Add(float64(n))
-	return true
+	s.watchUsage.add(identity, 1)
+	s.watchGauge.Inc()
+	return nil
+}
+
+// releaseWatch undoes reserveWatch.
+func (s *Server) releaseWatch(identity string) {
+	s.watchMu.Lock()
+	defer s.watchMu.Unlock()
+	s.watchUsage.add(identity, -1)
+	s.watchGauge.Dec()
 }
 
 // cancel ends w, unless it has ended. res has the reason.
@@ -165,8 +222,11 @@ func (ws *watchStream) cancel(w *watch, res *pb.WatchResponse) {
 	if err != nil {
 		ws.fail(err)
 	}
-	res.Header, res.WatchId, res.Canceled = ws.header(rev), w.WatchId, true
+	res.Header = ws.header(rev)
+	res.WatchId = w.WatchId
+	res.Canceled = true
 	ws.send(res)
+	sleep.Wake(ws.ended)
 }
 
 // broken handles an error of w.
@@ -183,9 +243,9 @@ func (ws *watchStream) follow(ctx context.Context, w *watch, from int64) {
 	mark := client.Progress(func(rev int64) {
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
-		w.next = max(w.next, rev+1)
+		ws.deliver(w, rev, nil)
 	})
-	for step, err := range ws.db.WatchSteps(ctx, w.keys.glob(), client.From(from), client.NoResync(), mark) {
+	for step, err := range ws.db.WatchSteps(ctx, w.keys.glob(), client.From(from), client.NoResync(), client.Local(), mark) {
 		var events []*mvccpb.Event
 		if err == nil {
 			events, err = ws.events(w, step.Events)
@@ -207,9 +267,12 @@ func (ws *watchStream) follow(ctx context.Context, w *watch, from int64) {
 func (ws *watchStream) events(w *watch, changes []client.Event) (events []*mvccpb.Event, err error) {
 	for _, c := range changes {
 		key := etcdfile.Key(c.Path)
-		ev, filter := &mvccpb.Event{Kv: keyValue(key, &c.File)}, pb.WatchCreateRequest_NOPUT
+		ev := &mvccpb.Event{Kv: keyValue(key, &c.File)}
+		filter := pb.WatchCreateRequest_NOPUT
 		if c.Del {
-			ev.Type, ev.Kv, filter = mvccpb.Event_DELETE, &mvccpb.KeyValue{Key: key, ModRevision: c.Rev}, pb.WatchCreateRequest_NODELETE
+			ev.Type = mvccpb.Event_DELETE
+			ev.Kv = &mvccpb.KeyValue{Key: key, ModRevision: c.Rev}
+			filter = pb.WatchCreateRequest_NODELETE
 		}
 		if key == nil || !w.keys.has(key) || slices.Contains(w.Filters, filter) {
 			continue
@@ -228,22 +291,43 @@ func (ws *watchStream) events(w *watch, changes []client.Event) (events []*mvccp
 	return events, nil
 }
 
-// deliver sends the events of one rev, unless they were sent before.
+// deliver advances w to rev, and sends the events of that rev, unless they were sent before.
+//
+// A client resumes a watch after the last rev that it was told. If the history has dropped that
+// rev, the watch is lost, even if none of its keys has changed. So a watch that has been quiet
+// for half of the history gets a progress notification, whether it has asked for them or not.
 func (ws *watchStream) deliver(w *watch, rev int64, events []*mvccpb.Event) {
-	if rev < w.next || ws.watches[w.WatchId] != w {
+	if ws.watches[w.WatchId] != w {
 		return
 	}
-	if err := mayRead(ws.gate.Permit(ws.ctx), w.keys); err != nil { // the rule has changed
-		ws.fail(err)
+	if rev < w.next {
+		events = nil
 	}
-	for w.next = rev + 1; len(events) > 0; {
+	w.next = max(w.next, rev+1)
+	for len(events) > 0 {
 		n := len(events)
 		if w.Fragment {
 			n = firstMessage(events)
 		}
-		ws.send(&pb.WatchResponse{Header: ws.header(rev), WatchId: w.WatchId, Events: events[:n], Fragment: n < len(events)})
-		events, w.active = events[n:], true
+		ws.tell(w, rev, &pb.WatchResponse{Events: events[:n], Fragment: n < len(events)})
+		events = events[n:]
+		w.active = true
 	}
+	if horizon := ws.horizon.Load(); w.told < horizon && horizon <= rev {
+		ws.tell(w, rev, &pb.WatchResponse{})
+	}
+}
+
+// tell completes and sends a response of w, if the caller still has the right to its keys.
+func (ws *watchStream) tell(w *watch, rev int64, res *pb.WatchResponse) {
+	if err := mayRead(ws.gate.Permit(ws.ctx), w.keys); err != nil {
+		ws.fail(err)
+		return
+	}
+	res.Header = ws.header(rev)
+	res.WatchId = w.WatchId
+	ws.send(res)
+	w.told = rev
 }
 
 // progress tells the client that the watches are complete up to the current rev. Doozer's
@@ -251,7 +335,8 @@ func (ws *watchStream) deliver(w *watch, rev int64, events []*mvccpb.Event) {
 // holds ws.mu meanwhile: after a reconnect, clients would repeat an event that overtook the
 // response.
 func (ws *watchStream) progress(id int64, watches ...*watch) {
-	rev, err := ws.db.Rev(ws.ctx)
+	ws.tryToSync(ws.ctx)
+	rev, err := ws.db.Rev(ws.ctx, client.Local())
 	if err != nil || len(watches) == 0 {
 		return // etcd doesn't promise a response either
 	}
@@ -265,6 +350,9 @@ func (ws *watchStream) progress(id int64, watches ...*watch) {
 		}
 	}
 	ws.send(&pb.WatchResponse{Header: ws.header(rev), WatchId: id})
+	for _, w := range watches {
+		w.told = rev
+	}
 }
 
 // catchUp sends the events of w up to rev.
@@ -281,7 +369,7 @@ func (ws *watchStream) catchUp(w *watch, rev int64) error {
 		step = nil
 		return err
 	}
-	for ev, err := range ws.db.Log(ws.ctx, w.keys.glob(), client.From(w.next), client.To(rev)) {
+	for ev, err := range ws.db.Log(ws.ctx, w.keys.glob(), client.From(w.next), client.To(rev), client.Local()) {
 		if err == nil && len(step) > 0 && ev.Rev != step[0].Rev {
 			err = flush()
 		}
