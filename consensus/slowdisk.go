@@ -53,6 +53,8 @@ type slowDiskGuard struct {
 	// slowest is the highest recent commit latency, as of lastCommit.
 	slowest    time.Duration
 	lastCommit time.Time
+	// lastProposed is when the last committed entry was proposed.
+	lastProposed time.Time
 	// outrunSince is when the followers were first seen to have committed an entry that
 	// this node has not stored, or the time of the last transfer. It counts only if it is
 	// within the current write.
@@ -63,11 +65,15 @@ func (s *slowDiskGuard) recordCommit(now time.Time, latency time.Duration) {
 	faded := s.slowest - now.Sub(s.lastCommit)/latencyMemory
 	s.slowest = min(max(latency, faded), HungAfter/2)
 	s.lastCommit = now
+	s.lastProposed = now.Add(-latency)
 }
 
 // check transfers leadership if the followers have been ahead of the current write for an
 // election timeout, and the write has taken twice as long as any recent commit. The first
 // condition alone proves nothing: equal disks get out of step by up to a whole sync.
+//
+// Shared storage may slow down the leader a moment before the others. So they must also
+// have committed an entry that was proposed an election timeout into the write.
 func (s *slowDiskGuard) check(c *core) {
 	began := c.driver.writeStarted()
 	if c.role != raft.StateLeader || began.IsZero() || !c.isOutrun() {
@@ -78,6 +84,10 @@ func (s *slowDiskGuard) check(c *core) {
 	}
 	stalled := c.now.Sub(began)
 	if c.now.Sub(s.outrunSince) < c.cfg.electionTimeout() || stalled < 2*s.slowest {
+		return
+	}
+	if s.lastProposed.Sub(began) < c.cfg.electionTimeout() {
+		c.probeDisks()
 		return
 	}
 	s.outrunSince = c.now
@@ -94,4 +104,11 @@ func (c *core) isOutrun() bool {
 		}
 	})
 	return c.pending.commit.Load() > stored
+}
+
+// probeDisks proposes an empty entry, unless the followers already have one to store.
+func (c *core) probeDisks() {
+	if c.uncommittedCount() == 0 {
+		_ = c.raw.Propose(nil) // if raft drops it, the next tick tries again
+	}
 }

@@ -58,6 +58,31 @@ func TestLeaderStaysOnSlowDisks(t *testing.T) {
 	}
 }
 
+func TestLeaderSlowsDownFirst(t *testing.T) {
+	for _, lead := range []time.Duration{time.Millisecond, 200 * time.Millisecond, 450 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3, 1, defaultTick)
+			l, followers := c.leader(), c.followers()
+			c.must(l, "before")
+			term := c.node(l).Term()
+
+			c.slowDisk(l, always(slowSync))
+			c.must(followers[0], "fast")
+			time.Sleep(lead)
+			for _, id := range followers {
+				c.slowDisk(id, always(slowSync))
+			}
+			time.Sleep(slowSync)
+			for i := range 10 {
+				c.must(followers[0], fmt.Sprint(i))
+			}
+			if got := c.node(l).Term(); got != term {
+				t.Errorf("with a lead of %v, the term is %d, want %d", lead, got, term)
+			}
+		})
+	}
+}
+
 // TestSlowElections checks the first election, and the one after each way to lose a leader.
 func TestSlowElections(t *testing.T) {
 	const s = slowSync

@@ -100,7 +100,7 @@ var table = []Drill{
 	{
 		Name:    "slow-disk-all",
 		Summary: "every fsync takes 1.2 s on all nodes; the leader stays",
-		steps:   []step{endure(slowSyncs(everyNode, slowestSync), smallValue)},
+		steps:   []step{endure(slowSyncs(leaderLast, slowestSync), smallValue)},
 		needs:   []need{tracing},
 		setUp:   defaultSizes,
 	},

@@ -43,6 +43,13 @@ func aMinority(x *scene) []*cluster.Node {
 
 func everyNode(x *scene) []*cluster.Node { x.leader(); return x.c.Nodes() }
 
+// leaderLast returns all nodes. Faults begin one after another and end in reverse order,
+// so the leader never has the fault alone, which would be a reason to give way.
+func leaderLast(x *scene) []*cluster.Node {
+	leader := x.leader()
+	return append(x.c.Others(leader), leader)
+}
+
 // kill kills nodes with SIGKILL. It signals all nodes before it waits for them.
 // They are started again later.
 func kill(w selector) step {
