@@ -34,7 +34,7 @@ func (g *group) awaitReady(m *node) {
 	// The link of a new replica is up for up to a second before it receives any
 	// data.
 	g.spread(m, "ready")
-	g.await("all replicas are connected", func(v failover.View) bool {
+	connected := func(v failover.View) bool {
 		n := 0
 		for i := range v.Nodes {
 			if s := v.Nodes[i].Stat; s.Role == failover.RoleReplica && s.Link == "up" && s.Note == "" {
@@ -42,7 +42,14 @@ func (g *group) awaitReady(m *node) {
 			}
 		}
 		return n == len(g.nodes)-1 && v.Register.State == failover.Running
-	})
+	}
+	g.await("all replicas are connected", connected)
+	// Each agent decides by its own view, which may be behind that of the test.
+	for _, n := range g.nodes {
+		if n.cancel != nil {
+			n.until("it sees that all replicas are connected", func() bool { return connected(n.agent.f.View()) })
+		}
+	}
 }
 
 // spread writes a key to m and waits until all other nodes have it.
