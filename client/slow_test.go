@@ -191,3 +191,27 @@ func TestSlowCommits(t *testing.T) {
 		}
 	})
 }
+
+// The client moves to the leader while its first calls wait at a follower. If it sent them
+// again, they would wait for another sync.
+func TestMoveOnSlowDisks(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
+		const syncTime = time.Second
+		time.Sleep(10 * time.Second) // the nodes finish their own writes
+		var follower *doozertest.Node
+		for _, n := range c.Nodes() {
+			n.SlowDisk(syncTime)
+			if n != c.Leader() {
+				follower = n
+			}
+		}
+		c.SlowClients(doozertest.Link{Delay: 5 * time.Millisecond}, c.Leader())
+
+		began := time.Now()
+		mustWrite(t, openAt(t, c, follower), "/a", nil)
+		// One sync registers the client, and one stores the write.
+		if took := time.Since(began); took >= 3*syncTime {
+			t.Errorf("the first write took %v, want two syncs of %v", took, syncTime)
+		}
+	})
+}

@@ -43,8 +43,8 @@ const (
 	// supersededGrace is the time for a former leader to respond to pending calls after
 	// new calls go to the new leader. The pending calls are then sent there too.
 	supersededGrace = 200 * time.Millisecond
-	// commitGrace is the further time for calls that were still being transferred. It
-	// allows for slow disks.
+	// commitGrace is the further time for calls that were still being transferred, or that
+	// a follower has forwarded. It allows for slow disks.
 	commitGrace = 3 * time.Second
 	// A link is congested if a ping waits behind a transfer for congestedAfter. An
 	// urgent call that is overdue looks for a transfer every congestionCheck.

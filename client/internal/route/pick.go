@@ -17,6 +17,8 @@ type Link struct {
 	// established is set after the handshake, and lacksMajority when the node failed a
 	// call that needs a majority.
 	established, lacksMajority atomic.Bool
+	// hasLed reports whether the node has ever named itself as the leader on this link.
+	hasLed atomic.Bool
 	// crowding is SelfResponse.progress_ms, which grows with the node's clients.
 	crowding time.Duration
 	// rtt is the shortest round trip that was measured, or 0. Only search uses it.

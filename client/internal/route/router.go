@@ -156,6 +156,9 @@ func (r *Router) handleHeader(l *Link, h *doozerpb.Header) error {
 	if err := r.Cluster.Check(h); err != nil {
 		return err
 	}
+	if h.GetLeader() == h.GetNode() {
+		l.hasLed.Store(true)
+	}
 	if l.Leader.Swap(h.GetLeader()) != h.GetLeader() || l.Stale() {
 		r.notify()
 	}

@@ -62,11 +62,27 @@ func (r *Router) supersede(old *Link) {
 	if sleep.For(r.ctx, supersededGrace) != nil {
 		return
 	}
+	r.awaitForwarded(old)
 	var grace time.Duration
 	for old.Busy() && old.congested(r.ctx) {
 		grace = commitGrace
 	}
 	if sleep.For(r.ctx, grace) == nil {
 		old.Supersede()
+	}
+}
+
+// awaitForwarded waits for the calls at a healthy follower. It has passed them to the
+// leader already, so copies would be committed later than they are.
+func (r *Router) awaitForwarded(l *Link) {
+	if l.hasLed.Load() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, commitGrace)
+	defer cancel()
+	for l.Busy() && !l.Stale() {
+		if sleep.For(ctx, congestionCheck) != nil {
+			return
+		}
 	}
 }
