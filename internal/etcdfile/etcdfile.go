@@ -6,7 +6,7 @@
 //	/etcd/%/foo=                 the key foo, which has no leading slash
 //	/etcd-state/lease/ID         a lease: its TTL in seconds and its owner
 //	/etcd-state/leased/ID/HASH   a key of that lease
-//	/etcd-state/lock             exists while a transaction on a range runs
+//	/etcd-state/lock             below level 3, exists during a transaction on a range
 //	/etcd-state/compacted        the revision of the last compaction
 //
 // # Paths
@@ -18,17 +18,19 @@
 //
 // # Messages
 //
-// The version, creation revision and lease of a key are in the message of its last
-// change: "etcd v3 c17 l5f by patroni". Version 1 has no c, because the rev of a write is
-// unknown before its commit. A transaction has one message for all files, so with several
-// keys each entry begins with a prefix of its key's hash: "etcd #4e v3 c17 #a0 v1 by ann".
-// A file with any other message counts as a new key without a lease.
+// The lease of a key is in the message of its last change: "etcd l5f by patroni". A file with
+// any other message, or none, has no lease. A transaction has one message for all files. If
+// its keys differ, each entry begins with a prefix of its key's hash: "etcd #4e l5f by ann".
+//
+// Below level 3, every key has an entry, which also has its version and creation revision:
+// "etcd v3 c17 l5f by patroni". Version 1 has no c, because the rev of a write is unknown
+// before its commit. A file without an entry counts as a new key there.
 package etcdfile
 
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -49,6 +51,24 @@ const (
 	foldAt = 240
 )
 
+const hexDigits = "0123456789ABCDEF"
+
+// plain has the bytes that stand for themselves in a name, after its first byte.
+var plain = func() (set [256]bool) {
+	for c := byte(' '); c <= '~'; c++ {
+		set[c] = strings.IndexByte(`/%=*?[]{}\`, c) < 0
+	}
+	return set
+}()
+
+// escaped reports whether c becomes %XX if n bytes of its name precede it.
+func escaped(c byte, n int) bool {
+	if c == '/' || c == '.' {
+		return n == 0
+	}
+	return !plain[c]
+}
+
 // Stem returns the beginning of the paths of all keys with the given prefix.
 func Stem(prefix []byte) string {
 	b := append(make([]byte, 0, len(KeyDir)+len(prefix)+8), KeyDir...)
@@ -63,12 +83,12 @@ func Stem(prefix []byte) string {
 			b = append(b, fold...)
 			name = len(b)
 		}
-		switch first := len(b) == name; {
-		case c == '/' && !first:
+		switch {
+		case escaped(c, len(b)-name):
+			b = append(b, '%', hexDigits[c>>4], hexDigits[c&15])
+		case c == '/':
 			b = append(b, c)
 			name = len(b)
-		case c < ' ' || c > '~' || c == '.' && first || strings.IndexByte(`/%=*?[]{}\`, c) >= 0:
-			b = fmt.Appendf(b, "%%%02X", c)
 		default:
 			b = append(b, c)
 		}
@@ -81,27 +101,53 @@ func Path(key []byte) string { return Stem(key) + "=" }
 
 // Key returns the key whose path is given, or nil if there is none.
 func Key(path string) []byte {
-	s, ok := strings.CutPrefix(path, KeyDir)
-	if !ok {
-		return nil
-	}
-	key := make([]byte, 0, len(s))
-	if !strings.HasPrefix(s, fold) {
-		key = append(key, '/')
-	}
-	s = strings.ReplaceAll(strings.TrimSuffix(s, "="), fold, "")
-	for i := 0; i < len(s); i++ {
-		if s[i] == '%' && i+2 < len(s) {
-			key, _ = hex.AppendDecode(key, []byte(s[i+1:i+3])) // the comparison below finds errors
-			i += 2
-		} else {
-			key = append(key, s[i])
-		}
-	}
-	if len(key) == 0 || Path(key) != path {
-		return nil
-	}
+	key, _ := AppendKey(nil, path)
 	return key
+}
+
+// AppendKey appends the key whose path is given to b. If no key has exactly this path, it
+// returns nil and false.
+func AppendKey(b []byte, path string) ([]byte, bool) {
+	s, inside := strings.CutPrefix(path, KeyDir)
+	s, marked := strings.CutSuffix(s, "=")
+	if !inside || !marked {
+		return nil, false
+	}
+	b = slices.Grow(b, len(s)+1)
+	s, relative := strings.CutPrefix(s, fold)
+	if !relative {
+		b = append(b, '/')
+	} else if s == "" || strings.HasPrefix(s, "%2F") {
+		return nil, false
+	}
+	name := 0 // where the current name begins
+	for i := 0; i < len(s); i++ {
+		if i-name >= foldAt {
+			if !strings.HasPrefix(s[i:len(s)-1], fold) {
+				return nil, false
+			}
+			i += len(fold)
+			name = i
+		}
+		c := s[i]
+		switch {
+		case plain[c] && i > name:
+		case c == '%' && i+2 < len(s):
+			high := strings.IndexByte(hexDigits, s[i+1])
+			low := strings.IndexByte(hexDigits, s[i+2])
+			c = byte(high<<4 | low)
+			if high < 0 || low < 0 || !escaped(c, i-name) {
+				return nil, false
+			}
+			i += 2
+		case escaped(c, i-name):
+			return nil, false
+		case c == '/':
+			name = i + 1
+		}
+		b = append(b, c)
+	}
+	return b, true
 }
 
 // LeaseName returns the id of a lease as it appears in paths and messages.
@@ -137,8 +183,26 @@ type Meta struct {
 	Lease            int64 // 0 means none
 }
 
-// Message returns the message of a transaction in which who puts the given keys, which
-// must differ.
+// LeaseMessage returns the message of a transaction in which who puts the given keys, which
+// must differ. It has only their leases, and is empty if they have none.
+func LeaseMessage(who string, puts ...Meta) string {
+	if !slices.ContainsFunc(puts, func(m Meta) bool { return m.Lease != 0 }) {
+		return ""
+	}
+	first := puts[0].Lease
+	if !slices.ContainsFunc(puts, func(m Meta) bool { return m.Lease != first }) {
+		return "etcd l" + LeaseName(first) + " by " + who
+	}
+	words := []string{"etcd"}
+	for i, tag := range tags(puts) {
+		if id := puts[i].Lease; id != 0 {
+			words = append(words, "#"+tag, "l"+LeaseName(id))
+		}
+	}
+	return strings.Join(words, " ") + " by " + who
+}
+
+// Message is like LeaseMessage below level 3, where the message has the versions too.
 func Message(who string, puts ...Meta) string {
 	b := []byte("etcd")
 	tags := tags(puts)
@@ -188,7 +252,8 @@ func MetaOf(key []byte, message string, rev int64) Meta {
 	if !ours || !signed {
 		return fresh
 	}
-	m, hash := fresh, ""
+	m := fresh
+	hash := ""
 	if strings.HasPrefix(entries, "#") {
 		hash = digest(key)
 	}

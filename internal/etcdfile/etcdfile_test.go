@@ -2,6 +2,7 @@ package etcdfile_test
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"reflect"
 	"strings"
 	"testing"
@@ -39,6 +40,51 @@ func FuzzPath(f *testing.F) {
 			t.Errorf("%q has the path %s: %v", key, path, err)
 		}
 	})
+}
+
+// TestKeyAcceptsOnlyPaths damages the paths of keys. The store's versions depend on which files
+// are keys, so that must never change.
+func TestKeyAcceptsOnlyPaths(t *testing.T) {
+	parts := []string{"", "/", ".", "a", "=", "%", "%/", "%2F", "%2f", "%2E", "%61", "%00", "%0", "é", strings.Repeat("x", 238)}
+	r := rand.New(rand.NewPCG(1, 1))
+	for range 20_000 {
+		key := []byte{"/a"[r.IntN(2)]}
+		for range r.IntN(5) {
+			key = append(key, parts[r.IntN(len(parts))]...)
+		}
+		path := etcdfile.Path(key)
+		if got := etcdfile.Key(path); string(got) != string(key) {
+			t.Fatalf("Key(%q) = %q, want %q", path, got, key)
+		}
+		from := len(path) - r.IntN(min(len(path), 12))
+		to := min(from+r.IntN(3), len(path))
+		path = path[:from] + parts[r.IntN(len(parts))] + path[to:]
+		if got := etcdfile.Key(path); got != nil && etcdfile.Path(got) != path {
+			t.Fatalf("Key(%q) = %q, whose path is %q", path, got, etcdfile.Path(got))
+		}
+	}
+}
+
+func TestLeaseMessage(t *testing.T) {
+	for want, leases := range map[string][]int64{
+		"":                        {0, 0},
+		"etcd l5f by ann":         {0x5f, 0x5f},
+		"etcd #5 l1 #d l2 by ann": {1, 0, 2},
+	} {
+		var puts []etcdfile.Meta
+		for i, id := range leases {
+			puts = append(puts, etcdfile.Meta{Key: fmt.Append(nil, i), Version: 7, Created: 3, Lease: id})
+		}
+		message := etcdfile.LeaseMessage("ann", puts...)
+		if message != want {
+			t.Errorf("LeaseMessage of %v = %q, want %q", leases, message, want)
+		}
+		for _, put := range puts {
+			if got := etcdfile.MetaOf(put.Key, message, 9).Lease; got != put.Lease {
+				t.Errorf("%q gives the key %s the lease %d, want %d", message, put.Key, got, put.Lease)
+			}
+		}
+	}
 }
 
 func TestMessage(t *testing.T) {

@@ -34,7 +34,7 @@ export function kindOf(path, bytes) {
 // leased reports whether a version or change of a file concerns an etcd key with a lease,
 // which only its message shows. All keys of a transaction count if one has a lease.
 const leased = (file) =>
-  !!file?.path.startsWith('/etcd/') && /^etcd (lease |([#vc][0-9a-f]+ )+l[0-9a-f]+ )/.test(file.message ?? '')
+  !!file?.path.startsWith('/etcd/') && /^etcd (lease |([#vc][0-9a-f]+ )*l[0-9a-f]+ )/.test(file.message ?? '')
 
 // byPeople reports whether a file is neither live state nor one of the cluster's own.
 // The message of a change is optional.
