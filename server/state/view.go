@@ -18,7 +18,8 @@ type View struct {
 }
 
 // ViewFor is like Machine.View, but fn gets a View that checks the rights of who.
-// Code that answers requests must not read the state in any other way.
+// Code that answers requests must not read the state in any other way. The exception is the
+// etcd port, which checks rights to ranges of keys itself.
 func (m *Machine) ViewFor(who access.Caller, fn func(View)) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()

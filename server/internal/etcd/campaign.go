@@ -144,7 +144,8 @@ func (s *Server) withdraw(ctx context.Context, c candidate) {
 			if err != nil || kv.GetModRevision() != c.written {
 				return err
 			}
-			return a.change(kv, &mvccpb.KeyValue{Key: c.Key})
+			a.origin = &origin{author: cmp.Or(a.permit.Who(), s.author())}
+			return a.change(change{key: c.Key, del: true, old: kv})
 		})
 		if err == nil {
 			return

@@ -1,7 +1,6 @@
 package etcd
 
 import (
-	"bytes"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -11,41 +10,6 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/store"
 )
-
-// keyRange is a range of keys as etcd writes it. Without an end it is a single key, and
-// the end "\x00" means no limit.
-type keyRange struct{ key, end []byte }
-
-func (r keyRange) single() bool    { return len(r.end) == 0 }
-func (r keyRange) unlimited() bool { return len(r.end) == 1 && r.end[0] == 0 }
-
-func (r keyRange) has(key []byte) bool {
-	if r.single() {
-		return bytes.Equal(key, r.key)
-	}
-	return bytes.Compare(key, r.key) >= 0 && (r.unlimited() || bytes.Compare(key, r.end) < 0)
-}
-
-// glob returns a glob for all keys of r. It may match other keys too.
-func (r keyRange) glob() string {
-	prefix := r.key
-	switch {
-	case r.single() && len(r.key) <= maxGlobKey:
-		return etcdfile.Path(r.key)
-	case r.unlimited():
-		prefix = nil
-	case !r.single():
-		n := 0
-		for n < min(len(r.key), len(r.end)) && r.key[n] == r.end[n] {
-			n++
-		}
-		if n < len(r.key) && n == len(r.end)-1 && r.end[n]-1 == r.key[n] {
-			n++ // "a/x" up to "a0" is within "a/"
-		}
-		prefix = r.key[:n]
-	}
-	return etcdfile.Stem(prefix[:min(len(prefix), maxGlobKey)]) + "**"
-}
 
 // mayRead returns an error unless p may read all keys that r can have.
 func mayRead(p access.Permit, r keyRange) error {
@@ -73,9 +37,15 @@ type effects struct {
 }
 
 func (e *effects) add(o effects) {
-	e.reads, e.puts, e.dels = append(e.reads, o.reads...), append(e.puts, o.puts...), append(e.dels, o.dels...)
-	e.linearizable, e.duplicate = e.linearizable || o.linearizable, e.duplicate || o.duplicate
+	e.reads = append(e.reads, o.reads...)
+	e.puts = append(e.puts, o.puts...)
+	e.dels = append(e.dels, o.dels...)
+	e.linearizable = e.linearizable || o.linearizable
+	e.duplicate = e.duplicate || o.duplicate
 }
+
+// writes returns the number of puts and deletes.
+func (e *effects) writes() int { return len(e.puts) + len(e.dels) }
 
 // overlaps reports whether e puts a key that o puts or deletes.
 func (e *effects) overlaps(o *effects) bool {
@@ -87,24 +57,31 @@ func (e *effects) overlaps(o *effects) bool {
 
 // authorize returns an error unless p permits all effects. The keys that are deleted from
 // a range must be checked when they are known.
-func (e *effects) authorize(p access.Permit) (err error) {
+func (e *effects) authorize(p access.Permit) error {
+	if p.Admin() == nil {
+		return nil
+	}
 	for _, r := range slices.Concat(e.puts, e.dels) {
-		if r.single() && err == nil {
-			err = mayWrite(p, r.key)
+		if !r.single() {
+			continue
+		}
+		if err := mayWrite(p, r.key); err != nil {
+			return err
 		}
 	}
 	for _, r := range slices.Concat(e.reads, e.dels) {
-		if err == nil {
-			err = mayRead(p, r)
+		if err := mayRead(p, r); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // checkTxn returns the effects of r, or the error with which etcd rejects it. Each list of
 // r may have room entries.
 func checkTxn(r *pb.TxnRequest, room int) (all effects, err error) {
-	if room -= max(len(r.Compare), len(r.Success), len(r.Failure)); room < 0 {
+	room -= max(len(r.Compare), len(r.Success), len(r.Failure))
+	if room < 0 {
 		return all, rpctypes.ErrGRPCTooManyOps
 	}
 	for _, c := range r.Compare {
@@ -121,8 +98,8 @@ func checkTxn(r *pb.TxnRequest, room int) (all effects, err error) {
 			if err != nil {
 				return all, err
 			}
-			if len(branch.puts)+len(branch.dels)+len(e.puts)+len(e.dels) > maxBranchWrites {
-				return all, errTooManyChanges
+			if branch.writes()+e.writes() > maxBranchWrites {
+				return all, errTooManyWrites
 			}
 			e.duplicate = e.duplicate || e.overlaps(&branch) || branch.overlaps(&e)
 			branch.add(e)
@@ -133,7 +110,9 @@ func checkTxn(r *pb.TxnRequest, room int) (all effects, err error) {
 }
 
 func checkOp(op *pb.RequestOp, room int) (e effects, err error) {
-	get, put, del := op.GetRequestRange(), op.GetRequestPut(), op.GetRequestDeleteRange()
+	get := op.GetRequestRange()
+	put := op.GetRequestPut()
+	del := op.GetRequestDeleteRange()
 	switch {
 	case op.GetRequestTxn() != nil:
 		e, err = checkTxn(op.GetRequestTxn(), room)
@@ -145,7 +124,8 @@ func checkOp(op *pb.RequestOp, room int) (e effects, err error) {
 	case get != nil && (order(get.SortTarget) == nil || get.SortOrder < 0 || get.SortOrder > pb.RangeRequest_DESCEND):
 		err = rpctypes.ErrGRPCInvalidSortOption
 	case get != nil:
-		e.reads, e.linearizable = []keyRange{{get.Key, get.RangeEnd}}, !get.Serializable
+		e.reads = []keyRange{{get.Key, get.RangeEnd}}
+		e.linearizable = !get.Serializable
 	case del != nil:
 		e.dels = []keyRange{{del.Key, del.RangeEnd}}
 	case put.IgnoreValue && len(put.Value) > 0:

@@ -17,7 +17,7 @@ import (
 func (s *Server) header(rev int64) *pb.ResponseHeader {
 	if s.cluster.Load() == 0 {
 		var id [8]byte
-		copy(id[:], s.db.ClusterID())
+		copy(id[:], s.cfg.State.Cluster().ID)
 		s.cluster.CompareAndSwap(0, binary.BigEndian.Uint64(id[:]))
 	}
 	return &pb.ResponseHeader{ClusterId: s.cluster.Load(), MemberId: s.node, RaftTerm: s.term.Load(), Revision: rev}

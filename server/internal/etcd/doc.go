@@ -1,27 +1,31 @@
 // Package etcd serves etcd's v3 API, so that programs written for etcd can use doozer.
 // docs/etcd.md lists the differences, and package etcdfile defines the files.
 //
-// A [Server] is an ordinary client of its node. It checks the rights of its callers, and
-// then acts with the node's identity, so callers need no rights to its own files. It keeps
-// nothing essential in memory, and clients can move between the ports of a cluster.
+// A [Server] checks the rights of its callers, and then writes in their name, so callers
+// need no rights to its own files. It reads keys directly from the node's state, and is an
+// ordinary client for watches. It keeps nothing essential in memory, and clients can move
+// between the ports of a cluster.
 //
 // # Transactions
 //
-// A revision of etcd is a rev of doozer. The server reads the keys of a request, decides
-// all branches itself, and commits one transaction with a condition on each file that it
-// has read. After a conflict it starts again.
+// A revision of etcd is a rev of doozer, and the store counts the versions. The server reads
+// the keys of a request, decides all branches itself, and commits one transaction. That has a
+// condition on each file and directory on which the decisions depend. After a conflict the
+// server starts again.
 //
-// No condition can say that a range has no new key. The range lock replaces it. Every
-// change of a key has the condition that the lock's file is missing. A transaction that
-// writes and depends on a range creates that file, at rev L. No port can change a key from
-// then on. It reads at L, and commits on condition that the file is unchanged since L.
-// Anyone who has waited for lockTimeout deletes the file, and the holder's commit then
-// fails. So safety depends on no clock. Doozer's own clients ignore the lock.
+// A plain put depends on nothing, so puts of one key share a commit. A request that writes,
+// and compares or deletes a range, needs the range to be unchanged for the time of one commit.
+// It delays no other writer, but times out if they never pause.
+//
+// Below level 3 the store has neither versions nor conditions on directories. level2.go
+// replaces them.
 //
 // # Leases
 //
 // A put with a lease has the condition that the lease's file exists, and adds the key to
-// the lease's list in the same transaction. A keep-alive rewrites the lease's file.
+// the lease's list in the same transaction. The list may also have keys that have since left
+// the lease: only the message of a key says which lease it has. A keep-alive rewrites the
+// lease's file.
 //
 // A revocation has two steps. The first deletes the lease's file, so that the list can't
 // grow. The second deletes the keys and the list. Whoever finds a list without its lease

@@ -19,13 +19,18 @@ import (
 // Errors for limits that etcd doesn't have. They begin like the nearest error of etcd.
 var (
 	errTooManyChanges = explain(rpctypes.ErrGRPCTooManyOps, "doozer changes at most %d files at once, and a key with a lease has two; "+
-		"use smaller requests, or 'doozer del -r /etcd/DIR' to delete a large directory", store.MaxOps)
+		"use smaller requests, or 'doozer del -r /etcd/DIR' to delete a large directory", store.MaxTxnParts)
+	errTooManyWrites = explain(rpctypes.ErrGRPCTooManyOps, "a branch and its nested transactions have at most %d puts and deletes", maxBranchWrites)
 	errTooMuchToRead = explain(rpctypes.ErrGRPCRequestTooLarge, "doozer reads at most %d MiB for one request; "+
 		"use a limit or a smaller range, or 'doozer dump'", maxRead>>20)
-	errNoRoomForLock  = explain(rpctypes.ErrGRPCNoSpace, "a transaction on a range needs some room; delete single keys, or use 'doozer del -r /etcd/DIR'")
 	errTooManyLeases  = explain(rpctypes.ErrGRPCRequestTooManyRequests, "doozer has at most %d leases, and half as many for one identity", maxLeases)
 	errTooManyWatches = explain(rpctypes.ErrGRPCRequestTooManyRequests, "a node has at most %d watches, and half as many for one identity", maxWatches)
 )
+
+func errTooMuchToWrite(limit int) error {
+	return explain(rpctypes.ErrGRPCRequestTooLarge, "doozer changes at most %d KiB at once, and deleted keys count too; "+
+		"use smaller requests, or 'doozer del -r /etcd/DIR' to delete a large directory", limit>>10)
+}
 
 func explain(err error, format string, args ...any) error {
 	s := status.Convert(err)
@@ -59,14 +64,16 @@ func convertError(ctx context.Context, method string, err error) error {
 	case errors.Is(err, client.ErrOverloaded):
 		return rpctypes.ErrGRPCRequestTooManyRequests
 	case errors.Is(err, client.ErrNotDir), errors.Is(err, client.ErrIsDir):
-		return status.Errorf(codes.FailedPrecondition, "a file that is not a key is in the way (%v); find it along that path with 'doozer stat', and delete it", err)
+		return status.Errorf(codes.FailedPrecondition,
+			"a file that is not a key is in the way (%v); find it along that path with 'doozer stat', and delete it", err)
 	}
 	return rpctypes.ErrGRPCTimeout
 }
 
 // unsupported returns the error for a method that the port doesn't have.
 func unsupported(method string) error {
-	name, advice := path.Base(method), "see docs/etcd.md"
+	name := path.Base(method)
+	advice := "see docs/etcd.md"
 	switch {
 	case strings.HasPrefix(method, "/etcdserverpb.Auth/"):
 		advice = "use 'doozerd init' and 'doozer access'"

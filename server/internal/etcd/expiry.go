@@ -183,14 +183,14 @@ func (s *Server) expireLeases(ctx context.Context, slots *semaphore.Weighted) {
 func (s *Server) expire(ctx context.Context, id int64, t *timer) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	var message string
+	end := s.leaseEnd(id, "has ended")
 	var err error
 	if t.rev != 0 {
-		message = "etcd lease " + etcdfile.LeaseName(id) + " has expired"
-		err = s.deleteExpired(ctx, id, t, message)
+		end = s.leaseEnd(id, "has expired")
+		err = s.deleteExpired(ctx, id, t, end.message)
 	}
 	if err == nil {
-		_, err = s.finishRevocation(ctx, id, message)
+		_, err = s.finishRevocation(ctx, id, end)
 	}
 	if err != nil && !errors.Is(err, client.ErrRevMismatch) {
 		s.cfg.Log.Debug("etcd port: revoking a lease failed", "lease", etcdfile.LeaseName(id), "err", err)

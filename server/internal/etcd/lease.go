@@ -14,14 +14,12 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/sleep"
-	"github.com/doozer-store/doozer/store"
 )
 
 // lease is the contents of a lease's file.
@@ -70,15 +68,10 @@ func (a *attempt) lease(id int64) (lease, *client.File, error) {
 
 // leased returns up to limit files from the list of a lease, or all if limit is 0. Their
 // values are the keys.
-func (a *attempt) leased(id int64, limit int) (list []client.File, err error) {
-	for f, err := range a.db.Walk(a.ctx, etcdfile.Leased(id)+"/*", client.AtRev(a.rev), client.Local(), client.Limit(limit)) {
-		if err = cmp.Or(err, a.count(&f)); err != nil {
-			return nil, err
-		}
-		list = append(list, f)
-	}
+func (a *attempt) leased(id int64, limit int) ([]client.File, error) {
+	list, err := a.filesAt(etcdfile.Leased(id)+"/*", a.rev, limit)
 	slices.SortFunc(list, func(a, b client.File) int { return bytes.Compare(a.Value, b.Value) })
-	return list, nil
+	return list, err
 }
 
 // useLease is like lease, for a caller that renews or revokes the lease.
@@ -157,58 +150,11 @@ func (s *Server) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 		a.ops = append(a.ops, client.SetOp(etcdfile.Lease(id), lease{ttl, a.permit.Identity()}.encode()))
 		return nil
 	}
-	rev, err := s.transact(ctx, unpinned, plan)
+	rev, err := s.transact(ctx, optimistic, plan)
 	if errors.Is(err, client.ErrIsDir) { // an earlier lease with this id still has keys
 		rev, err = s.transact(ctx, latest, plan)
 	}
 	return &pb.LeaseGrantResponse{Header: s.header(rev), ID: id, TTL: ttl}, err
-}
-
-// LeaseRevoke implements the Lease service.
-func (s *Server) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
-	var who string
-	_, err := s.transact(ctx, unpinned, func(a *attempt) error {
-		_, _, err := a.useLease(r.ID)
-		who, a.ops = a.permit.Who(), append(a.ops, client.DelOp(etcdfile.Lease(r.ID)))
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	rev, err := s.finishRevocation(ctx, r.ID, "etcd lease "+etcdfile.LeaseName(r.ID)+" was revoked by "+who)
-	if err != nil {
-		return nil, rpctypes.ErrGRPCTimeout // any other error would deny the revocation
-	}
-	return &pb.LeaseRevokeResponse{Header: s.header(rev)}, nil
-}
-
-// finishRevocation deletes the keys and the list of a lease that no longer exists. It does
-// that at one rev if they fit into a transaction.
-func (s *Server) finishRevocation(ctx context.Context, id int64, message string) (rev int64, err error) {
-	const room = store.MaxOps / 2
-	for more := true; more && err == nil; {
-		rev, err = s.transact(ctx, latest, func(a *attempt) error {
-			more, a.message = false, cmp.Or(message, "etcd lease "+etcdfile.LeaseName(id)+" has ended")
-			if again, err := a.file(etcdfile.Lease(id)); again != nil || err != nil {
-				return err // the id was granted again, so the revocation is complete
-			}
-			list, err := a.leased(id, room+1)
-			more = len(list) > room
-			for _, f := range list[:min(len(list), room)] {
-				kv, err := a.key(f.Value)
-				if err != nil {
-					return err
-				}
-				// A client of doozer may have changed or deleted the key.
-				if a.ops = append(a.ops, client.DelOp(f.Path)); kv.GetLease() == id {
-					a.ops = append(a.ops, client.DelOp(etcdfile.Path(kv.Key)))
-					a.changes = append(a.changes, &mvccpb.KeyValue{Key: kv.Key})
-				}
-			}
-			return err
-		})
-	}
-	return rev, err
 }
 
 // LeaseKeepAlive implements the Lease service. It renews many leases at a time, and
@@ -249,7 +195,7 @@ func (s *Server) renew(ctx context.Context, id int64) (*pb.LeaseKeepAliveRespons
 		}
 	}
 	var ttl int64
-	rev, err := s.transact(ctx, unpinned, func(a *attempt) error {
+	rev, err := s.transact(ctx, optimistic, func(a *attempt) error {
 		l, f, err := a.useLease(id)
 		ttl = l.ttl
 		if err != nil {
@@ -297,12 +243,13 @@ func (a *attempt) leasedKeys(id int64) (keys [][]byte, err error) {
 		if err != nil {
 			return nil, err
 		}
+		if kv.GetLease() != id {
+			continue
+		}
 		if err := mayRead(a.permit, keyRange{key: f.Value}); err != nil {
 			return nil, err
 		}
-		if kv.GetLease() == id {
-			keys = append(keys, kv.Key)
-		}
+		keys = append(keys, kv.Key)
 	}
 	return keys, err
 }

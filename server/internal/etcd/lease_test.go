@@ -101,8 +101,6 @@ func TestEditsByHand(t *testing.T) {
 		e = dial(t, c, c.Nodes()[0], nil)
 		e.awaitDeletion("/restarted")
 
-		must(db.Set(ctx, etcdfile.Lock, nil))
-		e.wants("a put behind an abandoned lock", e.put("/a", "", 0), nil)
 		must(db.Set(ctx, etcdfile.Compacted, []byte("1000000")))
 		e.wants("a read after an impossible compaction", errOf(e.Range(ctx, &pb.RangeRequest{Key: []byte("/a"), Revision: must(db.Rev(ctx))})), nil)
 

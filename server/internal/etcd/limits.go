@@ -34,7 +34,7 @@ const (
 	// the cluster. One identity can use half of each. Further ones are rejected.
 	maxWatches = 20_000
 	maxLeases  = 100_000
-	// maxRead is the size of the keys and values that one request may read, in bytes.
+	// maxRead is the size of the keys and values that one request may hold, in bytes.
 	// Each key counts keyOverhead more. A request that needs more is rejected.
 	maxRead     = 64 << 20
 	keyOverhead = 128
@@ -43,6 +43,11 @@ const (
 	maxBranchWrites = 1024
 	// maxScans is the number of ranges that are read at once. Further ones wait.
 	maxScans = 16
+	// scanStep is the number of files that a read visits before it lets the node apply writes.
+	scanStep = 512
+	// pausePerChange is the time that a request on a range waits after repeated conflicts, for
+	// each file that it changes.
+	pausePerChange = 20 * time.Microsecond
 	// maxParallel is the number of concurrent calls to doozer for one request or stream.
 	maxParallel = 128
 	// sendTimeout is the time after which a stream or response that the client does not
@@ -56,8 +61,6 @@ const (
 )
 
 const (
-	// lockTimeout is the time after which the range lock counts as abandoned.
-	lockTimeout = time.Second
 	// probeEvery is the interval at which the server contacts a majority, and then
 	// revokes expired leases.
 	probeEvery = 250 * time.Millisecond
@@ -93,7 +96,8 @@ func (u *usage) hasRoom(identity string) bool {
 
 func (u *usage) add(identity string, n int) {
 	u.total += n
-	if u.of[identity] += n; u.of[identity] == 0 {
+	u.of[identity] += n
+	if u.of[identity] == 0 {
 		delete(u.of, identity)
 	}
 }

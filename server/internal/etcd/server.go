@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"hash/maphash"
 	"log/slog"
 	"net"
 	"net/http"
@@ -32,6 +31,7 @@ import (
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/server/gate"
 	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
 )
 
@@ -49,6 +49,10 @@ type Config struct {
 	Limits quota.Limits
 	// Store is a client with all rights that uses only this node.
 	Store *client.Client
+	// Name is the name of the node. The port reads keys from State, and writes them through Node.
+	Name  string
+	State *state.Machine
+	Node  Node
 	// Raft returns the status of the node, and DBSize the size of its checkpoint in bytes.
 	Raft            func() consensus.Status
 	DBSize          func() int64
@@ -81,8 +85,7 @@ type Server struct {
 	node          uint64
 	cluster, term atomic.Uint64
 
-	seed   maphash.Seed
-	turns  [4096]chan struct{} // by the hash of a key; each has a token while its key is written
+	turns  *turns // only below level 3
 	scans  *semaphore.Weighted
 	timers timers
 
@@ -134,7 +137,7 @@ func Start(cfg Config) *Server {
 		db:         cfg.Store,
 		gate:       cfg.Gate.Guest(openMethods...),
 		limits:     cfg.Limits.OrDefault(),
-		seed:       maphash.MakeSeed(),
+		turns:      newTurns(),
 		scans:      semaphore.NewWeighted(maxScans),
 		watchUsage: newUsage(maxWatches),
 		timers: timers{
@@ -145,9 +148,6 @@ func Start(cfg Config) *Server {
 	}
 	s.gate.Exempt(exemptMethods...)
 	s.serving, s.stop = context.WithCancel(context.Background())
-	for i := range s.turns {
-		s.turns[i] = make(chan struct{}, 1)
-	}
 	s.registerMetrics()
 	raft := cfg.Raft()
 	s.node = raft.ID

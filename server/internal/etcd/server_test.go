@@ -59,8 +59,8 @@ func TestAccess(t *testing.T) {
 		lease := ann.grant(60)
 		ann.mustPut("/ann/a", "1", lease)
 		admin.mustPut("/both/open/a", "1", 0)
-		if f := must(db.Get(t.Context(), "/etcd/ann/a=")); !strings.HasSuffix(f.Message, " by ann") {
-			t.Errorf("the history has the message %q", f.Message)
+		if f := must(db.Get(t.Context(), "/etcd/ann/a=")); f.Author != "ann" {
+			t.Errorf("the author of a put is %q, want ann", f.Author)
 		}
 
 		forged := dial(t, c, node, tlsOf(t, c.KeyFile(), false))
@@ -141,14 +141,16 @@ func TestNotOpenWithoutKeys(t *testing.T) {
 }
 
 func TestLimits(t *testing.T) {
-	run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster, e *caller) {
+	runAtLevels(t, func(t *testing.T, c *doozertest.Cluster, e *caller, level int) {
 		var puts pb.TxnRequest
 		for i := range 128 {
 			puts.Success = append(puts.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte(numbered("/d", i))}}})
 		}
 		e.wants("128 puts", errOf(e.Txn(e.ctx, &puts)), nil)
 		e.mustPut("/d/more", "", 0)
-		e.wants("deleting 129 keys", e.deleteBelow("/d"), rpctypes.ErrGRPCTooManyOps)
+		if level == 2 {
+			e.wants("deleting 129 keys", e.deleteBelow("/d"), rpctypes.ErrGRPCTooManyOps)
+		}
 		if n := must(e.DeleteRange(e.ctx, &pb.DeleteRangeRequest{Key: []byte("/d/0"), RangeEnd: []byte("/d/1")})).Deleted; n != 128 {
 			t.Errorf("%d keys were deleted, want 128", n)
 		}
@@ -182,8 +184,12 @@ func TestLimits(t *testing.T) {
 		if n := must(e.Range(e.ctx, below("/leased"))).Count; n != 0 {
 			t.Errorf("%d keys have outlived their lease", n)
 		}
-		e.wants("deleting a range in a full store", e.deleteBelow("/v"), rpctypes.ErrGRPCNoSpace)
 		e.wants("deleting a key in a full store", errOf(e.DeleteRange(e.ctx, &pb.DeleteRangeRequest{Key: []byte("/v/0000")})), nil)
+		var want error
+		if level == 2 {
+			want = rpctypes.ErrGRPCNoSpace
+		}
+		e.wants("deleting a range in a full store", e.deleteBelow("/v"), want)
 	})
 }
 

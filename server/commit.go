@@ -1,0 +1,84 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"github.com/doozer-store/doozer/consensus"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/wire"
+	"github.com/doozer-store/doozer/store"
+)
+
+// This file serves a port of the node that checks its callers' rights itself, and reads the
+// state directly. No request of the client port or the web port reaches these methods.
+
+// maxCommitWait limits a Commit without a deadline. Its caller needs the outcome even after a
+// long outage.
+const maxCommitWait = 24 * time.Hour
+
+// Sync returns once the node's state has all writes that were acknowledged before the call.
+// It checks no rights.
+func (l Local) Sync(ctx context.Context) *doozerpb.Error { return l.s.readIndex(ctx) }
+
+// Commit applies cmd, a write, and returns its rev. It checks no rights, and keeps the author
+// of cmd. The write counts against the share of permit.
+//
+// The revs of conditions on directories must come from this node's state. If cmd is signed and
+// the access rules have changed since, the error is OVERLOADED without a delay.
+func (l Local) Commit(ctx context.Context, permit access.Permit, cmd *store.Command) (int64, *doozerpb.Error) {
+	start := l.s.clock()
+	rev, e := l.s.commit(ctx, permit, cmd)
+	l.s.metrics.observe(wire.VerbTxn, e.GetCode(), time.Duration(l.s.clock()-start))
+	return rev, e
+}
+
+func (s *Server) commit(ctx context.Context, permit access.Permit, cmd *store.Command) (int64, *doozerpb.Error) {
+	if e := s.prepareCommit(cmd); e != nil {
+		return 0, e
+	}
+	deadline, ok := ctx.Deadline()
+	if !ok {
+		deadline = s.now().Add(maxCommitWait)
+	}
+	to := make(responseChan, 1)
+	c := &pendingWrite{s: s, to: to, verb: wire.VerbTxn}
+	c.Proposal = consensus.Proposal{
+		Data:     cmd.Append(make([]byte, 0, cmd.Size())),
+		Deadline: deadline,
+		Done:     func(result any, err error) { c.deliver(c.response(result, err)) },
+	}
+	if e := c.reserve(permit); e != nil {
+		return 0, e
+	}
+	s.consensus.Propose(&c.Proposal)
+	select {
+	case a := <-to:
+		return a.Rev, a.Err
+	case <-ctx.Done():
+		return 0, wire.Errorf(doozerpb.Code_UNKNOWN_OUTCOME, "the call was canceled before the write completed")
+	}
+}
+
+// prepareCommit makes cmd ready to be proposed. It returns an error if cmd is sure to fail.
+func (s *Server) prepareCommit(cmd *store.Command) *doozerpb.Error {
+	if e := s.unavailable(); e != nil {
+		return e
+	}
+	level3 := s.machine.Level3()
+	cmd.UseReserve = level3 && mayUseReserve(cmd)
+	err := cmd.Validate(store.Options{MaxValue: s.limits.MaxValue, MaxCommand: s.limits.MaxCommand, Level3: level3})
+	if err != nil || !cmd.NeedsPrepare() {
+		return wire.ErrorOf(err)
+	}
+	if err := s.machine.Prepare(cmd); err != nil {
+		return wire.ErrorOf(err)
+	}
+	for i, cond := range cmd.Conds {
+		if cond.Kind == store.DirUnchanged { // Prepare has replaced those that still hold
+			return wire.ErrorOf(&store.Error{Code: store.RevMismatch, Path: cond.Path, Index: i})
+		}
+	}
+	return nil
+}

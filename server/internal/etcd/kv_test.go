@@ -1,0 +1,94 @@
+package etcd_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/server/boot"
+)
+
+// runAtLevels is like run, for one node at each level.
+func runAtLevels(t *testing.T, f func(t *testing.T, c *doozertest.Cluster, e *caller, level int)) {
+	t.Parallel()
+	for _, level := range []int{2, 3} {
+		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
+			o := doozertest.Options{Configure: func(cfg *boot.Config) { cfg.Level = level }}
+			run(t, o, func(t *testing.T, c *doozertest.Cluster, e *caller) { f(t, c, e, level) })
+		})
+	}
+}
+
+// fill puts n keys below dir.
+func (e *caller) fill(dir string, n int, lease int64) {
+	var puts pb.TxnRequest
+	for i := range n {
+		put := &pb.PutRequest{Key: []byte(numbered(dir, i)), Lease: lease}
+		puts.Success = append(puts.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+		if len(puts.Success) == 128 || i == n-1 {
+			must(e.Txn(e.ctx, &puts))
+			puts.Success = nil
+		}
+	}
+}
+
+func TestManyKeysEndAtOneRev(t *testing.T) {
+	run(t, doozertest.Options{}, func(t *testing.T, _ *doozertest.Cluster, e *caller) {
+		const keys = 1000
+		for name, end := range map[string]func(lease int64) error{
+			"range delete": func(int64) error { return e.deleteBelow("/d") },
+			"revocation":   e.revoke,
+		} {
+			lease := e.grant(1000)
+			e.fill("/d", keys, lease)
+			w, _ := e.watch("/d")
+			if err := end(lease); err != nil {
+				t.Fatalf("%s: %v", name, err)
+			}
+			events := must(w.Recv()).Events
+			if len(events) != keys || events[0].Kv.ModRevision != events[keys-1].Kv.ModRevision {
+				t.Errorf("%s: %d events, want %d at one revision", name, len(events), keys)
+			}
+		}
+	})
+}
+
+// TestMoreThanOneCommitHolds checks that a delete is then refused, but a lease still ends.
+func TestMoreThanOneCommitHolds(t *testing.T) {
+	run(t, doozertest.Options{}, func(t *testing.T, _ *doozertest.Cluster, e *caller) {
+		const keys = 2200
+		lease := e.grant(1000)
+		e.fill("/d/"+strings.Repeat("\x00", 1300), keys, lease)
+		count := below("/d")
+		count.CountOnly = true
+		e.wants("deleting 8 MiB of paths", e.deleteBelow("/d"), rpctypes.ErrGRPCRequestTooLarge)
+		if n := must(e.Range(e.ctx, count)).Count; n != keys {
+			t.Errorf("a refused delete has left %d keys, want %d", n, keys)
+		}
+		e.wants("the revocation", e.revoke(lease), nil)
+		if n := must(e.Range(e.ctx, count)).Count; n != 0 {
+			t.Errorf("%d keys have outlived their lease", n)
+		}
+	})
+}
+
+func TestPutBehindAbandonedRangeLock(t *testing.T) {
+	runAtLevels(t, func(t *testing.T, c *doozertest.Cluster, e *caller, level int) {
+		db := c.Client()
+		must(db.Set(e.ctx, etcdfile.Lock, nil))
+		e.mustPut("/a", "", 0)
+		f := must(db.Get(e.ctx, "/etcd/a="))
+		want := ""
+		if level == 2 {
+			want = "etcd v1 by " + f.Author
+		}
+		if f.Message != want {
+			t.Errorf("the put has the message %q, want %q", f.Message, want)
+		}
+	})
+}

@@ -1,0 +1,138 @@
+package etcd
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/mvccpb"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/etcdfile"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/store"
+)
+
+// This file reads the node's state inside the process. Its errors are those of package client.
+
+// Node is the part of server.Local that the port uses.
+type Node interface {
+	Sync(ctx context.Context) *doozerpb.Error
+	Commit(ctx context.Context, permit access.Permit, cmd *store.Command) (int64, *doozerpb.Error)
+}
+
+// nodeError converts an error of a Node, which may be nil.
+func nodeError(e *doozerpb.Error) error {
+	switch e.GetCode() {
+	case doozerpb.Code_OK:
+		return nil
+	case doozerpb.Code_REV_MISMATCH, doozerpb.Code_NOENT:
+		return &conflict{path: e.Path, rev: e.Rev}
+	case doozerpb.Code_OVERLOADED:
+		return overloaded(time.Duration(e.RetryMs) * time.Millisecond)
+	case doozerpb.Code_ISDIR:
+		return fmt.Errorf("%s: %w", e.Path, client.ErrIsDir)
+	case doozerpb.Code_NOTDIR:
+		return fmt.Errorf("%s: %w", e.Path, client.ErrNotDir)
+	case doozerpb.Code_TOO_LARGE:
+		return client.ErrTooLarge
+	}
+	return fmt.Errorf("%w: %s", client.ErrUnknownOutcome, e.Message)
+}
+
+// view calls read with the node's state. read must be short, because it delays all writes.
+func (s *Server) view(read func(*store.Store) *store.Error) error {
+	if s.cfg.State.Quarantined() != "" {
+		return client.ErrQuarantined
+	}
+	var err *store.Error
+	s.cfg.State.View(func(st *store.Store) { err = read(st) })
+	switch {
+	case err == nil:
+		return nil
+	case err.Code == store.TooLate:
+		return &client.TooLateError{Oldest: err.Rev}
+	}
+	return err
+}
+
+// allKeys matches the files of all keys.
+var allKeys, _ = store.CompileGlob(etcdfile.KeyDir + "**")
+
+// position describes the node's state at one moment.
+type position struct {
+	oldest, rev int64 // the keys can be read at these revs, and at all between them
+	level3      bool
+}
+
+func (s *Server) currentPosition() (position, error) {
+	var p position
+	err := s.view(func(st *store.Store) *store.Error {
+		p = position{oldest: st.Reach(allKeys).Oldest, rev: st.Rev(), level3: st.Level3()}
+		return nil
+	})
+	return p, err
+}
+
+// fileAt returns a file at a rev that the node has, or nil if it is missing. The caller must
+// not modify its value.
+func (s *Server) fileAt(ctx context.Context, path string, rev int64) (*client.File, error) {
+	if err := ctx.Err(); err != nil || len(path) > store.MaxPath {
+		return nil, err
+	}
+	var f *client.File
+	err := s.view(func(st *store.Store) *store.Error {
+		e, err := st.Get(path, rev)
+		if err == nil {
+			f = fileOf(e)
+		} else if err.Code == store.NoEnt || err.Code == store.IsDir {
+			return nil
+		}
+		return err
+	})
+	return f, err
+}
+
+// filesAt returns up to limit files that match glob at rev, or all if limit is 0.
+func (s *Server) filesAt(glob string, rev int64, limit int) ([]client.File, error) {
+	g, err := store.CompileGlob(glob)
+	var files []client.File
+	full := func() bool { return limit > 0 && len(files) == limit }
+	add := func(e *store.Event) bool {
+		files = append(files, *fileOf(e))
+		return !full()
+	}
+	scan := store.Scan{Rev: rev, Visits: scanStep}
+	for more := true; more && err == nil && !full(); {
+		err = s.view(func(st *store.Store) (err *store.Error) {
+			more, err = st.Find(g, &scan, add)
+			return err
+		})
+	}
+	return files, err
+}
+
+// fileOf returns the fields of e that the port needs.
+func fileOf(e *store.Event) *client.File {
+	return &client.File{Path: e.Path(), Value: e.Value(), Rev: e.Rev, Message: e.Message(), Created: e.Created(), Version: e.Version()}
+}
+
+// keyAt returns a key at rev, or nil if it is missing.
+func (s *Server) keyAt(ctx context.Context, key []byte, rev int64) (*mvccpb.KeyValue, error) {
+	f, err := s.fileAt(ctx, etcdfile.Path(key), rev)
+	return keyValue(key, f), err
+}
+
+// keyValue converts the file of a key. It returns nil if f is nil.
+func keyValue(key []byte, f *client.File) *mvccpb.KeyValue {
+	if f == nil {
+		return nil
+	}
+	m := etcdfile.MetaOf(key, f.Message, f.Rev)
+	if f.Version > 0 { // level 3
+		m.Created = f.Created
+		m.Version = f.Version
+	}
+	return &mvccpb.KeyValue{Key: key, Value: f.Value, ModRevision: f.Rev, CreateRevision: m.Created, Version: m.Version, Lease: m.Lease}
+}

@@ -1,0 +1,242 @@
+package etcd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"golang.org/x/sync/semaphore"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/consensus/checkpoint"
+	"github.com/doozer-store/doozer/internal/etcdfile"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/gate"
+	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/server/state"
+	"github.com/doozer-store/doozer/server/wire"
+	"github.com/doozer-store/doozer/store"
+)
+
+// The tests of this file put other writes exactly between the reads and the commit of a request.
+
+// steppedNode is a real state without Raft, and its port.
+type steppedNode struct {
+	*state.Machine
+	t     *testing.T
+	port  *Server
+	index uint64
+	rival func() // if not nil, it runs before each commit, except its own
+}
+
+type emptyDB struct{ state.DB }
+
+func (emptyDB) Meta() checkpoint.Meta { return checkpoint.Meta{} }
+
+func newSteppedNode(t *testing.T, level string) *steppedNode {
+	m, err := state.New(state.Config{DB: emptyDB{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := &steppedNode{Machine: m, t: t}
+	limits := quota.Limits{}.OrDefault()
+	n.port = &Server{
+		cfg:    Config{State: m, Node: n},
+		gate:   gate.New(gate.Config{Machine: m, Limits: &limits}),
+		limits: limits,
+		scans:  semaphore.NewWeighted(1),
+		turns:  newTurns(),
+	}
+	n.set(store.System, store.LevelFile, level)
+	return n
+}
+
+func (n *steppedNode) Sync(context.Context) *doozerpb.Error { return nil }
+
+func (n *steppedNode) Commit(_ context.Context, _ access.Permit, cmd *store.Command) (int64, *doozerpb.Error) {
+	if err := n.Prepare(cmd); err != nil {
+		return 0, wire.ErrorOf(err)
+	}
+	if rival := n.rival; rival != nil {
+		n.rival = nil
+		rival()
+		n.rival = rival
+	}
+	n.index++
+	results := make([]any, 1)
+	n.Apply(n.index, 1, [][]byte{cmd.Append(nil)}, results)
+	res := results[0].(*store.Result)
+	return res.Rev, wire.ErrorOf(res.Err)
+}
+
+func (n *steppedNode) check(err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n *steppedNode) set(kind store.Kind, path, value string) int64 {
+	cmd := &store.Command{Kind: kind, Ops: []store.Op{{Path: path, Value: []byte(value)}}}
+	rev, e := n.Commit(n.t.Context(), access.Permit{}, cmd)
+	n.check(nodeError(e))
+	return rev
+}
+
+func (n *steppedNode) put(key string, lease int64) *pb.PutResponse {
+	res, err := n.port.Put(n.t.Context(), &pb.PutRequest{Key: []byte(key), Lease: lease, PrevKv: true})
+	n.check(err)
+	return res
+}
+
+func (n *steppedNode) del(key, end string) *pb.DeleteRangeResponse {
+	res, err := n.port.DeleteRange(n.t.Context(), &pb.DeleteRangeRequest{Key: []byte(key), RangeEnd: []byte(end), PrevKv: true})
+	n.check(err)
+	return res
+}
+
+// race calls write before each commit. The test fails if there are more than limit commits.
+func (n *steppedNode) race(limit int64, write func(round int64)) {
+	var round int64
+	n.rival = func() {
+		round++
+		if round > limit {
+			n.t.Fatalf("the request needs more than %d commits", limit)
+		}
+		write(round)
+	}
+}
+
+// planDelete returns an attempt that is ready to delete the keys below /d.
+func (n *steppedNode) planDelete() *attempt {
+	a := &attempt{Server: n.port, ctx: n.t.Context(), files: map[string]*client.File{}}
+	n.check(a.begin())
+	_, err := (&txn{attempt: a}).del(&pb.DeleteRangeRequest{Key: []byte("/d/"), RangeEnd: []byte("/d0")})
+	n.check(err)
+	return a
+}
+
+func TestBusyKey(t *testing.T) {
+	n := newSteppedNode(t, "3")
+	n.race(2, func(int64) { n.put("/k", 0) })
+	if prev := n.put("/k", 0).PrevKv; prev.GetVersion() != 1 {
+		t.Errorf("the put has replaced %v, want version 1", prev)
+	}
+	if prev := n.del("/k", "").PrevKvs; len(prev) != 1 || prev[0].Version != 3 {
+		t.Errorf("the delete has removed %v, want version 3", prev)
+	}
+}
+
+func TestBusyKeyWithLeases(t *testing.T) {
+	n := newSteppedNode(t, "3")
+	const own = 3
+	for id := int64(1); id <= own; id++ {
+		n.set(store.Write, etcdfile.Lease(id), "60")
+	}
+	n.put("/k", own)
+	n.race(2, func(round int64) { n.put("/k", round) })
+	n.put("/k", own)
+	n.rival = nil
+	for id := int64(1); id <= own; id++ {
+		_, err := n.port.LeaseRevoke(t.Context(), &pb.LeaseRevokeRequest{ID: id})
+		n.check(err)
+		kv, err := n.port.keyAt(t.Context(), []byte("/k"), n.Rev())
+		n.check(err)
+		if (kv == nil) != (id == own) {
+			t.Errorf("after the end of lease %d the key is %v; it must end with lease %d", id, kv, own)
+		}
+	}
+	if files, err := n.port.filesAt(etcdfile.StateDir+"**", n.Rev(), 0); len(files) > 0 || err != nil {
+		t.Errorf("the leases have left %v, %v", files, err)
+	}
+}
+
+func TestRangeDeleteWithBusyNeighbors(t *testing.T) {
+	n := newSteppedNode(t, "3")
+	n.put("/log/100", 0)
+	n.race(3, func(round int64) {
+		n.put("/log/151", 0)
+		n.put("/log/200", 0)
+		if round < 3 {
+			n.put(fmt.Sprint("/log/14", round), 0)
+		}
+	})
+	if got := n.del("/log/", "/log/150").Deleted; got != 3 {
+		t.Errorf("%d keys were deleted, want the old one and two new ones", got)
+	}
+}
+
+func TestRaiseEndsRangeLock(t *testing.T) {
+	n := newSteppedNode(t, "2")
+	n.put("/d/old", 0)
+	lockRev := n.set(store.Write, etcdfile.Lock, "")
+	a := n.planDelete()
+	a.lockRev = lockRev
+	n.set(store.System, store.LevelFile, "3")
+	n.put("/d/new", 0)
+	_, err := a.commit()
+	if _, ok := errors.AsType[*conflict](err); !ok {
+		t.Errorf("a delete that has missed a key: %v, want a conflict", err)
+	}
+}
+
+func TestCommitNeedsCurrentRules(t *testing.T) {
+	n := newSteppedNode(t, "3")
+	n.put("/d/a", 0)
+	token := "token " + access.HashToken("secret") + "\n"
+	n.set(store.System, access.Dir+"/ann", token+"write /etcd/**\n")
+	a := n.planDelete()
+	a.permit = n.Permit(access.NewCaller("", access.Shown{}, "secret"))
+	n.set(store.System, access.Dir+"/ann", token+"read /etcd/**\n")
+	if _, err := a.commit(); err != overloaded(0) {
+		t.Errorf("a commit with a withdrawn right: %v, want another attempt", err)
+	}
+}
+
+// TestRanges compares scans and stems with keyRange.has, for keys whose paths have another order.
+func TestRanges(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 1))
+	parts := []string{"/", "/", "/", "a", "b", "0", "-", ".", " ", "%", "=", "\x00", "\xff", strings.Repeat("x", 239)}
+	randomKey := func() (key []byte) {
+		for range 1 + r.IntN(4) {
+			key = append(key, parts[r.IntN(len(parts))]...)
+		}
+		return key
+	}
+	n := newSteppedNode(t, "3")
+	paths := map[string]string{}
+	for range 2 * scanStep {
+		key := randomKey()
+		paths[string(key)] = etcdfile.Path(key)
+		n.put(string(key), 0)
+	}
+	for range 200 {
+		keys := keyRange{randomKey(), randomKey()}
+		limit := 1 + r.IntN(2*store.MaxConds)
+		stems := keys.stems(limit)
+		invalid := func(stem string) bool { return store.Condition{Path: stem + "**"}.Files() == nil }
+		if len(stems) > limit || slices.ContainsFunc(stems, invalid) {
+			t.Fatalf("%q has the stems %q, want up to %d valid ones", keys, stems, limit)
+		}
+		visits := map[string]int{}
+		n.check(n.port.scan(t.Context(), keys, n.Rev(), func(key []byte, _ *store.Event) error {
+			visits[string(key)]++
+			return nil
+		}))
+		for key, path := range paths {
+			inside := keys.has([]byte(key))
+			if visits[key] > 1 || inside != (visits[key] == 1) {
+				t.Fatalf("the scan of %q visits %q %d times", keys, key, visits[key])
+			}
+			if inside && !slices.ContainsFunc(stems, func(stem string) bool { return strings.HasPrefix(path, stem) }) {
+				t.Fatalf("%q has the stems %q, which miss %q", keys, stems, path)
+			}
+		}
+	}
+}

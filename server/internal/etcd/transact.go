@@ -1,0 +1,159 @@
+package etcd
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/sleep"
+)
+
+// isolation says at which rev an attempt reads.
+type isolation int
+
+const (
+	// optimistic reads at the node's rev, which may be old. Only the conditions of a commit
+	// make that valid, but it saves a request to the majority.
+	optimistic isolation = iota
+	local                // at the node's rev, for a caller that accepts old data
+	latest               // at a rev that includes all acknowledged writes
+	locked               // with the range lock of level 2
+)
+
+// listing says how an attempt updates the lists of leases.
+type listing int
+
+const (
+	// exactLists adds the entries that are missing, and deletes those that become outdated.
+	exactLists listing = iota
+	// addToLists writes each new entry and deletes none, so it can't conflict. An outdated
+	// entry is ignored, and ends with its lease.
+	addToLists
+)
+
+// strategy is what an attempt has learned from the earlier ones.
+type strategy struct {
+	iso       isolation
+	listing   listing
+	conflicts int
+}
+
+// errStale is the error of an attempt whose outcome may be due to an old rev.
+var errStale = errors.New("the node may lack a write")
+
+// conflict is the error of an attempt whose condition has failed.
+type conflict struct {
+	path string
+	rev  int64 // of the file now; 0 if it is missing
+}
+
+func (c *conflict) Error() string { return c.path + " has changed" }
+
+// overloaded is the error of an attempt that may be repeated after this time.
+type overloaded time.Duration
+
+func (overloaded) Error() string { return "the node is overloaded" }
+
+// transact calls plan until its reads and writes take effect at one rev, and returns that
+// rev. plan must have no other effects.
+func (s *Server) transact(ctx context.Context, iso isolation, plan func(*attempt) error) (int64, error) {
+	next := strategy{iso: iso}
+	for {
+		a := &attempt{Server: s, ctx: ctx, strategy: next, files: map[string]*client.File{}}
+		rev, err := a.execute(plan)
+		if err == nil {
+			return rev, nil
+		}
+		next, err = a.prepareRetry(err)
+		if err != nil {
+			return rev, err
+		}
+	}
+}
+
+// execute reads, plans and commits once.
+func (a *attempt) execute(plan func(*attempt) error) (int64, error) {
+	defer a.releaseRangeLock()
+	if err := a.begin(); err != nil {
+		return 0, err
+	}
+	err := plan(a)
+	writes := err == nil && len(a.ops) > 0
+	switch {
+	case a.iso == optimistic && !writes:
+		return 0, errStale
+	case a.iso == optimistic && len(a.exist) > 0 && a.permit.Admin() != nil:
+		return 0, errStale // the right to a lease depends on its keys, which have no conditions
+	case a.iso == local && err == rpctypes.ErrGRPCFutureRev:
+		return 0, errStale // the caller may have the revision from a node that is ahead
+	case writes:
+		return a.commit()
+	}
+	return a.rev, err
+}
+
+// begin chooses the rev at which a reads.
+func (a *attempt) begin() error {
+	err := a.ctx.Err()
+	switch {
+	case err != nil:
+	case a.iso == locked && !a.cfg.State.Level3():
+		err = a.takeRangeLock()
+	case a.iso >= latest:
+		err = nodeError(a.cfg.Node.Sync(a.ctx))
+	}
+	if err != nil {
+		return err
+	}
+	a.position, err = a.currentPosition()
+	a.permit = a.gate.Permit(a.ctx) // the node has applied the rules up to a.rev
+	return err
+}
+
+// prepareRetry removes the cause of a's error, and returns the strategy of the next attempt.
+// It returns an error if there must be none.
+func (a *attempt) prepareRetry(cause error) (strategy, error) {
+	next := a.strategy
+	next.iso = max(a.iso, latest)
+	switch cause {
+	case errStale:
+		return next, nil
+	case errNeedsRangeLock:
+		next.iso = locked
+		return next, nil
+	}
+	switch cause := cause.(type) {
+	case halfRevoked:
+		_, err := a.finishRevocation(a.ctx, int64(cause), a.leaseEnd(int64(cause), "has ended"))
+		return next, err
+	case overloaded:
+		if sleep.For(a.ctx, time.Duration(cause)) != nil {
+			return next, client.ErrOverloaded
+		}
+		return next, nil
+	case *conflict:
+		next.conflicts++
+		if a.level3 && strings.HasPrefix(cause.path, etcdfile.LeasedDir) {
+			next.listing = addToLists
+		}
+		if cause.path == etcdfile.Lock && a.iso != locked {
+			a.awaitUnlock(a.ctx, cause.rev)
+		}
+		return next, sleep.For(a.ctx, a.pause())
+	}
+	return next, cause
+}
+
+// pause returns the time to wait after a conflict. It keeps a large change that fails again and
+// again from filling the log.
+func (a *attempt) pause() time.Duration {
+	if a.conflicts == 0 || len(a.ranges) == 0 {
+		return 0
+	}
+	return time.Duration(len(a.ops)) * pausePerChange
+}
