@@ -10,8 +10,10 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/server/boot"
 )
 
 // race is one round of TestRaces. Its keys have a prefix and a lease of their own.
@@ -21,10 +23,10 @@ type race struct {
 	lease  clientv3.LeaseID
 }
 
-// No condition of doozer can say that a range or a lease has no new key. So puts at all ports
-// race against each request that depends on that.
+// Some requests depend on a range or a lease having no new key. Puts at all ports race against
+// them: at level 2, while the level is raised, and at level 3.
 func TestRaces(t *testing.T) {
-	rounds := 10
+	rounds := 20
 	if need.AtLeast(need.Long) {
 		rounds = 500
 	}
@@ -34,7 +36,9 @@ func TestRaces(t *testing.T) {
 		"revocation":    race.revoke,
 	} {
 		t.Run(name, func(t *testing.T) {
-			doozertest.Run(t, threeNodes, func(t *testing.T, c *doozertest.Cluster) {
+			o := threeNodes
+			o.Configure = func(cfg *boot.Config) { cfg.Level = 2 }
+			doozertest.Run(t, o, func(t *testing.T, c *doozertest.Cluster) {
 				var clients []*clientv3.Client
 				for _, n := range c.Nodes() {
 					clients = append(clients, connect(t, c, n))
@@ -46,6 +50,13 @@ func TestRaces(t *testing.T) {
 					r := race{ctx, fmt.Sprintf("/%d/", n), lease.ID}
 					check(t, r.put(cli, "first"))
 					var g errgroup.Group
+					if n == rounds/2 {
+						db := c.Client()
+						g.Go(func() error {
+							_, err := db.WishMembers(ctx, client.MembersWish{Level: 3})
+							return err
+						})
+					}
 					g.Go(func() error { return request(r, cli) })
 					for i, cli := range clients {
 						g.Go(func() error { return errors.Join(r.put(cli, fmt.Sprint("a", i)), r.put(cli, fmt.Sprint("b", i))) })

@@ -67,25 +67,32 @@ func TestDifferential(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
 	const epochSize = 100
-	seeds, total := 2, 3000
+	seeds, total := 3, 3000
 	if need.AtLeast(need.Long) {
-		seeds, total = 10, 60_000
+		seeds, total = 12, 60_000
 	}
 	if *requests > 0 {
 		total = *requests
 	}
 	for i := range uint64(seeds) {
 		seed := need.Seed() + i
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+		levels := allLevels[int(i)%len(allLevels)]
+		t.Run(fmt.Sprintf("%s seed %d", levels, seed), func(t *testing.T) {
 			g := newGenerator(seed)
 			epochs := record(t, g, total/seeds/epochSize, epochSize)
-			doozertest.Run(t, doozertest.Options{Nodes: 3, Etcd: true}, func(t *testing.T, c *doozertest.Cluster) {
+			doozertest.Run(t, levels.options(), func(t *testing.T, c *doozertest.Cluster) {
 				r := &replayer{t: t, rand: g.Rand}
 				for _, n := range c.Nodes() {
 					r.ports = append(r.ports, dial(t, n.EtcdAddr(), grpc.WithContextDialer(c.Dial)))
 				}
 				r.revs = revisions{r.sync(r.ports[0])}
-				for _, e := range epochs {
+				var raising sync.WaitGroup
+				defer raising.Wait()
+				for i, e := range epochs {
+					if levels == raised && i == len(epochs)/2 {
+						db := c.Client()
+						raising.Go(func() { raise(t, db) })
+					}
 					r.replay(e)
 				}
 				t.Logf("equal: %d requests, of which %d failed; %d events. Not sent: %d transactions", r.requests, r.errors, r.events, g.skipped)
@@ -222,7 +229,8 @@ func (r *replayer) send(x exchange) {
 		r.revs = append(r.revs, got.revision())
 	}
 	r.compare(x, got, 0)
-	if r.requests++; x.Error != "" {
+	r.requests++
+	if x.Error != "" {
 		r.errors++
 	}
 }

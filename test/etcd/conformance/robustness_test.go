@@ -57,17 +57,21 @@ func TestRobustness(t *testing.T) {
 	t.Parallel()
 	histories, count := 1, len(faults)
 	if need.AtLeast(need.Long) {
-		histories, count = 10, 4*len(faults)
+		histories, count = 9, 4*len(faults)
 	}
 	if *faultCount > 0 {
 		count = *faultCount
 	}
 	for name, load := range map[string]traffic.Traffic{"etcd": traffic.EtcdPutDeleteLease, "kubernetes": traffic.Kubernetes} {
-		for range histories {
-			t.Run(name, func(t *testing.T) {
+		for h := range histories {
+			levels := allLevels[h%len(allLevels)]
+			t.Run(name+" "+string(levels), func(t *testing.T) {
 				t.Parallel()
-				r := startRun(t, load, profile, nil)
+				r := startRun(t, setup{levels, load, profile}, nil)
 				for i := range count {
+					if levels == raised && i == count/2 {
+						raise(t, r.Client())
+					}
 					victim := r.Leader()
 					if i >= len(faults) { // each fault hits the leader first, and then any node
 						victim = r.Nodes()[rand.IntN(len(r.Nodes()))]
@@ -98,11 +102,20 @@ type run struct {
 	watchErr chan error
 }
 
+// setup describes the cluster and the traffic of a run.
+type setup struct {
+	levels  levels
+	load    traffic.Traffic
+	profile traffic.Profile
+}
+
 // startRun starts a cluster and its traffic. If proxy is not nil, it returns the address
 // that clients use for a port.
-func startRun(t *testing.T, load traffic.Traffic, profile traffic.Profile, proxy func(addr string) string) *run {
+func startRun(t *testing.T, s setup, proxy func(addr string) string) *run {
+	load := s.load
+	profile := s.profile
 	r := &run{
-		Cluster: doozertest.Start(t, doozertest.Options{Nodes: 3, Etcd: true}), t: t, load: load,
+		Cluster: doozertest.Start(t, s.levels.options()), t: t, load: load,
 		clients: recording.NewSet(identity.NewIDProvider(), time.Now()), lastRev: make(chan int64, 1), watchErr: make(chan error, 1),
 	}
 	t.Cleanup(r.clients.Close)
@@ -176,7 +189,8 @@ func (r *run) suffer(f fault, victim *doozertest.Node) {
 	f.inject(victim)
 	r.awaitWrites(db)
 	giveUp()
-	if r.Heal(); f.crashes {
+	r.Heal()
+	if f.crashes {
 		victim.Restart()
 	}
 	victim.WaitReady()
@@ -190,7 +204,8 @@ func (r *run) awaitWrites(db *client.Client) {
 	n := 0
 	for _, err := range db.WatchSteps(ctx, "/etcd/**") {
 		check(r.t, err)
-		if n++; n == writesPerPhase {
+		n++
+		if n == writesPerPhase {
 			return
 		}
 	}
