@@ -287,7 +287,7 @@ func (w *Watcher) connect(ctx context.Context) error {
 // awaitMain waits until the client has chosen a node for its calls, so that the watch
 // can use the same connection, and adds no load to a busy cluster.
 func (w *Watcher) awaitMain(ctx context.Context) error {
-	if w.c.router.Choose(false) != nil {
+	if w.c.router.Connected() {
 		return nil
 	}
 	waiting, cancel := context.WithCancel(ctx)

@@ -178,7 +178,7 @@ func (x *watchSet) receive(ctx context.Context) error {
 	for {
 		m, err := stream.Recv()
 		if err == nil {
-			err = x.c.router.CheckWatch(x.conn, m.GetHeader(), false)
+			err = x.c.router.CheckWatch(x.conn, m.GetHeader(), route.WatchRunning)
 		}
 		if err != nil {
 			return err
@@ -225,7 +225,7 @@ func (x *watchSet) ping(ctx context.Context) {
 	if err != nil || !starting {
 		return
 	}
-	if err := x.c.router.CheckWatch(x.conn, res.GetHeader(), true); err != nil {
+	if err := x.c.router.CheckWatch(x.conn, res.GetHeader(), route.WatchStarting); err != nil {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		for id, q := range x.starting {

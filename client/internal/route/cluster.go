@@ -68,7 +68,8 @@ func (c *Cluster) Check(h *doozerpb.Header) error {
 func (c *Cluster) record(h *doozerpb.Header) (restored bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	id, era := h.GetClusterId(), pipe.EraOf(h)
+	id := h.GetClusterId()
+	era := pipe.EraOf(h)
 	if len(c.id) == 0 {
 		c.id = bytes.Clone(id)
 	}
@@ -111,7 +112,8 @@ var errClusters = fmt.Errorf("%w: the addresses belong to different clusters", E
 // cluster keeps its id, so former nodes of the same cluster are no reason to reject
 // the target.
 func (r *Router) checkTarget(l *Link) error {
-	target, own := r.Nodes.TargetAddrs(), r.Cluster.ID()
+	target := r.Nodes.TargetAddrs()
+	own := r.Cluster.ID()
 	if r.main.Load() != nil || r.Cluster.Pinned || len(target) == 1 || len(own) == 0 {
 		return nil
 	}

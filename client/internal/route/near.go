@@ -26,7 +26,7 @@ func (r *Router) fits(l *Link) bool { return !r.TargetFirst || l.Node.inTarget }
 
 // dropNear drops near if it has closed or its node is shutting down.
 func (r *Router) dropNear() {
-	if near := r.near.Load(); near != nil && (!near.Usable() || near.GoingAway.Load()) {
+	if near := r.near.Load(); near != nil && !near.staysOpen() {
 		r.near.Store(nil)
 		near.Drain()
 	}
@@ -45,12 +45,14 @@ func (r *Router) findNear(main *Link) time.Duration {
 	}
 	leader := main.Leader.Load()
 	wanted := func() bool { // main has priority
-		return main.responds() && !main.GoingAway.Load() && !main.lacksMajority.Load() && main.Leader.Load() == leader
+		healthy := main.responds() && !main.GoingAway.Load() && !main.lacksMajority.Load()
+		return healthy && main.Leader.Load() == leader
 	}
 	if !wanted() {
 		return dialStagger
 	}
-	l := r.race(slices.DeleteFunc(r.order(nil), func(n *Node) bool { return !n.inTarget }), &r.findingNear, wanted, nil)
+	target := slices.DeleteFunc(r.order(nil), func(n *Node) bool { return !n.inTarget })
+	l := r.race(target, &r.findingNear, wanted, anyLink)
 	if l == nil && !wanted() {
 		return 0
 	}
@@ -66,11 +68,12 @@ func (r *Router) findNear(main *Link) time.Duration {
 // first. It returns avoid only if there is no other node.
 func (r *Router) Stream(avoid *Node) (*Conn, error) {
 	for _, l := range [...]*Link{r.near.Load(), r.main.Load()} {
-		if l != nil && l.Usable() && !l.GoingAway.Load() && l.Node != avoid && r.fits(l) {
+		if l != nil && l.staysOpen() && l.Node != avoid && r.fits(l) {
 			return r.Nodes.conn(l.Node)
 		}
 	}
-	return r.Nodes.conn(r.Nodes.order(avoid, func(n *Node) bool { return r.TargetFirst && n.inTarget })[0])
+	nodes := r.Nodes.order(avoid, func(n *Node) bool { return r.TargetFirst && n.inTarget })
+	return r.Nodes.conn(nodes[0])
 }
 
 // ReportBroken records that a watch or log failed on conn. It does nothing if calls

@@ -143,7 +143,9 @@ func (t *Nodes) Status(ctx context.Context, addr string, req *doozerpb.StatusReq
 func (t *Nodes) markFailed(conn *Conn, err error) {
 	t.mu.Lock()
 	if n := conn.Node; n.conn == conn {
-		n.conn, n.suspect, n.err = nil, time.Now().Add(suspectFor), err
+		n.conn = nil
+		n.suspect = time.Now().Add(suspectFor)
+		n.err = err
 	}
 	t.mu.Unlock()
 	conn.Close()
@@ -154,7 +156,8 @@ func (t *Nodes) markFailed(conn *Conn, err error) {
 func (t *Nodes) markSuspect(n *Node, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n.suspect, n.err = time.Now().Add(suspectFor), err
+	n.suspect = time.Now().Add(suspectFor)
+	n.err = err
 }
 
 // markShed records that the node asked the client to come back later. It keeps the
@@ -173,7 +176,9 @@ func (t *Nodes) markShed(n *Node, err *shedError) {
 func (t *Nodes) markAlive(n *Node, id uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n.id, n.err, n.suspect = id, nil, time.Time{}
+	n.id = id
+	n.err = nil
+	n.suspect = time.Time{}
 }
 
 // byID returns the node with an id, or nil if its address is not known.
@@ -195,19 +200,26 @@ func (t *Nodes) byID(id uint64) *Node {
 func (t *Nodes) order(avoid *Node, prefer func(*Node) bool) []*Node {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	const (
+		preferred = iota
+		connected
+		other
+		suspect
+		avoided
+	)
 	rank := make(map[*Node]int, len(t.all))
 	for _, n := range t.all {
 		switch {
 		case n == avoid:
-			rank[n] = 4
+			rank[n] = avoided
 		case time.Now().Before(n.suspect):
-			rank[n] = 3
+			rank[n] = suspect
 		case prefer(n):
-			rank[n] = 0
+			rank[n] = preferred
 		case n.conn != nil && n.conn.GetState() != connectivity.Idle:
-			rank[n] = 1
+			rank[n] = connected
 		default:
-			rank[n] = 2
+			rank[n] = other
 		}
 	}
 	list := t.candidates()
@@ -289,7 +301,8 @@ func (t *Nodes) closeOthers(keep *Node) {
 func (t *Nodes) Describe() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	foreign, denial, alive := 0, error(nil), 0
+	var foreign, alive int
+	var denial error
 	var reasons []string
 	is := []error{ErrUnreachable}
 	for _, n := range t.candidates() {

@@ -30,6 +30,14 @@ type Link struct {
 // responds reports whether l accepts calls and its node is not silent.
 func (l *Link) responds() bool { return l.Usable() && !l.conn.Silent() }
 
+// staysOpen reports whether l accepts calls and its node is not shutting down.
+func (l *Link) staysOpen() bool { return l.Usable() && !l.GoingAway.Load() }
+
+// failing reports whether there is a reason to leave l's node.
+func (l *Link) failing() bool {
+	return l.conn.overdue.Load() || l.GoingAway.Load() || l.lacksMajority.Load() || l.Stale()
+}
+
 // Stale reports whether the node has lost contact with the majority.
 func (l *Link) Stale() bool { return isStale(l.Age.Load()) }
 
@@ -39,20 +47,29 @@ func isStale(ageMs uint64) bool { return ageMs >= uint64(staleAge.Milliseconds()
 // hasMajority reports whether the node is in contact with a leader.
 func (l *Link) hasMajority() bool { return l.Leader.Load() != 0 && !l.Stale() }
 
+// A waitMode selects what wait does after a round in which no node responded.
+type waitMode int
+
+const (
+	failFast    waitMode = iota // return the round's error, unless a node may only be busy
+	keepWaiting                 // wait for the next round
+)
+
 // wait returns when ready returns true, or with an error if the client is closed or
-// waiting would not help. With patient, it continues to wait after a round in which
-// no node responded. It always continues if a node may only be busy.
+// waiting would not help.
 //
 // A client that has lost its connection gets a denial, as it would have got on that
 // connection. The denial must come from the second round, because the first may have
 // begun before the call, and before the caller got its rights.
-func (r *Router) wait(ctx context.Context, patient bool, ready func() bool) error {
+func (r *Router) wait(ctx context.Context, mode waitMode, ready func() bool) error {
 	for rounds := 0; ; rounds++ {
 		changed, failed := r.round() // before ready, so that no change is missed
 		switch {
 		case ready():
 			return nil
-		case failed != nil && !patient && !mayBeBusy(failed), errors.Is(failed, errClusters):
+		case failed != nil && mode == failFast && !mayBeBusy(failed):
+			return failed
+		case errors.Is(failed, errClusters):
 			return failed
 		case rounds >= 2 && errors.Is(failed, ErrDenied) && r.main.Load() != nil:
 			return failed
@@ -76,9 +93,15 @@ func (r *Router) round() (changed chan struct{}, failed error) {
 	return r.changed, r.failed
 }
 
+// Connected reports whether writes and linearizable reads have a node.
+func (r *Router) Connected() bool {
+	main := r.main.Load()
+	return main != nil && main.Usable()
+}
+
 // AwaitNode waits until calls have a node, or all nodes have failed.
 func (r *Router) AwaitNode(ctx context.Context) error {
-	return r.wait(ctx, false, func() bool { return r.Choose(false) != nil })
+	return r.wait(ctx, failFast, r.Connected)
 }
 
 // AwaitCluster waits until the target's cluster is known. Calls on a link don't need
@@ -87,7 +110,7 @@ func (r *Router) AwaitCluster(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	err := r.wait(ctx, true, func() bool { return r.main.Load() != nil })
+	err := r.wait(ctx, keepWaiting, func() bool { return r.main.Load() != nil })
 	if cause := ctx.Err(); err != nil && err == cause {
 		reason := r.Nodes.Describe()
 		return &Causes{Text: reason.Error(), Is: []error{reason, cause}}
@@ -104,7 +127,10 @@ func (r *Router) Pick(ctx context.Context, local bool, deadline time.Time) (*Lin
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	err := r.wait(ctx, true, func() bool { l = r.Choose(local); return l != nil })
+	err := r.wait(ctx, keepWaiting, func() bool {
+		l = r.Choose(local)
+		return l != nil
+	})
 	return l, err
 }
 
@@ -116,8 +142,11 @@ func (r *Router) Choose(local bool) *Link {
 		}
 	}
 	l := r.main.Load()
-	if l == nil || !l.Usable() || local && !r.fits(l) && !r.targetDown.Load() {
+	if l == nil || !l.Usable() {
 		return nil
+	}
+	if local && !r.fits(l) && !r.targetDown.Load() {
+		return nil // the read waits for a node of the target
 	}
 	return l
 }

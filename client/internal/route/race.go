@@ -19,8 +19,11 @@ type attempt struct {
 	err error
 }
 
+// anyLink makes race accept the first node that responds.
+func anyLink(*Link) bool { return true }
+
 // race connects to nodes in parallel and returns a link to the first node that
-// responds and is accepted by accept, which may be nil. It starts the next attempt after
+// responds and for which accept returns true. It starts the next attempt after
 // a stagger, or as soon as an attempt fails. It returns nil if no node qualifies, or as
 // soon as wanted returns false. If a node asks the client to come back later, race
 // starts no further attempt, and holds pause for that time.
@@ -31,7 +34,8 @@ func (r *Router) race(list []*Node, pause *backoff.Backoff, wanted func() bool, 
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
 	defer r.notify() // in place of the notifications that race has received
-	results, pending := make(chan attempt), 0
+	results := make(chan attempt)
+	pending := 0
 	var next <-chan time.Time // starts the next attempt; nil if that is due
 	for (len(list) > 0 || pending > 0) && ctx.Err() == nil && wanted() {
 		if next == nil && len(list) > 0 {
@@ -48,7 +52,8 @@ func (r *Router) race(list []*Node, pause *backoff.Backoff, wanted func() bool, 
 				}
 			})
 			next = time.After(dialStagger)
-			if pending++; pending > 1 {
+			pending++
+			if pending > 1 {
 				next = time.After(slowStagger)
 			}
 		}
@@ -57,7 +62,7 @@ func (r *Router) race(list []*Node, pause *backoff.Backoff, wanted func() bool, 
 			next = nil
 		case a := <-results:
 			pending, next = pending-1, nil
-			if a.l != nil && wanted() && (accept == nil || accept(a.l)) {
+			if a.l != nil && wanted() && accept(a.l) {
 				return a.l
 			}
 			if a.l != nil {
@@ -107,7 +112,7 @@ func (r *Router) try(ctx context.Context, n *Node) attempt {
 }
 
 // open opens a pipe and requests the node's identity. The response's header has the
-// cluster, the epoch and the leader. The client therefore knows about a restore before
+// cluster, the timeline and the leader. The client therefore knows about a restore before
 // it sends a write to the restored store. ctx limits only the opening, not the pipe.
 func (r *Router) open(ctx context.Context, conn *Conn) (*Link, error) {
 	p, err := pipe.Open(ctx, r.ctx, conn.ClientConn)

@@ -97,12 +97,19 @@ type Router struct {
 func New(ctx context.Context, cfg Config) *Router {
 	cfg.TargetFirst = cfg.TargetFirst && cfg.Target.Stay == ""
 	r := &Router{
-		Config: cfg, Nodes: newNodes(cfg.Target, cfg.Credentials, cfg.Dial), ctx: ctx,
+		Config: cfg,
+		Nodes:  newNodes(cfg.Target, cfg.Credentials, cfg.Dial),
 		Cluster: &Cluster{
-			id: cfg.Target.Cluster, Pinned: cfg.Target.Cluster != nil,
-			log: cfg.Log, onRestore: cfg.OnRestore, restored: make(chan struct{}),
+			id:        cfg.Target.Cluster,
+			Pinned:    cfg.Target.Cluster != nil,
+			log:       cfg.Log,
+			onRestore: cfg.OnRestore,
+			restored:  make(chan struct{}),
 		},
-		recheck: make(chan struct{}, 1), changed: make(chan struct{}), needsAddr: make(chan struct{}, 1),
+		ctx:         ctx,
+		recheck:     make(chan struct{}, 1),
+		changed:     make(chan struct{}),
+		needsAddr:   make(chan struct{}, 1),
 		findingAny:  backoff.Backoff{Min: searchPauseMin, Max: searchPauseMax},
 		leaving:     backoff.Backoff{Min: dialStagger, Max: searchPauseMax},
 		moving:      backoff.Backoff{Min: dialStagger, Max: leaderPauseMax},
@@ -159,7 +166,8 @@ func (r *Router) handleHeader(l *Link, h *doozerpb.Header) error {
 	if h.GetLeader() == h.GetNode() {
 		l.hasLed.Store(true)
 	}
-	if l.Leader.Swap(h.GetLeader()) != h.GetLeader() || l.Stale() {
+	previous := l.Leader.Swap(h.GetLeader())
+	if previous != h.GetLeader() || l.Stale() {
 		r.notify()
 	}
 	return nil
@@ -180,7 +188,8 @@ func (r *Router) linkClosed(l *Link, cause error) {
 // It then closes both pipes.
 func (r *Router) run() {
 	for r.ctx.Err() == nil {
-		r.idle(r.reconcile(), r.recheck)
+		wait := r.reconcile()
+		r.idle(wait, r.recheck)
 	}
 	for _, l := range [...]*Link{r.main.Load(), r.near.Load()} {
 		if l != nil {
@@ -204,15 +213,16 @@ func (r *Router) idle(d time.Duration, c chan struct{}) {
 // or duplicate notifications do no harm. Like the steps, it returns 0 after a change.
 func (r *Router) reconcile() time.Duration {
 	r.dropNear()
-	main, wait := r.main.Load(), refreshInterval
+	main := r.main.Load()
+	wait := refreshInterval
 	switch {
 	case main == nil || !main.Usable():
 		return r.findAny(main)
-	case main.conn.overdue.Load() || main.GoingAway.Load() || main.lacksMajority.Load() || main.Stale():
+	case main.failing():
 		wait = r.leave(main)
 	case r.Target.Stay == keys.StayNearest:
 		wait = r.findNearest(main)
-	case r.Target.Stay == "":
+	case r.followsLeader():
 		wait = r.findLeader(main)
 	}
 	if wait == 0 {
@@ -247,7 +257,7 @@ func (r *Router) connect(main *Link) (*Link, error) {
 	if err := r.lookUp(); err != nil {
 		return nil, err
 	}
-	l := r.race(r.order(main), &r.findingAny, func() bool { return true }, nil)
+	l := r.race(r.order(main), &r.findingAny, func() bool { return true }, anyLink)
 	if l == nil {
 		return nil, r.Nodes.Describe()
 	}
@@ -285,8 +295,10 @@ func (r *Router) findLeader(main *Link) time.Duration {
 	}
 	// Two nodes may each believe that the other is the leader until both have caught up.
 	agrees := func(l *Link) bool { return l.Leader.Load() == leader }
-	l := r.race([]*Node{n}, &r.moving, func() bool { return main.responds() && agrees(main) }, agrees)
-	if wait := r.moving.Fail(); l == nil { // a success counts too, in case calls fail there
+	wanted := func() bool { return main.responds() && agrees(main) }
+	l := r.race([]*Node{n}, &r.moving, wanted, agrees)
+	wait := r.moving.Fail() // a success counts too, in case calls fail there
+	if l == nil {
 		return wait
 	}
 	r.setMain(l)
@@ -301,7 +313,7 @@ func (r *Router) order(l *Link) []*Node {
 		return r.Nodes.order(nil, func(*Node) bool { return false })
 	}
 	leader := l.Leader.Load()
-	return r.Nodes.order(l.Node, func(n *Node) bool { return r.Target.Stay == "" && leader != 0 && n.id == leader })
+	return r.Nodes.order(l.Node, func(n *Node) bool { return r.followsLeader() && leader != 0 && n.id == leader })
 }
 
 // others is order without l's node.
@@ -318,7 +330,7 @@ func (r *Router) setMain(l *Link) {
 		near.Drain()
 	}
 	old := r.main.Load()
-	keep := old != nil && old.Usable() && !old.GoingAway.Load() && r.fits(old) && r.near.Load() == nil
+	keep := old != nil && old.staysOpen() && r.fits(old) && r.near.Load() == nil
 	if keep {
 		r.near.Store(old)
 	}

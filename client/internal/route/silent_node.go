@@ -13,13 +13,19 @@ import (
 // onSilent closes the streams of a silent connection if they can continue at main, or
 // if a new connection may do better. Otherwise run searches once for a node that responds.
 func (r *Router) onSilent(c *Conn, waited time.Duration) {
-	final := waited >= giveUpAfter || waited >= pipe.CloseAfter && len(r.Nodes.TargetAddrs()) == 1
-	if main := r.main.Load(); final || main != nil && main.responds() && main.conn != c {
+	reconnect := waited >= giveUpAfter || waited >= pipe.CloseAfter && len(r.Nodes.TargetAddrs()) == 1
+	if reconnect || r.respondsElsewhere(c) {
 		c.CloseStreams(pipe.ErrSilent)
 	} else {
 		c.overdue.Store(true)
 	}
 	r.notify()
+}
+
+// respondsElsewhere reports whether main responds, and uses a connection other than c.
+func (r *Router) respondsElsewhere(c *Conn) bool {
+	main := r.main.Load()
+	return main != nil && main.responds() && main.conn != c
 }
 
 // leave replaces main, whose node is silent, is shutting down, or has no majority.
@@ -29,18 +35,27 @@ func (r *Router) leave(main *Link) time.Duration {
 	if wait := r.leaving.Left(); wait > 0 {
 		return wait
 	}
-	silent, away, failed := main.conn.overdue.Swap(false) && main.conn.Silent(), main.GoingAway.Load(), main.lacksMajority.Swap(false)
+	// Each report causes only one search, so clear the reports.
+	overdue := main.conn.overdue.Swap(false)
+	silent := overdue && main.conn.Silent()
+	goingAway := main.GoingAway.Load()
+	lacksMajority := main.lacksMajority.Swap(false)
+
+	down := silent || goingAway
 	wanted := func() bool {
-		return main.Usable() && main.conn.Silent() == silent && (silent || away || failed || main.Stale())
+		unchanged := main.Usable() && main.conn.Silent() == silent
+		return unchanged && (down || lacksMajority || main.Stale())
 	}
-	l := r.race(r.others(main), &r.leaving, wanted, func(l *Link) bool { return silent || away || l.hasMajority() })
+	better := func(l *Link) bool { return down || l.hasMajority() }
+	l := r.race(r.others(main), &r.leaving, wanted, better)
 	if l == nil {
 		return r.leaving.Fail()
 	}
 	r.failOver(l)
 	if silent {
-		r.onSilent(main.conn, giveUpAfter)
-	} else if !away {
+		main.conn.CloseStreams(pipe.ErrSilent)
+		r.notify()
+	} else if !goingAway {
 		main.Close(errLeft) // its data is too old for local reads too
 	}
 	return 0

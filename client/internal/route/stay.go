@@ -18,20 +18,35 @@ import (
 // in the background. It searches again with growing pauses, so that it returns to a
 // near node that was down.
 
+// followsLeader reports whether the client moves to the leader, rather than staying.
+func (r *Router) followsLeader() bool { return r.Target.Stay == "" }
+
+// A WatchPhase is the state of the watches that receive a message.
+type WatchPhase int
+
+const (
+	WatchStarting WatchPhase = iota // waits for its node to contact a majority
+	WatchRunning                    // receives changes
+)
+
 // CheckWatch processes the header of a message that watches received on conn. It
 // returns an error if they must move to another node.
 //
 // A watch that is starting needs a majority, and so does every watch of a client that
 // stays. If their node has none, main first moves to a node that has one, and the
 // watches follow with the next message.
-func (r *Router) CheckWatch(conn *Conn, h *doozerpb.Header, starting bool) error {
-	if err := r.Cluster.Check(h); err != nil || r.Target.Stay == "" && !starting {
+func (r *Router) CheckWatch(conn *Conn, h *doozerpb.Header, phase WatchPhase) error {
+	if err := r.Cluster.Check(h); err != nil {
 		return err
+	}
+	if r.followsLeader() && phase == WatchRunning {
+		return nil
 	}
 	switch main := r.main.Load(); {
 	case main == nil || !main.Usable():
 	case main.conn == conn:
-		if main.Age.Store(h.GetAgeMs()); main.Stale() {
+		main.Age.Store(h.GetAgeMs())
+		if main.Stale() {
 			r.notify()
 		}
 	case isStale(h.GetAgeMs()) && main.hasMajority():
@@ -43,7 +58,8 @@ func (r *Router) CheckWatch(conn *Conn, h *doozerpb.Header, starting bool) error
 // findNearest follows the result of the last search, and starts the next one if it is
 // due. The pauses grow until main fails, so the client can't move often.
 func (r *Router) findNearest(main *Link) time.Duration {
-	if n := r.nearest.Swap(nil); n == main.Node {
+	n := r.nearest.Swap(nil)
+	if n == main.Node {
 		r.Nodes.closeOthers(n) // their watches resume at main
 	} else if n != nil {
 		if l := r.race([]*Node{n}, &r.moving, main.responds, (*Link).hasMajority); l != nil {
@@ -56,10 +72,11 @@ func (r *Router) findNearest(main *Link) time.Duration {
 	if wait := r.moving.Left(); wait > 0 {
 		return wait
 	}
-	if !r.measuring.Swap(true) {
+	if r.measuring.CompareAndSwap(false, true) {
 		r.wg.Go(func() {
-			if n := r.search(main); r.main.Load() == main {
-				r.nearest.Store(n)
+			found := r.search(main)
+			if r.main.Load() == main {
+				r.nearest.Store(found)
 			}
 			r.measuring.Store(false)
 			r.notify()

@@ -96,7 +96,8 @@ func (t *Target) Open(log *slog.Logger) (*keys.Keys, error) {
 func checkAddrs(list []string) ([]string, error) {
 	var addrs []string
 	for _, a := range list {
-		if a = strings.TrimSpace(a); a == "" {
+		a = strings.TrimSpace(a)
+		if a == "" {
 			continue
 		}
 		if err := CheckAddr(a); err != nil {
@@ -139,7 +140,8 @@ func (t *Target) uri(rest string) (addrs []string, err error) {
 				return nil, fmt.Errorf("cluster must be one id of %d hex digits, as shown by 'doozer self'", 2*clusterIDLen)
 			}
 		case "key":
-			if t.Key = list[0]; t.Key == "" || len(list) > 1 {
+			t.Key = list[0]
+			if t.Key == "" || len(list) > 1 {
 				return nil, fmt.Errorf("key must be one file, or a directory with tls.crt, tls.key and ca.crt")
 			}
 		case "stay":
@@ -217,7 +219,8 @@ func (r *Router) lookUp() error {
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, lookupTimeout)
 	defer cancel()
-	found, errs := make([][]string, len(lookups)), make([]error, len(lookups))
+	found := make([][]string, len(lookups))
+	errs := make([]error, len(lookups))
 	var wg sync.WaitGroup
 	for i, lookup := range lookups {
 		wg.Go(func() { found[i], errs[i] = lookup(ctx) })
