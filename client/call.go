@@ -124,7 +124,7 @@ func (c *Client) attempts(ctx context.Context, k *call, decode func([]byte) erro
 // or if time runs out.
 func (c *Client) attempt(ctx context.Context, k *call, l *route.Link, decode func([]byte) error, now time.Time) (verdict, error) {
 	k.attempts++
-	if k.lease != nil && k.lease.era.Compare(pipe.Era(l.Era.Load())) != 0 {
+	if k.lease != nil && k.lease.timeline.Compare(pipe.Timeline(l.Timeline.Load())) != 0 {
 		return decideExpired(true, k.unknown), fmt.Errorf("%w: the store was restored from a backup", ErrClientExpired)
 	}
 	if out := c.roundTrip(ctx, k, l, now); out != pipe.Replied {
@@ -275,7 +275,7 @@ func (c *Client) timeoutError(cause error, n *route.Node) error {
 }
 
 // register registers a client id with the cluster.
-func (c *Client) register(ctx context.Context, deadline time.Time) (*doozerpb.RegisterResponse, pipe.Era, error) {
+func (c *Client) register(ctx context.Context, deadline time.Time) (*doozerpb.RegisterResponse, pipe.Timeline, error) {
 	k := c.calls.get(pipe.VerbRegister, "")
 	defer c.calls.put(k)
 	k.Deadline = deadline
@@ -286,5 +286,5 @@ func (c *Client) register(ctx context.Context, deadline time.Time) (*doozerpb.Re
 	if res.GetWindow() == 0 {
 		return nil, 0, &OpError{Op: "register", Err: fmt.Errorf("%w: the node's doozerd is too old to number writes: upgrade it", ErrInternal)}
 	}
-	return &res, k.Era, nil
+	return &res, k.Timeline, nil
 }

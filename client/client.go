@@ -127,7 +127,7 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// Epoch returns the latest epoch of the store that the client knows. The epoch
+// Epoch returns the number of the latest timeline that the client knows. It
 // rises when the store is restored from a backup; data that was read before is then
 // no longer valid.
 func (c *Client) Epoch() uint64 {

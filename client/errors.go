@@ -244,11 +244,11 @@ func streamError(l *route.Link, cause error) error {
 	return fmt.Errorf("lost node %d (%s): %s", l.NodeID.Load(), l.Node.Addr, route.StreamText(cause))
 }
 
-// epochError stops a watch stream whose epoch has changed. rev is the store's
+// timelineError stops a watch stream whose timeline has changed. rev is the store's
 // current rev.
-type epochError struct{ rev int64 }
+type timelineError struct{ rev int64 }
 
-func (*epochError) Error() string { return "the store was restored from a backup" }
+func (*timelineError) Error() string { return "the store was restored from a backup" }
 
 // protoErrorIn returns the protocol error that a gRPC error carries, or nil.
 func protoErrorIn(err error) *doozerpb.Error {
@@ -270,7 +270,7 @@ func protoErrorIn(err error) *doozerpb.Error {
 // watchError returns the final error of a Watch or Log. It is based on e, or on err
 // if e is nil.
 func watchError(e *doozerpb.Error, err error) error {
-	restored, ok := errors.AsType[*epochError](err)
+	restored, ok := errors.AsType[*timelineError](err)
 	switch {
 	case e != nil:
 		return errorOf(e)

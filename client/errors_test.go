@@ -117,7 +117,7 @@ func TestRPCErrors(t *testing.T) {
 			t.Errorf("%q, want %q", err, test.text)
 		}
 	}
-	err := watchError(nil, &epochError{rev: 1000})
+	err := watchError(nil, &timelineError{rev: 1000})
 	if late, ok := errors.AsType[*TooLateError](err); !ok || late.Oldest != 1000 || !errors.Is(err, ErrTooLate) {
 		t.Error(err)
 	}

@@ -13,10 +13,10 @@ import (
 // constant; ids.mu guards the others.
 type lease struct {
 	client uint64
-	// era is the era in which the id was registered. The id is not valid in any
-	// other era.
-	era    pipe.Era
-	window uint64
+	// timeline is the timeline in which the id was registered. The id is not valid in any
+	// other timeline.
+	timeline pipe.Timeline
+	window   uint64
 
 	// next is the next sequence number to assign, and low the lowest number that is
 	// still in use. done reports which numbers from low to next-1 have been
@@ -42,7 +42,7 @@ type ids struct {
 	// when the registration finishes.
 	registering chan struct{}
 	// register registers a new client id with the cluster.
-	register func(ctx context.Context, deadline time.Time) (*doozerpb.RegisterResponse, pipe.Era, error)
+	register func(ctx context.Context, deadline time.Time) (*doozerpb.RegisterResponse, pipe.Timeline, error)
 }
 
 // acquire assigns an id to k. It waits until one is available.
@@ -105,7 +105,7 @@ func (d *ids) renew(ctx context.Context, deadline time.Time) error {
 	}
 	window := uint64(res.GetWindow())
 	d.cur = &lease{
-		client: res.GetClient(), era: begun, window: window, next: 1, low: 1,
+		client: res.GetClient(), timeline: begun, window: window, next: 1, low: 1,
 		done: make([]bool, window), room: make(chan struct{}),
 	}
 	return nil
@@ -146,7 +146,7 @@ func (d *ids) expire(l *lease) {
 	}
 }
 
-// forget drops the current client id after the epoch changed.
+// forget drops the current client id after the timeline changed.
 func (d *ids) forget() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

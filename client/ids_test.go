@@ -15,7 +15,7 @@ import (
 // newIDs returns ids with a window of n, and a counter of registrations.
 func newIDs(n uint32) (*ids, *atomic.Int64) {
 	var made atomic.Int64
-	return &ids{register: func(context.Context, time.Time) (*doozerpb.RegisterResponse, pipe.Era, error) {
+	return &ids{register: func(context.Context, time.Time) (*doozerpb.RegisterResponse, pipe.Timeline, error) {
 		return &doozerpb.RegisterResponse{Client: uint64(made.Add(1)), Window: n}, 1, nil
 	}}, &made
 }
@@ -106,7 +106,7 @@ func TestRegisterOnceForAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release := make(chan struct{})
 		var made atomic.Int64
-		d := &ids{register: func(context.Context, time.Time) (*doozerpb.RegisterResponse, pipe.Era, error) {
+		d := &ids{register: func(context.Context, time.Time) (*doozerpb.RegisterResponse, pipe.Timeline, error) {
 			<-release
 			if made.Add(1) == 1 {
 				return nil, 0, errors.New("no luck")

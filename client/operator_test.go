@@ -12,7 +12,7 @@ import (
 )
 
 // After the client has detected a restore, it rejects nodes that are still at the
-// previous epoch.
+// previous timeline.
 func TestEpochNeverFalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3)

@@ -91,7 +91,7 @@ func decideWatch(e *doozerpb.Error, err error, noResync bool) verdict {
 	default:
 		return verdict{}
 	}
-	_, restored := errors.AsType[*epochError](err)
+	_, restored := errors.AsType[*timelineError](err)
 	switch {
 	case restored:
 		return verdict{retry: !noResync, resync: viewAll}

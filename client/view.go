@@ -18,10 +18,10 @@ import (
 type view struct {
 	pos int64
 	// queue[head:] has not been delivered to the consumer yet.
-	queue []step
-	head  int
-	era   pipe.Era
-	begun bool // a message was processed
+	queue    []step
+	head     int
+	timeline pipe.Timeline
+	begun    bool // a message was processed
 	// known contains the files that the consumer will have after the queue is
 	// consumed. It is nil unless the watch has the option Snapshot.
 	known map[string]knownFile
@@ -150,12 +150,12 @@ func (v *view) pushMark(rev int64) { v.queue = append(v.queue, step{mark: rev}) 
 // handle processes one message. first reports whether it is the first of its
 // stream.
 func (v *view) handle(res *doozerpb.WatchResponse, first bool) error {
-	now := pipe.EraOf(res.GetHeader())
-	if now.Compare(v.era) != 0 {
-		v.era = now
-		return &epochError{rev: res.GetHeader().GetRev()}
+	now := pipe.TimelineOf(res.GetHeader())
+	if now.Compare(v.timeline) != 0 {
+		v.timeline = now
+		return &timelineError{rev: res.GetHeader().GetRev()}
 	}
-	v.era, v.begun = max(v.era, now), true
+	v.timeline, v.begun = max(v.timeline, now), true
 	switch res.GetKind() {
 	case doozerpb.WatchResponse_EVENTS:
 		return v.addEvents(res)

@@ -209,12 +209,12 @@ func runScript(t *testing.T, cfg WatchConfig, script string) {
 		case "restored":
 			res := scripted(t, "progress 1")
 			res.Header.Epoch, res.Header.Rev = 2, 1000
-			v.era = 1 << 32
-			if e, ok := errors.AsType[*epochError](v.handle(res, true)); !ok || e.rev != 1000 {
+			v.timeline = 1 << 32
+			if e, ok := errors.AsType[*timelineError](v.handle(res, true)); !ok || e.rev != 1000 {
 				t.Fatalf("a new epoch gives %v", e)
 			}
 			v.abort(viewAll)
-			v.era = 1 << 32 // for the next messages of the script
+			v.timeline = 1 << 32 // for the next messages of the script
 		default:
 			if err := v.handle(scripted(t, words), first); err != nil {
 				t.Fatalf("%s: %v", line, err)

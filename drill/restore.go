@@ -78,7 +78,7 @@ func number(digits string) int64 {
 }
 
 // restoreNode creates the data directory of the first node with a doozerd command
-// and starts the node. Then it waits until every client knows the new epoch. sure
+// and starts the node. Then it waits until every client knows the new timeline. sure
 // is a time on the load's clock. The restored store must have all changes that
 // callers had seen by then.
 func (x *scene) restoreNode(first *cluster.Node, sure time.Duration, args ...string) {
@@ -88,7 +88,7 @@ func (x *scene) restoreNode(first *cluster.Node, sure time.Duration, args ...str
 }
 
 // createHistory creates the data directory of first with a doozerd command. The
-// node is the first one of a new history.
+// node is the first one of a new timeline.
 func (x *scene) createHistory(first *cluster.Node, sure time.Duration, args ...string) *restored {
 	after := x.load.history.Now()
 	x.addFault("restore", nil, "doozerd %s, for %s", args[0], first.Name)
@@ -103,7 +103,7 @@ func (x *scene) createHistory(first *cluster.Node, sure time.Duration, args ...s
 	}
 }
 
-// continueFrom waits until every client knows the epoch of r, whose first node
+// continueFrom waits until every client knows the timeline of r, whose first node
 // serves.
 func (x *scene) continueFrom(r *restored) {
 	x.restored = r
@@ -116,7 +116,7 @@ func (x *scene) continueFrom(r *restored) {
 
 // returnOldNodes starts old nodes while they can't reach the restored node, and
 // stops the restored node for a moment. The old nodes serve clients that do not
-// know the new epoch. All other clients must reject them.
+// know the new timeline. All other clients must reject them.
 func (x *scene) returnOldNodes(first *cluster.Node, old []*cluster.Node) {
 	x.c.Cut(first, old...)
 	for _, n := range old {

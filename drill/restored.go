@@ -13,7 +13,7 @@ import (
 // restored describes a restore during a run. All changes after rev were lost, and
 // the revs of the restored store are higher by offset.
 //
-// The checks treat such a run as one continuous history. adjust converts the
+// The checks treat such a run as one continuous timeline. adjust converts the
 // evidence: it subtracts offset from the revs of the restored store, treats lost
 // writes as failed, and drops reads that may have returned lost data.
 type restored struct {
@@ -31,7 +31,7 @@ type restored struct {
 }
 
 // impossibleRev replaces a rev that the restored store can't have returned. No
-// history contains it.
+// timeline contains it.
 const impossibleRev = math.MaxInt64 / 4
 
 // beforeRestore replaces a rev from before the restore, or the first rev of the
@@ -41,7 +41,7 @@ const beforeRestore = -1
 // lost reports whether a rev of the old store was lost.
 func (r *restored) lost(rev int64) bool { return rev > r.rev && rev < r.offset }
 
-// normalize converts a rev of either store to a rev of the continuous history.
+// normalize converts a rev of either store to a rev of the continuous timeline.
 func (r *restored) normalize(rev int64) int64 {
 	if rev >= r.offset {
 		return rev - r.offset
@@ -65,9 +65,9 @@ func (r *restored) normalizeRequest(rev int64) int64 {
 	return r.normalize(rev)
 }
 
-// historyOf returns the offset of the store that issued rev. The offset of the old
+// timelineOf returns the offset of the store that issued rev. The offset of the old
 // store is 0.
-func (r *restored) historyOf(rev int64) int64 {
+func (r *restored) timelineOf(rev int64) int64 {
 	offset := int64(0)
 	for _, o := range append([]int64{r.offset}, r.rivals...) {
 		if o <= rev {
@@ -84,7 +84,7 @@ func (r *restored) checkServed(e *evidence) error {
 	var p check.Problems
 	reached := map[string]bool{}
 	add := func(who string, rev int64) {
-		switch offset := r.historyOf(rev); {
+		switch offset := r.timelineOf(rev); {
 		case rev == 0:
 		case offset == r.offset:
 			reached[who] = true
@@ -119,7 +119,7 @@ func (r *restored) checkServed(e *evidence) error {
 	return nil
 }
 
-// adjust converts e to the continuous history. isPinned reports whether the caller
+// adjust converts e to the continuous timeline. isPinned reports whether the caller
 // of an operation uses only one node.
 func (r *restored) adjust(e *evidence, isPinned func(check.Op) bool) {
 	var ops []check.Op
@@ -128,7 +128,7 @@ func (r *restored) adjust(e *evidence, isPinned func(check.Op) bool) {
 		case o.Return <= r.safeUntil:
 			ops = append(ops, o)
 		case o.Call >= r.start && isPinned(o) && o.Call < r.allJoined:
-			// This caller may not know the new epoch yet.
+			// This caller may not know the new timeline yet.
 		case o.Call >= r.start:
 			ops = append(ops, r.adjustNew(o))
 		case o.Writes():

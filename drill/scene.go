@@ -60,7 +60,7 @@ type scene struct {
 	// from one node.
 	restored *restored
 	// companionClients are the clients that companions opened. After a restore,
-	// they must receive the new epoch.
+	// they must receive the new timeline.
 	companionClients []*client.Client
 }
 

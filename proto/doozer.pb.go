@@ -400,8 +400,8 @@ type Header struct {
 	AgeMs uint64 `protobuf:"varint,5,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// Id of the leader, or 0 if the node knows none.
 	Leader uint64 `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`
-	// Id of the cluster's history, 16 bytes. Every restore and recovery begins a new
-	// one. Of two histories with the same epoch, the one with the greater id is valid.
+	// Id of the cluster's timeline, 16 bytes. Every restore and recovery begins a new
+	// one. Of two timelines with the same epoch, the one with the greater id is valid.
 	History       []byte `protobuf:"bytes,7,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -59,7 +59,7 @@ func (s *Store) Apply(index uint64, now int64, cmd []byte) (Result, []*Event) {
 		epoch := s.config.Epoch
 		s.configure(s.config.merge(c.Config))
 		if s.config.Epoch > epoch {
-			s.beginEpoch(epoch)
+			s.beginTimeline(epoch)
 		}
 		s.expireClients()
 		s.limitClients()

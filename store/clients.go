@@ -141,12 +141,12 @@ func (t *clients) remove(c *client) {
 	t.markChanged(c)
 }
 
-// beginEpoch removes all clients and continues with the ids of the new epoch. After
+// beginTimeline removes all clients and continues with the ids of the new epoch. After
 // a restore, the store does not know the ids that were assigned after the backup,
 // and must not assign them again. The clients of epoch 0 are kept, because the
-// first epoch begins while a new cluster is already serving them, and there are no
-// backups from before the first epoch.
-func (s *Store) beginEpoch(before uint64) {
+// first timeline begins while a new cluster is already serving them, and there are no
+// backups from before that.
+func (s *Store) beginTimeline(before uint64) {
 	t := &s.clients
 	for c := t.lru.next; before > 0 && c != &t.lru; c = t.lru.next {
 		t.remove(c)

@@ -91,10 +91,11 @@
 //
 // A restored backup does not contain the writes that came after it. The restored
 // store would also assign the client ids again that were assigned after the backup.
-// A restore therefore raises the epoch. The Configure command that does so removes
-// all clients, except those of epoch 0, for which there are no backups. New client
-// ids start at the epoch times 2^32, so ids from different epochs never collide. A
-// write with an older id is rejected with ClientExpired.
+// A restore therefore begins a new timeline, and raises the epoch, which is the number
+// of the timeline. The Configure command that does so removes all clients, except
+// those of epoch 0, for which there are no backups. New client ids start at the epoch
+// times 2^32, so ids from different timelines never collide.
+// A write with an older id is rejected with ClientExpired.
 //
 // # Costs
 //

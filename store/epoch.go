@@ -1,6 +1,6 @@
 package store
 
-// Several histories of one cluster can exist: the original and any number of
+// Several timelines of one cluster can exist: the original and any number of
 // restores. No two of them may issue the same rev or client id, so a restore raises
 // revs, client ids and the epoch to values that depend on the current time. These
 // values rise faster than any cluster can use them up. Until 2170 they stay below
@@ -29,7 +29,7 @@ const (
 	clockJitter = 30 * 24 * 3600 * 1000
 )
 
-// restorePoint holds the lowest numbers for a history that begins at a certain
+// restorePoint holds the lowest numbers for a timeline that begins at a certain
 // time.
 type restorePoint struct {
 	client uint64 // its epoch is client/epochClients
@@ -51,9 +51,9 @@ func pointAt(now int64) restorePoint {
 	}
 }
 
-// raise moves m to a new history. It returns the number that was added to all revs.
-// The whole restored history is then newer than every rev of the old history, so
-// conditions and cached files from the old history can't match.
+// raise moves m to a new timeline. It returns the number that was added to all revs.
+// The whole restored history is then newer than every rev of the old timeline, so
+// conditions and cached files from the old timeline can't match.
 //
 // The numbers of the backup may be close to the current restorePoint or beyond it,
 // because its cluster was restored a moment ago or with a wrong clock. They then rise

@@ -181,7 +181,7 @@ func (a *Archiver) resumeRev(ctx context.Context) (int64, error) {
 
 // checkOrigin returns an error if the archive, which must have a backup, has later revs
 // than a store that is at rev now. Each restore raises the revs, so the archive then has
-// another history. A restore from the archive would use that one.
+// another timeline. A restore from the archive would use that one.
 func (d *Dir) checkOrigin(now int64, epoch uint64) error {
 	b, _ := d.newest()
 	to, _ := d.end(b.Rev)

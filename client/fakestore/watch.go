@@ -50,7 +50,7 @@ type watch struct {
 	// pos.
 	live bool
 	at   int
-	// pos: every change with rev <= pos in the store's epoch has been queued.
+	// pos: every change with rev <= pos in the store's timeline has been queued.
 	pos   int64
 	epoch uint64
 	queue []client.Event

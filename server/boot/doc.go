@@ -12,6 +12,6 @@
 // An error of Start is a single sentence that names the flag, file or node, and the
 // remedy. A running node fails only if its disk fails or loses the node's files, if
 // a peer proves that the node has lost data, if the node is removed or replaced by
-// a newer history, or if its peers refuse it. It then closes Done, and Err returns
+// a newer timeline, or if its peers refuse it. It then closes Done, and Err returns
 // the reason.
 package boot

@@ -103,7 +103,7 @@ func TestRestoreBesideOldNodes(t *testing.T) {
 		c.stop("b", "c")
 		c.startWith("new", cfg)
 		c.set("new", "/x", "new")
-		// The old nodes return, and learn of the new history.
+		// The old nodes return, and learn of the new timeline.
 		for _, name := range []string{"b", "c"} {
 			c.startWith(name, old[name])
 		}
@@ -123,7 +123,7 @@ func TestRestoreBesideOldNodes(t *testing.T) {
 
 // TestJoinedNodeMeetsAnotherHistory restores a backup twice. A node that joined the
 // first restored cluster returns beside the second one. Of the two, the node with
-// the older history exits, although the histories may have the same epoch.
+// the older timeline exits, although the timelines may have the same epoch.
 func TestJoinedNodeMeetsAnotherHistory(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.start("a", "b", "c")

@@ -41,7 +41,7 @@ func (n *Node) ownProblems() []problem {
 	}
 	return []problem{
 		{"sync", n.syncWarning},
-		{"history", n.member.HistoryWarning}, {"disk", n.disk.warning}, {"open", open}, {"audit", n.audit.warning},
+		{"history", n.member.TimelineWarning}, {"disk", n.disk.warning}, {"open", open}, {"audit", n.audit.warning},
 		{"certificate", n.security.expiryWarning}, {"access", n.accessWarning},
 	}
 }

@@ -103,8 +103,8 @@ func LockStopped(dir string) (*Identity, *os.File, error) {
 	return id, lock, nil
 }
 
-// Reopen lets a node start again although a newer history has replaced its data.
-// The operator must have stopped the nodes of that history.
+// Reopen lets a node start again although a newer timeline has replaced its data.
+// The operator must have stopped the nodes of that timeline.
 func Reopen(dir string) error {
 	_, lock, err := LockStopped(dir)
 	if err != nil {

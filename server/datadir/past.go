@@ -220,14 +220,14 @@ func (p *Past) SetTrouble(id uint64, what string) error {
 	})
 }
 
-// Supersede marks the data directory as replaced by a newer history, so that no
+// Supersede marks the data directory as replaced by a newer timeline, so that no
 // node starts on it until an operator decides. It returns the reason as an error.
 func (p *Past) Supersede(reason string) error {
 	err := &supersededError{reason}
 	return errors.Join(err, p.Change(func(f *Facts) { f.Superseded = reason }))
 }
 
-// supersededError is the reason why a node of an older history must not serve. It
+// supersededError is the reason why a node of an older timeline must not serve. It
 // matches ErrRemoved, because the node is no longer a member.
 type supersededError struct{ reason string }
 

@@ -16,7 +16,7 @@ const (
 	// no clear answer. Another program may be using the port.
 	ClaimPatience = 15 * time.Second
 	// CheckInterval is the interval at which a node checks whether its rivals serve
-	// another history.
+	// another timeline.
 	CheckInterval = 10 * time.Second
 	// LeaderTimeout is the time without a leader after which a node is assumed to
 	// have no majority.
@@ -31,14 +31,14 @@ const (
 	Absent  State = iota // no node of this cluster that could serve
 	Unclear              // it has to be asked again
 	Younger              // claims the cluster too, but this node has precedence
-	Older                // serves the old history, which this node continues
-	Taken                // serves another new history, or has precedence over this node
+	Older                // serves the old timeline, which this node continues
+	Taken                // serves another new timeline, or has precedence over this node
 )
 
 // Rival is the result of asking a rival.
 type Rival struct {
 	State State
-	// Serves means that the rival serves clients with another history, and does not
+	// Serves means that the rival serves clients with another timeline, and does not
 	// only claim the cluster.
 	Serves bool
 }
@@ -60,7 +60,7 @@ func (n *Node) Evaluate(r *doozerpb.WhoResponse) Rival {
 	h := r.GetHeader()
 	switch {
 	case h == nil || bytes.Equal(r.GetBootstrapId(), n.History.Random):
-		return Rival{} // it is about to join, or belongs to this history
+		return Rival{} // it is about to join, or belongs to this timeline
 	case len(h.GetClusterId()) == 0 && h.GetLeader() != 0:
 		return Rival{State: Unclear} // it has joined, but has not received its data yet
 	case !bytes.Equal(h.GetClusterId(), n.Cluster):
@@ -69,20 +69,20 @@ func (n *Node) Evaluate(r *doozerpb.WhoResponse) Rival {
 	return Rival{State: n.stateOf(r), Serves: h.GetLeader() != 0 && !r.GetClaims()}
 }
 
-// stateOf returns the state of a node that has another history of the cluster.
+// stateOf returns the state of a node that has another timeline of the cluster.
 func (n *Node) stateOf(r *doozerpb.WhoResponse) State {
 	h, o := r.GetHeader(), n.Origin
 	leads := h.GetLeader() != 0
-	// Only the first node of a history claims the cluster, and it names itself as
+	// Only the first node of a timeline claims the cluster, and it names itself as
 	// the leader if it has served before.
 	served := leads || !r.GetClaims()
 	newer := ID{h.GetEpoch(), r.GetBootstrapId()}.Newer(n.History)
-	old := o != nil && h.GetEpoch() <= o.Epoch // this node continues its history
+	old := o != nil && h.GetEpoch() <= o.Epoch // this node continues its timeline
 	noMajority := h.GetAgeMs() >= uint64(LeaderTimeout.Milliseconds())
 	if o == nil || o.Claimed {
 		switch {
 		case served && newer:
-			return Taken // of two histories that have served, the newer one continues
+			return Taken // of two timelines that have served, the newer one continues
 		case r.GetClaims():
 			return Younger // it gives up when it asks this node again
 		case old, !leads && noMajority:
@@ -141,8 +141,8 @@ func Next(rivals map[string]Rival, patient bool) (step Step, addr string) {
 }
 
 // Check evaluates the rivals of a node that serves. If the node must exit, because
-// a newer history has served, Check returns the address of one of its nodes.
-// Otherwise, it returns the addresses at which another history is served.
+// a newer timeline has served, Check returns the address of one of its nodes.
+// Otherwise, it returns the addresses at which another timeline is served.
 func Check(rivals map[string]Rival) (newer string, others []string) {
 	for _, at := range slices.Sorted(maps.Keys(rivals)) {
 		switch r := rivals[at]; {

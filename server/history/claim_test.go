@@ -28,7 +28,7 @@ func TestStateOfRival(t *testing.T) {
 		"a node that joins":                    {&doozerpb.WhoResponse{}, Absent},
 		"a node of another cluster":            {other, Absent},
 		"a standby without data":               {empty, Unclear},
-		"a member of this history":             {who(500, "m", 1, 0, false), Absent},
+		"a member of this timeline":             {who(500, "m", 1, 0, false), Absent},
 		"an old node without a majority":       {who(1, "x", 0, 60_000, false), Absent},
 		"an old node during an election":       {who(1, "x", 0, 100, false), Unclear},
 		"an old node with a majority":          {who(1, "x", 2, 0, false), Older},
@@ -71,13 +71,13 @@ func TestCheck(t *testing.T) {
 			claims             bool
 			newer, others      bool
 		}{
-			"a newer history":                     {epoch: 500, id: "z", leader: 1, newer: true},
-			"a newer history without a majority":  {epoch: 501, id: "a", age: 60_000, newer: true},
-			"a newer history that restarts":       {epoch: 501, id: "a", leader: 1, claims: true, newer: true},
-			"a newer history that has not served": {epoch: 501, id: "a", claims: true},
-			"an older history":                    {epoch: 500, id: "a", leader: 1, others: true},
-			"the original history":                {epoch: 1, id: "x", leader: 2, others: true},
-			"a node of the same history":          {epoch: 500, id: "m", leader: 1},
+			"a newer timeline":                     {epoch: 500, id: "z", leader: 1, newer: true},
+			"a newer timeline without a majority":  {epoch: 501, id: "a", age: 60_000, newer: true},
+			"a newer timeline that restarts":       {epoch: 501, id: "a", leader: 1, claims: true, newer: true},
+			"a newer timeline that has not served": {epoch: 501, id: "a", claims: true},
+			"an older timeline":                    {epoch: 500, id: "a", leader: 1, others: true},
+			"the original timeline":                {epoch: 1, id: "x", leader: 2, others: true},
+			"a node of the same timeline":          {epoch: 500, id: "m", leader: 1},
 		} {
 			r := &doozerpb.WhoResponse{BootstrapId: []byte(c.id), Claims: c.claims, Header: &doozerpb.Header{ClusterId: n.Cluster, Epoch: c.epoch, Leader: c.leader, AgeMs: c.age}}
 			newer, others := Check(map[string]Rival{"x:1": n.Evaluate(r)})

@@ -17,30 +17,30 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// ID identifies a history. Random is the bootstrap id of its nodes.
+// ID identifies a timeline. Random is the bootstrap id of its nodes.
 type ID struct {
 	Epoch  uint64
 	Random []byte
 }
 
-// Newer reports whether h is newer than other. The history with the higher epoch is
+// Newer reports whether h is newer than other. The timeline with the higher epoch is
 // newer. If two restores have the same epoch, their random ids decide.
 func (h ID) Newer(other ID) bool {
 	return cmp.Or(cmp.Compare(h.Epoch, other.Epoch), bytes.Compare(h.Random, other.Random)) > 0
 }
 
-// Node describes a node to its rivals: the nodes of other histories of its cluster.
+// Node describes a node to its rivals: the nodes of other timelines of its cluster.
 type Node struct {
 	ID          uint64
 	Cluster     []byte
 	History     ID
 	Incarnation []byte
-	// Origin is nil unless the node is the first one of a restored history. Other
-	// nodes never claim the cluster, since they join a history that serves.
+	// Origin is nil unless the node is the first one of a restored timeline. Other
+	// nodes never claim the cluster, since they join a timeline that serves.
 	Origin *Origin
 }
 
-// Origin says where a new history came from. The first node of the history has it
+// Origin says where a new timeline came from. The first node of the timeline has it
 // in its data directory.
 type Origin struct {
 	// Epoch is the epoch of the backup, or of the data before a recovery.
@@ -52,7 +52,7 @@ type Origin struct {
 	Claimed bool
 }
 
-// RefusedByNewer reports whether a refusal comes from a newer history of the
+// RefusedByNewer reports whether a refusal comes from a newer timeline of the
 // cluster. The node must not serve the old one any more, even if it knows a leader.
 func (n *Node) RefusedByNewer(by *peerpb.Refusal) bool {
 	own := n.History.Epoch
@@ -71,17 +71,17 @@ func RefusedByMajority(voters []uint64, refuses func(id uint64) bool) bool {
 	return 2*others <= len(voters)
 }
 
-// formerFile lists the client addresses of the nodes of earlier histories, one on
-// each line. All nodes of a restored cluster look for other histories there.
+// formerFile lists the client addresses of the nodes of earlier timelines, one on
+// each line. All nodes of a restored cluster look for other timelines there.
 const formerFile = "/ctl/cluster/former"
 
 // maxRivals limits the number of rivals. Each restore adds the current nodes, and
 // drops the oldest addresses beyond the limit.
 const maxRivals = 32
 
-// OriginOf returns the origin of a new history that continues st. epoch is the
+// OriginOf returns the origin of a new timeline that continues st. epoch is the
 // epoch of the data that was restored. The rivals are the nodes of the restored
-// history and of all earlier histories.
+// timeline and of all earlier timelines.
 func OriginOf(st *store.Store, epoch uint64) *Origin {
 	o := &Origin{Epoch: epoch}
 	st.Each("/ctl/node/*/addr", func(e *store.Event) { o.Rivals = append(o.Rivals, string(e.Value())) })
@@ -91,7 +91,7 @@ func OriginOf(st *store.Store, epoch uint64) *Origin {
 }
 
 // Rivals returns the addresses at which a node with the state st must look for
-// other histories. o is nil unless the node is the first one of its history.
+// other timelines. o is nil unless the node is the first one of its timeline.
 func Rivals(st *store.Store, o *Origin) (addrs []string) {
 	if o != nil {
 		addrs = slices.Clone(o.Rivals)
@@ -106,12 +106,12 @@ func Rivals(st *store.Store, o *Origin) (addrs []string) {
 	return addrs
 }
 
-// revsPerTerm derives the first term of a history from its rev, which follows the clock. So
+// revsPerTerm derives the first term of a timeline from its rev, which follows the clock. So
 // terms keep rising through restores, by 16 a second. Programs written for etcd, such as
 // Patroni, reject a node whose term is lower than the last term they saw.
 const revsPerTerm = 100_000
 
-// Begin prepares a restored state for the first node of its history, which is the
+// Begin prepares a restored state for the first node of its timeline, which is the
 // only voter. The log starts after the state, so a joining node receives a
 // snapshot.
 //

@@ -40,16 +40,16 @@ func TestBegin(t *testing.T) {
 }
 
 // TestRivals checks that a restored state has the addresses of the nodes of all
-// earlier histories, and that there is a limit.
+// earlier timelines, and that there is a limit.
 func TestRivals(t *testing.T) {
 	st := store.New()
 	now := int64(0)
 	var want []string
-	for history := range 4 {
+	for timeline := range 4 {
 		cmd := store.Command{Kind: store.System}
 		var added []string
 		for id := range 12 {
-			addr := fmt.Sprintf("h%d-%02d:1", history, id)
+			addr := fmt.Sprintf("h%d-%02d:1", timeline, id)
 			added = append(added, addr)
 			cmd.Ops = append(cmd.Ops, store.Op{Path: fmt.Sprintf("/ctl/node/%02d/addr", id), Value: []byte(addr)})
 		}
@@ -64,7 +64,7 @@ func TestRivals(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := Rivals(st, nil); !slices.Equal(got, want) || !slices.Equal(o.Rivals, want) {
-			t.Errorf("after %d restores: %q, want %q", history+1, got, want)
+			t.Errorf("after %d restores: %q, want %q", timeline+1, got, want)
 		}
 	}
 	if _, err := Begin(st, "a", nil, now); err != nil { // a copy of the cluster

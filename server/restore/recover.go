@@ -88,7 +88,7 @@ func Recover(ctx context.Context, from, into string, lost []string) (*Recovery, 
 		if err := r.checkLost(lost); err != nil {
 			return err
 		}
-		now, origin := newHistory(), history.OriginOf(st, st.Config().Epoch)
+		now, origin := newTimeline(), history.OriginOf(st, st.Config().Epoch)
 		// From here on, memory holds both the old and the new state.
 		st, err = state.LoadRecords(&now, st.Index(), st.Records)
 		if err != nil {

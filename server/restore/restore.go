@@ -77,7 +77,7 @@ type Restored struct {
 func FromBackup(ctx context.Context, r Options) (*Restored, error) {
 	var out *Restored
 	err := inNewDir(r.DataDir, func(dir string) error {
-		how := newHistory()
+		how := newTimeline()
 		how.Rev, how.SameRevs = r.Rev, r.SameRevs
 		if !r.Time.IsZero() {
 			how.Time = r.Time.UnixNano()

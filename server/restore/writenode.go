@@ -22,8 +22,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// newHistory returns the settings for a new history that begins now.
-func newHistory() store.Restore {
+// newTimeline returns the settings for a new timeline that begins now.
+func newTimeline() store.Restore {
 	var salt [8]byte
 	_, _ = rand.Read(salt[:]) // never fails
 	return store.Restore{Now: time.Now().UnixNano(), Salt: binary.LittleEndian.Uint64(salt[:])}
@@ -48,7 +48,7 @@ func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.
 	}
 	id.Format, id.ID, id.Members, id.Ready = datadir.IdentityFormat, 1, []string{id.Name}, true
 	id.Addresses = map[string]string{id.Name: address.DefaultPeers}
-	id.Incarnation, id.Bootstrap = randomID(), historyID(st)
+	id.Incarnation, id.Bootstrap = randomID(), timelineID(st)
 	log, err := wal.Open(wal.Options{Dir: filepath.Join(dir, datadir.LogDir), BootstrapID: id.BootstrapID(), Node: id.ID})
 	if err != nil {
 		return nil, err
@@ -60,10 +60,10 @@ func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.
 	return out, id.Save(dir)
 }
 
-// historyID returns the id of the history that begins with st. It is random, but its first
+// timelineID returns the id of the timeline that begins with st. It is random, but its first
 // four bytes rise with the time. So of two restores with the same epoch, nodes and clients
 // take the later one for the newer. Clients see only these four bytes.
-func historyID(st *store.Store) string {
+func timelineID(st *store.Store) string {
 	const spread = 1000 // separates restores of the same millisecond, and is less than one
 	part := min(st.EpochPart(), math.MaxUint32-spread) + mathrand.Uint32N(spread)
 	return fmt.Sprintf("%08x%s", part, randomID()[8:])

@@ -15,7 +15,7 @@ import (
 )
 
 // LoadRecords builds a store from the records that the function from passes to add.
-// They must be sorted by key. If restore is not nil, the store begins a new epoch.
+// They must be sorted by key. If restore is not nil, the store begins a new timeline.
 // A damaged history is dropped: see store.Loader.Salvage.
 func LoadRecords(restore *store.Restore, index uint64, from func(add func(k, v []byte) error) error) (*store.Store, error) {
 	p := &recordLoader{l: store.NewLoader(), batch: new(recordBatch)}
@@ -168,7 +168,7 @@ func (p *recordLoader) finish(index uint64) (*store.Store, error) {
 
 // LoadBackup reads a backup into a store. It validates the data like a node that
 // loads its checkpoint, and returns an error if the data is damaged. If restore is
-// not nil, the store begins a new epoch.
+// not nil, the store begins a new timeline.
 func LoadBackup(r *bufio.Reader, restore *store.Restore) (backup.Header, *store.Store, error) {
 	h, err := backup.ReadHeader(r)
 	if err != nil {

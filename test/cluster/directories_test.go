@@ -246,7 +246,7 @@ func TestForeignDirectory(t *testing.T) {
 // TestEntriesThatTheLeaderLacks restores two nodes to a state before a write that
 // all three nodes had stored. Their directories have the format of the first
 // version, which has no record of earlier starts. The third node must not append
-// the new history to its own.
+// the new timeline to its own.
 func TestEntriesThatTheLeaderLacks(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()

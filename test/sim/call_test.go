@@ -285,8 +285,8 @@ func (k *call) check(h *doozerpb.Header, r *doozerpb.Response) {
 			w.result.Delayed++
 		}
 		k.checkWrite(max(r.GetSet().GetRev(), r.GetDel().GetRev(), r.GetTxn().GetRev()))
-		if w.histories != nil {
-			w.histories.recordAck(w)
+		if w.timelines != nil {
+			w.timelines.recordAck(w)
 		}
 	case callNop:
 		w.result.Writes++

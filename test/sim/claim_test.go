@@ -10,7 +10,7 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// claim is the attempt of a first node to serve a restored history. It does the I/O
+// claim is the attempt of a first node to serve a restored timeline. It does the I/O
 // of membership.Member.Claim. Package history makes the decisions.
 type claim struct {
 	n       *node
@@ -34,8 +34,8 @@ func (c *claim) ask() {
 		step, addr := history.Next(rivals, patient)
 		switch step {
 		case history.Serve:
-			n.w.histories.checkClaim(n, round)
-			n.w.tracef("history %d: the first node may serve", n.w.number())
+			n.w.timelines.checkClaim(n, round)
+			n.w.tracef("timeline %d: the first node may serve", n.w.number())
 			n.origin.Claimed, n.mayServe, n.claim = true, true, nil
 			n.start()
 		case history.Again:
@@ -45,7 +45,7 @@ func (c *claim) ask() {
 				}
 			})
 		case history.Blocked:
-			n.w.tracef("history %d: the first node can't serve beside %s", n.w.number(), addr)
+			n.w.tracef("timeline %d: the first node can't serve beside %s", n.w.number(), addr)
 			n.kill(false)
 		case history.Lost:
 			n.supersede("the claim was lost to " + addr)
@@ -56,7 +56,7 @@ func (c *claim) ask() {
 // askRivals asks all rivals of n at the same time. done receives the results by
 // address.
 func (n *node) askRivals(done func(map[string]history.Rival)) {
-	h, self := n.w.histories, n.self()
+	h, self := n.w.timelines, n.self()
 	addrs := n.rivals()
 	out := map[string]history.Rival{}
 	pending := len(addrs)
@@ -107,8 +107,8 @@ func (n *node) config() (c store.Config) {
 	return c
 }
 
-// watchRivals looks for other histories while a process of n runs.
-func (h *histories) watchRivals(n *node) {
+// watchRivals looks for other timelines while a process of n runs.
+func (h *timelines) watchRivals(n *node) {
 	incarnation := n.incarnation + 1 // of the process that starts now
 	runs := func() bool { return n.up && n.incarnation == incarnation }
 	next := time.Duration(0)
@@ -116,7 +116,7 @@ func (h *histories) watchRivals(n *node) {
 		if runs() && len(n.rivals()) > 0 && !n.paused() {
 			n.askRivals(func(rivals map[string]history.Rival) {
 				if newer, _ := history.Check(rivals); newer != "" && runs() {
-					n.supersede("a newer history is served at " + newer)
+					n.supersede("a newer timeline is served at " + newer)
 				}
 			})
 		}
@@ -124,7 +124,7 @@ func (h *histories) watchRivals(n *node) {
 	})
 }
 
-// meet handles the refusal of n by a process of another history that listens at the
+// meet handles the refusal of n by a process of another timeline that listens at the
 // address of one of n's peers. It reports whether n exits.
 func (n *node) meet(other *node) bool {
 	if !other.up || other.paused() {
@@ -132,7 +132,7 @@ func (n *node) meet(other *node) bool {
 	}
 	c := other.config()
 	if n.self().RefusedByNewer(&peerpb.Refusal{ClusterId: c.ClusterID[:], Epoch: c.Epoch, Founded: true}) {
-		n.supersede("a peer's address belongs to a newer history")
+		n.supersede("a peer's address belongs to a newer timeline")
 		return true
 	}
 	refuses := func(id uint64) bool {
@@ -142,14 +142,14 @@ func (n *node) meet(other *node) bool {
 	if n.ledSince != 0 || !history.RefusedByMajority(n.step.Members().Voters, refuses) {
 		return false
 	}
-	n.w.tracef("history %d: node %d exits, because its peers' addresses belong to another history", n.w.number(), n.id)
+	n.w.tracef("timeline %d: node %d exits, because its peers' addresses belong to another timeline", n.w.number(), n.id)
 	n.kill(false)
 	return true
 }
 
-// supersede ends a process for good, because a newer history has replaced its data.
+// supersede ends a process for good, because a newer timeline has replaced its data.
 func (n *node) supersede(why string) {
-	n.w.tracef("history %d: node %d exits for good: %s", n.w.number(), n.id, why)
+	n.w.tracef("timeline %d: node %d exits for good: %s", n.w.number(), n.id, why)
 	n.w.mix(12, n.id)
 	n.w.result.Superseded++
 	n.superseded = true

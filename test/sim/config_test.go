@@ -55,7 +55,7 @@ type Wrong struct {
 	// DeafLeader makes the leader believe that all voters have been silent for an
 	// hour.
 	DeafLeader bool
-	// NoRivals hides the nodes of other histories from a node that asks them.
+	// NoRivals hides the nodes of other timelines from a node that asks them.
 	NoRivals bool
 	// NeverHeal keeps one node isolated after all other faults end.
 	NeverHeal bool
@@ -82,8 +82,8 @@ type Result struct {
 	Checkpoints            int
 	Leaders                int // terms that had a leader
 	Changes                int // membership changes
-	Restores, Recoveries   int // new histories
-	Superseded             int // nodes that exited because of a newer history
+	Restores, Recoveries   int // new timelines
+	Superseded             int // nodes that exited because of a newer timeline
 	Faults                 [numFaults]int
 }
 

@@ -39,8 +39,8 @@ const shownPath = "/ctl/cluster/members"
 
 func newControl(w *world) *control {
 	c := &control{w: w, size: max(3, w.set.nodes)}
-	if w.histories != nil {
-		c.size = min(3, len(w.histories.sites)|1)
+	if w.timelines != nil {
+		c.size = min(3, len(w.timelines.sites)|1)
 	}
 	for id := range w.set.nodes {
 		c.admit(uint64(id+1), fmt.Sprint("n", id+1))

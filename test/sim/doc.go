@@ -19,9 +19,9 @@
 //     cluster's members at each index.
 //   - control holds the operators' requests about members. The leader asks package
 //     members for the next step and takes it.
-//   - histories restores and recovers the cluster. Each restored history is another
+//   - timelines restores and recovers the cluster. Each restored timeline is another
 //     world, with its own nodes, clients and truth. site is a machine with a fixed
-//     address, which can have nodes of several histories.
+//     address, which can have nodes of several timelines.
 //
 // # What is simulated
 //
@@ -50,7 +50,7 @@
 // In two of five seeds, operators then restore backups of the cluster, and recover
 // it from the disks of its nodes. They do so on several machines at the same time,
 // with wrong clocks, while old nodes run, and during partitions. They stop and
-// start the nodes of all histories at any time, also while a first node claims the
+// start the nodes of all timelines at any time, also while a first node claims the
 // cluster. New nodes join the restored clusters. Package history decides which node
 // may serve.
 //
@@ -97,16 +97,16 @@
 //
 // After restores and recoveries:
 //
-//   - The first node of a history does not begin to serve while a reachable node
+//   - The first node of a timeline does not begin to serve while a reachable node
 //     serves another one.
-//   - Only one history acknowledges writes once all nodes have been able to reach
+//   - Only one timeline acknowledges writes once all nodes have been able to reach
 //     each other for settleLimit.
-//   - A restored history has all files of the backup, or all committed entries of the
+//   - A restored timeline has all files of the backup, or all committed entries of the
 //     recovered node. It then passes the same checks as the original one.
-//   - Its revs and its epoch differ from those of the history that it continues, so
-//     clients notice the restore. server.Stepper sends no history id, by which
+//   - Its revs and its epoch differ from those of the timeline that it continues, so
+//     clients notice the restore. server.Stepper sends no timeline id, by which
 //     clients notice restores with the same epoch.
-//   - At the end, the newest history that has served recovers. All nodes of the other
+//   - At the end, the newest timeline that has served recovers. All nodes of the other
 //     ones have exited.
 //
 // At the end all faults stop. Within healLimit (longer if members change) the

@@ -17,8 +17,8 @@ func (w *world) join(name string) *node { return w.joinAt(nil, name) }
 // joinAt starts the machine at a site.
 func (w *world) joinAt(s *site, name string) *node {
 	n := newNode(w, uint64(len(w.disks)))
-	if w.histories != nil {
-		w.histories.place(n, s)
+	if w.timelines != nil {
+		w.timelines.place(n, s)
 	}
 	w.control.admit(n.id, cmp.Or(name, fmt.Sprint("n", n.id)))
 	w.nodes = append(w.nodes, n)

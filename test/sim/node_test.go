@@ -60,12 +60,12 @@ type node struct {
 
 	// site is the machine's address. It is nil until the cluster may be restored.
 	site *site
-	// origin is set for the first node of a restored history. claim is the claim in
+	// origin is set for the first node of a restored timeline. claim is the claim in
 	// progress, and mayServe is set when it succeeds.
 	origin   *history.Origin
 	claim    *claim
 	mayServe bool
-	// superseded is set if a newer history has replaced the node's data.
+	// superseded is set if a newer timeline has replaced the node's data.
 	superseded bool
 	// ledSince is the time since which the node has been in contact with a leader,
 	// or 0.

@@ -6,7 +6,7 @@ import (
 )
 
 // act performs a random action of an operator, or injects a fault.
-func (h *histories) act() {
+func (h *timelines) act() {
 	w := h.first
 	s := h.sites[w.rng.IntN(len(h.sites))]
 	n := s.user
@@ -19,7 +19,7 @@ func (h *histories) act() {
 	case r < 35:
 		h.restoreSome()
 	case r < 40:
-		if all := s.existing(); len(h.worlds) < maxHistories && len(all) > 0 {
+		if all := s.existing(); len(h.worlds) < maxTimelines && len(all) > 0 {
 			s.stop()
 			pick(w, all...).recover(s.clock())
 		}
@@ -43,14 +43,14 @@ func (h *histories) act() {
 }
 
 // restoreSome restores a backup on one or more machines at the same time.
-func (h *histories) restoreSome() {
+func (h *timelines) restoreSome() {
 	w := h.first
 	if len(h.backups) == 0 {
 		return
 	}
 	b := pick(w, h.backups...)
 	for _, i := range w.rng.Perm(len(h.sites))[:w.uniform(1, min(2, len(h.sites)))] {
-		if len(h.worlds) < maxHistories {
+		if len(h.worlds) < maxTimelines {
 			h.sites[i].stop()
 			b.restore(h.sites[i], h.sites[i].clock())
 		}
@@ -58,7 +58,7 @@ func (h *histories) restoreSome() {
 }
 
 // partition separates some sites from the others for a while.
-func (h *histories) partition() {
+func (h *timelines) partition() {
 	w := h.first
 	side := w.rng.Uint64()
 	set := func(cut bool) {
@@ -94,7 +94,7 @@ func (s *site) clock() int64 {
 // stop kills the process that listens.
 func (s *site) stop() {
 	if s.user != nil {
-		s.h.first.tracef("%s: the process of history %d stops", s.addr(), s.user.w.number())
+		s.h.first.tracef("%s: the process of timeline %d stops", s.addr(), s.user.w.number())
 		s.user.kill(s.h.first.chance(0.3))
 	}
 }
@@ -113,7 +113,7 @@ func (s *site) startAny() {
 	}
 }
 
-// join adds a node with an empty disk to a history that serves, unless a process
+// join adds a node with an empty disk to a timeline that serves, unless a process
 // runs.
 func (s *site) join() {
 	for _, o := range s.h.sites {

@@ -13,11 +13,11 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// restored is the beginning of a restored history.
+// restored is the beginning of a restored timeline.
 type restored struct {
 	image *image
 	state *store.Store
-	// from is the history that was restored.
+	// from is the timeline that was restored.
 	from *world
 }
 
@@ -58,7 +58,7 @@ func load(records []record) func(add func(k, v []byte) error) error {
 	}
 }
 
-// restore begins a new history with a backup, like 'doozerd restore'. The first
+// restore begins a new timeline with a backup, like 'doozerd restore'. The first
 // node runs at s, whose clock shows now.
 func (b *backup) restore(s *site, now int64) {
 	st, err := state.LoadRecords(&store.Restore{Now: now, Salt: b.w.rng.Uint64()}, b.index, load(b.records))
@@ -78,7 +78,7 @@ func (b *backup) restore(s *site, now int64) {
 	b.w.continueWith(st, history.OriginOf(st, b.epoch), s, now)
 }
 
-// recover begins a new history with the data of n, which is stopped, like 'doozerd
+// recover begins a new timeline with the data of n, which is stopped, like 'doozerd
 // recover'. The first node runs at n's site, whose clock shows now.
 func (n *node) recover(now int64) {
 	st, err := n.loadStopped()
@@ -126,7 +126,7 @@ func (n *node) loadStopped() (*store.Store, error) {
 	return st, err
 }
 
-// continueWith begins a new history that continues w with the state st. Its first
+// continueWith begins a new timeline that continues w with the state st. Its first
 // node runs at s.
 func (w *world) continueWith(st *store.Store, origin *history.Origin, s *site, now int64) {
 	meta, err := history.Begin(st, s.addr(), origin, now)
@@ -134,8 +134,8 @@ func (w *world) continueWith(st *store.Store, origin *history.Origin, s *site, n
 		w.fail("%v", err)
 		return
 	}
-	h := w.histories
-	next := &world{engine: w.engine, set: w.set, histories: h, restored: &restored{&image{meta, recordsOf(st)}, st, w}}
+	h := w.timelines
+	next := &world{engine: w.engine, set: w.set, timelines: h, restored: &restored{&image{meta, recordsOf(st)}, st, w}}
 	next.set.nodes, next.set.watches, next.set.membersChange, next.set.faultKinds = 1, 0, true, nil
 	for i := range next.bootstrap {
 		next.bootstrap[i] = byte(w.rng.IntN(256))
@@ -150,7 +150,7 @@ func (w *world) continueWith(st *store.Store, origin *history.Origin, s *site, n
 	next.faults, next.control = newFaults(next), newControl(next)
 	h.add(next)
 	h.place(n, s)
-	w.tracef("history %d continues history %d from rev %d at rev %d, with epoch %d; node 1 is at %s",
+	w.tracef("timeline %d continues timeline %d from rev %d at rev %d, with epoch %d; node 1 is at %s",
 		next.number(), w.number(), w.truth.rev(), st.Rev(), st.Config().Epoch, s.addr())
 	for id := range next.set.clients {
 		next.clients = append(next.clients, newClient(next, 10*next.number()+id+1))
@@ -158,7 +158,7 @@ func (w *world) continueWith(st *store.Store, origin *history.Origin, s *site, n
 	n.start()
 }
 
-// restore writes the files of the first node of a restored history.
+// restore writes the files of the first node of a restored timeline.
 func (d *disk) restore(im *image) error {
 	d.image = im
 	log, err := wal.Open(wal.Options{Dir: "/log", Node: d.n.id, BootstrapID: d.n.w.bootstrap, FS: d.fileSystem(), Foreground: true})

@@ -15,9 +15,9 @@ import (
 )
 
 // site is a machine with a fixed address. It can have data directories of several
-// histories, each of which is a node, but only one process at a time can listen.
+// timelines, each of which is a node, but only one process at a time can listen.
 type site struct {
-	h     *histories
+	h     *timelines
 	id    int
 	nodes []*node
 	user  *node // the node whose process listens, or nil
@@ -27,7 +27,7 @@ type site struct {
 func (s *site) usedBesides(n *node) bool { return s != nil && s.user != nil && s.user != n }
 
 // admit reports whether a process of n may start to serve. The first node of a
-// restored history has to claim the cluster before that.
+// restored timeline has to claim the cluster before that.
 func (s *site) admit(n *node) bool {
 	if s.usedBesides(n) || n.superseded || n.claim != nil {
 		return false

@@ -58,7 +58,7 @@ func (t *totals) report(took, used time.Duration) string {
 		ops, ops/max(t.runs, 1), s.Writes, s.Reads, s.Unknown, s.Retries, s.WatchEvents, s.Resyncs)
 	fmt.Fprintf(&b, "%d calls completed by standbys, %d heartbeats that could wait\n", s.AtStandbys, s.Delayed)
 	fmt.Fprintf(&b, "%d rewrites of volatile files forgotten, %d of them left out of watches that resumed\n", s.Forgotten, s.LeftOut)
-	fmt.Fprintf(&b, "%d restores and %d recoveries; %d nodes exited because of a newer history\n", s.Restores, s.Recoveries, s.Superseded)
+	fmt.Fprintf(&b, "%d restores and %d recoveries; %d nodes exited because of a newer timeline\n", s.Restores, s.Recoveries, s.Superseded)
 	n := 0
 	for _, c := range s.Faults {
 		n += c

@@ -26,17 +26,17 @@ type engine struct {
 	violation error
 }
 
-// world is one history of the cluster, with its nodes and clients. All histories of
+// world is one timeline of the cluster, with its nodes and clients. All timelines of
 // a run share an engine.
 type world struct {
 	*engine
 	set settings
-	// bootstrap is the random id of the history.
+	// bootstrap is the random id of the timeline.
 	bootstrap [16]byte
-	// restored is the beginning of a restored history, or nil.
+	// restored is the beginning of a restored timeline, or nil.
 	restored *restored
-	// histories is set once the cluster may be restored.
-	histories *histories
+	// timelines is set once the cluster may be restored.
+	timelines *timelines
 
 	nodes   []*node // existing machines
 	disks   []*disk // by ID, including destroyed machines; 0 is not an ID

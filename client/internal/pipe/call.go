@@ -59,8 +59,8 @@ type Call struct {
 	head    []byte // the header of the message that contained reply
 	reply   []byte
 	done    chan struct{}
-	// Era is the era of the node that responded.
-	Era Era
+	// Timeline is the timeline of the node that responded.
+	Timeline Timeline
 	// Cause is the reason for Unsent, Broken and NotQueued.
 	Cause error
 }
@@ -91,7 +91,7 @@ func (k *Call) Copy() *Call {
 func (k *Call) TakeReply(from *Call) {
 	k.head = from.head
 	k.reply = from.reply
-	k.Era = from.Era
+	k.Timeline = from.Timeline
 }
 
 // Encode sets the request message.
@@ -163,35 +163,35 @@ func (k *Call) SetDeadline(ctx context.Context, now time.Time, d time.Duration) 
 	k.Deadline = now.Add(d)
 }
 
-// Era identifies a history of the cluster. Each restore begins a new history. The
-// upper half is the epoch, the lower half the first four bytes of the history's id,
+// Timeline identifies the life of the store since its founding or last restore. The
+// upper half is the epoch, the lower half the first four bytes of the timeline's id,
 // which distinguishes restores with the same epoch. An unknown half is zero.
-type Era uint64
+type Timeline uint64
 
-// EraOf returns the era of the node that sent h.
-func EraOf(h *doozerpb.Header) Era {
-	e := Era(h.GetEpoch()) << 32
+// TimelineOf returns the timeline of the node that sent h.
+func TimelineOf(h *doozerpb.Header) Timeline {
+	t := Timeline(h.GetEpoch()) << 32
 	if id := h.GetHistory(); len(id) >= 4 {
-		e |= Era(binary.BigEndian.Uint32(id))
+		t |= Timeline(binary.BigEndian.Uint32(id))
 	}
-	return e
+	return t
 }
 
 // Epoch returns the number of the last restore, or 0 if it is unknown.
-func (e Era) Epoch() uint64 { return uint64(e >> 32) }
+func (t Timeline) Epoch() uint64 { return uint64(t >> 32) }
 
-// Compare returns 1 if e is newer than other, -1 if it is older, and 0 if they are
-// the same or can't be compared. In the same epoch, the history with the larger id
+// Compare returns 1 if t is newer than other, -1 if it is older, and 0 if they are
+// the same or can't be compared. In the same epoch, the timeline with the larger id
 // counts as newer.
-func (e Era) Compare(other Era) int {
-	if e.Epoch() == 0 || other.Epoch() == 0 {
+func (t Timeline) Compare(other Timeline) int {
+	if t.Epoch() == 0 || other.Epoch() == 0 {
 		return 0
 	}
-	if c := cmp.Compare(e.Epoch(), other.Epoch()); c != 0 {
+	if c := cmp.Compare(t.Epoch(), other.Epoch()); c != 0 {
 		return c
 	}
-	if uint32(e) == 0 || uint32(other) == 0 {
+	if uint32(t) == 0 || uint32(other) == 0 {
 		return 0
 	}
-	return cmp.Compare(uint32(e), uint32(other))
+	return cmp.Compare(uint32(t), uint32(other))
 }

@@ -6,12 +6,12 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-func TestEra(t *testing.T) {
-	at := func(epoch uint64, history string) Era {
-		return EraOf(&doozerpb.Header{Epoch: epoch, History: []byte(history)})
+func TestTimeline(t *testing.T) {
+	at := func(epoch uint64, history string) Timeline {
+		return TimelineOf(&doozerpb.Header{Epoch: epoch, History: []byte(history)})
 	}
 	for _, c := range []struct {
-		a, b Era
+		a, b Timeline
 		want int
 	}{
 		{0, 0, 0}, {at(1, "abcd"), at(1, "abcd"), 0}, {0, at(1, "abcd"), 0}, {at(1, ""), at(1, "abcd"), 0},

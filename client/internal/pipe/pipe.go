@@ -53,7 +53,7 @@ type Pipe struct {
 	gone chan struct{}
 
 	// Fields of the latest header.
-	NodeID, Leader, Era, Age atomic.Uint64
+	NodeID, Leader, Timeline, Age atomic.Uint64
 	// GoingAway: the node announced its shutdown. closing: the pipe accepts no new
 	// calls, and closes after the last one. It is set with mu held.
 	GoingAway, closing atomic.Bool
@@ -353,7 +353,7 @@ func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
 		if k == nil || k.tag != r.tag {
 			continue // the caller gave up, or this is the response to a ping
 		}
-		k.outcome, k.head, k.reply, k.Era = Replied, b.header, r.body, Era(p.Era.Load())
+		k.outcome, k.head, k.reply, k.Timeline = Replied, b.header, r.body, Timeline(p.Timeline.Load())
 		p.remove(k)
 		calls = append(calls, k)
 	}
@@ -382,7 +382,7 @@ func (p *Pipe) readHeader(b []byte) error {
 		return err
 	}
 	p.NodeID.Store(h.GetNode())
-	p.Era.Store(uint64(EraOf(&h)))
+	p.Timeline.Store(uint64(TimelineOf(&h)))
 	p.Age.Store(h.GetAgeMs())
 	return p.OnHeader(&h)
 }

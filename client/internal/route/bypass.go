@@ -100,7 +100,7 @@ func (r *Router) bypassOf(ctx context.Context, l *Link) (*Link, error) {
 		b.link = link
 		b.idle = time.AfterFunc(bypassIdle, link.Drain)
 	}
-	if b.link.Era.Load() != l.Era.Load() { // the ids of l's writes are not valid there
+	if b.link.Timeline.Load() != l.Timeline.Load() { // the ids of l's writes are not valid there
 		b.link.Drain()
 		return nil, ErrWrongCluster
 	}

@@ -19,15 +19,15 @@ type Cluster struct {
 	// Pinned reports whether the target names the cluster.
 	Pinned bool
 	log    *slog.Logger
-	// onRestore is called when a new era begins.
+	// onRestore is called when a new timeline begins.
 	onRestore func()
 
 	mu sync.Mutex
-	// id is the first id received, unless the target names the cluster. era is the
-	// latest era received.
-	id  []byte
-	era pipe.Era
-	// restored is closed and replaced when a new era begins.
+	// id is the first id received, unless the target names the cluster. timeline is the
+	// latest timeline received.
+	id       []byte
+	timeline pipe.Timeline
+	// restored is closed and replaced when a new timeline begins.
 	restored chan struct{}
 }
 
@@ -42,10 +42,10 @@ func (c *Cluster) ID() []byte {
 func (c *Cluster) Epoch() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.era.Epoch()
+	return c.timeline.Epoch()
 }
 
-// Restored returns a channel that is closed when a new era begins.
+// Restored returns a channel that is closed when a new timeline begins.
 func (c *Cluster) Restored() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,13 +63,13 @@ func (c *Cluster) Check(h *doozerpb.Header) error {
 	return err
 }
 
-// record checks h and records a new id or era. restored reports whether h begins a
-// new era.
+// record checks h and records a new id or timeline. restored reports whether h begins a
+// new timeline.
 func (c *Cluster) record(h *doozerpb.Header) (restored bool, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	id := h.GetClusterId()
-	era := pipe.EraOf(h)
+	timeline := pipe.TimelineOf(h)
 	if len(c.id) == 0 {
 		c.id = bytes.Clone(id)
 	}
@@ -79,12 +79,12 @@ func (c *Cluster) record(h *doozerpb.Header) (restored bool, err error) {
 	case len(id) == 0: // the cluster is being founded
 	case !bytes.Equal(id, c.id):
 		return false, fmt.Errorf("%w: node %d belongs to cluster %x, not %x", ErrWrongCluster, h.GetNode(), id, c.id)
-	case era.Compare(c.era) < 0:
+	case timeline.Compare(c.timeline) < 0:
 		return false, fmt.Errorf("%w: node %d is on timeline %d, from before a backup was restored; the cluster is on timeline %d",
-			ErrWrongCluster, h.GetNode(), era.Epoch(), c.era.Epoch())
+			ErrWrongCluster, h.GetNode(), timeline.Epoch(), c.timeline.Epoch())
 	}
-	restored = era.Compare(c.era) > 0
-	c.era = max(c.era, era)
+	restored = timeline.Compare(c.timeline) > 0
+	c.timeline = max(c.timeline, timeline)
 	if restored {
 		close(c.restored)
 		c.restored = make(chan struct{})
@@ -96,7 +96,7 @@ func (c *Cluster) record(h *doozerpb.Header) (restored bool, err error) {
 func (c *Cluster) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.id, c.era = nil, 0
+	c.id, c.timeline = nil, 0
 }
 
 // errClusters means that the target names several clusters.

@@ -42,12 +42,12 @@
 // hello. Without a leader, a node asks its connected peers and the addresses in
 // --join for the other nodes (seek.go).
 //
-// # Histories
+// # Timelines
 //
-// Each restore or recovery begins a new history of the cluster. Its random id is
-// the bootstrap id of the first node. Of two histories at most one may serve,
+// Each restore or recovery begins a new timeline of the cluster. Its random id is
+// the bootstrap id of the first node. Of two timelines at most one may serve,
 // because the other would lack acknowledged writes. Package history has the rules
-// that ensure this, and rivals applies them: the first node of a history asks the
-// nodes of other histories before it serves, every node of a restored cluster keeps
-// asking them, and a node that meets a newer history exits for good.
+// that ensure this, and rivals applies them: the first node of a timeline asks the
+// nodes of other timelines before it serves, every node of a restored cluster keeps
+// asking them, and a node that meets a newer timeline exits for good.
 package membership

@@ -37,7 +37,7 @@ const remedyLost = "restore its directory as it was when the node last ran, or a
 //   - refusals by so many voters that the others are no majority.
 //
 // A node that is in contact with a leader serves clients and ignores refusals. The
-// only exception is a refusal by a newer history of its cluster; see
+// only exception is a refusal by a newer timeline of its cluster; see
 // history.Node.RefusedByNewer.
 type refusals struct {
 	*Member
@@ -176,7 +176,7 @@ func (m *Member) OnStopped(ctx context.Context, err error) {
 	}
 }
 
-// divergedGrace is the time during which a node with a diverged history rejects its
+// divergedGrace is the time during which a node with a diverged timeline rejects its
 // peers, so that they learn the reason before it exits.
 const divergedGrace = time.Second
 

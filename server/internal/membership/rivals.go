@@ -17,9 +17,9 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// rivals are the nodes of other histories of this node's cluster. It applies the rules
-// of package history: before the first node of a new history serves, it asks the
-// former nodes, and a node that meets a newer history exits for good.
+// rivals are the nodes of other timelines of this node's cluster. It applies the rules
+// of package history: before the first node of a new timeline serves, it asks the
+// former nodes, and a node that meets a newer timeline exits for good.
 type rivals struct {
 	*Member
 	served atomic.Pointer[string] // a warning that names the rivals that serve; nil if unknown
@@ -34,7 +34,7 @@ func (r *rivals) self() *history.Node {
 }
 
 // Claim gives m the node's state, and returns nil when the node may serve it. Only the first
-// node of a new history has to ask its rivals. lis, its client port, is open already, so other
+// node of a new timeline has to ask its rivals. lis, its client port, is open already, so other
 // claimants find this node. Nodes that are still loading their data accept connections, and
 // answer later.
 func (m *Member) Claim(machine *state.Machine, lis *ports.Port) error {
@@ -88,7 +88,7 @@ func (r *rivals) serving(addr string) string {
 	return addr
 }
 
-// addrs returns the client addresses at which nodes of other histories may run.
+// addrs returns the client addresses at which nodes of other timelines may run.
 func (r *rivals) addrs() (addrs []string) {
 	r.machine.View(func(st *store.Store) { addrs = history.Rivals(st, r.id.Origin) })
 	return slices.DeleteFunc(addrs, func(addr string) bool { return address.Check(addr) != nil })
@@ -157,7 +157,7 @@ func (l lentListener) setDeadline(t time.Time) {
 	}
 }
 
-// run looks for other histories that are served, for example after a network partition. It
+// run looks for other timelines that are served, for example after a network partition. It
 // stops the node if a newer one is served, and returns when ctx is done.
 func (r *rivals) run(ctx context.Context) {
 	ticker := time.NewTicker(history.CheckInterval)
@@ -183,8 +183,8 @@ func (r *rivals) run(ctx context.Context) {
 	}
 }
 
-// HistoryWarning names the rivals that serve another history, or returns "".
-func (m *Member) HistoryWarning() string {
+// TimelineWarning names the rivals that serve another timeline, or returns "".
+func (m *Member) TimelineWarning() string {
 	if w := m.rivals.served.Load(); w != nil {
 		return *w
 	}

@@ -30,7 +30,7 @@ func newClusters(nodes []client.NodeStatus) clusters {
 		if len(n.ClusterID) == 0 {
 			continue
 		}
-		i := slices.IndexFunc(groups, func(g []client.NodeStatus) bool { return sameHistory(&g[0], &n) })
+		i := slices.IndexFunc(groups, func(g []client.NodeStatus) bool { return sameTimeline(&g[0], &n) })
 		if i < 0 {
 			i, groups = len(groups), append(groups, nil)
 		}
@@ -56,16 +56,16 @@ func newClusters(nodes []client.NodeStatus) clusters {
 	return list
 }
 
-// sameHistory reports whether two nodes belong to the same cluster, and to the same
-// history of it. A restore begins a new history. What a node does not report counts
+// sameTimeline reports whether two nodes belong to the same cluster, and to the same
+// timeline of it. A restore begins a new timeline. What a node does not report counts
 // as equal.
-func sameHistory(a, b *client.NodeStatus) bool {
+func sameTimeline(a, b *client.NodeStatus) bool {
 	return bytes.Equal(a.ClusterID, b.ClusterID) && (a.Epoch == b.Epoch || a.Epoch == 0 || b.Epoch == 0) &&
 		(len(a.History) == 0 || len(b.History) == 0 || bytes.Equal(a.History, b.History))
 }
 
 // restored reports whether all nodes belong to one cluster, although there are
-// several histories.
+// several timelines.
 func (c clusters) restored() bool {
 	return !slices.ContainsFunc(c, func(h *health) bool { return !bytes.Equal(h.reference.ClusterID, c[0].reference.ClusterID) })
 }

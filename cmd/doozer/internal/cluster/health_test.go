@@ -242,10 +242,10 @@ ID  NAME  ROLE     ADDRESS        REV  LAG   AGE   DB  LOG  VERSION  REACHABLE
 	}
 }
 
-// If a backup is restored while the old nodes still run, two histories of one
+// If a backup is restored while the old nodes still run, two timelines of one
 // cluster are served. A node of an older version does not report its history, but
-// belongs to the history with its epoch.
-func TestTwoHistories(t *testing.T) {
+// belongs to the timeline with its epoch.
+func TestTwoTimelines(t *testing.T) {
 	old := with(up(1, client.RoleLeader, 120), func(n *client.NodeStatus) { n.History = []byte{1} })
 	older := up(2, client.RoleFollower, 120)
 	restored := with(up(3, client.RoleLeader, 900), func(n *client.NodeStatus) { n.Epoch, n.History = 500, []byte{2} })

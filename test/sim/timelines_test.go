@@ -8,9 +8,9 @@ import (
 	"github.com/doozer-store/doozer/server/history"
 )
 
-// histories restores and recovers a cluster at bad moments. Each restore or
-// recovery begins a new history, with its own nodes, clients and truth.
-type histories struct {
+// timelines restores and recovers a cluster at bad moments. Each restore or
+// recovery begins a new timeline, with its own nodes, clients and truth.
+type timelines struct {
 	first  *world
 	worlds []*world // in the order in which they began
 	sites  []*site
@@ -22,28 +22,28 @@ type histories struct {
 	// since which nothing of that has happened.
 	busy       bool
 	quietSince int64
-	// acked is the history that has acknowledged a write since settleLimit has
+	// acked is the timeline that has acknowledged a write since settleLimit has
 	// passed.
 	acked *world
 }
 
 const (
-	// settleLimit is the time after which only one history may acknowledge writes,
+	// settleLimit is the time after which only one timeline may acknowledge writes,
 	// if all nodes can reach each other and no process is started or stopped by
 	// operators. A node needs up to CheckInterval until it asks its rivals. The
 	// answers can take dialTimeout and whoTimeout.
 	settleLimit = history.CheckInterval + dialTimeout + whoTimeout + time.Second
 	// returnTime is the time during which old nodes return after the last fault.
 	returnTime = 30 * time.Second
-	// maxHistories limits the number of restores and recoveries in a run.
-	maxHistories = 6
+	// maxTimelines limits the number of restores and recoveries in a run.
+	maxTimelines = 6
 	maxBackups   = 3
 )
 
 // restore runs a cluster while operators restore and recover it. At the end, one
-// history must serve. restore returns it.
+// timeline must serve. restore returns it.
 func (w *world) restore() *world {
-	h := &histories{first: w, links: map[[2]int]*link{}}
+	h := &timelines{first: w, links: map[[2]int]*link{}}
 	for i, n := range w.nodes {
 		n.site = &site{h: h, id: i, nodes: []*node{n}, user: n}
 		h.sites = append(h.sites, n.site)
@@ -74,9 +74,9 @@ func (w *world) restore() *world {
 	return h.end()
 }
 
-// add adds a history.
-func (h *histories) add(w *world) {
-	w.histories = h
+// add adds a timeline.
+func (h *timelines) add(w *world) {
+	w.timelines = h
 	h.worlds = append(h.worlds, w)
 	w.every(func() time.Duration { return w.between(100*time.Millisecond, time.Second) }, func() bool {
 		for _, n := range w.nodes {
@@ -87,7 +87,7 @@ func (h *histories) add(w *world) {
 }
 
 // place assigns a new node to a site. If s is nil, place chooses an idle one.
-func (h *histories) place(n *node, s *site) {
+func (h *timelines) place(n *node, s *site) {
 	if s == nil {
 		i := slices.IndexFunc(h.sites, func(s *site) bool {
 			return s.user == nil && !slices.ContainsFunc(s.nodes, func(o *node) bool { return o.w == n.w && !o.gone })
@@ -106,7 +106,7 @@ func (h *histories) place(n *node, s *site) {
 }
 
 // recordLeaders updates ledSince of all nodes.
-func (h *histories) recordLeaders() {
+func (h *timelines) recordLeaders() {
 	for _, s := range h.sites {
 		if n := s.user; n != nil && n.up {
 			if st := n.step.Status(); st.Leader == 0 || st.Age >= 2*time.Second {
@@ -118,10 +118,10 @@ func (h *histories) recordLeaders() {
 	}
 }
 
-// number returns the number of a history, from 0.
-func (w *world) number() int { return slices.Index(w.histories.worlds, w) }
+// number returns the number of a timeline, from 0.
+func (w *world) number() int { return slices.Index(w.timelines.worlds, w) }
 
-func (h *histories) siteAt(addr string) *site {
+func (h *timelines) siteAt(addr string) *site {
 	i := slices.IndexFunc(h.sites, func(s *site) bool { return s.addr() == addr })
 	return h.sites[i]
 }
@@ -132,7 +132,7 @@ type link struct {
 	since int64
 }
 
-func (h *histories) link(a, b *site) *link {
+func (h *timelines) link(a, b *site) *link {
 	key := [2]int{min(a.id, b.id), max(a.id, b.id)}
 	if h.links[key] == nil {
 		h.links[key] = &link{}
@@ -140,8 +140,8 @@ func (h *histories) link(a, b *site) *link {
 	return h.links[key]
 }
 
-// setCut cuts or restores the link between two sites, for all histories.
-func (h *histories) setCut(a, b *site, cut bool) {
+// setCut cuts or restores the link between two sites, for all timelines.
+func (h *timelines) setCut(a, b *site, cut bool) {
 	if l := h.link(a, b); l.cut != cut {
 		*l = link{cut, h.first.now}
 	}
@@ -156,7 +156,7 @@ func (h *histories) setCut(a, b *site, cut bool) {
 }
 
 // calm ends all faults.
-func (h *histories) calm() {
+func (h *timelines) calm() {
 	for _, a := range h.sites {
 		for _, b := range h.sites {
 			h.setCut(a, b, false)
@@ -173,41 +173,41 @@ func (h *histories) calm() {
 }
 
 // disturb records that an operator has acted, or that a fault began or ended.
-func (h *histories) disturb() { h.quietSince, h.acked = h.first.now, nil }
+func (h *timelines) disturb() { h.quietSince, h.acked = h.first.now, nil }
 
 // registered reports whether the store has the addresses of all nodes of the first
-// history.
-func (h *histories) registered() bool {
+// timeline.
+func (h *timelines) registered() bool {
 	return !slices.ContainsFunc(h.first.nodes, func(n *node) bool { return !n.up || n.published() != n.site.addr() })
 }
 
-// recordAck checks that only one history acknowledges writes.
-func (h *histories) recordAck(w *world) {
+// recordAck checks that only one timeline acknowledges writes.
+func (h *timelines) recordAck(w *world) {
 	if h.busy || w.now < h.quietSince+int64(settleLimit) {
 		return
 	}
 	if h.acked != nil && h.acked != w {
-		w.fail("histories %d and %d both acknowledge writes, although their nodes have reached each other for %v", h.acked.number(), w.number(), settleLimit)
+		w.fail("timelines %d and %d both acknowledge writes, although their nodes have reached each other for %v", h.acked.number(), w.number(), settleLimit)
 	}
 	h.acked = w
 }
 
-// checkClaim checks that no reachable node has served another history since a round
+// checkClaim checks that no reachable node has served another timeline since a round
 // of a claim began, if the claim succeeds.
-func (h *histories) checkClaim(n *node, round int64) {
+func (h *timelines) checkClaim(n *node, round int64) {
 	if n.origin.Claimed {
 		return
 	}
 	for _, s := range h.sites {
 		l := h.link(s, n.site)
 		if o := s.user; o != nil && o.w != n.w && !l.cut && l.since < round && o.up && !o.paused() && o.ledSince != 0 && o.ledSince < round {
-			n.w.fail("history %d begins to serve, although %s still serves history %d", n.w.number(), s.addr(), o.w.number())
+			n.w.fail("timeline %d begins to serve, although %s still serves timeline %d", n.w.number(), s.addr(), o.w.number())
 		}
 	}
 }
 
-// newest returns the newest history that has served.
-func (h *histories) newest() *world {
+// newest returns the newest timeline that has served.
+func (h *timelines) newest() *world {
 	newest := h.first
 	for _, o := range h.worlds[1:] {
 		if first := o.disks[1].n; first.origin.Claimed && (newest == h.first || o.id().Newer(newest.id())) {
@@ -217,34 +217,34 @@ func (h *histories) newest() *world {
 	return newest
 }
 
-// id returns the identity of a restored history.
+// id returns the identity of a restored timeline.
 func (w *world) id() history.ID {
 	return history.ID{Epoch: w.restored.state.Config().Epoch, Random: w.bootstrap[:]}
 }
 
-// checkHeader checks that the header of a response has the epoch of its history, by
+// checkHeader checks that the header of a response has the epoch of its timeline, by
 // which clients notice a restore. A node without data has no epoch yet.
 func (w *world) checkHeader(h *doozerpb.Header) {
 	if w.restored != nil && len(h.GetClusterId()) > 0 && h.GetEpoch() != w.id().Epoch {
-		w.fail("history %d: node %d responds with epoch %d, want %d", w.number(), h.GetNode(), h.GetEpoch(), w.id().Epoch)
+		w.fail("timeline %d: node %d responds with epoch %d, want %d", w.number(), h.GetNode(), h.GetEpoch(), w.id().Epoch)
 	}
 }
 
-// checkRevs checks that no rev of a restored history was also assigned by the
-// history that it continues. So clients can't mistake files of one for files of the
+// checkRevs checks that no rev of a restored timeline was also assigned by the
+// timeline that it continues. So clients can't mistake files of one for files of the
 // other.
-func (h *histories) checkRevs() {
+func (h *timelines) checkRevs() {
 	for _, w := range h.worlds[1:] {
 		if old := w.restored.from; w.truth.base <= old.truth.rev() {
-			w.fail("history %d begins at rev %d, but history %d has reached rev %d", w.number(), w.truth.base, old.number(), old.truth.rev())
+			w.fail("timeline %d begins at rev %d, but timeline %d has reached rev %d", w.number(), w.truth.base, old.number(), old.truth.rev())
 		}
 	}
 }
 
-// end ends all faults. Operators start the nodes of the newest history. Where it
+// end ends all faults. Operators start the nodes of the newest timeline. Where it
 // has none, old nodes return. All of them must exit by themselves, and the newest
-// history must recover.
-func (h *histories) end() *world {
+// timeline must recover.
+func (h *timelines) end() *world {
 	w := h.first
 	h.calm()
 	w.every(func() time.Duration { return w.between(0, time.Second) }, func() bool {
@@ -266,10 +266,10 @@ func (h *histories) end() *world {
 	}
 	last := h.newest()
 	for _, s := range h.sites {
-		// A node that joined an old history but never received its data can't
+		// A node that joined an old timeline but never received its data can't
 		// serve.
 		if n := s.user; n != nil && n.w != last && n.config().ClusterID != [16]byte{} {
-			w.fail("a node of history %d still runs at %s, although history %d has replaced it", n.w.number(), s.addr(), last.number())
+			w.fail("a node of timeline %d still runs at %s, although timeline %d has replaced it", n.w.number(), s.addr(), last.number())
 			return w
 		}
 	}

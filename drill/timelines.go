@@ -74,7 +74,7 @@ func (x *scene) destroy() (file string, sure time.Duration) {
 	return file, sure
 }
 
-// startRivals starts the first nodes of several histories at the same time, and
+// startRivals starts the first nodes of several timelines at the same time, and
 // returns the serving node. The others must exit, and name it as the node to join.
 func (x *scene) startRivals(all []*restored) *cluster.Node {
 	var nodes []*cluster.Node
@@ -110,8 +110,8 @@ func (x *scene) startRivals(all []*restored) *cluster.Node {
 	return first
 }
 
-// checkExcluded starts old nodes that a newer history has excluded: once while the
-// first node of that history runs, and once while it is down. They must exit each
+// checkExcluded starts old nodes that a newer timeline has excluded: once while the
+// first node of that timeline runs, and once while it is down. They must exit each
 // time.
 func (x *scene) checkExcluded(first *cluster.Node, old []*cluster.Node) {
 	start := func(when string) {
