@@ -61,7 +61,7 @@ const (
 	maxQueuedBytes = 4 << 20
 	// A node allows 2000 streams on a connection. A watch gets its own set for a snapshot
 	// while there are fewer than maxSnapshotStreams, and for a slow consumer while there
-	// are fewer than maxSlowStreams. The rest is left to logs and pings.
+	// are fewer than maxSlowStreams. The remaining streams are for logs and pings.
 	maxSnapshotStreams = 1000
 	maxSlowStreams     = 1500
 	// watchPauseMin and watchPauseMax bound the pause between two attempts of a watch.

@@ -8,8 +8,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// ballotTimeouts is the number of election timeouts by which the disks of other voters
-// may be slower than this node's. It is a guess. A ballot lasts that long only if a
+// ballotTimeouts allows the disks of other voters to be this many election timeouts
+// slower than this node's. It is a guess. A ballot lasts that long only if a
 // message is lost unnoticed, or if a node hangs in the middle of an election.
 const ballotTimeouts = 8
 

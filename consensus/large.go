@@ -78,7 +78,8 @@ func (c *core) bytesInFlight() int {
 }
 
 // releaseLarge reports whether it is the turn of the next large command. If so, the queued
-// commands must be submitted without delay. Once there are none, it queues the large one.
+// commands must be submitted without delay. Once the queue is empty, releaseLarge adds the
+// large command to it.
 func (c *core) releaseLarge() bool {
 	if len(c.large) == 0 || c.gathering {
 		return false

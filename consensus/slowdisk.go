@@ -42,7 +42,7 @@ func (c *core) cannotStore(m *raftpb.Message) bool {
 	return m.GetType() == raftpb.MsgApp && c.stalled() >= HungAfter
 }
 
-// latencyMemory makes a slow commit count less over time: one that took a second is
+// latencyMemory makes a slow commit count less over time. A commit of one second is
 // forgotten after this many seconds.
 const latencyMemory = 30
 

@@ -175,7 +175,8 @@ func TestBallotEnds(t *testing.T) {
 	}
 }
 
-// TestDeafRival checks that a node doesn't yield forever to one that hears no responses.
+// TestDeafRival checks that a node doesn't yield forever to a candidate that receives no
+// responses.
 func TestDeafRival(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := prepareCluster(t, 3, 1, defaultTick)

@@ -43,7 +43,7 @@ const (
 	// disappeared after Rev. Path may also be a prefix that is followed by **. The
 	// condition needs level 3, and holds only after Store.Prepare.
 	DirUnchanged
-	// dirHash is what Prepare makes of it. Rev has 63 bits of the files' hash.
+	// dirHash replaces DirUnchanged in Prepare. Rev has 63 bits of the files' hash.
 	dirHash
 	numCondKinds
 )

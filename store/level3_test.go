@@ -29,7 +29,7 @@ func newLevel3Rig(t testing.TB, c Config) *rig {
 
 // TestLevel3 compares a store that has a tiny history with its twin, and raises the level at
 // a random step. Every answer must be exact or refused, every checkpoint and backup must load,
-// and a store that was reloaded must keep the records of one that was not.
+// and reloading must not change the records of a store.
 func TestLevel3(t *testing.T) {
 	need.NoRace(t, "the store has no goroutines")
 	for seed := range *level3Seeds {

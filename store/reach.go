@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// Reach says how far back some files can be read.
+// Reach describes how far back some files can be read.
 type Reach struct {
 	// Dir is a top-level path. Only Reaches sets it.
 	Dir string

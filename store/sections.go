@@ -25,7 +25,7 @@ func later(a, b horizon) horizon {
 	return a
 }
 
-// The two measures by which the history is limited.
+// The history is limited both in revs and in bytes.
 const (
 	byRevs = iota
 	byBytes

@@ -1,7 +1,7 @@
 // Package exception defines what an except line of an access rule hides.
 //
 // A right that misses its files is noticed at once, but an exception that misses them is
-// not. So an exception hides everything that its author can have meant. Nodes apply this
+// not. So an exception hides all files that its author may have meant. Nodes apply this
 // to all rules, and "doozer access add" spells it out for nodes of earlier releases.
 package exception
 

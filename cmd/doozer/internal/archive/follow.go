@@ -44,7 +44,7 @@ type follower struct {
 	plain    bool
 	selected *selection
 	// printed has the printed files at paths that live state can have too. A deletion
-	// has no value that would tell them apart.
+	// has no value, so only this map shows that it deletes an ordinary file.
 	printed map[string]bool
 
 	snapshot bool // the current step is a snapshot or a resync, which a progress mark ends
