@@ -46,7 +46,9 @@ func (p *callPool) get(v pipe.Verb, path string) *call {
 func (p *callPool) put(k *call) {
 	k.Reset()
 	k.served, k.lease, k.lastErr = nil, nil, nil
-	k.unknown, k.attempts, k.idRenewals = false, 0, 0
+	k.unknown = false
+	k.attempts = 0
+	k.idRenewals = 0
 	p.pool.Put(k)
 }
 
@@ -178,7 +180,8 @@ func (c *Client) prepare(ctx context.Context, k *call, l *route.Link, v verdict)
 		moved = c.router.Unusable(l, k.lastErr)
 	}
 	if v.newID {
-		if k.idRenewals++; k.idRenewals > maxReregister {
+		k.idRenewals++
+		if k.idRenewals > maxReregister {
 			return c.finalError(k, k.lastErr)
 		}
 		old := k.lease

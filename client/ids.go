@@ -51,7 +51,8 @@ func (d *ids) acquire(ctx context.Context, k *call) error {
 		d.mu.Lock()
 		l := d.cur
 		if l != nil && l.next-l.low < l.window {
-			k.lease, k.ID = l, pipe.WriteID{Client: l.client, Seq: l.next, Ack: l.low}
+			k.lease = l
+			k.ID = pipe.WriteID{Client: l.client, Seq: l.next, Ack: l.low}
 			l.next++
 			d.mu.Unlock()
 			return nil
@@ -119,7 +120,8 @@ func (d *ids) release(k *call) {
 		return
 	}
 	seq := k.ID.Seq
-	k.lease, k.ID = nil, pipe.WriteID{}
+	k.lease = nil
+	k.ID = pipe.WriteID{}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	l.done[seq%l.window] = true

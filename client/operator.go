@@ -65,7 +65,8 @@ func (c *Client) reachableNodes(ctx context.Context, named bool) ([]NodeStatus, 
 	if err != nil {
 		return nil, reasonOf(err)
 	}
-	own, given := string(c.ClusterID()), c.router.Nodes.TargetAddrs()
+	own := string(c.ClusterID())
+	given := c.router.Nodes.TargetAddrs()
 	nodes := slices.DeleteFunc(all, func(n NodeStatus) bool {
 		return !n.Reachable || string(n.ClusterID) != own || named && !slices.Contains(given, n.Addr)
 	})

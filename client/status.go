@@ -142,7 +142,8 @@ func (c *Client) statusOf(ctx context.Context, t route.Address, req *doozerpb.St
 		return s
 	}
 	if c.router.Cluster.Pinned {
-		if s.Err = c.router.Cluster.Check(res.GetHeader()); s.Err != nil {
+		s.Err = c.router.Cluster.Check(res.GetHeader())
+		if s.Err != nil {
 			return s
 		}
 	}
@@ -181,17 +182,26 @@ func (onConnect) HandleRPC(context.Context, stats.RPCStats)                     
 // fill sets the fields from a response.
 func (s *NodeStatus) fill(res *doozerpb.StatusResponse) {
 	h := res.GetHeader()
-	s.Reachable, s.ID, s.Name = true, h.GetNode(), res.GetName()
-	s.Role, s.Leader, s.Term = roleOf(res.GetRole()), h.GetLeader(), res.GetTerm()
+	s.Reachable = true
+	s.ID = h.GetNode()
+	s.Name = res.GetName()
+	s.Role = roleOf(res.GetRole())
+	s.Leader = h.GetLeader()
+	s.Term = res.GetTerm()
 	s.AppliedIndex, s.CommitIndex = res.GetAppliedIndex(), res.GetCommitIndex()
 	s.LastIndex, s.CheckpointIndex = res.GetLastIndex(), res.GetCheckpointIndex()
-	s.Rev, s.Oldest, s.Hash = h.GetRev(), res.GetOldestRev(), res.GetHash()
+	s.Rev = h.GetRev()
+	s.Oldest = res.GetOldestRev()
+	s.Hash = res.GetHash()
 	s.Age = time.Duration(h.GetAgeMs()) * time.Millisecond
 	s.DBSize, s.LogSize, s.DiskFree = res.GetDbSize(), res.GetLogSize(), res.GetDiskFree()
 	s.Files, s.Watchers, s.Clients = res.GetFiles(), res.GetWatchers(), res.GetClients()
-	s.Version, s.Started, s.Clock = res.GetVersion(), timeOf(res.GetStarted()), timeOf(res.GetClock())
+	s.Version = res.GetVersion()
+	s.Started = timeOf(res.GetStarted())
+	s.Clock = timeOf(res.GetClock())
 	s.ClusterID, s.Epoch, s.History = h.GetClusterId(), h.GetEpoch(), h.GetHistory()
-	s.Members, s.NotReady = membersOf(res.GetMembers()), res.GetNotReady()
+	s.Members = membersOf(res.GetMembers())
+	s.NotReady = res.GetNotReady()
 	s.Warning, s.Change = res.GetWarning(), res.GetChange()
 }
 

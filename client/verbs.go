@@ -419,7 +419,8 @@ func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name stri
 	for {
 		req.Limit = uint32(min(left, listPage))
 		k := c.calls.get(pipe.VerbList, name)
-		k.Local, k.served = req.GetLocal(), cfg.Served
+		k.Local = req.GetLocal()
+		k.served = cfg.Served
 		var p page
 		err := k.Encode(req)
 		if err != nil {
@@ -437,7 +438,8 @@ func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name stri
 		if err != nil && err != errStopped {
 			return &OpError{Op: "list", Path: name, Err: fmt.Errorf("%w: %w", ErrInternal, err)}
 		}
-		if left -= n; err != nil || !p.more || n == 0 || left == 0 {
+		left -= n
+		if err != nil || !p.more || n == 0 || left == 0 {
 			return nil
 		}
 		req.Rev, req.After = p.rev, e.Path

@@ -122,7 +122,8 @@ func (v *view) pop() (ev Event, mark int64, isMark bool) {
 	case s.list != nil:
 		e := s.list[0]
 		ev = eventOf(e)
-		if s.list = s.list[1:]; len(s.list) > 0 {
+		s.list = s.list[1:]
+		if len(s.list) > 0 {
 			ev.More = s.list[0].GetRev() == e.GetRev()
 			return ev, 0, false
 		}
@@ -132,8 +133,10 @@ func (v *view) pop() (ev Event, mark int64, isMark bool) {
 		mark, isMark = s.mark, true
 	}
 	*s = step{}
-	if v.head++; v.empty() {
-		if v.head = 0; cap(v.queue) > queueKept {
+	v.head++
+	if v.empty() {
+		v.head = 0
+		if cap(v.queue) > queueKept {
 			v.queue = nil
 		}
 		v.queue = v.queue[:0]
@@ -155,7 +158,8 @@ func (v *view) handle(res *doozerpb.WatchResponse, first bool) error {
 		v.timeline = now
 		return &timelineError{rev: res.GetHeader().GetRev()}
 	}
-	v.timeline, v.begun = max(v.timeline, now), true
+	v.timeline = max(v.timeline, now)
+	v.begun = true
 	switch res.GetKind() {
 	case doozerpb.WatchResponse_EVENTS:
 		return v.addEvents(res)

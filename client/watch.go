@@ -186,7 +186,9 @@ func (w *Watcher) advance(ctx context.Context) error {
 		// The first message proves that the node works, so the failures before it
 		// are forgotten.
 		first := !w.started
-		w.started, w.tries, w.avoid = true, 0, nil
+		w.started = true
+		w.tries = 0
+		w.avoid = nil
 		m.err = w.view.handle(m.res, first)
 	}
 	if m.err != nil {
@@ -205,7 +207,8 @@ func (w *Watcher) watchContext(ctx context.Context) {
 	}
 	w.watchedDone, w.unwatchContext = nil, nil
 	if !w.closed {
-		w.watchedDone, w.unwatchContext = ctx.Done(), context.AfterFunc(ctx, w.queue.wake)
+		w.watchedDone = ctx.Done()
+		w.unwatchContext = context.AfterFunc(ctx, w.queue.wake)
 	}
 }
 

@@ -160,7 +160,8 @@ func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
 		return 0
 	}
 	x.lastID++
-	x.open[x.lastID], x.starting[x.lastID] = q, q
+	x.open[x.lastID] = q
+	x.starting[x.lastID] = q
 	x.toOpen = append(x.toOpen, &doozerpb.WatchesRequest_Open{Id: x.lastID, Watch: req})
 	x.monitored.Expect(time.Now())
 	sleep.Wake(x.wake)
@@ -260,7 +261,8 @@ func (x *watchSet) send(ctx context.Context, stream grpc.BidiStreamingClient[doo
 func (x *watchSet) progress() time.Duration {
 	least := maxWatchProgress
 	for _, q := range x.open {
-		if least = min(least, q.progress); least <= watchProgress {
+		least = min(least, q.progress)
+		if least <= watchProgress {
 			break
 		}
 	}
@@ -381,7 +383,8 @@ func (q *watchQueue) pop() (m watchMsg, ok bool) {
 	m = q.list[0]
 	q.list[0] = watchMsg{}
 	q.bytes -= m.size
-	if q.list = q.list[1:]; len(q.list) == 0 {
+	q.list = q.list[1:]
+	if len(q.list) == 0 {
 		q.list = nil
 		sleep.Wake(q.consumed)
 	}

@@ -75,10 +75,12 @@ func (b *bundler) read(name string) (m module, err error) {
 	}
 	text := strings.ReplaceAll(string(data), "\r\n", "\n") // git may have converted it
 	if match := docstringPattern.FindStringSubmatch(text); match != nil {
-		m.doc, text = match[1], text[len(match[0]):]
+		m.doc = match[1]
+		text = text[len(match[0]):]
 	}
 	for _, match := range importPattern.FindAllStringSubmatch(text, -1) {
-		from, names := match[1], splitNames(match[2]+match[3])
+		from := match[1]
+		names := splitNames(match[2] + match[3])
 		switch {
 		case from == ".":
 			err = b.add(names...)
@@ -166,7 +168,8 @@ func submodule(name string, m module) string {
 
 func splitNames(list string) (names []string) {
 	for name := range strings.SplitSeq(list, ",") {
-		if name = strings.TrimSpace(name); name != "" {
+		name = strings.TrimSpace(name)
+		if name != "" {
 			names = append(names, name)
 		}
 	}

@@ -34,7 +34,11 @@ type batcher struct {
 	lastQueued    int
 }
 
-func (b *batcher) recordEntry(size int) { b.lastSize, b.nextCheck, b.lastQueued = size, time.Time{}, 0 }
+func (b *batcher) recordEntry(size int) {
+	b.lastSize = size
+	b.nextCheck = time.Time{}
+	b.lastQueued = 0
+}
 
 // recordCommit records the commit of the last entry, and its latency.
 func (b *batcher) recordCommit(now time.Time, latency time.Duration) {

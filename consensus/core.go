@@ -410,8 +410,10 @@ func (c *core) advance() *output {
 	}
 	// If raft has not accepted the snapshot by now, it never will: the snapshot is
 	// obsolete, or the log already has its entries.
-	c.out.discardSnapshot, c.snapshotOffered = c.out.discardSnapshot || c.snapshotOffered, false
-	c.out.checkpointNeeded, c.storage.checkpointNeeded = c.storage.checkpointNeeded, false
+	c.out.discardSnapshot = c.out.discardSnapshot || c.snapshotOffered
+	c.snapshotOffered = false
+	c.out.checkpointNeeded = c.storage.checkpointNeeded
+	c.storage.checkpointNeeded = false
 	c.clock.plan(c)
 	c.lastOut.reset()
 	c.lastOut, c.out = c.out, c.lastOut
@@ -448,7 +450,8 @@ func (c *core) handleAppend(m *raftpb.Message) {
 	if s := m.GetSnapshot(); !raft.IsEmptySnap(s) {
 		c.lastIndex = s.GetMetadata().GetIndex()
 		c.changeIndex = min(c.changeIndex, c.lastIndex)
-		c.snapshotOffered, c.out.snapshotAccepted = false, true
+		c.snapshotOffered = false
+		c.out.snapshotAccepted = true
 	}
 	if n := len(m.GetEntries()); n > 0 {
 		c.lastIndex = m.GetEntries()[n-1].GetIndex()
@@ -483,7 +486,9 @@ func dropStaleAcks(m *raftpb.Message) {
 // and updates what depends on them.
 func (c *core) observeState() {
 	st := c.raw.BasicStatus()
-	term, role, leader := st.HardState.GetTerm(), st.RaftState, st.Lead
+	term := st.HardState.GetTerm()
+	role := st.RaftState
+	leader := st.Lead
 	c.recordCommit(st.HardState.GetCommit())
 	c.ballot.observe(c, &st)
 	if term == c.term && role == c.role && leader == c.leader {

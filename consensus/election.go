@@ -50,7 +50,8 @@ func (e *election) init(cfg *Config) {
 func (e *election) leaderKnown(term, id uint64) {
 	e.hadLeader = true
 	if !e.isDead(term, id) {
-		e.next, e.tries = time.Time{}, 0
+		e.next = time.Time{}
+		e.tries = 0
 	}
 }
 
@@ -131,7 +132,8 @@ func (e *election) campaign(c *core) {
 		return
 	}
 	e.tries--
-	if e.rounds++; c.role != raft.StateCandidate || e.rounds >= candidateRepeats {
+	e.rounds++
+	if c.role != raft.StateCandidate || e.rounds >= candidateRepeats {
 		e.rounds = 0
 		_ = c.raw.Campaign()
 	}

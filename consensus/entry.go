@@ -73,7 +73,9 @@ func (r *entryReader) decode(data []byte) (now int64, groups []group, err error)
 		return 0, nil, fmt.Errorf("%w: version %d", errBadEntry, data[0])
 	}
 	now = int64(binary.LittleEndian.Uint64(data[1:]))
-	r.ids, r.commands, r.groups = r.ids[:0], r.commands[:0], r.groups[:0]
+	r.ids = r.ids[:0]
+	r.commands = r.commands[:0]
+	r.groups = r.groups[:0]
 	rest := data[entryHeaderSize:]
 	for len(rest) > 0 {
 		if rest, err = r.decodeGroup(rest); err != nil {

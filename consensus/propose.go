@@ -380,5 +380,7 @@ func (r *resendTimer) check(c *core) {
 		r.interval = first
 	}
 	r.transit = 0
-	r.started, r.lastID, r.gaveUp = c.now, c.pending.lastAssigned(), false
+	r.started = c.now
+	r.lastID = c.pending.lastAssigned()
+	r.gaveUp = false
 }

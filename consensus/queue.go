@@ -65,7 +65,8 @@ func (q *queue[T]) wait(into []T) ([]T, bool) {
 			return nil, false
 		default:
 		}
-		if into = q.popAll(into); len(into) > 0 {
+		into = q.popAll(into)
+		if len(into) > 0 {
 			return into, true
 		}
 		select {

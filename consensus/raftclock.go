@@ -23,7 +23,9 @@ type raftClock struct {
 }
 
 func (k *raftClock) init(cfg *Config, now time.Time) {
-	k.tick, k.base, k.due = cfg.Tick, now, now.Add(cfg.Tick)
+	k.tick = cfg.Tick
+	k.base = now
+	k.due = now.Add(cfg.Tick)
 }
 
 // elapsed returns the number of ticks since base.

@@ -48,7 +48,8 @@ type readQueue struct {
 }
 
 func (q *readQueue) init(cfg *Config) {
-	q.nonce, q.maxInFlight = cfg.Nonce, cfg.Limits.ReadBatches
+	q.nonce = cfg.Nonce
+	q.maxInFlight = cfg.Limits.ReadBatches
 }
 
 func (q *readQueue) add(rs []*read) { q.queued = append(q.queued, rs...) }
@@ -111,7 +112,8 @@ func (q *readQueue) confirm(c *core, states []raft.ReadState) {
 		if reads := q.inFlight[i].reads; len(reads) > 0 {
 			c.out.reads = append(c.out.reads, confirmedReads{s.Index, reads})
 		}
-		q.inFlight, q.repeated = slices.Delete(q.inFlight, i, i+1), false
+		q.inFlight = slices.Delete(q.inFlight, i, i+1)
+		q.repeated = false
 	}
 }
 

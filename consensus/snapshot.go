@@ -152,7 +152,8 @@ func newCheckpointer(n *Node) *checkpointer {
 func (k *checkpointer) updateOffset() {
 	distance := k.n.cfg.CheckpointBytes
 	offset := checkpointOffset(k.n.cfg.ID, k.n.storage.voters(), distance)
-	k.bytes, k.offset = k.bytes+offset-k.offset, offset
+	k.bytes = k.bytes + offset - k.offset
+	k.offset = offset
 	if k.bytes < 0 {
 		k.bytes += distance
 	}
@@ -177,7 +178,11 @@ const entryCost = 512
 func (k *checkpointer) addSize(size int) { k.bytes += int64(size) + entryCost }
 
 // reset is called when a snapshot was installed, which also serves as a checkpoint.
-func (k *checkpointer) reset(index uint64) { k.bytes, k.offset, k.lastIndex = 0, 0, index }
+func (k *checkpointer) reset(index uint64) {
+	k.bytes = 0
+	k.offset = 0
+	k.lastIndex = index
+}
 
 // maybeBegin begins a checkpoint of the applied state if enough was applied since
 // the last one, and none is running.

@@ -45,11 +45,13 @@ func newStorage(log Log, state Meta) (*storage, error) {
 		return nil, err
 	}
 	if first > state.Index+1 {
-		return nil, fmt.Errorf("the log begins at index %d but the checkpoint ends at %d: entries between them are missing; restore this node's data directory as it was when it last ran", first, state.Index)
+		return nil, fmt.Errorf("the log begins at index %d but the checkpoint ends at %d: entries between them are missing; "+
+			"restore this node's data directory as it was when it last ran", first, state.Index)
 	}
 	hs := log.HardState() // nil works like an empty HardState
 	if hs.GetCommit() > last {
-		return nil, fmt.Errorf("the log ends at index %d but index %d was committed: entries it had stored are missing; restore this node's data directory as it was when it last ran", last, hs.GetCommit())
+		return nil, fmt.Errorf("the log ends at index %d but index %d was committed: entries it had stored are missing; "+
+			"restore this node's data directory as it was when it last ran", last, hs.GetCommit())
 	}
 	fits := state.Index <= last
 	if fits {
@@ -59,13 +61,15 @@ func newStorage(log Log, state Meta) (*storage, error) {
 		}
 		fits = term == state.Term
 		if !fits && hs.GetCommit() >= state.Index {
-			return nil, fmt.Errorf("index %d has term %d in the checkpoint, but term %d in the log, where it is committed: checkpoint and log do not belong together", state.Index, state.Term, term)
+			return nil, fmt.Errorf("index %d has term %d in the checkpoint, but term %d in the log, "+
+				"where it is committed: checkpoint and log do not belong together", state.Index, state.Term, term)
 		}
 	}
 	if !fits {
 		next := &raftpb.HardState{Term: new(hs.GetTerm()), Vote: new(hs.GetVote()), Commit: new(state.Index)}
 		if state.Term > hs.GetTerm() {
-			next.Term, next.Vote = new(state.Term), new(uint64(0))
+			next.Term = new(state.Term)
+			next.Vote = new(uint64(0))
 		}
 		if err := log.Reset(state.Index, state.Term, next); err != nil {
 			return nil, err

@@ -183,7 +183,8 @@ func checkApplied(c *core, m *raftpb.Message, index, term uint64) error {
 	if err != nil || own == term {
 		return nil // err: the log does not go back that far
 	}
-	return fmt.Errorf("%w: entry %d has term %d here, where it is committed, but term %d on the leader, node %d", ErrOtherHistory, index, own, term, m.GetFrom())
+	return fmt.Errorf("%w: entry %d has term %d here, where it is committed, but term %d on the leader, node %d",
+		ErrOtherHistory, index, own, term, m.GetFrom())
 }
 
 // checkEntry checks that the applier can decode the membership change in e, if

@@ -140,11 +140,16 @@ func (w *writer) flush() error {
 		if err := w.n.cfg.Log.Append(hs, w.entries, w.sync); err != nil {
 			return err
 		}
-		w.hardStateDirty, w.voteUnsynced, w.unsynced = false, w.voteUnsynced && !w.sync, !w.sync
+		w.hardStateDirty = false
+		w.voteUnsynced = w.voteUnsynced && !w.sync
+		w.unsynced = !w.sync
 	}
 	w.deliver()
 	clear(w.entries)
-	w.entries, w.bytes, w.responses, w.sync = w.entries[:0], 0, nil, false
+	w.entries = w.entries[:0]
+	w.bytes = 0
+	w.responses = nil
+	w.sync = false
 	return nil
 }
 
@@ -211,7 +216,9 @@ func (w *writer) install(m *raftpb.Message) error {
 	if err := w.n.cfg.Log.Reset(snap.GetIndex(), snap.GetTerm(), hs); err != nil {
 		return err
 	}
-	w.hardStateDirty, w.voteUnsynced, w.unsynced = w.hardState.GetCommit() > snap.GetIndex(), false, false
+	w.hardStateDirty = w.hardState.GetCommit() > snap.GetIndex()
+	w.voteUnsynced = false
+	w.unsynced = false
 	w.n.cfg.Logger.Info("snapshot installed", "index", snap.GetIndex())
 	return nil
 }

@@ -81,7 +81,8 @@ func start(t testing.TB, o Options, w wires) *Cluster {
 	var list []string
 	for i := range max(o.Nodes, 1) {
 		m := c.add(string(rune('a' + i))).member
-		members, list = append(members, m), append(list, m.Name+"="+m.Peer)
+		members = append(members, m)
+		list = append(list, m.Name+"="+m.Peer)
 	}
 	c.members = strings.Join(list, ",")
 	if o.Keys {

@@ -78,7 +78,8 @@ func (x *scene) archive(dir string) (stop func()) {
 	var err error
 	end := x.background(func(ctx context.Context) { err = a.Run(ctx) })
 	return func() {
-		if end(); err != nil {
+		end()
+		if err != nil {
 			x.addCheck("archive", fmt.Errorf("an archiver failed: %w", err), "")
 		}
 	}

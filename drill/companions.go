@@ -222,7 +222,8 @@ func (x *scene) electionCompanion() companion {
 			err := poll(func() string {
 				mu.Lock()
 				defer mu.Unlock()
-				if n := len(terms); n < 2 || len(ends) != n-1 || !errors.Is(ends[0], session.ErrLost) || observed.Term != terms[n-1] || !slices.IsSorted(terms) {
+				if n := len(terms); n < 2 || len(ends) != n-1 || !errors.Is(ends[0], session.ErrLost) ||
+					observed.Term != terms[n-1] || !slices.IsSorted(terms) {
 					return fmt.Sprintf("it led in the terms %v, which ended with the errors %v; an observer sees term %d", terms, ends, observed.Term)
 				}
 				return ""

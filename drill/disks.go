@@ -65,7 +65,9 @@ func (b badDisk) inject(w selector) step {
 // that it logged.
 func (x *scene) checkDiskExit(n *cluster.Node, words string) {
 	var err error
-	if status, out := n.ExitStatus(), n.Output(); status == 0 {
+	status := n.ExitStatus()
+	out := n.Output()
+	if status == 0 {
 		err = fmt.Errorf("node %s exited with status 0 although its disk failed", n.Name)
 	} else if !regexp.MustCompile(words).MatchString(out) {
 		err = fmt.Errorf("node %s exited with status %d without the message %q:\n%s", n.Name, status, words, n.Tail(20))
@@ -82,7 +84,9 @@ const (
 // stalled delays every fdatasync by stallTime.
 func stalled(w selector) step {
 	return badDisk{
-		kind: "slow fsync", fault: fmt.Sprintf("fdatasync:delay_enter=%d", stallTime.Microseconds()), description: fmt.Sprintf("each fdatasync takes %v", stallTime),
+		kind:        "slow fsync",
+		fault:       fmt.Sprintf("fdatasync:delay_enter=%d", stallTime.Microseconds()),
+		description: fmt.Sprintf("each fdatasync takes %v", stallTime),
 	}.inject(w)
 }
 
@@ -121,7 +125,13 @@ func outOfSpace(w selector) step {
 // log succeed, because a log on a full disk can still use the space that it has
 // allocated. So the node runs until its next checkpoint.
 func noRoomForState(w selector) step {
-	return badDisk{kind: "full disk", fault: "pwrite64:error=ENOSPC", file: "state.db", exitMessage: spaceError, description: "writes to state.db fail with ENOSPC"}.inject(w)
+	return badDisk{
+		kind:        "full disk",
+		fault:       "pwrite64:error=ENOSPC",
+		file:        "state.db",
+		exitMessage: spaceError,
+		description: "writes to state.db fail with ENOSPC",
+	}.inject(w)
 }
 
 // tmpfs requires permission to mount a tmpfs.

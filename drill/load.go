@@ -102,7 +102,10 @@ func startLoad(c *cluster.Cluster, m *meter, r *rand.Rand, keep int64) *load {
 
 // start gives k the next id and runs it until the load stops.
 func (l *load) start(k *caller, r *rand.Rand) {
-	k.l, k.id, k.r, k.known = l, l.started, rand.New(rand.NewPCG(r.Uint64(), r.Uint64())), map[string]int64{}
+	k.l = l
+	k.id = l.started
+	k.r = rand.New(rand.NewPCG(r.Uint64(), r.Uint64()))
+	k.known = map[string]int64{}
 	l.started++
 	l.running.Go(func() { k.run(l.ctx) })
 }

@@ -78,7 +78,8 @@ func (x *scene) requestChange(what string, req *doozerpb.WishRequest) {
 			if !n.Running() {
 				continue
 			}
-			if last = x.requestChangeAt(n, req); last == nil {
+			last = x.requestChangeAt(n, req)
+			if last == nil {
 				return true
 			}
 			x.log("%s, at %s: %v", what, n.Name, last)

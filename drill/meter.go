@@ -48,7 +48,8 @@ func (m *meter) count(ok, write bool, took time.Duration) {
 func (m *meter) setDrill(name string, loaded bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.state.Drill, m.loaded = name, loaded
+	m.state.Drill = name
+	m.loaded = loaded
 	m.lastWrite = time.Now()
 }
 
@@ -82,9 +83,11 @@ func (m *meter) sample() Progress {
 	if m.loaded {
 		m.samples = append(m.samples, s)
 	}
-	m.recent, m.lens = append(m.recent, m.ok...), append(m.lens, len(m.ok))
+	m.recent = append(m.recent, m.ok...)
+	m.lens = append(m.lens, len(m.ok))
 	if len(m.lens) > second {
-		m.recent, m.lens = slices.Clone(m.recent[m.lens[0]:]), m.lens[1:]
+		m.recent = slices.Clone(m.recent[m.lens[0]:])
+		m.lens = m.lens[1:]
 	}
 	m.ok, m.failed = nil, 0
 	p := m.state

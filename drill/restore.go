@@ -124,7 +124,8 @@ func (x *scene) returnOldNodes(first *cluster.Node, old []*cluster.Node) {
 		n.Start()
 	}
 	x.addFault("past", nil, "%s return with their old data, but can't reach %s", strings.Join(names(old), ", "), first.Name)
-	heard, stranger := x.load.clients[0], x.c.ClientAt(old[0])
+	heard := x.load.clients[0]
+	stranger := x.c.ClientAt(old[0])
 	ask := func(cl *client.Client, opts ...client.ReadOption) error {
 		ctx, cancel := context.WithTimeout(x.ctx, 200*time.Millisecond)
 		defer cancel()
@@ -135,7 +136,8 @@ func (x *scene) returnOldNodes(first *cluster.Node, old []*cluster.Node) {
 	first.Kill()
 	var refused, served error
 	x.await("a client that knows the new epoch reaches the old cluster", func() bool {
-		if refused = ask(heard, client.Local()); refused == nil {
+		refused = ask(heard, client.Local())
+		if refused == nil {
 			served = errors.New("the old cluster served a client that knows the new epoch")
 		}
 		return served != nil || errors.Is(refused, client.ErrWrongCluster)

@@ -13,7 +13,7 @@ import (
 // restored describes a restore during a run. All changes after rev were lost, and
 // the revs of the restored store are higher by offset.
 //
-// The checks treat such a run as one continuous timeline. adjust converts the
+// The checks treat such a run as one continuous history. adjust converts the
 // evidence: it subtracts offset from the revs of the restored store, treats lost
 // writes as failed, and drops reads that may have returned lost data.
 type restored struct {
@@ -31,7 +31,7 @@ type restored struct {
 }
 
 // impossibleRev replaces a rev that the restored store can't have returned. No
-// timeline contains it.
+// history contains it.
 const impossibleRev = math.MaxInt64 / 4
 
 // beforeRestore replaces a rev from before the restore, or the first rev of the
@@ -41,7 +41,7 @@ const beforeRestore = -1
 // lost reports whether a rev of the old store was lost.
 func (r *restored) lost(rev int64) bool { return rev > r.rev && rev < r.offset }
 
-// normalize converts a rev of either store to a rev of the continuous timeline.
+// normalize converts a rev of either store to a rev of the continuous history.
 func (r *restored) normalize(rev int64) int64 {
 	if rev >= r.offset {
 		return rev - r.offset
@@ -119,7 +119,7 @@ func (r *restored) checkServed(e *evidence) error {
 	return nil
 }
 
-// adjust converts e to the continuous timeline. isPinned reports whether the caller
+// adjust converts e to the continuous history. isPinned reports whether the caller
 // of an operation uses only one node.
 func (r *restored) adjust(e *evidence, isPinned func(check.Op) bool) {
 	var ops []check.Op
@@ -135,7 +135,8 @@ func (r *restored) adjust(e *evidence, isPinned func(check.Op) bool) {
 			ops = append(ops, r.adjustWrite(o))
 		}
 	}
-	e.ops, e.rev = ops, r.normalize(e.rev)
+	e.ops = ops
+	e.rev = r.normalize(e.rev)
 	for i := range e.stretches {
 		e.stretches[i].Events = r.adjustEvents(e.stretches[i].Events)
 	}
@@ -143,7 +144,8 @@ func (r *restored) adjust(e *evidence, isPinned func(check.Op) bool) {
 		r.adjustRecording(&e.watched[i])
 	}
 	for name := range e.trees {
-		e.trees[name], e.windows[name] = r.adjustEvents(e.trees[name]), r.adjustEvents(e.windows[name])
+		e.trees[name] = r.adjustEvents(e.trees[name])
+		e.windows[name] = r.adjustEvents(e.windows[name])
 	}
 }
 
@@ -153,13 +155,17 @@ func (r *restored) adjustWrite(o check.Op) check.Op {
 		o.Rev = r.normalize(o.Rev)
 		return o
 	}
-	o.Outcome, o.Rev, o.Index = check.Failed, 0, 0
+	o.Outcome = check.Failed
+	o.Rev = 0
+	o.Index = 0
 	return o
 }
 
 // adjustNew converts an operation on the restored store.
 func (r *restored) adjustNew(o check.Op) check.Op {
-	o.Rev, o.If, o.At = r.normalizeResult(o.Rev), r.normalizeRequest(o.If), r.normalizeRequest(o.At)
+	o.Rev = r.normalizeResult(o.Rev)
+	o.If = r.normalizeRequest(o.If)
+	o.At = r.normalizeRequest(o.At)
 	o.Files, o.Parts = slices.Clone(o.Files), slices.Clone(o.Parts)
 	for i := range o.Files {
 		o.Files[i].Rev = r.normalizeResult(o.Files[i].Rev)
@@ -198,11 +204,14 @@ func (r *restored) adjustRecording(w *recording) {
 			continue
 		}
 		before = before && rev < r.offset
-		it.Rev, it.Event.Rev = r.normalize(it.Rev), r.normalize(it.Event.Rev)
+		it.Rev = r.normalize(it.Rev)
+		it.Event.Rev = r.normalize(it.Event.Rev)
 		items = append(items, it)
 	}
 	if before && (w.TooLate >= r.offset || r.lost(w.TooLate)) {
 		w.TooLate = 0 // expected: all revs from before the restore are too late
 	}
-	w.Items, w.From, w.TooLate = items, r.normalize(w.From), r.normalize(w.TooLate)
+	w.Items = items
+	w.From = r.normalize(w.From)
+	w.TooLate = r.normalize(w.TooLate)
 }

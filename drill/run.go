@@ -120,7 +120,8 @@ func (g *series) selectDrills() error {
 func (g *series) createDir() error {
 	if g.o.Dir == "" {
 		dir, err := os.MkdirTemp("", "doozer-drill-")
-		g.o.Dir, g.scratch = dir, true
+		g.o.Dir = dir
+		g.scratch = true
 		return err
 	}
 	if err := os.MkdirAll(g.o.Dir, 0o755); err != nil {

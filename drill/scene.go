@@ -138,7 +138,8 @@ const leaderWait = 3 * time.Second
 
 // leader returns the current leader, or a random node if there is no leader.
 func (x *scene) leader() *cluster.Node {
-	if x.lastLeader = x.c.LeaderWithin(leaderWait); x.lastLeader != nil {
+	x.lastLeader = x.c.LeaderWithin(leaderWait)
+	if x.lastLeader != nil {
 		return x.lastLeader
 	}
 	all := x.c.Nodes()

@@ -116,7 +116,8 @@ func (x *scene) await(what string, ok func() bool) {
 // warmUp runs the load without faults for a while. It returns false if the load is
 // too low to prove anything.
 func (t *trial) warmUp(x *scene) bool {
-	start, from := time.Now(), x.load.done.Load()
+	start := time.Now()
+	from := x.load.done.Load()
 	x.await("the load starts", func() bool {
 		return x.load.done.Load() >= from+warmOps || time.Since(start) > warmOps*time.Second/time.Duration(t.o.MinRate)
 	})
@@ -198,7 +199,13 @@ func (t *trial) judge(x *scene, observers []*observer, w *watchers) {
 	if err := x.c.Equal(hangLimit); err != nil {
 		x.addCheck("equal nodes", err, "")
 	}
-	e := &evidence{ops: t.ops, history: x.o.history, hasCompanions: len(x.companionClients) > 0, trees: map[string][]check.Event{}, windows: map[string][]check.Event{}}
+	e := &evidence{
+		ops:           t.ops,
+		history:       x.o.history,
+		hasCompanions: len(x.companionClients) > 0,
+		trees:         map[string][]check.Event{},
+		windows:       map[string][]check.Event{},
+	}
 	for _, s := range x.c.Status() {
 		e.rev = max(e.rev, s.Rev)
 		t.report.Version = s.Version

@@ -278,7 +278,8 @@ func (w *watchers) recordLibrary(r *rand.Rand, name string) bool {
 // It lasts for a turn, or until the end of the run if whole is true.
 func (w *watchers) recordMirror(r *rand.Rand, name string, whole bool) bool {
 	rec := recording{who: name, mirror: true, whole: whole}
-	rec.Glob, rec.Snapshot = watchGlobs[r.IntN(len(watchGlobs))], true
+	rec.Glob = watchGlobs[r.IntN(len(watchGlobs))]
+	rec.Snapshot = true
 	return w.record(r, w.anyLib(r), rec, []client.WatchOption{client.Snapshot()})
 }
 
@@ -298,15 +299,18 @@ func (w *watchers) record(r *rand.Rand, cl *client.Client, rec recording, opts [
 	ctx, cancel, until := w.newTurn(r)
 	defer cancel()
 	if rec.whole {
-		ctx, until = w.ctx, time.Now().Add(time.Hour)
+		ctx = w.ctx
+		until = time.Now().Add(time.Hour)
 	}
-	mark, done := int64(0), false
+	var mark int64
+	done := false
 	nextCtx, enough := context.WithCancel(ctx)
 	defer enough()
 	opts = append(opts, client.Progress(func(rev int64) {
 		rec.Items = append(rec.Items, check.Item{Kind: check.Mark, Rev: rev})
 		mark = rev
-		if done = w.mayEnd(rev, until); done {
+		done = w.mayEnd(rev, until)
+		if done {
 			enough()
 		}
 	}))

@@ -95,7 +95,8 @@ func (b *backupSender) reserve() *doozerpb.Error {
 	}
 	var e *doozerpb.Error
 	if s.backups.Add(1) > int32(s.limits.Backups) {
-		e = wire.Errorf(doozerpb.Code_OVERLOADED, "node %s is already sending %d backups: wait for one to finish, or use another node", s.cfg.Name, s.limits.Backups)
+		e = wire.Errorf(doozerpb.Code_OVERLOADED, "node %s is already sending %d backups: wait for one to finish, or use another node",
+			s.cfg.Name, s.limits.Backups)
 	} else if b.omit != nil {
 		e = s.reserveCopy()
 	}
@@ -110,10 +111,12 @@ func (b *backupSender) reserve() *doozerpb.Error {
 // copy of the state.
 func (s *Server) reserveCopy() *doozerpb.Error {
 	if !s.machine.FitsTwice() {
-		return wire.Errorf(doozerpb.Code_TOO_LARGE, "a backup without excepted files needs a second copy of the store, and the nodes have too little memory for it: use a key without exceptions")
+		return wire.Errorf(doozerpb.Code_TOO_LARGE,
+			"a backup without excepted files needs a second copy of the store, and the nodes have too little memory for it: use a key without exceptions")
 	}
 	if s.copying.Swap(true) {
-		return wire.Errorf(doozerpb.Code_OVERLOADED, "node %s is already sending a backup without excepted files: wait for it to finish, or use another node", s.cfg.Name)
+		return wire.Errorf(doozerpb.Code_OVERLOADED,
+			"node %s is already sending a backup without excepted files: wait for it to finish, or use another node", s.cfg.Name)
 	}
 	return nil
 }
@@ -174,8 +177,12 @@ func (s *Server) backupHeader(export io.Reader) ([]byte, error) {
 			return
 		}
 		found = true
-		h.Cluster, h.Epoch = hex.EncodeToString(sum.Config.ClusterID[:]), sum.Config.Epoch
-		h.Rev, h.Oldest, h.Files, h.Time = sum.Rev, sum.Oldest, sum.Files, time.Unix(0, sum.Time).UTC()
+		h.Cluster = hex.EncodeToString(sum.Config.ClusterID[:])
+		h.Epoch = sum.Config.Epoch
+		h.Rev = sum.Rev
+		h.Oldest = sum.Oldest
+		h.Files = sum.Files
+		h.Time = time.Unix(0, sum.Time).UTC()
 	})
 	if err != nil {
 		return nil, err
@@ -211,7 +218,8 @@ func (b *backupSender) run(ctx context.Context) *doozerpb.Error {
 		case <-tick.C:
 			now := b.sent.Load()
 			if now == last {
-				return wire.Errorf(doozerpb.Code_DEADLINE, "the caller has not read from the backup for %v; an open backup makes the database grow", b.s.limits.BackupStall)
+				return wire.Errorf(doozerpb.Code_DEADLINE, "the caller has not read from the backup for %v; an open backup makes the database grow",
+					b.s.limits.BackupStall)
 			}
 			last = now
 		case <-ctx.Done():

@@ -58,7 +58,9 @@ func (g *gauges) addConsensus() {
 	g.add("doozer_index_last", "Last log index stored.", func(s *sample) float64 { return float64(s.Last) })
 	g.add("doozer_index_checkpoint", "Log index of the last checkpoint.", func(s *sample) float64 { return float64(s.Checkpoint) })
 	g.add("doozer_log_size_bytes", "Bytes of the log that a restart would replay.", func(s *sample) float64 { return float64(s.LogSize) })
-	g.add("doozer_leader_age_seconds", "Seconds since this node heard from a leader that it can reach. On the leader: since a majority last responded, or 0 while it responds.", func(s *sample) float64 { return s.Age.Seconds() })
+	g.add("doozer_leader_age_seconds", "Seconds since this node heard from a leader that it can reach. "+
+		"On the leader: since a majority last responded, or 0 while it responds.",
+		func(s *sample) float64 { return s.Age.Seconds() })
 	g.add("doozer_is_leader", "1 if this node is the leader, otherwise 0.", func(s *sample) float64 { return oneIf(s.Leader != 0 && s.Leader == s.ID) })
 	g.add("doozer_members", "Members of the cluster, including this node.", func(s *sample) float64 { return float64(len(s.Members)) })
 	g.add("doozer_peers_connected", "Other members that this node is connected to.", func(s *sample) float64 {
@@ -71,7 +73,8 @@ func (g *gauges) addConsensus() {
 		return float64(n)
 	})
 	g.add("doozer_proposals_waiting", "Pending writes.", func(s *sample) float64 { return float64(s.Waiting) })
-	g.add("doozer_reads_waiting", "Pending confirmations by a majority, each for any number of reads.", func(s *sample) float64 { return float64(s.WaitingReads) })
+	g.add("doozer_reads_waiting", "Pending confirmations by a majority, each for any number of reads.",
+		func(s *sample) float64 { return float64(s.WaitingReads) })
 	if _, ok := g.s.consensus.(queues); !ok {
 		return
 	}
@@ -92,9 +95,11 @@ func (g *gauges) addState() {
 	g.add("doozer_clients", "Entries in the table of writing clients.", func(s *sample) float64 { return float64(s.Clients) })
 	g.add("doozer_db_size_bytes", "Bytes of the checkpoint database, state.db.", func(s *sample) float64 { return float64(s.DBSize) })
 	g.add("doozer_watchers", "Open watches and pending waits for a change.", func(s *sample) float64 { return float64(g.s.hub.Len()) })
-	g.add("doozer_watch_queue_bytes", "Bytes in the queues of all watches. An event counts once for each queue.", func(s *sample) float64 { return float64(g.s.hub.Queued()) })
+	g.add("doozer_watch_queue_bytes", "Bytes in the queues of all watches. An event counts once for each queue.",
+		func(s *sample) float64 { return float64(g.s.hub.Queued()) })
 	g.add("doozer_rev_waiters", "Requests that wait for a future rev.", func(s *sample) float64 { return float64(g.s.hub.RevWaiters()) })
-	g.add("doozer_quarantined", "1 if the node is quarantined because its state differs from its peers', otherwise 0.", func(s *sample) float64 { return oneIf(s.Quarantined != "") })
+	g.add("doozer_quarantined", "1 if the node is quarantined because its state differs from its peers', otherwise 0.",
+		func(s *sample) float64 { return oneIf(s.Quarantined != "") })
 	g.add("doozer_start_time_seconds", "Start time of the node in seconds since 1970.", func(*sample) float64 { return float64(g.s.started.UnixNano()) / 1e9 })
 }
 
@@ -128,12 +133,14 @@ func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 // timelines.
 type historyInfo struct{ s *Server }
 
-var historyDesc = prometheus.NewDesc("doozer_history_info", "Always 1. The label history is the id of the timeline, and changes with every restore. Nodes of one cluster on different timelines serve different data.", []string{"cluster_id", "history"}, nil)
+var historyDesc = prometheus.NewDesc("doozer_history_info", "Always 1. The label history is the id of the timeline, and changes with every restore. "+
+	"Nodes of one cluster on different timelines serve different data.", []string{"cluster_id", "history"}, nil)
 
 // Describe implements prometheus.Collector.
 func (historyInfo) Describe(out chan<- *prometheus.Desc) { out <- historyDesc }
 
 // Collect implements prometheus.Collector.
 func (h historyInfo) Collect(out chan<- prometheus.Metric) {
-	out <- prometheus.MustNewConstMetric(historyDesc, prometheus.GaugeValue, 1, hex.EncodeToString(h.s.machine.Cluster().ID), hex.EncodeToString(h.s.cfg.History))
+	out <- prometheus.MustNewConstMetric(historyDesc, prometheus.GaugeValue, 1,
+		hex.EncodeToString(h.s.machine.Cluster().ID), hex.EncodeToString(h.s.cfg.History))
 }

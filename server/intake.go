@@ -44,7 +44,8 @@ func (in *intake) process(msg []byte) error {
 	in.now = in.d.s.clock()
 	if in.d.s.gate.Keyed() {
 		permit := in.d.s.machine.Permit(in.d.who)
-		in.share, in.limit = in.d.s.shares.Of(permit), permit.Limit()
+		in.share = in.d.s.shares.Of(permit)
+		in.limit = permit.Limit()
 	}
 	for {
 		in.remaining = len(msg)
@@ -99,7 +100,10 @@ func (in *intake) serve(r *wire.Request) {
 
 // respond sends a response to r that needs neither the log nor a majority.
 func (in *intake) respond(r *wire.Request, a wire.Response) {
-	a.Tag, a.Verb, a.Size, a.Start = r.Tag, r.Verb, r.Size, in.now
+	a.Tag = r.Tag
+	a.Verb = r.Verb
+	a.Size = r.Size
+	a.Start = in.now
 	in.d.deliver(a)
 }
 
@@ -171,7 +175,9 @@ func (in *intake) read(r *wire.Request) {
 			in.respond(r, wire.Response{Err: e})
 			return
 		}
-		x.list, x.rev, local = l, m.Rev, m.Local
+		x.list = l
+		x.rev = m.Rev
+		local = m.Local
 	}
 	if x.rev < 0 {
 		in.respond(r, wire.Response{Err: badRev()})
@@ -210,13 +216,15 @@ func (in *intake) await(r *wire.Request) {
 		in.respond(r, wire.Response{Err: r.Err})
 		return
 	}
-	d, req := in.d, r.Msg.(*doozerpb.AwaitRequest)
+	d := in.d
+	req := r.Msg.(*doozerpb.AwaitRequest)
 	ctx, cancel := context.WithTimeout(d.ctx, d.s.limits.Timeout(r.Timeout))
 	a := wire.Response{Tag: r.Tag, Verb: r.Verb, Size: r.Size, Start: in.now}
 	d.s.wg.Go(func() {
 		defer cancel()
 		m, e := d.s.hub.Await(ctx, d.who, req)
-		if a.Err = e; e == nil {
+		a.Err = e
+		if e == nil {
 			a.Msg = m
 		}
 		d.deliver(a)

@@ -43,7 +43,8 @@ func (s *Server) List(req *doozerpb.ListRequest, stream grpc.ServerStreamingServ
 		age := s.dataAge(req.Local)
 		for ended := false; !ended; {
 			var p *wire.Page
-			if p, ended, e = s.page(l, alive); e != nil {
+			p, ended, e = s.page(l, alive)
+			if e != nil {
 				return e
 			}
 			m := p.Message()
@@ -103,7 +104,8 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 		}
 		var events []*store.Event
 		var e *doozerpb.Error
-		if events, more, e = s.nextChanges(c); e != nil {
+		events, more, e = s.nextChanges(c)
+		if e != nil {
 			return e
 		}
 		if len(events) == 0 && c.reach.Oldest == sent {

@@ -49,7 +49,8 @@ func (l Local) Identity(ctx context.Context) string {
 // is for requests that the node then executes under its own identity. In a cluster
 // with keys it asks a majority first, so that it never uses an outdated rule.
 func (l Local) Authorize(ctx context.Context, check func(access.Permit) *store.Error) (identity string, err error) {
-	_, err = callUnary(ctx, l.s, doozerpb.Doozer_Txn_FullMethodName, new(doozerpb.TxnRequest), func(ctx context.Context, _ *doozerpb.TxnRequest) (*doozerpb.TxnResponse, error) {
+	const method = doozerpb.Doozer_Txn_FullMethodName
+	_, err = callUnary(ctx, l.s, method, new(doozerpb.TxnRequest), func(ctx context.Context, _ *doozerpb.TxnRequest) (*doozerpb.TxnResponse, error) {
 		if l.Identity(ctx) != "" {
 			if e := l.s.readIndex(ctx); e != nil {
 				return nil, wire.Status(e)
@@ -127,7 +128,14 @@ func callUnary[Req, Resp any](ctx context.Context, s *Server, method string, req
 	return out.(*Resp), nil
 }
 
-func callStream[Req, Resp any](ctx context.Context, s *Server, method string, req *Req, fn func(*Req, grpc.ServerStreamingServer[Resp]) error, send func(*Resp) error) error {
+func callStream[Req, Resp any](
+	ctx context.Context,
+	s *Server,
+	method string,
+	req *Req,
+	fn func(*Req, grpc.ServerStreamingServer[Resp]) error,
+	send func(*Resp) error,
+) error {
 	info := &grpc.StreamServerInfo{FullMethod: method, IsServerStream: true}
 	room := s.gate.NewReservation(ctx)
 	defer room.Release()

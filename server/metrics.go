@@ -79,7 +79,8 @@ func NewMetrics() *Metrics {
 		counter("doozer_checkpoint_failures_total", "Checkpoints that could not be written.", &m.checkpointFailures),
 		counter("doozer_watch_events_total", "Events sent to watches. An event counts once for each watch.", &m.watches.Events),
 		counter("doozer_watch_lags_total", "Times a watch's queue overflowed, so that it continued from the history.", &m.watches.Lags),
-		counter("doozer_watch_resyncs_total", "Times the history no longer had a watch's next event, so that it started over with the current files.", &m.watches.Resyncs),
+		counter("doozer_watch_resyncs_total",
+			"Times the history no longer had a watch's next event, so that it started over with the current files.", &m.watches.Resyncs),
 		counter("doozer_leader_changes_total", "Leader changes seen by this node.", &m.leaders),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "doozer_requests_in_flight", Help: "Pending requests and open streams."}, func() float64 {
 			return float64(m.inFlight.Load())

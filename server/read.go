@@ -143,7 +143,8 @@ func (s *Server) page(l *lister, alive func() *doozerpb.Error) (p *wire.Page, en
 			size += len(info.Path) + 48
 		default:
 			p.Entries = append(p.Entries, wire.Entry{File: ev})
-			if size += len(ev.Path()) + len(ev.Author()) + len(ev.Message()) + 48; p.Values {
+			size += len(ev.Path()) + len(ev.Author()) + len(ev.Message()) + 48
+			if p.Values {
 				size += len(ev.Value())
 			}
 		}

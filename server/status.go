@@ -25,7 +25,8 @@ func (s *Server) statusResponse(who access.Caller) (*doozerpb.StatusResponse, *d
 	if err := permit.Known(); err != nil {
 		return nil, wire.ErrorOf(err)
 	}
-	st, m := s.consensus.Status(), s.machine.Stats()
+	st := s.consensus.Status()
+	m := s.machine.Stats()
 	r := &doozerpb.StatusResponse{
 		Header:          s.header(),
 		Name:            s.cfg.Name,
@@ -116,7 +117,8 @@ func (s *Server) addProgress(ctx context.Context, members []*doozerpb.Member) {
 	for _, known := range s.cfg.AskLeader(ctx, leader) {
 		for _, m := range members {
 			if m.Id == known.ID {
-				m.Match, m.SilentMs = known.Match, uint64(known.Silent.Milliseconds())
+				m.Match = known.Match
+				m.SilentMs = uint64(known.Silent.Milliseconds())
 			}
 		}
 	}
@@ -184,7 +186,8 @@ func (s *Server) age() time.Duration {
 // that the header's rev is not older than the content.
 func (s *Server) header() *doozerpb.Header {
 	now := s.clock()
-	st, cluster := s.currentStatus(now), s.machine.Cluster()
+	st := s.currentStatus(now)
+	cluster := s.machine.Cluster()
 	return &doozerpb.Header{
 		ClusterId: cluster.ID,
 		Epoch:     cluster.Epoch,
@@ -220,7 +223,8 @@ func (s *Server) appendHeader(b []byte, num protowire.Number) []byte {
 // appendReadHeader is like appendHeader, for reads with the given dataAge.
 func (s *Server) appendReadHeader(b []byte, num protowire.Number, dataAge uint64) []byte {
 	now := s.clock()
-	st, cluster := s.currentStatus(now), s.machine.Cluster()
+	st := s.currentStatus(now)
+	cluster := s.machine.Cluster()
 	rev := uint64(s.machine.Rev())
 	age := max(uint64(st.headerAge(now).Milliseconds()), dataAge)
 	n := wire.BytesSize(len(cluster.ID)) + wire.UintSize(cluster.Epoch) + wire.UintSize(s.cfg.Node) +

@@ -100,7 +100,8 @@ func (s *Store) write(c *Command) (Result, []*Event) {
 // applies all of them or none. If limited is true, it rejects the command if a
 // directory would grow beyond its limit.
 func (s *Store) applyOps(c *Command, rev int64, limited bool) (Result, []*Event) {
-	events, nodes := s.events[:0], s.opNodes[:0]
+	events := s.events[:0]
+	nodes := s.opNodes[:0]
 	if c.isLarge() { // the buffers of s stay small
 		events = make([]*Event, 0, len(c.Ops))
 		nodes = make([]*node, 0, len(c.Ops))

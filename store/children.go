@@ -34,7 +34,8 @@ func (c *cursor) next() *node {
 		return nil
 	}
 	n := c.chunks[0][c.i]
-	if c.i++; c.i == len(c.chunks[0]) {
+	c.i++
+	if c.i == len(c.chunks[0]) {
 		c.chunks, c.i = c.chunks[1:], 0
 	}
 	return n

@@ -132,7 +132,8 @@ func (t *clients) remove(c *client) {
 	c.detach()
 	delete(t.byID, c.id)
 	if c.ownerElem != nil {
-		if c.ownerClients.Remove(c.ownerElem); c.ownerClients.Len() == 0 {
+		c.ownerClients.Remove(c.ownerElem)
+		if c.ownerClients.Len() == 0 {
 			delete(t.owners, c.owner)
 		}
 	}
@@ -209,7 +210,10 @@ func (s *Store) writeOnce(c *Command) (Result, []*Event) {
 	r := &cl.results[i]
 	r.seq, r.rev = c.Seq, res.Rev
 	if err := res.Err; err != nil {
-		r.code, r.rev, r.index, r.op = err.Code, err.Rev, uint16(err.Index), err.Op
+		r.code = err.Code
+		r.rev = err.Rev
+		r.index = uint16(err.Index)
+		r.op = err.Op
 	}
 	s.clients.results++
 	s.limitClients()
@@ -223,7 +227,8 @@ func (s *Store) acknowledge(c *client, ack uint64) {
 	}
 	c.floor = ack
 	i, _ := c.find(ack)
-	if s.clients.results -= i; i == len(c.results) {
+	s.clients.results -= i
+	if i == len(c.results) {
 		c.results = c.results[:0]
 		return
 	}

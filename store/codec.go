@@ -153,7 +153,8 @@ func (c *Command) decode(b []byte) *Error {
 	}
 	*c = Command{Kind: Kind(d.byte()), Conds: c.Conds[:0], Ops: c.Ops[:0]}
 	if version == checkedVersion {
-		if c.Checked = d.uvarint(); c.Checked == 0 || c.Kind == Configure {
+		c.Checked = d.uvarint()
+		if c.Checked == 0 || c.Kind == Configure {
 			d.fail()
 		}
 	}
@@ -163,7 +164,8 @@ func (c *Command) decode(b []byte) *Error {
 		c.Checked = d.uvarint()
 		maxParts = min(MaxTxnParts, uint64(len(b)))
 	}
-	if c.Client = d.uvarint(); c.Client != 0 {
+	c.Client = d.uvarint()
+	if c.Client != 0 {
 		c.Seq = d.uvarint()
 		c.Ack = d.uvarint()
 	}
@@ -230,7 +232,10 @@ func (c *Config) appendSizes(dst []byte) []byte {
 }
 
 // sizes decodes the settings that appendSizes encodes.
-func (d *decoder) sizes(c *Config) { c.Size, c.Reserve = d.int63(), int(d.int63()) }
+func (d *decoder) sizes(c *Config) {
+	c.Size = d.int63()
+	c.Reserve = int(d.int63())
+}
 
 // decoder reads encoded values from the front of b. After the first error, bad is
 // set, b is empty and all values are zero.

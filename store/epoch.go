@@ -40,7 +40,9 @@ type restorePoint struct {
 func pointAt(now int64) restorePoint {
 	const minute, hour = 60_000, 3_600_000
 	ms := max(0, now-epochZero) / 1e6
-	epoch, rest, unit := ms/minute, ms%minute, int64(minute)
+	epoch := ms / minute
+	rest := ms % minute
+	unit := int64(minute)
 	if epoch >= slowEpoch {
 		slow := ms - slowEpoch*minute
 		epoch, rest, unit = slowEpoch+slow/hour, slow%hour, hour

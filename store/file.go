@@ -156,7 +156,8 @@ func (e *Event) appendPosition(b []byte) []byte {
 // computeHash returns the hash of e. Each field has a fixed position or is preceded
 // by its length, so that different events never have the same input.
 func (e *Event) computeHash() uint64 {
-	author, message := e.Author(), e.Message()
+	author := e.Author()
+	message := e.Message()
 	head := make([]byte, 0, 192) // enough for most events without their value
 	head = binary.BigEndian.AppendUint64(head, uint64(e.Rev))
 	head = binary.BigEndian.AppendUint64(head, uint64(e.Time))

@@ -85,7 +85,8 @@ func (x *Index[T]) Len() int { return x.n }
 
 // Add adds the pair of g and v, unless it is already present.
 func (x *Index[T]) Add(g *Glob, v T) {
-	n, rest := &x.root, g.pattern
+	n := &x.root
+	rest := g.pattern
 	for rest != "" {
 		seg, after := cutSegment(rest)
 		lit, wild := segmentPrefix(seg)
@@ -257,10 +258,12 @@ type prefixLen struct{ len, n int }
 // add adds e, whose text must not be present yet.
 func (p *edges[T]) add(text string, b bucket, e *edge[T]) {
 	if p.by == nil {
-		p.by, p.buckets = make(map[string]*edge[T]), make(map[bucket][]*edge[T])
+		p.by = make(map[string]*edge[T])
+		p.buckets = make(map[bucket][]*edge[T])
 	}
 	e.at = len(p.buckets[b])
-	p.by[text], p.buckets[b] = e, append(p.buckets[b], e)
+	p.by[text] = e
+	p.buckets[b] = append(p.buckets[b], e)
 	i, ok := p.lenIndex(len(b.prefix))
 	if !ok {
 		p.lens = slices.Insert(p.lens, i, prefixLen{len: len(b.prefix)})
@@ -270,16 +273,19 @@ func (p *edges[T]) add(text string, b bucket, e *edge[T]) {
 
 // remove removes the edge with text, which must be present in b.
 func (p *edges[T]) remove(text string, b bucket) {
-	e, list := p.by[text], p.buckets[b]
+	e := p.by[text]
+	list := p.buckets[b]
 	delete(p.by, text)
 	last := len(list) - 1
 	list[e.at], list[last].at = list[last], e.at
 	list[last] = nil
-	if p.buckets[b] = list[:last]; last == 0 {
+	p.buckets[b] = list[:last]
+	if last == 0 {
 		delete(p.buckets, b)
 	}
 	i, _ := p.lenIndex(len(b.prefix))
-	if p.lens[i].n--; p.lens[i].n == 0 {
+	p.lens[i].n--
+	if p.lens[i].n == 0 {
 		p.lens = slices.Delete(p.lens, i, i+1)
 	}
 }

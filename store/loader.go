@@ -182,7 +182,11 @@ func (l *Loader) addMeta(key, value []byte) error {
 			return err
 		}
 	}
-	s.rev, s.oldest, s.time, s.rulesRev, s.history.old.complete = m.rev, m.oldest, m.time, m.rulesRev, m.complete
+	s.rev = m.rev
+	s.oldest = m.oldest
+	s.time = m.time
+	s.rulesRev = m.rulesRev
+	s.history.old.complete = m.complete
 	s.configure(m.config)
 	if m.level3 {
 		s.beginLevel3()
@@ -291,7 +295,8 @@ func (l *Loader) finishHistory() error {
 	if l.restore != nil && l.restore.Omit != nil {
 		renumber(l.recent[n:])
 	}
-	rev, ordinal := whole, 0
+	rev := whole
+	ordinal := 0
 	for _, e := range l.recent[n:] {
 		if ordinal == 0 && (len(s.volatile) > 0 || s.history.old.complete > 0) {
 			rev = max(rev, e.Rev)
@@ -301,7 +306,8 @@ func (l *Loader) finishHistory() error {
 		}
 		ordinal++
 		if e.Last() {
-			rev, ordinal = rev+1, 0
+			rev++
+			ordinal = 0
 		}
 	}
 	if rev != s.rev+1 || ordinal != 0 {

@@ -129,7 +129,8 @@ func (n *node) push(e *Event) {
 func (n *node) pop() {
 	n.head = nil
 	if last := len(n.past) - 1; last >= 0 {
-		n.head, n.past[last] = n.past[last], nil
+		n.head = n.past[last]
+		n.past[last] = nil
 		n.past = n.past[:last]
 	}
 }

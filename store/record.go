@@ -155,7 +155,8 @@ func (m *meta) decode(b []byte) string {
 	m.config = *d.config()
 	m.config.Volatile = strings.Clone(d.string())
 	if format != recordFormat {
-		if m.rulesRev = d.int63(); m.rulesRev == 0 && format == rulesFormat || m.rulesRev > m.rev {
+		m.rulesRev = d.int63()
+		if m.rulesRev == 0 && format == rulesFormat || m.rulesRev > m.rev {
 			return "the rev of its access rules is out of range"
 		}
 	}
@@ -284,7 +285,8 @@ func decodeClient(key, value []byte) (*client, string) {
 		}
 		r := result{seq: c.floor + d.uvarint()}
 		what := d.count(2*MaxTxnParts + 1)
-		r.op, r.index = what&1 != 0, uint16(what>>1)
+		r.op = what&1 != 0
+		r.index = uint16(what >> 1)
 		r.code = Code(d.count(uint64(numCodes) - 1))
 		r.rev = d.int63()
 		if r.seq < c.floor || len(c.results) > 0 && r.seq <= c.results[len(c.results)-1].seq {
@@ -293,7 +295,8 @@ func decodeClient(key, value []byte) (*client, string) {
 		c.results = append(c.results, r)
 	}
 	if len(d.b) > 0 {
-		if c.owner = strings.Clone(d.string()); c.owner == "" {
+		c.owner = strings.Clone(d.string())
+		if c.owner == "" {
 			d.fail()
 		}
 	}
@@ -353,7 +356,8 @@ func decodeVersion(key, value []byte) (v Version, problem string) {
 // eventBody decodes the fields that appendBody encodes.
 func (d *decoder) eventBody(v *Version) {
 	f := d.flags(eventDel | eventLast | eventWide | eventCounted)
-	v.Del, v.Last = f&eventDel != 0, f&eventLast != 0
+	v.Del = f&eventDel != 0
+	v.Last = f&eventLast != 0
 	v.Ordinal = int(d.byte())
 	if f&eventWide != 0 {
 		v.Ordinal |= int(d.byte()) << 8

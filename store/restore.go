@@ -129,7 +129,9 @@ func (r *restorer) finish(s *Store, clients []*client) error {
 	if r.Time < r.firstTime {
 		return &ReachError{Oldest: m.firstComplete(), Rev: m.rev, First: r.firstTime}
 	}
-	s.rev, s.time, s.rulesRev = max(r.lastRev, m.oldest, m.newest.rev)+r.shift, r.lastTime, 0
+	s.rev = max(r.lastRev, m.oldest, m.newest.rev) + r.shift
+	s.time = r.lastTime
+	s.rulesRev = 0
 	s.raised = r.shift
 	// The last revs of the thinned part may have been discarded or omitted.
 	s.history.old.complete = min(s.history.old.complete, s.rev)
@@ -159,7 +161,8 @@ func renumber(list []*Event) {
 		}
 		for i, e := range list[:n] {
 			if e.Ordinal() != i || e.last != (i == n-1) {
-				e.ordinal, e.last = uint16(i), i == n-1
+				e.ordinal = uint16(i)
+				e.last = i == n-1
 				e.hash = e.computeHash()
 			}
 		}

@@ -25,7 +25,8 @@ var units = []struct {
 
 // parseSize parses a size such as 500MiB.
 func parseSize(text string) (int64, error) {
-	number, unit := text, int64(1)
+	number := text
+	unit := int64(1)
 	for _, u := range units {
 		if rest, ok := strings.CutSuffix(text, u.name); ok {
 			number, unit = rest, u.bytes
@@ -78,7 +79,8 @@ func parseLimits(text string) (map[string]int64, error) {
 		if isCtl(words[0]) {
 			return nil, fmt.Errorf("line %d: %s can't have a limit, because it belongs to doozer itself", n, words[0])
 		}
-		if limits[dir] = limit; len(limits) > MaxLimits {
+		limits[dir] = limit
+		if len(limits) > MaxLimits {
 			return nil, errors.New("more than " + strconv.Itoa(MaxLimits) + " limits")
 		}
 	}

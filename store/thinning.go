@@ -208,7 +208,8 @@ func (s *Store) isExcess(e *Event) bool {
 // Reads at a past rev then don't find the file, and the directories above have the
 // matching number of entries.
 func (s *Store) discardLife(n *node, i int) {
-	created, deleted := n.past[i-1], n.head
+	created := n.past[i-1]
+	deleted := n.head
 	if i < len(n.past) {
 		deleted = n.past[i]
 		n.removePast(i)
@@ -256,7 +257,8 @@ func (s *Store) kept(path string, rev int64, err *Error) (*Event, *Error) {
 	case e.Rev == rev:
 		return s.shown(e), nil
 	default:
-		err.Present, err.Msg = e, "this file can still be read at rev "+strconv.FormatInt(e.Rev, 10)
+		err.Present = e
+		err.Msg = "this file can still be read at rev " + strconv.FormatInt(e.Rev, 10)
 	}
 	return nil, err
 }
@@ -271,7 +273,9 @@ func (d *directory) removePast(from, to int64) (empty []revRange) {
 	first := sort.Search(len(d.pastCounts), func(i int) bool { return d.pastCounts[i].rev >= from })
 	end := sort.Search(len(d.pastCounts), func(i int) bool { return d.pastCounts[i].rev > to })
 	var counts []entryCount
-	before, at, n := d.entriesAt(from-1), from, d.entriesAt(from)-1
+	before := d.entriesAt(from - 1)
+	at := from
+	n := d.entriesAt(from) - 1
 	add := func(rev, next int64) { // the number changes from before to next at rev
 		if next != before {
 			counts = append(counts, entryCount{rev, before})
@@ -293,7 +297,8 @@ func (d *directory) removePast(from, to int64) (empty []revRange) {
 			continue
 		}
 		leave(c.rev)
-		at, n = c.rev, d.entriesAt(c.rev)-1
+		at = c.rev
+		n = d.entriesAt(c.rev) - 1
 		add(at, n)
 	}
 	leave(to)

@@ -172,7 +172,8 @@ func (a *Archiver) resumeRev(ctx context.Context) (int64, error) {
 	}
 	to := d.resumeAfter(oldest)
 	if to < oldest {
-		a.log(fmt.Sprintf("the store's history begins after rev %d, but the archive ends at rev %d: the changes in between are missing; starting a new backup", oldest, to))
+		a.log(fmt.Sprintf("the store's history begins after rev %d, but the archive ends at rev %d: "+
+			"the changes in between are missing; starting a new backup", oldest, to))
 		return 0, nil
 	}
 	a.log(fmt.Sprintf("continuing after rev %d", to))
@@ -189,9 +190,11 @@ func (d *Dir) checkOrigin(now int64, epoch uint64) error {
 	case to <= now:
 		return nil
 	case b.Epoch != epoch:
-		return fmt.Errorf("the archive continues after a restore (timeline %d, up to rev %d), but the store is from before it (timeline %d, rev %d); use another directory", b.Epoch, to, epoch, now)
+		return fmt.Errorf("the archive continues after a restore (timeline %d, up to rev %d), "+
+			"but the store is from before it (timeline %d, rev %d); use another directory", b.Epoch, to, epoch, now)
 	}
-	return fmt.Errorf("the archive has rev %d, but the store is only at rev %d: the store's data was replaced without a restore; use another directory", to, now)
+	return fmt.Errorf("the archive has rev %d, but the store is only at rev %d: the store's data was replaced without a restore; use another directory",
+		to, now)
 }
 
 // otherCluster returns a file of a cluster other than the given one, or "".
@@ -323,7 +326,9 @@ func (r *recorder) flush() error {
 	if err := r.file.append(r.rev, r.pending); err != nil {
 		return err
 	}
-	r.pending, r.bytes, r.from = nil, 0, r.rev+1
+	r.pending = nil
+	r.bytes = 0
+	r.from = r.rev + 1
 	if r.file.size >= maxFile {
 		return r.end()
 	}
@@ -377,12 +382,14 @@ func (a *Archiver) backups(ctx context.Context, first int64) error {
 			}
 			a.backupOK.Store(false)
 			a.log("backup failed: " + err.Error() + "; trying again")
-			if failures++; sleep.For(ctx, retryPause(failures)) != nil {
+			failures++
+			if sleep.For(ctx, retryPause(failures)) != nil {
 				return ctx.Err()
 			}
 			continue
 		}
-		a.made, failures = time.Now(), 0
+		a.made = time.Now()
+		failures = 0
 	}
 }
 
@@ -398,7 +405,8 @@ func (a *Archiver) untilBackup(path string) time.Duration {
 		if info, err := os.Stat(path); err == nil && a.newest == "" {
 			age = max(0, time.Since(info.ModTime()))
 		}
-		a.newest, a.made = path, time.Now().Add(-age)
+		a.newest = path
+		a.made = time.Now().Add(-age)
 	}
 	return a.Every - time.Since(a.made)
 }

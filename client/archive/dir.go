@@ -154,13 +154,16 @@ func (d *Dir) addChanges(file string) error {
 		if _, next, err := readBlock(f, b.end(), info.Size()); err != nil {
 			return err
 		} else if !next {
-			if _, c.damage = b.payload(f); errors.Is(c.damage, ErrDamaged) {
+			_, c.damage = b.payload(f)
+			if errors.Is(c.damage, ErrDamaged) {
 				break
 			} else if c.damage != nil {
 				return c.damage
 			}
 		}
-		c.size, c.to, c.last = b.end(), b.rev, b.time
+		c.size = b.end()
+		c.to = b.rev
+		c.last = b.time
 	}
 	if c.to >= c.From || c.damage != nil {
 		d.changes = append(d.changes, c)

@@ -164,7 +164,8 @@ func CheckTime(rev int64, changed, now time.Time) error {
 	if changed.Sub(now) <= ClockLimit {
 		return nil
 	}
-	return fmt.Errorf("a time can't select the right state, because a clock was ahead: rev %d has the time %s, which was in the future; use a rev, as 'doozer log' shows it",
+	return fmt.Errorf("a time can't select the right state, because a clock was ahead: "+
+		"rev %d has the time %s, which was in the future; use a rev, as 'doozer log' shows it",
 		rev, changed.UTC().Format(time.RFC3339))
 }
 
@@ -175,7 +176,8 @@ func (a *Archiver) now(ctx context.Context) (_ time.Time, ok bool) {
 	if a.storeTime.IsZero() || time.Since(a.clockRead) > readClockEvery {
 		// If this fails, the clock continues from its last reading.
 		if t, err := StoreTime(ctx, a.DB); err == nil && !t.IsZero() {
-			a.storeTime, a.clockRead = t, time.Now()
+			a.storeTime = t
+			a.clockRead = time.Now()
 		}
 	}
 	return a.storeTime.Add(time.Since(a.clockRead)), !a.storeTime.IsZero()

@@ -151,7 +151,8 @@ func (p *Plan) Changes() iter.Seq2[Change, error] {
 				return
 			}
 			if err != nil {
-				damaged[c.path], why = true, fmt.Errorf("%s: %w", c.path, err)
+				damaged[c.path] = true
+				why = fmt.Errorf("%s: %w", c.path, err)
 			}
 		}
 	}

@@ -186,7 +186,8 @@ func inZone(wall time.Time, loc *time.Location) (t time.Time, err error) {
 		t = at
 		found++
 	}
-	switch text := wall.Format("2006-01-02 15:04"); found {
+	text := wall.Format("2006-01-02 15:04")
+	switch found {
 	case 0:
 		return t, fmt.Errorf("there was no %s in %s, because clocks were set forward", text, loc)
 	case 2:

@@ -229,7 +229,8 @@ func (w *waiter) resolveOnce(ctx context.Context, path string) error {
 		_, err = w.st.Txn(ctx, recipe.Delete(path, f.Rev))
 	case errors.Is(err, client.ErrNotExist):
 		var open bool
-		if open, err = w.wasOpen(ctx, path); open {
+		open, err = w.wasOpen(ctx, path)
+		if open {
 			return nil
 		}
 	}

@@ -131,7 +131,8 @@ func (f *Follower) update(v recipe.View, asked time.Time) {
 	if asked.After(f.confirmed) {
 		f.confirmed = asked
 	}
-	f.files, f.view.Rev = maps.Clone(v.Files), max(f.view.Rev, v.Rev)
+	f.files = maps.Clone(v.Files)
+	f.view.Rev = max(f.view.Rev, v.Rev)
 	f.rebuild()
 }
 
@@ -242,7 +243,9 @@ func (f *Follower) updateSession(s *followedSession, alive bool, rev int64) {
 	if alive && rev > s.rev {
 		s.lastHeartbeat = time.Now()
 	}
-	s.known, s.alive, s.rev = true, alive, max(s.rev, rev)
+	s.known = true
+	s.alive = alive
+	s.rev = max(s.rev, rev)
 	if news {
 		f.rebuild()
 		return

@@ -255,7 +255,8 @@ func (s *Situation) ownsRegister() bool {
 // can't lead to two masters: while the session is valid, only this agent may replace the
 // master, and it closes the gate first. Neither rule depends on an answer from Redis.
 func (s *Situation) mayOpenGate() bool {
-	r, own := &s.View.Register, &s.Own
+	r := &s.View.Register
+	own := &s.Own
 	entitled := s.ownsRegister() && s.Valid && r.Writable()
 	same := own.Master && own.RunID == r.RunID && own.ReplID == r.ReplID
 	able := (own.Up || own.Slow) && own.Denied == ""
@@ -294,7 +295,10 @@ func (s *Situation) startElection(why string, auto bool) Action {
 		To: r.To, Auto: r.Auto || auto, Began: r.Began, Why: truncateReason(why),
 	}
 	if r.Writable() {
-		next.Prev, next.PrevRunID, next.Began, next.Auto = r.Node, r.RunID, s.Now, auto
+		next.Prev = r.Node
+		next.PrevRunID = r.RunID
+		next.Began = s.Now
+		next.Auto = auto
 		next.PrevOffset = 0
 		if n, ok := s.View.Node(r.Node); ok {
 			next.PrevOffset = n.Stat.Offset
@@ -352,7 +356,9 @@ func (s *Situation) matchesBid(b *Bid) bool {
 }
 
 func (s *Situation) promoting() Action {
-	v, r, own := &s.View, &s.View.Register, &s.Own
+	v := &s.View
+	r := &s.View.Register
+	own := &s.Own
 	if r.Node != s.Name {
 		switch {
 		case !v.MasterAlive:
@@ -388,7 +394,8 @@ func (s *Situation) promoting() Action {
 // becomeMaster records this node as the master. Its Redis is already a master but
 // does not accept writes yet.
 func (s *Situation) becomeMaster(bid *Bid) Action {
-	r, own := &s.View.Register, &s.Own
+	r := &s.View.Register
+	own := &s.Own
 	next := Register{
 		State: Running, Node: s.Name, Addr: s.addr(), Session: s.Session, RunID: own.RunID,
 		ReplID: own.ReplID, StartOffset: own.Offset,
@@ -399,7 +406,10 @@ func (s *Situation) becomeMaster(bid *Bid) Action {
 		ReplID: own.ReplID, Offset: own.Offset, NewReplID: own.ReplID, AcceptedLoss: r.AcceptedLoss,
 	}
 	if r.State == Switching {
-		next.Prev, next.Election, h.Epoch, h.From = r.Node, s.View.Epoch, s.View.Epoch, r.Node
+		next.Prev = r.Node
+		next.Election = s.View.Epoch
+		h.Epoch = s.View.Epoch
+		h.From = r.Node
 	}
 	if e := newElection(&s.View); bid != nil && e.keptAll(bid) {
 		h.Kept = Held{ReplID: r.ReplID, Offset: e.floor.Offset}

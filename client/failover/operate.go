@@ -95,7 +95,8 @@ func Ask(ctx context.Context, st session.Store, f *Follower, cmd Cmd) (View, err
 func Submit(ctx context.Context, st session.Store, f *Follower, cmd Cmd) (wait func(context.Context) (View, error), err error) {
 	v := f.View()
 	p := f.paths
-	cmd.ID, cmd.Epoch = rand.Text(), v.Epoch
+	cmd.ID = rand.Text()
+	cmd.Epoch = v.Epoch
 	if cmd.To != "" {
 		if _, ok := v.Node(cmd.To); !ok {
 			return nil, fmt.Errorf("%w: there is no server %q", ErrRefused, cmd.To)
@@ -230,7 +231,8 @@ func (v *View) whyNeeded(name string) string {
 	case v.Epoch == 0, r.State == Electing && r.ReplID == "" && r.Prev == "":
 		return "" // the first election waits until Conf.Nodes nodes have registered
 	case r.State == Electing, r.State == Running && !v.MasterAlive:
-		return "there is no master, and the data of " + name + " may be needed to choose one; to do without it, run 'doozer redis promote SERVER --accept-loss' first"
+		return "there is no master, and the data of " + name + " may be needed to choose one; " +
+			"to do without it, run 'doozer redis promote SERVER --accept-loss' first"
 	case r.State != Running:
 		return "the master is being changed; try again"
 	}

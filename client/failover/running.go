@@ -24,7 +24,9 @@ func (s *Situation) running() Action {
 
 // runMaster decides for the agent of the running master.
 func (s *Situation) runMaster() Action {
-	v, r, own := &s.View, &s.View.Register, &s.Own
+	v := &s.View
+	r := &s.View.Register
+	own := &s.Own
 	if a, lost := s.handleLoss(); lost {
 		return a
 	}
@@ -74,7 +76,9 @@ func (s *Situation) adoptHistory() Action {
 // handleLoss decides for the agent of a master whose Redis exited, hangs, was
 // restarted, or became a replica. It returns false if none of these is true.
 func (s *Situation) handleLoss() (Action, bool) {
-	v, r, own := &s.View, &s.View.Register, &s.Own
+	v := &s.View
+	r := &s.View.Register
+	own := &s.Own
 	var why string
 	down := false
 	switch {
@@ -123,7 +127,8 @@ func (s *Situation) electByCommand(why string) (Action, bool) {
 		return Action{}, false
 	}
 	a := s.startElection(c.Verb+", while "+why, false)
-	a.Next.To, a.DropCmd = c.To, true
+	a.Next.To = c.To
+	a.DropCmd = true
 	return a, true
 }
 
@@ -202,7 +207,8 @@ func (s *Situation) handleHang() Action {
 // reports of the other agents.
 func (s *Situation) predictElection() Choice {
 	v := s.View
-	v.Register, v.Bids = s.startElection("", true).Next, nil
+	v.Register = s.startElection("", true).Next
+	v.Bids = nil
 	v.Nodes = slices.Clone(v.Nodes)
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
@@ -234,7 +240,9 @@ const forever = 1<<63 - 1
 // or lost its session. The gate was closed in the meantime. So if the Redis process
 // is still the same, it has all writes that were ever accepted.
 func (s *Situation) resumeMaster() Action {
-	v, r, own := &s.View, &s.View.Register, &s.Own
+	v := &s.View
+	r := &s.View.Register
+	own := &s.Own
 	if v.MasterAlive && !s.Successor {
 		return idle("the previous session is still alive")
 	}
@@ -249,7 +257,9 @@ func (s *Situation) resumeMaster() Action {
 	}
 	if s.usable() && own.Master && own.RunID == r.RunID && r.State == Running {
 		next := *r
-		next.Session, next.Why, next.Addr = s.Session, "its agent was restarted", s.addr()
+		next.Session = s.Session
+		next.Why = "its agent was restarted"
+		next.Addr = s.addr()
 		next.Rev = 0
 		return replaceSession(Action{Kind: WriteRegister, Next: next, Why: next.Why})
 	}
@@ -267,7 +277,9 @@ func (s *Situation) resumeMaster() Action {
 
 // follow decides for all other nodes.
 func (s *Situation) follow() Action {
-	v, r, own := &s.View, &s.View.Register, &s.Own
+	v := &s.View
+	r := &s.View.Register
+	own := &s.Own
 	if !v.MasterAlive {
 		if s.Hold {
 			return idleFor(holdPoll, promised)
@@ -373,7 +385,12 @@ func (n *NodeView) unfit() string {
 func (s *Situation) switchTo(to, why string) Action {
 	next := s.View.Register
 	next.Rev = 0
-	next.State, next.To, next.Why, next.Began, next.Auto, next.Election = Switching, to, why, s.Now, false, 0
+	next.State = Switching
+	next.To = to
+	next.Why = why
+	next.Began = s.Now
+	next.Auto = false
+	next.Election = 0
 	n, _ := s.View.Node(to)
 	return Action{Kind: WriteRegister, Next: next, Live: []string{s.Session, n.Session}, Why: why}
 }
@@ -382,7 +399,9 @@ func (s *Situation) switchTo(to, why string) Action {
 // register. If the old master was too slow, the new one writes the register after
 // its promotion.
 func (s *Situation) switching() Action {
-	v, r, own := &s.View, &s.View.Register, &s.Own
+	v := &s.View
+	r := &s.View.Register
+	own := &s.Own
 	switch {
 	case s.ownsRegister():
 		return s.handOver()
@@ -406,21 +425,26 @@ func (s *Situation) switching() Action {
 func (s *Situation) HandedOver(own Own) Action {
 	n, _ := s.View.Node(s.View.Register.To)
 	to := *s
-	to.Name, to.Session, to.Own = n.Name, n.Session, own
+	to.Name = n.Name
+	to.Session = n.Session
+	to.Own = own
 	a := to.becomeMaster(nil)
 	a.Live = append(a.Live, s.Session)
 	return a
 }
 
 func (s *Situation) handOver() Action {
-	r, own := &s.View.Register, &s.Own
+	r := &s.View.Register
+	own := &s.Own
 	if a, lost := s.handleLoss(); lost && (own.Dead || own.Hung || own.RunID != r.RunID) {
 		return a
 	}
 	cancelSwitch := func(why string) Action {
 		next := *r
 		next.Rev = 0
-		next.State, next.To, next.Why = Running, "", truncateReason(why)
+		next.State = Running
+		next.To = ""
+		next.Why = truncateReason(why)
 		return Action{Kind: WriteRegister, Next: next, Live: []string{s.Session}, Why: why}
 	}
 	to, ok := s.View.Node(r.To)

@@ -224,7 +224,8 @@ func (v *View) locate(id string, offset int64) (at int64, whole bool) {
 		if i < 0 {
 			break
 		}
-		id, at = v.History[i].NewReplID, min(at, v.History[i].Offset)
+		id = v.History[i].NewReplID
+		at = min(at, v.History[i].Offset)
 	}
 	return -1, false
 }

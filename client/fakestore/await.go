@@ -55,13 +55,15 @@ func (c *Client) Await(ctx context.Context, a client.Await) (client.Awaited, err
 		}
 		select {
 		case <-wait.woken:
-			if out, wait, err = w.evaluate(); wait == nil {
+			out, wait, err = w.evaluate()
+			if wait == nil {
 				c.s.count(func(n *Counts) { n.Wakes++ })
 			}
 			out.Waited = true
 		case <-end.C:
 			c.s.giveUp(wait)
-			wait, out.Waited = nil, true
+			wait = nil
+			out.Waited = true
 		case <-ctx.Done():
 			c.s.giveUp(wait)
 			return client.Awaited{}, errorOf("await", a.Glob, ctx.Err())
@@ -89,7 +91,8 @@ func (w *awaiter) check() (err error) {
 			return err
 		}
 	}
-	if w.conds = conditionsOf(w.a.If); len(w.conds) == 0 {
+	w.conds = conditionsOf(w.a.If)
+	if len(w.conds) == 0 {
 		return nil
 	}
 	return (&store.Command{Kind: store.Write, Conds: w.conds}).Validate(store.Options{})

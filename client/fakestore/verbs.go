@@ -117,7 +117,8 @@ func (c *Client) Window(ctx context.Context, opts ...client.ReadOption) (oldest,
 	cfg := client.ReadConfigOf(opts...)
 	cfg.Rev = 0
 	err = c.read(ctx, readCall("rev", ""), cfg, func(int64) error {
-		oldest, rev = max(c.s.tree.Oldest(), c.s.oldest), c.s.tree.Rev()
+		oldest = max(c.s.tree.Oldest(), c.s.oldest)
+		rev = c.s.tree.Rev()
 		return nil
 	})
 	return oldest, rev, err

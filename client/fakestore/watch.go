@@ -138,7 +138,8 @@ func (w *watch) fill() (*waiter, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	epoch := s.tree.Config().Epoch
-	w.live, w.epoch = w.live && w.epoch == epoch, epoch
+	w.live = w.live && w.epoch == epoch
+	w.epoch = epoch
 	var err error
 	switch {
 	case !w.begun && w.known != nil:
@@ -161,7 +162,10 @@ func (w *watch) fill() (*waiter, error) {
 	if err != nil {
 		return nil, err
 	}
-	w.begun, w.live, w.at, w.pos = true, true, len(s.log), max(w.pos, s.tree.Rev())
+	w.begun = true
+	w.live = true
+	w.at = len(s.log)
+	w.pos = max(w.pos, s.tree.Rev())
 	linkRevs(w.queue)
 	w.updateKnown()
 	if len(w.queue) > 0 {

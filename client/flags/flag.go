@@ -167,7 +167,8 @@ func (fl *Flag[T]) Do(ctx context.Context, fn func(ctx context.Context, value T)
 	// program was connected when it read the value.
 	l := fl.f.link.Load()
 	fl.f.mu.Lock()
-	value, rev := fl.current(), fl.rev
+	value := fl.current()
+	rev := fl.rev
 	fl.uses[rev]++
 	fl.f.mu.Unlock()
 	defer fl.f.finishUse(&fl.cell, rev)
@@ -187,7 +188,8 @@ func (fl *Flag[T]) Do(ctx context.Context, fn func(ctx context.Context, value T)
 func (f *Flags) finishUse(c *cell, rev int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if c.uses[rev]--; c.uses[rev] == 0 {
+	c.uses[rev]--
+	if c.uses[rev] == 0 {
 		delete(c.uses, rev)
 		if rev != c.rev {
 			sleep.Wake(f.reportDue)
@@ -201,7 +203,9 @@ func (f *Flags) update(c *cell) {
 	switch {
 	case !there && c.textRev != 0:
 		_ = c.set(nil) // the default value is always valid
-		c.rev, c.textRev, c.invalid = f.rev, 0, ""
+		c.rev = f.rev
+		c.textRev = 0
+		c.invalid = ""
 	case there && c.textRev != t.rev:
 		c.textRev, c.invalid = t.rev, ""
 		if err := c.set(&t.text); err != nil {

@@ -247,7 +247,8 @@ func (f *Flags) follow(ctx context.Context, file *owned.File) error {
 	if err != nil {
 		return err
 	}
-	l, connected := &link{file.Life(), span}, false
+	l := &link{file.Life(), span}
+	connected := false
 	use := func(v recipe.View) bool {
 		texts := make(map[string]text, len(v.Files))
 		for _, file := range v.Files {
@@ -305,7 +306,10 @@ func (f *Flags) setLink(l *link) {
 // apply replaces the current texts and updates all flags. The caller holds f.mu.
 func (f *Flags) apply(rev int64, texts map[string]text) {
 	news := !f.known || !maps.Equal(texts, f.texts)
-	f.rev, f.texts, f.known, f.err = rev, texts, true, nil
+	f.rev = rev
+	f.texts = texts
+	f.known = true
+	f.err = nil
 	for _, c := range f.cells {
 		f.update(c)
 	}

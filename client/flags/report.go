@@ -88,7 +88,10 @@ func (f *Flags) sendReports(ctx context.Context, file *owned.File) {
 			}
 			if err == nil {
 				last = value
-			} else if f.handleError(ctx, err); errors.Is(err, session.ErrLost) || ctx.Err() != nil {
+				continue
+			}
+			f.handleError(ctx, err)
+			if errors.Is(err, session.ErrLost) || ctx.Err() != nil {
 				return
 			}
 			continue
@@ -171,7 +174,8 @@ func Await(ctx context.Context, st session.Store, group, name string, rev int64,
 		if len(pending) == 0 {
 			return count, nil
 		}
-		if slices.Sort(pending); missing != nil && !slices.Equal(pending, last) {
+		slices.Sort(pending)
+		if missing != nil && !slices.Equal(pending, last) {
 			missing(pending)
 		}
 		last = pending

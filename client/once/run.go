@@ -207,7 +207,8 @@ func (r *runner) read(ctx context.Context) error {
 	if err := checkRecord(f); err != nil {
 		return err
 	}
-	r.last, r.rev = parseRecord(f.Value), f.Rev
+	r.last = parseRecord(f.Value)
+	r.rev = f.Rev
 	return nil
 }
 
@@ -263,7 +264,8 @@ func (r *runner) plan(now time.Time) *Attempt {
 	case last.Due.IsZero():
 		a.Due = r.Schedule.first(now)
 	default:
-		if a.Due = r.Schedule.latest(last.Due, now); a.Due.IsZero() {
+		a.Due = r.Schedule.latest(last.Due, now)
+		if a.Due.IsZero() {
 			a.Due = r.Schedule.Next(last.Due)
 		}
 	}
@@ -275,7 +277,10 @@ func (r *runner) plan(now time.Time) *Attempt {
 func (r *runner) await(ctx context.Context) (*Attempt, error) {
 	if ahead := time.Until(r.last.Due); ahead > clockSkew {
 		r.log("the clock of %s or of this machine is wrong: the last run was due in %v", r.last.Host, ahead.Round(time.Second))
-		if err := r.save(ctx, func(f *record) { f.Due, f.Tries = time.Now(), 0 }); err != nil {
+		if err := r.save(ctx, func(f *record) {
+			f.Due = time.Now()
+			f.Tries = 0
+		}); err != nil {
 			return nil, err
 		}
 	}
@@ -375,8 +380,14 @@ func (r *runner) attempt(ctx context.Context, a *Attempt) error {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(saveTimeout, cancel) })()
 	err := r.save(late, func(f *record) {
-		f.TookMs, f.Host, f.Began, f.Running, f.Tries, f.Pending = ended.Sub(began).Milliseconds(), r.host, began, "", 0, time.Time{}
-		f.Output, f.Error = end(a.Output, maxText), ""
+		f.TookMs = ended.Sub(began).Milliseconds()
+		f.Host = r.host
+		f.Began = began
+		f.Running = ""
+		f.Tries = 0
+		f.Pending = time.Time{}
+		f.Output = end(a.Output, maxText)
+		f.Error = ""
 		if failed == nil {
 			f.Succeeded = ended
 		} else {
@@ -384,7 +395,9 @@ func (r *runner) attempt(ctx context.Context, a *Attempt) error {
 		}
 		switch {
 		case again:
-			f.Tries, f.Next, f.Pending = a.Try, ended.Add(r.Retry), a.scheduled
+			f.Tries = a.Try
+			f.Next = ended.Add(r.Retry)
+			f.Pending = a.scheduled
 		case !a.scheduled.IsZero():
 			f.Due = a.scheduled
 		}

@@ -223,7 +223,9 @@ func parseCron(expr string) (*crontab, error) {
 // cron, it also accepts ? for *, and a step after a single number.
 func (f *cronField) parse(item string) (bits uint64, err error) {
 	span, stepText, hasStep := strings.Cut(item, "/")
-	first, last, step := f.first, f.last, 1
+	first := f.first
+	last := f.last
+	step := 1
 	if span != "*" && span != "?" {
 		from, to, isRange := strings.Cut(span, "-")
 		if first, err = f.number(from); err != nil {

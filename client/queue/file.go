@@ -118,7 +118,8 @@ func parse(f client.File) Message {
 		m.Tries = h.Tries
 		m.TTR = max(time.Duration(h.TTRms)*time.Millisecond, MinTTR)
 		m.delay = time.Duration(h.DelayMs) * time.Millisecond
-		m.Reason, m.limits = h.Reason, limits{h.MaxTries, time.Duration(h.PauseMs) * time.Millisecond}
+		m.Reason = h.Reason
+		m.limits = limits{h.MaxTries, time.Duration(h.PauseMs) * time.Millisecond}
 	}
 	_, _, m.ID = livestate.SplitJobPath(f.Path)
 	return m
@@ -128,7 +129,9 @@ func parse(f client.File) Message {
 func (m Message) failed(reason string) (Message, State) {
 	reason = reason[:min(len(reason), maxReason)]
 	l := m.limits
-	m.Reason, m.limits, m.delay = strings.ToValidUTF8(reason, "?"), limits{}, 0
+	m.Reason = strings.ToValidUTF8(reason, "?")
+	m.limits = limits{}
+	m.delay = 0
 	switch {
 	case l.tries > 0 && m.Tries >= l.tries:
 		return m, Buried

@@ -135,9 +135,11 @@ func (q *Queue) takeFirst(ctx context.Context, s *session.Session) (*Job, error)
 
 // take reserves a job for a worker that has not queued.
 func (q *Queue) take(ctx context.Context, by owner, m Message) (*Job, error) {
-	id, alive := "none", []client.Cond(nil)
+	id := "none"
+	var alive []client.Cond
 	if by.life != nil {
-		id, alive = by.life.ID(), []client.Cond{client.Exists(by.life.Path())}
+		id = by.life.ID()
+		alive = []client.Cond{client.Exists(by.life.Path())}
 	}
 	return q.reserve(ctx, by, m, id+"-"+random(), func(ctx context.Context, ops ...client.Op) error {
 		_, err := q.st.Txn(ctx, client.Txn{If: alive, Do: ops})
@@ -203,7 +205,9 @@ func (q *Queue) reserve(ctx context.Context, by owner, m Message, name string,
 	}
 	ready := m.Path
 	m.Tries++
-	m.Path, m.delay, m.limits = q.path(Reserved, name+"-"+m.ID), 0, q.limits
+	m.Path = q.path(Reserved, name+"-"+m.ID)
+	m.delay = 0
+	m.limits = q.limits
 	j := &Job{Message: m, q: q, owner: by}
 	j.until.Store(int64(by.s.Now() + m.TTR))
 	j.ctx, j.cancel = context.WithCancelCause(context.Background())
@@ -264,7 +268,8 @@ func (j *Job) Deadline() time.Duration {
 
 // Touch restarts the time to run.
 func (j *Job) Touch(ctx context.Context) error {
-	began, until := time.Now(), j.owner.s.Now()+j.TTR
+	began := time.Now()
+	until := j.owner.s.Now() + j.TTR
 	err := j.update(ctx, j.write(j.Path))
 	if err == nil && j.ctx.Err() == nil {
 		j.late.Reset(j.TTR - time.Since(began))
@@ -286,9 +291,11 @@ func (j *Job) Done(ctx context.Context) error {
 // Release makes the job ready again after delay. It returns the same errors as
 // Done.
 func (j *Job) Release(ctx context.Context, delay time.Duration) error {
-	m, to := j.Message, Ready
+	m := j.Message
+	to := Ready
 	if delay > 0 {
-		m.delay, to = delay, Delayed
+		m.delay = delay
+		to = Delayed
 	}
 	return j.moveTo(ctx, m, to)
 }

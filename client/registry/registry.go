@@ -114,7 +114,8 @@ func Join(ctx context.Context, s *session.Session, name string, in Instance) (*M
 func (m *Member) OnChange(fn func(lost error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.onChange = fn; fn != nil && m.lost != nil {
+	m.onChange = fn
+	if fn != nil && m.lost != nil {
 		fn(m.lost)
 	}
 }
@@ -124,7 +125,8 @@ func (m *Member) report(lost error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	same := lost == nil && m.lost == nil
-	if m.lost = lost; !same && m.onChange != nil {
+	m.lost = lost
+	if !same && m.onChange != nil {
 		m.onChange(lost)
 	}
 }

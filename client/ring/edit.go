@@ -24,7 +24,8 @@ func (f *File) Add(name string, s Spec) error {
 	if _, ok := f.Nodes[name]; ok {
 		return fmt.Errorf("%w: %s", ErrNodeExists, name)
 	}
-	s.Weight, s.State = s.Weight.value(), cmp.Or(s.State, Up)
+	s.Weight = s.Weight.value()
+	s.State = cmp.Or(s.State, Up)
 	if err := checkSpec(name, s); err != nil {
 		return fmt.Errorf("member %.140q: %w", name, err)
 	}
@@ -234,7 +235,8 @@ func (f *File) Settled() *File {
 	g := f.Clone()
 	g.setDefaults()
 	if g.Algo == Slots {
-		g.Slots, g.Next = g.finalOwners(), nil
+		g.Slots = g.finalOwners()
+		g.Next = nil
 	}
 	owns := formatRanges(g.Slots)
 	for name, s := range g.Nodes {
@@ -331,7 +333,8 @@ func (f *File) quotas() map[string]int {
 	for i := range list {
 		q := &list[i]
 		share := uint64(f.Parts) * uint64(f.Nodes[q.name].Weight)
-		q.n, q.rest = int(share/total), share%total
+		q.n = int(share / total)
+		q.rest = share % total
 		left -= q.n
 	}
 	// surplus is 1 for a node that has more slots than its rounded share and whose

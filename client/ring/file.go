@@ -131,7 +131,8 @@ func (f *File) setDefaults() {
 		f.Nodes = make(map[string]Spec)
 	}
 	for name, s := range f.Nodes {
-		s.Weight, s.State = s.Weight.value(), cmp.Or(s.State, Up)
+		s.Weight = s.Weight.value()
+		s.State = cmp.Or(s.State, Up)
 		f.Nodes[name] = s
 	}
 }

@@ -108,7 +108,8 @@ func (l *Live) await(ctx context.Context) error {
 	tried := false
 	for {
 		l.mu.Lock()
-		news, err := l.news, l.status.Err
+		news := l.news
+		err := l.status.Err
 		l.mu.Unlock()
 		if l.ring.Load() != nil {
 			return nil
@@ -282,7 +283,9 @@ func (l *Live) setRing(u update) {
 	if err == nil {
 		var r *Ring
 		if r, err = build(f, u.rev, s.ring); err == nil {
-			s.ring, s.data, s.fromStore = r, u.value, true
+			s.ring = r
+			s.data = u.value
+			s.fromStore = true
 			l.setRefs()
 			l.publish(false)
 			l.report(l.path, nil)

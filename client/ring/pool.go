@@ -42,7 +42,8 @@ type pool struct {
 func newPool(nodes []Node, serves func(State) bool, spread bool) *pool {
 	p := &pool{even: true, log: logTable(), hashes: make([]uint64, len(nodes)), weights: make([]uint64, len(nodes))}
 	for i, n := range nodes {
-		p.hashes[i], p.weights[i] = nodeHash(n.Name), uint64(n.Weight)
+		p.hashes[i] = nodeHash(n.Name)
+		p.weights[i] = uint64(n.Weight)
 		if serves(n.State) {
 			p.serving.add(i)
 			p.members = append(p.members, i)

@@ -66,7 +66,11 @@ func build(f *File, epoch int64, old *Ring) (*Ring, error) {
 		r.nodes = append(r.nodes, Node{Name: name, Addr: s.Addr, Ref: s.Ref, Weight: s.Weight, Zone: s.Zone, State: s.State})
 	}
 	if old != nil && sameTables(old.file, f) {
-		r.first, r.rows, r.own, r.other, r.otherFirst = old.first, old.rows, old.own, old.other, old.otherFirst
+		r.first = old.first
+		r.rows = old.rows
+		r.own = old.own
+		r.other = old.other
+		r.otherFirst = old.otherFirst
 		return r, nil
 	}
 	owns, others := isFuture, isCurrent
@@ -226,7 +230,8 @@ func (r *Ring) rank(dst []*Node, p *pool, key string, n int) []*Node {
 		return r.appendNext(dst, &w, n)
 	}
 	var room ranks
-	w.place, w.r = Part(key, r.file.Parts), &room
+	w.place = Part(key, r.file.Parts)
+	w.r = &room
 	return r.appendNext(dst, &w, n)
 }
 
@@ -370,7 +375,8 @@ func (l *Load) Done(n *Node) {
 	if l.byNode[n.Name] > 0 {
 		l.total--
 	}
-	if l.byNode[n.Name]--; l.byNode[n.Name] <= 0 {
+	l.byNode[n.Name]--
+	if l.byNode[n.Name] <= 0 {
 		delete(l.byNode, n.Name)
 	}
 }

@@ -76,7 +76,9 @@ func (l *Live) use(copied *savedRing) error {
 		return err
 	}
 	s := &l.state
-	s.ring, s.data, s.fromStore = r, copied.File, false
+	s.ring = r
+	s.data = copied.File
+	s.fromStore = false
 	l.setRefs()
 	for path := range s.refs {
 		if text, ok := copied.Texts[path]; ok {

@@ -80,7 +80,10 @@ func flatten(p *pool, parts, copies int, b *base) (first, rows []uint16) {
 	w := &walk{p: p, r: new(ranks)}
 	buf := make([]int, 0, MaxCopies+MaxNodes)
 	for part := range parts {
-		w.place, w.ranked, w.taken, w.without = part, false, nodeSet{}, nodeSet{}
+		w.place = part
+		w.ranked = false
+		w.taken = nodeSet{}
+		w.without = nodeSet{}
 		w.members = b.candidates(buf, part, copies)
 		if len(w.members) == 0 {
 			w.members = p.members
@@ -106,7 +109,8 @@ func flatten(p *pool, parts, copies int, b *base) (first, rows []uint16) {
 // argmax is an optimized flatten for the most common case: one copy and equal
 // weights.
 func (p *pool) argmax(rows []uint16, b *base) {
-	hashes, fresh := p.hashesOf(p.members), []uint64(nil)
+	hashes := p.hashesOf(p.members)
+	var fresh []uint64
 	if b != nil {
 		fresh = p.hashesOf(b.fresh)
 	}
@@ -129,7 +133,8 @@ func (p *pool) argmax(rows []uint16, b *base) {
 			continue
 		}
 		h := partHash(part)
-		best, most := 0, draw(hashes[0], h)
+		best := 0
+		most := draw(hashes[0], h)
 		for k, node := range hashes {
 			if u := draw(node, h); u > most {
 				most, best = u, k

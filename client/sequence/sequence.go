@@ -74,7 +74,8 @@ func (s *Sequence) Next(ctx context.Context) (int64, error) {
 // refill reserves a new block in the store.
 func (s *Sequence) refill(ctx context.Context) error {
 	for {
-		first, cond := int64(0), client.Missing(s.path)
+		var first int64
+		cond := client.Missing(s.path)
 		f, err := s.st.Get(ctx, s.path)
 		if err == nil {
 			cond = client.Unchanged(s.path, f.Rev)

@@ -85,7 +85,8 @@ func (l *Life) Room(ctx context.Context) error {
 	d := &l.s.discards
 	for {
 		d.mu.Lock()
-		full, room := len(d.list) >= maxDiscards, d.room
+		full := len(d.list) >= maxDiscards
+		room := d.room
 		d.mu.Unlock()
 		if !full {
 			return nil
@@ -223,7 +224,8 @@ func (s *Session) fenceUntilClose(ctx context.Context, l *Life) error {
 // readExisting reads the files of list concurrently. It returns those that exist at
 // the expected rev, and those that could not be read.
 func (s *Session) readExisting(ctx context.Context, list []discard) (existing, failed []discard) {
-	files, errs := make([]client.File, len(list)), make([]error, len(list))
+	files := make([]client.File, len(list))
+	errs := make([]error, len(list))
 	var wg sync.WaitGroup
 	for i, item := range list {
 		wg.Go(func() { files[i], errs[i] = s.st.Get(ctx, item.path) })

@@ -228,7 +228,8 @@ func (w *monitor) observe(f client.File, now time.Time) {
 		// The owner's TTL is unknown, so assume the longest.
 		r = Record{TTLms: MaxTTL.Milliseconds()}
 	}
-	w.record, w.kept = r, r.Kept()
+	w.record = r
+	w.kept = r.Kept()
 	w.ttl = max(w.ttl, r.TTL())
 }
 

@@ -97,7 +97,9 @@ func (l *Life) prepareHeartbeat() (sent time.Duration, mark string) {
 	l.lastSent = l.record.Beat
 	if l.keepRequested {
 		l.record.TTLms = 0
-		l.record.Boot, l.record.NS, l.record.Procs = "", "", nil
+		l.record.Boot = ""
+		l.record.NS = ""
+		l.record.Procs = nil
 	}
 	l.mu.Unlock()
 	sent = l.s.cfg.clock()

@@ -254,7 +254,8 @@ func (s *Session) setCurrent(l *Life) {
 func (s *Session) run(l *Life) {
 	for {
 		if l.over() {
-			if l = s.createNext(); l == nil {
+			l = s.createNext()
+			if l == nil {
 				return
 			}
 			s.setCurrent(l)
@@ -342,7 +343,8 @@ func (s *Session) watchDeadline() {
 		s.mu.Unlock()
 		l.mu.Lock()
 		l.expireSpan()
-		live, left := l.span != nil && !l.kept, l.deadline-s.cfg.clock()
+		live := l.span != nil && !l.kept
+		left := l.deadline - s.cfg.clock()
 		l.mu.Unlock()
 		if live {
 			t.Reset(min(left, s.cfg.times.Check))

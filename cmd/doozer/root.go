@@ -30,7 +30,8 @@ key file ~/.config/doozer/key, which 'doozerd init' writes. To try doozer, run
 func root(c *cli.Env) *cobra.Command {
 	root := c.Program(rootLong)
 	for _, register := range []func(*cli.Env, *cobra.Command){
-		files.Register, cluster.Register, lock.Register, ring.Register, access.Register, services.Register, render.Register, redis.Register, backup.Register, archive.Register, firedrill.Register, addCompletion, addMan,
+		files.Register, cluster.Register, lock.Register, ring.Register, access.Register, services.Register,
+		render.Register, redis.Register, backup.Register, archive.Register, firedrill.Register, addCompletion, addMan,
 	} {
 		register(c, root)
 	}

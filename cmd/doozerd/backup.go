@@ -231,7 +231,8 @@ func (p *program) printLiveState(l *restore.LiveState) {
 		fmt.Fprintf(p.stdout, "\nSequences continue above all numbers that were probably used: %s.\n", strings.Join(list, ", "))
 	}
 	if l.Buried > 0 {
-		fmt.Fprintf(p.stdout, "\n%d jobs are buried, because they may be done. 'doozer queue ls NAME' lists them, and\n'doozer queue kick NAME --count %d' runs them.\n", l.Buried, l.Buried)
+		fmt.Fprintf(p.stdout, "\n%d jobs are buried, because they may be done. 'doozer queue ls NAME' lists them, and\n"+
+			"'doozer queue kick NAME --count %d' runs them.\n", l.Buried, l.Buried)
 	}
 }
 
@@ -243,7 +244,8 @@ func (p *program) printIdentities(r *restore.Restored) {
 	}
 	more := ""
 	if len(names) > maxListed {
-		names, more = names[:maxListed], fmt.Sprintf(" and %d more: see 'doozer access ls'", len(names)-maxListed)
+		more = fmt.Sprintf(" and %d more: see 'doozer access ls'", len(names)-maxListed)
+		names = names[:maxListed]
 	}
 	fmt.Fprintf(p.stdout, `
 These identities have access again, as in the backup: %s%s.

@@ -146,10 +146,12 @@ func flagUsages(flags *pflag.FlagSet) string {
 	var titles []string // of each flag
 	other := "Flags"
 	flags.VisitAll(func(f *pflag.Flag) {
-		if group := f.Annotations[groupKey]; f.Hidden {
+		if f.Hidden {
 			return
-		} else if len(group) > 0 {
-			titles, other = append(titles, group[0]), "Other"
+		}
+		if group := f.Annotations[groupKey]; len(group) > 0 {
+			titles = append(titles, group[0])
+			other = "Other"
 		} else {
 			titles = append(titles, other)
 		}

@@ -165,7 +165,8 @@ func readMembers(args []string) ([]keys.Member, []string, error) {
 			m.Web = net.JoinHostPort("127.0.0.1", strconv.Itoa(webPort+on[host]))
 		}
 		on[host]++
-		members, cluster = append(members, m), append(cluster, name+"="+m.Peer)
+		members = append(members, m)
+		cluster = append(cluster, name+"="+m.Peer)
 	}
 	return members, cluster, nil
 }

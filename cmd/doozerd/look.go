@@ -57,7 +57,10 @@ func (p *program) look(r restore.Options, options *logOptions) error {
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
 	const name = "look"
-	r.Copy, r.SameRevs, r.Name, r.DataDir = true, true, name, filepath.Join(dir, "data")
+	r.Copy = true
+	r.SameRevs = true
+	r.Name = name
+	r.DataDir = filepath.Join(dir, "data")
 	var out *restore.Restored
 	err = p.interruptible(func(ctx context.Context) (err error) {
 		out, err = restore.FromBackup(ctx, r)

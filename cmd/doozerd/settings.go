@@ -63,7 +63,8 @@ func flagError(err error) error {
 	if !ok {
 		return err
 	}
-	flag, want := bad.GetFlag(), "valid"
+	flag := bad.GetFlag()
+	want := "valid"
 	switch flag.Value.Type() {
 	case "int", "int64":
 		want = "a whole number"

@@ -105,7 +105,8 @@ func (e *editor) open(key []byte) {
 // load removes the block at the cursor from the bucket. k is nil if the bucket is
 // empty.
 func (e *editor) load(c *bbolt.Cursor, k, v []byte) {
-	if e.rest, e.nextKey = v, nil; k == nil {
+	e.rest, e.nextKey = v, nil
+	if k == nil {
 		return
 	}
 	e.nextKey, _ = c.Next()

@@ -148,7 +148,8 @@ func (g *collector) spill() (err error) {
 			return err
 		}
 	}
-	g.ops, g.arena = nil, arena{}
+	g.ops = nil
+	g.arena = arena{}
 	return nil
 }
 

@@ -304,7 +304,8 @@ func (s *scan) nextBlock() error {
 	err := guard(s.path, func() error {
 		step := s.c.Next
 		if !s.started {
-			s.started, step = true, s.c.First
+			s.started = true
+			step = s.c.First
 		}
 		k, v := step()
 		if k != nil && len(v) == 0 {
@@ -314,7 +315,8 @@ func (s *scan) nextBlock() error {
 		s.rest = s.block
 		return nil
 	})
-	if s.bytes += len(s.block); s.bytes >= scanBytes || len(s.block) == 0 {
+	s.bytes += len(s.block)
+	if s.bytes >= scanBytes || len(s.block) == 0 {
 		releaseTxPages(s.tx)
 		s.bytes = 0
 	}

@@ -193,7 +193,9 @@ func (e *Export) Close() error {
 // with each record in ascending order of the keys, and returns the first error.
 // Write returns the length of the stream.
 func Write(w io.Writer, meta Meta, records func(put func(k, v []byte) error) error) (n int64, err error) {
-	sum, count, buf := sha256.New(), uint64(0), make([]byte, 0, exportBlock)
+	sum := sha256.New()
+	var count uint64
+	buf := make([]byte, 0, exportBlock)
 	flush := func() error {
 		sum.Write(buf)
 		wrote, err := w.Write(buf)

@@ -112,7 +112,8 @@ func readMeta(b *bbolt.DB, path string) (m Meta, err error) {
 			}
 			enc := mb.Get([]byte(metaKey))
 			if len(enc) >= 4 && binary.BigEndian.Uint32(enc)&^partialFlag == 1 {
-				return fmt.Errorf("checkpoint: %s has format 1, which this version can't read: start the previous version of doozerd on it once, which converts it", path)
+				return fmt.Errorf("checkpoint: %s has format 1, which this version can't read: "+
+					"start the previous version of doozerd on it once, which converts it", path)
 			}
 			m, err = decodeMeta(enc)
 			switch {

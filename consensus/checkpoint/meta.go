@@ -70,7 +70,8 @@ func decodeMeta(b []byte) (Meta, error) {
 	}
 	f := binary.BigEndian.Uint32(b)
 	unfinished := f&partialFlag != 0
-	if f &^= partialFlag; f > fileFormat {
+	f &^= partialFlag
+	if f > fileFormat {
 		return Meta{}, fmt.Errorf("%w: format %d, this version reads %d", ErrNewerFormat, f, fileFormat)
 	} else if f == 0 {
 		return Meta{}, errors.New("meta has format 0")

@@ -193,7 +193,10 @@ func (db *DB) Install(s *Stage) error {
 	s.closed = true
 	db.mu.Lock()
 	old := db.cur
-	db.cur, db.meta, db.failed, db.staging = &handle{b: s.b, refs: 1}, s.meta, err, false
+	db.cur = &handle{b: s.b, refs: 1}
+	db.meta = s.meta
+	db.failed = err
+	db.staging = false
 	db.mu.Unlock()
 	db.o.step("installed")
 	return errors.Join(err, db.release(old))

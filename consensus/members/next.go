@@ -286,7 +286,10 @@ func (p *planner) hasWish() bool {
 
 // swap gives the vote of out to in.
 func swap(out, in *Node, why string) Step {
-	return Step{Change: consensus.Change{Promote: []uint64{in.ID}, Demote: []uint64{out.ID}}, Reason: fmt.Sprintf("%s votes in place of %s, which %s", in.Name, out.Name, why)}
+	return Step{
+		Change: consensus.Change{Promote: []uint64{in.ID}, Demote: []uint64{out.ID}},
+		Reason: fmt.Sprintf("%s votes in place of %s, which %s", in.Name, out.Name, why),
+	}
 }
 
 // swapRequested replaces voters at the request of an operator, or because of a new
@@ -304,7 +307,8 @@ func (p *planner) swapRequested() Step {
 			}
 			continue
 		}
-		in, later := p.successor(out), p.candidates(false)
+		in := p.successor(out)
+		later := p.candidates(false)
 		switch {
 		case in == nil && len(later) > 0:
 			reason = fmt.Sprintf("%s should no longer vote: a standby can replace it when %s", out.Name, p.readyWhen(later[0]))
@@ -399,7 +403,10 @@ func (p *planner) shrink() Step {
 	if 2*live <= p.Size {
 		return Step{Reason: fmt.Sprintf("%d voters are wanted, but only %d of them would respond", p.Size, live)}
 	}
-	return Step{Change: consensus.Change{Demote: ids(out[:surplus])}, Reason: names(out[:surplus]) + ": demoted to standby, since " + fmt.Sprint(p.Size) + " voters are wanted"}
+	return Step{
+		Change: consensus.Change{Demote: ids(out[:surplus])},
+		Reason: names(out[:surplus]) + ": demoted to standby, since " + fmt.Sprint(p.Size) + " voters are wanted",
+	}
 }
 
 // remove removes a standby that should leave the cluster.
@@ -408,7 +415,10 @@ func (p *planner) remove() Step {
 		switch {
 		case !p.shouldLeave(n):
 		case p.unneeded[n.ID]:
-			return Step{Change: consensus.Change{Remove: []uint64{n.ID}}, Reason: fmt.Sprintf("the new %s leaves: the node that it was to replace responds again", n.Name)}
+			return Step{
+				Change: consensus.Change{Remove: []uint64{n.ID}},
+				Reason: fmt.Sprintf("the new %s leaves: the node that it was to replace responds again", n.Name),
+			}
 		default:
 			return Step{Change: consensus.Change{Remove: []uint64{n.ID}}, Reason: n.Name + " leaves the cluster"}
 		}

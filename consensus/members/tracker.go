@@ -83,7 +83,9 @@ func (t *Tracker) Look(now time.Duration, s consensus.Status, timing Timing) {
 		of.recordProgress(now, m, s.Commit, timing)
 		switch {
 		case m.Silent >= timing.Lost:
-			of.ready, of.testStart, of.testIndex = false, now, s.Last
+			of.ready = false
+			of.testStart = now
+			of.testIndex = s.Last
 		case now-of.testStart >= timing.Ready:
 			of.ready = m.Match >= of.testIndex
 			of.testStart, of.testIndex = now, s.Last
@@ -95,7 +97,9 @@ func (t *Tracker) Look(now time.Duration, s consensus.Status, timing Timing) {
 // Fill sets the fields of n that Look has observed.
 func (t *Tracker) Fill(now time.Duration, n *Node) {
 	if of := t.members[n.ID]; of != nil {
-		n.Silent, n.Since, n.Ready = of.silent, now-of.since, of.ready
+		n.Silent = of.silent
+		n.Since = now - of.since
+		n.Ready = of.ready
 		n.Stuck = of.stuck
 	}
 }

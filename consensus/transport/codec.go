@@ -51,9 +51,13 @@ func (in *inbound) decode(b []byte) error {
 	var rejected error // error of the first rejected message
 	rest, err := extractField(b, raftField, func(raw []byte) error {
 		var m *raftpb.Message
-		if m, rejected = decodeMessage(raw); rejected != nil {
+		m, rejected = decodeMessage(raw)
+		if rejected != nil {
 			rejected = status.Errorf(codes.InvalidArgument, "raft message: %v", rejected)
-		} else if rejected = in.check(m); rejected == nil {
+			return rejected
+		}
+		rejected = in.check(m)
+		if rejected == nil {
 			in.raft = append(in.raft, m)
 		}
 		return rejected

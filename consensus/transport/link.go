@@ -81,7 +81,8 @@ func (a *absence) log(l *link, err error) {
 	l.misplaced = misplaced
 	l.mu.Unlock()
 	if misplaced {
-		l.t.c.Logger.Error("a peer that reaches this node can't be reached: correct its --peer-advertise, or its address in this node's --cluster", "peer", l.id, "addr", l.addr, "err", err)
+		l.t.c.Logger.Error("a peer that reaches this node can't be reached: correct its --peer-advertise, or its address in this node's --cluster",
+			"peer", l.id, "addr", l.addr, "err", err)
 		return
 	}
 	l.t.c.Logger.Warn("peer unreachable", "peer", l.id, "addr", l.addr, "for", now.Sub(a.since).Round(time.Second), "err", err)

@@ -34,8 +34,13 @@ type outbox struct {
 // envelope.
 func (o *outbox) fill(l *link) bool {
 	o.dequeue(l)
-	o.env.Raft, o.env.Forward, o.env.Hash = o.env.Raft[:0], o.env.Forward[:0], o.hashes
-	o.buf, o.size, o.bytes, o.count = o.buf[:0], 0, 0, 0
+	o.env.Raft = o.env.Raft[:0]
+	o.env.Forward = o.env.Forward[:0]
+	o.env.Hash = o.hashes
+	o.buf = o.buf[:0]
+	o.size = 0
+	o.bytes = 0
+	o.count = 0
 	clear(o.commands)
 	o.commands = o.commands[:0]
 	for i, m := range o.urgent {
@@ -80,7 +85,8 @@ func (o *outbox) dequeue(l *link) {
 		o.next = 0
 	}
 	if len(o.forwards) == 0 {
-		o.forwards, l.q.forwards = l.q.forwards, nil
+		o.forwards = l.q.forwards
+		l.q.forwards = nil
 	}
 	o.hashes, l.q.hashes = l.q.hashes, o.hashes[:0]
 }

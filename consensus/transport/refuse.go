@@ -64,7 +64,9 @@ func (t *Transport) refusal(h *peerpb.Hello, err error) error {
 // data from before a restore. It must be called before ids are compared, because a
 // restore may change them.
 func (t *Transport) checkEpoch(h *peerpb.Hello) error {
-	was, is, id := h.GetEpoch(), t.c.Epoch(), t.c.ClusterID()
+	was := h.GetEpoch()
+	is := t.c.Epoch()
+	id := t.c.ClusterID()
 	if was == 0 || was >= is || len(id) == 0 || !bytes.Equal(id, h.GetClusterId()) {
 		return nil
 	}

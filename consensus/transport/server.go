@@ -46,7 +46,8 @@ func (t *Transport) authenticate(ctx context.Context, h *peerpb.Hello) (*link, e
 		return nil, err
 	}
 	if h.GetTo() != t.c.ID {
-		return nil, status.Errorf(codes.NotFound, "this is node %d, not %d: if its cluster was restored, join it with an empty data directory and --join", t.c.ID, h.GetTo())
+		return nil, status.Errorf(codes.NotFound,
+			"this is node %d, not %d: if its cluster was restored, join it with an empty data directory and --join", t.c.ID, h.GetTo())
 	}
 	addr := h.GetPeerAddr()
 	if addr != "" {
@@ -68,7 +69,8 @@ func (t *Transport) authenticate(ctx context.Context, h *peerpb.Hello) (*link, e
 	}
 	if addr != "" && addr != l.addr {
 		t.c.Moved(l.id, addr)
-		if l = t.link(l.id); l == nil {
+		l = t.link(l.id)
+		if l == nil {
 			return nil, status.Errorf(codes.Unavailable, "node %d is not a peer of %d", h.GetFrom(), t.c.ID)
 		}
 	}
@@ -193,7 +195,8 @@ func (t *Transport) receive(from uint64, in *inbound) error {
 		if len(cmds) == 0 {
 			continue
 		}
-		ids, data := make([]uint64, len(cmds)), make([][]byte, len(cmds))
+		ids := make([]uint64, len(cmds))
+		data := make([][]byte, len(cmds))
 		for i, c := range cmds {
 			ids[i], data[i] = c.GetId(), c.GetData()
 		}

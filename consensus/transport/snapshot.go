@@ -217,6 +217,7 @@ func (r *chunkReader) add(c *peerpb.SnapshotChunk) {
 	case bytes.Equal(sum, r.sum.Sum(nil)):
 		r.err = io.EOF
 	default:
-		r.data, r.err = nil, status.Error(codes.DataLoss, "the snapshot fails its checksum")
+		r.data = nil
+		r.err = status.Error(codes.DataLoss, "the snapshot fails its checksum")
 	}
 }

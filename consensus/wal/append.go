@@ -54,12 +54,14 @@ func (l *Log) Append(hs *raftpb.HardState, entries []*raftpb.Entry, sync bool) e
 // validate rejects entries and a HardState that would break the log. It returns the
 // entries that are not in the log yet. The caller holds wmu.
 func (l *Log) validate(hs *raftpb.HardState, entries []*raftpb.Entry) ([]*raftpb.Entry, error) {
-	x, bytes := &l.index, 0
+	x := &l.index
+	bytes := 0
 	for i, e := range entries {
 		if e.GetIndex() != entries[0].GetIndex()+uint64(i) {
 			return nil, fmt.Errorf("%w: entry %d at position %d of a batch that starts at %d", ErrGap, e.GetIndex(), i, entries[0].GetIndex())
 		}
-		if bytes += len(e.GetData()) + 64; bytes > MaxBatch {
+		bytes += len(e.GetData()) + 64
+		if bytes > MaxBatch {
 			return nil, fmt.Errorf("%w: more than %d bytes", ErrTooLarge, MaxBatch)
 		}
 	}
@@ -204,7 +206,8 @@ func (l *Log) publish(b batch, refs []ref, start int64) error {
 	l.index.setHardState(b.hs)
 	for i, r := range refs {
 		e := b.entries[i]
-		r.segment, r.off = uint32(s.seq), r.off+uint32(start)
+		r.segment = uint32(s.seq)
+		r.off += uint32(start)
 		if err := l.index.put(e.GetIndex(), r); err != nil {
 			return fmt.Errorf("wal: %w", err) // validate should have rejected it
 		}

@@ -52,7 +52,8 @@ func (l *Log) compact(index, term uint64) (dead int, err error) {
 	if err != nil {
 		return 0, l.fail(err)
 	}
-	if dead = l.deadSegments(); dead == 0 {
+	dead = l.deadSegments()
+	if dead == 0 {
 		return 0, nil
 	}
 	if err := l.flush(); err != nil {

@@ -60,7 +60,10 @@ func (x *index) compact(i, term uint64) error {
 
 // reset drops all entries. The next entry is i+1.
 func (x *index) reset(i, term uint64) {
-	x.base, x.baseTerm, x.lo, x.refs = i, term, i+1, nil
+	x.base = i
+	x.baseTerm = term
+	x.lo = i + 1
+	x.refs = nil
 	x.raiseCommit()
 }
 

@@ -86,14 +86,16 @@ func (l *Log) plan(lo, hi, maxSize uint64) (uncached []located, entries []*raftp
 	}
 	n, size := uint64(0), uint64(0)
 	for _, r := range x.refs[lo-x.lo : hi-x.lo] {
-		if size += uint64(r.proto); n > 0 && size > maxSize {
+		size += uint64(r.proto)
+		if n > 0 && size > maxSize {
 			break
 		}
 		n++
 	}
 	entries = make([]*raftpb.Entry, n)
 	for i := range entries {
-		if entries[i] = l.cache.get(lo + uint64(i)); entries[i] == nil {
+		entries[i] = l.cache.get(lo + uint64(i))
+		if entries[i] == nil {
 			r := x.refs[lo+uint64(i)-x.lo]
 			uncached = append(uncached, located{r, l.segments[r.segment-uint32(l.segments[0].seq)]})
 		}
@@ -103,7 +105,8 @@ func (l *Log) plan(lo, hi, maxSize uint64) (uncached []located, entries []*raftp
 
 // adjacent returns how many of the first refs fit into one read.
 func adjacent(refs []located) int {
-	first, n := refs[0], 1
+	first := refs[0]
+	n := 1
 	for n < len(refs) && refs[n].seg == first.seg && refs[n].off > first.off &&
 		refs[n].off+refs[n].size-first.off <= readSpan {
 		n++
@@ -114,7 +117,9 @@ func adjacent(refs []located) int {
 // readRun reads adjacent entries with one read. All are in one segment, and the
 // first has index lo. It needs no lock, because written data is never overwritten.
 func readRun(refs []located, out []*raftpb.Entry, lo uint64) error {
-	s, first, last := refs[0].seg, refs[0], refs[len(refs)-1]
+	s := refs[0].seg
+	first := refs[0]
+	last := refs[len(refs)-1]
 	buf := make([]byte, last.off+last.size-first.off)
 	if _, err := s.file.ReadAt(buf, int64(first.off)); err != nil {
 		return fmt.Errorf("wal: read %s at %d: %w", s.name, first.off, err)

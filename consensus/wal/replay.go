@@ -67,7 +67,8 @@ func (r *replay) header(name string) (*segment, *window, error) {
 	}
 	s := &segment{name: name, file: f, end: sectorSize}
 	previous := l.active
-	l.segments, l.active = append(l.segments, s), s
+	l.segments = append(l.segments, s)
+	l.active = s
 	corrupt := func(format string, a ...any) error {
 		return &CorruptError{name, 0, fmt.Sprintf(format, a...)}
 	}
@@ -100,7 +101,9 @@ func (r *replay) header(name string) (*segment, *window, error) {
 	case size%sectorSize != 0 || size > 2*maxSegmentSize:
 		return nil, nil, corrupt("impossible size %d", size)
 	}
-	s.seq, s.size, s.sum = h.seq, h.size, headerSum(sector)
+	s.seq = h.seq
+	s.size = h.size
+	s.sum = headerSum(sector)
 	return s, w, r.checkSequence(previous, s, h)
 }
 
@@ -217,7 +220,8 @@ func (r *replay) tail(w *window, s *segment, h batchHeader, bad []byte, v verdic
 		return &CorruptError{s.name, s.end, string(v) + fmt.Sprintf(format, a...)}
 	}
 	want := r.l.written + 1
-	torn, nonzero := v == blank, int64(0)
+	torn := v == blank
+	var nonzero int64
 	boundary := int64(0) // where batch number seq starts; 0 if unknown
 	seq := want + 1
 	if v == badPayload {
@@ -265,7 +269,8 @@ func (r *replay) tail(w *window, s *segment, h batchHeader, bad []byte, v verdic
 // a failed sync: the kernel may have pages that look clean but never reached the
 // disk.
 func (r *replay) repairTail() error {
-	s, w := r.l.active, &window{s: r.l.active, size: r.l.active.size}
+	s := r.l.active
+	w := &window{s: s, size: s.size}
 	fail := func(err error) error { return fmt.Errorf("wal: repair the tail of %s: %w", s.name, err) }
 	if len(r.recent) == 0 && r.dirtyEnd == 0 {
 		return nil

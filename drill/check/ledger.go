@@ -147,7 +147,8 @@ func Merge(stretches []Stretch, volatile string, written []Event, unsure int) (l
 // add adds one stretch.
 func (m *merger) add(s Stretch) {
 	for i := 0; i < len(s.Events); {
-		rev, j := s.Events[i].Rev, i
+		rev := s.Events[i].Rev
+		j := i
 		for j < len(s.Events) && s.Events[j].Rev == rev {
 			j++
 		}
@@ -165,11 +166,13 @@ func (m *merger) add(s Stretch) {
 			}
 		}
 		if have, ok := m.steps[rev]; !ok {
-			m.steps[rev], m.source[rev] = step, s.From
+			m.steps[rev] = step
+			m.source[rev] = s.From
 		} else if !slices.Equal(have, step) {
 			m.p.addf("two histories: rev %d is %v at %s and %v at %s", rev, have, m.source[rev], step, s.From)
 		}
-		m.last, i = max(m.last, rev), j
+		m.last = max(m.last, rev)
+		i = j
 	}
 }
 

@@ -52,12 +52,16 @@ func accessesOf(o Op, all []string) map[string]access {
 		}
 		for _, f := range o.Files {
 			t := out[f.Path]
-			t.op.Path, t.op.Value, t.op.Rev, t.read = f.Path, f.Value, f.Rev, true
+			t.op.Path = f.Path
+			t.op.Value = f.Value
+			t.op.Rev = f.Rev
+			t.read = true
 			out[f.Path] = t
 		}
 	case o.Writes():
 		for i, part := range partsOf(o) {
-			if t := (access{op: o, part: part, failed: o.Outcome == Mismatch && i == o.Index}); o.Outcome != Mismatch || i <= o.Index {
+			t := access{op: o, part: part, failed: o.Outcome == Mismatch && i == o.Index}
+			if o.Outcome != Mismatch || i <= o.Index {
 				out[part.Path] = t
 			}
 		}

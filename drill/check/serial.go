@@ -46,7 +46,8 @@ func Serial(ops []Op, l *Ledger) error {
 	for _, m := range moments {
 		o := ops[m.op]
 		if !m.ends {
-			floors[m.op], floorOps[m.op] = floor, floorOp
+			floors[m.op] = floor
+			floorOps[m.op] = floorOp
 			if o.Outcome == Unknown {
 				if revs := applied[o.ID]; len(revs) > 0 && revs[0] <= floor {
 					p.addf("before its call: %v was applied at %d, after %v had returned", o, revs[0], ops[floorOp])

@@ -67,7 +67,8 @@ func (l *Ledger) maxOldest(history int64) int64 {
 		if l.forgettable[rev] {
 			continue
 		}
-		if history--; history == 0 {
+		history--
+		if history == 0 {
 			break
 		}
 	}

@@ -215,7 +215,8 @@ func SnapshotWatch(s Stream, rev int64, log []Event) error {
 	}
 	p = append(p, sameTree("the snapshot", got, want)...)
 	rest := s
-	rest.From, rest.Items = rev+1, s.Items[i:]
+	rest.From = rev + 1
+	rest.Items = s.Items[i:]
 	if err := Watch(rest, log); err != nil {
 		p = append(p, err.(Problems)...)
 	}

@@ -106,7 +106,9 @@ func setResult(op *check.Op, rev int64, err error) {
 	case errors.Is(err, client.ErrUnknownOutcome):
 		op.Outcome = check.Unknown
 	case errors.As(err, &mismatch):
-		op.Outcome, op.Rev, op.Index = check.Mismatch, mismatch.Rev, mismatch.Index
+		op.Outcome = check.Mismatch
+		op.Rev = mismatch.Rev
+		op.Index = mismatch.Index
 		return
 	case errors.As(err, &late):
 		op.Outcome, op.Rev = check.TooLate, late.Oldest
@@ -120,7 +122,8 @@ func setResult(op *check.Op, rev int64, err error) {
 	default:
 		op.Outcome = check.Failed
 	}
-	op.Rev, op.Err = 0, err.Error()
+	op.Rev = 0
+	op.Err = err.Error()
 }
 
 // EventOf converts a client's event for package check.

@@ -522,5 +522,8 @@ func (c *Cluster) Stop() {
 	if c.ports != nil {
 		c.ports.Close()
 	}
-	c.nodes, c.retired, c.links, c.ports = nil, nil, nil, nil
+	c.nodes = nil
+	c.retired = nil
+	c.links = nil
+	c.ports = nil
 }

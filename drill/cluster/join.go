@@ -78,7 +78,8 @@ func (n *Node) Move() {
 	if n.Running() {
 		n.c.t.Fatalf("move node %s: it is still running", n.Name)
 	}
-	n.peerAddr, n.moved = n.c.FreeAddr(), true
+	n.peerAddr = n.c.FreeAddr()
+	n.moved = true
 }
 
 // JoinAgain wipes the node, whose process must have exited. At its next start, the
@@ -87,7 +88,8 @@ func (n *Node) Move() {
 func (n *Node) JoinAgain(by *Node) {
 	n.c.t.Helper()
 	n.Wipe()
-	n.join, n.moved = n.c.URI(by), true
+	n.join = n.c.URI(by)
+	n.moved = true
 }
 
 // FindBy makes the node start with --join and the client address of other, instead
@@ -99,7 +101,10 @@ func (n *Node) FindBy(other *Node) { n.join = n.c.URI(other) }
 func (c *Cluster) Beside(dir string, prepare func(*Node)) *Cluster {
 	c.t.Helper()
 	o := c.opts
-	o.Dir, o.Nodes, o.Proxy, o.LoseReply = dir, 1, false, nil
+	o.Dir = dir
+	o.Nodes = 1
+	o.Proxy = false
+	o.LoseReply = nil
 	o.BeforeStart = func(other *Cluster) { prepare(other.Nodes()[0]) }
 	return Start(c.t, o)
 }

@@ -110,7 +110,8 @@ func (c *conn) pump(d Direction, src, dst *net.TCPConn, lose func([]byte) bool) 
 		if !c.wait(k.due) || !c.pass(d) {
 			return
 		}
-		data, lost := k.data, false
+		data := k.data
+		lost := false
 		if f != nil {
 			data, lost = f.feed(k.data)
 		}

@@ -50,4 +50,7 @@ func (b *Backoff) Left() time.Duration { return max(0, time.Until(b.until)) }
 func (b *Backoff) Failed() bool { return b.failures > 0 }
 
 // Reset ends the current pause, and makes the next one start from Min.
-func (b *Backoff) Reset() { b.failures, b.until = 0, time.Time{} }
+func (b *Backoff) Reset() {
+	b.failures = 0
+	b.until = time.Time{}
+}

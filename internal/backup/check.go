@@ -39,7 +39,9 @@ func (c *Checker) Write(p []byte) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		c.header, c.known, c.sum = h, true, sha256.New()
+		c.header = h
+		c.known = true
+		c.sum = sha256.New()
 		if c.OnHeader != nil {
 			c.OnHeader(h)
 		}

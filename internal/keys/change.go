@@ -55,7 +55,8 @@ func Renew(dir string, names []string) (changed []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		ca, known = next, append([][]byte{next.cert.Raw, cross}, known...)
+		ca = next
+		known = append([][]byte{next.cert.Raw, cross}, known...)
 		path := filepath.Join(dir, SigningFile)
 		if err := replace(path, signingText+ca.keyPEM()+certsPEM(known...)); err != nil {
 			return nil, err
@@ -179,7 +180,8 @@ func UpdateClient(dir, path string) (changed bool, err error) {
 		return false, err
 	}
 	files = append(files, client)
-	addrs, web := clientAddrs(files), webAddrs(files)
+	addrs := clientAddrs(files)
+	web := webAddrs(files)
 	if slices.Equal(addrs, client.Nodes) && web == client.Web {
 		return false, nil
 	}
@@ -307,7 +309,8 @@ func readNodes(dir string, paths []string, known [][]byte) ([]*File, error) {
 			return nil, err
 		}
 		if !f.trusts(known) {
-			return nil, fmt.Errorf("%s belongs to another cluster than %s: nothing was changed; use files from the same 'doozerd init'", path, filepath.Join(dir, SigningFile))
+			return nil, fmt.Errorf("%s belongs to another cluster than %s: nothing was changed; use files from the same 'doozerd init'",
+				path, filepath.Join(dir, SigningFile))
 		}
 		files = append(files, f)
 	}
@@ -387,9 +390,11 @@ func webAddr(listen, web string) string {
 func webAddrs(files []*File) string {
 	var list []string
 	for _, f := range files {
-		addrs, limit := []string{webAddr(f.Listen, f.Web)}, len(files)
+		addrs := []string{webAddr(f.Listen, f.Web)}
+		limit := len(files)
 		if f.Name == "" {
-			addrs, limit = strings.Split(f.Web, ","), enoughAddrs
+			addrs = strings.Split(f.Web, ",")
+			limit = enoughAddrs
 		}
 		for _, addr := range addrs {
 			if addr != "" && !slices.Contains(list, addr) && len(list) < limit {

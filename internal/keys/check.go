@@ -15,7 +15,8 @@ import (
 // CheckPeer returns an error unless the caller of the peer port is the node called
 // name. host is the node's host in --cluster.
 func (k *Keys) CheckPeer(info credentials.AuthInfo, name, host string) error {
-	c, f := info.(*Caller), k.File()
+	c := info.(*Caller)
+	f := k.File()
 	switch {
 	case k.Open && !c.tls:
 		return nil
@@ -52,7 +53,8 @@ func (f *File) isNode(chain []*x509.Certificate, name, host string) error {
 		case leaf.VerifyHostname(host) != nil:
 			return fmt.Errorf("node %s has a certificate for %s, %w, %s", name, nameList(leaf), errOtherHost, host)
 		case !f.isHost(leaf, host):
-			return fmt.Errorf("node %s has a certificate for %s, which other programs may have too: issue one for %s that permits client authentication", name, nameList(leaf), host)
+			return fmt.Errorf("node %s has a certificate for %s, which other programs may have too: issue one for %s that permits client authentication",
+				name, nameList(leaf), host)
 		}
 		return nil
 	}
@@ -109,7 +111,8 @@ func covers(name, host string) bool {
 // forClients reports whether a certificate permits client authentication. Without a
 // list of usages, it permits all.
 func forClients(c *x509.Certificate) bool {
-	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageClientAuth) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
+	return len(c.ExtKeyUsage)+len(c.UnknownExtKeyUsage) == 0 ||
+		slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageClientAuth) || slices.Contains(c.ExtKeyUsage, x509.ExtKeyUsageAny)
 }
 
 // hasName reports whether a certificate contains a DNS name, an IP address or a

@@ -29,7 +29,8 @@ type Client struct {
 
 // Client returns the identity of the other side of a connection to the client port.
 func (k *Keys) Client(info credentials.AuthInfo) *Client {
-	c, f := info.(*Caller), k.File()
+	c := info.(*Caller)
+	f := k.File()
 	if known := c.client.Load(); known != nil && known.by == f {
 		return known
 	}
@@ -46,7 +47,10 @@ func (k *Keys) authenticate(f *File, c *Caller) *Client {
 	case k.Open:
 		return &Client{Open: true, Plain: !c.tls}
 	case !c.tls:
-		return &Client{Plain: true, Problem: errors.New("this cluster requires a key, and the connection is not encrypted: use the key file from 'doozerd init' instead of addresses")}
+		return &Client{
+			Plain:   true,
+			Problem: errors.New("this cluster requires a key, and the connection is not encrypted: use the key file from 'doozerd init' instead of addresses"),
+		}
 	}
 	return &Client{Problem: errors.New("this cluster requires a key: use the key file from 'doozerd init'")}
 }
@@ -68,13 +72,15 @@ func CallerOf(s *tls.ConnectionState) *Caller {
 func (k *Keys) identify(f *File, chain []*x509.Certificate) *Client {
 	leaf := chain[0]
 	c := &Client{Key: fingerprint(leaf)}
-	if c.Admin = f.admins[c.Key]; c.Admin != "" {
+	c.Admin = f.admins[c.Key]
+	if c.Admin != "" {
 		return c
 	}
 	err := f.verify(chain)
 	switch {
 	case err != nil && !f.pki:
-		c.Problem = fmt.Errorf("this cluster does not know the key: use the key file made with the cluster, or let an admin run 'doozer access add NAME --key %s'", c.Key)
+		c.Problem = fmt.Errorf("this cluster does not know the key: "+
+			"use the key file made with the cluster, or let an admin run 'doozer access add NAME --key %s'", c.Key)
 	case err != nil:
 		c.Problem = fmt.Errorf("the certificate is not accepted: %w", err)
 	case !f.pki: // the cluster signs only the keys of nodes
@@ -94,7 +100,8 @@ func (k *Keys) setNames(f *File, c *Client, leaf *x509.Certificate) {
 			continue
 		}
 		if !forClients(leaf) {
-			c.Problem = fmt.Errorf("the certificate is for %s, but does not permit client authentication: issue one with the extended key usage clientAuth", name)
+			c.Problem = fmt.Errorf("the certificate is for %s, but does not permit client authentication: issue one with the extended key usage clientAuth",
+				name)
 			return
 		}
 		c.Admin = name

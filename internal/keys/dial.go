@@ -55,7 +55,8 @@ func (d dialer) ClientHandshake(ctx context.Context, authority string, raw net.C
 	if err != nil {
 		host = authority
 	}
-	f, c := d.k.File(), config()
+	f := d.k.File()
+	c := config()
 	c.ServerName = host
 	c.InsecureSkipVerify = true // check verifies the chain, and can identify nodes by more than their hosts
 	c.VerifyConnection = func(s tls.ConnectionState) error { return d.check(f, s.PeerCertificates, host) }

@@ -101,7 +101,8 @@ func (f *File) readDir(dir string) error {
 	if f.cert, err = tls.X509KeyPair(data[0], data[1]); err != nil {
 		return fmt.Errorf("%s: %s and %s don't match: %w", dir, certFile, keyFile, err)
 	}
-	if f.roots = certificates(data[2]); len(f.roots) == 0 {
+	f.roots = certificates(data[2])
+	if len(f.roots) == 0 {
 		return fmt.Errorf("%s has no certificate in PEM format", filepath.Join(dir, rootFile))
 	}
 	return nil
@@ -131,7 +132,8 @@ func (f *File) readFile(path string) error {
 			chain = append(chain, c.Raw)
 		}
 	}
-	if f.cert.Certificate = chain; len(f.roots) == 0 {
+	f.cert.Certificate = chain
+	if len(f.roots) == 0 {
 		return fmt.Errorf("%s is damaged: it lacks the certificate of the cluster; copy the whole file", path)
 	}
 	return nil

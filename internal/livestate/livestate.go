@@ -37,7 +37,10 @@ const (
 	LeasedKeys                // the same; see [IsLeasedKey]
 )
 
-var names = [...]string{"files", "sessions", "locks", "services", "barriers", "flag groups", "jobs", "runs of 'once'", "sequences", "Redis failover", "etcd leases", "etcd keys with a lease"}
+var names = [...]string{
+	"files", "sessions", "locks", "services", "barriers", "flag groups", "jobs", "runs of 'once'",
+	"sequences", "Redis failover", "etcd leases", "etcd keys with a lease",
+}
 
 func (k Kind) String() string { return names[k] }
 

@@ -80,7 +80,8 @@ func markdown(text string) string {
 	block := false
 	for line := range strings.Lines(text) {
 		if indented := strings.HasPrefix(line, "  "); indented != block {
-			if block = indented; strings.TrimSpace(line) != "" {
+			block = indented
+			if strings.TrimSpace(line) != "" {
 				out.WriteString("\n")
 			}
 		}

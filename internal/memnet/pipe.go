@@ -104,7 +104,8 @@ func (c *conn) Write(p []byte) (n int, err error) {
 		}
 		part := p[n:min(len(p), n+bufferSize-s.data.Len())]
 		s.data.Write(part)
-		if n += len(part); n == len(p) {
+		n += len(part)
+		if n == len(p) {
 			return n, nil
 		}
 		for s.data.Len() == bufferSize && s.writer.err() == nil && !s.reader.closed {
@@ -153,7 +154,8 @@ func (d *deadline) set(t time.Time, c *sync.Cond) {
 	if d.timer != nil {
 		d.timer.Stop()
 	}
-	if d.at = t; !t.IsZero() {
+	d.at = t
+	if !t.IsZero() {
 		d.timer = time.AfterFunc(time.Until(t), func() {
 			c.L.Lock()
 			defer c.L.Unlock()

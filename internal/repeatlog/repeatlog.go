@@ -48,11 +48,13 @@ func (l *Log) Add(kind string, detail any, write func(times int)) {
 		k.detail = nil
 	}
 	if r := l.recent[k]; r != nil {
-		r.times, r.write = r.times+1, write
+		r.times++
+		r.write = write
 		return
 	}
 	if len(l.recent) == 0 {
-		l.recent, l.timer = map[key]*repeats{}, time.AfterFunc(Interval, l.flush)
+		l.recent = map[key]*repeats{}
+		l.timer = time.AfterFunc(Interval, l.flush)
 	}
 	l.recent[k] = &repeats{}
 	write(1)

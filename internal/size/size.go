@@ -26,7 +26,8 @@ func Parse(text string) (int64, error) {
 	}
 	n.Mul(n, big.NewRat(unit, 1))
 	bytes, rest := new(big.Int).QuoRem(n.Num(), n.Denom(), new(big.Int))
-	if bytes.Add(bytes, big.NewInt(int64(rest.Sign()))); !bytes.IsInt64() {
+	bytes.Add(bytes, big.NewInt(int64(rest.Sign())))
+	if !bytes.IsInt64() {
 		return 0, bad
 	}
 	return bytes.Int64(), nil

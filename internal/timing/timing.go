@@ -66,7 +66,8 @@ type Times struct {
 
 // Of returns the times of an ordinary session.
 func Of(ttl time.Duration) Times {
-	interval, margin := ttl/3, max(ttl/10, 250*time.Millisecond)
+	interval := ttl / 3
+	margin := max(ttl/10, 250*time.Millisecond)
 	return Times{
 		Interval: interval,
 		Delay:    interval / 10,

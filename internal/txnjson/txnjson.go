@@ -133,7 +133,8 @@ func typeError(err error) error {
 		}
 		return err
 	}
-	name, want := wrong.Field, "a string"
+	name := wrong.Field
+	want := "a string"
 	switch kind := wrong.Type.Kind(); {
 	case name == "":
 		name, want = "the input", "an object"

@@ -120,7 +120,8 @@ func (r *utf16Reader) Read(p []byte) (int, error) {
 		r.out = r.out[:0]
 		for len(r.out) < 4096 && r.err == nil {
 			var c rune
-			if c, r.err = r.next(); r.err == nil {
+			c, r.err = r.next()
+			if r.err == nil {
 				r.out = utf8.AppendRune(r.out, c)
 			}
 		}
@@ -142,7 +143,8 @@ func (r *utf16Reader) next() (rune, error) {
 	if err == io.EOF {
 		return 0, errUTF16
 	}
-	if c = utf16.DecodeRune(c, low); err == nil && c == utf8.RuneError {
+	c = utf16.DecodeRune(c, low)
+	if err == nil && c == utf8.RuneError {
 		err = errUTF16
 	}
 	return c, err

@@ -115,7 +115,8 @@ func (p Permit) checkDirectories(op *store.Op) error {
 				continue
 			}
 			if below := store.Below(g.String()); !covers(right.all, below) {
-				return fmt.Errorf("the rule %s has the line \"%s %s\", but that is a directory; to match the files below it, use '%s'", name, right.word, g, below)
+				return fmt.Errorf("the rule %s has the line \"%s %s\", but that is a directory; to match the files below it, use '%s'",
+					name, right.word, g, below)
 			}
 		}
 	}

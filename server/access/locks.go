@@ -113,7 +113,8 @@ type File struct {
 // locks. c must have a condition on the file. Otherwise, the file could get another
 // owner between this check and the change.
 func (p Permit) writeOwned(c *store.Command, op *store.Op) *store.Error {
-	isSession, isEntry := sessionFiles.Match(op.Path) && p.rule.hasSessions(), p.rule.isEntry(op.Path)
+	isSession := sessionFiles.Match(op.Path) && p.rule.hasSessions()
+	isEntry := p.rule.isEntry(op.Path)
 	if !isSession && !isEntry || p.state == nil {
 		return p.denied("write it", op.Path)
 	}

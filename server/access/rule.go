@@ -86,7 +86,8 @@ func Parse(name, text string) (*Rule, error) {
 			issued = parseIssued(line)
 			continue
 		}
-		if lines++; lines > maxLines {
+		lines++
+		if lines > maxLines {
 			return nil, fmt.Errorf("line %d: a rule can have at most %d lines", n, maxLines)
 		}
 		if err := r.parseLine(words); err != nil {
@@ -100,7 +101,8 @@ func Parse(name, text string) (*Rule, error) {
 	if r.Admin && len(r.Except) > 0 {
 		return nil, errors.New("a rule with an admin line can't have exceptions: admins can change their own rule")
 	}
-	r.always, r.excepted = append(r.lockGlobs(), publicGlobs...), widen(r.Except)
+	r.always = append(r.lockGlobs(), publicGlobs...)
+	r.excepted = widen(r.Except)
 	return r, nil
 }
 

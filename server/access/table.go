@@ -99,7 +99,8 @@ func (t *Table) Change(ops []store.Op, founder bool) error {
 	for _, name := range changed {
 		for _, p := range next.rules[name].Proofs {
 			if owners := next.owners[p]; len(owners) > 1 {
-				return fmt.Errorf("two rules would have the line %q: %s; it must identify a single caller, so remove it from one of them", p, strings.Join(owners, " and "))
+				return fmt.Errorf("two rules would have the line %q: %s; it must identify a single caller, so remove it from one of them",
+					p, strings.Join(owners, " and "))
 			}
 		}
 	}

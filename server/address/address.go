@@ -153,7 +153,8 @@ func WithHost(addr string, others ...string) string {
 		return addr
 	}
 	for _, o := range others {
-		if host = Host(o); !IsLoopback(o) {
+		host = Host(o)
+		if !IsLoopback(o) {
 			break
 		}
 	}

@@ -115,7 +115,8 @@ func (r *Recorder) Limited(n Notice) {
 // from a host ("use"), or a rejection ("refuse").
 func (r *Recorder) Record(event string, n Notice) {
 	if r.audit != nil {
-		n.Time, n.Event = r.now(), event
+		n.Time = r.now()
+		n.Event = event
 		r.audit(n)
 	}
 }

@@ -144,7 +144,8 @@ func (n *Node) listen() (err error) {
 	if n.webLis != nil {
 		n.addrs.AdvertiseWeb(n.cfg.Web, n.WebAddr(), n.clientLis.Addr().String(), n.peerLis.Addr().String())
 	}
-	n.security.exposed = n.cfg.keys == nil && !n.cfg.Insecure && !(address.IsLoopback(n.clientLis.Addr().String()) && address.IsLoopback(n.peerLis.Addr().String()))
+	n.security.exposed = n.cfg.keys == nil && !n.cfg.Insecure &&
+		!(address.IsLoopback(n.clientLis.Addr().String()) && address.IsLoopback(n.peerLis.Addr().String()))
 	return nil
 }
 
@@ -269,7 +270,8 @@ func (n *Node) openServer() (err error) {
 		Members: n.member, DataAge: n.fresh.age,
 		Node: n.id.ID, Name: n.id.Name, Version: n.cfg.Version, History: history[:], ElectionTimeout: n.cfg.ElectionTimeout,
 		Machine: n.machine, Consensus: n.waiting, Leaders: n.changed, Limits: n.cfg.limits, Metrics: n.metrics, Log: n.cfg.Logger,
-		NotReady: n.member.NotReady, Trouble: n.member.Trouble, AskLeader: n.member.LeaderProgress, Warning: n.warnings, DiskFree: n.disk.free, Credentials: n.security.clients(), Audit: n.audit.recorder(),
+		NotReady: n.member.NotReady, Trouble: n.member.Trouble, AskLeader: n.member.LeaderProgress,
+		Warning: n.warnings, DiskFree: n.disk.free, Credentials: n.security.clients(), Audit: n.audit.recorder(),
 	})
 	if err != nil || n.webLis == nil {
 		return err
@@ -288,7 +290,8 @@ func (n *Node) openServer() (err error) {
 // serve starts the node's goroutines. Nothing in it can fail.
 func (n *Node) serve() {
 	ctx, cancel := context.WithCancel(context.Background())
-	n.cancel, n.stopping = cancel, ctx.Done()
+	n.cancel = cancel
+	n.stopping = ctx.Done()
 	n.registerMetrics()
 	n.member.Start(ctx, &n.group, n.server.Ready)
 	n.group.Go(func() { n.fail(n.server.Serve(n.clientLis)) })

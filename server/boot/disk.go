@@ -75,11 +75,13 @@ func (d *disk) reserve() int64 {
 
 // warning returns a warning if the node may soon have too little free space, or "".
 func (d *disk) warning() string {
-	free, reserve := d.freeBytes.Load(), d.reserve()
+	free := d.freeBytes.Load()
+	reserve := d.reserve()
 	if free >= reserve {
 		return ""
 	}
-	return fmt.Sprintf("the disk of data directory %s has %d MiB free, but the node may need %d MiB: make room, because a full disk stops the node", d.dir, free>>20, reserve>>20)
+	return fmt.Sprintf("the disk of data directory %s has %d MiB free, but the node may need %d MiB: make room, because a full disk stops the node",
+		d.dir, free>>20, reserve>>20)
 }
 
 // watchDisk stops the node if its files are deleted, moved or unmounted. Writes to the
@@ -104,7 +106,8 @@ func (n *Node) watchDisk(ctx context.Context) {
 			return
 		}
 		if err := n.disk.checkFiles(); err != nil {
-			n.fail(fmt.Errorf("data directory %s was deleted, moved or unmounted while the node ran: %w; put it back before the next start", n.cfg.DataDir, err))
+			n.fail(fmt.Errorf("data directory %s was deleted, moved or unmounted while the node ran: %w; put it back before the next start",
+				n.cfg.DataDir, err))
 			return
 		}
 		n.disk.measure()

@@ -27,7 +27,8 @@ func (n *Node) listenEtcd() (err error) {
 		return err
 	}
 	if n.cfg.keys == nil && !n.cfg.Insecure && !address.IsLoopback(n.etcdLis.Addr().String()) {
-		return fmt.Errorf("--etcd %s: this node has no key, so other machines could change all keys: run 'doozerd init', use a loopback address, or serve all callers with --insecure", n.cfg.Etcd)
+		return fmt.Errorf("--etcd %s: this node has no key, so other machines could change all keys: "+
+			"run 'doozerd init', use a loopback address, or serve all callers with --insecure", n.cfg.Etcd)
 	}
 	n.addrs.Etcd = ports.DialAddr(n.cfg.Etcd, n.etcdLis)
 	if host, port, _ := net.SplitHostPort(n.addrs.Etcd); address.IsAny(host) {

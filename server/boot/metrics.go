@@ -28,7 +28,8 @@ func (n *Node) registerMetrics() {
 	}
 	gauge("doozer_open", "1 if other machines can use the node without a key file, although --insecure is not set.", nil,
 		func() float64 { return flag(n.security.exposed) })
-	gauge("doozer_certificate_overdue", "1 if the node's certificate should have been renewed: less than a quarter of its lifetime and less than 30 days remain.", nil,
+	gauge("doozer_certificate_overdue",
+		"1 if the node's certificate should have been renewed: less than a quarter of its lifetime and less than 30 days remain.", nil,
 		func() float64 { return flag(n.security.expiryWarning() != "") })
 	if n.security.pki {
 		gauge("doozer_certificate_expiry_seconds", "Seconds until the node's certificate expires. Only with --tls.", nil,
@@ -59,8 +60,10 @@ func (n *Node) registerMetrics() {
 		[]string{"dir"}, nil)})
 	n.metrics.Registry().MustRegister(sizeMetrics{
 		machine: n.machine,
-		used:    prometheus.NewDesc("doozer_directory_bytes", "Size of a directory that has a limit. The directory / is the whole store.", []string{"dir"}, nil),
-		limit:   prometheus.NewDesc("doozer_directory_limit_bytes", "Limit of a directory. Beyond it, the directory accepts no new data.", []string{"dir"}, nil),
+		used: prometheus.NewDesc("doozer_directory_bytes",
+			"Size of a directory that has a limit. The directory / is the whole store.", []string{"dir"}, nil),
+		limit: prometheus.NewDesc("doozer_directory_limit_bytes",
+			"Limit of a directory. Beyond it, the directory accepts no new data.", []string{"dir"}, nil),
 	})
 }
 
@@ -98,7 +101,10 @@ func (s sizeMetrics) Describe(ch chan<- *prometheus.Desc) { ch <- s.used; ch <- 
 func (s sizeMetrics) Collect(ch chan<- prometheus.Metric) {
 	var usage []store.Usage
 	var size int64
-	s.machine.View(func(st *store.Store) { usage, size = st.Usage(), st.Size() })
+	s.machine.View(func(st *store.Store) {
+		usage = st.Usage()
+		size = st.Size()
+	})
 	if usage == nil {
 		ch <- prometheus.MustNewConstMetric(s.used, prometheus.GaugeValue, float64(size), "/")
 		ch <- prometheus.MustNewConstMetric(s.limit, prometheus.GaugeValue, math.Inf(1), "/")

@@ -31,10 +31,12 @@ type security struct {
 // with a key.
 func (s *security) open(cfg *Config, m *membership.Member) error {
 	s.member = m
-	id, k := m.Identity(), s.keys
+	id := m.Identity()
+	k := s.keys
 	if k == nil {
 		if id.Keyed && !s.insecure {
-			return fmt.Errorf("data directory %s belongs to a node with a key: start it with --node FILE or --tls DIR, or with --insecure to serve all callers", cfg.DataDir)
+			return fmt.Errorf("data directory %s belongs to a node with a key: "+
+				"start it with --node FILE or --tls DIR, or with --insecure to serve all callers", cfg.DataDir)
 		}
 		return nil
 	}
@@ -104,7 +106,8 @@ func (s *security) expiryWarning() string {
 	if err != nil || time.Until(c.Leaf.NotAfter) >= expiryMargin(c.Leaf) {
 		return ""
 	}
-	return fmt.Sprintf("its certificate expires on %s: put a new one in %s; the node reads it without a restart", s.keys.File().Expires().Format(time.DateTime), s.keys.Path())
+	return fmt.Sprintf("its certificate expires on %s: put a new one in %s; the node reads it without a restart",
+		s.keys.File().Expires().Format(time.DateTime), s.keys.Path())
 }
 
 // openKeys reads the keys in NodeFile or TLS, if one is set. The settings in a

@@ -83,7 +83,8 @@ func (w *waitingRoom) ReadIndex(deadline time.Time, done func(error)) {
 
 func (w *waitingRoom) add(c waitingCall) {
 	w.mu.Lock()
-	open, err := w.open.Load(), error(nil)
+	open := w.open.Load()
+	var err error
 	switch {
 	case open:
 	case w.stopped:

@@ -11,7 +11,8 @@ import (
 )
 
 // openWarning is shown for a node that serves all callers without --insecure.
-const openWarning = "any program that reaches its ports may read and write everything: add a key with 'doozerd init' and --node FILE, or accept this with --insecure"
+const openWarning = "any program that reaches its ports may read and write everything: " +
+	"add a key with 'doozerd init' and --node FILE, or accept this with --insecure"
 
 // problem is something that the operator should solve.
 type problem struct {

@@ -80,7 +80,8 @@ func (webCall) AuthType() string { return "doozer web" }
 func (s *security) webCaller(r *http.Request) (context.Context, error) {
 	local := address.IsLoopback(r.RemoteAddr)
 	if s.keys == nil && !s.insecure && !local {
-		return nil, errors.New("this node has no key, so it serves files over HTTP only to its own machine: run 'doozerd init', or serve all callers with --insecure")
+		return nil, errors.New("this node has no key, so it serves files over HTTP only to its own machine: " +
+			"run 'doozerd init', or serve all callers with --insecure")
 	}
 	var call webCall
 	authorization := r.Header.Get("Authorization")
@@ -94,7 +95,8 @@ func (s *security) webCaller(r *http.Request) (context.Context, error) {
 		case authorization != "":
 			call.shown.Why = "" // the token's error is reported instead
 		case call.shown.Why != "":
-			call.shown.Why = "this cluster requires a key file or an access token: send \"authorization: Bearer TOKEN\"; an admin makes one with \"doozer access add NAME --token\""
+			call.shown.Why = "this cluster requires a key file or an access token: " +
+				"send \"authorization: Bearer TOKEN\"; an admin makes one with \"doozer access add NAME --token\""
 		}
 	}
 	return server.WithCaller(r.Context(), remote(r.RemoteAddr), call, authorization), nil
@@ -121,7 +123,8 @@ func newWebSessions(local server.Local, k *keys.Keys, n ports.Network, addrs ...
 	w.Service = sessionweb.New(sessionweb.Config{
 		Open: func() (_ session.Store, err error) {
 			target := "doozer:?" + url.Values{"ca": addrs}.Encode()
-			w.client, err = client.Open(context.Background(), target, client.WithoutWait(), client.WithDialOptions(grpc.WithTransportCredentials(k.Dial()), n.DialOption()))
+			w.client, err = client.Open(context.Background(), target, client.WithoutWait(),
+				client.WithDialOptions(grpc.WithTransportCredentials(k.Dial()), n.DialOption()))
 			return w.client, err
 		},
 		Authorize: func(ctx context.Context, right sessionweb.Right, path string) (string, error) {

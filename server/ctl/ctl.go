@@ -36,7 +36,16 @@ func Nodes(st *store.Store) []*Node {
 			f = &Node{ID: id}
 			found[id] = f
 		}
-		to := map[string]*string{"name": &f.Name, "addr": &f.Addr, "peer-addr": &f.PeerAddr, "version": &f.Version, "incarnation": &f.Incarnation, "role": &f.Role, "wish": &f.Wish, "namesake": &f.namesake}[field]
+		to := map[string]*string{
+			"name":        &f.Name,
+			"addr":        &f.Addr,
+			"peer-addr":   &f.PeerAddr,
+			"version":     &f.Version,
+			"incarnation": &f.Incarnation,
+			"role":        &f.Role,
+			"wish":        &f.Wish,
+			"namesake":    &f.namesake,
+		}[field]
 		if to != nil {
 			*to = string(e.Value())
 		}
@@ -98,7 +107,9 @@ func unchanged(st *store.Store, path string) store.Condition {
 // LevelReminder returns a reminder if the level can be raised, and "" otherwise. A new
 // cluster needs none: see RaiseNew.
 func LevelReminder(st *store.Store) string {
-	nodes, now, most := Nodes(st), Level(st), 0
+	nodes := Nodes(st)
+	now := Level(st)
+	most := 0
 	for _, f := range nodes {
 		if level := levelIn(st, Path(f.ID, SpeaksField)); most == 0 || level < most {
 			most = level
@@ -107,5 +118,6 @@ func LevelReminder(st *store.Store) string {
 	if most <= now || isNew(st, nodes, len(nodes)) {
 		return ""
 	}
-	return fmt.Sprintf("all nodes speak level %d, but the cluster has level %d: when no node needs to be downgraded, run 'doozer cluster level %d'", most, now, most)
+	return fmt.Sprintf("all nodes speak level %d, but the cluster has level %d: when no node needs to be downgraded, run 'doozer cluster level %d'",
+		most, now, most)
 }

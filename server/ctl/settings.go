@@ -82,7 +82,8 @@ func ClientsWarning(clients, limit int) string {
 	if 100*clients < fullPercent*limit {
 		return ""
 	}
-	return fmt.Sprintf("the table of writing clients has %d of at most %d entries: raise the limit in %s; when it is full, clients must register again before they write",
+	return fmt.Sprintf("the table of writing clients has %d of at most %d entries: raise the limit in %s; "+
+		"when it is full, clients must register again before they write",
 		clients, limit, store.MaxClientsFile)
 }
 

@@ -58,7 +58,8 @@ func (w *Wishes) node(name string, matches func(*Node) bool) (*Node, error) {
 func (w *Wishes) Command(st *store.Store) *store.Command {
 	cmd := &store.Command{Kind: store.System, Conds: w.conds}
 	for _, path := range slices.Sorted(maps.Keys(w.writes)) {
-		value, was := w.writes[path], ""
+		value := w.writes[path]
+		was := ""
 		if f, err := st.Get(path, 0); err == nil {
 			was = string(f.Value())
 		}
@@ -121,7 +122,8 @@ func (w *Wishes) Remove(name string) error {
 		switch {
 		case others:
 		case len(leaving) > 0:
-			return fmt.Errorf("all data would be lost, because %s is already being removed: cancel its removal with 'doozer cluster cancel %s', or add nodes with --join first", leaving[0], leaving[0])
+			return fmt.Errorf("all data would be lost, because %s is already being removed: "+
+				"cancel its removal with 'doozer cluster cancel %s', or add nodes with --join first", leaving[0], leaving[0])
 		default:
 			return fmt.Errorf("%s is the last node that answers: all data would be lost; add nodes with --join first", f.Name)
 		}
@@ -154,7 +156,8 @@ func (w *Wishes) Swap(out, in string) error {
 	}
 	// Each standby replaces one voter. /ctl records only which nodes should vote,
 	// not the pairs.
-	resting, promoted := []string{}, []*Node{}
+	resting := []string{}
+	promoted := []*Node{}
 	for _, o := range w.files {
 		switch {
 		case o == from || o == to:
@@ -165,7 +168,8 @@ func (w *Wishes) Swap(out, in string) error {
 		}
 	}
 	if len(resting) > len(promoted) {
-		return fmt.Errorf("%s is already going to vote in place of %s: name another standby, or cancel that with 'doozer cluster cancel %s'", in, resting[0], resting[0])
+		return fmt.Errorf("%s is already going to vote in place of %s: name another standby, or cancel that with 'doozer cluster cancel %s'",
+			in, resting[0], resting[0])
 	}
 	if len(resting) == 0 {
 		for _, o := range promoted { // left over from a canceled swap

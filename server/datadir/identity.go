@@ -134,10 +134,12 @@ func OpenIdentity(c Flags) (*Identity, error) {
 		return nil, err
 	}
 	if c.Name != "" && c.Name != id.Name && id.Bootstrap != "" && !id.Joined() {
-		return nil, fmt.Errorf("data directory %s was restored for node %s, not for %s: restore the backup again with --name %s, or start node %s here", c.DataDir, id.Name, c.Name, c.Name, id.Name)
+		return nil, fmt.Errorf("data directory %s was restored for node %s, not for %s: restore the backup again with --name %s, or start node %s here",
+			c.DataDir, id.Name, c.Name, c.Name, id.Name)
 	}
 	if c.Name != "" && c.Name != id.Name {
-		return nil, fmt.Errorf("data directory %s belongs to node %s, not to %s: start it with --name %s or use another --data-dir", c.DataDir, id.Name, c.Name, id.Name)
+		return nil, fmt.Errorf("data directory %s belongs to node %s, not to %s: start it with --name %s or use another --data-dir",
+			c.DataDir, id.Name, c.Name, id.Name)
 	}
 	if c.Cluster != "" {
 		members, err := address.ParseCluster(c.Cluster)
@@ -150,7 +152,8 @@ func OpenIdentity(c Flags) (*Identity, error) {
 				return nil, fmt.Errorf("--cluster lacks this node's own name: %s is not among %s", id.Name, strings.Join(given, ", "))
 			}
 		} else if !slices.Equal(given, id.Members) && !knownNames(c.DataDir, id.Name, given) {
-			return nil, fmt.Errorf("data directory %s belongs to a cluster of %s, but --cluster names %s: correct --cluster or use another --data-dir; to add nodes, keep --cluster and start them with --join",
+			return nil, fmt.Errorf("data directory %s belongs to a cluster of %s, but --cluster names %s: "+
+				"correct --cluster or use another --data-dir; to add nodes, keep --cluster and start them with --join",
 				c.DataDir, strings.Join(id.Members, ", "), strings.Join(given, ", "))
 		}
 		id.setAddresses(members, c.PeerListen)
@@ -164,7 +167,8 @@ func OpenIdentity(c Flags) (*Identity, error) {
 		// Without this check, a lost log would look like a log that a snapshot is
 		// about to replace.
 		if found, err := filepath.Glob(filepath.Join(c.DataDir, LogDir, "*.wal")); err == nil && len(found) == 0 {
-			return nil, fmt.Errorf("data directory %s is damaged: %s has no segments; restore the directory as it was when the node last ran", c.DataDir, LogDir)
+			return nil, fmt.Errorf("data directory %s is damaged: %s has no segments; restore the directory as it was when the node last ran",
+				c.DataDir, LogDir)
 		}
 	}
 	return id, id.Save(c.DataDir)
@@ -272,6 +276,7 @@ func JoinIncarnation(dir, name string) ([]byte, error) {
 	}
 	id := make([]byte, 16)
 	_, _ = rand.Read(id) // never fails
-	is.Name, is.Incarnation = name, hex.EncodeToString(id)
+	is.Name = name
+	is.Incarnation = hex.EncodeToString(id)
 	return id, writeJSON(dir, joinFile, is)
 }

@@ -126,7 +126,8 @@ func (p *Past) Change(f func(*Facts)) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	next := p.facts
-	next.Runs, next.Peers = slices.Clone(next.Runs), map[uint64]PeerRun{}
+	next.Runs = slices.Clone(next.Runs)
+	next.Peers = map[uint64]PeerRun{}
 	maps.Copy(next.Peers, p.facts.Peers)
 	f(&next)
 	if err := writeJSON(p.dir, pastFile, &next); err != nil {

@@ -45,13 +45,18 @@ func (f *frames) payload(next []byte) (n int) {
 			if f.isData {
 				n += k
 			}
-			f.skip, next = f.skip-k, next[k:]
+			f.skip -= k
+			next = next[k:]
 			continue
 		}
 		k := copy(f.header[f.filled:], next)
-		if f.filled, next = f.filled+k, next[k:]; f.filled == len(f.header) {
+		f.filled += k
+		next = next[k:]
+		if f.filled == len(f.header) {
 			h := &f.header
-			f.skip, f.isData, f.filled = int(h[0])<<16|int(h[1])<<8|int(h[2]), h[3] == frameData, 0
+			f.skip = int(h[0])<<16 | int(h[1])<<8 | int(h[2])
+			f.isData = h[3] == frameData
+			f.filled = 0
 		}
 	}
 	return n

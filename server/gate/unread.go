@@ -172,7 +172,8 @@ func (g *Gate) NewReservation(ctx context.Context) *quota.Reservation {
 // limitResponse returns out, the response of a unary call, in a form that counts against
 // the caller's share. At the client port, only the responses of Get can be large.
 func (g *Gate) limitResponse(ctx context.Context, out any) (any, error) {
-	conn, size := connOf(ctx), 0
+	conn := connOf(ctx)
+	size := 0
 	if get, ok := out.(*doozerpb.GetResponse); ok {
 		size = len(get.GetFile().GetValue())
 	} else if g.guest != nil && conn != nil {

@@ -71,7 +71,8 @@ func (n *Node) Evaluate(r *doozerpb.WhoResponse) Rival {
 
 // stateOf returns the state of a node that has another timeline of the cluster.
 func (n *Node) stateOf(r *doozerpb.WhoResponse) State {
-	h, o := r.GetHeader(), n.Origin
+	h := r.GetHeader()
+	o := n.Origin
 	leads := h.GetLeader() != 0
 	// Only the first node of a timeline claims the cluster, and it names itself as
 	// the leader if it has served before.
@@ -124,7 +125,8 @@ const (
 // serves soon, and this node must give up.
 func Next(rivals map[string]Rival, patient bool) (step Step, addr string) {
 	for _, at := range slices.Sorted(maps.Keys(rivals)) {
-		r, next := rivals[at], Serve
+		r := rivals[at]
+		next := Serve
 		switch {
 		case r.State == Taken:
 			next = Lost

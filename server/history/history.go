@@ -98,7 +98,8 @@ func Rivals(st *store.Store, o *Origin) (addrs []string) {
 	}
 	if e, err := st.Get(formerFile, 0); err == nil {
 		for addr := range strings.Lines(string(e.Value())) {
-			if addr = strings.TrimSpace(addr); !slices.Contains(addrs, addr) {
+			addr = strings.TrimSpace(addr)
+			if !slices.Contains(addrs, addr) {
 				addrs = append(addrs, addr)
 			}
 		}

@@ -31,7 +31,8 @@ func (h *Handler) compressor(w http.ResponseWriter, r *request) *compressor {
 func (c *compressor) Write(p []byte) (int, error) {
 	if c.may && len(p) >= minCompressed && c.h.compressing.add("", 1) {
 		c.w.Header().Set("Content-Encoding", "gzip")
-		if c.gzip, _ = c.h.gzipWriters.Get().(*gzip.Writer); c.gzip == nil {
+		c.gzip, _ = c.h.gzipWriters.Get().(*gzip.Writer)
+		if c.gzip == nil {
 			c.gzip, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
 		}
 		c.gzip.Reset(c.w)

@@ -157,14 +157,16 @@ func (h *Handler) checkRevs(r *request, conditions ...*doozerpb.Condition) error
 		if err != nil {
 			return err
 		}
-		if known = self.Header.GetRev(); rev <= known {
+		known = self.Header.GetRev()
+		if rev <= known {
 			continue
 		}
 		m, err := h.cfg.Node.Stat(r.ctx, &doozerpb.StatRequest{Path: c.Path})
 		if err != nil && !problemOf(err).is(doozerpb.Code_NOENT) {
 			return err
 		}
-		if known = m.GetHeader().GetRev(); err == nil && rev <= known {
+		known = m.GetHeader().GetRev()
+		if err == nil && rev <= known {
 			continue
 		}
 		p := conditionFailed(c.Path, m.GetFile().GetRev())
@@ -199,7 +201,8 @@ func parseTags(h http.Header, name string) (*tags, error) {
 	if text == "*" {
 		return &tags{star: true}, nil
 	}
-	t, malformed := &tags{}, false
+	t := &tags{}
+	malformed := false
 	for _, tag := range tagPattern.FindAllString(text, -1) {
 		tag = strings.TrimPrefix(tag, "W/")
 		quoted := len(tag) > 2 && tag[0] == '"' && tag[len(tag)-1] == '"'
@@ -208,7 +211,8 @@ func parseTags(h http.Header, name string) (*tags, error) {
 		}
 		rev, err := strconv.ParseInt(tag, 10, 64)
 		if err != nil || rev < 1 {
-			rev, malformed = 0, malformed || !quoted
+			rev = 0
+			malformed = malformed || !quoted
 		}
 		t.revs = append(t.revs, rev)
 	}

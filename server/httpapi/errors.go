@@ -87,7 +87,11 @@ func problemOf(err error) *problem {
 	for _, d := range st.Details() {
 		if e, ok := d.(*doozerpb.Error); ok && e.Code > 0 && int(e.Code) < len(statuses) {
 			p := newProblem(statuses[e.Code], e.Code, "%s", e.Message)
-			p.Path, p.Rev, p.index, p.op, p.RetryMs = e.Path, e.Rev, e.Index, e.Op, e.RetryMs
+			p.Path = e.Path
+			p.Rev = e.Rev
+			p.index = e.Index
+			p.op = e.Op
+			p.RetryMs = e.RetryMs
 			if e.Code == doozerpb.Code_REV_MISMATCH {
 				p.Detail = mismatch(e.Path, e.Rev)
 			}

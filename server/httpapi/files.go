@@ -108,7 +108,8 @@ type writeResult struct {
 // would empty the file: the client has probably forgotten the value.
 func (h *Handler) set(w http.ResponseWriter, r *request) error {
 	if r.ContentLength == 0 && r.Header.Get("Content-Length") == "" {
-		return newProblem(http.StatusLengthRequired, doozerpb.Code_BAD_REQUEST, "the request has no body: send the value, or Content-Length: 0 for an empty file")
+		return newProblem(http.StatusLengthRequired, doozerpb.Code_BAD_REQUEST,
+			"the request has no body: send the value, or Content-Length: 0 for an empty file")
 	}
 	if r.Header.Get("Content-Range") != "" {
 		return badRequest("partial writes are not supported: remove Content-Range")

@@ -89,7 +89,8 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 	if r.TLS == nil && !h.isOwnHost(r.Host) {
 		return newProblem(http.StatusMisdirectedRequest, doozerpb.Code_DENIED,
-			"the host %q is not a name of this node: use its address, or a name from --web, --listen or --advertise; a proxy must send such a Host header", r.Host)
+			"the host %q is not a name of this node: use its address, or a name from --web, --listen or --advertise; a proxy must send such a Host header",
+			r.Host)
 	}
 	if err := h.crossOrigin.Check(r); err != nil {
 		return newProblem(http.StatusForbidden, doozerpb.Code_DENIED, "pages of other sites are not allowed to write: %v", err)
@@ -108,9 +109,11 @@ func (h *Handler) serve(w http.ResponseWriter, r *http.Request) error {
 	if req.ctx, err = h.cfg.Caller(r); err != nil {
 		return newProblem(http.StatusForbidden, doozerpb.Code_DENIED, "%v", err)
 	}
-	in, what := &h.requests, "requests"
+	in := &h.requests
+	what := "requests"
 	if route.stream {
-		in, what = &h.watches, "watches and waits for locks"
+		in = &h.watches
+		what = "watches and waits for locks"
 	}
 	identity := h.cfg.Node.Identity(req.ctx)
 	if !in.add(identity, 1) {

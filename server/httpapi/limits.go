@@ -79,7 +79,8 @@ func (u *usage) add(identity string, n int64) bool {
 	if u.byIdentity == nil {
 		u.byIdentity = map[string]int64{}
 	}
-	if u.byIdentity[identity] = used; used == 0 {
+	u.byIdentity[identity] = used
+	if used == 0 {
 		delete(u.byIdentity, identity)
 	}
 	return true

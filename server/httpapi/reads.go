@@ -23,7 +23,9 @@ func (h *Handler) list(w http.ResponseWriter, r *request) error {
 	if req.After != "" && req.After[0] != '/' {
 		return badRequest("after=%s: use a complete path from the list", req.After)
 	}
-	a, more, rev := h.newArray(w, r), false, int64(0)
+	a := h.newArray(w, r)
+	more := false
+	var rev int64
 	err := h.cfg.Node.List(r.ctx, req, func(m *doozerpb.ListResponse) error {
 		if a.n == 0 && !a.started && a.buf.Len() == 0 {
 			setHeader(w, m.Header, m.Rev)
@@ -51,7 +53,9 @@ func (h *Handler) log(w http.ResponseWriter, r *request) error {
 	if r.err != nil {
 		return r.err
 	}
-	a, end, rev := h.newArray(w, r), "]}\n", int64(0)
+	a := h.newArray(w, r)
+	end := "]}\n"
+	var rev int64
 	err := h.cfg.Node.Log(r.ctx, req, func(m *doozerpb.LogResponse) error {
 		reach := fmt.Sprintf(`"oldest":%d`, m.Oldest)
 		if m.OldestTime != 0 {

@@ -134,10 +134,12 @@ func (c *countedBody) release() { c.in.add(c.identity, -c.size) }
 func (h *Handler) body(w http.ResponseWriter, r *request, limit int64) (body []byte, release func(), err error) {
 	if coding, _ := header(r.Header, "Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
 		w.Header().Set("Accept-Encoding", "identity")
-		return nil, nil, newProblem(http.StatusUnsupportedMediaType, doozerpb.Code_BAD_REQUEST, "Content-Encoding: %s: send the body without encoding, because it is stored unchanged", coding)
+		return nil, nil, newProblem(http.StatusUnsupportedMediaType, doozerpb.Code_BAD_REQUEST,
+			"Content-Encoding: %s: send the body without encoding, because it is stored unchanged", coding)
 	}
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind == "multipart/form-data" {
-		return nil, nil, newProblem(http.StatusUnsupportedMediaType, doozerpb.Code_BAD_REQUEST, "the body is a form upload: send only the content of the file; with curl, use -T FILE instead of -F")
+		return nil, nil, newProblem(http.StatusUnsupportedMediaType, doozerpb.Code_BAD_REQUEST,
+			"the body is a form upload: send only the content of the file; with curl, use -T FILE instead of -F")
 	}
 	tooLarge := newProblem(http.StatusRequestEntityTooLarge, doozerpb.Code_TOO_LARGE, "the body has more than %d bytes", limit)
 	tooLarge.Path = r.path

@@ -34,7 +34,13 @@ var routes = []route{
 	{method: "POST", path: "/v1/txn", serve: (*Handler).txn},
 	{method: "POST", path: "/v1/clients", serve: (*Handler).register},
 	{method: "GET", path: "/v1/status", serve: (*Handler).status},
-	{method: "GET", path: "/v1/watch", query: []string{"glob", "snapshot", "from", "values", "store", "limit", "progress_ms"}, serve: (*Handler).watch, stream: true},
+	{
+		method: "GET",
+		path:   "/v1/watch",
+		query:  []string{"glob", "snapshot", "from", "values", "store", "limit", "progress_ms"},
+		serve:  (*Handler).watch,
+		stream: true,
+	},
 	{method: "POST", path: "/v1/sessions", serve: (*Handler).forward},
 	{method: "PUT", path: "/v1/sessions/{id}", serve: (*Handler).forward},
 	{method: "DELETE", path: "/v1/sessions/{id}", serve: (*Handler).forward},
@@ -67,9 +73,12 @@ func find(method, path string) (*route, error) {
 		}
 	}
 	if allow == nil {
-		return nil, newProblem(http.StatusNotFound, doozerpb.Code_NOENT, "unknown path %s: /v1/openapi.json lists all paths, and files are below /v1/files/", path)
+		return nil, newProblem(http.StatusNotFound, doozerpb.Code_NOENT,
+			"unknown path %s: /v1/openapi.json lists all paths, and files are below /v1/files/", path)
 	}
-	return nil, &notAllowed{allow, newProblem(http.StatusMethodNotAllowed, doozerpb.Code_BAD_REQUEST, "%s supports %s, not %s", name, strings.Join(allow, ", "), method)}
+	reason := newProblem(http.StatusMethodNotAllowed, doozerpb.Code_BAD_REQUEST,
+		"%s supports %s, not %s", name, strings.Join(allow, ", "), method)
+	return nil, &notAllowed{allow, reason}
 }
 
 // notAllowed is the error for a method that the path does not support.

@@ -22,7 +22,13 @@ import (
 // sends the last id, so it misses nothing. All changes of a rev are in one event.
 // If they were split, a browser that reconnects could receive some of them twice.
 func (h *Handler) watch(w http.ResponseWriter, r *request) error {
-	e := &events{w: w, control: http.NewResponseController(w), values: r.flag("values", true), fraction: r.flag("store", false), limit: r.number("limit", math.MaxInt64)}
+	e := &events{
+		w:        w,
+		control:  http.NewResponseController(w),
+		values:   r.flag("values", true),
+		fraction: r.flag("store", false),
+		limit:    r.number("limit", math.MaxInt64),
+	}
 	req := &doozerpb.WatchRequest{
 		Glob: r.query.Get("glob"), From: r.rev("from"), Snapshot: r.flag("snapshot", false),
 		ProgressMs: uint32(cmp.Or(r.number("progress_ms", maxProgress.Milliseconds()), progressEvery.Milliseconds())),
@@ -35,14 +41,17 @@ func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 		if !ok {
 			return badRequest("Last-Event-ID: %s is not an event id of a watch", text)
 		}
-		req.From, req.Snapshot, e.last = id.rev+1, false, id
+		req.From = id.rev + 1
+		req.Snapshot = false
+		e.last = id
 	}
 	e.snapshot = req.Snapshot
 	defer func() { e.setDeadline(time.Now().Add(eventTimeout)) }() // for the end of the response
 	var isDir error
 	err := h.cfg.Node.Watch(r.ctx, req, func(m *doozerpb.WatchResponse) error {
 		if !e.started && e.last == (eventID{}) { // a watch that resumes must not miss changes
-			if isDir = h.checkGlob(r, req.Glob, 0); isDir != nil {
+			isDir = h.checkGlob(r, req.Glob, 0)
+			if isDir != nil {
 				return isDir
 			}
 		}
@@ -53,7 +62,9 @@ func (h *Handler) watch(w http.ResponseWriter, r *request) error {
 	}
 	if e.otherStore && r.ctx.Err() == nil {
 		// The rev in the id is meaningless in this store, so start with a snapshot.
-		e.otherStore, e.last, e.snapshot = false, eventID{}, true
+		e.otherStore = false
+		e.last = eventID{}
+		e.snapshot = true
 		req.From, req.Snapshot = 0, true
 		err = h.cfg.Node.Watch(r.ctx, req, e.send)
 	}
@@ -146,7 +157,8 @@ func (e *events) send(m *doozerpb.WatchResponse) error {
 				rest = rest[1:]
 			}
 			e.event("", e.id(c.Rev, m.Header), c)
-			if e.limit--; e.limit == 0 {
+			e.limit--
+			if e.limit == 0 {
 				e.limited = true
 				return errors.Join(e.flush(), errLimit)
 			}

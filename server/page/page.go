@@ -76,7 +76,8 @@ func Handler() http.Handler {
 		header.Set("Vary", "Accept-Encoding")
 		content, tag := f.content, f.hash
 		if acceptsGzip(r) {
-			content, tag = f.compressed(), f.hash+"-gzip"
+			content = f.compressed()
+			tag = f.hash + "-gzip"
 			header.Set("Content-Encoding", "gzip")
 		}
 		header.Set("ETag", `"`+tag+`"`)

@@ -91,7 +91,8 @@ func (h *Share) Reserve(t Resource, n int) *doozerpb.Error {
 	}
 	h.Release(t, n)
 	h.Refused()
-	return wire.Overloaded("%s has reached its share of this node's %s, %d, which is half of the limit for all clients; use several identities for more", h.identity, resourceNames[t], most)
+	return wire.Overloaded("%s has reached its share of this node's %s, %d, which is half of the limit for all clients; use several identities for more",
+		h.identity, resourceNames[t], most)
 }
 
 // Refused logs and counts that h's identity has reached a limit.
@@ -175,14 +176,16 @@ func (h *Share) ReserveWatch(glob string, cost int) *doozerpb.Error {
 	if e := h.Reserve(Watches, 1); e != nil || cost == 0 {
 		return e
 	}
-	g, most := &h.globs, h.of.limits.GlobCost
+	g := &h.globs
+	most := h.of.limits.GlobCost
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.watches[glob] == 0 {
 		if g.cost+cost > most {
 			h.Release(Watches, 1)
 			h.Refused()
-			return wire.Overloaded("%s watches too many different globs that are slow to match (%d); use globs like /app/NAME/*, /app/NAME/** or /app/**/NAME, whose text around the wildcards identifies them", h.identity, len(g.watches))
+			return wire.Overloaded("%s watches too many different globs that are slow to match (%d); use globs like /app/NAME/*, "+
+				"/app/NAME/** or /app/**/NAME, whose text around the wildcards identifies them", h.identity, len(g.watches))
 		}
 		g.cost += cost
 	}
@@ -205,7 +208,8 @@ func (h *Share) ReleaseWatch(glob string, cost int) {
 	g := &h.globs
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.watches[glob]--; g.watches[glob] == 0 {
+	g.watches[glob]--
+	if g.watches[glob] == 0 {
 		delete(g.watches, glob)
 		g.cost -= cost
 	}

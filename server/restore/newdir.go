@@ -81,7 +81,8 @@ func leftovers(dir string) (left []string, err error) {
 	for _, e := range there {
 		switch name := e.Name(); {
 		case name == datadir.LockFile, name == "lost+found": // lost+found is in the root of a mounted file system
-		case half && (name == restoringFile || name == datadir.LogDir || name == oldDir || strings.HasPrefix(name, datadir.StateFile) || strings.HasPrefix(name, datadir.IdentityFile)):
+		case half && (name == restoringFile || name == datadir.LogDir || name == oldDir ||
+			strings.HasPrefix(name, datadir.StateFile) || strings.HasPrefix(name, datadir.IdentityFile)):
 			left = append(left, name)
 		default:
 			return nil, fmt.Errorf("%s is not empty: it has %s; name a new directory", dir, name)

@@ -88,7 +88,8 @@ func Recover(ctx context.Context, from, into string, lost []string) (*Recovery, 
 		if err := r.checkLost(lost); err != nil {
 			return err
 		}
-		now, origin := newTimeline(), history.OriginOf(st, st.Config().Epoch)
+		now := newTimeline()
+		origin := history.OriginOf(st, st.Config().Epoch)
 		// From here on, memory holds both the old and the new state.
 		st, err = state.LoadRecords(&now, st.Index(), st.Records)
 		if err != nil {
@@ -137,7 +138,9 @@ func loadStopped(ctx context.Context, dir, scratch string, id *datadir.Identity)
 	if err != nil {
 		return nil, nil, fmt.Errorf("the log of %s: %w", dir, err)
 	}
-	r.Rev, r.Time, r.Voters = st.Rev(), time.Unix(0, st.Time()).UTC(), votersIn(st)
+	r.Rev = st.Rev()
+	r.Time = time.Unix(0, st.Time()).UTC()
+	r.Voters = votersIn(st)
 	return r, st, nil
 }
 
@@ -157,7 +160,8 @@ func copyFiles(ctx context.Context, from, to string) error {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := copyFile(filepath.Join(from, name), filepath.Join(to, name)); err != nil && (name != datadir.StateFile+".redo" || !errors.Is(err, fs.ErrNotExist)) {
+		err := copyFile(filepath.Join(from, name), filepath.Join(to, name))
+		if err != nil && (name != datadir.StateFile+".redo" || !errors.Is(err, fs.ErrNotExist)) {
 			return err
 		}
 	}
@@ -200,7 +204,8 @@ func (r *Recovery) checkLost(lost []string) error {
 	}
 	for _, name := range lost {
 		if name == r.Name || !slices.Contains(names, name) {
-			return fmt.Errorf("--lost: %s is not one of the other voters, %s", name, strings.Join(slices.DeleteFunc(names, func(n string) bool { return n == r.Name }), ", "))
+			return fmt.Errorf("--lost: %s is not one of the other voters, %s",
+				name, strings.Join(slices.DeleteFunc(names, func(n string) bool { return n == r.Name }), ", "))
 		}
 	}
 	if left := len(names) - len(lost); 2*left > len(names) {

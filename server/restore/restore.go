@@ -129,7 +129,8 @@ func explainRange(err error, h backup.Header) error {
 	if r.First != 0 {
 		from = ", or to the time " + time.Unix(0, r.First).UTC().Format(time.RFC3339Nano)
 	}
-	return fmt.Errorf("it goes back to rev %d%s, and ends at rev %d of %s: choose a moment in between, or another backup", r.Oldest, from, h.Rev, h.Time.Format(time.RFC3339Nano))
+	return fmt.Errorf("it goes back to rev %d%s, and ends at rev %d of %s: choose a moment in between, or another backup",
+		r.Oldest, from, h.Rev, h.Time.Format(time.RFC3339Nano))
 }
 
 // ParseMoment parses a moment to restore: a rev, a time, or a duration before now.

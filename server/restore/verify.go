@@ -57,7 +57,8 @@ func VerifyArchive(dir string) (*Archived, error) {
 			}
 			out.Changes++
 		}
-		if before = now; !ok {
+		before = now
+		if !ok {
 			before = nil // changes before the next backup are missing
 		}
 	}

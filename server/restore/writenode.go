@@ -46,9 +46,13 @@ func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.
 	if err := writeState(ctx, filepath.Join(dir, datadir.StateFile), meta, st); err != nil {
 		return nil, err
 	}
-	id.Format, id.ID, id.Members, id.Ready = datadir.IdentityFormat, 1, []string{id.Name}, true
+	id.Format = datadir.IdentityFormat
+	id.ID = 1
+	id.Members = []string{id.Name}
+	id.Ready = true
 	id.Addresses = map[string]string{id.Name: address.DefaultPeers}
-	id.Incarnation, id.Bootstrap = randomID(), timelineID(st)
+	id.Incarnation = randomID()
+	id.Bootstrap = timelineID(st)
 	log, err := wal.Open(wal.Options{Dir: filepath.Join(dir, datadir.LogDir), BootstrapID: id.BootstrapID(), Node: id.ID})
 	if err != nil {
 		return nil, err

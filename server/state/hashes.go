@@ -77,7 +77,8 @@ func (m *Machine) Tree(dir string, rev int64) ([]Entry, error) {
 	if err := store.CheckPath(dir); err != nil {
 		return nil, err
 	}
-	glob, prefix := store.Below(dir), strings.TrimSuffix(dir, "/")+"/"
+	glob := store.Below(dir)
+	prefix := strings.TrimSuffix(dir, "/") + "/"
 	scan := store.Scan{Rev: min(rev, m.Rev()), Visits: m.limits.Visits}
 	var entries []Entry
 	at := map[string]int{} // index of each directory in entries

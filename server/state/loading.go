@@ -85,9 +85,11 @@ func (p *recordLoader) add(key, value []byte) error {
 
 func (p *recordLoader) start() {
 	group, ctx := errgroup.WithContext(context.Background())
-	p.group, p.failed = group, ctx.Done()
+	p.group = group
+	p.failed = ctx.Done()
 	p.batches, p.spare = make(chan *recordBatch, 2), make(chan *recordBatch, 4)
-	batches, decoded := p.batches, make(chan []*store.Event, 4)
+	batches := p.batches
+	decoded := make(chan []*store.Event, 4)
 	group.Go(func() error {
 		defer close(decoded)
 		return p.decode(ctx, batches, decoded)

@@ -149,7 +149,8 @@ func (m *Machine) Follow(f Follower) {
 
 // setStore replaces the store. The caller holds mu, or m is not shared yet.
 func (m *Machine) setStore(st *store.Store) {
-	m.st, m.times = st, revTimes{}
+	m.st = st
+	m.times = revTimes{}
 	m.rules.Store(access.Load(st))
 	m.publishCopies()
 }
@@ -308,8 +309,12 @@ type Stats struct {
 func (m *Machine) Stats() Stats {
 	s := Stats{DBSize: m.db.Size(), Quarantined: m.Quarantined()}
 	m.View(func(st *store.Store) {
-		s.Rev, s.Oldest, s.Files = st.Rev(), st.Oldest(), st.Files()
-		s.Clients, s.HistoryBytes, s.Hash = st.Clients(), int64(st.HistoryBytes()), st.Hash()
+		s.Rev = st.Rev()
+		s.Oldest = st.Oldest()
+		s.Files = st.Files()
+		s.Clients = st.Clients()
+		s.HistoryBytes = int64(st.HistoryBytes())
+		s.Hash = st.Hash()
 	})
 	return s
 }

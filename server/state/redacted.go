@@ -71,7 +71,8 @@ func (r *Redacted) Measure(visit func(k, v []byte)) (int64, error) {
 func (r *Redacted) Read(p []byte) (int, error) {
 	if r.pipe == nil {
 		in, out := io.Pipe()
-		r.pipe, r.done = in, make(chan struct{})
+		r.pipe = in
+		r.done = make(chan struct{})
 		go func() {
 			defer close(r.done)
 			_, err := checkpoint.Write(out, r.meta, r.st.Records)

@@ -53,7 +53,8 @@ func (v View) Get(path string, rev int64) (*store.Event, *store.Error) {
 // the right to read everything below the directory. Both are 0 if the caller's rule
 // may except some of it.
 func (v View) Stat(path string, rev int64) (store.Info, *store.Error) {
-	file, dir := v.Permit.Read(path), v.Permit.Below(path)
+	file := v.Permit.Read(path)
+	dir := v.Permit.Below(path)
 	if file != nil && (dir != nil || v.Permit.Hides(path)) {
 		return store.Info{}, file
 	}
@@ -190,7 +191,9 @@ func (m *Machine) FileAt(path string) access.File {
 	defer m.mu.RUnlock()
 	f := access.File{Applied: m.st.Rev()}
 	if e, err := m.st.Get(path, 0); err == nil {
-		f.Rev, f.Author, f.Value = e.Rev, e.Author(), e.Value()
+		f.Rev = e.Rev
+		f.Author = e.Author()
+		f.Value = e.Value()
 		f.Unchanged = m.times.since(e.Rev, time.Now())
 	} else {
 		f.IsDir = err.Code == store.IsDir

@@ -60,7 +60,8 @@ func (h *Hub) Await(ctx context.Context, who access.Caller, req *doozerpb.AwaitR
 		// Check after subscribing: any later change wakes the awaiter.
 		changed, e := a.changed()
 		if changed && e == nil {
-			if e = a.scan(); e == nil && !a.satisfied() {
+			e = a.scan()
+			if e == nil && !a.satisfied() {
 				continue // wait for the file that is now the newest
 			}
 		}
@@ -122,7 +123,8 @@ func (a *awaiter) scan() *doozerpb.Error {
 			a.h.Machine.ViewFor(a.who, func(v state.View) {
 				if sc.Rev == 0 {
 					a.rev = v.Rev()
-					if e = v.Permit.Find(a.glob); e == nil {
+					e = v.Permit.Find(a.glob)
+					if e == nil {
 						e = v.Holds(a.conds)
 					}
 				}
@@ -153,14 +155,16 @@ func (a *awaiter) visit(e *store.Event) bool {
 func (a *awaiter) changed() (changed bool, err *doozerpb.Error) {
 	var e *store.Error
 	a.h.Machine.ViewFor(a.who, func(v state.View) {
-		if e = v.Permit.Find(a.glob); e == nil {
+		e = v.Permit.Find(a.glob)
+		if e == nil {
 			e = v.Holds(a.conds)
 		}
 		if e != nil {
 			return
 		}
 		f, gone := v.Get(a.newest.Path(), 0)
-		if changed = gone != nil || f.Rev != a.newest.Rev; !changed {
+		changed = gone != nil || f.Rev != a.newest.Rev
+		if !changed {
 			a.rev = v.Rev()
 		}
 	})
@@ -205,7 +209,8 @@ func (a *awaiter) subscribe() *doozerpb.Error {
 		return e
 	}
 	a.share = h
-	if a.sub = a.h.subscribe(func() { sleep.Wake(a.wake) }, true, globs...); a.sub == nil {
+	a.sub = a.h.subscribe(func() { sleep.Wake(a.wake) }, true, globs...)
+	if a.sub == nil {
 		return wire.Overloaded("the node has reached its limit of %d watches", a.h.Limits.Watchers)
 	}
 	a.sub.onCutOff(func(e *doozerpb.Error) { a.cutOff <- e })

@@ -39,7 +39,8 @@ func (h *Hub) Run(electionTimeout time.Duration) {
 			e := h.ReadIndex(ctx)
 			cancel()
 			if e.GetCode() == doozerpb.Code_NO_QUORUM && h.Serving.Err() == nil {
-				h.endWaiters(wire.Errorf(doozerpb.Code_NO_QUORUM, "no majority has confirmed for %v that this node is up to date; continue at another node", limit))
+				h.endWaiters(wire.Errorf(doozerpb.Code_NO_QUORUM,
+					"no majority has confirmed for %v that this node is up to date; continue at another node", limit))
 			}
 		}
 	}

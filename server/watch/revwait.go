@@ -125,7 +125,8 @@ func (h revHeap) Len() int           { return len(h) }
 func (h revHeap) Less(i, j int) bool { return h[i].rev < h[j].rev }
 func (h revHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].index, h[j].index = i, j
+	h[i].index = i
+	h[j].index = j
 }
 
 func (h *revHeap) Push(x any) {

@@ -35,7 +35,8 @@ func (t *watchSet) send() *doozerpb.Error {
 			return nil // the stream is broken
 		}
 		t.mu.Lock()
-		over, e := t.receiveDone && len(t.open) == 0 || t.err != nil, t.err
+		over := t.receiveDone && len(t.open) == 0 || t.err != nil
+		e := t.err
 		if t.minInterval != every {
 			every = t.minInterval
 			tick.Reset(untilTick(time.Now(), every))
@@ -71,7 +72,8 @@ func (t *watchSet) deliver(now time.Time) error {
 		for len(x.events) > 0 {
 			part := *x
 			n := wholeRevs(x.events, t.hub.Limits.MessageBytes)
-			part.events, part.rev = x.events[:n], x.events[n-1].Rev
+			part.events = x.events[:n]
+			part.rev = x.events[n-1].Rev
 			if err := b.add(&part); err != nil {
 				return err
 			}
@@ -100,7 +102,9 @@ func (t *watchSet) popWork(now time.Time) ([]message, []*watcher) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	out, ready := t.outbox, t.ready
-	t.outbox, t.ready, t.spareReady = nil, t.spareReady, nil
+	t.outbox = nil
+	t.ready = t.spareReady
+	t.spareReady = nil
 	if t.bytes > 0 {
 		t.bytes = 0
 		close(t.room)

@@ -376,7 +376,8 @@ func (w *watcher) send(kind doozerpb.WatchResponse_Kind, rev int64, events []*sh
 	if kind == doozerpb.WatchResponse_EVENTS {
 		w.hub.Counters.Events.Add(uint64(len(events)))
 	}
-	t, m := w.set, message{ids: w.ids, kind: kind, rev: rev, events: events}
+	t := w.set
+	m := message{ids: w.ids, kind: kind, rev: rev, events: events}
 	if kind == doozerpb.WatchResponse_PROGRESS {
 		m.progressMs = w.progressMs()
 	}

@@ -118,7 +118,8 @@ func (s *conns) count(c net.Conn, n int) {
 		s.idle.Remove(o.idle)
 		o.idle = nil
 	}
-	if o.requests += n; o.requests == 0 {
+	o.requests += n
+	if o.requests == 0 {
 		o.idle = s.idle.PushBack(c)
 	}
 }
@@ -160,7 +161,8 @@ func http2Config() *http.HTTP2Config {
 // maxHTTP2Conns connections.
 func (s *Server) negotiate(base *tls.Config) *tls.Config {
 	http1, http2 := base.Clone(), base.Clone()
-	http1.NextProtos, http2.NextProtos = []string{"http/1.1"}, []string{"h2"}
+	http1.NextProtos = []string{"http/1.1"}
+	http2.NextProtos = []string{"h2"}
 	http1.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		c, _ := hello.Context().Value(connKey{}).(net.Conn)
 		if slices.Contains(hello.SupportedProtos, "h2") && s.conns.reserveHTTP2(c) {

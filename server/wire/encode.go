@@ -121,7 +121,8 @@ type Entry struct {
 func (p *Page) Message() *doozerpb.ListResponse {
 	m := &doozerpb.ListResponse{Rev: p.Rev, More: p.More, Files: make([]*doozerpb.File, len(p.Entries))}
 	for i, e := range p.Entries {
-		if m.Files[i] = e.Dir; e.Dir == nil {
+		m.Files[i] = e.Dir
+		if e.Dir == nil {
 			m.Files[i] = FileOf(e.File, p.Values)
 		}
 	}
@@ -224,7 +225,8 @@ func AppendResponse(b []byte, a *Response) []byte {
 	begin := func(n int) []byte {
 		return AppendUint(AppendLen(b, fieldDoResponses, UintSize(a.Tag)+1+protowire.SizeBytes(n)), fieldTag, a.Tag)
 	}
-	switch n := a.EncodedSize(); {
+	n := a.EncodedSize()
+	switch {
 	case a.Err != nil:
 		return appendMessage(begin(n), fieldError, a.Err, n)
 	case a.Event != nil:

@@ -117,7 +117,8 @@ func ConsensusError(err error, age time.Duration) *doozerpb.Error {
 	case err == nil:
 		return nil
 	case errors.Is(err, consensus.ErrDeadline):
-		return Errorf(doozerpb.Code_NO_QUORUM, "no majority answered before the deadline: last heard from a leader %v ago; nothing was done", age.Round(time.Millisecond))
+		return Errorf(doozerpb.Code_NO_QUORUM, "no majority answered before the deadline: last heard from a leader %v ago; nothing was done",
+			age.Round(time.Millisecond))
 	case errors.Is(err, consensus.ErrUnknown):
 		return Errorf(doozerpb.Code_UNKNOWN_OUTCOME, "it is unknown whether the write was applied: %v", err)
 	case errors.Is(err, consensus.ErrOverloaded):

@@ -84,7 +84,8 @@ func NextRequest(b []byte, r *Request) (rest []byte, ok bool, err error) {
 		}
 		b = b[n:]
 		if num != 1 || typ != protowire.BytesType {
-			if n = protowire.ConsumeFieldValue(num, typ, b); n < 0 {
+			n = protowire.ConsumeFieldValue(num, typ, b)
+			if n < 0 {
 				return nil, false, protowire.ParseError(n)
 			}
 			b = b[n:]

@@ -41,7 +41,8 @@ func measureBackup(s system, o *options) (figures, error) {
 	if _, err := p.fill(s, o); err != nil {
 		return nil, err
 	}
-	f, file := figures{}, filepath.Join(dir, "file")
+	f := figures{}
+	file := filepath.Join(dir, "file")
 	if err := b.save(dir, file); err != nil { // also builds the programs
 		return nil, err
 	}
@@ -51,7 +52,8 @@ func measureBackup(s system, o *options) (figures, error) {
 		return nil, err
 	}
 	o.progress.note("writes during backups")
-	stop, saved := make(chan struct{}), make(chan error, 1)
+	stop := make(chan struct{})
+	saved := make(chan error, 1)
 	var took []time.Duration
 	go func() {
 		for {
@@ -125,12 +127,14 @@ func backupAndRestore(s system, o *options) (figures, error) {
 		return nil, err
 	}
 	defer closeAll(cs)
-	writes, all := &workload{fileSet: p, call: calls["set"]}, newCallers(cs, 64)
+	writes := &workload{fileSet: p, call: calls["set"]}
+	all := newCallers(cs, 64)
 	all.start(func(c *caller) { writes.closedLoop(all, c) })
 	all.sleep(o.warmup + o.duration)
 	stop := o.startProfiles(s)
 	all.phase.CompareAndSwap(warming, measuring)
-	file, start := filepath.Join(o.dir, "backup"), time.Now()
+	file := filepath.Join(o.dir, "backup")
+	start := time.Now()
 	saveErr := b.save(o.bin, file)
 	took := time.Since(start).Seconds()
 	all.phase.Store(over)

@@ -53,7 +53,8 @@ func plan(rows []row, revs []string, withEtcd bool) []*batch {
 		servers := serversOf(system)
 		i := slices.IndexFunc(all, func(b *batch) bool { return b.group == w.group && b.Servers == servers && b.Rev == rev })
 		if i < 0 {
-			i, all = len(all), append(all, &batch{Servers: servers, Rev: rev, group: w.group})
+			i = len(all)
+			all = append(all, &batch{Servers: servers, Rev: rev, group: w.group})
 		}
 		if !slices.ContainsFunc(all[i].Steps, func(s step) bool { return s.Work == w.name && s.System == system }) {
 			all[i].Steps = append(all[i].Steps, step{Work: w.name, System: system})
@@ -88,7 +89,8 @@ func (b *batch) runIn(exe string) ([]step, error) {
 		return nil, err
 	}
 	cmd := exec.Command(exe, batchArg)
-	cmd.Stdin, cmd.Stderr = bytes.NewReader(in), os.Stderr
+	cmd.Stdin = bytes.NewReader(in)
+	cmd.Stderr = os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.Output()
 	if err != nil {
@@ -140,7 +142,8 @@ func (b *batch) run() error {
 		}
 		start := time.Now()
 		if t.Figures, err = t.run(servers, o); err != nil {
-			t.Figures, t.Err = nil, err.Error()
+			t.Figures = nil
+			t.Err = err.Error()
 		}
 		fmt.Fprintf(os.Stderr, "%-22s %-18s %4.1fs  %s\n", atRev(t.System, b.Rev), t.Work, time.Since(start).Seconds(), brief(t.Figures, err))
 	}

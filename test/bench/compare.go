@@ -112,7 +112,10 @@ func (c *comparison) run() error {
 	for round := range c.rounds {
 		fmt.Fprintf(os.Stderr, "round %d of %d, after %v\n", round+1, c.rounds, time.Since(c.Started).Round(time.Second))
 		for _, b := range inRound(batches, round) {
-			b.Sizes, b.Bin, b.Dir, b.Profile = c.sizes, bins[b.Rev], filepath.Join(dir, "data"), c.profile
+			b.Sizes = c.sizes
+			b.Bin = bins[b.Rev]
+			b.Dir = filepath.Join(dir, "data")
+			b.Profile = c.profile
 			if err := c.measure(b); err != nil {
 				return err
 			}

@@ -113,8 +113,10 @@ func (d *doozer) join() error {
 	if err != nil {
 		return err
 	}
-	first, i := d.nodes()[0], len(d.addrs)
-	name, dir := fmt.Sprintf("n%d", i), filepath.Dir(first.dir)
+	first := d.nodes()[0]
+	i := len(d.addrs)
+	name := fmt.Sprintf("n%d", i)
+	dir := filepath.Dir(first.dir)
 	err = d.run(dir, name, first.argv[0], "--name", name, "--data-dir", filepath.Join(dir, name), "--listen", addrs[0],
 		"--peer-listen", addrs[1], "--web", addrs[2], "--join", d.addrs[0])
 	if err != nil {

@@ -50,7 +50,8 @@ func (e *etcd) settings() string {
 	return "etcd " + version.Version + ", defaults; a client has one endpoint, " +
 		map[bool]string{false: "the leader", true: "each server in turn"}[e.spread] +
 		map[bool]string{true: "; HTTP requests to the JSON gateway"}[e.http] +
-		map[bool]string{true: "; its own TLS between servers and to clients, both sides with certificates; gRPC and HTTP on separate ports, which is faster"}[e.secure]
+		map[bool]string{true: "; its own TLS between servers and to clients, both sides with certificates; " +
+			"gRPC and HTTP on separate ports, which is faster"}[e.secure]
 }
 
 func (e *etcd) url(a string) string {

@@ -67,12 +67,14 @@ func leaderOutage(s system, o *options, f leaderFault) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	avoid, callTimeout := -1, func() time.Duration { return 2 * time.Second }
+	avoid := -1
+	callTimeout := func() time.Duration { return 2 * time.Second }
 	if f.hangs {
 		// Calls that the leader received never return. The timeout is short, so
 		// that writers notice the end of the outage, and random, so that they don't
 		// all retry at the same time.
-		avoid, callTimeout = lead, func() time.Duration { return 100*time.Millisecond + rand.N(100*time.Millisecond) }
+		avoid = lead
+		callTimeout = func() time.Duration { return 100*time.Millisecond + rand.N(100*time.Millisecond) }
 	}
 	cs, err := dialEach(4, func(i int) (conn, error) { return s.dialMoving(i, avoid) })
 	if err != nil {

@@ -32,7 +32,8 @@ func (p *fileSet) fillOnce(s system, o *options) error {
 // fill writes every file once. The figure "gap ms" is the longest time between two
 // completed writes.
 func (p *fileSet) fill(s system, o *options) (figures, error) {
-	n, what := len(p.paths), path.Dir(p.paths[0])
+	n := len(p.paths)
+	what := path.Dir(p.paths[0])
 	cs, err := dialAll(s, min(fillConns, n))
 	if err != nil {
 		return nil, err

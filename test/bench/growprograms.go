@@ -33,7 +33,8 @@ func growPrograms(ctx context.Context, d *doozer, c *client.Client, o *options, 
 			return nil, err
 		}
 		f[stage.name+": start s"], f[stage.name+": change reaches all s"] = m.start, m.reach
-		f[stage.name+": leader idle %"], f[stage.name+": leader MB"] = m.busy[m.leader], m.mb[m.leader]
+		f[stage.name+": leader idle %"] = m.busy[m.leader]
+		f[stage.name+": leader MB"] = m.mb[m.leader]
 		f[stage.name+": all nodes idle %"] = sum(m.busy)
 	}
 	return f, nil
@@ -117,13 +118,15 @@ func measureCrowd(d *doozer, all *crowd, commands ...string) (m crowdCost, err e
 		if err != nil {
 			return m, err
 		}
-		pids, m.mb = append(pids, p.Pid()), append(m.mb, float64(rss)/1e6)
+		pids = append(pids, p.Pid())
+		m.mb = append(m.mb, float64(rss)/1e6)
 	}
 	busy, err := loadOf(append(pids, all.pids()...), 2*heartbeatInterval)
 	if err != nil {
 		return m, err
 	}
-	m.busy, m.programsBusy = busy[:len(pids)], sum(busy[len(pids):])
+	m.busy = busy[:len(pids)]
+	m.programsBusy = sum(busy[len(pids):])
 	if m.leader, err = leading(d); err != nil {
 		return m, err
 	}

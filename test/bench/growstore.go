@@ -22,7 +22,8 @@ func growStore(ctx context.Context, d *doozer, c *client.Client, o *options, n i
 		return nil, err
 	}
 	o.progress.note("restart")
-	f, node := figures{}, d.nodes()[0]
+	f := figures{}
+	node := d.nodes()[0]
 	node.Kill()
 	start := time.Now()
 	if err := restart(d, 0); err != nil {
@@ -107,6 +108,7 @@ func joinWhileWriting(ctx context.Context, d *doozer, c *client.Client, n int, f
 	})
 	err := g.Wait()
 	f["join s"] = time.Since(start).Seconds()
-	f["join: writes meanwhile"], f["join: slowest write s"] = float64(writes.Load()), time.Duration(longest.Load()).Seconds()
+	f["join: writes meanwhile"] = float64(writes.Load())
+	f["join: slowest write s"] = time.Duration(longest.Load()).Seconds()
 	return err
 }

@@ -157,7 +157,8 @@ func growNodes(s system, o *options, _ int) (figures, error) {
 	if err != nil {
 		return nil, err
 	}
-	f["one caller's set p50 ms"], f["one caller's get p50 ms"] = one["set p50 ms"], one["get p50 ms"]
+	f["one caller's set p50 ms"] = one["set p50 ms"]
+	f["one caller's get p50 ms"] = one["get p50 ms"]
 	mem, err := usedMemory(s)
 	f["memory MB"] = float64(mem) / 1e6
 	return f, err

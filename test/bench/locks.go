@@ -130,7 +130,8 @@ func handOff(s system, o *options, n int) (figures, error) {
 		return nil, err
 	}
 	defer end()
-	g, name := &runState{}, fmt.Sprintf("round/%d", n)
+	g := &runState{}
+	name := fmt.Sprintf("round/%d", n)
 	var all sync.WaitGroup
 	var held atomic.Bool
 	var mu sync.Mutex // guards total and released for the race detector, which can't see the measured lock
@@ -156,9 +157,11 @@ func handOff(s system, o *options, n int) (figures, error) {
 			}
 		})
 	}
-	before, own := usedCPU(s), ownCPU()
+	before := usedCPU(s)
+	own := ownCPU()
 	took := g.measure(o)
-	servers, own := usedCPU(s)-before, ownCPU()-own
+	servers := usedCPU(s) - before
+	own = ownCPU() - own
 	all.Wait()
 	if err := g.firstErr.Load(); err != nil {
 		return nil, *err

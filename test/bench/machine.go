@@ -73,7 +73,8 @@ func diskSpeed(dir string) string {
 	}
 	defer os.Remove(path)
 	defer f.Close()
-	h, block := newHistogram(), make([]byte, 4<<10)
+	h := newHistogram()
+	block := make([]byte, 4<<10)
 	for range 500 {
 		start := time.Now()
 		if _, err := f.Write(block); err != nil {

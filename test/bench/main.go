@@ -88,10 +88,13 @@ func command(args []string) (func() error, error) {
 }
 
 func parse(args []string) (*options, error) {
-	o, c := &options{faults: 3}, &choice{}
+	o := &options{faults: 3}
+	c := &choice{}
 	fs := flag.NewFlagSet("bench", flag.ContinueOnError)
-	names := fs.String("systems", "doozer,etcd,zookeeper", "`list` of systems to compare: doozer@REV, doozer=PATH of a doozerd, "+systemNames()+". Ratios compare the first one with the others")
-	works := fs.String("work", "set,get,localget,mixed", "`list` of works, see -list; growth means how cost grows, scale means many programs and files, and all means all others except set-one and first")
+	names := fs.String("systems", "doozer,etcd,zookeeper",
+		"`list` of systems to compare: doozer@REV, doozer=PATH of a doozerd, "+systemNames()+". Ratios compare the first one with the others")
+	works := fs.String("work", "set,get,localget,mixed", "`list` of works, see -list; growth means how cost grows, "+
+		"scale means many programs and files, and all means all others except set-one and first")
 	callers := fs.String("callers", "1:1,64:16,1000:100,1000:16", "`list` of callers:connections for throughput works")
 	watchers := fs.String("watchers", "1,100,1000,10000", "`list` of numbers of watchers")
 	waiters := fs.String("waiters", "1,10,100", "`list` of numbers of waiters for a lock")
@@ -211,7 +214,15 @@ func run(o *options) error {
 		for i, g := range groups {
 			for k := range o.systems {
 				name := o.systems[(k+round)%len(o.systems)] // the order rotates between rounds
-				t := &groupRun{r: r, o: o, name: name, bin: bins[name], works: g, round: round + 1, dir: filepath.Join(dir, fmt.Sprintf("%s-%d-%d", name, round, i))}
+				t := &groupRun{
+					r:     r,
+					o:     o,
+					name:  name,
+					bin:   bins[name],
+					works: g,
+					round: round + 1,
+					dir:   filepath.Join(dir, fmt.Sprintf("%s-%d-%d", name, round, i)),
+				}
 				if err := t.run(); err != nil {
 					return err
 				}

@@ -31,7 +31,8 @@ func (n *nats) name() string { return "nats" }
 
 func (n *nats) settings() string {
 	return "NATS " + output("go", "list", "-m", "-f", "{{.Version}}", natsModule) +
-		", a JetStream key-value bucket with 64 versions of a key, so that watches miss none, sync_interval always; a get asks the stream's leader, which asks no majority"
+		", a JetStream key-value bucket with 64 versions of a key, so that watches miss none, " +
+		"sync_interval always; a get asks the stream's leader, which asks no majority"
 }
 
 func (n *nats) program(dir string) (string, error) {
@@ -52,7 +53,8 @@ func (n *nats) start(bin, dir string, count int) error {
 	for i := range count {
 		name := fmt.Sprintf("n%d", i)
 		data := filepath.Join(dir, name)
-		conf := fmt.Sprintf("server_name: n%d\nlisten: %q\njetstream { store_dir: %q, sync_interval: always }\ncluster { name: bench, listen: %q, routes: [%s] }\n",
+		conf := fmt.Sprintf("server_name: n%d\nlisten: %q\njetstream { store_dir: %q, sync_interval: always }\n"+
+			"cluster { name: bench, listen: %q, routes: [%s] }\n",
 			i, n.addrs[i], data, addrs[2*i+1], strings.Join(routes, ", "))
 		if err := os.WriteFile(data+".conf", []byte(conf), 0o644); err != nil {
 			return err

@@ -22,14 +22,17 @@ func openLoop(s system, o *options, op string, rate, n, conns int) (figures, err
 	all := newCallers(cs, n)
 	p := newPacer(all, rate, o.warmup, o.duration)
 	all.start(func(c *caller) { b.pacedLoop(all, c, p) })
-	before, own := usedCPU(s), ownCPU()
+	before := usedCPU(s)
+	own := ownCPU()
 	p.run()
-	cpu, own := usedCPU(s)-before, ownCPU()-own
+	cpu := usedCPU(s) - before
+	own = ownCPU() - own
 	total, err := all.wait()
 	if err != nil {
 		return nil, err
 	}
-	end, waiting := all.now(), p.notStarted.Load()
+	end := all.now()
+	waiting := p.notStarted.Load()
 	for at := range p.due { // it is closed
 		if at >= p.from {
 			total.add(time.Duration(end - at))
@@ -44,7 +47,8 @@ func openLoop(s system, o *options, op string, rate, n, conns int) (figures, err
 	f["not begun %"] = 100 * float64(waiting) / float64(total.n())
 	f["pacer late p99 ms"] = ms(p.lag.quantile(0.99))
 	calls := float64(rate) * (o.warmup + o.duration).Seconds()
-	f["server µs/op"], f["client µs/op"] = float64(cpu.Microseconds())/calls, float64(own.Microseconds())/calls
+	f["server µs/op"] = float64(cpu.Microseconds()) / calls
+	f["client µs/op"] = float64(own.Microseconds()) / calls
 	return f, nil
 }
 

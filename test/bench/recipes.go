@@ -291,7 +291,8 @@ func ringUpdates(ctx context.Context, d *doozer, c *client.Client, _ *options) (
 		}); err != nil {
 			return nil, err
 		}
-		start, latest := time.Now(), time.Duration(0)
+		start := time.Now()
+		var latest time.Duration
 		for range rings {
 			t := <-at
 			if t.IsZero() {

@@ -64,7 +64,9 @@ func (c *comparison) measureRedis() error {
 	}
 	cmd := exec.Command("go", "run", "./test/failover/cmd/failover", "-trials", strconv.Itoa(c.trials), "-par", "2",
 		"-systems", agents+","+sentinels, "-cases", strings.Join(slices.Compact(faults), ","), "-out", out)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = "../..", os.Stderr, os.Stderr
+	cmd.Dir = "../.."
+	cmd.Stdout = os.Stderr
+	cmd.Stderr = os.Stderr
 	runErr := cmd.Run()
 	data, err := os.ReadFile(summary)
 	if err == nil {

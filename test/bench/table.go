@@ -187,7 +187,8 @@ func (r *results) growth(works []*workInfo, system, figure string) string {
 	var xs, ys []float64
 	for _, w := range works {
 		if v, ok := r.cell(w.Name, system).spread(figure); ok && v.median > 0 {
-			xs, ys = append(xs, float64(w.X)), append(ys, v.median)
+			xs = append(xs, float64(w.X))
+			ys = append(ys, v.median)
 		}
 	}
 	if len(xs) < 2 {

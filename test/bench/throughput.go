@@ -130,13 +130,15 @@ func (p *fileSet) measure(s system, o *options, op string, n, conns int, span ti
 	connected.Wait()
 	all.sleep(o.warmup)
 	defer o.startProfiles(s)()
-	before, own := usedCPU(s), ownCPU()
+	before := usedCPU(s)
+	own := ownCPU()
 	all.phase.CompareAndSwap(warming, measuring)
 	start := time.Now()
 	all.sleep(span)
 	all.phase.Store(over)
 	took := time.Since(start)
-	cpu, own := usedCPU(s)-before, ownCPU()-own
+	cpu := usedCPU(s) - before
+	own = ownCPU() - own
 	total, err := all.wait()
 	switch {
 	case err != nil:

@@ -115,7 +115,8 @@ func fanout(s system, o *options, n int) (figures, error) {
 	var writes atomic.Int64
 	ahead := max(aheadEvents, int64(aheadWrites*n))
 	all := newCallers(w.conns, 16)
-	value, next := make([]byte, o.value), atomic.Int64{}
+	value := make([]byte, o.value)
+	next := atomic.Int64{}
 	all.start(func(c *caller) {
 		key := fmt.Sprintf("/fan/%d", next.Add(1))
 		for all.phase.Load() != over {
@@ -134,12 +135,17 @@ func fanout(s system, o *options, n int) (figures, error) {
 	})
 	all.sleep(o.warmup)
 	defer o.startProfiles(s)()
-	start, events, written := time.Now(), w.events(), writes.Load()
-	cpu, own := usedCPU(s), ownCPU()
+	start := time.Now()
+	events := w.events()
+	written := writes.Load()
+	cpu := usedCPU(s)
+	own := ownCPU()
 	all.sleep(o.duration)
 	took := time.Since(start).Seconds()
-	cpu, own = usedCPU(s)-cpu, ownCPU()-own
-	events, written = w.events()-events, writes.Load()-written
+	cpu = usedCPU(s) - cpu
+	own = ownCPU() - own
+	events = w.events() - events
+	written = writes.Load() - written
 	all.phase.Store(over)
 	if _, err := all.wait(); err != nil {
 		return nil, err

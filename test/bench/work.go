@@ -58,7 +58,8 @@ func (c *choice) works(list string) ([]*work, error) {
 	for _, n := range slices.Concat(workNames, etcdNames) {
 		if want[n] || want["all"] && !slices.Contains(etcdNames, n) {
 			for _, w := range c.worksOf(n) {
-				if w.group = groupOf[n]; w.group == "" {
+				w.group = groupOf[n]
+				if w.group == "" {
 					w.group = n
 				}
 				out = append(out, w)
@@ -76,7 +77,8 @@ func (c *choice) works(list string) ([]*work, error) {
 	delete(want, "growth")
 	delete(want, "scale")
 	for n := range want {
-		return nil, fmt.Errorf("-work: %q is not one of %s, all, %s, growth, scale", n, strings.Join(workNames, ", "), strings.Join(slices.Concat(etcdNames, growthNames), ", "))
+		return nil, fmt.Errorf("-work: %q is not one of %s, all, %s, growth, scale",
+			n, strings.Join(workNames, ", "), strings.Join(slices.Concat(etcdNames, growthNames), ", "))
 	}
 	return out, nil
 }
@@ -131,8 +133,13 @@ func (c *choice) throughputWorks(name string) []*work {
 	if op, ok := strings.CutPrefix(name, "open-"); ok {
 		layout := c.pairs[len(c.pairs)-1]
 		for _, rate := range c.rates {
-			out = append(out, &work{name: fmt.Sprintf("%s at %d/s, %d callers on %d", op, rate, layout[0], layout[1]), needsFiles: true, series: "open loop " + op, x: rate,
-				do: func(s system, o *options) (figures, error) { return openLoop(s, o, op, rate, layout[0], layout[1]) }})
+			out = append(out, &work{
+				name:       fmt.Sprintf("%s at %d/s, %d callers on %d", op, rate, layout[0], layout[1]),
+				needsFiles: true,
+				series:     "open loop " + op,
+				x:          rate,
+				do:         func(s system, o *options) (figures, error) { return openLoop(s, o, op, rate, layout[0], layout[1]) },
+			})
 		}
 		return out
 	}
@@ -144,7 +151,9 @@ func (c *choice) throughputWorks(name string) []*work {
 		w := &work{name: fmt.Sprintf("%s, %d callers on %d", name, p[0], p[1]), needsFiles: true, series: name, x: p[0],
 			do: func(s system, o *options) (figures, error) { return throughput(s, o, name, p[0], p[1]) }}
 		if name == "lock" {
-			w.name, w.series, w.needsFiles = fmt.Sprintf("lock+unlock, %d callers on %d", p[0], p[1]), "lock+unlock", false
+			w.name = fmt.Sprintf("lock+unlock, %d callers on %d", p[0], p[1])
+			w.series = "lock+unlock"
+			w.needsFiles = false
 			w.do = func(s system, o *options) (figures, error) { return uncontended(s, o, p[0], p[1]) }
 		}
 		out = append(out, w)

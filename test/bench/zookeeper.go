@@ -140,7 +140,8 @@ func (z *zookeeper) caughtUp(i int) (bool, error) {
 func (z *zookeeper) dial(i int) (conn, error) { return z.dialMoving(i, -1) }
 
 func (z *zookeeper) dialMoving(i, avoid int) (conn, error) {
-	c, events, err := zk.Connect(rotate(z.addrs, i, avoid), 10*time.Second, zk.WithLogInfo(false), zk.WithLogger(nullLogger{}), zk.WithHostProvider(&orderedHosts{}))
+	c, events, err := zk.Connect(rotate(z.addrs, i, avoid), 10*time.Second,
+		zk.WithLogInfo(false), zk.WithLogger(nullLogger{}), zk.WithHostProvider(&orderedHosts{}))
 	if err != nil {
 		return nil, err
 	}

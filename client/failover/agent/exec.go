@@ -19,8 +19,11 @@ import (
 
 // do executes an action that was chosen for the view v.
 func (a *Agent) do(ctx context.Context, v *failover.View, act failover.Action) error {
-	if r, own := &v.Register, &a.state.own; r.State == failover.Promoting && r.Node == a.cfg.Name && a.promoted != v.Epoch {
-		if a.promoted = v.Epoch; own.Restarted || r.AcceptedLoss || own.ReplID != r.ReplID {
+	r := &v.Register
+	own := &a.state.own
+	if r.State == failover.Promoting && r.Node == a.cfg.Name && a.promoted != v.Epoch {
+		a.promoted = v.Epoch
+		if own.Restarted || r.AcceptedLoss || own.ReplID != r.ReplID {
 			a.fenceAbsent(ctx, v)
 		}
 	}

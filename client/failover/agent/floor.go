@@ -63,10 +63,12 @@ func (f *floor) update(ctx context.Context, v *failover.View, o *failover.Own, f
 	case final:
 		f.raise(now)
 	case f.next.ReplID != now.ReplID:
-		f.next, f.at = now, time.Now()
+		f.next = now
+		f.at = time.Now()
 	case age > 0 && time.Since(f.at) >= age:
 		f.raise(f.withoutPings(f.next))
-		f.next, f.at = now, time.Now()
+		f.next = now
+		f.at = time.Now()
 	}
 	if n, _ := v.Node(f.cfg.Name); v.Fresh && f.held(v) != n.Held {
 		if err := f.publish(ctx, v); err != nil {

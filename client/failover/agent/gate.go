@@ -90,7 +90,8 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 			return err
 		}
 	}
-	id, epoch := v.Register.Session, v.Epoch
+	id := v.Register.Session
+	epoch := v.Epoch
 	valid := func() bool { return k.valid(id, epoch) }
 	if err := g.Open(valid); err != nil {
 		return err
@@ -277,7 +278,8 @@ func (s *server) awaitPromotion(ctx context.Context, replid string) (info, error
 		if in := parseInfo(text); in["role"] == "master" && in["master_replid2"] == replid {
 			return in, nil
 		}
-		if wait.Sleep(ctx, promotionPoll); ctx.Err() != nil {
+		wait.Sleep(ctx, promotionPoll)
+		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}
 	}
@@ -300,7 +302,8 @@ func (k *gatekeeper) prepare(ctx context.Context, v *failover.View, attach func(
 			k.log.Debug("attaching a gate ahead of time failed", "err", err)
 			return
 		}
-		r.gate, r.at = g, time.Now()
+		r.gate = g
+		r.at = time.Now()
 	})
 }
 

@@ -66,7 +66,9 @@ type handover struct {
 // fail records that a switch to addr failed. The action itself has succeeded, since
 // this Redis is still the master.
 func (h *handover) fail(epoch int64, addr string, err error) {
-	h.epoch, h.at, h.why = epoch, time.Now(), err.Error()
+	h.epoch = epoch
+	h.at = time.Now()
+	h.why = err.Error()
 	h.log.Warn("the switch failed", "to", addr, "err", err)
 }
 

@@ -173,7 +173,8 @@ func (a *Agent) situation(v failover.View) failover.Situation {
 	}
 	s.Since, s.SinceBid = a.age.ages(now)
 	s.SwitchFailed, s.SwitchError = a.handover.failure(v.Epoch, now)
-	s.OldAsked, s.OldShut = a.old.asked == v.Epoch, a.old.shut.Load() == v.Epoch
+	s.OldAsked = a.old.asked == v.Epoch
+	s.OldShut = a.old.shut.Load() == v.Epoch
 	for _, h := range slices.Backward(v.History) {
 		if h.Auto {
 			s.SinceAuto = max(0, now.Sub(time.UnixMilli(h.Ended)))
@@ -188,7 +189,8 @@ func (a *Agent) situation(v failover.View) failover.Situation {
 
 // observe reads the state of Redis if that is due.
 func (a *Agent) observe(ctx context.Context, v *failover.View) {
-	p, own := a.probe.get(), &a.state.own
+	p := a.probe.get()
+	own := &a.state.own
 	if p.dead || p.hung || !p.up && p.runID == "" {
 		o := failover.Own{Dead: p.dead, Hung: p.hung, RunID: p.runID, Silent: p.why}
 		if p.hung {
@@ -243,7 +245,8 @@ type epochAge struct {
 
 // update is called with each view. It returns true if the register is new.
 func (s *epochAge) update(v *failover.View, now time.Time) (fresh bool) {
-	if fresh = v.Epoch != s.epoch || s.since.IsZero(); fresh {
+	fresh = v.Epoch != s.epoch || s.since.IsZero()
+	if fresh {
 		*s = epochAge{epoch: v.Epoch, since: now}
 	}
 	if s.bid.IsZero() && len(v.Bids) > 0 && v.Register.State == failover.Electing {
@@ -272,7 +275,8 @@ type failures struct {
 func (f *failures) add(err error) (pause time.Duration, news bool) {
 	f.n++
 	text := err.Error()
-	news, f.last = text != f.last, text
+	news = text != f.last
+	f.last = text
 	return backoff.Backoff{Min: retryAfter, Max: retryMax}.Pause(f.n), news
 }
 

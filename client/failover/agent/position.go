@@ -146,7 +146,8 @@ func (m *positionFile) write(p position) error {
 	}
 	err := writeJSON(m.path, p)
 	if err == nil {
-		m.last, m.at = p, time.Now()
+		m.last = p
+		m.at = time.Now()
 	}
 	return err
 }

@@ -115,7 +115,8 @@ func (p *probe) run(ctx context.Context) {
 		}
 		refused := errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
 		p.change(func(s *probeState) {
-			s.up, s.why = false, wait.Reason(err)
+			s.up = false
+			s.why = wait.Reason(err)
 			s.dead = s.dead || refused && s.runID != "" && s.proc.Gone()
 			// A Redis that responds with an error does not hang.
 			s.hung = !s.dead && s.runID != "" && wait.TimedOut(err) && time.Since(lost) > p.hang()
@@ -241,7 +242,11 @@ func (p *probe) ping(ctx context.Context, c *replica.Conn, replies <-chan error)
 				continue
 			}
 			if w.hangs(now, proc, p.hang()) {
-				p.change(func(s *probeState) { s.up, s.hung, s.why = false, true, "" })
+				p.change(func(s *probeState) {
+					s.up = false
+					s.hung = true
+					s.why = ""
+				})
 			}
 		}
 	}
@@ -262,7 +267,11 @@ type watchdog struct {
 
 // start notes that a ping is being sent.
 func (w *watchdog) start(now time.Time, p process.Process) {
-	w.sent, w.from, w.used, w.cpu, w.saved = now, now, now, p.CPU(), 0
+	w.sent = now
+	w.from = now
+	w.used = now
+	w.cpu = p.CPU()
+	w.saved = 0
 	if w.blocked.IsZero() {
 		w.blocked = now
 	}
@@ -347,7 +356,8 @@ func (p *probe) endScript(ctx context.Context, c *replica.Conn, replies <-chan e
 		why += "; grant them with: redis-cli ACL SETUSER USER +script|kill +function|kill"
 	}
 	p.change(func(s *probeState) {
-		s.why, s.hung = "a script blocks it: "+string(why), blocked >= scriptFactor*p.hang()
+		s.why = "a script blocks it: " + string(why)
+		s.hung = blocked >= scriptFactor*p.hang()
 	})
 	return true
 }
@@ -413,6 +423,7 @@ func (k *killer) explain(o *failover.Own, act *failover.Action) {
 	case act.Kind == failover.Idle && act.Why == o.Absent():
 		act.Why = killedWhy
 	case act.Kind == failover.WriteRegister && act.Down && act.Next.Auto:
-		act.Why, act.Next.Why = killedWhy, killedWhy
+		act.Why = killedWhy
+		act.Next.Why = killedWhy
 	}
 }

@@ -52,7 +52,8 @@ func (f *fenceCheck) check(ctx context.Context, v *failover.View, joined bool) s
 		if c.source != "" {
 			has = "has 'replicaof " + c.source + "'"
 		}
-		why := fmt.Sprintf("%s %s: after a restart, Redis would accept writes, or replicate from a server that is not the master; set it to 'replicaof %s %s' (no restart is needed)", c.sourceFile, has, fenceHost, fencePort)
+		why := fmt.Sprintf("%s %s: after a restart, Redis would accept writes, or replicate from a server that is not the master; "+
+			"set it to 'replicaof %s %s' (no restart is needed)", c.sourceFile, has, fenceHost, fencePort)
 		if !joined {
 			return why
 		}
@@ -61,7 +62,8 @@ func (f *fenceCheck) check(ctx context.Context, v *failover.View, joined bool) s
 		warnings = append(warnings, why)
 	}
 	if c.minReplicas != "" && c.minReplicas != "0" {
-		warnings = append(warnings, fmt.Sprintf("min-replicas-to-write %s in %s has no effect, because the agent manages this setting; remove it, and use WAIT to confirm that replicas have a write", c.minReplicas, filepath.Base(c.minReplicasFile)))
+		warnings = append(warnings, fmt.Sprintf("min-replicas-to-write %s in %s has no effect, because the agent manages this setting; "+
+			"remove it, and use WAIT to confirm that replicas have a write", c.minReplicas, filepath.Base(c.minReplicasFile)))
 	}
 	warning := strings.Join(warnings, "; ")
 	if warning != f.warning && warning != "" {
@@ -120,7 +122,8 @@ func readRedisConf(path string) (redisConf, error) {
 }
 
 func (c *redisConf) read(path string) (err error) {
-	if c.files++; c.files > maxConfFiles {
+	c.files++
+	if c.files > maxConfFiles {
 		return fmt.Errorf("%s: too many included files", path)
 	}
 	text, err := os.ReadFile(path)
@@ -139,7 +142,8 @@ func (c *redisConf) read(path string) (err error) {
 			if len(f) < 3 {
 				continue
 			}
-			c.source, c.sourceFile = unquote(f[1])+" "+unquote(f[2]), path
+			c.source = unquote(f[1]) + " " + unquote(f[2])
+			c.sourceFile = path
 			if strings.EqualFold(c.source, "no one") {
 				c.source = ""
 			}

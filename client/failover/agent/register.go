@@ -81,7 +81,8 @@ func (r *registration) update(ctx context.Context, v *failover.View, want failov
 	}
 	// An election without a history compares the data itself.
 	if own := &r.state.own; !there && v.Register.ReplID != "" && !v.Restored() && own.Up && own.Keys > 0 && !v.Knows(own) {
-		return fmt.Errorf("%w: %d keys that are not a copy of group %s; make sure that it is the right server, and start it without its files", ErrForeignData, own.Keys, v.Group)
+		return fmt.Errorf("%w: %d keys that are not a copy of group %s; make sure that it is the right server, and start it without its files",
+			ErrForeignData, own.Keys, v.Group)
 	}
 	cond := client.Missing(r.paths.Node(want.Name))
 	if there {
@@ -120,7 +121,8 @@ func (r *registration) takenError(n *failover.Node) error {
 		return fmt.Errorf("%w: an agent on %s is running as server %s of the group", ErrTaken, n.Host, n.Name)
 	}
 	// Equal host names prove nothing: containers and cloned machines have them.
-	return fmt.Errorf("%w: server %s, on %s, also announces %s; if it has another Redis, start each agent with --announce and the address of its host", ErrTaken, n.Name, n.Host, n.Addr)
+	return fmt.Errorf("%w: server %s, on %s, also announces %s; if it has another Redis, start each agent with --announce and the address of its host",
+		ErrTaken, n.Name, n.Host, n.Addr)
 }
 
 // unreachable warns if this node announces an address that nodes on other hosts

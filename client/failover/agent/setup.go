@@ -194,9 +194,11 @@ func (s *setup) setMasterAuth(ctx context.Context) error {
 // problem.
 func (s *setup) check(ctx context.Context, v *failover.View) string {
 	if s.tooOld() {
-		return fmt.Sprintf("it is Redis %s; the agent needs %d.0 or later, where CONFIG SET changes several settings at once", s.state.info["redis_version"], minMajor)
+		return fmt.Sprintf("it is Redis %s; the agent needs %d.0 or later, where CONFIG SET changes several settings at once",
+			s.state.info["redis_version"], minMajor)
 	}
-	if s.readSettings(ctx); s.settings["replica-read-only"] == "no" {
+	s.readSettings(ctx)
+	if s.settings["replica-read-only"] == "no" {
 		return "replica-read-only is no, so a replica would accept writes; set it to yes, also in the configuration file"
 	}
 	return s.fence.check(ctx, v, s.joined(v))
@@ -290,7 +292,8 @@ func (e *env) otherGroup(v *failover.View, text string) string {
 	default:
 		where += " of another doozer cluster"
 	}
-	return fmt.Sprintf("it belongs to %s; check the address. If that group no longer uses it, run 'redis-cli CONFIG SET %s \"\"' on this server", where, markSetting)
+	return fmt.Sprintf("it belongs to %s; check the address. If that group no longer uses it, run 'redis-cli CONFIG SET %s \"\"' on this server",
+		where, markSetting)
 }
 
 // claim marks Redis as managed by this agent, unless it belongs to another group. It

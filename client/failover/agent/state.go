@@ -43,13 +43,20 @@ func newState(e *env) *state {
 func (s *state) expire() { s.readAt = time.Time{} }
 
 // lose records that the process exited or hangs.
-func (s *state) lose(own failover.Own) { s.own, s.info, s.readAt = own, nil, time.Time{} }
+func (s *state) lose(own failover.Own) {
+	s.own = own
+	s.info = nil
+	s.readAt = time.Time{}
+}
 
 // silence records why Redis does not respond as expected.
 func (s *state) silence(why string) { s.own.Up, s.own.Silent = false, why }
 
 // setProblem records why Redis can't take part, or that it can.
-func (s *state) setProblem(why string) { s.problem, s.own.Problem = why, why }
+func (s *state) setProblem(why string) {
+	s.problem = why
+	s.own.Problem = why
+}
 
 // reread reads the state of Redis.
 func (s *state) reread(ctx context.Context, v *failover.View) error {
@@ -61,7 +68,9 @@ func (s *state) reread(ctx context.Context, v *failover.View) error {
 		return err
 	}
 	last := s.info
-	s.own, s.info, s.readAt = in.own(), in, time.Now()
+	s.own = in.own()
+	s.info = in
+	s.readAt = time.Now()
 	s.own.Problem = s.problem
 	if last == nil {
 		n, _ := v.Node(s.cfg.Name)
@@ -76,7 +85,9 @@ func (s *state) reread(ctx context.Context, v *failover.View) error {
 
 // setSynced records that a process has all of its master's data.
 func (s *state) setSynced(runID string) {
-	s.synced, s.own.Restarted, s.need = runID, runID != s.own.RunID, 0
+	s.synced = runID
+	s.own.Restarted = runID != s.own.RunID
+	s.need = 0
 }
 
 // catchUp clears Restarted when a restarted process has caught up with the master.
@@ -173,7 +184,8 @@ func (c *fullCopy) recall(published *failover.Stat, in info) {
 // incomplete is called with each INFO. last is the previous INFO of the same
 // process, or nil.
 func (c *fullCopy) incomplete(in, last info) bool {
-	o, at := in.own(), in.position()
+	o := in.own()
+	at := in.position()
 	before := c.from
 	// A copy can also fail between two checks. If it were complete, Redis would have
 	// a new position.

@@ -103,7 +103,8 @@ func (w *stats) publish(ctx context.Context, s failover.Stat, id string) error {
 	if v.Register.State != failover.Running || s.Role == failover.RoleDown || !w.lag.measure(ctx, &v, &s) || w.want.Load() != nil {
 		return nil
 	}
-	if last.At, last.Rev = s.At, s.Rev; s == last {
+	last.At, last.Rev = s.At, s.Rev
+	if s == last {
 		return nil
 	}
 	return w.write(ctx, s, id)
@@ -122,14 +123,16 @@ func (a *Agent) publish(note string) {
 	v := a.f.View()
 	s := failover.Stat{
 		Role: failover.RoleDown, Offset: a.state.own.Offset, ReplID: a.state.own.ReplID, Link: a.state.own.Link, Gate: "closed",
-		RunID: a.state.own.RunID, Warning: a.warnings(&v), Loading: a.state.own.Up && a.state.own.Loading, Epoch: v.Epoch, Note: note, LagMs: a.state.info.lag().Milliseconds(), At: time.Now().UnixMilli(),
+		RunID: a.state.own.RunID, Warning: a.warnings(&v), Loading: a.state.own.Up && a.state.own.Loading,
+		Epoch: v.Epoch, Note: note, LagMs: a.state.info.lag().Milliseconds(), At: time.Now().UnixMilli(),
 	}
 	switch {
 	case !a.state.own.Up || a.state.own.Loading:
 	case a.state.own.Master:
 		s.Role = failover.RoleMaster
 	default:
-		s.Role, s.Whole = failover.RoleReplica, !a.state.own.Partial
+		s.Role = failover.RoleReplica
+		s.Whole = !a.state.own.Partial
 	}
 	if a.gate.isOpen() {
 		s.Gate = "open"
@@ -187,7 +190,12 @@ func differs(s, last *failover.Stat, maxLag int64) bool {
 	a, b := *s, *last
 	moved := a.Offset - b.Offset
 	for _, s := range []*failover.Stat{&a, &b} {
-		s.Offset, s.MasterOffset, s.LagMs, s.LinkWhy, s.At, s.Rev = 0, 0, 0, "", 0, 0
+		s.Offset = 0
+		s.MasterOffset = 0
+		s.LagMs = 0
+		s.LinkWhy = ""
+		s.At = 0
+		s.Rev = 0
 	}
 	if a != b {
 		return true
@@ -279,11 +287,13 @@ func (m *lagMeter) measure(ctx context.Context, v *failover.View, s *failover.St
 		poll := backoff.Backoff{Min: lagPoll, Max: lagLimit}
 		for s.Offset < s.MasterOffset && sleep.For(ctx, poll.Fail()) == nil {
 			if in, err := m.redis.info(ctx, "replication"); err == nil {
-				own, s.Offset = in, in.int("master_repl_offset")
+				own = in
+				s.Offset = in.int("master_repl_offset")
 			}
 		}
 		if s.Offset >= s.MasterOffset {
-			s.MasterOffset, m.complete = s.Offset, now
+			s.MasterOffset = s.Offset
+			m.complete = now
 		}
 	}
 	link := own.own().Link

@@ -24,7 +24,8 @@ const (
 func (e *env) txn(ctx context.Context, t client.Txn) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	st, path := e.cfg.Store, e.paths.Spare(e.cfg.Name)
+	st := e.cfg.Store
+	path := e.paths.Spare(e.cfg.Name)
 	rev, err := st.Txn(ctx, t)
 	if err == nil && !e.spareWhole.Load() {
 		_, err := st.Txn(ctx, client.Txn{Do: []client.Op{client.SetOp(path, bytes.Repeat([]byte(" "), spareSize))}})

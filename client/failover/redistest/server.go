@@ -88,8 +88,11 @@ func (s *Server) Run() { s.t.Helper(); s.RunWith() }
 func (s *Server) RunWith(args ...string) {
 	s.t.Helper()
 	s.output.Reset()
-	cmd, ended := exec.Command("redis-server", append([]string{s.conf}, args...)...), make(chan struct{})
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &s.output, &s.output, sysProcAttr()
+	cmd := exec.Command("redis-server", append([]string{s.conf}, args...)...)
+	ended := make(chan struct{})
+	cmd.Stdout = &s.output
+	cmd.Stderr = &s.output
+	cmd.SysProcAttr = sysProcAttr()
 	if err := cmd.Start(); err != nil {
 		s.t.Fatal(err)
 	}

@@ -69,7 +69,8 @@ func (c *Conn) copyToMark(w io.Writer, mark []byte) (size int64, err error) {
 		if _, err := w.Write(buf[:out]); err != nil {
 			return size, err
 		}
-		if size += int64(out); end {
+		size += int64(out)
+		if end {
 			return size, nil
 		}
 		kept = copy(buf, buf[out:kept])

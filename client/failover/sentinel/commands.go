@@ -101,7 +101,9 @@ func (c *conn) ping(args []string) {
 // hello handles HELLO [version [AUTH user password] [SETNAME name]]. If it fails,
 // it changes nothing.
 func (c *conn) hello(args []string) {
-	resp3, name, authed := c.out.resp3, c.name, c.authed
+	resp3 := c.out.resp3
+	name := c.name
+	authed := c.authed
 	if len(args) > 0 {
 		switch args[0] {
 		case "2", "3":
@@ -127,10 +129,14 @@ func (c *conn) hello(args []string) {
 		}
 	}
 	if !authed {
-		c.out.fail("NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
+		c.out.fail("NOAUTH HELLO must be called with the client already authenticated, " +
+			"otherwise the HELLO AUTH <user> <pass> option can be used to authenticate the client " +
+			"and select the RESP protocol version at the same time")
 		return
 	}
-	c.out.resp3, c.name, c.authed = resp3, name, authed
+	c.out.resp3 = resp3
+	c.name = name
+	c.authed = authed
 	c.out.pairs(6)
 	c.out.bulk("server")
 	c.out.bulk("redis")
@@ -255,6 +261,8 @@ func (c *conn) quit([]string) {
 func (c *conn) reset([]string) {
 	clear(c.channels)
 	clear(c.patterns)
-	c.name, c.authed, c.out.resp3 = "", c.s.open(), false
+	c.name = ""
+	c.authed = c.s.open()
+	c.out.resp3 = false
 	c.out.status("RESET")
 }

@@ -184,7 +184,9 @@ func (t *subscriberState) update(v failover.View) (events []event) {
 		emit("-odown", "master %s %s", v.Group, spaced(addr))
 	}
 	if ok {
-		t.node, t.master, t.odown = v.Register.Node, addr, false
+		t.node = v.Register.Node
+		t.master = addr
+		t.odown = false
 		for _, n := range replicasOf(v) {
 			if before, known := t.nodes[n.Name]; switched || !known || before.addr != n.Addr {
 				emit("+slave", "%s", replica(v.Group, n.Addr, addr))
@@ -219,8 +221,10 @@ func spaced(addr string) string {
 func match(pattern, s string) bool {
 	// retry is the pattern after the last *, and from the index in s at which it
 	// was last tried. After a mismatch, it is tried at the next index.
-	retry, from := "", -1
-	p, i := pattern, 0
+	retry := ""
+	from := -1
+	p := pattern
+	i := 0
 	for i < len(s) {
 		if strings.HasPrefix(p, "*") {
 			p = p[1:]

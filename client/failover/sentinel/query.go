@@ -73,7 +73,8 @@ func (c *conn) asksForMaster(args []string) bool {
 // subcommand returns a subcommand of SENTINEL in lower case, under its name in
 // Redis. Valkey has other names for some.
 func subcommand(name string) string {
-	switch name = strings.ToLower(name); name {
+	name = strings.ToLower(name)
+	switch name {
 	case "primary":
 		return "master"
 	case "primaries":
@@ -88,7 +89,8 @@ func subcommand(name string) string {
 
 // sentinel handles SENTINEL. mu is held.
 func (c *conn) sentinel(args []string) {
-	sub, args := subcommand(args[0]), args[1:]
+	sub := subcommand(args[0])
+	args = args[1:]
 	if c.general(sub, args) {
 		return
 	}
@@ -299,7 +301,8 @@ func (c *conn) info(args []string) {
 
 func (c *conn) infoSentinel(b *strings.Builder) {
 	list := slices.DeleteFunc(c.masters(), func(v view) bool { return !v.Fresh })
-	fmt.Fprintf(b, "# Sentinel\r\nsentinel_masters:%d\r\nsentinel_tilt:%d\r\nsentinel_running_scripts:0\r\nsentinel_scripts_queue_length:0\r\nsentinel_simulate_failure_flags:0\r\n",
+	fmt.Fprintf(b, "# Sentinel\r\nsentinel_masters:%d\r\nsentinel_tilt:%d\r\nsentinel_running_scripts:0\r\n"+
+		"sentinel_scripts_queue_length:0\r\nsentinel_simulate_failure_flags:0\r\n",
 		len(list), btoi(allStale(c.s.groups)))
 	for i, v := range list {
 		_, addr := lastMaster(v.View)

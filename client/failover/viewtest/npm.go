@@ -41,7 +41,8 @@ func Script(t testing.TB, dir, name string, args ...string) <-chan string {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	lines, stop := make(chan string), make(chan struct{})
+	lines := make(chan string)
+	stop := make(chan struct{})
 	read := make(chan struct{})
 	go func() {
 		defer close(read)

@@ -197,14 +197,20 @@ func (g *Group) state() *state {
 		s.Master, s.Addr = v.Register.Node, v.Register.Addr
 	}
 	n, _ := v.Node(g.Self)
-	s.Role, s.Link, s.alive = n.Stat.Role, n.Stat.Link, n.Alive
-	s.Redis, s.Offset, s.Gate, s.Note = n.Addr, n.Stat.Offset, n.Stat.Gate, n.Stat.Note
+	s.Role = n.Stat.Role
+	s.Link = n.Stat.Link
+	s.alive = n.Alive
+	s.Redis = n.Addr
+	s.Offset = n.Stat.Offset
+	s.Gate = n.Stat.Gate
+	s.Note = n.Stat.Note
 	if s.Role != failover.RoleReplica {
 		return s
 	}
 	if g.Lag != nil {
 		if bytes, age, ok := g.Lag(); ok {
-			s.LagBytes, s.LagMs = bytes, age.Milliseconds()
+			s.LagBytes = bytes
+			s.LagMs = age.Milliseconds()
 		}
 		return s
 	}

@@ -38,7 +38,8 @@ func collect(v failover.View, ch chan<- prometheus.Metric) {
 	gauge("has_master", truth(serving), "1 if there is a master that accepts writes")
 	gauge("paused", truth(v.Conf.Paused), "1 if automatic failovers are paused")
 	gauge("history_failovers", float64(len(v.History)), "Failovers and switches that 'doozer redis history' lists")
-	gauge("history_losses", float64(len(slices.DeleteFunc(slices.Clone(v.History), lossless))), "Listed failovers that lost data, or whose loss an operator accepted")
+	gauge("history_losses", float64(len(slices.DeleteFunc(slices.Clone(v.History), lossless))),
+		"Listed failovers that lost data, or whose loss an operator accepted")
 	if v.Conf.Failsafe {
 		gauge("failsafe_effective", truth(!slices.ContainsFunc(v.Nodes, spoilsFailsafe)), "1 if the master would continue without the store")
 	}

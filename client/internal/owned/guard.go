@@ -86,7 +86,8 @@ func (g *Guard) Represent(id string, d time.Duration) {
 // holds g.mu.
 func (g *Guard) updateWatches() {
 	want := make(map[string]bool)
-	self, oldest := g.self(), ""
+	self := g.self()
+	oldest := ""
 	for _, f := range g.files {
 		id := SessionOf(f.Path)
 		switch {

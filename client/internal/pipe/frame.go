@@ -176,7 +176,9 @@ type batch struct {
 
 // parse decodes a DoResponse into d and reuses d's memory.
 func (d *batch) parse(b []byte) error {
-	d.header, d.replies, d.goingAway = nil, d.replies[:0], false
+	d.header = nil
+	d.replies = d.replies[:0]
+	d.goingAway = false
 	return frame.EachField(b, func(f frame.Field) error {
 		switch {
 		case f.Num == doHeader && f.IsBytes:

@@ -353,7 +353,10 @@ func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
 		if k == nil || k.tag != r.tag {
 			continue // the caller gave up, or this is the response to a ping
 		}
-		k.outcome, k.head, k.reply, k.Timeline = Replied, b.header, r.body, Timeline(p.Timeline.Load())
+		k.outcome = Replied
+		k.head = b.header
+		k.reply = r.body
+		k.Timeline = Timeline(p.Timeline.Load())
 		p.remove(k)
 		calls = append(calls, k)
 	}
@@ -468,7 +471,9 @@ func (p *Pipe) closeLocked(cause error) {
 		}
 		k.done <- struct{}{}
 	}
-	p.slots, p.free, p.pending = nil, nil, 0
+	p.slots = nil
+	p.free = nil
+	p.pending = 0
 	p.expiry.Stop()
 	p.monitored.Remove()
 	close(p.gone)

@@ -61,7 +61,8 @@ func (m *Monitor) Add(ping func(), close func(cause error)) *Stream {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.streams == nil {
-		m.streams, m.timer = map[*Stream]struct{}{}, time.AfterFunc(0, m.check)
+		m.streams = map[*Stream]struct{}{}
+		m.timer = time.AfterFunc(0, m.check)
 	}
 	s := &Stream{m: m, ping: ping, close: close}
 	m.streams[s] = struct{}{}
@@ -164,7 +165,8 @@ func (m *Monitor) check() {
 		case now.Sub(s.due) < pingAfter:
 			m.checkAt(s.due.Add(pingAfter))
 		case s.pinged.IsZero():
-			s.pinged, steps = now, append(steps, s.ping)
+			s.pinged = now
+			steps = append(steps, s.ping)
 			m.checkAt(now.Add(silentAfter))
 		case waited < silentAfter:
 			m.checkAt(now.Add(silentAfter - waited))

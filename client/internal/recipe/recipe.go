@@ -118,7 +118,8 @@ func Follow(ctx context.Context, st Store, glob string, use func(View) bool) err
 		if err != nil {
 			return err
 		}
-		if v.Rev = ev.Rev; ev.Del {
+		v.Rev = ev.Rev
+		if ev.Del {
 			delete(v.Files, ev.Path)
 		} else {
 			v.Files[ev.Path] = ev.File

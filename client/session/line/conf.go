@@ -39,7 +39,8 @@ func (q *waiter) checkConf(ctx context.Context) (client.Cond, []client.Op, error
 		cond, ops, err = q.sp.matchConf(ctx, q.st)
 	}
 	if err == nil && len(ops) == 0 {
-		q.cached.conf, q.cached.rev = q.sp.conf(), cond.Rev
+		q.cached.conf = q.sp.conf()
+		q.cached.rev = cond.Rev
 		q.remember()
 	}
 	return cond, ops, err
@@ -58,7 +59,8 @@ func (q *waiter) tidyDead(ctx context.Context) bool {
 
 // matchConf is checkConf without the cache.
 func (sp *Spec) matchConf(ctx context.Context, st session.Store) (client.Cond, []client.Op, error) {
-	want, path := sp.conf(), sp.confPath()
+	want := sp.conf()
+	path := sp.confPath()
 	f, err := st.Get(ctx, path)
 	if errors.Is(err, client.ErrNotExist) {
 		return client.Missing(path), []client.Op{client.SetOp(path, recipe.JSON(want))}, nil
@@ -72,7 +74,8 @@ func (sp *Spec) matchConf(ctx context.Context, st session.Store) (client.Cond, [
 		if err != nil {
 			says = fmt.Sprintf("%q", f.Value)
 		}
-		return client.Cond{}, nil, fmt.Errorf("%w: %s contains %s, not %v; acquire the lock as its other clients do, or delete the file if it has none", ErrConf, path, says, want)
+		return client.Cond{}, nil, fmt.Errorf("%w: %s contains %s, not %v; acquire the lock as its other clients do, or delete the file if it has none",
+			ErrConf, path, says, want)
 	}
 	return client.Unchanged(path, f.Rev), nil, nil
 }

@@ -203,7 +203,8 @@ func (q *waiter) create(ctx context.Context) error {
 	if err := q.life.Room(ctx); err != nil {
 		return err
 	}
-	name, st := q.sp.Name, q.st
+	name := q.sp.Name
+	st := q.st
 	q.s.AtClose(q.sp.root(), func(ctx context.Context) { _ = Tidy(ctx, st, name) })
 	q.s.AfterSweep(Root, deleteUnused)
 	for {
@@ -226,9 +227,12 @@ func (q *waiter) create(ctx context.Context) error {
 		var mismatch *client.RevMismatchError
 		switch {
 		case err == nil:
-			q.entry.Rev, q.justCreated, q.createdFirst = rev, true, first
+			q.entry.Rev = rev
+			q.justCreated = true
+			q.createdFirst = first
 			if len(confOps) > 0 {
-				q.cached.conf, q.cached.rev = q.sp.conf(), rev
+				q.cached.conf = q.sp.conf()
+				q.cached.rev = rev
 				q.remember()
 			}
 			return nil

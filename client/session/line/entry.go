@@ -186,7 +186,8 @@ const (
 func partOf(path string) (name string, what part) {
 	parts := strings.Split(strings.TrimPrefix(path, Root+"/"), "/")
 	for i, p := range parts {
-		name, left := strings.Join(parts[:i], "/"), len(parts)-i-1
+		name := strings.Join(parts[:i], "/")
+		left := len(parts) - i - 1
 		switch {
 		case i == 0:
 		case p == "e" && left == 1:

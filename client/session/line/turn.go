@@ -23,8 +23,13 @@ import (
 // queue, from a node's reply to Await, from the deletion of the last entry ahead,
 // or from a read.
 func (q *waiter) checkTurn(ctx context.Context) (*Place, []Entry, error) {
-	fresh, granted, clear := q.justCreated, q.createdFirst || q.granted, q.clearedAt
-	q.justCreated, q.createdFirst, q.granted, q.clearedAt = false, false, false, 0
+	fresh := q.justCreated
+	granted := q.createdFirst || q.granted
+	clear := q.clearedAt
+	q.justCreated = false
+	q.createdFirst = false
+	q.granted = false
+	q.clearedAt = 0
 	if fresh && !granted && q.usesAwait {
 		a, err := q.awaitBriefly(ctx)
 		if err != nil && !Transient(err) {
@@ -218,7 +223,8 @@ func (q *waiter) watch(ctx context.Context, ahead []Entry) error {
 	if q.usesAwait {
 		return q.awaitTurn(ctx, ahead[len(ahead)-1].Path)
 	}
-	glob, left := ahead[len(ahead)-1].Path, map[string]bool{}
+	glob := ahead[len(ahead)-1].Path
+	left := map[string]bool{}
 	enough := 0
 	if q.sp.Limit > 1 {
 		glob = q.sp.root() + "/e/*"

@@ -32,7 +32,8 @@ func (c *call) spec() (line.Spec, error) {
 	case sp.Mode == leader.Mode:
 		sp.Why = c.Value // the entry keeps the value until its owner leads
 	case sp.Mode != "mutex":
-		sp.Mode, sp.Shared = "rw", sp.Mode == "read"
+		sp.Shared = sp.Mode == "read"
+		sp.Mode = "rw"
 	case c.Limit > 1:
 		sp.Mode = "semaphore"
 	}
@@ -223,7 +224,8 @@ func (c *call) awaitTurn(r renewal, wait time.Duration) (int, any, error) {
 		if i < 0 {
 			return 0, nil, c.entryLost()
 		}
-		own, ahead := state.Entries[i], state.Ahead(i)
+		own := state.Entries[i]
+		ahead := state.Ahead(i)
 		t := turn{renewal: r, Token: own.Rev, Path: own.Path}
 		t.TTLms = f.TTLms
 		if len(ahead) < state.Conf.Limit {
@@ -235,7 +237,8 @@ func (c *call) awaitTurn(r renewal, wait time.Duration) (int, any, error) {
 		}
 		c.watchSessions(ahead, state.Conf.Limit)
 		overdue, _ := line.Overdue(c.ctx, c.st, c.Session, ahead, state.Conf.Limit) // only a hint
-		if t.Overdue = len(overdue) > 0; t.Overdue {
+		t.Overdue = len(overdue) > 0
+		if t.Overdue {
 			wait = max(wait, overdueWait)
 		}
 		waiting, cancel := context.WithDeadline(c.ctx, start.Add(wait))

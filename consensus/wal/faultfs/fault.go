@@ -82,7 +82,8 @@ func CutAfter(n int) func(Op) error {
 func FailNth(kind OpKind, n int, err error) func(Op) error {
 	return func(op Op) error {
 		if op.Kind == kind {
-			if n--; n == 0 {
+			n--
+			if n == 0 {
 				return err
 			}
 		}

@@ -163,7 +163,8 @@ func (n *inode) readAt(p []byte, off int64) {
 		} else {
 			clear(p[:k])
 		}
-		p, off = p[k:], off+k
+		p = p[k:]
+		off += k
 	}
 }
 
@@ -178,7 +179,8 @@ func (n *inode) writeAt(p []byte, off int64) {
 		k := copy(s[at:], p)
 		n.now[i] = s
 		n.dirty[i] = true
-		p, off = p[k:], off+int64(k)
+		p = p[k:]
+		off += int64(k)
 	}
 }
 
@@ -214,7 +216,8 @@ func (m *MemFS) WriteFile(name string, b []byte) {
 	n := newInode()
 	n.writeAt(b, 0)
 	n.sync()
-	m.now[name], m.synced[name] = n, n
+	m.now[name] = n
+	m.synced[name] = n
 }
 
 // Files returns the names of all files, sorted.

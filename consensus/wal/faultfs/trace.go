@@ -115,7 +115,8 @@ func parseCall(text string) (op TraceOp, ok bool, err error) {
 			return op, false, errTrace
 		}
 		flags := args[strs[0][1]:]
-		op.Path, op.Cut = str(0), strings.Contains(flags, "O_TRUNC")
+		op.Path = str(0)
+		op.Cut = strings.Contains(flags, "O_TRUNC")
 		op.Made = op.Cut || strings.Contains(flags, "O_CREAT")
 		return op, op.Made, nil
 	case "write", "pwrite64":
@@ -136,12 +137,15 @@ func parseCall(text string) (op TraceOp, ok bool, err error) {
 		if len(strs) != 2 {
 			return op, false, errTrace
 		}
-		op.Call, op.Path, op.To = "rename", str(0), str(1)
+		op.Call = "rename"
+		op.Path = str(0)
+		op.To = str(1)
 	case "unlink", "unlinkat":
 		if len(strs) != 1 {
 			return op, false, errTrace
 		}
-		op.Call, op.Path = "unlink", str(0)
+		op.Call = "unlink"
+		op.Path = str(0)
 	case "fsync", "fdatasync":
 	default:
 		return op, false, nil

@@ -95,5 +95,11 @@ func (w *watchStream) Send(m *doozerpb.WatchResponse) error {
 	if w.ctx.Err() != nil {
 		return nil
 	}
-	return w.send(m.GetHeader(), &doozerpb.WatchesResponse_Told{Ids: []uint64{w.id}, Kind: m.GetKind(), Rev: m.GetRev(), Events: m.GetEvents(), ProgressMs: m.GetProgressMs()})
+	return w.send(m.GetHeader(), &doozerpb.WatchesResponse_Told{
+		Ids:        []uint64{w.id},
+		Kind:       m.GetKind(),
+		Rev:        m.GetRev(),
+		Events:     m.GetEvents(),
+		ProgressMs: m.GetProgressMs(),
+	})
 }

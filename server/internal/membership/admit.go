@@ -118,7 +118,8 @@ func (m *Member) checkReachable(ctx context.Context, r *doozerpb.JoinRequest, fl
 	case err != nil && strings.Contains(err.Error(), handshakeFailed):
 		return badRequest("%s", plainMessage(err))
 	case err != nil:
-		return badRequest("node %s can't be dialled back at %s: %v; correct its %s, or allow connections from node %s", r.GetName(), addr, plainMessage(err), flag, m.id.Name)
+		return badRequest("node %s can't be dialled back at %s: %v; correct its %s, or allow connections from node %s",
+			r.GetName(), addr, plainMessage(err), flag, m.id.Name)
 	case !bytes.Equal(who, r.GetIncarnation()):
 		return badRequest("at %s another node, not the new one, answers: correct %s", addr, flag)
 	}

@@ -91,7 +91,8 @@ func (c *clocks) update() {
 		c.agreed.Store(nil)
 		return
 	}
-	at, now := time.Now(), c.cfg.Clock().Round(0)
+	at := time.Now()
+	now := c.cfg.Clock().Round(0)
 	var offsets []time.Duration // of the voters' clocks from this node's clock
 	for _, id := range voters {
 		if id == c.id.ID {
@@ -202,6 +203,7 @@ func (c *clocks) frozenWarning() string {
 	if c.TimeAhead() <= clockLimit {
 		return ""
 	}
-	return fmt.Sprintf("the last change has the time %s, which is in the future: if the clocks of the nodes are behind, set them; otherwise all changes until then get the same time, so name revs instead of times, as in 'doozer revert --to REV'",
+	return fmt.Sprintf("the last change has the time %s, which is in the future: if the clocks of the nodes are behind, set them; "+
+		"otherwise all changes until then get the same time, so name revs instead of times, as in 'doozer revert --to REV'",
 		c.lastChange().Format(time.RFC3339))
 }

@@ -87,7 +87,8 @@ func (c *controller) step(ctx context.Context) (busy bool) {
 	// When this succeeds, a majority has also stored all earlier changes.
 	shown := c.submit(ctx, "node "+c.id.Name, func(st *store.Store) *store.Command {
 		// If m were older than st, a new member would count as removed.
-		if m = c.consensus.Members(); m.Joint() {
+		m = c.consensus.Members()
+		if m.Joint() {
 			return &store.Command{}
 		}
 		return ctl.RoleChanges(st, m)
@@ -158,7 +159,8 @@ func (m *Member) Wish(ctx context.Context, by string, r *doozerpb.WishRequest) (
 	changed := false
 	err = m.submit(ctx, by, func(st *store.Store) *store.Command {
 		cmd := w.Command(st)
-		cmd.Message, changed = r.GetMessage(), len(cmd.Ops) > 0
+		cmd.Message = r.GetMessage()
+		changed = len(cmd.Ops) > 0
 		return cmd
 	})
 	if err != nil {

@@ -135,7 +135,8 @@ func (m *Member) requestJoinAt(ctx context.Context, addr string, r *doozerpb.Joi
 	h := who.GetHeader()
 	switch {
 	case status.Code(err) == codes.Unimplemented:
-		return nil, status.Error(codes.Unimplemented, "this is its peer port, or its version is too old: use its client address, such as h1:8046, or upgrade the cluster first")
+		return nil, status.Error(codes.Unimplemented,
+			"this is its peer port, or its version is too old: use its client address, such as h1:8046, or upgrade the cluster first")
 	case err != nil:
 		return nil, err
 	case bytes.Equal(who.GetIncarnation(), r.GetIncarnation()): // a name may resolve to another address next time
@@ -143,7 +144,8 @@ func (m *Member) requestJoinAt(ctx context.Context, addr string, r *doozerpb.Joi
 	case h == nil:
 		return nil, status.Error(codes.Unavailable, "that node is about to join, too: use the address of a running member")
 	case h.GetLeader() == 0 && h.GetAgeMs() >= uint64(history.LeaderTimeout.Milliseconds()):
-		return nil, status.Error(codes.Unavailable, "it has no leader: start the voters that are down; if the disks of a majority are lost, see 'doozerd recover --help'")
+		return nil, status.Error(codes.Unavailable,
+			"it has no leader: start the voters that are down; if the disks of a majority are lost, see 'doozerd recover --help'")
 	}
 	conn, err := m.dialOnce(addr, m.cfg.Keys.Dial())
 	if err != nil {
@@ -189,7 +191,9 @@ const notAdded = "waiting for the leader to make this node a standby; to see why
 // logCatchUp logs the progress of a node that has just joined, until it is ready or ctx
 // is done.
 func (m *Member) logCatchUp(ctx context.Context, ready func(context.Context) error) {
-	start, lastLog, warned := time.Now(), time.Now(), false
+	start := time.Now()
+	lastLog := time.Now()
+	warned := false
 	isReady := func() bool {
 		ctx, cancel := context.WithTimeout(ctx, progressInterval)
 		defer cancel()

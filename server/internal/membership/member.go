@@ -93,7 +93,8 @@ func Open(cfg Config) (_ *Member, err error) {
 	if err = m.joinCluster(); err != nil {
 		return nil, err
 	}
-	if m.id, err = datadir.OpenIdentity(datadir.Flags{DataDir: cfg.DataDir, Name: cfg.Name, Cluster: cfg.Cluster, PeerListen: cfg.Addrs.PeerListen}); err != nil {
+	m.id, err = datadir.OpenIdentity(datadir.Flags{DataDir: cfg.DataDir, Name: cfg.Name, Cluster: cfg.Cluster, PeerListen: cfg.Addrs.PeerListen})
+	if err != nil {
 		return nil, err
 	}
 	if m.roster, err = datadir.OpenRoster(cfg.DataDir, m.id); err != nil {
@@ -197,7 +198,8 @@ func (m *Member) HasNode(nameOrHost string) bool {
 func (m *Member) file(path string) (value string, ok bool) {
 	m.machine.View(func(st *store.Store) {
 		if e, err := st.Get(path, 0); err == nil {
-			value, ok = string(e.Value()), true
+			value = string(e.Value())
+			ok = true
 		}
 	})
 	return value, ok

@@ -19,7 +19,8 @@ import (
 // Connect creates the transport to the peers, which takes ownership of lis even if Connect
 // fails. The caller closes the transport. It does nothing before Start.
 func (m *Member) Connect(lis *ports.Port) (_ *transport.Transport, err error) {
-	h, bootstrap := peerHandler{m}, m.id.BootstrapID()
+	h := peerHandler{m}
+	bootstrap := m.id.BootstrapID()
 	c := transport.Config{
 		ID: m.id.ID, Name: m.id.Name, Version: m.cfg.Version,
 		Listener: lis, Peers: m.roster.Peers(), Advertise: m.cfg.Addrs.PeerAdvertise, ClientAddr: m.cfg.Addrs.Advertise,

@@ -166,7 +166,8 @@ func (m *Member) OnStopped(ctx context.Context, err error) {
 		m.failForever(fmt.Errorf("%w; %s", err, remedyLost))
 	case errors.Is(err, consensus.ErrOtherHistory):
 		// The peers learn the reason when they send their next message.
-		err = fmt.Errorf("%w; keep this directory: it may have the only copy of acknowledged writes; restore all nodes from copies made while all were stopped", err)
+		err = fmt.Errorf("%w; keep this directory: it may have the only copy of acknowledged writes; "+
+			"restore all nodes from copies made while all were stopped", err)
 		m.trust.diverged.Store(&err)
 		m.transport.Reconsider()
 		_ = sleep.For(ctx, divergedGrace) // a node that stops must be marked too
@@ -176,7 +177,7 @@ func (m *Member) OnStopped(ctx context.Context, err error) {
 	}
 }
 
-// divergedGrace is the time during which a node with a diverged timeline rejects its
+// divergedGrace is the time during which a node with a diverged log rejects its
 // peers, so that they learn the reason before it exits.
 const divergedGrace = time.Second
 

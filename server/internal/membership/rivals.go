@@ -63,12 +63,14 @@ func (m *Member) Claim(machine *state.Machine, lis *ports.Port) error {
 			o.Claimed = true
 			return r.id.Save(r.cfg.DataDir)
 		case history.Blocked:
-			return fmt.Errorf("the node at %s still serves this cluster, without the restored data: stop all old nodes first, or use the old data directory again", addr)
+			return fmt.Errorf("the node at %s still serves this cluster, without the restored data: "+
+				"stop all old nodes first, or use the old data directory again", addr)
 		case history.Lost:
 			stop()
 			_ = lis.Close() // other claimants no longer wait for this node
 			addr = r.serving(addr)
-			return r.past.Supersede(fmt.Sprintf("the node at %s continues this cluster after another restore or recovery; to add this node, start it with an empty --data-dir and --join %s", addr, addr))
+			return r.past.Supersede(fmt.Sprintf("the node at %s continues this cluster after another restore or recovery; "+
+				"to add this node, start it with an empty --data-dir and --join %s", addr, addr))
 		}
 		time.Sleep(history.ClaimInterval)
 	}
@@ -97,7 +99,8 @@ func (r *rivals) addrs() (addrs []string) {
 // ask asks all rivals at the same time who they are. The keys of the result
 // are their addresses.
 func (r *rivals) ask(ctx context.Context) map[string]history.Rival {
-	self, addrs := r.self(), r.addrs()
+	self := r.self()
+	addrs := r.addrs()
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	out := map[string]history.Rival{}
@@ -170,7 +173,8 @@ func (r *rivals) run(ctx context.Context) {
 		}
 		warning := ""
 		if len(serving) > 0 {
-			warning = "another timeline of this cluster is served at " + strings.Join(serving, ", ") + ": stop these nodes, and let them join with empty data directories"
+			warning = "another timeline of this cluster is served at " + strings.Join(serving, ", ") +
+				": stop these nodes, and let them join with empty data directories"
 		}
 		if old := r.served.Swap(&warning); warning != "" && (old == nil || *old != warning) {
 			r.log.Error(warning, "epoch", r.epoch())

@@ -87,7 +87,8 @@ func (m *Member) warnOtherCluster(ctx context.Context, given []string) {
 			continue
 		}
 		if err := m.sameCluster(r); err != nil {
-			m.log.Warn("--join has no effect: the data directory belongs to another cluster; to join the one at this address, use an empty --data-dir", "addr", addr, "err", err)
+			m.log.Warn("--join has no effect: the data directory belongs to another cluster; "+
+				"to join the one at this address, use an empty --data-dir", "addr", addr, "err", err)
 		}
 	}
 }
@@ -124,7 +125,8 @@ func (m *Member) learnFrom(ctx context.Context, addr string) error {
 	}
 	for _, p := range r.GetMembers() {
 		if p.GetId() == m.id.ID && !p.GetConnected() {
-			err = fmt.Errorf("%w at %s: correct --peer-advertise or --peer-listen, or allow connections from node %s", errUnreachable, p.GetPeerAddr(), r.GetMembers()[0].GetName())
+			err = fmt.Errorf("%w at %s: correct --peer-advertise or --peer-listen, or allow connections from node %s",
+				errUnreachable, p.GetPeerAddr(), r.GetMembers()[0].GetName())
 		}
 		if p.GetId() == m.id.ID || m.transport.Connected(p.GetId()) || address.Check(p.GetPeerAddr()) != nil {
 			continue
@@ -186,10 +188,23 @@ func (m *Member) wrongAddress(id uint64) string {
 func (m *Member) Who() *doozerpb.WhoResponse {
 	own := m.id.BootstrapID()
 	r := &doozerpb.WhoResponse{Incarnation: m.id.IncarnationID(), BootstrapId: own[:]}
-	r.Members = append(r.Members, &doozerpb.Member{Id: m.id.ID, Name: m.id.Name, Addr: m.cfg.Addrs.Advertise, PeerAddr: m.cfg.Addrs.PeerAdvertise, Version: m.cfg.Version, Connected: true})
+	r.Members = append(r.Members, &doozerpb.Member{
+		Id:        m.id.ID,
+		Name:      m.id.Name,
+		Addr:      m.cfg.Addrs.Advertise,
+		PeerAddr:  m.cfg.Addrs.PeerAdvertise,
+		Version:   m.cfg.Version,
+		Connected: true,
+	})
 	for id := range m.roster.Peers() {
 		if h := m.transport.Incoming(id); h.GetPeerAddr() != "" {
-			r.Members = append(r.Members, &doozerpb.Member{Id: id, Name: h.GetName(), PeerAddr: h.GetPeerAddr(), Version: h.GetVersion(), Connected: m.transport.Connected(id)})
+			r.Members = append(r.Members, &doozerpb.Member{
+				Id:        id,
+				Name:      h.GetName(),
+				PeerAddr:  h.GetPeerAddr(),
+				Version:   h.GetVersion(),
+				Connected: m.transport.Connected(id),
+			})
 		}
 	}
 	return r

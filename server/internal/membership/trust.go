@@ -86,7 +86,8 @@ func (t *trust) checkKey(h *peerpb.Hello, by credentials.AuthInfo) error {
 // tooOld returns the error for a peer that does not report the runs of its data directory.
 // Such a node also knows only the first members.
 func tooOld(name, version string) error {
-	return fmt.Errorf("node %s runs doozerd %s, which is too old to run beside this one: stop all nodes and upgrade them together, or upgrade to release 36895c71 first", name, version)
+	return fmt.Errorf("node %s runs doozerd %s, which is too old to run beside this one: "+
+		"stop all nodes and upgrade them together, or upgrade to release 36895c71 first", name, version)
 }
 
 // checkConnected accepts or refuses the peer that answered this node's own hello.
@@ -133,7 +134,8 @@ func (t *trust) reportTrouble(id uint64, err error) error {
 // the one at first contact. A node without its old data has forgotten its votes and
 // acknowledged entries, so it must not return under the old id.
 func (t *trust) checkIncarnation(id uint64, name string, incarnation []byte) error {
-	lost := fmt.Errorf("node %s: the data directory was emptied or replaced; restore it as it was when the node last ran, or empty it and start with --join %s", name, t.cfg.Addrs.Advertise)
+	lost := fmt.Errorf("node %s: the data directory was emptied or replaced; "+
+		"restore it as it was when the node last ran, or empty it and start with --join %s", name, t.cfg.Addrs.Advertise)
 	if recorded, ok := t.file(ctl.Path(id, "incarnation")); ok && recorded != hexOf(incarnation) {
 		return lost
 	}
@@ -180,7 +182,8 @@ func (t *trust) authorizeUnknown(h *peerpb.Hello, by credentials.AuthInfo) error
 	if h.GetFrom() > last || !listed {
 		return fmt.Errorf("%w: node %d is not known here yet", transport.ErrLater, h.GetFrom())
 	}
-	return fmt.Errorf("node %s (id %d) %s%s; to join again, start it with an empty data directory and --join", h.GetName(), h.GetFrom(), datadir.RemovedText, why)
+	return fmt.Errorf("node %s (id %d) %s%s; to join again, start it with an empty data directory and --join",
+		h.GetName(), h.GetFrom(), datadir.RemovedText, why)
 }
 
 // duplicateAfter is the time after which a second process with the same node id

@@ -63,7 +63,8 @@ func (n Network) Advertise(o *address.Own, id *datadir.Identity, cluster, client
 	o.Advertise = cmp.Or(o.Advertise, clients)
 	h := address.Home{Given: id.Addresses[id.Name], Listened: id.Listened, Dialled: len(id.Members) > 1, Current: cluster != ""}
 	if o.AdvertisePeers(h, peers) {
-		n.Log.Warn("--peer-listen has changed, but the other nodes still dial this node's address in --cluster; if that does not lead here, add --peer-advertise HOST:PORT",
+		n.Log.Warn("--peer-listen has changed, but the other nodes still dial this node's address in --cluster; "+
+			"if that does not lead here, add --peer-advertise HOST:PORT",
 			"address", h.Given, "peer-listen", o.PeerListen, "was", cmp.Or(h.Listened, h.Given))
 	}
 }
@@ -83,6 +84,7 @@ func (n Network) isElsewhere(addr string) bool {
 func (n Network) WarnLoopback(o *address.Own, id *datadir.Identity) {
 	elsewhere := slices.ContainsFunc(slices.Collect(maps.Values(id.Addresses)), func(addr string) bool { return !address.IsLoopback(addr) })
 	if elsewhere && address.IsLoopback(o.Advertise) {
-		n.Log.Warn("clients on other machines can't reach this node, which advertises a loopback address; add --listen HOST:PORT or --advertise HOST:PORT", "clients", o.Advertise)
+		n.Log.Warn("clients on other machines can't reach this node, which advertises a loopback address; "+
+			"add --listen HOST:PORT or --advertise HOST:PORT", "clients", o.Advertise)
 	}
 }

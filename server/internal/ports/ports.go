@@ -124,7 +124,8 @@ func listenError(flag, addr string, err error) error {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return fmt.Errorf("%s: port %s is in use by another process: stop that process or use another address", flag, addr)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return fmt.Errorf("%s: this machine does not have the address %s: use an existing one, and set the address that others dial with --advertise or --peer-advertise", flag, addr)
+		return fmt.Errorf("%s: this machine does not have the address %s: use an existing one, "+
+			"and set the address that others dial with --advertise or --peer-advertise", flag, addr)
 	case errors.Is(err, syscall.EACCES):
 		return fmt.Errorf("%s: this user may not listen on port %s: use a port above 1023", flag, addr)
 	case errors.As(err, new(*net.DNSError)):

@@ -119,7 +119,8 @@ func (d *driver) runCommand(name string) (h holding, err error) {
 	d.mu.Unlock()
 	cmd := exec.Command("doozer", "lock", "--ttl", milliseconds(opened.TTLMs).String(), "--timeout", milliseconds(opened.TimeoutMs).String(),
 		name, "--", "sh", "-c", `echo "$DOOZER_LOCK_TOKEN"; cat`)
-	cmd.Env, cmd.Stderr = append(os.Environ(), "DOOZER_URI="+opened.URI), os.Stderr
+	cmd.Env = append(os.Environ(), "DOOZER_URI="+opened.URI)
+	cmd.Stderr = os.Stderr
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return h, err

@@ -90,7 +90,8 @@ func (s *received) run(ctx context.Context) {
 			if s.requestAll(ctx, web, &v, ttl) == nil {
 				s.mu.Lock()
 				if s.resets == resets {
-					s.epoch, s.until = v.Epoch, asked.Add(ttl-ttl/5)
+					s.epoch = v.Epoch
+					s.until = asked.Add(ttl - ttl/5)
 				}
 				s.mu.Unlock()
 			}

@@ -96,7 +96,10 @@ func newRuleJSON(f client.File) ruleJSON {
 		j.Error = err.Error()
 		return j
 	}
-	j.Admin, j.Session, j.Locks, j.Until = r.Admin, r.Session, r.Locks, r.Until
+	j.Admin = r.Admin
+	j.Session = r.Session
+	j.Locks = r.Locks
+	j.Until = r.Until
 	j.Proofs = append(j.Proofs, r.Proofs...)
 	for _, g := range r.Read {
 		j.Read = append(j.Read, g.String())

@@ -123,7 +123,8 @@ func (c *command) add(ctx context.Context, db *client.Client, path, name string,
 			return cli.Usagef("no key is created that could be written to %s: add --new-key", f.out)
 		}
 	}
-	if lines = missing(text, lines); len(lines) == 0 {
+	lines = missing(text, lines)
+	if len(lines) == 0 {
 		return c.PrintRev(old.Rev)
 	}
 	if text != "" && !strings.HasSuffix(text, "\n") {

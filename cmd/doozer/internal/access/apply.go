@@ -197,7 +197,8 @@ func (c *command) confirm(changes []ruleChange, yes, dryRun bool) error {
 	if cli.IsTerminal(c.Stdin) {
 		fmt.Fprintf(c.Stderr, "Change %s? [y/N] ", count(changes))
 		answer, _ := bufio.NewReader(c.Stdin).ReadString('\n')
-		if answer = strings.ToLower(strings.TrimSpace(answer)); answer == "y" || answer == "yes" {
+		answer = strings.ToLower(strings.TrimSpace(answer))
+		if answer == "y" || answer == "yes" {
 			return nil
 		}
 		return cli.Exit(cli.StatusCondition, errors.New("nothing was changed"))
@@ -292,11 +293,13 @@ func transactions(changes []ruleChange, message string) (txns []client.Txn, err 
 			size += len(ch.newText())
 		}
 		if len(group) > store.MaxOps || size > maxTxnBytes {
-			return nil, fmt.Errorf("%s and %d other rules share keys or admin rights, and don't fit into one transaction; nothing was changed: change fewer of them at a time",
+			return nil, fmt.Errorf("%s and %d other rules share keys or admin rights, "+
+				"and don't fit into one transaction; nothing was changed: change fewer of them at a time",
 				path.Base(group[0].path), len(group)-1)
 		}
 		if len(txns) == 0 || len(txns[len(txns)-1].Do)+len(group) > store.MaxOps || bytes+size > maxTxnBytes {
-			txns, bytes = append(txns, client.Txn{Message: message}), 0
+			txns = append(txns, client.Txn{Message: message})
+			bytes = 0
 		}
 		bytes += size
 		for _, ch := range group {
@@ -307,14 +310,16 @@ func transactions(changes []ruleChange, message string) (txns []client.Txn, err 
 }
 
 func (ch ruleChange) addTo(t *client.Txn) {
-	cond, op := client.Missing(ch.path), client.DelOp(ch.path)
+	cond := client.Missing(ch.path)
+	op := client.DelOp(ch.path)
 	if ch.rev != 0 {
 		cond = client.Unchanged(ch.path, ch.rev)
 	}
 	if ch.text != nil {
 		op = client.SetOp(ch.path, []byte(*ch.text))
 	}
-	t.If, t.Do = append(t.If, cond), append(t.Do, op)
+	t.If = append(t.If, cond)
+	t.Do = append(t.Do, op)
 }
 
 // adminTie is the tie of the changes that may take the rights of the caller, or of the
@@ -333,7 +338,8 @@ func groups(changes []ruleChange) [][]ruleChange {
 		ties[i] = slices.Concat(old.Proofs, next.Proofs)
 		lasts := next.Admin && len(next.Proofs) > len(next.Until)
 		if old.Admin || lasts && !successor {
-			ties[i], successor = append(ties[i], adminTie), successor || lasts
+			ties[i] = append(ties[i], adminTie)
+			successor = successor || lasts
 		}
 		for _, tie := range ties[i] {
 			byTie[tie] = append(byTie[tie], i)
@@ -343,7 +349,8 @@ func groups(changes []ruleChange) [][]ruleChange {
 	collect := func(pending ...int) (group []ruleChange) {
 		for ; len(pending) > 0; pending = pending[1:] {
 			if i := pending[0]; !taken[i] {
-				taken[i], group = true, append(group, changes[i])
+				taken[i] = true
+				group = append(group, changes[i])
 				for _, tie := range ties[i] {
 					pending = append(pending, byTie[tie]...)
 					delete(byTie, tie)

@@ -101,7 +101,8 @@ func (k *copier) run(ctx context.Context, steps <-chan *step) error {
 	var next *step // received, but it didn't fit into the previous transaction
 	for {
 		s := next
-		if next = nil; s == nil {
+		next = nil
+		if s == nil {
 			select {
 			case s = <-steps:
 			case <-time.After(idleCheck):
@@ -117,7 +118,8 @@ func (k *copier) run(ctx context.Context, steps <-chan *step) error {
 			return errEnded
 		}
 		for range len(steps) {
-			if next = <-steps; !s.merge(next) {
+			next = <-steps
+			if !s.merge(next) {
 				break
 			}
 			next = nil
@@ -160,7 +162,8 @@ func (k *copier) reach(ctx context.Context, s *step) error {
 		if err := k.apply(ctx, k.all); err != nil {
 			return err
 		}
-		if k.restored = restored; !isClosed(restored) {
+		k.restored = restored
+		if !isClosed(restored) {
 			return nil
 		}
 	}
@@ -219,7 +222,8 @@ func (k *copier) plan(ctx context.Context, s *step) (tree.Plan, error) {
 		return nil, err
 	}
 	// A file that dump omits is not missing from the source.
-	under, dumped := k.flags.under, newSelection(k.source.Follow, false)
+	under := k.flags.under
+	dumped := newSelection(k.source.Follow, false)
 	plan, err := s.changes.PlanAll(ctx, k.db, under+k.source.Follow, func(f client.File) bool {
 		f.Path = f.Path[len(under):]
 		_, wanted := s.changes[under+f.Path]

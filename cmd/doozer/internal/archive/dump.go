@@ -38,7 +38,8 @@ func lineOf(ev client.Event, plain bool) fileJSON {
 		line.ValueJSON = cli.NewValueJSON(ev.Value)
 	}
 	if !plain {
-		line.Rev, line.Time = ev.Rev, cli.StampJSON(ev.Time)
+		line.Rev = ev.Rev
+		line.Time = cli.StampJSON(ev.Time)
 	}
 	return line
 }
@@ -101,7 +102,9 @@ With --follow, dump then prints every change until it is interrupted. Piped into
 func (c *command) dump(ctx context.Context, db *client.Client, glob string, flags *dumpFlags) error {
 	var from cli.LocalRead
 	opts := flags.Options(&from)
-	progress, files, bytes := c.NewProgress(true), 0, int64(0)
+	progress := c.NewProgress(true)
+	files := 0
+	var bytes int64
 	defer progress.End()
 	selected := newSelection(glob, flags.live)
 	for f, err := range db.Walk(ctx, glob, opts...) {

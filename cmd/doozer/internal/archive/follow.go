@@ -136,7 +136,8 @@ func (f *follower) endStep(ctx context.Context, rev int64) error {
 	}
 	end := endJSON{Complete: rev}
 	if f.probeRev != 0 && f.probeRev <= rev {
-		end.AsOf, f.probeRev = f.probed.UTC(), 0
+		end.AsOf = f.probed.UTC()
+		f.probeRev = 0
 	}
 	if !f.changed && !f.snapshot && end.AsOf.IsZero() {
 		return nil
@@ -169,6 +170,7 @@ func (f *follower) probe(ctx context.Context) {
 	f.probed = time.Now()
 	var err error
 	if f.probeRev, err = f.db.Rev(ctx); err != nil {
-		f.probeRev, f.probed = 0, time.Now() // pause before the next attempt
+		f.probeRev = 0
+		f.probed = time.Now() // pause before the next attempt
 	}
 }

@@ -91,7 +91,8 @@ that cluster, unless you use --overwrite.`,
 			if flags.overwrite && flags.missing {
 				return cli.Usagef("--overwrite and --if-missing can't be combined")
 			}
-			if flags.under = cli.DirPath(flags.under); flags.under == "/" {
+			flags.under = cli.DirPath(flags.under)
+			if flags.under == "/" {
 				flags.under = ""
 			} else if flags.under != "" && flags.under[0] != '/' {
 				return cli.Usagef("--under must be a directory that begins with a slash")
@@ -269,7 +270,8 @@ func (p *checker) add(ctx context.Context, e entry) error {
 		return nil
 	}
 	p.next = append(p.next, e)
-	if p.bytes += len(e.Value); len(p.next) < checkFiles && p.bytes < checkBytes {
+	p.bytes += len(e.Value)
+	if len(p.next) < checkFiles && p.bytes < checkBytes {
 		return nil
 	}
 	return p.compare(ctx)
@@ -299,7 +301,8 @@ func (p *checker) compare(ctx context.Context) error {
 			f := files[i]
 			p.write = append(p.write, tree.Difference{Name: f.Path, A: &f, B: now.File})
 		default:
-			if p.Kept++; p.first == nil {
+			p.Kept++
+			if p.first == nil {
 				p.first = &p.next[i]
 			}
 		}
@@ -326,8 +329,9 @@ func (p *checker) finish(ctx context.Context) error {
 	if p.Kept > 1 {
 		more = fmt.Sprintf(" (%d files in total)", p.Kept)
 	}
-	return cli.Exit(cli.StatusCondition, fmt.Errorf("line %d: %s exists with another value%s; nothing was written: replace such files with --overwrite, or skip them with --if-missing",
-		p.first.line, p.first.Path, more))
+	return cli.Exit(cli.StatusCondition,
+		fmt.Errorf("line %d: %s exists with another value%s; nothing was written: replace such files with --overwrite, or skip them with --if-missing",
+			p.first.line, p.first.Path, more))
 }
 
 // checkWrites returns an error if the store would reject one of the writes.

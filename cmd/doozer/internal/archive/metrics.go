@@ -33,8 +33,14 @@ type copyMetrics struct {
 func newCopyMetrics() *copyMetrics {
 	m := &copyMetrics{
 		registry: prometheus.NewRegistry(),
-		rev:      prometheus.NewGauge(prometheus.GaugeOpts{Name: "doozer_copy_source_rev", Help: "Rev of the source that the copy has reached; 0 until it is complete."}),
-		changes:  prometheus.NewCounter(prometheus.CounterOpts{Name: "doozer_copy_changes_total", Help: "Files written or deleted in the copy."}),
+		rev: prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "doozer_copy_source_rev",
+			Help: "Rev of the source that the copy has reached; 0 until it is complete.",
+		}),
+		changes: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "doozer_copy_changes_total",
+			Help: "Files written or deleted in the copy.",
+		}),
 	}
 	m.asOf.Store(time.Now().UnixNano())
 	lag := prometheus.NewGaugeFunc(

@@ -148,7 +148,8 @@ func (c *command) revert(ctx context.Context, db, from *client.Client, glob stri
 		return c.Print(fmt.Sprint(now), revJSON{now})
 	}
 	if flags.message == "" {
-		if flags.message = fmt.Sprintf("revert to rev %d", rev); from != db {
+		flags.message = fmt.Sprintf("revert to rev %d", rev)
+		if from != db {
 			flags.message += " of another store"
 		}
 	}

@@ -78,7 +78,8 @@ func (s *step) after(next *step) *step {
 		return next
 	}
 	for path, op := range next.changes {
-		if s.changes[path] = op; op.Del {
+		s.changes[path] = op
+		if op.Del {
 			delete(s.changes, path)
 		}
 	}
@@ -132,7 +133,8 @@ func (r *stepReader) next() (*step, error) {
 
 // add adds op to s, unless it would write live state in the copy.
 func (r *stepReader) add(s *step, op client.Op) error {
-	if op.Path = r.under + op.Path; strings.HasPrefix(op.Path, "/ctl/") {
+	op.Path = r.under + op.Path
+	if strings.HasPrefix(op.Path, "/ctl/") {
 		return fmt.Errorf("%s belongs to doozer itself and can't be written: use --under", op.Path)
 	}
 	if op.Del || livestate.KindOf(op.Path, op.Value) == livestate.None {

@@ -100,7 +100,8 @@ func (c *command) run(ctx context.Context, file string) error {
 		_ = sleep.For(ctx, pause) // the next step notices if ctx is done
 		retry, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
 		err = c.checkMajority(retry, db)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			break
 		}
 	}
@@ -148,7 +149,8 @@ func (c *command) options(p *cli.Progress) backup.Options {
 		Filter: c.filter, Stderr: c.Stderr,
 		OnHeader: func(h backup.Header) { total = h.Size },
 		OnBytes: func(n int) {
-			if done += int64(n); total > 0 {
+			done += int64(n)
+			if total > 0 {
 				p.Show(func() string { return bar(done, total) })
 			}
 		},
@@ -159,7 +161,8 @@ func bar(done, total int64) string {
 	const barWidth = 30
 	done = min(done, total)
 	full := int(done * barWidth / total)
-	return fmt.Sprintf("[%s%s] %3d %%  %s of %s ", strings.Repeat("#", full), strings.Repeat(" ", barWidth-full), done*100/total, cli.Size(done), cli.Size(total))
+	return fmt.Sprintf("[%s%s] %3d %%  %s of %s ",
+		strings.Repeat("#", full), strings.Repeat(" ", barWidth-full), done*100/total, cli.Size(done), cli.Size(total))
 }
 
 func (c *command) source(ctx context.Context, db *client.Client) func(io.Writer) error {

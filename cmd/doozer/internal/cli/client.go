@@ -115,7 +115,8 @@ func (c *Env) OpenSession(ctx context.Context, wait time.Duration, opts ...sessi
 // UntilReachable returns the last error of fn.
 func (c *Env) UntilReachable(ctx context.Context, fn func() error) error {
 	retry := backoff.Backoff{Min: RetryPause, Max: MaxRetryPause}
-	reported, began := "", time.Now()
+	reported := ""
+	began := time.Now()
 	for {
 		err := fn()
 		if err == nil || ctx.Err() != nil || !IsUnreachable(err) {

@@ -13,7 +13,8 @@ import (
 // ArgsAndCommand checks that the command line has the named arguments, as Args
 // does, and a command after "--", unless the command is optional.
 func ArgsAndCommand(cmd *cobra.Command, given []string, optional bool, names ...string) error {
-	args, command := given, []string(nil)
+	args := given
+	var command []string
 	if dash := cmd.ArgsLenAtDash(); dash >= 0 {
 		args, command = given[:dash], given[dash:]
 	}

@@ -143,7 +143,8 @@ func (c *Env) finish(verb *cobra.Command, err error) int {
 	var result *ExitError // without an inner error, it only sets the status
 	silent := errors.As(err, &result) && result.err == nil
 	if flushErr := c.Stdout.Flush(); flushErr != nil && (err == nil || silent && !errors.Is(flushErr, syscall.EPIPE)) {
-		if err = flushErr; c.Done != "" {
+		err = flushErr
+		if c.Done != "" {
 			err = fmt.Errorf("%s, but the result can't be printed: %w", c.Done, flushErr)
 		}
 	}

@@ -65,12 +65,16 @@ func readOwner(ctx context.Context, st session.Store, id string) (*Owner, error)
 	case err != nil:
 		return nil, err
 	}
-	o.Rev, o.Heartbeat, o.BeatMs = f.Rev, f.Time, max(time.Since(f.Time), 0).Milliseconds()
+	o.Rev = f.Rev
+	o.Heartbeat = f.Time
+	o.BeatMs = max(time.Since(f.Time), 0).Milliseconds()
 	r, err := session.ParseRecord(f.Value)
 	if err != nil {
 		return o, nil // show it without the details of its record
 	}
-	o.Who, o.Host, o.Kept = r.Who, r.Host, r.Kept()
+	o.Who = r.Who
+	o.Host = r.Host
+	o.Kept = r.Kept()
 	if !r.Kept() {
 		o.TTL = r.TTL()
 	}
@@ -89,7 +93,8 @@ func readOwner(ctx context.Context, st session.Store, id string) (*Owner, error)
 // agree. Otherwise markSilent waits until a live session would have sent its next
 // heartbeat.
 func (all Owners) markSilent(ctx context.Context, st session.Store) error {
-	silent, wait := Owners{}, time.Duration(0)
+	silent := Owners{}
+	var wait time.Duration
 	fresh, skewed := false, false
 	for id, s := range all {
 		age := time.Since(s.Heartbeat)

@@ -28,11 +28,13 @@ const usageTemplate = `Usage:
   '{{$.CommandPath}}' is also called '{{.}}'{{end}}{{if .HasExample}}
 
 Examples:
-{{.Example}}{{end}}{{if .HasAvailableSubCommands}}{{$verbs := .Commands}}{{$all := index .Annotations "` + allVerbs + `"}}{{range $group := .Groups}}{{if or $all (eq .ID "` + Common + `")}}
+{{.Example}}{{end}}{{if .HasAvailableSubCommands}}{{$verbs := .Commands}}` +
+	`{{$all := index .Annotations "` + allVerbs + `"}}{{range $group := .Groups}}{{if or $all (eq .ID "` + Common + `")}}
 
 {{.Title}}:{{range $verbs}}{{if (and (eq .GroupID $group.ID) .IsAvailableCommand)}}
   {{rpad .Name .NamePadding}} {{.Short}}{{end}}{{end}}{{else}}
-  {{rpad .Title 14}}{{range $verbs}}{{if (and (eq .GroupID $group.ID) .IsAvailableCommand)}} {{.Name}}{{end}}{{end}}{{end}}{{if and (not $all) (eq .ID "` + Common + `")}}
+  {{rpad .Title 14}}{{range $verbs}}{{if (and (eq .GroupID $group.ID) .IsAvailableCommand)}} {{.Name}}{{end}}{{end}}{{end}}` +
+	`{{if and (not $all) (eq .ID "` + Common + `")}}
 
 More verbs:{{end}}{{end}}{{if not .Groups}}
 

@@ -33,7 +33,9 @@ func (c *Env) Add(root *cobra.Command, v Verb) *cobra.Command {
 		Example:     "  " + strings.Join(v.Examples, "\n  "),
 		Annotations: map[string]string{"exit": v.Exit},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			c.started, c.verb, c.Writes = true, cmd, v.Writes
+			c.started = true
+			c.verb = cmd
+			c.Writes = v.Writes
 			return v.Run(cmd.Context(), cmd, args)
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,

@@ -22,7 +22,14 @@ func (n *Node) Intercept(f func(message any)) {
 		defer f(res)
 		return next(ctx, method, req, res, cc, opts...)
 	}
-	stream := func(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, next grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	stream := func(
+		ctx context.Context,
+		desc *grpc.StreamDesc,
+		cc *grpc.ClientConn,
+		method string,
+		next grpc.Streamer,
+		opts ...grpc.CallOption,
+	) (grpc.ClientStream, error) {
 		for _, o := range opts {
 			if o, ok := o.(grpc.ForceCodecV2CallOption); ok && method == doozerpb.Doozer_Do_FullMethodName {
 				return next(ctx, desc, cc, method, append(slices.Clone(opts), grpc.ForceCodecV2(doCodec{o.CodecV2, f}))...)

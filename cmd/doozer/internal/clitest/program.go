@@ -133,7 +133,8 @@ func (r *Running) Matches(t *testing.T, want string) {
 	got := ""
 	for range strings.Count(want, `\n`) {
 		line, err := r.Out.ReadString('\n')
-		if got += line; err != nil {
+		got += line
+		if err != nil {
 			t.Fatalf("got %q, %v; want %s; stderr %q", got, err, want, r.Stderr)
 		}
 	}

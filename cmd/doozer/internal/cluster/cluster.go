@@ -104,7 +104,12 @@ name, specify its ID, which 'doozer cluster' shows.`,
 }
 
 // addRequest adds a verb that requests a membership change.
-func (c *command) addRequest(root *cobra.Command, use, short, long, example string, parse func(args []string) (client.MembersWish, error), args ...string) *cobra.Command {
+func (c *command) addRequest(
+	root *cobra.Command,
+	use, short, long, example string,
+	parse func(args []string) (client.MembersWish, error),
+	args ...string,
+) *cobra.Command {
 	var message string
 	cmd := c.Add(root, cli.Verb{
 		Use: use, Short: short, Long: long, Examples: []string{example},

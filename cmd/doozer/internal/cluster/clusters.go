@@ -32,7 +32,8 @@ func newClusters(nodes []client.NodeStatus) clusters {
 		}
 		i := slices.IndexFunc(groups, func(g []client.NodeStatus) bool { return sameTimeline(&g[0], &n) })
 		if i < 0 {
-			i, groups = len(groups), append(groups, nil)
+			i = len(groups)
+			groups = append(groups, nil)
 		}
 		groups[i] = append(groups[i], n)
 	}
@@ -126,7 +127,8 @@ func (c clusters) err() error {
 		for _, h := range c {
 			all = append(all, fmt.Sprintf("%x (epoch %d) at %s", h.reference.History, h.reference.Epoch, h.reference.Addr))
 		}
-		return fmt.Errorf("the cluster was restored, and %d timelines are served: %s; keep one, and stop the nodes of the others", len(c), strings.Join(all, ", "))
+		return fmt.Errorf("the cluster was restored, and %d timelines are served: %s; keep one, and stop the nodes of the others",
+			len(c), strings.Join(all, ", "))
 	case len(c) > 1:
 		var ids []string
 		for _, h := range c {

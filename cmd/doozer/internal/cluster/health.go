@@ -118,7 +118,8 @@ func (h *health) count() {
 // started yet does not know the addresses of its members, so queried nodes without
 // an id count as members.
 func withMissingMembers(nodes []client.NodeStatus) []client.NodeStatus {
-	all, unidentified := slices.Clone(nodes), 0
+	all := slices.Clone(nodes)
+	unidentified := 0
 	for _, n := range nodes {
 		unidentified += b2i(n.ID == 0)
 	}
@@ -222,7 +223,9 @@ func (h *health) print(out *bufio.Writer) error {
 	}
 	t := cli.NewTable(out, h.columns(">ID", "NAME", "ROLE", "ADDRESS", ">REV", ">LAG", ">AGE", ">DB", ">LOG", ">FREE", "VERSION", "REACHABLE")...)
 	for _, n := range h.nodes {
-		id, name, addr := idText(n.ID), cli.Cell(n.Name), cli.Cell(n.Addr)
+		id := idText(n.ID)
+		name := cli.Cell(n.Name)
+		addr := cli.Cell(n.Addr)
 		note := cli.Plain(h.reportedTrouble(n))
 		if note != "" {
 			note = "; the others say: " + note

@@ -155,7 +155,8 @@ func (h *health) json() healthJSON {
 		Nodes: []nodeJSON{}, UnreachedLeader: h.unreached,
 	}
 	if h.reference != nil {
-		j.Cluster, j.Epoch = hex.EncodeToString(h.reference.ClusterID), h.reference.Epoch
+		j.Cluster = hex.EncodeToString(h.reference.ClusterID)
+		j.Epoch = h.reference.Epoch
 	}
 	for _, n := range h.nodes {
 		node := nodeJSON{ID: n.ID, Name: n.Name, Addr: n.Addr, Reachable: n.Reachable, Voter: h.voters[n.ID], Trouble: h.reportedTrouble(n)}
@@ -171,12 +172,27 @@ func (h *health) json() healthJSON {
 
 // fill sets the fields that a node reports about itself.
 func (j *nodeJSON) fill(h *health, n client.NodeStatus) {
-	j.Role, j.Leader, j.NotReady, j.Version = string(n.Role), n.ID == h.leader, n.NotReady, n.Version
-	j.Started, j.Rev, j.Oldest, j.Lag = cli.StampJSON(n.Started), n.Rev, n.Oldest, h.lag(n)
-	j.AgeMS, j.Hash, j.DBSize, j.LogSize = n.Age.Milliseconds(), cli.HashText(n.Hash), n.DBSize, n.LogSize
+	j.Role = string(n.Role)
+	j.Leader = n.ID == h.leader
+	j.NotReady = n.NotReady
+	j.Version = n.Version
+	j.Started = cli.StampJSON(n.Started)
+	j.Rev = n.Rev
+	j.Oldest = n.Oldest
+	j.Lag = h.lag(n)
+	j.AgeMS = n.Age.Milliseconds()
+	j.Hash = cli.HashText(n.Hash)
+	j.DBSize = n.DBSize
+	j.LogSize = n.LogSize
 	j.Files, j.Watchers, j.Clients = n.Files, n.Watchers, n.Clients
-	j.Warning, j.DiskFree, j.Clock = n.Warning, n.DiskFree, cli.StampJSON(n.Clock)
-	j.Term, j.Applied, j.Commit, j.Last, j.Checkpoint = n.Term, n.AppliedIndex, n.CommitIndex, n.LastIndex, n.CheckpointIndex
+	j.Warning = n.Warning
+	j.DiskFree = n.DiskFree
+	j.Clock = cli.StampJSON(n.Clock)
+	j.Term = n.Term
+	j.Applied = n.AppliedIndex
+	j.Commit = n.CommitIndex
+	j.Last = n.LastIndex
+	j.Checkpoint = n.CheckpointIndex
 }
 
 // addCheck adds the cheapest check that the store accepts writes: a command that is

@@ -101,7 +101,8 @@ func (c *command) diff(ctx context.Context, db *client.Client, a, b tree.Side, s
 		// A path that exists at only one of two revs is a difference. A misspelled
 		// name is an error.
 		if _, err = db.Stat(ctx, side.Path, client.AtRev(side.Rev)); errors.Is(err, client.ErrNotExist) {
-			if missing++; missing == 2 || a.Path != b.Path {
+			missing++
+			if missing == 2 || a.Path != b.Path {
 				c.Subject = side.Path
 				return err
 			}
@@ -112,7 +113,8 @@ func (c *command) diff(ctx context.Context, db *client.Client, a, b tree.Side, s
 	same := true
 	for d, err := range tree.Compare(ctx, db, a, b) {
 		if err == nil {
-			same, err = false, show(d)
+			same = false
+			err = show(d)
 		}
 		if err != nil {
 			return err
@@ -125,7 +127,8 @@ func (c *command) diff(ctx context.Context, db *client.Client, a, b tree.Side, s
 }
 
 func (c *command) printDifference(d tree.Difference) error {
-	kind, f := "changed", d.B
+	kind := "changed"
+	f := d.B
 	switch {
 	case d.A == nil:
 		kind = "added"

@@ -111,7 +111,10 @@ func (c *command) runEditor(file string) error {
 	defer signal.Stop(interrupts)
 	// The editor stays in doozer's process group, so that Ctrl-Z suspends both.
 	cmd := exec.Command("/bin/sh", "-c", editor+` "$1"`, "sh", file)
-	cmd.Env, cmd.Stdin, cmd.Stdout, cmd.Stderr = c.Environ, c.Stdin, c.Out, c.Stderr
+	cmd.Env = c.Environ
+	cmd.Stdin = c.Stdin
+	cmd.Stdout = c.Out
+	cmd.Stderr = c.Stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("editor %s: %w; nothing was written", editor, err)
 	}

@@ -52,7 +52,8 @@ func parseScript(script []byte, note func(string)) (client.Txn, error) {
 // scriptLine adds one line to t.
 func scriptLine(t *client.Txn, line string) error {
 	word, rest, _ := strings.Cut(strings.TrimLeft(line, " \t"), " ")
-	if word = strings.TrimSpace(word); word == "" || word[0] == '#' {
+	word = strings.TrimSpace(word)
+	if word == "" || word[0] == '#' {
 		return nil
 	}
 	switch word {
@@ -115,7 +116,8 @@ func scriptPath(s string) (path, rest string, err error) {
 	s = strings.TrimLeft(s, " ")
 	if !strings.HasPrefix(s, `"`) {
 		path, rest, _ = strings.Cut(s, " ")
-		if path = strings.TrimSpace(path); path == "" {
+		path = strings.TrimSpace(path)
+		if path == "" {
 			return "", "", fmt.Errorf("missing path")
 		}
 		if i := strings.IndexFunc(path, unicode.IsSpace); i >= 0 {

@@ -81,7 +81,8 @@ error and continues, unless you use --exec-stop.
   64  usage`,
 		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			c.Subject = args[0]
-			each, within := c.printChange, ctx
+			each := c.printChange
+			within := ctx
 			if !flags.exec {
 				var cancel func()
 				within, cancel = c.UntilUnread(ctx)

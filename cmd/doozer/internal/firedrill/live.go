@@ -46,7 +46,8 @@ func (c *command) newLive(flags *drillFlags) *live {
 	l := &live{out: c.Stdout, title: fmt.Sprintf("%d nodes", flags.nodes)}
 	to := c.Out
 	if c.Format == cli.FormatJSON {
-		l.out, to = bufio.NewWriter(c.Stderr), c.Stderr
+		l.out = bufio.NewWriter(c.Stderr)
+		to = c.Stderr
 	}
 	if f, ok := to.(*os.File); ok {
 		l.terminal = cli.IsTerminal(f) && c.Getenv("TERM") != "dumb"
@@ -122,7 +123,9 @@ func (l *live) recordRate(p drill.Progress) {
 // paint replaces the progress lines. It disables line wrapping, so that a long line
 // does not take two lines on the screen.
 func (l *live) paint(p drill.Progress) {
-	name, fault, outage := p.Drill, cmp.Or(p.Fault, "none"), "none"
+	name := p.Drill
+	fault := cmp.Or(p.Fault, "none")
+	outage := "none"
 	if name == "" {
 		name = "starting a cluster"
 	} else {

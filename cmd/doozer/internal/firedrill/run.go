@@ -36,7 +36,8 @@ func (c *command) firedrill(ctx context.Context, flags *drillFlags) error {
 	}
 	if ctx.Err() != nil {
 		// The interrupt also caused any other error.
-		err, rep.Interrupted = ctx.Err(), true
+		err = ctx.Err()
+		rep.Interrupted = true
 	}
 	return c.concludeDrills(rep, err, places, flags)
 }

@@ -90,7 +90,9 @@ func (c *command) locks(ctx context.Context, db *client.Client) error {
 	for _, l := range lines {
 		for i, e := range l.Entries {
 			p := placeOf(e, owners[e.Session])
-			p.Lock, p.Mode, p.Limit = l.Name, l.Conf.Mode, l.Conf.Limit
+			p.Lock = l.Name
+			p.Mode = l.Conf.Mode
+			p.Limit = l.Conf.Limit
 			if p.State == "" {
 				p.State = "waiting"
 				if i < l.Holders {
@@ -135,7 +137,10 @@ func (p *placeJSON) cells() []string {
 	if p.noHeartbeat {
 		heartbeat = "-"
 	}
-	return []string{cli.Plain(p.Lock), p.State, strconv.FormatInt(p.Token, 10), cli.Cell(p.Host), numberCell(p.Pid), cli.Cell(p.Who), sinceCell(p.Since), heartbeat, cli.Cell(p.Why)}
+	return []string{
+		cli.Plain(p.Lock), p.State, strconv.FormatInt(p.Token, 10), cli.Cell(p.Host), numberCell(p.Pid),
+		cli.Cell(p.Who), sinceCell(p.Since), heartbeat, cli.Cell(p.Why),
+	}
 }
 
 // numberCell returns n as a cell of a table, or a dash if n is not positive.

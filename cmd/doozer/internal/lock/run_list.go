@@ -72,7 +72,8 @@ func runRows(ctx context.Context, db session.Store, l line.State, owners cli.Own
 	if err != nil {
 		return nil, err
 	}
-	holders, byPath := map[string]bool{}, map[string]line.Entry{}
+	holders := map[string]bool{}
+	byPath := map[string]line.Entry{}
 	for _, e := range l.Entries {
 		byPath[e.Path] = e
 	}
@@ -94,11 +95,17 @@ func runRows(ctx context.Context, db session.Store, l line.State, owners cli.Own
 			holders[e.Path] = true
 			r = row(e)
 			r.Pid = s.Pid
-		} else if s.State = slotFree; s.number > l.Conf.Limit {
-			continue // left over from a larger --count
+		} else {
+			s.State = slotFree
+			if s.number > l.Conf.Limit {
+				continue // left over from a larger --count
+			}
 		}
 		r.State, r.Host = cmp.Or(r.State, s.State), cmp.Or(r.Host, s.Host)
-		r.Slot, r.Since, r.Restarts, r.LastExit = s.number, cli.StampJSON(s.since), s.Restarts, s.Exit
+		r.Slot = s.number
+		r.Since = cli.StampJSON(s.since)
+		r.Restarts = s.Restarts
+		r.LastExit = s.Exit
 		rows = append(rows, r)
 	}
 	for _, e := range l.Entries {
@@ -135,6 +142,7 @@ func (r *runJSON) cells() []string {
 		exit = strconv.Itoa(*r.LastExit)
 	}
 	return []string{
-		cli.Plain(r.Name), numberCell(r.Slot), r.State, cli.Cell(r.Host), numberCell(r.Pid), sinceCell(r.Since), strconv.Itoa(r.Restarts), exit, numberCell(r.Token), cli.Cell(r.Who),
+		cli.Plain(r.Name), numberCell(r.Slot), r.State, cli.Cell(r.Host), numberCell(r.Pid),
+		sinceCell(r.Since), strconv.Itoa(r.Restarts), exit, numberCell(r.Token), cli.Cell(r.Who),
 	}
 }

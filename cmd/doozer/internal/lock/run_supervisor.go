@@ -151,7 +151,8 @@ func (s *supervisor) occupy(ctx context.Context, db *client.Client, sess *sessio
 		}
 		in := &instance{supervisor: s, place: p, slot: slot, updates: make(chan slotFile, 1), free: s.free(within, db)}
 		err = in.keep(within, sess)
-		if in.slot.State = slotLost; ctx.Err() != nil {
+		in.slot.State = slotLost
+		if ctx.Err() != nil {
 			in.slot.State = slotStopped
 		}
 		in.slot.Pid = 0
@@ -233,9 +234,12 @@ func (in *instance) keep(within context.Context, sess *session.Session) error {
 			what = err.Error()
 		}
 		event := in.event("ended")
-		event["status"], event["wait_ms"] = status, wait.Milliseconds()
+		event["status"] = status
+		event["wait_ms"] = wait.Milliseconds()
 		in.logEvent(fmt.Sprintf("slot %d: %s; restarting in %s", in.slot.number, what, cli.Span(wait)), event)
-		in.slot.State, in.slot.Pid, in.slot.Exit = slotBackoff, 0, &status
+		in.slot.State = slotBackoff
+		in.slot.Pid = 0
+		in.slot.Exit = &status
 		in.publish()
 		if sleep.For(within, wait) != nil {
 			return nil
@@ -258,7 +262,8 @@ func (in *instance) once(ctx context.Context, sess *session.Session) (status int
 	for len(in.signals) > 0 {
 		<-in.signals // discard signals for the previous command
 	}
-	job.Signals, job.Stop = in.signals, ctx.Done()
+	job.Signals = in.signals
+	job.Stop = ctx.Done()
 	job.Started = func(pid int) {
 		in.slot.State, in.slot.Pid = slotRunning, pid
 		in.logEvent(fmt.Sprintf("slot %d: started, process %d", in.slot.number, pid), in.event("started"))

@@ -102,13 +102,15 @@ func (c *command) addRedisAgent(parent *cobra.Command) {
 		name, usage string
 	}{
 		{&f.redis, "redis", "address of redis-server for the agent, as `host:port`"},
-		{&f.announce, "announce", "address at which clients and other servers reach redis-server, as `host:port`, or only a host if the port is the same (default: --redis)"},
+		{&f.announce, "announce", "address at which clients and other servers reach redis-server, " +
+			"as `host:port`, or only a host if the port is the same (default: --redis)"},
 		{&f.name, "name", "`name` of the server in the group (default: derived from --announce)"},
 		{&f.priority, "priority", "priority in elections among equal servers, a `number`; with 0, the server never becomes the master (default 100)"},
 		{&f.authFile, "auth-file", "`file` with the password, or user and password, of the Redis servers"},
 		{&f.dir, "dir", "`directory` for the agent's id and for data lost in failovers (default: ~/.local/state/doozer-redis/GROUP/NAME)"},
 	} {
-		v.flag.name, v.flag.number = v.name, v.flag == &f.priority
+		v.flag.name = v.name
+		v.flag.number = v.flag == &f.priority
 		fl.Var(v.flag, v.name, v.usage)
 	}
 	fl.BoolVar(&f.tls, "tls", false, "use TLS for connections to the Redis servers")

@@ -247,7 +247,8 @@ func nextSteps(group string, conf failover.Conf, addrs []string) string {
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "Created group %s of %d servers. Next, on the host of each server:\n\n", group, conf.Nodes)
-	b.WriteString("1. Add this line to the end of its redis.conf. It takes effect at the next start, so\n   don't restart a running server:\n\n       replicaof 127.0.0.1 0\n\n")
+	b.WriteString("1. Add this line to the end of its redis.conf. It takes effect at the next start, so\n" +
+		"   don't restart a running server:\n\n       replicaof 127.0.0.1 0\n\n")
 	b.WriteString("2. Run its agent, with DOOZER_URI as here:\n\n")
 	on := map[string]int{} // agents on the same host need different ports
 	for _, addr := range addrs {
@@ -257,6 +258,7 @@ func nextSteps(group string, conf failover.Conf, addrs []string) string {
 	}
 	fmt.Fprintf(&b, "\n3. See the first master chosen, when all %d agents are there:\n\n       doozer redis status --group %s --watch\n\n", conf.Nodes, group)
 	fmt.Fprintf(&b, "4. Give clients of Redis Sentinel the agents' addresses, and the master's name %s.\n\n", group)
-	b.WriteString("Without doozer, the master continues while all agents reach each other (failsafe=true).\n'doozer redis status' shows if they can't.\n\nSee also docs/redis.md.")
+	b.WriteString("Without doozer, the master continues while all agents reach each other (failsafe=true).\n" +
+		"'doozer redis status' shows if they can't.\n\nSee also docs/redis.md.")
 	return b.String()
 }

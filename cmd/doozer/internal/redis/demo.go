@@ -54,7 +54,8 @@ valkey-server.`,
 func (c *command) redisDemo(ctx context.Context) error {
 	server, _ := c.FindProgram("redis-server")
 	valkey, _ := c.FindProgram("valkey-server")
-	if server = cmp.Or(server, valkey); server == "" {
+	server = cmp.Or(server, valkey)
+	if server == "" {
 		return errors.New("redis-server is not in PATH: install it, for example with 'apt install redis-server' or 'brew install redis'")
 	}
 	doozerd, ok := c.FindServer()
@@ -165,7 +166,8 @@ func (d *demo) run(ctx context.Context) {
 			continue
 		}
 		acked = append(acked, id)
-		j.PauseMs, last = max(j.PauseMs, time.Since(last).Milliseconds()), time.Now()
+		j.PauseMs = max(j.PauseMs, time.Since(last).Milliseconds())
+		last = time.Now()
 		if !d.servers[j.Prev].Running() {
 			after++
 		}
@@ -173,6 +175,7 @@ func (d *demo) run(ctx context.Context) {
 	j.Master = d.show(ctx, 1)
 	kept, err := rdb.SMIsMember(ctx, "ids", acked...).Result()
 	d.check(err)
-	j.Writes, j.Lost = len(acked), len(slices.DeleteFunc(kept, func(ok bool) bool { return ok }))
+	j.Writes = len(acked)
+	j.Lost = len(slices.DeleteFunc(kept, func(ok bool) bool { return ok }))
 	d.check(d.Print(fmt.Sprintf("\nnew master:     %s\nlongest pause:  %d ms\nlost writes:    %d of %d", j.Master, j.PauseMs, j.Lost, j.Writes), j))
 }

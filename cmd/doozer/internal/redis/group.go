@@ -209,7 +209,8 @@ func newNode(v *failover.View, n *failover.NodeView, agents cli.Owners) redisJSO
 		}
 	}
 	s := agents[n.Session]
-	if j.Alive = n.Session != "" && !s.Dead; j.Alive {
+	j.Alive = n.Session != "" && !s.Dead
+	if j.Alive {
 		j.BeatMs = &s.BeatMs
 	}
 	return j
@@ -331,7 +332,8 @@ func (g *groupJSON) lines() []string {
 	case g.State == stateUnknown && g.Master != "":
 		head = fmt.Sprintf("%s: doozer does not answer; the agents keep %s as the master, at %s", g.Group, g.Master, g.Addr)
 	case g.State == stateUnknown:
-		head = fmt.Sprintf("%s: doozer does not answer, and no agent has a current master; the last one was %s", cmp.Or(g.Group, "?"), cmp.Or(g.Prev, "not reported"))
+		head = fmt.Sprintf("%s: doozer does not answer, and no agent has a current master; the last one was %s",
+			cmp.Or(g.Group, "?"), cmp.Or(g.Prev, "not reported"))
 	case g.Epoch == 0:
 		head = g.Group + ": no master so far: it is chosen when all servers are there"
 	case g.Master != "" && !g.MasterAlive:
@@ -387,7 +389,10 @@ func (g *groupJSON) cells(j *redisJSON) []string {
 		mark = "*"
 	}
 	if j.Alive {
-		role, link, gate, heartbeat = cli.Cell(j.Role), cli.Cell(j.Link), cli.Cell(j.Gate), "-"
+		role = cli.Cell(j.Role)
+		link = cli.Cell(j.Link)
+		gate = cli.Cell(j.Gate)
+		heartbeat = "-"
 	} else if g.State != stateUnknown {
 		notes = slices.Insert(notes, 0, "its agent is dead")
 	}

@@ -82,7 +82,8 @@ func (f *agentFlags) places() ([]place, error) {
 		case slices.Contains(groups, group):
 			return nil, cli.Usagef("--redis names two servers of group %s: run a separate agent for each", group)
 		}
-		groups, addrs = append(groups, group), append(addrs, redis)
+		groups = append(groups, group)
+		addrs = append(addrs, redis)
 	}
 	if len(groups) == 0 {
 		return nil, cli.Usagef("missing flag --group")

@@ -179,7 +179,10 @@ func openGroup(ctx context.Context, db *client.Client, group string) (*failover.
 
 // followAll returns a function that calls fn with a view of the group in f, or of
 // all groups.
-func (c *command) followAll(f *redisFlags, fn func(ctx context.Context, db *client.Client, groups []*failover.Follower) error) func(context.Context, *client.Client) error {
+func (c *command) followAll(
+	f *redisFlags,
+	fn func(ctx context.Context, db *client.Client, groups []*failover.Follower) error,
+) func(context.Context, *client.Client) error {
 	return func(ctx context.Context, db *client.Client) (err error) {
 		names := []string{f.group}
 		if f.group == "" {

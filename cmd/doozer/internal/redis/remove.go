@@ -55,7 +55,8 @@ func (c *command) redisRemove(ctx context.Context, db *client.Client, v failover
 	// Another node may now use the address of this one.
 	taken := slices.ContainsFunc(v.Nodes, func(o failover.NodeView) bool { return o.Name != name && o.Addr == n.Addr })
 	if ok && v.Register.Node != name && !taken && c.listens(ctx, n.Addr) {
-		return fmt.Errorf("%w: a server still responds at %s; first stop the agent of %s and its redis-server, because a replica that keeps running could keep a lost master writable", failover.ErrRefused, n.Addr, name)
+		return fmt.Errorf("%w: a server still responds at %s; first stop the agent of %s and its redis-server, "+
+			"because a replica that keeps running could keep a lost master writable", failover.ErrRefused, n.Addr, name)
 	}
 	if err := failover.Remove(ctx, db, v, name); err != nil {
 		return err
@@ -63,7 +64,8 @@ func (c *command) redisRemove(ctx context.Context, db *client.Client, v failover
 	j := removedJSON{Group: v.Group, Node: name, Left: len(v.Nodes) - 1, Nodes: v.Conf.Nodes}
 	text := fmt.Sprintf("%s is removed from %s, which has %d servers now.", name, v.Group, j.Left)
 	if j.Left < j.Nodes {
-		text += fmt.Sprintf(" It is set to have %d:\nrun the agent of another server, or 'doozer redis conf nodes=%d' if it is to stay smaller.", j.Nodes, j.Left)
+		text += fmt.Sprintf(" It is set to have %d:\nrun the agent of another server, or 'doozer redis conf nodes=%d' if it is to stay smaller.",
+			j.Nodes, j.Left)
 	}
 	return c.Print(text, j)
 }

@@ -126,7 +126,8 @@ func (c *command) repaint(ctx context.Context, db *client.Client, groups []*fail
 		var changed []*failover.Follower
 		for i, g := range groups {
 			if now := g.Changed(); now != changes[i] || c.Format == cli.FormatText {
-				changes[i], changed = now, append(changed, g)
+				changes[i] = now
+				changed = append(changed, g)
 			}
 		}
 		list, err := readGroups(ctx, db, changed)
@@ -220,15 +221,25 @@ func (c *command) askGroup(ctx context.Context, g *groupJSON) {
 	wg.Wait()
 	for i, a := range answers {
 		n := &g.Nodes[i]
-		n.Node, n.Addr, n.Alive = cmp.Or(a.Node, n.Node), cmp.Or(a.Redis, n.Addr), a.Node != ""
-		n.Role, n.Offset, n.Link, n.Gate, n.Epoch, n.Note = a.Role, a.Offset, a.Link, a.Gate, a.Epoch, a.Note
+		n.Node = cmp.Or(a.Node, n.Node)
+		n.Addr = cmp.Or(a.Redis, n.Addr)
+		n.Alive = a.Node != ""
+		n.Role = a.Role
+		n.Offset = a.Offset
+		n.Link = a.Link
+		n.Gate = a.Gate
+		n.Epoch = a.Epoch
+		n.Note = a.Note
 		n.notes = []string{a.Note}
 		g.Group = cmp.Or(g.Group, a.Group)
 		if a.Epoch > g.Epoch {
 			g.Epoch, g.Prev = a.Epoch, a.Master
 		}
-		if n.Master = a.Fresh && a.Master == a.Node && a.Role == failover.RoleMaster; n.Master {
-			g.Master, g.Addr, g.MasterAlive = a.Master, a.Addr, true
+		n.Master = a.Fresh && a.Master == a.Node && a.Role == failover.RoleMaster
+		if n.Master {
+			g.Master = a.Master
+			g.Addr = a.Addr
+			g.MasterAlive = true
 		}
 	}
 }

@@ -87,7 +87,8 @@ func (c *command) sendCommand(ctx context.Context, f *redisFlags, cmd failover.C
 		}
 	}
 	return c.withFollower(ctx, f, func(ctx context.Context, db *client.Client, group *failover.Follower) error {
-		before, asked := group.View(), time.Now()
+		before := group.View()
+		asked := time.Now()
 		if before.Epoch == 0 {
 			return fmt.Errorf("%w: the group has not elected its first master yet", failover.ErrRefused)
 		}
@@ -105,7 +106,8 @@ func (c *command) sendCommand(ctx context.Context, f *redisFlags, cmd failover.C
 		took := ""
 		if h := len(v.History) - 1; h >= 0 && v.History[h].Epoch > before.Epoch && v.History[h].Ended >= v.History[h].Began {
 			ms := v.History[h].Ended - v.History[h].Began
-			j.TookMs, took = &ms, fmt.Sprintf(" It took %d ms.", ms)
+			j.TookMs = &ms
+			took = fmt.Sprintf(" It took %d ms.", ms)
 		}
 		return c.Print(fmt.Sprintf("%s is the master, at %s, epoch %d.%s", cli.Plain(j.Node), cli.Plain(j.Addr), j.Epoch, took), j)
 	})

@@ -126,7 +126,8 @@ func (c *command) run(ctx context.Context, args []string, once bool) error {
 // change or a delay.
 func (c *command) follow(ctx context.Context, db *client.Client) error {
 	retry := backoff.Backoff{Min: cli.RetryPause, Max: time.Minute}
-	failures, reported := 0, ""
+	failures := 0
+	reported := ""
 	for {
 		var p *page
 		err := c.UntilReachable(ctx, func() (err error) {

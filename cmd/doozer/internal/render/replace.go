@@ -89,10 +89,12 @@ func copyOwner(f *os.File, name string, old fs.FileInfo) error {
 	if err != nil {
 		return err
 	}
-	was, now := old.Sys().(*syscall.Stat_t), info.Sys().(*syscall.Stat_t)
+	was := old.Sys().(*syscall.Stat_t)
+	now := info.Sys().(*syscall.Stat_t)
 	if was.Uid != now.Uid || was.Gid != now.Gid {
 		if f.Chown(int(was.Uid), int(was.Gid)) != nil {
-			return fmt.Errorf("%s belongs to user %d and group %d, and only root can keep that: run render as this user or as root, or change the owner of the file", name, was.Uid, was.Gid)
+			return fmt.Errorf("%s belongs to user %d and group %d, and only root can keep that: "+
+				"run render as this user or as root, or change the owner of the file", name, was.Uid, was.Gid)
 		}
 	}
 	return f.Chmod(old.Mode().Perm())

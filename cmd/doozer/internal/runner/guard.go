@@ -102,7 +102,9 @@ func Start(c *cli.Env, stdin io.Reader) (*Guard, error) {
 	g := &Guard{environ: c.Environ, to: to, from: from, reports: make(chan notice)}
 	g.enc = gob.NewEncoder(&g.text)
 	g.cmd = exec.Command(ownProgram(), guardArg, inheritable(orders), inheritable(reports))
-	g.cmd.Stdin, g.cmd.Stdout, g.cmd.Stderr = stdin, c.Out, c.Stderr
+	g.cmd.Stdin = stdin
+	g.cmd.Stdout = c.Out
+	g.cmd.Stderr = c.Stderr
 	g.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	g.cmd.WaitDelay = cli.ChildGrace
 	err = g.cmd.Start()
@@ -177,7 +179,8 @@ func writeOrder(to pipeEnd, text []byte) error {
 			return err
 		}
 		n, err := to.Write(text)
-		if text = text[n:]; err == nil {
+		text = text[n:]
+		if err == nil {
 			return nil
 		}
 		if n > 0 {

@@ -132,7 +132,8 @@ func AwaitMargin(ctx context.Context, s *session.Session, h Hold) (held bool, er
 // which makes this process and the command ignore SIGHUP.
 func Signals(list ...os.Signal) (signals chan os.Signal, stop func()) {
 	signals = make(chan os.Signal, 16)
-	if list = slices.DeleteFunc(list, signal.Ignored); len(list) > 0 { // Notify without signals would relay all of them
+	list = slices.DeleteFunc(list, signal.Ignored)
+	if len(list) > 0 { // Notify without signals would relay all of them
 		signal.Notify(signals, list...)
 	}
 	return signals, func() { signal.Stop(signals) }

@@ -76,7 +76,8 @@ func (w *watchdog) run() int {
 	// Signals from a terminal or a service manager reach the command through
 	// doozer. The guard must outlive the command, so it does not exit. It forwards
 	// only SIGTERM.
-	passed, stop := Signals(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
+	passed, stop := Signals(syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP,
+		syscall.SIGQUIT, syscall.SIGPIPE, syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU)
 	defer stop()
 	adoptOrphans()
 	tick := time.NewTicker(watchdogTick)
@@ -125,7 +126,9 @@ func (w *watchdog) execute(o order) {
 	if o.Start == nil || w.pid != 0 {
 		return
 	}
-	w.start, w.deadline, w.earlier = o.Start, o.Deadline, children()
+	w.start = o.Start
+	w.deadline = o.Deadline
+	w.earlier = children()
 	started := make(chan notice)
 	go w.spawn(started)
 	r := <-started
@@ -179,7 +182,10 @@ func (w *watchdog) endWithin(grace time.Duration) {
 // reset resets the watchdog for the next command.
 func (w *watchdog) reset() {
 	w.pid, w.killAt = 0, 0
-	w.termed, w.killed, w.lost, w.ending = false, false, false, false
+	w.termed = false
+	w.killed = false
+	w.lost = false
+	w.ending = false
 }
 
 // checkDeadlines sends the signals that are due at now.

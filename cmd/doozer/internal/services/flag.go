@@ -112,7 +112,12 @@ func waitFlag(cmd *cobra.Command, groups *[]string) {
 }
 
 // changeFlag changes a flag and waits until the groups use the new value.
-func (c *command) changeFlag(ctx context.Context, name string, groups []string, change func(ctx context.Context, db *client.Client, path string) (int64, error)) error {
+func (c *command) changeFlag(
+	ctx context.Context,
+	name string,
+	groups []string,
+	change func(ctx context.Context, db *client.Client, path string) (int64, error),
+) error {
 	c.Subject = name
 	path, err := flags.Path(name)
 	if err != nil {
@@ -134,7 +139,8 @@ func (c *command) changeFlag(ctx context.Context, name string, groups []string, 
 				return err
 			}
 			if !used {
-				return cli.Exit(cli.StatusNoFile, fmt.Errorf("no running program of group %s uses this flag; nothing was changed: check both names, or omit --wait", group))
+				return cli.Exit(cli.StatusNoFile,
+					fmt.Errorf("no running program of group %s uses this flag; nothing was changed: check both names, or omit --wait", group))
 			}
 		}
 		rev, err := change(ctx, db, path)
@@ -169,7 +175,8 @@ func (c *command) awaitFlag(ctx context.Context, db *client.Client, group, name 
 	notice.Stop()
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("the flag was changed at rev %d, but after %v these programs of %s may still use an earlier value: %s", rev, c.Timeout.Limit, group, missing())
+		return fmt.Errorf("the flag was changed at rev %d, but after %v these programs of %s may still use an earlier value: %s",
+			rev, c.Timeout.Limit, group, missing())
 	case err != nil:
 		return fmt.Errorf("the flag was changed at rev %d, but: %w", rev, err)
 	}

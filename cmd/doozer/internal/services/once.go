@@ -71,7 +71,11 @@ func (c *command) addOnce(root *cobra.Command) {
 			"doozer get /once/report",
 		},
 		Args: flags.args,
-		Exit: "  0   stopped by a signal, or --list, --now or --metrics has succeeded\n  2   any other error; with --now, also if the run failed\n  3   --list: no such job\n  64  usage\n  126, 127  the command can't be executed, or was not found",
+		Exit: "  0   stopped by a signal, or --list, --now or --metrics has succeeded\n" +
+			"  2   any other error; with --now, also if the run failed\n" +
+			"  3   --list: no such job\n" +
+			"  64  usage\n" +
+			"  126, 127  the command can't be executed, or was not found",
 		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				c.Subject = args[0]

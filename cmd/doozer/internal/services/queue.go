@@ -228,7 +228,8 @@ jobs. A buried job then has all its tries again.`,
 				if len(args) > 1 {
 					n, err = eachJob(ctx, q, args[1:], true)
 				} else if n, err = q.Kick(ctx, int(count)); err != nil && n > 0 {
-					err = cli.Exit(cli.StatusError, fmt.Errorf("%s; %d jobs were kicked; repeat the command with --count %d for the rest", cli.Reason(err), n, int(count)-n))
+					err = cli.Exit(cli.StatusError, fmt.Errorf("%s; %d jobs were kicked; repeat the command with --count %d for the rest",
+						cli.Reason(err), n, int(count)-n))
 				}
 				if err != nil {
 					return err
@@ -275,7 +276,8 @@ const exitJobs = `  0   done
 // eachJob kicks or deletes the jobs with the given ids, and returns their number. It
 // first checks all ids.
 func eachJob(ctx context.Context, q *queue.Queue, given []string, kick bool) (int, error) {
-	change, done := q.Delete, "deleted"
+	change := q.Delete
+	done := "deleted"
 	if kick {
 		change, done = q.KickJob, "kicked"
 	}
@@ -297,7 +299,8 @@ func eachJob(ctx context.Context, q *queue.Queue, given []string, kick bool) (in
 		if err := change(ctx, id); err != nil && i == 0 {
 			return 0, noJob(err)
 		} else if err != nil {
-			return i, cli.Exit(cli.StatusError, fmt.Errorf("%s: %s; %d jobs were %s; repeat the command for the rest, from that id on", id, cli.Reason(err), i, done))
+			return i, cli.Exit(cli.StatusError,
+				fmt.Errorf("%s: %s; %d jobs were %s; repeat the command for the rest, from that id on", id, cli.Reason(err), i, done))
 		}
 	}
 	return len(ids), nil
@@ -326,7 +329,9 @@ workers.`,
 				if err != nil {
 					return err
 				}
-				return c.Print(fmt.Sprintf("ready:    %d\nreserved: %d\ndelayed:  %d\nburied:   %d\nwaiting:  %d", s.Ready, s.Reserved, s.Delayed, s.Buried, s.Waiting), struct {
+				text := fmt.Sprintf("ready:    %d\nreserved: %d\ndelayed:  %d\nburied:   %d\nwaiting:  %d",
+					s.Ready, s.Reserved, s.Delayed, s.Buried, s.Waiting)
+				return c.Print(text, struct {
 					Ready    int `json:"ready"`
 					Reserved int `json:"reserved"`
 					Delayed  int `json:"delayed"`

@@ -63,7 +63,8 @@ stops it, and returns the job to the queue. That try does not count.`,
 			if w.path, err = cli.FindProgram(args[1]); err != nil {
 				return err
 			}
-			w.argv, w.tries = args[1:], int(tries)
+			w.argv = args[1:]
+			w.tries = int(tries)
 			if cmd.Flags().Changed("retry") {
 				w.retryLate = w.retry
 			}

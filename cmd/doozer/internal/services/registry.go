@@ -70,7 +70,10 @@ command, and SIGKILL after --grace. If doozer is killed, the command gets SIGTER
 			"doozer registry join web \"$(hostname):8080\" --meta zone=a -- ./server --port 8080",
 		},
 		Args: withCommand("NAME", "ADDR"),
-		Exit: "  0   the command succeeded; otherwise its own exit status, or one of these:\n  2   any other error\n  64  usage\n  126, 127  the command can't be executed, or was not found",
+		Exit: "  0   the command succeeded; otherwise its own exit status, or one of these:\n" +
+			"  2   any other error\n" +
+			"  64  usage\n" +
+			"  126, 127  the command can't be executed, or was not found",
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			if grace < 0 {

@@ -58,7 +58,8 @@ func (add changes) inBatches(ctx context.Context, db *client.Client, message str
 	count := 0
 	b := &batch{txn: client.Txn{Message: message}, sizes: c.sizes}
 	b.send = func(ctx context.Context, t client.Txn) (int64, error) {
-		switch count++; count {
+		count++
+		switch count {
 		case 1:
 			first = t
 			return 0, nil
@@ -154,7 +155,10 @@ func (b *batch) flush(ctx context.Context) error {
 		return err
 	}
 	b.done = Done{Files: b.done.Files + b.steps, Rev: rev}
-	b.txn.If, b.txn.Do, b.steps, b.bytes = nil, nil, 0, 0
+	b.txn.If = nil
+	b.txn.Do = nil
+	b.steps = 0
+	b.bytes = 0
 	return nil
 }
 

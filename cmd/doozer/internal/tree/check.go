@@ -199,7 +199,8 @@ func (c *checker) count(ctx context.Context, t client.Txn) error {
 		}
 	}
 	for r, grown := range growth {
-		if r.now += grown; grown > 0 {
+		r.now += grown
+		if grown > 0 {
 			r.peak = max(r.peak, r.now)
 		}
 	}

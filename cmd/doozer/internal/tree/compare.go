@@ -119,8 +119,11 @@ func newCursor(s source) *cursor {
 
 func (c *cursor) next() {
 	f, err, ok := c.pull()
-	c.file, c.name, c.err = nil, "", err
+	c.file = nil
+	c.name = ""
+	c.err = err
 	if ok && err == nil {
-		c.file, c.name = &f, f.Path[len(c.base):]
+		c.file = &f
+		c.name = f.Path[len(c.base):]
 	}
 }

@@ -91,7 +91,8 @@ func (p Plan) Sorted() Plan {
 
 func (p Plan) add(ctx context.Context, b *batch) error {
 	for _, d := range p.Sorted() {
-		cond, op := b.expect(d.Name, d.B), client.DelOp(d.Name)
+		cond := b.expect(d.Name, d.B)
+		op := client.DelOp(d.Name)
 		if d.A != nil {
 			op = client.SetOp(d.Name, d.A.Value)
 		}

@@ -14,7 +14,8 @@ import (
 )
 
 func main() {
-	test, args := "TestCompare", os.Args[1:]
+	test := "TestCompare"
+	args := os.Args[1:]
 	if len(args) > 0 {
 		if name := map[string]string{"gate": "TestGateCost", "clients": "TestLibraries"}[args[0]]; name != "" {
 			test, args = name, args[1:]
