@@ -43,9 +43,12 @@ type caller struct {
 // dial returns a caller at n. Without config, it uses no TLS.
 func dial(t *testing.T, c *doozertest.Cluster, n *doozertest.Node, config *tls.Config) *caller {
 	t.Helper()
-	creds, scheme, web := insecure.NewCredentials(), "http://", c.HTTPClient()
+	creds := insecure.NewCredentials()
+	scheme := "http://"
+	web := c.HTTPClient()
 	if config != nil {
-		creds, scheme = credentials.NewTLS(config), "https://"
+		creds = credentials.NewTLS(config)
+		scheme = "https://"
 		web.Transport.(*http.Transport).TLSClientConfig = config.Clone()
 	}
 	conn, err := grpc.NewClient("passthrough:///"+n.EtcdAddr(), grpc.WithTransportCredentials(creds), grpc.WithContextDialer(c.Dial),

@@ -65,7 +65,8 @@ func TestExpiry(t *testing.T) {
 // TestEditsByHand changes keys and the port's own files with doozer's client.
 func TestEditsByHand(t *testing.T) {
 	run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster, e *caller) {
-		db, ctx := c.Client(), t.Context()
+		db := c.Client()
+		ctx := t.Context()
 		leased := func(key string) int64 {
 			id := e.grant(1000)
 			e.mustPut(key, "", id)
@@ -121,7 +122,10 @@ func TestElections(t *testing.T) {
 		}
 		waiting := func(path, body string, code int, want string) <-chan struct{} {
 			done := make(chan struct{})
-			go func() { defer close(done); e.json(path, body, code, want) }()
+			go func() {
+				defer close(done)
+				e.json(path, body, code, want)
+			}()
 			time.Sleep(10 * time.Second) // longer than other requests may take
 			select {
 			case <-done:
@@ -160,7 +164,8 @@ func TestElections(t *testing.T) {
 
 		// Over gRPC, a PutRequest has the key in the same field as an UnlockRequest.
 		var res pb.PutResponse
-		if err := e.conn.Invoke(e.ctx, "/v3lockpb.Lock/Unlock", &pb.PutRequest{Key: []byte("m/2")}, &res); err != nil || res.Header.GetRevision() == 0 || e.get("m/2") != nil {
+		err := e.conn.Invoke(e.ctx, "/v3lockpb.Lock/Unlock", &pb.PutRequest{Key: []byte("m/2")}, &res)
+		if err != nil || res.Header.GetRevision() == 0 || e.get("m/2") != nil {
 			t.Errorf("Unlock: %v, %v", &res, err)
 		}
 	})

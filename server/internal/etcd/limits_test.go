@@ -8,10 +8,12 @@ func TestUsage(t *testing.T) {
 	if u.hasRoom("ann") || !u.hasRoom("bob") {
 		t.Error("an identity must get half, and no more")
 	}
-	if u.add("", 2); u.hasRoom("bob") || u.hasRoom("") {
+	u.add("", 2)
+	if u.hasRoom("bob") || u.hasRoom("") {
 		t.Error("the limit is exceeded")
 	}
-	if u.add("ann", -2); !u.hasRoom("ann") || !u.hasRoom("") || len(u.of) != 1 {
+	u.add("ann", -2)
+	if !u.hasRoom("ann") || !u.hasRoom("") || len(u.of) != 1 {
 		t.Errorf("after a release: %+v", u)
 	}
 }

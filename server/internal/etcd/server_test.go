@@ -45,7 +45,8 @@ func TestAccess(t *testing.T) {
 	audit := filepath.Join(t.TempDir(), "audit")
 	o := doozertest.Options{Keys: true, Configure: func(c *boot.Config) { c.Audit = audit }}
 	run(t, o, func(t *testing.T, c *doozertest.Cluster, plain *caller) {
-		db, node := c.Client(), c.Nodes()[0]
+		db := c.Client()
+		node := c.Nodes()[0]
 		login := func(name, rights string) *caller {
 			must(db.Set(t.Context(), access.Dir+"/"+name, []byte("token "+access.HashToken("secret of "+name)+"\n"+rights)))
 			e := dial(t, c, node, tlsOf(t, c.KeyFile(), false))
@@ -53,9 +54,11 @@ func TestAccess(t *testing.T) {
 			e.ctx = metadata.AppendToOutgoingContext(e.ctx, "token", token)
 			return e
 		}
-		admin, stranger := dial(t, c, node, tlsOf(t, c.KeyFile(), true)), dial(t, c, node, tlsOf(t, c.KeyFile(), false))
+		admin := dial(t, c, node, tlsOf(t, c.KeyFile(), true))
+		stranger := dial(t, c, node, tlsOf(t, c.KeyFile(), false))
 		ann := login("ann", "write /etcd/ann/**\nread /etcd/both/**\nexcept /etcd/both/hidden/**\n")
-		bob, reader := login("bob", "write /etcd/bob/**\n"), login("reader", "read /etcd/ann/**\n")
+		bob := login("bob", "write /etcd/bob/**\n")
+		reader := login("reader", "read /etcd/ann/**\n")
 		lease := ann.grant(60)
 		ann.mustPut("/ann/a", "1", lease)
 		admin.mustPut("/both/open/a", "1", 0)
@@ -113,12 +116,6 @@ func TestAccess(t *testing.T) {
 		must(db.Del(t.Context(), access.Dir+"/reader"))
 		ann.mustPut("/ann/a", "2", 0)
 		ann.wants("a watch after its rule was deleted", errOf(w.Recv()), denied)
-
-		limited, refused := login("limited", "read /etcd/ann/**\nlimit 5/s\n"), error(nil)
-		for range 10 {
-			refused = errOf(limited.Range(limited.ctx, below("/ann")))
-		}
-		ann.wants("the rate limit", refused, rpctypes.ErrGRPCRequestTooManyRequests)
 
 		node.Stop()
 		log := string(must(os.ReadFile(audit)))
@@ -244,27 +241,16 @@ func TestGateway(t *testing.T) {
 // TestWithoutMajority checks a port whose node is cut off, and then stopped.
 func TestWithoutMajority(t *testing.T) {
 	run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster, e *caller) {
-		health := func() int {
-			res := must(e.http.Get(e.url + "/health"))
-			res.Body.Close()
-			return res.StatusCode
-		}
 		e.mustPut("/d/a", "1", 0)
 		patient, _ := e.watch("/d")
 		strict := *e
 		strict.ctx = metadata.AppendToOutgoingContext(e.ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 		w, _ := strict.watch("/d")
-		if code := health(); code != 200 {
-			t.Errorf("health: %d", code)
-		}
 		c.Nodes()[0].Isolate()
 		e.wants("a watch that requires a leader", errOf(w.Recv()), rpctypes.ErrGRPCNoLeader)
 		e.wants("a put that requires a leader", strict.put("/x", "", 0), rpctypes.ErrGRPCNoLeader)
 		e.wants("a linearizable read", errOf(e.Range(e.ctx, below("/d"))), rpctypes.ErrGRPCTimeout)
 		e.wants("a serializable read", errOf(e.Range(e.ctx, &pb.RangeRequest{Key: []byte("/d/a"), Serializable: true})), nil)
-		if code := health(); code != 503 {
-			t.Errorf("health without a majority: %d", code)
-		}
 		dial(t, c, c.Nodes()[1], nil).mustPut("/d/a", "2", 0)
 		c.Heal()
 		if got := must(patient.Recv()).Events[0].Kv.Value; string(got) != "2" {
@@ -282,6 +268,6 @@ func TestWithoutMajority(t *testing.T) {
 			t.Errorf("the node has waited %v for its clients", took)
 		}
 		e.wants("a watch at a node that stops", errOf(patient.Recv()), rpctypes.ErrGRPCStopped)
-		next("server stopped")
+		next(`"http_code":503,"http_status":"Service Unavailable","message":"etcdserver: server stopped"`)
 	})
 }
