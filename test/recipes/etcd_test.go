@@ -3,6 +3,9 @@ package recipes
 import (
 	"fmt"
 	"net"
+	"os/exec"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -11,7 +14,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// etcdExamples is the page with the recipes for CoreDNS and Traefik, relative to docs.
+// etcdExamples is the page with the recipes for further programs, relative to docs.
 const etcdExamples = "../examples/etcd/README.md"
 
 // newEtcdStage starts three nodes with keys and etcd ports, for the given programs.
@@ -102,6 +105,26 @@ func TestEtcdctl(t *testing.T) {
 	}
 	resign()
 	s.until("second", s.read("second"))
+}
+
+// TestEtcdCheckPerf runs the etcdctl of the version that test/etcd requires. "check perf" puts
+// 9000 long keys, and deletes them in one request. Its verdict on speed is only printed.
+func TestEtcdCheckPerf(t *testing.T) {
+	s := newEtcdStage(t)
+	s.useAdmin()
+	build := exec.Command("go", "build", "-C", "../etcd", "-o", filepath.Join(s.dir, "bin/etcdctl"), "go.etcd.io/etcd/etcdctl/v3")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %v\n%s", build, err, out)
+	}
+	verdicts := regexp.MustCompile(`(PASS|FAIL|Slowest|Stddev).*`)
+	for range 2 {
+		out := s.output("etcdctl check perf")()
+		if !strings.Contains(out, "Throughput") || strings.Contains(out, "ERROR") {
+			t.Fatalf("etcdctl check perf: want a throughput and no errors:\n%s", out)
+		}
+		t.Log(strings.Join(verdicts.FindAllString(out, -1), "; "))
+		s.expect("etcdctl get --prefix '' --count-only -w fields", `"Count" : 0`)
+	}
 }
 
 func TestEtcdCoreDNS(t *testing.T) {

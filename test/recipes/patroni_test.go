@@ -140,4 +140,34 @@ func TestEtcdPatroni(t *testing.T) {
 	}
 	a.leads("resumed", b)
 	s.until(wantLeases, leases)
+
+	t.Log("a restore of a backup in which the other database leads")
+	s.run("doozer backup store.backup")
+	s.until("Successfully switched over", s.output("patronictl -c db/b.yml switchover --master a --candidate b --force"))
+	b.leads("after-backup", a)
+	s.restore("store.backup")
+	s.until("found 2 leases", leases)
+	s.until("/leader\n", s.output("etcdctl get /service/db/leader"))
+	primary, replica := b, a
+	if s.run("etcdctl get /service/db/leader --print-value-only") == "a\n" {
+		t.Log("b has stepped down during the restore")
+		primary, replica = a, b
+	}
+	primary.leads("restored", replica)
+	s.until("after-backup", primary.query("select name from steps"))
+}
+
+// restore destroys the cluster, restores its first node from a backup, and lets the others join.
+func (s *stage) restore(backup string) {
+	s.t.Helper()
+	for _, n := range s.cluster.Nodes() {
+		n.Kill()
+		n.Wipe()
+	}
+	s.run(fmt.Sprintf("doozerd restore --from %s --name %s --data-dir %s", backup, s.node.Name, s.node.DataDir()))
+	s.node.Restart()
+	for _, n := range s.cluster.Others(s.node) {
+		n.JoinAgain(s.node)
+		n.Restart()
+	}
 }
