@@ -55,7 +55,7 @@ const (
 	// grpc's estimator a stream would start at 64 KiB.
 	streamWindow = 4 << 20
 	connWindow   = 8 << 20
-	ioBuffer     = 256 << 10 // buffer for each direction of a connection
+	ioBuffer     = 64 << 10 // buffer for each direction of a connection
 
 	// clientPing is the shortest interval of pings that grpc allows a client. The
 	// server's pings and the kernel detect a dead connection earlier.
