@@ -288,8 +288,8 @@ proto:
 
 proto-check:
 	@tmp=$$(mktemp -d) && trap 'rm -rf "$$tmp"' EXIT && proto/generate.sh "$$tmp" && \
-	for f in $$(cd "$$tmp/proto" && find . -name '*.pb.go'); do \
-		cmp "proto/$$f" "$$tmp/proto/$$f" || { echo "proto/$$f is out of date: run make proto" >&2; exit 1; }; done
+	for f in $$(cd "$$tmp" && find . -name '*.pb.go'); do \
+		cmp "$$f" "$$tmp/$$f" || { echo "$$f is out of date: run make proto" >&2; exit 1; }; done
 
 clean:
 	rm -rf bin dist

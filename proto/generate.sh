@@ -13,8 +13,11 @@ trap 'rm -rf "$bin"' EXIT
 go build -C .ci/tools -o "$bin" google.golang.org/protobuf/cmd/protoc-gen-go google.golang.org/grpc/cmd/protoc-gen-go-grpc
 out=${1:-.}
 module=github.com/doozer-store/doozer
-PATH="$bin:$PATH" protoc -I proto \
+PATH="$bin:$PATH" protoc -I proto -I doozer/etcdapi=internal/etcdapi \
 	--go_out="$out" --go_opt=module=$module \
 	--go-grpc_out="$out" --go-grpc_opt=module=$module \
-	doozer/v1/doozer.proto doozer/v1/operator.proto doozer/peer/v1/peer.proto
-find "$out/proto" -name '*.pb.go' -exec sed -i -E '/^\/\/ [-\t ]*protoc +(\(unknown\)|v[0-9.]+)$/d' {} +
+	doozer/v1/doozer.proto doozer/v1/operator.proto doozer/peer/v1/peer.proto \
+	doozer/etcdapi/mvccpb/kv.proto doozer/etcdapi/etcdserverpb/rpc.proto
+# On the wire, etcd's services keep their own names. See internal/etcdapi/doc.go.
+sed -i 's/doozer\.etcdserverpb\./etcdserverpb./' "$out/internal/etcdapi/etcdserverpb/rpc_grpc.pb.go"
+find "$out/proto" "$out/internal/etcdapi" -name '*.pb.go' -exec sed -i -E '/^\/\/ [-\t ]*protoc +(\(unknown\)|v[0-9.]+)$/d' {} +

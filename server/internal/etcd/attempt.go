@@ -6,9 +6,8 @@ import (
 	"slices"
 	"strconv"
 
-	"go.etcd.io/etcd/api/v3/mvccpb"
-
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
 	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/store"

@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/doozertest"
+	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
+	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 

@@ -7,11 +7,11 @@ import (
 	"path"
 	"strings"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/store"
 )

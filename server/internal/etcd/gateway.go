@@ -13,7 +13,6 @@ import (
 	"slices"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -22,6 +21,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	"github.com/doozer-store/doozer/internal/transfer"
 	"github.com/doozer-store/doozer/server/quota"
 )

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 )
 
 // healthCheck is a part of /livez or /readyz. Its name is etcd's.

@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 )
 
 // probe checks the status of a GET request, and that its response contains want.

@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/mvccpb"
-
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
 	"github.com/doozer-store/doozer/internal/etcdfile"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"

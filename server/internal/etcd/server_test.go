@@ -14,13 +14,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/doozertest"
+	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
+	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/access"
@@ -234,7 +234,7 @@ func TestGateway(t *testing.T) {
 		e.json("/v3/auth/authenticate", `{"name":"a","password":"b"}`, 400, "authentication is not enabled")
 		e.json("/v3/auth/user/list", `{}`, 501, "doozer access")
 		e.json("/v3/maintenance/snapshot", `{}`, 501, "doozer backup")
-		e.wants("MemberAdd", errOf(e.MemberAdd(e.ctx, &pb.MemberAddRequest{})), status.Error(codes.Unimplemented, "doozer does not support etcd's MemberAdd"))
+		e.wants("MemberAdd", errOf(e.MemberAdd(e.ctx, &pb.Unsupported{})), status.Error(codes.Unimplemented, "doozer does not support etcd's MemberAdd"))
 	})
 }
 

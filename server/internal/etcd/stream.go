@@ -5,8 +5,9 @@ import (
 	"io"
 	"time"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
+
+	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 )
 
 // stream is the sending side of a call that streams in both directions. Any goroutine may
