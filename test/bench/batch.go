@@ -29,8 +29,7 @@ type batch struct {
 	Bin     string // directory of the programs
 	Dir     string // directory for the data
 	Profile string // directory for profiles, or empty
-
-	group string
+	Group   string // of its works
 }
 
 // sizes are the flags of the table that change its figures.
@@ -51,10 +50,10 @@ func plan(rows []row, revs []string, withEtcd bool) []*batch {
 	var all []*batch
 	add := func(w *work, system, rev string) {
 		servers := serversOf(system)
-		i := slices.IndexFunc(all, func(b *batch) bool { return b.group == w.group && b.Servers == servers && b.Rev == rev })
+		i := slices.IndexFunc(all, func(b *batch) bool { return b.Group == w.group && b.Servers == servers && b.Rev == rev })
 		if i < 0 {
 			i = len(all)
-			all = append(all, &batch{Servers: servers, Rev: rev, group: w.group})
+			all = append(all, &batch{Servers: servers, Rev: rev, Group: w.group})
 		}
 		if !slices.ContainsFunc(all[i].Steps, func(s step) bool { return s.Work == w.name && s.System == system }) {
 			all[i].Steps = append(all[i].Steps, step{Work: w.name, System: system})
@@ -123,6 +122,11 @@ func (b *batch) run() error {
 		loadFiles: newFileSet("/load", b.Sizes.Keys, tableValue), progress: &progress{},
 	}
 	servers := newSystem(b.Servers)
+	var links network
+	defer links.close()
+	if b.Group == distantGroup {
+		servers.(raftSystem).use(&links)
+	}
 	defer servers.stop()
 	bin, err := servers.program(b.Bin)
 	if err != nil {
@@ -135,6 +139,7 @@ func (b *batch) run() error {
 		}
 		return err
 	}
+	links.delayPeers()
 	for i := range b.Steps {
 		t := &b.Steps[i]
 		if b.Profile != "" {

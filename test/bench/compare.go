@@ -26,7 +26,8 @@ type comparison struct {
 	rounds   int
 	sizes
 	dir, out, profile, docs string
-	trials                  int // of each fault of Redis; 0 leaves Redis out
+	bin                     string // absolute; empty means a temporary directory
+	trials                  int    // of each fault of Redis; 0 leaves Redis out
 
 	*results
 	failovers []failoverResult
@@ -48,9 +49,13 @@ func parseComparison(args []string) (*comparison, error) {
 	fs.IntVar(&c.Files, "files", 200_000, "number of `files` for memory, backup and restore")
 	fs.IntVar(&c.Programs, "programs", 2000, "`number` of idle programs")
 	fs.StringVar(&c.dir, "dir", "", "`directory` for the servers' data; the default is a temporary one")
+	fs.Func("bin", "`directory` for doozer, doozerd and etcd; only those that it lacks are built", func(dir string) (err error) {
+		c.bin, err = filepath.Abs(dir)
+		return err
+	})
 	fs.StringVar(&c.out, "out", "bench-results", "`directory` for table.json, which has every figure of every round")
 	fs.StringVar(&c.profile, "profile", "", "write profiles of doozer's nodes and clients below this `directory`; profiling distorts the figures")
-	fs.StringVar(&c.docs, "docs", "", "write the results to performance.md in this `directory`; implies -redis")
+	fs.StringVar(&c.docs, "docs", "", "write the results to performance.md in this `directory`; with all rows, implies -redis")
 	redis := fs.Bool("redis", false, "also measure Redis failover beside Sentinel")
 	fs.IntVar(&c.trials, "trials", 3, "`number` of trials of each fault of Redis")
 	list := fs.Bool("list", false, "list the names of all rows")
@@ -77,14 +82,20 @@ func parseComparison(args []string) (*comparison, error) {
 	if len(c.rows) == 0 {
 		return nil, fmt.Errorf("-rows: no name matches %q; see -list", *rows)
 	}
-	if c.docs != "" && (len(c.rows) < len(allRows) || !c.withEtcd || c.profile != "") {
-		return nil, errors.New("-docs needs all rows, with etcd and without -profile")
+	if c.docs != "" && (len(c.rows) < len(allRows) && !c.onlyPort() || !c.withEtcd || c.profile != "") {
+		return nil, errors.New("-docs needs all rows or all those of the etcd port, with etcd and without -profile")
 	}
-	if !*redis && c.docs == "" {
+	if !*redis && (c.docs == "" || c.onlyPort()) {
 		c.trials = 0
 	}
 	c.revs = strings.FieldsFunc(*revs, func(r rune) bool { return r == ',' })
 	return c, nil
+}
+
+// onlyPort reports whether the rows are exactly those of the etcd port.
+func (c *comparison) onlyPort() bool {
+	port := slices.DeleteFunc(slices.Clone(allRows), func(r row) bool { return r.part != portPart })
+	return slices.EqualFunc(c.rows, port, func(a, b row) bool { return a.name == b.name })
 }
 
 // run measures and prints the table. It returns an error if a row of this tree or of
@@ -140,7 +151,7 @@ func inRound(batches []*batch, round int) []*batch {
 	var out []*batch
 	for len(batches) > 0 {
 		n := 1
-		for n < len(batches) && batches[n].group == batches[0].group {
+		for n < len(batches) && batches[n].Group == batches[0].Group {
 			n++
 		}
 		out = slices.Concat(out, batches[round%n:n], batches[:round%n])

@@ -64,16 +64,22 @@ func renderPage(dir string, block blockFunc) (string, error) {
 }
 
 // block is the blockFunc of the table. It replaces all its blocks, so that they never mix
-// two runs.
+// two runs. The block of the etcd port names its own run, and can be replaced alone.
 func (c *comparison) block(name, old string) (string, bool) {
+	if c.onlyPort() && name != portPart {
+		return old, true
+	}
+	run := wrap("", fmt.Sprintf("Commit %s beside etcd %s, built with %s. Machine: %s.",
+		c.Revision, version.Version, runtime.Version(), c.Machine))
 	switch name {
 	case faultsArg:
 		return old, true
 	case "run":
-		return wrap("", fmt.Sprintf("Commit %s beside etcd %s, built with %s. Machine: %s.",
-			c.Revision, version.Version, runtime.Version(), c.Machine)), true
-	case mainPart, morePart, portPart:
+		return run, true
+	case mainPart, morePart:
 		return c.table(name), true
+	case portPart:
+		return c.table(name) + "\n" + run, true
 	case "redis":
 		return c.redisTable() + "\n" + wrap("", c.redisMethod()), true
 	case "method":

@@ -43,6 +43,18 @@ func TestABadPageIsLeftAlone(t *testing.T) {
 	}
 }
 
+func TestThePortIsReplacedAlone(t *testing.T) {
+	const main = "<!-- bench main -->\nold\n<!-- /bench -->\n"
+	c, path := withPage(t, main+"<!-- bench port -->\n<!-- /bench -->\n")
+	c = mustCompare(t, "-docs", c.docs, "-rows", "^port-")
+	if err := c.writePage(); err != nil {
+		t.Fatal(err)
+	}
+	if page := readFile(t, path); !strings.HasPrefix(page, main) || !strings.Contains(page, "paging") {
+		t.Errorf("want the old main table and the new one of the port:\n%s", page)
+	}
+}
+
 // The real page has a place for every figure.
 func TestThePageHasAllRows(t *testing.T) {
 	c, path := withPage(t, readFile(t, filepath.Join("../../docs", pageName)))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -12,12 +13,13 @@ import (
 // revision.
 func (c *comparison) build(dir string) (map[string]string, error) {
 	fmt.Fprintln(os.Stderr, "building this tree")
-	bins := map[string]string{"": dir}
-	if err := buildDoozer("../..", dir); err != nil {
+	own := cmp.Or(c.bin, dir)
+	bins := map[string]string{"": own}
+	if err := buildDoozer("../..", own); err != nil {
 		return nil, err
 	}
 	if c.withEtcd {
-		if _, err := new(etcd).program(dir); err != nil {
+		if _, err := new(etcd).program(own); err != nil {
 			return nil, err
 		}
 	}

@@ -50,9 +50,15 @@ var (
 
 	idlers = &work{name: "programs", group: "programs", do: idlePrograms}
 
+	prefixDeletes = etcdWork("prefixes", "ranges", etcdClients.deletePrefixes)
+	largeDelete   = etcdWork("delete", "ranges", etcdClients.deleteMany)
+	paging        = etcdWork("pages", "ranges", etcdClients.readPages)
+	rivals        = etcdWork("rivals", distantGroup, etcdClients.compete)
+
 	tableWorks = []*work{
 		get64, get1000, getHTTP, list64, set64, set1000, setHTTP, events, getLarge, setLarge,
 		getAlone, getFirst, setAlone, setOne, locks, killed, frozen, stored, backups, idlers,
+		prefixDeletes, largeDelete, paging, rivals,
 	}
 )
 
@@ -100,6 +106,11 @@ var allRows = []row{
 	{"port-get", "gets/s, 64 callers", get64, "ops/s", "doozer-etcd", etcdBoth, portPart},
 	{"port-one-key", "puts/s, 64 callers on one key", setOne, "ops/s", "doozer-etcd", etcdBoth, portPart},
 	{"port-first", "gets/s of the first of $keys keys, one caller", getFirst, "ops/s", "doozer-etcd", etcdLeader, portPart},
+	{"port-pages", "paging through 100,000 keys, ms", paging, "time ms", "doozer-etcd", etcdSpread, portPart},
+	{"port-delete", "one delete of 10,000 keys, ms", largeDelete, "time ms", "doozer-etcd", etcdSpread, portPart},
+	{"port-prefixes", "300 deletes of different prefixes, ms", prefixDeletes, "time ms", "doozer-etcd", etcdSpread, portPart},
+	{"port-fastest", "puts/s of one key, at the fastest distant node", rivals, "fastest ops/s", "doozer-etcd", etcdSpread, portPart},
+	{"port-slowest", "the same at the slowest node", rivals, "slowest ops/s", "doozer-etcd", etcdSpread, portPart},
 }
 
 // rateWork returns a work in which callers share connections and repeat an operation.

@@ -29,7 +29,7 @@ var workNames = []string{
 	"lock", "handoff", "holders", "takeover", "hostloss", "elect", "ring", "kill", "freeze", "backup",
 }
 
-// etcdNames are the works in which the etcd port is slow: all callers write one key, or
+// etcdNames are works for the etcd port: all callers write one key, or
 // one caller reads the first of all keys. They run only if they are named.
 var etcdNames = []string{"set-one", "first"}
 
