@@ -45,8 +45,8 @@ const (
 	maxScans = 16
 	// scanStep is the number of files that a read visits before it lets the node apply writes.
 	scanStep = 512
-	// pausePerChange is the time that a request on a range waits after repeated conflicts, for
-	// each file that it changes.
+	// pausePerChange is the time that a large change waits after repeated conflicts, for each
+	// of its files. Otherwise its attempts would fill the log.
 	pausePerChange = 20 * time.Microsecond
 	// maxParallel is the number of concurrent calls to doozer for one request or stream.
 	maxParallel = 128

@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/store"
 )
 
 // isolation says at which rev an attempt reads.
@@ -136,23 +137,30 @@ func (a *attempt) prepareRetry(cause error) (strategy, error) {
 		}
 		return next, nil
 	case *conflict:
-		next.conflicts++
-		if a.level3 && strings.HasPrefix(cause.path, etcdfile.LeasedDir) {
-			next.listing = addToLists
-		}
-		if cause.path == etcdfile.Lock && a.iso != locked {
-			a.awaitUnlock(a.ctx, cause.rev)
-		}
-		return next, sleep.For(a.ctx, a.pause())
+		return a.afterConflict(cause)
 	}
 	return next, cause
 }
 
-// pause returns the time to wait after a conflict. It keeps a large change that fails again and
-// again from filling the log.
-func (a *attempt) pause() time.Duration {
-	if a.conflicts == 0 || len(a.ranges) == 0 {
-		return 0
+// afterConflict is prepareRetry for a conflict.
+func (a *attempt) afterConflict(c *conflict) (strategy, error) {
+	next := a.strategy
+	next.conflicts++
+	if !a.level3 {
+		next.iso = max(a.iso, latest)
+		if c.path == etcdfile.Lock && a.iso != locked {
+			a.awaitUnlock(a.ctx, c.rev)
+		}
+		return next, nil
 	}
-	return time.Duration(len(a.ops)) * pausePerChange
+	// The node has just applied the rival's write. Without a request to the majority, the next
+	// attempt can be ahead of the rival's next write.
+	next.iso = optimistic
+	if strings.HasPrefix(c.path, etcdfile.LeasedDir) {
+		next.listing = addToLists
+	}
+	if a.conflicts > 0 && len(a.ops) > store.MaxOps {
+		return next, sleep.For(a.ctx, time.Duration(len(a.ops))*pausePerChange)
+	}
+	return next, nil
 }
