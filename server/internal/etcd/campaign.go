@@ -22,6 +22,8 @@ import (
 //
 // By then, the caller may have tried again at another port, with the same key, and won. So each
 // call writes the key, and both its put and its delete require that no other call has done so.
+//
+// As in etcd, the key stays if the node crashes, or never learns the outcome of the put.
 
 // candidate is a call of Lock or Campaign that has put its key.
 type candidate struct {
