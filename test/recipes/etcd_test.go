@@ -81,7 +81,7 @@ func TestEtcdctl(t *testing.T) {
 		{"! etcdctl compact 1", "permission denied"},
 		{`printf 'value("/app/limit") = "10"\n\nput /app/limit 20\nput /app/w 1\n\n\n' | etcdctl txn`, "SUCCESS"},
 		{`printf 'value("/app/limit") = "10"\n\n\nget /app/limit\n\n' | etcdctl txn`, "FAILURE\n\n/app/limit\n20\n"},
-		{"doozer log /etcd/app/limit=", "etcd v1 by app"},
+		{"doozer log /etcd/app/limit=", "  app  set  /etcd/app/limit=  2\n"},
 		{"etcdctl del --prefix /app/", "2\n"},
 		{"doozer revert /etcd/app/limit= --to $(($(doozer rev) - 1)) && etcdctl get /app/limit", "/app/limit\n20\n"},
 		{"id=$(etcdctl lease grant 600 | cut -d' ' -f2) && etcdctl put --lease $id /app/held 1 && etcdctl lease keep-alive --once $id && " +
@@ -97,14 +97,14 @@ func TestEtcdctl(t *testing.T) {
 	s.until("PUT\n/app/w\n1\nDELETE\n/app/w\n", s.read("events"))
 
 	resign := s.start("etcdctl elect /app/election first >first")
-	s.until("first", s.read("first"))
+	s.until("\nfirst\n", s.read("first"))
 	s.start("etcdctl elect /app/election second >second")
 	s.until("second", s.output("etcdctl get --prefix /app/election"))
 	if got := s.read("second")(); got != "" {
 		t.Errorf("two leaders: %s", got)
 	}
 	resign()
-	s.until("second", s.read("second"))
+	s.until("\nsecond\n", s.read("second"))
 }
 
 // TestEtcdCheckPerf runs the etcdctl of the version that test/etcd requires. "check perf" puts

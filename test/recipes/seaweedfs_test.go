@@ -29,10 +29,9 @@ func TestEtcdSeaweedFS(t *testing.T) {
 	s.start(server)
 	loopback.Await(t, addr)
 
-	curl := "curl --no-progress-meter --fail --noproxy '*' http://" + addr
-	s.write("file", "contents")
-	s.until("kept", s.output(curl+"/large2/kept -F file=@file"))
-	s.run(fmt.Sprintf("%s'/large/[1-%d]' -F file=@file --parallel --parallel-immediate --fail-early >/dev/null", curl, files))
+	curl := "curl --no-progress-meter --fail --noproxy '*' -H 'Content-Type: text/plain' http://" + addr
+	s.run(curl + "/large2/kept -X PUT -d contents")
+	s.run(fmt.Sprintf("%s'/large/[1-%d]' -X PUT -d contents --parallel --parallel-immediate --fail-early >/dev/null", curl, files))
 	count := "etcdctl get --prefix /seaweedfs//large --limit 1 -w fields | grep Count"
 	s.expect(count, fmt.Sprintf(": %d\n", files+1))
 	list := fmt.Sprintf("%s'/large/?limit=%d' -H 'Accept: application/json'", curl, 2*files)
