@@ -109,11 +109,23 @@ func (c *comparison) redisFigures(r redisRow, system string) []string {
 		return []string{"failed", "", ""}
 	}
 	n := func(v int) string { return thousands(strconv.Itoa(v)) }
-	millis := func(d time.Duration) string { return n(int(d.Round(time.Millisecond).Milliseconds())) }
 	if r.stuck {
 		return []string{"", n(f.StuckLost) + " of " + n(f.StuckAcked), ""}
 	}
-	return []string{millis(outage[0]) + " / " + millis(outage[1]), n(f.Lost) + " of " + n(f.Acked), millis(f.Two[1])}
+	return []string{
+		roundedMillis(outage[0]) + " / " + roundedMillis(outage[1]),
+		n(f.Lost) + " of " + n(f.Acked),
+		roundedMillis(f.Two[1]),
+	}
+}
+
+// roundedMillis formats d in whole milliseconds, with at most two significant digits.
+func roundedMillis(d time.Duration) string {
+	ms := d.Round(time.Millisecond).Milliseconds()
+	if ms < 10 {
+		return strconv.FormatInt(ms, 10)
+	}
+	return rounded(float64(ms))
 }
 
 // redisMethod describes the table of Redis failover.
