@@ -1,16 +1,21 @@
 package test
 
 import (
-	"bufio"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/doozer-store/doozer/client/election"
+	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/output"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // readPage returns the text of a page. Its path is relative to the top of the tree.
@@ -23,14 +28,14 @@ func readPage(t *testing.T, page string) string {
 	return string(text)
 }
 
-// goCode returns the first block of Go code on a page.
-func goCode(t *testing.T, page string) string {
+// goCode returns block n of the Go code on a page, counted from 0.
+func goCode(t *testing.T, page string, n int) string {
 	t.Helper()
-	m := regexp.MustCompile("(?s)```go\n(.*?)```").FindStringSubmatch(readPage(t, page))
-	if m == nil {
-		t.Fatalf("%s has no Go code", page)
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(readPage(t, page), -1)
+	if len(blocks) <= n {
+		t.Fatalf("%s has %d blocks of Go code, want at least %d", page, len(blocks), n+1)
 	}
-	return m[1]
+	return blocks[n][1]
 }
 
 // compile builds a program that uses this module, and returns a command that runs it
@@ -52,54 +57,72 @@ func compile(t *testing.T, code string, c *doozertest.Cluster) *exec.Cmd {
 // TestGoPage runs the program in docs/go.md, and compares its output with the page.
 func TestGoPage(t *testing.T) {
 	need.Tier(t, need.All)
-	out, err := compile(t, goCode(t, "docs/go.md"), doozertest.Start(t, doozertest.Options{})).Output()
+	out, err := compile(t, goCode(t, "docs/go.md", 0), doozertest.Start(t, doozertest.Options{})).Output()
 	if err != nil || !strings.Contains(readPage(t, "docs/go.md"), "$ go run .\n"+string(out)+"```") {
 		t.Errorf("%v; the page does not show this output:\n%s", err, out)
 	}
 }
 
-// TestTestOnGoPage runs the test in docs/go.md.
-func TestTestOnGoPage(t *testing.T) {
+// TestElectionOnGoPage runs the election in docs/go.md with the page's own test.
+func TestElectionOnGoPage(t *testing.T) {
 	need.Tier(t, need.Long)
-	code := `package example
-		import ("context"; "testing"; "` + module + `/doozertest")
-		import ("` + module + `/client/election"; "` + module + `/client/session")
-		` + regexp.MustCompile(`(?ms)^func Test.*?^}`).FindString(readPage(t, "docs/go.md"))
-	file := filepath.Join(t.TempDir(), "example_test.go")
-	if err := os.WriteFile(file, []byte(code), 0o644); err != nil {
-		t.Fatal(err)
+	dir := t.TempDir()
+	args := []string{"test", "-v"}
+	for i, name := range []string{"main.go", "main_test.go"} {
+		file := filepath.Join(dir, name)
+		if err := os.WriteFile(file, []byte(goCode(t, "docs/go.md", 1+i)), 0o644); err != nil {
+			t.Fatal(err)
+		}
+		args = append(args, file)
 	}
-	if out, err := exec.Command("go", "test", file).CombinedOutput(); err != nil {
-		t.Errorf("go test = %v, want success:\n%s", err, out)
+	out, err := exec.Command("go", args...).CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "--- PASS") {
+		t.Errorf("go test = %v, want a test that passes:\n%s", err, out)
 	}
 }
 
-// TestGoInReadme checks that the README's example prints each file, and then each change.
+// TestGoInReadme checks that the README's example waits while another program leads, and
+// then takes over.
 func TestGoInReadme(t *testing.T) {
 	need.Tier(t, need.All)
 	c := doozertest.Start(t, doozertest.Options{})
-	set := func(value string) {
-		if _, err := c.Client().Set(t.Context(), "/app/limit", []byte(value)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	set("10")
 	cmd := compile(t, `package main
 		import ("context"; "fmt"; "log"; "os"; "`+module+`/client")
-		func main() { ctx := context.Background(); `+goCode(t, "README.md")+`}`, c)
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
+		import ("`+module+`/client/election"; "`+module+`/client/session")
+		func main() { log.Fatal(run(context.Background(), "h2")) }
+		func run(ctx context.Context, host string) error {`+goCode(t, "README.md", 0)+`}`, c)
+
+	store := c.Client()
+	s, err := session.Open(t.Context(), store, session.TTL(time.Hour))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { cmd.Wait() }) // the end of the test's context kills it
-	lines := bufio.NewScanner(out)
-	for _, want := range []string{"/app/limit 10", "/app/limit 20"} {
-		if lines.Scan(); lines.Text() != want {
-			t.Fatalf("it prints %q, want %q", lines.Text(), want)
-		}
-		set("20")
+	defer s.Close()
+	first, err := election.Campaign(t.Context(), s, "worker", "h1")
+	if err != nil {
+		t.Fatal(err)
 	}
+
+	var out output.Buffer
+	cmd.Stdout = &out
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cmd.Wait() }) // the end of the test's context kills it
+	poll.Until(t, "the example's place in the election", func() bool {
+		for f, err := range store.Walk(t.Context(), path.Dir(first.Path())+"/*") {
+			if err == nil && f.Path != first.Path() {
+				return true
+			}
+		}
+		return false
+	})
+	if got := out.String(); got != "" {
+		t.Fatalf("while h1 leads, the example prints %q, want nothing", got)
+	}
+
+	if err := first.Resign(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	poll.Until(t, "the example's takeover", func() bool { return strings.HasPrefix(out.String(), "h2 leads\n") })
 }

@@ -48,7 +48,22 @@ func TestTutorial(t *testing.T) {
 	}
 }
 
-// reader follows the tutorial.
+// TestFiveNodes types the example of five nodes in docs/cluster.md.
+func TestFiveNodes(t *testing.T) {
+	r := newReader(t)
+	_, section, found := strings.Cut(readPage(t, "docs/cluster.md"), "### Try five nodes\n")
+	if !found {
+		t.Fatal("docs/cluster.md has no example of five nodes")
+	}
+	sh := r.shells["1"]
+	sh.enter(t, "PATH=$PWD/bin:$PATH")
+	r.follow(sh, strings.Split(section, "```")[1])
+	if r.commands < 10 {
+		t.Errorf("found only %d commands", r.commands)
+	}
+}
+
+// reader follows the examples of a page.
 type reader struct {
 	t        *testing.T
 	shells   map[string]*shell
@@ -71,7 +86,7 @@ func newReader(t *testing.T) *reader {
 	// The demo finds free ports itself. The second cluster moves to the test's address.
 	r.own = map[string]string{"make demo": "bin/doozerd demo"}
 	free := netip.MustParseAddrPort(loopback.Addr(t))
-	for i := range uint16(3) {
+	for i := range uint16(5) {
 		r.own[fmt.Sprint("127.0.0.1:", 9001+i)] = netip.AddrPortFrom(free.Addr(), free.Port()+i).String()
 	}
 	for _, name := range []string{"1", "2", "3"} {
@@ -99,9 +114,9 @@ func (r *reader) follow(sh *shell, block string) {
 
 var (
 	number      = regexp.MustCompile(`\b\d+\b`)
-	revArgument = regexp.MustCompile(`(--to|--if-rev) \d+`)
+	revArgument = regexp.MustCompile(`(--to|--rev|--if-rev) \d+`)
 	demoKey     = regexp.MustCompile(`export DOOZER_URI='.*'`)
-	leader      = regexp.MustCompile(`leader [abc] \((\d)\)`)
+	leader      = regexp.MustCompile(`leader [a-e] \((\d)\)`)
 	// varying matches the output that differs between runs.
 	varying = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:]+Z|\b[0-9a-f]{32}\b|` + leader.String())
 	// jobNotice matches what bash says about a killed job.

@@ -223,7 +223,7 @@ func checkLine(t *testing.T, line string) {
 	}
 }
 
-// TestRealDocs runs the commands in README.md, docs/concepts.md and docs/undo.md, and
+// TestRealDocs runs the commands in README.md and in the pages about files, and
 // compares the output with what the pages show. Revs, times and authors may differ.
 // TestRingPage does the same for docs/ring.md.
 func TestRealDocs(t *testing.T) {
@@ -234,7 +234,7 @@ func TestRealDocs(t *testing.T) {
 	for _, p := range []struct {
 		page  string
 		least int // lines of output
-	}{{"README.md", 6}, {"docs/concepts.md", 14}, {"docs/undo.md", 5}} {
+	}{{"README.md", 6}, {"docs/concepts.md", 14}, {"docs/undo.md", 5}, {"docs/config.md", 2}} {
 		page, compared := p.page, 0
 		for _, block := range blocks(t, "../../"+page) {
 			if script, want := typed(t, block); len(want) > 0 {

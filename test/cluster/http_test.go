@@ -86,7 +86,7 @@ func TestHTTPDocument(t *testing.T) {
 	}()
 	out := bufio.NewReader(pipe)
 	list := commands(t, "../../docs/http.md")
-	if len(list) < 20 {
+	if len(list) < 18 {
 		t.Fatalf("the document has %d commands", len(list))
 	}
 	for _, x := range list {

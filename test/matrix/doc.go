@@ -3,7 +3,7 @@
 // Features that work alone can break a promise when they meet. So the tests run all
 // promises at once, on real nodes in simulated time:
 //
-//	promises   the guarantees in ARCHITECTURE.md; a holder keeps its lock; a follower
+//	promises   the guarantees in docs/guarantees.md; a holder keeps its lock; a follower
 //	           becomes current; slow nodes serve; the leader stays
 //	faults     a node is killed, frozen, cut off, cut one way, or restarted; a disk is
 //	           slow or hangs; a link to peers or clients is long, thin or broken
