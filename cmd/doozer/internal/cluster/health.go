@@ -123,14 +123,16 @@ func withMissingMembers(nodes []client.NodeStatus) []client.NodeStatus {
 	for _, n := range nodes {
 		unidentified += b2i(n.ID == 0)
 	}
+	counted := map[uint64]bool{} // members for which a node without an id stands
 	for _, n := range nodes {
 		for _, m := range n.Members {
 			known := slices.ContainsFunc(all, func(o client.NodeStatus) bool {
 				return o.ID == m.ID || m.Addr != "" && o.Addr == m.Addr
 			})
 			switch {
-			case known:
+			case known, counted[m.ID]:
 			case m.Addr == "" && unidentified > 0:
+				counted[m.ID] = true
 				unidentified--
 			default:
 				all = append(all, client.NodeStatus{Addr: m.Addr, ID: m.ID, Name: m.Name})

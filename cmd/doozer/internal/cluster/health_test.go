@@ -312,3 +312,18 @@ ID  NAME  ROLE      ADDRESS        REV  LAG   AGE       DB       LOG     FREE  V
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }
+
+// Before a cluster has started, each running node lists the missing one without an address.
+func TestMissingFirstMemberCountsOnce(t *testing.T) {
+	starting := func(n *client.NodeStatus) {
+		n.Members = []client.Member{{ID: 1}, {ID: 2}, {ID: 3}}
+	}
+	h := newHealth([]client.NodeStatus{
+		with(up(1, client.RoleFollower, 0), starting),
+		with(up(2, client.RoleFollower, 0), starting),
+		{Addr: threeMembers[2].Addr, Err: errors.New("connection refused")},
+	})
+	if got := h.summary(); !strings.Contains(got, "2 of 3 reachable") {
+		t.Errorf("summary() = %q, want 2 of 3 reachable", got)
+	}
+}
