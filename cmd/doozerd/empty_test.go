@@ -49,3 +49,18 @@ func TestSizesOfFlags(t *testing.T) {
 		t.Errorf("%d and %d bytes", p.cfg.MaxValue, p.cfg.CheckpointBytes)
 	}
 }
+
+func TestOnlyNumbersCanBeZero(t *testing.T) {
+	for arg, want := range map[string]bool{
+		"--data-dir=0":  false,
+		"--name=0s":     false,
+		"--history=0":   true,
+		"--max-value=0": true,
+		"--heartbeat=0": true,
+	} {
+		_, log := parsed(t, []string{arg}, nil)
+		if strings.Contains(log, "using its default") != want {
+			t.Errorf("%s logs %q; want a warning: %t", arg, log, want)
+		}
+	}
+}

@@ -103,12 +103,16 @@ func (p *program) explain(err error) string {
 	return line
 }
 
-// warnEmptyFlags warns about flags with an empty value, which means the default.
+// warnEmptyFlags warns about flags that are empty or the number zero, which mean the default.
 // The cause may be an unset variable in a script.
 func warnEmptyFlags(flags *pflag.FlagSet, log *slog.Logger) {
 	flags.Visit(func(f *pflag.Flag) {
-		if text := f.Value.String(); !given(f) || text == "0" || text == "0s" {
+		text := f.Value.String()
+		switch {
+		case !given(f):
 			log.Warn("a flag has no value; using its default", "flag", "--"+f.Name, "default", f.DefValue)
+		case f.Value.Type() != "string" && (text == "0" || text == "0s"):
+			log.Warn("a flag is zero; using its default", "flag", "--"+f.Name, "default", f.DefValue)
 		}
 	})
 }
