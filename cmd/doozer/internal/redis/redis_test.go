@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -295,6 +297,29 @@ func TestNextStepsOnOneHost(t *testing.T) {
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %q in\n%s", want, text)
+		}
+	}
+}
+
+// A reader who follows the manual also sees the advice of init.
+func TestNextStepsAgreeWithTheManual(t *testing.T) {
+	manual, err := os.ReadFile("../../../../docs/redis.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	agent := regexp.MustCompile(`\$ doozer redis agent .*--redis (\S+) --sentinel \S*(:\d+)`)
+	var addrs, wanted []string
+	for _, m := range agent.FindAllStringSubmatch(string(manual), -1) {
+		addrs = append(addrs, m[1])
+		wanted = append(wanted, m[1]+" --sentinel "+m[2])
+	}
+	if len(addrs) == 0 {
+		t.Fatal("the manual starts no agent")
+	}
+	text := nextSteps("cache", failover.DefaultConf(), addrs)
+	for _, want := range wanted {
+		if !strings.Contains(text, want) {
+			t.Errorf("init prints\n%s\nwant %q, as in the manual", text, want)
 		}
 	}
 }
