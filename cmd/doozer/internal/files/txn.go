@@ -3,6 +3,7 @@ package files
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -72,7 +73,7 @@ With --json the input is a single object:
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
 				rev, err := db.Txn(ctx, t)
 				if err != nil {
-					return cli.ExplainTxn(t, err)
+					return explainTxn(t, err)
 				}
 				for _, cond := range t.If {
 					if cond != client.Exists(cond.Path) {
@@ -131,4 +132,24 @@ func (c *command) txnInput(args []string) ([]byte, error) {
 		fmt.Fprintln(c.Stderr, "reading the transaction from the terminal; end it with Ctrl-D")
 	}
 	return cli.ReadText(in)
+}
+
+// dirChangedError is a failed condition on a directory. It matches client.ErrRevMismatch.
+type dirChangedError struct{ cond client.Cond }
+
+func (e dirChangedError) Error() string {
+	return fmt.Sprintf("the condition on %s failed: a file below it has changed, appeared or disappeared since rev %d, "+
+		"or that rev is not in its history; nothing was changed", e.cond.Path, e.cond.Rev)
+}
+
+func (e dirChangedError) Is(target error) bool { return target == client.ErrRevMismatch }
+
+// explainTxn returns err, the result of t. If a condition on a directory failed, the error
+// names the directory and the rev.
+func explainTxn(t client.Txn, err error) error {
+	m, ok := errors.AsType[*client.RevMismatchError](err)
+	if ok && m.Index < len(t.If) && t.If[m.Index].Kind == client.CondDirUnchanged {
+		return dirChangedError{t.If[m.Index]}
+	}
+	return err
 }
