@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/store"
 )
@@ -33,6 +34,13 @@ func doubts(name, text string) (found []string) {
 	for _, g := range slices.Concat(rights, r.Except) {
 		if strings.Contains(g.String(), ",") {
 			note(g, "has a comma: for several globs, repeat the flag or the line")
+		}
+	}
+	for _, g := range rights {
+		meant := etcdfile.MeantGlobs(g.String())
+		isMeant := func(right *store.Glob) bool { return right.String() == meant[0] }
+		if len(meant) > 0 && !slices.ContainsFunc(rights, isMeant) {
+			note(g, fmt.Sprintf("matches no etcd key: for programs written for etcd, use '%s'", meant[0]))
 		}
 	}
 	for _, g := range r.Except {

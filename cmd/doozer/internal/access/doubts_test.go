@@ -18,6 +18,9 @@ func TestDoubtfulRules(t *testing.T) {
 			{Line: "access add a --except /password", Stderr: `[^\n]*excepts nothing[^\n]*\n`},
 			{Line: "access add a --session --except /session/secret", Stderr: ".*stays readable.*"},
 			{Line: "access add a --read /other"},
+			{Line: "access add a --write /etcd/limit", Stderr: ".*matches no etcd key.*'/etcd/limit='.*"},
+			{Line: "access add a --write '/etcd/é/**'", Stderr: ".*matches no etcd key.*'/etcd/%C3%A9/.*"},
+			{Line: "access add a --write /etcd/size= --write '/etcd/%/vault/**'"},
 			{Line: "access add b --token --read '/a\nadmin'", Status: cli.StatusUsage},
 		} {
 			step.On(t, n)

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -123,6 +124,9 @@ func (k *copier) run(ctx context.Context, steps <-chan *step) error {
 				break
 			}
 			next = nil
+		}
+		if k.all == nil {
+			k.CheckKeys(ctx, k.db, maps.Keys(s.changes))
 		}
 		k.all = k.all.after(s)
 		err := k.UntilReachable(ctx, func() error {

@@ -82,6 +82,7 @@ With --follow, dump then prints every change until it is interrupted. Piped into
   2   any error; the dump is incomplete
   3   no file matches
   64  usage`,
+		Target: cli.GlobPath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			if flags.follow {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"strings"
 
@@ -173,6 +174,7 @@ func (c *command) load(ctx context.Context, db *client.Client, list *entries, fl
 		return err
 	}
 	c.warnOmitted(plan.selected)
+	c.CheckKeys(ctx, db, maps.Keys(plan.lines))
 	if len(plan.lines) == 0 {
 		c.Warn("the dump contains no files")
 	}

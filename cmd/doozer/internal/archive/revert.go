@@ -67,6 +67,7 @@ backup or as of --to.`,
   3   no file matches, now or at the earlier rev
   64  usage`,
 		Writes: true,
+		Target: cli.GlobPath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			if flags.to.Target == (archive.Target{}) && flags.from == "" {

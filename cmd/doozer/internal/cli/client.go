@@ -29,6 +29,7 @@ func (c *Env) WithCalls(ctx context.Context, fn func(ctx context.Context, db *cl
 		return err
 	}
 	defer db.Close()
+	c.checkSubject(ctx, db)
 	return fn(ctx, db)
 }
 
@@ -47,6 +48,7 @@ func (c *Env) WithUnbounded(ctx context.Context, fn func(ctx context.Context, db
 		return err
 	}
 	defer db.Close()
+	c.checkSubject(ctx, db)
 	return fn(ctx, db)
 }
 

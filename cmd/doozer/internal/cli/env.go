@@ -54,6 +54,8 @@ type Env struct {
 	// Subject is the path, glob or name that the verb works on. Messages on stderr
 	// start with it.
 	Subject string
+	// unchecked is the kind of Subject until checkSubject has checked it.
+	unchecked PathKind
 	// Writes reports whether the verb changes files.
 	Writes bool
 	// started is set when the command line has been accepted. From then on, only

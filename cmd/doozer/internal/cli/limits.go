@@ -24,6 +24,10 @@ const (
 	// maxCompletions limits the path names offered to the shell.
 	maxCompletions = 200
 
+	// maxKeyChecks limits the paths of one change that are compared with existing etcd keys,
+	// which takes a few reads each. Of the others, only the form is checked.
+	maxKeyChecks = 16
+
 	// ChildGrace is the time between SIGTERM and SIGKILL for a command that has to
 	// stop.
 	ChildGrace = 5 * time.Second

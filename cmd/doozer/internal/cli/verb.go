@@ -23,6 +23,7 @@ type Verb struct {
 	Aliases  []string // other names of the verb
 	Synonyms []string // names in other programs, for the error text
 	Complete bool     // complete the first argument as a path
+	Target   PathKind // what Env.Subject names in the store, for CheckKey
 	Run      func(ctx context.Context, cmd *cobra.Command, args []string) error
 }
 
@@ -36,6 +37,7 @@ func (c *Env) Add(root *cobra.Command, v Verb) *cobra.Command {
 			c.started = true
 			c.verb = cmd
 			c.Writes = v.Writes
+			c.unchecked = v.Target
 			return v.Run(cmd.Context(), cmd, args)
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/etcdfile"
 )
 
 // copyFlags are the flags of cp.
@@ -51,6 +53,7 @@ After an error, repeat the same command to copy the remaining files.`,
 		Exit:     exitDel,
 		Complete: true,
 		Writes:   true,
+		Target:   cli.ExistingPath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			from, to := cli.DirPath(args[0]), cli.DirPath(args[1])
 			c.Subject = from
@@ -83,6 +86,7 @@ func (c *command) cp(ctx context.Context, db *client.Client, from, to string, fl
 	if isDir && !flags.recursive {
 		return cli.Exit(cli.StatusError, fmt.Errorf("is a directory; copy it with cp -r"))
 	}
+	c.checkCopies(ctx, db, source, to, isDir)
 	return c.printDone(tree.Copy(ctx, db, source, tree.Side{Path: to, Rev: now}, flags.message))
 }
 
@@ -114,6 +118,7 @@ After an error, repeat the same command to move the remaining files.`,
 		Exit:     exitDel,
 		Complete: true,
 		Writes:   true,
+		Target:   cli.ExistingPath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			from, to := cli.DirPath(args[0]), cli.DirPath(args[1])
 			c.Subject = from
@@ -129,9 +134,11 @@ After an error, repeat the same command to move the remaining files.`,
 					return err
 				}
 				source := tree.Side{Path: from, Rev: now}
-				if _, err := sameKind(ctx, db, source, to); err != nil {
+				isDir, err := sameKind(ctx, db, source, to)
+				if err != nil {
 					return err
 				}
+				c.checkCopies(ctx, db, source, to, isDir)
 				return c.printDone(tree.Move(ctx, db, source, to, message))
 			})
 		},
@@ -167,4 +174,23 @@ func sameKind(ctx context.Context, db *client.Client, from tree.Side, to string)
 		return false, cli.Exit(cli.StatusError, fmt.Errorf("%s is a directory; to copy the file into it, use %s", to, to+name))
 	}
 	return false, cli.Exit(cli.StatusError, fmt.Errorf("%s is a file, but %s is a directory", to, from.Path))
+}
+
+// checkCopies warns if copies of from would miss the files of etcd keys.
+func (c *command) checkCopies(ctx context.Context, db *client.Client, from tree.Side, to string, isDir bool) {
+	if !strings.HasPrefix(to+"/", etcdfile.KeyDir) {
+		return
+	}
+	glob := from.Path
+	if isDir {
+		glob += "/**"
+	}
+	var paths []string
+	for f, err := range db.Walk(ctx, glob, client.NoValues(), client.AtRev(from.Rev)) {
+		if err != nil {
+			break // copying reads the same files, and reports the error
+		}
+		paths = append(paths, to+strings.TrimPrefix(f.Path, from.Path))
+	}
+	c.CheckKeys(ctx, db, slices.Values(paths))
 }

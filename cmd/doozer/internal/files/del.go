@@ -41,6 +41,7 @@ error, repeat the same command to delete the remaining files.`,
 		Exit:     exitDel,
 		Complete: true,
 		Writes:   true,
+		Target:   cli.ExistingPath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			opts, err := write.options()

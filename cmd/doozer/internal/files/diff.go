@@ -58,6 +58,7 @@ side, and --to to the second. The default is the current state.
   3   no such file or directory
   64  usage`,
 		Complete: true,
+		Target:   cli.ExistingPath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			a := tree.Side{Path: cli.DirPath(args[0])}
 			b := tree.Side{Path: cli.DirPath(args[len(args)-1])}
@@ -70,6 +71,9 @@ side, and --to to the second. The default is the current state.
 				show = c.printLines
 			}
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+				if b.Path != a.Path {
+					c.CheckKey(ctx, db, b.Path, cli.ExistingPath)
+				}
 				var err error
 				a.Rev, err = rev.RevOfPath(ctx, db, a.Path)
 				if err != nil {

@@ -40,6 +40,7 @@ none, edit removes it.`,
 		Exit:     exitWrite,
 		Complete: true,
 		Writes:   true,
+		Target:   cli.FilePath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			return c.edit(ctx, args[0], message)

@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/etcdfile"
 )
 
 // logJSON is a change in the history. It has a value only with --values.
@@ -84,8 +85,9 @@ complete. Diff and revert reach back that far.
 			"doozer log '/app/**' --from 2h --values",
 			"doozer log '/app/**' --from 100 --to 120 -o json",
 		},
-		Args: cli.Args("GLOB"),
-		Exit: cli.ExitPlain,
+		Args:   cli.Args("GLOB"),
+		Exit:   cli.ExitPlain,
+		Target: cli.GlobPath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			if flags.to.Rev != 0 && flags.from.Rev > flags.to.Rev {
@@ -191,8 +193,9 @@ func (c *command) addChange(t *cli.List, ev client.Event, withValue bool) error 
 	if withValue {
 		j.ValueJSON = cli.NewValueJSON(ev.Value)
 	}
-	err := t.Add(j, strconv.FormatInt(ev.Rev, 10), cli.Stamp(ev.Time), cli.Cell(ev.Author), kindOf(ev),
-		ev.Path, strconv.FormatInt(ev.Len, 10), cli.Plain(ev.Message))
+	author, message := etcdfile.Credit(ev.Path, ev.Author, ev.Message)
+	err := t.Add(j, strconv.FormatInt(ev.Rev, 10), cli.Stamp(ev.Time), cli.Cell(author), kindOf(ev),
+		ev.Path, strconv.FormatInt(ev.Len, 10), cli.Plain(message))
 	if err != nil || !withValue || c.Format == cli.FormatJSON {
 		return err
 	}

@@ -33,6 +33,7 @@ line, in the format of stat.`,
 		Args:     cli.Args("[PATH]"),
 		Exit:     exitRead,
 		Complete: true,
+		Target:   cli.ExistingPath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			dir := "/"
 			if len(args) > 0 {
@@ -151,8 +152,9 @@ the format of watch, and with -o json one object per line.
 			"doozer find -l '/**/owner'",
 			"doozer find '/app/*' --values -o json",
 		},
-		Args: cli.Args("GLOB"),
-		Exit: cli.ExitPlain,
+		Args:   cli.Args("GLOB"),
+		Exit:   cli.ExitPlain,
+		Target: cli.GlobPath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			if flags.long && flags.values {

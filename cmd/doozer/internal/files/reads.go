@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/etcdfile"
 )
 
 // exitRead describes the exit statuses of the verbs that read one path.
@@ -78,6 +79,7 @@ responds from its own state, and get prints the age of that state to stderr.
 		Args:     cli.Args("PATH"),
 		Exit:     exitRead,
 		Complete: true,
+		Target:   cli.FilePath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
@@ -164,6 +166,7 @@ is the same on every node.`,
 		Args:     cli.Args("PATH"),
 		Exit:     exitRead,
 		Complete: true,
+		Target:   cli.ExistingPath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
@@ -201,8 +204,9 @@ func (c *command) stat(ctx context.Context, db *client.Client, path string, read
 	t.Add("rev:", strconv.FormatInt(info.Rev, 10))
 	t.Add("length:", strconv.FormatInt(info.Len, 10))
 	t.Add("time:", cli.Stamp(info.Time))
-	t.Add("author:", cli.Cell(info.Author))
-	t.Add("message:", cli.Cell(info.Message))
+	author, message := etcdfile.Credit(info.Path, info.Author, info.Message)
+	t.Add("author:", cli.Cell(author))
+	t.Add("message:", cli.Cell(message))
 	if info.Version != 0 {
 		t.Add("created:", strconv.FormatInt(info.Created, 10))
 		t.Add("version:", strconv.FormatInt(info.Version, 10))

@@ -53,6 +53,7 @@ file.`,
 		Exit:     exitWrite,
 		Complete: true,
 		Writes:   true,
+		Target:   cli.FilePath,
 		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			return c.set(ctx, cmd, args, &flags)
 		},
@@ -164,6 +165,7 @@ of the change. If several programs add the same path, exactly one succeeds.`,
 		Exit:     exitWrite,
 		Complete: true,
 		Writes:   true,
+		Target:   cli.FilePath,
 		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			return c.set(ctx, cmd, args, &flags)
 		},
@@ -190,6 +192,7 @@ the change. It never overwrites a write of another client.`,
 		Exit:     exitWrite,
 		Complete: true,
 		Writes:   true,
+		Target:   cli.FilePath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -71,6 +72,7 @@ With --json the input is a single object:
 				return err
 			}
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
+				c.checkTxn(ctx, db, t)
 				rev, err := db.Txn(ctx, t)
 				if err != nil {
 					return explainTxn(t, err)
@@ -92,6 +94,22 @@ With --json the input is a single object:
 	cmd.ValidArgsFunction = nil
 	cmd.Flags().BoolVar(&flags.json, "json", false, "parse the input as JSON")
 	cli.AddMessage(cmd, &flags.message)
+}
+
+// checkTxn warns if paths of t miss the files of etcd keys.
+func (c *command) checkTxn(ctx context.Context, db *client.Client, t client.Txn) {
+	var files []string
+	for _, cond := range t.If {
+		if cond.Kind == client.CondDirUnchanged {
+			c.CheckKey(ctx, db, cond.Path+"/**", cli.GlobPath)
+		} else {
+			files = append(files, cond.Path)
+		}
+	}
+	for _, op := range t.Do {
+		files = append(files, op.Path)
+	}
+	c.CheckKeys(ctx, db, slices.Values(files))
 }
 
 // readTxn reads and parses the transaction. Syntax errors are usage errors.

@@ -79,6 +79,7 @@ error and continues, unless you use --exec-stop.
 		Exit: `  0   interrupted, or --timeout has expired
   2   any error; with --exec-stop, also if the command fails
   64  usage`,
+		Target: cli.GlobPath,
 		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			each := c.printChange
@@ -217,8 +218,9 @@ unless you set --timeout. It also waits for a store that is not running yet.
 			"doozer wait /app/config",
 			"doozer wait '/jobs/*/done' --from 121 --timeout 1m",
 		},
-		Args: cli.Args("GLOB"),
-		Exit: cli.ExitPlain,
+		Args:   cli.Args("GLOB"),
+		Exit:   cli.ExitPlain,
+		Target: cli.GlobPath,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			within, cancel := c.UntilUnread(ctx)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"text/template"
@@ -40,6 +41,8 @@ type command struct {
 	collect     time.Duration // pause after a change
 	// pending is set if the text has changed since the command last succeeded.
 	pending bool
+	// checked has the globs of the last execution, so that each gets only one warning.
+	checked []string
 }
 
 // Register adds the verb render.
@@ -166,6 +169,12 @@ func (c *command) render(ctx context.Context, db *client.Client) (*page, error) 
 		return p, err
 	}
 	text, err := p.text(c.page)
+	for _, glob := range p.read {
+		if !slices.Contains(c.checked, glob) {
+			c.CheckKey(ctx, db, glob, cli.GlobPath)
+		}
+	}
+	c.checked = p.read
 	if err != nil {
 		return p, err
 	}

@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/etcdfile"
+)
+
+// The file of an etcd key has an encoded path, which is easy to miss. The verbs warn about such
+// a path, but use it unchanged, because /etcd may have ordinary files too.
+
+// PathKind describes what an argument names in the store.
+type PathKind int
+
+const (
+	noPath PathKind = iota
+	// FilePath names a file, which need not exist.
+	FilePath
+	// GlobPath is a glob, which need not match anything.
+	GlobPath
+	// ExistingPath names a file or directory. The verb fails if there is none.
+	ExistingPath
+)
+
+// checkSubject calls CheckKey for the subject of the verb, the first time that it has a client.
+func (c *Env) checkSubject(ctx context.Context, db *client.Client) {
+	if c.unchecked != noPath {
+		c.CheckKey(ctx, db, c.Subject, c.unchecked)
+		c.unchecked = noPath
+	}
+}
+
+// CheckKey warns if path misses an etcd key by its encoding. It reads the store only for
+// paths below /etcd.
+func (c *Env) CheckKey(ctx context.Context, db *client.Client, path string, kind PathKind) {
+	if meant := meantKey(ctx, db, path, kind); meant != "" {
+		c.Warn(missedKeyText(path, meant))
+	}
+}
+
+// CheckKeys is like CheckKey for any number of files, but warns at most once. It looks up
+// only maxKeyChecks of them, beginning with those that can't be the file of any key.
+func (c *Env) CheckKeys(ctx context.Context, db *client.Client, paths iter.Seq[string]) {
+	var keys, strays []string
+	for path := range paths {
+		if etcdfile.Key(path) != nil {
+			keys = append(keys, path)
+		} else if strings.HasPrefix(path, etcdfile.KeyDir) {
+			strays = append(strays, path)
+		}
+	}
+	slices.Sort(keys)
+	slices.Sort(strays)
+	strays = slices.Compact(strays)
+	total := fmt.Sprintf("%d of the paths below /etcd are not files of etcd keys", len(strays))
+	all := slices.Concat(strays, keys)
+	for _, path := range all[:min(len(all), maxKeyChecks)] {
+		meant := meantKey(ctx, db, path, FilePath)
+		if meant == "" {
+			continue
+		}
+		text := missedKeyText(path, meant)
+		if len(strays) > 1 {
+			text += "; " + total
+		}
+		c.Warn(text)
+		return
+	}
+	if len(strays) > maxKeyChecks {
+		c.Warn(total)
+	}
+}
+
+func missedKeyText(path, meant string) string {
+	return fmt.Sprintf("etcd keys have encoded paths: you may want '%s' instead of '%s'", meant, path)
+}
+
+// meantKey returns the path or glob that the user has probably meant, or "" if path is fine.
+func meantKey(ctx context.Context, db *client.Client, path string, kind PathKind) string {
+	candidates := etcdfile.MeantPaths(path)
+	if kind == GlobPath {
+		candidates = etcdfile.MeantGlobs(path)
+	}
+	if len(candidates) == 0 {
+		return ""
+	}
+	likely := candidates[0]
+	exists := matchesFile(ctx, db, path)
+	if exists && path == likely {
+		return ""
+	}
+	if kind == ExistingPath && path+"=" == likely && matchesFile(ctx, db, path+"/**") {
+		return "" // a directory of keys
+	}
+	for _, meant := range candidates {
+		if meant == path {
+			continue
+		}
+		if matchesFile(ctx, db, meant) {
+			return meant
+		}
+		dir := strings.TrimSuffix(meant, "=")
+		if kind == ExistingPath && matchesFile(ctx, db, dir+"/**") {
+			return dir
+		}
+	}
+	// There is no such key yet. An existing file is an ordinary one.
+	if exists || path == likely || kind == ExistingPath {
+		return ""
+	}
+	return likely
+}
+
+// matchesFile reports whether the local state of a node has a file that matches glob. It
+// returns false after an error, which the verb's own calls will report if it matters.
+func matchesFile(ctx context.Context, db *client.Client, glob string) bool {
+	for _, err := range db.Walk(ctx, glob, client.Local(), client.NoValues(), client.Limit(1)) {
+		return err == nil
+	}
+	return false
+}
