@@ -17,6 +17,8 @@
 //   - State: place.js keeps the view, the path and the rev in the address.
 //   - Views: overview.js, changes.js, change.js, pane.js, nodes.js, locks.js,
 //     services.js, redis.js and rings.js, with side.js and time.js around them.
+//   - Names: etcd.js decodes the keys and callers of the etcd port, paths.js shows
+//     paths and keys, and nearkey.js finds the key that a path has missed.
 //   - Writes: editor.js saves, restore.js plans an undo, and undo.js confirms it.
 //     Every write has a condition on each file that it changes.
 //

@@ -17,6 +17,7 @@ func (w *world) modules() {
 	w.until("location.pathname === '/livez'")
 	w.globs()
 	w.livestate()
+	w.etcdFormat()
 	w.merges()
 	w.summaries()
 	w.times()

@@ -87,6 +87,7 @@ func TestPage(t *testing.T) {
 		{"modules", (*world).modules},
 		{"chatter", (*world).chatter},
 		{"contrast", (*world).contrast},
+		{"etcdKeys", (*world).etcdKeys},
 		{"token", (*world).token},
 	} {
 		t.Run(part.name, func(t *testing.T) {

@@ -1,6 +1,7 @@
 // The client for the HTTP API. docs/http.md describes the API. All URLs are relative,
 // so that a proxy can serve the page below a path.
 
+import { credit } from './etcd.js'
 import { setClock } from './format.js'
 
 // Refusal is an error response of the node, with doozer's code. If there was no
@@ -162,6 +163,13 @@ export const exists = (path) =>
     (error) => error.code !== 'NOENT',
   )
 
+// anyFile returns whether a file matches glob. An error counts as no.
+export const anyFile = (glob, at) =>
+  json('v1/list', { query: { glob, limit: 1, ...moment(at) } }).then(
+    ({ files }) => files.length > 0,
+    () => false,
+  )
+
 const condition = (rev) => (rev ? { 'If-Match': `"${rev}"` } : { 'If-None-Match': '*' })
 
 // write sets a file if its current rev is rev. If rev is 0, the file must not
@@ -204,15 +212,15 @@ export async function* list({ dir, glob, at, values, limit = values ? 1000 : pag
 
 const encoder = new TextEncoder()
 
-// fileOf converts the value to bytes, if there is one.
+// fileOf converts the value to bytes, if there is one. Like changeOf, it adds the reason.
 function fileOf(f) {
   const { value, value_base64: coded, ...file } = f
   if (value !== undefined) file.bytes = encoder.encode(value)
   else if (coded !== undefined) file.bytes = Uint8Array.from(atob(coded), (c) => c.charCodeAt(0))
-  return file
+  return Object.assign(file, credit(file))
 }
 
-const changeOf = (change) => ({ ...change, del: change.kind === 'del' })
+const changeOf = (change) => ({ ...change, ...credit(change), del: change.kind === 'del' })
 
 // log returns changes without values, starting with the oldest. oldest is the
 // lowest rev at which the files can be read, and since is its time. thinned includes what

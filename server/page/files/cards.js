@@ -1,9 +1,11 @@
 // A card describes one transaction: who changed what, and why.
 
 import { h, name, prose } from './dom.js'
+import { spoken } from './etcd.js'
 import { on } from './feed.js'
 import { clock, common, count, roughlyAgo, size, stamp, who } from './format.js'
 import { byPeople } from './livestate.js'
+import { nameBelow, pathName } from './paths.js'
 import { link, place } from './place.js'
 import { secret, summarize, summaryView } from './summary.js'
 import { askUndo } from './undo.js'
@@ -21,7 +23,7 @@ on('store', () => details.clear())
 function detailOf(change, redraw) {
   const key = `${change.rev} ${change.path}`
   if (change.del) return {}
-  if (secret.test(change.path)) return { summary: 'value hidden' }
+  if (secret.test(spoken(change.path))) return { summary: 'value hidden' }
   if (change.len > largest) return { summary: size(change.len) }
   if (details.has(key)) return details.get(key)
   if (details.size > remembered) details.delete(details.keys().next().value)
@@ -42,14 +44,16 @@ export function avatar(author) {
   return h(`span.avatar.colour${colour}`, { 'aria-hidden': 'true' }, /^\p{L}/u.exec(text)?.[0].toUpperCase() ?? '•')
 }
 
-const pathLink = (path) => h('a.path', { href: link({ path }) }, name(path))
+const pathLink = (path, dir) => h('a.path', { href: link({ path }) }, pathName(path, dir))
 
 // headline returns a sentence such as "ann changed /app/config".
 export function headline({ author, changes }, { created = false, show = pathLink } = {}) {
   const verb = changes.every((change) => change.del) ? 'deleted' : created ? 'created' : 'changed'
   const dir = common(changes.map((change) => change.path))
   const object =
-    changes.length === 1 ? show(changes[0].path) : [count(changes.length, 'file'), dir !== '/' && [' in ', show(dir)]]
+    changes.length === 1
+      ? show(changes[0].path)
+      : [count(changes.length, 'file'), dir !== '/' && [' in ', show(dir, true)]]
   return [h('b', { title: author }, name(who(author))), ` ${verb} `, object]
 }
 
@@ -71,12 +75,7 @@ export function card(txn, repeats, redraw) {
     h(
       'div.file',
       null,
-      changes.length > 1 &&
-        h(
-          `a.name${del ? '.deleted' : ''}`,
-          { href: link({ path }) },
-          name(dir === '/' ? path : path.slice(dir.length + 1)),
-        ),
+      changes.length > 1 && h(`a.name${del ? '.deleted' : ''}`, { href: link({ path }) }, nameBelow(dir, path)),
       summary && summaryView(summary, changes.length > 1 ? 1 : 3),
     )
   const address = link({ rev: txn.rev })
@@ -92,7 +91,7 @@ export function card(txn, repeats, redraw) {
         null,
         headline(txn, { created: shown.length === changes.length && shown.every((change) => change.created) }),
       ),
-      txn.message && prose(txn.message, 'p.message'),
+      txn.reason && prose(txn.reason, 'p.message'),
       h('div.files', null, shown.filter((change) => changes.length > 1 || change.summary).map(file)),
       shown.length < changes.length &&
         h('a.rest', { href: address }, `and ${count(changes.length - files, 'more file')}`),

@@ -3,9 +3,10 @@
 import * as api from './api.js'
 import { avatar, headline, undoButton } from './cards.js'
 import { diffView } from './diffview.js'
-import { fill, h, name, prose } from './dom.js'
+import { fill, h, prose } from './dom.js'
 import { on } from './feed.js'
 import { clock, count, stamp } from './format.js'
+import { pathName } from './paths.js'
 import { go, link, place } from './place.js'
 import { sidesOf } from './versions.js'
 import { copyButton, emptyView } from './view.js'
@@ -51,7 +52,7 @@ function content(txn) {
         'div',
         null,
         h('h1', null, headline(txn)),
-        txn.message && prose(txn.message, 'p.message'),
+        txn.reason && prose(txn.reason, 'p.message'),
         h(
           'p.dim.number',
           null,
@@ -79,7 +80,7 @@ function difference(change) {
   return h(
     'section.difference',
     null,
-    h('h2', null, h('a', { href: link({ path: change.path }) }, name(change.path)), ' ', tag),
+    h('h2', null, h('a', { href: link({ path: change.path }) }, pathName(change.path)), ' ', tag),
     body,
   )
 }

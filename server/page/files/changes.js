@@ -21,7 +21,7 @@ const similar = (a, b) =>
   !a.changes[0].del &&
   !b.changes[0].del &&
   who(a.author) === who(b.author) &&
-  a.message === b.message
+  a.reason === b.reason
 
 // cardsOf returns the cards of the newest transactions up to the selected rev, whether
 // the journal has more, and the index of the oldest transaction that they show.

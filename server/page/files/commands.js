@@ -1,10 +1,12 @@
 // The results of the search that are not files: views, times, actions and deleted files.
 
 import * as api from './api.js'
+import { bytesOf } from './bytes.js'
 import { askPath, askToken, showKeys } from './dialogs.js'
-import { name } from './dom.js'
+import { keyOf, spoken } from './etcd.js'
 import { clock } from './format.js'
 import { people } from './journal.js'
+import { pathName } from './paths.js'
 import { go, place, titles } from './place.js'
 import { travel } from './time.js'
 import { askUndo } from './undo.js'
@@ -71,23 +73,27 @@ function actions() {
 }
 
 // deleted finds deleted files whose path contains text. If the text is in the name of
-// a directory, the result is that directory.
+// a directory, the result is that directory, except for etcd keys.
 function deleted(text) {
   const seen = new Set()
   const found = new Map()
-  for (let i = people.txns.length - 1; i >= 0 && found.size < mostDeleted && text.length > 2 && !place.at; i--) {
+  for (
+    let i = people.txns.length - 1;
+    i >= 0 && found.size < mostDeleted && bytesOf(text).length > 2 && !place.at;
+    i--
+  ) {
     for (const { path, del } of people.txns[i].changes) {
-      const start = path.toLowerCase().lastIndexOf(text)
+      const start = spoken(path).toLowerCase().lastIndexOf(text)
       if (start < 0 || seen.has(path)) continue
       seen.add(path)
-      const end = path.indexOf('/', start + text.length - 1)
+      const end = keyOf(path) ? -1 : path.indexOf('/', start + text.length - 1)
       if (del) found.set(end > 0 ? path.slice(0, end) : path, end > 0)
     }
   }
   return [...found].slice(0, mostDeleted).map(([path, dir]) => ({
     icon: 'undo',
     deleted: true,
-    label: [dir ? 'Deleted in ' : 'Deleted: ', name(path)],
+    label: [dir ? 'Deleted in ' : 'Deleted: ', pathName(path, dir)],
     run: () => go({ path }),
   }))
 }

@@ -30,7 +30,7 @@ export function conflictView({ base, mine, theirs }, { save, discard, edit }) {
           : 'The two changes contradict each other, so you have to choose.',
       ),
     merged
-      ? h('div.sides', null, side([author(), ' changed'], theirs.bytes, theirs.message), side('You changed', mine))
+      ? h('div.sides', null, side([author(), ' changed'], theirs.bytes, theirs.reason), side('You changed', mine))
       : theirs && [h('p', null, 'From their version to yours:'), diffView(theirs.bytes, mine)],
     h(
       'div.choices',

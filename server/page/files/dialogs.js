@@ -2,6 +2,7 @@
 
 import * as api from './api.js'
 import { h } from './dom.js'
+import { fileOfKey, keyOf } from './etcd.js'
 import { feed, on } from './feed.js'
 import { go, place, titles } from './place.js'
 
@@ -60,7 +61,9 @@ export const field = (label, props) =>
 
 on('store', () => document.querySelector('dialog:not(.token)')?.close()) // another store has other files
 
+// askPath asks for the path of a new file or, beside an etcd key, for a new key.
 export function askPath() {
+  if (keyOf(place.path)) return askKey(keyOf(place.path))
   const dir =
     place.path === '/' ? `${api.root().replace(/\/$/, '')}/` : `${place.path.slice(0, place.path.lastIndexOf('/'))}/`
   ask({
@@ -71,6 +74,17 @@ export function askPath() {
     ],
     action: 'Next',
     submit: async (data) => go({ path: data.get('path'), tab: 'edit', at: 0, find: '' }),
+  })
+}
+
+function askKey(sibling) {
+  const prefix = sibling.slice(0, sibling.lastIndexOf('/') + 1)
+  const typable = !/[\p{Cc}\p{Cs}]/u.test(prefix)
+  ask({
+    title: 'New etcd key',
+    body: field('Key', { name: 'key', value: typable ? prefix : '', required: true }),
+    action: 'Next',
+    submit: async (data) => go({ path: fileOfKey(data.get('key')), tab: 'edit', at: 0, find: '' }),
   })
 }
 

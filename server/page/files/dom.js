@@ -101,7 +101,7 @@ export const prose = (text, spec = 'bdi') => h(spec, { dir: 'auto' }, String(tex
 // name, repeated and unusual spaces, and characters without a shape. Emoji use two of
 // the latter.
 const unseen =
-  /((?<=^|[ /]) | (?=$|[ /])|(?! |(?<=\p{Extended_Pictographic}\ufe0f?)(?:\u200d|\ufe0f))[\p{Z}\p{Cc}\p{Cf}\p{Default_Ignorable_Code_Point}])/u
+  /((?<=^|[ /]) | (?=$|[ /])|(?! |(?<=\p{Extended_Pictographic}\ufe0f?)(?:\u200d|\ufe0f))[\p{Z}\p{Cc}\p{Cf}\p{Cs}\p{Default_Ignorable_Code_Point}])/u
 
 // name is like prose, but for names and paths. Names that differ look different:
 // unseen characters, and accents that are stored apart from their letter, appear as
@@ -116,13 +116,15 @@ export function name(text, spec = 'bdi') {
   )
 }
 
+// sign shows a character by its number. A lone surrogate is a byte of a binary etcd key.
 function sign(c) {
+  if (/\p{Cs}/u.test(c)) return h('span.unseen', { title: 'a byte' }, `\\x${c.charCodeAt(0).toString(16).slice(2)}`)
   const code = `U+${c.codePointAt(0).toString(16).toUpperCase().padStart(4, '0')}`
   return h('span.unseen', { title: c === ' ' ? 'a space' : `the character ${code}` }, c === ' ' ? '␣' : code)
 }
 
-// tail shows a path. If there is not enough room, the end stays visible.
-export const tail = (path, spec) => h(`${spec}.tail`, null, name(path))
+// tail shows the element of a path. If there is not enough room, the end stays visible.
+export const tail = (path, spec) => h(`${spec}.tail`, null, path)
 
 // soon returns a function that schedules draw for the next frame. Several calls
 // cause a single draw.

@@ -10,6 +10,7 @@ import { who } from './format.js'
 import { highlight } from './highlight.js'
 import { flawOf } from './json.js'
 import { hasMarkers } from './merge.js'
+import { pathName, pathText } from './paths.js'
 import { go, place } from './place.js'
 import { closeToast } from './toast.js'
 import { offerUndo } from './undo.js'
@@ -47,7 +48,7 @@ export class Editor {
     })
     this.colours = h('pre', { 'aria-hidden': 'true' })
     this.text = h('textarea', {
-      'aria-label': `Value of ${path}`,
+      'aria-label': `Value of ${pathText(path)}`,
       spellcheck: 'false',
       autocapitalize: 'off',
       wrap: 'off',
@@ -148,7 +149,7 @@ export class Editor {
     try {
       const result = await api.write(this.path, bytes, { rev, message: this.message.value })
       this.leave()
-      offerUndo([name(this.path), ' is saved.'], result.rev)
+      offerUndo([pathName(this.path), ' is saved.'], result.rev)
     } catch (error) {
       await this.refused(error, bytes)
     }

@@ -2,6 +2,7 @@
 
 import { lines } from './diff.js'
 import { h } from './dom.js'
+import { spoken } from './etcd.js'
 
 // Larger texts are not highlighted, because each line is an element.
 const most = { chars: 100000, lines: 3000 }
@@ -29,7 +30,7 @@ function syntaxOf(path, text) {
 export function highlight(path, text) {
   const all = text.length <= most.chars && lines(text)
   if (!all || all.length > most.lines) return null
-  const syntax = syntaxOf(path, text)
+  const syntax = syntaxOf(spoken(path), text)
   return all.map((line) => h('span.line', { 'data-key': line }, syntax ? tokens(line, syntax) : line))
 }
 

@@ -63,7 +63,7 @@ export class History {
           { href: link({ rev: v.rev }), 'data-key': v.rev, 'aria-current': v === to && 'true', onclick: pick(i) },
           h('span.who', null, name(who(v.author)), v.del && ' deleted it'),
           h('time.dim.number', { datetime: v.time, title: `${stamp(v.time)}, rev ${v.rev}` }, clock(v.time)),
-          v.message && prose(v.message, 'span.why'),
+          v.reason && prose(v.reason, 'span.why'),
         ),
       ),
     )

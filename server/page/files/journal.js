@@ -15,7 +15,7 @@ export class Journal {
   // if that is 0. It reads until it has at least wanted transactions.
   constructor({ dir, keep, to = 0, wanted }) {
     Object.assign(this, { dir, keep, to, wanted, listeners: new Set() })
-    this.txns = [] // {rev, time, author, message, changes}, starting with the oldest
+    this.txns = [] // {rev, time, author, reason, changes}, starting with the oldest
     this.ready = false // the first page has arrived
     this.complete = false // there are no older transactions
     this.oldest = 0 // changes up to this rev may be missing
@@ -90,9 +90,9 @@ export class Journal {
 }
 
 function append(txns, change) {
-  const { rev, time, author, message } = change
+  const { rev, time, author, reason } = change
   if (txns.at(-1)?.rev === rev) txns.at(-1).changes.push(change)
-  else txns.push({ rev, time, author, message, changes: [change] })
+  else txns.push({ rev, time, author, reason, changes: [change] })
 }
 
 // people has the changes by people in the whole store.

@@ -12,6 +12,7 @@ import { locksView } from './locks.js'
 import { nodesView } from './nodes.js'
 import { overview } from './overview.js'
 import { Pane } from './pane.js'
+import { pathText } from './paths.js'
 import { go, link, onPlace, place, titles } from './place.js'
 import { redisView } from './redis.js'
 import { ringsView } from './rings.js'
@@ -46,7 +47,9 @@ function arrive(before) {
     a.href = link({ view: a.dataset.view })
   }
   document.body.dataset.view = place.view
-  document.title = `${titles[id] ?? (place.rev ? `Change ${place.rev}` : place.path)} · doozer`
+  const encodedDir = /%[^=]*$/.test(place.path)
+  const subject = place.rev ? `Change ${place.rev}` : pathText(place.path, encodedDir)
+  document.title = `${titles[id] ?? subject} · doozer`
   if (view === shown) return view.moved(before)
   const focused = main.contains(document.activeElement)
   shown?.hide?.()

@@ -2,12 +2,16 @@
 
 import * as api from './api.js'
 import { authorTabs, Changes } from './changes.js'
+import { showText } from './dialogs.js'
 import { fill, h, icon, name, paced, patch, prose } from './dom.js'
 import { Editor, hasDraft } from './editor.js'
+import { keyOf } from './etcd.js'
 import { feed, on } from './feed.js'
 import { below, clock, roughlyAgo, size, stamp, who } from './format.js'
 import { History } from './history.js'
 import { isLive, ofCluster, ofPrograms, viewOf } from './livestate.js'
+import { nearKey, nearKeyNote } from './nearkey.js'
+import { crumbs } from './paths.js'
 import { go, link, place, titles } from './place.js'
 import { moment } from './time.js'
 import { askBack, askDelete, askRestore } from './undo.js'
@@ -57,6 +61,7 @@ export class Pane {
   async show() {
     const asked = ++this.asked
     const shown = await inspect(place.path, place.at)
+    if (!shown.dir && !shown.deleted?.dir) shown.near = await nearKey(shown, place.at)
     if (asked !== this.asked) return // another file was selected in the meantime
     const focused = this.element.contains(document.activeElement)
     this.shown = shown
@@ -92,7 +97,7 @@ export class Pane {
   }
 
   drawHead() {
-    const { path, file, dir, error } = this.shown
+    const { path, file, dir, deleted, near, error } = this.shown
     const view = viewOf(path)
     const tab = (id, text) =>
       h(
@@ -110,15 +115,17 @@ export class Pane {
           { 'aria-label': 'Back to the tree', onclick: () => go({ view: 'tree' }) },
           icon('back'),
         ),
-        h('h1', null, crumbs(path)),
+        h('h1', null, crumbs(path, dir || deleted?.dir)),
         !editing() &&
           h(
             'div.buttons',
             null,
             view && h('a.button', { href: link({ view }) }, `Show in ${titles[view]}`),
+            keyOf(path) && h('button.quiet', { onclick: () => showText('The file of this key', path) }, 'File path'),
             buttons(this.shown),
           ),
       ),
+      near && nearKeyNote(path, near),
       !editing() && [
         file && [about(file), h('nav.tabs', { 'aria-label': 'Parts' }, tab('', 'Value'), tab('history', 'History'))],
         dir && !ofPrograms(path) && authorTabs(),
@@ -156,16 +163,6 @@ async function deletionOf(path, to) {
   return changes.at(-1)?.del ? { ...changes.at(-1), dir, at: changes[first].rev - 1 } : null
 }
 
-function crumbs(path) {
-  const parts = path.split('/').slice(1)
-  return parts.map((part, i) => [
-    h('span.slash', null, '/'),
-    i === parts.length - 1
-      ? name(part)
-      : h('a', { href: link({ path: `/${parts.slice(0, i + 1).join('/')}` }) }, name(part)),
-  ])
-}
-
 const restorable = (path, file) => (file ? !isLive(file) : !ofCluster(path))
 
 function buttons({ path, file, dir }) {
@@ -201,7 +198,7 @@ const about = (file) =>
       place.at ? clock(file.time) : roughlyAgo(file.time),
     ),
     ` · rev ${file.rev} · ${size(file.bytes.length)}`,
-    file.message && [' · ', h('span', { title: file.message }, prose(file.message, 'bdi.message'))],
+    file.reason && [' · ', h('span', { title: file.reason }, prose(file.reason, 'bdi.message'))],
   )
 
 function missing({ path, deleted }) {
@@ -214,7 +211,7 @@ function missing({ path, deleted }) {
       h('p', null, place.at ? 'There was no such file at that time.' : 'There is no such file.'),
       create,
     )
-  const { dir, at, author, time, message } = deleted
+  const { dir, at, author, time, reason } = deleted
   return h(
     'div.missing',
     null,
@@ -222,7 +219,7 @@ function missing({ path, deleted }) {
       'div',
       null,
       h('p', null, h('b', null, name(who(author))), ` deleted this ${dir ? 'directory' : 'file'} at ${clock(time)}.`),
-      message && prose(message, 'p.message'),
+      reason && prose(reason, 'p.message'),
     ),
     !dir && create,
     !ofCluster(path) && h('button.main', { onclick: () => askBack({ path, dir, at }) }, 'Bring it back'),

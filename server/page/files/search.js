@@ -2,6 +2,7 @@
 // of a tree without directories. A search ignores case.
 
 import * as api from './api.js'
+import { foldedKeys, inEtcd, keyGlob, keyOf } from './etcd.js'
 import { count, number, order } from './format.js'
 import { anyCase, globOf, matcher } from './glob.js'
 
@@ -9,11 +10,26 @@ const most = 20000
 
 const rowOf = ({ path }) => ({ entry: { path, name: path, dir: false }, depth: 0 })
 
+// namesOf returns the paths by which a search finds a file.
+function namesOf(path) {
+  const key = keyOf(path).replace(/^\//, '')
+  return key ? [path, `/${key}`, `/etcd/${key}`] : [path]
+}
+
+// globsFor returns globs that together match all files that a search finds, and some more.
+async function globsFor(glob, at) {
+  if (inEtcd(`${api.root()}/`)) return [api.scope()]
+  const hasKeys = api.root() === '/' && (await api.anyFile('/etcd/**', at))
+  if (!hasKeys) return anyCase(glob)
+  const keys = [...anyCase(keyGlob(glob)).map((part) => `/etcd/${part}`), foldedKeys]
+  return /[[\]{}\\]|\/\//.test(glob) ? keys : [...anyCase(glob), ...keys] // only keys can contain these
+}
+
 export class Found {
   constructor(text) {
     this.glob = globOf(text)
     const matches = matcher(this.glob.toLowerCase())
-    this.matches = (path) => matches(path.toLowerCase())
+    this.matches = (path) => namesOf(path).some((name) => matches(name.toLowerCase()))
     this.arrived = [] // changes since read began; null when it has finished
     Object.assign(this, { found: [], more: false, error: null })
   }
@@ -21,7 +37,8 @@ export class Found {
   // read finds the files as of a rev, or the current files if at is 0. It never
   // throws.
   async read(at) {
-    const results = await Promise.allSettled(anyCase(this.glob).map((glob) => this.readGlob(glob, at)))
+    const globs = await globsFor(this.glob, at)
+    const results = await Promise.allSettled(globs.map((glob) => this.readGlob(glob, at)))
     this.error = results.find((result) => result.reason)?.reason ?? null
     // A path can match several of the globs.
     this.found = [...new Set(this.found.map((file) => file.path))].sort(order).map((path) => rowOf({ path }))

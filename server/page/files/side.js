@@ -3,11 +3,12 @@
 import * as api from './api.js'
 import { commandsFor } from './commands.js'
 import { askPath, askToken } from './dialogs.js'
-import { fill, h, icon, late, name, paced, patch, soon, tail } from './dom.js'
+import { fill, h, icon, late, paced, patch, soon, tail } from './dom.js'
 import { feed, on } from './feed.js'
 import { below } from './format.js'
 import { List } from './list.js'
 import { byPeople, ofPrograms } from './livestate.js'
+import { baseName, pathName } from './paths.js'
 import { go, place } from './place.js'
 import { Found } from './search.js'
 import { Tree } from './tree.js'
@@ -189,7 +190,11 @@ export class Side {
     Object.assign(row.dataset, { label: entry.name, dir: entry.dir })
     const sign = icon(entry.dir ? 'chevron' : 'file')
     if (entry.dir) sign.classList.add('turn')
-    fill(row, sign, this.found ? tail(entry.name, 'span.label') : name(entry.name, 'bdi.label'))
+    fill(
+      row,
+      sign,
+      this.found ? tail(pathName(entry.path), 'span.label') : h('span.label', null, baseName(entry.path, entry.dir)),
+    )
   }
 
   // apply updates the rows for a change. It also highlights a closed directory that

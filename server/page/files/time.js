@@ -4,10 +4,11 @@
 import * as api from './api.js'
 import { Axis } from './axis.js'
 import { headline } from './cards.js'
-import { fill, h, icon, late, name, paced, patch, soon } from './dom.js'
+import { fill, h, icon, late, paced, patch, soon } from './dom.js'
 import { feed, on } from './feed.js'
 import { below, clock, count, now } from './format.js'
 import { people } from './journal.js'
+import { pathName } from './paths.js'
 import { go, onPlace, place } from './place.js'
 import { toast } from './toast.js'
 import { parseWhen, revAt } from './when.js'
@@ -122,7 +123,8 @@ function point(e) {
   const box = drawing.getBoundingClientRect()
   const share = Math.max(0, Math.min(1, (e.clientX - box.left) / box.width))
   const txns = axis.near(share)
-  const line = (txn) => h('p', null, h('span.dim.number', null, clock(txn.time)), ' ', headline(txn, { show: name }))
+  const line = (txn) =>
+    h('p', null, h('span.dim.number', null, clock(txn.time)), ' ', headline(txn, { show: pathName }))
   patch(
     hint,
     txns.length ? txns.slice(-4).reverse().map(line) : h('p.number', null, clock(axis.time(share))),
@@ -152,7 +154,7 @@ const draw = soon(() => {
     said,
     at > 0 && [
       h('b', null, moment() ? `As it was at ${clock(moment())}` : `As it was at rev ${at}`),
-      txn && [', after ', headline(txn, { show: name })],
+      txn && [', after ', headline(txn, { show: pathName })],
     ],
   )
   range.setAttribute('aria-valuetext', at ? said.textContent : 'now')

@@ -4,7 +4,9 @@
 import * as api from './api.js'
 import { ask, field } from './dialogs.js'
 import { fill, h, name } from './dom.js'
+import { spoken } from './etcd.js'
 import { clock, count, who } from './format.js'
+import { pathName } from './paths.js'
 import { go, place } from './place.js'
 import { execute, planDir, planFile, planUndo } from './restore.js'
 import { secret, summarize, summaryView } from './summary.js'
@@ -17,32 +19,32 @@ export const askUndo = (txn) =>
     title: ['Undo this change by ', name(who(txn.author)), '?'],
     action: 'Undo',
     done: 'The change is undone.',
-    message: `undo rev ${txn.rev}${txn.message && `: ${txn.message.slice(0, 200)}`}`,
+    message: `undo rev ${txn.rev}${txn.reason && `: ${txn.reason.slice(0, 200)}`}`,
     plan: () => planUndo(txn),
   })
 
 // askRestore offers to return a file or directory to its state at the rev at.
 export const askRestore = ({ path, dir, at, time }) =>
   confirm({
-    title: ['Restore ', name(path), time ? ` as it was at ${clock(time)}?` : ` as it was at rev ${at}?`],
+    title: ['Restore ', pathName(path, dir), time ? ` as it was at ${clock(time)}?` : ` as it was at rev ${at}?`],
     action: 'Restore',
-    done: [name(path), ' is restored.'],
+    done: [pathName(path, dir), ' is restored.'],
     message: `as it was at rev ${at}`,
     plan: () => (dir ? planDir : planFile)(path, at),
   })
 
 export const askBack = ({ path, dir, at }) =>
   confirm({
-    title: ['Bring back ', name(path), '?'],
+    title: ['Bring back ', pathName(path, dir), '?'],
     action: 'Bring it back',
-    done: [name(path), ' is back.'],
+    done: [pathName(path, dir), ' is back.'],
     message: `brought back as it was at rev ${at}`,
     plan: () => (dir ? planDir : planFile)(path, at),
   })
 
 export function askDelete(file) {
   ask({
-    title: ['Delete ', name(file.path), '?'],
+    title: ['Delete ', pathName(file.path), '?'],
     body: [
       h('p.dim', null, 'You can bring it back while it is in the history.'),
       field('Reason (optional)', { name: 'message', maxlength: 1000 }),
@@ -51,7 +53,7 @@ export function askDelete(file) {
     kind: '.danger',
     submit: async (data) => {
       const { rev } = await api.remove(file.path, { rev: file.rev, message: data.get('message') })
-      offerUndo([name(file.path), ' is deleted.'], rev)
+      offerUndo([pathName(file.path), ' is deleted.'], rev)
     },
   })
 }
@@ -118,12 +120,12 @@ function stepView({ path, now, bytes, kept, lost }) {
     h(
       'p',
       null,
-      name(path, 'bdi.path'),
+      h('span.path', null, pathName(path)),
       ' ',
       !bytes && h('span.tag.bad', null, 'will be deleted'),
       !now && h('span.tag.good', null, 'comes back'),
     ),
-    now && bytes && summaryView(secret.test(path) ? 'value hidden' : summarize(now, bytes), 8),
+    now && bytes && summaryView(secret.test(spoken(path)) ? 'value hidden' : summarize(now, bytes), 8),
     kept && h('p.dim', null, later(kept), ' That change stays.'),
     lost && h('p.note.past', null, later(lost), ' That will be undone too.'),
   )
