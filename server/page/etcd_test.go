@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/boot"
 )
@@ -24,8 +25,10 @@ func (w *world) etcdKeys() {
 	w.set("/ctl/access/bob", "admin\ntoken "+access.HashToken("bob")+"\n")
 	w.putAsAnn(c, "/app/limit", "10")
 	w.putAsAnn(c, "/app/limit", "20")
-	_, err := w.db.WishMembers(w.t.Context(), client.MembersWish{Level: 3})
-	w.check(err)
+	poll.Retry(w.t, "the level is raised", func() error {
+		_, err := w.db.WishMembers(w.t.Context(), client.MembersWish{Level: 3})
+		return err
+	})
 	for _, key := range []string{"/配置/限制", "vault/Über", "/<img src=x>\n\xff\u202e", "/" + strings.Repeat("长", 26) + "折叠"} {
 		w.putAsAnn(c, key, "1")
 	}
