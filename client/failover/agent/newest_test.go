@@ -110,6 +110,8 @@ func (g *group) awaitFloor(n *node) {
 	if err != nil {
 		g.t.Fatal(err)
 	}
+	// The offset may end in a ping, which the floor passes only with a later write.
+	m.redis.Do("SET", "probe", "x")
 	n.until("the floor has risen", func() bool {
 		if n != m {
 			return readJSON[failover.Held](n.agent.floor.file()).Offset >= at

@@ -24,7 +24,9 @@ func (s *clusterStore) ClusterID() []byte { return []byte(s.id) }
 // another group.
 func TestOneGroupPerServer(t *testing.T) {
 	t.Parallel()
-	g := newGroupWith(t, 1, nil, func(n *node) { n.cfg.Store = &clusterStore{Store: n.st, id: "one"} })
+	// In strict mode there is no grace, which would change a setting during the test.
+	strict := func(c *failover.Conf) { c.Strict = true }
+	g := newGroupWith(t, 1, strict, func(n *node) { n.cfg.Store = &clusterStore{Store: n.st, id: "one"} })
 	m, _ := g.awaitMaster(0)
 	m.redis.Do("SET", "a", "1")
 	conf := failover.DefaultConf()
