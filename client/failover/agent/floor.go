@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/internal/wait"
 )
 
 // floor is the position that the next master must have reached (failover.Held). The
@@ -58,6 +59,9 @@ func (f *floor) update(ctx context.Context, v *failover.View, o *failover.Own, f
 	if r := &v.Register; !r.Writable() || r.RunID != o.RunID || r.ReplID != o.ReplID || !o.Master {
 		return
 	}
+	if o.Ending && o.GateOpen {
+		f.awaitGate(ctx, o)
+	}
 	now := f.withoutPings(failover.Held{ReplID: o.ReplID, Offset: o.Offset, Empty: o.Keys == 0})
 	switch age := time.Duration(v.Conf.MaxLagS) * time.Second / 3; {
 	case final:
@@ -85,6 +89,20 @@ func (f *floor) updateBlind(ctx context.Context, v *failover.View, last failover
 		last.Keys = 1 // unknown, so it must not count as empty
 	}
 	f.update(ctx, v, &last, false)
+}
+
+// awaitGate waits until the gate has received the stream up to the position of o. INFO
+// can overtake the stream, and withoutPings would then count the last pings as writes.
+func (f *floor) awaitGate(ctx context.Context, o *failover.Own) {
+	ctx, cancel := context.WithTimeout(ctx, lagLimit)
+	defer cancel()
+	for ctx.Err() == nil {
+		received, _ := f.progress(o.ReplID)
+		if received == 0 || received >= o.Offset { // zero means that the gate can't tell
+			return
+		}
+		wait.Sleep(ctx, lagPoll)
+	}
 }
 
 // withoutPings moves a position back to the last write before it, if the gate has seen

@@ -75,6 +75,10 @@ type logSize struct {
 // observe is called with each INFO. final reports that Redis accepts no more writes.
 func (l *logSize) observe(in info, final bool, now time.Time) {
 	size := in.int("aof_current_size")
+	if in.ending() && in["aof_last_write_status"] == "ok" {
+		// Redis holds writes back during a slow sync, and appends them before it exits.
+		size += in.int("aof_buffer_length")
+	}
 	switch {
 	case in.rewriting():
 		*l = logSize{} // the next file may be smaller

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -89,6 +90,20 @@ func TestShortenedFile(t *testing.T) {
 	m.awaitNote("n1 has 2 keys from a shortened append-only file")
 }
 
+func TestFinalSizeIncludesBuffer(t *testing.T) {
+	in := info{
+		"shutdown_in_milliseconds": "9000",
+		"aof_last_write_status":    "ok",
+		"aof_current_size":         "50",
+		"aof_buffer_length":        "2100",
+	}
+	var size logSize
+	size.observe(in, true, time.Now())
+	if size.synced != 2150 {
+		t.Errorf("the size after observe(%v) is %d, want 2150", in, size.synced)
+	}
+}
+
 // TestUnwritableDirectory checks that a master rejects writes while its agent can't record
 // that the append-only file is outdated.
 func TestUnwritableDirectory(t *testing.T) {
@@ -131,7 +146,8 @@ func TestUnrecordedPromotion(t *testing.T) {
 	next := g.others(m)[0]
 	m.redis.Do("SET", "a", "1")
 	m.cancel()
-	g.awaitReplicas(next)
+	// The link is no sign of the promotion: it may come up while next is still a replica.
+	m.until("it has the history of "+next.name, func() bool { return m.redis.Info("master_replid2") == v.Register.ReplID })
 	next.cancel()
 	for _, n := range g.nodes {
 		n.stop()
@@ -159,6 +175,28 @@ func TestPingsAreNoWrites(t *testing.T) {
 	m.until("it has sent a ping", func() bool { return m.redis.Info("master_repl_offset") != at })
 	m.shutDown()
 	g.awaitMaster(v.Epoch)
+}
+
+// TestInfoOvertakesStream checks that the final floor has no pings even if the gate receives
+// the last one late.
+func TestInfoOvertakesStream(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const lastWrite, lastPing = 100, 114
+		arrives := time.Now().Add(lagLimit / 2)
+		f := &floor{env: &env{}}
+		f.progress = func(string) (received, written int64) {
+			if time.Now().Before(arrives) {
+				return lastWrite, lastWrite
+			}
+			return lastPing, lastWrite
+		}
+		v := failover.View{Register: failover.Register{State: failover.Running, ReplID: "a"}}
+		own := failover.Own{Master: true, Ending: true, GateOpen: true, ReplID: "a", Offset: lastPing}
+		f.update(t.Context(), &v, &own, true)
+		if f.known.Offset != lastWrite {
+			t.Errorf("the floor after update is %d, want %d", f.known.Offset, lastWrite)
+		}
+	})
 }
 
 // TestKilledWhileSaving checks that a master is replaced although its child keeps the
