@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
 )
@@ -34,6 +35,9 @@ func (a *Agent) handOver(ctx context.Context, v *failover.View, act failover.Act
 		s := a.situation(*v)
 		err = a.write(ctx, v, s.HandedOver(own))
 		a.handover.resume(ctx, true)
+		if errors.Is(err, client.ErrRevMismatch) && a.completedByTarget(ctx, v.Epoch, own.ReplID) {
+			err = nil
+		}
 		if err != nil {
 			a.state.recordOrigin(v, &own)
 			return err
@@ -49,6 +53,15 @@ func (a *Agent) handOver(ctx context.Context, v *failover.View, act failover.Act
 		a.departure.failed++
 	}
 	return nil
+}
+
+// completedByTarget reports whether the switch of an epoch has ended with the history
+// replid. The target's agent writes that register if this agent is slow.
+func (a *Agent) completedByTarget(ctx context.Context, epoch int64, replid string) bool {
+	ctx, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	v, err := a.f.Wait(ctx, func(v failover.View) bool { return v.Epoch != epoch })
+	return err == nil && v.Register.ReplID == replid
 }
 
 // handover makes another Redis the master instead of this one. Only the loop uses

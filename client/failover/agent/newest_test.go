@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"context"
 	"fmt"
 	"path/filepath"
 	"strconv"
@@ -9,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/session"
 )
 
 // awaitStuck waits until the given nodes have bid in an election, and checks that
@@ -166,11 +169,38 @@ func TestOrderlyStop(t *testing.T) {
 	}
 }
 
+// overtakenStore delays the write with which node completes a switch, until the target's
+// agent has completed it.
+type overtakenStore struct {
+	session.Store
+	node *node
+}
+
+func (s *overtakenStore) Txn(ctx context.Context, txn client.Txn) (int64, error) {
+	if !strings.HasSuffix(txn.Message, ": promoted") {
+		return s.Store.Txn(ctx, txn)
+	}
+	_, err := s.node.agent.f.Wait(ctx, func(v failover.View) bool {
+		return v.Register.State != failover.Switching || v.Register.Node != s.node.name
+	})
+	if err != nil {
+		return 0, err
+	}
+	return s.Store.Txn(ctx, txn)
+}
+
 // TestLosslessRestart checks that a master with an append-only file returns from a
 // restart without a report of a loss.
 func TestLosslessRestart(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 2, nil, "appendonly yes")
+	t.Run("the master completes the switch", func(t *testing.T) { testLosslessRestart(t, nil) })
+	t.Run("the target completes the switch", func(t *testing.T) {
+		testLosslessRestart(t, func(n *node) { n.cfg.Store = &overtakenStore{Store: n.st, node: n} })
+	})
+}
+
+func testLosslessRestart(t *testing.T, with func(*node)) {
+	g := newGroupWith(t, 2, nil, with, "appendonly yes")
 	m, v := g.awaitMaster(0)
 	g.awaitReady(m)
 	m.redis.Signal(syscall.SIGTERM)
