@@ -29,6 +29,9 @@ func TestPreviousReleaseAtLevel3(t *testing.T) {
 		return
 	}
 	release := filepath.Join(home(), "dc893739")
+	if !isBuilt(release) {
+		need.Tier(t, need.Long)
+	}
 	now := buildCurrent(t)
 	old := buildIn(t, source(t, release))
 	c := reopen(t, release, now.doozerd)

@@ -34,9 +34,10 @@ func recordSource(t *testing.T, revision, file string) {
 	t.Helper()
 	all := exec.Command("git", "archive", revision)
 	all.Dir = root()
+	all.Stderr = t.Output()
 	from, err := all.Output()
 	if err != nil {
-		t.Fatalf("git archive %s: %v", revision, err)
+		t.Fatalf("git archive %s: %v: this test needs a clone with the whole history (git fetch --unshallow --tags)", revision, err)
 	}
 	var out bytes.Buffer
 	z, _ := gzip.NewWriterLevel(&out, gzip.BestCompression)
@@ -166,7 +167,8 @@ func buildIn(t *testing.T, dir string) programs {
 }
 
 // source unpacks a release's source and returns its directory. That is the same in
-// every run, because the build cache depends on it.
+// every run, because the build cache depends on it. Only the newest release has its source
+// in testdata. That of the others comes from git.
 func source(t *testing.T, release string) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
@@ -174,6 +176,10 @@ func source(t *testing.T, release string) string {
 		t.Fatal(err)
 	}
 	archive := filepath.Join(release, sourceFile)
+	if _, err := os.Stat(archive); errors.Is(err, os.ErrNotExist) {
+		archive = filepath.Join(t.TempDir(), sourceFile)
+		recordSource(t, filepath.Base(release), archive)
+	}
 	packed, err := os.ReadFile(archive)
 	if err != nil {
 		t.Fatal(err)
