@@ -136,6 +136,13 @@ func TestProhibitions(t *testing.T) {
 	}
 }
 
+// TestRequiresNoEtcd checks that importing doozer leaves a program's version of etcd alone.
+func TestRequiresNoEtcd(t *testing.T) {
+	if strings.Contains(readPage(t, "go.mod"), "go.etcd.io/etcd/") {
+		t.Error("go.mod requires etcd, which breaks programs with another version of its client: use internal/etcdapi")
+	}
+}
+
 // TestStoreIsPure checks that store does not import packages that could make
 // replicas differ.
 func TestStoreIsPure(t *testing.T) {
