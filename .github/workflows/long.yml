@@ -14,10 +14,10 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          fetch-depth: 0
+          fetch-depth: 0 # test/release builds older releases from the history
       - uses: actions/setup-go@v5
         with:
-          go-version-file: go.mod
+          go-version: stable
       - uses: mamba-org/setup-micromamba@v2 # for test/recipes/install
       - run: sudo sysctl kernel.yama.ptrace_scope=0 # strace attaches to nodes for disk faults
       - run: make test-long

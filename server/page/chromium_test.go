@@ -50,7 +50,7 @@ type response struct {
 // if there were errors in the page.
 func openBrowser(t *testing.T) *browser {
 	t.Helper()
-	need.Program(t, "chromium")
+	program := need.Browser(t)
 	args := []string{"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
 		"--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars",
 		"--remote-debugging-pipe", "--user-data-dir=" + t.TempDir()}
@@ -59,7 +59,7 @@ func openBrowser(t *testing.T) *browser {
 	}
 	theirIn, ourOut := pipe(t)
 	ourIn, theirOut := pipe(t)
-	cmd := exec.Command("chromium", append(args, "about:blank")...)
+	cmd := exec.Command(program, append(args, "about:blank")...)
 	cmd.ExtraFiles = []*os.File{theirIn, theirOut} // file descriptors 3 and 4
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

@@ -82,7 +82,7 @@ node_modules/.bin/jest
 // that serves the page and the API.
 func TestJavaScriptInBrowser(t *testing.T) {
 	need.NoRace(t, "its programs run in other processes")
-	need.Program(t, "chromium")
+	need.Browser(t)
 	t.Parallel()
 	s := startSite(t, fields{"nodes": "1"})
 	docs, err := os.ReadFile("../../docs/javascript.md")
@@ -140,7 +140,7 @@ func openInChromium(t *testing.T, page string) string {
 		t.Fatal(err)
 	}
 	defer in.Close()
-	cmd := exec.Command("chromium", append(args, page)...)
+	cmd := exec.Command(need.Browser(t), append(args, page)...)
 	cmd.ExtraFiles = []*os.File{in, log}
 	// Chromium's children can write to dir after it has exited. If stderr is not a file,
 	// Wait also waits for them.

@@ -85,6 +85,18 @@ func Program(t testing.TB, name string) {
 	}
 }
 
+// Browser is like Program for Chrome or Chromium, and returns the name of the program. It
+// prefers Chrome, because Ubuntu denies a sandbox to most builds of Chromium.
+func Browser(t testing.TB) string {
+	t.Helper()
+	name := "google-chrome"
+	if _, err := exec.LookPath(name); err != nil {
+		name = "chromium"
+	}
+	Program(t, name)
+	return name
+}
+
 // Strace is like Program for strace, and also checks that it can trace.
 func Strace(t testing.TB) {
 	t.Helper()

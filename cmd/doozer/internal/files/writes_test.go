@@ -185,6 +185,7 @@ func TestTouchRaces(t *testing.T) {
 
 // set does not wait for a value from a terminal.
 func TestSetFromTerminal(t *testing.T) {
+	need.Linux(t, "a /dev/ptmx that is a terminal before its other end is open")
 	tty, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
 		need.Skip(t, err.Error())
