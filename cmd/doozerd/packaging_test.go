@@ -119,17 +119,20 @@ func TestKubernetes(t *testing.T) {
 	}
 	init := regexp.MustCompile(`doozerd (init .*)`).FindStringSubmatch(text)
 	var stdout, stderr output.Buffer
-	line := strings.Fields(strings.Replace(init[1], "--key key", "--dir "+dir+" --key "+dir+"/key", 1))
+	command := strings.ReplaceAll(init[1], "$svc", "doozer.default.svc.cluster.local")
+	line := strings.Fields(strings.Replace(command, "--key key", "--dir "+dir+" --key "+dir+"/key", 1))
 	if status := run(line, nil, &stdout, &stderr, nil); status != 0 {
 		t.Fatalf("%q: %s", line, stderr.String())
 	}
 	p := &program{env: []string{"DOOZERD_SERVICE_HOST=10.0.0.1", "DOOZERD_PORT=tcp://10.0.0.1:8046"}, stdout: io.Discard, stderr: io.Discard}
 	cmd := p.rootCommand()
+	expand := strings.NewReplacer(
+		"$(POD)", "doozer-0", "$(NAMESPACE)", "default",
+		"/nodes/", dir+"/", "/data/", dir+"/",
+		"=:8046", "=:0", "=:8056", "=:0", "=:8000", "=:0",
+	)
 	for i := range args {
-		args[i] = strings.NewReplacer("$(POD)", "doozer-0", "/nodes/", dir+"/", "/data/", dir+"/", ":8046", ":0", ":8056", ":0", ":8000", ":0").Replace(args[i])
-		if strings.HasPrefix(args[i], "--advertise") {
-			args[i] = "--advertise=doozer-0.doozer:8046"
-		}
+		args[i] = expand.Replace(args[i])
 	}
 	if err := cmd.ParseFlags(args); err != nil {
 		t.Fatal(err)

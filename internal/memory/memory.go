@@ -27,7 +27,10 @@ func usable(root string, memory int64) int64 {
 		switch {
 		case len(parts) < 3:
 		case parts[1] == "": // version 2
-			memory = min(memory, groupLimit(filepath.Join(root, "sys/fs/cgroup"), parts[2], "memory.max"))
+			// The kernel kills a process at memory.max, and stalls it above memory.high.
+			dir := filepath.Join(root, "sys/fs/cgroup")
+			memory = min(memory, groupLimit(dir, parts[2], "memory.max"))
+			memory = min(memory, groupLimit(dir, parts[2], "memory.high"))
 		case parts[1] == "memory":
 			memory = min(memory, groupLimit(filepath.Join(root, "sys/fs/cgroup/memory"), parts[2], "memory.limit_in_bytes"))
 		}

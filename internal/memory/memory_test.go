@@ -23,6 +23,8 @@ func TestUsable(t *testing.T) {
 			"sys/fs/cgroup/system.slice/doozerd.service/memory.max": "max\n"}, 8 << 30},
 		{"a service in a limited slice", map[string]string{"proc/meminfo": machine, "proc/self/cgroup": "0::/system.slice/doozerd.service\n",
 			"sys/fs/cgroup/system.slice/memory.max": "1073741824\n", "sys/fs/cgroup/system.slice/doozerd.service/memory.max": "2147483648\n"}, 1 << 30},
+		{"a throttled service", map[string]string{"proc/meminfo": machine, "proc/self/cgroup": "0::/a\n",
+			"sys/fs/cgroup/a/memory.high": "1073741824\n", "sys/fs/cgroup/a/memory.max": "2147483648\n"}, 1 << 30},
 		{"a container", map[string]string{"proc/meminfo": machine, "proc/self/cgroup": "0::/\n", "sys/fs/cgroup/memory.max": "536870912\n"}, 512 << 20},
 		{"a container with version 1", map[string]string{"proc/meminfo": machine, "proc/self/cgroup": "9:cpu,cpuacct:/docker/1\n4:memory:/docker/1\n",
 			"sys/fs/cgroup/memory/memory.limit_in_bytes": "536870912\n"}, 512 << 20},

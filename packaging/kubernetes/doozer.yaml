@@ -2,7 +2,8 @@
 #
 # Create its keys once, before the first start:
 #
-#   doozerd init --key key doozer-0=doozer-0.doozer doozer-1=doozer-1.doozer doozer-2=doozer-2.doozer
+#   svc=doozer.default.svc.cluster.local      # replace "default" with your namespace
+#   doozerd init --key key doozer-0=doozer-0.$svc doozer-1=doozer-1.$svc doozer-2=doozer-2.$svc
 #   kubectl create secret generic doozer-nodes --from-file=doozer-0.node --from-file=doozer-1.node --from-file=doozer-2.node
 #   kubectl create secret generic doozer-key --from-file=key      # for clients
 apiVersion: v1
@@ -68,13 +69,17 @@ spec:
             - --node=/nodes/$(POD).node
             - --data-dir=/data/node
             - --listen=:8046
-            - --advertise=$(POD).doozer:8046
+            # Clients in other namespaces need the full name.
+            - --advertise=$(POD).doozer.$(NAMESPACE).svc.cluster.local:8046
             - --peer-listen=:8056
             - --web=:8000
           env:
             - name: POD
               valueFrom:
                 fieldRef: {fieldPath: metadata.name}
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef: {fieldPath: metadata.namespace}
           ports:
             - {name: doozer, containerPort: 8046}
             - {name: peer, containerPort: 8056}
@@ -98,7 +103,10 @@ spec:
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
           resources:
-            requests: {cpu: 100m, memory: 128Mi}
+            # The limit determines how large the store may grow: see docs/sizing.md.
+            # Request as much, because pods that exceed their request are evicted first.
+            requests: {cpu: 100m, memory: 2Gi}
+            limits: {memory: 2Gi}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: nodes, mountPath: /nodes, readOnly: true}

@@ -163,7 +163,8 @@ func newPods(t *testing.T) *podSet {
 	if len(s.args) == 0 || init == nil {
 		t.Fatalf("the manifest has the arguments %q and the command %q", s.args, init)
 	}
-	cmd := exec.Command(os.Getenv("DOOZER_TEST_BIN"), strings.Fields(string(init[1]))...)
+	line := strings.ReplaceAll(string(init[1]), "$svc", "doozer"+podsDomain)
+	cmd := exec.Command(os.Getenv("DOOZER_TEST_BIN"), strings.Fields(line)...)
 	cmd.Dir = s.dir
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%q: %v\n%s", cmd.Args, err, out)
@@ -193,8 +194,14 @@ func (s *podSet) start(name string) *pod {
 	const setup = `read _; ip link set lo up && ip addr add "$0/24" dev eth0 && ip link set eth0 up &&
 		ip neigh add ` + silent + ` lladdr 02:00:00:00:00:09 dev eth0 nud permanent && exec "$@"`
 	args := []string{"-c", setup, p.addr, os.Getenv("DOOZER_TEST_BIN")}
+	expand := strings.NewReplacer(
+		"$(POD)", name,
+		"$(NAMESPACE)", "default",
+		"=/nodes/", "="+s.dir+"/",
+		"=/data/", "="+s.path("data-"+name)+"/",
+	)
 	for _, arg := range s.args {
-		args = append(args, strings.NewReplacer("$(POD)", name, "=/nodes/", "="+s.dir+"/", "=/data/", "="+s.path("data-"+name)+"/").Replace(arg))
+		args = append(args, expand.Replace(arg))
 	}
 	p.cmd = exec.Command("sh", args...)
 	p.cmd.Env = append(serviceVariables("DOOZERD"), "PATH="+os.Getenv("PATH"), "GODEBUG=netdns=go")
