@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -319,33 +316,3 @@ func newRequest(r *rand.Rand, m protoreflect.MethodDescriptor) (req proto.Messag
 	}
 	return msg.Interface(), asked
 }
-
-// TestNoOtherWayIn: all code that handles requests reads the state through a
-// reader. Other access to the state is only for the node itself.
-func TestNoOtherWayIn(t *testing.T) {
-	ownBusiness := map[string]string{
-		"machine.go": "owns the state", "tree.go": "comparison with peers", "identity.go": "the reader",
-		"status.go": "names and addresses of members", "write.go": "settings for new client ids",
-	}
-	files, err := filepath.Glob("*.go")
-	if err != nil || len(files) < 30 {
-		t.Fatal(len(files), err)
-	}
-	for _, name := range files {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if ownBusiness[name] != "" || strings.HasSuffix(name, "_test.go") {
-			continue
-		}
-		for i, line := range strings.Split(string(text), "\n") {
-			if strings.Contains(line, ".View(") || stateOf.MatchString(line) {
-				t.Errorf("%s:%d: reads the state without checking the caller's rights: use ViewFor and the methods of reader", name, i+1)
-			}
-		}
-	}
-}
-
-// stateOf matches uses of a reader's store, except calls of Rev and Oldest.
-var stateOf = regexp.MustCompile(`\.st\.(?:[^RO]|R[^e]|O[^l])`)

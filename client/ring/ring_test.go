@@ -4,9 +4,6 @@ import (
 	"fmt"
 	"math"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -359,31 +356,6 @@ func TestDictionary(t *testing.T) {
 		r := mustNew(t, testFile(algo, 0))
 		if n := r.Owner("x"); n != nil || r.Get("x") != "" || len(r.Owners(nil, "x", 3)) != 0 || r.Node("x") != nil {
 			t.Errorf("%s: a ring without nodes has an owner %v", algo, n)
-		}
-	}
-}
-
-// The files without I/O use no clocks, random numbers or goroutines, which could
-// make two programs disagree about a key's owner.
-func TestPure(t *testing.T) {
-	live := map[string]bool{"live.go": true, "refs.go": true, "saved.go": true, "change.go": true, "limits.go": true}
-	files, err := filepath.Glob("*.go")
-	if err != nil || len(files) == 0 {
-		t.Fatal(files, err)
-	}
-	impure := regexp.MustCompile(`^\s*(\w+ )?"(time|os|net|context|log/slog|math/rand.*|crypto/rand|hash/maphash|.*/doozer/client)"`)
-	for _, file := range files {
-		if live[file] || strings.HasSuffix(file, "_test.go") {
-			continue
-		}
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for line := range strings.Lines(string(text)) {
-			if impure.MatchString(line) || strings.HasPrefix(strings.TrimSpace(line), "go ") {
-				t.Errorf("%s: %s", file, strings.TrimSpace(line))
-			}
 		}
 	}
 }

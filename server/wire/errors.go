@@ -110,8 +110,7 @@ func ErrorOf(err error) *doozerpb.Error {
 // ConsensusError converts an error of consensus to one of the protocol. age is the
 // time since the node last heard from a leader. Clients must know whether a write
 // may have been applied: only ErrUnknown leaves that open. An unexpected error is a
-// bug and becomes INTERNAL. TestEveryConsensusErrorHasARow fails if its table lacks
-// an error of consensus.
+// bug and becomes INTERNAL.
 func ConsensusError(err error, age time.Duration) *doozerpb.Error {
 	switch {
 	case err == nil:

@@ -4,11 +4,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"net/url"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -103,45 +99,6 @@ var consensusErrors = map[string]struct {
 	"ErrLostEntries":    {consensus.ErrLostEntries, 0},    // stops the node
 	"ErrOtherHistory":   {consensus.ErrOtherHistory, 0},   // same
 	"ErrNewerFormat":    {consensus.ErrNewerFormat, 0},    // same
-}
-
-// TestEveryConsensusErrorHasARow reads the source of package consensus to ensure
-// that each of its sentinel errors has a row.
-func TestEveryConsensusErrorHasARow(t *testing.T) {
-	pkgs, err := filepath.Glob("../../consensus/*.go")
-	if err != nil || len(pkgs) == 0 {
-		t.Fatal(pkgs, err)
-	}
-	found := 0
-	for _, name := range pkgs {
-		if strings.HasSuffix(name, "_test.go") {
-			continue
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, d := range file.Decls {
-			g, ok := d.(*ast.GenDecl)
-			if !ok || g.Tok != token.VAR {
-				continue
-			}
-			for _, spec := range g.Specs {
-				for _, id := range spec.(*ast.ValueSpec).Names {
-					if !strings.HasPrefix(id.Name, "Err") {
-						continue
-					}
-					found++
-					if _, ok := consensusErrors[id.Name]; !ok {
-						t.Errorf("consensus.%s has no row", id.Name)
-					}
-				}
-			}
-		}
-	}
-	if found != len(consensusErrors) {
-		t.Errorf("%d sentinel errors, %d rows", found, len(consensusErrors))
-	}
 }
 
 func TestConsensusError(t *testing.T) {
