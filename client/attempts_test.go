@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"runtime"
 	"strings"
@@ -383,39 +382,6 @@ func TestUnknownRegistration(t *testing.T) {
 	})
 }
 
-// If a call's context is already done, the error says so and names no node.
-func TestContextIsAlreadyDone(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1)
-		cl := c.open(t)
-		mustSet(t, cl, "/x", "")
-		canceled, cancel := context.WithCancel(t.Context())
-		cancel()
-		expired, cancel := context.WithDeadline(t.Context(), time.Now())
-		defer cancel()
-		for ctx, want := range map[context.Context]error{canceled: context.Canceled, expired: context.DeadlineExceeded} {
-			for name, call := range map[string]func() error{
-				"open": func() error { _, err := Open(ctx, c.target(), onFakeNet()); return err },
-				"get":  func() error { _, err := cl.Get(ctx, "/x"); return err },
-				"set":  func() error { _, err := cl.Set(ctx, "/x", nil); return err },
-				"log": func() (err error) {
-					for _, err = range cl.Log(ctx, "/x") {
-					}
-					return err
-				},
-				"wait":   func() error { _, err := cl.Wait(ctx, "/x", 0); return err },
-				"status": func() error { _, err := cl.Status(ctx); return err },
-				"backup": func() error { return cl.Backup(ctx, io.Discard) },
-			} {
-				err := call()
-				if op, ok := errors.AsType[*OpError](err); !ok || op.Err != want {
-					t.Errorf("%s: error %q, want only %q", name, err, want)
-				}
-			}
-		}
-	})
-}
-
 func TestCanceledWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
@@ -499,31 +465,5 @@ func TestUnknownOutcomeIsResolved(t *testing.T) {
 		if f, err := cl.Get(t.Context(), "/x"); err != nil || f.Rev != rev {
 			t.Errorf("get = %+v, %v; want rev %d", f, err, rev)
 		}
-	})
-}
-
-// This test makes more calls than can be in flight, with values that fill batches.
-// Each call must get its own response.
-func TestManyCallers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1)
-		cl := c.open(t, WithTimeout(time.Minute))
-		big := make([]byte, 100<<10)
-		for i := range 10 {
-			c.write(&doozerpb.Op{Path: fmt.Sprintf("/k/%d", i), Value: []byte(fmt.Sprint(i))})
-		}
-		var wg sync.WaitGroup
-		for i := range 4096 + 500 { // the limit of pending calls, and more
-			wg.Go(func() {
-				if i%50 == 0 {
-					mustSet(t, cl, "/big", string(big))
-				}
-				f, err := cl.Get(context.Background(), fmt.Sprintf("/k/%d", i%10))
-				if err != nil || string(f.Value) != fmt.Sprint(i%10) {
-					t.Errorf("get = %+v, %v", f, err)
-				}
-			})
-		}
-		wg.Wait()
 	})
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -27,26 +26,6 @@ func (c *fakeCluster) await(tag uint64, req *doozerpb.AwaitRequest) *doozerpb.Re
 		}
 	}
 	return &doozerpb.Response{Tag: tag, Result: &doozerpb.Response_Await{Await: res}}
-}
-
-func TestAwait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		cl := newCluster(t, 1).open(t)
-		a, b := mustSet(t, cl, "/l/a", ""), mustSet(t, cl, "/l/b", "")
-		own := mustSet(t, cl, "/l/c", "")
-		got, err := cl.Await(t.Context(), Await{Glob: "/l/*", Before: own, For: time.Second, If: []Cond{Unchanged("/l/c", own)}})
-		if err != nil || got.Rev < own || got.Newest == nil || got.Newest.Path != "/l/b" || got.Newest.Rev != b || !got.Waited {
-			t.Errorf("await = %+v, %v", got, err)
-		}
-		if got, err := cl.Await(t.Context(), Await{Glob: "/l/*", Before: a}); err != nil || got.Newest != nil || got.Waited {
-			t.Errorf("await = %+v, %v", got, err)
-		}
-		var mismatch *RevMismatchError
-		_, err = cl.Await(t.Context(), Await{Glob: "/l/*", Before: own, If: []Cond{Unchanged("/l/c", own), Missing("/l/a")}})
-		if !errors.As(err, &mismatch) || mismatch.Index != 1 {
-			t.Errorf("await = %v", err)
-		}
-	})
 }
 
 // An Await can wait at a node for its full duration. If the node dies, the client

@@ -32,118 +32,6 @@ func leftovers() string {
 	return strings.Join(left, "\n\n")
 }
 
-func TestVerbs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3)
-		cl := c.open(t)
-		ctx := t.Context()
-		rev := mustSet(t, cl, "/a/b", "one", Message("why"))
-		f, err := cl.Get(ctx, "/a/b")
-		if err != nil || string(f.Value) != "one" || f.Rev != rev {
-			t.Fatalf("get = %+v, %v", f, err)
-		}
-		if f, err = cl.Get(ctx, "/a/b", Local()); err != nil || f.Rev != rev {
-			t.Fatalf("local get = %+v, %v", f, err)
-		}
-		info, err := cl.Stat(ctx, "/a/b")
-		if err != nil || info.Len != 3 || info.Rev != rev {
-			t.Fatalf("stat = %+v, %v", info, err)
-		}
-		rev2, err := cl.Txn(ctx, Txn{If: []Cond{Unchanged("/a/b", rev), Missing("/c")}, Do: []Op{SetOp("/c", nil), DelOp("/a/b")}})
-		if err != nil || rev2 != rev+1 {
-			t.Fatalf("txn = %d, %v", rev2, err)
-		}
-		if got, err := cl.Rev(ctx); err != nil || got != rev2 {
-			t.Fatalf("rev = %d, %v", got, err)
-		}
-		if _, err := cl.Del(ctx, "/c"); err != nil {
-			t.Fatal(err)
-		}
-		if err := cl.Nop(ctx); err != nil {
-			t.Fatal(err)
-		}
-		self, err := cl.Self(ctx)
-		if err != nil || self.Version != "fake" || self.Node == 0 || self.Leader != 1 {
-			t.Fatalf("self = %+v, %v", self, err)
-		}
-		if m, err := cl.Members(ctx); err != nil || len(m) != 3 {
-			t.Fatalf("members = %+v, %v", m, err)
-		}
-		if cl.Epoch() != 1 || len(cl.ClusterID()) != 16 {
-			t.Fatalf("epoch %d, cluster %x", cl.Epoch(), cl.ClusterID())
-		}
-	})
-}
-
-func TestErrorTexts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1)
-		cl := c.open(t)
-		ctx := t.Context()
-		rev := mustSet(t, cl, "/a/b", "one")
-		for _, test := range []struct {
-			call func() error
-			is   error
-			text string
-		}{
-			{func() error { _, err := cl.Get(ctx, "/x"); return err }, ErrNotExist, "get /x: no such file or directory"},
-			{func() error { _, err := cl.Set(ctx, "/a/b", nil, IfRev(1)); return err }, ErrRevMismatch,
-				fmt.Sprintf("set /a/b: revision mismatch: the file is at rev %d", rev)},
-			{func() error { _, err := cl.Set(ctx, "/n", nil, IfRev(1)); return err }, ErrRevMismatch,
-				"set /n: revision mismatch: there is no file"},
-			{func() error { _, err := cl.Txn(ctx, Txn{If: []Cond{Missing("/q"), Missing("/a/b")}}); return err }, ErrRevMismatch,
-				fmt.Sprintf("txn: condition 1 on /a/b: revision mismatch: the file is at rev %d", rev)},
-			{func() error { _, err := cl.Set(ctx, "/big", make([]byte, maxRequest)); return err }, ErrTooLarge,
-				"set /big: too large: the request has 16777227 bytes, the limit is 16777216"},
-			{func() error { _, err := cl.Get(ctx, "/\xff"); return err }, ErrBadPath, `get "/\xff": bad path: text that is not UTF-8`},
-		} {
-			err := test.call()
-			if !errors.Is(err, test.is) || err.Error() != test.text {
-				t.Errorf("error %q, want %q", err, test.text)
-			}
-		}
-		var m *RevMismatchError
-		_, err := cl.Txn(ctx, Txn{If: []Cond{Missing("/a/b")}})
-		if !errors.As(err, &m) || m.Path != "/a/b" || m.Rev != rev || m.Present == nil || string(m.Present.Value) != "one" {
-			t.Errorf("mismatch = %+v", m)
-		}
-	})
-}
-
-// Globs that no node could accept are rejected immediately instead of being sent to
-// one node after another.
-func TestBadGlobs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1)
-		cl := c.open(t)
-		ctx := t.Context()
-		for _, glob := range []string{"", "/\xff"} {
-			var errs []error
-			for _, err := range cl.Walk(ctx, glob) {
-				errs = append(errs, err)
-			}
-			for _, err := range cl.Log(ctx, glob) {
-				errs = append(errs, err)
-			}
-			for _, err := range cl.Watch(ctx, glob) {
-				errs = append(errs, err)
-			}
-			_, err := cl.Wait(ctx, glob, 1)
-			if errs = append(errs, err); len(errs) != 4 {
-				t.Errorf("%q: %v", glob, errs)
-			}
-			for _, err := range errs {
-				if !errors.Is(err, ErrBadGlob) {
-					t.Errorf("%q: %v", glob, err)
-				}
-			}
-		}
-		if _, err := cl.List(ctx, ""); !errors.Is(err, ErrBadPath) {
-			t.Error(err)
-		}
-	})
-}
-
 func TestOpenNamesEveryAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dead, other := network.Free(), network.Free()
@@ -326,26 +214,6 @@ func TestWrongClusterIsLeft(t *testing.T) {
 	})
 }
 
-func TestStatus(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3)
-		cl := openTarget(t, c.target(0))
-		c.nodes[2].kill()
-		list, err := cl.Status(t.Context())
-		if err != nil || len(list) != 3 {
-			t.Fatalf("status = %+v, %v", list, err)
-		}
-		for i, s := range list {
-			if s.ID != uint64(i+1) || s.Reachable != (i != 2) || (s.Err != nil) != (i == 2) || s.Addr != c.nodes[i].addr() {
-				t.Errorf("node %d: %+v", i+1, s)
-			}
-		}
-		if list[0].Role != RoleLeader || len(list[0].Members) != 3 {
-			t.Errorf("leader = %+v", list[0])
-		}
-	})
-}
-
 // While the router keeps trying dead nodes, Status reports why each of them can't
 // be reached. The router's own activity does not affect these reasons.
 func TestStatusTellsTheReason(t *testing.T) {
@@ -375,25 +243,6 @@ func TestStatusTellsTheReason(t *testing.T) {
 				t.Fatalf("round %d: %d nodes too few: %+v", i, want, list)
 			}
 			cl.Close()
-		}
-	})
-}
-
-// Close stops a Status call even if a node is silent.
-func TestStatusEndsWithTheClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1)
-		cl := c.open(t)
-		mustSet(t, cl, "/x", "1")
-		c.nodes[0].lis.freeze()
-		got := make(chan error)
-		go func() {
-			_, err := cl.Status(context.Background())
-			got <- err
-		}()
-		cl.Close()
-		if err := <-got; !errors.Is(err, ErrClosed) {
-			t.Errorf("status = %v", err)
 		}
 	})
 }

@@ -26,7 +26,8 @@ import (
 
 // fakeCluster is an in-memory store with one mutex. Several fake nodes serve it
 // over the in-memory network with the real protocol. It implements only the rules
-// that the client relies on: ids, revs and watches.
+// that the client relies on: ids, revs and watches. It is for tests that script a node's
+// replies or look inside the client. All others use doozertest.
 type fakeCluster struct {
 	nodes []*fakeNode
 

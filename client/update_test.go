@@ -1,4 +1,4 @@
-package client
+package client_test
 
 import (
 	"context"
@@ -7,28 +7,27 @@ import (
 	"strconv"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/doozertest"
 )
 
 // increment is a function for Update.
-func increment(f File) ([]byte, error) {
+func increment(f client.File) ([]byte, error) {
 	n, _ := strconv.Atoi(string(f.Value))
 	return strconv.AppendInt(nil, int64(n)+1, 10), nil
 }
 
 // No change is lost with many concurrent writers.
 func TestUpdate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1)
-		cl := c.open(t)
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		cl := c.Client()
 		var wg sync.WaitGroup
 		for range 10 {
 			wg.Go(func() {
 				for range 5 {
-					if _, err := cl.Update(t.Context(), "/n", increment, Message("one more")); err != nil {
+					if _, err := cl.Update(t.Context(), "/n", increment, client.Message("one more")); err != nil {
 						t.Error(err)
 					}
 				}
@@ -44,11 +43,10 @@ func TestUpdate(t *testing.T) {
 // Update creates a missing file, writes nothing if fn returns the current value or
 // an error, and rejects conditions. fn may modify the value in place.
 func TestUpdateOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1)
-		cl := c.open(t)
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		cl := c.Client()
 		ctx := t.Context()
-		rev, err := cl.Update(ctx, "/a", func(f File) ([]byte, error) {
+		rev, err := cl.Update(ctx, "/a", func(f client.File) ([]byte, error) {
 			if f.Rev != 0 || f.Path != "/a" || f.Value != nil {
 				t.Errorf("a missing file is %+v", f)
 			}
@@ -57,22 +55,22 @@ func TestUpdateOnce(t *testing.T) {
 		if f, getErr := cl.Get(ctx, "/a"); err != nil || getErr != nil || f.Rev != rev || f.Len != 0 {
 			t.Errorf("an empty file: rev %d, %v; %+v, %v", rev, err, f, getErr)
 		}
-		same, err := cl.Update(ctx, "/a", func(f File) ([]byte, error) { return f.Value, nil })
+		same, err := cl.Update(ctx, "/a", func(f client.File) ([]byte, error) { return f.Value, nil })
 		if err != nil || same != rev {
 			t.Errorf("the same value: rev %d after %d, %v", same, rev, err)
 		}
 		rev = mustSet(t, cl, "/a", "b a")
-		next, err := cl.Update(ctx, "/a", func(f File) ([]byte, error) { slices.Sort(f.Value); return f.Value, nil })
-		if f, _ := cl.Get(ctx, "/a"); err != nil || next != rev+1 || string(f.Value) != " ab" {
+		next, err := cl.Update(ctx, "/a", func(f client.File) ([]byte, error) { slices.Sort(f.Value); return f.Value, nil })
+		if f, _ := cl.Get(ctx, "/a"); err != nil || next <= rev || string(f.Value) != " ab" {
 			t.Errorf("changed in place: rev %d after %d, %q, %v", next, rev, f.Value, err)
 		}
-		calls, no := 0, &RevMismatchError{Path: "/other"}
-		_, err = cl.Update(ctx, "/a", func(File) ([]byte, error) { calls++; return []byte("x"), no })
+		calls, no := 0, &client.RevMismatchError{Path: "/other"}
+		_, err = cl.Update(ctx, "/a", func(client.File) ([]byte, error) { calls++; return []byte("x"), no })
 		if f, _ := cl.Get(ctx, "/a"); !errors.Is(err, no) || calls != 1 || f.Rev != next {
 			t.Errorf("an error of the function: %v after %d calls", err, calls)
 		}
-		for _, cond := range []WriteOption{IfRev(rev), IfMissing(), IfExists()} {
-			if _, err := cl.Update(ctx, "/a", increment, cond); !errors.Is(err, ErrBadRequest) {
+		for _, cond := range []client.WriteOption{client.IfRev(rev), client.IfMissing(), client.IfExists()} {
+			if _, err := cl.Update(ctx, "/a", increment, cond); !errors.Is(err, client.ErrBadRequest) {
 				t.Errorf("with a condition: %v", err)
 			}
 		}
@@ -82,17 +80,16 @@ func TestUpdateOnce(t *testing.T) {
 // If other clients keep changing the file, Update fails at its deadline and changes
 // nothing.
 func TestUpdateGivesUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1)
-		cl := openTarget(t, c.target(), WithTimeout(3*time.Second))
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		cl := c.Client(client.WithTimeout(3 * time.Second))
 		mustSet(t, cl, "/a", "1")
-		other := func(f File) ([]byte, error) {
-			c.write(&doozerpb.Op{Path: "/a", Value: []byte("theirs")})
+		other := func(f client.File) ([]byte, error) {
+			mustSet(t, cl, "/a", "theirs")
 			return []byte("mine"), nil
 		}
 		start := time.Now()
 		_, err := cl.Update(t.Context(), "/a", other)
-		if !errors.Is(err, ErrRevMismatch) || !errors.Is(err, context.DeadlineExceeded) || !Retryable(err) {
+		if !errors.Is(err, client.ErrRevMismatch) || !errors.Is(err, context.DeadlineExceeded) || !client.Retryable(err) {
 			t.Errorf("update: %v", err)
 		}
 		if d := time.Since(start); d < 2*time.Second || d > 4*time.Second {
@@ -102,7 +99,7 @@ func TestUpdateGivesUp(t *testing.T) {
 			t.Errorf("the file is %q", f.Value)
 		}
 		cl.Close()
-		if _, err := cl.Update(t.Context(), "/a", increment); !errors.Is(err, ErrClosed) || Retryable(err) {
+		if _, err := cl.Update(t.Context(), "/a", increment); !errors.Is(err, client.ErrClosed) || client.Retryable(err) {
 			t.Errorf("closed: %v", err)
 		}
 	})

@@ -1,8 +1,6 @@
 package client
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"iter"
 	"testing"
@@ -65,26 +63,5 @@ func TestWatchSteps(t *testing.T) {
 		from, stopFrom := iter.Pull2(cl.WatchSteps(t.Context(), "/a/*", From(3)))
 		defer stopFrom()
 		want(from, "4: /a/3@4")
-	})
-}
-
-// If WatchSteps fails, the error is the last element.
-func TestWatchStepsEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1)
-		cl := c.open(t)
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		n := 0
-		for _, err := range cl.WatchSteps(ctx, "/a/*", Snapshot()) {
-			if n++; n == 1 {
-				cancel()
-			} else if !errors.Is(err, context.Canceled) {
-				t.Errorf("step %d: %v", n, err)
-			}
-		}
-		if n != 2 {
-			t.Errorf("%d steps", n)
-		}
 	})
 }

@@ -220,36 +220,6 @@ func TestResyncKeepsTheMirror(t *testing.T) {
 	})
 }
 
-func TestWatchStart(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1)
-		cl := c.open(t)
-		w := cl.Watcher("/x")
-		defer w.Close()
-		if err := w.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		rev := mustSet(t, cl, "/x", "1")
-		ev, err := w.Next(t.Context())
-		if err != nil || ev.Rev != rev || string(ev.Value) != "1" || ev.More {
-			t.Errorf("event %+v, %v", ev, err)
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		cancel()
-		if _, err := w.Next(ctx); !errors.Is(err, context.Canceled) {
-			t.Errorf("next = %v", err)
-		}
-		mustSet(t, cl, "/x", "2")
-		if ev, err = w.Next(t.Context()); err != nil || string(ev.Value) != "2" {
-			t.Errorf("a canceled Next broke the watcher: %+v, %v", ev, err)
-		}
-		w.Close()
-		if _, err := w.Next(t.Context()); !errors.Is(err, ErrClosed) {
-			t.Errorf("next after close = %v", err)
-		}
-	})
-}
-
 // A waiting Next returns when its own context is done or the watch is closed, but
 // not because of any other context. No event is lost when Next is canceled.
 func TestNextHeeds(t *testing.T) {
