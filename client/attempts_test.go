@@ -317,7 +317,8 @@ func TestDeadlines(t *testing.T) {
 		{"stopping", fault{refuse: nodeError(doozerpb.Code_STOPPING, "bye")}, false, ErrStopping, "set /x: node is stopping: bye"},
 		{"overloaded", fault{refuse: nodeError(doozerpb.Code_OVERLOADED, "full")}, false, ErrOverloaded, "set /x: overloaded: full"},
 		{"unknown", fault{refuse: nodeError(doozerpb.Code_UNKNOWN_OUTCOME, "?")}, true, context.DeadlineExceeded, "outcome unknown"},
-		{"deadline", fault{refuse: nodeError(doozerpb.Code_DEADLINE, "busy")}, false, context.DeadlineExceeded, "the node stopped waiting just before the deadline: busy"},
+		{"deadline", fault{refuse: nodeError(doozerpb.Code_DEADLINE, "busy")}, false,
+			context.DeadlineExceeded, "the node stopped waiting just before the deadline: busy"},
 		{"quarantined", fault{refuse: nodeError(doozerpb.Code_QUARANTINED, "/a differs")}, false, ErrQuarantined, "/a differs"},
 		{"cut", fault{cutAfter: true}, true, context.DeadlineExceeded, "outcome unknown"},
 	} {

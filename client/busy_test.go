@@ -95,7 +95,8 @@ func TestLateResponses(t *testing.T) {
 	for _, ms := range []time.Duration{300, 600, 1200, 1800, 3000, 8000} {
 		late := ms * time.Millisecond
 		synctest.Test(t, func(t *testing.T) {
-			c, d := newCluster(t, 5), newDialer()
+			c := newCluster(t, 5)
+			d := newDialer()
 			var sent atomic.Int64
 			for _, n := range c.nodes {
 				n.setHook(func(r *doozerpb.Request) fault {
@@ -118,7 +119,8 @@ func TestLateResponses(t *testing.T) {
 			}
 			// minute writes ten times a second, or as often as the responses allow.
 			minute := func(late time.Duration) load {
-				before, writes := total(), 0
+				before := total()
+				writes := 0
 				for start := time.Now(); time.Since(start) < time.Minute; writes++ {
 					if late > 0 {
 						c.stallAll(late)
@@ -174,7 +176,8 @@ func TestHungNodeBehindOneAddress(t *testing.T) {
 		c.nodes[0].lis.freeze()
 		behind.Store(1)
 		start := time.Now()
-		if change(); time.Since(start) > pipe.MaxSilence {
+		change()
+		if time.Since(start) > pipe.MaxSilence {
 			t.Errorf("a write and its event took %v", time.Since(start))
 		}
 	})
@@ -184,7 +187,8 @@ func TestHungNodeBehindOneAddress(t *testing.T) {
 // other streams alone.
 func TestTooManyStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, d := newCluster(t, 2), newDialer()
+		c := newCluster(t, 2)
+		d := newDialer()
 		n := c.nodes[0]
 		n.kill()
 		n.serve(n.addr(), grpc.MaxConcurrentStreams(3))
@@ -206,7 +210,8 @@ func TestTooManyStreams(t *testing.T) {
 // A program that only watches keeps its connection while the marks of all nodes are late.
 func TestLateProgressMarks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, d := newCluster(t, 3), newDialer()
+		c := newCluster(t, 3)
+		d := newDialer()
 		change := follow(t, c.atLeader(t, d.option()))
 		for _, ms := range []time.Duration{2700, 3800} {
 			change() // the silence begins now
@@ -224,7 +229,8 @@ func TestLateProgressMarks(t *testing.T) {
 // has a majority. It leaves when another node has one.
 func TestWatchStartsAtBusyNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, d := newCluster(t, 3), newDialer()
+		c := newCluster(t, 3)
+		d := newDialer()
 		cl := c.atLeader(t, d.option())
 		c.nodes[0].holdsWatches.Store(true)
 		w := cl.Watcher("/x")
@@ -283,7 +289,8 @@ func TestFewerProgressMarks(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c, d := newCluster(t, 2), newDialer()
+				c := newCluster(t, 2)
+				d := newDialer()
 				c.nodes[0].progressMs.Store(uint32(tt.first.Milliseconds()))
 				cl := c.atLeader(t, d.option())
 				follow(t, cl)
@@ -342,7 +349,8 @@ func TestCrowdMovesSlowly(t *testing.T) {
 // Open waits for nodes that accept no connections, or don't respond on them.
 func TestOpenWaitsForBusyNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, d := newCluster(t, 3), newDialer()
+		c := newCluster(t, 3)
+		d := newDialer()
 		start := time.Now()
 		fullQueue := func(ctx context.Context, addr string) (net.Conn, error) {
 			if time.Since(start) < 5*time.Second {
@@ -376,7 +384,8 @@ func TestOpenWaitsForBusyNodes(t *testing.T) {
 func TestShedClientsComeBackLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const clients = 20
-		c, d := newCluster(t, 1), newDialer()
+		c := newCluster(t, 1)
+		d := newDialer()
 		n := c.nodes[0]
 		n.shedding.Store(true)
 		var mu sync.Mutex
@@ -439,7 +448,8 @@ func TestShedByTheLeader(t *testing.T) {
 // After a failure, a watch goes to the same node as the calls.
 func TestWatchFollowsCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, d := newCluster(t, 7), newDialer()
+		c := newCluster(t, 7)
+		d := newDialer()
 		cl := openTarget(t, c.stayTarget("named"), d.option())
 		change := follow(t, cl)
 		for range 4 {
@@ -475,7 +485,8 @@ func TestMaxSilence(t *testing.T) {
 	for _, busy := range []bool{false, true} {
 		for _, delay := range []time.Duration{0, 500 * time.Millisecond, time.Second} {
 			synctest.Test(t, func(t *testing.T) {
-				c, d := newCluster(t, 3), newDialer()
+				c := newCluster(t, 3)
+				d := newDialer()
 				cl := c.atLeader(t, d.option())
 				if busy {
 					for range 3 {

@@ -221,7 +221,8 @@ func TestStatusTellsTheReason(t *testing.T) {
 		c := newCluster(t, 1)
 		dead := network.Free()
 		for i := range 200 {
-			target, want := dead+","+network.Free(), 2
+			target := dead + "," + network.Free()
+			want := 2
 			if i%2 == 0 {
 				target += "," + c.target()
 			}
@@ -323,7 +324,8 @@ func TestLastAfterALoss(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got = append(got, ev.Path); len(got) == 1 {
+			got = append(got, ev.Path)
+			if len(got) == 1 {
 				c.write(&doozerpb.Op{Path: "/d/new"})
 			}
 		}

@@ -35,7 +35,11 @@ func TestTwoClusters(t *testing.T) {
 			if !errors.Is(err, ErrWrongCluster) || Retryable(err) {
 				t.Errorf("%s: %v", what, err)
 			}
-			for _, part := range []string{a.target() + " belongs to " + hex.EncodeToString(a.id), b.target() + " belongs to " + hex.EncodeToString(b.id), "cluster=ID"} {
+			for _, part := range []string{
+				a.target() + " belongs to " + hex.EncodeToString(a.id),
+				b.target() + " belongs to " + hex.EncodeToString(b.id),
+				"cluster=ID",
+			} {
 				if err != nil && !strings.Contains(err.Error(), part) {
 					t.Errorf("%s: %v lacks %q", what, err, part)
 				}
@@ -111,7 +115,8 @@ func TestStrangerAmongMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newCluster(t, 3)
 		a.write(&doozerpb.Op{Path: "/who", Value: []byte("ours")})
-		target, addr := a.target(), a.nodes[2].addr()
+		target := a.target()
+		addr := a.nodes[2].addr()
 		a.nodes[2].kill()
 		b := otherCluster(t, 1)
 		b.nodes[0].kill()

@@ -23,7 +23,11 @@ func FuzzDecodePage(f *testing.F) {
 		decode := func(b []byte) (p page, files []File, infos []Info, err error) {
 			var e entry
 			if err = p.decode(b); err == nil {
-				err = p.each(&e, func() bool { files, infos = append(files, e.File), append(infos, e.info()); return true })
+				err = p.each(&e, func() bool {
+					files = append(files, e.File)
+					infos = append(infos, e.info())
+					return true
+				})
 			}
 			return p, files, infos, err
 		}

@@ -284,7 +284,12 @@ func (c *fakeCluster) apply(n *fakeNode, r *doozerpb.Request) *doozerpb.Response
 	case *doozerpb.Request_Await:
 		return c.await(r.GetTag(), op.Await)
 	case *doozerpb.Request_Self:
-		res.Result = &doozerpb.Response_Self{Self: &doozerpb.SelfResponse{Name: fmt.Sprintf("n%d", n.id), Version: "fake", Identity: "me", ProgressMs: n.progressMs.Load()}}
+		res.Result = &doozerpb.Response_Self{Self: &doozerpb.SelfResponse{
+			Name:       fmt.Sprintf("n%d", n.id),
+			Version:    "fake",
+			Identity:   "me",
+			ProgressMs: n.progressMs.Load(),
+		}}
 	case *doozerpb.Request_Nop:
 		res.Result = &doozerpb.Response_Nop{Nop: &doozerpb.NopResponse{}}
 	case *doozerpb.Request_Register:
@@ -385,7 +390,8 @@ func (s *fakeService) Self(context.Context, *doozerpb.SelfRequest) (*doozerpb.Se
 }
 
 func (s *fakeService) Do(stream doozerpb.Doozer_DoServer) error {
-	n, c := s.n, s.n.c
+	n := s.n
+	c := s.n.c
 	n.dos.Add(1)
 	if n.shedding.Load() && len(metadata.ValueFromIncomingContext(stream.Context(), doozerpb.CanWaitHeader)) > 0 {
 		return wire.Status(&doozerpb.Error{Code: doozerpb.Code_OVERLOADED, Message: "busy", RetryMs: 500})
@@ -424,7 +430,8 @@ func (s *fakeService) Do(stream doozerpb.Doozer_DoServer) error {
 		if cut {
 			return errCut
 		}
-		res.Header, res.GoingAway = c.lockedHeader(n), n.stopping.Load()
+		res.Header = c.lockedHeader(n)
+		res.GoingAway = n.stopping.Load()
 		if err := stream.Send(res); err != nil {
 			return err
 		}

@@ -20,7 +20,9 @@ import (
 func TestKeyIsRenewedWithoutConnection(t *testing.T) {
 	doozertest.Run(t, doozertest.Options{Keys: true}, func(t *testing.T, c *doozertest.Cluster) {
 		const rule = "/ctl/access/app"
-		ctx, admin, node := t.Context(), c.Client(), c.Nodes()[0]
+		ctx := t.Context()
+		admin := c.Client()
+		node := c.Nodes()[0]
 		path := filepath.Join(t.TempDir(), "app.key")
 		renew := func() {
 			file, key, err := keys.NewClient(c.KeyFile(), "app")

@@ -77,7 +77,8 @@ func TestServedPages(t *testing.T) {
 		}
 		pages, files := 0, 0
 		for _, err := range cl.Walk(t.Context(), "/p/*", Served(func(Header) { pages++ })) {
-			if files++; err != nil || pages != (files+9)/10 {
+			files++
+			if err != nil || pages != (files+9)/10 {
 				t.Fatalf("file %d: %d pages, %v", files, pages, err)
 			}
 		}

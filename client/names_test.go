@@ -83,7 +83,9 @@ func (s *nameServer) answer(question []byte) []byte {
 	if m.Unpack(question) != nil || len(m.Questions) != 1 {
 		return nil
 	}
-	m.Response, m.Authoritative, m.Additionals = true, true, nil
+	m.Response = true
+	m.Authoritative = true
+	m.Additionals = nil
 	q := m.Questions[0]
 	head := dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class}
 	srv, isSRV := s.srv[q.Name.String()]
@@ -92,7 +94,10 @@ func (s *nameServer) answer(question []byte) []byte {
 	case !isSRV && !isHost:
 		m.RCode = dnsmessage.RCodeNameError
 	case isSRV && q.Type == dnsmessage.TypeSRV:
-		m.Answers = append(m.Answers, dnsmessage.Resource{Header: head, Body: &dnsmessage.SRVResource{Port: srv.Port(), Target: dnsmessage.MustNewName("host.test.")}})
+		m.Answers = append(m.Answers, dnsmessage.Resource{
+			Header: head,
+			Body:   &dnsmessage.SRVResource{Port: srv.Port(), Target: dnsmessage.MustNewName("host.test.")},
+		})
 	case q.Type == dnsmessage.TypeA:
 		for _, ip := range ips {
 			m.Answers = append(m.Answers, dnsmessage.Resource{Header: head, Body: &dnsmessage.AResource{A: ip.As4()}})
@@ -118,7 +123,8 @@ func startNode(t *testing.T, dir string) *boot.Node {
 // A client finds its node by SRV records that appear late, and finds it again after
 // the node has returned with another address.
 func TestSRV(t *testing.T) {
-	names, dir := startNameServer(t), t.TempDir()
+	names := startNameServer(t)
+	dir := t.TempDir()
 	if _, err := client.Open(t.Context(), "doozer:?srv=store.test"); !errors.Is(err, client.ErrUnreachable) {
 		t.Fatal("without records:", err)
 	}

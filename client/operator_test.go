@@ -50,7 +50,8 @@ func (o fakeOperator) Wish(context.Context, *doozerpb.WishRequest) (*doozerpb.Wi
 // repeated on the next node, and that its error doesn't claim that nothing was
 // done.
 func TestWishOutcome(t *testing.T) {
-	unknown, noQuorum := rpcNodeError(doozerpb.Code_UNKNOWN_OUTCOME, 0), rpcNodeError(doozerpb.Code_NO_QUORUM, 0)
+	unknown := rpcNodeError(doozerpb.Code_UNKNOWN_OUTCOME, 0)
+	noQuorum := rpcNodeError(doozerpb.Code_NO_QUORUM, 0)
 	for _, tt := range []struct {
 		first, second error
 		want          error
@@ -66,7 +67,8 @@ func TestWishOutcome(t *testing.T) {
 			for i, err := range []error{tt.first, tt.second} { // the first node is the leader
 				n := c.nodes[i]
 				n.kill()
-				n.lis, n.srv = &fakeListener{Listener: network.ListenAt(n.addr())}, grpc.NewServer()
+				n.lis = &fakeListener{Listener: network.ListenAt(n.addr())}
+				n.srv = grpc.NewServer()
 				doozerpb.RegisterDoozerServer(n.srv, &fakeService{n: n})
 				doozerpb.RegisterOperatorServer(n.srv, fakeOperator{err: err})
 				go n.srv.Serve(n.lis)

@@ -49,7 +49,9 @@ func TestOptionsOnTheWire(t *testing.T) {
 		}{
 			{"get at", func() { cl.Get(ctx, "/x", AtRev(7)) }, func(r *doozerpb.Request) bool { return r.GetGet().GetRev() == 7 && !r.GetGet().GetLocal() }},
 			{"get local", func() { cl.Get(ctx, "/x", Local()) }, func(r *doozerpb.Request) bool { return r.GetGet().GetLocal() && r.GetGet().GetRev() == 0 }},
-			{"stat", func() { cl.Stat(ctx, "/x", AtRev(7), Local()) }, func(r *doozerpb.Request) bool { return r.GetStat().GetRev() == 7 && r.GetStat().GetLocal() }},
+			{"stat", func() { cl.Stat(ctx, "/x", AtRev(7), Local()) }, func(r *doozerpb.Request) bool {
+				return r.GetStat().GetRev() == 7 && r.GetStat().GetLocal()
+			}},
 			{"rev", func() { cl.Rev(ctx, Local()) }, func(r *doozerpb.Request) bool { return r.GetRev().GetLocal() }},
 			{"walk", func() {
 				for range cl.Walk(ctx, "/x", NoValues(), AtRev(7)) {
@@ -63,7 +65,9 @@ func TestOptionsOnTheWire(t *testing.T) {
 			{"del", func() { cl.Del(ctx, "/x", IfRev(5)) }, func(r *doozerpb.Request) bool {
 				return r.GetDel().GetIf().GetKind() == doozerpb.If_UNCHANGED && r.GetDel().GetIf().GetRev() == 5 && r.GetDel().GetId() != nil
 			}},
-			{"plain set", func() { cl.Set(ctx, "/x", nil) }, func(r *doozerpb.Request) bool { return r.GetSet().GetIf() == nil && r.GetSet().GetMessage() == "" }},
+			{"plain set", func() { cl.Set(ctx, "/x", nil) }, func(r *doozerpb.Request) bool {
+				return r.GetSet().GetIf() == nil && r.GetSet().GetMessage() == ""
+			}},
 			{"plain get", func() { cl.Get(ctx, "/x") }, func(r *doozerpb.Request) bool { return !r.GetGet().GetLocal() && r.GetGet().GetRev() == 0 }},
 		} {
 			test.call()
@@ -138,10 +142,12 @@ func TestConfigs(t *testing.T) {
 	if got, want := ReadConfigOf(AtRev(7), Local(), NoValues()), (ReadConfig{Rev: 7, Local: true, NoValues: true}); !reflect.DeepEqual(got, want) {
 		t.Errorf("read: %+v", got)
 	}
-	if got, want := LogConfigOf(Local(), NoValues(), From(2), To(3), Last(4)), (LogConfig{From: 2, To: 3, Last: 4, Local: true, NoValues: true}); !reflect.DeepEqual(got, want) {
+	logConfig := LogConfig{From: 2, To: 3, Last: 4, Local: true, NoValues: true}
+	if got, want := LogConfigOf(Local(), NoValues(), From(2), To(3), Last(4)), logConfig; !reflect.DeepEqual(got, want) {
 		t.Errorf("log: %+v", got)
 	}
-	if got, want := WatchConfigOf(From(5), Snapshot(), Local(), NoResync()), (WatchConfig{From: 5, Snapshot: true, Local: true, NoResync: true}); !reflect.DeepEqual(got, want) {
+	watchConfig := WatchConfig{From: 5, Snapshot: true, Local: true, NoResync: true}
+	if got, want := WatchConfigOf(From(5), Snapshot(), Local(), NoResync()), watchConfig; !reflect.DeepEqual(got, want) {
 		t.Errorf("watch: %+v", got)
 	}
 	called := 0
@@ -151,7 +157,8 @@ func TestConfigs(t *testing.T) {
 	if called != 3 {
 		t.Errorf("%d of 3 functions were called", called)
 	}
-	if !reflect.DeepEqual(ReadConfigOf(), ReadConfig{}) || !reflect.DeepEqual(WatchConfigOf(), WatchConfig{}) || !reflect.DeepEqual(LogConfigOf(), LogConfig{}) {
+	if !reflect.DeepEqual(ReadConfigOf(), ReadConfig{}) ||
+		!reflect.DeepEqual(WatchConfigOf(), WatchConfig{}) || !reflect.DeepEqual(LogConfigOf(), LogConfig{}) {
 		t.Error("the config without options is not empty")
 	}
 }

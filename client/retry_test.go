@@ -94,7 +94,8 @@ func TestRejectedAfterApply(t *testing.T) {
 					if r.GetSet() == nil {
 						return fault{}
 					}
-					if sent++; sent == 1 {
+					sent++
+					if sent == 1 {
 						return fault{cutAfter: true}
 					}
 					return fault{refuse: nodeError(code, "")}
@@ -161,7 +162,8 @@ func TestDecideWatch(t *testing.T) {
 	} {
 		var e *doozerpb.Error
 		if test.err == nil {
-			e, test.err = nodeError(test.code, ""), errors.New("refused")
+			e = nodeError(test.code, "")
+			test.err = errors.New("refused")
 		}
 		if got := decideWatch(e, test.err, test.noResync); got != test.want {
 			t.Errorf("%v %v: got %+v, want %+v", test.code, test.err, got, test.want)

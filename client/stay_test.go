@@ -115,7 +115,8 @@ func (c *fakeCluster) nodeOf(t *testing.T, cl *Client) *fakeNode {
 // A client with stay=named moves between the named nodes, and never dials another.
 func TestStayNamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, d := newCluster(t, 5), newDialer()
+		c := newCluster(t, 5)
+		d := newDialer()
 		cl := openTarget(t, c.stayTarget("named", 3, 4), d.option())
 		if _, err := cl.Status(t.Context()); err != nil { // the client learns all addresses
 			t.Fatal(err)
@@ -154,7 +155,8 @@ func TestStayNamed(t *testing.T) {
 // another node has one.
 func TestStayWatchLeavesStaleNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, d := newCluster(t, 3), newDialer()
+		c := newCluster(t, 3)
+		d := newDialer()
 		cl := openTarget(t, c.stayTarget("named", 1, 2), d.option())
 		first := c.nodeOf(t, cl)
 		change := follow(t, cl)
@@ -177,7 +179,8 @@ func TestStayWatchLeavesStaleNode(t *testing.T) {
 // and returns. Its watch moves with it.
 func TestStayNearest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, d := newCluster(t, 4), newDialer()
+		c := newCluster(t, 4)
+		d := newDialer()
 		for i, ms := range []time.Duration{40, 40, 10, 1} {
 			d.delay[c.nodes[i].addr()] = ms * time.Millisecond
 		}

@@ -64,7 +64,8 @@ func TestUpdateOnce(t *testing.T) {
 		if f, _ := cl.Get(ctx, "/a"); err != nil || next <= rev || string(f.Value) != " ab" {
 			t.Errorf("changed in place: rev %d after %d, %q, %v", next, rev, f.Value, err)
 		}
-		calls, no := 0, &client.RevMismatchError{Path: "/other"}
+		calls := 0
+		no := &client.RevMismatchError{Path: "/other"}
 		_, err = cl.Update(ctx, "/a", func(client.File) ([]byte, error) { calls++; return []byte("x"), no })
 		if f, _ := cl.Get(ctx, "/a"); !errors.Is(err, no) || calls != 1 || f.Rev != next {
 			t.Errorf("an error of the function: %v after %d calls", err, calls)

@@ -55,7 +55,10 @@ func TestVerbs(t *testing.T) {
 		if err != nil || info.Len != 3 || info.Rev != rev {
 			t.Fatalf("stat = %+v, %v", info, err)
 		}
-		rev2, err := cl.Txn(ctx, client.Txn{If: []client.Cond{client.Unchanged("/a/b", rev), client.Missing("/c")}, Do: []client.Op{client.SetOp("/c", nil), client.DelOp("/a/b")}})
+		rev2, err := cl.Txn(ctx, client.Txn{
+			If: []client.Cond{client.Unchanged("/a/b", rev), client.Missing("/c")},
+			Do: []client.Op{client.SetOp("/c", nil), client.DelOp("/a/b")},
+		})
 		if err != nil || rev2 <= rev {
 			t.Fatalf("txn = %d, %v", rev2, err)
 		}
@@ -136,7 +139,8 @@ func TestBadGlobs(t *testing.T) {
 				errs = append(errs, err)
 			}
 			_, err := cl.Wait(ctx, glob, 1)
-			if errs = append(errs, err); len(errs) != 4 {
+			errs = append(errs, err)
+			if len(errs) != 4 {
 				t.Errorf("%q: %v", glob, errs)
 			}
 			for _, err := range errs {
@@ -250,7 +254,8 @@ func TestExists(t *testing.T) {
 		if _, err := cl.Txn(t.Context(), client.Txn{If: []client.Cond{client.Exists("/a")}, Do: []client.Op{client.SetOp("/b", nil)}}); err != nil {
 			t.Errorf("txn: %v", err)
 		}
-		if _, err := cl.Txn(t.Context(), client.Txn{If: []client.Cond{client.Exists("/a"), client.Exists("/c")}, Do: []client.Op{client.SetOp("/b", nil)}}); !errors.As(err, &none) || none.Index != 1 {
+		_, err := cl.Txn(t.Context(), client.Txn{If: []client.Cond{client.Exists("/a"), client.Exists("/c")}, Do: []client.Op{client.SetOp("/b", nil)}})
+		if !errors.As(err, &none) || none.Index != 1 {
 			t.Errorf("txn on a missing file: %v", err)
 		}
 	})
@@ -373,7 +378,8 @@ func TestWatchStepsEnd(t *testing.T) {
 		defer cancel()
 		n := 0
 		for _, err := range cl.WatchSteps(ctx, "/a/*", client.Snapshot()) {
-			if n++; n == 1 {
+			n++
+			if n == 1 {
 				cancel()
 			} else if !errors.Is(err, context.Canceled) {
 				t.Errorf("step %d: %v", n, err)

@@ -203,7 +203,8 @@ func runScript(t *testing.T, cfg WatchConfig, script string) {
 		got := ""
 		switch strings.TrimSpace(words) {
 		case "connect":
-			got, first = requestText(&v, cfg), true
+			got = requestText(&v, cfg)
+			first = true
 		case "lost":
 			v.abort(viewChanges)
 		case "restored":
@@ -219,7 +220,8 @@ func runScript(t *testing.T, cfg WatchConfig, script string) {
 			if err := v.handle(scripted(t, words), first); err != nil {
 				t.Fatalf("%s: %v", line, err)
 			}
-			got, first = drain(&v), false
+			got = drain(&v)
+			first = false
 		}
 		if got != want {
 			t.Fatalf("%s: got %s", line, got)
@@ -236,7 +238,8 @@ func TestResynced(t *testing.T) {
 	} {
 		told := ""
 		cfg := WatchConfigOf(Resynced(func(from, to int64) { told += fmt.Sprintf("%d to %d ", from, to) }))
-		if cfg.Snapshot = test.name == "snapshot"; !cfg.Snapshot {
+		cfg.Snapshot = test.name == "snapshot"
+		if !cfg.Snapshot {
 			cfg.From = 3
 		}
 		v := newView(cfg)

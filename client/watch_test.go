@@ -174,7 +174,8 @@ func TestResyncKeepsTheMirror(t *testing.T) {
 		}
 		go func() {
 			storm(c, 200, seed+1, func(i int) {
-				switch node := c.nodes[i%2]; i % 20 {
+				node := c.nodes[i%2]
+				switch i % 20 {
 				case 5:
 					node.resyncWatches()
 				case 10:

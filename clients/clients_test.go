@@ -13,7 +13,8 @@ import (
 func TestHandler(t *testing.T) {
 	h := Handler(http.NotFoundHandler())
 	serve := func(method, path, etag string) *httptest.ResponseRecorder {
-		r, w := httptest.NewRequest(method, path, nil), httptest.NewRecorder()
+		r := httptest.NewRequest(method, path, nil)
+		w := httptest.NewRecorder()
 		r.Header.Set("If-None-Match", etag)
 		h.ServeHTTP(w, r)
 		return w

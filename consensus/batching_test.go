@@ -42,7 +42,8 @@ func newGatherLab(t *testing.T, writers int, beside func(l *gatherLab)) *gatherL
 	}
 	l.write(writers)
 	l.Loop()
-	if l.BeginWrite(); l.core.uncommittedCount() != 1 {
+	l.BeginWrite()
+	if l.core.uncommittedCount() != 1 {
 		t.Fatalf("%d entries are in flight, want 1", l.core.uncommittedCount())
 	}
 	l.now = l.now.Add(testLatency)
@@ -97,7 +98,8 @@ func TestGather(t *testing.T) {
 
 	l = newGatherLab(t, 1000, func(l *gatherLab) { l.write(1) })
 	l.yield = func() { l.write(1); l.now = l.now.Add(gatherFor / 4) }
-	if l.Loop(); l.yields != 4 {
+	l.Loop()
+	if l.yields != 4 {
 		t.Errorf("%d yields of gatherFor/4 each, want 4", l.yields)
 	}
 }
@@ -124,9 +126,11 @@ func TestBatching(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			l := newGatherLab(t, tt.writers, func(l *gatherLab) { l.write(tt.come[0]) })
-			begin, n := l.now, tt.come[0]
+			begin := l.now
+			n := tt.come[0]
 			for _, more := range tt.come[1:] {
-				if l.Loop(); l.core.uncommittedCount() > 0 {
+				l.Loop()
+				if l.core.uncommittedCount() > 0 {
 					break
 				}
 				l.now = l.NextWake()
@@ -145,7 +149,8 @@ func TestBatching(t *testing.T) {
 	l.settle()
 	l.now = l.now.Add(batchPatience * testLatency)
 	l.write(1)
-	if l.Loop(); l.core.uncommittedCount() != 1 {
+	l.Loop()
+	if l.core.uncommittedCount() != 1 {
 		t.Error("a write long after a batch was delayed")
 	}
 }
@@ -163,7 +168,8 @@ func TestCostOfABatch(t *testing.T) {
 		for i := range batch {
 			batch[i] = &Proposal{Data: []byte("write"), Deadline: l.now.Add(time.Hour), Done: func(any, error) {}}
 		}
-		leader.entries, messages = 0, 0
+		leader.entries = 0
+		messages = 0
 		leader.c.propose(l.now, batch)
 		l.run(leader)
 		l.deliver()
@@ -237,19 +243,22 @@ func TestDelayedWrites(t *testing.T) {
 	l.settle()
 	l.Propose(&Proposal{Deadline: l.now.Add(time.Hour), MaxDelay: time.Minute, Done: func(_ any, err error) { stopped = err }})
 	l.Loop()
-	if l.Stop(); stopped != ErrStopped {
+	l.Stop()
+	if stopped != ErrStopped {
 		t.Errorf("a delayed write got %v when the node stopped", stopped)
 	}
 
 	h := newHandCore(t).become("follower")
 	p := &Proposal{Data: []byte("a"), Deadline: h.now.Add(time.Hour), MaxDelay: time.Millisecond}
 	h.c.propose(h.now, []*Proposal{p})
-	if h.run(); p.id != 0 {
+	h.run()
+	if p.id != 0 {
 		t.Error("a follower forwarded a write before its delay")
 	}
 	h.now = h.c.nextWake()
 	h.c.wake(h.now)
-	if h.run(); p.id == 0 {
+	h.run()
+	if p.id == 0 {
 		t.Error("a follower did not forward a write after its delay")
 	}
 }

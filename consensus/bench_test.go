@@ -16,7 +16,8 @@ func benchProposals() []*Proposal {
 }
 
 func BenchmarkEntryEncode(b *testing.B) {
-	ps, buf := benchProposals(), []byte(nil)
+	ps := benchProposals()
+	var buf []byte
 	b.SetBytes(int64(len(benchEntry(nil, ps))))
 	b.ReportAllocs()
 	for b.Loop() {

@@ -358,7 +358,9 @@ func leaderKilledDuringSwap(t *testing.T, step int, before bool) {
 		swap.Demote[0] = c.followers()[1]
 	}
 	power := errors.New("power cut")
-	changes, cut := 0, false // only used by the writer
+	// Only the writer uses changes and cut.
+	changes := 0
+	cut := false
 	c.hosts[l].log.setHook(func(es []*raftpb.Entry) error {
 		for _, e := range es {
 			if e.GetType() != raftpb.EntryNormal {

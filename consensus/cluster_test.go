@@ -211,7 +211,8 @@ func (c *cluster) must(id uint64, command string) {
 // succeeds, and returns that name.
 func (c *cluster) mustRetry(id uint64, command string) string {
 	c.t.Helper()
-	try, done := 0, ""
+	try := 0
+	done := ""
 	poll.Until(c.t, command, func() bool {
 		done = fmt.Sprintf("%s, try %d", command, try)
 		try++
@@ -259,7 +260,13 @@ func checkNoGoroutines(t *testing.T) {
 	buf := make([]byte, 1<<20)
 	buf = buf[:runtime.Stack(buf, true)]
 	for _, g := range strings.Split(string(buf), "\n\n") {
-		for _, f := range []string{"consensus.(*Node).loop", "consensus.(*Node).writer", "consensus.(*Node).applier", "consensus.(*Node).reader", "consensus.(*checkpointer).run"} {
+		for _, f := range []string{
+			"consensus.(*Node).loop",
+			"consensus.(*Node).writer",
+			"consensus.(*Node).applier",
+			"consensus.(*Node).reader",
+			"consensus.(*checkpointer).run",
+		} {
 			if strings.Contains(g, f) {
 				t.Errorf("still running:\n%s", g)
 			}

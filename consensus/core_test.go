@@ -27,7 +27,8 @@ func TestVotesAreAskedForOnDisk(t *testing.T) {
 			if m.GetType() != raftpb.MsgVote {
 				continue
 			}
-			if requests++; w.GetTerm() != m.GetTerm() || w.GetVote() != 1 {
+			requests++
+			if w.GetTerm() != m.GetTerm() || w.GetVote() != 1 {
 				t.Errorf("votes of term %d are requested when term %d and vote %d are stored", m.GetTerm(), w.GetTerm(), w.GetVote())
 			}
 		}
@@ -66,8 +67,11 @@ func TestOutdatedAnswersAreDropped(t *testing.T) {
 	h := newHandCore(t)
 	from := func(id, term uint64) {
 		h.c.receive(h.now, id, []*raftpb.Message{peerMessage(raftpb.MsgApp, term, func(m *raftpb.Message) {
-			m.From, m.Index, m.LogTerm = &id, new(uint64(handLast)), new(uint64(handTerm))
-			m.Entries, m.Commit = []*raftpb.Entry{entry(handLast+1, term)}, new(uint64(handCommit))
+			m.From = &id
+			m.Index = new(uint64(handLast))
+			m.LogTerm = new(uint64(handTerm))
+			m.Entries = []*raftpb.Entry{entry(handLast+1, term)}
+			m.Commit = new(uint64(handCommit))
 		})})
 	}
 	from(2, handTerm+1)
@@ -78,7 +82,8 @@ func TestOutdatedAnswersAreDropped(t *testing.T) {
 		if m.GetType() != raftpb.MsgAppResp || m.GetIndex() <= handLast {
 			continue
 		}
-		if acks++; m.GetTerm() != handTerm+2 || m.GetTo() != 3 {
+		acks++
+		if m.GetTerm() != handTerm+2 || m.GetTo() != 3 {
 			t.Errorf("acknowledgement to node %d in term %d of entry %d, which has term %d", m.GetTo(), m.GetTerm(), m.GetIndex(), handTerm+2)
 		}
 	}

@@ -38,7 +38,8 @@ func TestAnswersWaitForTheDisk(t *testing.T) {
 		})
 		log.setHook(func([]*raftpb.Entry) error {
 			stored++
-			if count(); sent > 0 {
+			count()
+			if sent > 0 {
 				t.Errorf("%s: response released before the data was stored", name)
 			}
 			return nil
@@ -46,7 +47,8 @@ func TestAnswersWaitForTheDisk(t *testing.T) {
 		if err := w.write([]*raftpb.Message{m}); err != nil {
 			t.Fatal(err)
 		}
-		if count(); stored != 1 || sent != 2 {
+		count()
+		if stored != 1 || sent != 2 {
 			t.Errorf("%s: stored %d times, %d responses, want 1 and 2", name, stored, sent)
 		}
 	}
@@ -72,7 +74,8 @@ func powerCut(t *testing.T, size int, syncsOnly bool) {
 	l := c.leader()
 	c.must(l, "before")
 	c.converge("before")
-	cut, power := make(chan struct{}), errors.New("power cut")
+	cut := make(chan struct{})
+	power := errors.New("power cut")
 	off := sync.OnceFunc(func() { close(cut) })
 	defer off()
 	var writing atomic.Int64

@@ -54,7 +54,9 @@ func openDiskMachine(files wal.FS, first Meta) (*diskMachine, error) {
 	for k := range uint64(2) {
 		seq, s, readErr := readMachine(f, k)
 		if seq > m.seq { // the data of the older sector may be incomplete
-			m.seq, m.durable, err = seq, s, readErr
+			m.seq = seq
+			m.durable = s
+			err = readErr
 		}
 	}
 	if err != nil || m.seq == 0 {
@@ -138,7 +140,8 @@ func (m *diskMachine) Apply(index uint64, _ int64, commands [][]byte, results []
 }
 
 func (m *diskMachine) Checkpoint(meta Meta) func() error {
-	s, installs := machineState{Meta: meta, List: slices.Clip(m.now.List)}, m.installs
+	s := machineState{Meta: meta, List: slices.Clip(m.now.List)}
+	installs := m.installs
 	return func() error {
 		if m.installs != installs {
 			return nil
@@ -175,7 +178,11 @@ func (m *diskMachine) StageSnapshot(meta Meta, r io.Reader) (func() error, func(
 		if err := m.rename(); err != nil {
 			return err
 		}
-		m.file, m.seq, m.durable, m.now, m.reported = f, 2, s, s, s.Meta.Index
+		m.file = f
+		m.seq = 2
+		m.durable = s
+		m.now = s
+		m.reported = s.Meta.Index
 		m.now.List = slices.Clone(s.List)
 		m.installs++
 		return nil

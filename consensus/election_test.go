@@ -89,7 +89,8 @@ func TestSplitVote(t *testing.T) {
 		m.Reject = new(true)
 	})
 	h.c.receive(h.now, 3, []*raftpb.Message{rejected})
-	begin, sent := h.now, len(h.sent)
+	begin := h.now
+	sent := len(h.sent)
 	again := func() bool {
 		return slices.ContainsFunc(h.sent[sent:], func(m *raftpb.Message) bool { return m.GetType() == raftpb.MsgPreVote })
 	}

@@ -151,7 +151,8 @@ func FuzzEntry(f *testing.F) {
 			t.Fatalf("%v: %d groups of %d", err, len(groups2), len(groups))
 		}
 		for i, g := range groups {
-			if g.origin != groups2[i].origin || g.nonce != groups2[i].nonce || !slices.Equal(g.ids, groups2[i].ids) || !slices.EqualFunc(g.commands, groups2[i].commands, bytes.Equal) {
+			if g.origin != groups2[i].origin || g.nonce != groups2[i].nonce || !slices.Equal(g.ids, groups2[i].ids) ||
+				!slices.EqualFunc(g.commands, groups2[i].commands, bytes.Equal) {
 				t.Fatalf("%+v became %+v", g, groups2[i])
 			}
 		}

@@ -71,7 +71,8 @@ func newDiskCluster(t *testing.T, nodes int, seed uint64) *diskCluster {
 	}
 	for _, id := range b.ids {
 		if id != faulty {
-			b.logs[id], b.state[id] = &memLog{}, newMachine(Bootstrap(slices.Clone(b.ids)))
+			b.logs[id] = &memLog{}
+			b.state[id] = newMachine(Bootstrap(slices.Clone(b.ids)))
 			if err := b.start(id, b.logs[id], b.state[id], b.state[id].(*machine).meta()); err != nil {
 				t.Fatal(err)
 			}
@@ -196,7 +197,11 @@ func (b *diskCluster) deliver() {
 		if openErr != nil {
 			b.t.Fatal(openErr)
 		}
-		d.m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: &meta.Index, Term: &meta.Term, ConfState: proto.Clone(meta.ConfState).(*raftpb.ConfState)}}
+		d.m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{
+			Index:     &meta.Index,
+			Term:      &meta.Term,
+			ConfState: proto.Clone(meta.ConfState).(*raftpb.ConfState),
+		}}
 		err = to.ReceiveSnapshot(d.from, d.m, r)
 	}
 	if from != nil {
@@ -372,7 +377,8 @@ func (b *diskCluster) fault(f func(faultfs.Op) error) {
 		err := f(op)
 		if err != nil && !b.failed {
 			m, ok := b.state[faulty].(*diskMachine)
-			b.failed, b.staging = true, ok && m.staging
+			b.failed = true
+			b.staging = ok && m.staging
 		}
 		return err
 	})
@@ -388,14 +394,16 @@ func TestCrashAtEveryOperation(t *testing.T) {
 	if need.AtLeast(need.Long) {
 		seeds, crashes = 40, 4
 	}
-	cuts, kinds := 0, map[string]int{}
+	cuts := 0
+	kinds := map[string]int{}
 	for _, nodes := range []int{1, 3} {
 		for seed := range seeds {
 			for cut, ended := 0, false; !ended && !t.Failed(); cut++ {
 				for crash := range crashes {
 					b := newDiskCluster(t, nodes, seed)
 					b.fault(faultfs.CutAfter(cut))
-					if ended = b.history() == nil && !b.failed; ended {
+					ended = b.history() == nil && !b.failed
+					if ended {
 						for k, n := range b.counts {
 							kinds[k] += n
 						}
@@ -442,7 +450,10 @@ func (b *diskCluster) crash(rng *rand.Rand) {
 // kept its promises after a restart.
 func TestADiskThatFailsIsNeverAskedAgain(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
-	for _, kind := range []faultfs.OpKind{faultfs.OpSync, faultfs.OpWrite, faultfs.OpSyncDir, faultfs.OpRename, faultfs.OpAllocate, faultfs.OpCreate, faultfs.OpRemove} {
+	for _, kind := range []faultfs.OpKind{
+		faultfs.OpSync, faultfs.OpWrite, faultfs.OpSyncDir, faultfs.OpRename, faultfs.OpAllocate,
+		faultfs.OpCreate, faultfs.OpRemove,
+	} {
 		times := 0
 		for _, nodes := range []int{1, 3} {
 			for n := 1; ; n++ {
@@ -465,7 +476,8 @@ func TestADiskThatFailsIsNeverAskedAgain(t *testing.T) {
 				}
 				times++
 				if b.staging {
-					if b.failed = false; err != nil {
+					b.failed = false
+					if err != nil {
 						t.Errorf("it failed with %v because a snapshot could not be staged", err)
 					}
 				} else if !errors.Is(err, errno) {

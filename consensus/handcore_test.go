@@ -85,7 +85,8 @@ func (h *handCore) run() {
 		if out.discardSnapshot {
 			h.discards++
 		}
-		appends, applies := append([]*raftpb.Message{}, out.append...), append([]*raftpb.Message{}, out.apply...)
+		appends := append([]*raftpb.Message{}, out.append...)
+		applies := append([]*raftpb.Message{}, out.apply...)
 		for _, m := range appends {
 			h.store(m)
 		}
@@ -183,7 +184,12 @@ func (h *handCore) become(role string) *handCore {
 		h.c.reads.add([]*read{{deadline: h.now.Add(time.Hour), done: func(error) {}}})
 		h.run()
 	}
-	want := map[string]raft.StateType{"follower": raft.StateFollower, "nothing": raft.StateFollower, "candidate": raft.StateCandidate, "leader": raft.StateLeader}
+	want := map[string]raft.StateType{
+		"follower":  raft.StateFollower,
+		"nothing":   raft.StateFollower,
+		"candidate": raft.StateCandidate,
+		"leader":    raft.StateLeader,
+	}
 	if h.c.role != want[role] {
 		h.t.Fatalf("it became %v, not %s", h.c.role, role)
 	}

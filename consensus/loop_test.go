@@ -40,7 +40,10 @@ func TestReadsForLaggingFollower(t *testing.T) {
 		h.run()
 	}
 	respond(func(m *raftpb.Message) { // its log ends at index 3
-		m.Index, m.Reject, m.RejectHint, m.LogTerm = new(uint64(handLast)), new(true), new(uint64(3)), new(uint64(2))
+		m.Index = new(uint64(handLast))
+		m.Reject = new(true)
+		m.RejectHint = new(uint64(3))
+		m.LogTerm = new(uint64(2))
 	})
 	if reads.bytes < size || reads.bytes > 2*size {
 		t.Errorf("the first message caused reads of %d bytes", reads.bytes)

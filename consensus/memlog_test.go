@@ -86,7 +86,8 @@ func (l *memLog) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 	es := l.now.entries[lo-l.now.base-1 : hi-l.now.base-1]
 	size := uint64(0)
 	for i, e := range es {
-		if size += uint64(proto.Size(e)); size > maxSize && i > 0 {
+		size += uint64(proto.Size(e))
+		if size > maxSize && i > 0 {
 			return slices.Clone(es[:i]), nil
 		}
 	}

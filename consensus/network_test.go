@@ -112,7 +112,13 @@ func (w *network) heal() {
 		if l.down || l.cut {
 			up = append(up, [2]uint64{from, to})
 		}
-		l.cut, l.down, l.refuseForward, l.delay, l.drop, l.dup, l.dropForward = false, false, false, 0, 0, 0, 0
+		l.cut = false
+		l.down = false
+		l.refuseForward = false
+		l.delay = 0
+		l.drop = 0
+		l.dup = 0
+		l.dropForward = 0
 	})
 	for _, k := range up {
 		w.peerUp(k[0], k[1])
@@ -153,7 +159,8 @@ func (w *network) isolate(a uint64, others []uint64) {
 	w.set(func(w *network) {
 		for _, b := range others {
 			if a != b {
-				w.link(a, b).cut, w.link(b, a).cut = true, true
+				w.link(a, b).cut = true
+				w.link(b, a).cut = true
 			}
 		}
 	})
@@ -228,12 +235,17 @@ func (w *network) snapshot(from uint64, m *raftpb.Message) {
 	var hook func(from, to uint64, m *raftpb.Message) error
 	w.set(func(w *network) {
 		l := w.link(from, m.GetTo())
-		lost, hook = l.cut || l.down, w.sendSnapshot
+		lost = l.cut || l.down
+		hook = w.sendSnapshot
 	})
 	if receiver != nil && !lost {
 		meta, r, _ := sender.cfg.Machine.OpenSnapshot()
 		m = proto.Clone(m).(*raftpb.Message)
-		m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: &meta.Index, Term: &meta.Term, ConfState: proto.Clone(meta.ConfState).(*raftpb.ConfState)}}
+		m.Snapshot = &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{
+			Index:     &meta.Index,
+			Term:      &meta.Term,
+			ConfState: proto.Clone(meta.ConfState).(*raftpb.ConfState),
+		}}
 		err = nil
 		if hook != nil {
 			err = hook(from, m.GetTo(), m)

@@ -87,7 +87,8 @@ func TestProposalsFromEverywhere(t *testing.T) {
 				for i := range 200 {
 					for _, id := range c.ids {
 						cmd := fmt.Sprintf("%d of node %d", i, id)
-						answers[cmd], at[cmd] = c.propose(id, cmd, patience), id
+						answers[cmd] = c.propose(id, cmd, patience)
+						at[cmd] = id
 					}
 				}
 				place := map[string]int{}
@@ -190,7 +191,14 @@ func TestLimits(t *testing.T) {
 func TestLargeAndMany(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, func(cfg *Config) {
-			cfg.Limits = Limits{EntryBytes: 1 << 10, MessageBytes: 2 << 10, UncommittedBytes: 8 << 10, InflightMessages: 4, InflightBytes: 4 << 10, ApplyBytes: 4 << 10}
+			cfg.Limits = Limits{
+				EntryBytes:       1 << 10,
+				MessageBytes:     2 << 10,
+				UncommittedBytes: 8 << 10,
+				InflightMessages: 4,
+				InflightBytes:    4 << 10,
+				ApplyBytes:       4 << 10,
+			}
 		})
 		c.leader()
 		pad := string(make([]byte, 300))

@@ -77,7 +77,8 @@ func (w *pendingTwin) step() {
 
 func (w *pendingTwin) newTerm() {
 	w.term++
-	w.c.term, w.accepted = w.term, 0
+	w.c.term = w.term
+	w.accepted = 0
 	w.c.dropResends()
 }
 

@@ -19,7 +19,8 @@ func (h *handCore) sleep(d time.Duration) (wakes int) {
 		}
 		h.c.wake(h.now)
 		h.run()
-		if wakes++; wakes > 1e6 {
+		wakes++
+		if wakes > 1e6 {
 			h.t.Fatal("it no longer sleeps")
 		}
 	}
@@ -104,7 +105,8 @@ func TestSilentLeader(t *testing.T) {
 		h := newHandCore(t).become("follower")
 		h.sleep(h.c.cfg.heartbeat()*time.Duration(i%4)/2 + time.Duration(i)*time.Millisecond)
 		h.heartbeat()
-		heard, timeout := h.now, h.c.cfg.electionTimeout()
+		heard := h.now
+		timeout := h.c.cfg.electionTimeout()
 		h.sent = nil
 		h.sleep(time.Duration(i%7) * timeout / 7)
 		if i%2 == 0 {
@@ -204,7 +206,8 @@ func TestStarvedFollower(t *testing.T) {
 // TestWhatCameIsHeardFirst delivers the leader's heartbeat together with the tick
 // at which the follower would campaign. The follower must not campaign.
 func TestWhatCameIsHeardFirst(t *testing.T) {
-	now, sent := time.Unix(1e9, 0), &voteCounter{}
+	now := time.Unix(1e9, 0)
+	sent := &voteCounter{}
 	s, err := OpenStepper(Config{
 		ID: 1, Nonce: 1, State: Bootstrap([]uint64{1, 2, 3}), Log: &memLog{}, Machine: newMachine(Meta{}),
 		Transport: sent, Wall: func() int64 { return 1 },
@@ -235,7 +238,8 @@ func TestWhatCameIsHeardFirst(t *testing.T) {
 		}
 		heartbeat()
 	}
-	now, sent.requests = now.Add(s.cfg.Tick), 0
+	now = now.Add(s.cfg.Tick)
+	sent.requests = 0
 	s.Receive(2, []*raftpb.Message{peerMessage(raftpb.MsgHeartbeat, 1, nil)})
 	s.Loop()
 	if sent.requests > 0 || s.Leader() != 2 {
@@ -267,7 +271,8 @@ func TestLeaderWithoutAnswers(t *testing.T) {
 			h.sleep(h.c.cfg.heartbeat())
 			h.respond()
 		}
-		last, timeout := h.now, h.c.cfg.electionTimeout()
+		last := h.now
+		timeout := h.c.cfg.electionTimeout()
 		for h.c.role == raft.StateLeader && h.now.Sub(last) < time.Minute {
 			h.sleep(time.Millisecond)
 		}

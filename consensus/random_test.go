@@ -59,7 +59,8 @@ type chaos struct {
 
 func (x *chaos) run(size int) {
 	x.rand = rand.New(rand.NewPCG(x.seed, 7))
-	x.running, x.stop = map[uint64]*Node{}, make(chan struct{})
+	x.running = map[uint64]*Node{}
+	x.stop = make(chan struct{})
 	x.c = newCluster(x.t, size, x.seed, func(cfg *Config) {
 		cfg.CheckpointBytes = 30 * entryCost
 		cfg.Limits = Limits{EntryBytes: 2 << 10, MessageBytes: 4 << 10, InflightMessages: 8, Pending: 300}
@@ -149,7 +150,8 @@ func (x *chaos) read(id uint64) {
 		if n == nil {
 			continue
 		}
-		before, applied := x.acked.Load(), 0
+		before := x.acked.Load()
+		applied := 0
 		deadline := time.Now().Add(time.Second)
 		n.ReadIndex(deadline, func(err error) {
 			applied = x.c.hosts[id].machine.size()
@@ -238,7 +240,8 @@ func (x *chaos) check() {
 	}
 	ok, definites, unknown := 0, 0, 0
 	x.outcomes.Range(func(k, v any) bool {
-		cmd, a := k.(string), v.(outcome)
+		cmd := k.(string)
+		a := v.(outcome)
 		switch {
 		case a.err == nil:
 			ok++

@@ -196,7 +196,8 @@ func TestReadOverSlowLink(t *testing.T) {
 		f := c.followers()[0]
 		retry := c.node(f).cfg.readRetry()
 		c.net.set(func(w *network) {
-			w.link(l, f).delay, w.link(f, l).delay = 4*retry, 4*retry
+			w.link(l, f).delay = 4 * retry
+			w.link(f, l).delay = 4 * retry
 		})
 		begin := time.Now()
 		if err := get(t, "read", c.read(f, patience)); err != nil {

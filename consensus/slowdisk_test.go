@@ -40,7 +40,8 @@ func TestLeaderStaysOnSlowDisks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster(t, 3, 1, defaultTick)
-				l, f := c.leader(), c.followers()[0]
+				l := c.leader()
+				f := c.followers()[0]
 				c.must(l, "before")
 				term := c.node(l).Term()
 				for _, id := range c.ids {
@@ -62,7 +63,8 @@ func TestLeaderSlowsDownFirst(t *testing.T) {
 	for _, lead := range []time.Duration{time.Millisecond, 200 * time.Millisecond, 450 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 3, 1, defaultTick)
-			l, followers := c.leader(), c.followers()
+			l := c.leader()
+			followers := c.followers()
 			c.must(l, "before")
 			term := c.node(l).Term()
 
@@ -120,7 +122,8 @@ func TestSlowElections(t *testing.T) {
 					for _, id := range c.ids {
 						c.start(id)
 					}
-					old, f := c.leader(), c.followers()[0]
+					old := c.leader()
+					f := c.followers()[0]
 					c.must(f, "before")
 					c.converge("before")
 
@@ -152,7 +155,10 @@ func TestSlowElections(t *testing.T) {
 
 // TestBallotEnds checks that no node waits for an election that can't succeed.
 func TestBallotEnds(t *testing.T) {
-	upToDate := func(m *raftpb.Message) { m.Index, m.LogTerm = new(uint64(handLast)), new(uint64(handTerm)) }
+	upToDate := func(m *raftpb.Message) {
+		m.Index = new(uint64(handLast))
+		m.LogTerm = new(uint64(handTerm))
+	}
 	for name, end := range map[string]func(*handCore){
 		"disconnect": func(h *handCore) { h.c.peerDown(h.now, 2, false) },
 		"campaign":   func(h *handCore) { h.receive(peerMessage(raftpb.MsgPreVote, handTerm+2, upToDate)) },
@@ -195,7 +201,8 @@ func TestDeafRival(t *testing.T) {
 func TestHungDiskBoundsQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, defaultTick)
-		l, f := c.leader(), c.followers()[0]
+		l := c.leader()
+		f := c.followers()[0]
 		c.slowDisk(f, always(2*HungAfter))
 		c.must(l, "first")
 		time.Sleep(HungAfter + time.Second)

@@ -211,7 +211,8 @@ func TestSlowDiscard(t *testing.T) {
 		c := newCluster(t, 3, 1, func(cfg *Config) { cfg.Machine = slowDiscard{cfg.Machine.(*machine), release} })
 		c.must(1, "x")
 		c.converge("x")
-		l, f := c.leader(), c.followers()[0]
+		l := c.leader()
+		f := c.followers()[0]
 		n := c.node(f)
 		receive := func() error {
 			_, r, _ := c.hosts[l].machine.OpenSnapshot()
@@ -249,7 +250,8 @@ func TestUselessSnapshots(t *testing.T) {
 		f := c.followers()[0]
 		c.must(l, "x")
 		c.converge("x")
-		n, h := c.node(f), c.hosts[f]
+		n := c.node(f)
+		h := c.hosts[f]
 		message := func(term, from, to uint64) *raftpb.Message {
 			return snapshotMessage(c.hosts[l].machine.meta(), term, from, to)
 		}

@@ -40,14 +40,56 @@ func TestNewStorage(t *testing.T) {
 	}{
 		{name: "new", log: &memLog{}, state: state(1, 1), reset: true, term: 1, commit: 1},
 		{name: "fits", log: &memLog{now: logState{1, 1, entries(2, 1, 2, 2), hard(3, 2, 3)}}, state: state(3, 2), term: 3, vote: 2, commit: 3},
-		{name: "checkpoint at the log's beginning", log: &memLog{now: logState{3, 2, entries(4, 2), hard(2, 1, 3)}}, state: state(3, 2), term: 2, vote: 1, commit: 3},
-		{name: "commit index behind the checkpoint", log: &memLog{now: logState{1, 1, entries(2, 1, 2, 2), hard(3, 2, 1)}}, state: state(4, 2), term: 3, vote: 2, commit: 4},
-		{name: "snapshot installed, log ends before", log: &memLog{now: logState{1, 1, entries(2, 1), hard(5, 2, 2)}}, state: state(9, 4), reset: true, term: 5, vote: 2, commit: 9},
-		{name: "snapshot installed of a higher term", log: &memLog{now: logState{1, 1, entries(2, 1), hard(3, 2, 2)}}, state: state(9, 4), reset: true, term: 4, commit: 9},
-		{name: "snapshot installed, log disagrees", log: &memLog{now: logState{1, 1, entries(2, 1, 1, 1), hard(5, 2, 2)}}, state: state(3, 2), reset: true, term: 5, vote: 2, commit: 3},
+		{
+			name:   "checkpoint at the log's beginning",
+			log:    &memLog{now: logState{3, 2, entries(4, 2), hard(2, 1, 3)}},
+			state:  state(3, 2),
+			term:   2,
+			vote:   1,
+			commit: 3,
+		},
+		{
+			name:   "commit index behind the checkpoint",
+			log:    &memLog{now: logState{1, 1, entries(2, 1, 2, 2), hard(3, 2, 1)}},
+			state:  state(4, 2),
+			term:   3,
+			vote:   2,
+			commit: 4,
+		},
+		{
+			name:   "snapshot installed, log ends before",
+			log:    &memLog{now: logState{1, 1, entries(2, 1), hard(5, 2, 2)}},
+			state:  state(9, 4),
+			reset:  true,
+			term:   5,
+			vote:   2,
+			commit: 9,
+		},
+		{
+			name:   "snapshot installed of a higher term",
+			log:    &memLog{now: logState{1, 1, entries(2, 1), hard(3, 2, 2)}},
+			state:  state(9, 4),
+			reset:  true,
+			term:   4,
+			commit: 9,
+		},
+		{
+			name:   "snapshot installed, log disagrees",
+			log:    &memLog{now: logState{1, 1, entries(2, 1, 1, 1), hard(5, 2, 2)}},
+			state:  state(3, 2),
+			reset:  true,
+			term:   5,
+			vote:   2,
+			commit: 3,
+		},
 		{name: "gap", log: &memLog{now: logState{5, 2, entries(6, 2), hard(2, 1, 5)}}, state: state(4, 2), refused: "missing"},
 		{name: "lost end", log: &memLog{now: logState{1, 1, entries(2, 1), hard(2, 1, 3)}}, state: state(2, 1), refused: "missing"},
-		{name: "checkpoint of another node", log: &memLog{now: logState{1, 1, entries(2, 1, 1, 1), hard(5, 2, 3)}}, state: state(3, 2), refused: "do not belong together"},
+		{
+			name:    "checkpoint of another node",
+			log:     &memLog{now: logState{1, 1, entries(2, 1, 1, 1), hard(5, 2, 3)}},
+			state:   state(3, 2),
+			refused: "do not belong together",
+		},
 		{name: "unreadable", log: &memLog{onTerm: broken, now: logState{1, 1, entries(2, 1, 1), hard(5, 2, 3)}}, state: state(3, 1), refused: "broken"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -138,7 +180,8 @@ func TestCatchUpUnderWrites(t *testing.T) {
 			})
 			f := makeLagging(t, w)
 			before := w.hosts[f].machine.installs
-			l, writes := w.leader(), 0
+			l := w.leader()
+			writes := 0
 			write := func(n int) {
 				for range n {
 					writes++

@@ -27,14 +27,17 @@ func TestEverySyncFails(t *testing.T) {
 	for n := 1; n <= count; n++ {
 		fs := faultfs.New()
 		var mu sync.Mutex
-		syncs, later, failed := 0, 0, false
+		syncs := 0
+		later := 0
+		failed := false
 		fs.SetFault(func(op faultfs.Op) error {
 			mu.Lock()
 			defer mu.Unlock()
 			if op.Kind != faultfs.OpSync {
 				return nil
 			}
-			if syncs++; failed {
+			syncs++
+			if failed {
 				later++
 			}
 			if syncs == n+3 { // the first three create the first two segments

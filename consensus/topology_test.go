@@ -78,13 +78,15 @@ func partition(t *testing.T, n int, cut func(leader uint64) map[[2]uint64]bool) 
 		t.Fatal("no leader at the start")
 	}
 	l.cut = cut(l.leader())
-	hubs, before := l.eligible(), l.maxEntries()
+	hubs := l.eligible()
+	before := l.maxEntries()
 	// The first election may fail because of a split vote, and so may the second.
 	led = len(hubs) > 0 && l.runUntil(30, func() bool { return l.maxEntries() > before+10 })
 	if led {
 		// An old leader may have to step down, and the last candidate to give up.
 		l.runUntil(6, func() bool { return false })
-		term, before := l.term(), l.maxEntries()
+		term := l.term()
+		before := l.maxEntries()
 		l.runUntil(20, func() bool { return false })
 		if l.term() != term {
 			t.Errorf("%d nodes, cut %s: the term rose from %d to %d with a working leader", n, links(l.cut), term, l.term())
@@ -143,7 +145,8 @@ func chosenCut(pairs [][2]uint64, bits uint64) map[[2]uint64]bool {
 func TestEveryPartitionOfThree(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	cryptotest.SetGlobalRandom(t, 1)
-	pairs, led := directed(3), 0
+	pairs := directed(3)
+	led := 0
 	for bits := range uint64(1) << len(pairs) {
 		if partition(t, 3, func(uint64) map[[2]uint64]bool { return chosenCut(pairs, bits) }) {
 			led++
@@ -185,7 +188,8 @@ func TestPartitionsOfFive(t *testing.T) {
 			note(partition(t, 5, func(uint64) map[[2]uint64]bool { return both(edges, bits) }))
 		}
 	}
-	pairs, oneWay := directed(5), 30
+	pairs := directed(5)
+	oneWay := 30
 	if long {
 		oneWay = 3000
 	}

@@ -61,7 +61,8 @@ func TestPeerChecks(t *testing.T) {
 		{"heartbeat with a read position", "follower", peerMessage(raftpb.MsgHeartbeat, term, func(m *message) { m.Context = readPosition(3) }), nil},
 		{"heartbeat of an old term", "follower", peerMessage(raftpb.MsgHeartbeat, term-1, func(m *message) { m.Commit = new(uint64(99)) }), nil},
 		{"heartbeat without a term", "follower", peerMessage(raftpb.MsgHeartbeat, 0, nil), ErrInvalidMessage},
-		{"heartbeat beyond the log", "follower", peerMessage(raftpb.MsgHeartbeat, term, func(m *message) { m.Commit = new(uint64(handLast + 1)) }), ErrLostEntries},
+		{"heartbeat beyond the log", "follower",
+			peerMessage(raftpb.MsgHeartbeat, term, func(m *message) { m.Commit = new(uint64(handLast + 1)) }), ErrLostEntries},
 		{"heartbeat with a short position", "follower", peerMessage(raftpb.MsgHeartbeat, term, func(m *message) { m.Context = []byte{1} }), ErrInvalidMessage},
 		{"heartbeat with entries", "follower", peerMessage(raftpb.MsgHeartbeat, term, func(m *message) { m.Entries = []*raftpb.Entry{{}} }), ErrInvalidMessage},
 		{"heartbeat to the leader of its term", "leader", peerMessage(raftpb.MsgHeartbeat, led, nil), ErrInvalidMessage},
@@ -69,30 +70,49 @@ func TestPeerChecks(t *testing.T) {
 		{"heartbeat to a candidate", "candidate", peerMessage(raftpb.MsgHeartbeat, led, nil), nil},
 
 		{"append", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
-			m.Index, m.LogTerm, m.Entries, m.Commit = new(uint64(handLast)), new(uint64(term)), []*raftpb.Entry{entry(handLast+1, term), entry(handLast+2, term)}, new(uint64(99))
+			m.Index = new(uint64(handLast))
+			m.LogTerm = new(uint64(term))
+			m.Entries = []*raftpb.Entry{entry(handLast+1, term), entry(handLast+2, term)}
+			m.Commit = new(uint64(99))
 		}), nil},
-		{"append of nothing", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) { m.Index, m.LogTerm = new(uint64(99)), new(uint64(term)) }), nil},
+		{"append of nothing", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
+			m.Index = new(uint64(99))
+			m.LogTerm = new(uint64(term))
+		}), nil},
 		{"append with a gap", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
-			m.Index, m.LogTerm, m.Entries = new(uint64(handLast)), new(uint64(term)), []*raftpb.Entry{entry(handLast+2, term)}
+			m.Index = new(uint64(handLast))
+			m.LogTerm = new(uint64(term))
+			m.Entries = []*raftpb.Entry{entry(handLast+2, term)}
 		}), ErrInvalidMessage},
 		{"append with falling terms", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
-			m.Index, m.LogTerm, m.Entries = new(uint64(handLast)), new(uint64(term)), []*raftpb.Entry{entry(handLast+1, term-1)}
+			m.Index = new(uint64(handLast))
+			m.LogTerm = new(uint64(term))
+			m.Entries = []*raftpb.Entry{entry(handLast+1, term-1)}
 		}), ErrInvalidMessage},
 		{"append of a later term than its leader's", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
-			m.Index, m.LogTerm, m.Entries = new(uint64(handLast)), new(uint64(term)), []*raftpb.Entry{entry(handLast+1, term+1)}
+			m.Index = new(uint64(handLast))
+			m.LogTerm = new(uint64(term))
+			m.Entries = []*raftpb.Entry{entry(handLast+1, term+1)}
 		}), ErrInvalidMessage},
 		{"append after a later term", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) { m.LogTerm = new(uint64(term + 1)) }), ErrInvalidMessage},
 		{"append without a term", "follower", peerMessage(raftpb.MsgApp, 0, nil), ErrInvalidMessage},
-		{"append of an entry of no term", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) { m.Entries = []*raftpb.Entry{entry(1, 0)} }), ErrInvalidMessage},
+		{"append of an entry of no term", "follower",
+			peerMessage(raftpb.MsgApp, term, func(m *message) { m.Entries = []*raftpb.Entry{entry(1, 0)} }), ErrInvalidMessage},
 		{"append of a change of members", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
 			e := entry(handLast+1, term)
-			e.Type, e.Data = raftpb.EntryConfChange.Enum(), mustMarshal(&raftpb.ConfChange{NodeId: new(uint64(4))})
-			m.Index, m.LogTerm, m.Entries = new(uint64(handLast)), new(uint64(term)), []*raftpb.Entry{e}
+			e.Type = raftpb.EntryConfChange.Enum()
+			e.Data = mustMarshal(&raftpb.ConfChange{NodeId: new(uint64(4))})
+			m.Index = new(uint64(handLast))
+			m.LogTerm = new(uint64(term))
+			m.Entries = []*raftpb.Entry{e}
 		}), nil},
 		{"append of a malformed change of members", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
 			e := entry(handLast+1, term)
-			e.Type, e.Data = raftpb.EntryConfChangeV2.Enum(), []byte{0xff}
-			m.Index, m.LogTerm, m.Entries = new(uint64(handLast)), new(uint64(term)), []*raftpb.Entry{e}
+			e.Type = raftpb.EntryConfChangeV2.Enum()
+			e.Data = []byte{0xff}
+			m.Index = new(uint64(handLast))
+			m.LogTerm = new(uint64(term))
+			m.Entries = []*raftpb.Entry{e}
 		}), ErrInvalidMessage},
 		{"append of an unknown type", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
 			e := entry(1, term)
@@ -100,29 +120,40 @@ func TestPeerChecks(t *testing.T) {
 			m.Entries = []*raftpb.Entry{e}
 		}), ErrInvalidMessage},
 		{"append of what is applied", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
-			m.Index, m.LogTerm, m.Entries = new(uint64(3)), new(uint64(2)), []*raftpb.Entry{entry(4, term)}
+			m.Index = new(uint64(3))
+			m.LogTerm = new(uint64(2))
+			m.Entries = []*raftpb.Entry{entry(4, term)}
 		}), nil},
 		{"append of another entry than the applied one", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
-			m.Index, m.LogTerm, m.Entries = new(uint64(3)), new(uint64(2)), []*raftpb.Entry{entry(4, term-1)}
+			m.Index = new(uint64(3))
+			m.LogTerm = new(uint64(2))
+			m.Entries = []*raftpb.Entry{entry(4, term-1)}
 		}), ErrOtherHistory},
 		{"append after another entry than the applied one", "follower", peerMessage(raftpb.MsgApp, term, func(m *message) {
-			m.Index, m.LogTerm = new(uint64(4)), new(uint64(term-1))
+			m.Index = new(uint64(4))
+			m.LogTerm = new(uint64(term - 1))
 		}), ErrOtherHistory},
 		{"the same of an old term", "follower", peerMessage(raftpb.MsgApp, term-1, func(m *message) {
-			m.Index, m.LogTerm = new(uint64(4)), new(uint64(term-1))
+			m.Index = new(uint64(4))
+			m.LogTerm = new(uint64(term - 1))
 		}), nil},
 		{"append to the leader of its term", "leader", peerMessage(raftpb.MsgApp, led, nil), ErrInvalidMessage},
 
 		{"confirmation", "leader", peerMessage(raftpb.MsgAppResp, led, func(m *message) { m.Index = new(uint64(handLast + 1)) }), nil},
-		{"confirmation beyond the log", "leader", peerMessage(raftpb.MsgAppResp, led, func(m *message) { m.Index = new(uint64(handLast + 2)) }), ErrInvalidMessage},
+		{"confirmation beyond the log", "leader",
+			peerMessage(raftpb.MsgAppResp, led, func(m *message) { m.Index = new(uint64(handLast + 2)) }), ErrInvalidMessage},
 		{"confirmation of a higher term", "leader", peerMessage(raftpb.MsgAppResp, led+1, func(m *message) { m.Index = new(uint64(99)) }), nil},
 		{"confirmation of an old term", "leader", peerMessage(raftpb.MsgAppResp, led-1, func(m *message) { m.Index = new(uint64(99)) }), nil},
 		{"confirmation to a follower", "follower", peerMessage(raftpb.MsgAppResp, term, func(m *message) { m.Index = new(uint64(99)) }), nil},
 		{"rejection", "leader", peerMessage(raftpb.MsgAppResp, led, func(m *message) {
-			m.Reject, m.Index, m.RejectHint = new(true), new(uint64(handLast)), new(uint64(4))
+			m.Reject = new(true)
+			m.Index = new(uint64(handLast))
+			m.RejectHint = new(uint64(4))
 		}), nil},
 		{"rejection with a hint beyond", "leader", peerMessage(raftpb.MsgAppResp, led, func(m *message) {
-			m.Reject, m.Index, m.RejectHint = new(true), new(uint64(4)), new(uint64(math.MaxUint64))
+			m.Reject = new(true)
+			m.Index = new(uint64(4))
+			m.RejectHint = new(uint64(math.MaxUint64))
 		}), ErrInvalidMessage},
 		{"confirmation without a term", "leader", peerMessage(raftpb.MsgAppResp, 0, nil), ErrInvalidMessage},
 		{"confirmation with entries", "leader", peerMessage(raftpb.MsgAppResp, led, func(m *message) { m.Entries = []*raftpb.Entry{{}} }), ErrInvalidMessage},
@@ -130,18 +161,30 @@ func TestPeerChecks(t *testing.T) {
 
 		{"heartbeat's answer", "leader", peerMessage(raftpb.MsgHeartbeatResp, led, nil), nil},
 		{"read position", "leader", peerMessage(raftpb.MsgHeartbeatResp, led, func(m *message) { m.Context = readPosition(1) }), nil},
-		{"read position that was not sent", "leader", peerMessage(raftpb.MsgHeartbeatResp, led, func(m *message) { m.Context = readPosition(2) }), ErrInvalidMessage},
+		{"read position that was not sent", "leader",
+			peerMessage(raftpb.MsgHeartbeatResp, led, func(m *message) { m.Context = readPosition(2) }), ErrInvalidMessage},
 		{"read position of an old term", "leader", peerMessage(raftpb.MsgHeartbeatResp, led-1, func(m *message) { m.Context = readPosition(2) }), nil},
 		{"short read position", "leader", peerMessage(raftpb.MsgHeartbeatResp, led, func(m *message) { m.Context = []byte{1, 2} }), ErrInvalidMessage},
-		{"short read position to a candidate", "candidate", peerMessage(raftpb.MsgHeartbeatResp, led, func(m *message) { m.Context = []byte{1, 2} }), ErrInvalidMessage},
+		{"short read position to a candidate", "candidate",
+			peerMessage(raftpb.MsgHeartbeatResp, led, func(m *message) { m.Context = []byte{1, 2} }), ErrInvalidMessage},
 
 		{"read", "leader", peerMessage(raftpb.MsgReadIndex, 0, func(m *message) { m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}} }), nil},
-		{"read to a follower", "follower", peerMessage(raftpb.MsgReadIndex, 0, func(m *message) { m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}} }), errStale},
+		{"read to a follower", "follower", peerMessage(raftpb.MsgReadIndex, 0, func(m *message) {
+			m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}}
+		}), errStale},
 		{"read of nothing", "leader", peerMessage(raftpb.MsgReadIndex, 0, nil), ErrInvalidMessage},
-		{"read with a term", "leader", peerMessage(raftpb.MsgReadIndex, led, func(m *message) { m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}} }), ErrInvalidMessage},
-		{"read with a short context", "leader", peerMessage(raftpb.MsgReadIndex, 0, func(m *message) { m.Entries = []*raftpb.Entry{{Data: []byte{1}}} }), ErrInvalidMessage},
-		{"read answer", "follower", peerMessage(raftpb.MsgReadIndexResp, term, func(m *message) { m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}} }), nil},
-		{"read answer of no leader", "nothing", peerMessage(raftpb.MsgReadIndexResp, term, func(m *message) { m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}} }), errStale},
+		{"read with a term", "leader", peerMessage(raftpb.MsgReadIndex, led, func(m *message) {
+			m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}}
+		}), ErrInvalidMessage},
+		{"read with a short context", "leader", peerMessage(raftpb.MsgReadIndex, 0, func(m *message) {
+			m.Entries = []*raftpb.Entry{{Data: []byte{1}}}
+		}), ErrInvalidMessage},
+		{"read answer", "follower", peerMessage(raftpb.MsgReadIndexResp, term, func(m *message) {
+			m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}}
+		}), nil},
+		{"read answer of no leader", "nothing", peerMessage(raftpb.MsgReadIndexResp, term, func(m *message) {
+			m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}}
+		}), errStale},
 		{"read answer of nothing", "follower", peerMessage(raftpb.MsgReadIndexResp, term, nil), ErrInvalidMessage},
 
 		{"invitation to lead", "follower", peerMessage(raftpb.MsgTimeoutNow, term, nil), nil},
@@ -204,9 +247,15 @@ func TestCheckMembers(t *testing.T) {
 		cs   *raftpb.ConfState
 		good bool
 	}{
-		"voters":                     {&cs{Voters: []uint64{1, 2, 3}}, true},
-		"learners":                   {&cs{Voters: []uint64{1, 2}, Learners: []uint64{3, 4}}, true},
-		"joint":                      {&cs{Voters: []uint64{1, 2}, VotersOutgoing: []uint64{2, 3}, Learners: []uint64{5}, LearnersNext: []uint64{3}, AutoLeave: new(true)}, true},
+		"voters":   {&cs{Voters: []uint64{1, 2, 3}}, true},
+		"learners": {&cs{Voters: []uint64{1, 2}, Learners: []uint64{3, 4}}, true},
+		"joint": {&cs{
+			Voters:         []uint64{1, 2},
+			VotersOutgoing: []uint64{2, 3},
+			Learners:       []uint64{5},
+			LearnersNext:   []uint64{3},
+			AutoLeave:      new(true),
+		}, true},
 		"none":                       {&cs{}, false},
 		"a voter twice":              {&cs{Voters: []uint64{1, 1}}, false},
 		"id 0":                       {&cs{Voters: []uint64{1, 0}}, false},
@@ -234,10 +283,13 @@ func TestCheckMembers(t *testing.T) {
 // the same batch.
 func TestOneBatch(t *testing.T) {
 	cut := peerMessage(raftpb.MsgApp, handTerm, func(m *raftpb.Message) {
-		m.Index, m.LogTerm, m.Entries = new(uint64(handCommit)), new(uint64(3)), []*raftpb.Entry{entry(handCommit+1, handTerm)}
+		m.Index = new(uint64(handCommit))
+		m.LogTerm = new(uint64(3))
+		m.Entries = []*raftpb.Entry{entry(handCommit+1, handTerm)}
 	})
 	// Entry 6 has a new term, so that the rest of the log is removed.
-	cut.Term, cut.Entries[0].Term = new(uint64(handTerm+1)), new(uint64(handTerm+1))
+	cut.Term = new(uint64(handTerm + 1))
+	cut.Entries[0].Term = new(uint64(handTerm + 1))
 	beyond := peerMessage(raftpb.MsgHeartbeat, handTerm+1, func(m *raftpb.Message) { m.Commit = new(uint64(handLast)) })
 	h := newHandCore(t).become("follower")
 	h.receive(cut, beyond)
@@ -289,12 +341,17 @@ func randomMessage(r *rand.Rand) *raftpb.Message {
 		return out
 	}
 	m := peerMessage(raftpb.MessageType(r.IntN(24)), 0, nil)
-	m.Term, m.Index, m.LogTerm, m.Commit, m.Vote = new(uint64(handTerm+r.IntN(4)-1)), num(), num(), num(), num()
+	m.Term = new(uint64(handTerm + r.IntN(4) - 1))
+	m.Index = num()
+	m.LogTerm = num()
+	m.Commit = num()
+	m.Vote = num()
 	if r.IntN(10) == 0 {
 		m.Term = num()
 	}
 	if r.IntN(3) == 0 {
-		m.Reject, m.RejectHint = new(r.IntN(2) == 0), num()
+		m.Reject = new(r.IntN(2) == 0)
+		m.RejectHint = num()
 	}
 	if r.IntN(4) == 0 {
 		m.Context = slices.Clone([][]byte{readPosition(uint64(r.IntN(4))), {1, 2}, []byte("CampaignTransfer"), make([]byte, 16)}[r.IntN(4)])
@@ -307,12 +364,19 @@ func randomMessage(r *rand.Rand) *raftpb.Message {
 			term += uint64(r.IntN(2))
 			e := entry(index, term)
 			typ := raftpb.EntryType(r.IntN(4))
-			e.Type, e.Data = typ.Enum(), randomChange(r, typ)
+			e.Type = typ.Enum()
+			e.Data = randomChange(r, typ)
 			m.Entries = append(m.Entries, e)
 		}
 	}
 	if m.GetType() == raftpb.MsgSnap || r.IntN(20) == 0 {
-		snapshotOf(uint64(r.IntN(40)), uint64(r.IntN(6)), &raftpb.ConfState{Voters: append([]uint64{1}, ids()...), Learners: ids(), VotersOutgoing: ids(), LearnersNext: ids(), AutoLeave: new(r.IntN(2) == 0)})(m)
+		snapshotOf(uint64(r.IntN(40)), uint64(r.IntN(6)), &raftpb.ConfState{
+			Voters:         append([]uint64{1}, ids()...),
+			Learners:       ids(),
+			VotersOutgoing: ids(),
+			LearnersNext:   ids(),
+			AutoLeave:      new(r.IntN(2) == 0),
+		})(m)
 	}
 	return m
 }

@@ -24,14 +24,18 @@ func newWriter(t *testing.T, log *memLog) *writer {
 }
 
 func (c *Config) prepareForWriter() error {
-	c.State, c.Machine, c.Wall = Bootstrap([]uint64{1}), newMachine(Meta{}), func() int64 { return 0 }
+	c.State = Bootstrap([]uint64{1})
+	c.Machine = newMachine(Meta{})
+	c.Wall = func() int64 { return 0 }
 	return c.prepare()
 }
 
 func storageMessage(term, commit uint64, entries []*raftpb.Entry, responses ...*raftpb.Message) *raftpb.Message {
 	m := &raftpb.Message{Entries: entries, Responses: responses}
 	if term != 0 {
-		m.Term, m.Vote, m.Commit = &term, new(uint64(2)), &commit
+		m.Term = &term
+		m.Vote = new(uint64(2))
+		m.Commit = &commit
 	}
 	return m
 }
@@ -54,7 +58,10 @@ func TestWriterSyncs(t *testing.T) {
 		{"a term that nothing depends on", []*raftpb.Message{storageMessage(3, 3, nil)}, 0},
 		{"a response that depends on it", []*raftpb.Message{storageMessage(0, 0, nil, response)}, 1},
 		{"many at once", []*raftpb.Message{
-			storageMessage(0, 0, []*raftpb.Entry{entry(4, 3)}, response), storageMessage(3, 4, []*raftpb.Entry{entry(5, 3)}, response), storageMessage(0, 0, nil, response)}, 1},
+			storageMessage(0, 0, []*raftpb.Entry{entry(4, 3)}, response),
+			storageMessage(3, 4, []*raftpb.Entry{entry(5, 3)}, response),
+			storageMessage(0, 0, nil, response),
+		}, 1},
 		{"entries that replace others of the batch", []*raftpb.Message{
 			storageMessage(0, 0, []*raftpb.Entry{entry(6, 3), entry(7, 3)}, response), storageMessage(4, 4, []*raftpb.Entry{entry(6, 4)}, response)}, 2},
 	} {

@@ -74,7 +74,8 @@ func TestFailover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			doozertest.Run(t, three, func(t *testing.T, c *doozertest.Cluster) {
-				db, old := c.Client(), c.Leader()
+				db := c.Client()
+				old := c.Leader()
 				if rev := set(t, db, "/x", "1"); rev != 6 {
 					t.Errorf("the first write has rev %d, want 6", rev)
 				}
@@ -143,7 +144,8 @@ func TestFaults(t *testing.T) {
 // that a client on its machine shares the cut.
 func TestCutOneWay(t *testing.T) {
 	doozertest.Run(t, three, func(t *testing.T, c *doozertest.Cluster) {
-		leader, n := c.Leader(), followers(c)[0]
+		leader := c.Leader()
+		n := followers(c)[0]
 		inside := n.Client()
 		time.Sleep(time.Second)         // it learns of the other nodes
 		c.CutOneWay(n, followers(c)[1]) // it would relay

@@ -14,10 +14,14 @@ func TestRestored(t *testing.T) {
 	r := &restored{rev: 10, offset: up, safeUntil: 1 * time.Second, start: 3 * time.Second, allJoined: 5 * time.Second}
 	write := check.Op{Kind: check.Write, Path: "/a", ID: "w"}
 	with := func(o check.Op, call, back time.Duration, outcome check.Outcome, rev int64) check.Op {
-		o.Call, o.Return, o.Outcome, o.Rev = call*time.Second, back*time.Second, outcome, rev
+		o.Call = call * time.Second
+		o.Return = back * time.Second
+		o.Outcome = outcome
+		o.Rev = rev
 		return o
 	}
-	read, list := check.Op{Kind: check.Read, Path: "/a"}, check.Op{Kind: check.List, Path: "/*", At: up}
+	read := check.Op{Kind: check.Read, Path: "/a"}
+	list := check.Op{Kind: check.List, Path: "/*", At: up}
 	cas := check.Op{Kind: check.CAS, Path: "/a", ID: "c", If: 9}
 	stays := check.Op{Kind: check.Read, Path: "/a", Client: 1}
 	for _, c := range []struct {
@@ -59,11 +63,18 @@ func TestRestored(t *testing.T) {
 		w    recording
 		want recording
 	}{
-		{"a watch of the old store", recording{Recording: check.Recording{From: 9, Items: []check.Item{mark(8), set(9), mark(10), set(11), mark(12)}, TooLate: up}},
+		{"a watch of the old store", recording{Recording: check.Recording{
+			From:    9,
+			Items:   []check.Item{mark(8), set(9), mark(10), set(11), mark(12)},
+			TooLate: up,
+		}},
 			recording{Recording: check.Recording{From: 9, Items: []check.Item{mark(8), set(9), mark(10)}}}},
 		{"a watch of the restored store", recording{Recording: check.Recording{From: up + 9, Items: []check.Item{mark(up + 8), set(up + 9)}, TooLate: up + 20}},
 			recording{Recording: check.Recording{From: 9, Items: []check.Item{mark(8), set(9)}, TooLate: 20}}},
-		{"a mirror continues", recording{mirror: true, Recording: check.Recording{Items: []check.Item{mark(10), set(11), mark(11), set(up + 9), mark(up + 12)}}},
+		{"a mirror continues", recording{
+			mirror:    true,
+			Recording: check.Recording{Items: []check.Item{mark(10), set(11), mark(11), set(up + 9), mark(up + 12)}},
+		},
 			recording{mirror: true, Recording: check.Recording{Items: []check.Item{mark(10), set(11), set(9), mark(12)}}}},
 	} {
 		r.adjustRecording(&c.w)

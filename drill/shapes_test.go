@@ -153,7 +153,8 @@ func TestVerdictNeedsEveryRev(t *testing.T) {
 	}
 	// A change that no client wrote fails the run.
 	e.stretches = []check.Stretch{{From: "a", Events: []check.Event{at(1)}}}
-	e.rev, e.trees = 1, map[string][]check.Event{"a": {at(1)}}
+	e.rev = 1
+	e.trees = map[string][]check.Event{"a": {at(1)}}
 	checks, _ := e.verdict()
 	failed := map[string]bool{}
 	for _, c := range checks {

@@ -22,7 +22,7 @@ func TestAudit(t *testing.T) {
 	var mu sync.Mutex
 	var notices []audit.Notice
 	metrics := NewMetrics()
-	n, ctx := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(c *Config) {
+	n := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(c *Config) {
 		c.Metrics = metrics
 		c.Credentials.Identify = func(credentials.AuthInfo) access.Shown { return access.Shown{} }
 		c.Audit = func(n audit.Notice) {
@@ -30,7 +30,8 @@ func TestAudit(t *testing.T) {
 			defer mu.Unlock()
 			notices = append(notices, n)
 		}
-	}), testContext(t)
+	})
+	ctx := testContext(t)
 	n.rule(t, "web", "write /app/**")
 	web := n.clientAs("web")
 	if _, err := web.Set(ctx, &doozerpb.SetRequest{Path: "/app/a"}); err != nil {

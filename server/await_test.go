@@ -145,7 +145,8 @@ func TestAwaitNode(t *testing.T) {
 		d.send(awaitReq(tag, &doozerpb.AwaitRequest{Glob: "/l/*", Before: rev + 1, WaitMs: longWait}))
 	}
 	waitForSubs(t, n, 2)
-	if r := d.do(awaitReq(7, &doozerpb.AwaitRequest{Glob: "/l/*", Before: rev + 1, WaitMs: longWait}))[0]; r.Tag != 7 || r.GetError().GetCode() != doozerpb.Code_OVERLOADED {
+	r := d.do(awaitReq(7, &doozerpb.AwaitRequest{Glob: "/l/*", Before: rev + 1, WaitMs: longWait}))[0]
+	if r.Tag != 7 || r.GetError().GetCode() != doozerpb.Code_OVERLOADED {
 		t.Errorf("above the limit: %v", r)
 	}
 	go n.Stop(testContext(t))

@@ -24,7 +24,8 @@ func TestARevIsNeverSplit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := start(t, limits)
 			req := &doozerpb.WatchRequest{Glob: "/**"}
-			d, rec := runDirect(t, n, req), newRecording(t, n, req)
+			d := runDirect(t, n, req)
+			rec := newRecording(t, n, req)
 			rec.record(d.next())
 			var rev int64
 			for i := range 20 {
@@ -49,7 +50,8 @@ func TestARevIsNeverSplit(t *testing.T) {
 func TestQueueAndWindowOverlap(t *testing.T) {
 	n := start(t, quota.Limits{MessageBytes: 1, WatchEvents: 4})
 	req := &doozerpb.WatchRequest{Glob: "/**"}
-	rec, sent := newRecording(t, n, req), 0
+	rec := newRecording(t, n, req)
+	sent := 0
 	var delivered, meanwhile atomic.Int64
 	var sending sync.Mutex // held by the test while it overflows the queue
 	d := runDirect(t, n, req)
@@ -57,7 +59,8 @@ func TestQueueAndWindowOverlap(t *testing.T) {
 		sending.Lock()
 		defer sending.Unlock()
 		rec.record(m)
-		if sent++; sent%10 == 3 { // the queue receives events again by now
+		sent++
+		if sent%10 == 3 { // the queue receives events again by now
 			for range 3 {
 				n.set(t, "/b", fmt.Sprint(sent))
 				meanwhile.Add(1)

@@ -101,23 +101,30 @@ func httpForm(req proto.Message) (method, target string, head map[string]string,
 		number("rev", r.Rev)
 		flag("local", r.Local)
 	case *doozerpb.StatRequest:
-		method, path = "HEAD", file(r.Path)
+		method = "HEAD"
+		path = file(r.Path)
 		number("rev", r.Rev)
 		flag("local", r.Local)
 	case *doozerpb.SetRequest:
-		method, path, body = "PUT", file(r.Path), string(r.Value)
+		method = "PUT"
+		path = file(r.Path)
+		body = string(r.Value)
 		text("message", r.Message)
-		if head = httpCondition(r.If); head == nil {
+		head = httpCondition(r.If)
+		if head == nil {
 			return "", "", nil, ""
 		}
 	case *doozerpb.DelRequest:
-		method, path = "DELETE", file(r.Path)
+		method = "DELETE"
+		path = file(r.Path)
 		text("message", r.Message)
-		if head = httpCondition(r.If); head == nil || head["If-None-Match"] != "" {
+		head = httpCondition(r.If)
+		if head == nil || head["If-None-Match"] != "" {
 			return "", "", nil, ""
 		}
 	case *doozerpb.TxnRequest:
-		method, body = "POST", txnForm(r)
+		method = "POST"
+		body = txnForm(r)
 		if body == "" {
 			return "", "", nil, ""
 		}

@@ -150,7 +150,8 @@ func TestEveryMethodChecks(t *testing.T) {
 // rejections by method and way.
 func (c caller) checkRequests(t *testing.T, conn from, rounds int) map[string]int {
 	const seed = 24
-	r, ctx := rand.New(rand.NewPCG(seed, 0)), testContext(t)
+	r := rand.New(rand.NewPCG(seed, 0))
+	ctx := testContext(t)
 	denied := map[string]int{}
 	for range rounds {
 		for _, m := range requestsOf() {

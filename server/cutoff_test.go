@@ -16,7 +16,8 @@ func openWaiters(t *testing.T, n *node) (ended chan string) {
 	ended = make(chan string, 6)
 	run := func(name string, wait func() doozerpb.Code) {
 		go func() {
-			if code := wait(); t.Context().Err() == nil {
+			code := wait()
+			if t.Context().Err() == nil {
 				if code != doozerpb.Code_NO_QUORUM {
 					t.Errorf("%s ended with %v", name, code)
 				}
@@ -78,7 +79,8 @@ func TestCutOff(t *testing.T) {
 				time.Sleep(time.Second)
 			}
 			for range 2 {
-				if cutOff(limit - time.Millisecond); len(ended) > 0 {
+				cutOff(limit - time.Millisecond)
+				if len(ended) > 0 {
 					t.Fatalf("%s ended within %v", <-ended, limit)
 				}
 			}

@@ -51,7 +51,8 @@ func (d *doClient) recv(n int) (out []*doozerpb.Response) {
 		if err != nil {
 			d.t.Fatal(err)
 		}
-		d.header, d.away = m.Header, d.away || m.GoingAway
+		d.header = m.Header
+		d.away = d.away || m.GoingAway
 		out = append(out, m.Responses...)
 	}
 	if len(out) > n {

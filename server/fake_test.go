@@ -144,7 +144,8 @@ func (f *fakeConsensus) step() {
 	f.mu.Unlock()
 
 	if len(pending) > 0 {
-		commands, results := make([][]byte, len(pending)), make([]any, len(pending))
+		commands := make([][]byte, len(pending))
+		results := make([]any, len(pending))
 		for i, p := range pending {
 			commands[i] = p.Data
 		}

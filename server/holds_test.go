@@ -43,7 +43,8 @@ func TestListLetsApplyIn(t *testing.T) {
 		rev := n.machine.Rev()
 		holds := 0
 		p, ended, e := n.page(l, func() *doozerpb.Error {
-			if holds++; holds > 1 {
+			holds++
+			if holds > 1 {
 				index++
 				cmd := setCmd(fmt.Sprintf("/big/%05d/y/x", holds), "new")
 				n.machine.Apply(index, 1, [][]byte{cmd}, make([]any, 1))
@@ -53,7 +54,8 @@ func TestListLetsApplyIn(t *testing.T) {
 		if e != nil {
 			t.Fatal(e)
 		}
-		m, want := p.Message(), 3
+		m := p.Message()
+		want := 3
 		if req.Glob == "/**/none" {
 			want = 0
 		}
@@ -81,7 +83,8 @@ func TestRevLeavesTheWindow(t *testing.T) {
 	l, _ := n.newLister(access.Anybody(""), &doozerpb.ListRequest{Glob: "/**/none"})
 	holds := 0
 	_, _, e := n.page(l, func() *doozerpb.Error {
-		if holds++; holds > 1 {
+		holds++
+		if holds > 1 {
 			n.set(t, "/z", "v")
 		}
 		return nil
@@ -103,7 +106,8 @@ func TestListEnds(t *testing.T) {
 	l, _ := n.newLister(access.Anybody(""), &doozerpb.ListRequest{Glob: "/**/none"})
 	holds := 0
 	_, _, e := n.page(l, func() *doozerpb.Error {
-		if holds++; holds > 2 {
+		holds++
+		if holds > 2 {
 			return wire.Errorf(doozerpb.Code_DEADLINE, "enough")
 		}
 		return nil

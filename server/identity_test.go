@@ -79,7 +79,8 @@ func (n *node) clientAs(name string) doozerpb.DoozerClient {
 // TestIdentity: the history has the caller's identity as the author of a change,
 // and the status shows the tree's hash only to an admin.
 func TestIdentity(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{}, map[string]string{"web": "write /app/**", "ops": "admin"}), testContext(t)
+	n := startKeyed(t, quota.Limits{}, map[string]string{"web": "write /app/**", "ops": "admin"})
+	ctx := testContext(t)
 	web, ops := n.clientAs("web"), n.clientAs("ops")
 	if _, err := web.Set(ctx, &doozerpb.SetRequest{Path: "/app/a", Value: []byte("v")}); err != nil {
 		t.Fatal(err)
@@ -107,7 +108,8 @@ func TestIdentity(t *testing.T) {
 // TestAdminsChangeRules: admins change rules with the ordinary requests. Rejected
 // changes have no effect.
 func TestAdminsChangeRules(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{}, map[string]string{"ops": "admin", "web": "write /**"}), testContext(t)
+	n := startKeyed(t, quota.Limits{}, map[string]string{"ops": "admin", "web": "write /**"})
+	ctx := testContext(t)
 	ops, web := n.clientAs("ops"), n.clientAs("web")
 	set := func(c doozerpb.DoozerClient, path, value string) error {
 		_, err := c.Set(ctx, &doozerpb.SetRequest{Path: path, Value: []byte(value)})
@@ -151,14 +153,16 @@ func TestAdminsChangeRules(t *testing.T) {
 // check and its application. So a change of the rules takes effect for all later
 // writes.
 func TestRulesChangeInFlight(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{}, map[string]string{"web": "write /**", "api": "write /**"}), testContext(t)
+	n := startKeyed(t, quota.Limits{}, map[string]string{"web": "write /**", "api": "write /**"})
+	ctx := testContext(t)
 	n.c.set(func(f *fakeConsensus) { f.held = true })
 	change := ruleCommand("web", "read /**")
 	changed := make(chan any, 1)
 	n.c.Propose(&consensus.Proposal{Data: change.Append(nil), Done: func(r any, err error) { changed <- r }})
 	errs := map[string]chan error{}
 	for i, name := range []string{"web", "api"} {
-		c, err := n.clientAs(name), make(chan error, 1)
+		c := n.clientAs(name)
+		err := make(chan error, 1)
 		errs[name] = err
 		go func() {
 			_, e := c.Set(ctx, &doozerpb.SetRequest{Path: "/" + name})
@@ -181,7 +185,8 @@ func TestRulesChangeInFlight(t *testing.T) {
 // without delivering any later event. This applies to Watch and Watches, whether
 // the watch is live or reads the history.
 func TestWatchesEndWithTheRight(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{}, map[string]string{"web": "read /a/**"}), testContext(t)
+	n := startKeyed(t, quota.Limits{}, map[string]string{"web": "read /a/**"})
+	ctx := testContext(t)
 	web := n.clientAs("web")
 	one, err := web.Watch(ctx, &doozerpb.WatchRequest{Glob: "/a/**"})
 	if err != nil {
@@ -234,7 +239,8 @@ func TestWatchesEndWithTheRight(t *testing.T) {
 	n.set(t, "/a/x", "2")
 	for err = nil; err == nil; {
 		var m *doozerpb.WatchResponse
-		if m, err = one.Recv(); len(m.GetEvents()) > 0 {
+		m, err = one.Recv()
+		if len(m.GetEvents()) > 0 {
 			t.Fatalf("an event after the change of the rules: %v", m)
 		}
 	}
@@ -251,7 +257,8 @@ func TestWatchesEndWithTheRight(t *testing.T) {
 // TestAwaitEndsWithTheRight: a waiter for a lock fails when it loses the right to
 // read the lock.
 func TestAwaitEndsWithTheRight(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{}, map[string]string{"web": "read /lock/**"}), testContext(t)
+	n := startKeyed(t, quota.Limits{}, map[string]string{"web": "read /lock/**"})
+	ctx := testContext(t)
 	n.set(t, "/lock/1", "")
 	own := n.set(t, "/lock/2", "")
 	ended := make(chan error, 1)
@@ -269,7 +276,8 @@ func TestAwaitEndsWithTheRight(t *testing.T) {
 // TestClientIDsBelongToIdentities: a client id of another identity doesn't reveal
 // that identity's results.
 func TestClientIDsBelongToIdentities(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{}, map[string]string{"web": "write /**", "api": "write /**"}), testContext(t)
+	n := startKeyed(t, quota.Limits{}, map[string]string{"web": "write /**", "api": "write /**"})
+	ctx := testContext(t)
 	web, api := n.clientAs("web"), n.clientAs("api")
 	reg, err := web.Register(ctx, &doozerpb.RegisterRequest{})
 	if err != nil {
@@ -289,7 +297,8 @@ func TestClientIDsBelongToIdentities(t *testing.T) {
 // TestOpenStreamsLoseRights: if a caller loses its rights, requests on its open Do
 // stream fail too.
 func TestOpenStreamsLoseRights(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{}, map[string]string{"web": "write /**"}), testContext(t)
+	n := startKeyed(t, quota.Limits{}, map[string]string{"web": "write /**"})
+	ctx := testContext(t)
 	stream, err := n.clientAs("web").Do(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -329,7 +338,8 @@ func TestOpenStreamsLoseRights(t *testing.T) {
 // TestReflectionIsForKnownCallers: unknown callers can't use reflection. Its only
 // check is its row in entries.
 func TestReflectionIsForKnownCallers(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{}, map[string]string{"web": "read /a"}), testContext(t)
+	n := startKeyed(t, quota.Limits{}, map[string]string{"web": "read /a"})
+	ctx := testContext(t)
 	for name, want := range map[string]codes.Code{"web": codes.OK, "": codes.PermissionDenied, "stranger": codes.PermissionDenied} {
 		stream, err := reflectpb.NewServerReflectionClient(n.as(name)).ServerReflectionInfo(ctx)
 		if err != nil {

@@ -67,7 +67,8 @@ func TestWatchAcrossInstalls(t *testing.T) {
 		{Glob: "/**"}, {Glob: "/a/*", From: 1}, {Glob: "/**", Snapshot: true}, {Glob: "/b/*", Snapshot: true},
 	} {
 		req.ProgressMs = 1
-		d, rec := runDirect(t, n, req), newRecording(t, n, req)
+		d := runDirect(t, n, req)
+		rec := newRecording(t, n, req)
 		rec.record(d.next())
 		watches.Go(func() {
 			end := int64(1 << 62)

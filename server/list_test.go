@@ -36,7 +36,8 @@ func (c *setClient) open(n *node, reqs ...*doozerpb.WatchRequest) {
 	m := &doozerpb.WatchesRequest{}
 	for _, req := range reqs {
 		c.last++
-		c.recs[c.last], c.reqs[c.last] = newRecording(c.t, n, req), req
+		c.recs[c.last] = newRecording(c.t, n, req)
+		c.reqs[c.last] = req
 		m.Open = append(m.Open, &doozerpb.WatchesRequest_Open{Id: c.last, Watch: req})
 	}
 	if err := c.stream.Send(m); err != nil {

@@ -56,9 +56,11 @@ func verbRows() map[string]struct {
 	}
 	return map[string]r{
 		"get": {get(&doozerpb.GetRequest{Path: "/a"}), isGlobal}, "get local": {get(&doozerpb.GetRequest{Path: "/a", Local: true}), isLocal},
-		"get at":    {get(&doozerpb.GetRequest{Path: "/a", Rev: 1}), isLocal},
-		"set":       {setReq(0, "/a", "v"), isWrite},
-		"set if":    {&doozerpb.Request{Op: &doozerpb.Request_Set{Set: &doozerpb.SetRequest{Path: "/a", If: &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: 1 << 40}}}}, isWrite},
+		"get at": {get(&doozerpb.GetRequest{Path: "/a", Rev: 1}), isLocal},
+		"set":    {setReq(0, "/a", "v"), isWrite},
+		"set if": {&doozerpb.Request{
+			Op: &doozerpb.Request_Set{Set: &doozerpb.SetRequest{Path: "/a", If: &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: 1 << 40}}},
+		}, isWrite},
 		"del":       {&doozerpb.Request{Op: &doozerpb.Request_Del{Del: &doozerpb.DelRequest{Path: "/a"}}}, isWrite},
 		"txn":       {&doozerpb.Request{Op: &doozerpb.Request_Txn{Txn: &doozerpb.TxnRequest{Ops: []*doozerpb.Op{{Path: "/a"}}}}}, isWrite},
 		"txn check": {&doozerpb.Request{Op: &doozerpb.Request_Txn{Txn: &doozerpb.TxnRequest{Conditions: []*doozerpb.Condition{{Path: "/a"}}}}}, isWrite},
@@ -103,7 +105,8 @@ func TestVerbsUnderFaults(t *testing.T) {
 			[3]doozerpb.Code{doozerpb.Code_QUARANTINED, doozerpb.Code_QUARANTINED, doozerpb.Code_QUARANTINED}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n, ctx := start(t, quota.Limits{}), testContext(t)
+			n := start(t, quota.Limits{})
+			ctx := testContext(t)
 			d := openDo(t, n)
 			d.do(setReq(0, "/a", "v")) // wait until the stream is open
 			unary := func(r *doozerpb.Request) doozerpb.Code {
@@ -179,7 +182,8 @@ func TestEveryLimit(t *testing.T) {
 }
 
 func limitMaxValue(t *testing.T) {
-	n, ctx := start(t, quota.Limits{MaxValue: 3}), testContext(t)
+	n := start(t, quota.Limits{MaxValue: 3})
+	ctx := testContext(t)
 	if _, err := n.client.Set(ctx, &doozerpb.SetRequest{Path: "/a", Value: []byte("abc")}); err != nil {
 		t.Error(err)
 	}
@@ -188,7 +192,8 @@ func limitMaxValue(t *testing.T) {
 }
 
 func limitMaxCommand(t *testing.T) {
-	n, ctx := start(t, quota.Limits{MaxCommand: 1000}), testContext(t)
+	n := start(t, quota.Limits{MaxCommand: 1000})
+	ctx := testContext(t)
 	ops := []*doozerpb.Op{{Path: "/a", Value: fill(450)}, {Path: "/b", Value: fill(450)}}
 	if _, err := n.client.Txn(ctx, &doozerpb.TxnRequest{Ops: ops[:1]}); err != nil {
 		t.Error(err)
@@ -297,7 +302,8 @@ func limitHandshake(t *testing.T) {
 func TestListUnderWrites(t *testing.T) {
 	for seed := range uint64(20) {
 		l := tinyLimits()
-		n, rng := start(t, l), rand.New(rand.NewPCG(seed, 5))
+		n := start(t, l)
+		rng := rand.New(rand.NewPCG(seed, 5))
 		n.configure(t, store.Config{History: 40 + int64(seed)*20})
 		rev := n.randomWrites(t, rng, 60)
 		want := map[string]string{}
@@ -309,7 +315,8 @@ func TestListUnderWrites(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		last, got := "", 0
+		last := ""
+		got := 0
 		for {
 			m, err := st.Recv()
 			if err == io.EOF {
@@ -338,7 +345,8 @@ func TestListUnderWrites(t *testing.T) {
 // receives the same events as an uninterrupted watch.
 func TestWatchCuts(t *testing.T) {
 	for seed := range uint64(8) {
-		n, rng := start(t, tinyLimits()), rand.New(rand.NewPCG(seed, 6))
+		n := start(t, tinyLimits())
+		rng := rand.New(rand.NewPCG(seed, 6))
 		n.randomWrites(t, rng, 20)
 		req := &doozerpb.WatchRequest{Glob: []string{"/**", "/a/*", "/?/3"}[seed%3], From: 1, ProgressMs: 1}
 		whole := newRecording(t, n, req)

@@ -41,7 +41,8 @@ type past struct {
 // history. Everything that depends on the past must equal the model, or be refused.
 // From the oldest rev on, nothing may be refused.
 func TestExactPast(t *testing.T) {
-	kept, seeds := 0, uint64(6)
+	kept := 0
+	seeds := uint64(6)
 	if need.Quick() {
 		seeds = 2
 	}
@@ -95,7 +96,8 @@ func (p *past) write(r *rand.Rand) {
 	paths := []string{"/hot"}
 	switch n := r.IntN(20); {
 	case n < 2:
-		c.Author, paths = []string{"ann", "bob"}[n], pastPaths
+		c.Author = []string{"ann", "bob"}[n]
+		paths = pastPaths
 	case n < 6:
 		paths = pastPaths
 	case n < 10:
@@ -114,7 +116,8 @@ func (p *past) write(r *rand.Rand) {
 	}
 	files := maps.Clone(p.files[rev-1])
 	for _, op := range c.Ops {
-		if files[op.Path] = string(op.Value); op.Del {
+		files[op.Path] = string(op.Value)
+		if op.Del {
 			delete(files, op.Path)
 		}
 		p.changes = append(p.changes, &doozerpb.Event{Rev: rev, Path: op.Path, Value: op.Value})
@@ -159,7 +162,8 @@ func (p *past) checkFiles(rev, oldest int64) {
 	for _, path := range pastPaths {
 		var value, size any = doozerpb.Code_NOENT, doozerpb.Code_NOENT
 		if v, ok := p.files[rev][path]; ok {
-			value, size = v, len(v)
+			value = v
+			size = len(v)
 		} else if n := len(p.entries(path, rev)); n > 0 {
 			value, size = doozerpb.Code_ISDIR, n
 		}
@@ -229,7 +233,8 @@ func (p *past) checkWalk(rev, oldest int64) {
 		got, want := map[string]string{}, maps.Clone(p.files[rev])
 		var failed error
 		for f, err := range p.db.Walk(p.Context(), glob, client.AtRev(rev)) {
-			if failed = err; err == nil {
+			failed = err
+			if err == nil {
 				got[f.Path] = string(f.Value)
 			}
 		}
@@ -256,7 +261,8 @@ func changesAfter(rev int64, events []*doozerpb.Event) (list []string) {
 func (p *past) log(req *doozerpb.LogRequest) (events []*doozerpb.Event, oldest int64, err error) {
 	pages, err := receiveAll(p.client.Log(p.Context(), req))
 	for _, page := range pages {
-		events, oldest = append(events, page.Events...), page.Oldest
+		events = append(events, page.Events...)
+		oldest = page.Oldest
 	}
 	return events, oldest, err
 }

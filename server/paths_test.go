@@ -125,7 +125,12 @@ func randomRequest(rng *rand.Rand, tag uint64, rev int64) *doozerpb.Request {
 	case 8:
 		r.Op = &doozerpb.Request_List{List: &doozerpb.ListRequest{Glob: path(), Rev: at(), Limit: rng.Uint32N(3)}}
 	case 9:
-		x := &doozerpb.AwaitRequest{Glob: []string{"/**", "/d/*", path()}[rng.IntN(3)], Before: at(), Known: []string{"", path()}[rng.IntN(2)], WaitMs: rng.Uint32N(2)}
+		x := &doozerpb.AwaitRequest{
+			Glob:   []string{"/**", "/d/*", path()}[rng.IntN(3)],
+			Before: at(),
+			Known:  []string{"", path()}[rng.IntN(2)],
+			WaitMs: rng.Uint32N(2),
+		}
 		if rng.IntN(2) == 0 {
 			x.Conditions = []*doozerpb.Condition{{Path: path(), If: cond()}}
 		}
@@ -145,7 +150,8 @@ func randomRequest(rng *rand.Rand, tag uint64, rev int64) *doozerpb.Request {
 // paths.
 func TestDoAndUnaryAgree(t *testing.T) {
 	ctx := testContext(t)
-	a, b := start(t, quota.Limits{MaxValue: 25, State: state.Limits{Visits: 2}}), start(t, quota.Limits{MaxValue: 25})
+	a := start(t, quota.Limits{MaxValue: 25, State: state.Limits{Visits: 2}})
+	b := start(t, quota.Limits{MaxValue: 25})
 	rng := rand.New(rand.NewPCG(11, 12))
 	d := openDo(t, a)
 	codes := map[doozerpb.Code]int{}

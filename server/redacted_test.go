@@ -15,7 +15,8 @@ import (
 // TestBackupWithExceptions checks that the backup of a caller with exceptions is
 // valid and has all files and changes except those.
 func TestBackupWithExceptions(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{}, map[string]string{"page": pageRule, "web": webRule}), testContext(t)
+	n := startKeyed(t, quota.Limits{}, map[string]string{"page": pageRule, "web": webRule})
+	ctx := testContext(t)
 	for i := range 200 {
 		n.set(t, fmt.Sprintf("/%s/%d", []string{"a", "s"}[i%2], i%70), "value of "+[]string{"a", "s"}[i%2])
 	}

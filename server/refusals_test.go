@@ -13,7 +13,8 @@ import (
 // accept more) receives the reason of every error, whatever the request and the
 // tree contain.
 func TestLargeRefusals(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	conn := n.dial(grpc.WithMaxHeaderListSize(4 << 10))
 	rpc := doozerpb.NewDoozerClient(conn)
 	deep := strings.Repeat("/"+strings.Repeat("p", 100), 40)     // 4040 bytes
@@ -72,7 +73,8 @@ func TestRefusalOnDo(t *testing.T) {
 // refusals calls every method that takes a path or glob, with a path that doesn't
 // exist.
 func refusals(t *testing.T, rpc doozerpb.DoozerClient, path string) map[string]error {
-	ctx, errs := testContext(t), map[string]error{}
+	ctx := testContext(t)
+	errs := map[string]error{}
 	_, errs["get"] = rpc.Get(ctx, &doozerpb.GetRequest{Path: path})
 	_, errs["stat"] = rpc.Stat(ctx, &doozerpb.StatRequest{Path: path})
 	_, errs["del"] = rpc.Del(ctx, &doozerpb.DelRequest{Path: path})

@@ -71,7 +71,8 @@ func TestReflection(t *testing.T) {
 }
 
 func TestReady(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	if err := n.Ready(ctx); err != nil {
 		t.Error(err)
 	}
@@ -93,7 +94,8 @@ func TestReady(t *testing.T) {
 
 // Stop returns immediately if no request is pending. It can be called twice.
 func TestStop(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	n.set(t, "/a", "")
 	n.Stop(ctx)
 	n.Stop(ctx)
@@ -108,7 +110,8 @@ func TestStop(t *testing.T) {
 
 // When ctx is done, Stop cuts off the pending calls.
 func TestStopCutsOff(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	n.c.set(func(f *fakeConsensus) { f.held = true })
 	got := make(chan error, 1)
 	go func() {
@@ -130,7 +133,8 @@ func TestStopCutsOff(t *testing.T) {
 
 // Received messages above the limit are rejected.
 func TestMessageLimit(t *testing.T) {
-	n, ctx := start(t, quota.Limits{MaxMessage: 1000}), testContext(t)
+	n := start(t, quota.Limits{MaxMessage: 1000})
+	ctx := testContext(t)
 	_, err := n.client.Set(ctx, &doozerpb.SetRequest{Path: "/a", Value: make([]byte, 2000)})
 	if status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("got %v", err)
@@ -172,7 +176,8 @@ func labelled(m *dto.Metric, labels []string) bool {
 }
 
 func TestMetrics(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	n.client.Set(ctx, &doozerpb.SetRequest{Path: "/a"})
 	n.client.Get(ctx, &doozerpb.GetRequest{Path: "/none"})
 	openDo(t, n).do(setReq(1, "/b", ""), setReq(2, "bad", ""), &doozerpb.Request{Tag: 3})
@@ -233,7 +238,8 @@ func TestMetrics(t *testing.T) {
 			t.Errorf("%s %v is %v, want %v", c.name, c.labels, got, c.want)
 		}
 	}
-	if metric(t, r, "doozer_db_size_bytes") == 0 || metric(t, r, "doozer_history_bytes") == 0 || metric(t, r, "doozer_start_time_seconds") < 1e9 || metric(t, r, "go_goroutines") == 0 {
+	if metric(t, r, "doozer_db_size_bytes") == 0 || metric(t, r, "doozer_history_bytes") == 0 ||
+		metric(t, r, "doozer_start_time_seconds") < 1e9 || metric(t, r, "go_goroutines") == 0 {
 		t.Error("the database or the process is not measured")
 	}
 }

@@ -92,7 +92,8 @@ func TestShareOfBytes(t *testing.T) {
 
 // TestShareOfWatches: Watch, Watches and Await count against the same share.
 func TestShareOfWatches(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{Watchers: 4}, map[string]string{"web": "write /**"}), testContext(t)
+	n := startKeyed(t, quota.Limits{Watchers: 4}, map[string]string{"web": "write /**"})
+	ctx := testContext(t)
 	web := n.clientAs("web")
 	n.set(t, "/a", "v")
 	watch, err := web.Watch(ctx, &doozerpb.WatchRequest{Glob: "/**"})
@@ -171,7 +172,8 @@ func TestShareOfGlobs(t *testing.T) {
 // TestLimit: the rate limit of a rule applies to Do and unary calls together, and
 // the error has the time until the next request is allowed.
 func TestLimit(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{}, map[string]string{"web": "write /**\nlimit 3/s", "api": "write /**"}), testContext(t)
+	n := startKeyed(t, quota.Limits{}, map[string]string{"web": "write /**\nlimit 3/s", "api": "write /**"})
+	ctx := testContext(t)
 	now := n.started.Add(time.Hour)
 	n.now = func() time.Time { return now }
 	d := openDoAs(t, n, "web")

@@ -33,7 +33,8 @@ func TestSketch(t *testing.T) {
 	need.Tier(t, need.All)
 	need.Program(t, "protoc")
 	need.Program(t, "grpc_python_plugin")
-	py, dir := python(t), t.TempDir()
+	py := python(t)
+	dir := t.TempDir()
 	plugin, err := exec.LookPath("grpc_python_plugin")
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +65,8 @@ func TestSketch(t *testing.T) {
 	expect := func(want ...string) {
 		t.Helper()
 		for _, w := range want {
-			if lines.Scan(); lines.Text() != w {
+			lines.Scan()
+			if lines.Text() != w {
 				t.Errorf("the client printed %q, want %q", lines.Text(), w)
 			}
 		}

@@ -27,9 +27,10 @@ import (
 func TestUnknownCallers(t *testing.T) {
 	const maxUnknownBytes = 64 << 10 // as in package gate
 	shown := access.Shown{}
-	n, ctx := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(c *Config) {
+	n := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(c *Config) {
 		c.Credentials.Identify = func(credentials.AuthInfo) access.Shown { return shown }
-	}), testContext(t)
+	})
+	ctx := testContext(t)
 	n.rule(t, "web", "write /app/**")
 	large := &doozerpb.SetRequest{Path: "/app/a", Value: fill(2 * maxUnknownBytes)}
 	if _, err := n.clientAs("web").Set(ctx, large); err != nil {
@@ -55,8 +56,10 @@ func TestUnknownCallers(t *testing.T) {
 // TestUnfinishedRequests: complete messages don't add up, however they are sent. A
 // connection whose unfinished ones exceed the limit is closed, which frees the share.
 func TestUnfinishedRequests(t *testing.T) {
-	n, ctx := startKeyed(t, quota.Limits{RequestBytes: 500 << 10}, map[string]string{"web": "write /**"}), testContext(t)
-	web, d := n.clientAs("web"), openDoAs(t, n, "web")
+	n := startKeyed(t, quota.Limits{RequestBytes: 500 << 10}, map[string]string{"web": "write /**"})
+	ctx := testContext(t)
+	web := n.clientAs("web")
+	d := openDoAs(t, n, "web")
 	write := func() {
 		t.Helper()
 		for range 10 {
@@ -79,13 +82,15 @@ func TestUnfinishedRequests(t *testing.T) {
 // size after decompression.
 func TestGzip(t *testing.T) {
 	lis := bufconn.Listen(1 << 20)
-	n, ctx := startOn(t, quota.Limits{MaxMessage: 1 << 20}, lis, func(c *Config) {
+	n := startOn(t, quota.Limits{MaxMessage: 1 << 20}, lis, func(c *Config) {
 		c.Credentials.Identify = func(credentials.AuthInfo) access.Shown { return access.Shown{} }
-	}), testContext(t)
+	})
+	ctx := testContext(t)
 	n.rule(t, "web", "write /**")
 	dial := func() *grpc.ClientConn {
 		//lint:ignore SA1019 its replacement would also register gzip for the server
-		conn, err := grpc.NewClient("passthrough:///node", grpc.WithCompressor(grpc.NewGZIPCompressor()), grpc.WithTransportCredentials(insecure.NewCredentials()),
+		conn, err := grpc.NewClient("passthrough:///node", grpc.WithCompressor(grpc.NewGZIPCompressor()),
+			grpc.WithTransportCredentials(insecure.NewCredentials()),
 			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return lis.DialContext(ctx) }))
 		if err != nil {
 			t.Fatal(err)
@@ -93,7 +98,8 @@ func TestGzip(t *testing.T) {
 		t.Cleanup(func() { conn.Close() })
 		return conn
 	}
-	web, known := doozerpb.NewDoozerClient(dial()), metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer web")
+	web := doozerpb.NewDoozerClient(dial())
+	known := metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer web")
 	value := make([]byte, 500<<10)
 	if _, err := web.Set(known, &doozerpb.SetRequest{Path: "/a", Value: value}); err != nil {
 		t.Fatal(err)

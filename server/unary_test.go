@@ -23,7 +23,8 @@ import (
 )
 
 func TestSetGetStatDel(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	set, err := n.client.Set(ctx, &doozerpb.SetRequest{Path: "/a/b", Value: []byte("v"), Message: "why"})
 	if err != nil {
 		t.Fatal(err)
@@ -46,7 +47,8 @@ func TestSetGetStatDel(t *testing.T) {
 	if st.File.Value != nil || st.File.Len != 1 || st.File.Rev != 1 {
 		t.Errorf("stat returned %v", st.File)
 	}
-	if st, err = n.client.Stat(ctx, &doozerpb.StatRequest{Path: "/a"}); err != nil || !st.File.IsDir || st.File.Hash == 0 || st.File.Rev != 0 || st.File.Len != 1 {
+	st, err = n.client.Stat(ctx, &doozerpb.StatRequest{Path: "/a"})
+	if err != nil || !st.File.IsDir || st.File.Hash == 0 || st.File.Rev != 0 || st.File.Len != 1 {
 		t.Errorf("stat of a directory returned %v, %v", st, err)
 	}
 	del, err := n.client.Del(ctx, &doozerpb.DelRequest{Path: "/a/b", If: &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: 1}})
@@ -61,7 +63,8 @@ func TestSetGetStatDel(t *testing.T) {
 }
 
 func TestRefusals(t *testing.T) {
-	n, ctx := start(t, quota.Limits{MaxValue: 10, MaxCommand: 300}), testContext(t)
+	n := start(t, quota.Limits{MaxValue: 10, MaxCommand: 300})
+	ctx := testContext(t)
 	n.set(t, "/d/f", "v")
 	set := func(r *doozerpb.SetRequest) error { _, err := n.client.Set(ctx, r); return err }
 	get := func(r *doozerpb.GetRequest) error { _, err := n.client.Get(ctx, r); return err }
@@ -111,10 +114,14 @@ func TestRefusals(t *testing.T) {
 }
 
 func TestTxn(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	rev := n.set(t, "/lock", "me")
 	cond := func(rev int64) []*doozerpb.Condition {
-		return []*doozerpb.Condition{{Path: "/x", If: &doozerpb.If{Kind: doozerpb.If_MISSING}}, {Path: "/lock", If: &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: rev}}}
+		return []*doozerpb.Condition{
+			{Path: "/x", If: &doozerpb.If{Kind: doozerpb.If_MISSING}},
+			{Path: "/lock", If: &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: rev}},
+		}
 	}
 	ops := []*doozerpb.Op{{Path: "/x", Value: []byte("1")}, {Path: "/y", Value: []byte("2")}}
 	r, err := n.client.Txn(ctx, &doozerpb.TxnRequest{Conditions: cond(rev), Ops: ops, Message: "both"})
@@ -129,13 +136,15 @@ func TestTxn(t *testing.T) {
 		t.Errorf("detail %v", e)
 	}
 	_, err = n.client.Txn(ctx, &doozerpb.TxnRequest{Ops: []*doozerpb.Op{{Path: "/y"}, {Path: "/zz", Del: true}}})
-	if e = wantCode(t, err, doozerpb.Code_NOENT); !e.Op || e.Index != 1 {
+	e = wantCode(t, err, doozerpb.Code_NOENT)
+	if !e.Op || e.Index != 1 {
 		t.Errorf("detail %v", e)
 	}
 }
 
 func TestExactlyOnce(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	reg, err := n.client.Register(ctx, &doozerpb.RegisterRequest{})
 	if err != nil || reg.Client == 0 || reg.TtlMs != 600_000 || reg.Window != store.DefaultClientWindow {
 		t.Fatalf("register returned %v, %v", reg, err)
@@ -153,7 +162,8 @@ func TestExactlyOnce(t *testing.T) {
 }
 
 func TestRevSelfNop(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	n.set(t, "/a", "")
 	for _, local := range []bool{false, true} {
 		if r, err := n.client.Rev(ctx, &doozerpb.RevRequest{Local: local}); err != nil || r.Rev != 1 || r.Oldest != 0 {
@@ -169,7 +179,8 @@ func TestRevSelfNop(t *testing.T) {
 }
 
 func TestStatus(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	n.apply(t, store.Command{Kind: store.System, Ops: []store.Op{
 		{Path: "/ctl/node/1/name", Value: []byte("a")}, {Path: "/ctl/node/1/addr", Value: []byte("h:1")},
 		{Path: "/ctl/node/1/peer-addr", Value: []byte("h:2")}, {Path: "/ctl/node/1/version", Value: []byte("v1")},
@@ -224,7 +235,8 @@ func TestStatusAsksTheLeader(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			n := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(cfg *Config) { cfg.AskLeader = c.by })
 			n.c.set(func(f *fakeConsensus) {
-				f.status.Leader, f.status.Members = c.leader, []MemberStatus{{ID: 1}, {ID: 2}, {ID: 3}}
+				f.status.Leader = c.leader
+				f.status.Members = []MemberStatus{{ID: 1}, {ID: 2}, {ID: 3}}
 			})
 			r, err := n.client.Status(testContext(t), &doozerpb.StatusRequest{AskLeader: c.ask})
 			if err != nil {
@@ -257,7 +269,8 @@ func TestWriteWithdrawn(t *testing.T) {
 	poll.Until(t, "the check of the rules", func() bool {
 		n.c.set(func(f *fakeConsensus) {
 			if len(f.reads) == 1 {
-				confirm, f.reads = f.reads[0], nil
+				confirm = f.reads[0]
+				f.reads = nil
 			}
 		})
 		return confirm != nil
@@ -278,7 +291,8 @@ func TestWriteWithdrawn(t *testing.T) {
 }
 
 func TestFutureRevWaits(t *testing.T) {
-	n, ctx := start(t, quota.Limits{RevWaiters: 1}), testContext(t)
+	n := start(t, quota.Limits{RevWaiters: 1})
+	ctx := testContext(t)
 	n.set(t, "/a", "1")
 	got := make(chan string, 1)
 	go func() {
@@ -307,7 +321,8 @@ func TestFutureRevWaits(t *testing.T) {
 }
 
 func TestTooLate(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	n.configure(t, store.Config{History: 2})
 	for i := range 5 {
 		n.set(t, "/a", fmt.Sprint(i))
@@ -322,7 +337,8 @@ func TestTooLate(t *testing.T) {
 }
 
 func TestConsensusRefuses(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	n.set(t, "/a", "v")
 	for err, want := range map[error]doozerpb.Code{
 		consensus.ErrDeadline:   doozerpb.Code_NO_QUORUM,
@@ -345,7 +361,8 @@ func TestConsensusRefuses(t *testing.T) {
 }
 
 func TestAgeWithoutLeader(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	n.c.set(func(f *fakeConsensus) { f.status.Leader, f.status.Age = 0, time.Hour })
 	n.status.p.Store(nil)
 	r, err := n.client.Rev(ctx, &doozerpb.RevRequest{Local: true})
@@ -355,7 +372,8 @@ func TestAgeWithoutLeader(t *testing.T) {
 }
 
 func TestQuarantine(t *testing.T) {
-	n, ctx := start(t, quota.Limits{}), testContext(t)
+	n := start(t, quota.Limits{})
+	ctx := testContext(t)
 	w, err := n.client.Watch(ctx, &doozerpb.WatchRequest{Glob: "/**"})
 	if err != nil {
 		t.Fatal(err)
@@ -480,7 +498,8 @@ func TestListPages(t *testing.T) {
 	if fmt.Sprint(got) != fmt.Sprint(want[10:]) || last.More {
 		t.Errorf("after: %v, more=%v", got, last.More)
 	}
-	if got, last, _ = listAll(t, n, &doozerpb.ListRequest{Dir: "/", Rev: 1}); fmt.Sprint(got) != "[/d]" || last.Rev != 1 {
+	got, last, _ = listAll(t, n, &doozerpb.ListRequest{Dir: "/", Rev: 1})
+	if fmt.Sprint(got) != "[/d]" || last.Rev != 1 {
 		t.Errorf("at rev 1: %v", got)
 	}
 	for _, req := range []*doozerpb.ListRequest{{}, {Dir: "/", Glob: "/**"}, {Dir: "/", Rev: -1}} {

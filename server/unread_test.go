@@ -53,7 +53,8 @@ func largeFile(t *testing.T, stall time.Duration) (n *node, get func(who string,
 // of its identity wait, until its call or connection ends. Small responses and other
 // identities don't wait.
 func TestUnreadResponses(t *testing.T) {
-	get, snapshot := &doozerpb.GetRequest{Path: "/a"}, &doozerpb.WatchRequest{Glob: "/a", Snapshot: true}
+	get := &doozerpb.GetRequest{Path: "/a"}
+	snapshot := &doozerpb.WatchRequest{Glob: "/a", Snapshot: true}
 	list := &doozerpb.ListRequest{Glob: "/a", Values: true}
 	type begin func(context.Context, *testing.T, *node) (end func())
 	call := func(method string, req any) begin {

@@ -318,7 +318,8 @@ func TestWatchResumable(t *testing.T) {
 	rev := n.randomWrites(t, rng, 60)
 	for from := int64(1); from <= rev+100; from += 7 {
 		req := &doozerpb.WatchRequest{Glob: "/**", From: from}
-		d, rec := runDirect(t, n, req), newRecording(t, n, req)
+		d := runDirect(t, n, req)
+		rec := newRecording(t, n, req)
 		if from <= rev {
 			rec.until(rev, d.next)
 		} else {
@@ -334,7 +335,8 @@ func TestWatchFuture(t *testing.T) {
 	n := start(t, quota.Limits{})
 	n.set(t, "/a", "1")
 	req := &doozerpb.WatchRequest{Glob: "/*", From: 4}
-	d, rec := runDirect(t, n, req), newRecording(t, n, req)
+	d := runDirect(t, n, req)
+	rec := newRecording(t, n, req)
 	rec.record(d.next())
 	for i := range 5 {
 		n.set(t, "/a", fmt.Sprint(i))
@@ -350,7 +352,8 @@ func TestWatchSlow(t *testing.T) {
 	n := start(t, tinyLimits())
 	rng := rand.New(rand.NewPCG(5, 6))
 	req := &doozerpb.WatchRequest{Glob: "/**"}
-	d, rec := runDirect(t, n, req), newRecording(t, n, req)
+	d := runDirect(t, n, req)
+	rec := newRecording(t, n, req)
 	rec.record(d.next())
 	var rev int64
 	for range 20 {
@@ -377,7 +380,8 @@ func TestWatchResync(t *testing.T) {
 		rng := rand.New(rand.NewPCG(7, 8))
 		n.randomWrites(t, rng, 50)
 		req := &doozerpb.WatchRequest{Glob: "/**", Snapshot: snapshot}
-		d, rec := runDirect(t, n, req), newRecording(t, n, req)
+		d := runDirect(t, n, req)
+		rec := newRecording(t, n, req)
 		rec.record(d.next())
 		for range 30 {
 			n.randomWrites(t, rng, 30) // more than the length of the history
@@ -401,7 +405,8 @@ func TestWatchBelowTheWindow(t *testing.T) {
 		n.set(t, "/a", fmt.Sprint(i))
 	}
 	req := &doozerpb.WatchRequest{Glob: "/**", From: 15}
-	d, rec := runDirect(t, n, req), newRecording(t, n, req)
+	d := runDirect(t, n, req)
+	rec := newRecording(t, n, req)
 	rec.until(20, d.next)
 	if rec.resyncs != 1 {
 		t.Errorf("%d resyncs", rec.resyncs)
@@ -409,7 +414,8 @@ func TestWatchBelowTheWindow(t *testing.T) {
 	rec.sameTree(20)
 
 	req = &doozerpb.WatchRequest{Glob: "/**", From: 16} // the first one in the history
-	d, rec = runDirect(t, n, req), newRecording(t, n, req)
+	d = runDirect(t, n, req)
+	rec = newRecording(t, n, req)
 	rec.until(20, d.next)
 	if rec.resyncs != 0 || len(rec.events) != 5 {
 		t.Errorf("%d resyncs, %d events", rec.resyncs, len(rec.events))

@@ -39,7 +39,8 @@ func compareWorlds(t *testing.T, rule string) {
 		conns[i] = worlds[i].from("web")
 	}
 	change := func() { // changes secret and readable files
-		path, del := somePaths[r.IntN(3)+1], r.IntN(4) == 0
+		path := somePaths[r.IntN(3)+1]
+		del := r.IntN(4) == 0
 		for i, n := range worlds {
 			secret := []string{"one", "two"}[i]
 			n.set(t, "/s/"+secret, secret)

@@ -47,7 +47,8 @@ func TestWrite(t *testing.T) {
 	} {
 		before := snapshot(t, r.s)
 		delete(before, "m")
-		rev, hash := r.s.Rev(), r.s.Hash()
+		rev := r.s.Rev()
+		hash := r.s.Hash()
 		ops := strings.Fields(row.ops)
 		res, events := r.write(ops...)
 		checkInvariants(t, r.s)
@@ -204,7 +205,10 @@ func TestConfigure(t *testing.T) {
 	r.configure(Config{ClusterID: [16]byte{1}, Epoch: 5})
 	r.configure(Config{ClusterID: [16]byte{2}, Epoch: 4, History: 10, ClientWindow: 3})
 	want := defaultConfig()
-	want.ClusterID, want.Epoch, want.History, want.ClientWindow = [16]byte{1}, 5, 10, 3
+	want.ClusterID = [16]byte{1}
+	want.Epoch = 5
+	want.History = 10
+	want.ClientWindow = 3
 	if r.s.Config() != want {
 		t.Fatalf("%+v, want %+v", r.s.Config(), want)
 	}
@@ -304,7 +308,8 @@ func TestLargeDirectory(t *testing.T) {
 				r.must(fmt.Sprintf("/d/%05d=v", at(i)))
 			}
 			checkInvariants(t, r.s)
-			last, count := "", 0
+			last := ""
+			count := 0
 			r.s.List("/d", new(Scan), func(i Info, _ *Event) bool {
 				if i.Path <= last {
 					t.Fatalf("%s after %s", i.Path, last)

@@ -266,7 +266,8 @@ func BenchmarkLoad(b *testing.B) {
 			}
 			var keys, values [][]byte
 			s.Snapshot(func(k, v []byte) error {
-				keys, values = append(keys, k), append(values, v)
+				keys = append(keys, k)
+				values = append(values, v)
 				return nil
 			})
 			b.ReportAllocs()
@@ -279,7 +280,8 @@ func BenchmarkLoad(b *testing.B) {
 					if err != nil {
 						b.Fatal(err)
 					}
-					if batch = append(batch, events...); len(batch) >= 256 {
+					batch = append(batch, events...)
+					if len(batch) >= 256 {
 						if err := l.Link(batch); err != nil {
 							b.Fatal(err)
 						}
@@ -329,7 +331,14 @@ func BenchmarkCheckPath(b *testing.B) {
 
 // benchCommands returns the most common commands in a log.
 func benchCommands() map[string]*Command {
-	set := &Command{Kind: Write, Client: 7, Seq: 1000, Ack: 900, Author: "10.0.0.1:1234", Ops: []Op{{Path: "/bench/0042/file-0042000", Value: make([]byte, 256)}}}
+	set := &Command{
+		Kind:   Write,
+		Client: 7,
+		Seq:    1000,
+		Ack:    900,
+		Author: "10.0.0.1:1234",
+		Ops:    []Op{{Path: "/bench/0042/file-0042000", Value: make([]byte, 256)}},
+	}
 	txn := &Command{Kind: Write, Client: 7, Seq: 1000, Ack: 900, Author: "10.0.0.1:1234"}
 	for range 10 {
 		txn.Ops = append(txn.Ops, set.Ops[0])

@@ -198,7 +198,8 @@ func checkInvariants(t testing.TB, s *Store) {
 			t.Fatalf("the history has the wrong node for %q", c.event.Path())
 		}
 	}
-	results, owned := 0, map[string]int{}
+	results := 0
+	owned := map[string]int{}
 	for _, c := range s.clients.byID {
 		results += len(c.results)
 		if c.owner != "" {
@@ -225,7 +226,8 @@ func checkDirectory(t testing.TB, s *Store, n *node) {
 	t.Helper()
 	var hash uint64
 	var entries int64
-	kids, last := 0, ""
+	kids := 0
+	last := ""
 	var present []*node
 	for cur := n.dir.children.seek(""); ; {
 		kid := cur.next()

@@ -52,7 +52,10 @@ func runLevel3(t *testing.T, seed uint64) {
 		}
 	}()
 	r := rand.New(rand.NewPCG(seed, 3))
-	s, reference, w, disk := New(), New(), newTwin(), records{}
+	s := New()
+	reference := New()
+	w := newTwin()
+	disk := records{}
 	raise := 1 + r.IntN(steps/2)
 	var unwritten *Capture
 	for i := range steps {

@@ -255,7 +255,8 @@ func TestUnsavedBound(t *testing.T) {
 // and restored at different points. All must end with the same records.
 func TestDeterminism(t *testing.T) {
 	r := rand.New(rand.NewPCG(9, 9))
-	w, paths := newTwin(), testPaths()
+	w := newTwin()
+	paths := testPaths()
 	var cmds [][]byte
 	for i := range 1500 {
 		c := randomCommand(r, paths, w)

@@ -200,7 +200,9 @@ func TestRevNeverGoesBack(t *testing.T) {
 		rng := rand.New(rand.NewPCG(seed, 17))
 		r := newRig(t)
 		r.configure(Config{History: 1 + int64(seed%3)})
-		saved, savedRev, savedIndex := records{}, int64(0), r.s.index
+		saved := records{}
+		var savedRev int64
+		savedIndex := r.s.index
 		var log []Command // since the last checkpoint
 		save(t, r.s, saved)
 		last := int64(0)
@@ -217,7 +219,9 @@ func TestRevNeverGoesBack(t *testing.T) {
 			last = max(last, res.Rev)
 			if rng.IntN(4) == 0 {
 				save(t, r.s, saved)
-				savedRev, savedIndex, log = r.s.Rev(), r.s.index, nil
+				savedRev = r.s.Rev()
+				savedIndex = r.s.index
+				log = nil
 			}
 			crashed, err := saved.load(savedIndex)
 			if err != nil {

@@ -91,7 +91,8 @@ func TestRestore(t *testing.T) {
 			t.Fatalf("seed %d: rev %d: %v", seed, rev, err)
 		}
 		const shift = 1000 * revsPerMinute
-		if c := s.Config(); c.Epoch != 1000 || c.ClusterID != [16]byte{7} || c.History != 30 || s.Oldest() < r.s.Oldest()+shift || rev < r.s.Rev() && s.Oldest() != r.s.Oldest()+shift {
+		if c := s.Config(); c.Epoch != 1000 || c.ClusterID != [16]byte{7} || c.History != 30 ||
+			s.Oldest() < r.s.Oldest()+shift || rev < r.s.Rev() && s.Oldest() != r.s.Oldest()+shift {
 			t.Fatalf("rev %d: %+v, oldest %d", rev, c, s.Oldest())
 		}
 		if s.Rev() > rev+shift+1 || s.Clients() != 0 || s.register("") != 1000*epochClients+1 {
@@ -116,7 +117,8 @@ func TestRestoreEpoch(t *testing.T) {
 	d := snapshot(t, sampleStore(t).s)
 	old, _ := d.load(1)
 	const year = 365 * 24 * 3600e9
-	before, client := old.Rev(), old.register("")
+	before := old.Rev()
+	client := old.register("")
 	for _, at := range []int64{0, year / 2, year/2 + 100e6, year/2 + 61e9, slowEpoch*60e9 - 1e9, slowEpoch * 60e9, 3 * year, 3*year + 1e9, 140 * year} {
 		s, err := d.restored(t, Restore{Now: epochZero + at, ClusterID: [16]byte{9}})
 		if err != nil {
@@ -129,7 +131,8 @@ func TestRestoreEpoch(t *testing.T) {
 		if id <= client || max(id, uint64(s.Rev())) >= 1<<53 {
 			t.Errorf("after %d: client %d after %d, rev %d", at, id, client, s.Rev())
 		}
-		before, client = s.Rev(), id
+		before = s.Rev()
+		client = id
 		// A condition with a rev from before the restore must fail.
 		cmd := Command{Kind: Write, Conds: []Condition{{Kind: Unchanged, Path: "/a/2", Rev: old.Rev() + 1000}}, Ops: parseOps("/a/2=x")}
 		if res, _ := s.Apply(9, 0, cmd.Append(nil)); !errors.Is(res.Err, ErrRevMismatch) {
@@ -177,7 +180,9 @@ func TestRestoreOfRestored(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		d, rev, client := snapshot(t, old), old.Rev(), old.register("")
+		d := snapshot(t, old)
+		rev := old.Rev()
+		client := old.register("")
 		for seconds := range int64(5) {
 			s, err := d.restored(t, Restore{Now: saved + seconds*20e9})
 			if err != nil {
@@ -187,7 +192,8 @@ func TestRestoreOfRestored(t *testing.T) {
 			if s.Oldest() < rev+1e6 || id < client+1e6 || s.Config().Epoch <= old.Config().Epoch {
 				t.Errorf("%s, restore %d: revs from %d after %d, client %d after %d, epoch %d", name, seconds, s.Oldest(), rev, id, client, s.Config().Epoch)
 			}
-			rev, client = s.Rev(), id
+			rev = s.Rev()
+			client = id
 		}
 	}
 }
@@ -317,7 +323,8 @@ func TestOmit(t *testing.T) {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		for rev := s.Oldest() + 1; rev <= r.s.Rev(); rev++ {
-			want, got := filesAt(r.s, rev, hidden), filesAt(s, min(rev, s.Rev()), func(path string) bool { return path == "/ctl/new" })
+			want := filesAt(r.s, rev, hidden)
+			got := filesAt(s, min(rev, s.Rev()), func(path string) bool { return path == "/ctl/new" })
 			if got != want {
 				t.Fatalf("seed %d, rev %d of %d:\n%s\nwant\n%s", seed, rev, s.Rev(), got, want)
 			}

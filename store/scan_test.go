@@ -28,9 +28,11 @@ func TestScanVisits(t *testing.T) {
 				t.Fatal(more, err)
 			}
 			for _, visits := range []int{1, 7, 1000} {
-				parts, got := 0, []string(nil)
+				parts := 0
+				var got []string
 				for sc, more := (Scan{Rev: rev, Visits: visits}), true; more; parts++ {
-					before, seen := sc.After, 0
+					before := sc.After
+					seen := 0
 					more, _ = s.Find(g, &sc, func(e *Event) bool { seen++; got = append(got, e.Path()); return true })
 					if seen > visits || more && sc.After <= before {
 						t.Fatalf("%s: a part with limit %d found %d, from %s to %s", pattern, visits, seen, before, sc.After)

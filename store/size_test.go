@@ -32,7 +32,8 @@ func TestLimits(t *testing.T) {
 		write        string
 		want         string // part of the error; "" for none
 	}{
-		{"a new file", "", "/a=" + k + k + k + k + k + k + k + k, "/b=1", "the store is full: it has 9.2 KiB, its limit is 10.0 KiB, and the write adds 1.0 KiB; delete files, or raise the limit in /ctl/cluster/limits"},
+		{"a new file", "", "/a=" + k + k + k + k + k + k + k + k, "/b=1",
+			"the store is full: it has 9.2 KiB, its limit is 10.0 KiB, and the write adds 1.0 KiB; delete files, or raise the limit in /ctl/cluster/limits"},
 		{"a new directory", "", "/a=" + k + k + k + k + k + k + k + k, "/b/c/d=1", "the store is full"},
 		{"a rewrite that grows the store", "", "/a=" + k + k + k + k + k + k + k + k, "/a=" + k + k + k + k + k + k + k + k + k + k, "the store is full"},
 		{"a rewrite of the same size", "/ 5500", "/a=" + k + k + k + "|/b=1", "/a=" + k + k + k, ""},

@@ -370,7 +370,8 @@ func randomCommand(r *rand.Rand, paths []string, w *twin) Command {
 // captures the store or restores it from its records. After every command, it
 // compares the results of all reads.
 func TestTwin(t *testing.T) {
-	steps, seeds := 400, uint64(6)
+	steps := 400
+	seeds := uint64(6)
 	if need.Quick() {
 		steps, seeds = 150, 2
 	}
@@ -384,7 +385,9 @@ func TestTwin(t *testing.T) {
 
 // runTwin applies the commands in first, and then random commands on paths.
 func runTwin(t *testing.T, r *rand.Rand, steps int, paths []string, first ...Command) {
-	s, w, disk := New(), newTwin(), records{}
+	s := New()
+	w := newTwin()
+	disk := records{}
 	reference := New() // gets the same commands, but is never captured or restored
 	now := int64(1e9)
 	for i := range steps {

@@ -121,7 +121,10 @@ func TestLayers(t *testing.T) {
 func TestProhibitions(t *testing.T) {
 	pkgs := listPackages(t)
 	for _, r := range prohibitions {
-		packages, except, avoid, allow := set(r.packages), set(r.except), set(r.avoid), set(r.allow)
+		packages := set(r.packages)
+		except := set(r.except)
+		avoid := set(r.avoid)
+		allow := set(r.allow)
 		for _, p := range pkgs {
 			if !packages.MatchString(p.ImportPath) || except.MatchString(p.ImportPath) || helpers.MatchString(p.ImportPath) {
 				continue
@@ -150,7 +153,8 @@ func TestStoreIsPure(t *testing.T) {
 		"time": "time comes from the log", "os": "no I/O", "net": "no I/O", "math/rand": "no randomness", "math/rand/v2": "no randomness",
 		"crypto/rand": "no randomness", "hash/maphash": "its seed differs in every process", "sync": "no goroutines", "context": "no goroutines",
 	}
-	pkgs, store := listPackages(t), set("store/... internal/etcdfile")
+	pkgs := listPackages(t)
+	store := set("store/... internal/etcdfile")
 	for _, p := range pkgs {
 		if !store.MatchString(p.ImportPath) {
 			impure[p.ImportPath] = "only store is checked for purity"

@@ -50,7 +50,8 @@ func compile(t *testing.T, code string, c *doozertest.Cluster) *exec.Cmd {
 		t.Fatalf("go build: %v\n%s", err, out)
 	}
 	cmd := exec.CommandContext(t.Context(), program)
-	cmd.Env, cmd.Stderr = []string{"DOOZER_URI=" + c.URI()}, t.Output()
+	cmd.Env = []string{"DOOZER_URI=" + c.URI()}
+	cmd.Stderr = t.Output()
 	return cmd
 }
 

@@ -218,9 +218,13 @@ func startShell(t *testing.T, dir string) *shell {
 		t.Fatal(err)
 	}
 	defer out.Close()
-	sh.lines, sh.out = typed, out.Name()
-	sh.cmd.Dir, sh.cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home}
-	sh.cmd.Stdout, sh.cmd.Stderr, sh.cmd.ExtraFiles = out, out, []*os.File{lines}
+	sh.lines = typed
+	sh.out = out.Name()
+	sh.cmd.Dir = dir
+	sh.cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + home, "TMPDIR=" + home}
+	sh.cmd.Stdout = out
+	sh.cmd.Stderr = out
+	sh.cmd.ExtraFiles = []*os.File{lines}
 	sh.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := sh.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -241,7 +245,8 @@ func (sh *shell) enter(t *testing.T, command string) {
 	if err := os.Remove(sh.done); err != nil {
 		t.Fatal(err)
 	}
-	sh.command, sh.seen = command, len(sh.output())
+	sh.command = command
+	sh.seen = len(sh.output())
 	if _, err := fmt.Fprintln(sh.lines, command); err != nil {
 		t.Fatal(err)
 	}

@@ -120,14 +120,20 @@ func TestMarks(t *testing.T) {
 	record(t, dir, "a", 11, 14)
 	record(t, dir, "b", 25, 28)
 	var paths []string
-	for _, m := range []mark{{Rev: 12, Time: time.Unix(13, 0)}, {Rev: 14, Time: time.Unix(17, 0)}, {Rev: 14, Time: time.Unix(18, 5e8)}, {Rev: 28, Time: time.Unix(40, 0)}} {
+	for _, m := range []mark{
+		{Rev: 12, Time: time.Unix(13, 0)},
+		{Rev: 14, Time: time.Unix(17, 0)},
+		{Rev: 14, Time: time.Unix(18, 5e8)},
+		{Rev: 28, Time: time.Unix(40, 0)},
+	} {
 		m.path = filepath.Join(dir, fmt.Sprint("m", m.Time.Unix())+markSuffix)
 		if err := m.write(); err != nil {
 			t.Fatal(err)
 		}
 		paths = append(paths, m.path)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "damaged"+markSuffix), []byte(`{"doozer_mark":1,"rev":14,"time":"2026-12-23T15:04:05Z","sum":"0"}`), 0o600); err != nil {
+	err := os.WriteFile(filepath.Join(dir, "damaged"+markSuffix), []byte(`{"doozer_mark":1,"rev":14,"time":"2026-12-23T15:04:05Z","sum":"0"}`), 0o600)
+	if err != nil {
 		t.Fatal(err)
 	}
 	d := open(t, dir, 10, 24)
@@ -136,8 +142,9 @@ func TestMarks(t *testing.T) {
 		time.Unix(16, 0):                   "b10 11 12 13 14",
 		time.Unix(18, 5e8):                 "b10 11 12 13 14",
 		time.Unix(18, 0).Add(restOfSecond): "b10 11 12 13 14", // the end of the archive, which is printed in whole seconds
-		time.Unix(19, 0):                   "! 1970-01-01T00:00:19Z is not in the archive, which has rev 10 to 14 (1970-01-01T00:00:10Z to 1970-01-01T00:00:18Z), ",
-		time.Unix(50, 0):                   "b24 25 26 27 28",
+		time.Unix(19, 0): "! 1970-01-01T00:00:19Z is not in the archive, " +
+			"which has rev 10 to 14 (1970-01-01T00:00:10Z to 1970-01-01T00:00:18Z), ",
+		time.Unix(50, 0): "b24 25 26 27 28",
 	} {
 		p, err := d.Plan(Target{Time: to})
 		got := ""
@@ -261,7 +268,8 @@ func TestCheckOrigin(t *testing.T) {
 	record(t, dir, "old", 11, 14)
 	record(t, dir, "restored", 1001, 1004)
 	d := open(t, dir, 10, 1000)
-	d.Backups[0].Epoch, d.Backups[1].Epoch = 1, 2
+	d.Backups[0].Epoch = 1
+	d.Backups[1].Epoch = 2
 	for _, c := range []struct {
 		rev   int64
 		epoch uint64

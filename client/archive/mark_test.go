@@ -51,7 +51,9 @@ func TestWrongTimes(t *testing.T) {
 	}
 	d := open(t, dir, 10)
 	late := backups(16)[0]
-	late.Oldest, late.Time, late.Taken = 15, future, time.Now()
+	late.Oldest = 15
+	late.Time = future
+	late.Taken = time.Now()
 	d.Backups = append(d.Backups, late)
 	for _, tt := range []struct {
 		to      Target

@@ -95,7 +95,8 @@ func TestParseTime(t *testing.T) {
 		{at("Europe/Berlin", "2026-03-29 10:00:00"), "2:00\n2:59", "! there was no 2026-03-29 02:"},
 		{at("Europe/Berlin", "2026-03-29 10:00:00"), "3:00", "2026-03-29T01:00:00Z"},
 		{at("Australia/Lord_Howe", "2026-04-05 10:00:00"), "1:45", "! 2026-04-05 01:45 is ambiguous"},
-		{at("Europe/Berlin", "2026-12-24 10:00:00"), "noon\n2026-13-01\n2026-12-23 25:00\nyesterday\n14\u202f:00\n12/23/2026", "! must be a rev, a time like '2026-12-23 15:04'"},
+		{at("Europe/Berlin", "2026-12-24 10:00:00"), "noon\n2026-13-01\n2026-12-23 25:00\nyesterday\n14\u202f:00\n12/23/2026",
+			"! must be a rev, a time like '2026-12-23 15:04'"},
 	}
 	for _, tt := range tests {
 		for text := range strings.SplitSeq(strings.TrimSpace(tt.texts), "\n") {

@@ -134,7 +134,8 @@ func TestRounds(t *testing.T) {
 		var come [rounds]atomic.Int32
 		done := make(chan error)
 		for i := range programs {
-			p, rnd := sessiontest.Start(t, st), rand.New(rand.NewPCG(seed, uint64(i)))
+			p := sessiontest.Start(t, st)
+			rnd := rand.New(rand.NewPCG(seed, uint64(i)))
 			var calls atomic.Uint64
 			p.Client.Fault(func(op, path string) fakestore.Fault {
 				if n := calls.Add(1); op == "txn" && (n+seed)%20 < 3 {
@@ -173,7 +174,10 @@ func TestSessionLostOnTheWay(t *testing.T) {
 	for _, opened := range []bool{true, false} {
 		t.Run(fmt.Sprintf("opened %v", opened), func(t *testing.T) {
 			fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-				a, b, c, admin := sessiontest.Start(t, st), sessiontest.Start(t, st), sessiontest.Start(t, st), st.Client()
+				a := sessiontest.Start(t, st)
+				b := sessiontest.Start(t, st)
+				c := sessiontest.Start(t, st)
+				admin := st.Client()
 				count := 3
 				if opened {
 					count = 2

@@ -56,7 +56,8 @@ func (o *observed) seen() string {
 	synctest.Wait()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	text, term := "", int64(0)
+	text := ""
+	var term int64
 	for _, l := range o.list {
 		if l.Term == 0 {
 			text += "-"
@@ -168,7 +169,8 @@ func TestDeadCandidate(t *testing.T) {
 		}
 		second := l
 		second.Resign(t.Context())
-		if l = <-leaders; l.Check(t.Context()) != nil {
+		l = <-leaders
+		if l.Check(t.Context()) != nil {
 			t.Error("the other candidate does not lead")
 		}
 	})
@@ -239,7 +241,8 @@ func TestReign(t *testing.T) {
 					if l.Term() <= term {
 						t.Errorf("term %d after %d", l.Term(), term)
 					}
-					live, term = l.Context(), l.Term()
+					live = l.Context()
+					term = l.Term()
 					terms++
 					mu.Unlock()
 					select {
@@ -272,7 +275,8 @@ func TestObserveAfterLoss(t *testing.T) {
 		var seen []string
 		c.Fault(func(op, _ string) fakestore.Fault {
 			if op == "walk" {
-				if n++; n == 2 {
+				n++
+				if n == 2 {
 					// Change the leader's value and forget the history before
 					// Observe reads it again.
 					l.Proclaim(t.Context(), "b")
@@ -285,7 +289,8 @@ func TestObserveAfterLoss(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if seen = append(seen, got.Value); len(seen) == 2 {
+			seen = append(seen, got.Value)
+			if len(seen) == 2 {
 				break
 			}
 			l.Proclaim(t.Context(), "skipped")

@@ -20,31 +20,63 @@ func TestElect(t *testing.T) {
 		{"part of a copy", func(_ *View, b, _ *Bid) { b.Partial = true }, "c"},
 		{"priority 0", func(_ *View, b, _ *Bid) { b.Priority = 0 }, "c"},
 		{"another history", func(_ *View, b, _ *Bid) { b.ReplID = "other" }, "c"},
-		{"less than the master started with", func(_ *View, b, c *Bid) { b.Offset, c.Offset = 40, 30 }, ""},
-		{"only parts of copies", func(_ *View, b, c *Bid) { b.Partial, c.Partial = true, true }, ""},
+		{"less than the master started with", func(_ *View, b, c *Bid) {
+			b.Offset = 40
+			c.Offset = 30
+		}, ""},
+		{"only parts of copies", func(_ *View, b, c *Bid) {
+			b.Partial = true
+			c.Partial = true
+		}, ""},
 		{"a newer version of Redis", func(v *View, b, c *Bid) {
-			v.Nodes[0].Redis, v.Nodes[1].Redis, v.Nodes[2].Redis, c.Offset = "Redis 7.0.15", "Redis 8.0.1", "Redis 7.0.15", 100
+			v.Nodes[0].Redis = "Redis 7.0.15"
+			v.Nodes[1].Redis = "Redis 8.0.1"
+			v.Nodes[2].Redis = "Redis 7.0.15"
+			c.Offset = 100
 		}, "c"},
 		{"a newer version with more data", func(v *View, b, c *Bid) {
-			v.Nodes[0].Redis, v.Nodes[1].Redis, v.Nodes[2].Redis = "Redis 7.0.15", "Redis 8.0.1", "Redis 7.0.15"
+			v.Nodes[0].Redis = "Redis 7.0.15"
+			v.Nodes[1].Redis = "Redis 8.0.1"
+			v.Nodes[2].Redis = "Redis 7.0.15"
 		}, "b"},
 		{"an unknown version", func(v *View, b, c *Bid) {
-			v.Nodes[1].Redis, v.Nodes[2].Redis, c.Offset = "Redis 8.0.1", "Redis 7.0.15", 100
+			v.Nodes[1].Redis = "Redis 8.0.1"
+			v.Nodes[2].Redis = "Redis 7.0.15"
+			c.Offset = 100
 		}, "b"},
 		{"it has reached the floor", func(v *View, _, _ *Bid) { v.Nodes[0].Held = Held{ReplID: "r", Offset: 100} }, "b"},
 		{"below the floor", func(v *View, _, _ *Bid) { v.Nodes[0].Held = Held{ReplID: "r", Offset: 101} }, ""},
 		{"below a floor from a promise", func(v *View, _, _ *Bid) { v.Nodes[2].Held = Held{ReplID: "r", Offset: 101} }, ""},
 		{"the floor of another master", func(v *View, _, _ *Bid) { v.Nodes[0].Held = Held{ReplID: "q", Offset: 101} }, "b"},
-		{"promoted by hand", func(_ *View, _, c *Bid) { c.ReplID, c.ReplID2, c.Second, c.Offset = "q", "r", 101, 200 }, "c"},
-		{"promoted by hand with less", func(_ *View, _, c *Bid) { c.ReplID, c.ReplID2, c.Second, c.Offset = "q", "r", 91, 200 }, ""},
+		{"promoted by hand", func(_ *View, _, c *Bid) {
+			c.ReplID = "q"
+			c.ReplID2 = "r"
+			c.Second = 101
+			c.Offset = 200
+		}, "c"},
+		{"promoted by hand with less", func(_ *View, _, c *Bid) {
+			c.ReplID = "q"
+			c.ReplID2 = "r"
+			c.Second = 91
+			c.Offset = 200
+		}, ""},
 		{"enough for sync", func(v *View, _, _ *Bid) { v.Conf.Sync = 1 }, "b"},
-		{"too few for sync", func(v *View, _, c *Bid) { v.Conf.Sync, c.Restarted = 1, true }, ""},
+		{"too few for sync", func(v *View, _, c *Bid) {
+			v.Conf.Sync = 1
+			c.Restarted = true
+		}, ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			bid := func(name string, offset int64) Bid {
 				return Bid{Node: name, Session: "s" + name, RunID: "r" + name, ReplID: "r", Offset: offset, Second: -1, Priority: 100, Live: true, Keys: 10}
 			}
-			v := &View{Epoch: 7, Conf: DefaultConf(), HasConf: true, Register: Register{State: Electing, Prev: "a", ReplID: "r", StartOffset: 50}, Bids: []Bid{bid("b", 100), bid("c", 90)}}
+			v := &View{
+				Epoch:    7,
+				Conf:     DefaultConf(),
+				HasConf:  true,
+				Register: Register{State: Electing, Prev: "a", ReplID: "r", StartOffset: 50},
+				Bids:     []Bid{bid("b", 100), bid("c", 90)},
+			}
 			v.Conf.Nodes = 3
 			for _, name := range []string{"a", "b", "c"} {
 				v.Nodes = append(v.Nodes, NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100}, Alive: name != "a"})
@@ -106,7 +138,8 @@ func TestFirstElection(t *testing.T) {
 		{"promoted without a write since", []Bid{bid("a", "q", 95, "", -1), bid("b", "r", 90, "q", 91)}, different},
 		{"promoted with writes since", []Bid{bid("a", "q", 95, "", -1), bid("b", "r", 92, "q", 91)}, different},
 		{"two masters after one", []Bid{bid("a", "p", 95, "q", 91), bid("b", "r", 100, "q", 91)}, different},
-		{"only a node with priority 0 has data", []Bid{empty(bid("a", "q", 0, "", -1)), never(bid("b", "r", 100, "", -1))}, "b (10 keys) has data that a lacks"},
+		{"only a node with priority 0 has data",
+			[]Bid{empty(bid("a", "q", 0, "", -1)), never(bid("b", "r", 100, "", -1))}, "b (10 keys) has data that a lacks"},
 		{"a node with priority 0 has the same data", []Bid{bid("a", "r", 100, "", -1), never(bid("b", "r", 100, "", -1))}, "a"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
@@ -125,8 +158,18 @@ func TestElectionAfterRestore(t *testing.T) {
 	}{
 		{"all follow b", func(_, _, _ *Bid) {}, "b"},
 		{"a ping after the bid of b", func(a, _, _ *Bid) { a.Offset = 114 }, "b"},
-		{"the stored master has nothing else", func(a, _, _ *Bid) { a.Master, a.ReplID, a.ReplID2, a.Offset = true, "q", "", 50 }, "b"},
-		{"the stored master has other writes", func(a, _, _ *Bid) { a.Master, a.ReplID, a.ReplID2, a.Offset = true, "q", "", 51 }, "hold different data"},
+		{"the stored master has nothing else", func(a, _, _ *Bid) {
+			a.Master = true
+			a.ReplID = "q"
+			a.ReplID2 = ""
+			a.Offset = 50
+		}, "b"},
+		{"the stored master has other writes", func(a, _, _ *Bid) {
+			a.Master = true
+			a.ReplID = "q"
+			a.ReplID2 = ""
+			a.Offset = 51
+		}, "hold different data"},
 		{"one is missing", func(_, _, c *Bid) { c.Session = "old" }, "waiting for the data of c"},
 		{"one was restarted", func(_, _, c *Bid) { c.Live = false }, "c was restarted"},
 		{"the master joined after the backup", func(_, b, _ *Bid) { b.Master = false }, "no server is a master"},
@@ -134,7 +177,18 @@ func TestElectionAfterRestore(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			var bids []Bid
 			for _, name := range []string{"a", "b", "c"} {
-				bids = append(bids, Bid{Node: name, Session: "s" + name, ReplID: "r", Offset: 100, ReplID2: "q", Second: 51, Priority: 100, Keys: 10, Live: true, Master: name == "b"})
+				bids = append(bids, Bid{
+					Node:     name,
+					Session:  "s" + name,
+					ReplID:   "r",
+					Offset:   100,
+					ReplID2:  "q",
+					Second:   51,
+					Priority: 100,
+					Keys:     10,
+					Live:     true,
+					Master:   name == "b",
+				})
 			}
 			tt.change(&bids[0], &bids[1], &bids[2])
 			checkChoice(t, Register{State: Electing, Prev: "a"}, bids, tt.want)

@@ -110,7 +110,11 @@ func TestConf(t *testing.T) {
 	if c, err := ParseConf([]byte(`{"nodes":5,"future":1}`)); err != nil || c.Nodes != 5 || c.TTLms != 2000 || c.Gate() != 5 {
 		t.Error(c, err)
 	}
-	for _, text := range []string{``, `{"nodes":0}`, `{"nodes":10}`, `{"ttl_ms":999}`, `{"gate_lag_s":0}`, `{"gate_replicas":2}`, `{"sync":3}`, `{"sync":-1}`, `{"max_lag_bytes":-1}`, `{"bid_ms":0}`, `{"hang_ms":1}`, `{"flap_ms":-1}`, `{"v":2}`} {
+	for _, text := range []string{
+		``, `{"nodes":0}`, `{"nodes":10}`, `{"ttl_ms":999}`, `{"gate_lag_s":0}`, `{"gate_replicas":2}`,
+		`{"sync":3}`, `{"sync":-1}`, `{"max_lag_bytes":-1}`, `{"bid_ms":0}`, `{"hang_ms":1}`,
+		`{"flap_ms":-1}`, `{"v":2}`,
+	} {
 		if c, err := ParseConf([]byte(text)); err == nil {
 			t.Errorf("%s: %+v", text, c)
 		}

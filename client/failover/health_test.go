@@ -27,8 +27,10 @@ func TestCutOff(t *testing.T) {
 		{"an operator promotes", func(v *View) { v.Cmd = promote }, false, WriteRegister, "promote"},
 		{"the previous master was cut off too", func(v *View) {
 			v.Register.Why = unreachable
-			v.Register.ReplID2, v.Register.StartOffset = "q", 70
-			v.Nodes[1].Stat.ReplID, v.Nodes[2].Stat.ReplID = "q", "q"
+			v.Register.ReplID2 = "q"
+			v.Register.StartOffset = 70
+			v.Nodes[1].Stat.ReplID = "q"
+			v.Nodes[2].Stat.ReplID = "q"
 		}, false, Idle, "has not helped"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -30,21 +30,46 @@ func TestElectRestarted(t *testing.T) {
 		{"newer file", func(*View, *Bid, *Bid) {}, "b"},
 		{"older than the floor", func(v *View, _, _ *Bid) { a(v).Held = Held{ReplID: "r", Offset: 101} }, "doozer redis promote b --group g --accept-loss"},
 		{"as new as the floor", func(v *View, _, _ *Bid) { a(v).Held = Held{ReplID: "r", Offset: 100} }, "b"},
-		{"empty", func(_ *View, b, c *Bid) { b.ReplID, b.Keys, c.ReplID, c.Keys = "x", 0, "y", 0 }, "max_lag_s"},
+		{"empty", func(_ *View, b, c *Bid) {
+			b.ReplID = "x"
+			b.Keys = 0
+			c.ReplID = "y"
+			c.Keys = 0
+		}, "max_lag_s"},
 		{"empty, as the master was", func(v *View, b, c *Bid) {
-			a(v).Held, b.ReplID, b.Keys, c.ReplID, c.Keys = Held{ReplID: "r", Offset: 101, Empty: true}, "x", 0, "y", 0
+			a(v).Held = Held{ReplID: "r", Offset: 101, Empty: true}
+			b.ReplID = "x"
+			b.Keys = 0
+			c.ReplID = "y"
+			c.Keys = 0
 		}, "b"},
-		{"files from before the last master", func(_ *View, b, c *Bid) { b.Offset, c.Offset = 40, 30 }, "max_lag_s"},
-		{"a cache with an old file", func(v *View, b, c *Bid) { v.Conf.RestartWaitMs, b.Offset, c.ReplID, c.Keys = 0, 40, "y", 0 }, "c"},
-		{"a cache with only old files", func(v *View, b, c *Bid) { v.Conf.RestartWaitMs, b.Offset, c.Offset = 0, 40, 30 }, "max_lag_s"},
+		{"files from before the last master", func(_ *View, b, c *Bid) {
+			b.Offset = 40
+			c.Offset = 30
+		}, "max_lag_s"},
+		{"a cache with an old file", func(v *View, b, c *Bid) {
+			v.Conf.RestartWaitMs = 0
+			b.Offset = 40
+			c.ReplID = "y"
+			c.Keys = 0
+		}, "c"},
+		{"a cache with only old files", func(v *View, b, c *Bid) {
+			v.Conf.RestartWaitMs = 0
+			b.Offset = 40
+			c.Offset = 30
+		}, "max_lag_s"},
 		{"a file of a server without persistence", func(_ *View, b, _ *Bid) { b.Leftover = true }, "c"},
 		{"unknown data", func(_ *View, b, c *Bid) { b.ReplID, b.Keys = "x", 1000 }, "promote b"},
 		{"an unknown history with a higher offset", func(_ *View, b, _ *Bid) { b.ReplID = "x" }, "promote b"},
 		{"an unknown history with a lower offset", func(_ *View, _, c *Bid) { c.ReplID = "x" }, "promote SERVER"},
 		{"an unknown history with fewer keys", func(_ *View, b, _ *Bid) { b.ReplID, b.Keys = "x", 9 }, "promote SERVER"},
-		{"an unknown history beside an old file", func(_ *View, b, c *Bid) { b.ReplID, c.Offset = "x", 40 }, "promote b"},
+		{"an unknown history beside an old file", func(_ *View, b, c *Bid) {
+			b.ReplID = "x"
+			c.Offset = 40
+		}, "promote b"},
 		{"one agent knows the origin of a history", func(_ *View, b, c *Bid) {
-			b.ReplID, c.ReplID = "x", "x"
+			b.ReplID = "x"
+			c.ReplID = "x"
 			c.ReplID2, c.Second = "r", 81
 		}, "b"},
 		{"the last master's file has fewer keys", func(v *View, b, c *Bid) {
@@ -67,19 +92,47 @@ func TestElectRestarted(t *testing.T) {
 		{"a shortened file with as many keys", func(v *View, b, c *Bid) { shortLog(v, c) }, "shortened append-only file; compare"},
 		{"flushed since the old file", func(_ *View, b, _ *Bid) { b.Keys = 0 }, "b"},
 		{"the last master has an append-only file", func(v *View, b, c *Bid) {
-			v.Register.Prev, c.ReplID, c.Log, c.HeldID, a(v).Held = "c", "x", true, "r", Held{ReplID: "r", Offset: 101}
+			v.Register.Prev = "c"
+			c.ReplID = "x"
+			c.Log = true
+			c.HeldID = "r"
+			a(v).Held = Held{ReplID: "r", Offset: 101}
 		}, "c"},
 		{"its append-only file is outdated", func(v *View, b, c *Bid) {
-			v.Register.Prev, c.ReplID, c.Log, c.HeldID, c.Old = "c", "x", true, "r", true
+			v.Register.Prev = "c"
+			c.ReplID = "x"
+			c.Log = true
+			c.HeldID = "r"
+			c.Old = true
 		}, "b"},
-		{"its agent does not know that file", func(v *View, b, c *Bid) { v.Register.Prev, c.ReplID, c.Log = "c", "x", true }, "promote c"},
-		{"that file is the best guess", func(v *View, b, c *Bid) { v.Register.Prev, c.ReplID, c.Log, b.Offset = "c", "x", true, 40 }, "promote c"},
+		{"its agent does not know that file", func(v *View, b, c *Bid) {
+			v.Register.Prev = "c"
+			c.ReplID = "x"
+			c.Log = true
+		}, "promote c"},
+		{"that file is the best guess", func(v *View, b, c *Bid) {
+			v.Register.Prev = "c"
+			c.ReplID = "x"
+			c.Log = true
+			b.Offset = 40
+		}, "promote c"},
 		{"the same position with more keys", func(_ *View, _, c *Bid) { c.Offset, c.Keys = 100, 11 }, "c"},
-		{"an append-only file", func(_ *View, _, c *Bid) { c.ReplID, c.Log, c.HeldID, c.HeldOffset = "x", true, "r", 110 }, "c"},
-		{"only a node with priority 0 has the data", func(_ *View, b, c *Bid) { b.Priority, c.ReplID, c.Keys = 0, "x", 0 }, "promote b"},
+		{"an append-only file", func(_ *View, _, c *Bid) {
+			c.ReplID = "x"
+			c.Log = true
+			c.HeldID = "r"
+			c.HeldOffset = 110
+		}, "c"},
+		{"only a node with priority 0 has the data", func(_ *View, b, c *Bid) {
+			b.Priority = 0
+			c.ReplID = "x"
+			c.Keys = 0
+		}, "promote b"},
 		{"a node with priority 0 is slightly ahead", func(_ *View, b, _ *Bid) { b.Priority = 0 }, "c"},
 		{"an operator accepts a loss", func(v *View, b, c *Bid) {
-			b.ReplID, b.Keys, b.Offset = "x", 0, 1000
+			b.ReplID = "x"
+			b.Keys = 0
+			b.Offset = 1000
 			v.Cmd = &Cmd{Verb: VerbPromote, AcceptLoss: true, Epoch: 7}
 		}, "c"},
 	} {
@@ -87,7 +140,14 @@ func TestElectRestarted(t *testing.T) {
 			bid := func(name string, offset int64) Bid {
 				return Bid{Node: name, Session: "s" + name, ReplID: "r", Offset: offset, Second: -1, Priority: 100, Restarted: true, Keys: 10}
 			}
-			v := &View{Group: "g", Epoch: 7, Conf: DefaultConf(), HasConf: true, Register: Register{State: Electing, Prev: "a", ReplID: "r", StartOffset: 50}, Bids: []Bid{bid("b", 100), bid("c", 90)}}
+			v := &View{
+				Group:    "g",
+				Epoch:    7,
+				Conf:     DefaultConf(),
+				HasConf:  true,
+				Register: Register{State: Electing, Prev: "a", ReplID: "r", StartOffset: 50},
+				Bids:     []Bid{bid("b", 100), bid("c", 90)},
+			}
 			for _, name := range []string{"a", "b", "c"} {
 				v.Nodes = append(v.Nodes, NodeView{Node: Node{Name: name, Session: "s" + name, Priority: 100, RunID: "old"}, Alive: name != "a"})
 			}

@@ -51,7 +51,12 @@ func TestRefusedSwitch(t *testing.T) {
 // one.
 func TestSwitchToOldestVersion(t *testing.T) {
 	s := Situation{Name: "a", View: View{Epoch: 7}}
-	for _, n := range []Node{{Name: "a", Redis: "redis 7.0.1"}, {Name: "b", Redis: "redis 8.0.0"}, {Name: "c", Redis: "redis 7.0.2"}, {Name: "d", Redis: "redis 8.0.0"}} {
+	for _, n := range []Node{
+		{Name: "a", Redis: "redis 7.0.1"},
+		{Name: "b", Redis: "redis 8.0.0"},
+		{Name: "c", Redis: "redis 7.0.2"},
+		{Name: "d", Redis: "redis 8.0.0"},
+	} {
 		n.Priority = 100
 		s.View.Nodes = append(s.View.Nodes, NodeView{Node: n, Stat: Stat{Role: RoleReplica, Link: "up"}, Alive: true})
 	}
@@ -94,14 +99,20 @@ func TestHungMaster(t *testing.T) {
 		{"the replicas lost their links in the meantime", func(s *Situation) { each(s, func(n *NodeView) { n.Stat.Link = "down" }) }, Kill, "does not answer"},
 		{"the replicas are below the floor", func(s *Situation) { s.View.Nodes[0].Held = Held{ReplID: "r", Offset: 71, Empty: true} }, Idle, "max_lag_s"},
 		{"the store is down", func(s *Situation) { s.View.Fresh = false }, Idle, "without the store"},
-		{"the others are still copying", func(s *Situation) { each(s, func(n *NodeView) { n.Stat.Link, n.Stat.Whole = "sync", false }) }, Idle, "no other server could take over"},
+		{"the others are still copying", func(s *Situation) {
+			each(s, func(n *NodeView) { n.Stat.Link, n.Stat.Whole = "sync", false })
+		}, Idle, "no other server could take over"},
 		{"the others have another history", func(s *Situation) { each(s, func(n *NodeView) { n.Stat.ReplID = "q" }) }, Idle, "no other server could take over"},
 		{"the other agents are dead", func(s *Situation) { each(s, func(n *NodeView) { n.Alive = false }) }, Idle, "no other server could take over"},
 		{"the others have priority 0", func(s *Situation) { each(s, func(n *NodeView) { n.Priority = 0 }) }, Idle, "no other server could take over"},
-		{"sync needs both", func(s *Situation) { s.View.Conf.Sync, s.View.Nodes[1].Alive = 1, false }, Idle, "sync is 1"},
+		{"sync needs both", func(s *Situation) {
+			s.View.Conf.Sync = 1
+			s.View.Nodes[1].Alive = false
+		}, Idle, "sync is 1"},
 		{"it can't be killed", func(s *Situation) { s.Own.Killable, s.Own.NoKill = false, "no rights" }, Idle, "can't be killed: no rights; waiting for it"},
 		{"an operator continues without it", func(s *Situation) {
-			s.Own.Killable, s.View.Cmd = false, &Cmd{Verb: VerbPromote, AcceptLoss: true, To: "b", Epoch: 7}
+			s.Own.Killable = false
+			s.View.Cmd = &Cmd{Verb: VerbPromote, AcceptLoss: true, To: "b", Epoch: 7}
 		}, WriteRegister, "promote"},
 		{"an operator switches", func(s *Situation) { s.View.Cmd = &Cmd{Verb: VerbSwitch, Epoch: 7} }, Refuse, "--accept-loss"},
 		{"paused", func(s *Situation) { s.View.Conf.Paused = true }, Idle, "paused"},

@@ -88,7 +88,8 @@ func (w *world) register(a *simAgent) {
 
 // publish usually writes the state of the Redis if it has changed.
 func (w *world) publish(a *simAgent) {
-	own, s := &a.own, Stat{Role: RoleDown}
+	own := &a.own
+	s := Stat{Role: RoleDown}
 	if own.Up {
 		s = Stat{Role: RoleReplica, ReplID: own.ReplID, Link: own.Link, RunID: own.RunID, Whole: !own.Partial, Offset: own.Offset}
 	}
@@ -112,7 +113,10 @@ func (w *world) publish(a *simAgent) {
 func (w *world) situation(a *simAgent) Situation {
 	v := w.view(a.version)
 	if v.Epoch != a.seenEpoch {
-		a.seenEpoch, a.since, a.bidSince, a.oldShut = v.Epoch, w.now, -1, false
+		a.seenEpoch = v.Epoch
+		a.since = w.now
+		a.bidSince = -1
+		a.oldShut = false
 	}
 	if a.bidSince < 0 && len(v.Bids) > 0 && v.Register.State == Electing {
 		a.bidSince = w.now
@@ -132,7 +136,8 @@ func (w *world) situation(a *simAgent) Situation {
 	if a.failed == v.Epoch {
 		s.SwitchError = a.failReason
 	}
-	s.Own.GateOpen, s.View.Fresh = a.gate, true
+	s.Own.GateOpen = a.gate
+	s.View.Fresh = true
 	return s
 }
 
@@ -147,7 +152,11 @@ func (w *world) crash(a *simAgent) bool {
 
 func (w *world) stop(a *simAgent) {
 	w.logf("%s: the agent crashes", a.name)
-	a.up, a.gate, a.paused, a.own, a.next = false, false, false, Own{}, Held{}
+	a.up = false
+	a.gate = false
+	a.paused = false
+	a.own = Own{}
+	a.next = Held{}
 }
 
 func (w *world) act(a *simAgent) {
@@ -166,7 +175,8 @@ func (w *world) act(a *simAgent) {
 	}
 	switch act.Kind {
 	case CloseGate:
-		a.gate, r.shut = false, true
+		a.gate = false
+		r.shut = true
 	case OpenGate:
 		// The agent's view may be outdated. See acks for the conditions under which
 		// the gate stays open.
@@ -174,7 +184,9 @@ func (w *world) act(a *simAgent) {
 		if !r.master || s.View.Register.Session != a.session {
 			return
 		}
-		a.gate, a.gateSession, a.lastAck = true, a.session, w.now
+		a.gate = true
+		a.gateSession = a.session
+		a.lastAck = w.now
 		w.check()
 	case WriteRegister:
 		w.writeRegister(a, &s, &act)
@@ -190,7 +202,10 @@ func (w *world) act(a *simAgent) {
 			return
 		}
 		if !r.backlog {
-			r.backlog, r.replid, r.replid2, r.second = true, fmt.Sprintf("r%d", w.id()), "", -1
+			r.backlog = true
+			r.replid = fmt.Sprintf("r%d", w.id())
+			r.replid2 = ""
+			r.second = -1
 		}
 		w.inspect(a)
 	case Replicate:
@@ -202,7 +217,10 @@ func (w *world) act(a *simAgent) {
 		if !w.hasMaster(&s.View) {
 			return
 		}
-		r.master, r.fenced, r.source, r.linked = false, false, act.Addr, false
+		r.master = false
+		r.fenced = false
+		r.source = act.Addr
+		r.linked = false
 		w.inspect(a)
 	case Save:
 		if !w.hasMaster(&s.View) {
@@ -221,7 +239,8 @@ func (w *world) act(a *simAgent) {
 		a.asked = s.View.Epoch
 		for _, o := range w.redis {
 			if o.addr == act.Addr && o.up && !o.hung && !o.blocked && w.chance(50) {
-				o.shut, a.oldShut = true, true
+				o.shut = true
+				a.oldShut = true
 			}
 		}
 	case HandOver:
@@ -240,7 +259,8 @@ func (w *world) act(a *simAgent) {
 		}
 		w.inspect(a)
 	case Refuse:
-		w.write(func() bool { return w.files[Paths("g").Cmd()].Rev == s.View.Cmd.Rev }, func(_ func(string, []byte), del func(string)) { del(Paths("g").Cmd()) })
+		w.write(func() bool { return w.files[Paths("g").Cmd()].Rev == s.View.Cmd.Rev },
+			func(_ func(string, []byte), del func(string)) { del(Paths("g").Cmd()) })
 		w.catchUp(a)
 	}
 }
@@ -257,7 +277,9 @@ func (w *world) fenceOthers(r *simRedis, v *View) {
 	for _, a := range w.agents {
 		o := a.redis
 		if o != r && o.up && !o.hung && o.source == r.addr && !slices.ContainsFunc(v.Bids, func(b Bid) bool { return b.Node == a.name }) {
-			o.fenced, o.linked, o.source = true, false, ""
+			o.fenced = true
+			o.linked = false
+			o.source = ""
 		}
 	}
 }
@@ -268,17 +290,23 @@ func (w *world) promote(r *simRedis) {
 		return
 	}
 	r.partial = false // the data that it has is now its history
-	r.replid2, r.second = r.replid, r.offset()+1
+	r.replid2 = r.replid
+	r.second = r.offset() + 1
 	r.replid = fmt.Sprintf("r%d", w.id())
-	r.master, r.fenced, r.source, r.linked = true, false, "", false
+	r.master = true
+	r.fenced = false
+	r.source = ""
+	r.linked = false
 }
 
 func (w *world) kill(r *simRedis) {
 	w.logf("%s: the process ends", r.addr)
 	if w.logs && !r.partial {
-		r.disk, r.diskID = slices.Clone(r.log), r.replid
+		r.disk = slices.Clone(r.log)
+		r.diskID = r.replid
 	} else if w.saves {
-		r.disk, r.diskID = slices.Clone(r.saved), r.savedID
+		r.disk = slices.Clone(r.saved)
+		r.diskID = r.savedID
 	} else if w.chance(50) && len(r.log) > 0 && !r.partial {
 		// The newest writes are not on disk: usually up to four, sometimes more or
 		// all.
@@ -286,7 +314,8 @@ func (w *world) kill(r *simRedis) {
 		if w.chance(60) {
 			since = min(since, 1+w.rng.IntN(4))
 		}
-		r.disk, r.diskID = slices.Clone(r.log[:len(r.log)-since]), r.replid
+		r.disk = slices.Clone(r.log[:len(r.log)-since])
+		r.diskID = r.replid
 	} else {
 		r.disk = nil
 	}
@@ -302,7 +331,9 @@ func (w *world) bid(a *simAgent, s *Situation) {
 	if r.master {
 		r.shut = true
 	} else {
-		r.fenced, r.linked, r.source = true, false, ""
+		r.fenced = true
+		r.linked = false
+		r.source = ""
 	}
 	if w.crash(a) {
 		return
@@ -404,7 +435,10 @@ func (w *world) handOver(a *simAgent, s *Situation, addr string) {
 	if w.crash(a) {
 		return
 	}
-	r.master, r.fenced, r.source, r.linked = false, false, addr, false
+	r.master = false
+	r.fenced = false
+	r.source = addr
+	r.linked = false
 	if r.ending {
 		r.fenced, r.source = true, ""
 	}

@@ -31,7 +31,9 @@ func (w *world) randomHostStep() {
 	case n < 392:
 		w.command()
 	case !a.up:
-		a.up, a.started, a.session = true, false, ""
+		a.up = true
+		a.started = false
+		a.session = ""
 	}
 }
 
@@ -124,7 +126,8 @@ func (w *world) shutDown(a *simAgent) {
 	}
 	w.stop(a)
 	if !r.partial {
-		r.saved, r.savedID = slices.Clone(r.log), r.replid
+		r.saved = slices.Clone(r.log)
+		r.savedID = r.replid
 	}
 	r.second = -1 // no file has the previous history
 	w.kill(r)

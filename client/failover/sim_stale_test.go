@@ -110,7 +110,9 @@ func (w *world) randomStaleStep() {
 	case !r.up:
 		w.boot(r)
 	case !a.up:
-		a.up, a.started, a.session = true, false, ""
+		a.up = true
+		a.started = false
+		a.session = ""
 	}
 }
 
@@ -160,7 +162,8 @@ func (w *world) restore(version int) {
 	w.rev += rise
 	w.current = w.view(version).Register
 	for id, s := range w.sessions {
-		s.alive, s.deadline = backup.sessions[id], w.now+simTTL
+		s.alive = backup.sessions[id]
+		s.deadline = w.now + simTTL
 	}
 	for _, a := range w.agents {
 		a.session, a.gate = "", false

@@ -87,7 +87,11 @@ func TestSimulation(t *testing.T) {
 					c.change(&conf)
 				}
 				w := newWorld(seed, c.nodes, conf)
-				w.lossless, w.restarts, w.shutdowns, w.copies, w.saves = c.lossless, c.restarts, c.shutdowns, c.copies, c.saves
+				w.lossless = c.lossless
+				w.restarts = c.restarts
+				w.shutdowns = c.shutdowns
+				w.copies = c.copies
+				w.saves = c.saves
 				w.stale, w.logs = c.stale, c.logs
 				w.hosts = c.hosts
 				w.run(1000)
@@ -180,7 +184,9 @@ func (w *world) randomStep() {
 		w.stop(a)
 	default:
 		if !a.up {
-			a.up, a.started, a.session = true, false, ""
+			a.up = true
+			a.started = false
+			a.session = ""
 		}
 	}
 }
@@ -277,10 +283,16 @@ func (w *world) heal() {
 				if !a.redis.up {
 					w.boot(a.redis)
 				}
-				a.redis.hung, a.redis.ending, a.redis.denied, a.redis.cut, a.paused = false, false, false, false, false
+				a.redis.hung = false
+				a.redis.ending = false
+				a.redis.denied = false
+				a.redis.cut = false
+				a.paused = false
 				a.redis.blocked = false
 				if !a.up {
-					a.up, a.started, a.session = true, false, ""
+					a.up = true
+					a.started = false
+					a.session = ""
 				}
 				w.inspect(a)
 				w.catchUp(a)

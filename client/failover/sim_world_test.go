@@ -138,7 +138,9 @@ type world struct {
 func newWorld(seed uint64, n int, conf Conf) *world {
 	w := &world{rng: rand.New(rand.NewPCG(seed, 1)), conf: conf, files: make(map[string]client.File),
 		sessions: make(map[string]*simSession), accepted: make(map[int]bool), confirmed: make(map[int]bool), saved: make(map[int]bool), lossless: true}
-	w.conf.Nodes, w.conf.TTLms, w.conf.GateLagS = n, simTTL, 1
+	w.conf.Nodes = n
+	w.conf.TTLms = simTTL
+	w.conf.GateLagS = 1
 	p := Paths("g")
 	w.write(nil, func(set func(string, []byte), _ func(string)) { set(p.Conf(), w.conf.Encode()) })
 	for i := range n {
@@ -160,13 +162,27 @@ func (w *world) chance(percent int) bool { return w.rng.IntN(100) < percent }
 
 // boot starts the process, fenced and with the data from its disk.
 func (w *world) boot(r *simRedis) {
-	*r = simRedis{addr: r.addr, up: true, runID: w.id(), fenced: true, cut: r.cut, blocked: r.blocked, disk: r.disk, diskID: r.diskID, second: -1, saved: r.saved, savedID: r.savedID}
+	*r = simRedis{
+		addr:    r.addr,
+		up:      true,
+		runID:   w.id(),
+		fenced:  true,
+		cut:     r.cut,
+		blocked: r.blocked,
+		disk:    r.disk,
+		diskID:  r.diskID,
+		second:  -1,
+		saved:   r.saved,
+		savedID: r.savedID,
+	}
 	r.replid = fmt.Sprintf("r%d", w.id())
 	if r.disk != nil {
-		r.log, r.replid = slices.Clone(r.disk), r.diskID
+		r.log = slices.Clone(r.disk)
+		r.replid = r.diskID
 	}
 	if r.disk != nil && w.logs {
-		r.heldID, r.heldOffset = r.diskID, int64(len(r.log)-w.rng.IntN(min(3, len(r.log)+1)))
+		r.heldID = r.diskID
+		r.heldOffset = int64(len(r.log) - w.rng.IntN(min(3, len(r.log)+1)))
 		r.replid = fmt.Sprintf("r%d", w.id())
 	}
 }
@@ -179,9 +195,27 @@ func (r *simRedis) offset() int64 {
 }
 
 func (r *simRedis) own() Own {
-	return Own{Up: true, RunID: fmt.Sprint(r.runID), Master: r.master, Source: r.source, Fenced: r.fenced && !r.master,
-		Log: r.heldID != "", HeldID: r.heldID, HeldOffset: r.heldOffset, Backlog: r.backlog, ReplID: r.replid, ReplID2: r.replid2, Offset: r.offset(), Second: r.second, Partial: r.partial, Live: r.attached && !r.partial,
-		Ending: r.ending, Denied: map[bool]string{true: "MISCONF"}[r.denied], Keys: int64(len(r.log)), Link: map[bool]string{true: "up", false: "down"}[r.linked]}
+	return Own{
+		Up:         true,
+		RunID:      fmt.Sprint(r.runID),
+		Master:     r.master,
+		Source:     r.source,
+		Fenced:     r.fenced && !r.master,
+		Log:        r.heldID != "",
+		HeldID:     r.heldID,
+		HeldOffset: r.heldOffset,
+		Backlog:    r.backlog,
+		ReplID:     r.replid,
+		ReplID2:    r.replid2,
+		Offset:     r.offset(),
+		Second:     r.second,
+		Partial:    r.partial,
+		Live:       r.attached && !r.partial,
+		Ending:     r.ending,
+		Denied:     map[bool]string{true: "MISCONF"}[r.denied],
+		Keys:       int64(len(r.log)),
+		Link:       map[bool]string{true: "up", false: "down"}[r.linked],
+	}
 }
 
 // write runs a transaction if ok returns true. A nil ok means no condition.
@@ -225,7 +259,8 @@ func (w *world) latest() View { return w.view(len(w.versions) - 1) }
 // Redis.
 func (w *world) acks(a *simAgent) bool {
 	s := w.sessions[a.gateSession]
-	return a.up && !a.paused && a.gate && s != nil && s.alive && w.now < s.deadline && a.gateSession == a.session && a.redis.up && (!a.redis.hung || a.redis.slow)
+	return a.up && !a.paused && a.gate && s != nil && s.alive && w.now < s.deadline &&
+		a.gateSession == a.session && a.redis.up && (!a.redis.hung || a.redis.slow)
 }
 
 // acceptsWrites reports whether a Redis may accept a write, in the worst case that
@@ -276,7 +311,9 @@ func (w *world) exit(a *simAgent) {
 		w.kill(r)
 		return
 	}
-	r.up, r.disk, r.diskID = false, slices.Clone(r.log), r.replid
+	r.up = false
+	r.disk = slices.Clone(r.log)
+	r.diskID = r.replid
 	r.saved, r.savedID = r.disk, r.diskID
 }
 
@@ -303,7 +340,8 @@ func (w *world) replicate(r *simRedis) {
 		} else {
 			w.checkCopy(r, m)
 			if w.chance(50) {
-				r.before, r.partial = r.offset(), true
+				r.before = r.offset()
+				r.partial = true
 				r.log = nil
 				if w.chance(50) {
 					r.log = slices.Clone(m.log[:w.rng.IntN(len(m.log)+1)])
@@ -311,11 +349,21 @@ func (w *world) replicate(r *simRedis) {
 				return
 			}
 			if !m.backlog {
-				m.backlog, m.replid, m.replid2, m.second = true, fmt.Sprintf("r%d", w.id()), "", -1
+				m.backlog = true
+				m.replid = fmt.Sprintf("r%d", w.id())
+				m.replid2 = ""
+				m.second = -1
 			}
-			r.log, r.replid, r.replid2, r.second = slices.Clone(m.log), m.replid, m.replid2, m.second
+			r.log = slices.Clone(m.log)
+			r.replid = m.replid
+			r.replid2 = m.replid2
+			r.second = m.second
 		}
-		r.linked, r.partial, r.before, r.backlog, r.attached = true, false, 0, true, true
+		r.linked = true
+		r.partial = false
+		r.before = 0
+		r.backlog = true
+		r.attached = true
 		return
 	}
 	if r.offset() < m.offset() {
@@ -410,7 +458,8 @@ func (w *world) save(a *simAgent) {
 	if !r.up || r.hung || r.partial || r.second > r.offset() {
 		return
 	}
-	r.saved, r.savedID = slices.Clone(r.log), r.replid
+	r.saved = slices.Clone(r.log)
+	r.savedID = r.replid
 }
 
 // checkRegister verifies a change of the register.
@@ -423,7 +472,8 @@ func (w *world) checkRegister(old, next Register, by *simAgent) {
 	if (next.State != Electing) && !w.alive(next.Session) {
 		bad("the session is dead")
 	}
-	if v := w.latest(); !v.Restored() && old.Writable() && w.alive(old.Session) && by.session != old.Session && !(old.State == Switching && next.State == Running && old.To == by.name) {
+	if v := w.latest(); !v.Restored() && old.Writable() && w.alive(old.Session) &&
+		by.session != old.Session && !(old.State == Switching && next.State == Running && old.To == by.name) {
 		bad("taken from %s, which is alive", old.Node)
 	}
 	if next.State == Running && old.Writable() && next.Node != old.Node && old.State != Switching {
@@ -464,7 +514,8 @@ func (w *world) checkRegister(old, next Register, by *simAgent) {
 			}
 		}
 	}
-	w.startLog, w.acceptAny = slices.Clone(r.log), false
+	w.startLog = slices.Clone(r.log)
+	w.acceptAny = false
 	for id := range w.confirmed {
 		if !has[id] {
 			delete(w.confirmed, id)

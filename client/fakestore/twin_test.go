@@ -177,7 +177,8 @@ func (p *player) watch(n int, glob string, opts ...client.WatchOption) {
 		if err != nil || n > 0 {
 			p.record("%s %s", p.event(ev), p.err(err))
 		}
-		if n--; n == 0 {
+		n--
+		if n == 0 {
 			cancel()
 		}
 	}
@@ -188,7 +189,8 @@ func (p *player) watch(n int, glob string, opts ...client.WatchOption) {
 func (p *player) live(glob string, fn func(), opts ...client.WatchOption) {
 	ctx, cancel := context.WithTimeout(p.ctx, time.Minute)
 	defer cancel()
-	marks, events := make(chan int64), make(chan []client.Event, 1)
+	marks := make(chan int64)
+	events := make(chan []client.Event, 1)
 	opts = append(opts, client.Progress(func(rev int64) {
 		select {
 		case marks <- rev:
@@ -254,7 +256,8 @@ func (p *player) served(read func(opt interface {
 })) {
 	n := 0
 	read(client.Served(func(h client.Header) {
-		if n++; h.Node == 0 || h.Leader == 0 || h.Epoch == 0 || h.Rev < p.revs[len(p.revs)-1] {
+		n++
+		if h.Node == 0 || h.Leader == 0 || h.Epoch == 0 || h.Rev < p.revs[len(p.revs)-1] {
 			p.record("header %+v", h)
 		}
 	}))
@@ -264,7 +267,8 @@ func (p *player) served(read func(opt interface {
 // play makes the same calls to both stores and compares the results.
 func play(t *testing.T, fake, node *player, calls func(p *player)) {
 	t.Helper()
-	fake.results, node.results = nil, nil
+	fake.results = nil
+	node.results = nil
 	calls(fake)
 	calls(node)
 	for i := range max(len(fake.results), len(node.results)) {

@@ -46,8 +46,12 @@ func TestTypes(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		c := st.Client()
 		f := program(t, c, Config{})
-		on, n, x, d := f.Bool("on", true), f.Int("n", 1), f.Float("x", 1), f.Duration("d", time.Second)
-		s, j := f.String("s", "own"), JSON(f, "j", []int{1})
+		on := f.Bool("on", true)
+		n := f.Int("n", 1)
+		x := f.Float("x", 1)
+		d := f.Duration("d", time.Second)
+		s := f.String("s", "own")
+		j := JSON(f, "j", []int{1})
 		all := func() string {
 			return fmt.Sprintf("%v %v %v %v %q %v", on.Get(), n.Get(), x.Get(), d.Get(), s.Get(), j.Get())
 		}
@@ -118,7 +122,8 @@ func TestAwait(t *testing.T) {
 		a, b := program(t, st.Client(), Config{}), program(t, st.Client(), Config{})
 		on := a.Bool("on", false).WhenCutOff(true)
 		b.Int("n", 1)
-		ctx, end := t.Context(), make(chan struct{})
+		ctx := t.Context()
+		end := make(chan struct{})
 		go on.Do(ctx, func(_ context.Context, value bool) error {
 			if value {
 				t.Error("Do got the new value, want the first one")
@@ -128,7 +133,9 @@ func TestAwait(t *testing.T) {
 		})
 		synctest.Wait()
 		first, second := set(t, c, "on", "on"), set(t, c, "on", "off")
-		w1, w2, other := await(t, c, "on", first), await(t, c, "on", second), await(t, c, "n", set(t, c, "n", "2"))
+		w1 := await(t, c, "on", first)
+		w2 := await(t, c, "on", second)
+		other := await(t, c, "n", set(t, c, "n", "2"))
 		if w1.returned() || w2.returned() || !other.returned() || other.count != 2 || len(w1.missing) != 1 {
 			t.Errorf("while a Do uses the old value: %+v, %+v, %+v", w1, w2, other)
 		}
@@ -141,7 +148,8 @@ func TestAwait(t *testing.T) {
 		}
 		JSON(a, "to", []string{"ann"})
 		synctest.Wait()
-		if w := await(t, c, "to", set(t, c, "to", "bob")); !w.returned() || !errors.Is(w.err, ErrRefused) || !strings.Contains(w.err.Error(), "not JSON of type []string") {
+		w := await(t, c, "to", set(t, c, "to", "bob"))
+		if !w.returned() || !errors.Is(w.err, ErrRefused) || !strings.Contains(w.err.Error(), "not JSON of type []string") {
 			t.Errorf("a value that is not JSON: %+v", w)
 		}
 		rev, err := c.Del(t.Context(), Dir+"/n")
@@ -161,7 +169,8 @@ func TestCutOff(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		cut, c := st.Client(), st.Client()
 		f := program(t, cut, Config{TTL: 10 * time.Second})
-		on, n := f.Bool("on", false).WhenCutOff(true), f.Int("n", 1)
+		on := f.Bool("on", false).WhenCutOff(true)
+		n := f.Int("n", 1)
 		if on.Get() {
 			t.Fatal("not connected after Open")
 		}
@@ -206,7 +215,8 @@ func TestCutOff(t *testing.T) {
 // with WhenCutOff have their safe values until the store responds.
 func TestSnapshot(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		c, path := st.Client(), filepath.Join(t.TempDir(), "flags")
+		c := st.Client()
+		path := filepath.Join(t.TempDir(), "flags")
 		set(t, c, "n", "7")
 		set(t, c, "s", "\xff")
 		set(t, c, "on", "off")
@@ -219,7 +229,9 @@ func TestSnapshot(t *testing.T) {
 			t.Error("without a copy:", err)
 		}
 		f := program(t, away, Config{Snapshot: path})
-		n, s, on := f.Int("n", 1), f.String("s", ""), f.Bool("on", false).WhenCutOff(true)
+		n := f.Int("n", 1)
+		s := f.String("s", "")
+		on := f.Bool("on", false).WhenCutOff(true)
 		if n.Get() != 7 || s.Get() != "\xff" || !on.Get() {
 			t.Error("from the copy:", n.Get(), s.Get(), on.Get())
 		}
@@ -297,7 +309,10 @@ func TestAskAgain(t *testing.T) {
 		for range 1000 {
 			f.Bool("on", false).Get()
 		}
-		yes, no, safe, text := f.Bool("on", true), f.Bool("on", false), f.Bool("on", false).WhenCutOff(true), f.String("on", "")
+		yes := f.Bool("on", true)
+		no := f.Bool("on", false)
+		safe := f.Bool("on", false).WhenCutOff(true)
+		text := f.String("on", "")
 		if len(f.cells) != 2 || !yes.Get() || no.Get() || safe.Get() || text.Get() != "" {
 			t.Error(len(f.cells), yes.Get(), no.Get(), safe.Get(), text.Get())
 		}
@@ -323,7 +338,8 @@ func TestByteOrderMark(t *testing.T) {
 			set(t, c, name, "\ufeff1\r\n")
 		}
 		f := program(t, c, Config{})
-		if got := fmt.Sprintf("%v %v %q %v", f.Int("n", 0).Get(), JSON(f, "j", 0).Get(), f.String("s", "").Get(), f.Bool("on", false).Get()); got != `1 1 "1\r\n" true` {
+		got := fmt.Sprintf("%v %v %q %v", f.Int("n", 0).Get(), JSON(f, "j", 0).Get(), f.String("s", "").Get(), f.Bool("on", false).Get())
+		if got != `1 1 "1\r\n" true` {
 			t.Error(got)
 		}
 	})

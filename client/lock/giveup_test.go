@@ -72,7 +72,8 @@ func TestCancelAnywhere(t *testing.T) {
 				}
 				// Call number step gets the fault, and the context is cancelled
 				// during this call. The cleanup after a cancellation gets no fault.
-				step, fault := int64(1+rnd.IntN(6)), fakestore.Fault(rnd.IntN(4))
+				step := int64(1 + rnd.IntN(6))
+				fault := fakestore.Fault(rnd.IntN(4))
 				var calls atomic.Int64
 				ctx, cancel := context.WithCancel(t.Context())
 				p.Client.Fault(func(op, path string) fakestore.Fault {

@@ -22,7 +22,8 @@ func acquire(t *testing.T, p *sessiontest.Program, name string, opts ...Option) 
 // acquireLater calls Acquire in the background. The channel receives the lock.
 func acquireLater(t *testing.T, p *sessiontest.Program, name string, opts ...Option) <-chan *Lock {
 	t.Helper()
-	ctx, got := t.Context(), make(chan *Lock, 1)
+	ctx := t.Context()
+	got := make(chan *Lock, 1)
 	go func() {
 		if lk, err := Acquire(ctx, p.Session, name, opts...); err == nil {
 			got <- lk

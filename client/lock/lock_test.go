@@ -170,7 +170,8 @@ func TestTry(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		before, began := st.Rev(), time.Now()
+		before := st.Rev()
+		began := time.Now()
 		if _, err := Try(t.Context(), b.Session, "x"); !errors.Is(err, ErrHeld) {
 			t.Error(err)
 		}
@@ -304,7 +305,8 @@ func TestDeathOfReaders(t *testing.T) {
 			next := opts
 			if len(opts) == 1 {
 				var c config
-				if opts[0](&c); c.rw {
+				opts[0](&c)
+				if c.rw {
 					next = []Option{Write()}
 				}
 			}
@@ -400,7 +402,8 @@ func TestLostRelease(t *testing.T) {
 			lost := 0
 			a.Client.Fault(func(op, path string) fakestore.Fault {
 				if op == "txn" && strings.HasPrefix(path, "/lock/") {
-					if lost++; lost < 4 {
+					lost++
+					if lost < 4 {
 						return fault
 					}
 				}

@@ -54,7 +54,12 @@ func TestCosts(t *testing.T) {
 			lk := acquire(t, p, "x")
 			after := st.Count()
 			release(t, lk)
-			return fakestore.Counts{Gets: after.Gets - before.Gets, Walks: after.Walks - before.Walks, Txns: after.Txns - before.Txns, Awaits: after.Awaits - before.Awaits}
+			return fakestore.Counts{
+				Gets:   after.Gets - before.Gets,
+				Walks:  after.Walks - before.Walks,
+				Txns:   after.Txns - before.Txns,
+				Awaits: after.Awaits - before.Awaits,
+			}
 		}
 		for i, want := range []fakestore.Counts{{Gets: 1, Txns: 1}, {Txns: 1}, {Txns: 1}} {
 			if got := cost(p); got != want {

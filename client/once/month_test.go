@@ -94,7 +94,8 @@ func (m *month) start(i int) {
 			m.t.Errorf("machine %d: %v", i, err)
 		}
 	}()
-	m.programs[i], m.stops[i] = p, func() {
+	m.programs[i] = p
+	m.stops[i] = func() {
 		cancel()
 		<-done
 		p.Close() // or its heartbeats would slow the rest of the month down

@@ -324,7 +324,8 @@ func TestValue(t *testing.T) {
 // If fn fails, Value returns the old value and the error.
 func TestValueError(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		p, ours := sessiontest.Start(t, st), errors.New("ours")
+		p := sessiontest.Start(t, st)
+		ours := errors.New("ours")
 		fail := func(context.Context) ([]byte, error) { return nil, ours }
 		if v, err := Value(t.Context(), p.Session, "/v", time.Minute, fail); v != nil || !errors.Is(err, ours) {
 			t.Error(v, err)

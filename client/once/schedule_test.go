@@ -32,11 +32,14 @@ func TestClockChange(t *testing.T) {
 		expr, zone, from string
 		want             []string
 	}{
-		{"30 2 * * *", "Europe/Berlin", "2026-03-28T00:00:00+01:00", []string{"2026-03-28T02:30:00+01:00", "2026-03-29T03:00:00+02:00", "2026-03-30T02:30:00+02:00"}},
-		{"30 2 * * *", "Europe/Berlin", "2026-10-24T00:00:00+02:00", []string{"2026-10-24T02:30:00+02:00", "2026-10-25T02:30:00+02:00", "2026-10-26T02:30:00+01:00"}},
+		{"30 2 * * *", "Europe/Berlin", "2026-03-28T00:00:00+01:00",
+			[]string{"2026-03-28T02:30:00+01:00", "2026-03-29T03:00:00+02:00", "2026-03-30T02:30:00+02:00"}},
+		{"30 2 * * *", "Europe/Berlin", "2026-10-24T00:00:00+02:00",
+			[]string{"2026-10-24T02:30:00+02:00", "2026-10-25T02:30:00+02:00", "2026-10-26T02:30:00+01:00"}},
 		{"30 2 * * *", "Europe/Berlin", "2026-10-25T02:10:00+01:00", []string{"2026-10-26T02:30:00+01:00"}},
 		{"15,45 2 * * *", "Europe/Berlin", "2026-03-29T00:00:00+01:00", []string{"2026-03-29T03:00:00+02:00", "2026-03-30T02:15:00+02:00"}},
-		{"0 * * * *", "Europe/Berlin", "2026-10-25T01:30:00+02:00", []string{"2026-10-25T02:00:00+02:00", "2026-10-25T02:00:00+01:00", "2026-10-25T03:00:00+01:00"}},
+		{"0 * * * *", "Europe/Berlin", "2026-10-25T01:30:00+02:00",
+			[]string{"2026-10-25T02:00:00+02:00", "2026-10-25T02:00:00+01:00", "2026-10-25T03:00:00+01:00"}},
 		{"0 * * * *", "Europe/Berlin", "2026-03-29T01:30:00+01:00", []string{"2026-03-29T03:00:00+02:00"}},
 		{"0 0 * * *", "America/Havana", "2026-03-07T12:00:00-05:00", []string{"2026-03-08T01:00:00-04:00", "2026-03-09T00:00:00-04:00"}},
 		{"45 1 * * *", "Australia/Lord_Howe", "2026-04-04T12:00:00+11:00", []string{"2026-04-05T01:45:00+11:00", "2026-04-06T01:45:00+10:30"}},
@@ -48,7 +51,8 @@ func TestClockChange(t *testing.T) {
 		s := schedule(t, cron, err)
 		at, _ := time.Parse(time.RFC3339, c.from)
 		for _, want := range c.want {
-			if at = s.Next(at); at.Format(time.RFC3339) != want {
+			at = s.Next(at)
+			if at.Format(time.RFC3339) != want {
 				t.Errorf("%s in %s after %s: %s, want %s", c.expr, c.zone, c.from, at.Format(time.RFC3339), want)
 				break
 			}
@@ -108,13 +112,15 @@ func TestDebianCron(t *testing.T) {
 		}
 		columns := strings.Split(line, " | ")
 		cron, err := Cron(columns[0], zone(t, columns[1]))
-		s, times := schedule(t, cron, err), strings.Fields(columns[2])
+		s := schedule(t, cron, err)
+		times := strings.Fields(columns[2])
 		at, err := time.Parse(layout, times[0])
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, want := range times[1:] {
-			if at = s.Next(at); at.Format(layout) != want {
+			at = s.Next(at)
+			if at.Format(layout) != want {
 				t.Errorf("%s in %s: %s, want %s", columns[0], columns[1], at.Format(layout), want)
 				break
 			}

@@ -57,7 +57,9 @@ func check(t *testing.T, q *Queue, want Stats) {
 // Each operation moves jobs to the expected state, and no files remain at the end.
 func TestVerbs(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		q, p, ctx := open(t, st.Client()), sessiontest.Start(t, st), t.Context()
+		q := open(t, st.Client())
+		p := sessiontest.Start(t, st)
+		ctx := t.Context()
 		put(t, q, "second")
 		put(t, q, "third\nwith two lines")
 		put(t, q, "first", Priority(0))
@@ -110,9 +112,13 @@ func TestVerbs(t *testing.T) {
 // In all cases the worker can no longer finish the job.
 func TestComesBack(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		q, ctx := open(t, st.Client()), t.Context()
+		q := open(t, st.Client())
+		ctx := t.Context()
 		put(t, q, "a", TTR(10*time.Minute))
-		lost, closed, slow, last := sessiontest.Start(t, st), sessiontest.Start(t, st), sessiontest.Start(t, st), sessiontest.Start(t, st)
+		lost := sessiontest.Start(t, st)
+		closed := sessiontest.Start(t, st)
+		slow := sessiontest.Start(t, st)
+		last := sessiontest.Start(t, st)
 
 		job := reserve(t, open(t, lost.Client), lost, "a", time.Second)
 		lost.Client.Cut()
@@ -155,7 +161,8 @@ func TestComesBack(t *testing.T) {
 // disconnected, the next one gets the job.
 func TestWaiting(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		q, ctx := open(t, st.Client()), t.Context()
+		q := open(t, st.Client())
+		ctx := t.Context()
 		got := make(chan int, 10)
 		var programs []*sessiontest.Program
 		for i := range 5 {
@@ -214,7 +221,10 @@ func TestBadInput(t *testing.T) {
 // by a lot.
 func TestOrdered(t *testing.T) {
 	last := ""
-	for _, rev := range []int64{1, 999, 123456789, 51_432_600_000_012, 99_999_900_000_012, 100_000_000_000_012, 999_999_900_000_012, 1_000_000_000_000_000, math.MaxInt64} {
+	for _, rev := range []int64{
+		1, 999, 123456789, 51_432_600_000_012, 99_999_900_000_012, 100_000_000_000_012,
+		999_999_900_000_012, 1_000_000_000_000_000, math.MaxInt64,
+	} {
 		if s := ordered(rev); s <= last {
 			t.Errorf("%d is %q, after %q", rev, s, last)
 		} else {

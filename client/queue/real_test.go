@@ -149,7 +149,8 @@ func TestKilledProcesses(t *testing.T) {
 	}
 	again := 0
 	for _, id := range ids {
-		did, done := strings.Count(string(text), "did "+id+"\n"), strings.Count(string(text), "done "+id+"\n")
+		did := strings.Count(string(text), "did "+id+"\n")
+		done := strings.Count(string(text), "done "+id+"\n")
 		if did == 0 || done > 1 {
 			t.Errorf("job %s: processed %d times, done %d times", id, did, done)
 		}
@@ -161,7 +162,8 @@ func TestKilledProcesses(t *testing.T) {
 // BenchmarkQueue sends jobs of 100 bytes to 100 workers in 10 sessions. It uses the
 // store in DOOZER_URI or starts a node.
 func BenchmarkQueue(b *testing.B) {
-	ctx, uri := b.Context(), os.Getenv("DOOZER_URI")
+	ctx := b.Context()
+	uri := os.Getenv("DOOZER_URI")
 	if uri == "" {
 		uri = child.Node(b)
 	}

@@ -24,7 +24,8 @@ func TestBuryAfter(t *testing.T) {
 		"did not finish it within": func(*sessiontest.Program, *Job) error { return nil },
 	} {
 		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-			q, ctx := open(t, st.Client()).BuryAfter(2, time.Hour), t.Context()
+			q := open(t, st.Client()).BuryAfter(2, time.Hour)
+			ctx := t.Context()
 			put(t, q, "a", TTR(10*time.Minute))
 			keeper := sessiontest.Start(t, st)
 			reserveNone(t, q, keeper)
@@ -67,7 +68,8 @@ func reserveNone(t *testing.T, q *Queue, p *sessiontest.Program) {
 // today's files: it ignores the additional fields of the header.
 func TestOldFiles(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		q, p := open(t, st.Client()), sessiontest.Start(t, st)
+		q := open(t, st.Client())
+		p := sessiontest.Start(t, st)
 		st.Set("/queue/x/buried/0001-000000000001-A", "{\"v\":1,\"tries\":5,\"ttr_ms\":120000}\nbody")
 		m, err := q.Peek(t.Context(), Buried)
 		if err != nil || string(m.Body) != "body" || m.Tries != 5 || m.Reason != "" {
@@ -87,7 +89,9 @@ func TestOldFiles(t *testing.T) {
 // Delete and KickJob find a job by its id, and report its absence.
 func TestByID(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		q, p, ctx := open(t, st.Client()), sessiontest.Start(t, st), t.Context()
+		q := open(t, st.Client())
+		p := sessiontest.Start(t, st)
+		ctx := t.Context()
 		put(t, q, "a")
 		job := reserve(t, q, p, "a", time.Second)
 		for _, err := range []error{q.Delete(ctx, job.ID), q.KickJob(ctx, job.ID), q.Delete(ctx, "a/b"), q.Delete(ctx, "*")} {

@@ -125,7 +125,8 @@ func TestHundredWorkers(t *testing.T) {
 		again := 0
 		for _, id := range ids {
 			if l.processed[id] == 0 || l.done[id] > 1 || l.done[id]+l.maybe[id] == 0 {
-				t.Errorf("job %s: processed %d times, Done succeeded %d times and had an unknown outcome %d times", id, l.processed[id], l.done[id], l.maybe[id])
+				t.Errorf("job %s: processed %d times, Done succeeded %d times and had an unknown outcome %d times",
+					id, l.processed[id], l.done[id], l.maybe[id])
 			}
 			again += l.processed[id] - 1
 		}

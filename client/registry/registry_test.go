@@ -183,7 +183,9 @@ func TestBrake(t *testing.T) {
 // all changes.
 func TestOutage(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		a, b, c := sessiontest.Start(t, st), sessiontest.Start(t, st), st.Client()
+		a := sessiontest.Start(t, st)
+		b := sessiontest.Start(t, st)
+		c := st.Client()
 		join(t, a, 1)
 		join(t, b, 2)
 		w := watch(t, c)
@@ -245,7 +247,9 @@ func TestBadInput(t *testing.T) {
 // backup reappear and are removed. Live instances join again.
 func TestRestored(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		dies, leaves, lives := sessiontest.Start(t, st), sessiontest.Start(t, st), sessiontest.Start(t, st)
+		dies := sessiontest.Start(t, st)
+		leaves := sessiontest.Start(t, st)
+		lives := sessiontest.Start(t, st)
 		join(t, dies, 1)
 		m := join(t, leaves, 2)
 		join(t, lives, 3)

@@ -55,7 +55,8 @@ func TestLogTable(t *testing.T) {
 			continue
 		}
 		var want uint64
-		x, two := big.NewInt(int64(1024+i)), new(big.Int).Lsh(big.NewInt(1), 64)
+		x := big.NewInt(int64(1024 + i))
+		two := new(big.Int).Lsh(big.NewInt(1), 64)
 		x.Lsh(x, 53)
 		for range logBits {
 			x.Mul(x, x).Rsh(x, 63)

@@ -321,7 +321,8 @@ func BenchmarkEpoch(b *testing.B) {
 	for b.Loop() {
 		start := time.Now()
 		rev := edit(b, c, "cache", func(f *File) error {
-			if i++; i%2 == 1 {
+			i++
+			if i%2 == 1 {
 				return f.Add("joiner", Spec{})
 			}
 			return f.Remove("joiner")

@@ -31,7 +31,8 @@ func TestLoadBound(t *testing.T) {
 			n := l.Pick(r, fmt.Sprintf("key%d", rnd.IntN(3))) // three hot keys
 			limit := math.Ceil(1.25 * float64(len(picked)+1) * float64(n.Weight) / 12000)
 			picked = append(picked, n)
-			if busy[n.Name]++; float64(busy[n.Name]) > limit {
+			busy[n.Name]++
+			if float64(busy[n.Name]) > limit {
 				t.Fatalf("%s: after %d picks %s has %d, its limit is %f", algo, i, n.Name, busy[n.Name], limit)
 			}
 		}

@@ -64,7 +64,9 @@ func TestClassicDistribution(t *testing.T) {
 func TestClassicShares(t *testing.T) {
 	least, most, sum := 1.0, 0.0, 0.0
 	for _, s := range mustNew(t, testFile(MD5, 10)).Shares() {
-		least, most, sum = min(least, s.Share), max(most, s.Share), sum+s.Share
+		least = min(least, s.Share)
+		most = max(most, s.Share)
+		sum += s.Share
 		if s.Parts != 100 || s.Ideal != 0.1 {
 			t.Errorf("%s: %d points, ideal %f", s.Node.Name, s.Parts, s.Ideal)
 		}

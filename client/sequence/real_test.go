@@ -46,7 +46,9 @@ func TestProcesses(t *testing.T) {
 			seen[n] = true
 		}
 	}
-	killed, stopped, third := child.Start(t, "program"), child.Start(t, "program"), child.Start(t, "program")
+	killed := child.Start(t, "program")
+	stopped := child.Start(t, "program")
+	third := child.Start(t, "program")
 	check(killed)
 	killed.Signal(syscall.SIGKILL)
 	check(stopped)

@@ -26,7 +26,8 @@ func TestNext(t *testing.T) {
 			c.Fault(func(op, path string) fakestore.Fault {
 				mu.Lock()
 				defer mu.Unlock()
-				if calls++; op == "txn" && calls%10 == i%10 {
+				calls++
+				if op == "txn" && calls%10 == i%10 {
 					return fakestore.Fault(calls % 4)
 				}
 				return fakestore.None

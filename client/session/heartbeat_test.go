@@ -23,7 +23,8 @@ type timedStore struct {
 
 func (s *timedStore) Txn(ctx context.Context, t client.Txn) (int64, error) {
 	s.mu.Lock()
-	s.at, s.delays = append(s.at, time.Now()), append(s.delays, t.MaxDelay)
+	s.at = append(s.at, time.Now())
+	s.delays = append(s.delays, t.MaxDelay)
 	s.mu.Unlock()
 	return s.Store.Txn(ctx, t)
 }

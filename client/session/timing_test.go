@@ -92,7 +92,8 @@ func (s *outageStore) Txn(ctx context.Context, t client.Txn) (int64, error) {
 func survives(t *testing.T, opts []Option, after, outage time.Duration, fail bool) (ok bool) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		cfg, _ := newConfig(opts)
-		from, clock := time.Now().Add(after), newClock()
+		from := time.Now().Add(after)
+		clock := newClock()
 		var deadline time.Duration // used by one heartbeat at a time
 		var stopped atomic.Bool
 		onBeat := func(_ string, next time.Duration) {

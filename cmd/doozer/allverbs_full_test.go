@@ -267,7 +267,8 @@ func TestFullStore(t *testing.T) {
 		}},
 		{verbs: "elect", what: "the next leader over HTTP", play: electOverHTTP},
 		{verbs: "once", what: "the output grows", play: func(s scene) {
-			ss, runs := s.session(s.DB), 0
+			ss := s.session(s.DB)
+			runs := 0
 			every, err := once.Period(time.Hour)
 			s.must(err)
 			s.start(func(ctx context.Context) error {
@@ -340,7 +341,8 @@ func failJobs(s scene, dir string) {
 	s.must(err)
 	s.run("queue put mail %s --delay 1s --ttr 2s", large)
 	s.limit(dir)
-	worker, ctx := s.session(s.DB, session.EvenIfFull()), s.Context()
+	worker := s.session(s.DB, session.EvenIfFull())
+	ctx := s.Context()
 	for _, end := range []func(*queue.Job) error{
 		func(j *queue.Job) error { return j.Fail(ctx, time.Second, large) },
 		func(j *queue.Job) error { return errors.Join(j.Touch(ctx), j.Release(ctx, time.Second)) },
@@ -370,7 +372,8 @@ func forgetBodies(s scene) {
 	for _, late := range []bool{true, false} {
 		job, err := q.Reserve(s.Context(), worker)
 		s.must(err)
-		if jobs = append(jobs, weak.Make(job)); !late {
+		jobs = append(jobs, weak.Make(job))
+		if !late {
 			s.must(job.Done(s.Context()))
 		}
 		<-job.Context().Done()

@@ -65,7 +65,8 @@ func testNeverHalfway(t *testing.T, level int) {
 		return writes(cmd) || strings.Contains(cmd.Annotations["rights"], "--write")
 	})
 	checkCovered(t, subjects, slices.Collect(maps.Keys(rows)), map[string]string{
-		"it makes one change": "set, add, touch, edit, txn, access add, access rm, flag set, flag rm, queue put, sequence, ring, redis init, redis conf, redis pause, redis resume",
+		"it makes one change": "set, add, touch, edit, txn, access add, access rm, flag set, " +
+			"flag rm, queue put, sequence, ring, redis init, redis conf, redis pause, redis resume",
 		"it makes one request, which nodes or agents carry out": `cluster cancel, cluster level, cluster remove, cluster size, cluster swap,
 			redis promote, redis remove, redis switch`,
 		"it has no list of changes, and coordinates with other programs": "barrier, once, queue work, registry join, redis agent",
@@ -88,7 +89,8 @@ func testNeverHalfway(t *testing.T, level int) {
 				}
 				for _, o := range rows[verb].obstacles {
 					undo := func() {}
-					switch words := clitest.Words(t, o.prepare); {
+					words := clitest.Words(t, o.prepare)
+					switch {
 					case o.prepare == "!max-value":
 						restart(1000)
 						undo = func() { restart(0) }
@@ -172,7 +174,9 @@ func interrupt(t *testing.T, n *clitest.Node, line string) {
 	defer cancel()
 	synctest.Wait() // for the node's own writes
 	var mu sync.Mutex
-	before, changed, watched := currentRev(t, n.DB), false, *n
+	before := currentRev(t, n.DB)
+	changed := false
+	watched := *n
 	watched.Intercept(func(m any) {
 		mu.Lock()
 		defer mu.Unlock()

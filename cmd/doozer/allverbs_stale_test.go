@@ -103,8 +103,9 @@ func TestNothingStale(t *testing.T) {
 		}},
 		{verbs: "status, access add, access ls", what: "a token expires", keys: true, play: expireToken},
 	}, map[string]string{
-		"it reads the current state once":           readingVerbs + ", backup, check",
-		"it changes the current state once":         "add, cp, del, edit, mv, revert, touch, txn, queue delete, access apply, access rm, cluster cancel, cluster level, cluster remove, cluster size, cluster swap",
+		"it reads the current state once": readingVerbs + ", backup, check",
+		"it changes the current state once": "add, cp, del, edit, mv, revert, touch, txn, queue delete, " +
+			"access apply, access rm, cluster cancel, cluster level, cluster remove, cluster size, cluster swap",
 		"it waits as render does":                   "wait",
 		"the tests of package flags have dead ones": "flag set, flag rm",
 		"it does not use this cluster":              localVerbs,
@@ -204,7 +205,8 @@ func restoreCopy(s scene) {
 
 func followRestore(s scene) {
 	s.Write(s.T, "/app/a", "old")
-	file, dir := s.backup(), s.TempDir()
+	file := s.backup()
+	dir := s.TempDir()
 	s.Write(s.T, "/app/a", "lost")
 	s.must(s.join(s.session(s.DB), ""))
 	rendered := s.render(`{{get "/app/a"}}{{range service "web"}} {{.Addr}}{{end}}`)

@@ -235,7 +235,8 @@ func TestRealDocs(t *testing.T) {
 		page  string
 		least int // lines of output
 	}{{"README.md", 6}, {"docs/concepts.md", 14}, {"docs/undo.md", 5}, {"docs/config.md", 2}} {
-		page, compared := p.page, 0
+		page := p.page
+		compared := 0
 		for _, block := range blocks(t, "../../"+page) {
 			if script, want := typed(t, block); len(want) > 0 {
 				out, err := sh.command(t.Context(), script).CombinedOutput()
@@ -355,7 +356,14 @@ var examples = map[string][]example{
 		{prints: "web +1 +running(.*\n)*web +2 +free"}, {prints: `^.+\n.+\n$`}, {},
 	},
 	"ring": {
-		{}, {}, {}, {prints: `^user:42  owner  n[12]  10`}, {prints: "in all .* of the keys move"}, {}, {prints: "one more moves"}, {prints: `^"10.0.0.1:11211"\n"10`},
+		{},
+		{},
+		{},
+		{prints: `^user:42  owner  n[12]  10`},
+		{prints: "in all .* of the keys move"},
+		{},
+		{prints: "one more moves"},
+		{prints: `^"10.0.0.1:11211"\n"10`},
 	},
 }
 

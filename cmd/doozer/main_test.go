@@ -88,7 +88,8 @@ func TestStdoutFails(t *testing.T) {
 		// If diff can't print the differences, its status is not 1.
 		n.Do("", "set", "/a", "y")
 		var stderr bytes.Buffer
-		status := n.Run(t.Context(), []string{"-a", n.Addr, "diff", "/a", "--rev", "11"}, nil, strings.NewReader(""), clitest.Failing{Err: syscall.ENOSPC}, &stderr)
+		status := n.Run(t.Context(), []string{"-a", n.Addr, "diff", "/a", "--rev", "11"},
+			nil, strings.NewReader(""), clitest.Failing{Err: syscall.ENOSPC}, &stderr)
 		if status != cli.StatusError || !strings.Contains(stderr.String(), "no space left") {
 			t.Errorf("diff: status %d, stderr %q", status, &stderr)
 		}
@@ -187,7 +188,8 @@ func minority(t *testing.T, n *clitest.Node, third *doozertest.Node) {
 			{Line: "log /a", Stderr: `doozer: log /a: ` + who + reads + `\n`},
 			{Line: "backup " + filepath.Join(t.TempDir(), "b"), Stderr: `doozer: backup: ` + who + reads + `\n`},
 		} {
-			s.Status, s.Line = cli.StatusError, s.Line+" --timeout 2s -a "+target
+			s.Status = cli.StatusError
+			s.Line = s.Line + " --timeout 2s -a " + target
 			begun := time.Now()
 			s.On(t, n)
 			if d := time.Since(begun); d > 2*time.Second || d < time.Second {
@@ -204,7 +206,12 @@ func minority(t *testing.T, n *clitest.Node, third *doozertest.Node) {
 		last = age
 	}
 	clitest.Step{Line: "self -a " + third.Addr(), Stdout: `node: +\d\nname: +` + third.Name() + `\n.*age: +[0-9.]+s\n`}.On(t, n)
-	clitest.Step{Line: "status", Status: cli.StatusError, Stdout: `.*1 of 3 reachable, NO LEADER.*`, Stderr: "doozer: status: no majority of the nodes is reachable\n"}.On(t, n)
+	clitest.Step{
+		Line:   "status",
+		Status: cli.StatusError,
+		Stdout: `.*1 of 3 reachable, NO LEADER.*`,
+		Stderr: "doozer: status: no majority of the nodes is reachable\n",
+	}.On(t, n)
 }
 
 // TestFailover checks that the death of the leader causes only a short delay for

@@ -59,7 +59,8 @@ func describeVerb(t *testing.T, out io.Writer, cmd *cobra.Command) {
 func rightsTable() string {
 	table := reference.Head("verbs", "rights")
 	for _, n := range needs {
-		verbs, rights := reference.Code(strings.ReplaceAll(n.verbs, ", ", "`, `")), reference.Code(n.rights)
+		verbs := reference.Code(strings.ReplaceAll(n.verbs, ", ", "`, `"))
+		rights := reference.Code(n.rights)
 		if n.when != "" {
 			verbs += ": " + n.when
 		}

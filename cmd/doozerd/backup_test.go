@@ -16,7 +16,9 @@ import (
 // error of one line, and leaves no files behind.
 func TestBackupRefusals(t *testing.T) {
 	dir := t.TempDir()
-	junk, full, none := filepath.Join(dir, "junk"), filepath.Join(dir, "full"), filepath.Join(dir, "none")
+	junk := filepath.Join(dir, "junk")
+	full := filepath.Join(dir, "full")
+	none := filepath.Join(dir, "none")
 	if err := os.WriteFile(junk, []byte("no backup"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +105,8 @@ func TestLoading(t *testing.T) {
 		p := &program{env: c.env}
 		done := p.disableGC(c.from)
 		during := percent()
-		if done(); during != c.want || percent() != before {
+		done()
+		if during != c.want || percent() != before {
 			t.Errorf("%s, %q: %d during the load and %d afterwards, want %d and %d", c.from, c.env, during, percent(), c.want, before)
 		}
 	}

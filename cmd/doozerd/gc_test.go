@@ -76,11 +76,13 @@ func TestReleaseMemory(t *testing.T) {
 	forced := func() uint64 { return gcMetric("/gc/cycles/forced:gc-cycles") }
 	debug.FreeOSMemory()
 	before := forced()
-	if releaseMemory(); forced() != before {
+	releaseMemory()
+	if forced() != before {
 		t.Error("it collected although there was no garbage")
 	}
 	runtime.KeepAlive(make([]byte, gcMetric("/gc/heap/live:bytes")+2*minRelease))
-	if releaseMemory(); forced() == before {
+	releaseMemory()
+	if forced() == before {
 		t.Error("it kept the garbage")
 	}
 }

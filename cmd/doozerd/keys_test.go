@@ -173,7 +173,8 @@ func TestKeys(t *testing.T) {
 	}{
 		{"its key forgotten", nil, "start it with --node FILE"},
 		{"another node's file", []string{"--node", k.file("b")}, "belongs to node c, not to b"},
-		{"another node's file, by its own name", append([]string{"--node", k.file("b")}, k.plain("c")...), "uses the key of node b: start it with --node c.node"},
+		{"another node's file, by its own name", append([]string{"--node", k.file("b")}, k.plain("c")...),
+			"uses the key of node b: start it with --node c.node"},
 		{"a client's key", []string{"--node", k.key()}, "name the file of this node"},
 		{"no file", []string{"--node", k.file("x")}, "'doozerd init' makes key files"},
 	} {
@@ -288,7 +289,13 @@ func newAuthority(t *testing.T) (*x509.Certificate, *ecdsa.PrivateKey) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ca := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true, Subject: pkix.Name{CommonName: "corp"}}
+	ca := &x509.Certificate{
+		SerialNumber:          big.NewInt(1),
+		NotAfter:              time.Now().Add(time.Hour),
+		IsCA:                  true,
+		BasicConstraintsValid: true,
+		Subject:               pkix.Name{CommonName: "corp"},
+	}
 	raw, err := x509.CreateCertificate(rand.Reader, ca, ca, &caKey.PublicKey, caKey)
 	if err != nil {
 		t.Fatal(err)

@@ -88,7 +88,8 @@ func TestEnvironmentOfANode(t *testing.T) {
 	if status := run([]string{"version"}, env, &stdout, &stderr, nil); status != 0 {
 		t.Errorf("version: status %d, %s", status, stderr.String())
 	}
-	if run([]string{"demo", "--nodes", "2"}, env, &stdout, &stderr, nil); !strings.Contains(stderr.String(), "--nodes 2") {
+	run([]string{"demo", "--nodes", "2"}, env, &stdout, &stderr, nil)
+	if !strings.Contains(stderr.String(), "--nodes 2") {
 		t.Errorf("demo: %s", stderr.String())
 	}
 }
@@ -118,7 +119,14 @@ func TestVersionAndHelp(t *testing.T) {
 func TestServesUntilSignal(t *testing.T) {
 	web := loopback.Addr(t)
 	dir := t.TempDir()
-	env := []string{"DOOZERD_DATA_DIR=" + dir, "DOOZERD_LISTEN=127.0.0.1:0", "DOOZERD_PEER_LISTEN=127.0.0.1:0", "DOOZERD_WEB=" + web, "DOOZERD_LOG_FORMAT=json", "HOME=/"}
+	env := []string{
+		"DOOZERD_DATA_DIR=" + dir,
+		"DOOZERD_LISTEN=127.0.0.1:0",
+		"DOOZERD_PEER_LISTEN=127.0.0.1:0",
+		"DOOZERD_WEB=" + web,
+		"DOOZERD_LOG_FORMAT=json",
+		"HOME=/",
+	}
 	for range 2 { // the second start uses the data of the first
 		var stdout, stderr output.Buffer
 		signals := make(chan os.Signal, 2)

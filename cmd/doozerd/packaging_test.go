@@ -83,7 +83,8 @@ func understands(t *testing.T, args ...string) {
 // TestKubernetes starts a node with the flags of the manifest and a key made by the
 // command in its comment. It also checks that the manifest has three probes.
 func TestKubernetes(t *testing.T) {
-	text, dir := distFile(t, "kubernetes/doozer.yaml"), t.TempDir()
+	text := distFile(t, "kubernetes/doozer.yaml")
+	dir := t.TempDir()
 	var args []string
 	var probes []string
 	for d := yaml.NewDecoder(strings.NewReader(text)); ; {

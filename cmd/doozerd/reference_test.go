@@ -36,7 +36,8 @@ func TestReferenceOfFlags(t *testing.T) {
 		}
 		def := reference.Code(strings.Trim(f.DefValue, "[]"))
 		if text, inText, ok := strings.Cut(usage, " (default: "); ok {
-			usage, def = text, strings.TrimSuffix(inText, ")")
+			usage = text
+			def = strings.TrimSuffix(inText, ")")
 		}
 		out.WriteString(reference.Row(reference.Code(strings.TrimSpace("--"+f.Name+" "+strings.ToUpper(kind))), def, same, usage))
 	})

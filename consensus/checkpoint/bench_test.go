@@ -122,7 +122,8 @@ func BenchmarkLarge(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			_, _ = e.Close(), s.Abort()
+			_ = e.Close()
+			_ = s.Abort()
 		}
 	})
 	b.Run("reopen", func(b *testing.B) {

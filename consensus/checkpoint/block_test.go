@@ -20,15 +20,18 @@ import (
 func checkBlocks(t *testing.T, db *DB) {
 	t.Helper()
 	err := db.cur.b.View(func(tx *bbolt.Tx) error {
-		last, small := []byte(nil), 0
+		var last []byte
+		small := 0
 		return tx.Bucket([]byte(recordsBucket)).ForEach(func(at, block []byte) error {
-			if small++; small > 1 {
+			small++
+			if small > 1 {
 				return fmt.Errorf("a block of less than %d bytes is not the last one", minBlock)
 			}
 			if len(block) >= minBlock {
 				small = 0
 			}
-			size, largest := len(block), 0
+			size := len(block)
+			largest := 0
 			for first := true; len(block) > 0; first = false {
 				k, _, end := cutRecord(block)
 				switch {

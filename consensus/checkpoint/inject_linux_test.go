@@ -106,7 +106,8 @@ func TestRealFaults(t *testing.T) {
 	} {
 		hits := 0
 		for i, n := 0, 0; ; i++ {
-			if n++; !need.AtLeast(need.Long) {
+			n++
+			if !need.AtLeast(need.Long) {
 				if i == len(c.short) {
 					break
 				}

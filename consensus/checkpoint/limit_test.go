@@ -102,20 +102,27 @@ func TestWritesFailFromEveryPageOn(t *testing.T) {
 			if err := fresh.Close(); err != nil {
 				t.Error(err)
 			}
-		} else if failures["create"]++; !tooLarge(createErr) {
-			t.Fatalf("%d pages: create: %v", pages, createErr)
+		} else {
+			failures["create"]++
+			if !tooLarge(createErr) {
+				t.Fatalf("%d pages: create: %v", pages, createErr)
+			}
 		}
 		if stageErr == nil {
 			if err := stage.Abort(); err != nil {
 				t.Error(err)
 			}
-		} else if failures["stage"]++; !tooLarge(stageErr) {
-			t.Fatalf("%d pages: stage: %v", pages, stageErr)
+		} else {
+			failures["stage"]++
+			if !tooLarge(stageErr) {
+				t.Fatalf("%d pages: stage: %v", pages, stageErr)
+			}
 		}
 		if _, err := os.Stat(path + ".staged"); err == nil {
 			t.Errorf("%d pages: the staged file remains", pages)
 		}
-		index, now := uint64(11), contents{}
+		index := uint64(11)
+		now := contents{}
 		for k, v := range numbered(200, "old") {
 			now[k] = v
 		}
@@ -124,7 +131,9 @@ func TestWritesFailFromEveryPageOn(t *testing.T) {
 		}
 		if commitErr != nil {
 			failures["commit"]++
-			if index, now = 10, numbered(200, "old"); !tooLarge(commitErr) {
+			index = 10
+			now = numbered(200, "old")
+			if !tooLarge(commitErr) {
 				t.Fatalf("%d pages: commit: %v", pages, commitErr)
 			}
 			if err := db.Commit(Meta{Index: 12}, want.all); err == nil {

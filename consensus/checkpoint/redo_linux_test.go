@@ -31,7 +31,8 @@ func TestCrashAtEveryStepOfALargeCommit(t *testing.T) {
 	var images, names []string
 	o := lowLimits
 	o.step = func(name string) {
-		images, names = append(images, copyDir(t, path)), append(names, name)
+		images = append(images, copyDir(t, path))
+		names = append(names, name)
 	}
 	db := openWith(t, path, lowLimits)
 	commit(t, db, 10, old)
@@ -45,7 +46,8 @@ func TestCrashAtEveryStepOfALargeCommit(t *testing.T) {
 	after := false // after the commit point
 	for i, image := range images {
 		after = after || names[i] == "redo renamed"
-		index, state := uint64(10), old
+		index := uint64(10)
+		state := old
 		if after {
 			index, state = 20, want
 		}
@@ -88,7 +90,8 @@ func interruptedCommit(t *testing.T, parts int) (image string) {
 		case name == "redo renamed" && parts == 0:
 			image = copyDir(t, path)
 		case name == "part":
-			if parts--; parts == 0 {
+			parts--
+			if parts == 0 {
 				image = copyDir(t, path)
 			}
 		}
@@ -385,7 +388,8 @@ func TestReadersOfALargeCommit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	opened.o.step, db = o.step, opened
+	opened.o.step = o.step
+	db = opened
 	commit(t, db, 20, want)
 	if got := <-seen; !maps.Equal(got, want) {
 		t.Errorf("a reader saw %d records", len(got))

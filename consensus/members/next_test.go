@@ -114,7 +114,8 @@ func TestNext(t *testing.T) {
 			v.Members.Voters = append(v.Members.Voters, 4)
 		}},
 		{"the old one responds again", "a b c | c=c+", 3, "remove4", "responds again", nil},
-		{"the old one responded before it died", "a b c | c=c", 3, "", "the new c votes in place of the old one when", func(v *View) { v.Nodes[2].Silent, v.Nodes[3].Since = time.Second, time.Second }},
+		{"the old one responded before it died", "a b c | c=c", 3, "", "the new c votes in place of the old one when",
+			func(v *View) { v.Nodes[2].Silent, v.Nodes[3].Since = time.Second, time.Second }},
 		{"a dead one of 4 standbys is replaced", "a b c | d e f g! | g=g", 3, "add8", "", nil},
 		{"a dead standby is replaced", "a b c | d! d=d+", 3, "remove4", "", nil},
 
@@ -148,7 +149,8 @@ func TestNext(t *testing.T) {
 				c.change(&v)
 			}
 			s := Next(v)
-			if got := show(s); got != c.want || !strings.Contains(s.Reason, c.reason) || c.reason == "" && c.want == "" && s.Reason != "" && c.name[:4] != "grow" {
+			if got := show(s); got != c.want || !strings.Contains(s.Reason, c.reason) ||
+				c.reason == "" && c.want == "" && s.Reason != "" && c.name[:4] != "grow" {
 				t.Errorf("%s, %d wanted: %q (%s), want %q (%s)", c.cluster, c.size, got, s.Reason, c.want, c.reason)
 			}
 		})
@@ -185,7 +187,8 @@ func TestRandomClusters(t *testing.T) {
 			if alone && !slices.Contains(v.Members.Voters, v.Self) {
 				v.Self = v.Members.Voters[0] // the new single voter becomes the leader
 			}
-			n, now := len(v.Members.Voters), alive(v)
+			n := len(v.Members.Voters)
+			now := alive(v)
 			switch {
 			case n%2 != 1 || n > MaxVoters:
 				t.Fatalf("trial %d: %s: %s: %d voters", trial, before, s.Reason, n)

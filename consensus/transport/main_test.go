@@ -143,7 +143,8 @@ func (r *recorder) wait(t testing.TB, what string, cond func() bool) {
 	timeout := time.After(hangLimit)
 	for {
 		r.mu.Lock()
-		ok, changed := cond(), r.changed
+		ok := cond()
+		changed := r.changed
 		r.mu.Unlock()
 		if ok {
 			return

@@ -91,7 +91,14 @@ func TestLeftBehind(t *testing.T) {
 			{"an earlier epoch", 499, "cluster", codes.FailedPrecondition},
 			{"an earlier epoch of another cluster", 499, "another", codes.NotFound},
 		} {
-			_, err := n.authenticate(t.Context(), &peerpb.Hello{From: 3, To: 2, Protocol: Protocol, Name: "c", ClusterId: []byte(row.cluster), Epoch: row.epoch})
+			_, err := n.authenticate(t.Context(), &peerpb.Hello{
+				From:      3,
+				To:        2,
+				Protocol:  Protocol,
+				Name:      "c",
+				ClusterId: []byte(row.cluster),
+				Epoch:     row.epoch,
+			})
 			if status.Code(err) != row.want {
 				t.Errorf("%s: %v, want %v", row.name, err, row.want)
 			}

@@ -109,7 +109,9 @@ func TestHello(t *testing.T) {
 			if _, err := p.Tree(t.Context(), &peerpb.TreeRequest{Hello: c.env.GetHello()}); status.Code(err) == codes.OK {
 				t.Errorf("%s: a tree", c.name)
 			}
-			if _, err := p.Progress(t.Context(), &peerpb.ProgressRequest{Hello: c.env.GetHello()}); (status.Code(err) == codes.Unimplemented) != (c.code == codes.OK || c.name == "hello and more") {
+			validHello := c.code == codes.OK || c.name == "hello and more"
+			progress := &peerpb.ProgressRequest{Hello: c.env.GetHello()}
+			if _, err := p.Progress(t.Context(), progress); (status.Code(err) == codes.Unimplemented) != validHello {
 				t.Errorf("%s: progress: %v", c.name, err)
 			}
 		}
@@ -304,7 +306,8 @@ func FuzzEnvelope(f *testing.F) {
 			}
 		}
 		// The decoder of Envelope must return the same messages.
-		env, want := &peerpb.Envelope{}, &raftpb.Message{}
+		env := &peerpb.Envelope{}
+		want := &raftpb.Message{}
 		if err := proto.Unmarshal(b, env); err != nil || len(env.GetRaft()) != len(r.msgs) || len(env.GetHash()) != len(r.hashes) {
 			t.Fatalf("the handler received %d messages and %d hashes of %v, %v", len(r.msgs), len(r.hashes), env, err)
 		}
@@ -363,7 +366,8 @@ func (c *counter) Receive(_ uint64, msgs []*raftpb.Message) {
 	if c.left == 0 {
 		c.left = <-c.want
 	}
-	if c.left -= len(msgs); c.left == 0 {
+	c.left -= len(msgs)
+	if c.left == 0 {
 		close(c.done)
 	}
 }

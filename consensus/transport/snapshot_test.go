@@ -234,7 +234,8 @@ func TestSnapshotDamaged(t *testing.T) {
 			{"second hello", []*peerpb.SnapshotChunk{head, {Hello: hello()}}, codes.InvalidArgument},
 			{"no hello", []*peerpb.SnapshotChunk{{Message: raw}}, codes.InvalidArgument},
 			{"junk message", []*peerpb.SnapshotChunk{{Hello: hello(), Message: []byte("\xff")}}, codes.InvalidArgument},
-			{"message of another node", []*peerpb.SnapshotChunk{{Hello: hello(), Message: encode(t, message(raftpb.MsgSnap, 3, 1, 0, 0))}}, codes.InvalidArgument},
+			{"message of another node",
+				[]*peerpb.SnapshotChunk{{Hello: hello(), Message: encode(t, message(raftpb.MsgSnap, 3, 1, 0, 0))}}, codes.InvalidArgument},
 			{"no MsgSnap", []*peerpb.SnapshotChunk{{Hello: hello(), Message: encode(t, message(raftpb.MsgApp, 2, 1, 0, 0))}}, codes.InvalidArgument},
 		} {
 			s, err := p.Snapshot(t.Context())

@@ -68,7 +68,8 @@ func TestThreeNodes(t *testing.T) {
 		}
 	}
 	info, ok := ns[0].Peer(2)
-	if !ok || info.Name != "n2" || info.Version != "test" || info.ClientAddr != "n2:8046" || string(info.ClusterID) != "cluster" || string(info.Incarnation) != "inc2" {
+	if !ok || info.Name != "n2" || info.Version != "test" || info.ClientAddr != "n2:8046" ||
+		string(info.ClusterID) != "cluster" || string(info.Incarnation) != "inc2" {
 		t.Errorf("peer info %+v", info)
 	}
 }
@@ -148,10 +149,12 @@ func TestPeerNotTaken(t *testing.T) {
 		addrs := []string{ls[0].Addr().String(), ls[1].Addr().String()}
 		r1, r2 := newRecorder(), newRecorder()
 		var t1 *Transport
-		started, tries := make(chan struct{}), uint64(0)
+		started := make(chan struct{})
+		var tries uint64
 		r1.acceptPeer = func(uint64) error {
 			<-started
-			if tries++; tries > 3 {
+			tries++
+			if tries > 3 {
 				return nil
 			}
 			t1.Send([]*raftpb.Message{message(raftpb.MsgApp, 1, 2, tries, 1)})
@@ -335,7 +338,8 @@ func TestMoved(t *testing.T) {
 			t.Errorf("moved %q, want %q", moved, want)
 		}
 
-		third, c := network.Listen(), newRecorder()
+		third := network.Listen()
+		c := newRecorder()
 		cc := config(3, third, c, []string{lis.Addr().String()})
 		cc.Advertise = third.Addr().String()
 		start(t, cc)

@@ -21,7 +21,8 @@ func benchAppend(b *testing.B, count, size int, sync bool) {
 	}
 	latencies := make([]time.Duration, 0, 1<<16)
 	entries := make([]*raftpb.Entry, count)
-	next, written := uint64(1), 0
+	next := uint64(1)
+	written := 0
 	b.SetBytes(int64(count * size))
 	for b.Loop() {
 		for i := range entries {
@@ -33,7 +34,8 @@ func benchAppend(b *testing.B, count, size int, sync bool) {
 			b.Fatal(err)
 		}
 		latencies = append(latencies, time.Since(begin))
-		if written += count * size; written > 256<<20 {
+		written += count * size
+		if written > 256<<20 {
 			written = 0
 			must(b, l.Compact(next-1, 1))
 		}
@@ -65,7 +67,8 @@ func BenchmarkEntriesFromDisk(b *testing.B) {
 		got, err := l.Entries(lo, total+1, 64<<10)
 		must(b, err)
 		b.SetBytes(int64(len(got) * 300))
-		if lo += uint64(len(got)); lo > total {
+		lo += uint64(len(got))
+		if lo > total {
 			lo = 1
 		}
 	}

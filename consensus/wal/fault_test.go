@@ -69,7 +69,8 @@ func afterFailure(t *testing.T, fs *faultfs.MemFS, l *wal.Log, m *model, first e
 func TestAFailedSyncIsFinal(t *testing.T) {
 	for _, kind := range []faultfs.OpKind{faultfs.OpSync, faultfs.OpWrite, faultfs.OpSyncDir, faultfs.OpRename} {
 		for n := 1; ; n++ {
-			fs, m := faultfs.New(), &model{}
+			fs := faultfs.New()
+			m := &model{}
 			l := open(t, small(fs))
 			fs.SetFault(faultfs.FailNth(kind, n, syscall.EIO))
 			err := appendUntil(l, m, 12, 900)
@@ -89,7 +90,8 @@ func TestAFailedSyncIsFinal(t *testing.T) {
 
 // Readers never see an entry whose sync failed.
 func TestAnEntryThatFailedToSyncIsNotReadable(t *testing.T) {
-	fs, m := faultfs.New(), &model{}
+	fs := faultfs.New()
+	m := &model{}
 	l := open(t, small(fs))
 	must(t, appendUntil(l, m, 2, 10))
 	fs.SetFault(faultfs.FailNth(faultfs.OpSync, 1, syscall.EIO))
@@ -102,7 +104,8 @@ func TestAnEntryThatFailedToSyncIsNotReadable(t *testing.T) {
 func TestADiskThatIsFull(t *testing.T) {
 	for _, foreground := range []bool{true, false} {
 		t.Run(fmt.Sprintf("foreground=%v", foreground), func(t *testing.T) {
-			fs, m := faultfs.New(), &model{}
+			fs := faultfs.New()
+			m := &model{}
 			o := small(fs)
 			o.Foreground = foreground
 			fs.SetFault(func(op faultfs.Op) error {
@@ -129,7 +132,8 @@ func TestADiskThatIsFull(t *testing.T) {
 // If the background preparation failed for lack of space, it is repeated when the
 // segment is needed.
 func TestAFullDiskIsTriedAgainWhenTheSegmentIsNeeded(t *testing.T) {
-	fs, m := faultfs.New(), &model{}
+	fs := faultfs.New()
+	m := &model{}
 	o := small(fs)
 	o.Foreground = false
 	prepared := make(chan struct{})
@@ -138,7 +142,8 @@ func TestAFullDiskIsTriedAgainWhenTheSegmentIsNeeded(t *testing.T) {
 		if op.Kind != faultfs.OpAllocate {
 			return nil
 		}
-		if count++; count == 2 {
+		count++
+		if count == 2 {
 			close(prepared)
 			return syscall.ENOSPC
 		}
@@ -151,7 +156,8 @@ func TestAFullDiskIsTriedAgainWhenTheSegmentIsNeeded(t *testing.T) {
 }
 
 func TestOpenReportsWhatFails(t *testing.T) {
-	fs, m := faultfs.New(), &model{}
+	fs := faultfs.New()
+	m := &model{}
 	l := open(t, small(fs))
 	must(t, appendUntil(l, m, 10, 900))
 	must(t, l.Close())
@@ -159,7 +165,8 @@ func TestOpenReportsWhatFails(t *testing.T) {
 		fs := fs.CrashClone(rand.New(rand.NewPCG(1, 1)))
 		begun := 0
 		fs.SetFault(func(op faultfs.Op) error {
-			if begun++; begun == n+1 {
+			begun++
+			if begun == n+1 {
 				return syscall.EIO
 			}
 			return nil

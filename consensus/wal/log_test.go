@@ -36,7 +36,8 @@ func TestANewLogIsEmpty(t *testing.T) {
 }
 
 func TestAppendedStateSurvivesReopen(t *testing.T) {
-	fs, m := faultfs.New(), &model{}
+	fs := faultfs.New()
+	m := &model{}
 	l := open(t, small(fs))
 	for _, step := range []struct {
 		what    string
@@ -59,7 +60,8 @@ func TestAppendedStateSurvivesReopen(t *testing.T) {
 		same(t, l, m)
 		must(t, l.Close())
 		l = open(t, small(fs))
-		if same(t, l, m); t.Failed() {
+		same(t, l, m)
+		if t.Failed() {
 			t.Fatal(step.what)
 		}
 	}
@@ -67,7 +69,8 @@ func TestAppendedStateSurvivesReopen(t *testing.T) {
 
 func TestAppendRefusesWhatWouldBreakTheLog(t *testing.T) {
 	fs := faultfs.New()
-	l, m := open(t, small(fs)), &model{}
+	l := open(t, small(fs))
+	m := &model{}
 	must(t, l.Append(hard(2, 1, 4), span(1, 8, 2, 10), true))
 	m.append(hard(2, 1, 4), span(1, 8, 2, 10))
 	must(t, l.Compact(2, 2))
@@ -107,21 +110,25 @@ func TestAppendRefusesWhatWouldBreakTheLog(t *testing.T) {
 }
 
 func TestCompactRemovesWholeSegments(t *testing.T) {
-	fs, m := faultfs.New(), &model{}
+	fs := faultfs.New()
+	m := &model{}
 	l := open(t, small(fs))
 	for i := uint64(1); i <= 20; i++ {
 		must(t, l.Append(hard(1, 1, i), span(i, 1, 1, 900), true))
 		m.append(hard(1, 1, i), span(i, 1, 1, 900))
 	}
-	before, size := len(fs.Files()), l.Size()
+	before := len(fs.Files())
+	size := l.Size()
 	must(t, l.Compact(2, 1))
 	m.compact(2)
-	if same(t, l, m); len(fs.Files()) != before {
+	same(t, l, m)
+	if len(fs.Files()) != before {
 		t.Errorf("%q: a segment with live entries was removed", fs.Files())
 	}
 	must(t, l.Compact(20, 1))
 	m.compact(20)
-	if same(t, l, m); len(fs.Files()) != 1 || l.Size() >= size || l.Size() == 0 {
+	same(t, l, m)
+	if len(fs.Files()) != 1 || l.Size() >= size || l.Size() == 0 {
 		t.Errorf("%q, %d bytes remain of %d", fs.Files(), l.Size(), size)
 	}
 	if _, err := l.Entries(20, 21, 1); err != raft.ErrCompacted {
@@ -132,7 +139,8 @@ func TestCompactRemovesWholeSegments(t *testing.T) {
 	size = l.Size()
 	must(t, l.Close())
 	l = open(t, small(fs))
-	if same(t, l, m); l.Size() != size {
+	same(t, l, m)
+	if l.Size() != size {
 		t.Errorf("%d bytes after reopen, %d before", l.Size(), size)
 	}
 }
@@ -150,7 +158,8 @@ func TestAReadThatLosesItsSegment(t *testing.T) {
 		{"reset to a lower index", func(l *wal.Log) error { return l.Reset(1, 1, nil) }, raft.ErrUnavailable},
 		{"closed", func(l *wal.Log) error { return l.Close() }, wal.ErrClosed},
 	} {
-		fs, m := faultfs.New(), &model{}
+		fs := faultfs.New()
+		m := &model{}
 		l := open(t, small(fs))
 		must(t, appendUntil(l, m, 12, 900))
 		fs.SetFault(func(op faultfs.Op) error {
@@ -177,13 +186,15 @@ func TestResetStartsOver(t *testing.T) {
 		{"lower index, HardState kept", 6, 5, nil},
 	} {
 		t.Run(c.what, func(t *testing.T) {
-			fs, m := faultfs.New(), &model{}
+			fs := faultfs.New()
+			m := &model{}
 			l := open(t, small(fs))
 			must(t, l.Append(hard(4, 1, 5), span(1, 20, 4, 700), true))
 			m.append(hard(4, 1, 5), nil)
 			must(t, l.Reset(c.index, c.term, c.hs))
 			m.reset(c.index, c.term, c.hs)
-			if same(t, l, m); len(fs.Files()) != 1 {
+			same(t, l, m)
+			if len(fs.Files()) != 1 {
 				t.Errorf("old segments remain: %q", fs.Files())
 			}
 			must(t, l.Append(nil, span(c.index+1, 2, 6, 10), true))
@@ -197,7 +208,8 @@ func TestResetStartsOver(t *testing.T) {
 // A crash after the commit point of Reset leaves old segments, whose indexes may be
 // lower or higher than the new one. The next Open removes them.
 func TestOpenFinishesAReset(t *testing.T) {
-	fs, m := faultfs.New(), &model{}
+	fs := faultfs.New()
+	m := &model{}
 	l := open(t, small(fs))
 	must(t, appendUntil(l, m, 20, 900))
 	fs.SetFault(func(op faultfs.Op) error {
@@ -215,7 +227,8 @@ func TestOpenFinishesAReset(t *testing.T) {
 		t.Fatalf("only %q", fs.Files())
 	}
 	l = open(t, small(fs))
-	if same(t, l, m); len(fs.Files()) != 1 {
+	same(t, l, m)
+	if len(fs.Files()) != 1 {
 		t.Errorf("remaining files: %q", fs.Files())
 	}
 }
@@ -396,7 +409,8 @@ func TestReadersBesideAWriter(t *testing.T) {
 	o.Foreground = false
 	l := open(t, o)
 	const total = 600
-	done, failed := make(chan struct{}), make(chan error, 8)
+	done := make(chan struct{})
+	failed := make(chan error, 8)
 	read := func() error {
 		first, _ := l.FirstIndex()
 		last, _ := l.LastIndex()

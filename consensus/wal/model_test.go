@@ -185,7 +185,8 @@ func sameReads(t testing.TB, rng *rand.Rand, l *wal.Log, m *model) {
 // first, and then returns the error of the log. durable means that the change is
 // durable if there is no error.
 func step(rng *rand.Rand, l *wal.Log, m *model) (durable bool, err error) {
-	commit, term := m.hs.GetCommit(), max(m.hs.GetTerm(), 1)
+	commit := m.hs.GetCommit()
+	term := max(m.hs.GetTerm(), 1)
 	sync := rng.IntN(3) > 0
 	switch k := rng.IntN(20); {
 	case k < 13: // append, often replacing uncommitted entries

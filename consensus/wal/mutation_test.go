@@ -69,7 +69,8 @@ func makeImage(t testing.TB, name string, segmentSize int64, changes []change) i
 	fs := faultfs.New()
 	o := small(fs)
 	o.SegmentSize = segmentSize
-	l, m := open(t, o), &model{}
+	l := open(t, o)
+	m := &model{}
 	im := image{name: name, o: o, states: []string{m.String()}, synced: 1}
 	record := func() { im.states = append(im.states, m.String()) }
 	for _, c := range changes {

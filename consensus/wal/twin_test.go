@@ -18,7 +18,8 @@ func TestTwin(t *testing.T) {
 		o := small(faultfs.New())
 		o.Foreground = seed%2 == 0
 		o.CacheBytes = int64(1 + rng.IntN(8000))
-		l, m := open(t, o), &model{}
+		l := open(t, o)
+		m := &model{}
 		for i := range 150 {
 			if _, err := step(rng, l, m); err != nil {
 				t.Fatalf("seed %d, step %d: %v", seed, i, err)
@@ -44,8 +45,10 @@ func TestTwin(t *testing.T) {
 func TestTwinOnDisk(t *testing.T) {
 	rng := rand.New(rand.NewPCG(7, 7))
 	o := small(nil)
-	o.Dir, o.Foreground = t.TempDir()+"/a/b", false
-	l, m := open(t, o), &model{}
+	o.Dir = t.TempDir() + "/a/b"
+	o.Foreground = false
+	l := open(t, o)
+	m := &model{}
 	for range 200 {
 		if _, err := step(rng, l, m); err != nil {
 			t.Fatal(err)
@@ -93,7 +96,9 @@ func TestPowerCutAtEveryOperation(t *testing.T) {
 // and most logs must open.
 func TestPowerCutThatTearsSectors(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
-	found, refused, seeds := 0, 0, uint64(2)
+	found := 0
+	refused := 0
+	seeds := uint64(2)
 	if need.AtLeast(need.Long) {
 		seeds = 200
 	}

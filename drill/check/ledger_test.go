@@ -105,12 +105,21 @@ func TestSerial(t *testing.T) {
 		ops  []Op
 		want string
 	}{
-		"good":                                  {[]Op{w("1", "/h/a", 1, OK, 0, 1), get("/h/a", 1, 2, 3), w("2", "/h/b", 2, OK, 2, 9), get("/h/a", 3, 10, 11)}, ""},
-		"concurrent with its write":             {[]Op{w("2", "/h/b", 2, OK, 0, 9), get("/h/b", 2, 1, 2), get("/h/b", 0, 0, 1)}, ""},
-		"missing again after the deletion":      {[]Op{get("/h/b", 2, 0, 1), get("/h/b", 0, 2, 3), get("/h/b", 5, 4, 5)}, ""},
-		"unknown write, seen late":              {[]Op{w("5", "/h/b", 0, Unknown, 0, 1), get("/h/a", 3, 2, 3), get("/h/b", 2, 4, 5), get("/h/b", 5, 6, 7)}, ""},
-		"unknown write, never seen":             {[]Op{w("77", "/h/b", 0, Unknown, 0, 1), get("/h/b", 2, 4, 5)}, ""},
-		"list of one rev":                       {[]Op{get("/h/b", 0, 0, 1), list(2, 3, sampleLog[2], sampleLog[3]), list(4, 5, sampleLog[2], sampleLog[5], sampleLog[3])}, ""},
+		"good": {[]Op{
+			w("1", "/h/a", 1, OK, 0, 1),
+			get("/h/a", 1, 2, 3),
+			w("2", "/h/b", 2, OK, 2, 9),
+			get("/h/a", 3, 10, 11),
+		}, ""},
+		"concurrent with its write":        {[]Op{w("2", "/h/b", 2, OK, 0, 9), get("/h/b", 2, 1, 2), get("/h/b", 0, 0, 1)}, ""},
+		"missing again after the deletion": {[]Op{get("/h/b", 2, 0, 1), get("/h/b", 0, 2, 3), get("/h/b", 5, 4, 5)}, ""},
+		"unknown write, seen late":         {[]Op{w("5", "/h/b", 0, Unknown, 0, 1), get("/h/a", 3, 2, 3), get("/h/b", 2, 4, 5), get("/h/b", 5, 6, 7)}, ""},
+		"unknown write, never seen":        {[]Op{w("77", "/h/b", 0, Unknown, 0, 1), get("/h/b", 2, 4, 5)}, ""},
+		"list of one rev": {[]Op{
+			get("/h/b", 0, 0, 1),
+			list(2, 3, sampleLog[2], sampleLog[3]),
+			list(4, 5, sampleLog[2], sampleLog[5], sampleLog[3]),
+		}, ""},
 		"transaction rejected":                  {[]Op{txn(3, 1, 0, 1, Part{Path: "/h/b", If: 2}, Part{Path: "/h/a", If: 1})}, ""},
 		"canary: stale read":                    {[]Op{w("5", "/h/b", 5, OK, 0, 1), get("/h/b", 2, 2, 3)}, stale},
 		"canary: stale read of another path":    {[]Op{get("/h/c", 3, 0, 1), get("/h/a", 1, 2, 3)}, stale},
@@ -119,7 +128,10 @@ func TestSerial(t *testing.T) {
 		"canary: write before its call":         {[]Op{get("/h/b", 5, 0, 1), w("2", "/h/b", 2, OK, 2, 3)}, stale},
 		"canary: unknown write before its call": {[]Op{get("/h/b", 5, 0, 1), w("2", "/h/b", 0, Unknown, 2, 3)}, "before its call"},
 		"canary: revs against time":             {[]Op{w("4", "/h/b", 4, OK, 0, 1), w("3", "/h/a", 3, OK, 2, 3)}, stale},
-		"canary: mismatch with an old state":    {[]Op{get("/h/b", 5, 0, 1), during(Op{Kind: CAS, Path: "/h/b", If: 1, Rev: 2, Outcome: Mismatch}, 2, 3)}, stale},
+		"canary: mismatch with an old state": {[]Op{
+			get("/h/b", 5, 0, 1),
+			during(Op{Kind: CAS, Path: "/h/b", If: 1, Rev: 2, Outcome: Mismatch}, 2, 3),
+		}, stale},
 		"canary: mismatch with a state that never existed": {[]Op{
 			txn(3, 1, 0, 1, Part{Path: "/h/c", Missing: true}, Part{Path: "/h/a", If: 1})}, "impossible"},
 	} {
@@ -149,15 +161,17 @@ func TestApplied(t *testing.T) {
 		log  []Event
 		want string
 	}{
-		"good":                               {good, sampleLog, ""},
-		"canary: lost":                       {append(good, Op{Kind: Del, ID: "8", Path: "/h/a", Rev: 6}), sampleLog, "lost"},
-		"canary: twice":                      {good, append(sampleLog, withID("5", set("/h/b", "b5", 6))), "applied twice"},
-		"canary: deleted twice":              {good, append(sampleLog, withID("4", Event{Path: "/h/b", Rev: 6, Del: true})), "applied twice"},
-		"canary: other rev":                  {with(0, func(o *Op) { o.Rev = 2 }), sampleLog, "applied at another rev"},
-		"canary: rejected but applied":       {with(4, func(o *Op) { o.Outcome = Failed }), sampleLog, "rejected but applied"},
-		"canary: mismatched, applied":        {with(1, func(o *Op) { o.Outcome = Mismatch }), sampleLog, "rejected but applied"},
-		"canary: other value":                {with(0, func(o *Op) { o.Value = "x" }), sampleLog, "incomplete or wrong"},
-		"canary: half a transaction":         {with(2, func(o *Op) { o.Parts = append(o.Parts, Part{Path: "/h/d", Set: true, Value: "d"}) }), sampleLog, "incomplete or wrong"},
+		"good":                         {good, sampleLog, ""},
+		"canary: lost":                 {append(good, Op{Kind: Del, ID: "8", Path: "/h/a", Rev: 6}), sampleLog, "lost"},
+		"canary: twice":                {good, append(sampleLog, withID("5", set("/h/b", "b5", 6))), "applied twice"},
+		"canary: deleted twice":        {good, append(sampleLog, withID("4", Event{Path: "/h/b", Rev: 6, Del: true})), "applied twice"},
+		"canary: other rev":            {with(0, func(o *Op) { o.Rev = 2 }), sampleLog, "applied at another rev"},
+		"canary: rejected but applied": {with(4, func(o *Op) { o.Outcome = Failed }), sampleLog, "rejected but applied"},
+		"canary: mismatched, applied":  {with(1, func(o *Op) { o.Outcome = Mismatch }), sampleLog, "rejected but applied"},
+		"canary: other value":          {with(0, func(o *Op) { o.Value = "x" }), sampleLog, "incomplete or wrong"},
+		"canary: half a transaction": {with(2, func(o *Op) {
+			o.Parts = append(o.Parts, Part{Path: "/h/d", Set: true, Value: "d"})
+		}), sampleLog, "incomplete or wrong"},
 		"canary: more than was requested":    {with(2, func(o *Op) { o.Parts = o.Parts[:1] }), sampleLog, "incomplete or wrong"},
 		"canary: condition had failed":       {with(2, func(o *Op) { o.Parts[0].Missing = true }), sampleLog, "its condition did not hold"},
 		"canary: create of an existing file": {with(4, func(o *Op) { o.Kind, o.If = CAS, 2 }), sampleLog, "its condition did not hold"},
@@ -209,7 +223,8 @@ func TestTwins(t *testing.T) {
 				log = append(log, Event{Path: "/a", Value: o.Value, ID: o.ID, Rev: int64(len(log) + 1)})
 			}
 		}
-		one, two := Linearizable(ops, 0x7fffffffff) != nil, Serial(ops, ledger(t, log)) != nil
+		one := Linearizable(ops, 0x7fffffffff) != nil
+		two := Serial(ops, ledger(t, log)) != nil
 		if one && !two {
 			t.Errorf("seed %d: Linearizable rejects it, Serial does not", seed)
 		}

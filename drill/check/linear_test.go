@@ -80,11 +80,16 @@ func history(seed int64, stale bool) []Op {
 			if stale && r.Intn(20) == 0 {
 				seen = before
 			}
-			o.Kind, o.Value, o.Rev = Read, seen.value, seen.rev
+			o.Kind = Read
+			o.Value = seen.value
+			o.Rev = seen.rev
 		case 1:
-			o.Kind, o.If = CAS, max(0, now.rev-int64(r.Intn(2)))
+			o.Kind = CAS
+			o.If = max(0, now.rev-int64(r.Intn(2)))
 			if !now.mayHold(Part{Missing: o.If == 0, If: o.If}) {
-				o.Value, o.Outcome, o.Rev = fmt.Sprint("c", i), Mismatch, now.rev
+				o.Value = fmt.Sprint("c", i)
+				o.Outcome = Mismatch
+				o.Rev = now.rev
 				break
 			}
 			fallthrough
@@ -93,7 +98,8 @@ func history(seed int64, stale bool) []Op {
 				o.Kind = Write
 			}
 			rev++
-			before, now = now, file{value: fmt.Sprint("v", i), rev: rev}
+			before = now
+			now = file{value: fmt.Sprint("v", i), rev: rev}
 			o.Value, o.Rev = now.value, rev
 			if r.Intn(20) == 0 {
 				o.Outcome, o.Rev = Unknown, 0

@@ -31,8 +31,12 @@ func sampleReport() *drill.Report {
 			drill.Fault{What: "cut a (leader) from b and c", From: 31500 * msec, To: 34 * time.Second},
 			drill.Fault{What: "cut b from c", From: 33 * time.Second, To: 36 * time.Second}),
 	}
-	r.Runs[2].Recovery, r.Runs[2].Dir = math.MaxInt64, "/tmp/doozer-firedrill-1/003-partition-1"
-	r.Runs[2].Checks[1] = drill.Check{Name: "watches", Detail: "watcher 3 of /hot/** did not receive rev 4711 (set /hot/7)\nwatcher 5 of /hot/7 did not receive rev 4711"}
+	r.Runs[2].Recovery = math.MaxInt64
+	r.Runs[2].Dir = "/tmp/doozer-firedrill-1/003-partition-1"
+	r.Runs[2].Checks[1] = drill.Check{
+		Name:   "watches",
+		Detail: "watcher 3 of /hot/** did not receive rev 4711 (set /hot/7)\nwatcher 5 of /hot/7 did not receive rev 4711",
+	}
 	return r
 }
 
@@ -56,7 +60,8 @@ func sampleRun(r *drill.Report, rng *rand.Rand, name string, from, outage time.D
 		s := drill.Sample{At: at, OK: 380 + rng.IntN(70), P50: time.Duration(1800+rng.IntN(500)) * time.Microsecond}
 		s.P99 = s.P50*2 + time.Duration(rng.IntN(900))*time.Microsecond
 		if overlaps(run.OutageFrom, run.OutageFrom+run.Outage, at) {
-			s.OK, s.Failed = s.OK*int(100*msec-min(outage, 100*msec))/int(100*msec), rng.IntN(4)
+			s.OK = s.OK * int(100*msec-min(outage, 100*msec)) / int(100*msec)
+			s.Failed = rng.IntN(4)
 			if s.OK == 0 {
 				s.P50, s.P99 = 0, 0
 			} else {

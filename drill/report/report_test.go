@@ -49,7 +49,9 @@ func TestHostileNames(t *testing.T) {
 	r.Invalid = r.Skipped
 	for i := range r.Runs {
 		run := &r.Runs[i]
-		run.Drill, run.Dir, run.Faults[0].What = hostile, hostile, hostile
+		run.Drill = hostile
+		run.Dir = hostile
+		run.Faults[0].What = hostile
 		run.Checks[0] = drill.Check{Name: hostile, Detail: hostile}
 	}
 	var text bytes.Buffer
@@ -94,7 +96,8 @@ func TestJSON(t *testing.T) {
 	if err := json.Unmarshal(b.Bytes(), &got); err != nil {
 		t.Fatal(err)
 	}
-	if got.Verdict != "failed" || got.Seed != 42 || got.Runs[1].Outage != 640 || *got.Runs[1].Recovery != 5 || got.Runs[2].Recovery != nil || got.Runs[2].Checks[1].OK || got.Samples[0].P99 < 1 {
+	if got.Verdict != "failed" || got.Seed != 42 || got.Runs[1].Outage != 640 || *got.Runs[1].Recovery != 5 ||
+		got.Runs[2].Recovery != nil || got.Runs[2].Checks[1].OK || got.Samples[0].P99 < 1 {
 		t.Errorf("%.500s", &b)
 	}
 	b.Reset()

@@ -47,7 +47,8 @@ func TestFollow(t *testing.T) {
 		if step := steps[i]; (err != nil) != step.bad || err == nil && *s != step.want {
 			t.Errorf("step %d, rev %d: %+v, %v", i, rev, s, err)
 		}
-		if i++; i == len(steps) {
+		i++
+		if i == len(steps) {
 			stop()
 			return
 		}

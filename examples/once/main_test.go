@@ -32,7 +32,8 @@ func TestExample(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Logf("%s", ev.Value)
-		next, done = ev.Rev+1, !strings.Contains(string(ev.Value), `"running"`)
+		next = ev.Rev + 1
+		done = !strings.Contains(string(ev.Value), `"running"`)
 	}
 	if files, err := filepath.Glob(dir); err != nil || len(files) != 1 {
 		t.Error(files, err)

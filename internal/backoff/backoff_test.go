@@ -23,7 +23,8 @@ func TestPause(t *testing.T) {
 		seen := map[time.Duration]bool{}
 		for range 100 {
 			d := tt.b.Pause(tt.n)
-			if seen[d] = true; d < tt.want/2 || d > tt.want {
+			seen[d] = true
+			if d < tt.want/2 || d > tt.want {
 				t.Fatalf("%+v: pause %d", tt, d)
 			}
 		}
@@ -45,7 +46,8 @@ func TestFail(t *testing.T) {
 				if d < want/2 || d > want || b.Left() != d || !b.Failed() {
 					t.Fatalf("pause %v, want up to %v: %+v", d, want, b)
 				}
-				if time.Sleep(d); b.Left() != 0 {
+				time.Sleep(d)
+				if b.Left() != 0 {
 					t.Fatalf("%v left after the pause", b.Left())
 				}
 			}

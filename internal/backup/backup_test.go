@@ -60,7 +60,8 @@ func entries(t *testing.T, dir string) (names []string) {
 }
 
 func TestSave(t *testing.T) {
-	b, dir := sample(t), t.TempDir()
+	b := sample(t)
+	dir := t.TempDir()
 	var seen int64
 	for _, c := range []struct{ name, filter, back string }{
 		{"plain", "", ""}, {"small.gz", "", ""}, {"secret", "tr a-z b-za", "tr b-za a-z"}, {"secret.gz", "gzip", "gzip -d"},
@@ -103,7 +104,8 @@ func TestSave(t *testing.T) {
 // TestSaveFails checks that after any failure, the previous file is unchanged and
 // no other file remains.
 func TestSaveFails(t *testing.T) {
-	b, dir := sample(t), t.TempDir()
+	b := sample(t)
+	dir := t.TempDir()
 	file := filepath.Join(dir, "b")
 	if err := os.WriteFile(file, []byte("old"), 0o600); err != nil {
 		t.Fatal(err)
@@ -128,7 +130,8 @@ func TestSaveFails(t *testing.T) {
 		"short filter":   {"head -c 10", inPieces(long, 1000), nil},
 	} {
 		// Verbs treat EPIPE as a reader that needs no more output.
-		if _, err := Save(t.Context(), file, Options{Filter: c.filter}, c.from); err == nil || c.want != nil && !errors.Is(err, c.want) || errors.Is(err, syscall.EPIPE) {
+		_, err := Save(t.Context(), file, Options{Filter: c.filter}, c.from)
+		if err == nil || c.want != nil && !errors.Is(err, c.want) || errors.Is(err, syscall.EPIPE) {
 			t.Errorf("%s: %v", what, err)
 		}
 		if now, _ := os.ReadFile(file); string(now) != "old" || len(entries(t, dir)) != 1 {
@@ -172,7 +175,8 @@ func TestSaveTwice(t *testing.T) {
 	if err := unix.Flock(int(other.Fd()), unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Save(t.Context(), file, Options{}, inPieces(sample(t), 1000)); err == nil || !strings.Contains(err.Error(), "being written by another process") {
+	if _, err := Save(t.Context(), file, Options{}, inPieces(sample(t), 1000)); err == nil ||
+		!strings.Contains(err.Error(), "being written by another process") {
 		t.Errorf("while another process writes: %v", err)
 	}
 	if err := other.Close(); err != nil { // as if the process was killed

@@ -144,7 +144,8 @@ func TestBadFiles(t *testing.T) {
 			t.Errorf("%s: %v; want %q", c.name, err, c.want)
 		}
 	}
-	if _, err := Open(filepath.Join(dir, "none"), slog.New(slog.DiscardHandler)); !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), "doozerd init") {
+	_, err := Open(filepath.Join(dir, "none"), slog.New(slog.DiscardHandler))
+	if !errors.Is(err, fs.ErrNotExist) || !strings.Contains(err.Error(), "doozerd init") {
 		t.Errorf("a missing file: %v", err)
 	}
 
@@ -244,7 +245,8 @@ func TestClients(t *testing.T) {
 
 // TestWritePEM checks that the separate files work like the key file.
 func TestWritePEM(t *testing.T) {
-	dir, parts := cluster(t), filepath.Join(t.TempDir(), "web")
+	dir := cluster(t)
+	parts := filepath.Join(t.TempDir(), "web")
 	key := open(t, filepath.Join(dir, "key"), Policy{}).File()
 	if err := key.WritePEM(parts); err != nil {
 		t.Fatal(err)
@@ -322,7 +324,8 @@ func TestPeers(t *testing.T) {
 // certificates have it.
 func TestOwnClients(t *testing.T) {
 	_, ca := pki(t, nil, &x509.Certificate{})
-	server, both := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
+	server := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	both := []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 	exact := &x509.Certificate{DNSNames: []string{"h1.corp"}, ExtKeyUsage: both}
 	wild := &x509.Certificate{DNSNames: []string{"*.corp"}}
 	servers := &x509.Certificate{DNSNames: []string{"h1.corp"}, ExtKeyUsage: server}
@@ -401,7 +404,9 @@ func TestReload(t *testing.T) {
 // with changed files.
 func TestRenew(t *testing.T) {
 	dir := cluster(t)
-	a, b, key := filepath.Join(dir, "a.node"), filepath.Join(dir, "b.node"), filepath.Join(dir, "key")
+	a := filepath.Join(dir, "a.node")
+	b := filepath.Join(dir, "b.node")
+	key := filepath.Join(dir, "key")
 	type keyring struct{ a, b *Keys }
 	now := func() keyring {
 		r := keyring{open(t, a, Policy{}), open(t, b, Policy{})}
@@ -459,7 +464,8 @@ func TestRenew(t *testing.T) {
 // TestSecondNodeOnSameMachine adds a node with the address of the only other node.
 // Flags must then set other ports for one of them.
 func TestSecondNodeOnSameMachine(t *testing.T) {
-	dir, a := t.TempDir(), Member{Name: "a", Host: "127.0.0.1", Client: "127.0.0.1:8046", Peer: "127.0.0.1:8056"}
+	dir := t.TempDir()
+	a := Member{Name: "a", Host: "127.0.0.1", Client: "127.0.0.1:8046", Peer: "127.0.0.1:8056"}
 	if err := Init(dir, filepath.Join(dir, "key"), []Member{a}); err != nil {
 		t.Fatal(err)
 	}
@@ -486,7 +492,8 @@ func TestReplacedMachines(t *testing.T) {
 		if err := os.Remove(filepath.Join(dir, NodeFile(m.Name))); err != nil {
 			t.Fatal(err)
 		}
-		m.Host, m.Client = "new", fmt.Sprint("new:", i)
+		m.Host = "new"
+		m.Client = fmt.Sprint("new:", i)
 		path, err := AddNode(dir, m)
 		if err != nil {
 			t.Fatal(err)

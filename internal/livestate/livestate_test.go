@@ -92,8 +92,14 @@ func TestRequested(t *testing.T) {
 		kind livestate.Kind
 		want bool
 	}{
-		{"/**", livestate.Locks, false}, {"/lock/**", livestate.Locks, true}, {"/lock/a/conf", livestate.Locks, true}, {"/lock*/**", livestate.Locks, false}, {"/lock/**", livestate.Sequences, false},
-		{"/redis/**", livestate.RedisFailover, false}, {"/redis/cache/*", livestate.RedisFailover, false}, {"/redis/cache/master", livestate.RedisFailover, true},
+		{"/**", livestate.Locks, false},
+		{"/lock/**", livestate.Locks, true},
+		{"/lock/a/conf", livestate.Locks, true},
+		{"/lock*/**", livestate.Locks, false},
+		{"/lock/**", livestate.Sequences, false},
+		{"/redis/**", livestate.RedisFailover, false},
+		{"/redis/cache/*", livestate.RedisFailover, false},
+		{"/redis/cache/master", livestate.RedisFailover, true},
 		{"/app/**", livestate.None, false},
 	} {
 		if got := livestate.Requested(c.glob, c.kind); got != c.want {

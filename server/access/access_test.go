@@ -22,7 +22,8 @@ func TestParse(t *testing.T) {
 		t.Errorf("Text returned\n%s", r.Text())
 	}
 	for text, want := range map[string]string{
-		"read /a\nreed /b":                   `line 2: "reed" is unknown: a line begins with key, token, cert, read, write, except, lock, session, limit or admin`,
+		"read /a\nreed /b": `line 2: "reed" is unknown: ` +
+			`a line begins with key, token, cert, read, write, except, lock, session, limit or admin`,
 		"read":                               `line 1: "read" takes one argument, but this line has 0`,
 		"read /a /b":                         `line 1: "read" takes one argument, but this line has 2`,
 		"limit 500":                          "line 1: limit 500: use 1 to 1000000000 requests per second, such as 500/s",

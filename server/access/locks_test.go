@@ -109,7 +109,9 @@ func TestLocks(t *testing.T) {
 }
 
 func TestExceptions(t *testing.T) {
-	tab := table(map[string]string{"page": "key " + key("a") + "\nread /**\nwrite /w/**\nexcept /secret/**\nexcept /**/password\nexcept /w/x\nexcept /lock/**\nlock l\n"})
+	tab := table(map[string]string{
+		"page": "key " + key("a") + "\nread /**\nwrite /w/**\nexcept /secret/**\nexcept /**/password\nexcept /w/x\nexcept /lock/**\nlock l\n",
+	})
 	p := tab.Permit(NewCaller("", Shown{Key: key("a")}, ""))
 	for path, want := range map[string]bool{
 		"/a": true, "/secret": true, "/secret/a": false, "/a/b/password": false, "/a/password/b": false, "/a/passwords/b": true, "/w/x/y": false,
@@ -133,7 +135,13 @@ func TestExceptions(t *testing.T) {
 			t.Errorf("%s: %v, want %v", glob, got, want)
 		}
 	}
-	for dir, want := range map[string][2]bool{"/": {false, true}, "/secret": {true, true}, "/secret/a": {true, true}, "/lock": {false, true}, "/lock/m": {true, true}} {
+	for dir, want := range map[string][2]bool{
+		"/":         {false, true},
+		"/secret":   {true, true},
+		"/secret/a": {true, true},
+		"/lock":     {false, true},
+		"/lock/m":   {true, true},
+	} {
 		if all, some := p.HidesDir(dir); [2]bool{all, some} != want {
 			t.Errorf("%s: all %v, some %v", dir, all, some)
 		}

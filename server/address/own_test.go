@@ -60,7 +60,8 @@ func TestAdvertiseWeb(t *testing.T) {
 		{"no host", ":8000", "[::]:8000", "[::]:8046", "[::]:8046", "[::]:8056", "[::]:8056", ""},
 	} {
 		o := Own{Advertise: c.advertise, PeerAdvertise: c.peerAdvertise}
-		if o.AdvertiseWeb(c.given, c.web, c.clients, c.peers); o.Web != c.want {
+		o.AdvertiseWeb(c.given, c.web, c.clients, c.peers)
+		if o.Web != c.want {
 			t.Errorf("%s: advertises %q, want %q", c.name, o.Web, c.want)
 		}
 	}

@@ -39,7 +39,11 @@ func TestAuditOfANode(t *testing.T) {
 	_ = c.Close()
 	n.Stop(t.Context())
 	text := read(t, path)
-	for _, want := range []string{`"event":"connect","identity":"admin","address":"127.0.0.1:`, `"key":"sha256:`, `"event":"rule","identity":"admin","path":"/ctl/access/web","rev":`} {
+	for _, want := range []string{
+		`"event":"connect","identity":"admin","address":"127.0.0.1:`,
+		`"key":"sha256:`,
+		`"event":"rule","identity":"admin","path":"/ctl/access/web","rev":`,
+	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("no %s in\n%s", want, text)
 		}

@@ -101,7 +101,8 @@ func (c *testCluster) config(name string) Config {
 	return Config{
 		Name: name, DataDir: filepath.Join(c.dir, name), Listen: c.addr(), Web: "false", Cluster: c.spec, Version: "test",
 		Network: c.network(), ElectionTimeout: 30 * time.Second,
-		Logger: slog.New(slog.NewTextHandler(&c.logs, nil)).With("at", name), limits: quota.Limits{State: state.Limits{HashEvery: 8}, HandshakeTimeout: patience},
+		Logger: slog.New(slog.NewTextHandler(&c.logs, nil)).With("at", name),
+		limits: quota.Limits{State: state.Limits{HashEvery: 8}, HandshakeTimeout: patience},
 	}
 }
 
@@ -239,7 +240,8 @@ func TestOneNodeDown(t *testing.T) {
 		c.set("a", "/x", "1")
 		c.stop("a")
 		c.set("b", "/x", "2")
-		cfg, caughtUp := c.config("a"), make(chan struct{})
+		cfg := c.config("a")
+		caughtUp := make(chan struct{})
 		cfg.OnCaughtUp = func() { close(caughtUp) }
 		a := c.startWith("a", cfg)
 		select {
@@ -289,7 +291,10 @@ func TestStartRefusals(t *testing.T) {
 		want   string
 	}{
 		{"port in use", func(c *Config) { c.Listen = used.Addr().String() }, "is in use by another process"},
-		{"directory in use", func(c *Config) { c.Name, c.DataDir = "b", filepath.Join(filepath.Dir(c.DataDir), "b") }, "is in use by another process"},
+		{"directory in use", func(c *Config) {
+			c.Name = "b"
+			c.DataDir = filepath.Join(filepath.Dir(c.DataDir), "b")
+		}, "is in use by another process"},
 		{"of another node", func(c *Config) { c.Name = "b" }, "belongs to node a"},
 		{"damaged state", func(c *Config) { flip(t, filepath.Join(c.DataDir, datadir.StateFile), 0) }, "data directory"},
 	} {
@@ -391,7 +396,8 @@ func testQuarantine(t *testing.T, writes bool) {
 func (n *Node) file(path string) (value string, ok bool) {
 	n.machine.View(func(st *store.Store) {
 		if e, err := st.Get(path, 0); err == nil {
-			value, ok = string(e.Value()), true
+			value = string(e.Value())
+			ok = true
 		}
 	})
 	return value, ok

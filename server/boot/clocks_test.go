@@ -153,7 +153,8 @@ func TestLastChangeInFuture(t *testing.T) {
 		c.spec = ""
 		clock.setTo(time.Hour)
 		cfg := c.config("a")
-		cfg.DataDir, cfg.clock = filepath.Join(c.dir, "single"), clock.now
+		cfg.DataDir = filepath.Join(c.dir, "single")
+		cfg.clock = clock.now
 		n := c.startWith("a", cfg)
 		c.set("a", "/x", "1")
 		c.waitWarning("a", "")

@@ -48,7 +48,8 @@ func TestWrongAddressOfTheLeader(t *testing.T) {
 		name := c.nodes["a"].id.Members[leader-1]
 		other := map[string]string{"a": "b", "b": "c", "c": "a"}[name]
 		c.stop(other)
-		cfg, wrong := c.config(other), c.addr()
+		cfg := c.config(other)
+		wrong := c.addr()
 		cfg.Cluster = strings.Replace(cfg.Cluster, c.nodes[name].PeerAddr(), wrong, 1)
 		n := c.startWith(other, cfg)
 		c.set(other, "/x", "relayed")

@@ -25,8 +25,11 @@ import (
 // directory.
 func (c *testCluster) joining(name, dir, by string) Config {
 	cfg := c.config(name)
-	cfg.DataDir, cfg.Cluster, cfg.Join = filepath.Join(c.dir, dir), "", by
-	cfg.PeerListen, cfg.SwapAfter = c.addr(), time.Second
+	cfg.DataDir = filepath.Join(c.dir, dir)
+	cfg.Cluster = ""
+	cfg.Join = by
+	cfg.PeerListen = c.addr()
+	cfg.SwapAfter = time.Second
 	return cfg
 }
 
@@ -79,7 +82,8 @@ func TestReplaceDeadNode(t *testing.T) {
 		c.startWith("c2", c.joining("c", "c2", c.nodes["a"].Addr()))
 		c.role("a", 4, ctl.Voter)
 		c.role("a", 3, "")
-		if err := c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Remove{Remove: "c"}}); err == nil || !strings.Contains(err.Error(), "ID 3 has already been removed") {
+		if err := c.wish("a", &doozerpb.WishRequest{Wish: &doozerpb.WishRequest_Remove{Remove: "c"}}); err == nil ||
+			!strings.Contains(err.Error(), "ID 3 has already been removed") {
 			t.Errorf("remove c after the replacement: %v", err)
 		}
 		c.stop("b") // a and the new node are the majority
@@ -113,7 +117,8 @@ func TestWipedMemberJoins(t *testing.T) {
 		if c.exit("c") == nil {
 			t.Error("the wiped node ended without an error")
 		}
-		cfg.Listen, cfg.Join = c.addr(), c.nodes["a"].Addr()
+		cfg.Listen = c.addr()
+		cfg.Join = c.nodes["a"].Addr()
 		c.startWith("c", cfg)
 		c.role("a", 4, ctl.Voter)
 		c.stop("c")
@@ -264,10 +269,15 @@ func TestRemovedStandby(t *testing.T) {
 	c := overTCP(t)
 	toA, toD := newStallingProxy(t), newStallingProxy(t)
 	a := c.config("a")
-	a.Cluster, a.PeerListen, a.PeerAdvertise, a.SwapAfter = "", toA.to, toA.addr, time.Second
+	a.Cluster = ""
+	a.PeerListen = toA.to
+	a.PeerAdvertise = toA.addr
+	a.SwapAfter = time.Second
 	c.startWith("a", a)
 	d := c.joining("d", "d", c.nodes["a"].Addr())
-	d.PeerListen, d.PeerAdvertise, d.ElectionTimeout = toD.to, toD.addr, DefaultElectionTimeout
+	d.PeerListen = toD.to
+	d.PeerAdvertise = toD.addr
+	d.ElectionTimeout = DefaultElectionTimeout
 	c.startWith("d", d)
 	c.role("d", 2, ctl.Standby)
 
@@ -348,7 +358,8 @@ func TestJoinSpeaksLevel(t *testing.T) {
 			{"the same level", 1, 1, 1, ""},
 			{"a newer node that speaks the level", 1, 2, 1, ""},
 			{"a newer one that does not", 1, 3, 2, "the cluster has level 1, and doozerd v0 needs level 2: use an older one, such as test"},
-			{"a node of before the field, in a newer cluster", 2, 0, 0, "the cluster has level 2, and doozerd v0 speaks up to level 1: use a newer one, such as test"},
+			{"a node of before the field, in a newer cluster", 2, 0, 0,
+				"the cluster has level 2, and doozerd v0 speaks up to level 1: use a newer one, such as test"},
 			{"an older node", 3, 2, 1, "speaks up to level 2: use a newer one"},
 			{"a node that speaks both", 2, 2, 1, ""},
 		} {
@@ -358,7 +369,15 @@ func TestJoinSpeaksLevel(t *testing.T) {
 			}
 			// Nothing listens at the addresses in the request. So a node with a
 			// suitable level is rejected too, but with another error.
-			r := &doozerpb.JoinRequest{Name: "d", Incarnation: make([]byte, 16), Version: "v0", Addr: c.addr(), PeerAddr: c.addr(), Level: row.newest, OldestLevel: row.oldest}
+			r := &doozerpb.JoinRequest{
+				Name:        "d",
+				Incarnation: make([]byte, 16),
+				Version:     "v0",
+				Addr:        c.addr(),
+				PeerAddr:    c.addr(),
+				Level:       row.newest,
+				OldestLevel: row.oldest,
+			}
 			_, e := c.nodes["a"].member.Join(t.Context(), "ann", r)
 			want := row.want
 			if want == "" {

@@ -48,7 +48,8 @@ func TestPowerCutOfARealNode(t *testing.T) {
 	b := filepath.Join(dir, "b")
 	points, crashes := 24, 1
 	if need.AtLeast(need.Long) {
-		points, crashes = len(ops), 3
+		points = len(ops)
+		crashes = 3
 	}
 	var own []int // indexes of calls that change b's disk
 	installed := false
@@ -69,7 +70,10 @@ func TestPowerCutOfARealNode(t *testing.T) {
 		rare := op.Call == "rename" || (op.Call == "unlink" || op.Call == "openat") && i%4 == 0
 		chosen[at] = points >= len(own) || rare || rng.IntN(len(own)) < points
 	}
-	fs, mark, cuts, kinds := faultfs.New(), 0, 0, map[string]int{}
+	fs := faultfs.New()
+	mark := 0
+	cuts := 0
+	kinds := map[string]int{}
 	for i, op := range ops {
 		if n, ok := strings.CutPrefix(string(op.Data), "mark "); ok && op.Call == "write" {
 			fmt.Sscan(n, &mark)

@@ -20,7 +20,8 @@ func TestOwnFilesAreMended(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.start("a", "b", "c")
 		c.ready()
-		path, want := ctl.Path(2, "peer-addr"), c.nodes["b"].PeerAddr()
+		path := ctl.Path(2, "peer-addr")
+		want := c.nodes["b"].PeerAddr()
 		wrong := &store.Command{Kind: store.System, Ops: []store.Op{{Path: path, Value: []byte("127.0.0.1:1")}}}
 		if err := c.nodes["a"].propose(wrong); err != nil {
 			t.Fatal(err)
@@ -42,7 +43,8 @@ func TestWebAddresses(t *testing.T) {
 	start := func(name, web, host string) {
 		t.Helper()
 		cfg := c.config(name)
-		cfg.Web, cfg.Listen = web, loopback.Addr(t)
+		cfg.Web = web
+		cfg.Listen = loopback.Addr(t)
 		_, port, _ := net.SplitHostPort(cfg.Listen)
 		cfg.Advertise = net.JoinHostPort(host, port)
 		c.startWith(name, cfg)

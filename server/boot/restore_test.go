@@ -19,7 +19,8 @@ import (
 
 // saveBackup writes a backup of n to file.
 func (c *testCluster) saveBackup(n *Node, file string) {
-	t, conn := c.t, c.conn(n)
+	t := c.t
+	conn := c.conn(n)
 	t.Helper()
 	stream, err := doozerpb.NewOperatorClient(conn).Backup(t.Context(), &doozerpb.BackupRequest{})
 	if err != nil {

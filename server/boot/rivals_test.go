@@ -23,7 +23,8 @@ func (c *testCluster) restored(t *testing.T, names ...string) []Config {
 	var out []Config
 	for _, name := range names {
 		cfg := c.config(name)
-		cfg.Listen, cfg.DataDir = c.nodes[name].Addr(), filepath.Join(t.TempDir(), "new")
+		cfg.Listen = c.nodes[name].Addr()
+		cfg.DataDir = filepath.Join(t.TempDir(), "new")
 		if _, err := restore.FromBackup(t.Context(), restore.Options{From: file, DataDir: cfg.DataDir, Name: name}); err != nil {
 			t.Fatal(err)
 		}
@@ -40,7 +41,8 @@ func TestRestoreEverywhere(t *testing.T) {
 		c.ready()
 		configs := c.restored(t, "a", "b", "c")
 		c.stop("a", "b", "c")
-		nodes, errs := make([]*Node, len(configs)), make([]error, len(configs))
+		nodes := make([]*Node, len(configs))
+		errs := make([]error, len(configs))
 		var wg sync.WaitGroup
 		for i := range configs {
 			wg.Go(func() { nodes[i], errs[i] = Start(configs[i]) })
@@ -128,7 +130,8 @@ func TestJoinedNodeMeetsAnotherHistory(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.start("a", "b", "c")
 		c.ready()
-		first, addr := c.restored(t, "a")[0], c.nodes["b"].Addr()
+		first := c.restored(t, "a")[0]
+		addr := c.nodes["b"].Addr()
 		time.Sleep(time.Second) // simulated time
 		second := c.restored(t, "a")[0]
 		c.stop("a", "b", "c")

@@ -60,7 +60,9 @@ func TestAllMove(t *testing.T) {
 				}
 				for _, name := range names {
 					cfg := config(name)
-					cfg.Listen, cfg.PeerListen, cfg.Join = clients[name], c.addr(), clients[row.join[name]]
+					cfg.Listen = clients[name]
+					cfg.PeerListen = c.addr()
+					cfg.Join = clients[row.join[name]]
 					if !row.cluster && !row.keys {
 						cfg.Cluster = ""
 					}

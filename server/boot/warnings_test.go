@@ -50,7 +50,8 @@ func TestMaxClients(t *testing.T) {
 		set("200000\n")
 		await(200_000, 1, 0)
 		for _, bad := range []string{"", "many", "10,000", "-1", "9", "500001"} {
-			if _, err := db.Set(ctx, store.MaxClientsFile, []byte(bad)); !errors.Is(err, client.ErrBadRequest) || !strings.Contains(err.Error(), "from 10 to 500000") {
+			_, err := db.Set(ctx, store.MaxClientsFile, []byte(bad))
+			if !errors.Is(err, client.ErrBadRequest) || !strings.Contains(err.Error(), "from 10 to 500000") {
 				t.Errorf("limit %q: %v", bad, err)
 			}
 		}
@@ -117,7 +118,8 @@ func TestFullStore(t *testing.T) {
 		must(db.Del(ctx, "/other"))
 		heartbeats := 0
 		for f, err := range db.Watch(ctx, "/session/"+s.ID()) {
-			if heartbeats++; err != nil || heartbeats == 2 {
+			heartbeats++
+			if err != nil || heartbeats == 2 {
 				must(f, err)
 				break
 			}
@@ -125,7 +127,8 @@ func TestFullStore(t *testing.T) {
 		if err := held.Release(ctx); err != nil {
 			t.Errorf("the release of a lock in a full store: %v", err)
 		}
-		if _, err := db.Set(ctx, store.LimitsFile, []byte("/ lots\n")); !errors.Is(err, client.ErrBadRequest) || !strings.Contains(err.Error(), `"lots" is not a size`) {
+		if _, err := db.Set(ctx, store.LimitsFile, []byte("/ lots\n")); !errors.Is(err, client.ErrBadRequest) ||
+			!strings.Contains(err.Error(), `"lots" is not a size`) {
 			t.Errorf("an invalid limit: %v", err)
 		}
 		warned := 0

@@ -111,7 +111,13 @@ func TestWebSessionRights(t *testing.T) {
 	if err := keys.Init(dir, key, []keys.Member{{Name: "a", Host: "127.0.0.1", Client: "127.0.0.1:1", Peer: "127.0.0.1:2"}}); err != nil {
 		t.Fatal(err)
 	}
-	n, err := Start(Config{NodeFile: filepath.Join(dir, keys.NodeFile("a")), DataDir: filepath.Join(dir, "a"), Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: "127.0.0.1:0"})
+	n, err := Start(Config{
+		NodeFile:   filepath.Join(dir, keys.NodeFile("a")),
+		DataDir:    filepath.Join(dir, "a"),
+		Listen:     "127.0.0.1:0",
+		PeerListen: "127.0.0.1:0",
+		Web:        "127.0.0.1:0",
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

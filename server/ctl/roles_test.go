@@ -33,7 +33,8 @@ func TestRemovalMessage(t *testing.T) {
 // that applies a command to it.
 func admitted(t *testing.T) (*store.Store, func(*store.Command) *store.Error) {
 	t.Helper()
-	st, index := store.New(), uint64(0)
+	st := store.New()
+	var index uint64
 	apply := func(cmd *store.Command) *store.Error {
 		index++
 		r, _ := st.Apply(index, int64(index), cmd.Append(nil))
@@ -58,7 +59,8 @@ func TestRoleChanges(t *testing.T) {
 		{consensus.Members{Voters: []uint64{1}, Learners: []uint64{2, 3}}, "/ctl/node/2/role=standby /ctl/node/3/role=standby"},
 		{consensus.Members{Voters: []uint64{2}, Learners: []uint64{1, 3}}, "/ctl/cal/0=2 /ctl/node/1/role=standby /ctl/node/2/role=voter"},
 		{consensus.Members{Voters: []uint64{2}, Learners: []uint64{1, 3}}, ""},
-		{consensus.Members{Voters: []uint64{2}, Learners: []uint64{1}}, "/ctl/cluster/last-id=3 /ctl/node/3/incarnation- /ctl/node/3/name- /ctl/node/3/peer-addr- /ctl/node/3/role- /ctl/node/3/speaks-"},
+		{consensus.Members{Voters: []uint64{2}, Learners: []uint64{1}},
+			"/ctl/cluster/last-id=3 /ctl/node/3/incarnation- /ctl/node/3/name- /ctl/node/3/peer-addr- /ctl/node/3/role- /ctl/node/3/speaks-"},
 	} {
 		cmd := RoleChanges(st, c.members)
 		var got []string

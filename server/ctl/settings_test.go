@@ -126,7 +126,8 @@ func TestSizeWarning(t *testing.T) {
 		{nil, ""},
 		{[]store.Usage{{Dir: "/", Used: 79, Limit: 100}}, ""},
 		{[]store.Usage{{Dir: "/", Used: 80, Limit: 100}, {Dir: "/a", Used: 1, Limit: 100}},
-			"the store uses 80% of its limit of 100 bytes: delete files, or raise the limit in /ctl/cluster/limits; a full store or directory accepts no new data"},
+			"the store uses 80% of its limit of 100 bytes: delete files, or raise the limit in /ctl/cluster/limits; " +
+				"a full store or directory accepts no new data"},
 		{[]store.Usage{{Dir: "/", Used: 9, Limit: 100}, {Dir: "/a", Used: 2 << 30, Limit: 1 << 30}}, "directory /a uses 200% of its limit of 1.0 GiB: delete"},
 	} {
 		if got := SizeWarning(row.usage); !strings.HasPrefix(got, row.want) || row.want == "" && got != "" {

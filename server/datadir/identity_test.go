@@ -62,7 +62,8 @@ func TestIdentityRefusals(t *testing.T) {
 	}{
 		{"another node", func(_ *testing.T, _ string, c *Flags) { c.Name = "c" }, "belongs to node b, not to c"},
 		{"another cluster", func(_ *testing.T, _ string, c *Flags) { c.Cluster = "b=h:1,x=h:2,y=h:3" }, "belongs to a cluster of a, b, c"},
-		{"a longer list", func(_ *testing.T, _ string, c *Flags) { c.Cluster = three + ",d=h:4,e=h:5" }, "to add nodes, keep --cluster and start them with --join"},
+		{"a longer list", func(_ *testing.T, _ string, c *Flags) { c.Cluster = three + ",d=h:4,e=h:5" },
+			"to add nodes, keep --cluster and start them with --join"},
 		{"a directory restored for another node", func(t *testing.T, dir string, c *Flags) {
 			edit(t, dir, `"Ready"`, `"Bootstrap": "00112233445566778899aabbccddeeff", "Ready"`)
 			c.Name = "c"

@@ -63,7 +63,8 @@ func TestListedAddress(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		take, addr := r.SetReported, c.says
+		take := r.SetReported
+		addr := c.says
 		if c.listed != "" {
 			take, addr = r.SetListed, c.listed
 		}

@@ -31,7 +31,11 @@ import (
 // openGate returns a Gate of a cluster with keys, a function that connects as the
 // founder who, or with an unknown key if who is "", and the number of rejections by
 // reason.
-func openGate(t *testing.T, limits quota.Limits, creds credentials.TransportCredentials) (g *Gate, connect func(who string) (net.Conn, error), refused map[string]int) {
+func openGate(
+	t *testing.T,
+	limits quota.Limits,
+	creds credentials.TransportCredentials,
+) (g *Gate, connect func(who string) (net.Conn, error), refused map[string]int) {
 	db, err := checkpoint.Open(filepath.Join(t.TempDir(), "state.db"), checkpoint.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -167,7 +171,8 @@ func TestToken(t *testing.T) {
 func TestShed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _, _ := openGate(t, quota.Limits{}, nil)
-		who, behind := "x", false
+		who := "x"
+		behind := false
 		g.cfg.Identify = func(credentials.AuthInfo) access.Shown { return access.Shown{Founder: who} }
 		g.behind = func() bool { return behind }
 		older := peer.NewContext(t.Context(), &peer.Peer{})

@@ -9,13 +9,18 @@ import (
 )
 
 func TestStateOfRival(t *testing.T) {
-	own, cluster := ID{500, []byte("m")}, []byte("c")
+	own := ID{500, []byte("m")}
+	cluster := []byte("c")
 	stateOf := func(o *Origin, r *doozerpb.WhoResponse) State {
 		n := &Node{Cluster: cluster, History: own, Incarnation: []byte("i"), Origin: o}
 		return n.Evaluate(r).State
 	}
 	who := func(epoch uint64, id string, leader, age uint64, claims bool) *doozerpb.WhoResponse {
-		return &doozerpb.WhoResponse{BootstrapId: []byte(id), Claims: claims, Header: &doozerpb.Header{ClusterId: cluster, Epoch: epoch, Leader: leader, AgeMs: age}}
+		return &doozerpb.WhoResponse{
+			BootstrapId: []byte(id),
+			Claims:      claims,
+			Header:      &doozerpb.Header{ClusterId: cluster, Epoch: epoch, Leader: leader, AgeMs: age},
+		}
 	}
 	other := who(1, "x", 1, 0, false)
 	other.Header.ClusterId = []byte("d")
@@ -28,7 +33,7 @@ func TestStateOfRival(t *testing.T) {
 		"a node that joins":                    {&doozerpb.WhoResponse{}, Absent},
 		"a node of another cluster":            {other, Absent},
 		"a standby without data":               {empty, Unclear},
-		"a member of this timeline":             {who(500, "m", 1, 0, false), Absent},
+		"a member of this timeline":            {who(500, "m", 1, 0, false), Absent},
 		"an old node without a majority":       {who(1, "x", 0, 60_000, false), Absent},
 		"an old node during an election":       {who(1, "x", 0, 100, false), Unclear},
 		"an old node with a majority":          {who(1, "x", 2, 0, false), Older},
@@ -79,7 +84,11 @@ func TestCheck(t *testing.T) {
 			"the original timeline":                {epoch: 1, id: "x", leader: 2, others: true},
 			"a node of the same timeline":          {epoch: 500, id: "m", leader: 1},
 		} {
-			r := &doozerpb.WhoResponse{BootstrapId: []byte(c.id), Claims: c.claims, Header: &doozerpb.Header{ClusterId: n.Cluster, Epoch: c.epoch, Leader: c.leader, AgeMs: c.age}}
+			r := &doozerpb.WhoResponse{
+				BootstrapId: []byte(c.id),
+				Claims:      c.claims,
+				Header:      &doozerpb.Header{ClusterId: n.Cluster, Epoch: c.epoch, Leader: c.leader, AgeMs: c.age},
+			}
 			newer, others := Check(map[string]Rival{"x:1": n.Evaluate(r)})
 			if (newer != "") != c.newer || (len(others) > 0) != c.others {
 				t.Errorf("%s: %q, %q", what, newer, others)
@@ -113,10 +122,13 @@ func TestClaimsInAnyOrder(t *testing.T) {
 			n := nodes[rnd.IntN(len(nodes))]
 			switch {
 			case rnd.IntN(30) == 0:
-				n.listens, n.serves, n.asked = false, false, nil
+				n.listens = false
+				n.serves = false
+				n.asked = nil
 			case n.superseded || n.serves:
 			case !n.listens: // the port is open before the node asks
-				n.listens, n.asked = true, map[string]Rival{}
+				n.listens = true
+				n.asked = map[string]Rival{}
 			case len(n.asked) < len(nodes)-1: // ask one more node
 				other := nodes[rnd.IntN(len(nodes))]
 				at := fmt.Sprint(other.History)
@@ -133,7 +145,8 @@ func TestClaimsInAnyOrder(t *testing.T) {
 			default:
 				switch step, _ := Next(n.asked, true); step {
 				case Serve:
-					n.Origin.Claimed, n.serves = true, true
+					n.Origin.Claimed = true
+					n.serves = true
 				case Again:
 					n.asked = map[string]Rival{}
 				default:

@@ -49,7 +49,8 @@ func TestConditions(t *testing.T) {
 	at := func(rev int64, ms time.Duration) *doozerpb.Event {
 		return &doozerpb.Event{Rev: rev, Time: time.Date(2015, 10, 21, 12, 0, 0, 0, time.UTC).Add(ms * time.Millisecond).UnixNano()}
 	}
-	once, twice := []*doozerpb.Event{at(5, -100), at(7, 700)}, []*doozerpb.Event{at(5, 200), at(7, 700)}
+	once := []*doozerpb.Event{at(5, -100), at(7, 700)}
+	twice := []*doozerpb.Event{at(5, 200), at(7, 700)}
 	for _, c := range []struct {
 		changes []*doozerpb.Event
 		head    string

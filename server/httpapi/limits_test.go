@@ -30,7 +30,8 @@ type fakeNode struct {
 }
 
 func (f *fakeNode) Self(context.Context, *doozerpb.SelfRequest) (*doozerpb.SelfResponse, error) {
-	identity, err := "", error(nil)
+	identity := ""
+	var err error
 	if f.self != nil {
 		identity, err = f.self()
 	}

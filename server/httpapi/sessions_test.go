@@ -72,7 +72,8 @@ func TestLockWithCurl(t *testing.T) {
 	var scripts []*exec.Cmd
 	for range 4 {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
-		cmd.Dir, cmd.Stderr = t.TempDir(), t.Output()
+		cmd.Dir = t.TempDir()
+		cmd.Stderr = t.Output()
 		if err := os.WriteFile(filepath.Join(cmd.Dir, "backup.sh"), []byte(backup), 0o755); err != nil {
 			t.Fatal(err)
 		}

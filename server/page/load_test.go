@@ -47,7 +47,8 @@ func (w *world) firstLoad() {
 			mu.Lock()
 			i := slices.IndexFunc(missing, func(s string) bool { return strings.HasPrefix(r.URL.Path+"?"+r.URL.RawQuery, s) })
 			if i >= 0 {
-				gate, missing = arrived, slices.Delete(missing, i, i+1)
+				gate = arrived
+				missing = slices.Delete(missing, i, i+1)
 				if len(missing) == 0 {
 					close(arrived)
 				}
@@ -72,7 +73,8 @@ func (w *world) firstLoad() {
 	w.shows(".change", "/first/load")
 
 	var size int
-	if err := w.eval("performance.getEntries().filter(e => e.transferSize && !e.name.includes('/v1/')).reduce((sum, e) => sum + e.transferSize, 0)", &size); err != nil {
+	err := w.eval("performance.getEntries().filter(e => e.transferSize && !e.name.includes('/v1/')).reduce((sum, e) => sum + e.transferSize, 0)", &size)
+	if err != nil {
 		w.t.Fatal(err)
 	}
 	w.t.Logf("the page's files have %d bytes", size)

@@ -42,9 +42,13 @@ func (w *world) globs() {
 		}
 		return g.Match
 	}
-	for _, glob := range []string{"/g/ab", "/g/a*", "/g/a**", "/g/*", "/g/**", "/g/**/a", "/g/**a", "/g/*/a", "/g/?", "/g/a?", "/**/b", "/g/***", "/?", "/**", "/g/é", "/**maxconn**"} {
+	for _, glob := range []string{
+		"/g/ab", "/g/a*", "/g/a**", "/g/*", "/g/**", "/g/**/a", "/g/**a", "/g/*/a", "/g/?", "/g/a?",
+		"/**/b", "/g/***", "/?", "/**", "/g/é", "/**maxconn**",
+	} {
 		var got struct{ Paths, AnyCase []string }
-		w.call("glob", fmt.Sprintf("({ paths: %s.split(' ').filter(m.matcher(%s)), anyCase: m.anyCase(%[2]s) })", quote(strings.Join(paths, " ")), quote(glob)), &got)
+		w.call("glob", fmt.Sprintf("({ paths: %s.split(' ').filter(m.matcher(%s)), anyCase: m.anyCase(%[2]s) })",
+			quote(strings.Join(paths, " ")), quote(glob)), &got)
 		for _, path := range paths {
 			if want := matcher(glob)(path); slices.Contains(got.Paths, path) != want {
 				w.t.Errorf("%s matches %s: %t", glob, path, !want)
@@ -134,7 +138,8 @@ func (w *world) summaries() {
 		{"\x00", "\x00\x01", "1 byte → 2 bytes of binary data"},
 	} {
 		var got string
-		w.call("summary", fmt.Sprintf("m.summaryView(m.summarize(...[%s, %s].map(t => new TextEncoder().encode(t)))).textContent", quote(c.before), quote(c.after)), &got)
+		w.call("summary", fmt.Sprintf("m.summaryView(m.summarize(...[%s, %s].map(t => new TextEncoder().encode(t)))).textContent",
+			quote(c.before), quote(c.after)), &got)
 		if got != c.want {
 			w.t.Errorf("%q to %q: got %q, want %q", c.before, c.after, got, c.want)
 		}

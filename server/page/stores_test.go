@@ -53,7 +53,8 @@ func (a *address) serve(dir string) {
 		a.t.Fatal(err)
 	}
 	a.t.Cleanup(func() { n.Stop(context.Background()) })
-	a.node, a.web = n, n.WebAddr()
+	a.node = n
+	a.web = n.WebAddr()
 }
 
 // TestEventSource runs the script of docs/http.md in a browser while another store
@@ -69,7 +70,8 @@ func TestEventSource(t *testing.T) {
 		t.Fatal("the document has no script")
 	}
 	b := openBrowser(t)
-	old, next := newStore(t, 1, "/app/old", "/app/both"), newStore(t, 50, "/app/new", "/app/both")
+	old := newStore(t, 1, "/app/old", "/app/both")
+	next := newStore(t, 50, "/app/new", "/app/both")
 	a := &address{t: t, web: loopback.Addr(t)}
 	a.serve(old)
 	b.open("http://" + a.web + "/livez") // a document without scripts of its own
@@ -95,7 +97,8 @@ func TestEventSource(t *testing.T) {
 // not reached them yet.
 func TestPageAtOtherStore(t *testing.T) {
 	b := openBrowser(t)
-	old, next := newStore(t, 1, "/app/old", "/app/both"), newStore(t, 50, "/app/new", "/app/both")
+	old := newStore(t, 1, "/app/old", "/app/both")
+	next := newStore(t, 50, "/app/new", "/app/both")
 	a := &address{t: t, web: loopback.Addr(t)}
 	a.serve(old)
 	tree := func(want string) {

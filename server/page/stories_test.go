@@ -56,7 +56,8 @@ func TestStories(t *testing.T) {
 }
 
 func newTeam(t *testing.T) *team {
-	b, c := openBrowser(t), doozertest.Start(t, doozertest.Options{Nodes: 3, Keys: true})
+	b := openBrowser(t)
+	c := doozertest.Start(t, doozertest.Options{Nodes: 3, Keys: true})
 	m := &team{world: newWorld(b, c), nodes: c.Nodes(), admin: c.KeyFile()}
 	for _, name := range []string{"ann", "bob"} {
 		m.set("/ctl/access/"+name, "write /**\ntoken "+access.HashToken(name)+"\n")
@@ -77,7 +78,8 @@ func (m *team) write(user, message string, ops ...object) {
 	res, err := http.DefaultClient.Do(req)
 	m.check(err)
 	defer res.Body.Close()
-	if text, _ := io.ReadAll(res.Body); res.StatusCode != http.StatusOK {
+	text, _ := io.ReadAll(res.Body)
+	if res.StatusCode != http.StatusOK {
 		m.t.Fatalf("%s: %s", res.Status, text)
 	}
 }
@@ -86,7 +88,8 @@ func (m *team) write(user, message string, ops ...object) {
 func (m *team) begin() {
 	m.t.Helper()
 	m.open("about:blank")
-	m.clicks, m.began = 0, time.Now()
+	m.clicks = 0
+	m.began = time.Now()
 	m.open(m.url + "#token=ann")
 }
 

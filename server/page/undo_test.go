@@ -37,7 +37,8 @@ func (w *world) expectMissing(path string) {
 func (w *world) undo() {
 	set := func(path, value string) client.Op { return client.SetOp(path, []byte(value)) }
 	w.txn("", set("/undo/a", "x: 1\ny: 1\n"), set("/undo/b", "1"), set("/undo/gone", "old"))
-	rev := w.txn("many at once", set("/undo/a", "x: 2\ny: 1\n"), set("/undo/b", "2"), client.DelOp("/undo/gone"), set("/undo/new", "new"), set("/sequence/undo", "7"))
+	rev := w.txn("many at once", set("/undo/a", "x: 2\ny: 1\n"), set("/undo/b", "2"),
+		client.DelOp("/undo/gone"), set("/undo/new", "new"), set("/sequence/undo", "7"))
 	w.txn("", set("/undo/a", "x: 2\ny: 3\n"), set("/undo/b", "3"))
 	w.open(fmt.Sprintf("%s#change/%d", w.url, rev))
 	w.shows(".txn", "5 files", "many at once")
@@ -97,7 +98,8 @@ func (w *world) leasedKeys() {
 		fmt.Sprintf("m.planUndo({ changes: ['plain', 'held', 'gone'].map(key => ({ path: `/etcd/${key}=`, rev: %d, del: true })) })", rev),
 	} {
 		var got string
-		if w.call("restore", plan+".then(steps => steps.map(step => step.path).join())", &got); got != "/etcd/plain=" {
+		w.call("restore", plan+".then(steps => steps.map(step => step.path).join())", &got)
+		if got != "/etcd/plain=" {
 			w.t.Errorf("%s changes %q", plan, got)
 		}
 	}

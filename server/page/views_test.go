@@ -98,10 +98,13 @@ func (w *world) reader() {
 		getSelection().selectAllChildren(line.firstChild)
 		window.place = line.getBoundingClientRect().top
 		window.announced = 0
-		for (const e of document.querySelectorAll('[role=status]')) new MutationObserver(() => announced++).observe(e, { subtree: true, childList: true, characterData: true })`)
+		for (const e of document.querySelectorAll('[role=status]')) {
+			new MutationObserver(() => announced++).observe(e, { subtree: true, childList: true, characterData: true })
+		}`)
 	w.set("/reader/text", text(0), client.Message("adds lines at the top"))
 	w.shows(".pane", "key0: 0")
-	w.until("Math.abs(line.getBoundingClientRect().top - place) < 2 && String(getSelection()) === 'key150' && document.activeElement.matches('.edit') && announced === 0")
+	w.until("Math.abs(line.getBoundingClientRect().top - place) < 2 && String(getSelection()) === 'key150' && " +
+		"document.activeElement.matches('.edit') && announced === 0")
 
 	w.set("/reader/json", `{"a":{"x":1},"b":1}`)
 	w.open(w.url + "#/reader/json")
@@ -120,7 +123,15 @@ func (w *world) reader() {
 
 // names checks that names that differ look different.
 func (w *world) names() {
-	shown := map[string]string{"a b": "a b", "a b ": "a b␣", "a\u200bb": "aU+200Bb", "a\u00a0b": "aU+00A0b", "\u00e9": "\u00e9", "e\u0301": "eU+0301", "❤️": "❤️"}
+	shown := map[string]string{
+		"a b":      "a b",
+		"a b ":     "a b␣",
+		"a\u200bb": "aU+200Bb",
+		"a\u00a0b": "aU+00A0b",
+		"\u00e9":   "\u00e9",
+		"e\u0301":  "eU+0301",
+		"❤️":       "❤️",
+	}
 	for name := range shown {
 		w.set("/names/"+name, "")
 	}
@@ -182,10 +193,12 @@ func (w *world) contrast() {
 	for _, colors := range []string{"dark", "light"} {
 		w.prefer("prefers-color-scheme", colors)
 		w.until(`(() => {
-			const light = (color) => color.match(/[\d.]+/g).slice(0, 3).reduce((sum, c, i) => sum + [0.2126, 0.7152, 0.0722][i] * ((c / 255 + 0.055) / 1.055) ** 2.4, 0.05)
+			const light = (color) => color.match(/[\d.]+/g).slice(0, 3)
+				.reduce((sum, c, i) => sum + [0.2126, 0.7152, 0.0722][i] * ((c / 255 + 0.055) / 1.055) ** 2.4, 0.05)
 			const ratio = (a, b) => Math.max(light(a) / light(b), light(b) / light(a))
 			const around = [document.body, document.querySelector('.side')].map((e) => getComputedStyle(e).backgroundColor)
-			return ['.search input', '.pane .edit', '.pane select'].every((s) => around.every((color) => ratio(getComputedStyle(document.querySelector(s)).borderTopColor, color) >= 3))
+			return ['.search input', '.pane .edit', '.pane select'].every((s) =>
+				around.every((color) => ratio(getComputedStyle(document.querySelector(s)).borderTopColor, color) >= 3))
 		})()`)
 	}
 	w.prefer("forced-colors", "active")

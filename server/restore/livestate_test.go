@@ -67,7 +67,12 @@ func TestFixLiveState(t *testing.T) {
 // key, and younger than the previous one.
 func TestRaiseEtcdKeys(t *testing.T) {
 	old := store.New()
-	for _, m := range []etcdfile.Meta{{Key: []byte("a"), Version: 1}, {Key: []byte("b"), Version: 1}, {Key: []byte("c"), Version: 1}, {Key: []byte("b"), Version: 2, Created: 2}} {
+	for _, m := range []etcdfile.Meta{
+		{Key: []byte("a"), Version: 1},
+		{Key: []byte("b"), Version: 1},
+		{Key: []byte("c"), Version: 1},
+		{Key: []byte("b"), Version: 2, Created: 2},
+	} {
 		replay(old, "a", etcdfile.Message("ann", m), store.Op{Path: etcdfile.Path(m.Key), Value: m.Key})
 	}
 	l := store.NewRestorer(store.Restore{Now: time.Now().UnixNano()})

@@ -9,7 +9,8 @@ import (
 // TestRevTimes checks that since never returns more than the time since a rev was
 // applied, and at most a quarter of a second less.
 func TestRevTimes(t *testing.T) {
-	r, now := rand.New(rand.NewPCG(1, 2)), time.Now()
+	r := rand.New(rand.NewPCG(1, 2))
+	now := time.Now()
 	var times revTimes
 	applied := map[int64]time.Time{}
 	for rev := int64(1); rev < 30_000; rev++ {

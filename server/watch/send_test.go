@@ -29,7 +29,8 @@ func (s *keepStream) SendMsg(m any) error {
 func TestDeliverShares(t *testing.T) {
 	h, _ := openHub(t, quota.Limits{})
 	const calls, perMessage, perEvent = 100, 4, 50 // the header is a slice in an interface
-	streams, steppers := make([]*keepStream, calls), make([]*Stepper, calls)
+	streams := make([]*keepStream, calls)
+	steppers := make([]*Stepper, calls)
 	for i := range calls {
 		streams[i] = &keepStream{}
 		s, e := h.StepSingle(streams[i], &doozerpb.WatchRequest{Glob: "/**", Local: true})

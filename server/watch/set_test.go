@@ -23,7 +23,8 @@ type sendOnly struct {
 func (s *sendOnly) Context() context.Context { return s.ctx }
 
 func (s *sendOnly) Recv() (*doozerpb.WatchesRequest, error) {
-	if s.received++; s.received > 1000 {
+	s.received++
+	if s.received > 1000 {
 		<-s.ctx.Done() // the test has failed
 	}
 	if s.ctx.Err() != nil {
@@ -47,7 +48,8 @@ func TestUnreadErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, _ := openHub(t, quota.Limits{})
 		ctx, cancel := context.WithCancel(t.Context())
-		s, done := &sendOnly{ctx: ctx}, make(chan struct{}, 2)
+		s := &sendOnly{ctx: ctx}
+		done := make(chan struct{}, 2)
 		go func() {
 			h.Watches(s, access.Anybody(""), func(receive func()) {
 				go func() { receive(); done <- struct{}{} }()

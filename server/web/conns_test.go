@@ -63,7 +63,9 @@ func endless(w http.ResponseWriter, r *http.Request) {
 func TestHTTP2Streams(t *testing.T) {
 	t.Parallel()
 	addr, cfg := serveTLS(t, func(c *Config) {
-		c.Conns, c.API, c.Page = 2, http.HandlerFunc(endless), http.HandlerFunc(endless)
+		c.Conns = 2
+		c.API = http.HandlerFunc(endless)
+		c.Page = http.HandlerFunc(endless)
 	})
 	busy, _ := dialTLS(t, addr, cfg)
 	for i := range maxStreams {

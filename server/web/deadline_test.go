@@ -73,7 +73,8 @@ func TestCloseAnswers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	served, answer := make(chan error, 1), make(chan string, 1)
+	served := make(chan error, 1)
+	answer := make(chan string, 1)
 	go func() { served <- s.Serve(lis) }()
 	go func() {
 		r, err := http.Get("http://" + lis.Addr().String() + "/v1/x")

@@ -139,7 +139,12 @@ func TestTooManyProbes(t *testing.T) {
 // connection doesn't run after Close.
 func TestRequestAfterClose(t *testing.T) {
 	ran := false
-	s, err := New(Config{Ready: succeed, Live: succeed, Metrics: prometheus.NewRegistry(), API: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { ran = true })})
+	s, err := New(Config{
+		Ready:   succeed,
+		Live:    succeed,
+		Metrics: prometheus.NewRegistry(),
+		API:     http.HandlerFunc(func(http.ResponseWriter, *http.Request) { ran = true }),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -208,9 +213,12 @@ func (c *client) get(path string) error {
 // is closed if all others have requests in progress.
 func TestTooManyConns(t *testing.T) {
 	const conns = 3
-	surplus, started, release := make(chan int, 10), make(chan bool), make(chan bool)
+	surplus := make(chan int, 10)
+	started := make(chan bool)
+	release := make(chan bool)
 	_, addr := serve(t, func(c *Config) {
-		c.Conns, c.Surplus = conns, func(n int) { surplus <- n }
+		c.Conns = conns
+		c.Surplus = func(n int) { surplus <- n }
 		c.API = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
 			started <- true
 			<-release

@@ -47,11 +47,23 @@ func TestWireAnswers(t *testing.T) {
 	rows := []row{
 		{Response{Tag: 0, Verb: VerbSet, Rev: 5}, &doozerpb.Response{Result: &doozerpb.Response_Set{Set: &doozerpb.SetResponse{Rev: 5}}}},
 		{Response{Tag: 1, Verb: VerbDel, Rev: 1 << 40}, &doozerpb.Response{Tag: 1, Result: &doozerpb.Response_Del{Del: &doozerpb.DelResponse{Rev: 1 << 40}}}},
-		{Response{Tag: math.MaxUint64, Verb: VerbTxn, Rev: 6}, &doozerpb.Response{Tag: math.MaxUint64, Result: &doozerpb.Response_Txn{Txn: &doozerpb.TxnResponse{Rev: 6}}}},
+		{Response{Tag: math.MaxUint64, Verb: VerbTxn, Rev: 6}, &doozerpb.Response{
+			Tag:    math.MaxUint64,
+			Result: &doozerpb.Response_Txn{Txn: &doozerpb.TxnResponse{Rev: 6}},
+		}},
 		{Response{Tag: 2, Verb: VerbNop}, &doozerpb.Response{Tag: 2, Result: &doozerpb.Response_Nop{Nop: &doozerpb.NopResponse{}}}},
-		{Response{Tag: 3, Verb: VerbStat, Msg: &doozerpb.StatResponse{File: file}}, &doozerpb.Response{Tag: 3, Result: &doozerpb.Response_Stat{Stat: &doozerpb.StatResponse{File: file}}}},
-		{Response{Tag: 4, Verb: VerbGet, Err: Errorf(doozerpb.Code_NOENT, "no")}, &doozerpb.Response{Tag: 4, Result: &doozerpb.Response_Error{Error: Errorf(doozerpb.Code_NOENT, "no")}}},
-		{Response{Tag: 5, Verb: VerbRegister, Msg: &doozerpb.RegisterResponse{Client: 8, TtlMs: 9, Window: 10}}, &doozerpb.Response{Tag: 5, Result: &doozerpb.Response_Register{Register: &doozerpb.RegisterResponse{Client: 8, TtlMs: 9, Window: 10}}}},
+		{Response{Tag: 3, Verb: VerbStat, Msg: &doozerpb.StatResponse{File: file}}, &doozerpb.Response{
+			Tag:    3,
+			Result: &doozerpb.Response_Stat{Stat: &doozerpb.StatResponse{File: file}},
+		}},
+		{Response{Tag: 4, Verb: VerbGet, Err: Errorf(doozerpb.Code_NOENT, "no")}, &doozerpb.Response{
+			Tag:    4,
+			Result: &doozerpb.Response_Error{Error: Errorf(doozerpb.Code_NOENT, "no")},
+		}},
+		{Response{Tag: 5, Verb: VerbRegister, Msg: &doozerpb.RegisterResponse{Client: 8, TtlMs: 9, Window: 10}}, &doozerpb.Response{
+			Tag:    5,
+			Result: &doozerpb.Response_Register{Register: &doozerpb.RegisterResponse{Client: 8, TtlMs: 9, Window: 10}},
+		}},
 	}
 	entries := []Entry{{Dir: file}}
 	for _, e := range wireEvents() {

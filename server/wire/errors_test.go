@@ -63,10 +63,12 @@ func TestStoreError(t *testing.T) {
 	if e.Code != doozerpb.Code_REV_MISMATCH || e.Rev != 9 || e.Index != 2 || !e.Present.Exists || string(e.Present.Value) != "v" {
 		t.Errorf("got %v", e)
 	}
-	if e = ErrorOf(&store.Error{Code: store.RevMismatch, Path: "/a"}); e.Present == nil || e.Present.Exists {
+	e = ErrorOf(&store.Error{Code: store.RevMismatch, Path: "/a"})
+	if e.Present == nil || e.Present.Exists {
 		t.Errorf("a missing file is reported as %v", e.Present)
 	}
-	if e = ErrorOf(&store.Error{Code: store.BadPath, Path: "/\xff"}); e.Code != doozerpb.Code_BAD_PATH {
+	e = ErrorOf(&store.Error{Code: store.BadPath, Path: "/\xff"})
+	if e.Code != doozerpb.Code_BAD_PATH {
 		t.Errorf("got %v", e)
 	}
 	if _, err := proto.Marshal(e); err != nil {
@@ -129,8 +131,23 @@ func TestTrailerSize(t *testing.T) {
 	for _, message := range texts {
 		for _, path := range texts {
 			for _, value := range texts {
-				e := &doozerpb.Error{Code: doozerpb.Code_REV_MISMATCH, Message: message, Path: path, Rev: 1 << 62, Index: 127,
-					Present: &doozerpb.File{Path: path, Value: []byte(value), Author: path, Message: message, Len: 1 << 62, Rev: 1 << 62, Time: 1 << 62, Exists: true}}
+				e := &doozerpb.Error{
+					Code:    doozerpb.Code_REV_MISMATCH,
+					Message: message,
+					Path:    path,
+					Rev:     1 << 62,
+					Index:   127,
+					Present: &doozerpb.File{
+						Path:    path,
+						Value:   []byte(value),
+						Author:  path,
+						Message: message,
+						Len:     1 << 62,
+						Rev:     1 << 62,
+						Time:    1 << 62,
+						Exists:  true,
+					},
+				}
 				fit := fitTrailer(e)
 				st := status.Convert(Status(e))
 				b, err := proto.Marshal(st.Proto())

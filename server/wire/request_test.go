@@ -226,7 +226,8 @@ func FuzzDecodeRequests(f *testing.F) {
 				return
 			}
 		}
-		if b, _ = proto.Marshal(want); b == nil {
+		b, _ = proto.Marshal(want)
+		if b == nil {
 			return
 		}
 		got, err := decodeAll(b)

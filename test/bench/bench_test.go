@@ -11,7 +11,13 @@ import (
 
 // example returns the results of two rounds with a few works on two systems.
 func example() *results {
-	r := &results{Machine: "a machine", Load: "the load", Settings: map[string]string{}, Systems: []string{"doozer", "etcd"}, Cells: map[string]map[string]*cell{}}
+	r := &results{
+		Machine:  "a machine",
+		Load:     "the load",
+		Settings: map[string]string{},
+		Systems:  []string{"doozer", "etcd"},
+		Cells:    map[string]map[string]*cell{},
+	}
 	c := &choice{pairs: [][2]int{{1, 1}, {1000, 100}, {1000, 16}}, quick: true}
 	works, err := c.works("set,kill,grow-files")
 	if err != nil {
@@ -55,7 +61,10 @@ func TestTheCommandSaysNothingOfTheMachine(t *testing.T) {
 }
 
 func TestWorkThatIsNoneIsRefused(t *testing.T) {
-	for _, args := range [][]string{{"-work", "sets"}, {"-systems", "consul"}, {"-systems", "doozer@"}, {"-systems", "doozer="}, {"-callers", "16:64"}, {"-rates", "0"}, {"-rounds", "0"}} {
+	for _, args := range [][]string{
+		{"-work", "sets"}, {"-systems", "consul"}, {"-systems", "doozer@"}, {"-systems", "doozer="},
+		{"-callers", "16:64"}, {"-rates", "0"}, {"-rounds", "0"},
+	} {
 		if _, err := parse(args); err == nil {
 			t.Errorf("%v was accepted", args)
 		}
@@ -72,7 +81,11 @@ func TestWorkThatIsNoneIsRefused(t *testing.T) {
 // The summary shows the headline figures of all works except growth works.
 func TestSummary(t *testing.T) {
 	got := unpadded(example().summary())
-	for _, want := range []string{"| | | doozer | etcd | against etcd |", "| set, 1 callers on 1 | ops/s |", "| set, 1000 callers on 100 | p99 ms | 2.00 | 2.00 | 1.00x |"} {
+	for _, want := range []string{
+		"| | | doozer | etcd | against etcd |",
+		"| set, 1 callers on 1 | ops/s |",
+		"| set, 1000 callers on 100 | p99 ms | 2.00 | 2.00 | 1.00x |",
+	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing:\n%s", want, got)
 		}

@@ -39,7 +39,8 @@ func TestPatchesFit(t *testing.T) {
 // TestCanaries applies one patch after another. They don't run in parallel, because
 // the tests have deadlines.
 func TestCanaries(t *testing.T) {
-	canaries, caught := load(t), 0
+	canaries := load(t)
+	caught := 0
 	for _, c := range canaries {
 		t.Run(c.name, func(t *testing.T) {
 			flags := buildFlags(t, c.files)

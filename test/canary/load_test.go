@@ -61,7 +61,8 @@ func load(t *testing.T) (canaries []canary) {
 // parse returns the canary of a patch, and a second one if the simulation must detect
 // the bug too.
 func parse(name, patch string) (_ []canary, err error) {
-	c, simulation := canary{name: name, tries: 1}, ""
+	c := canary{name: name, tries: 1}
+	simulation := ""
 	header, diff, _ := strings.Cut(patch, "\n\n")
 	for line := range strings.Lines(header) {
 		switch key, value, _ := strings.Cut(strings.TrimSpace(line), ": "); key {
@@ -88,7 +89,9 @@ func parse(name, patch string) (_ []canary, err error) {
 		}
 	}
 	if c.drill != "" {
-		c.pkg, c.tests, c.tries = "test/canary", []string{"TestDrill"}, max(c.tries, drillTries)
+		c.pkg = "test/canary"
+		c.tests = []string{"TestDrill"}
+		c.tries = max(c.tries, drillTries)
 	}
 	if c.bug == "" || c.fails == nil || c.pkg == "" || c.tests == nil {
 		return nil, errors.New("the header needs Bug, Fails, and either Drill or Package and Tests")

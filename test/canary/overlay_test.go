@@ -22,7 +22,8 @@ func buildFlags(t *testing.T, files map[string][]hunk) string {
 	t.Helper()
 	dir := t.TempDir()
 	overlay, fork := filepath.Join(dir, "overlay.json"), filepath.Join(dir, "raft")
-	flags, replace := "-overlay="+overlay, map[string]string{}
+	flags := "-overlay=" + overlay
+	replace := map[string]string{}
 	for file, hunks := range files {
 		path, err := filepath.Abs(filepath.Join(top, file))
 		check(t, err)

@@ -14,7 +14,9 @@ type hunk []string
 
 // parseDiff returns the hunks of a unified diff by file.
 func parseDiff(diff string) (map[string][]hunk, error) {
-	files, file, inHunk := map[string][]hunk{}, "", false
+	files := map[string][]hunk{}
+	file := ""
+	inHunk := false
 	for line := range strings.Lines(diff) {
 		line = strings.TrimRight(line, "\r\n")
 		switch name, isName := strings.CutPrefix(line, "+++ b/"); {
@@ -24,7 +26,8 @@ func parseDiff(diff string) (map[string][]hunk, error) {
 		case strings.HasPrefix(line, "--- a/"), strings.HasPrefix(line, "diff "), strings.HasPrefix(line, "index "):
 			inHunk = false
 		case strings.HasPrefix(line, "@@") && file != "":
-			files[file], inHunk = append(files[file], nil), true
+			files[file] = append(files[file], nil)
+			inHunk = true
 		case inHunk && strings.Contains("-+ ", line[:1]):
 			h := &files[file][len(files[file])-1]
 			*h = append(*h, line)
@@ -50,7 +53,8 @@ func apply(source string, hunks []hunk) (string, error) {
 	var numbers []int  // of the same lines
 	for i, line := range lines {
 		if c := code(line); c != "" {
-			codes, numbers = append(codes, c), append(numbers, i)
+			codes = append(codes, c)
+			numbers = append(numbers, i)
 		}
 	}
 	added := make([]string, len(lines)+1) // before each line

@@ -100,7 +100,8 @@ func (a *actor) use(name string) error {
 
 // start starts the process. It is killed after the test, with all its children.
 func (a *actor) start() error {
-	t, program := a.r.t, a.driver.command[0]
+	t := a.r.t
+	program := a.driver.command[0]
 	if built, err := exec.LookPath(filepath.Join(a.r.site.programs, program)); err == nil {
 		program = built
 	}
@@ -112,7 +113,8 @@ func (a *actor) start() error {
 	defer log.Close()
 	cmd := exec.Command(program, a.driver.command[1:]...)
 	cmd.Env = append(os.Environ(), "PATH="+a.r.site.programs+string(os.PathListSeparator)+os.Getenv("PATH"))
-	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Stderr = log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if a.stdin, err = cmd.StdinPipe(); err != nil {
 		return err
 	}
@@ -123,7 +125,8 @@ func (a *actor) start() error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	a.cmd, a.exited = cmd, make(chan struct{})
+	a.cmd = cmd
+	a.exited = make(chan struct{})
 	go func() {
 		defer close(a.exited)
 		a.receive(stdout)

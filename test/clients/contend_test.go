@@ -62,7 +62,8 @@ func (r *run) contend(name, path string) error {
 		if _, err := a.do("open", nil); err != nil {
 			return err
 		}
-		actors, c.turns[a.name] = append(actors, a), 0
+		actors = append(actors, a)
+		c.turns[a.name] = 0
 	}
 	for _, a := range actors {
 		c.running.Go(func() {

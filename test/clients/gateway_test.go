@@ -84,7 +84,8 @@ func (g *gateway) rewriteStatus(resp *http.Response) error {
 	members, _ := status["members"].([]any)
 	for _, m := range members {
 		member := m.(map[string]any)
-		member["web"], g.discovered = g.links[member["name"].(string)], true
+		member["web"] = g.links[member["name"].(string)]
+		g.discovered = true
 	}
 	body, err := json.Marshal(status)
 	resp.Body = io.NopCloser(bytes.NewReader(body))

@@ -38,7 +38,8 @@ func newLinks(t *testing.T, s *site) *links {
 		}
 		web := link(target)
 		l.gateway.advertise(n.Name, web.Addr())
-		l.grpc, l.web = append(l.grpc, link(n.Addr())), append(l.web, web)
+		l.grpc = append(l.grpc, link(n.Addr()))
+		l.web = append(l.web, web)
 	}
 	return l
 }
@@ -50,7 +51,9 @@ func (l *links) target(args fields) map[string]any {
 	if l.site.keys {
 		scheme = "https://"
 	}
-	nodes, routes, query := []string{}, map[string]string{}, url.Values{}
+	nodes := []string{}
+	routes := map[string]string{}
+	query := url.Values{}
 	for i, n := range l.site.Nodes() {
 		routes[n.Addr()] = l.grpc[i].Addr()
 		if i < args.number("nodes", len(l.web)) {

@@ -75,12 +75,14 @@ func TestPythonRings(t *testing.T) {
 		json.NewEncoder(&input).Encode(c)
 	}
 	cmd := exec.Command(interpreter, "python/rings.py")
-	cmd.Stdin, cmd.Stderr = &input, t.Output()
+	cmd.Stdin = &input
+	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("seed %d: %v", seed, err)
 	}
-	results, valid := json.NewDecoder(bytes.NewReader(out)), 0
+	results := json.NewDecoder(bytes.NewReader(out))
+	valid := 0
 	for _, c := range cases {
 		var got []string
 		if err := results.Decode(&got); err != nil {

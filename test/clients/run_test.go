@@ -95,7 +95,8 @@ func (r *run) burst(s step) {
 	var awaits []step
 	for i := range s.burst {
 		c := s
-		c.args, c.label = maps.Clone(s.args), numbered(cmp.Or(s.label, "burst@"), i)
+		c.args = maps.Clone(s.args)
+		c.label = numbered(cmp.Or(s.label, "burst@"), i)
 		for name, text := range c.args {
 			c.args[name] = numbered(text, i)
 		}

@@ -109,7 +109,8 @@ func (sc *scenario) add(source string, words []string) (err error) {
 
 func (s *step) parse(words []string) (err error) {
 	if words[len(words)-1] == "&" {
-		s.background, words = true, words[:len(words)-1]
+		s.background = true
+		words = words[:len(words)-1]
 	} else if i := slices.IndexFunc(words, func(w string) bool { return w == "->" || w == "~>" }); i >= 0 {
 		var names []string
 		if want := words[i+1:]; len(want) > 0 && !strings.Contains(want[0], "=") {
@@ -118,7 +119,8 @@ func (s *step) parse(words []string) (err error) {
 		if s.want, err = parseFields(words[i+1:], names); err != nil {
 			return err
 		}
-		s.poll, words = words[i] == "~>", words[:i]
+		s.poll = words[i] == "~>"
+		words = words[:i]
 	}
 	if len(words) < 2 {
 		return errors.New("a step needs a subject and a verb")
@@ -129,7 +131,8 @@ func (s *step) parse(words []string) (err error) {
 		return err
 	}
 	referable := s.background || slices.Contains([]string{"lock", "lead", "join", "watch", "follow", "follow-service", "follow-leader"}, s.verb)
-	if s.label = s.args["as"]; s.label == "" && referable && len(names) > 0 && names[0] != "of" {
+	s.label = s.args["as"]
+	if s.label == "" && referable && len(names) > 0 && names[0] != "of" {
 		s.label = s.args[names[0]]
 	}
 	s.times, s.burst = s.args.number("times", 1), s.args.number("burst", 1)

@@ -39,8 +39,10 @@ import (
 //	replace-key         replaces the file of that key with=renewed, half, foreign or nothing
 //	expire-key          lets the oldest valid key of that identity expire
 func (r *run) storeStep(verb string, args fields) (fields, error) {
-	ctx, store := r.t.Context(), r.site.store
-	path, name := r.place.path(args["path"]), r.place.name(args["name"])
+	ctx := r.t.Context()
+	store := r.site.store
+	path := r.place.path(args["path"])
+	name := r.place.name(args["name"])
 	switch verb {
 	case "get":
 		f, err := store.Get(ctx, path)
@@ -120,7 +122,8 @@ func (r *run) files(globs ...string) ([]client.File, error) {
 // sessionStep performs a step on the session that owns the oldest entry of a lock or
 // the oldest instance of a service.
 func (r *run) sessionStep(verb, name string, args fields) (fields, error) {
-	ctx, store := r.t.Context(), r.site.store
+	ctx := r.t.Context()
+	store := r.site.store
 	owned, err := r.files("/lock/"+name+"/e/*", "/service/"+name+"/*")
 	if len(owned) == 0 {
 		return nil, errors.Join(err, errors.New("no session has a file with this name"))
@@ -136,7 +139,8 @@ func (r *run) sessionStep(verb, name string, args fields) (fields, error) {
 			if err != nil {
 				return nil, err
 			}
-			record.Beat, record.Mark = record.Beat+1, "c10e"
+			record.Beat++
+			record.Mark = "c10e"
 			return json.Marshal(record)
 		})
 		return nil, err
@@ -189,7 +193,8 @@ func (r *run) grant() (fields, error) {
 
 // foreignKey returns a key of another cluster at the same addresses.
 func (r *run) foreignKey() (path string, err error) {
-	n, dir := r.site.Nodes()[0], r.t.TempDir()
+	n := r.site.Nodes()[0]
+	dir := r.t.TempDir()
 	path = filepath.Join(dir, "key")
 	return path, keys.Init(dir, path, []keys.Member{{Name: n.Name, Host: "127.0.0.1", Client: n.Addr(), Peer: n.PeerListen(), Web: n.WebAddr()}})
 }

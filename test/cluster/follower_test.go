@@ -146,7 +146,8 @@ func TestStalledWatcher(t *testing.T) {
 	// and random part of its memory.
 	t.Setenv("GOGC", "10")
 	c := start(t, cluster.Options{Nodes: 1, History: 200})
-	n, cl := c.Node("a"), c.Client()
+	n := c.Node("a")
+	cl := c.Client()
 	peak := func(prefix string) (most int64) {
 		for range 4 {
 			fill(t, cl, prefix, 32<<10, 100, written/4)

@@ -88,7 +88,8 @@ func (c heavyClient) ignoreErrors(t *testing.T) {
 // reads none of them.
 func leaveUnread(method string, req any) func(heavyClient, *testing.T) {
 	return func(c heavyClient, t *testing.T) {
-		conn, before := c.connect(), c.refused()
+		conn := c.connect()
+		before := c.refused()
 		for range 1500 {
 			st, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
 			if err == nil {
@@ -301,7 +302,8 @@ func (c heavyClient) rewrite(t *testing.T) {
 // sendAsStranger starts large writes with an unknown token.
 func (c heavyClient) sendAsStranger(t *testing.T) {
 	c.name = "stranger"
-	api, set := c.dial(), &doozerpb.SetRequest{Path: "/app/a", Value: make([]byte, 1<<20)}
+	api := c.dial()
+	set := &doozerpb.SetRequest{Path: "/app/a", Value: make([]byte, 1<<20)}
 	var wg sync.WaitGroup
 	for range 30 {
 		wg.Go(func() {
@@ -316,7 +318,8 @@ func (c heavyClient) sendAsStranger(t *testing.T) {
 // sendAtOnce starts 1 GiB of writes on one connection, which sends a part of each in
 // turn.
 func (c heavyClient) sendAtOnce(t *testing.T) {
-	conn, before := c.connect(), c.refused()
+	conn := c.connect()
+	before := c.refused()
 	set, err := proto.Marshal(&doozerpb.SetRequest{Path: "/app/a", Value: make([]byte, 8<<20)})
 	if err != nil {
 		t.Fatal(err)

@@ -62,7 +62,8 @@ func TestDrillCommands(t *testing.T) {
 		for turn, fault := range nodeFaults {
 			n := role.node(turn)
 			what := fmt.Sprintf("%s (%s) is %s", role.name, n.Name, fault.name)
-			witness, before := c.ClientAt(c.Others(n)[0]), h.sessions(h.store)
+			witness := c.ClientAt(c.Others(n)[0])
+			before := h.sessions(h.store)
 			began := time.Now()
 			heal := fault.inject(c, n)
 			h.awaitHeartbeats(what, witness, before)
@@ -106,7 +107,8 @@ func (h *holders) shrink() (followers, standbys []*cluster.Node) {
 		followers, standbys = nil, nil
 		members := h.c.Status()[leader.Name].Members
 		for _, m := range members {
-			if n := h.c.Node(m.Name); !m.Voter {
+			n := h.c.Node(m.Name)
+			if !m.Voter {
 				standbys = append(standbys, n)
 			} else if n != leader {
 				followers = append(followers, n)

@@ -114,7 +114,8 @@ func TestHTTPDocument(t *testing.T) {
 			got.WriteString(s)
 		}
 		text := strings.ReplaceAll(strings.TrimSuffix(got.String(), "END\n"), "\r", "")
-		if text = variableParts.ReplaceAllString(strings.TrimRight(text, "\n"), "$1$2"); text != want {
+		text = variableParts.ReplaceAllString(strings.TrimRight(text, "\n"), "$1$2")
+		if text != want {
 			t.Errorf("%s\nprints %s\nwant   %s", line, text, want)
 		}
 	}
@@ -131,10 +132,12 @@ func TestHTTPWatchOverKilledNode(t *testing.T) {
 	const writes, perKill = 300, 100
 	revs := make(chan int64, writes) // changes that the watch has received
 	ctx := within(t, 4*cluster.RecoverLimit)
-	first, streams := make(chan struct{}), 0
+	first := make(chan struct{})
+	streams := 0
 	go func() {
 		defer close(revs)
-		id, received := "", 0
+		id := ""
+		received := 0
 		for at := 0; received < writes && ctx.Err() == nil; at++ {
 			req, _ := http.NewRequestWithContext(ctx, "GET", "http://"+c.Nodes()[at%3].WebAddr()+"/v1/watch?glob=/w/*", nil)
 			if id != "" {

@@ -51,7 +51,8 @@ func startLoad(o loadOptions) *load {
 // write runs one writer.
 func (l *load) write(id int, cl *client.Client) {
 	own := fmt.Sprintf("%s/c/%d", loadDir, id)
-	rev, lost := int64(0), false // of the writer's own file; lost means that rev is unknown
+	var rev int64 // of the writer's own file
+	lost := false // rev is unknown
 	for n := 0; !l.stopped.Load(); n++ {
 		unique := fmt.Sprintf("%d.%d", id, n)
 		op := check.Op{Client: id, Path: own, Value: unique + strings.Repeat(".", max(0, l.valueSize-len(unique))), ID: "load " + unique}
@@ -61,11 +62,13 @@ func (l *load) write(id int, cl *client.Client) {
 		case n%2 == 0:
 			op.Kind, op.If = check.CAS, rev
 		default:
-			op.Kind, op.Path = check.Write, fmt.Sprintf("%s/u/%d/%d", loadDir, id, n)
+			op.Kind = check.Write
+			op.Path = fmt.Sprintf("%s/u/%d/%d", loadDir, id, n)
 		}
 		op = cluster.Call(l.history, cl, l.timeout, op)
 		if op.Path == own {
-			rev, lost = op.Rev, op.Outcome != check.OK
+			rev = op.Rev
+			lost = op.Outcome != check.OK
 		}
 		if op.Outcome == check.OK && op.Writes() {
 			l.written.Add(1)
@@ -181,7 +184,8 @@ func tally(ops []check.Op) (ok, unknown, failed int) {
 // losses formats some of the writes that were not acknowledged, one per line.
 func losses(ops []check.Op) string {
 	const shown = 5
-	s, n := "", 0
+	s := ""
+	n := 0
 	for _, o := range ops {
 		if n < shown && o.Writes() && (o.Outcome == check.Unknown || o.Outcome == check.Failed) {
 			n++

@@ -76,7 +76,9 @@ func (s *podNames) answer(question []byte) []byte {
 	if m.Unpack(question) != nil || len(m.Questions) != 1 {
 		return nil
 	}
-	m.Response, m.Authoritative, m.Additionals = true, true, nil
+	m.Response = true
+	m.Authoritative = true
+	m.Additionals = nil
 	q := m.Questions[0]
 	name := strings.ToLower(q.Name.String())
 	found := false

@@ -82,7 +82,8 @@ func (c heavyClient) send(request string) net.Conn {
 func TestOneClient(t *testing.T) {
 	need.Tier(t, need.All)
 	c := start(t, cluster.Options{Nodes: 1, Keys: true, History: oneClientHistory})
-	n, admin := c.Nodes()[0], c.Client()
+	n := c.Nodes()[0]
+	admin := c.Client()
 	allow := func(name token, rule string) {
 		hash := sha256.Sum256([]byte(name))
 		mustSet(t, admin, "/ctl/access/"+string(name), "token sha256:"+base64.RawURLEncoding.EncodeToString(hash[:])+"\n"+rule)
@@ -97,7 +98,8 @@ func TestOneClient(t *testing.T) {
 		metrics := n.Metrics()
 		return metrics != "" && !strings.Contains(metrics, `doozer_directory_limit_bytes{dir="/"} +Inf`), "it is infinite"
 	})
-	get, snapshot := &doozerpb.GetRequest{Path: largeFile}, &doozerpb.WatchRequest{Glob: largeFile, Snapshot: true}
+	get := &doozerpb.GetRequest{Path: largeFile}
+	snapshot := &doozerpb.WatchRequest{Glob: largeFile, Snapshot: true}
 	for i, row := range []struct {
 		name string
 		use  func(heavyClient, *testing.T)
@@ -105,9 +107,11 @@ func TestOneClient(t *testing.T) {
 		{"unread Get", leaveUnread(doozerpb.Doozer_Get_FullMethodName, get)},
 		{"unread List", leaveUnread(doozerpb.Doozer_List_FullMethodName, &doozerpb.ListRequest{Glob: largeFile, Values: true})},
 		{"unread Log", leaveUnread(doozerpb.Doozer_Log_FullMethodName, &doozerpb.LogRequest{Glob: largeFile})},
-		{"unread Do", leaveUnread(doozerpb.Doozer_Do_FullMethodName, &doozerpb.DoRequest{Requests: []*doozerpb.Request{{Op: &doozerpb.Request_Get{Get: get}}}})},
+		{"unread Do", leaveUnread(doozerpb.Doozer_Do_FullMethodName,
+			&doozerpb.DoRequest{Requests: []*doozerpb.Request{{Op: &doozerpb.Request_Get{Get: get}}}})},
 		{"unread Watch", leaveUnread(doozerpb.Doozer_Watch_FullMethodName, snapshot)},
-		{"unread Watches", leaveUnread(doozerpb.Doozer_Watches_FullMethodName, &doozerpb.WatchesRequest{Open: []*doozerpb.WatchesRequest_Open{{Id: 1, Watch: snapshot}}})},
+		{"unread Watches", leaveUnread(doozerpb.Doozer_Watches_FullMethodName,
+			&doozerpb.WatchesRequest{Open: []*doozerpb.WatchesRequest_Open{{Id: 1, Watch: snapshot}}})},
 		{"unread watches over HTTP", heavyClient.leaveUnreadOverHTTP},
 		{"unread snapshots", heavyClient.watchSnapshots},
 		{"unread errors", heavyClient.ignoreErrors},

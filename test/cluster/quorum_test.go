@@ -23,7 +23,9 @@ func TestNoMajority(t *testing.T) {
 					if !leaderStays {
 						third = others(c, third)[0]
 					}
-					all, one, stopped := c.Client(), pinned(c, third), others(c, third)
+					all := c.Client()
+					one := pinned(c, third)
+					stopped := others(c, third)
 					mustSet(t, all, "/x", "before")
 					mustGet(t, one, "/x", "before")
 					for _, n := range stopped {

@@ -201,7 +201,8 @@ func largestFile(t *testing.T, dir string, match *regexp.Regexp) string {
 		all = append(all, path)
 		rel, err := filepath.Rel(dir, path)
 		if err == nil && match.MatchString(rel) && info.Size() > size {
-			found, size = path, info.Size()
+			found = path
+			size = info.Size()
 		}
 		return err
 	})

@@ -65,7 +65,8 @@ func TestSmoke(t *testing.T) {
 	for i, o := range []cluster.Options{{Nodes: 3}, {Nodes: 3, Keys: true}, {Nodes: 1}, {Nodes: 5}} {
 		t.Run(fmt.Sprintf("%d nodes, keys %v", o.Nodes, o.Keys), func(t *testing.T) {
 			need.Tier(t, min(i+1, need.Long))
-			o.Binary, o.History = programs.Build(t, "cmd/doozerd"), history
+			o.Binary = programs.Build(t, "cmd/doozerd")
+			o.History = history
 			c := cluster.Start(t, o)
 			for _, n := range c.Nodes() {
 				useClient(t, c.ClientAt(n), "/by/"+n.Name)

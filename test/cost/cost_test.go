@@ -19,7 +19,8 @@ import (
 // count, which go test -v prints.
 func atMost(t *testing.T, what string, count, limit float64) {
 	t.Helper()
-	if t.Logf("%s: %.0f", what, count); count > limit {
+	t.Logf("%s: %.0f", what, count)
+	if count > limit {
 		t.Errorf("%s: %.1f, want at most %g", what, count, limit)
 	}
 }
@@ -33,7 +34,9 @@ func check[T any](_ T, err error) {
 func TestAllocations(t *testing.T) {
 	need.NoRace(t, "it changes the counts")
 	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, cluster *doozertest.Cluster) {
-		ctx, c, value := t.Context(), cluster.Client(), make([]byte, 256)
+		ctx := t.Context()
+		c := cluster.Client()
+		value := make([]byte, 256)
 		for i := range 100 {
 			check(c.Set(ctx, fmt.Sprint("/dir/", i), value))
 		}

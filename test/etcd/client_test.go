@@ -104,7 +104,9 @@ func TestRecipes(t *testing.T) {
 		for name, newRecipe := range recipes {
 			t.Run(name+"/"+tc.name, func(t *testing.T) {
 				doozertest.Run(t, tc.options, func(t *testing.T, c *doozertest.Cluster) {
-					ctx, r, leader := limited(t), newRecipe(), c.Leader()
+					ctx := limited(t)
+					r := newRecipe()
+					leader := c.Leader()
 					if tc.options.Configure != nil {
 						fill(ctx, t, connect(t, c, leader), shortHistory)
 					}
@@ -128,7 +130,8 @@ func TestRecipes(t *testing.T) {
 							}
 						})
 					}
-					if <-begun; tc.crash {
+					<-begun
+					if tc.crash {
 						leader.Crash()
 					}
 					wg.Wait()
@@ -173,7 +176,8 @@ func (r *mutex) round(ctx context.Context, t *testing.T, s *concurrency.Session,
 type election struct{ exclusive }
 
 func (r *election) round(ctx context.Context, t *testing.T, s *concurrency.Session, n int) error {
-	e, name := concurrency.NewElection(s, "/election"), strconv.Itoa(n)
+	e := concurrency.NewElection(s, "/election")
+	name := strconv.Itoa(n)
 	if err := e.Campaign(ctx, "candidate"); err != nil {
 		return err
 	}
@@ -228,7 +232,9 @@ func TestCrashOfOwnNode(t *testing.T) {
 	for _, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
 			doozertest.Run(t, threeNodes, func(t *testing.T, c *doozertest.Cluster) {
-				ctx, own, other := limited(t), c.Leader(), c.Nodes()[0]
+				ctx := limited(t)
+				own := c.Leader()
+				other := c.Nodes()[0]
 				if other == own {
 					other = c.Nodes()[1]
 				}
@@ -241,7 +247,8 @@ func TestCrashOfOwnNode(t *testing.T) {
 				watch := cli.Watch(ctx, "/n", clientv3.WithCreatedNotify())
 				<-watch
 				cli.SetEndpoints(endpoints(c.Nodes()...)...) // the streams stay at own
-				next, locked := concurrency.NewMutex(newSession(t, rival), "/lock"), make(chan error, 1)
+				next := concurrency.NewMutex(newSession(t, rival), "/lock")
+				locked := make(chan error, 1)
 				go func() { locked <- next.Lock(ctx) }()
 
 				const puts = 3 * ttl

@@ -30,7 +30,8 @@ func fill(ctx context.Context, t *testing.T, cli *clientv3.Client, n int) (revs 
 // others. Clients of etcd must not see the gaps.
 func TestFullHistory(t *testing.T) {
 	doozertest.Run(t, forgetful, func(t *testing.T, c *doozertest.Cluster) {
-		ctx, cli := limited(t), connect(t, c, c.Nodes()[0])
+		ctx := limited(t)
+		cli := connect(t, c, c.Nodes()[0])
 		for _, value := range []string{"old", "new"} {
 			_, err := c.Client().Set(ctx, "/other", []byte(value))
 			check(t, err)
@@ -38,14 +39,16 @@ func TestFullHistory(t *testing.T) {
 		revs := fill(ctx, t, cli, 4*shortHistory)
 
 		for _, n := range c.Nodes()[:2] {
-			cli, readable := connect(t, c, n), 0
+			cli := connect(t, c, n)
+			readable := 0
 			for i, rev := range revs {
 				res, err := cli.Get(ctx, "/", clientv3.WithPrefix(), clientv3.WithRev(rev))
 				if errors.Is(err, rpctypes.ErrCompacted) && readable == 0 {
 					continue
 				}
 				check(t, err)
-				if readable++; len(res.Kvs) != 1 || string(res.Kvs[0].Value) != strconv.Itoa(i) || res.Kvs[0].ModRevision != rev {
+				readable++
+				if len(res.Kvs) != 1 || string(res.Kvs[0].Value) != strconv.Itoa(i) || res.Kvs[0].ModRevision != rev {
 					t.Fatalf("revision %d has %v, want the value %d", rev, res.Kvs, i)
 				}
 			}
@@ -82,7 +85,8 @@ func watchFrom(ctx context.Context, t *testing.T, cli *clientv3.Client, revs []i
 			if ev.Kv.ModRevision != revs[i] || string(ev.Kv.Value) != strconv.Itoa(i) || string(ev.PrevKv.GetValue()) != strconv.Itoa(i-1) {
 				t.Fatalf("a watch from %d has %v, want the value %d at %d", from, ev, i, revs[i])
 			}
-			if i++; i == len(revs) {
+			i++
+			if i == len(revs) {
 				return 0
 			}
 		}

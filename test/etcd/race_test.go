@@ -44,7 +44,8 @@ func TestRaces(t *testing.T) {
 					clients = append(clients, connect(t, c, n))
 				}
 				for n := range rounds {
-					ctx, cli := limited(t), clients[n%len(clients)]
+					ctx := limited(t)
+					cli := clients[n%len(clients)]
 					lease, err := cli.Grant(ctx, 3600)
 					check(t, err)
 					r := race{ctx, fmt.Sprintf("/%d/", n), lease.ID}
@@ -90,7 +91,8 @@ func (r race) expect(cli *clientv3.Client, rev, n int64) error {
 
 // compareRange tests whether any second put has arrived, and writes in both branches.
 func (r race) compareRange(cli *clientv3.Client) error {
-	second, put := r.prefix+"b", clientv3.OpPut("/outside", "")
+	second := r.prefix + "b"
+	put := clientv3.OpPut("/outside", "")
 	res, err := cli.Txn(r.ctx).If(clientv3.Compare(clientv3.Version(second).WithPrefix(), "=", 0)).Then(put).Else(put).Commit()
 	if err != nil {
 		return err

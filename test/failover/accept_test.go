@@ -29,7 +29,8 @@ func (a *acceptance) probe(ctx context.Context, s *server, p *pace) {
 		for ; err == nil || isReply(err); p.wait(ctx, probeEvery) {
 			m := moment{sent: time.Now()}
 			_, err = c.Do("DEL", "no such key")
-			m.done, m.ok = time.Now(), err == nil
+			m.done = time.Now()
+			m.ok = err == nil
 			a.add(s.Name, m)
 		}
 		if c != nil {
@@ -156,7 +157,8 @@ func (a *acceptance) two(t time.Time) time.Duration {
 		}
 	}
 	slices.SortFunc(edges, func(a, b edge) int { return a.at.Compare(b.at) })
-	n, sum := 0, time.Duration(0)
+	n := 0
+	var sum time.Duration
 	for i, e := range edges {
 		if n >= 2 {
 			sum += e.at.Sub(edges[i-1].at)

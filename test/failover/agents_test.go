@@ -59,14 +59,19 @@ func startDoozer(t *testing.T, n *network, f fault, dial bool) *group {
 	t.Cleanup(func() { s.follow.Close() })
 	uri := g.store.agentsURI()
 	for _, h := range s.hosts {
-		port, web, dir := loopback.Addr(t), loopback.Addr(t), t.TempDir()
-		s.dirs, s.fronts = append(s.dirs, dir), append(s.fronts, n.front(h.name, port))
-		bin, args := filepath.Join(bins, "doozer"), []string{
+		port := loopback.Addr(t)
+		web := loopback.Addr(t)
+		dir := t.TempDir()
+		s.dirs = append(s.dirs, dir)
+		s.fronts = append(s.fronts, n.front(h.name, port))
+		bin := filepath.Join(bins, "doozer")
+		args := []string{
 			"-a", uri, "redis", "agent", "--group", groupName, "--name", h.name, "--redis", h.redis.Addr, "--announce", h.front,
 			"--dir", dir, "--sentinel", port, "--web", web, "--announce-web", n.front(h.name, web),
 		}
 		if f.die != "" {
-			bin, args = os.Args[0], []string{mortalAgent, uri, s.fuse, h.name, h.redis.Addr, h.front, dir, port}
+			bin = os.Args[0]
+			args = []string{mortalAgent, uri, s.fuse, h.name, h.redis.Addr, h.front, dir, port}
 		}
 		h.start = func() (*cluster.Process, error) { return cluster.StartProcess(h.log, bin, args...) }
 		h.startGuard()

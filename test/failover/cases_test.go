@@ -159,7 +159,8 @@ func waitFaults() []fault {
 		{name: "wait-switch", what: "planned switch", harm: func(t *trial) { t.mustSwitch() }},
 	} {
 		f.what += ", clients that WAIT 1, sync 1"
-		f.wait, f.conf = 1, func(conf *failover.Conf) { conf.Sync = 1 }
+		f.wait = 1
+		f.conf = func(conf *failover.Conf) { conf.Sync = 1 }
 		all = append(all, f)
 	}
 	return all

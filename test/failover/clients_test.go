@@ -39,7 +39,8 @@ func TestOtherClients(t *testing.T) {
 	})
 	write("after a kill")
 	g.awaitRecovery()
-	old, since = g.host(g.master()), time.Now()
+	old = g.host(g.master())
+	since = time.Now()
 	if err := g.change(); err != nil {
 		t.Fatal(err)
 	}

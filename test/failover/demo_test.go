@@ -14,7 +14,8 @@ import (
 // TestDemo checks that 'doozer redis demo' shows a failover and leaves no files.
 func TestDemo(t *testing.T) {
 	need.Program(t, "redis-server")
-	cmd, tmp := exec.Command(filepath.Join(programs.Dir(t), "doozer"), "redis", "demo"), t.TempDir()
+	cmd := exec.Command(filepath.Join(programs.Dir(t), "doozer"), "redis", "demo")
+	tmp := t.TempDir()
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 	out, err := cmd.CombinedOutput()
 	m := regexp.MustCompile(`(?s)Redis of (\w) gets kill -9.*\nnew master: +(\w)\nlongest pause: +\d+ ms\nlost writes: +\d+ of \d{4,}\n$`).FindSubmatch(out)

@@ -61,7 +61,8 @@ func copyTo(t *testing.T, a, b *server, cut bool) (began bool) {
 	b.ReplicaOf(a.Addr)
 	cluster.Eventually(t, cluster.RecoverLimit, "the copy has ended", func() (bool, string) {
 		i := b.Section("replication")
-		up, copying := i["master_link_status"] == "up", i["master_sync_in_progress"] == "1"
+		up := i["master_link_status"] == "up"
+		copying := i["master_sync_in_progress"] == "1"
 		if n := b.Do("DBSIZE"); at(i) != before && n != "40" {
 			t.Errorf("it has %s of 40 keys and reports %v", n, i)
 		}
@@ -78,7 +79,8 @@ func copyTo(t *testing.T, a, b *server, cut bool) (began bool) {
 		return up, at(i)
 	})
 	b.Freeze()
-	i, n := b.Section("replication"), b.Do("DBSIZE")
+	i := b.Section("replication")
+	n := b.Do("DBSIZE")
 	if whole := n == "40"; whole != (at(i) != before) || !cut && !whole {
 		t.Errorf("after the copy it has %s keys and reports %v; its position before was %s", n, i, before)
 	}

@@ -187,7 +187,8 @@ func TestFactLostTail(t *testing.T) {
 	set(t, a, "k", 100)
 	b.AwaitLink(a)
 	b.Freeze()
-	at, replid := b.Offset(), b.Section("replication")["master_replid"]
+	at := b.Offset()
+	replid := b.Section("replication")["master_replid"]
 	set(t, a, "lost", 10)
 
 	check := func(how string) {

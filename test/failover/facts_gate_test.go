@@ -222,7 +222,8 @@ func TestFactRealReplicasHoldTheGate(t *testing.T) {
 	t.Parallel()
 	a, _, _ := trio(t, "min-replicas-max-lag 1")
 	a.Do("CONFIG", "SET", "min-replicas-to-write", "1")
-	p, probe := attach(t, a), a.Conn()
+	p := attach(t, a)
+	probe := a.Conn()
 	p.Close()
 	time.Sleep(4 * time.Second) // a gate without replicas closes within 3 s
 	open(t, probe)

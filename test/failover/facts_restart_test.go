@@ -64,7 +64,8 @@ func TestFactFileAfterCopy(t *testing.T) {
 	b.Do("CONFIG", "SET", "rdb-key-save-delay", "100000000")
 	b.ReplicaOf(a.Addr)
 	b.AwaitLink(a)
-	i, want := b.Section("persistence"), "101"
+	i := b.Section("persistence")
+	want := "101"
 	if i["aof_rewrite_in_progress"]+i["aof_rewrite_scheduled"] != "00" {
 		want = "1"
 	}

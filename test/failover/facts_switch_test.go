@@ -21,7 +21,8 @@ func writeUntilRefused(t *testing.T, r *server) func() (int, time.Time) {
 		n    int
 		last time.Time
 	}
-	w, done := r.Conn(), make(chan result, 1)
+	w := r.Conn()
+	done := make(chan result, 1)
 	go func() {
 		var res result
 		for {
@@ -30,7 +31,8 @@ func writeUntilRefused(t *testing.T, r *server) func() (int, time.Time) {
 				done <- res
 				return
 			}
-			res.n, res.last = res.n+1, time.Now()
+			res.n++
+			res.last = time.Now()
 		}
 	}()
 	cluster.Eventually(t, cluster.RecoverLimit, "there are writes", func() (bool, string) {
@@ -172,7 +174,8 @@ func TestFactClientKill(t *testing.T) {
 	need.Tier(t, need.Long)
 	t.Parallel()
 	a, b, _ := trio(t)
-	p, w := attach(t, a), a.Conn()
+	p := attach(t, a)
+	w := a.Conn()
 	if _, err := w.Do("SET", "x", "1"); err != nil {
 		t.Fatal(err)
 	}

@@ -222,7 +222,8 @@ func (g *group) follow(m *host) (bool, string) {
 		}
 		i := h.replication()
 		if i["role"] != "slave" || net.JoinHostPort(i["master_host"], i["master_port"]) != m.front || i["master_link_status"] != "up" {
-			return false, h.name + ": " + i["role"] + " of " + i["master_port"] + " " + i["master_link_status"] + i["error"] + ", the master is " + m.name + " " + m.front
+			return false, h.name + ": " + i["role"] + " of " + i["master_port"] +
+				" " + i["master_link_status"] + i["error"] + ", the master is " + m.name + " " + m.front
 		}
 		if i["master_repl_offset"] != its["master_repl_offset"] {
 			return false, h.name + " is at " + i["master_repl_offset"] + " of " + its["master_repl_offset"]

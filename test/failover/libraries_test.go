@@ -77,7 +77,8 @@ type libraryTrial struct {
 // run returns each client's longest time between two acknowledged writes. It
 // returns libraryLimit for a client that does not recover.
 func (c *libraryTrial) run(harm func(*group, *host) error) map[string]time.Duration {
-	ports, first := c.g.system.(*agents).fronts, slices.Index(c.g.hosts, c.old)
+	ports := c.g.system.(*agents).fronts
+	first := slices.Index(c.g.hosts, c.old)
 	for _, name := range libraries {
 		args := slices.Concat([]string{groupName}, ports[first:], ports[:first])
 		p, err := cluster.StartProcess(c.log(name), filepath.Join(*clientsDir, name), args...)

@@ -78,7 +78,9 @@ func (n *network) add(host string, l *proxy.Link) {
 func (n *network) disconnect(host string, others ...string) {
 	n.t.Helper()
 	n.mu.Lock()
-	n.cut, n.from, n.clients = host, others, map[*net.TCPConn]string{}
+	n.cut = host
+	n.from = others
+	n.clients = map[*net.TCPConn]string{}
 	links := n.touched()
 	n.mu.Unlock()
 	for _, l := range links {

@@ -144,7 +144,9 @@ func TestCut(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
 	n, front := newTestNet(t)
-	a, b, out := process(t, n, "a", front), process(t, n, "b", front), call(t, front)
+	a := process(t, n, "a", front)
+	b := process(t, n, "b", front)
+	out := call(t, front)
 	all := []*caller{a, b, out}
 	for _, c := range all {
 		c.say()

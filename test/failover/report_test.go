@@ -23,7 +23,8 @@ const tableHead = `| fault | system | first write of another | no write accepted
 func (r *row) String() string {
 	times := make([][]time.Duration, 4)
 	var o outcome // sums
-	files, tilted := map[string]int{}, 0
+	files := map[string]int{}
+	tilted := 0
 	for _, one := range r.outcomes {
 		if one.tilted {
 			tilted++
@@ -32,7 +33,10 @@ func (r *row) String() string {
 				times[i] = append(times[i], d)
 			}
 		}
-		o.acked, o.lost, o.confirmed, o.confirmedLost = o.acked+one.acked, o.lost+one.lost, o.confirmed+one.confirmed, o.confirmedLost+one.confirmedLost
+		o.acked += one.acked
+		o.lost += one.lost
+		o.confirmed += one.confirmed
+		o.confirmedLost += one.confirmedLost
 		o.stuckAcked, o.stuckLost = o.stuckAcked+one.stuckAcked, o.stuckLost+one.stuckLost
 		files[one.lostFile]++
 	}
@@ -95,7 +99,9 @@ func (r *row) summary(fault, system string) summary {
 			s.Tilted++
 			continue
 		}
-		first, none, two = append(first, o.firstWrite), append(none, o.noWrite), append(two, o.two)
+		first = append(first, o.firstWrite)
+		none = append(none, o.noWrite)
+		two = append(two, o.two)
 	}
 	s.FirstWrite[0], s.FirstWrite[1] = middle(first)
 	s.NoWrite[0], s.NoWrite[1] = middle(none)

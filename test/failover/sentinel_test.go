@@ -35,9 +35,11 @@ func startSentinel(t *testing.T, n *network, down time.Duration) *group {
 	g := &group{t: t, net: n, hosts: s.hosts, system: s}
 	ip, port, _ := net.SplitHostPort(s.hosts[0].front)
 	for _, h := range s.hosts {
-		addr, dir := loopback.Addr(t), t.TempDir()
+		addr := loopback.Addr(t)
+		dir := t.TempDir()
 		front := n.front(h.name, addr)
-		s.addrs, s.fronts = append(s.addrs, addr), append(s.fronts, front)
+		s.addrs = append(s.addrs, addr)
+		s.fronts = append(s.fronts, front)
 		own, listen, _ := net.SplitHostPort(addr)
 		_, seen, _ := net.SplitHostPort(front)
 		conf := filepath.Join(dir, "sentinel.conf")
@@ -139,12 +141,14 @@ func (s *sentinels) change() error {
 
 func (s *sentinels) settled() (bool, string) {
 	for i := range s.addrs {
-		master, m := s.ask(i, "master", sentinelGroup), map[string]string{}
+		master := s.ask(i, "master", sentinelGroup)
+		m := map[string]string{}
 		for k := 0; k+1 < len(master); k += 2 {
 			m[master[k]] = master[k+1]
 		}
 		if m["flags"] != "master" || m["num-slaves"] != "2" || m["num-other-sentinels"] != "2" {
-			return false, fmt.Sprintf("Sentinel %d reports for the master: %s, %s replicas, %s other Sentinels", i, m["flags"], m["num-slaves"], m["num-other-sentinels"])
+			return false, fmt.Sprintf("Sentinel %d reports for the master: %s, %s replicas, %s other Sentinels",
+				i, m["flags"], m["num-slaves"], m["num-other-sentinels"])
 		}
 		if name := at(s.hosts, net.JoinHostPort(m["ip"], m["port"])); name == "" || name != s.master() {
 			return false, fmt.Sprintf("Sentinel %d has %s", i, m["port"])

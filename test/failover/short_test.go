@@ -105,8 +105,10 @@ func judge(t *testing.T, f fault, o outcome) {
 	t.Logf("%s: %v", f.name, o)
 	// On a busy machine an agent may hang for a while and be declared dead, which
 	// causes another failover.
-	bound, calm := failover.DefaultConf().GateBound(), o.failovers <= 1
-	if calm && slices.Contains([]string{"kill-redis", "kill-both", "empty-restart", "stale-return", "switch", "restart-redis", "full-disk", "dead-store"}, f.name) {
+	bound := failover.DefaultConf().GateBound()
+	calm := o.failovers <= 1
+	withoutOverlap := []string{"kill-redis", "kill-both", "empty-restart", "stale-return", "switch", "restart-redis", "full-disk", "dead-store"}
+	if calm && slices.Contains(withoutOverlap, f.name) {
 		bound = 0 // the old master has exited or rejects writes before there is a new one
 	}
 	if o.two > bound {

@@ -137,7 +137,8 @@ func (g *group) run(f fault, n int) outcome {
 	if f.before != nil {
 		f.before(t)
 	}
-	tilts, failovers := g.tilts(), g.failovers()
+	tilts := g.tilts()
+	failovers := g.failovers()
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	for _, h := range g.hosts {
@@ -170,7 +171,8 @@ func (g *group) run(f fault, n int) outcome {
 		s.hurry(false)
 	}
 	o := t.judge(harmed)
-	o.tilted, o.failovers = tilted, g.failovers()-failovers
+	o.tilted = tilted
+	o.failovers = g.failovers() - failovers
 	return o
 }
 
@@ -302,9 +304,12 @@ func (t *trial) judge(harmed time.Time) outcome {
 	if server, first := t.accept.first(harmed, t.old.name); server != "" {
 		o.firstWrite = first.Sub(harmed)
 	}
-	o.noWrite, o.client, o.two = t.accept.gap(harmed, t.slow), longestGap(harmed, t.slow, followed), t.accept.two(harmed)
+	o.noWrite = t.accept.gap(harmed, t.slow)
+	o.client = longestGap(harmed, t.slow, followed)
+	o.two = t.accept.two(harmed)
 	if a, ok := t.system.(*agents); ok {
-		o.lostFile, o.decided = a.compareLost(t, lost), t.decided
+		o.lostFile = a.compareLost(t, lost)
+		o.decided = t.decided
 		o.oldLost = oldLost(writes, lost, time.Duration(a.follow.View().Conf.MaxLagS)*time.Second)
 	}
 	return o

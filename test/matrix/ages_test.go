@@ -47,11 +47,14 @@ func run(t *testing.T, a age, f func(*world)) {
 		c.History, c.SwapAfter = history, time.Hour // a standby stays one
 		c.Level = a.level
 		if w.restored && c.Name != "a" {
-			c.Cluster, c.Join = "", w.c.Nodes()[0].Addr()
+			c.Cluster = ""
+			c.Join = w.c.Nodes()[0].Addr()
 		}
 	}
 	doozertest.Run(t, doozertest.Options{Nodes: 3, Keys: a.aged, Configure: configure}, func(t *testing.T, c *doozertest.Cluster) {
-		w.t, w.c, w.db = t, c, c.Client()
+		w.t = t
+		w.c = c
+		w.db = c.Client()
 		w.ctx, w.cancel = context.WithCancel(t.Context())
 		defer w.stop()
 		if a.aged {
@@ -120,7 +123,8 @@ func (w *world) renewKey() {
 	const rights = "read /**\nwrite /count\nwrite /busy\nwrite /new\nlock **\n"
 	rule, err := w.db.Get(w.ctx, "/ctl/access/program")
 	if errors.Is(err, client.ErrNotExist) {
-		rule.Value, err = []byte(rights), nil
+		rule.Value = []byte(rights)
+		err = nil
 	}
 	w.must(err)
 	line := "key " + key + "\n"
@@ -141,7 +145,8 @@ func (w *world) backup() string {
 
 // restore replaces the cluster with one from its backup.
 func (w *world) restore() {
-	file, first := w.backup(), w.c.Nodes()[0]
+	file := w.backup()
+	first := w.c.Nodes()[0]
 	w.wipe()
 	_, err := restore.FromBackup(w.ctx, restore.Options{From: file, DataDir: first.Dir(), Name: first.Name()})
 	w.must(err)

@@ -236,9 +236,11 @@ func determinism(p promise) func() {
 		for range 20 {
 			nodes, err := p.db.Status(p.ctx)
 			p.must(err)
-			hashes, revs := map[uint64]bool{}, map[int64]bool{}
+			hashes := map[uint64]bool{}
+			revs := map[int64]bool{}
 			for _, n := range nodes {
-				hashes[n.Hash], revs[n.Rev] = true, true
+				hashes[n.Hash] = true
+				revs[n.Rev] = true
 			}
 			if len(revs) == 1 && len(nodes) == len(p.c.Nodes()) {
 				if len(hashes) != 1 {

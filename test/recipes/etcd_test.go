@@ -163,7 +163,8 @@ func TestEtcdTraefik(t *testing.T) {
 // and large deletions.
 func TestEtcdMoveIn(t *testing.T) {
 	s := newEtcdStage(t, "etcd")
-	addr, peers := loopback.Addr(t), "http://"+loopback.Addr(t)
+	addr := loopback.Addr(t)
+	peers := "http://" + loopback.Addr(t)
 	s.start(fmt.Sprintf("etcd --data-dir old --listen-client-urls http://%s --advertise-client-urls http://%[1]s "+
 		"--listen-peer-urls %s --initial-advertise-peer-urls %[2]s --initial-cluster default=%[2]s", addr, peers))
 	s.run("doozer access add mirror --write '/etcd/**' --out mirror.key && doozer -a mirror.key key --pem tls")

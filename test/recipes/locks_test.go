@@ -73,10 +73,12 @@ func (e lockExample) start(t *testing.T, c *doozertest.Cluster) *worker {
 	ctx, cancel := context.WithTimeout(t.Context(), limit)
 	t.Cleanup(cancel)
 	build := exec.CommandContext(ctx, "sh", "-c", e.build)
-	build.Dir, build.Stderr = dir, t.Output()
+	build.Dir = dir
+	build.Stderr = t.Output()
 	must(t, build.Run())
 	w := &worker{cmd: exec.CommandContext(ctx, "sh", "-c", "exec "+e.run)}
-	w.cmd.Dir, w.cmd.Stderr = dir, t.Output()
+	w.cmd.Dir = dir
+	w.cmd.Stderr = t.Output()
 	w.jobs, err = w.cmd.StdinPipe()
 	must(t, err)
 	out, err := w.cmd.StdoutPipe()

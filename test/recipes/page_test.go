@@ -31,7 +31,9 @@ func readRecipe(t *testing.T, text, title string) recipe {
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	r := recipe{files: map[string]string{}}
-	inBlock, file, last := false, "", ""
+	inBlock := false
+	file := ""
+	last := ""
 	for line := range strings.Lines(section) {
 		command, isCommand := strings.CutPrefix(line, "$ ")
 		switch {

@@ -112,7 +112,8 @@ func TestEtcdPatroni(t *testing.T) {
 	// The leader key and the leases must survive the following faults.
 	leases := s.output("etcdctl get /service/db/leader -w fields | grep -E 'CreateRevision|Lease'; etcdctl lease list | sort")
 	started := a.query("select pg_postmaster_start_time()")
-	wantLeases, wantStarted := leases(), started()
+	wantLeases := leases()
+	wantStarted := started()
 	if !strings.Contains(wantLeases, "found 2 leases") || !strings.Contains(wantLeases, "CreateRevision") {
 		t.Fatal(wantLeases)
 	}

@@ -65,7 +65,8 @@ func behindNginx(t *testing.T) *visitor {
 	addr := loopback.Addr(t)
 	r := s.open("The web UI and the API behind nginx", "listen 443", "listen "+addr, "passwd -6", "passwd -6 secret")
 	s.run(r.commands[0])
-	s.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ops -addext subjectAltName=DNS:ops.example.com -keyout etc/nginx/ops.key -out etc/nginx/ops.crt")
+	s.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ops " +
+		"-addext subjectAltName=DNS:ops.example.com -keyout etc/nginx/ops.key -out etc/nginx/ops.crt")
 	// A worker process of root would run as a user who can't read the test's directory.
 	s.write("etc/nginx/nginx.conf", "daemon off; master_process off; error_log stderr; pid nginx.pid; events {}\n"+nginxHTTP+" include conf.d/*.conf; }\n")
 	s.serve("nginx -p "+s.dir+" -c etc/nginx/nginx.conf", addr)

@@ -28,7 +28,8 @@ func TestHAProxy(t *testing.T) {
 
 // nginxHTTP begins the http block of an nginx.conf. Only root can use the default
 // directories for logs and large bodies.
-const nginxHTTP = "http { access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;"
+const nginxHTTP = "http { access_log off; client_body_temp_path body; proxy_temp_path proxy; " +
+	"fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;"
 
 func TestNginx(t *testing.T) {
 	need.Tier(t, need.Long)

@@ -130,10 +130,12 @@ func replay(t *testing.T, release string, c *cluster.Cluster, now programs) {
 	var line string
 	var want []string
 	for l := range strings.Lines(string(text)) {
-		kind, rest := l[0], strings.TrimSuffix(l[2:], "\n")
+		kind := l[0]
+		rest := strings.TrimSuffix(l[2:], "\n")
 		switch kind {
 		case '$', '~':
-			line, want = string(kind)+" "+rest, nil
+			line = string(kind) + " " + rest
+			want = nil
 		case '|':
 			var said string
 			if _, err := fmt.Sscanf(rest, "%q", &said); err != nil {

@@ -86,7 +86,8 @@ func (n *keyedNode) uri(key string) string {
 // in dir, and returns when it serves.
 func startKeyed(t *testing.T, p programs, dir, name string, args ...string) *keyedNode {
 	t.Helper()
-	n, log := &keyedNode{dir: dir, addr: loopback.Addr(t)}, filepath.Join(dir, name+".log")
+	n := &keyedNode{dir: dir, addr: loopback.Addr(t)}
+	log := filepath.Join(dir, name+".log")
 	var err error
 	n.Process, err = cluster.StartProcess(log, p.doozerd, append([]string{"--node", filepath.Join(dir, name+".node"), "--data-dir", filepath.Join(dir, name),
 		"--listen", n.addr, "--peer-listen", loopback.Addr(t), "--web", "false"}, args...)...)

@@ -142,7 +142,8 @@ func unpackFile(in io.Reader, h *tar.Header, path string) error {
 				return err
 			}
 		}
-		if at += int64(n); err != nil {
+		at += int64(n)
+		if err != nil {
 			if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 				return nil
 			}

@@ -53,7 +53,8 @@ func TestRecordArchive(t *testing.T) {
 	waitArchived(t, now, archive, rev)
 	p.Signal(syscall.SIGTERM)
 	cluster.Eventually(t, readLimit, "the archiver exits", func() (bool, string) { return !p.Running(), "" })
-	tar := exec.Command("tar", "--format=pax", "--pax-option=delete=atime,delete=ctime", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0", "-c", ".")
+	tar := exec.Command("tar", "--format=pax", "--pax-option=delete=atime,delete=ctime",
+		"--sort=name", "--owner=0", "--group=0", "--numeric-owner", "--mtime=@0", "-c", ".")
 	tar.Dir = archive
 	data, err := tar.Output()
 	if err == nil {
@@ -112,7 +113,8 @@ func TestRestore(t *testing.T) {
 // address.
 func restore(t *testing.T, now programs, archive, to string) (*client.Client, string) {
 	t.Helper()
-	dir, addr := t.TempDir(), loopback.Addr(t)
+	dir := t.TempDir()
+	addr := loopback.Addr(t)
 	if got := play(t, "", now, fmt.Sprintf("doozerd restore --from %s %s --name a --data-dir %s/data", archive, to, dir)); got.status != 0 {
 		t.Fatalf("restore %s: status %d: %s", to, got.status, got.output)
 	}

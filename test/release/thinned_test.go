@@ -18,7 +18,8 @@ func TestThinnedBackup(t *testing.T) {
 	if Recording() != "" {
 		return
 	}
-	now, backup := buildCurrent(t), filepath.Join(home(), "36895c71", "thinned.backup.gz")
+	now := buildCurrent(t)
+	backup := filepath.Join(home(), "36895c71", "thinned.backup.gz")
 	if got := play(t, "", now, "doozerd verify "+backup); got.status != 0 {
 		t.Errorf("verify: status %d", got.status)
 	}

@@ -134,7 +134,12 @@ func upgradeRefused(t *testing.T, release string, now programs) {
 // useCluster runs a few verbs with the doozer of p.
 func useCluster(t *testing.T, c *cluster.Cluster, p programs) {
 	t.Helper()
-	for _, line := range []string{"doozer set /upgrade/shell x", "doozer lock upgrade -- doozer set /upgrade/shell x", "doozer find '/**' --values", "doozer status"} {
+	for _, line := range []string{
+		"doozer set /upgrade/shell x",
+		"doozer lock upgrade -- doozer set /upgrade/shell x",
+		"doozer find '/**' --values",
+		"doozer status",
+	} {
 		if got := play(t, c.URI(), p, line); got.status != 0 {
 			t.Errorf("%s of %s: status %d\n%s", line, p.doozer, got.status, got.output)
 		}

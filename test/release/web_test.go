@@ -32,7 +32,8 @@ func pages(t *testing.T, c *cluster.Cluster) []string {
 		for _, path := range []string{"/primary", "/replica", "/replica?lag=10kB", "/replica?lag=1s", "/read", "/health", "/metrics"} {
 			for _, method := range []string{"GET", "HEAD", "OPTIONS"} {
 				code := agent(node, method, path).Code
-				lines = append(lines, fmt.Sprintf("redis agent of a %s: %s %s %d", map[string]string{"n1": "master", "n2": "replica"}[node], method, path, code))
+				lines = append(lines, fmt.Sprintf("redis agent of a %s: %s %s %d",
+					map[string]string{"n1": "master", "n2": "replica"}[node], method, path, code))
 			}
 		}
 	}
@@ -62,7 +63,10 @@ func page(t *testing.T, n *cluster.Node, path string) (code int, body string) {
 // agent sends a request to the HTTP handler of a node's Redis agent.
 func agent(node, method, path string) *httptest.ResponseRecorder {
 	source := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
-	source.Change(func(v *failover.View) { v.Nodes[0].Beat, v.Nodes[1].Beat = time.Now(), time.Now() })
+	source.Change(func(v *failover.View) {
+		v.Nodes[0].Beat = time.Now()
+		v.Nodes[1].Beat = time.Now()
+	})
 	answer := httptest.NewRecorder()
 	web.Handler(web.Config{Source: source, Self: node}).ServeHTTP(answer, httptest.NewRequest(method, path, http.NoBody))
 	return answer

@@ -66,22 +66,30 @@ func (c *client) drawCall() *call {
 	w := c.w
 	k := &call{path: c.drawPath()}
 	if w.chance(w.set.heartbeats) {
-		k.kind, k.path, k.value = callSet, sessionOf(c.id), c.drawValue()
+		k.kind = callSet
+		k.path = sessionOf(c.id)
+		k.value = c.drawValue()
 		if w.set.delays {
-			k.kind, k.ops = callTxn, []*doozerpb.Op{{Path: k.path, Value: k.value}}
+			k.kind = callTxn
+			k.ops = []*doozerpb.Op{{Path: k.path, Value: k.value}}
 			k.maxDelayMs = pick[uint32](w, 1, 30, 333, 2000)
 		}
 		return k
 	}
 	if w.set.keyed && w.chance(0.05) {
-		k.kind, k.path, k.value = callSet, access.Dir+"/sim", append([]byte("# "), c.drawValue()...)
+		k.kind = callSet
+		k.path = access.Dir + "/sim"
+		k.value = append([]byte("# "), c.drawValue()...)
 		return k
 	}
 	switch r := w.rng.IntN(100); {
 	case r < 35:
-		k.kind, k.value, k.cond = callSet, c.drawValue(), c.drawIf(k.path)
+		k.kind = callSet
+		k.value = c.drawValue()
+		k.cond = c.drawIf(k.path)
 	case r < 43:
-		k.kind, k.cond = callDel, c.drawIf(k.path)
+		k.kind = callDel
+		k.cond = c.drawIf(k.path)
 	case r < 53:
 		k.kind = callTxn
 		c.drawTxn(k)
@@ -96,7 +104,8 @@ func (c *client) drawCall() *call {
 	case r < 95:
 		k.kind = callRev
 	default:
-		k.kind, k.glob = callList, w.drawGlob()
+		k.kind = callList
+		k.glob = w.drawGlob()
 	}
 	return k
 }
@@ -139,7 +148,8 @@ func (c *client) drawTxn(k *call) {
 
 // attempt sends the call if the client finds a node that serves.
 func (k *call) attempt() {
-	c, w := k.c, k.c.w
+	c := k.c
+	w := k.c.w
 	if k.sent != nil || w.violation != nil {
 		return
 	}
@@ -271,10 +281,12 @@ func (k *call) handleResponse(h *doozerpb.Header, r *doozerpb.Response) {
 
 // check compares a final response with the committed log.
 func (k *call) check(h *doozerpb.Header, r *doozerpb.Response) {
-	w, e := k.c.w, r.GetError()
+	w := k.c.w
+	e := r.GetError()
 	switch k.kind {
 	case callRegister:
-		k.c.registered, k.c.nextSeq = r.GetRegister().GetClient(), 1
+		k.c.registered = r.GetRegister().GetClient()
+		k.c.nextSeq = 1
 	case callSet, callDel, callTxn:
 		w.result.Writes++
 		if e != nil {

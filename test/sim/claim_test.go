@@ -36,7 +36,9 @@ func (c *claim) ask() {
 		case history.Serve:
 			n.w.timelines.checkClaim(n, round)
 			n.w.tracef("timeline %d: the first node may serve", n.w.number())
-			n.origin.Claimed, n.mayServe, n.claim = true, true, nil
+			n.origin.Claimed = true
+			n.mayServe = true
+			n.claim = nil
 			n.start()
 		case history.Again:
 			n.w.after(history.ClaimInterval, func() {
@@ -56,7 +58,8 @@ func (c *claim) ask() {
 // askRivals asks all rivals of n at the same time. done receives the results by
 // address.
 func (n *node) askRivals(done func(map[string]history.Rival)) {
-	h, self := n.w.timelines, n.self()
+	h := n.w.timelines
+	self := n.self()
 	addrs := n.rivals()
 	out := map[string]history.Rival{}
 	pending := len(addrs)
@@ -75,7 +78,8 @@ func (n *node) askRivals(done func(map[string]history.Rival)) {
 			default:
 				out[addr] = history.Rival{}
 			}
-			if pending--; pending == 0 {
+			pending--
+			if pending == 0 {
 				done(out)
 			}
 		})
@@ -95,7 +99,13 @@ func (n *node) rivals() (addrs []string) {
 func (n *node) self() *history.Node {
 	c := n.config()
 	incarnation := binary.BigEndian.AppendUint64(n.w.bootstrap[:8:8], n.id)
-	return &history.Node{ID: n.id, Cluster: c.ClusterID[:], History: history.ID{Epoch: c.Epoch, Random: n.w.bootstrap[:]}, Incarnation: incarnation, Origin: n.origin}
+	return &history.Node{
+		ID:          n.id,
+		Cluster:     c.ClusterID[:],
+		History:     history.ID{Epoch: c.Epoch, Random: n.w.bootstrap[:]},
+		Incarnation: incarnation,
+		Origin:      n.origin,
+	}
 }
 
 // config returns the settings in the node's state.

@@ -180,7 +180,8 @@ func (c *client) startCall() {
 
 func (c *client) submit(k *call) {
 	c.callCount++
-	k.c, k.name = c, fmt.Sprintf("c%d-%d", c.id, c.callCount)
+	k.c = c
+	k.name = fmt.Sprintf("c%d-%d", c.id, c.callCount)
 	k.start, k.minRev = c.w.now, c.w.truth.acked
 	k.withoutID = k.writes() && c.w.chance(0.15)
 	if k.writes() && !k.withoutID {

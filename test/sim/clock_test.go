@@ -21,7 +21,9 @@ func (c *clock) time(now int64) time.Time { return time.Unix(0, epoch+c.local(no
 func (c *clock) wallNanos(now int64) int64 { return epoch + c.local(now) + c.wall }
 
 func (c *clock) setRate(now int64, rate float64) {
-	c.base, c.since, c.rate = c.local(now), now, rate
+	c.base = c.local(now)
+	c.since = now
+	c.rate = rate
 }
 
 // real converts a duration on this clock to simulated time.

@@ -168,10 +168,12 @@ func (w *world) drawSettings() {
 	s.stepTime = pick(w, 20*time.Microsecond, 200*time.Microsecond)
 	s.faultGap = pick(w, 700*time.Millisecond, 2*time.Second, 5*time.Second)
 	kinds := join // join is the first kind that changes members
-	if s.membersChange = w.cfg.Seed%5 < 2; s.membersChange {
+	s.membersChange = w.cfg.Seed%5 < 2
+	if s.membersChange {
 		kinds = numFaults
 	}
-	if s.delays = w.cfg.Seed%5 == 0; s.delays {
+	s.delays = w.cfg.Seed%5 == 0
+	if s.delays {
 		s.heartbeats = max(s.heartbeats, 0.2)
 	}
 	s.stay = s.delays && w.cfg.Seed%20 < 10

@@ -115,7 +115,8 @@ func (c *control) step(n *node) {
 		return
 	}
 	n.recordReachability()
-	now, timing := time.Duration(n.clock.local(c.w.now)), members.NewTiming(swapAfter)
+	now := time.Duration(n.clock.local(c.w.now))
+	timing := members.NewTiming(swapAfter)
 	n.tracker.Look(now, n.step.Status(), timing)
 	v := members.View{
 		Members: n.step.Members(), Self: n.id, Size: c.size, SinceSwap: n.tracker.SinceSwap(now), Timing: timing,
@@ -206,7 +207,8 @@ func (n *node) recordReachability() {
 // long been healthy, and the count after it includes every node that may have been
 // alive recently.
 func (n *node) checkStep(v *members.View, s *members.Step) {
-	w, ch := n.w, &s.Change
+	w := n.w
+	ch := &s.Change
 	healthyFor := func(id uint64, d time.Duration) bool {
 		at := n.reachability[id]
 		return at != nil && at.healthySince != 0 && w.now-at.healthySince > int64(d)
@@ -236,7 +238,8 @@ func (n *node) checkStep(v *members.View, s *members.Step) {
 // problem returns how the members differ from what operators want after recovery,
 // or "".
 func (c *control) problem() string {
-	m, spare := c.w.truth.members.last(), 0
+	m := c.w.truth.members.last()
+	spare := 0
 	for _, a := range c.nodes {
 		exists := c.w.node(a.id) != nil
 		if !exists && slices.Contains(memberIDs(m), a.id) {

@@ -41,7 +41,10 @@ func newDisk(n *node) *disk {
 
 // fileSystem returns the file system for a process that starts.
 func (d *disk) fileSystem() wal.FS {
-	d.cut, d.injected, d.readFailed, d.syncFailed = false, false, false, false
+	d.cut = false
+	d.injected = false
+	d.readFailed = false
+	d.syncFailed = false
 	if d.bootCut > 0 {
 		d.cutAfter, d.bootCut = d.bootCut-1, 0
 	}
@@ -58,7 +61,8 @@ func (d *disk) fault(op faultfs.Op) error {
 		return faultfs.ErrPower
 	}
 	if d.cutAfter >= 0 && op.Kind.Changes() {
-		if d.cutAfter--; d.cutAfter < 0 {
+		d.cutAfter--
+		if d.cutAfter < 0 {
 			return d.powerCut(op.Kind.String())
 		}
 	}
@@ -128,8 +132,13 @@ func (d *disk) handleExit(power bool) {
 	if power && d.n.w.cfg.Wrong.LostCheckpoint {
 		d.image = firstImage(d.n.w.set.nodes)
 	}
-	d.cut, d.afterCut, d.cutAfter = false, nil, -1
-	d.failSync, d.failWrite, d.failRead, d.failState = 0, 0, 0, 0
+	d.cut = false
+	d.afterCut = nil
+	d.cutAfter = -1
+	d.failSync = 0
+	d.failWrite = 0
+	d.failRead = 0
+	d.failState = 0
 }
 
 // syncTime returns the duration of the write that begins now.
@@ -168,7 +177,8 @@ type lyingFile struct {
 
 // Datasync skips every second sync.
 func (f lyingFile) Datasync() error {
-	if f.d.syncCount++; f.d.syncCount%2 == 0 {
+	f.d.syncCount++
+	if f.d.syncCount%2 == 0 {
 		return nil
 	}
 	return f.File.Datasync()

@@ -47,7 +47,8 @@ const (
 )
 
 var faultNames = [numFaults]string{
-	"kill", "power cut", "power cut of some", "power cut of all", "power cut in a write", "power cut in a start", "stop", "restart of all", "split", "isolated node",
+	"kill", "power cut", "power cut of some", "power cut of all", "power cut in a write",
+	"power cut in a start", "stop", "restart of all", "split", "isolated node",
 	"one-way cut", "partial cut", "bridge", "ring", "bad network", "slow network", "lost connection", "stalled disk", "failed sync",
 	"failed write", "failed read", "failed checkpoint", "full disk", "clock rate", "clock jump", "pause", "slow node", "transfer",
 	"join", "wipe", "resize", "swap", "move", "vanish",
@@ -102,7 +103,12 @@ func (f *faults) heal() {
 	for _, n := range w.nodes {
 		d := n.disk
 		d.full, d.stallUntil = false, 0
-		d.failSync, d.failWrite, d.failRead, d.failState, d.cutAfter, d.bootCut = 0, 0, 0, 0, -1, 0
+		d.failSync = 0
+		d.failWrite = 0
+		d.failRead = 0
+		d.failState = 0
+		d.cutAfter = -1
+		d.bootCut = 0
 		n.slow = 0
 		n.clock.setRate(w.now, 1)
 		if !n.up {
@@ -190,17 +196,20 @@ func (f *faults) injectProcess(k faultKind) {
 }
 
 func (f *faults) injectNetwork(k faultKind) {
-	w, t := f.w, f.w.net
+	w := f.w
+	t := f.w.net
 	switch k {
 	case badNetwork:
 		f.during(time.Second, 8*time.Second, func() {
 			t.loss, t.dup, t.reorder = 0.3*w.rng.Float64(), 0.2*w.rng.Float64(), 0.3*w.rng.Float64()
-			t.jitter, t.late = w.between(0, 40*time.Millisecond), pick(w, 0, 0.01, 0.1)
+			t.jitter = w.between(0, 40*time.Millisecond)
+			t.late = pick(w, 0, 0.01, 0.1)
 		}, t.resetQuality)
 		return
 	case slowNetwork:
 		f.during(time.Second, 8*time.Second, func() {
-			t.latency, t.jitter = w.between(time.Millisecond, 80*time.Millisecond), w.between(0, 100*time.Millisecond)
+			t.latency = w.between(time.Millisecond, 80*time.Millisecond)
+			t.jitter = w.between(0, 100*time.Millisecond)
 		}, t.resetQuality)
 		return
 	case dropConn:
@@ -259,7 +268,8 @@ func (f *faults) injectNetwork(k faultKind) {
 }
 
 func (f *faults) injectDisk(k faultKind) {
-	w, n := f.w, f.randomNode()
+	w := f.w
+	n := f.randomNode()
 	d := n.disk
 	switch k {
 	case stallDisk:
@@ -279,7 +289,8 @@ func (f *faults) injectDisk(k faultKind) {
 }
 
 func (f *faults) injectTime(k faultKind) {
-	w, n := f.w, f.randomNode()
+	w := f.w
+	n := f.randomNode()
 	switch k {
 	case clockRate:
 		rate := 0.5 + 1.5*w.rng.Float64()
@@ -297,9 +308,11 @@ func (f *faults) injectTime(k faultKind) {
 		n.pausedUntil = max(n.pausedUntil, w.now+int64(w.between(10*time.Millisecond, 4*time.Second)))
 	case slowNode:
 		// Delay all steps, or the steps of one goroutine by much more.
-		slow, p := w.between(time.Millisecond, 100*time.Millisecond), numParts
+		slow := w.between(time.Millisecond, 100*time.Millisecond)
+		p := numParts
 		if w.chance(0.6) {
-			slow, p = w.between(10*time.Millisecond, 2*time.Second), part(w.rng.IntN(int(numParts)))
+			slow = w.between(10*time.Millisecond, 2*time.Second)
+			p = part(w.rng.IntN(int(numParts)))
 		}
 		f.during(time.Second, 6*time.Second, func() { n.slow, n.slowPart = slow, p }, func() { n.slow = 0 })
 	case transfer:

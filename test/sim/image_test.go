@@ -95,7 +95,8 @@ func (s *database) replace(im *image) error {
 		return d.inject(syscall.ENOSPC)
 	}
 	if d.cutAfter >= 0 {
-		if d.cutAfter--; d.cutAfter < 0 {
+		d.cutAfter--
+		if d.cutAfter < 0 {
 			if d.n.w.chance(0.5) {
 				d.image = im
 			}

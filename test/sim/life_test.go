@@ -24,7 +24,10 @@ func (n *node) kill(power bool) {
 		n.w.net.processExited(n, power)
 		n.disconnectClients()
 	}
-	n.step, n.server, n.machine, n.log = nil, nil, nil, nil
+	n.step = nil
+	n.server = nil
+	n.machine = nil
+	n.log = nil
 	if n.site != nil {
 		n.site.release(n)
 		n.ledSince = 0

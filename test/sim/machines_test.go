@@ -85,7 +85,8 @@ func (w *world) handleRemoval(n *node) {
 // can't become members because there are enough standbys. It removes lost nodes
 // that have no replacement, or replaces them if no standby remains.
 func (w *world) replaceLost() {
-	m, named := w.truth.members.last(), map[string]bool{}
+	m := w.truth.members.last()
+	named := map[string]bool{}
 	for _, n := range w.nodes {
 		of := w.control.node(n.id)
 		switch {

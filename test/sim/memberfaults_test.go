@@ -9,7 +9,8 @@ import (
 
 // injectMembers acts as an operator who changes the members, or loses a disk.
 func (f *faults) injectMembers(k faultKind) {
-	w, c := f.w, f.w.control
+	w := f.w
+	c := f.w.control
 	full := len(w.disks) > maxID-5 // leaves room for replacements that are still to come
 	switch k {
 	case join:
@@ -60,7 +61,8 @@ func (f *faults) join() {
 // replaced, and each set of voters keeps a majority without n. That majority has
 // all committed entries.
 func (f *faults) canLose(n *node) bool {
-	w, m := f.w, f.w.truth.members.last()
+	w := f.w
+	m := f.w.truth.members.last()
 	for _, a := range w.control.nodes {
 		if w.node(a.id) == nil || w.control.hasReplacement(a.name) {
 			return false

@@ -121,7 +121,8 @@ func (w *world) synced(index, term uint64) func(id uint64) bool {
 // because the leader may have counted the majority before it applied the last
 // change.
 func (t *membership) checkApplied(n *node, index, term uint64) {
-	i, has := t.listIndex(index-1), t.w.synced(index, term)
+	i := t.listIndex(index - 1)
+	has := t.w.synced(index, term)
 	if !hasMajorities(t.list[i], has) && (i == 0 || !hasMajorities(t.list[i-1], has)) {
 		t.w.fail("node %d applies entry %d of term %d, which no majority of %+v has synced", n.id, index, term, t.list[i])
 	}
@@ -131,7 +132,8 @@ func (t *membership) checkApplied(n *node, index, term uint64) {
 // entry that a leader considers committed. The leader may apply a membership change
 // in the same step, so both the old and the new members are accepted.
 func (n *node) checkCommitted() {
-	before, now := n.members, n.step.Members()
+	before := n.members
+	now := n.step.Members()
 	n.members = now
 	if !n.committed {
 		return

@@ -52,7 +52,10 @@ func newNet(w *world) *net {
 // resetQuality makes the network fast and reliable again. Cut links stay cut.
 func (t *net) resetQuality() {
 	t.latency, t.jitter = 50*time.Microsecond, 300*time.Microsecond
-	t.loss, t.dup, t.reorder, t.late = 0, 0, 0, 0
+	t.loss = 0
+	t.dup = 0
+	t.reorder = 0
+	t.late = 0
 }
 
 func (t *net) open(a, b uint64) bool { return !t.cut[a][b] && !t.cut[b][a] }
@@ -283,7 +286,9 @@ var errCut = errors.New("sim: connection lost")
 // before it responds, the sender gets an error, although the snapshot may have been
 // installed.
 func (t transport) sendSnapshot(m *raftpb.Message) {
-	w, from, to := t.n.w, t.n.id, m.GetTo()
+	w := t.n.w
+	from := t.n.id
+	to := m.GetTo()
 	c := &w.net.conn[from][to]
 	if c.endSnapshot != nil {
 		return

@@ -105,7 +105,10 @@ func (n *node) start() {
 		return
 	}
 	n.incarnation++
-	n.up, n.serving, n.wake, n.slow = true, false, 0, 0
+	n.up = true
+	n.serving = false
+	n.wake = 0
+	n.slow = 0
 	n.scheduled = [numParts]bool{}
 	n.pausedUntil = 0
 	n.w.mix(1, n.id, uint64(n.incarnation))
@@ -168,7 +171,10 @@ func (n *node) open() error {
 	if err != nil {
 		return err
 	}
-	n.members, n.committed, n.reachability, n.tracker = n.step.Members(), false, nil, members.Tracker{}
+	n.members = n.step.Members()
+	n.committed = false
+	n.reachability = nil
+	n.tracker = members.Tracker{}
 	n.handleMembers(n.members)
 	n.server = server.NewStepper(server.Config{
 		Node: n.id, Machine: machine, Consensus: checkedConsensus{n.step, n}, Metrics: n.w.metrics, Limits: n.w.set.server,
@@ -299,7 +305,8 @@ func (n *node) checkHeld() {
 	if !n.up || n.w.violation != nil {
 		return
 	}
-	h, l := n.step.Held(), &n.w.set.limits
+	h := n.step.Held()
+	l := &n.w.set.limits
 	// One command, or one group of commands, may exceed a limit in bytes.
 	slack := int64(l.CommandBytes)
 	switch {

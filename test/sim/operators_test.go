@@ -117,7 +117,8 @@ func (s *site) startAny() {
 // runs.
 func (s *site) join() {
 	for _, o := range s.h.sites {
-		if n := o.user; s.user == nil && n != nil && n.ledSince != 0 && !s.h.link(s, o).cut && !slices.ContainsFunc(s.nodes, func(m *node) bool { return m.w == n.w }) {
+		if n := o.user; s.user == nil && n != nil && n.ledSince != 0 && !s.h.link(s, o).cut &&
+			!slices.ContainsFunc(s.nodes, func(m *node) bool { return m.w == n.w }) {
 			n.w.joinAt(s, "")
 			return
 		}

@@ -25,7 +25,8 @@ type historyTwin struct {
 
 func newHistoryTwin(t *truth) *historyTwin {
 	p := &historyTwin{t: t, config: store.New().Config(), forgotten: map[*store.Event]int64{}}
-	st, path := store.New(), "/a"
+	st := store.New()
+	path := "/a"
 	cmd := store.Command{Kind: store.Write, Ops: []store.Op{{Path: path}}}
 	st.Apply(1, 1, cmd.Append(nil))
 	p.overhead = st.HistoryBytes() - int64(len(path))

@@ -73,7 +73,8 @@ func (d *disk) checkPromises(log *wal.Log) {
 		}
 	}
 	hs := log.HardState()
-	if p.syncedHardState.GetTerm() > hs.GetTerm() || p.syncedHardState.GetTerm() == hs.GetTerm() && p.syncedHardState.GetVote() != 0 && p.syncedHardState.GetVote() != hs.GetVote() {
+	if p.syncedHardState.GetTerm() > hs.GetTerm() ||
+		p.syncedHardState.GetTerm() == hs.GetTerm() && p.syncedHardState.GetVote() != 0 && p.syncedHardState.GetVote() != hs.GetVote() {
 		d.n.w.fail("node %d lost the term and vote %v, which were synced: it has %v", d.n.id, p.syncedHardState, hs)
 		return
 	}
@@ -112,7 +113,8 @@ type simLog struct {
 
 // Append implements consensus.Log.
 func (l *simLog) Append(hs *raftpb.HardState, entries []*raftpb.Entry, sync bool) error {
-	d, wrong := l.n.disk, &l.n.w.cfg.Wrong
+	d := l.n.disk
+	wrong := &l.n.w.cfg.Wrong
 	p := &d.promises
 	if wrong.ForgetVote && hs != nil {
 		hs = &raftpb.HardState{Term: hs.Term, Vote: new(uint64(0)), Commit: hs.Commit}

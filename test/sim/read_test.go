@@ -11,7 +11,8 @@ import (
 // include everything acknowledged before it started. A local read must match a
 // state that the node had.
 func (k *call) checkRead(h *doozerpb.Header, r *doozerpb.Response) {
-	w, t := k.c.w, k.c.w.truth
+	w := k.c.w
+	t := k.c.w.truth
 	lo, hi := k.minRev, t.rev()
 	switch k.kind {
 	case callLocal:
@@ -62,7 +63,8 @@ func (k *call) checkRead(h *doozerpb.Header, r *doozerpb.Response) {
 // with its version of that rev or, if that version was dropped, with the previous
 // one. TOO_LATE is correct only for a rev that has left the history.
 func (k *call) checkList(h *doozerpb.Header, r *doozerpb.Response) {
-	w, t := k.c.w, k.c.w.truth
+	w := k.c.w
+	t := k.c.w.truth
 	if e := r.GetError(); e != nil {
 		if e.Code != doozerpb.Code_TOO_LATE || k.rev >= t.history.oldest || e.Rev > t.history.oldest || e.Rev <= k.rev {
 			w.fail("%s: %v of rev %d; the oldest is %d", k.name, e, k.rev, t.history.oldest)
@@ -79,7 +81,8 @@ func (k *call) checkList(h *doozerpb.Header, r *doozerpb.Response) {
 		w.fail("%s: the list has rev %d, but the node was at %d", k.name, rev, k.nodeRev)
 		return
 	}
-	files, last := 0, ""
+	files := 0
+	last := ""
 	for _, f := range m.GetFiles() {
 		shown := t.version(f.Path, rev) != nil && k.glob.Match(f.Path) && f.Path > last &&
 			t.history.mayShow(f.Path, rev, k.nodeRev, h.GetRev(), func(e *store.Event) bool {
@@ -89,7 +92,8 @@ func (k *call) checkList(h *doozerpb.Header, r *doozerpb.Response) {
 			w.fail("%s: node %d, at rev %d, lists %v for rev %d, want %v", k.name, h.GetNode(), h.GetRev(), f, rev, t.version(f.Path, rev))
 			return
 		}
-		files, last = files+1, f.Path
+		files++
+		last = f.Path
 	}
 	for path := range t.files {
 		if k.glob.Match(path) && t.version(path, rev) != nil && (path <= last || !m.More) {

@@ -33,7 +33,10 @@ type backup struct {
 func (n *node) backUp() *backup {
 	b := &backup{w: n.w}
 	n.machine.View(func(st *store.Store) {
-		b.rev, b.index, b.epoch, b.records = st.Rev(), st.Index(), st.Config().Epoch, recordsOf(st)
+		b.rev = st.Rev()
+		b.index = st.Index()
+		b.epoch = st.Config().Epoch
+		b.records = recordsOf(st)
 	})
 	return b
 }
@@ -136,18 +139,25 @@ func (w *world) continueWith(st *store.Store, origin *history.Origin, s *site, n
 	}
 	h := w.timelines
 	next := &world{engine: w.engine, set: w.set, timelines: h, restored: &restored{&image{meta, recordsOf(st)}, st, w}}
-	next.set.nodes, next.set.watches, next.set.membersChange, next.set.faultKinds = 1, 0, true, nil
+	next.set.nodes = 1
+	next.set.watches = 0
+	next.set.membersChange = true
+	next.set.faultKinds = nil
 	for i := range next.bootstrap {
 		next.bootstrap[i] = byte(w.rng.IntN(256))
 	}
-	next.truth, next.net, next.disks = newTruth(next), newNet(next), make([]*disk, 1)
+	next.truth = newTruth(next)
+	next.net = newNet(next)
+	next.disks = make([]*disk, 1)
 	n := newNode(next, 1)
-	n.origin, next.nodes = origin, []*node{n}
+	n.origin = origin
+	next.nodes = []*node{n}
 	if err := n.disk.restore(next.restored.image); err != nil {
 		w.fail("the log of a restored node: %v", err)
 		return
 	}
-	next.faults, next.control = newFaults(next), newControl(next)
+	next.faults = newFaults(next)
+	next.control = newControl(next)
 	h.add(next)
 	h.place(n, s)
 	w.tracef("timeline %d continues timeline %d from rev %d at rev %d, with epoch %d; node 1 is at %s",
@@ -174,8 +184,11 @@ func (d *disk) restore(im *image) error {
 
 // restore makes the truth begin with a restored state.
 func (t *truth) restore(r *restored) {
-	st, p := r.state, t.history
-	p.config, p.time, p.oldest = st.Config(), st.Time(), st.Oldest()
+	st := r.state
+	p := t.history
+	p.config = st.Config()
+	p.time = st.Time()
+	p.oldest = st.Oldest()
 	p.configure(&p.config)
 	t.base = p.oldest
 	all, err := store.CompileGlob("/**")
@@ -193,9 +206,11 @@ func (t *truth) restore(r *restored) {
 		return true
 	})
 	if findErr != nil || eventsErr != nil || p.bytes != st.HistoryBytes() || t.rev() != st.Rev() {
-		t.w.fail("a restored store at rev %d has %d bytes of history, want rev %d and %d bytes: %v, %v", st.Rev(), st.HistoryBytes(), t.rev(), p.bytes, findErr, eventsErr)
+		t.w.fail("a restored store at rev %d has %d bytes of history, want rev %d and %d bytes: %v, %v",
+			st.Rev(), st.HistoryBytes(), t.rev(), p.bytes, findErr, eventsErr)
 	}
-	t.acked, t.last = st.Rev(), r.image.meta.Index
+	t.acked = st.Rev()
+	t.last = r.image.meta.Index
 	t.entries = make([]entry, t.last+1)
 	t.entries[t.last] = entry{1, summarize(st)}
 	clear(t.ops)

@@ -38,7 +38,11 @@ func Run(cfg Config) (Result, error) {
 		w = w.restore()
 	}
 	r := &w.result
-	r.Seed, r.Nodes, r.Hash, r.Events, r.Simulated = cfg.Seed, nodes, w.hash, w.events, time.Duration(w.now)
+	r.Seed = cfg.Seed
+	r.Nodes = nodes
+	r.Hash = w.hash
+	r.Events = w.events
+	r.Simulated = time.Duration(w.now)
 	return *r, w.violation
 }
 
@@ -59,11 +63,14 @@ func newWorld(cfg Config) *world {
 // begin starts the nodes, faults, clients and watches.
 func (w *world) begin() {
 	w.tracef("%+v", w.set)
-	w.truth, w.net, w.disks = newTruth(w), newNet(w), make([]*disk, 1)
+	w.truth = newTruth(w)
+	w.net = newNet(w)
+	w.disks = make([]*disk, 1)
 	for id := range w.set.nodes {
 		w.nodes = append(w.nodes, newNode(w, uint64(id+1)))
 	}
-	w.faults, w.control = newFaults(w), newControl(w)
+	w.faults = newFaults(w)
+	w.control = newControl(w)
 	for _, n := range w.nodes {
 		n.start()
 	}
@@ -85,7 +92,8 @@ func (w *world) heal() {
 		return
 	}
 	w.tracef("all faults end")
-	begin, recovering := w.now, true
+	begin := w.now
+	recovering := true
 	defer func() { recovering = false }()
 	limit := begin + int64(healLimit)
 	if w.set.membersChange {
@@ -113,7 +121,8 @@ func (w *world) heal() {
 	if w.violation != nil {
 		return
 	}
-	if whole = w.notRecovered(probes); whole != "" {
+	whole = w.notRecovered(probes)
+	if whole != "" {
 		w.fail("%v: %s\n%s", errNotRecovered, whole, w.status())
 		return
 	}
@@ -233,11 +242,13 @@ func (p *probe) write() {
 // startOperator starts an operator who configures the replicated settings. In some
 // runs the limits of the history change now and then.
 func startOperator(w *world) {
-	want, drawn, done := w.set.replicated, 1, 0 // number of configurations drawn, and the last one in force
+	want := w.set.replicated
+	drawn, done := 1, 0 // number of configurations drawn, and the last one in force
 	w.every(func() time.Duration { return 200 * time.Millisecond }, func() bool {
 		n := w.nodes[w.rng.IntN(len(w.nodes))]
 		if n.up && n.serving && done < drawn {
-			cmd, which := (&store.Command{Kind: store.Configure, Config: &want}).Append(nil), drawn
+			cmd := (&store.Command{Kind: store.Configure, Config: &want}).Append(nil)
+			which := drawn
 			n.exec(0, func() {
 				n.step.Propose(&consensus.Proposal{Data: cmd, Deadline: n.time().Add(time.Second), Done: func(_ any, err error) {
 					if err == nil {

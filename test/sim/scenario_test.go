@@ -14,7 +14,10 @@ import (
 func scenario(t *testing.T, seed uint64, nodes int) *world {
 	t.Helper()
 	w := newWorld(Config{Seed: seed, Nodes: nodes, For: time.Minute, Random: func(seed uint64) { cryptotest.SetGlobalRandom(t, seed) }})
-	w.set.faultKinds, w.set.membersChange, w.set.opInterval, w.set.clients = nil, false, 100*time.Millisecond, nodes
+	w.set.faultKinds = nil
+	w.set.membersChange = false
+	w.set.opInterval = 100 * time.Millisecond
+	w.set.clients = nodes
 	w.begin()
 	w.pass(t, 5*time.Second)
 	return w
@@ -50,7 +53,8 @@ func TestStalledDiskOfTheLeader(t *testing.T) {
 	for seed := range seeds(t, fewer(10)) {
 		w := scenario(t, seed+1, 3+2*int(seed%2))
 		d := w.leader().disk
-		d.stall, d.stallUntil = 20*time.Second, w.now+int64(time.Second)
+		d.stall = 20 * time.Second
+		d.stallUntil = w.now + int64(time.Second)
 		w.pass(t, 3*time.Second)
 		if n := w.pass(t, 10*time.Second); n < 20 {
 			t.Errorf("seed %d: %d entries in 10 s while the leader's disk stalls, want 20", seed+1, n)
@@ -157,7 +161,8 @@ func (w *world) checkProgress(t *testing.T, what string) int {
 		t.Logf("%s: no node can win the votes of a majority", what)
 		return 0
 	}
-	if leaders = w.result.Leaders - leaders; entries < 20 || leaders > 2 {
+	leaders = w.result.Leaders - leaders
+	if entries < 20 || leaders > 2 {
 		t.Errorf("%s: %d entries in 20 s under %d new leaders; cut: %v", what, entries, leaders, w.net.cut)
 	}
 	return 1
@@ -207,7 +212,8 @@ func TestStalledDiskBesideAnOldLeader(t *testing.T) {
 		w := scenario(t, seed, 5)
 		old := w.leader()
 		f := w.nodes[old.id%5]
-		f.disk.stall, f.disk.stallUntil = 20*time.Second, w.now+int64(time.Second)
+		f.disk.stall = 20 * time.Second
+		f.disk.stallUntil = w.now + int64(time.Second)
 		for _, n := range w.nodes {
 			if n != old && n != f {
 				for _, m := range []*node{old, f} {

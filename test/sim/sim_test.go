@@ -62,12 +62,14 @@ func TestSeeds(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	n, first := *seedsFlag, *seedFlag
 	if n == 0 {
-		n, first = fewer(100), need.Seed()
+		n = fewer(100)
+		first = need.Seed()
 	}
 	if *seedsFlag == 0 && *timeFlag == 0 {
 		*timeFlag = maxDuration
 	}
-	begin, failed := time.Now(), 0
+	begin := time.Now()
+	failed := 0
 	var total totals
 	for i := range uint64(n) {
 		if *timeFlag > 0 && time.Since(begin) > *timeFlag {
@@ -86,7 +88,8 @@ func TestSeeds(t *testing.T) {
 		}
 		if err != nil {
 			t.Errorf("seed %d: %v\nreplay: %s", first+i, err, replay(config(first+i)))
-			if failed++; *firstFlag || failed >= 10 {
+			failed++
+			if *firstFlag || failed >= 10 {
 				break
 			}
 		}

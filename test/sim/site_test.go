@@ -101,7 +101,9 @@ func (n *node) header() *doozerpb.Header {
 			n.w.fail("can't decode a response of node %d: %v", n.id, err)
 		}
 	})
-	b, err := proto.Marshal(&doozerpb.DoRequest{Requests: []*doozerpb.Request{{Tag: 1, TimeoutMs: 1000, Op: &doozerpb.Request_Get{Get: &doozerpb.GetRequest{Path: "/", Local: true}}}}})
+	b, err := proto.Marshal(&doozerpb.DoRequest{
+		Requests: []*doozerpb.Request{{Tag: 1, TimeoutMs: 1000, Op: &doozerpb.Request_Get{Get: &doozerpb.GetRequest{Path: "/", Local: true}}}},
+	})
 	if err == nil {
 		err = do.Receive(b)
 	}

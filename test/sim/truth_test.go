@@ -127,7 +127,8 @@ func (t *truth) checkApplied(n *node, index uint64, now int64, commands [][]byte
 
 // addEntry records an entry when the first node applies it.
 func (t *truth) addEntry(n *node, index uint64, e entry, before int64) {
-	t.entries[index], t.last = e, index
+	t.entries[index] = e
+	t.last = index
 	t.w.result.Entries++
 	term, err := n.log.Term(index)
 	if err != nil {
@@ -147,7 +148,8 @@ func (t *truth) addEntry(n *node, index uint64, e entry, before int64) {
 // checkReplay derives the changes from an entry's commands, and compares them with
 // the changes that the first node made.
 func (t *truth) checkReplay(n *node, index uint64, before, now int64, commands [][]byte, results []any) {
-	p, e := t.history, t.entries[index].summary
+	p := t.history
+	e := t.entries[index].summary
 	p.replay(now, commands, results)
 	if t.rev() != e.rev || p.oldest != e.oldest || p.bytes != e.window {
 		t.w.fail("index %d leads node %d to %v, and its changes to rev %d, oldest %d and %d bytes", index, n.id, e, t.rev(), p.oldest, p.bytes)
@@ -260,7 +262,8 @@ func (r *recorder) compare(index uint64, what string) {
 func (r *recorder) Apply(index uint64, now int64, commands [][]byte, results []any) {
 	before := r.Rev()
 	at := now
-	if r.entries++; r.n.w.cfg.Wrong.OtherTime && r.n.id == 2 && r.entries%20 == 0 {
+	r.entries++
+	if r.n.w.cfg.Wrong.OtherTime && r.n.id == 2 && r.entries%20 == 0 {
 		at++
 	}
 	r.Machine.Apply(index, at, commands, results)

@@ -105,7 +105,11 @@ func (v *watch) connect() {
 	default:
 		req.From = v.cursor + 1
 	}
-	v.n, v.life, v.dead, v.started, v.snapshot = n, n.incarnation, false, false, false
+	v.n = n
+	v.life = n.incarnation
+	v.dead = false
+	v.started = false
+	v.snapshot = false
 	v.epoch++
 	v.live, v.req = false, req
 	v.minRev = v.w.truth.acked
@@ -182,7 +186,10 @@ func (v *watch) disconnect() {
 			n.watches = append(n.watches[:i:i], n.watches[i+1:]...)
 		}
 	}
-	v.n, v.ws, v.closeShared, v.dead = nil, nil, nil, true
+	v.n = nil
+	v.ws = nil
+	v.closeShared = nil
+	v.dead = true
 	v.epoch++
 }
 
@@ -331,7 +338,10 @@ func (v *watch) advance(rev int64) string {
 }
 
 func (v *watch) beginSnapshot(rev int64) {
-	v.cursor, v.snapshot, v.files, v.lastFile = rev, true, map[string]int64{}, ""
+	v.cursor = rev
+	v.snapshot = true
+	v.files = map[string]int64{}
+	v.lastFile = ""
 }
 
 func (v *watch) checkFiles(m *doozerpb.WatchResponse) string {
@@ -378,7 +388,8 @@ func (v *watch) corrupt(m *doozerpb.WatchResponse, live bool) []*doozerpb.WatchR
 		m.Events = append(m.Events, m.Events[n-1])
 	case wrong.SplitRev && events && n > 1 && m.Events[n-1].Rev == m.Events[n-2].Rev:
 		first := proto.Clone(m).(*doozerpb.WatchResponse)
-		first.Events, m.Events = first.Events[:n-1], m.Events[n-1:]
+		first.Events = first.Events[:n-1]
+		m.Events = m.Events[n-1:]
 		return []*doozerpb.WatchResponse{first, m}
 	case wrong.DropBeat && events && live:
 		m.Events = slices.DeleteFunc(m.Events, func(e *doozerpb.Event) bool {

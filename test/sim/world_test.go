@@ -95,7 +95,8 @@ func (q *queue) push(at int64, fn func()) {
 }
 
 func (q *queue) pop() event {
-	top, last := q.heap[0], len(q.heap)-1
+	top := q.heap[0]
+	last := len(q.heap) - 1
 	q.heap[0] = q.heap[last]
 	q.heap[last] = event{}
 	q.heap = q.heap[:last]

@@ -100,7 +100,9 @@ func (n *node) start() {
 	if n.started != nil {
 		n.started(a)
 	}
-	n.agent, n.cancel, n.ended = a, cancel, make(chan error, 1)
+	n.agent = a
+	n.cancel = cancel
+	n.ended = make(chan error, 1)
 	go func() { n.ended <- a.Run(ctx) }() // stop waits for it
 }
 

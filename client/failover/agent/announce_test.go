@@ -32,7 +32,8 @@ func TestAnnounce(t *testing.T) {
 		}
 		for _, o := range g.others(m) {
 			o.until("it replicates from the announced address", func() bool {
-				return o.redis.Info("master_link_status") == "up" && net.JoinHostPort(o.redis.Info("master_host"), o.redis.Info("master_port")) == m.cfg.Announce
+				return o.redis.Info("master_link_status") == "up" &&
+					net.JoinHostPort(o.redis.Info("master_host"), o.redis.Info("master_port")) == m.cfg.Announce
 			})
 			host, port, _ := net.SplitHostPort(o.cfg.Announce)
 			m.until("its Redis reports the replica's address", func() bool {

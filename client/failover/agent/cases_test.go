@@ -98,7 +98,8 @@ func TestSwitch(t *testing.T) {
 	}
 	g.awaitReady(to)
 	// An impossible command is rejected with the reason.
-	if _, err := g.submit(failover.Cmd{Verb: failover.VerbSwitch, To: to.name}); !errors.Is(err, failover.ErrRefused) || !strings.Contains(err.Error(), "is the master") {
+	if _, err := g.submit(failover.Cmd{Verb: failover.VerbSwitch, To: to.name}); !errors.Is(err, failover.ErrRefused) ||
+		!strings.Contains(err.Error(), "is the master") {
 		t.Error(err)
 	}
 	if _, err := g.submit(failover.Cmd{Verb: failover.VerbPromote, To: m.name, AcceptLoss: true}); !errors.Is(err, failover.ErrRefused) {
@@ -397,7 +398,8 @@ func TestRefusals(t *testing.T) {
 	})
 	t.Run("its Redis is another's", func(t *testing.T) {
 		cfg := m.cfg
-		cfg.Name, cfg.Dir = "again", t.TempDir()
+		cfg.Name = "again"
+		cfg.Dir = t.TempDir()
 		a, err := Open(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)
@@ -408,7 +410,8 @@ func TestRefusals(t *testing.T) {
 	})
 	t.Run("no group", func(t *testing.T) {
 		cfg := m.cfg
-		cfg.Group, cfg.Dir = "none", t.TempDir()
+		cfg.Group = "none"
+		cfg.Dir = t.TempDir()
 		if _, err := Open(t.Context(), cfg); !errors.Is(err, failover.ErrNoGroup) || !strings.Contains(err.Error(), "redis init") {
 			t.Error(err)
 		}
@@ -432,7 +435,11 @@ func TestHook(t *testing.T) {
 	t.Parallel()
 	out := filepath.Join(t.TempDir(), "out")
 	g := newGroupWith(t, 1, nil, func(n *node) {
-		n.cfg.OnChange = []string{"sh", "-c", `echo "$DOOZER_REDIS_GROUP $DOOZER_REDIS_STATE $DOOZER_REDIS_MASTER $DOOZER_REDIS_ROLE $DOOZER_REDIS_ADDR" >> ` + out}
+		n.cfg.OnChange = []string{
+			"sh",
+			"-c",
+			`echo "$DOOZER_REDIS_GROUP $DOOZER_REDIS_STATE $DOOZER_REDIS_MASTER $DOOZER_REDIS_ROLE $DOOZER_REDIS_ADDR" >> ` + out,
+		}
 	})
 	m, _ := g.awaitMaster(0)
 	m.until("the hook has run", func() bool {

@@ -36,7 +36,8 @@ func TestDeparture(t *testing.T) {
 	if !d.wants() || d.late(now.Add(leaveLimit)) || !d.late(now.Add(leaveLimit+1)) {
 		t.Errorf("after it stops: %+v", d)
 	}
-	if d.failed = leaveTries; d.wants() {
+	d.failed = leaveTries
+	if d.wants() {
 		t.Errorf("after %d failed switches it still wants to hand over", d.failed)
 	}
 }

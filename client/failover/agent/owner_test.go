@@ -44,7 +44,10 @@ func TestOneGroupPerServer(t *testing.T) {
 	// join returns the error of an agent of another group.
 	join := func(t *testing.T, group string, st session.Store, dir string) error {
 		cfg := m.cfg
-		cfg.Group, cfg.Name, cfg.Store, cfg.Dir = group, "x", st, dir
+		cfg.Group = group
+		cfg.Name = "x"
+		cfg.Store = st
+		cfg.Dir = dir
 		a, err := Open(t.Context(), cfg)
 		if err != nil {
 			t.Fatal(err)

@@ -12,7 +12,11 @@ import (
 
 func newFailsafeGroup(t *testing.T, nodes int) *group {
 	t.Helper()
-	return newGroupWith(t, nodes, func(c *failover.Conf) { c.TTLms, c.Failsafe, c.MaxLagS = 8000, true, 3 }, func(n *node) {
+	return newGroupWith(t, nodes, func(c *failover.Conf) {
+		c.TTLms = 8000
+		c.Failsafe = true
+		c.MaxLagS = 3
+	}, func(n *node) {
 		lis, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)

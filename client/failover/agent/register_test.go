@@ -35,7 +35,8 @@ func TestLoopback(t *testing.T) {
 			t.Errorf("%s: %q", addr, got)
 		}
 	}
-	r.cfg.Announce, v.Nodes[0].Host = "localhost:6379", hostname()
+	r.cfg.Announce = "localhost:6379"
+	v.Nodes[0].Host = hostname()
 	if got := r.unreachable(v); got != "" {
 		t.Errorf("all on one host: %q", got)
 	}

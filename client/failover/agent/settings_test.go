@@ -16,7 +16,8 @@ import (
 
 // agentRights are the minimum permissions of an agent's user. docs/redis.md has the
 // same list.
-const agentRights = "+ping +info +config|get +config|set +replicaof +replconf +psync +sync +client|kill +client|pause +client|unpause +script|kill +function|kill +xread %R~doozer:gate"
+const agentRights = "+ping +info +config|get +config|set +replicaof +replconf +psync +sync " +
+	"+client|kill +client|pause +client|unpause +script|kill +function|kill +xread %R~doozer:gate"
 
 // TestTLSAndUser checks failover of servers that require TLS, also for replication,
 // with an ACL user that has only the required permissions.
@@ -30,7 +31,9 @@ func TestTLSAndUser(t *testing.T) {
 		_, port, _ := net.SplitHostPort(n.cfg.Redis)
 		n.redis.Do("CONFIG", "SET", "tls-cert-file", cert.CertFile, "tls-key-file", cert.KeyFile, "tls-ca-cert-file", cert.CertFile,
 			"tls-auth-clients", "no", "tls-replication", "yes", "tls-port", port)
-		n.cfg.User, n.cfg.Password, n.cfg.TLS = "agent", "secret", &tls.Config{RootCAs: cert.Pool}
+		n.cfg.User = "agent"
+		n.cfg.Password = "secret"
+		n.cfg.TLS = &tls.Config{RootCAs: cert.Pool}
 	}, "requirepass other", "user agent on >secret "+agentRights)
 	m, v := g.awaitMaster(0)
 	g.awaitReady(m)
@@ -56,7 +59,11 @@ func TestTLSAndUser(t *testing.T) {
 // unreachable old master has closed by itself.
 func TestStrict(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 3, func(c *failover.Conf) { c.TTLms, c.GateLagS, c.Strict = 8000, 1, true })
+	g := newGroup(t, 3, func(c *failover.Conf) {
+		c.TTLms = 8000
+		c.GateLagS = 1
+		c.Strict = true
+	})
 	m, v := g.awaitMaster(0)
 	g.awaitReady(m)
 	m.st.Cut()

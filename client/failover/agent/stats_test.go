@@ -36,7 +36,10 @@ func TestOffsetsDue(t *testing.T) {
 		if tt.self == "done" {
 			o.masterRev = 5
 		}
-		v := &failover.View{Register: failover.Register{State: tt.state, Node: "m"}, Nodes: []failover.NodeView{{Node: failover.Node{Name: "m"}, Stat: failover.Stat{Rev: 5}}}}
+		v := &failover.View{
+			Register: failover.Register{State: tt.state, Node: "m"},
+			Nodes:    []failover.NodeView{{Node: failover.Node{Name: "m"}, Stat: failover.Stat{Rev: 5}}},
+		}
 		if got := o.due(v, &tt.s, &failover.Stat{At: last}); got != tt.want {
 			t.Errorf("%s: %v", tt.name, got)
 		}
@@ -55,7 +58,8 @@ func TestPublishedLag(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(link.Close)
-		links[n.name], n.cfg.Announce = link, link.Addr()
+		links[n.name] = link
+		n.cfg.Announce = link.Addr()
 	})
 	m, _ := g.awaitMaster(0)
 	g.awaitReady(m)
@@ -69,7 +73,8 @@ func TestPublishedLag(t *testing.T) {
 	}
 	written, _ := strconv.ParseInt(m.redis.Info("master_repl_offset"), 10, 64)
 	o.until("the replica has all writes, according to its agent", func() bool {
-		s, v := stat(), g.f.View()
+		s := stat()
+		v := g.f.View()
 		n, _ := v.Node(m.name)
 		return n.Stat.Offset >= written && s.Offset >= written && s.MasterOffset == s.Offset && s.LagMs < 1000
 	})

@@ -22,7 +22,8 @@ func TestFullStore(t *testing.T) {
 	g.store.Limit(1)
 	for _, key := range []string{"a", "b"} {
 		g.spread(m, key)
-		old, before := m, len(v.History)
+		old := m
+		before := len(v.History)
 		old.redis.Kill()
 		m, v = g.awaitMaster(v.Epoch)
 		if m == old || m.redis.Do("GET", key) != "1" || len(v.History) <= before {

@@ -111,7 +111,8 @@ func TestTwoGroups(t *testing.T) {
 // master, as with Sentinel.
 func TestSentinelFailover(t *testing.T) {
 	t.Parallel()
-	store, lis := fakestore.New(), listen(t)
+	store := fakestore.New()
+	lis := listen(t)
 	addrs := make(map[string]string)
 	conf := failover.NewConf(2)
 	conf.TTLms, conf.GateLagS = 60_000, 10
@@ -176,7 +177,8 @@ func TestStoreComesLater(t *testing.T) {
 	lis := listen(t)
 	tries := 0
 	cfg := Config{Agents: []agent.Config{{Group: "g"}}, Sentinel: lis, Open: func(context.Context) (session.Store, error) {
-		if tries++; tries == 1 {
+		tries++
+		if tries == 1 {
 			return nil, fmt.Errorf("open: %w", client.ErrUnreachable)
 		}
 		c := redis.NewSentinelClient(&redis.Options{Addr: lis.Addr().String(), MaxRetries: -1})

@@ -34,12 +34,18 @@ func TestFailsafeWithoutWeb(t *testing.T) {
 			servers := make(map[string]*redistest.Server)
 			var clients []*fakestore.Client
 			for _, name := range []string{"a", "b"} {
-				s, st := redistest.Start(t, redistest.Fence), store.Client()
-				servers[name], clients = s, append(clients, st)
+				s := redistest.Start(t, redistest.Fence)
+				st := store.Client()
+				servers[name] = s
+				clients = append(clients, st)
 				its := agent.Config{Group: "g", Name: name, Redis: s.Addr, Announce: s.Addr, Dir: t.TempDir()}
 				cfg := Config{Sentinel: listen(t), Open: func(context.Context) (session.Store, error) { return st, nil }}
 				if secure {
-					cfg.Sentinel = tls.NewListener(cfg.Sentinel, &tls.Config{Certificates: []tls.Certificate{cert.Pair}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: cert.Pool})
+					cfg.Sentinel = tls.NewListener(cfg.Sentinel, &tls.Config{
+						Certificates: []tls.Certificate{cert.Pair},
+						ClientAuth:   tls.RequireAndVerifyClientCert,
+						ClientCAs:    cert.Pool,
+					})
 					cfg.Credentials = func() (user, password string) { return "", "secret" }
 					its.SentinelTLS = &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{cert.Pair}}
 				}

@@ -45,7 +45,8 @@ func TestBackToSentinel(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	servers, ended := make(map[string]*redistest.Server), make(chan error, 2)
+	servers := make(map[string]*redistest.Server)
+	ended := make(chan error, 2)
 	for _, name := range []string{"a", "b"} {
 		s := redistest.Start(t, redistest.Fence)
 		servers[name] = s
@@ -84,7 +85,8 @@ func TestBackToSentinel(t *testing.T) {
 		master, next = next, master
 	}
 	for !next.Linked(master.Addr) {
-		if time.Sleep(10 * time.Millisecond); late.Err() != nil {
+		time.Sleep(10 * time.Millisecond)
+		if late.Err() != nil {
 			t.Fatal("the old master does not become a replica")
 		}
 	}
@@ -107,14 +109,16 @@ func TestBackToSentinel(t *testing.T) {
 	await := func(what, addr string) {
 		t.Helper()
 		for got := []string(nil); strings.Join(got, ":") != addr; time.Sleep(10 * time.Millisecond) {
-			if got, _ = sentinel.GetMasterAddrByName(late, "g").Result(); late.Err() != nil {
+			got, _ = sentinel.GetMasterAddrByName(late, "g").Result()
+			if late.Err() != nil {
 				t.Fatalf("%s: Sentinel names %v", what, got)
 			}
 		}
 	}
 	await("at the start", master.Addr)
 	for list := []map[string]string(nil); len(list) == 0; time.Sleep(10 * time.Millisecond) {
-		if list, err = sentinel.Replicas(late, "g").Result(); late.Err() != nil {
+		list, err = sentinel.Replicas(late, "g").Result()
+		if late.Err() != nil {
 			t.Fatalf("Sentinel finds no replica: %v", err)
 		}
 	}

@@ -19,7 +19,8 @@ func TestChangedOutlivesAgent(t *testing.T) {
 	r.cfg.Store = store.Client()
 	for range 2 {
 		changed := r.Changed()
-		stop, stopped := make(chan struct{}), make(chan error)
+		stop := make(chan struct{})
+		stopped := make(chan error)
 		r.cfg.Step = func(act failover.Action) error { <-stop; return agent.ErrTaken } // stops the agent
 		go func() { stopped <- r.run(t.Context()) }()
 		<-changed

@@ -146,7 +146,8 @@ func TestFollowerEnds(t *testing.T) {
 		}
 		b.Close()
 		d.mu.Lock()
-		left, running := len(d.conns), d.end != nil
+		left := len(d.conns)
+		running = d.end != nil
 		d.mu.Unlock()
 		if left != 0 || running {
 			t.Fatalf("%d connections remain, running %v", left, running)
@@ -176,7 +177,10 @@ func TestDialWaits(t *testing.T) {
 	}
 	src.Elect()
 	name := got()
-	src.Change(func(v *failover.View) { v.Register.State, v.Register.Node = failover.Promoting, "n2" })
+	src.Change(func(v *failover.View) {
+		v.Register.State = failover.Promoting
+		v.Register.Node = "n2"
+	})
 	src.Run("n2")
 	if n := <-name; n != "n2" {
 		t.Errorf("after an election: %s", n)
@@ -208,7 +212,11 @@ func TestNoMaster(t *testing.T) {
 		{func(v *failover.View) { v.Register.State = failover.Electing }, "redis group g1: the group has no master: electing: context deadline exceeded"},
 		{func(v *failover.View) { v.Fresh = false }, "the store has not responded for too long"},
 		{func(v *failover.View) { v.Fresh, v.Epoch = true, 0 }, "there never was one"},
-		{func(v *failover.View) { v.Epoch, v.Register.State, v.Register.Addr = 7, failover.Running, refused }, "master n1: dial tcp " + refused},
+		{func(v *failover.View) {
+			v.Epoch = 7
+			v.Register.State = failover.Running
+			v.Register.Addr = refused
+		}, "master n1: dial tcp " + refused},
 	} {
 		src.Change(tt.change)
 		ctx, cancel := context.WithTimeout(within(t), 100*time.Millisecond)
@@ -270,13 +278,18 @@ func TestTLS(t *testing.T) {
 	// The error must name the wrong certificate, not the timeout that followed.
 	ctx, cancel := context.WithCancel(within(t))
 	dials := 0
-	opt = Options(src, &redis.Options{TLSConfig: &tls.Config{}, DialTimeout: patience, Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-		if dials++; dials > 1 {
-			cancel()
-			return nil, ctx.Err()
-		}
-		return (&net.Dialer{}).DialContext(ctx, network, addr)
-	}})
+	opt = Options(src, &redis.Options{
+		TLSConfig:   &tls.Config{},
+		DialTimeout: patience,
+		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			dials++
+			if dials > 1 {
+				cancel()
+				return nil, ctx.Err()
+			}
+			return (&net.Dialer{}).DialContext(ctx, network, addr)
+		},
+	})
 	if _, err := opt.Dialer(ctx, "", ""); !errors.As(err, new(*tls.CertificateVerificationError)) {
 		t.Errorf("another server's certificate: %v", err)
 	}

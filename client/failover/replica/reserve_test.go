@@ -20,7 +20,9 @@ func TestReserve(t *testing.T) {
 		testReserve(t, s, replica.Target{Addr: s.Addr, Password: "secret"})
 	})
 	t.Run("TLS", func(t *testing.T) {
-		s, cert, addr := redistest.Start(t, "requirepass secret"), redistest.Certify(t), loopback.Addr(t)
+		s := redistest.Start(t, "requirepass secret")
+		cert := redistest.Certify(t)
+		addr := loopback.Addr(t)
 		_, port, _ := net.SplitHostPort(addr)
 		s.Do("CONFIG", "SET", "tls-cert-file", cert.CertFile, "tls-key-file", cert.KeyFile, "tls-ca-cert-file", cert.CertFile,
 			"tls-auth-clients", "no", "tls-port", port)
@@ -53,7 +55,9 @@ func testReserve(t *testing.T, s *redistest.Server, target replica.Target) {
 	if _, err := replica.Open(t.Context(), target); err == nil {
 		t.Error("more connections than Redis accepts")
 	}
-	target.Addr, target.Password, target.TLS = other.Addr, "", nil
+	target.Addr = other.Addr
+	target.Password = ""
+	target.TLS = nil
 	if c, err = replica.Open(t.Context(), target); err != nil {
 		t.Fatal(err)
 	}

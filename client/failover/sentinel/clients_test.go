@@ -102,7 +102,8 @@ func TestGoRedisFailoverClient(t *testing.T) {
 						last = err.Error()
 						continue
 					}
-					if last = conf.Val()["port"]; last == port {
+					last = conf.Val()["port"]
+					if last == port {
 						return
 					}
 				}

@@ -137,7 +137,9 @@ func TestTold(t *testing.T) {
 		{"the same election", src.Elect, nil},
 		{"promoting", func() {
 			src.Change(func(v *failover.View) {
-				v.Register.State, v.Register.Node, v.Register.Addr = failover.Promoting, "n2", "10.0.0.2:6379"
+				v.Register.State = failover.Promoting
+				v.Register.Node = "n2"
+				v.Register.Addr = "10.0.0.2:6379"
 			})
 		}, nil},
 		{"the result", func() { src.Run("n2") }, []string{"+switch-master g1 10.0.0.1 6379 10.0.0.2 6379", slaves2, slaves3}},
@@ -183,7 +185,9 @@ func TestToldLate(t *testing.T) {
 		src := three()
 		src.Elect()
 		src.Change(func(v *failover.View) {
-			v.Register.State, v.Register.Node, v.Register.Addr = failover.Promoting, "n2", "10.0.0.2:6379"
+			v.Register.State = failover.Promoting
+			v.Register.Node = "n2"
+			v.Register.Addr = "10.0.0.2:6379"
 		})
 		subscriber := stateOf(src.View())
 		src.Run(tt.node)

@@ -125,10 +125,11 @@ func TestHealth(t *testing.T) {
 func TestInfo(t *testing.T) {
 	w := dial(t, serve(t, Config{Source: three(), Self: "n1"}))
 	for section, want := range map[string]string{
-		"server":   "# Server\r\nredis_version:7.0.15\r\nredis_mode:sentinel\r\n\r\n",
-		"sentinel": "# Sentinel\r\nsentinel_masters:1\r\nsentinel_tilt:0\r\nsentinel_running_scripts:0\r\nsentinel_scripts_queue_length:0\r\nsentinel_simulate_failure_flags:0\r\nmaster0:name=g1,status=ok,address=10.0.0.1:6379,slaves=2,sentinels=3\r\n\r\n",
-		"doozer":   "# Doozer\r\ndoozer_group:g1\r\ndoozer_node:n1\r\ndoozer_epoch:11\r\ndoozer_state:running\r\ndoozer_fresh:1\r\n",
-		"nothing":  "",
+		"server": "# Server\r\nredis_version:7.0.15\r\nredis_mode:sentinel\r\n\r\n",
+		"sentinel": "# Sentinel\r\nsentinel_masters:1\r\nsentinel_tilt:0\r\nsentinel_running_scripts:0\r\nsentinel_scripts_queue_length:0\r\n" +
+			"sentinel_simulate_failure_flags:0\r\nmaster0:name=g1,status=ok,address=10.0.0.1:6379,slaves=2,sentinels=3\r\n\r\n",
+		"doozer":  "# Doozer\r\ndoozer_group:g1\r\ndoozer_node:n1\r\ndoozer_epoch:11\r\ndoozer_state:running\r\ndoozer_fresh:1\r\n",
+		"nothing": "",
 	} {
 		w.send(cmd("INFO " + section))
 		var b reply
@@ -192,7 +193,10 @@ func TestHold(t *testing.T) {
 		// master.
 		w.send(cmd("PING") + cmd(q.send))
 		w.want("+PONG")
-		src.Change(func(v *failover.View) { v.Register.State, v.Register.Node = failover.Promoting, "n2" })
+		src.Change(func(v *failover.View) {
+			v.Register.State = failover.Promoting
+			v.Register.Node = "n2"
+		})
 		src.Run("n2")
 		w.want(q.want)
 	}
@@ -226,9 +230,13 @@ func TestElecting(t *testing.T) {
 // TestNoMasterEver checks a group that never had a master.
 func TestNoMasterEver(t *testing.T) {
 	src := viewtest.New()
-	src.Change(func(v *failover.View) { v.Register, v.Epoch = failover.Register{}, 0 })
+	src.Change(func(v *failover.View) {
+		v.Register = failover.Register{}
+		v.Epoch = 0
+	})
 	w := dial(t, serve(t, Config{Source: src, Self: "n1", Hold: time.Hour}))
-	w.send(cmd("SENTINEL get-master-addr-by-name g1") + cmd("SENTINEL masters") + cmd("SENTINEL master g1") + cmd("SENTINEL replicas g1") + cmd("SENTINEL sentinels g1"))
+	w.send(cmd("SENTINEL get-master-addr-by-name g1") + cmd("SENTINEL masters") +
+		cmd("SENTINEL master g1") + cmd("SENTINEL replicas g1") + cmd("SENTINEL sentinels g1"))
 	w.want("*-1 *0 -ERR~No~such~master~with~that~name *0 *0")
 }
 
@@ -260,16 +268,23 @@ func TestFailover(t *testing.T) {
 		{what: "an unknown option", send: "SENTINEL failover g1 now", want: "-ERR~wrong~number~of~arguments~for~'sentinel|failover'~command"},
 		{what: "an unknown group", send: "SENTINEL failover other", want: "-ERR~No~such~master~with~that~name"},
 		{what: "no replica", send: "SENTINEL failover g1", want: "-NOGOODSLAVE~No~suitable~replica~to~promote", change: func(v *failover.View) {
-			v.Nodes[1].Alive, v.Nodes[2].Stat.Link = false, "down"
+			v.Nodes[1].Alive = false
+			v.Nodes[2].Stat.Link = "down"
 		}},
-		{what: "an election", send: "SENTINEL failover g1", want: busy, change: func(v *failover.View) { v.Register.State = failover.Electing; v.Register.Prev = "n1" }},
+		{
+			what:   "an election",
+			send:   "SENTINEL failover g1",
+			want:   busy,
+			change: func(v *failover.View) { v.Register.State = failover.Electing; v.Register.Prev = "n1" },
+		},
 		{what: "a switch", send: "SENTINEL failover g1", want: busy, change: func(v *failover.View) { v.Register.State = failover.Switching }},
 		{what: "another command", send: "SENTINEL failover g1", want: busy, err: failover.ErrBusy},
 		{what: "a store that does not respond", send: "SENTINEL failover g1", want: "-ERR~no~quorum", err: errors.New("no quorum")},
 	} {
 		t.Run(tt.what, func(t *testing.T) {
 			t.Parallel()
-			src, sw := three(), &switcher{err: tt.err, waited: make(chan struct{})}
+			src := three()
+			sw := &switcher{err: tt.err, waited: make(chan struct{})}
 			if tt.change != nil {
 				src.Change(tt.change)
 			}

@@ -88,7 +88,8 @@ func TestTLSAndPassword(t *testing.T) {
 	s := redistest.Start(t)
 	master := loopback.Addr(t)
 	_, port, _ := net.SplitHostPort(master)
-	s.Do("CONFIG", "SET", "tls-cert-file", cert.CertFile, "tls-key-file", cert.KeyFile, "tls-ca-cert-file", cert.CertFile, "tls-auth-clients", "no", "tls-port", port)
+	s.Do("CONFIG", "SET", "tls-cert-file", cert.CertFile, "tls-key-file", cert.KeyFile,
+		"tls-ca-cert-file", cert.CertFile, "tls-auth-clients", "no", "tls-port", port)
 	var password atomic.Value
 	password.Store("old")
 	lis, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{cert.Pair}})
@@ -123,7 +124,8 @@ func TestTLSAndPassword(t *testing.T) {
 		}
 	}
 	_, port, _ = net.SplitHostPort(addr)
-	out, err := exec.Command("redis-cli", "--tls", "--cacert", cert.CertFile, "-p", port, "--no-auth-warning", "--user", "app", "-a", "new", "sentinel", "get-master-addr-by-name", "g1").CombinedOutput()
+	out, err := exec.Command("redis-cli", "--tls", "--cacert", cert.CertFile, "-p", port, "--no-auth-warning",
+		"--user", "app", "-a", "new", "sentinel", "get-master-addr-by-name", "g1").CombinedOutput()
 	if host, at, _ := net.SplitHostPort(master); err != nil || string(out) != host+"\n"+at+"\n" {
 		t.Errorf("redis-cli: %v, %q", err, out)
 	}

@@ -208,7 +208,8 @@ func TestPassword(t *testing.T) {
 		w.want(noauth)
 	}
 	w.send(cmd("HELLO 3"))
-	w.want("-NOAUTH~HELLO~must~be~called~with~the~client~already~authenticated,~otherwise~the~HELLO~AUTH~<user>~<pass>~option~can~be~used~to~authenticate~the~client~and~select~the~RESP~protocol~version~at~the~same~time")
+	w.want("-NOAUTH~HELLO~must~be~called~with~the~client~already~authenticated,~" +
+		"otherwise~the~HELLO~AUTH~<user>~<pass>~option~can~be~used~to~authenticate~the~client~and~select~the~RESP~protocol~version~at~the~same~time")
 	for _, line := range []string{"AUTH secre", "AUTH secrets", "AUTH joe secret", "HELLO 3 AUTH default x"} {
 		w.send(cmd(line))
 		w.want(wrong)
@@ -321,7 +322,9 @@ func TestReadsNothing(t *testing.T) {
 func TestClose(t *testing.T) {
 	src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
 	srv, lis := started(t, Config{Source: src, Self: "n1", Hold: time.Hour})
-	silent, subscribed, waiting := dial(t, lis.Addr().String()), dial(t, lis.Addr().String()), dial(t, lis.Addr().String())
+	silent := dial(t, lis.Addr().String())
+	subscribed := dial(t, lis.Addr().String())
+	waiting := dial(t, lis.Addr().String())
 	subscribed.send(cmd("SUBSCRIBE +odown"))
 	subscribed.want(`*3 "subscribe" "+odown" :1`)
 	src.Elect()

@@ -58,7 +58,9 @@ func TestChecks(t *testing.T) {
 	dead := func(v *failover.View) { v.Nodes[1].Alive = false }
 	unlinked := func(v *failover.View) { v.Nodes[1].Stat.Link = "down" }
 	behind := func(v *failover.View) {
-		v.Nodes[0].Stat.Offset, v.Nodes[1].Stat.Offset, v.Nodes[1].Stat.LagMs = 5000, 3000, 700
+		v.Nodes[0].Stat.Offset = 5000
+		v.Nodes[1].Stat.Offset = 3000
+		v.Nodes[1].Stat.LagMs = 700
 	}
 	const timely = "/replica /replica?lag=1s /replica?lag=600ms /read /health"
 	const replica = timely + " /replica?lag=2000"
@@ -105,10 +107,14 @@ func TestChecks(t *testing.T) {
 
 func TestAnswer(t *testing.T) {
 	src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
-	src.Change(func(v *failover.View) { v.Nodes[0].Stat.Offset, v.Nodes[1].Stat.Offset = 50, 20 })
+	src.Change(func(v *failover.View) {
+		v.Nodes[0].Stat.Offset = 50
+		v.Nodes[1].Stat.Offset = 20
+	})
 	rec := httptest.NewRecorder()
 	Handler(Config{Source: src, Self: "n2"}).ServeHTTP(rec, httptest.NewRequest("GET", "/primary", nil))
-	want := `{"ok":false,"why":"the master is n1","group":"g1","node":"n2","role":"replica","link":"up","redis":"10.0.0.2:6379","offset":20,"lag_bytes":30,"lag_ms":0,"state":"running","master":"n1","addr":"10.0.0.1:6379","epoch":11,"fresh":true}` + "\n"
+	want := `{"ok":false,"why":"the master is n1","group":"g1","node":"n2","role":"replica","link":"up","redis":"10.0.0.2:6379",` +
+		`"offset":20,"lag_bytes":30,"lag_ms":0,"state":"running","master":"n1","addr":"10.0.0.1:6379","epoch":11,"fresh":true}` + "\n"
 	if rec.Body.String() != want {
 		t.Errorf("got  %s\nwant %s", rec.Body, want)
 	}
@@ -162,7 +168,10 @@ func TestServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
-	src.Change(func(v *failover.View) { v.Nodes[1].Beat, v.Nodes[0].Stat.Gate = time.Now(), "open" })
+	src.Change(func(v *failover.View) {
+		v.Nodes[1].Beat = time.Now()
+		v.Nodes[0].Stat.Gate = "open"
+	})
 	srv := NewServer(Config{Source: src, Self: "n1", Metrics: more})
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(lis) }()
@@ -211,7 +220,8 @@ func TestServer(t *testing.T) {
 // TestGroups checks that a port for several groups needs the name of the group, and
 // that its metrics cover all groups.
 func TestGroups(t *testing.T) {
-	g1, g2 := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379"), viewtest.New("10.0.0.1:6380", "10.0.0.2:6380")
+	g1 := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
+	g2 := viewtest.New("10.0.0.1:6380", "10.0.0.2:6380")
 	g2.Change(func(v *failover.View) { v.Group = "g2" })
 	h := Handler(Config{Groups: []Group{{Source: g1, Self: "n1"}, {Source: g2, Self: "n2"}}})
 	for url, want := range map[string]int{

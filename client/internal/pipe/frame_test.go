@@ -27,7 +27,8 @@ func TestRequestFrames(t *testing.T) {
 		want   *doozerpb.Request
 	}{
 		{VerbGet, func(k *Call) { k.EncodeGet(0, false) }, &doozerpb.Request{Op: &doozerpb.Request_Get{Get: &doozerpb.GetRequest{Path: "/a"}}}},
-		{VerbGet, func(k *Call) { k.EncodeGet(3, true) }, &doozerpb.Request{Op: &doozerpb.Request_Get{Get: &doozerpb.GetRequest{Path: "/a", Rev: 3, Local: true}}}},
+		{VerbGet, func(k *Call) { k.EncodeGet(3, true) },
+			&doozerpb.Request{Op: &doozerpb.Request_Get{Get: &doozerpb.GetRequest{Path: "/a", Rev: 3, Local: true}}}},
 		{VerbSet, func(k *Call) { k.EncodeSet(nil, nil, "") }, &doozerpb.Request{
 			Op: &doozerpb.Request_Set{Set: &doozerpb.SetRequest{Path: "/a", Id: id}}}},
 		{VerbSet, func(k *Call) { k.EncodeSet(value, cond, "why") }, &doozerpb.Request{
@@ -49,7 +50,10 @@ func TestRequestFrames(t *testing.T) {
 			t.Fatalf("%v: %v", test.verb, err)
 		}
 		first, second := proto.CloneOf(test.want), proto.CloneOf(test.want)
-		first.Tag, first.TimeoutMs, second.Tag, second.TimeoutMs = 1<<40, 5000, 2, 1
+		first.Tag = 1 << 40
+		first.TimeoutMs = 5000
+		second.Tag = 2
+		second.TimeoutMs = 1
 		if want := (&doozerpb.DoRequest{Requests: []*doozerpb.Request{first, second}}); !proto.Equal(&got, want) {
 			t.Errorf("%v:\n got %v\nwant %v", test.verb, &got, want)
 		}
@@ -61,7 +65,8 @@ func TestVerbsHaveTheProtocolsNumbers(t *testing.T) {
 		fields := m.ProtoReflect().Descriptor().Oneofs().Get(0).Fields()
 		seen := 0
 		for i := range fields.Len() {
-			if v := Verb(fields.Get(i).Number()); fields.Get(i).Name() != "error" {
+			v := Verb(fields.Get(i).Number())
+			if fields.Get(i).Name() != "error" {
 				seen++
 				if v < VerbGet || v > VerbAwait || v.String() != string(fields.Get(i).Name()) {
 					t.Errorf("%s has number %d", fields.Get(i).Name(), v)
@@ -153,7 +158,8 @@ func TestBufferPool(t *testing.T) {
 	b := p.Get(10)
 	*b = append(*b, bytes.Repeat([]byte{1}, 100)...)
 	p.Put(b)
-	if b = p.Get(10_000); len(*b) != 0 || cap(*b) < 10_000 {
+	b = p.Get(10_000)
+	if len(*b) != 0 || cap(*b) < 10_000 {
 		t.Errorf("a buffer of %d bytes, room for %d", len(*b), cap(*b))
 	}
 }

@@ -73,7 +73,8 @@ func withPipe(t *testing.T, fn func(t *testing.T, p *Pipe, s *fakeStream)) {
 		s := &fakeStream{ctx: ctx, sent: make(chan *doozerpb.DoRequest), back: make(chan *doozerpb.DoResponse)}
 		p := newPipe(s, cancel)
 		p.OnHeader = func(*doozerpb.Header) error { return nil }
-		p.OnClose, p.OnDown = func(error) {}, func() {}
+		p.OnClose = func(error) {}
+		p.OnDown = func() {}
 		// As in a client that knows no other node.
 		m := new(Monitor)
 		m.OnSilent = func(waited time.Duration) {
@@ -223,7 +224,8 @@ func TestBatches(t *testing.T) {
 		total := 0
 		for total < 3020 {
 			req := <-s.sent
-			n, size := len(req.GetRequests()), proto.Size(req)
+			n := len(req.GetRequests())
+			size := proto.Size(req)
 			total += n
 			if n > batchCalls || size > batchBytes+writeIDBound {
 				t.Errorf("a message with %d requests, %d bytes", n, size)
@@ -302,7 +304,8 @@ func TestLateAnswers(t *testing.T) {
 func TestExpiry(t *testing.T) {
 	withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
 		for range 2 {
-			begin, ends := time.Now(), map[time.Duration]chan Outcome{}
+			begin := time.Now()
+			ends := map[time.Duration]chan Outcome{}
 			for _, ms := range []time.Duration{200, 100, 300} {
 				ends[ms] = start(t.Context(), p, 0, ms*time.Millisecond)
 				s.receive(1)

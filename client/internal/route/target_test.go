@@ -96,7 +96,11 @@ func TestParseTarget(t *testing.T) {
 		{target: "doozer:?ca=a:1", want: []string{"a:1"}},
 		{target: "doozer:?ca=a:1&ca=b:2&ca=a:1", want: []string{"a:1", "b:2"}},
 		{target: "doozer:?ca=%5B%3A%3A1%5D:80", want: []string{"[::1]:80"}},
-		{target: "doozer:?ca=a:1&cluster=000102030405060708090a0b0c0d0e0F", want: []string{"a:1"}, cluster: "\x00\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f"},
+		{
+			target:  "doozer:?ca=a:1&cluster=000102030405060708090a0b0c0d0e0F",
+			want:    []string{"a:1"},
+			cluster: "\x00\x01\x02\x03\x04\x05\x06\x07\x08\x09\x0a\x0b\x0c\x0d\x0e\x0f",
+		},
 		{target: "doozer:?ca=a:1&cluster=", bad: "32 hex digits"},
 		{target: "doozer:?ca=a:1&cluster=00ff", bad: "32 hex digits"},
 		{target: "doozer:?ca=a:1&cluster=000102030405060708090a0b0c0d0e0x", bad: "32 hex digits"},

@@ -82,7 +82,11 @@ func TestDial(t *testing.T) {
 
 // Callers get an error that describes the problem.
 func TestErrors(t *testing.T) {
-	for target, want := range map[string]string{"doozer:///web": "the service web has no instances", "doozer:///a/b": "slash", "doozer://web": "three slashes"} {
+	for target, want := range map[string]string{
+		"doozer:///web": "the service web has no instances",
+		"doozer:///a/b": "slash",
+		"doozer://web":  "three slashes",
+	} {
 		conn, err := grpc.NewClient(target, grpc.WithResolvers(New(fakestore.New().Client())),
 			grpc.WithTransportCredentials(insecure.NewCredentials()))
 		if err == nil {

@@ -68,7 +68,8 @@ func TestPartOf(t *testing.T) {
 	for path, want := range map[string]string{
 		"a/e/x": "a entry", "a/conf": "a conf", "a/val": "a value", "a/val/1": "a value", "a/b/e/x": "a/b entry",
 		"e/conf": "e conf", "e/e/x": "e entry", "e/val": "e value", "conf/conf": "conf conf", "val/val": "val value", "val/e/x": "val entry",
-		"e/x/conf": "e/x conf", "e/x/e/y": "e/x entry", "a/e/x/conf": "a other", "a/conf/x": "a other", "a/e": "a other", "x": " other", "e": " other", "e/x": " other",
+		"e/x/conf": "e/x conf", "e/x/e/y": "e/x entry", "a/e/x/conf": "a other",
+		"a/conf/x": "a other", "a/e": "a other", "x": " other", "e": " other", "e/x": " other",
 	} {
 		name, what := partOf(Root + "/" + path)
 		if got := name + " " + [...]string{"other", "entry", "conf", "value"}[what]; got != want {

@@ -70,7 +70,8 @@ func TestModes(t *testing.T) {
 // next one at once.
 func TestSharedWithGo(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		n, s := startNode(t, st), goSession(t, st)
+		n := startNode(t, st)
+		s := goSession(t, st)
 		id, _ := n.live(t)
 		first, err := lock.Acquire(t.Context(), s, "a")
 		if err != nil {
@@ -277,7 +278,8 @@ func TestRepeatedPut(t *testing.T) {
 		n := startNode(t, st)
 		holder, _ := n.live(t)
 		n.want(t, 200, `PUT /v1/locks/a {"session":%q}`, holder)
-		id, tokens := n.open(t), map[int64]bool{}
+		id := n.open(t)
+		tokens := map[int64]bool{}
 		for range 100 {
 			start := time.Now()
 			tokens[n.want(t, 202, `PUT /v1/locks/a {"session":%q,"wait_ms":9000000000000000000}`, id).Token] = true

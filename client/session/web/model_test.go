@@ -46,7 +46,8 @@ func (m *model) intN(n int) int {
 // attempt sends a request to a random node. ok is false if the request should be
 // repeated.
 func (m *model) attempt(request string) (r response, ok bool) {
-	n, fate := m.nodes[m.intN(len(m.nodes))], m.intN(20)
+	n := m.nodes[m.intN(len(m.nodes))]
+	fate := m.intN(20)
 	ctx, cancel := context.WithTimeout(context.Background(), modelTimeout)
 	defer cancel()
 	switch fate {
@@ -60,7 +61,8 @@ func (m *model) attempt(request string) (r response, ok bool) {
 	case 2, 3: // the response is lost
 		n.send(ctx, "%s", request)
 	default:
-		if r = n.send(ctx, "%s", request); r.status != 0 || r.code == doozerpb.Code_NOENT {
+		r = n.send(ctx, "%s", request)
+		if r.status != 0 || r.code == doozerpb.Code_NOENT {
 			return r, true
 		}
 	}
@@ -129,7 +131,8 @@ func (m *model) work(token int64, d time.Duration) {
 	if time.Now().Before(m.until) || token <= m.token {
 		m.faults = append(m.faults, fmt.Sprintf("token %d works %v before the end of token %d", token, time.Until(m.until), m.token))
 	}
-	m.until, m.token = time.Now().Add(d), token
+	m.until = time.Now().Add(d)
+	m.token = token
 	m.turns++
 	m.mu.Unlock()
 	time.Sleep(d)
@@ -193,7 +196,8 @@ func TestModel(t *testing.T) {
 		}
 		turns += m.turns
 	}
-	if t.Logf("%d turns", turns); turns < 15*seeds {
+	t.Logf("%d turns", turns)
+	if turns < 15*seeds {
 		t.Error("the queue advances too slowly")
 	}
 }

@@ -28,7 +28,8 @@ func TestJoinDuringClaim(t *testing.T) {
 // TestJoinByNewcomer covers --join with the address of a node that has not joined a
 // cluster yet. The error must be a temporary one.
 func TestJoinByNewcomer(t *testing.T) {
-	m, own := newMember(), bytes.Repeat([]byte{1}, 16)
+	m := newMember()
+	own := bytes.Repeat([]byte{1}, 16)
 	lis := openPort(t, m)
 	defer m.serveWho(lis, &doozerpb.WhoResponse{Incarnation: own})()
 	for _, c := range []struct {
@@ -60,7 +61,13 @@ func TestJoinPastSilentMachine(t *testing.T) {
 func TestSnapshotProgress(t *testing.T) {
 	withMember(t, func(t *testing.T, m *Member) {
 		meta := &raftpb.SnapshotMetadata{Index: new(uint64(9)), Term: new(uint64(2)), ConfState: &raftpb.ConfState{Voters: []uint64{1, 2, 3}}}
-		msg := &raftpb.Message{Type: raftpb.MsgSnap.Enum(), From: new(uint64(2)), To: new(uint64(1)), Term: meta.Term, Snapshot: &raftpb.Snapshot{Metadata: meta}}
+		msg := &raftpb.Message{
+			Type:     raftpb.MsgSnap.Enum(),
+			From:     new(uint64(2)),
+			To:       new(uint64(1)),
+			Term:     meta.Term,
+			Snapshot: &raftpb.Snapshot{Metadata: meta},
+		}
 		for range 2 { // each snapshot counts from 0
 			if err := (peerHandler{m}).ReceiveSnapshot(2, msg, strings.NewReader("cut")); err == nil || m.snapshotBytes.Load() != 3 {
 				t.Errorf("%d bytes, %v", m.snapshotBytes.Load(), err)

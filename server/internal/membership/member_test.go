@@ -55,9 +55,13 @@ func (m inMemory) Listen(addr string) (net.Listener, error) { return m.ListenAt(
 func withMember(t *testing.T, f func(*testing.T, *Member)) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := newMember().cfg
-		cfg.Name, cfg.DataDir, cfg.Cluster = "a", t.TempDir(), "a=10.0.0.1:8056,b=10.0.0.2:8056,c=10.0.0.3:8056"
+		cfg.Name = "a"
+		cfg.DataDir = t.TempDir()
+		cfg.Cluster = "a=10.0.0.1:8056,b=10.0.0.2:8056,c=10.0.0.3:8056"
 		cfg.Addrs = &address.Own{Advertise: "10.0.0.1:8046", PeerAdvertise: "10.0.0.1:8056"}
-		cfg.Network.Custom, cfg.Clock, cfg.SwapAfter = inMemory{new(memnet.Net)}, time.Now, time.Second
+		cfg.Network.Custom = inMemory{new(memnet.Net)}
+		cfg.Clock = time.Now
+		cfg.SwapAfter = time.Second
 		cfg.Fail = func(err error) { t.Errorf("the node fails: %v", err) }
 		m := must(Open(cfg))
 
@@ -72,7 +76,15 @@ func withMember(t *testing.T, f func(*testing.T, *Member)) {
 		defer log.Close()
 		m.machine = must(state.New(state.Config{DB: state.OnDisk{DB: db}}))
 		defer must(m.Connect(must(cfg.Network.Open(ports.Peer, cfg.Addrs.PeerAdvertise)))).Close()
-		m.Attach(must(consensus.Open(consensus.Config{ID: m.id.ID, Nonce: 1, State: first, Log: log, Transport: m.Raft(), Machine: m.machine, Wall: func() int64 { return 1 }})))
+		m.Attach(must(consensus.Open(consensus.Config{
+			ID:        m.id.ID,
+			Nonce:     1,
+			State:     first,
+			Log:       log,
+			Transport: m.Raft(),
+			Machine:   m.machine,
+			Wall:      func() int64 { return 1 },
+		})))
 		defer m.consensus.Stop()
 		f(t, m)
 	})

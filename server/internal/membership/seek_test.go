@@ -14,7 +14,9 @@ import (
 // same cluster.
 func TestSameCluster(t *testing.T) {
 	withMember(t, func(t *testing.T, m *Member) {
-		cluster, bootstrap, b := [16]byte{1}, m.id.BootstrapID(), bytes.Repeat([]byte{2}, 16)
+		cluster := [16]byte{1}
+		bootstrap := m.id.BootstrapID()
+		b := bytes.Repeat([]byte{2}, 16)
 		m.apply(&store.Command{Kind: store.Configure, Config: &store.Config{ClusterID: cluster, Epoch: 1}})
 		m.write(ctl.Path(2, "incarnation"), hexOf(b))
 		for _, row := range []struct {
@@ -28,7 +30,10 @@ func TestSameCluster(t *testing.T) {
 			{"a node that joins", func(r *doozerpb.WhoResponse) { r.BootstrapId = nil }, "about to join"},
 			{"other members", func(r *doozerpb.WhoResponse) { r.BootstrapId = make([]byte, 16) }, "cluster with other members"},
 			{"another cluster of the same names", func(r *doozerpb.WhoResponse) { r.Header.ClusterId = make([]byte, 16) }, "belongs to cluster 00"},
-			{"b without its data", func(r *doozerpb.WhoResponse) { r.Incarnation, r.Header.ClusterId = make([]byte, 16), nil }, "has another data directory than node b had before"},
+			{"b without its data", func(r *doozerpb.WhoResponse) {
+				r.Incarnation = make([]byte, 16)
+				r.Header.ClusterId = nil
+			}, "has another data directory than node b had before"},
 		} {
 			r := &doozerpb.WhoResponse{Header: &doozerpb.Header{Node: 2, ClusterId: cluster[:]}, BootstrapId: bootstrap[:], Incarnation: b}
 			row.change(r)

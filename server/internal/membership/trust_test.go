@@ -36,7 +36,8 @@ func TestRefusedHellos(t *testing.T) {
 			later bool
 		}{
 			{&peerpb.Hello{Name: "d"}, "--join 10.0.0.1:8046", false},
-			{&peerpb.Hello{BootstrapId: own[:], From: 3, Name: "c", Version: "v0", Incarnation: make([]byte, 16)}, "node c runs doozerd v0, which is too old", true},
+			{&peerpb.Hello{BootstrapId: own[:], From: 3, Name: "c", Version: "v0", Incarnation: make([]byte, 16)},
+				"node c runs doozerd v0, which is too old", true},
 		} {
 			if err := m.trust.authorize(c.hello, nil); err == nil || !strings.Contains(err.Error(), c.want) || errors.Is(err, transport.ErrLater) != c.later {
 				t.Errorf("%v: %v, want %q", c.hello, err, c.want)

@@ -65,7 +65,9 @@ func TestCanaries(t *testing.T) {
 func readFromEmptyStore(m proto.Message) bool {
 	res, ok := m.(*pb.RangeResponse)
 	if ok {
-		res.Header.Revision, res.Kvs, res.Count = 1, nil, 0
+		res.Header.Revision = 1
+		res.Kvs = nil
+		res.Count = 0
 	}
 	return ok
 }

@@ -123,10 +123,14 @@ func dial(t *testing.T, addr string, opts ...grpc.DialOption) *grpc.ClientConn {
 func startEtcd(t *testing.T) *embed.Etcd {
 	cfg := embed.NewConfig()
 	anyPort := []url.URL{{Scheme: "http", Host: "127.0.0.1:0"}}
-	cfg.Dir, cfg.ListenClientUrls, cfg.ListenPeerUrls = t.TempDir(), anyPort, anyPort
+	cfg.Dir = t.TempDir()
+	cfg.ListenClientUrls = anyPort
+	cfg.ListenPeerUrls = anyPort
 	cfg.AdvertiseClientUrls, cfg.AdvertisePeerUrls = anyPort, anyPort
 	cfg.InitialCluster = cfg.InitialClusterFromName(cfg.Name)
-	cfg.UnsafeNoFsync, cfg.EnableGRPCGateway, cfg.ZapLoggerBuilder = true, false, embed.NewZapLoggerBuilder(zap.NewNop())
+	cfg.UnsafeNoFsync = true
+	cfg.EnableGRPCGateway = false
+	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zap.NewNop())
 	e, err := embed.StartEtcd(cfg)
 	check(t, err)
 	<-e.Server.ReadyNotify()
@@ -141,7 +145,8 @@ func record(t *testing.T, g *generator, n, size int) (epochs []epoch) {
 	defer conn.Close()
 	send := func(r proto.Message) exchange {
 		x := exchange{r, call(t.Context(), conn, r)}
-		g.rev, g.compacted = etcd.Server.KV().Rev(), etcd.Server.KV().FirstRev()
+		g.rev = etcd.Server.KV().Rev()
+		g.compacted = etcd.Server.KV().FirstRev()
 		res, err := etcd.Server.Range(t.Context(), &pb.RangeRequest{Key: []byte(contested + "/"), RangeEnd: []byte(contested + "0"), Serializable: true})
 		check(t, err)
 		g.candidates = res.Kvs
@@ -270,8 +275,10 @@ type streamedRange struct{ *pb.RangeRequest }
 func call(ctx context.Context, conn *grpc.ClientConn, request proto.Message) outcome {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	kv, lease := pb.NewKVClient(conn), pb.NewLeaseClient(conn)
-	lock, election := v3lockpb.NewLockClient(conn), v3electionpb.NewElectionClient(conn)
+	kv := pb.NewKVClient(conn)
+	lease := pb.NewLeaseClient(conn)
+	lock := v3lockpb.NewLockClient(conn)
+	election := v3electionpb.NewElectionClient(conn)
 	switch r := request.(type) {
 	case *pb.RangeRequest:
 		return outcomeOf(kv.Range(ctx, r))
@@ -338,7 +345,8 @@ func watch(t *testing.T, conn *grpc.ClientConn, r *pb.WatchCreateRequest) (finis
 	return func() outcome {
 		defer cancel()
 		events := new(pb.WatchResponse)
-		o, id := outcome{Responses: []proto.Message{res, events}}, res.WatchId
+		o := outcome{Responses: []proto.Message{res, events}}
+		id := res.WatchId
 		stop := askForProgress(stream)
 		defer stop()
 		for complete := false; !res.Canceled; {
@@ -346,11 +354,13 @@ func watch(t *testing.T, conn *grpc.ClientConn, r *pb.WatchCreateRequest) (finis
 			check(t, err)
 			switch {
 			case len(res.Events) > 0 && !complete:
-				events.WatchId, events.Events = res.WatchId, append(events.Events, res.Events...)
+				events.WatchId = res.WatchId
+				events.Events = append(events.Events, res.Events...)
 			case len(res.Events) > 0 || res.Canceled:
 				o.Responses = append(o.Responses, res)
 			case !complete:
-				o.Responses, complete = append(o.Responses, res), true
+				o.Responses = append(o.Responses, res)
+				complete = true
 				stop()
 				check(t, stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: id}}}))
 			}

@@ -69,7 +69,8 @@ func (g *generator) anyKey() []byte {
 
 // span returns a range once in n calls, and otherwise a single key.
 func (g *generator) span(n int) (key, end []byte) {
-	if key = g.anyKey(); !g.oneIn(n) || len(key) == 0 {
+	key = g.anyKey()
+	if !g.oneIn(n) || len(key) == 0 {
 		return key, nil
 	}
 	switch g.IntN(6) {
@@ -120,7 +121,14 @@ func (g *generator) request() proto.Message {
 		return r
 	case n < 42:
 		r := g.get()
-		return streamedRange{&pb.RangeRequest{Key: r.Key, RangeEnd: r.RangeEnd, Limit: r.Limit, Revision: r.Revision, KeysOnly: r.KeysOnly, CountOnly: r.CountOnly}}
+		return streamedRange{&pb.RangeRequest{
+			Key:       r.Key,
+			RangeEnd:  r.RangeEnd,
+			Limit:     r.Limit,
+			Revision:  r.Revision,
+			KeysOnly:  r.KeysOnly,
+			CountOnly: r.CountOnly,
+		}}
 	case n < 46:
 		return g.del()
 	case n < 80:

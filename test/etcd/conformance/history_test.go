@@ -80,7 +80,10 @@ func (h *history) add(step []client.Event) {
 		op := model.EtcdOperation{Type: model.DeleteOperation, Delete: model.DeleteOptions{Key: string(key)}}
 		if !ev.Del {
 			lease := etcdfile.MetaOf(key, ev.Message, ev.Rev).Lease
-			op = model.EtcdOperation{Type: model.PutOperation, Put: model.PutOptions{Key: string(key), Value: model.ToValueOrHash(string(ev.Value)), LeaseID: lease}}
+			op = model.EtcdOperation{
+				Type: model.PutOperation,
+				Put:  model.PutOptions{Key: string(key), Value: model.ToValueOrHash(string(ev.Value)), LeaseID: lease},
+			}
 			h.grant(lease)
 		}
 		txn.OperationsOnSuccess = append(txn.OperationsOnSuccess, op)
@@ -108,7 +111,8 @@ func (h *history) renumber(r *report.ClientReport) {
 	r.KeyValue = slices.DeleteFunc(r.KeyValue, h.repeatsCompaction)
 	for i := range r.KeyValue {
 		op := &r.KeyValue[i]
-		request, response := op.Input.(model.EtcdRequest), op.Output.(model.MaybeEtcdResponse)
+		request := op.Input.(model.EtcdRequest)
+		response := op.Output.(model.MaybeEtcdResponse)
 		replace(&response.Revision, h.revs.floor)
 		switch request.Type {
 		case model.Range:
@@ -164,7 +168,8 @@ func (h *history) renumberWatch(w *model.WatchOperation) {
 		replace(&res.Revision, h.revs.floor)
 		for i := range res.Events {
 			ev := &res.Events[i]
-			if replace(&ev.Revision, h.revs.exact); ev.PrevValue != nil {
+			replace(&ev.Revision, h.revs.exact)
+			if ev.PrevValue != nil {
 				replace(&ev.PrevValue.ModRevision, h.revs.exact)
 			}
 		}

@@ -55,7 +55,8 @@ var faults = []fault{
 func TestRobustness(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
-	histories, count := 1, len(faults)
+	histories := 1
+	count := len(faults)
 	if need.AtLeast(need.Long) {
 		histories, count = 9, 4*len(faults)
 	}
@@ -169,7 +170,8 @@ func (r *run) retry(what string, f func(context.Context, *recording.RecordingCli
 // The victim gets more clients, which give up before the fault ends. Their requests may still
 // take effect after that.
 func (r *run) suffer(f fault, victim *doozertest.Node) {
-	t, i := r.t, slices.Index(r.Nodes(), victim)
+	t := r.t
+	i := slices.Index(r.Nodes(), victim)
 	other := (i + 1) % len(r.endpoints)
 	db := r.Nodes()[other].Client()
 	defer db.Close()
@@ -237,7 +239,8 @@ func (r *run) finish(log *zap.Logger) validate.RobustnessResult {
 	}
 	narrow(reports)
 	stats := traffic.CalculateStats(reports, 0, time.Since(r.clients.BaseTime()))
-	t.Logf("%d requests succeeded and %d failed; %d revisions, %d compactions, %d events", stats.Successes, stats.Failures, len(h.revs), len(h.compactions), events)
+	t.Logf("%d requests succeeded and %d failed; %d revisions, %d compactions, %d events",
+		stats.Successes, stats.Failures, len(h.revs), len(h.compactions), events)
 	defer func(began time.Time) { t.Logf("the checker took %v", time.Since(began)) }(time.Now())
 	return validate.ValidateAndReturnVisualize(log, validate.Config{ExpectRevisionUnique: r.load.ExpectUniqueRevision()}, reports, h.requests, 0)
 }

@@ -47,7 +47,9 @@ func startMembers(t *testing.T, st *fakestore.Store, failsafe bool) members {
 			t.Fatal(err)
 		}
 	}
-	ctx, admin, paths := t.Context(), st.Client(), failover.Paths("g")
+	ctx := t.Context()
+	admin := st.Client()
+	paths := failover.Paths("g")
 	conf := failover.NewConf(3)
 	conf.Failsafe = failsafe
 	_, err := failover.Init(ctx, admin, "g", conf)

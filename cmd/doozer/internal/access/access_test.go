@@ -66,7 +66,11 @@ func TestRealAccess(t *testing.T) {
 		{"web", clitest.Step{Line: "set /app/b x", Stdout: `\d+\n`}},
 
 		{"admin", clitest.Step{Line: "access add web", Status: 64, Stderr: `doozer: add web: web already has a rule: .*`}},
-		{"admin", clitest.Step{Line: "access add web --read app", Status: 64, Stderr: `doozer: add web: line 5: read: .*write a path, or a glob such as /app/\*\*\n.*`}},
+		{"admin", clitest.Step{
+			Line:   "access add web --read app",
+			Status: 64,
+			Stderr: `doozer: add web: line 5: read: .*write a path, or a glob such as /app/\*\*\n.*`,
+		}},
 		{"admin", clitest.Step{Line: "access add a/b", Status: 64, Stderr: `doozer: add: "a/b" is no name for an identity.*`}},
 		{"admin", clitest.Step{Line: "access add api --read / --out " + web, Status: 2, Stderr: `.*file exists\n`}},
 		{"admin", clitest.Step{Line: "access show api", Status: 3}},
@@ -143,7 +147,12 @@ func TestRealSharing(t *testing.T) {
 		{"page", clitest.Step{Line: "ls /", Stdout: `app/\nctl/\n`}},
 		{"page", clitest.Step{Line: "dump --plain /a**", Stdout: `[^\n]*/app/port[^\n]*\n`}},
 		{"page", clitest.Step{Line: "log /app/**", Stdout: `[^\n]* /app/port [^\n]*\n`}},
-		{"page", clitest.Step{Line: "get /secret/a", Status: 2, Stderr: `.*denied: page may not read it; it may: read /\*\*, except /secret/\*\* /\*\*/password /\*\*/password/\*\* /\*\*/password= /\*\*/password=/\*\*\n`}},
+		{"page", clitest.Step{
+			Line:   "get /secret/a",
+			Status: 2,
+			Stderr: `.*denied: page may not read it; it may: read /\*\*, ` +
+				`except /secret/\*\* /\*\*/password /\*\*/password/\*\* /\*\*/password= /\*\*/password=/\*\*\n`,
+		}},
 		{"page", clitest.Step{Line: "find /secret/*", Status: 2, Stderr: `.*denied.*`}},
 		{"page", clitest.Step{Line: "backup " + filepath.Join(dir, "page.backup"), Stdout: `.*page.backup: rev .*\n`}},
 		{"shop", clitest.Step{Line: "backup " + filepath.Join(dir, "shop.backup"), Status: 2, Stderr: `.*denied.*`}},
@@ -228,7 +237,8 @@ func rulesInDir(t *testing.T, dir, admin string, run func([]sharingRow)) {
 	write("new", "cert new.corp\nreed /a\n")
 	run([]sharingRow{{"admin", clitest.Step{Line: "access apply " + rules, Status: 64, Stderr: `.*rules/new: line 2: "reed" is unknown.*`}}})
 	write("new", "cert new.corp\nread /a\n")
-	diff := `--- /ctl/access/ci\n\+\+\+ /dev/null\n.*--- /ctl/access/mail\n.*--- /dev/null\n\+\+\+ /ctl/access/new\n.*\+read /a\n--- /ctl/access/page\n.*\+read /x\n`
+	diff := `--- /ctl/access/ci\n\+\+\+ /dev/null\n.*--- /ctl/access/mail\n.*--- /dev/null\n` +
+		`\+\+\+ /ctl/access/new\n.*\+read /a\n--- /ctl/access/page\n.*\+read /x\n`
 	run([]sharingRow{
 		{"admin", clitest.Step{Line: "access apply " + rules, Status: 1, Stdout: diff, Stderr: `.*nothing was changed: add --yes to change 4 rules\n`}},
 		{"mail", clitest.Step{Line: "lock mail -- true"}},

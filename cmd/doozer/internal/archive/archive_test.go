@@ -131,7 +131,8 @@ func TestRealArchiveOutrun(t *testing.T) {
 	a.caughtUp()
 	first.Process.Kill()
 	first.Wait()
-	end, oldest := a.rev(), int64(0)
+	end := a.rev()
+	var oldest int64
 	for oldest <= end+20 {
 		a.write(90)
 		var err error
@@ -157,7 +158,11 @@ func TestRealArchiveOutrun(t *testing.T) {
 	}
 	clitest.KillAll(a.Cluster)
 	clitest.StartOn(t, a.Node("a"), t.TempDir())
-	clitest.Step{Line: "archive " + a.dir, Status: 2, Stderr: `doozer: archive .* belongs to another cluster; use another directory\n`}.Check(t, program, a.URI())
+	clitest.Step{
+		Line:   "archive " + a.dir,
+		Status: 2,
+		Stderr: `doozer: archive .* belongs to another cluster; use another directory\n`,
+	}.Check(t, program, a.URI())
 }
 
 // start starts an archiver.
@@ -255,7 +260,8 @@ func (a *archiving) restore() {
 
 // look serves the archive at rev, and compares its dump with want.
 func (a *archiving) look(rev int64, want string) {
-	t, tmp := a.t, a.t.TempDir()
+	t := a.t
+	tmp := a.t.TempDir()
 	bin := clitest.Server(t)
 	cmd := exec.Command(bin, "look", a.dir, "--to", fmt.Sprint(rev))
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)

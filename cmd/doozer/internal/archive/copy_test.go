@@ -96,7 +96,8 @@ func TestLagWhileDown(t *testing.T) {
 			return k.run(ctx, steps)
 		}})
 	}).OnNode(t, func(t *testing.T, n *clitest.Node) {
-		k.db, steps = n.DB, make(chan *step, maxSteps)
+		k.db = n.DB
+		steps = make(chan *step, maxSteps)
 		n.Start(t, "copy")
 		lagAfter := func(start *startJSON) time.Duration {
 			for range 20 {

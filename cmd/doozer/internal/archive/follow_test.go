@@ -52,7 +52,8 @@ func (p *copying) start() {
 	defer w.Close()
 	p.dump = clitest.Command(p.t, "-a", p.from.URI(), "dump", "--follow", "/**")
 	p.load = clitest.Command(p.t, "-a", p.to.URI(), "--timeout", "1s", "load", "-", "--web", p.web)
-	p.dump.Stdout, p.load.Stdin = w, r
+	p.dump.Stdout = w
+	p.load.Stdin = r
 	for _, cmd := range []*exec.Cmd{p.dump, p.load} {
 		cmd.Stderr = p.stderr
 		if err := cmd.Start(); err != nil {
@@ -118,7 +119,8 @@ func (a *archiving) txn(ops ...client.Op) int64 {
 func TestRealFollowRestarts(t *testing.T) {
 	t.Parallel()
 	p := newCopying(t)
-	p.from.txn(client.SetOp("/binary", []byte{0, 0xff}), client.SetOp("/empty", nil), client.SetOp("/swap/a", nil), client.SetOp("/lock/theirs/e/0123456789abcdef0123456789abcdef-1", nil))
+	p.from.txn(client.SetOp("/binary", []byte{0, 0xff}), client.SetOp("/empty", nil),
+		client.SetOp("/swap/a", nil), client.SetOp("/lock/theirs/e/0123456789abcdef0123456789abcdef-1", nil))
 	p.to.txn(client.SetOp("/lock/ours/e/0123456789abcdef0123456789abcdef-1", nil))
 	p.start()
 	p.caughtUp()
@@ -177,7 +179,8 @@ func TestRealFollowOutages(t *testing.T) {
 	p.start()
 	p.caughtUp()
 	const lag = "doozer_copy_lag_seconds"
-	high, low := func(v float64) bool { return v > 3 }, func(v float64) bool { return v < 3 }
+	high := func(v float64) bool { return v > 3 }
+	low := func(v float64) bool { return v < 3 }
 
 	clitest.Pause(p.to.Cluster)
 	p.from.txn(client.SetOp("/late", nil))

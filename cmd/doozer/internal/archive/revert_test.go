@@ -61,7 +61,12 @@ func TestRevertToFuture(t *testing.T) {
 func TestRevertAfterWrongClock(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		first, second := ahead(t, n, time.Now())
-		for to, want := range map[string]int{"3s": cli.StatusError, cli.Stamp(first): cli.StatusError, cli.Stamp(second): cli.StatusDone, "12": cli.StatusDone} {
+		for to, want := range map[string]int{
+			"3s":              cli.StatusError,
+			cli.Stamp(first):  cli.StatusError,
+			cli.Stamp(second): cli.StatusDone,
+			"12":              cli.StatusDone,
+		} {
 			inv := n.Do("", "revert", "/a", "--to", to)
 			if inv.Status != want || strings.Contains(inv.Stderr.String(), "because a clock was ahead") != (want == cli.StatusError) {
 				t.Errorf("--to %s: status %d, stderr %q", to, inv.Status, &inv.Stderr)

@@ -60,7 +60,8 @@ func TestRealHarm(t *testing.T) {
 				continue
 			}
 			if killed {
-				if out := clitest.Doozerd(t, 2, "--data-dir", fresh, "--listen", c.Node("a").Addr(), "--web", "false"); !strings.Contains(out, "has not ended: run it again") {
+				out := clitest.Doozerd(t, 2, "--data-dir", fresh, "--listen", c.Node("a").Addr(), "--web", "false")
+				if !strings.Contains(out, "has not ended: run it again") {
 					t.Errorf("%s: a node starts: %s", what, out)
 				}
 			}
@@ -75,7 +76,10 @@ func underStrace(t *testing.T, tmp, fault string, args []string) (string, error)
 	t.Helper()
 	bin := clitest.Server(t)
 	call, _, _ := strings.Cut(fault, ":")
-	cmd := exec.Command("strace", append([]string{"-f", "-o", os.DevNull, "-e", "trace=" + call, "-e", "signal=none", "-e", "inject=" + fault, bin}, args...)...)
+	cmd := exec.Command("strace", append([]string{
+		"-f", "-o", os.DevNull, "-e", "trace=" + call, "-e", "signal=none", "-e", "inject=" + fault,
+		bin,
+	}, args...)...)
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 	out, err := cmd.CombinedOutput()
 	return string(out), err

@@ -32,7 +32,8 @@ func TestRealBackup(t *testing.T) {
 	t.Parallel()
 	c := clitest.StartReal(t, 3, "--swap-after", "1s")
 	dir := t.TempDir()
-	file, a := filepath.Join(dir, "store.backup"), c.Node("a")
+	file := filepath.Join(dir, "store.backup")
+	a := c.Node("a")
 	for i := range 20 {
 		clitest.Step{Line: fmt.Sprintf("set /f/%d before", i), Stdout: `\d+\n`}.Check(t, program, c.URI())
 	}
@@ -54,7 +55,8 @@ func TestRealBackup(t *testing.T) {
 	holder := program.Start(t, c.URI(), "lock", "job", "--", "sh", "-c", "echo held; exec sleep 1000")
 	holder.Expect(t, "held\n")
 
-	stop, stopped := make(chan struct{}), make(chan int)
+	stop := make(chan struct{})
+	stopped := make(chan int)
 	go func() {
 		for i := 0; ; i++ {
 			select {
@@ -206,7 +208,8 @@ func TestRealBackupWithKeys(t *testing.T) {
 	clitest.Step{Line: "backup " + file, Stdout: `.*\n`}.Check(t, program, admin)
 	clitest.KillAll(c)
 	clitest.Doozerd(t, 0, "restore", "--from", file, "--data-dir", restored, "--name", "a")
-	if out := clitest.Doozerd(t, 2, "--data-dir", restored, "--listen", c.Node("a").Addr(), "--web", "false"); !strings.Contains(out, "start it with --node FILE") {
+	out := clitest.Doozerd(t, 2, "--data-dir", restored, "--listen", c.Node("a").Addr(), "--web", "false")
+	if !strings.Contains(out, "start it with --node FILE") {
 		t.Errorf("without the key: %s", out)
 	}
 	clitest.StartOn(t, c.Node("a"), restored)
@@ -254,7 +257,8 @@ func TestRealRecover(t *testing.T) {
 	if out := clitest.Doozerd(t, 0, "recover", "--data-dir", dir); !regexp.MustCompile(`log +ends at term \d+, index \d+\nrev +\d+ of 20`).MatchString(out) {
 		t.Errorf("remaining nodes: %s", out)
 	}
-	if out := clitest.Doozerd(t, 2, "recover", "--data-dir", dir, "--into", into, "--lost", lost[0]); !strings.Contains(out, "are a majority of a, b, c: start them") {
+	out := clitest.Doozerd(t, 2, "recover", "--data-dir", dir, "--into", into, "--lost", lost[0])
+	if !strings.Contains(out, "are a majority of a, b, c: start them") {
 		t.Errorf("with a remaining majority: %s", out)
 	}
 	if out := clitest.Doozerd(t, 0, recover...); !strings.Contains(out, "Destroy the disks of "+strings.Join(lost, " and ")) {

@@ -9,7 +9,8 @@ import (
 // UntilReachable returns a response of the store at once, even if it is an error.
 func TestUntilReachable(t *testing.T) {
 	c := New(nil, nil, nil, nil)
-	calls, answer := 0, errors.New("an answer")
+	calls := 0
+	answer := errors.New("an answer")
 	err := c.UntilReachable(context.Background(), func() error {
 		calls++
 		return answer

@@ -27,14 +27,18 @@ func TestStatus(t *testing.T) {
 			t.Fatalf("%v: %s", err, &inv.Stdout)
 		}
 		for i, want := range c.Nodes() {
-			if n := h.Nodes[i]; n.Name != want.Name() || n.Addr != want.Addr() || !n.Voter || n.Files == 0 || n.DBSize == 0 || n.DiskFree == 0 || n.Hash == "" || n.Version == "" {
+			if n := h.Nodes[i]; n.Name != want.Name() || n.Addr != want.Addr() || !n.Voter ||
+				n.Files == 0 || n.DBSize == 0 || n.DiskFree == 0 || n.Hash == "" || n.Version == "" {
 				t.Errorf("node %d: %+v", i+1, n)
 			}
 		}
 		dead := clitest.Others(c, c.Leader())[0]
 		dead.Crash()
 		for range 20 {
-			clitest.Step{Line: "status", Stdout: `cluster .*, 2 of 3 reachable, leader .*` + dead.Name() + ` +- +` + dead.Addr() + ` .* no: connection refused\n.*`}.On(t, n)
+			clitest.Step{
+				Line:   "status",
+				Stdout: `cluster .*, 2 of 3 reachable, leader .*` + dead.Name() + ` +- +` + dead.Addr() + ` .* no: connection refused\n.*`,
+			}.On(t, n)
 		}
 		clitest.Step{Line: "set /a x", Stdout: `\d+\n`}.On(t, n)
 		for _, node := range c.Nodes() {

@@ -37,7 +37,8 @@ func down(id int, why string) client.NodeStatus {
 // askedLeader returns a follower that has contact with its leader, n1.
 func askedLeader(id int) client.NodeStatus {
 	n := up(id, client.RoleFollower, 120)
-	n.Leader, n.Members = 1, slices.Clone(threeMembers)
+	n.Leader = 1
+	n.Members = slices.Clone(threeMembers)
 	n.Members[0].Match = 300
 	return n
 }
@@ -234,7 +235,8 @@ ID  NAME  ROLE     ADDRESS        REV  LAG   AGE   DB  LOG  VERSION  REACHABLE
 	if j.OK || !j.Majority || j.Cluster != "abcd" || len(j.Others) != 1 || !j.Others[0].OK || j.Others[0].Cluster != "ef" {
 		t.Errorf("json: %+v", j)
 	}
-	if one := newClusters([]client.NodeStatus{up(1, client.RoleLeader, 120), down(2, "why"), up(3, client.RoleFollower, 120)}); len(one) != 1 || one.err() != nil || !one.json().OK {
+	one := newClusters([]client.NodeStatus{up(1, client.RoleLeader, 120), down(2, "why"), up(3, client.RoleFollower, 120)})
+	if len(one) != 1 || one.err() != nil || !one.json().OK {
 		t.Errorf("one cluster: %+v", one.json())
 	}
 	if none := newClusters([]client.NodeStatus{down(1, "why")}); len(none) != 1 || none.err() != errNoMajority {
@@ -248,7 +250,10 @@ ID  NAME  ROLE     ADDRESS        REV  LAG   AGE   DB  LOG  VERSION  REACHABLE
 func TestTwoTimelines(t *testing.T) {
 	old := with(up(1, client.RoleLeader, 120), func(n *client.NodeStatus) { n.History = []byte{1} })
 	older := up(2, client.RoleFollower, 120)
-	restored := with(up(3, client.RoleLeader, 900), func(n *client.NodeStatus) { n.Epoch, n.History = 500, []byte{2} })
+	restored := with(up(3, client.RoleLeader, 900), func(n *client.NodeStatus) {
+		n.Epoch = 500
+		n.History = []byte{2}
+	})
 	found := newClusters([]client.NodeStatus{old, older, restored})
 	if err := found.err(); len(found) != 2 || err == nil || !strings.Contains(err.Error(), "01 (epoch 1) at 10.0.0.1:8046, 02 (epoch 500) at 10.0.0.3:8046") {
 		t.Errorf("%d found: %v", len(found), err)

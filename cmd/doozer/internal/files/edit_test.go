@@ -13,7 +13,8 @@ import (
 // unless another client has changed the file or the editor has failed.
 func TestRealEdit(t *testing.T) {
 	t.Parallel()
-	c, dir := clitest.StartReal(t, 1), t.TempDir()
+	c := clitest.StartReal(t, 1)
+	dir := t.TempDir()
 	env := append(os.Environ(), "DOOZER_URI="+c.URI(), "PATH="+programs.Dir(t)+":"+os.Getenv("PATH"), "TMPDIR="+dir, "VISUAL=")
 	for _, script := range []string{
 		// The value has no final newline, before and after the edit.

@@ -42,7 +42,12 @@ func TestHistory(t *testing.T) {
 			clitest.Step{Line: "touch /h/x"}.On(t, n)
 		}
 		for _, s := range []clitest.Step{
-			{Line: fmt.Sprintf("get /h/0 --rev %d", base+1), Status: 2, Stderr: `doozer: get /h/0: rev is older than the history: the oldest is \d+, of 2026-01-02T03:04:01Z; 'doozer log' shows the history that is kept\n`},
+			{
+				Line:   fmt.Sprintf("get /h/0 --rev %d", base+1),
+				Status: 2,
+				Stderr: `doozer: get /h/0: rev is older than the history: ` +
+					`the oldest is \d+, of 2026-01-02T03:04:01Z; 'doozer log' shows the history that is kept\n`,
+			},
 			{Line: "wait /h/0 --from 1", Status: 2, Stderr: `doozer: wait /h/0: rev is older than the history.*\n`},
 			{Line: "log /h/0 --from 1", Status: 2, Stderr: `doozer: log /h/0: rev is older than the history.*\n`},
 		} {

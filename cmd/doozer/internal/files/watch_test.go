@@ -87,7 +87,8 @@ func TestWatchJSON(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		n.Write(t, "/a", "x")
 		w := n.Start(t, "watch", "/**", "--from", "11", "-o", "json")
-		w.Matches(t, `{"path":"/a","rev":11,"kind":"set","time":"2026-01-02T03:04:01Z","author":"[0-9.:]+","message":"","created":11,"version":1,"value":"x"}\n`)
+		w.Matches(t,
+			`{"path":"/a","rev":11,"kind":"set","time":"2026-01-02T03:04:01Z","author":"[0-9.:]+","message":"","created":11,"version":1,"value":"x"}\n`)
 		w.End(t)
 	})
 }

@@ -88,8 +88,13 @@ func TestWrongInput(t *testing.T) {
 			{Line: "txn", Stdin: manySets(1 << 16), Status: 2}, {Line: "txn --json", Stdin: "{", Status: 64}, {Line: "txn", Stdin: "set64 /t =\n", Status: 64},
 			{Line: "txn /no/such/file", Status: 2}, {Line: "set /a x y", Status: 64}, {Line: "get", Status: 64}, {Line: "get /a --rev -1", Status: 64},
 			{Line: "get /a -o xml", Status: 64}, {Line: "set /a x --if-rev 1 --if-missing", Status: 64}, {Line: "nop x", Status: 64},
-			{Line: "get /a --timeout 1", Status: 64}, {Line: "-a :1 get /a", Status: 64}, {Line: "-a host:http get /a", Status: 64}, {Line: "-a doozer: get /a", Status: 64},
-			{Line: "-a 127.0.0.1:99999 get /a", Status: 64}, {Line: "-a 127.0.0.1:1 get /a", Status: 2}, {Line: "-a no.such.host.invalid:1 get /a --timeout 2s", Status: 2},
+			{Line: "get /a --timeout 1", Status: 64},
+			{Line: "-a :1 get /a", Status: 64},
+			{Line: "-a host:http get /a", Status: 64},
+			{Line: "-a doozer: get /a", Status: 64},
+			{Line: "-a 127.0.0.1:99999 get /a", Status: 64},
+			{Line: "-a 127.0.0.1:1 get /a", Status: 2},
+			{Line: "-a no.such.host.invalid:1 get /a --timeout 2s", Status: 2},
 		} {
 			s.On(t, n)
 		}
@@ -177,7 +182,8 @@ func TestTouchRaces(t *testing.T) {
 			}
 		})
 		inv := n.Do("", "touch", "/a")
-		if want := "doozer: touch /a: gave up after 16 attempts, because other clients keep changing the file: revision mismatch\n"; inv.Status != cli.StatusCondition || inv.Stderr.String() != want {
+		want := "doozer: touch /a: gave up after 16 attempts, because other clients keep changing the file: revision mismatch\n"
+		if inv.Status != cli.StatusCondition || inv.Stderr.String() != want {
 			t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 		}
 	})

@@ -47,8 +47,18 @@ func fakeReport(checks []drill.Check, names ...string) *drill.Report {
 	r := &drill.Report{Version: "v9", Nodes: 3, Seed: 7, Length: time.Minute}
 	for i, name := range names {
 		at := time.Duration(i) * 10 * time.Second
-		run := drill.Run{Drill: name, Seed: uint64(i) + 1, From: at, Harmed: at + 2*time.Second, Healed: at + 4*time.Second, To: at + 9*time.Second,
-			Outage: 14 * time.Millisecond, Recovery: 3 * time.Millisecond, OK: 1234, Checks: []drill.Check{{Name: "linearizable", OK: true, Detail: "1,234 operations"}}}
+		run := drill.Run{
+			Drill:    name,
+			Seed:     uint64(i) + 1,
+			From:     at,
+			Harmed:   at + 2*time.Second,
+			Healed:   at + 4*time.Second,
+			To:       at + 9*time.Second,
+			Outage:   14 * time.Millisecond,
+			Recovery: 3 * time.Millisecond,
+			OK:       1234,
+			Checks:   []drill.Check{{Name: "linearizable", OK: true, Detail: "1,234 operations"}},
+		}
 		if i == len(names)-1 && checks != nil {
 			run.Checks = checks
 		}
@@ -217,7 +227,12 @@ func TestFiredrillFailed(t *testing.T) {
 	if inv.Status != cli.StatusCondition || inv.Stderr.String() != "doozer: firedrill: a check failed\n" {
 		t.Errorf("status %d, stderr %q", inv.Status, &inv.Stderr)
 	}
-	for _, want := range []string{"FAILED pause", "\nFAILED: 1 of 2 checks failed in 2 drills", "failed: pause: watches: rev 9 was skipped\nagain:  doozer firedrill --nodes 3 --seed 2 pause\n", "logs and data are kept in " + tmp} {
+	for _, want := range []string{
+		"FAILED pause",
+		"\nFAILED: 1 of 2 checks failed in 2 drills",
+		"failed: pause: watches: rev 9 was skipped\nagain:  doozer firedrill --nodes 3 --seed 2 pause\n",
+		"logs and data are kept in " + tmp,
+	} {
 		if !strings.Contains(inv.Stdout.String(), want) {
 			t.Errorf("no %q in\n%s", want, &inv.Stdout)
 		}
@@ -230,7 +245,8 @@ func TestFiredrillFailed(t *testing.T) {
 			t.Errorf("%v: status %d", err, status)
 		}
 	}
-	if status := firedrillTo(t.Context(), replaying(fakeReport(nil, "pause")), clitest.Failing{Err: syscall.EPIPE}, io.Discard, "--binary", fakeServer); status != cli.StatusDone {
+	status := firedrillTo(t.Context(), replaying(fakeReport(nil, "pause")), clitest.Failing{Err: syscall.EPIPE}, io.Discard, "--binary", fakeServer)
+	if status != cli.StatusDone {
 		t.Errorf("passed, with stdout closed: status %d", status)
 	}
 }
@@ -352,7 +368,8 @@ func screen(t *testing.T, text string) (lines []string) {
 		if !ok {
 			t.Fatalf("line without a newline: %q", line)
 		}
-		lines, text = append(lines, strings.NewReplacer("\x1b[?7l", "", "\x1b[?7h", "").Replace(line)), rest
+		lines = append(lines, strings.NewReplacer("\x1b[?7l", "", "\x1b[?7h", "").Replace(line))
+		text = rest
 	}
 	return lines
 }
@@ -364,8 +381,23 @@ func TestFiredrillTerminal(t *testing.T) {
 	l := &live{out: bufio.NewWriter(&b), terminal: true, title: "3 nodes", total: 2}
 	l.progress(drill.Progress{})
 	l.progress(drill.Progress{At: time.Second, Drill: "pause", Rate: 1000})
-	l.progress(drill.Progress{At: 62 * time.Second, Drill: "pause", Fault: "SIGSTOP \x1b[2Ja", Rate: 500, P99: 4200 * time.Microsecond, Outage: 300 * time.Millisecond, Checks: 3, Failed: 1})
-	want := []string{"1:02  pause, 1 of 2 (3 nodes)", `  harm    SIGSTOP \x1b[2Ja`, "  outage  0.3s", "  rate    500/s, p99 4.2 ms   █▅", "  checks  3 passed, 1 FAILED"}
+	l.progress(drill.Progress{
+		At:     62 * time.Second,
+		Drill:  "pause",
+		Fault:  "SIGSTOP \x1b[2Ja",
+		Rate:   500,
+		P99:    4200 * time.Microsecond,
+		Outage: 300 * time.Millisecond,
+		Checks: 3,
+		Failed: 1,
+	})
+	want := []string{
+		"1:02  pause, 1 of 2 (3 nodes)",
+		`  harm    SIGSTOP \x1b[2Ja`,
+		"  outage  0.3s",
+		"  rate    500/s, p99 4.2 ms   █▅",
+		"  checks  3 passed, 1 FAILED",
+	}
 	if got := screen(t, b.String()); !slices.Equal(got, want) {
 		t.Errorf("the screen is\n%s", strings.Join(got, "\n"))
 	}

@@ -25,7 +25,8 @@ func TestRealFiredrill(t *testing.T) {
 	bin := clitest.Server(t)
 	dir, tmp := clitest.DrillDirs(t)
 	var stdout, stderr bytes.Buffer
-	status := program.Run(t.Context(), []string{"firedrill", "--binary", bin, "--seed", "1", "--out", "r", "kill-leader"}, nil, strings.NewReader(""), &stdout, &stderr)
+	status := program.Run(t.Context(), []string{"firedrill", "--binary", bin, "--seed", "1", "--out", "r", "kill-leader"},
+		nil, strings.NewReader(""), &stdout, &stderr)
 	data, err := os.ReadFile(filepath.Join(dir, "r", report.DataFile))
 	if err != nil {
 		t.Fatalf("%v, status %d, stderr %q", err, status, &stderr)

@@ -51,7 +51,9 @@ func TestRealCommandGets(t *testing.T) {
 			doozer := clitest.Command(t, append(append([]string{"-a", c.URI()}, args...), "--", "./caf\xe9", odd, "", odd)...)
 			sh := doozer
 			sh.Args = append([]string{"sh", "-c", `exec "$0" "$@" 3>out 4<four 9<nine`, doozer.Path}, doozer.Args[1:]...)
-			sh.Path, sh.Dir, sh.Env = "/bin/sh", dir, append(os.Environ(), "ODD="+odd)
+			sh.Path = "/bin/sh"
+			sh.Dir = dir
+			sh.Env = append(os.Environ(), "ODD="+odd)
 			var stderr bytes.Buffer
 			sh.Stderr = &stderr
 			if err := sh.Start(); err != nil {
@@ -163,7 +165,13 @@ func TestRealBoot(t *testing.T) {
 		}
 		early[errs.Name()] = cmd
 	}
-	for _, args := range [][]string{{"lock", "x"}, {"lock", "-w", "0", "x"}, {"lock", "-w", "50ms", "x"}, {"elect", "-w", "0", "y"}, {"elect", "--timeout", "1s", "y"}} {
+	for _, args := range [][]string{
+		{"lock", "x"},
+		{"lock", "-w", "0", "x"},
+		{"lock", "-w", "50ms", "x"},
+		{"elect", "-w", "0", "y"},
+		{"elect", "--timeout", "1s", "y"},
+	} {
 		inv := program.Do(c.URI(), "", append(args, "--", "true")...)
 		if inv.Status != cli.StatusUnreachable || strings.Count(inv.Stderr.String(), "\n") != 1 {
 			t.Errorf("%v without a store: status %d, stderr %q", args, inv.Status, &inv.Stderr)
@@ -209,7 +217,8 @@ func TestRealObserveHead(t *testing.T) {
 	if err := observer.Wait(); err != nil {
 		t.Error(err)
 	}
-	if inv := program.Do(c.URI(), "", "elect", "-w", "0", "x", "--", "true"); inv.Status != cli.StatusNotAcquired || !strings.Contains(inv.Stderr.String(), "another client is the leader") {
+	inv := program.Do(c.URI(), "", "elect", "-w", "0", "x", "--", "true")
+	if inv.Status != cli.StatusNotAcquired || !strings.Contains(inv.Stderr.String(), "another client is the leader") {
 		t.Errorf("elect -w 0: status %d, stderr %q", inv.Status, &inv.Stderr)
 	}
 }

@@ -43,7 +43,8 @@ func startHolding(t *testing.T, file string, n int, h *clitest.Holder, start fun
 		for over := false; !over; <-time.After(5 * time.Millisecond) {
 			over = h.HasExited()
 			lines, _ := os.ReadFile(file + ".log")
-			if text = string(lines); strings.Contains(text, "overlap") {
+			text = string(lines)
+			if strings.Contains(text, "overlap") {
 				t.Fatalf("two commands ran at the same time:\n%s", text)
 			}
 			if strings.Count(text, "begin ") >= n {
@@ -233,7 +234,9 @@ func TestRealLock(t *testing.T) {
 			args = slices.Insert(slices.Clone(args), 1, "--ttl", "10m") // longer than any delay on a slow machine
 		}
 		cmd := clitest.Command(t, append([]string{"-a", c.URI(), "--timeout", clitest.Patience.String()}, args...)...)
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(stdin), &inv.Stdout, &inv.Stderr
+		cmd.Stdin = strings.NewReader(stdin)
+		cmd.Stdout = &inv.Stdout
+		cmd.Stderr = &inv.Stderr
 		cmd.Run()
 		inv.Status = cmd.ProcessState.ExitCode()
 		return inv

@@ -106,7 +106,13 @@ func TestRunClaim(t *testing.T) {
 		for i := range n {
 			s, c := b.join()
 			p := b.enter(s, n)
-			faults := [][]fakestore.Fault{{}, {fakestore.LoseReply}, {fakestore.Late}, {fakestore.LoseRequest, fakestore.LoseReply}, {fakestore.Late, fakestore.Late}}[i]
+			faults := [][]fakestore.Fault{
+				{},
+				{fakestore.LoseReply},
+				{fakestore.Late},
+				{fakestore.LoseRequest, fakestore.LoseReply},
+				{fakestore.Late, fakestore.Late},
+			}[i]
 			c.Fault(func(op, path string) fakestore.Fault {
 				if op != "txn" || !strings.Contains(path, "/val/") || len(faults) == 0 {
 					return fakestore.None
@@ -166,7 +172,11 @@ func TestRunRows(t *testing.T) {
 			t.Fatal(err)
 		}
 		status := 3
-		slot.State, slot.Pid, slot.Host, slot.Restarts, slot.Exit = slotRunning, 77, "alpha", 5, &status
+		slot.State = slotRunning
+		slot.Pid = 77
+		slot.Host = "alpha"
+		slot.Restarts = 5
+		slot.Exit = &status
 		b.st.Set(slotPath("web", 2), string(slot.encode()))
 		second, _ := b.join()
 		b.enter(second, 2)

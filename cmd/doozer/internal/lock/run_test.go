@@ -39,7 +39,8 @@ func untilRuns(t *testing.T, c *cluster.Cluster, name string, standby int, state
 		slots = nil
 		for _, r := range rows {
 			if r.Slot > 0 {
-				got, slots = append(got, r.State), append(slots, r)
+				got = append(got, r.State)
+				slots = append(slots, r)
 			} else if r.State == "standby" {
 				waiting++
 			}

@@ -81,14 +81,20 @@ func TestPlaces(t *testing.T) {
 	t.Parallel()
 	flags := func(redis ...string) *agentFlags {
 		f := &agentFlags{}
-		f.redis.values, f.dir.values = redis, []string{"/d"}
+		f.redis.values = redis
+		f.dir.values = []string{"/d"}
 		return f
 	}
 	one := flags("h:1")
-	one.group, one.announce.values, one.dir.values = "g", []string{"y:2"}, []string{"/d=e"}
+	one.group = "g"
+	one.announce.values = []string{"y:2"}
+	one.dir.values = []string{"/d=e"}
 	two := flags("a=127.0.0.1:1", "b=127.0.0.1:2")
-	two.announce.values, two.name.values, two.priority.values = []string{"10.0.0.1", "b=[::1]:9"}, []string{"n"}, []string{"a=0", "7"}
-	two.authFile.values, two.dir.values = []string{"/etc/x=y"}, []string{"b=/b", "/d"}
+	two.announce.values = []string{"10.0.0.1", "b=[::1]:9"}
+	two.name.values = []string{"n"}
+	two.priority.values = []string{"a=0", "7"}
+	two.authFile.values = []string{"/etc/x=y"}
+	two.dir.values = []string{"b=/b", "/d"}
 	for _, tt := range []struct {
 		flags *agentFlags
 		want  []place

@@ -96,8 +96,10 @@ func TestRedisSwitch(t *testing.T) {
 	}{
 		{"redis switch", failover.Cmd{Verb: "switch"}, "b is the master, at 10.0.0.2:6379, epoch 19. It took 12 ms.\n"},
 		{"redis switch --to b", failover.Cmd{Verb: "switch", To: "b"}, "b is the master, at 10.0.0.2:6379, epoch 19. It took 12 ms.\n"},
-		{"redis promote --accept-loss b -g g", failover.Cmd{Verb: "promote", To: "b", AcceptLoss: true}, "b is the master, at 10.0.0.2:6379, epoch 19. It took 12 ms.\n"},
-		{"redis promote b --accept-loss -o json", failover.Cmd{Verb: "promote", To: "b", AcceptLoss: true}, `{"group":"g","node":"b","addr":"10.0.0.2:6379","epoch":19,"prev":"a","took_ms":12,"asked_ms":0}` + "\n"},
+		{"redis promote --accept-loss b -g g", failover.Cmd{Verb: "promote", To: "b", AcceptLoss: true},
+			"b is the master, at 10.0.0.2:6379, epoch 19. It took 12 ms.\n"},
+		{"redis promote b --accept-loss -o json", failover.Cmd{Verb: "promote", To: "b", AcceptLoss: true},
+			`{"group":"g","node":"b","addr":"10.0.0.2:6379","epoch":19,"prev":"a","took_ms":12,"asked_ms":0}` + "\n"},
 	} {
 		program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 			startGroup(t, n)
@@ -135,7 +137,8 @@ func TestRedisSwitchFails(t *testing.T) {
 		want   string
 	}{
 		{"refused", refuse, cli.StatusCondition, "doozer: switch g: refused: b lacks 5 bytes\n"},
-		{"begun", begin, cli.StatusError, "doozer: switch g: outcome unknown: switch did not complete within --timeout: it started at epoch 18; see 'doozer redis status'; check the result before you retry\n"},
+		{"begun", begin, cli.StatusError, "doozer: switch g: outcome unknown: switch did not complete within --timeout: " +
+			"it started at epoch 18; see 'doozer redis status'; check the result before you retry\n"},
 	} {
 		program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 			startGroup(t, n)

@@ -25,7 +25,8 @@ func TestStatusAsksAgents(t *testing.T) {
 		c.Dial = new(net.Dialer).DialContext
 		Register(c, root)
 	})
-	src, dead := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379"), viewtest.Refusing(t)
+	src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
+	dead := viewtest.Refusing(t)
 	ports := dead
 	for _, self := range []string{"n1", "n2"} {
 		s := httptest.NewServer(web.Handler(web.Config{Source: src, Self: self}))
@@ -38,7 +39,8 @@ func TestStatusAsksAgents(t *testing.T) {
 		want  string
 	}{
 		{true, "", `--agents HOST:PORT`},
-		{true, "--agents " + ports, `g1: doozer does not answer; the agents keep n1 as the master, at 10.0.0.1:6379\n.*unknown .*refused\n\* +n1 +master .*\n +n2 +replica .* up +10.0.0.2:6379\n`},
+		{true, "--agents " + ports, `g1: doozer does not answer; the agents keep n1 as the master, at 10.0.0.1:6379\n` +
+			`.*unknown .*refused\n\* +n1 +master .*\n +n2 +replica .* up +10.0.0.2:6379\n`},
 		{false, "--agents " + ports, `no agent has a current master; the last one was n1\n.*\n +n1 +master `},
 		{false, "-o json --agents " + ports, `^{"group":"g1","state":"unknown","epoch":11,"master_alive":false,"prev":"n1",`},
 		{true, "-g other --agents " + ports, `name one of its groups`},

@@ -76,9 +76,17 @@ func TestRealRenderOnce(t *testing.T) {
 			t.Errorf("%q, %v, want %q", got, err, want)
 		}
 	}
-	clitest.Step{Line: "txn", Stdin: `set /service/web/by-hand {"v":1,"addr":"[::1]:80","meta":{"zone":"a"}}` + "\n" + `set /db {"user":"x"}` + "\n", Stdout: `\d+\n`}.Check(t, program, c.URI())
+	clitest.Step{
+		Line:   "txn",
+		Stdin:  `set /service/web/by-hand {"v":1,"addr":"[::1]:80","meta":{"zone":"a"}}` + "\n" + `set /db {"user":"x"}` + "\n",
+		Stdout: `\d+\n`,
+	}.Check(t, program, c.URI())
 	template := write("t", "\ufeff"+`{{range service "web"}}{{.Addr}} {{.Host}} {{.Port}} {{.Meta.zone}}{{end}} {{(json (get "/db")).user}}`)
-	clitest.Step{Line: "render --once --check 'grep -q nothing {}' " + template + " " + file, Status: 2, Stderr: `.*f was not changed, because --check rejected the new text: .*\n`}.Check(t, program, c.URI())
+	clitest.Step{
+		Line:   "render --once --check 'grep -q nothing {}' " + template + " " + file,
+		Status: 2,
+		Stderr: `.*f was not changed, because --check rejected the new text: .*\n`,
+	}.Check(t, program, c.URI())
 	check("old")
 	clitest.Step{Line: "render --once --check 'grep -q ::1 {}' " + template + " " + file}.Check(t, program, c.URI())
 	check("[::1]:80 ::1 80 a x")

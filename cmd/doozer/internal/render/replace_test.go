@@ -94,7 +94,8 @@ func TestCheckTarget(t *testing.T) {
 		}
 	}
 	for name, want := range map[string]string{
-		"-": "not a regular file", "/dev/null": "not a regular file", dir: "not a regular file", "/dev/stdout": "not a regular file", "/dev/fd/1": "not a regular file",
+		"-": "not a regular file", "/dev/null": "not a regular file", dir: "not a regular file",
+		"/dev/stdout": "not a regular file", "/dev/fd/1": "not a regular file",
 		dir + "/out": "not a regular file", dir + "/fd": "not a regular file", dir + "/a": "", dir + "/b": "", dir + "/none/a": "", "/dev/shm/app.conf": "",
 	} {
 		err := checkTarget(name)

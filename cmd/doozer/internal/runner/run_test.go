@@ -65,7 +65,10 @@ func TestCommands(t *testing.T) {
 		{script: `exit 143`, status: 143, text: "exit status 143"},
 	} {
 		cmd := shell(t, c.script)
-		cmd.Input, cmd.HasInput, cmd.Env, cmd.OutputTail = []byte(c.input), true, []string{"X=x"}, 4
+		cmd.Input = []byte(c.input)
+		cmd.HasInput = true
+		cmd.Env = []string{"X=x"}
+		cmd.OutputTail = 4
 		exit, err := g.Run(Job{Command: cmd})
 		if err != nil || exit.Status != c.status || string(exit.Output) != c.tail {
 			t.Errorf("%s: %+v, output %q, %v", c.script, exit, exit.Output, err)
@@ -162,7 +165,8 @@ func TestCloseWithInheritedPipe(t *testing.T) {
 	}
 	defer w.Close()
 	hang := time.AfterFunc(time.Minute, func() { w.Close() })
-	if closeGuard(); !hang.Stop() {
+	closeGuard()
+	if !hang.Stop() {
 		t.Error("Close has waited for the end of the pipe")
 	}
 }

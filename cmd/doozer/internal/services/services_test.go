@@ -227,7 +227,8 @@ func TestRealExpiredKey(t *testing.T) {
 	}
 	rev("access add job --lock ** --read /** --write /service/web/* --write /once/** --out "+key, "")
 	start := func(line string) *output.Buffer {
-		cmd, stderr := clitest.Command(t, append([]string{"-a", key}, strings.Fields(line)...)...), new(output.Buffer)
+		cmd := clitest.Command(t, append([]string{"-a", key}, strings.Fields(line)...)...)
+		stderr := new(output.Buffer)
 		cmd.Stderr = stderr
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
@@ -277,7 +278,8 @@ func TestRealExpiredKey(t *testing.T) {
 // periodic job that was running before.
 func TestRealFullStore(t *testing.T) {
 	t.Parallel()
-	c, dir := clitest.StartReal(t, 1), t.TempDir()
+	c := clitest.StartReal(t, 1)
+	dir := t.TempDir()
 	large := strings.Repeat("x", 2000)
 	start := func(args ...string) {
 		cmd := clitest.Command(t, append([]string{"-a", c.URI()}, args...)...)
