@@ -258,7 +258,8 @@ func MetaOf(key []byte, message string, rev int64) Meta {
 		hash = digest(key)
 	}
 	for word := range strings.FieldsSeq(entries) {
-		switch rest := word[1:]; {
+		rest := word[1:]
+		switch {
 		case word[0] == '#':
 			ours = strings.HasPrefix(hash, rest)
 		case !ours:

@@ -44,7 +44,7 @@ func (g *group) awaitReady(m *node) {
 		return n == len(g.nodes)-1 && v.Register.State == failover.Running
 	}
 	g.await("all replicas are connected", connected)
-	// Each agent decides by its own view, which may be behind that of the test.
+	// Each agent decides by its own view, which may be behind the test's.
 	for _, n := range g.nodes {
 		if n.cancel != nil {
 			n.until("it sees that all replicas are connected", func() bool { return connected(n.agent.f.View()) })

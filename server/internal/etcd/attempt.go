@@ -142,7 +142,7 @@ func (a *attempt) write(c change) {
 	a.ops = append(a.ops, client.Op{Path: etcdfile.Path(c.key), Value: c.value, Del: c.del})
 }
 
-// change plans c, and moves its key from the list of its old lease to that of its new one.
+// change plans c, and moves its key from the old lease's list to the new lease's.
 func (a *attempt) change(c change) error {
 	a.write(c)
 	old := c.old.GetLease()

@@ -9,7 +9,7 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// commit writes the changes on condition that all that they depend on is unchanged.
+// commit writes the changes if the files and ranges that they depend on are unchanged.
 func (a *attempt) commit() (int64, error) {
 	cmd := &store.Command{Kind: store.Write, Ops: make([]store.Op, len(a.ops))}
 	for i, op := range a.ops {

@@ -7,8 +7,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// scan calls visit with each key of r at rev, until visit fails. The order is that of the paths,
-// which may differ from that of the keys. key is valid only during the call. r must not be single.
+// scan calls visit with each key of r at rev, until visit fails. It visits in path order,
+// which may differ from key order. key is valid only during the call. r must not be single.
 func (s *Server) scan(ctx context.Context, r keyRange, rev int64, visit func(key []byte, e *store.Event) error) error {
 	glob, err := store.CompileGlob(r.glob())
 	if err != nil {

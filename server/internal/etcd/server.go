@@ -298,7 +298,7 @@ func (s *Server) callStream(srv any, st grpc.ServerStream, method string, run gr
 	return err
 }
 
-// convertRefusal converts the error with which the gate has refused a caller.
+// convertRefusal converts the gate's refusal of a caller.
 func (s *Server) convertRefusal(ctx context.Context, err error) error {
 	switch code := status.Code(err); {
 	case code == codes.ResourceExhausted:

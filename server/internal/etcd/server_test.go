@@ -68,6 +68,9 @@ func TestAccess(t *testing.T) {
 
 		forged := dial(t, c, node, tlsOf(t, c.KeyFile(), false))
 		forged.ctx = metadata.AppendToOutgoingContext(forged.ctx, "token", "guess")
+		logInAsAnn := func(password string) error {
+			return errOf(stranger.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "ann", Password: password}))
+		}
 		unchosen := &pb.TxnRequest{Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: below("/ann")}}}}
 		denied := rpctypes.ErrGRPCPermissionDenied
 		for _, test := range []struct {
@@ -77,8 +80,8 @@ func TestAccess(t *testing.T) {
 			{"no credentials", stranger.put("/ann/a", "", 0), rpctypes.ErrGRPCUserEmpty},
 			{"no credentials and no TLS", errOf(plain.Range(plain.ctx, below("/ann"))), rpctypes.ErrGRPCUserEmpty},
 			{"a wrong token", forged.put("/ann/a", "", 0), rpctypes.ErrGRPCInvalidAuthToken},
-			{"a wrong password", errOf(stranger.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "ann", Password: "guess"})), rpctypes.ErrGRPCAuthFailed},
-			{"another's password", errOf(stranger.Authenticate(t.Context(), &pb.AuthenticateRequest{Name: "ann", Password: "secret of bob"})), rpctypes.ErrGRPCAuthFailed},
+			{"a wrong password", logInAsAnn("guess"), rpctypes.ErrGRPCAuthFailed},
+			{"another's password", logInAsAnn("secret of bob"), rpctypes.ErrGRPCAuthFailed},
 			{"own range", errOf(ann.Range(ann.ctx, below("/ann"))), nil},
 			{"a range beside the exception", errOf(ann.Range(ann.ctx, below("/both/open"))), nil},
 			{"a range with the exception", errOf(ann.Range(ann.ctx, below("/both"))), denied},
@@ -158,9 +161,11 @@ func TestLimits(t *testing.T) {
 		for i := range 3 {
 			e.mustPut(numbered("/v", i), large, 0)
 		}
-		parts, stream := 0, must(e.RangeStream(e.ctx, below("/v")))
+		parts := 0
+		stream := must(e.RangeStream(e.ctx, below("/v")))
 		for res, err := stream.Recv(); err != io.EOF; res, err = stream.Recv() {
-			if parts++; len(must(res, err).RangeResponse.Kvs) != 1 || (res.RangeResponse.Count == 3) != (parts == 3) {
+			parts++
+			if len(must(res, err).RangeResponse.Kvs) != 1 || (res.RangeResponse.Count == 3) != (parts == 3) {
 				t.Errorf("part %d has %d keys, and the count %d", parts, len(res.RangeResponse.Kvs), res.RangeResponse.Count)
 			}
 		}

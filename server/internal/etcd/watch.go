@@ -293,7 +293,7 @@ func (ws *watchStream) events(w *watch, changes []client.Event) (events []*mvccp
 
 // deliver advances w to rev, and sends the events of that rev, unless they were sent before.
 //
-// A client resumes a watch after the last rev that it was told. If the history has dropped that
+// A client resumes a watch after the last rev that it received. If the history has dropped that
 // rev, the watch is lost, even if none of its keys has changed. So a watch that has been quiet
 // for half of the history gets a progress notification, whether it has asked for them or not.
 func (ws *watchStream) deliver(w *watch, rev int64, events []*mvccpb.Event) {
@@ -309,17 +309,17 @@ func (ws *watchStream) deliver(w *watch, rev int64, events []*mvccpb.Event) {
 		if w.Fragment {
 			n = firstMessage(events)
 		}
-		ws.tell(w, rev, &pb.WatchResponse{Events: events[:n], Fragment: n < len(events)})
+		ws.respond(w, rev, &pb.WatchResponse{Events: events[:n], Fragment: n < len(events)})
 		events = events[n:]
 		w.active = true
 	}
 	if horizon := ws.horizon.Load(); w.told < horizon && horizon <= rev {
-		ws.tell(w, rev, &pb.WatchResponse{})
+		ws.respond(w, rev, &pb.WatchResponse{})
 	}
 }
 
-// tell completes and sends a response of w, if the caller still has the right to its keys.
-func (ws *watchStream) tell(w *watch, rev int64, res *pb.WatchResponse) {
+// respond completes and sends a response of w, if the caller still has the right to its keys.
+func (ws *watchStream) respond(w *watch, rev int64, res *pb.WatchResponse) {
 	if err := mayRead(ws.gate.Permit(ws.ctx), w.keys); err != nil {
 		ws.fail(err)
 		return

@@ -10,7 +10,7 @@ const keyOrPrefix = (path, dir) => (dir ? prefixOf(path) : keyOf(path))
 
 const marked = (text, path) => h('span.etcd', { title: path }, name(text))
 
-// pathName shows a whole path. dir tells whether it is a directory.
+// pathName shows a whole path. dir reports whether it is a directory.
 export function pathName(path, dir = false) {
   const key = keyOrPrefix(path, dir)
   return key ? marked(key, path) : name(path)
