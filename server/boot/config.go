@@ -233,10 +233,26 @@ func (c *Config) volatile() string {
 	if slices.Equal(c.Volatile, []string{"none"}) {
 		return store.NoVolatile
 	}
-	if leases := etcdfile.LeaseDir + "*"; c.Etcd != "" && !slices.Contains(c.Volatile, leases) {
-		return strings.Join(c.Volatile, "\n") + "\n" + leases
+	globs := slices.DeleteFunc(slices.Clone(c.Volatile), c.matchesEtcdKeys)
+	if leases := etcdfile.LeaseDir + "*"; c.Etcd != "" && !slices.Contains(globs, leases) {
+		globs = append(globs, leases)
 	}
-	return strings.Join(c.Volatile, "\n")
+	return strings.Join(globs, "\n")
+}
+
+// matchesEtcdKeys reports whether glob can match a key of the node's etcd port. Those can't be
+// volatile, because the port builds its responses from reads at past revs.
+func (c *Config) matchesEtcdKeys(glob string) bool {
+	if _, err := store.CompileGlob(glob); err != nil || c.Etcd == "" {
+		return false
+	}
+	top, _, nested := strings.Cut(glob[1:], "/")
+	if prefix, _, deep := strings.Cut(top, "**"); deep {
+		top = prefix + "*"
+		nested = true
+	}
+	g, err := store.CompileGlob("/" + top)
+	return nested && err == nil && g.Match(strings.TrimSuffix(etcdfile.KeyDir, "/"))
 }
 
 // Network opens all listeners and connections of a node. Its methods are like

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/store"
 )
@@ -93,11 +94,15 @@ func (n *Node) clientsWarning() string {
 	return n.ifLeader(func(st *store.Store) string { return ctl.ClientsWarning(st.Clients(), st.Config().MaxClients) })
 }
 
-// volatileWarning returns a warning if --volatile names a directory, and "" otherwise.
-// The node can't reject the flag, because the directory may be created later. Nor can it
+// volatileWarning returns a warning if a glob of --volatile has no effect, and "" otherwise.
+// The node can't reject the name of a directory, which may be created later. Nor can it
 // include the files below the directory, because their history would be lost.
 func (n *Node) volatileWarning() string {
 	for _, glob := range n.cfg.Volatile {
+		if n.cfg.matchesEtcdKeys(glob) {
+			return fmt.Sprintf("--volatile %s has no effect, because the etcd port needs the history of its keys; "+
+				"use a glob that matches nothing below %s", glob, etcdfile.KeyDir)
+		}
 		if !strings.ContainsAny(glob, "*?") && n.machine.FileAt(glob).IsDir {
 			return fmt.Sprintf("--volatile %s has no effect, because it is a directory; to match the files below it, use '%s'", glob, store.Below(glob))
 		}

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
@@ -88,6 +89,26 @@ func TestPutBehindAbandonedRangeLock(t *testing.T) {
 		}
 		if f.Message != want {
 			t.Errorf("the put has the message %q, want %q", f.Message, want)
+		}
+	})
+}
+
+func TestKeysAreNeverVolatile(t *testing.T) {
+	volatile := func(cfg *boot.Config) { cfg.Volatile = []string{"/etcd/**", "/**", "/e*/*", "/**=", "/beat/*"} }
+	run(t, doozertest.Options{Configure: volatile}, func(t *testing.T, c *doozertest.Cluster, e *caller) {
+		db := c.Client()
+		var revs []int64
+		previous := ""
+		for _, value := range []string{"a", "b", "c"} {
+			res := must(e.Put(e.ctx, &pb.PutRequest{Key: []byte("/k"), Value: []byte(value), PrevKv: true}))
+			if got := string(res.PrevKv.GetValue()); got != previous {
+				t.Errorf("the put of %q has replaced %q, want %q", value, got, previous)
+			}
+			previous = value
+			revs = append(revs, must(db.Set(t.Context(), "/beat/x", []byte(value))))
+		}
+		if f := must(db.Get(t.Context(), "/beat/x", client.AtRev(revs[1]))); f.Rev != revs[0] {
+			t.Errorf("the history has rev %d of a volatile file, want only %d", f.Rev, revs[0])
 		}
 	})
 }
