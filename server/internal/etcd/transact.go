@@ -62,7 +62,7 @@ func (overloaded) Error() string { return "the node is overloaded" }
 // transact calls plan until its reads and writes take effect at one rev, and returns that
 // rev. plan must have no other effects.
 func (s *Server) transact(ctx context.Context, iso isolation, plan func(*attempt) error) (int64, error) {
-	next := strategy{iso: iso}
+	next := strategy{iso: iso, listing: exactLists}
 	for {
 		a := &attempt{Server: s, ctx: ctx, strategy: next, files: map[string]*client.File{}}
 		rev, err := a.execute(plan)
