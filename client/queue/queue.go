@@ -201,15 +201,19 @@ type Stats struct {
 	Waiting int
 }
 
-// Stats counts the jobs in each state. It lists all jobs, so its cost grows with
-// the queue.
+// Stats counts the jobs in each state at one rev, so a job that moves meanwhile counts
+// once. It lists all jobs, so its cost grows with the queue.
 func (q *Queue) Stats(ctx context.Context) (Stats, error) {
+	rev, err := q.st.Rev(ctx)
+	if err != nil {
+		return Stats{}, q.wrap(err)
+	}
 	var s Stats
 	for dir, n := range map[string]*int{
 		q.dir(Ready): &s.Ready, q.dir(Reserved): &s.Reserved, q.dir(Delayed): &s.Delayed, q.dir(Buried): &s.Buried,
 		line.Root + "/" + q.lockName() + "/e": &s.Waiting,
 	} {
-		for _, err := range q.st.Walk(ctx, dir+"/*", client.NoValues()) {
+		for _, err := range q.st.Walk(ctx, dir+"/*", client.NoValues(), client.AtRev(rev)) {
 			if err != nil {
 				return Stats{}, q.wrap(err)
 			}

@@ -3,12 +3,14 @@ package queue
 import (
 	"context"
 	"errors"
+	"iter"
 	"math"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
@@ -231,4 +233,41 @@ func TestOrdered(t *testing.T) {
 			last = s
 		}
 	}
+}
+
+// interruptedStore calls before at the start of each walk.
+type interruptedStore struct {
+	session.Store
+	before func()
+}
+
+func (s interruptedStore) Walk(ctx context.Context, glob string, opts ...client.ReadOption) iter.Seq2[client.File, error] {
+	s.before()
+	return s.Store.Walk(ctx, glob, opts...)
+}
+
+func TestStatsCountsMovingJobOnce(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		q := open(t, st.Client())
+		p := sessiontest.Start(t, st)
+		put(t, q, "a")
+		var held *Job
+		move := func() {
+			if held == nil {
+				held = reserve(t, q, p, "a", time.Second)
+				return
+			}
+			if err := held.Release(t.Context(), 0); err != nil {
+				t.Fatal(err)
+			}
+			held = nil
+		}
+		counter := open(t, interruptedStore{st.Client(), move})
+		for range 20 {
+			s, err := counter.Stats(t.Context())
+			if err != nil || s.Ready+s.Reserved != 1 {
+				t.Fatalf("Stats = %+v, %v, want one job", s, err)
+			}
+		}
+	})
 }
