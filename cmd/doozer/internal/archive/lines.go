@@ -111,13 +111,18 @@ func (e *entries) read() (*object, error) {
 
 // atBracket reports whether the next token begins an array, or has to end one.
 func (e *entries) atBracket() bool {
-	more := e.dec.More() // it also skips white space
+	more := e.dec.More() // it reads up to the next token
 	if e.inArray {
 		return !more
 	}
-	var next [1]byte
-	_, err := e.dec.Buffered().Read(next[:])
-	return err == nil && next[0] == '['
+	rest := e.dec.Buffered()
+	next := []byte{' '}
+	for isSpace(next[0]) {
+		if _, err := rest.Read(next); err != nil {
+			return false
+		}
+	}
+	return next[0] == '['
 }
 
 var errTruncated = errors.New("the dump is truncated: it ends in the middle of a file")
