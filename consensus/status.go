@@ -22,6 +22,8 @@ type Status struct {
 	// Waiting and WaitingReads are the numbers of pending proposals and reads.
 	Waiting, WaitingReads int
 	Members               []MemberStatus
+	// Stalled is the result of Node.Stalled.
+	Stalled time.Duration
 }
 
 // MemberStatus is the state of a member as this node sees it.
@@ -85,6 +87,7 @@ func (n *Node) Status() Status {
 		Applied: n.Applied(), Commit: n.pending.commit.Load(), Last: last,
 		Checkpoint: n.storage.lastCheckpoint().Index, LogSize: n.logSize.Load(), Age: n.Age(),
 		Waiting: int(n.pendingProposals.Load()), WaitingReads: int(n.pendingReads.Load()),
+		Stalled: n.Stalled(),
 	}
 	p := n.progress.Load()
 	if l.role != raft.StateLeader || l.term != p.term {

@@ -51,10 +51,21 @@ type track struct {
 	stuck      time.Duration // see Node.Stuck
 }
 
-// recordProgress updates stuck. Only committed entries are expected of a member, since
-// they prove that other disks work. So if all disks hang, no member is stuck.
-func (t *track) recordProgress(now time.Duration, m consensus.MemberStatus, commit uint64, timing Timing) {
-	expected := m.Voter && m.Match < commit && m.Silent < timing.Lost
+// dueIndex returns the index that every voter should have stored. Only committed entries are
+// due, since they prove that other disks work.
+//
+// If the leader's own disk stalls, all disks may hang. Then nothing is due, even from a voter
+// that was behind when they stopped.
+func dueIndex(leader consensus.Status) uint64 {
+	if leader.Stalled >= consensus.HungAfter/2 {
+		return 0
+	}
+	return leader.Commit
+}
+
+// recordProgress updates stuck. due is the result of dueIndex.
+func (t *track) recordProgress(now time.Duration, m consensus.MemberStatus, due uint64, timing Timing) {
+	expected := m.Voter && m.Match < due && m.Silent < timing.Lost
 	if !expected || m.Match != t.match {
 		t.progressAt = now
 	}
@@ -80,7 +91,7 @@ func (t *Tracker) Look(now time.Duration, s consensus.Status, timing Timing) {
 			t.members[m.ID] = of
 		}
 		of.silent = m.Silent
-		of.recordProgress(now, m, s.Commit, timing)
+		of.recordProgress(now, m, dueIndex(s), timing)
 		switch {
 		case m.Silent >= timing.Lost:
 			of.ready = false

@@ -93,6 +93,9 @@ func TestHungDiskIsReplaced(t *testing.T) {
 func TestAllDisksHang(t *testing.T) {
 	withStandby(t, func(w *world) {
 		term := w.term()
+		// One voter lacks the last committed entry.
+		w.nodeWith("follower").HangDisk()
+		w.must(w.write())
 		voters := w.c.Nodes()[:3]
 		for _, n := range voters {
 			n.HangDisk()
