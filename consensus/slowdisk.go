@@ -53,7 +53,7 @@ type slowDiskGuard struct {
 	// slowest is the highest recent commit latency, as of lastCommit.
 	slowest    time.Duration
 	lastCommit time.Time
-	// lastProposed is when the last committed entry was proposed.
+	// lastProposed is the proposal time of the last committed entry.
 	lastProposed time.Time
 	// outrunSince is when the followers were first seen to have committed an entry that
 	// this node has not stored, or the time of the last transfer. It counts only if it is

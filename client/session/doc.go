@@ -34,7 +34,7 @@
 // locks with it.
 //
 // With the default TTL, a session outlasts a node that hangs and an election of three
-// seconds. docs/locks.md says what other TTLs survive.
+// seconds. docs/locks.md describes the limits for other TTLs.
 //
 // # Guarantees
 //

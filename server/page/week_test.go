@@ -105,7 +105,7 @@ func (w *world) expectSettings(day int) {
 	w.expectMissing(noteOf(dayBefore(day)))
 }
 
-// revertByVerbs runs diff and revert. The settings must be those of the day before e.
+// revertByVerbs runs diff and revert. The settings must have their values from the day before e.
 func (w *world) revertByVerbs(uri string, e evening) {
 	doozer := programs.Doozer(w.t)
 	diff := exec.Command(doozer, "-a", uri, "diff", "/app", "--rev", e.time)
@@ -125,7 +125,7 @@ func (w *world) revertByVerbs(uri string, e evening) {
 }
 
 // revertByPage types the time of e, checks the differences and restores the directory. The
-// settings must be those of the day before e.
+// settings must have their values from the day before e.
 func (w *world) revertByPage(e evening) {
 	w.open(w.url + "#/app")
 	w.shows(".live", "Live")

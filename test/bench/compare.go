@@ -83,7 +83,7 @@ func parseComparison(args []string) (*comparison, error) {
 		return nil, fmt.Errorf("-rows: no name matches %q; see -list", *rows)
 	}
 	if c.docs != "" && (len(c.rows) < len(allRows) && !c.onlyPort() || !c.withEtcd || c.profile != "") {
-		return nil, errors.New("-docs needs all rows or all those of the etcd port, with etcd and without -profile")
+		return nil, errors.New("-docs needs all rows or all port- rows, with etcd and without -profile")
 	}
 	if !*redis && (c.docs == "" || c.onlyPort()) {
 		c.trials = 0
@@ -92,7 +92,7 @@ func parseComparison(args []string) (*comparison, error) {
 	return c, nil
 }
 
-// onlyPort reports whether the rows are exactly those of the etcd port.
+// onlyPort reports whether c has all of the etcd port's rows and no others.
 func (c *comparison) onlyPort() bool {
 	port := slices.DeleteFunc(slices.Clone(allRows), func(r row) bool { return r.part != portPart })
 	return slices.EqualFunc(c.rows, port, func(a, b row) bool { return a.name == b.name })

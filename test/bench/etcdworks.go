@@ -32,7 +32,7 @@ func (n *network) delayPeers() {
 	}
 }
 
-// etcdClients has a client for each server, that of the leader first.
+// etcdClients has a client for each server. The leader's client is first.
 type etcdClients []*clientv3.Client
 
 // etcdWork returns a work for systems whose clients are spread and are those of etcd.

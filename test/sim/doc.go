@@ -103,7 +103,7 @@
 //     each other for settleLimit.
 //   - A restored timeline has all files of the backup, or all committed entries of the
 //     recovered node. It then passes the same checks as the original one.
-//   - Its revs and its epoch differ from those of the timeline that it continues, so
+//   - It has other revs and another epoch than the timeline that it continues, so
 //     clients notice the restore. server.Stepper sends no timeline id, by which
 //     clients notice restores with the same epoch.
 //   - At the end, the newest timeline that has served recovers. All nodes of the other

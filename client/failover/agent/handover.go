@@ -55,7 +55,7 @@ func (a *Agent) handOver(ctx context.Context, v *failover.View, act failover.Act
 	return nil
 }
 
-// completedByTarget reports whether the switch of an epoch has ended with the history
+// completedByTarget reports whether the switch of an epoch produced a master with the history
 // replid. The target's agent writes that register if this agent is slow.
 func (a *Agent) completedByTarget(ctx context.Context, epoch int64, replid string) bool {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)

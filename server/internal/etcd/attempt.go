@@ -83,8 +83,8 @@ func (a *attempt) file(path string) (*client.File, error) {
 	return f, a.charge(len(path) + keyOverhead)
 }
 
-// dependence says how the outcome of a request depends on a key. The less it does, the fewer
-// conflicts it has.
+// dependence names the property of a key that decides the outcome of a request. A weaker
+// dependence causes fewer conflicts.
 type dependence int
 
 const (

@@ -17,7 +17,7 @@ import (
 )
 
 // A call of Lock or Campaign that fails must not leave its key behind. The key would win later,
-// and block all others for as long as the caller renews its lease. So the server waits for the
+// and block all others while the caller renews its lease. So the server waits for the
 // outcome of its put, and deletes the key, even if the caller has left long ago.
 //
 // By then, the caller may have tried again at another port, with the same key, and won. So each

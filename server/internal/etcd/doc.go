@@ -24,7 +24,7 @@
 //
 // A put with a lease has the condition that the lease's file exists, and adds the key to
 // the lease's list in the same transaction. The list may also have keys that have since left
-// the lease: only the message of a key says which lease it has. A keep-alive rewrites the
+// the lease: only a key's message records its current lease. A keep-alive rewrites the
 // lease's file.
 //
 // A revocation has two steps. The first deletes the lease's file, so that the list can't

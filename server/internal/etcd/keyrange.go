@@ -110,7 +110,7 @@ func (r keyRange) split(prefix []byte) (inside []string, across [][]byte) {
 }
 
 // gap returns a short stem of key, which is outside r, that no key of r has. It returns "" if
-// there is none. r must not be single.
+// no such stem exists. r must not be single.
 func (r keyRange) gap(key []byte) string {
 	bound := r.end
 	if bytes.Compare(key, r.key) < 0 {

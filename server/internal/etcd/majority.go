@@ -43,7 +43,7 @@ func (s *Server) tryToSync(ctx context.Context) {
 	_, _ = s.db.Rev(ctx) // the caller continues with what the node has
 }
 
-// checkLeader returns an error if the caller requires a leader, and there is none.
+// checkLeader returns an error if the caller requires a leader and the node lacks one.
 func (s *Server) checkLeader(ctx context.Context) error {
 	if requiresLeader(ctx) && s.lacksLeader() {
 		return rpctypes.ErrGRPCNoLeader

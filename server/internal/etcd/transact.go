@@ -25,7 +25,7 @@ const (
 	locked               // with the range lock of level 2
 )
 
-// listing says how an attempt updates the lists of leases.
+// listing is the method for updating the lists of leases.
 type listing int
 
 const (
@@ -36,7 +36,7 @@ const (
 	addToLists
 )
 
-// strategy is what an attempt has learned from the earlier ones.
+// strategy holds the settings of an attempt. Earlier failures determine them.
 type strategy struct {
 	iso       isolation
 	listing   listing

@@ -64,8 +64,8 @@ func (s *Server) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, er
 type txn struct {
 	*attempt
 	later []func() error // the steps that complete the response
-	// For those steps, after is the rev of the commit, and before is that of the state that it
-	// changed. Without a change, they are equal.
+	// For those steps, after is the rev of the commit, and before is the preceding rev.
+	// Without a change, they are equal.
 	before, after int64
 }
 

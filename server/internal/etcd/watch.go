@@ -68,7 +68,7 @@ func (s *Server) Watch(out pb.Watch_WatchServer) error {
 	return err
 }
 
-// serve handles requests. After the last one, it continues until no watch is left.
+// serve handles requests. After the last one, it continues while any watch remains.
 func (ws *watchStream) serve(requests <-chan *pb.WatchRequest) {
 	tick := time.Tick(progressEvery)
 	for requests != nil || ws.hasWatches() {

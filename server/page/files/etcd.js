@@ -38,7 +38,7 @@ export function fileOfKey(key) {
   return `${dir}${name}=`
 }
 
-// character matches the escapes of what may be one character of UTF-8, or else of one byte.
+// character matches an escaped UTF-8 sequence, which may be invalid, or a single escaped byte.
 const character = /%[CD][\dA-F]%[89AB][\dA-F]|%E[\dA-F](?:%[89AB][\dA-F]){2}|%F\d(?:%[89AB][\dA-F]){3}|%[\dA-F]{2}/g
 
 function decode(escapes) {
@@ -60,7 +60,7 @@ export function keyOf(path) {
 // prefixOf returns the beginning of all keys in a directory below /etcd, or ''.
 export const prefixOf = (dir) => (inEtcd(dir) ? keyOf(`${dir}/x=`).slice(0, -1) : '')
 
-// spoken returns what people call a file: its key if it has one, or else its path.
+// spoken returns a file's etcd key, or the path of an ordinary file.
 export const spoken = (path) => keyOf(path) || path
 
 // meantPaths returns the files of the keys that someone may have meant by a path, starting

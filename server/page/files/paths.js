@@ -1,5 +1,5 @@
 // Paths as people read them. The file of an etcd key appears as that key, with a mark that
-// tells it from a file of the same name.
+// distinguishes it from a file of the same name.
 
 import { h, name } from './dom.js'
 import { inEtcd, keyOf, prefixOf } from './etcd.js'

@@ -10,7 +10,7 @@ const most = 20000
 
 const rowOf = ({ path }) => ({ entry: { path, name: path, dir: false }, depth: 0 })
 
-// namesOf returns the paths by which a search finds a file.
+// namesOf returns the searchable names of a file.
 function namesOf(path) {
   const key = keyOf(path).replace(/^\//, '')
   return key ? [path, `/${key}`, `/etcd/${key}`] : [path]

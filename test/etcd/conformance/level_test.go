@@ -9,7 +9,7 @@ import (
 	"github.com/doozer-store/doozer/server/boot"
 )
 
-// levels says which levels a cluster has during a test.
+// levels names the levels of a cluster during a test.
 type levels string
 
 const (

@@ -23,7 +23,7 @@ const (
 	FilePath
 	// GlobPath is a glob, which need not match anything.
 	GlobPath
-	// ExistingPath names a file or directory. The verb fails if there is none.
+	// ExistingPath names a file or directory that must exist.
 	ExistingPath
 )
 
