@@ -66,9 +66,7 @@ func plan(rows []row, revs []string, withEtcd bool) []*batch {
 			}
 			add(w, r.doozer, "")
 			for _, rev := range revs {
-				if r.part == mainPart {
-					add(w, r.doozer, rev)
-				}
+				add(w, r.doozer, rev)
 			}
 			for _, system := range r.etcd {
 				if withEtcd {

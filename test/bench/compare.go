@@ -40,16 +40,16 @@ func parseComparison(args []string) (*comparison, error) {
 	rows := fs.String("rows", "", "measure only the rows whose names match this `regexp`; see -list")
 	revs := fs.String("revs", "", "`list` of git revisions to measure beside this tree, each with its own client")
 	fs.BoolVar(&c.withEtcd, "etcd", true, "measure etcd too")
-	fs.IntVar(&c.rounds, "rounds", 3, "number of times that each row is measured")
-	fs.DurationVar(&c.For, "for", time.Second, "length of each measurement of a rate")
+	fs.IntVar(&c.rounds, "rounds", 5, "number of times that each row is measured")
+	fs.DurationVar(&c.For, "for", 2*time.Second, "length of each measurement of a rate")
 	fs.DurationVar(&c.Warm, "warm", 400*time.Millisecond, "time for which callers run before each measurement")
-	fs.DurationVar(&c.Settle, "settle", 6*time.Second, "time without load before memory is measured")
+	fs.DurationVar(&c.Settle, "settle", 6*time.Second, "time between the start of the idle programs and their measurement")
 	fs.DurationVar(&c.Idle, "idle", 2*heartbeatInterval, "time for which idle programs are observed; use a multiple of their heartbeat interval, 5s")
 	fs.IntVar(&c.Keys, "keys", 10_000, "number of `files` that callers write and read")
 	fs.IntVar(&c.Files, "files", 200_000, "number of `files` for memory, backup and restore")
 	fs.IntVar(&c.Programs, "programs", 2000, "`number` of idle programs")
 	fs.StringVar(&c.dir, "dir", "", "`directory` for the servers' data; the default is a temporary one")
-	fs.Func("bin", "`directory` for doozer, doozerd and etcd; only those that it lacks are built", func(dir string) (err error) {
+	fs.Func("bin", "`directory` for the programs of this tree, etcd and the revisions; only those that it lacks are built", func(dir string) (err error) {
 		c.bin, err = filepath.Abs(dir)
 		return err
 	})
@@ -141,6 +141,9 @@ func (c *comparison) run() error {
 		if table != "" {
 			fmt.Print("\n", table)
 		}
+	}
+	for _, rev := range c.revs {
+		fmt.Print("\n", c.revisionTable(rev))
 	}
 	return errors.Join(c.failures(os.Stdout), redisErr, c.writePage())
 }

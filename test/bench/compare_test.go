@@ -31,8 +31,7 @@ func TestRowsAreConsistent(t *testing.T) {
 	}
 }
 
-// Rows share servers and figures, other revisions run only the main rows, and the
-// systems take turns at being first.
+// Rows share servers and figures, and the systems take turns at being first.
 func TestPlan(t *testing.T) {
 	c := mustCompare(t, "-rows", "^(get-1000|grpc-get|kill)$", "-revs", "old")
 	var got []string
@@ -47,6 +46,7 @@ func TestPlan(t *testing.T) {
 		"doozer@old: get-1000-on-100/doozer get-1000-on-100/doozer-unary",
 		"etcd: get-1000-on-100/etcd get-1000-on-100/etcd-spread",
 		"doozer: get-1000-on-100/doozer get-1000-on-100/doozer-unary",
+		"doozer@old: kill/doozer",
 		"etcd: kill/etcd-spread",
 		"doozer: kill/doozer",
 	}
@@ -61,15 +61,15 @@ func TestTable(t *testing.T) {
 	set := func(w *work, system, figure string, values ...float64) {
 		for _, v := range values {
 			cell := c.cell(w.name, system)
-			cell.Rounds = append(cell.Rounds, figures{figure: v})
+			cell.Rounds = append(cell.Rounds, figures{figure: v, "server µs/op": 1e5 / v})
 		}
 	}
-	set(set64, "doozer", "ops/s", 900, 400, 100)
-	set(set64, "doozer@old", "ops/s", 300)
-	set(set64, "etcd", "ops/s", 100)
-	set(set64, "etcd-spread", "ops/s", 200)
-	set(stored, "doozer", "nodes MB", 200)
-	set(stored, "etcd-spread", "nodes MB", 100)
+	set(set64, "doozer", "ops/s", 800, 400, 100)
+	set(set64, "doozer@old", "ops/s", 1000, 500, 125)
+	set(set64, "etcd", "ops/s", 100, 100, 100)
+	set(set64, "etcd-spread", "ops/s", 400, 200, 50)
+	set(stored, "doozer", "peak MB", 200)
+	set(stored, "etcd-spread", "peak MB", 100)
 	c.cell(stored.name, "doozer@old").Missing = "too old"
 	if err := c.failures(io.Discard); err != nil {
 		t.Errorf("a failure of another revision failed the run: %v", err)
@@ -79,11 +79,13 @@ func TestTable(t *testing.T) {
 	if c.failures(io.Discard) == nil {
 		t.Error("a failure of this tree didn't fail the run")
 	}
-	got := unpadded(c.table(mainPart))
+	got := unpadded(c.table(mainPart) + c.revisionTable("old"))
 	for _, want := range []string{
-		"| sets/s, 64 callers | 400 | 200 | 2.0 | 300 |",
-		"| gets/s, 64 callers | failed | failed | – | – |",
-		"| 200,000 files: nodes, MB | 200 | 100 | **0.50** | – |",
+		"| sets/s, 64 callers | 400 | 200 | 2.0 (2.0–2.0) | 250 | 500 |",
+		"| gets/s, 64 callers | failed | – | – |",
+		"| 200,000 files: nodes, peak MB | 200 | 100 | **0.50** | – | – |",
+		"| set-64 | 400 | 500 | **0.80** (0.80–0.80) | 250 | 200 | **0.80** (0.80–0.80) |",
+		"| memory | 200 | failed | – |",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q is missing:\n%s", want, got)

@@ -38,7 +38,8 @@
 //	go tool pprof -top /tmp/p/memory.doozer/leader.cpu.*
 //
 // rows.go lists the rows. compare.go runs them in batches (batch.go), with the programs
-// that revision.go builds, and report.go prints them. profile.go names the profiles.
+// that revision.go builds, and report.go prints them with their intervals (ratio.go).
+// profile.go names the profiles.
 // With -docs, the same run measures Redis failover (redis.go), and writes everything to
 // docs/performance.md (page.go).
 //

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,22 +10,20 @@ import (
 
 // Works that measure what files and programs cost while nothing happens.
 
-// storeMemory loads many files, lets the servers settle, and measures their memory.
+// storeMemory loads many files, and measures the servers' peak memory.
 func storeMemory(s system, o *options) (figures, error) {
 	stop := o.startProfiles(s)
 	defer stop()
 	if err := o.manyFiles().fillOnce(s, o); err != nil {
 		return nil, err
 	}
-	time.Sleep(o.settle)
 	for i := range s.nodes() {
 		if err := awaitCaughtUp(s, i); err != nil {
 			return nil, err
 		}
 	}
-	mb, err := memoryMB(pidsOf(s), "VmRSS")
-	peak, peakErr := memoryMB(pidsOf(s), "VmHWM")
-	return figures{"nodes MB": mb, "peak MB": peak}, errors.Join(err, peakErr)
+	peak, err := peakMB(pidsOf(s))
+	return figures{"peak MB": peak}, err
 }
 
 // idlePrograms measures programs that each have a client, a watch and a session, and
@@ -60,10 +57,10 @@ func idlePrograms(s system, o *options) (figures, error) {
 		return nil, err
 	}
 	f := figures{"nodes %": sum(busy[:len(nodes)]), "programs %": sum(busy[len(nodes):])}
-	if f["nodes MB"], err = memoryMB(nodes, "VmRSS"); err != nil {
+	if f["nodes MB"], err = peakMB(nodes); err != nil {
 		return nil, err
 	}
-	if f["programs MB"], err = memoryMB(all.pids(), "VmRSS"); err != nil {
+	if f["programs MB"], err = peakMB(all.pids()); err != nil {
 		return nil, err
 	}
 	stop()
@@ -96,11 +93,11 @@ func pidsOf(s system) []int {
 	return pids
 }
 
-// memoryMB returns the sum of a line of /proc/PID/status over the processes.
-func memoryMB(pids []int, line string) (float64, error) {
+// peakMB returns the sum of the processes' highest resident memory.
+func peakMB(pids []int) (float64, error) {
 	var total float64
 	for _, pid := range pids {
-		kb, err := strconv.ParseFloat(strings.TrimSuffix(field(fmt.Sprintf("/proc/%d/status", pid), line), " kB"), 64)
+		kb, err := strconv.ParseFloat(strings.TrimSuffix(field(fmt.Sprintf("/proc/%d/status", pid), "VmHWM"), " kB"), 64)
 		if err != nil {
 			return 0, fmt.Errorf("memory of process %d: %w", pid, err)
 		}

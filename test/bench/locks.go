@@ -88,25 +88,32 @@ func uncontended(s system, o *options, callers, conns int) (figures, error) {
 		})
 	}
 	defer o.startProfiles(s)()
-	took := g.measure(o)
+	took, servers, own := g.measure(s, o)
 	all.Wait()
 	if err := g.firstErr.Load(); err != nil {
 		return nil, *err
 	}
+	if total.n() == 0 {
+		return nil, errors.New("no call ended in time")
+	}
 	f := latencies(total)
 	f["ops/s"] = float64(total.n()) / took.Seconds()
+	f["server µs/op"] = float64(servers.Microseconds()) / float64(total.n())
+	f["client µs/op"] = float64(own.Microseconds()) / float64(total.n())
 	return f, nil
 }
 
-// measure lets the callers warm up, measures, and returns the length of the
-// measurement.
-func (g *runState) measure(o *options) time.Duration {
+// measure lets the callers warm up, and measures. It returns the length of the
+// measurement, and the processor time of the servers and of this process during it.
+func (g *runState) measure(s system, o *options) (took, servers, own time.Duration) {
 	time.Sleep(o.warmup)
+	servers = usedCPU(s)
+	own = ownCPU()
 	g.phase.Store(measuring)
 	start := time.Now()
 	time.Sleep(o.duration)
 	g.phase.Store(over)
-	return time.Since(start)
+	return time.Since(start), usedCPU(s) - servers, ownCPU() - own
 }
 
 // withLock runs fn while it holds a lock.
@@ -157,11 +164,7 @@ func handOff(s system, o *options, n int) (figures, error) {
 			}
 		})
 	}
-	before := usedCPU(s)
-	own := ownCPU()
-	took := g.measure(o)
-	servers := usedCPU(s) - before
-	own = ownCPU() - own
+	took, servers, own := g.measure(s, o)
 	all.Wait()
 	if err := g.firstErr.Load(); err != nil {
 		return nil, *err

@@ -94,29 +94,27 @@ func (c *comparison) block(name, old string) (string, bool) {
 
 // method returns the statements of the method.
 func (c *comparison) method() []string {
-	items := []string{
+	return []string{
 		fmt.Sprintf(`Each figure is the median of %d rounds, rounded to two digits.
 		The systems take turns within a round, with
 		fresh nodes and default settings. Every acknowledged write is on the disks of a majority, and
 		every read is linearizable.`, c.rounds),
+		`A ratio is the geometric mean of the ratios within each round, so it can differ from the ratio of
+		the medians. Its 95 % confidence interval follows in parentheses. If that includes 1, the run
+		shows no difference.`,
 		fmt.Sprintf(`A rate is measured for %v after a warm-up of %v, on $keys files of %d bytes, or on %d
 		of 64 KiB. Each caller waits for its response. 64 callers share 16 connections, and 1000 share 100.
 		A list returns names without values.`, c.For, c.Warm, tableValue, largeFiles),
 		`Doozer's callers use the leader. For etcd, rows with many callers run twice: with callers at the leader,
 		and spread over the nodes. The better rate counts. The clients of doozer's etcd port are spread.`,
-		fmt.Sprintf(`Memory is the resident memory of all three nodes, %v after $files files were written.
-		By then doozer has returned unused memory. To size a machine, use the peak.
-		The backup has as many files, and runs while 64 callers write as fast as they can.`, c.Settle),
+		`Memory is the highest resident memory of each process since its start, summed over the three nodes.
+		1000 callers write the $files files.
+		The backup has as many files, and runs while 64 callers write as fast as they can.`,
 		fmt.Sprintf(`Each idle program has its own client, a watch, and a session or lease with a TTL of %v.
 		They share a process, and are observed for %v.`, lockTTL, c.Idle),
 		`An outage is the longest time between two successful writes of 12 callers. The leader hangs by
 		SIGSTOP, so its connections stay open.`,
 	}
-	if len(c.revs) > 0 {
-		items = append(items, `A column named after a commit measures that commit's nodes and client. A dash
-		means that it could not do the work.`)
-	}
-	return items
 }
 
 // wrap returns text as a paragraph of pageWidth columns. The first line begins with

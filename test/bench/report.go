@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -10,39 +11,22 @@ import (
 	"strings"
 )
 
+// costFigures maps a rate to the figure with the servers' processor time for each operation.
+var costFigures = map[string]string{"ops/s": "server µs/op", "events/s": "server µs/event"}
+
 // table returns a part of the table, or "" if none of its rows was measured.
 func (c *comparison) table(part string) string {
-	var revs []string
-	if part == mainPart {
-		revs = c.revs
-	}
 	first := map[string]string{portPart: "through the etcd port"}[part]
-	lines := [][]string{append([]string{first, "doozer", "etcd", "ratio"}, revs...)}
+	lines := [][]string{{first, "doozer", "etcd", "ratio", "doozer, µs", "etcd, µs"}}
 	for _, r := range c.rows {
 		if r.part != part {
 			continue
 		}
-		doozer, ok1 := c.best(r, r.doozer)
-		etcd, ok2 := c.best(r, r.etcd...)
-		line := []string{c.expand(r.title), "failed", "–", "–"}
-		if ok1 {
-			line[1] = rounded(doozer)
-		}
-		if ok2 {
-			line[2] = rounded(etcd)
-		} else if c.withEtcd {
-			line[2] = "failed"
-		}
-		if ok1 && ok2 {
-			line[3] = ratio(r.figure, doozer, etcd)
-		}
-		for _, rev := range revs {
-			text := "–"
-			if v, ok := c.best(r, atRev(r.doozer, rev)); ok {
-				text = rounded(v)
-			}
-			line = append(line, text)
-		}
+		doozer := c.cell(r.work.name, r.doozer)
+		etcd := c.bestEtcd(r)
+		line := append([]string{c.expand(r.title)}, sideBySide(r.figure, doozer, etcd, rounded)...)
+		cost := costFigures[r.figure]
+		line = append(line, doozer.format(cost, rounded), etcd.format(cost, rounded))
 		lines = append(lines, line)
 	}
 	if len(lines) == 1 {
@@ -51,38 +35,60 @@ func (c *comparison) table(part string) string {
 	return markdown(1, lines)
 }
 
-// best returns the best of the systems' medians in a row. There is none if any round
-// of any of the systems has failed.
-func (c *comparison) best(r row, systems ...string) (float64, bool) {
-	var medians []float64
-	for _, system := range systems {
-		cell := c.cell(r.work.name, system)
-		v, ok := cell.spread(r.figure)
-		if !ok || cell.Missing != "" {
-			return 0, false
-		}
-		medians = append(medians, v.median)
+// revisionTable compares this tree with a revision in all rows.
+func (c *comparison) revisionTable(rev string) string {
+	lines := [][]string{{"", "this tree", rev, "ratio", "this tree, µs", rev + ", µs", "ratio"}}
+	for _, r := range c.rows {
+		ours := c.cell(r.work.name, r.doozer)
+		theirs := c.cell(r.work.name, atRev(r.doozer, rev))
+		line := append([]string{r.name}, sideBySide(r.figure, ours, theirs, short)...)
+		line = append(line, sideBySide(costFigures[r.figure], ours, theirs, short)...)
+		lines = append(lines, line)
 	}
-	if higherIsBetter(r.figure) {
-		return slices.Max(medians), true
-	}
-	return slices.Min(medians), true
+	return markdown(1, lines)
 }
 
-// ratio formats the factor by which doozer's figure is better than etcd's. It is bold
-// if doozer is worse.
-func ratio(figure string, doozer, etcd float64) string {
-	if doozer <= 0 || etcd <= 0 {
+// sideBySide returns three columns: a figure of two systems, and its ratio.
+func sideBySide(figure string, ours, theirs *cell, number func(float64) string) []string {
+	var r ratio
+	if ours.Missing == "" && theirs.Missing == "" {
+		r = newRatio(figure, ours.values(figure), theirs.values(figure))
+	}
+	return []string{ours.format(figure, number), theirs.format(figure, number), r.format(number)}
+}
+
+// format returns the median of a figure as text. One failed round hides all others.
+func (c *cell) format(figure string, number func(float64) string) string {
+	if c.Missing != "" {
+		return "failed"
+	}
+	v, ok := c.spread(figure)
+	if !ok {
 		return "–"
 	}
-	v := etcd / doozer
-	if higherIsBetter(figure) {
-		v = doozer / etcd
+	return number(v.median)
+}
+
+// bestEtcd returns the results of the arrangement of etcd with the best median in a row.
+// If an arrangement has failed, it returns that one.
+func (c *comparison) bestEtcd(r row) *cell {
+	var cells []*cell
+	for _, system := range r.etcd {
+		cell := c.cell(r.work.name, system)
+		if cell.Missing != "" {
+			return cell
+		}
+		cells = append(cells, cell)
 	}
-	if v < 1 {
-		return "**" + short(v) + "**"
+	byMedian := func(a, b *cell) int {
+		x, _ := a.spread(r.figure)
+		y, _ := b.spread(r.figure)
+		return cmp.Compare(x.median, y.median)
 	}
-	return rounded(v)
+	if higherIsBetter(r.figure) {
+		return slices.MaxFunc(cells, byMedian)
+	}
+	return slices.MinFunc(cells, byMedian)
 }
 
 // rounded formats a number with two digits. More would only show the noise of short rounds.

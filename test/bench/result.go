@@ -97,13 +97,19 @@ func (r *results) add(w *work, system string, f figures, err error) {
 // spread is the minimum, median and maximum of a figure.
 type spread struct{ min, median, max float64 }
 
-func (c *cell) spread(name string) (spread, bool) {
+// values returns a figure of each round that has it.
+func (c *cell) values(name string) []float64 {
 	var all []float64
 	for _, f := range c.Rounds {
 		if v, ok := f[name]; ok {
 			all = append(all, v)
 		}
 	}
+	return all
+}
+
+func (c *cell) spread(name string) (spread, bool) {
+	all := c.values(name)
 	if len(all) == 0 {
 		return spread{}, false
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,9 +24,9 @@ func (c *comparison) build(dir string) (map[string]string, error) {
 			return nil, err
 		}
 	}
-	for i, rev := range c.revs {
+	for _, rev := range c.revs {
 		fmt.Fprintln(os.Stderr, "building", rev)
-		bins[rev] = filepath.Join(dir, fmt.Sprint("rev", i))
+		bins[rev] = filepath.Join(own, "rev-"+url.PathEscape(rev))
 		if err := buildRevision(rev, bins[rev]); err != nil {
 			return nil, fmt.Errorf("revision %s: %w", rev, err)
 		}
@@ -48,6 +49,9 @@ func buildDoozer(src, dir string, flags ...string) error {
 // revision's client. So this program may use only the API that those revisions have,
 // except for the packages that inject faults, which it takes along.
 func buildRevision(rev, dir string) error {
+	if _, err := os.Stat(filepath.Join(dir, "bench")); err == nil {
+		return nil // it is built last
+	}
 	src := filepath.Join(dir, "src")
 	if err := extract(rev, src); err != nil {
 		return err

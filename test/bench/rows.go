@@ -16,7 +16,7 @@ type row struct {
 	part string
 }
 
-// The parts of the table. Only the rows of mainPart run on other revisions.
+// The parts of the table.
 const mainPart, morePart, portPart = "main", "more", "port"
 
 // largeValue is the size of large values, and largeFiles the number of their files.
@@ -85,12 +85,11 @@ var allRows = []row{
 	{"http-put", "HTTP puts/s, 64 connections", setHTTP, "ops/s", "doozer-http", etcdHTTP, mainPart},
 	{"http-get", "HTTP gets/s, 64 connections", getHTTP, "ops/s", "doozer-http", etcdHTTP, mainPart},
 	{"grpc-get", "plain gRPC gets/s, 1000 callers", get1000, "ops/s", "doozer-unary", etcdBoth, mainPart},
-	{"memory", "$files files: nodes, MB", stored, "nodes MB", "doozer", etcdSpread, mainPart},
-	{"memory-peak", "the same at its peak, MB", stored, "peak MB", "doozer", etcdSpread, mainPart},
+	{"memory", "$files files: nodes, peak MB", stored, "peak MB", "doozer", etcdSpread, mainPart},
 	{"idle-nodes-cpu", "$programs programs: nodes, % of a core", idlers, "nodes %", "doozer", etcdSpread, mainPart},
-	{"idle-nodes-memory", "$programs programs: nodes, MB", idlers, "nodes MB", "doozer", etcdSpread, mainPart},
+	{"idle-nodes-memory", "$programs programs: nodes, peak MB", idlers, "nodes MB", "doozer", etcdSpread, mainPart},
 	{"idle-programs-cpu", "the programs, % of a core", idlers, "programs %", "doozer", etcdSpread, mainPart},
-	{"idle-programs-memory", "the programs, MB", idlers, "programs MB", "doozer", etcdSpread, mainPart},
+	{"idle-programs-memory", "the programs, peak MB", idlers, "programs MB", "doozer", etcdSpread, mainPart},
 	{"backup", "backup during writes, s", backups, "backup s", "doozer", etcdSpread, mainPart},
 	{"restore", "restore, s", backups, "restore s", "doozer", etcdSpread, mainPart},
 

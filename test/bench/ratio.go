@@ -1,0 +1,59 @@
+package main
+
+import (
+	"fmt"
+	"math"
+
+	"gonum.org/v1/gonum/stat"
+	"gonum.org/v1/gonum/stat/distuv"
+)
+
+// confidence is the probability that the interval of a ratio contains its true value.
+const confidence = 0.95
+
+// ratio is the factor by which one system is better than another, with its confidence
+// interval. All fields are 0 if it is unknown. After a single round, only mean is set.
+type ratio struct{ mean, low, high float64 }
+
+// newRatio compares a figure of two systems, given its value in each round.
+//
+// A machine's speed drifts, so only values of the same round are divided. The result is
+// the geometric mean of these quotients, with Student's interval for their logarithms.
+func newRatio(figure string, ours, theirs []float64) ratio {
+	if len(ours) == 0 || len(ours) != len(theirs) {
+		return ratio{}
+	}
+	if !higherIsBetter(figure) {
+		ours, theirs = theirs, ours
+	}
+	var logs []float64
+	for i := range ours {
+		if ours[i] <= 0 || theirs[i] <= 0 {
+			return ratio{}
+		}
+		logs = append(logs, math.Log(ours[i]/theirs[i]))
+	}
+	if len(logs) == 1 {
+		return ratio{mean: math.Exp(logs[0])}
+	}
+	n := float64(len(logs))
+	mean, deviation := stat.MeanStdDev(logs, nil)
+	t := distuv.StudentsT{Sigma: 1, Nu: n - 1}.Quantile((1 + confidence) / 2)
+	margin := t * stat.StdErr(deviation, n)
+	return ratio{math.Exp(mean), math.Exp(mean - margin), math.Exp(mean + margin)}
+}
+
+// format returns r as text, using number for each value. A mean below 1 is bold.
+func (r ratio) format(number func(float64) string) string {
+	if r.mean == 0 {
+		return "–"
+	}
+	text := number(r.mean)
+	if r.mean < 0.995 {
+		text = "**" + text + "**"
+	}
+	if r.high == 0 {
+		return text
+	}
+	return fmt.Sprintf("%s (%s–%s)", text, number(r.low), number(r.high))
+}
