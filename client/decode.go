@@ -10,7 +10,27 @@ import (
 )
 
 // This file decodes the responses to gets and lists without generated code, which
-// allocates more. The field numbers are those of doozer.proto.
+// allocates more.
+
+// Field numbers of File, GetResponse and ListResponse in doozer.proto.
+const (
+	fieldFilePath    = 1
+	fieldFileValue   = 2
+	fieldFileRev     = 3
+	fieldFileIsDir   = 4
+	fieldFileLen     = 5
+	fieldFileTime    = 6
+	fieldFileAuthor  = 7
+	fieldFileMessage = 8
+	fieldFileCreated = 11
+	fieldFileVersion = 12
+
+	fieldGetFile = 2
+
+	fieldListRev   = 2
+	fieldListFiles = 3
+	fieldListMore  = 4
+)
 
 // entry is a decoded File message.
 type entry struct {
@@ -31,25 +51,25 @@ func (e *entry) decode(b []byte) error {
 	}
 	err := frame.EachField(b, func(f frame.Field) error {
 		switch f.Num {
-		case 1:
+		case fieldFilePath:
 			e.Path = text(f.Bytes, like.Path)
-		case 2:
+		case fieldFileValue:
 			e.Value = bytes.Clone(f.Bytes)
-		case 3:
+		case fieldFileRev:
 			e.Rev = int64(f.Varint)
-		case 4:
+		case fieldFileIsDir:
 			e.isDir = f.Varint != 0
-		case 5:
+		case fieldFileLen:
 			e.Len = int64(f.Varint)
-		case 6:
+		case fieldFileTime:
 			e.Time = timeOf(int64(f.Varint))
-		case 7:
+		case fieldFileAuthor:
 			e.Author = text(f.Bytes, like.Author)
-		case 8:
+		case fieldFileMessage:
 			e.Message = text(f.Bytes, like.Message)
-		case 11:
+		case fieldFileCreated:
 			e.Created = int64(f.Varint)
-		case 12:
+		case fieldFileVersion:
 			e.Version = int64(f.Varint)
 		}
 		return nil
@@ -65,7 +85,7 @@ func (e *entry) decode(b []byte) error {
 // decodeGet decodes a GetResponse into e, which has the path of the request.
 func (e *entry) decodeGet(b []byte) error {
 	return frame.EachField(b, func(f frame.Field) error {
-		if f.Num != 2 {
+		if f.Num != fieldGetFile {
 			return nil
 		}
 		return e.decode(f.Bytes)
@@ -91,11 +111,11 @@ func (p *page) decode(b []byte) error {
 	p.encoded = b
 	return frame.EachField(b, func(f frame.Field) error {
 		switch f.Num {
-		case 2:
+		case fieldListRev:
 			p.rev = int64(f.Varint)
-		case 3:
+		case fieldListFiles:
 			p.entries++
-		case 4:
+		case fieldListMore:
 			p.more = f.Varint != 0
 		}
 		return nil
@@ -106,7 +126,7 @@ func (p *page) decode(b []byte) error {
 // each then returns errStopped.
 func (p *page) each(e *entry, fn func() bool) error {
 	return frame.EachField(p.encoded, func(f frame.Field) error {
-		if f.Num != 3 {
+		if f.Num != fieldListFiles {
 			return nil
 		}
 		err := e.decode(f.Bytes)
