@@ -1,13 +1,11 @@
 package main
 
 import (
-	"math"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/doozer-store/doozer/internal/memory"
 )
@@ -23,14 +21,6 @@ const (
 	// gcStartShare is the minimum while a node catches up, because its peers wait
 	// for it.
 	gcStartShare = 30
-)
-
-// After a burst, the runtime keeps the memory of the garbage for minutes. A node returns
-// it when releaseAfter has passed without a collection, if it exceeds a sixth of the live
-// heap by minRelease bytes. A large heap never has that much, and needs no extra collection.
-const (
-	releaseAfter = 3 * time.Second
-	minRelease   = 8 << 20
 )
 
 // gcMinHeap is the heap size below which the runtime does not collect if the
@@ -51,10 +41,9 @@ func gcCeiling(live, usable uint64) int {
 }
 
 // gcTuner adjusts the percentage to the live heap after each collection. It needs
-// no goroutine, and wakes an idle process only once after each collection.
+// no goroutine, and never wakes an idle process.
 type gcTuner struct {
-	usable uint64      // bytes of memory; 0 if unknown
-	quiet  *time.Timer // runs releaseMemory
+	usable uint64 // bytes of memory; 0 if unknown
 
 	mu       sync.Mutex
 	stopped  bool
@@ -69,7 +58,6 @@ type gcTuner struct {
 // collections during that time would free hardly anything.
 func tuneGC(env []string, reading int64) *gcTuner {
 	g := &gcTuner{usable: uint64(memory.Usable()), starting: true, reading: uint64(reading)}
-	g.quiet = time.AfterFunc(math.MaxInt64, releaseMemory)
 	for _, kv := range env {
 		if name, value, _ := strings.Cut(kv, "="); value != "" && (name == "GOGC" || name == "GOMEMLIMIT") {
 			g.stopped = true
@@ -83,7 +71,7 @@ func tuneGC(env []string, reading int64) *gcTuner {
 // caught up.
 func (g *gcTuner) started() { g.change(func() { g.starting, g.reading = false, 0 }) }
 
-func (g *gcTuner) stop() { g.change(func() { g.stopped = true; g.quiet.Stop() }) }
+func (g *gcTuner) stop() { g.change(func() { g.stopped = true }) }
 
 func (g *gcTuner) change(set func()) {
 	g.mu.Lock()
@@ -101,7 +89,6 @@ func (g *gcTuner) follow() {
 		return
 	}
 	g.tune()
-	g.quiet.Reset(releaseAfter)
 	garbage := new([64]byte) // large enough for an allocation of its own
 	runtime.AddCleanup(garbage, (*gcTuner).follow, g)
 }
@@ -131,14 +118,6 @@ func (g *gcTuner) percent(live uint64) int {
 		p = min(p, gcCeiling(live, g.usable))
 	}
 	return p
-}
-
-// releaseMemory returns unused memory to the system, if there is enough.
-func releaseMemory() {
-	live := gcMetric("/gc/heap/live:bytes")
-	if gcMetric("/memory/classes/heap/objects:bytes")+gcMetric("/memory/classes/heap/free:bytes") > live+live/6+minRelease {
-		debug.FreeOSMemory()
-	}
 }
 
 func gcMetric(name string) uint64 {

@@ -71,22 +71,6 @@ func TestTuneGCFollowsTheHeap(t *testing.T) {
 	g.stop()
 }
 
-func TestReleaseMemory(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(-1))
-	forced := func() uint64 { return gcMetric("/gc/cycles/forced:gc-cycles") }
-	debug.FreeOSMemory()
-	before := forced()
-	releaseMemory()
-	if forced() != before {
-		t.Error("it collected although there was no garbage")
-	}
-	runtime.KeepAlive(make([]byte, gcMetric("/gc/heap/live:bytes")+2*minRelease))
-	releaseMemory()
-	if forced() == before {
-		t.Error("it kept the garbage")
-	}
-}
-
 // TestGCPercentOfAStart checks that a starting node collects less often than a
 // running one, and hardly ever while it loads its data.
 func TestGCPercentOfAStart(t *testing.T) {
