@@ -78,24 +78,46 @@ func plan(rows []row, revs []string, withEtcd bool) []*batch {
 	return all
 }
 
-// runIn runs b in a process of the program exe, and returns its steps with their
-// results.
-func (b *batch) runIn(exe string) ([]step, error) {
-	in, err := json.Marshal(b)
-	if err != nil {
-		return nil, err
+// start starts the process of b. The returned function waits for it, and returns the
+// steps with their results. If the process fails, so do all steps.
+func (b *batch) start(ready barriers) (wait func() []step) {
+	exe := "/proc/self/exe"
+	if b.Rev != "" {
+		exe = filepath.Join(b.Bin, "bench")
 	}
+	in, err := json.Marshal(b)
+	var out bytes.Buffer
 	cmd := exec.Command(exe, batchArg)
 	cmd.Stdin = bytes.NewReader(in)
+	cmd.Stdout = &out
 	cmd.Stderr = os.Stderr
+	cmd.ExtraFiles = ready
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	out, err := cmd.Output()
-	if err != nil {
-		return nil, fmt.Errorf("batch of %s: %w", b.Servers, err)
+	if err == nil {
+		err = cmd.Start()
 	}
-	var steps []step
-	err = json.Unmarshal(out, &steps)
-	return steps, err
+	return func() []step {
+		if err == nil {
+			err = cmd.Wait()
+		}
+		var steps []step
+		if err == nil {
+			err = json.Unmarshal(out.Bytes(), &steps)
+		}
+		if err != nil {
+			return b.failed(err)
+		}
+		return steps
+	}
+}
+
+// failed returns the steps of b, each with the error err.
+func (b *batch) failed(err error) []step {
+	steps := slices.Clone(b.Steps)
+	for i := range steps {
+		steps[i].Err = fmt.Sprintf("batch of %s: %v", b.Servers, err)
+	}
+	return steps
 }
 
 // runBatch is the main function of the process of a batch.
@@ -105,14 +127,17 @@ func runBatch() error {
 	if err := json.NewDecoder(os.Stdin).Decode(&b); err != nil {
 		return err
 	}
-	if err := b.run(); err != nil {
+	if err := b.run(inheritedBarriers(len(b.Steps))); err != nil {
 		return err
 	}
 	return json.NewEncoder(os.Stdout).Encode(b.Steps)
 }
 
 // run starts the servers, runs the steps and stops the servers.
-func (b *batch) run() error {
+func (b *batch) run(ready barriers) error {
+	if err := os.MkdirAll(b.Dir, 0o755); err != nil {
+		return err
+	}
 	o := &options{
 		duration: b.Sizes.For, warmup: b.Sizes.Warm, settle: b.Sizes.Settle, idle: b.Sizes.Idle,
 		files: b.Sizes.Files, programs: b.Sizes.Programs,
@@ -143,6 +168,14 @@ func (b *batch) run() error {
 		if b.Profile != "" {
 			o.profiles = filepath.Join(b.Profile, t.Work+"."+atRev(t.System, b.Rev))
 		}
+		if t.work().needsFiles {
+			if err := o.loadFiles.fillOnce(servers, o); err != nil {
+				return err
+			}
+		}
+		if err := ready.wait(i); err != nil {
+			return err
+		}
 		start := time.Now()
 		if t.Figures, err = t.run(servers, o); err != nil {
 			t.Figures = nil
@@ -153,14 +186,12 @@ func (b *batch) run() error {
 	return nil
 }
 
+func (t *step) work() *work {
+	return tableWorks[slices.IndexFunc(tableWorks, func(w *work) bool { return w.name == t.Work })]
+}
+
 func (t *step) run(servers system, o *options) (figures, error) {
-	w := tableWorks[slices.IndexFunc(tableWorks, func(w *work) bool { return w.name == t.Work })]
-	if w.needsFiles {
-		if err := o.loadFiles.fillOnce(servers, o); err != nil {
-			return nil, err
-		}
-	}
-	f, err := w.do(withClients(servers, t.System), o)
+	f, err := t.work().do(withClients(servers, t.System), o)
 	if slices.ContainsFunc(servers.nodes(), func(p *process) bool { return !p.Running() }) {
 		err = errors.Join(err, errors.New("a server has exited"))
 	}

@@ -23,6 +23,7 @@ type comparison struct {
 	rows     []row
 	revs     []string
 	withEtcd bool
+	together bool
 	rounds   int
 	sizes
 	dir, out, profile, docs string
@@ -40,6 +41,7 @@ func parseComparison(args []string) (*comparison, error) {
 	rows := fs.String("rows", "", "measure only the rows whose names match this `regexp`; see -list")
 	revs := fs.String("revs", "", "`list` of git revisions to measure beside this tree, each with its own client")
 	fs.BoolVar(&c.withEtcd, "etcd", true, "measure etcd too")
+	fs.BoolVar(&c.together, "together", false, "run this tree and the revisions at the same time, which shows small differences in processor time")
 	fs.IntVar(&c.rounds, "rounds", 5, "number of times that each row is measured")
 	fs.DurationVar(&c.For, "for", 2*time.Second, "length of each measurement of a rate")
 	fs.DurationVar(&c.Warm, "warm", 400*time.Millisecond, "time for which callers run before each measurement")
@@ -85,6 +87,9 @@ func parseComparison(args []string) (*comparison, error) {
 	if c.docs != "" && (len(c.rows) < len(allRows) && !c.onlyPort() || !c.withEtcd || c.profile != "") {
 		return nil, errors.New("-docs needs all rows or all port- rows, with etcd and without -profile")
 	}
+	if c.together && (c.withEtcd || *revs == "") {
+		return nil, errors.New("-together needs -revs and -etcd=false")
+	}
 	if !*redis && (c.docs == "" || c.onlyPort()) {
 		c.trials = 0
 	}
@@ -120,14 +125,16 @@ func (c *comparison) run() error {
 		return err
 	}
 	batches := plan(c.rows, c.revs, c.withEtcd)
+	for i, b := range batches {
+		b.Sizes = c.sizes
+		b.Bin = bins[b.Rev]
+		b.Dir = filepath.Join(dir, fmt.Sprint("data", i))
+		b.Profile = c.profile
+	}
 	for round := range c.rounds {
 		fmt.Fprintf(os.Stderr, "round %d of %d, after %v\n", round+1, c.rounds, time.Since(c.Started).Round(time.Second))
-		for _, b := range inRound(batches, round) {
-			b.Sizes = c.sizes
-			b.Bin = bins[b.Rev]
-			b.Dir = filepath.Join(dir, "data")
-			b.Profile = c.profile
-			if err := c.measure(b); err != nil {
+		for _, turn := range c.turns(inRound(batches, round)) {
+			if err := c.measure(turn); err != nil {
 				return err
 			}
 		}
@@ -163,29 +170,53 @@ func inRound(batches []*batch, round int) []*batch {
 	return out
 }
 
-// measure runs a batch and saves its results. If the batch fails, so do all its steps.
-func (c *comparison) measure(b *batch) error {
-	if err := os.Mkdir(b.Dir, 0o755); err != nil {
-		return err
-	}
-	exe := "/proc/self/exe"
-	if b.Rev != "" {
-		exe = filepath.Join(b.Bin, "bench")
-	}
-	steps, err := b.runIn(exe)
-	if err != nil {
-		steps = slices.Clone(b.Steps)
-		for i := range steps {
-			steps[i].Err = err.Error()
+// turns divides batches into the sets that run at the same time. The batches of a set
+// differ only in their revision.
+func (c *comparison) turns(batches []*batch) [][]*batch {
+	var turns [][]*batch
+	for _, b := range batches {
+		i := slices.IndexFunc(turns, func(turn []*batch) bool {
+			return turn[0].Group == b.Group && turn[0].Servers == b.Servers
+		})
+		if c.together && i >= 0 {
+			turns[i] = append(turns[i], b)
+		} else {
+			turns = append(turns, []*batch{b})
 		}
 	}
+	return turns
+}
+
+// measure runs batches at the same time, and saves their results.
+func (c *comparison) measure(batches []*batch) error {
+	ready, err := newBarriers(len(batches[0].Steps))
+	if err != nil {
+		return err
+	}
+	var waits []func() []step
+	for _, b := range batches {
+		waits = append(waits, b.start(ready))
+	}
+	ready.close()
+	for i, b := range batches {
+		c.record(b.Rev, waits[i]())
+	}
+	for _, b := range batches {
+		if err := os.RemoveAll(b.Dir); err != nil {
+			return err
+		}
+	}
+	return c.save(filepath.Join(c.out, "table.json"))
+}
+
+// record adds the results of a revision's steps.
+func (c *comparison) record(rev string, steps []step) {
 	for _, s := range steps {
-		cell := c.cell(s.Work, atRev(s.System, b.Rev))
+		cell := c.cell(s.Work, atRev(s.System, rev))
 		if s.Err != "" {
 			cell.Missing = s.Err
 		} else {
 			cell.Rounds = append(cell.Rounds, s.Figures)
 		}
 	}
-	return errors.Join(os.RemoveAll(b.Dir), c.save(filepath.Join(c.out, "table.json")))
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -55,6 +56,20 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+// Only batches with the same steps run together.
+func TestTurns(t *testing.T) {
+	c := mustCompare(t, "-rows", "^(get-64|tls-get|kill)$", "-revs", "old", "-etcd=false", "-together")
+	turns := c.turns(inRound(plan(c.rows, c.revs, c.withEtcd), 1))
+	if len(turns) != 3 {
+		t.Fatalf("got %d turns, want 3", len(turns))
+	}
+	for i, turn := range turns {
+		if len(turn) != 2 || !reflect.DeepEqual(turn[0].Steps, turn[1].Steps) {
+			t.Errorf("turn %d has %d batches, want two with the same steps", i, len(turn))
+		}
+	}
+}
+
 // etcd's better arrangement counts, and one failed round hides the others.
 func TestTable(t *testing.T) {
 	c := mustCompare(t, "-rows", "^(set-64|get-64|memory)$", "-revs", "old")
@@ -103,7 +118,7 @@ func TestRounded(t *testing.T) {
 }
 
 func TestBadFlagsOfTheTable(t *testing.T) {
-	for _, args := range [][]string{{"-rows", "("}, {"-rows", "none"}, {"-rounds", "0"}, {"memory"}, {"-docs", "d", "-rows", "set"}} {
+	for _, args := range [][]string{{"-rows", "("}, {"-rows", "none"}, {"-rounds", "0"}, {"memory"}, {"-together"}, {"-docs", "d", "-rows", "set"}} {
 		if _, err := parseComparison(args); err == nil {
 			t.Errorf("%v was accepted", args)
 		}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -9,11 +8,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/doozer-store/doozer/drill/cluster"
 )
@@ -58,15 +57,13 @@ func (p *process) cpu() (time.Duration, error) { return cpuOf(p.Pid()) }
 
 // cpuOf returns the processor time that a process has used.
 func cpuOf(pid int) (time.Duration, error) {
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
+	// This is the result of clock_getcpuclockid(3). /proc counts in steps of 10 ms.
+	clock := int32(^pid<<3 | 2)
+	var used unix.Timespec
+	if err := unix.ClockGettime(clock, &used); err != nil {
+		return 0, fmt.Errorf("processor time of process %d: %w", pid, err)
 	}
-	f := strings.Fields(string(data[bytes.LastIndexByte(data, ')')+1:]))
-	user, err1 := strconv.ParseInt(f[11], 10, 64)
-	system, err2 := strconv.ParseInt(f[12], 10, 64)
-	const perSecond = 100 // USER_HZ
-	return time.Duration(user+system) * time.Second / perSecond, errors.Join(err1, err2)
+	return time.Duration(used.Nano()), nil
 }
 
 // diskUsage returns the disk space of the server's data, in bytes.
@@ -88,13 +85,20 @@ func (p *process) diskUsage() (int64, error) {
 	return sum, err
 }
 
+// reserved is the block of the latest addresses. It stays reserved so that batches that
+// start at the same time get other ports.
+var reserved atomic.Pointer[cluster.Ports]
+
 // freeAddrs returns n unused loopback addresses.
 func freeAddrs(n int) ([]string, error) {
 	ports, err := cluster.NewPorts()
 	if err != nil {
 		return nil, err
 	}
-	defer ports.Close()
+	previous := reserved.Swap(ports)
+	if previous != nil {
+		previous.Close()
+	}
 	addrs := make([]string, n)
 	for i := range addrs {
 		if addrs[i], err = ports.FreeAddr(); err != nil {
