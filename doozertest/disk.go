@@ -10,6 +10,9 @@ import (
 // forever is the duration of a sync on a disk that hangs.
 const forever time.Duration = math.MaxInt64
 
+// segmentBytes is the size of the files of a log. Small files make restarts fast.
+const segmentBytes = 2 << 20
+
 // disk delays the syncs of a node.
 type disk struct {
 	// endSyncs makes the latest run of the node stop waiting for the disk.

@@ -89,11 +89,13 @@ type flow struct {
 // copy copies from src to dst while the route is open. It reports whether it has reached
 // the end of src. Otherwise dst or the network is closed.
 func (f flow) copy() bool {
-	buf := make([]byte, maxPacket)
+	buf := f.net.buffers.Get().(*[maxPacket]byte)
+	defer f.net.buffers.Put(buf)
 	for {
-		size, err := f.src.Read(buf)
+		size, err := f.src.Read(buf[:])
 		if f.net.lane(f.direction).Link != (Link{}) {
-			f.src = io.MultiReader(bytes.NewReader(buf[:size]), f.src)
+			first := bytes.Clone(buf[:size]) // send may outlive this call
+			f.src = io.MultiReader(bytes.NewReader(first), f.src)
 			return f.copyPackets()
 		}
 		if !f.deliver(buf[:size]) {

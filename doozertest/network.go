@@ -54,10 +54,11 @@ const anywhere = "*"
 // bytes back while its route is silent or slow.
 type network struct {
 	wires
-	ctx    context.Context // done after close
-	cancel context.CancelFunc
-	relays sync.WaitGroup
-	fast   lane // of all links that are not slow
+	ctx     context.Context // done after close
+	cancel  context.CancelFunc
+	relays  sync.WaitGroup
+	fast    lane      // of all links that are not slow
+	buffers sync.Pool // of *[maxPacket]byte
 
 	mu       sync.Mutex
 	machines map[string]string // names of nodes by address
@@ -70,6 +71,7 @@ type network struct {
 
 func newNetwork(w wires) *network {
 	n := &network{wires: w, machines: map[string]string{}, silent: map[route]bool{}, lanes: map[route]*lane{}}
+	n.buffers.New = func() any { return new([maxPacket]byte) }
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.faults, n.endFaults = context.WithCancel(n.ctx)
 	return n

@@ -63,6 +63,7 @@ func (n *Node) Restart() {
 		Listen: n.member.Client, PeerListen: n.member.Peer, Web: n.member.Web,
 	}
 	cfg.Etcd = n.etcd
+	cfg.SegmentBytes = segmentBytes
 	syncs, endSyncs := context.WithCancel(c.net.ctx)
 	n.disk.endSyncs = endSyncs
 	cfg.BeforeSync = func() { n.disk.sync(syncs) }

@@ -164,6 +164,7 @@ func (n *Node) openState() (err error) {
 	}
 	n.wal, err = wal.Open(wal.Options{
 		Dir: filepath.Join(dir, datadir.LogDir), BootstrapID: n.id.BootstrapID(), Node: n.id.ID, OnSync: n.metrics.ObserveSync,
+		SegmentSize: n.cfg.SegmentBytes,
 	})
 	if err != nil {
 		return n.diskError(err)

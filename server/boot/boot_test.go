@@ -100,7 +100,7 @@ func (c *testCluster) network() Network {
 func (c *testCluster) config(name string) Config {
 	return Config{
 		Name: name, DataDir: filepath.Join(c.dir, name), Listen: c.addr(), Web: "false", Cluster: c.spec, Version: "test",
-		Network: c.network(), ElectionTimeout: 30 * time.Second,
+		Network: c.network(), ElectionTimeout: 30 * time.Second, SegmentBytes: 2 << 20,
 		Logger: slog.New(slog.NewTextHandler(&c.logs, nil)).With("at", name),
 		limits: quota.Limits{State: state.Limits{HashEvery: 8}, HandshakeTimeout: patience},
 	}

@@ -97,6 +97,9 @@ type Config struct {
 	// BeforeSync, if not nil, is called before the node syncs entries or a vote to its
 	// log. Package doozertest blocks in it to simulate a slow disk.
 	BeforeSync func()
+	// SegmentBytes is the size of a file of the log, for tests. Zero means 64 MiB. A node
+	// allocates two such files, and reads all of the newest one when it restarts.
+	SegmentBytes int64
 
 	// limits and clock are changed by tests.
 	limits quota.Limits
