@@ -61,14 +61,18 @@ demo: build
 setup:
 	@.ci/setup
 
+# With two processors, a package that waits for a timer or the disk would leave half of
+# the machine idle.
+overlap = $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3)
+
 # DOOZER_TEST_TIER selects the tests: see internal/testutil/need. Higher tiers run one
 # package at a time, because real processes have real deadlines. Some tests of the
 # first tier run sh and other standard commands, which a minimal PATH may lack.
 # test/etcd is a separate module. Only its top package is in the first tier.
 test: export PATH := $(PATH):/usr/bin:/bin
 test:
-	$(GO) test ./...
-	$(GO) test -C test/etcd .
+	$(GO) test -vet=off $(overlap) ./...
+	$(GO) test -C test/etcd -vet=off .
 	@echo "More: 'make test-all' adds real processes, Redis, Python, Node.js, a browser and upgrades; 'make test-long' adds all drills, canaries and fuzzing."
 
 test-all: setup

@@ -390,7 +390,8 @@ func (b *diskCluster) fault(f func(faultfs.Op) error) {
 // It cuts the power once more during the restart.
 func TestCrashAtEveryOperation(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
-	seeds, crashes := uint64(2), uint64(1)
+	seeds := need.Size[uint64](1, 2)
+	crashes := uint64(1)
 	if need.AtLeast(need.Long) {
 		seeds, crashes = 40, 4
 	}
@@ -455,7 +456,7 @@ func TestADiskThatFailsIsNeverAskedAgain(t *testing.T) {
 		faultfs.OpCreate, faultfs.OpRemove,
 	} {
 		times := 0
-		for _, nodes := range []int{1, 3} {
+		for _, nodes := range need.Size([]int{1}, []int{1, 3}) {
 			for n := 1; ; n++ {
 				errno := syscall.EIO
 				if n%2 == 0 && kind != faultfs.OpSync {

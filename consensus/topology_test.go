@@ -159,6 +159,7 @@ func TestEveryPartitionOfThree(t *testing.T) {
 // in the long tier, otherwise a selection. Then it cuts random sets of one-way
 // links, and finally the named ones.
 func TestPartitionsOfFive(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "it has one goroutine")
 	cryptotest.SetGlobalRandom(t, 2)
 	var edges [][2]uint64

@@ -42,11 +42,7 @@ type past struct {
 // From the oldest rev on, nothing may be refused.
 func TestExactPast(t *testing.T) {
 	kept := 0
-	seeds := uint64(6)
-	if need.Quick() {
-		seeds = 2
-	}
-	for i := range seeds {
+	for i := range need.Size[uint64](1, 6) {
 		seed := need.Seed() + i
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 48))

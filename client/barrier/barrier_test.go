@@ -228,6 +228,7 @@ func TestSessionLostOnTheWay(t *testing.T) {
 
 // A barrier opens for MaxCount callers in one program.
 func TestMaxCount(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "TestRounds runs the same goroutines with fewer callers")
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		p := sessiontest.Start(t, st)

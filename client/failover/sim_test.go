@@ -21,10 +21,7 @@ func simSeeds(t *testing.T) uint64 {
 		}
 		return n
 	}
-	if need.Quick() {
-		return 20
-	}
-	return 100
+	return need.Size[uint64](4, 100)
 }
 
 // TestSimulation runs groups under all kinds of faults. No two agents may keep

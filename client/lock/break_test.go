@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // A kept lock outlives its program and is released only by Break.
@@ -25,7 +26,7 @@ func TestBreak(t *testing.T) {
 		}
 		a.Close()
 		next := acquireLater(t, b, "x")
-		time.Sleep(10 * time.Hour)
+		time.Sleep(need.Size(time.Hour, 10*time.Hour))
 		if acquired(next) {
 			t.Fatal("another client acquired a kept lock")
 		}

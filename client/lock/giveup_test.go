@@ -12,12 +12,14 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // Many calls give up on a busy lock after a short time, even while the store is
 // unreachable. The program keeps its other locks, and the next waiter acquires the
 // busy lock as soon as it is released.
 func TestManyGiveUp(t *testing.T) {
+	need.Slow(t)
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		other, p := sessiontest.Start(t, st), sessiontest.Start(t, st)
 		busy, vital := acquire(t, other, "busy"), acquire(t, p, "vital")

@@ -17,6 +17,7 @@ import (
 // with a pause between them, and the reason is recorded. After a kick it has all
 // its tries again.
 func TestBuryAfter(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "it is mostly hours of heartbeats")
 	for reason, fail := range map[string]func(*sessiontest.Program, *Job) error{
 		"no paper":                 func(p *sessiontest.Program, j *Job) error { return j.Fail(context.Background(), time.Hour, "no paper") },

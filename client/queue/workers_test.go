@@ -89,7 +89,8 @@ func (l *ledger) work(ctx context.Context, t *testing.T, st *fakestore.Store) {
 // A hundred workers, many of which are killed, process each job at least once. Done
 // succeeds at most once for each job, and no files remain.
 func TestHundredWorkers(t *testing.T) {
-	const workers, jobs = 100, 1000
+	const workers = 100
+	jobs := need.Size(200, 1000)
 	seed := need.Seed()
 	t.Logf("seed %d", seed)
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {

@@ -126,6 +126,7 @@ func deviation(r *Ring) float64 {
 // 100 nodes have equal shares to within 4 % (hrw) or 2 % (slots), whatever their
 // names.
 func TestShares(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "it has one goroutine")
 	patterns := []string{"node%d", "cache-%02d", "10.0.0.%d:11211", "web%d.example.org", "redis-%03d", "%d"}
 	for _, pattern := range patterns {
@@ -165,6 +166,7 @@ func TestWeights(t *testing.T) {
 // number of keys. For slots this limit applies to every join. For hrw it applies to
 // the mean of all joins, because shares vary.
 func TestMinimalMovement(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "it has one goroutine")
 	for algo, joins := range map[Algo]int{HRW: 30, Slots: 5, MD5: 5} {
 		for _, n := range []int{10, 100} {

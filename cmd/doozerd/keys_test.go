@@ -204,6 +204,7 @@ func TestKeys(t *testing.T) {
 // TestRenewedKeys replaces all keys of the nodes, and the signing key, while
 // clients write with their old key. No call may fail.
 func TestRenewedKeys(t *testing.T) {
+	need.Slow(t)
 	k := newKeyed(t)
 	k.startAll()
 	k.whileWriting(k.key(), func() {
@@ -226,6 +227,7 @@ func TestRenewedKeys(t *testing.T) {
 // TestMoveToKeys follows the steps in docs/cluster.md that introduce keys in a
 // running cluster.
 func TestMoveToKeys(t *testing.T) {
+	need.Slow(t)
 	need.NoRace(t, "TestRenewedKeys restarts nodes with the same goroutines")
 	k := newKeyed(t)
 	for _, m := range k.members {

@@ -65,7 +65,7 @@ func TestBlocks(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	db := openWith(t, tempPath(t), Options{smallOps: 200, partOps: 150})
 	want := contents{}
-	for i := range uint64(60) {
+	for i := range need.Size[uint64](20, 60) {
 		changes := map[string]int{} // length of the value, or -1 to delete the record
 		for range 1 << rnd.IntN(10) {
 			k := fmt.Sprintf("%0*d", 1+rnd.IntN(30), rnd.IntN(400))

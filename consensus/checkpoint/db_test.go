@@ -65,7 +65,7 @@ func TestTwin(t *testing.T) {
 	db := openWith(t, path, o)
 	want := contents{}
 	index := uint64(0)
-	for range 120 {
+	for range need.Size(40, 120) {
 		switch op := rnd.IntN(10); {
 		case op < 6:
 			index += uint64(rnd.IntN(3))

@@ -100,10 +100,11 @@ func TestExportIsConsistent(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := db.Size()
-	for i := range uint64(20) {
+	commits := need.Size[uint64](4, 20)
+	for i := range commits {
 		commit(t, db, 2+i, numbered(20000, fmt.Sprint(i)))
 	}
-	t.Logf("20 commits of everything during an export: the file grew from %d to %d bytes", before, db.Size())
+	t.Logf("%d commits of everything during an export: the file grew from %d to %d bytes", commits, before, db.Size())
 	reinstall(t, db)
 	commit(t, db, 30, numbered(20000, "thirty"))
 	rest, err := io.ReadAll(e)

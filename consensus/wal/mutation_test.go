@@ -295,7 +295,11 @@ func zero(b []byte) bool { return bytes.Count(b, []byte{0}) == len(b) }
 func TestMutations(t *testing.T) {
 	need.NoRace(t, "it has one goroutine")
 	var all mutations
-	for _, im := range images(t) {
+	logs := images(t)
+	if need.Quick() {
+		logs = logs[:1]
+	}
+	for _, im := range logs {
 		var tail, sectors, sampled mutations
 		im.eachTailByte(t, &tail)
 		im.eachSector(t, &sectors)

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/ctl"
@@ -265,6 +266,7 @@ func (p *stallingProxy) reset() {
 // TestRemovedStandby suspends the connections of a standby while it is removed. The
 // standby never forgets its leader, but must exit when the connections are back.
 func TestRemovedStandby(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	c := overTCP(t)
 	toA, toD := newStallingProxy(t), newStallingProxy(t)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // serve runs a server on a free port until the test ends.
@@ -40,6 +42,7 @@ func serve(t *testing.T, change ...func(*Config)) (s *Server, addr string) {
 // TestHalfAHeader: a connection whose request is never completed is closed.
 // Otherwise it would use a goroutine and buffers forever.
 func TestHalfAHeader(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	_, addr := serve(t)
 	c, err := net.Dial("tcp", addr)

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -20,7 +21,7 @@ import (
 func TestThinLinks(t *testing.T) {
 	thin := doozertest.Link{BitsPerSecond: 10e6}
 	far := doozertest.Link{BitsPerSecond: 20e6, Delay: 60 * time.Millisecond}
-	for _, tt := range []struct {
+	for i, tt := range []struct {
 		name    string
 		link    doozertest.Link
 		size    int
@@ -33,6 +34,9 @@ func TestThinLinks(t *testing.T) {
 		{"with delay", far, 900e3, []int{4, 0, 0}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
+			if i > 1 {
+				need.Slow(t)
+			}
 			t.Parallel()
 			doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
 				time.Sleep(time.Second) // simulated: followers send commands twice during the founding

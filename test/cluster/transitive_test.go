@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/drill/check"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/boot"
 )
@@ -156,6 +157,7 @@ func healLinks(t *testing.T, c *doozertest.Cluster) {
 
 // TestGraphsOfThree tries all combinations of one-way cuts that leave a majority.
 func TestGraphsOfThree(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
 		links := []graph{"0>1 ", "1>0 ", "0>2 ", "2>0 ", "1>2 ", "2>1 "}
@@ -184,7 +186,7 @@ func TestGraphsOfFive(t *testing.T) {
 	t.Parallel()
 	r := cluster.Rand(t)
 	graphs := []graph{chainOfFive, "1-2 2-0 0-3 3-4", "1-2 2-3 3-4", starOfFive, "0>1 1>2 2>3 3>4 4>0"}
-	for range 10 {
+	for range need.Size(1, 10) {
 		graphs = append(graphs, randomGraph(r, 5))
 	}
 	doozertest.Run(t, doozertest.Options{Nodes: 5}, func(t *testing.T, c *doozertest.Cluster) {
@@ -252,6 +254,7 @@ func TestBrokenLinkIsNamed(t *testing.T) {
 
 // The graph changes at random times, often before the nodes have found their routes.
 func TestChangingGraphs(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	r := cluster.Rand(t)
 	var ops []check.Op

@@ -13,6 +13,7 @@
 //	levels     2 and 3
 //
 // To add a promise, add a row to promises in promises_test.go. The faults are in
-// faults_test.go. Those of disks and single links meet the aged cluster and level 2 only
-// in tier 3.
+// faults_test.go. In tier 1, a new cluster meets every fault, and the nodes of an aged one
+// are killed. Tier 2 adds the other ways in which an aged cluster can lose a node. Tier 3
+// runs all combinations.
 package matrix

@@ -29,6 +29,9 @@ func TestMatrix(t *testing.T) {
 				if age.level < 3 && i > 0 {
 					need.Tier(t, need.Long)
 				}
+				if age.aged && (age.level < 3 || i > 0) {
+					need.Slow(t)
+				}
 				testRow(t, age, f)
 			})
 		}

@@ -5,7 +5,7 @@
 //	2  adds real processes and other programs. A missing program is a failure.
 //	3  adds random seeds, exhaustive loops and whatever else takes long.
 //
-// A test of a higher tier begins with Tier or Program.
+// A test of a higher tier begins with Tier, Slow or Program.
 package need
 
 import (
@@ -41,6 +41,23 @@ func AtLeast(tier int) bool {
 // Quick reports whether random and exhaustive tests should be small: in the first
 // tier, and under the race detector.
 func Quick() bool { return Race || !AtLeast(All) }
+
+// Size returns quick if tests should be small, and otherwise full. See Quick.
+func Size[T any](quick, full T) T {
+	if Quick() {
+		return quick
+	}
+	return full
+}
+
+// Slow puts a test that needs only Go, but takes seconds, into the second tier. Unlike
+// Tier, it lets the test run under the race detector.
+func Slow(t testing.TB) {
+	t.Helper()
+	if !Race {
+		Tier(t, All)
+	}
+}
 
 // Seed returns the seed of a random test. Only in the long tier does it differ from run
 // to run. DOOZER_TEST_SEED replaces it.

@@ -27,7 +27,7 @@ func TestValues(t *testing.T) {
 			every[i] = byte(i)
 		}
 		values := [][]byte{nil, every, bytes.Repeat(every, 4096), []byte("\n"), []byte("\r\n\x00"), []byte("\ufeff\u2028")}
-		for i := range every {
+		for i := 0; i < len(every); i += need.Size(5, 1) {
 			values = append(values, every[i:i+1])
 		}
 		for i, v := range values {
