@@ -285,34 +285,38 @@ func play(t *testing.T, fake, node *player, calls func(p *player)) {
 	}
 }
 
-// players returns one player for a fake and one for a new node.
-func players(t *testing.T, st *Store, history int64) (fake, node *player) {
-	t.Helper()
-	c := doozertest.Start(t, doozertest.Options{Configure: func(c *boot.Config) { c.History = history }}).Client()
-	return &player{ctx: t.Context(), c: st.Client()}, &player{ctx: t.Context(), c: c}
+// withPlayers calls f in simulated time, with one player for the fake st and one for a node.
+func withPlayers(t *testing.T, history int64, f func(t *testing.T, st *Store, fake, node *player)) {
+	o := doozertest.Options{Configure: func(c *boot.Config) { c.History = history }}
+	doozertest.Run(t, o, func(t *testing.T, c *doozertest.Cluster) {
+		st := New()
+		f(t, st, &player{ctx: t.Context(), c: st.Client()}, &player{ctx: t.Context(), c: c.Client()})
+	})
 }
 
 // TestTwin makes the same calls to a fake and to a node and compares all results. A
 // program that works with the fake therefore works with a cluster.
 func TestTwin(t *testing.T) {
-	fake, node := players(t, New(), boot.DefaultHistory)
-	for _, c := range calls {
-		t.Run(c.name, func(t *testing.T) { play(t, fake, node, c.play) })
-	}
+	withPlayers(t, boot.DefaultHistory, func(t *testing.T, _ *Store, fake, node *player) {
+		for _, c := range calls {
+			t.Log(c.name)
+			play(t, fake, node, c.play)
+		}
+	})
 }
 
 // TestTwinWindow is like TestTwin, but for history that the store no longer has.
 func TestTwinWindow(t *testing.T) {
-	st := New()
-	fake, node := players(t, st, 1)
-	play(t, fake, node, func(p *player) {
-		p.set("/a", "1")
-		p.set("/d/2", "2")
-		p.set("/d/1", "3")
-		p.set("/d/gone", "4")
-		p.del("/d/gone")
+	withPlayers(t, 1, func(t *testing.T, st *Store, fake, node *player) {
+		play(t, fake, node, func(p *player) {
+			p.set("/a", "1")
+			p.set("/d/2", "2")
+			p.set("/d/1", "3")
+			p.set("/d/gone", "4")
+			p.del("/d/gone")
+		})
+		st.Forget()
+		play(t, fake, node, func(p *player) { p.set("/a", "5") })
+		play(t, fake, node, readLostHistory)
 	})
-	st.Forget()
-	play(t, fake, node, func(p *player) { p.set("/a", "5") })
-	play(t, fake, node, readLostHistory)
 }

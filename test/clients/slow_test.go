@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 // These tests are not scenarios, because the gateway of a scenario hides receipts, and
@@ -23,11 +24,35 @@ func TestSlowUpload(t *testing.T) {
 	withSlowClients(t, func(t *testing.T, c *doozertest.Cluster, s *slowClient) {
 		const size = 450_000
 		c.SlowClients(doozertest.Link{BitsPerSecond: 1e6})
-		s.do("set", object{"path": "/big", "value": make([]byte, size)})
+		upload := func() {
+			s.sent.Store(0)
+			s.do("set", object{"path": "/big", "value": make([]byte, size)})
+		}
+		// While this process stalls, the node is silent, and a client is right to send again.
+		poll.Until(t, "an upload without a stall", func() bool { return longestStall(upload) < time.Second })
 		if sent := s.sent.Load(); sent > size*11/10 {
 			t.Errorf("set of %d bytes has sent %d, want the value once", size, sent)
 		}
 	})
+}
+
+// longestStall calls f, and returns the longest time for which the process did not run.
+func longestStall(f func()) (longest time.Duration) {
+	var done atomic.Bool
+	var watcher sync.WaitGroup
+	last := time.Now()
+	watcher.Go(func() {
+		for !done.Load() {
+			time.Sleep(10 * time.Millisecond)
+			now := time.Now()
+			longest = max(longest, now.Sub(last))
+			last = now
+		}
+	})
+	defer watcher.Wait()
+	defer done.Store(true)
+	f()
+	return
 }
 
 func TestThinLink(t *testing.T) {

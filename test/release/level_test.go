@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/server/ctl"
 )
 
 // raiseLevel raises the level of a cluster as soon as all its nodes have published theirs.
@@ -63,6 +64,12 @@ func TestPreviousReleaseAtLevel3(t *testing.T) {
 	defer archiver.Kill()
 	waitArchived(t, now, archive, 1)
 
+	// A node may be ready before it has published its level.
+	cluster.Eventually(t, cluster.RecoverLimit, "the node speaks level 3", func() (bool, string) {
+		id := c.Status()[n.Name].ID
+		f, err := cl.Get(testContext(t), ctl.Path(id, ctl.SpeaksField))
+		return string(f.Value) == "3", fmt.Sprintf("%q, %v", f.Value, err)
+	})
 	stop(t, n)
 	raiseLevel(t, c.URI(), now)
 	rev, err := cl.Txn(testContext(t), large)

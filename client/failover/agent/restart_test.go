@@ -171,10 +171,10 @@ func TestRestartAfterCopy(t *testing.T) {
 		return readJSON[position](third.agent.state.positions.path).ReplID == v.Register.ReplID
 	})
 	next.redis.Append("rdb-key-save-delay 0")
-	next.redis.Kill()
 	for _, n := range g.others(next) {
 		n.redis.Kill()
 	}
+	next.redis.Kill() // last, so that no replica takes over in between
 	for _, n := range g.nodes {
 		n.redis.Run()
 	}

@@ -3,35 +3,47 @@ package redis
 import (
 	"context"
 	"net"
-	"net/http/httptest"
+	"net/http"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/viewtest"
 	"github.com/doozer-store/doozer/client/failover/web"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/memnet"
 )
 
 // Without doozer, status shows the reports of the agents, and still fails.
 func TestStatusAsksAgents(t *testing.T) {
 	t.Parallel()
+	synctest.Test(t, testStatusAsksAgents)
+}
+
+func testStatusAsksAgents(t *testing.T) {
+	var network memnet.Net
 	dialing := clitest.Of(func(c *cli.Env, root *cobra.Command) {
-		c.Dial = new(net.Dialer).DialContext
+		c.Dial = func(ctx context.Context, _, addr string) (net.Conn, error) { return network.Dial(ctx, addr) }
+		c.Options = append(c.Options, client.WithDialOptions(grpc.WithContextDialer(network.Dial)))
 		Register(c, root)
 	})
 	src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
-	dead := viewtest.Refusing(t)
+	dead := network.Free()
 	ports := dead
 	for _, self := range []string{"n1", "n2"} {
-		s := httptest.NewServer(web.Handler(web.Config{Source: src, Self: self}))
+		lis := network.Listen()
+		s := &http.Server{Handler: web.Handler(web.Config{Source: src, Self: self})}
+		go s.Serve(lis)
 		defer s.Close()
-		ports += "," + s.Listener.Addr().String()
+		ports += "," + lis.Addr().String()
 	}
 	for _, tt := range []struct {
 		fresh bool
