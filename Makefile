@@ -97,6 +97,8 @@ long-etcd:
 # The packages that share memory between goroutines. Tests that gain nothing from the
 # race detector skip themselves: see need.NoRace.
 concurrent = ./client/... ./consensus/... ./server/... ./internal/... ./cmd/...
+# By default, each process with the race detector sleeps for a second before it exits.
+race: export GORACE ?= atexit_sleep_ms=0
 race:
 	$(GO) test -race -timeout 20m $(concurrent)
 	$(GO) test -C test/etcd -race -timeout 20m .
