@@ -61,6 +61,9 @@ demo: build
 setup:
 	@.ci/setup
 
+# These packages have no tests in the first tier, and linking each takes a second.
+higher-tiers = /(examples/(barrier|flags|once|queue|redisring|registry|sequence)|test/(clients|deployment|recipes))$$
+
 # With two processors, a package that waits for a timer or the disk would leave half of
 # the machine idle.
 overlap = $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3)
@@ -71,7 +74,7 @@ overlap = $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3)
 # test/etcd is a separate module. Only its top package is in the first tier.
 test: export PATH := $(PATH):/usr/bin:/bin
 test:
-	$(GO) test -vet=off $(overlap) ./...
+	$(GO) test -vet=off $(overlap) $$($(GO) list -e -find ./... | grep -Ev '$(higher-tiers)')
 	$(GO) test -C test/etcd -vet=off .
 	@echo "More: 'make test-all' adds real processes, Redis, Python, Node.js, a browser and upgrades; 'make test-long' adds all drills, canaries and fuzzing."
 

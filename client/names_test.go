@@ -146,6 +146,7 @@ func TestSRV(t *testing.T) {
 // The client tries all addresses of a name, even if the first one accepts
 // connections but never responds.
 func TestSeveralAddresses(t *testing.T) {
+	need.Slow(t)
 	need.Linux(t, "more than one loopback address")
 	names := startNameServer(t)
 	n := startNode(t, t.TempDir())

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 // Clients acquire a mutex in the order of their requests, with increasing tokens.
@@ -49,6 +50,7 @@ func TestMutex(t *testing.T) {
 // sends no further request. Half of the clients have just started to wait; the
 // others have waited long enough to read the queue.
 func TestThousandWaiters(t *testing.T) {
+	need.Slow(t)
 	const n = 1000
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		holder := acquire(t, sessiontest.Start(t, st), "x")

@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -116,6 +117,7 @@ func survives(t *testing.T, opts []Option, after, outage time.Duration, fail boo
 // Sessions survive the outage that their times promise, at every moment between two
 // heartbeats, and not much more.
 func TestSurvivesOutage(t *testing.T) {
+	need.Slow(t)
 	const steps = 50
 	for _, ttl := range []time.Duration{3 * time.Second, DefaultTTL, time.Minute} {
 		forEachKind(t, ttl, func(kind string, times timing.Times) {

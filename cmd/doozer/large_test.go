@@ -8,6 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/boot"
 )
@@ -82,6 +83,7 @@ func TestLargeChanges(t *testing.T) {
 
 // TestBeyondOneTransaction checks that changes above the limit still succeed.
 func TestBeyondOneTransaction(t *testing.T) {
+	need.Slow(t)
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		wantChanges(t, n, clitest.Step{Line: "load -", Stdin: dumpOf("/a", 9, strings.Repeat("x", 1<<20))}, 9, 9)
 		wantChanges(t, n, clitest.Step{Line: "mv /a /b"}, 18, 9)

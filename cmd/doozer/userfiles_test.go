@@ -133,6 +133,7 @@ func (s scene) sweepForADay() {
 
 // TestUserFiles checks that nothing takes a user's file for live state.
 func TestUserFiles(t *testing.T) {
+	need.Slow(t)
 	t.Parallel()
 	seed := need.Seed()
 	t.Logf("DOOZER_TEST_SEED=%d", seed)

@@ -6,12 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/datadir"
 )
 
 // TestDataDirDeleted checks that a node without its files exits with the reason.
 func TestDataDirDeleted(t *testing.T) {
+	need.Slow(t)
 	remove := func(name string) func(string) error {
 		return func(dir string) error { return os.RemoveAll(filepath.Join(dir, name)) }
 	}

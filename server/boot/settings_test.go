@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/store"
 )
@@ -15,6 +16,7 @@ import (
 // TestFlagsThatDropHistory restarts one node after another with such flags, and lets a node
 // that has them lead. They must take effect only when all nodes have them.
 func TestFlagsThatDropHistory(t *testing.T) {
+	need.Slow(t)
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.start("a", "b", "c")
 		c.ready()

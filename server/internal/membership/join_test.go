@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -46,6 +47,7 @@ func TestJoinByNewcomer(t *testing.T) {
 // TestJoinPastSilentMachine checks that an address where nothing answers delays a
 // new node only briefly, since --join may list others.
 func TestJoinPastSilentMachine(t *testing.T) {
+	need.Slow(t)
 	lis, err := net.Listen("tcp", loopback.Addr(t)) // never accepts a connection
 	if err != nil {
 		t.Fatal(err)
