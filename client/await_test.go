@@ -58,9 +58,6 @@ func TestAwaitOverNodeLoss(t *testing.T) {
 			t.Fatalf("the call did not wait although the node is alive: %v", err)
 		case <-time.After(20 * time.Second):
 		}
-		for len(asked) > 0 {
-			at = <-asked // the first request may have gone to a follower
-		}
 		silent.Store(false)
 		c.set(func() { c.leader = 3 - at.id })
 		at.kill()

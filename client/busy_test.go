@@ -313,7 +313,7 @@ func TestFewerProgressMarks(t *testing.T) {
 	}
 }
 
-// The clients of a crowded node move to a new leader one by one. Their node forwards
+// Clients that need a new leader leave a crowded node one by one. That node forwards
 // their calls meanwhile.
 func TestCrowdMovesSlowly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -322,7 +322,7 @@ func TestCrowdMovesSlowly(t *testing.T) {
 		c.nodes[0].progressMs.Store(5000)
 		var all []*Client
 		for range clients {
-			cl, err := Open(t.Context(), c.target(0), onFakeNet())
+			cl, err := Open(t.Context(), c.target(0), onFakeNet(), WithTimeout(time.Second))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -339,11 +339,37 @@ func TestCrowdMovesSlowly(t *testing.T) {
 		if moved := c.nodes[1].dos.Load(); moved > clients/2 {
 			t.Errorf("%d of %d clients moved within three seconds", moved, clients)
 		}
-		time.Sleep(2 * time.Minute)
+		for range 4 {
+			for _, cl := range all {
+				mustSet(t, cl, "/x", "1")
+			}
+			time.Sleep(30 * time.Second)
+		}
 		if moved := c.nodes[1].dos.Load(); moved != clients {
 			t.Errorf("%d of %d clients moved within two minutes", moved, clients)
 		}
 	})
+}
+
+// A late write makes a client leave a crowded follower at once only if reads are late too.
+func TestCrowdStaysDuringSlowCommit(t *testing.T) {
+	for _, behind := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 2)
+			c.nodes[1].progressMs.Store(2000)
+			cl := openTarget(t, c.target(1))
+			time.Sleep(time.Minute)
+			c.nodes[1].setHook(func(r *doozerpb.Request) fault {
+				return fault{drop: r.GetSet() != nil || behind && r.GetRev() != nil}
+			})
+			moved := make(chan bool, 1)
+			time.AfterFunc(2*time.Second, func() { moved <- c.nodes[0].dos.Load() > 0 })
+			mustSet(t, cl, "/x", "1")
+			if got := <-moved; got != behind {
+				t.Errorf("follower behind %v: moved within 2s = %v, want %v", behind, got, behind)
+			}
+		})
+	}
 }
 
 // Open waits for nodes that accept no connections, or don't respond on them.
@@ -363,7 +389,6 @@ func TestOpenWaitsForBusyNodes(t *testing.T) {
 
 		const busy = 19 * time.Second
 		stall(busy, c.nodes...)
-		// After the stall, the client may connect once more to reach the leader.
 		whileBusy := make(chan int, 1)
 		time.AfterFunc(busy-time.Millisecond, func() {
 			dials, _ := d.count(c.nodes...)

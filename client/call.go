@@ -25,8 +25,9 @@ type call struct {
 	attempts int
 	// idRenewals counts the client ids that turned out to be expired.
 	idRenewals int
-	// lastErr is the error of the last attempt.
+	// lastErr is the error of the last attempt, and link leads to the node that caused it.
 	lastErr error
+	link    *route.Link
 }
 
 // callPool keeps calls for reuse.
@@ -46,6 +47,7 @@ func (p *callPool) get(v pipe.Verb, path string) *call {
 func (p *callPool) put(k *call) {
 	k.Reset()
 	k.served, k.lease, k.lastErr = nil, nil, nil
+	k.link = nil
 	k.unknown = false
 	k.attempts = 0
 	k.idRenewals = 0
@@ -110,11 +112,11 @@ func (c *Client) attempts(ctx context.Context, k *call, decode func([]byte) erro
 		k.unknown = k.unknown || v.unknown
 		k.lastErr = err
 		if c.keyRenewed(err, key) {
-			l.Close(errOldKey) // it may not have noticed that its connection is closed
+			k.link.Close(errOldKey) // it may not have noticed that its connection is closed
 		} else if !v.retry {
 			return c.finalError(k, err)
 		}
-		if err := c.prepare(ctx, k, l, v); err != nil {
+		if err := c.prepare(ctx, k, k.link, v); err != nil {
 			return err
 		}
 		now = time.Now()
@@ -126,11 +128,17 @@ func (c *Client) attempts(ctx context.Context, k *call, decode func([]byte) erro
 // or if time runs out.
 func (c *Client) attempt(ctx context.Context, k *call, l *route.Link, decode func([]byte) error, now time.Time) (verdict, error) {
 	k.attempts++
+	k.link = l
 	if k.lease != nil && k.lease.timeline.Compare(pipe.Timeline(l.Timeline.Load())) != 0 {
 		return decideExpired(true, k.unknown), fmt.Errorf("%w: the store was restored from a backup", ErrClientExpired)
 	}
-	if out := c.roundTrip(ctx, k, l, now); out != pipe.Replied {
-		return c.handleNoReply(k, l, out)
+	res := c.router.RoundTrip(ctx, l, &k.Call, now)
+	k.link = res.Link
+	if res.Copied && k.IsWrite() {
+		k.unknown = true
+	}
+	if res.Outcome != pipe.Replied {
+		return c.handleNoReply(k, l, res.Outcome)
 	}
 	nodeErr, err := k.Decode(decode)
 	if err != nil {
@@ -139,20 +147,7 @@ func (c *Client) attempt(ctx context.Context, k *call, l *route.Link, decode fun
 	if nodeErr == nil {
 		return verdict{}, nil
 	}
-	return decideReply(nodeErr, k.IsWrite(), k.unknown), responseError(nodeErr, k, l)
-}
-
-// roundTrip sends k to l and waits for the response. A registration is always urgent,
-// because a heartbeat may be waiting for the client id.
-func (c *Client) roundTrip(ctx context.Context, k *call, l *route.Link, now time.Time) pipe.Outcome {
-	if k.Verb != pipe.VerbRegister && !route.IsUrgent(ctx) {
-		return l.RoundTrip(ctx, &k.Call, now)
-	}
-	out, copied := c.router.RoundTripUrgent(ctx, l, &k.Call)
-	if copied && k.IsWrite() {
-		k.unknown = true
-	}
-	return out
+	return decideReply(nodeErr, k.IsWrite(), k.unknown), responseError(nodeErr, k, k.link)
 }
 
 // handleNoReply returns the result of an attempt that got no response from l.
@@ -190,6 +185,9 @@ func (c *Client) prepare(ctx context.Context, k *call, l *route.Link, v verdict)
 	}
 	if !v.pause {
 		return nil
+	}
+	if !k.Local && !v.unusable {
+		c.router.DemandLeader(time.Now()) // perhaps only this node is overloaded or behind
 	}
 	pause := min(v.minPause+c.backoff(k.attempts), time.Until(k.Deadline))
 	if err := c.sleep(ctx, pause, moved); err != nil {

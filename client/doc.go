@@ -58,12 +58,23 @@
 // addresses of all members from /ctl/node at the start and every 30 seconds, so it
 // keeps working after all nodes of the target have been replaced.
 //
-// Writes and linearizable reads go to the leader, which every response names. If
-// the client can't reach the leader, they go to another node, which forwards them.
-// Local reads, watches and logs go to any node or, with WithTargetFirst, to a node
-// of the target. The option Served reports which node replied and how current its
-// state is. With the parameter stay of Open, the client does not follow the leader,
-// so that standbys can carry the connections of many programs.
+// A quiet client has one connection, to the first node that responded. That node
+// forwards writes, and has the leader confirm linearizable reads. These calls move to
+// the leader, if the client can reach it, when
+//
+//   - it makes more than about 8 of them a second;
+//   - one of them is overdue by 0.4 seconds, or must be tried again;
+//   - one has a timeout of 2 seconds or less, or is the heartbeat of a session whose TTL
+//     leaves little time to change nodes (below 9 seconds, or 12 with a guard);
+//   - it has the option WithTargetFirst.
+//
+// Local reads, watches and logs stay at the first node or, with WithTargetFirst, go to a
+// node of the target. After a minute without such a reason, the calls return to the node
+// of the watches, and the second connection closes.
+//
+// The option Served reports which node replied and how current its state is. With the
+// parameter stay of Open, the client never moves to the leader, so that standbys can
+// carry the connections of many programs.
 //
 // The client talks to one cluster only, the cluster of its target. It determines
 // that cluster before the first call and rejects nodes of any other cluster, whatever
@@ -83,7 +94,8 @@
 //
 // These times begin again whenever a transfer has moved another 4 KiB, so only its
 // deadline limits a call on a slow link. If the heartbeat of a session waits behind such
-// a transfer, the client sends it on a second connection too.
+// a transfer, the client sends it on a second connection too. If a call is overdue at a
+// follower that has fallen behind, the client sends it to the leader too.
 //
 // Pauses between attempts double up to a limit, and are shortened by a random part of
 // up to half. The limit is 0.1 seconds for a call, 0.5 for the search for a node, 1 for

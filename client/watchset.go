@@ -4,10 +4,8 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
@@ -28,8 +26,8 @@ var errSlow = errors.New("the consumer is too slow")
 // errNoStream makes watches use another node because of the node's limit of streams.
 var errNoStream = errors.New("the connection has too many streams")
 
-// watchSet is a Watches stream. It has a sending and a receiving goroutine. Both
-// stop with the stream, and Client.Close waits for them.
+// watchSet is a Watches stream. It has a receiving goroutine, and a sending one while
+// there are requests to send. Both stop with the stream, and Client.Close waits for them.
 type watchSet struct {
 	c      *Client
 	conn   *route.Conn
@@ -38,11 +36,10 @@ type watchSet struct {
 	only *watchQueue
 	// monitored is the stream at the monitor of conn.
 	monitored *pipe.Stream
-	// opened reports that gRPC has opened the stream.
-	opened atomic.Bool
 
 	mu       sync.Mutex
-	wake     chan struct{} // has a token when there is something to send
+	stream   doozerpb.Doozer_WatchesClient // nil until gRPC has opened it
+	sending  bool                          // the sending goroutine runs
 	open     map[uint64]*watchQueue
 	starting map[uint64]*watchQueue // the open watches that have had no message yet
 	lastID   uint64
@@ -53,6 +50,8 @@ type watchSet struct {
 	// paused reports that the stream is not read, because the consumer of the only watch
 	// is behind.
 	paused bool
+	// unused runs closeIfUnused. It is nil until the set has been empty.
+	unused *time.Timer
 	dead   error
 }
 
@@ -100,6 +99,8 @@ func newWatchQueue(conn *route.Conn, local bool) *watchQueue {
 // openWatch opens a watch on q's connection. slow reports that its consumer was too slow
 // for a shared set.
 func (c *Client) openWatch(q *watchQueue, req *doozerpb.WatchRequest, slow bool) error {
+	c.sets.mu.Lock()
+	defer c.sets.mu.Unlock()
 	x, err := c.setFor(q, req.Snapshot, slow)
 	if err != nil {
 		return err
@@ -113,10 +114,8 @@ func (c *Client) openWatch(q *watchQueue, req *doozerpb.WatchRequest, slow bool)
 }
 
 // setFor returns a new set for q if it needs one and the connection has streams to
-// spare, and otherwise the shared set.
+// spare, and otherwise the shared set. The caller holds c.sets.mu.
 func (c *Client) setFor(q *watchQueue, snapshot, slow bool) (*watchSet, error) {
-	c.sets.mu.Lock()
-	defer c.sets.mu.Unlock()
 	limit := 0
 	if slow {
 		limit = maxSlowStreams
@@ -140,7 +139,7 @@ func (c *Client) setFor(q *watchQueue, snapshot, slow bool) (*watchSet, error) {
 func (c *Client) newWatchSet(conn *route.Conn, only *watchQueue) (*watchSet, error) {
 	ctx, cancel := context.WithCancel(c.life)
 	x := &watchSet{
-		c: c, conn: conn, cancel: cancel, only: only, wake: make(chan struct{}, 1),
+		c: c, conn: conn, cancel: cancel, only: only,
 		open: map[uint64]*watchQueue{}, starting: map[uint64]*watchQueue{},
 	}
 	x.monitored = conn.Add(func() { c.router.Go(func() { x.ping(ctx) }) }, x.stop)
@@ -164,7 +163,7 @@ func (x *watchSet) add(q *watchQueue, req *doozerpb.WatchRequest) uint64 {
 	x.starting[x.lastID] = q
 	x.toOpen = append(x.toOpen, &doozerpb.WatchesRequest_Open{Id: x.lastID, Watch: req})
 	x.monitored.Expect(time.Now())
-	sleep.Wake(x.wake)
+	x.startSending()
 	return x.lastID
 }
 
@@ -174,8 +173,12 @@ func (x *watchSet) receive(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	x.opened.Store(true)
-	x.c.router.Go(func() { x.send(ctx, stream) })
+	x.conn.WatchStreams.Add(1)
+	defer x.conn.WatchStreams.Add(-1)
+	x.mu.Lock()
+	x.stream = stream
+	x.startSending()
+	x.mu.Unlock()
 	for {
 		m, err := stream.Recv()
 		if err == nil {
@@ -214,7 +217,10 @@ func (x *watchSet) responded() {
 // responds to at once. An error is a response too, unless it also ends the stream.
 // Watches that wait for a majority at a node without one move to another node.
 func (x *watchSet) ping(ctx context.Context) {
-	if !x.opened.Load() && x.conn.GetState() == connectivity.Ready {
+	x.mu.Lock()
+	opened := x.stream != nil
+	x.mu.Unlock()
+	if !opened && x.conn.GetState() == connectivity.Ready {
 		x.stop(errNoStream) // a ping would wait too, and close the other streams
 		return
 	}
@@ -238,22 +244,35 @@ func (x *watchSet) ping(ctx context.Context) {
 	}
 }
 
-// send sends queued requests.
-func (x *watchSet) send(ctx context.Context, stream grpc.BidiStreamingClient[doozerpb.WatchesRequest, doozerpb.WatchesResponse]) {
-	for {
-		select {
-		case <-x.wake:
-		case <-ctx.Done():
-			return
-		}
-		x.mu.Lock()
-		m := &doozerpb.WatchesRequest{Open: x.toOpen, Close: x.toClose}
-		x.toOpen, x.toClose = nil, nil
-		x.mu.Unlock()
-		if len(m.Open)+len(m.Close) > 0 && stream.Send(m) != nil {
+// startSending starts the sending goroutine, unless it runs or the stream is not open yet.
+// The caller holds x.mu.
+func (x *watchSet) startSending() {
+	if x.stream != nil && !x.sending {
+		x.sending = x.c.router.Go(x.send)
+	}
+}
+
+// send sends requests until none is queued.
+func (x *watchSet) send() {
+	for m := x.nextRequest(); m != nil; m = x.nextRequest() {
+		if err := x.stream.Send(m); err != nil {
 			return // Recv returns the reason
 		}
 	}
+}
+
+// nextRequest removes and returns all queued requests. If it returns nil, the sending
+// goroutine must exit.
+func (x *watchSet) nextRequest() *doozerpb.WatchesRequest {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if len(x.toOpen)+len(x.toClose) == 0 {
+		x.sending = false
+		return nil
+	}
+	m := &doozerpb.WatchesRequest{Open: x.toOpen, Close: x.toClose}
+	x.toOpen, x.toClose = nil, nil
+	return m
 }
 
 // progress returns the shortest interval of progress marks of the open watches. The
@@ -303,7 +322,7 @@ func (x *watchSet) dispatch(h *doozerpb.Header, t *doozerpb.WatchesResponse_Told
 		case q == nil: // already closed
 			continue
 		case m.err != nil:
-			delete(x.open, id)
+			x.remove(id)
 		case x.only == nil && q.full(m.size):
 			x.closeLocked(id)
 			q.push(watchMsg{err: errSlow})
@@ -327,10 +346,35 @@ func (x *watchSet) closeLocked(id uint64) {
 	if x.open[id] == nil {
 		return
 	}
+	x.remove(id)
+	x.toClose = append(x.toClose, id)
+	x.startSending()
+}
+
+// remove forgets a watch. The caller holds x.mu.
+func (x *watchSet) remove(id uint64) {
 	delete(x.open, id)
 	delete(x.starting, id)
-	x.toClose = append(x.toClose, id)
-	sleep.Wake(x.wake)
+	if len(x.open) > 0 {
+		return
+	}
+	if x.unused == nil {
+		x.unused = time.AfterFunc(idleConnTimeout, x.closeIfUnused)
+	} else {
+		x.unused.Reset(idleConnTimeout)
+	}
+}
+
+// closeIfUnused closes a shared set without watches, which would keep its connection open.
+func (x *watchSet) closeIfUnused() {
+	x.c.sets.mu.Lock()
+	defer x.c.sets.mu.Unlock()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if len(x.open) == 0 && x.c.sets.by[x.conn] == x {
+		delete(x.c.sets.by, x.conn)
+		x.cancel()
+	}
 }
 
 // stop closes the stream and stops all of its watches with err. Later watches use a
@@ -349,6 +393,9 @@ func (x *watchSet) stop(err error) {
 		return
 	}
 	x.dead = err
+	if x.unused != nil {
+		x.unused.Stop()
+	}
 	for _, q := range x.open {
 		q.push(watchMsg{err: err})
 	}

@@ -110,6 +110,9 @@ func (l *Life) prepareHeartbeat() (sent time.Duration, mark string) {
 // write writes the record, ahead of the client's large values. The node may delay the
 // write by up to maxDelay.
 func (l *Life) write(ctx context.Context, cond client.Cond, maxDelay time.Duration) (int64, error) {
+	if l.s.cfg.times.Outage() < minForwardedOutage {
+		ctx = route.Direct(ctx)
+	}
 	return l.s.st.Txn(route.Urgent(ctx), client.Txn{
 		If:       []client.Cond{cond},
 		Do:       []client.Op{client.SetOp(l.path, recipe.JSON(&l.record))},

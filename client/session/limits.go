@@ -1,6 +1,10 @@
 package session
 
-import "time"
+import (
+	"time"
+
+	"github.com/doozer-store/doozer/client/internal/pipe"
+)
 
 const (
 	// DefaultTTL is the TTL of a session that is opened without the TTL option.
@@ -13,6 +17,11 @@ const (
 
 	// Dir is the directory of the session files.
 	Dir = "/session"
+
+	// minForwardedOutage is the outage that a session must survive if a follower is to
+	// forward its heartbeats: the time to leave that follower, and as much again for a
+	// slow commit. A session with a shorter TTL keeps its client's calls at the leader.
+	minForwardedOutage = 2 * pipe.MaxSilence
 
 	// maxDiscards is the number of pending deletions at which Room blocks.
 	maxDiscards = 1024

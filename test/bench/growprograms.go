@@ -17,7 +17,7 @@ import (
 // heartbeatInterval is the time between two heartbeats of a program's session.
 const heartbeatInterval = session.DefaultTTL / 3
 
-// growPrograms measures n programs that follow the leader: first with a watch each,
+// growPrograms measures n programs that use the voters: first with a watch each,
 // then with a session too.
 func growPrograms(ctx context.Context, d *doozer, c *client.Client, o *options, n int) (figures, error) {
 	all, err := startCrowd(ctx, &doozerConn{c}, d.target(), n)

@@ -145,9 +145,9 @@ func (k *Call) timeout(now time.Time) uint32 {
 	return uint32(min(max(left.Milliseconds(), 1), math.MaxUint32))
 }
 
-// due returns when the response to a request sent at now is due.
+// Due returns when the response to a request sent at now is due.
 // Like the node, it limits the delay to maxDelay and to half of the time left.
-func (k *Call) due(now time.Time) time.Time {
+func (k *Call) Due(now time.Time) time.Time {
 	if k.Delay <= 0 {
 		return now
 	}

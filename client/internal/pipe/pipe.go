@@ -246,7 +246,7 @@ func (p *Pipe) add(k *Call, now time.Time) {
 	p.serial++
 	k.tag = p.serial*maxCalls | uint64(slot)
 	p.slots[slot] = k
-	p.monitored.Expect(k.due(now))
+	p.monitored.Expect(k.Due(now))
 	p.expireAt(k.Deadline)
 	p.pending++
 	p.bytes += k.size

@@ -2,17 +2,14 @@ package route
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
-	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Nothing can overtake the bytes that are queued on a TCP connection, and at 1 Mbit/s
 // one large value takes longer than a session can wait. So if an urgent call is stuck
 // behind a transfer, the router sends a copy on a second connection to the same node.
-// The store applies only one of the two, because they have the same id.
 //
 // The original stays pending, so the first connection alone decides when the client
 // leaves the node.
@@ -24,8 +21,8 @@ func Urgent(ctx context.Context) context.Context {
 	return context.WithValue(ctx, urgentKey{}, true)
 }
 
-// IsUrgent reports whether ctx derives from a result of Urgent.
-func IsUrgent(ctx context.Context) bool { return ctx.Value(urgentKey{}) != nil }
+// isUrgent reports whether ctx derives from a result of Urgent.
+func isUrgent(ctx context.Context) bool { return ctx.Value(urgentKey{}) != nil }
 
 // bypass is the second connection of a Link. It is opened on demand.
 type bypass struct {
@@ -35,52 +32,18 @@ type bypass struct {
 	idle *time.Timer // closes link
 }
 
-// RoundTripUrgent is like l.RoundTrip, but uses l's bypass too if l is congested. copied
-// reports whether it did. The node may then have applied k, whatever the outcome.
-func (r *Router) RoundTripUrgent(ctx context.Context, l *Link, k *pipe.Call) (out pipe.Outcome, copied bool) {
-	ctx, cancel := context.WithCancel(ctx)
-	second := k.Copy()
-	secondOut := pipe.NotQueued
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		b := r.awaitBypass(ctx, l, second.Delay)
-		if b == nil {
-			return
-		}
-		secondOut = b.RoundTrip(ctx, second, time.Now())
-		if secondOut == pipe.Replied {
-			cancel()
-		}
-	})
-	out = l.RoundTrip(ctx, k, time.Now())
-	cancel()
-	wg.Wait()
-	if out != pipe.Replied && secondOut == pipe.Replied {
-		k.TakeReply(second)
-		out = pipe.Replied
+// bypassIfCongested returns l's bypass if l is congested by a transfer that has made
+// progress since the given time, and otherwise nil.
+func (r *Router) bypassIfCongested(ctx context.Context, l *Link, since time.Time) *Link {
+	// Without a transfer, the node is just busy, and a ping would add to its load.
+	if !l.conn.ProgressedSince(since) || !l.congested(ctx) {
+		return nil
 	}
-	return out, secondOut != pipe.NotQueued
-}
-
-// awaitBypass waits for delay, and then until l is congested. It returns l's bypass, or
-// nil if ctx is done first.
-func (r *Router) awaitBypass(ctx context.Context, l *Link, delay time.Duration) *Link {
-	checked := time.Now()
-	for sleep.For(ctx, delay+congestionCheck) == nil {
-		delay = 0
-		// Without a transfer, the node is just busy, and a ping would add to its load.
-		moving := l.conn.ProgressedSince(checked)
-		checked = time.Now()
-		if !moving || !l.congested(ctx) {
-			continue
-		}
-		b, err := r.bypassOf(ctx, l)
-		if err == nil {
-			return b
-		}
+	b, err := r.bypassOf(ctx, l)
+	if err != nil {
 		r.Log.Debug("failed to open a second connection", "addr", l.Node.Addr, "err", err)
 	}
-	return nil
+	return b
 }
 
 // bypassOf returns the bypass of l, and opens it if necessary.

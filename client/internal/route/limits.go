@@ -36,6 +36,18 @@ const (
 	// with their number. maxCrowdSpread limits that time.
 	crowdSpread    = 24
 	maxCrowdSpread = 2 * time.Minute
+	// A client is busy if it makes busyCalls calls within busyWithin, not counting local
+	// reads. That is more than the start of a typical program takes.
+	busyCalls  = 16
+	busyWithin = 2 * time.Second
+	// A call is late if its response is overdue by lateAfter, or by a quarter of the time
+	// until its deadline. The leader then gets a copy, unless the request has more than
+	// maxCopy bytes. A larger request is sent again after commitGrace.
+	lateAfter = 400 * time.Millisecond
+	maxCopy   = 64 << 10
+	// A client gives up its second connection when it has not needed the leader, and has
+	// not moved, for quietAfter.
+	quietAfter = time.Minute
 	// maxComeBack limits the pause that a busy node can request. The client adds a random
 	// time of up to shedSpread times that pause.
 	maxComeBack = 5 * time.Second

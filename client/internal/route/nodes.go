@@ -48,6 +48,8 @@ type Conn struct {
 	*grpc.ClientConn
 	pipe.Monitor
 	Node *Node
+	// WatchStreams counts the open streams of watches. Their owners update it.
+	WatchStreams atomic.Int32
 	// raw is the latest network connection. It is nil if it is not measured.
 	raw atomic.Pointer[transfer.Conn]
 	// failures counts the attempts in a row that got no answer on this connection.
@@ -192,6 +194,18 @@ func (t *Nodes) byID(id uint64) *Node {
 		}
 	}
 	return found
+}
+
+// watched returns a node at which the client has watches, or nil.
+func (t *Nodes) watched() *Node {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, n := range t.all {
+		if n.conn != nil && n.conn.WatchStreams.Load() > 0 {
+			return n
+		}
+	}
+	return nil
 }
 
 // order returns the nodes in the order to try them: preferred nodes, connected nodes,

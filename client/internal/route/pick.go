@@ -47,6 +47,9 @@ func isStale(ageMs uint64) bool { return ageMs >= uint64(staleAge.Milliseconds()
 // hasMajority reports whether the node is in contact with a leader.
 func (l *Link) hasMajority() bool { return l.Leader.Load() != 0 && !l.Stale() }
 
+// leads reports whether the node named itself as the leader in its last message.
+func (l *Link) leads() bool { return l.Leader.Load() == l.NodeID.Load() }
+
 // A waitMode selects what wait does after a round in which no node responded.
 type waitMode int
 

@@ -45,9 +45,11 @@ type Config struct {
 // near. After a possible change, notify makes run evaluate the whole situation
 // again.
 //
-// Writes and linearizable reads go to main. That is the leader or, if the leader
-// can't be reached, any node. Local reads go to near, or to main if there is no
-// near. With TargetFirst, near is a node of the target. Local reads then go to main
+// Writes and linearizable reads go to main. That is the leader if the client needs it
+// (quiet.go) and can reach it, and otherwise any node. Local reads go to near, or to
+// main if there is no near.
+//
+// With TargetFirst, near is a node of the target. Local reads then go to main
 // only if main is also a node of the target, or if no node of the target can be
 // reached (targetDown). If the target has Stay, everything goes to main, which does
 // not follow the leader (stay.go).
@@ -67,13 +69,16 @@ type Router struct {
 	// targetDown reports whether the last attempt to reach a node of the target
 	// failed. It is used with TargetFirst only. Only run sets it.
 	targetDown atomic.Bool
+	// demand is the need of the calls for the leader.
+	demand demand
 	// nearest is the result of a search for the nearest node, until run follows it.
 	// measuring reports that such a search runs.
 	nearest   atomic.Pointer[Node]
 	measuring atomic.Bool
-	// recheck has a token when run must evaluate the situation again, and needsAddr
-	// when refresh must read the addresses.
-	recheck, needsAddr chan struct{}
+	// refreshing reports that the members' addresses are being read.
+	refreshing atomic.Bool
+	// recheck has a token when run must evaluate the situation again.
+	recheck chan struct{}
 
 	mu sync.Mutex
 	// changed is closed and replaced when main changes or a round of connection
@@ -88,8 +93,12 @@ type Router struct {
 	// Only run uses the remaining fields. The backoffs pace the searches for any main,
 	// for one to replace a failing main, for a better main, and for a near.
 	findingAny, leaving, moving, findingNear backoff.Backoff
+	// settling delays the return to one connection.
+	settling backoff.Backoff
 	// leader is the last leader that main has named.
 	leader uint64
+	// refreshed is the time at which the last read of the addresses began.
+	refreshed time.Time
 }
 
 // New returns a router that connects to nodes after Start. ctx ends all of its
@@ -107,9 +116,9 @@ func New(ctx context.Context, cfg Config) *Router {
 			restored:  make(chan struct{}),
 		},
 		ctx:         ctx,
+		demand:      demand{began: time.Now()},
 		recheck:     make(chan struct{}, 1),
 		changed:     make(chan struct{}),
-		needsAddr:   make(chan struct{}, 1),
 		findingAny:  backoff.Backoff{Min: searchPauseMin, Max: searchPauseMax},
 		leaving:     backoff.Backoff{Min: dialStagger, Max: searchPauseMax},
 		moving:      backoff.Backoff{Min: dialStagger, Max: leaderPauseMax},
@@ -189,7 +198,12 @@ func (r *Router) linkClosed(l *Link, cause error) {
 func (r *Router) run() {
 	for r.ctx.Err() == nil {
 		wait := r.reconcile()
-		r.idle(wait, r.recheck)
+		wait = min(wait, r.refresh(refreshInterval))
+		select {
+		case <-r.ctx.Done():
+		case <-r.recheck:
+		case <-time.After(wait):
+		}
 	}
 	for _, l := range [...]*Link{r.main.Load(), r.near.Load()} {
 		if l != nil {
@@ -197,15 +211,6 @@ func (r *Router) run() {
 		}
 	}
 	r.announce(ErrClosed)
-}
-
-// idle waits for d, for a token from c, or until the client is closed.
-func (r *Router) idle(d time.Duration, c chan struct{}) {
-	select {
-	case <-r.ctx.Done():
-	case <-c:
-	case <-time.After(d):
-	}
 }
 
 // reconcile takes one step toward the right main and near, and returns the maximum time
@@ -222,8 +227,11 @@ func (r *Router) reconcile() time.Duration {
 		wait = r.leave(main)
 	case r.Target.Stay == keys.StayNearest:
 		wait = r.findNearest(main)
-	case r.followsLeader():
+	case r.needsLeader():
 		wait = r.findLeader(main)
+	case r.followsLeader():
+		r.noteLeader(main)
+		wait = r.settle(main)
 	}
 	if wait == 0 {
 		return 0
@@ -266,14 +274,12 @@ func (r *Router) connect(main *Link) (*Link, error) {
 		r.Nodes.markSuspect(l.Node, err) // the next round begins at another node
 		return nil, err
 	}
-	if main == nil && !r.Nodes.namedOnly {
-		r.wg.Go(r.refresh)
-	}
 	return l, nil
 }
 
-// findLeader moves main to the leader. Until that succeeds, main forwards calls.
-func (r *Router) findLeader(main *Link) time.Duration {
+// noteLeader returns the leader that main names, or 0. If that leader is new, it sets the
+// earliest time for a move there.
+func (r *Router) noteLeader(main *Link) uint64 {
 	leader := main.Leader.Load()
 	if leader != 0 && leader != r.leader {
 		// If all clients of a crowded node moved at once, the leader would miss its
@@ -282,13 +288,18 @@ func (r *Router) findLeader(main *Link) time.Duration {
 		r.moving.Reset()
 		r.moving.Hold(rand.N(min(crowdSpread*main.crowding, maxCrowdSpread) + 1))
 	}
+	return leader
+}
+
+// findLeader moves main to the leader. Until that succeeds, main forwards calls.
+func (r *Router) findLeader(main *Link) time.Duration {
+	leader := r.noteLeader(main)
 	if leader == 0 || leader == main.NodeID.Load() {
 		return refreshInterval
 	}
 	n := r.Nodes.byID(leader)
 	if n == nil {
-		sleep.Wake(r.needsAddr)
-		return refreshInterval
+		return r.refresh(refreshPause)
 	}
 	if wait := r.moving.Left(); wait > 0 {
 		return wait
@@ -307,13 +318,13 @@ func (r *Router) findLeader(main *Link) time.Duration {
 }
 
 // order returns all nodes in the order to try them after l, which may be nil. The first
-// is the leader, unless the target has Stay, and the last is l's own node.
+// is the leader if the client needs it, and the last is l's own node.
 func (r *Router) order(l *Link) []*Node {
 	if l == nil {
 		return r.Nodes.order(nil, func(*Node) bool { return false })
 	}
 	leader := l.Leader.Load()
-	return r.Nodes.order(l.Node, func(n *Node) bool { return r.followsLeader() && leader != 0 && n.id == leader })
+	return r.Nodes.order(l.Node, func(n *Node) bool { return r.needsLeader() && leader != 0 && n.id == leader })
 }
 
 // others is order without l's node.
@@ -335,6 +346,7 @@ func (r *Router) setMain(l *Link) {
 		r.near.Store(old)
 	}
 	r.main.Store(l)
+	r.settling.Hold(quietAfter)
 	r.Log.Debug("calls go to node", "addr", l.Node.Addr, "node", l.NodeID.Load(), "leader", l.Leader.Load())
 	r.announce(nil)
 	if old != nil && !keep {
@@ -342,19 +354,25 @@ func (r *Router) setMain(l *Link) {
 	}
 }
 
-// refresh reads the members' addresses every refreshInterval, and when run needs one
-// that it doesn't know, until the client is closed.
-func (r *Router) refresh() {
-	for {
+// refresh starts to read the members' addresses if the last read is older than maxAge.
+// It returns the maximum time until it must be called again.
+func (r *Router) refresh(maxAge time.Duration) time.Duration {
+	if r.Nodes.namedOnly || !r.Connected() || r.refreshing.Load() {
+		return maxAge
+	}
+	if age := time.Since(r.refreshed); age < maxAge {
+		return maxAge - age
+	}
+	r.refreshed = time.Now()
+	r.refreshing.Store(true)
+	r.wg.Go(func() {
 		if addrs, err := r.Members(r.ctx); err == nil {
 			r.Nodes.SetMembers(addrs)
 		} else if r.ctx.Err() == nil {
 			r.Log.Debug("failed to read the members", "err", err)
 		}
+		r.refreshing.Store(false)
 		r.notify()
-		if sleep.For(r.ctx, refreshPause) != nil {
-			return
-		}
-		r.idle(refreshInterval-refreshPause, r.needsAddr)
-	}
+	})
+	return maxAge
 }

@@ -18,7 +18,7 @@ import (
 // in the background. It searches again with growing pauses, so that it returns to a
 // near node that was down.
 
-// followsLeader reports whether the client moves to the leader, rather than staying.
+// followsLeader reports whether the client may move to the leader, rather than staying.
 func (r *Router) followsLeader() bool { return r.Target.Stay == "" }
 
 // A WatchPhase is the state of the watches that receive a message.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/doozer-store/doozer/client/internal/route"
 	"github.com/doozer-store/doozer/client/session"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -119,6 +120,7 @@ func (s *Service) Serve(ctx context.Context, method, path string, query url.Valu
 		return 0, nil, newError(doozerpb.Code_STOPPING, "", "the node is stopping: use another node")
 	}
 	defer s.wg.Done()
+	ctx = route.Direct(ctx) // the session may have a short TTL
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.ctx, cancel)()
