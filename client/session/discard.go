@@ -18,6 +18,7 @@ type discards struct {
 	// room is closed and replaced after each round of deletions.
 	room  chan struct{}
 	added chan struct{}
+	start func()        // starts deleteDiscards once; many sessions need it only in Close
 	done  chan struct{} // closed when deleteDiscards returns
 }
 
@@ -45,6 +46,7 @@ func (d *discards) add(items ...discard) {
 	d.mu.Lock()
 	d.list = append(d.list, items...)
 	d.mu.Unlock()
+	d.start()
 	sleep.Wake(d.added)
 }
 

@@ -117,6 +117,7 @@ func Open(ctx context.Context, st Store, opts ...Option) (*Session, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.heartbeatCtx, s.stopHeartbeats = context.WithCancel(s.ctx)
 	s.full, s.setFull = context.WithCancelCause(context.Background())
+	s.discards.start = sync.OnceFunc(func() { s.wg.Go(s.deleteDiscards) })
 	first := newLife(s)
 	err = first.create(ctx)
 	s.setCurrent(first)
@@ -128,7 +129,6 @@ func Open(ctx context.Context, st Store, opts ...Option) (*Session, error) {
 	}
 	s.wg.Go(func() { s.run(first) })
 	s.wg.Go(s.watchDeadline)
-	s.wg.Go(s.deleteDiscards)
 	return s, nil
 }
 
@@ -146,6 +146,7 @@ func (s *Session) Close() error {
 		s.mu.Lock()
 		s.closed = true
 		s.mu.Unlock()
+		s.discards.start()
 		s.stopHeartbeats()
 		limit := time.AfterFunc(closeTimeout(s.cfg.ttl), s.cancel)
 		defer limit.Stop()
