@@ -167,11 +167,6 @@ func newServer(cfg Config, now func() time.Time) *Server {
 	return s
 }
 
-// streamWorkers is the number of goroutines that grpc reuses for calls. A new goroutine
-// spends a seventh of a unary call on growing its stack. If all workers are in use, each
-// further call gets a new goroutine, so this is not a limit.
-const streamWorkers = 256
-
 // readBuffer is the size in bytes of the buffer that each connection keeps, also while it
 // is idle. Larger reads bypass it.
 const readBuffer = 4 << 10
@@ -188,7 +183,6 @@ func (s *Server) options(c Credentials) []grpc.ServerOption {
 		grpc.UnaryInterceptor(s.gate.Unary),
 		grpc.StreamInterceptor(s.gate.Stream),
 		grpc.InTapHandle(s.gate.Tap),
-		grpc.NumStreamWorkers(streamWorkers),
 		grpc.ReadBufferSize(readBuffer),
 		grpc.MaxConcurrentStreams(l.ConnStreams),
 		grpc.MaxRecvMsgSize(l.MaxMessage),

@@ -12,7 +12,8 @@ import (
 // TestUseHugePages checks that the future heap is marked for huge pages, and does
 // not use memory yet.
 func TestUseHugePages(t *testing.T) {
-	useHugePages()
+	const heapAhead = 1 << 30
+	useHugePages(heapAhead)
 	maps, err := os.ReadFile("/proc/self/smaps")
 	if err != nil {
 		t.Fatal(err)

@@ -4,4 +4,4 @@ package main
 
 // useHugePages does nothing: only Linux has this request, and the race detector
 // would touch all of the memory.
-func useHugePages() {}
+func useHugePages(int64) {}

@@ -135,8 +135,9 @@ func (p *program) serve(flags *pflag.FlagSet) error {
 		}
 	}
 	p.cfg.Version = version()
-	useHugePages()
-	gc := tuneGC(p.env, boot.CheckpointSize(p.cfg.DataDir)+p.cfg.CheckpointBytes)
+	stored := boot.CheckpointSize(p.cfg.DataDir)
+	useHugePages(stored)
+	gc := tuneGC(p.env, stored+p.cfg.CheckpointBytes)
 	defer gc.stop()
 	p.cfg.OnCaughtUp = gc.started
 	n, err := p.start()
