@@ -41,7 +41,7 @@ func parseComparison(args []string) (*comparison, error) {
 	rows := fs.String("rows", "", "measure only the rows whose names match this `regexp`; see -list")
 	revs := fs.String("revs", "", "`list` of git revisions to measure beside this tree, each with its own client")
 	fs.BoolVar(&c.withEtcd, "etcd", true, "measure etcd too")
-	fs.BoolVar(&c.together, "together", false, "run this tree and the revisions at the same time, which shows small differences in processor time")
+	fs.BoolVar(&c.together, "together", false, "run this tree and the revisions at the same time on one processor, which shows small differences in cost")
 	fs.IntVar(&c.rounds, "rounds", 5, "number of times that each row is measured")
 	fs.DurationVar(&c.For, "for", 2*time.Second, "length of each measurement of a rate")
 	fs.DurationVar(&c.Warm, "warm", 400*time.Millisecond, "time for which callers run before each measurement")
@@ -123,6 +123,11 @@ func (c *comparison) run() error {
 	bins, err := c.build(dir)
 	if err != nil {
 		return err
+	}
+	if c.together {
+		if err := useOneProcessor(); err != nil {
+			return err
+		}
 	}
 	batches := plan(c.rows, c.revs, c.withEtcd)
 	for i, b := range batches {

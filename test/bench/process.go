@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -64,6 +65,20 @@ func cpuOf(pid int) (time.Duration, error) {
 		return 0, fmt.Errorf("processor time of process %d: %w", pid, err)
 	}
 	return time.Duration(used.Nano()), nil
+}
+
+// useOneProcessor confines the calling goroutine to one processor, together with all
+// processes that it starts from now on.
+func useOneProcessor() error {
+	runtime.LockOSThread()
+	var set unix.CPUSet
+	if err := unix.SchedGetaffinity(0, &set); err != nil {
+		return err
+	}
+	for cpu := 0; set.Count() > 1; cpu++ {
+		set.Clear(cpu)
+	}
+	return unix.SchedSetaffinity(0, &set)
 }
 
 // diskUsage returns the disk space of the server's data, in bytes.
