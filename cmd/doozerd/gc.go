@@ -13,9 +13,9 @@ import (
 // The garbage collector runs when the heap has grown by some percentage of the live
 // heap. For a small store, a large percentage costs little memory and saves time. A store
 // with a million files runs for years, and must not need twice its memory.
-// So the percentage allows gcRoom bytes of garbage, within these bounds.
+// So the percentage lets the heap grow to gcHeap bytes, within these bounds.
 const (
-	gcRoom       = 64 << 20
+	gcHeap       = 96 << 20
 	gcSmallShare = 300 // percent
 	gcLargeShare = 14
 	// gcStartShare is the minimum while a node catches up, because its peers wait
@@ -29,7 +29,8 @@ const gcMinHeap = 4 << 20
 
 // gcPercent returns the percentage for a live heap of the given size in bytes.
 func gcPercent(live uint64) int {
-	return int(min(max(gcRoom*100/max(live, 1), gcLargeShare), gcSmallShare))
+	room := gcHeap - min(live, gcHeap)
+	return int(min(max(room*100/max(live, 1), gcLargeShare), gcSmallShare))
 }
 
 // gcCeiling returns the highest percentage for a process that can use the given bytes
@@ -53,8 +54,8 @@ type gcTuner struct {
 }
 
 // tuneGC tunes the collector until stop is called. If GOGC or GOMEMLIMIT is set, it
-// does nothing. reading is the number of bytes of checkpoint and log that the node
-// is about to load. Nearly all memory allocated for them remains in use, so
+// does nothing. reading is the size in bytes of the checkpoint that the node
+// is about to load. Nearly all memory allocated for it remains in use, so
 // collections during that time would free hardly anything.
 func tuneGC(env []string, reading int64) *gcTuner {
 	g := &gcTuner{usable: uint64(memory.Usable()), starting: true, reading: uint64(reading)}

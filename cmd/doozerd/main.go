@@ -137,7 +137,7 @@ func (p *program) serve(flags *pflag.FlagSet) error {
 	p.cfg.Version = version()
 	stored := boot.CheckpointSize(p.cfg.DataDir)
 	useHugePages(stored)
-	gc := tuneGC(p.env, stored+p.cfg.CheckpointBytes)
+	gc := tuneGC(p.env, stored)
 	defer gc.stop()
 	p.cfg.OnCaughtUp = gc.started
 	n, err := p.start()

@@ -267,7 +267,7 @@ type scan struct {
 }
 
 // scanBytes is the amount that a scan reads before it releases the pages.
-const scanBytes = 32 << 20
+const scanBytes = 4 << 20
 
 func newScan(tx *bbolt.Tx, path string) (s *scan, err error) {
 	s = &scan{path: path, tx: tx}
