@@ -20,7 +20,8 @@ type lease struct {
 
 	// next is the next sequence number to assign, and low the lowest number that is
 	// still in use. done reports which numbers from low to next-1 have been
-	// released, at index seq % window. Invariant: low <= next <= low+window.
+	// released, at index seq % window. It is nil until writes complete out of order.
+	// Invariant: low <= next <= low+window.
 	next, low uint64
 	done      []bool
 	// room is closed and replaced when a number becomes free after all were in use.
@@ -107,7 +108,7 @@ func (d *ids) renew(ctx context.Context, deadline time.Time) error {
 	window := uint64(res.GetWindow())
 	d.cur = &lease{
 		client: res.GetClient(), timeline: begun, window: window, next: 1, low: 1,
-		done: make([]bool, window), room: make(chan struct{}),
+		room: make(chan struct{}),
 	}
 	return nil
 }
@@ -124,12 +125,16 @@ func (d *ids) release(k *call) {
 	k.ID = pipe.WriteID{}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	l.done[seq%l.window] = true
 	if seq != l.low {
+		if l.done == nil {
+			l.done = make([]bool, l.window)
+		}
+		l.done[seq%l.window] = true
 		return
 	}
 	full := l.next-l.low >= l.window
-	for l.low < l.next && l.done[l.low%l.window] {
+	l.low++
+	for l.done != nil && l.low < l.next && l.done[l.low%l.window] {
 		l.done[l.low%l.window] = false
 		l.low++
 	}
