@@ -18,7 +18,7 @@ const smallValue = 16
 // growStore measures a node with n small files: its memory, a backup, a restart, and
 // a second node that joins while clients write.
 func growStore(ctx context.Context, d *doozer, c *client.Client, o *options, n int) (figures, error) {
-	if err := fillSmall(ctx, c, o, n); err != nil {
+	if err := fillByDirectory(ctx, c, o, n, smallValue); err != nil {
 		return nil, err
 	}
 	o.progress.note("restart")
@@ -55,11 +55,11 @@ func growStore(ctx context.Context, d *doozer, c *client.Client, o *options, n i
 	return f, joinWhileWriting(ctx, d, c, n, f)
 }
 
-// fillSmall writes n small files, one directory in each transaction.
-func fillSmall(ctx context.Context, c *client.Client, o *options, n int) error {
+// fillByDirectory writes n files of size bytes, one directory in each transaction.
+func fillByDirectory(ctx context.Context, c *client.Client, o *options, n, size int) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(16)
-	value := make([]byte, smallValue)
+	value := make([]byte, size)
 	for first := 0; first < n && ctx.Err() == nil; first += dirKeys {
 		o.progress.note("%d of %d files", first, n)
 		g.Go(func() error {

@@ -16,7 +16,7 @@ var growthNames = append([]string{"grow-files", "grow-watchers", "grow-nodes", "
 
 // scaleNames are the works that fill the machine. -work growth leaves them out, and
 // -work scale selects them.
-var scaleNames = []string{"grow-programs", "grow-standbys", "grow-store"}
+var scaleNames = []string{"grow-programs", "grow-standbys", "grow-store", "grow-restore"}
 
 // growthOf returns the works of a name, one for each size.
 func (c *choice) growthOf(name string) []*work {
@@ -52,6 +52,8 @@ func (c *choice) growthOf(name string) []*work {
 		}
 	case "grow-store":
 		out = doozerWorks(pick([]int{1_000_000, 10_000_000}, []int{100_000}), "%d small files", 1, growStore)
+	case "grow-restore":
+		out = doozerWorks(pick([]int{200_000, 2_000_000}, []int{20_000}), "%d files restored", 1, growRestore)
 	case "grow-programs":
 		out = doozerWorks(pick([]int{2000, 4000}, []int{500}), "%d programs", 3, growPrograms)
 	case "grow-standbys":
