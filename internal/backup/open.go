@@ -12,6 +12,10 @@ import (
 	"os/exec"
 )
 
+// readBuffer is the buffer size of an Input. It is small, so that the reads of package
+// records bypass it, and a look at the header reads little else.
+const readBuffer = 32 << 10
+
 // Input reads a backup, decompressed and decrypted.
 type Input struct {
 	*bufio.Reader
@@ -37,14 +41,14 @@ func Open(ctx context.Context, file, filter string) (*Input, error) {
 			return nil, errors.Join(err, f.Close())
 		}
 	}
-	in.Reader = bufio.NewReaderSize(&stickyReader{Reader: r, ctx: ctx}, 1<<20)
+	in.Reader = bufio.NewReaderSize(&stickyReader{Reader: r, ctx: ctx}, readBuffer)
 	if begin, _ := in.Peek(2); string(begin) == "\x1f\x8b" { // the first read returns the error
 		z, err := gzip.NewReader(in.Reader)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("%s: %w: %v", file, ErrDamaged, err), in.Close())
 		}
 		z.Multistream(false)
-		in.Reader = bufio.NewReaderSize(&stickyReader{Reader: &gunzipReader{z, in.Reader}, ctx: ctx}, 1<<20)
+		in.Reader = bufio.NewReaderSize(&stickyReader{Reader: &gunzipReader{z, in.Reader}, ctx: ctx}, readBuffer)
 	}
 	return in, nil
 }

@@ -9,7 +9,6 @@
 package records
 
 import (
-	"bufio"
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
@@ -17,6 +16,7 @@ import (
 	"fmt"
 	"hash"
 	"io"
+	"slices"
 )
 
 // Magic begins a stream.
@@ -38,21 +38,27 @@ var ErrBadStream = errors.New("checkpoint: damaged stream")
 
 // Reader decodes a stream. It validates all input.
 type Reader struct {
-	r       *bufio.Reader
-	sum     hash.Hash
-	meta    []byte
-	count   uint64
-	key     []byte
-	prevKey []byte // previous key
-	val     []byte
-	err     error
+	r       io.Reader
+	readErr error // of the last read from r
+
+	// buf has the bytes from r that are not yet in sum, and the first used of them are
+	// decoded. SHA-256 is much faster for whole buffers than for single records.
+	buf  []byte
+	used int
+	sum  hash.Hash
+
+	meta  []byte
+	count uint64
+	key   []byte // a copy, to check the order of the next one
+	val   []byte // part of buf
+	err   error
 }
 
 // NewReader reads the header of a stream. Errors are ErrBadStream and those of r.
 func NewReader(r io.Reader) (*Reader, error) {
-	d := &Reader{r: bufio.NewReaderSize(r, readBlock), sum: sha256.New()}
-	var head [len(Magic) + 4]byte
-	if err := d.readFull(head[:]); err != nil {
+	d := &Reader{r: r, buf: make([]byte, 0, readBlock), sum: sha256.New()}
+	head, err := d.take(len(Magic) + 4)
+	if err != nil {
 		return nil, err
 	}
 	if string(head[:len(Magic)]) != Magic {
@@ -62,11 +68,11 @@ func NewReader(r io.Reader) (*Reader, error) {
 	if n > maxMeta {
 		return nil, fmt.Errorf("%w: meta of %d bytes", ErrBadStream, n)
 	}
-	enc, err := d.readBytes(nil, int(n))
+	enc, err := d.take(int(n))
 	if err != nil {
 		return nil, err
 	}
-	d.meta = enc
+	d.meta = bytes.Clone(enc)
 	return d, nil
 }
 
@@ -102,30 +108,32 @@ func (d *Reader) Next() (k, v []byte, err error) {
 }
 
 func (d *Reader) next() error {
-	var n [8]byte
-	if err := d.readFull(n[:4]); err != nil {
+	b, err := d.take(4)
+	if err != nil {
 		return err
 	}
-	kl := binary.BigEndian.Uint32(n[:4])
+	kl := binary.BigEndian.Uint32(b)
 	if kl == 0 {
 		return d.trailer()
 	}
-	if err := d.readFull(n[4:]); err != nil {
+	b, err = d.take(4)
+	if err != nil {
 		return err
 	}
-	vl := binary.BigEndian.Uint32(n[4:])
+	vl := binary.BigEndian.Uint32(b)
 	if kl > MaxKey || vl > MaxValue {
 		return d.badStream("key of %d bytes, value of %d", kl, vl)
 	}
-	d.prevKey, d.key = d.key, d.prevKey
-	var err error
-	if d.key, err = d.readBytes(d.key[:0], int(kl)); err != nil {
+	key, err := d.take(int(kl))
+	if err != nil {
 		return err
 	}
-	if d.count > 0 && bytes.Compare(d.prevKey, d.key) >= 0 {
+	if bytes.Compare(d.key, key) >= 0 {
 		return d.badStream("out of order")
 	}
-	if d.val, err = d.readBytes(d.val[:0], int(vl)); err != nil {
+	d.key = append(d.key[:0], key...)
+	d.val, err = d.take(int(vl))
+	if err != nil {
 		return err
 	}
 	d.count++
@@ -134,21 +142,23 @@ func (d *Reader) next() error {
 
 // trailer verifies the end of the stream and returns io.EOF if it is valid.
 func (d *Reader) trailer() error {
-	var b [8 + sha256.Size]byte
-	if err := d.readFull(b[:8]); err != nil {
+	b, err := d.take(8)
+	if err != nil {
 		return err
 	}
-	if n := binary.BigEndian.Uint64(b[:8]); n != d.count {
+	if n := binary.BigEndian.Uint64(b); n != d.count {
 		return d.badStream("the trailer has a count of %d", n)
 	}
+	d.sumUsed()
 	want := d.sum.Sum(nil)
-	if err := d.readFull(b[8:]); err != nil {
+	b, err = d.take(sha256.Size)
+	if err != nil {
 		return err
 	}
-	if !bytes.Equal(want, b[8:]) {
+	if !bytes.Equal(want, b) {
 		return d.badStream("wrong SHA-256")
 	}
-	switch _, err := d.r.ReadByte(); {
+	switch err := d.fill(1); {
 	case err == nil:
 		return d.badStream("data after the trailer")
 	case err != io.EOF:
@@ -161,33 +171,42 @@ func (d *Reader) badStream(format string, args ...any) error {
 	return fmt.Errorf("%w: after %d records: %s", ErrBadStream, d.count, fmt.Sprintf(format, args...))
 }
 
-// readFull reads exactly len(p) bytes and adds them to the checksum.
-func (d *Reader) readFull(p []byte) error {
-	_, err := io.ReadFull(d.r, p)
-	if err == io.EOF || err == io.ErrUnexpectedEOF {
-		return d.badStream("unexpected end")
+// take returns the next n bytes, which are valid until the next call.
+func (d *Reader) take(n int) ([]byte, error) {
+	if len(d.buf)-d.used < n {
+		err := d.fill(n)
+		if err == io.EOF || err == io.ErrUnexpectedEOF {
+			return nil, d.badStream("unexpected end")
+		}
+		if err != nil {
+			return nil, fmt.Errorf("checkpoint: read a stream: %w", err)
+		}
 	}
-	if err != nil {
-		return fmt.Errorf("checkpoint: read a stream: %w", err)
+	d.used += n
+	return d.buf[d.used-n : d.used : d.used], nil
+}
+
+// fill reads until buf has n unused bytes. It allocates memory only as data arrives, so
+// a wrong length can't exhaust memory.
+func (d *Reader) fill(n int) error {
+	d.sumUsed()
+	for len(d.buf) < n {
+		if d.readErr != nil {
+			return d.readErr
+		}
+		if len(d.buf) == cap(d.buf) {
+			d.buf = slices.Grow(d.buf, len(d.buf))
+		}
+		got, err := d.r.Read(d.buf[len(d.buf):cap(d.buf)])
+		d.buf = d.buf[:len(d.buf)+got]
+		d.readErr = err
 	}
-	d.sum.Write(p)
 	return nil
 }
 
-// readBytes appends n bytes to p. It allocates memory only as data arrives, so a
-// wrong length can't exhaust memory.
-func (d *Reader) readBytes(p []byte, n int) ([]byte, error) {
-	for n > 0 {
-		step := min(n, readBlock)
-		at := len(p)
-		if cap(p)-at < step {
-			p = append(p, make([]byte, step)...)
-		}
-		p = p[:at+step]
-		if err := d.readFull(p[at:]); err != nil {
-			return nil, err
-		}
-		n -= step
-	}
-	return p, nil
+// sumUsed moves the decoded bytes from buf to the checksum.
+func (d *Reader) sumUsed() {
+	d.sum.Write(d.buf[:d.used])
+	d.buf = append(d.buf[:0], d.buf[d.used:]...)
+	d.used = 0
 }
