@@ -12,14 +12,19 @@ import (
 	"go.etcd.io/bbolt"
 )
 
+// stagePartBytes limits a transaction of a Stage. It only appends and doesn't sync, so
+// small transactions cost little, and their memory stays in the processor's cache.
+const stagePartBytes = 512 << 10
+
 // Stage is a database being built beside the current one. Only one goroutine may
 // use it. It is closed by Install or Abort.
 type Stage struct {
 	db   *DB
 	meta Meta
 	b    *bbolt.DB
-	p    *part // current transaction, or nil
-	kept arena // memory of p
+	file *os.File // of b, which closes it
+	p    *part    // current transaction, or nil
+	kept arena    // memory of p
 
 	last      []byte // key of the last Put
 	committed bool
@@ -41,21 +46,33 @@ func (db *DB) Stage(m Meta) (*Stage, error) {
 	if err := os.Remove(db.stagedPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("checkpoint: remove an old file: %w", err)
 	}
-	// Commit syncs the whole file, so the transactions before it need no sync. But
-	// bbolt must still sync the file when it grows: on ext4, fdatasync alone may
-	// not make the new size durable.
-	b, err := openBolt(db.stagedPath(), db.o.MapSize, func(o *bbolt.Options) { o.NoSync = true })
+	s := &Stage{db: db, meta: m.clone()}
+	b, err := openBolt(db.stagedPath(), db.o.MapSize, s.configure)
 	if err != nil {
 		_ = os.Remove(db.stagedPath()) // best effort: the next Stage removes it
 		return nil, err
 	}
-	s := &Stage{db: db, meta: m.clone(), b: b}
+	s.b = b
 	if err := initialize(b, Meta{}); err != nil {
 		return nil, errors.Join(fmt.Errorf("checkpoint: stage: %w", err), b.Close(), os.Remove(db.stagedPath()))
 	}
 	db.staging = true
 	db.o.step("stage")
 	return s, nil
+}
+
+// configure adapts the options for the file of s.
+func (s *Stage) configure(o *bbolt.Options) {
+	// Commit syncs the whole file, so the transactions before it need no sync. But
+	// bbolt must still sync the file when it grows: on ext4, fdatasync alone may
+	// not make the new size durable.
+	o.NoSync = true
+	open := o.OpenFile
+	o.OpenFile = func(name string, flag int, mode os.FileMode) (*os.File, error) {
+		f, err := open(name, flag, mode)
+		s.file = f
+		return f, err
+	}
 }
 
 // Meta describes the state that the stage will have.
@@ -93,7 +110,7 @@ func (s *Stage) put(k, v []byte) error {
 		return fmt.Errorf("checkpoint: stage: %w", err)
 	}
 	s.last = append(s.last[:0], k...)
-	if s.p.full(maxPartOps) {
+	if s.p.e.bytes >= stagePartBytes {
 		return s.flush()
 	}
 	return nil
@@ -109,6 +126,7 @@ func (s *Stage) flush() error {
 	if err != nil {
 		return fmt.Errorf("checkpoint: stage: %w", err)
 	}
+	startWriting(s.file, 0, 0) // all of it, so that the syncs have little left to do
 	releasePages(s.b)
 	s.db.o.step("batch")
 	return nil
