@@ -41,6 +41,10 @@ type Loader struct {
 	linkErr  error
 }
 
+// maxReserved is the most files for which a Loader makes room in advance. Their number
+// in the meta record is unproven until the end. Beyond it, the room grows as they arrive.
+const maxReserved = 3 << 20
+
 // NewLoader returns an empty Loader.
 func NewLoader() *Loader { return &Loader{s: New()} }
 
@@ -182,6 +186,8 @@ func (l *Loader) addMeta(key, value []byte) error {
 			return err
 		}
 	}
+	s.nodes = make(map[string]*node, min(m.files, maxReserved))
+	s.nodes[""] = s.root
 	s.rev = m.rev
 	s.oldest = m.oldest
 	s.time = m.time
@@ -215,7 +221,12 @@ func (l *Loader) addMeta(key, value []byte) error {
 // Directories record the change at rev. The bases arrive in order of path, not of
 // rev, so they all use rev 0.
 func (s *Store) loadVersion(n *node, e *Event, rev int64) (*node, *Error) {
-	n, err := s.target(n, &Op{Path: e.Path(), Del: e.Del()})
+	var err *Error
+	if n == nil && !e.Del() && !s.belowFile(e.path) {
+		n = s.addNode(e.path) // target would copy the path
+	} else {
+		n, err = s.target(n, &Op{Path: e.Path(), Del: e.Del()})
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -285,6 +296,8 @@ func (l *Loader) Finish(index uint64) (*Store, error) {
 func (l *Loader) finishHistory() error {
 	s := l.s
 	slices.SortFunc(l.recent, compareChanges)
+	// The spare room keeps the first writes from copying the list.
+	s.history.changes = make([]change, 0, len(l.recent)+len(l.recent)/8)
 	whole := s.baseOf("/").rev + 1 // the first rev that no section has lost
 	n := sort.Search(len(l.recent), func(i int) bool { return l.recent[i].Rev >= whole })
 	for i, e := range l.recent[:n] {

@@ -171,9 +171,12 @@ func (n *node) shift() {
 
 // makeNode creates the node with key path, and any missing nodes above it. The node
 // has no versions yet.
-func (s *Store) makeNode(path string) *node {
+func (s *Store) makeNode(path string) *node { return s.addNode(strings.Clone(path)) }
+
+// addNode is like makeNode, but keeps path instead of a copy.
+func (s *Store) addNode(path string) *node {
 	up := parentKey(path)
-	n := &node{path: strings.Clone(path), parent: s.nodes[up]}
+	n := &node{path: path, parent: s.nodes[up]}
 	if n.parent == nil {
 		n.parent = s.makeNode(up)
 	}
