@@ -401,6 +401,21 @@ func (s *Store) Snapshot(put func(key, value []byte) error) error {
 // Records calls put with all records in key order and returns the first error. put
 // must not retain its arguments.
 func (s *Store) Records(put func(key, value []byte) error) error {
+	if err := s.leadingRecords(put); err != nil {
+		return err
+	}
+	var key, value []byte
+	for e := range s.recordedVersions {
+		key, value = e.appendRecord(key)
+		if err := put(key, value); err != nil {
+			return err
+		}
+	}
+	return groupRecords(splitGroups(s.history.since(0)), put, func([]byte) error { return nil })
+}
+
+// leadingRecords calls put with the records that come before the versions.
+func (s *Store) leadingRecords(put func(key, value []byte) error) error {
 	ids := make([]uint64, 0, len(s.clients.byID))
 	for id := range s.clients.byID {
 		ids = append(ids, id)
@@ -422,15 +437,14 @@ func (s *Store) Records(put func(key, value []byte) error) error {
 			}
 		}
 	}
-	var err error
-	var key, value []byte
+	return nil
+}
+
+// recordedVersions yields the versions that have their own record, in key order.
+func (s *Store) recordedVersions(yield func(*Event) bool) {
 	one := func(e *Event) bool {
-		if !e.hasRecord(s.baseOf(e.path).rev) {
-			return true
-		}
-		key, value = e.appendRecord(key)
-		err = put(key, value)
-		return err == nil
+		recorded := e.standalone || e.hasRecord(s.baseOf(e.path).rev)
+		return !recorded || yield(e)
 	}
 	w := walker{
 		nodes: s.nodes,
@@ -445,8 +459,4 @@ func (s *Store) Records(put func(key, value []byte) error) error {
 		},
 	}
 	w.walk(s.root)
-	if err != nil || s.rev == 0 {
-		return err
-	}
-	return groupRecords(splitGroups(s.history.since(0)), put, func([]byte) error { return nil })
 }

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/doozer-store/doozer/server/datadir"
@@ -37,7 +38,7 @@ it, and compares the result with the next backup. That needs twice the memory.`,
 		Args: oneFile,
 		RunE: func(_ *cobra.Command, args []string) error {
 			signal.Reset() // there is nothing to clean up
-			if info, err := os.Stat(args[0]); err == nil && info.IsDir() {
+			if isArchive(args[0]) {
 				return p.verifyArchive(args[0])
 			}
 			defer p.disableGC(args[0])()
@@ -84,12 +85,31 @@ func (p *program) verifyArchive(dir string) error {
 // free hardly anything. It leaves the collector on for an archive, whose changes
 // cause more garbage, and if GOGC is set.
 func (p *program) disableGC(from string) (done func()) {
-	info, err := os.Stat(from)
-	if err == nil && info.IsDir() || slices.ContainsFunc(p.env, func(kv string) bool { return strings.HasPrefix(kv, "GOGC=") }) {
+	if isArchive(from) || slices.ContainsFunc(p.env, func(kv string) bool { return strings.HasPrefix(kv, "GOGC=") }) {
 		return func() {}
 	}
 	before := debug.SetGCPercent(-1)
 	return func() { debug.SetGCPercent(before) }
+}
+
+// tuneRestoreGC allows a restore as much garbage as a running node, until done is
+// called. For a single backup, the collector is off until loaded is called.
+func (p *program) tuneRestoreGC(from string) (loaded, done func()) {
+	enable := p.disableGC(from)
+	tuner := sync.OnceValue(func() *gcTuner {
+		enable()
+		return tuneGC(p.env, 0)
+	})
+	loaded = func() { tuner().started() }
+	if isArchive(from) {
+		loaded()
+	}
+	return loaded, func() { tuner().stop() }
+}
+
+func isArchive(path string) bool {
+	info, err := os.Stat(path)
+	return err == nil && info.IsDir()
 }
 
 func oneFile(_ *cobra.Command, args []string) error {
@@ -156,7 +176,9 @@ revoked later are valid again. restore lists the identities; --revoke omits thei
 			if r.Rev, r.Time, err = parseMoment(to); err != nil {
 				return err
 			}
-			defer p.disableGC(r.From)()
+			loaded, done := p.tuneRestoreGC(r.From)
+			defer done()
+			r.OnLoaded = loaded
 			var out *restore.Restored
 			err = p.interruptible(func(ctx context.Context) (err error) {
 				out, err = restore.FromBackup(ctx, r)

@@ -112,6 +112,21 @@ func TestLoading(t *testing.T) {
 	}
 }
 
+// TestRestoreGC checks that the garbage collector is on again while a restore writes.
+func TestRestoreGC(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(100))
+	isOn := func() bool { return int64(gcMetric("/gc/gogc:percent")) >= 0 }
+	loaded, done := new(program).tuneRestoreGC("store.backup")
+	defer done()
+	if isOn() {
+		t.Error("the collector is on while the backup is loaded, want it off")
+	}
+	loaded()
+	if !isOn() {
+		t.Error("the collector is off after the backup is loaded, want it on")
+	}
+}
+
 // TestInterruptible checks that a signal that arrives twice within a moment, as
 // timeout(1) sends it, still leaves time to clean up. Errors of the cleanup must be
 // reported.

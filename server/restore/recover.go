@@ -90,8 +90,7 @@ func Recover(ctx context.Context, from, into string, lost []string) (*Recovery, 
 		}
 		now := newTimeline()
 		origin := history.OriginOf(st, st.Config().Epoch)
-		// From here on, memory holds both the old and the new state.
-		st, err = state.LoadRecords(&now, st.Index(), st.Records)
+		st, err = state.LoadRecords(&now, st.Index(), st.Drain)
 		if err != nil {
 			return err
 		}

@@ -42,6 +42,8 @@ type Options struct {
 	// DataDir must be new or empty. Name is the name of the node. The default is
 	// the node that made the backup.
 	DataDir, Name string
+	// OnLoaded, if not nil, is called when the data is in memory, before it is written.
+	OnLoaded func()
 }
 
 // Restored describes a data directory that was created.
@@ -88,6 +90,9 @@ func FromBackup(ctx context.Context, r Options) (*Restored, error) {
 		l, err := load(ctx, r.From, r.Filter, &how)
 		if err != nil {
 			return fmt.Errorf("%s: %w", r.From, explainRange(err, l.Header))
+		}
+		if r.OnLoaded != nil {
+			r.OnLoaded()
 		}
 		r.Name = cmp.Or(r.Name, l.Node)
 		if err := address.CheckName(r.Name); err != nil {
