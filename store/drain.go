@@ -2,12 +2,15 @@ package store
 
 import "slices"
 
-// Drain is like Records, but frees each version once put has its record. So put can
-// build another store without memory for both. s can't be used afterwards.
-func (s *Store) Drain(put func(key, value []byte) error) error {
-	if err := s.leadingRecords(put); err != nil {
-		return err
-	}
+// Drain takes s apart, and returns a function that is like Records but can be called only
+// once. Drain frees the tree, and the function frees each version once put has its record.
+// So put can build another store without memory for both. s can't be used afterwards.
+func (s *Store) Drain() func(put func(key, value []byte) error) error {
+	var leading [][2][]byte
+	_ = s.leadingRecords(func(key, value []byte) error { // fails only if this does
+		leading = append(leading, [2][]byte{key, value})
+		return nil
+	})
 	recorded := slices.AppendSeq(make([]*Event, 0, s.versions), s.recordedVersions)
 	var grouped []*Event
 	for _, c := range s.history.since(0) {
@@ -17,15 +20,30 @@ func (s *Store) Drain(put func(key, value []byte) error) error {
 	}
 	*s = Store{}
 
+	return func(put func(key, value []byte) error) error {
+		for _, r := range leading {
+			if err := put(r[0], r[1]); err != nil {
+				return err
+			}
+		}
+		if err := drainVersions(recorded, put); err != nil {
+			return err
+		}
+		return drainGroups(grouped, put)
+	}
+}
+
+// drainVersions calls put with the record of each version, and clears the list as it goes.
+func drainVersions(list []*Event, put func(key, value []byte) error) error {
 	var key, value []byte
-	for i, e := range recorded {
-		recorded[i] = nil
+	for i, e := range list {
+		list[i] = nil
 		key, value = e.appendRecord(key)
 		if err := put(key, value); err != nil {
 			return err
 		}
 	}
-	return drainGroups(grouped, put)
+	return nil
 }
 
 // drainGroups calls put with the records of grouped versions, and clears the list as it goes.

@@ -28,7 +28,8 @@ func TestDrain(t *testing.T) {
 
 	got := records{}
 	kept := 0
-	err := r.s.Drain(func(key, value []byte) error {
+	drain := r.s.Drain()
+	err := drain(func(key, value []byte) error {
 		got[string(key)] = string(value)
 		if len(got) < len(want) {
 			return nil

@@ -414,7 +414,8 @@ func (s *Store) Records(put func(key, value []byte) error) error {
 	return groupRecords(splitGroups(s.history.since(0)), put, func([]byte) error { return nil })
 }
 
-// leadingRecords calls put with the records that come before the versions.
+// leadingRecords calls put with the records that come before the versions. put may keep
+// its arguments.
 func (s *Store) leadingRecords(put func(key, value []byte) error) error {
 	ids := make([]uint64, 0, len(s.clients.byID))
 	for id := range s.clients.byID {

@@ -178,6 +178,7 @@ func loadPlan(ctx context.Context, plan *archive.Plan, how *store.Restore) (load
 	}
 	now := *how
 	now.Rev, now.Time = 0, 0 // the replay has already stopped at the requested moment
-	l.store, err = state.LoadRecords(&now, l.store.Index(), l.store.Drain)
+	index := l.store.Index()
+	l.store, err = state.LoadRecords(&now, index, l.store.Drain())
 	return l, err
 }

@@ -90,12 +90,13 @@ func Recover(ctx context.Context, from, into string, lost []string) (*Recovery, 
 		}
 		now := newTimeline()
 		origin := history.OriginOf(st, st.Config().Epoch)
-		st, err = state.LoadRecords(&now, st.Index(), st.Drain)
+		index := st.Index()
+		st, err = state.LoadRecords(&now, index, st.Drain())
 		if err != nil {
 			return err
 		}
 		sequences := raiseSequences(st, id.Name) // the lost nodes may have issued more numbers
-		if r.Restored, err = writeNode(ctx, dir, &datadir.Identity{Name: id.Name, Keyed: id.Keyed, Origin: origin}, st); err == nil {
+		if r.Restored, err = writeNode(ctx, dir, &datadir.Identity{Name: id.Name, Keyed: id.Keyed, Origin: origin}, st, nil); err == nil {
 			r.Restored.LiveState.Sequences = sequences
 		}
 		return err

@@ -91,9 +91,6 @@ func FromBackup(ctx context.Context, r Options) (*Restored, error) {
 		if err != nil {
 			return fmt.Errorf("%s: %w", r.From, explainRange(err, l.Header))
 		}
-		if r.OnLoaded != nil {
-			r.OnLoaded()
-		}
 		r.Name = cmp.Or(r.Name, l.Node)
 		if err := address.CheckName(r.Name); err != nil {
 			return fmt.Errorf("--name: %w", err)
@@ -110,7 +107,7 @@ func FromBackup(ctx context.Context, r Options) (*Restored, error) {
 		if !r.SameRevs && !r.KeepLiveState {
 			live = fixLiveState(l.store, r.Name)
 		}
-		if out, err = writeNode(ctx, dir, id, l.store); err != nil {
+		if out, err = writeNode(ctx, dir, id, l.store, r.OnLoaded); err != nil {
 			return err
 		}
 		out.Damaged = l.damaged

@@ -32,8 +32,8 @@ func newTimeline() store.Restore {
 // writeNode writes the data directory of a node with the identity id, which is the
 // only voter and has the state st. The log starts after st, so a joining node
 // receives a snapshot. The identity is written last, because no node starts without
-// it.
-func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.Store) (*Restored, error) {
+// it. st can't be used afterwards. onLoaded is as in Options.
+func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.Store, onLoaded func()) (*Restored, error) {
 	out := &Restored{
 		Name: id.Name, Rev: st.Rev(), Time: time.Unix(0, st.Time()).UTC(), Files: st.Files(), Epoch: st.Config().Epoch,
 		Risen: st.Raised(), History: st.Config().History,
@@ -43,7 +43,12 @@ func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.
 	if err != nil {
 		return nil, err
 	}
-	if err := writeState(ctx, filepath.Join(dir, datadir.StateFile), meta, st); err != nil {
+	id.Bootstrap = timelineID(st)
+	records := st.Drain() // writing reuses the memory of the tree
+	if onLoaded != nil {
+		onLoaded()
+	}
+	if err := writeState(ctx, filepath.Join(dir, datadir.StateFile), meta, records); err != nil {
 		return nil, err
 	}
 	id.Format = datadir.IdentityFormat
@@ -52,7 +57,6 @@ func writeNode(ctx context.Context, dir string, id *datadir.Identity, st *store.
 	id.Ready = true
 	id.Addresses = map[string]string{id.Name: address.DefaultPeers}
 	id.Incarnation = randomID()
-	id.Bootstrap = timelineID(st)
 	log, err := wal.Open(wal.Options{Dir: filepath.Join(dir, datadir.LogDir), BootstrapID: id.BootstrapID(), Node: id.ID})
 	if err != nil {
 		return nil, err
@@ -79,14 +83,14 @@ func randomID() string {
 	return hex.EncodeToString(b[:])
 }
 
-func writeState(ctx context.Context, path string, meta checkpoint.Meta, st *store.Store) error {
+func writeState(ctx context.Context, path string, meta checkpoint.Meta, records func(put func(k, v []byte) error) error) error {
 	db, err := checkpoint.Open(path, checkpoint.Options{})
 	if err != nil {
 		return err
 	}
 	stage, err := db.Stage(meta)
 	if err == nil {
-		if err = st.Records(cancellable(ctx, stage.Put)); err == nil {
+		if err = records(cancellable(ctx, stage.Put)); err == nil {
 			err = stage.Commit()
 		}
 		if err == nil {
