@@ -99,7 +99,9 @@ func (g *gcTuner) tune() {
 	if g.stopped {
 		return
 	}
-	if p := g.percent(gcMetric("/gc/heap/live:bytes")); p != g.last {
+	// The runtime applies the percentage to stacks too, and each client adds several.
+	live := gcMetric("/gc/heap/live:bytes") + gcMetric("/memory/classes/heap/stacks:bytes")
+	if p := g.percent(live); p != g.last {
 		debug.SetGCPercent(p)
 		g.last = p
 	}
