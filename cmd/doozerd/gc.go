@@ -13,9 +13,11 @@ import (
 // The garbage collector runs when the heap has grown by some percentage of the live
 // heap. For a small store, a large percentage costs little memory and saves time. A store
 // with a million files runs for years, and must not need twice its memory.
-// So the percentage lets the heap grow to gcHeap bytes, within these bounds.
+// So the percentage lets the heap grow to gcHeap bytes, and by at least gcRoom bytes,
+// within these bounds. With 200,000 files, half of gcRoom saves only 4 % of the memory.
 const (
 	gcHeap       = 96 << 20
+	gcRoom       = 32 << 20
 	gcSmallShare = 300 // percent
 	gcLargeShare = 14
 	// gcStartShare is the minimum while a node catches up, because its peers wait
@@ -29,7 +31,7 @@ const gcMinHeap = 4 << 20
 
 // gcPercent returns the percentage for a live heap of the given size in bytes.
 func gcPercent(live uint64) int {
-	room := gcHeap - min(live, gcHeap)
+	room := max(gcHeap-min(live, gcHeap), gcRoom)
 	return int(min(max(room*100/max(live, 1), gcLargeShare), gcSmallShare))
 }
 
@@ -100,7 +102,7 @@ func (g *gcTuner) tune() {
 		return
 	}
 	// The runtime applies the percentage to stacks too, and each client adds several.
-	live := gcMetric("/gc/heap/live:bytes") + gcMetric("/memory/classes/heap/stacks:bytes")
+	live := gcMetric("/gc/heap/live:bytes") + gcMetric("/gc/scan/stack:bytes")
 	if p := g.percent(live); p != g.last {
 		debug.SetGCPercent(p)
 		g.last = p

@@ -12,7 +12,7 @@ func TestGCPercent(t *testing.T) {
 		live uint64
 		want int
 	}{
-		{0, 300}, {16 << 20, 300}, {48 << 20, 100}, {64 << 20, 50}, {96 << 20, 14}, {64 << 30, 14},
+		{0, 300}, {16 << 20, 300}, {48 << 20, 100}, {64 << 20, 50}, {128 << 20, 25}, {256 << 20, 14}, {64 << 30, 14},
 	} {
 		if got := gcPercent(c.live); got != c.want {
 			t.Errorf("gcPercent(%d) = %d, want %d", c.live, got, c.want)
