@@ -29,7 +29,7 @@
 #                 with small sizes; bench-scale: thousands of programs and ten million
 #                 files, in 24 GB of memory. Results go to OUT
 #   make bench-table  compare doozer with etcd, and with the git revisions REVS=a,b, in
-#                 up to 20 minutes; ROWS=regexp selects rows; DOCS=docs adds Redis
+#                 up to an hour; ROWS=regexp selects rows; DOCS=docs adds Redis
 #                 failover, and updates docs/performance.md
 #   make bench-faults  compare doozer with etcd on slow disks and bad links, in about five
 #                 minutes; needs strace; DOCS=docs updates docs/performance.md

@@ -66,8 +66,7 @@ func growRestore(ctx context.Context, d *doozer, c *client.Client, o *options, n
 const peakPoll = 2 * time.Millisecond
 
 // measureCommand runs cmd, and adds its time and its peak memory to f. It reads the peak
-// while cmd runs, because the one that Linux reports at the exit is at least that of the
-// parent.
+// while cmd runs, because at the exit Linux reports at least the parent's peak.
 func measureCommand(f figures, name string, cmd *exec.Cmd) error {
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

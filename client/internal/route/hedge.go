@@ -45,11 +45,11 @@ func (r *Router) RoundTrip(ctx context.Context, l *Link, k *pipe.Call, now time.
 
 // hedge is the copy of a call that is pending on first.
 type hedge struct {
-	r     *Router
-	first *Link
-	call  *pipe.Call
-	// The copy of an urgent call may use a bypass, and that of a timed call the leader.
-	urgent, timed bool
+	r      *Router
+	first  *Link
+	call   *pipe.Call
+	urgent bool // the copy may use a bypass
+	timed  bool // the copy may go to the leader
 	// patience is the time after which an overdue original is late.
 	patience time.Duration
 }
