@@ -18,8 +18,8 @@ const minHugeHeap = 32 << 20
 // the time of a start with 200,000 files. Go's runtime does not request huge pages, and
 // many kernels provide them only on request.
 //
-// The rest of the heap keeps ordinary pages. With huge ones, calls gain only 5 %, and
-// idle connections need a tenth more memory.
+// The rest of the heap keeps ordinary pages. That is a trade: with huge ones, 1000
+// callers write up to a quarter faster, but idle connections need a tenth more memory.
 //
 // The heap uses the lowest free addresses. An object that is freed without having
 // been touched therefore leaves its address range, including the request for huge
