@@ -11,7 +11,7 @@ import (
 // confidence is the probability that the interval of a ratio contains its true value.
 const confidence = 0.95
 
-// ratio says how many times better one system is than another, with its confidence
+// ratio is the advantage of one system over another as a factor, with its confidence
 // interval. All fields are 0 if it is unknown. After a single round, only mean is set.
 type ratio struct{ mean, low, high float64 }
 
