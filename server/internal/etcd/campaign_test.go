@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -67,6 +68,9 @@ func TestFailedLock(t *testing.T) {
 
 		t.Log("a caller gives up while its put waits for the disks")
 		w, _ := other.withDeadline().watch("/m")
+		// Lock reads before it puts. That read must not wait for an earlier write.
+		e.awaitDeletion(lockKey(holder))
+		synctest.Wait()
 		for _, n := range c.Nodes() {
 			n.SlowDisk(200 * time.Millisecond)
 		}
