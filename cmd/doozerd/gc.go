@@ -6,6 +6,7 @@ import (
 	"runtime/metrics"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/doozer-store/doozer/internal/memory"
 )
@@ -13,25 +14,28 @@ import (
 // The garbage collector runs when the heap has grown by some percentage of the live
 // heap. For a small store, a large percentage costs little memory and saves time. A store
 // with a million files runs for years, and must not need twice its memory.
-// So the percentage lets the heap grow to gcHeap bytes, and by at least gcRoom bytes,
-// within these bounds. With 200,000 files, half of gcRoom saves only 4 % of the memory.
+// So the percentage lets the heap grow to gcSmallHeap bytes, and by the garbage of one
+// second, within these bounds.
 const (
-	gcHeap       = 96 << 20
-	gcRoom       = 32 << 20
-	gcSmallShare = 300 // percent
+	gcSmallHeap  = 96 << 20
+	gcMinRoom    = 32 << 20 // half of it saves only 4 % of the memory with 200,000 files
+	gcMaxRoom    = 96 << 20 // with only gcMinRoom, writes of 64 KiB are a seventh slower
+	gcSmallShare = 300      // percent
 	gcLargeShare = 14
 	// gcStartShare is the minimum while a node catches up, because its peers wait
 	// for it.
 	gcStartShare = 30
 )
 
-// gcMinHeap is the heap size below which the runtime does not collect if the
+// runtimeMinHeap is the heap size below which the runtime does not collect if the
 // percentage is 100.
-const gcMinHeap = 4 << 20
+const runtimeMinHeap = 4 << 20
 
-// gcPercent returns the percentage for a live heap of the given size in bytes.
-func gcPercent(live uint64) int {
-	room := max(gcHeap-min(live, gcHeap), gcRoom)
+// gcPercent returns the percentage for a live heap of the given size in bytes. rate is
+// the garbage of one second, in bytes.
+func gcPercent(live, rate uint64) int {
+	room := min(max(rate, gcMinRoom), gcMaxRoom)
+	room = max(room, gcSmallHeap-min(live, gcSmallHeap))
 	return int(min(max(room*100/max(live, 1), gcLargeShare), gcSmallShare))
 }
 
@@ -40,7 +44,7 @@ func gcPercent(live uint64) int {
 // buffers that exist only during a checkpoint, and for pages that the runtime has not
 // yet returned.
 func gcCeiling(live, usable uint64) int {
-	return max(gcLargeShare, int((usable/2-min(live, usable/2))*100/max(live, gcMinHeap)))
+	return max(gcLargeShare, int((usable/2-min(live, usable/2))*100/max(live, runtimeMinHeap)))
 }
 
 // gcTuner adjusts the percentage to the live heap after each collection. It needs
@@ -52,7 +56,25 @@ type gcTuner struct {
 	stopped  bool
 	starting bool
 	reading  uint64 // bytes that the node reads at the start
+	garbage  garbageMeter
 	last     int
+}
+
+// garbageMeter measures how fast the process makes garbage.
+type garbageMeter struct {
+	at    time.Time // of the last collection
+	total uint64    // bytes until then
+	rate  uint64    // bytes per second between the last two collections
+}
+
+// record notes a collection, and the bytes of garbage since the process started.
+func (m *garbageMeter) record(now time.Time, total uint64) {
+	if !now.After(m.at) || total < m.total {
+		return
+	}
+	m.rate = uint64(float64(total-m.total) / now.Sub(m.at).Seconds())
+	m.at = now
+	m.total = total
 }
 
 // tuneGC tunes the collector until stop is called. If GOGC or GOMEMLIMIT is set, it
@@ -91,6 +113,9 @@ func (g *gcTuner) follow() {
 	if g.stopped {
 		return
 	}
+	live := gcMetric("/gc/heap/live:bytes")
+	allocated := gcMetric("/gc/heap/allocs:bytes")
+	g.garbage.record(time.Now(), allocated-min(live, allocated))
 	g.tune()
 	garbage := new([64]byte) // large enough for an allocation of its own
 	runtime.AddCleanup(garbage, (*gcTuner).follow, g)
@@ -112,12 +137,12 @@ func (g *gcTuner) tune() {
 // percent returns gcPercent, a higher value while the node starts, or a lower one if
 // memory is scarce.
 func (g *gcTuner) percent(live uint64) int {
-	p := gcPercent(live)
+	p := gcPercent(live, g.garbage.rate)
 	if g.starting {
 		p = max(p, gcStartShare)
 	}
 	if g.reading > live {
-		p = max(p, int((g.reading-live)*100/max(live, gcMinHeap)))
+		p = max(p, int((g.reading-live)*100/max(live, runtimeMinHeap)))
 	}
 	if g.usable > 0 {
 		p = min(p, gcCeiling(live, g.usable))

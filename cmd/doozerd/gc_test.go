@@ -14,13 +14,37 @@ func TestGCPercent(t *testing.T) {
 	}{
 		{0, 300}, {16 << 20, 300}, {48 << 20, 100}, {64 << 20, 50}, {128 << 20, 25}, {256 << 20, 14}, {64 << 30, 14},
 	} {
-		if got := gcPercent(c.live); got != c.want {
+		if got := gcPercent(c.live, 0); got != c.want {
 			t.Errorf("gcPercent(%d) = %d, want %d", c.live, got, c.want)
 		}
 	}
 	for live := uint64(0); live < 600<<20; live += 1 << 20 {
-		if p, q := gcPercent(live), gcPercent(live+1<<20); q > p || q < gcLargeShare {
+		if p, q := gcPercent(live, 0), gcPercent(live+1<<20, 0); q > p || q < gcLargeShare {
 			t.Fatalf("gcPercent(%d) = %d, but %d for a larger heap", live, p, q)
+		}
+	}
+}
+
+// TestGCPercentFollowsTheLoad checks that a node has more room only while it makes much
+// garbage.
+func TestGCPercentFollowsTheLoad(t *testing.T) {
+	const mb = 1 << 20
+	var g gcTuner
+	began := time.Now()
+	for _, c := range []struct {
+		at    time.Duration
+		total uint64
+		want  int
+	}{
+		{0, 1000 * mb, 32}, // the first collection has no rate
+		{time.Second, 1050 * mb, 50},
+		{time.Second, 1051 * mb, 50}, // a coarse clock
+		{2 * time.Second, 2000 * mb, 96},
+		{time.Minute, 2096 * mb, 32},
+	} {
+		g.garbage.record(began.Add(c.at), c.total)
+		if got := g.percent(100 * mb); got != c.want {
+			t.Errorf("after %v: %d %%, want %d %%", c.at, got, c.want)
 		}
 	}
 }
@@ -76,7 +100,7 @@ func TestTuneGCFollowsTheHeap(t *testing.T) {
 func TestGCPercentOfAStart(t *testing.T) {
 	const mb = 1 << 20
 	g := &gcTuner{stopped: true, starting: true, reading: 500 * mb}
-	next := func(live uint64) uint64 { return live + max(live, gcMinHeap)*uint64(g.percent(live))/100 }
+	next := func(live uint64) uint64 { return live + max(live, runtimeMinHeap)*uint64(g.percent(live))/100 }
 	for _, live := range []uint64{0, mb, 4 * mb, 100 * mb, 380 * mb} {
 		if at := next(live); at < 490*mb || at > 510*mb {
 			t.Errorf("with %d live bytes, the next collection is at %d", live, at)
