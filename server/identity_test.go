@@ -303,6 +303,16 @@ func TestOpenStreamsLoseRights(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	send := func(one *doozerpb.Request) doozerpb.Code {
+		if err := stream.Send(&doozerpb.DoRequest{Requests: []*doozerpb.Request{one}}); err != nil {
+			t.Fatal(err)
+		}
+		answer, err := stream.Recv()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return answer.Responses[0].GetError().GetCode()
+	}
 	r := rand.New(rand.NewPCG(1, 1))
 	ask := func(m protoreflect.MethodDescriptor) (doozerpb.Code, bool) {
 		one := &doozerpb.Request{}
@@ -312,14 +322,7 @@ func TestOpenStreamsLoseRights(t *testing.T) {
 		}
 		req, _ := newRequest(r, m)
 		one.ProtoReflect().Set(op, protoreflect.ValueOfMessage(req.ProtoReflect()))
-		if err := stream.Send(&doozerpb.DoRequest{Requests: []*doozerpb.Request{one}}); err != nil {
-			t.Fatal(err)
-		}
-		answer, err := stream.Recv()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return answer.Responses[0].GetError().GetCode(), true
+		return send(one), true
 	}
 	if code, _ := ask(requestsOf()[0]); code == doozerpb.Code_DENIED {
 		t.Fatal("denied while there is a rule")
@@ -332,6 +335,11 @@ func TestOpenStreamsLoseRights(t *testing.T) {
 				t.Errorf("%s without a rule: %v", m.Name(), code)
 			}
 		}
+	}
+	// A random Rev always has a glob, which is checked separately.
+	plain := &doozerpb.Request{Op: &doozerpb.Request_Rev{Rev: &doozerpb.RevRequest{}}}
+	if code := send(plain); code != doozerpb.Code_DENIED {
+		t.Errorf("Rev without a glob or a rule: %v", code)
 	}
 }
 
