@@ -19,7 +19,7 @@ import (
 const (
 	gcSmallHeap  = 96 << 20
 	gcMinRoom    = 32 << 20 // half of it saves only 4 % of the memory with 200,000 files
-	gcMaxRoom    = 96 << 20 // with only gcMinRoom, writes of 64 KiB are a seventh slower
+	gcMaxRoom    = 96 << 20 // less room slows large writes, which make the most garbage
 	gcSmallShare = 300      // percent
 	gcLargeShare = 14
 	// gcStartShare is the minimum while a node catches up, because its peers wait
@@ -117,8 +117,8 @@ func (g *gcTuner) follow() {
 	allocated := gcMetric("/gc/heap/allocs:bytes")
 	g.garbage.record(time.Now(), allocated-min(live, allocated))
 	g.tune()
-	garbage := new([64]byte) // large enough for an allocation of its own
-	runtime.AddCleanup(garbage, (*gcTuner).follow, g)
+	unreachable := new([64]byte) // large enough for an allocation of its own
+	runtime.AddCleanup(unreachable, (*gcTuner).follow, g)
 }
 
 // tune sets the percentage for the current live heap. The caller holds mu.
