@@ -72,13 +72,15 @@ func (l *Life) tryHeartbeat(ctx context.Context, maxDelay time.Duration) error {
 }
 
 // nextHeartbeat returns the time from a heartbeat that was sent at the time sent to
-// the next one. With InStep, the sessions of a group send at the same times of the
-// wall clock. If that clock is wrong or changes, they only don't share entries: the
-// result is never longer than the interval and the jitter.
+// the next one. Waking a node costs more than a heartbeat, so sessions send only at a
+// few phases of the wall clock. With InStep, the sessions of a group use the same
+// phase. A clock that is wrong or changes does no harm: the result is never longer than
+// the interval and the jitter.
 func (c *config) nextHeartbeat(sent time.Time) time.Duration {
 	interval := c.times.Interval
 	if c.group == "" {
-		return interval
+		// The last phase before the interval ends.
+		return interval - time.Duration(sent.Add(interval).UnixNano())%max(interval/phases, 1)
 	}
 	h := fnv.New64a()
 	h.Write([]byte(c.group))

@@ -72,6 +72,38 @@ func TestInStepWithAnyClock(t *testing.T) {
 	}
 }
 
+// Unrelated sessions wake a node together. For that, the first heartbeat of each may be
+// early, but none is late.
+func TestHeartbeatsSharePhases(t *testing.T) {
+	const (
+		interval = 5 * time.Second
+		sessions = 50
+	)
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		var all [sessions]*timedStore
+		for i := range all {
+			all[i] = &timedStore{Store: st.Client()}
+			open(t, all[i], TTL(3*interval))
+			time.Sleep(interval / sessions)
+		}
+		time.Sleep(3 * interval)
+		synctest.Wait()
+		used := map[time.Duration]bool{}
+		for i, s := range all {
+			if d := s.at[1].Sub(s.at[0]); d <= interval*9/10 || d > interval {
+				t.Errorf("session %d: the first heartbeat came after %v", i, d)
+			}
+			if d := s.at[2].Sub(s.at[1]); d != interval {
+				t.Errorf("session %d: the second heartbeat came after %v, want %v", i, d, interval)
+			}
+			used[s.at[2].Sub(all[0].at[0])%interval] = true
+		}
+		if len(used) != phases {
+			t.Errorf("heartbeats at %d times of an interval, want %d", len(used), phases)
+		}
+	})
+}
+
 // Only regular heartbeats may be delayed: no caller waits for them.
 func TestOnlyRegularHeartbeatsAreDelayed(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {

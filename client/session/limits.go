@@ -43,9 +43,9 @@ const (
 	maxCached = 1024
 )
 
-// phases is the number of times in an interval at which the sessions of a group may
-// send their heartbeats. With few, groups share log entries too; with many, a node
-// gets fewer heartbeats at once.
+// phases is the number of times in an interval at which sessions may send their
+// heartbeats. With few, more heartbeats share a wake-up and a log entry; with many, a
+// node gets fewer of them at once.
 const phases = 10
 
 // closeTimeout bounds the time that Close takes.

@@ -106,8 +106,9 @@ func TestLapse(t *testing.T) {
 		s := open(t, c)
 		l, ctx := span(t, s)
 		c.Delay(2 * time.Second)
-		sent := s.Now() + 10*time.Second/3 // the next beat
-		time.Sleep(10*time.Second/3 + 3*time.Second)
+		wait := s.cfg.nextHeartbeat(time.Now())
+		sent := s.Now() + wait
+		time.Sleep(wait + 3*time.Second)
 		c.Cut()
 		if got, want := l.Deadline(), sent+9*time.Second; got != want {
 			t.Errorf("deadline %v, want %v", got, want)
