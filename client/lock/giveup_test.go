@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -77,11 +78,13 @@ func TestCancelAnywhere(t *testing.T) {
 				step := int64(1 + rnd.IntN(6))
 				fault := fakestore.Fault(rnd.IntN(4))
 				var calls atomic.Int64
+				var hitHeartbeat atomic.Bool
 				ctx, cancel := context.WithCancel(t.Context())
 				p.Client.Fault(func(op, path string) fakestore.Fault {
 					if calls.Add(1) != step || ctx.Err() != nil {
 						return fakestore.None
 					}
+					hitHeartbeat.Store(op == "txn" && strings.HasSuffix(path, id))
 					cancel()
 					return fault
 				})
@@ -96,6 +99,10 @@ func TestCancelAnywhere(t *testing.T) {
 				}
 				if held != nil {
 					release(t, held)
+				}
+				if hitHeartbeat.Load() {
+					// The cleanup may need the next heartbeat, which follows the timeout of this one.
+					time.Sleep(ttl)
 				}
 				time.Sleep(time.Second)
 				synctest.Wait()
