@@ -536,3 +536,23 @@ func TestMaxSilence(t *testing.T) {
 		}
 	}
 }
+
+// After a long election, the client may first hear of the new leader from another node.
+// Its own node has recovered too, so a pending write must not start again elsewhere.
+func TestStaysAtRecoveredNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3)
+		cl := c.atLeader(t)
+		before := cl.router.Choose(false)
+		c.set(func() { c.age = 5000 })
+		if _, err := cl.Rev(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		c.set(func() { c.age = 0 })
+		time.Sleep(time.Second)
+		if cl.router.Choose(false) != before {
+			t.Error("the client has left a node that has a majority again")
+		}
+	})
+}

@@ -71,8 +71,9 @@ const (
 	// refreshPause is the minimum time between two such reads.
 	refreshPause = time.Second
 	// staleAge bounds the time without contact to a leader. After that, calls go to
-	// another node.
-	staleAge = time.Second
+	// another node, unless this one reports a lower age within staleCheckTimeout.
+	staleAge          = time.Second
+	staleCheckTimeout = 200 * time.Millisecond
 	// The pause between two searches for the nearest node doubles from
 	// nearestPauseMin to nearestPauseMax. A search sends nearestPings requests to each
 	// node; the first one includes the time to connect.

@@ -1,10 +1,12 @@
 package route
 
 import (
+	"context"
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/keys"
+	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // The pipe.Monitor of a connection decides when its node is silent. The router then
@@ -46,7 +48,12 @@ func (r *Router) leave(main *Link) time.Duration {
 		unchanged := main.Usable() && main.conn.Silent() == silent
 		return unchanged && (down || lacksMajority || main.Stale())
 	}
-	better := func(l *Link) bool { return down || l.hasMajority() }
+	better := func(l *Link) bool {
+		if down {
+			return true
+		}
+		return l.hasMajority() && (lacksMajority || r.stillStale(main))
+	}
 	l := r.race(r.others(main), &r.leaving, wanted, better)
 	if l == nil {
 		return r.leaving.Fail()
@@ -59,6 +66,15 @@ func (r *Router) leave(main *Link) time.Duration {
 		main.Close(errLeft) // its data is too old for local reads too
 	}
 	return 0
+}
+
+// stillStale is like l.Stale, but first requests a new header. The last one may be from
+// an election that is now over, and the node may be about to complete the pending calls.
+func (r *Router) stillStale(l *Link) bool {
+	ctx, cancel := context.WithTimeout(r.ctx, staleCheckTimeout)
+	defer cancel()
+	err := r.ask(ctx, l, pipe.VerbSelf, &doozerpb.SelfResponse{})
+	return err != nil || l.Stale()
 }
 
 // failOver makes l the main link after the previous one has failed.
