@@ -41,7 +41,7 @@ type entry struct {
 
 // decode replaces e with the File in b. It reuses the strings that stay the same.
 func (e *entry) decode(b []byte) error {
-	like := e.File
+	path, author, message := e.Path, e.Author, e.Message
 	*e = entry{}
 	text := func(b []byte, like string) string {
 		if string(b) == like {
@@ -52,7 +52,7 @@ func (e *entry) decode(b []byte) error {
 	err := frame.EachField(b, func(f frame.Field) error {
 		switch f.Num {
 		case fieldFilePath:
-			e.Path = text(f.Bytes, like.Path)
+			e.Path = text(f.Bytes, path)
 		case fieldFileValue:
 			e.Value = bytes.Clone(f.Bytes)
 		case fieldFileRev:
@@ -64,9 +64,9 @@ func (e *entry) decode(b []byte) error {
 		case fieldFileTime:
 			e.Time = timeOf(int64(f.Varint))
 		case fieldFileAuthor:
-			e.Author = text(f.Bytes, like.Author)
+			e.Author = text(f.Bytes, author)
 		case fieldFileMessage:
-			e.Message = text(f.Bytes, like.Message)
+			e.Message = text(f.Bytes, message)
 		case fieldFileCreated:
 			e.Created = int64(f.Varint)
 		case fieldFileVersion:

@@ -371,7 +371,7 @@ func (c *Client) List(ctx context.Context, dir string, opts ...ReadOption) ([]In
 	cfg := ReadConfigOf(opts...)
 	var list []Info
 	req := &doozerpb.ListRequest{Dir: dir, Rev: cfg.Rev, Local: cfg.Local}
-	err := c.pages(ctx, req, dir, &cfg, func(e entry, left int) bool {
+	err := c.pages(ctx, req, dir, &cfg, func(e *entry, left int) bool {
 		list = append(slices.Grow(list, left), e.info())
 		return true
 	})
@@ -391,7 +391,7 @@ func (c *Client) Walk(ctx context.Context, glob string, opts ...ReadOption) iter
 		req := &doozerpb.ListRequest{
 			Glob: glob, Rev: cfg.Rev, Local: cfg.Local, Values: !cfg.NoValues,
 		}
-		err := c.pages(ctx, req, glob, &cfg, func(e entry, _ int) bool { return yield(e.File, nil) })
+		err := c.pages(ctx, req, glob, &cfg, func(e *entry, _ int) bool { return yield(e.File, nil) })
 		if err != nil {
 			yield(File{}, err)
 		}
@@ -413,8 +413,8 @@ func checkGlob(glob string) error {
 // pages requests one page after another, all at the rev of the first page. It stops
 // after the last page, at the limit of cfg, or when fn returns false. Each page is
 // a separate call, so if a node fails, at most one page is requested again. fn also
-// gets the number of remaining entries in the page, including its own.
-func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name string, cfg *ReadConfig, fn func(e entry, left int) bool) error {
+// gets the number of remaining entries in the page, including its own. It must not keep e.
+func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name string, cfg *ReadConfig, fn func(e *entry, left int) bool) error {
 	left := cmp.Or(cfg.Limit, math.MaxInt)
 	for {
 		req.Limit = uint32(min(left, listPage))
@@ -434,7 +434,7 @@ func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name stri
 		}
 		var e entry
 		n := 0
-		err = p.each(&e, func() bool { n++; return fn(e, p.entries-n+1) })
+		err = p.each(&e, func() bool { n++; return fn(&e, p.entries-n+1) })
 		if err != nil && err != errStopped {
 			return &OpError{Op: "list", Path: name, Err: fmt.Errorf("%w: %w", ErrInternal, err)}
 		}

@@ -129,20 +129,22 @@ func (s *Server) newLister(who access.Caller, req *doozerpb.ListRequest) (*liste
 // true if any entries remain, even beyond the request's limit.
 func (s *Server) page(l *lister, alive func() *doozerpb.Error) (p *wire.Page, ended bool, e *doozerpb.Error) {
 	p = &wire.Page{Values: l.req.Values}
+	// A typical page fits on the stack, so that only its final copy is allocated.
+	entries := make([]wire.Entry, 0, 128)
 	size := 0
 	room := min(l.remaining, s.limits.PageEntries)
 	// If an entry doesn't fit, the scan stops before that entry, and the next page
 	// begins with it.
 	take := func(info store.Info, ev *store.Event) bool {
 		switch {
-		case len(p.Entries) >= room || size >= s.limits.MessageBytes:
+		case len(entries) >= room || size >= s.limits.MessageBytes:
 			p.More = true
 			return false
 		case ev == nil:
-			p.Entries = append(p.Entries, wire.Entry{Dir: wire.FileOfInfo(info, nil)})
+			entries = append(entries, wire.Entry{Dir: wire.FileOfInfo(info, nil)})
 			size += len(info.Path) + 48
 		default:
-			p.Entries = append(p.Entries, wire.Entry{File: ev})
+			entries = append(entries, wire.Entry{File: ev})
 			size += len(ev.Path()) + len(ev.Author()) + len(ev.Message()) + 48
 			if p.Values {
 				size += len(ev.Value())
@@ -166,7 +168,8 @@ func (s *Server) page(l *lister, alive func() *doozerpb.Error) (p *wire.Page, en
 			return nil, true, wire.ErrorOf(err)
 		}
 	}
+	p.Entries = append(p.Entries, entries...)
 	p.Rev = l.scan.Rev
-	l.remaining -= len(p.Entries)
+	l.remaining -= len(entries)
 	return p, !p.More || l.remaining == 0, nil
 }

@@ -10,6 +10,9 @@ const FirstVerb = 3
 // Verbs has the names of the operations, in the order of their field numbers.
 var Verbs = [...]string{"get", "set", "del", "txn", "stat", "list", "rev", "self", "nop", "register", "status", "await"}
 
+// maxShortNumber is the highest field number whose tag has one byte.
+const maxShortNumber = 15
+
 // Field is a field of a protobuf message.
 type Field struct {
 	Num     protowire.Number
@@ -22,7 +25,12 @@ type Field struct {
 // other types, like unknown fields.
 func EachField(b []byte, fn func(Field) error) error {
 	for len(b) > 0 {
-		num, typ, n := protowire.ConsumeTag(b)
+		// Nearly all tags have one byte. Decoding them here saves two calls for each field.
+		num, typ := protowire.DecodeTag(uint64(b[0]))
+		n := 1
+		if num < protowire.MinValidNumber || num > maxShortNumber {
+			num, typ, n = protowire.ConsumeTag(b)
+		}
 		if n < 0 {
 			return protowire.ParseError(n)
 		}
