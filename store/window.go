@@ -12,6 +12,7 @@ type history struct {
 	revs    int64    // number of revs, without discarded ones
 	bytes   int64    // total cost of the changes, without discarded ones
 	holes   int      // number of discarded changes that still have a slot
+	next    int      // index of the slot after the last new hole; only a hint
 	authors *authors // nil at level 3
 	old     oldPart
 }
@@ -102,14 +103,25 @@ func (h *history) discard(e *Event) {
 
 // punch turns the slot of e into a hole, and returns the node of e.
 func (h *history) punch(e *Event) *node {
-	list := h.changes[h.first:]
-	c := &list[sort.Search(len(list), func(i int) bool {
-		return list[i].rev > e.Rev || list[i].rev == e.Rev && list[i].ordinal >= e.ordinal
-	})]
+	i := h.slot(e)
+	c := &h.changes[i]
 	n := c.node
 	*c = change{rev: c.rev, ordinal: c.ordinal}
 	h.holes++
+	h.next = i + 1
 	return n
+}
+
+// slot returns the index of e in h.changes. A full history usually drops consecutive
+// changes, which need no search.
+func (h *history) slot(e *Event) int {
+	if h.next < len(h.changes) && h.changes[h.next].event == e {
+		return h.next
+	}
+	list := h.changes[h.first:]
+	return h.first + sort.Search(len(list), func(i int) bool {
+		return list[i].rev > e.Rev || list[i].rev == e.Rev && list[i].ordinal >= e.ordinal
+	})
 }
 
 // compact removes the holes if they take a quarter of the slots. So each hole costs
