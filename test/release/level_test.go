@@ -22,9 +22,9 @@ func raiseLevel(t *testing.T, uri string, now programs) {
 	})
 }
 
-// TestPreviousReleaseAtLevel3 checks what the programs of the previous release can do before
-// and after the level is raised.
-func TestPreviousReleaseAtLevel3(t *testing.T) {
+// TestOlderProgramsAtLevel3 checks what the programs of the last release without level 3 can do
+// before and after the level is raised.
+func TestOlderProgramsAtLevel3(t *testing.T) {
 	need.Tier(t, need.All)
 	if Recording() != "" {
 		return
