@@ -65,6 +65,18 @@ func (c *children) search(name string) (chunk, i int) {
 	return chunk, i
 }
 
+// countPrefix returns the number of nodes whose names begin with prefix. It takes a step for
+// each of their chunks.
+func (c *children) countPrefix(prefix string) int {
+	first, i := c.search(prefix)
+	last, j := c.search(prefix + "\xff") // no name has this byte
+	n := j - i
+	for _, chunk := range c.chunks[first:last] {
+		n += len(chunk)
+	}
+	return n
+}
+
 // insert adds n. No other child may have the same name.
 func (c *children) insert(n *node) {
 	c.n++

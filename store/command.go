@@ -170,6 +170,10 @@ func (c *Command) validate(o Options) *Error {
 	if c.Size() > o.MaxCommand {
 		return &Error{Code: TooLarge, Msg: "the write has more than " + strconv.Itoa(o.MaxCommand) + " bytes"}
 	}
+	if c.dirs() > MaxWriteDirs {
+		return &Error{Code: TooLarge, Msg: "the write sets files below more than " + strconv.Itoa(MaxWriteDirs) +
+			" directories; split it, or use shorter paths"}
+	}
 	return nil
 }
 

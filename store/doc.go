@@ -106,6 +106,8 @@
 // one map lookup, and at a past rev a search in the file's versions. Capture copies
 // the changed clients and a list of the new changes, with 32 bytes for each change.
 //
+// A server bounds the cost of a command before it proposes it; see cost.go.
+//
 // # Errors
 //
 // Every error is an *Error with a Code. errors.Is matches it with the constants

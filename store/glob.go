@@ -140,7 +140,11 @@ func (g *Glob) Match(path string) bool {
 	if !strings.HasPrefix(path, g.prefix) {
 		return false
 	}
-	matched, _ := g.run(path[len(g.prefix):])
+	rest := path[len(g.prefix):]
+	if g.tail != nil && !strings.Contains(rest, g.tail.need) {
+		return false // much faster than the automaton
+	}
+	matched, _ := g.run(rest)
 	return matched
 }
 
@@ -179,8 +183,9 @@ func (g *Glob) run(s string) (matched, alive bool) {
 // remaining bytes of the character. Each byte of the path advances all active
 // states at once.
 type tail struct {
-	words int // in a set of states
-	last  int // the accepting state
+	words int    // in a set of states
+	last  int    // the accepting state
+	need  string // the longest literal text
 
 	any      []uint64 // tokens that are a ?
 	afterAny []uint64 // states after a ?
@@ -196,6 +201,11 @@ const maxTailWords = MaxGlobTail/64 + 1
 func newTail(pattern string) *tail {
 	t := &tail{last: len(pattern) - strings.Count(pattern, "*")}
 	t.words = t.last/64 + 1
+	for lit := range strings.FieldsFuncSeq(pattern, func(c rune) bool { return c == '*' || c == '?' }) {
+		if len(lit) > len(t.need) {
+			t.need = lit
+		}
+	}
 	sets := make([]uint64, 4*t.words)
 	cut := func() []uint64 {
 		s := sets[:t.words:t.words]

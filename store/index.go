@@ -2,6 +2,7 @@ package store
 
 import (
 	"iter"
+	"math"
 	"slices"
 	"strings"
 )
@@ -34,25 +35,8 @@ type indexNode[T comparable] struct {
 // whole glob.
 type edge[T comparable] struct {
 	glob *Glob
-	need string // longest literal text after the first wildcard
-	at   int    // index in its bucket
+	at   int // index in its bucket
 	next indexNode[T]
-}
-
-func newEdge[T comparable](g *Glob) *edge[T] {
-	e := &edge[T]{glob: g}
-	for lit := range strings.FieldsFuncSeq(g.pattern[len(g.prefix):], func(c rune) bool { return c == '*' || c == '?' }) {
-		if len(lit) > len(e.need) {
-			e.need = lit
-		}
-	}
-	return e
-}
-
-// match reports whether the edge matches text. It usually avoids the much slower
-// automaton of the glob.
-func (e *edge[T]) match(text string) bool {
-	return strings.Contains(text, e.need) && e.glob.Match(text)
 }
 
 // IndexCost returns what a glob adds to the cost of Match for paths that it doesn't
@@ -80,6 +64,28 @@ func IndexCost(g *Glob) int {
 	return cost
 }
 
+// IndexSize returns about the most bytes that g needs, compiled and in an Index.
+func IndexSize(g *Glob) int {
+	const (
+		literalBytes  = 450  // a node, and the map of its parent
+		wildcardBytes = 1500 // the same for an edge, with its own glob
+	)
+	size := 2 * len(g.pattern)
+	if g.tail != nil {
+		size += 2 * 8 * len(g.tail.lits)
+	}
+	for rest := g.pattern; rest != ""; {
+		var seg string
+		seg, rest = cutSegment(rest)
+		if _, wild := segmentPrefix(seg); wild {
+			size += wildcardBytes
+		} else {
+			size += literalBytes
+		}
+	}
+	return size
+}
+
 // Len returns the number of pairs of a glob and a value.
 func (x *Index[T]) Len() int { return x.n }
 
@@ -104,7 +110,7 @@ func (x *Index[T]) Add(g *Glob, v T) {
 		case strings.Contains(seg, "**"):
 			e := n.deep.by[g.pattern]
 			if e == nil {
-				e = newEdge[T](g)
+				e = &edge[T]{glob: g}
 				n.deep.add(g.pattern, bucket{lit, lastLiteral(g.pattern)}, e)
 			}
 			x.n += e.next.values.add(v)
@@ -112,7 +118,7 @@ func (x *Index[T]) Add(g *Glob, v T) {
 		default:
 			e := n.wild.by[seg]
 			if e == nil {
-				e = newEdge[T](segmentGlob(seg))
+				e = &edge[T]{glob: segmentGlob(seg)}
 				n.wild.add(e.glob.pattern[1:], bucket{prefix: lit}, e)
 			}
 			n = &e.next
@@ -176,11 +182,22 @@ func (n *indexNode[T]) empty() bool {
 // Match calls fn with the values of all globs that match path. If several globs
 // with the same value match, it calls fn once for each. The order depends only on
 // previous calls to Add and Remove.
-func (x *Index[T]) Match(path string, fn func(v T)) { x.root.match(path, 0, fn) }
+func (x *Index[T]) Match(path string, fn func(v T)) { x.MatchWithin(path, math.MaxInt, fn) }
+
+// MatchWithin is like Match, but gives up after the given number of visits, as in Scan. It
+// returns how many are left. If none are, it may have missed values.
+func (x *Index[T]) MatchWithin(path string, visits int, fn func(v T)) (left int) {
+	x.root.match(path, 0, &visits, fn)
+	return visits
+}
 
 // match calls fn for all globs whose remaining segments match path[at:], which is
-// empty or starts with a slash.
-func (n *indexNode[T]) match(path string, at int, fn func(v T)) {
+// empty or starts with a slash. It subtracts its visits from left.
+func (n *indexNode[T]) match(path string, at int, left *int, fn func(v T)) {
+	*left--
+	if *left <= 0 {
+		return
+	}
 	if at == len(path) {
 		n.values.each(fn)
 		return
@@ -191,18 +208,24 @@ func (n *indexNode[T]) match(path string, at int, fn func(v T)) {
 	}
 	name := path[at+1 : end]
 	for e := range n.deep.candidates(name, path[strings.LastIndexByte(path, '/')+1:]) {
-		if e.match(path) {
+		if e.match(path, left) {
 			e.next.values.each(fn)
 		}
 	}
 	if next := n.lits[name]; next != nil {
-		next.match(path, end, fn)
+		next.match(path, end, left, fn)
 	}
 	for e := range n.wild.candidates(name, "") {
-		if e.match(path[at:end]) {
-			e.next.match(path, end, fn)
+		if e.match(path[at:end], left) {
+			e.next.match(path, end, left, fn)
 		}
 	}
+}
+
+// match reports whether the edge matches text, unless no visits are left for that.
+func (e *edge[T]) match(text string, left *int) bool {
+	*left -= e.glob.visitCost(text)
+	return *left > 0 && e.glob.Match(text)
 }
 
 // cutSegment splits rest, which starts with a slash, into its first segment and the

@@ -46,6 +46,21 @@ const (
 	// MaxMessage is the maximum length of a message, in bytes. A longer message
 	// fails with TooLarge.
 	MaxMessage = 4096
+	// MaxWriteDirs is the maximum number of different directories above the files that a write
+	// sets: four for each file of the largest write. If all are new, they need 80 MB. More fail
+	// with TooLarge.
+	MaxWriteDirs = 1 << 18
+)
+
+// Limits that only Store.Cost checks.
+const (
+	// MaxVisits is the maximum number of entries that the conditions of a write may visit, which
+	// takes about 40 ms. A condition on a prefix visits the entries of its directory that begin
+	// with it, and one on a whole directory none. More fail with TooLarge.
+	MaxVisits = 1_000_000
+	// freeDirs is the number of directories, at 300 bytes each, that fit into minFileSize
+	// beside a small file. A file may add that many even to a Crowded store.
+	freeDirs = 2
 )
 
 // Settings that apply until a Configure command changes them.

@@ -173,15 +173,17 @@ func (n *node) shift() {
 // has no versions yet.
 func (s *Store) makeNode(path string) *node { return s.addNode(strings.Clone(path)) }
 
-// addNode is like makeNode, but keeps path instead of a copy.
+// addNode is like makeNode, but keeps path instead of a copy. New directories share its bytes,
+// so that their memory doesn't grow with the square of the depth.
 func (s *Store) addNode(path string) *node {
 	up := parentKey(path)
 	n := &node{path: path, parent: s.nodes[up]}
 	if n.parent == nil {
-		n.parent = s.makeNode(up)
+		n.parent = s.addNode(up)
 	}
 	if n.parent.dir == nil {
 		n.parent.dir = &directory{limit: s.limits[up]}
+		s.dirs++
 	}
 	n.parent.dir.children.insert(n)
 	s.nodes[n.path] = n
@@ -200,6 +202,7 @@ func (s *Store) prune(n *node) {
 			return
 		}
 		up.dir = nil
+		s.dirs--
 		n = up
 	}
 }

@@ -27,10 +27,17 @@ func (s *Store) Reaches(n int) (list []Reach) {
 	if !s.Level3() {
 		return nil
 	}
-	all := slices.SortedFunc(slices.Values(s.sections.largest[byRevs].list), func(a, b *section) int {
+	larger := func(a, b *section) int {
 		return cmp.Or(cmp.Compare(b.size[byRevs], a.size[byRevs]), strings.Compare(a.name, b.name))
-	})
-	for _, sec := range all[:min(n, len(all))] {
+	}
+	var largest []*section // sorting all sections would take too long for the caller's lock
+	for _, sec := range s.sections.largest[byRevs].list {
+		if i, _ := slices.BinarySearchFunc(largest, sec, larger); i < n {
+			largest = slices.Insert(largest, i, sec)
+			largest = largest[:min(n, len(largest))]
+		}
+	}
+	for _, sec := range largest {
 		r := s.reachOf(s.horizonOf(sec.name))
 		r.Dir = sec.name
 		list = append(list, r)

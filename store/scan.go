@@ -30,6 +30,9 @@ type Span struct {
 	// Thinned also includes what remains of the changes before the reach of the glob.
 	// Some revs are missing there, but none is incomplete.
 	Thinned bool
+	// Unmatched also includes the changes whose paths only begin like the glob. The caller can
+	// then match them without its lock, however large a rev and however slow the glob is.
+	Unmatched bool
 }
 
 // meter counts the visits of a call.
@@ -189,6 +192,9 @@ func (s *Store) Events(g *Glob, sp *Span, fn func(*Event) bool) (more bool, err 
 	to := sp.To
 	if to == 0 || to > s.rev {
 		to = s.rev
+	}
+	if sp.Unmatched && g != nil {
+		g = &Glob{prefix: g.prefix, shape: shapeDeep}
 	}
 	visits := meter{limit: sp.Visits}
 	for rest := s.history.since(sp.From); len(rest) > 0 && rest[0].rev <= to; {

@@ -73,10 +73,11 @@ type Machine struct {
 	// held.
 	installs uint64
 
-	// rev, level3, cluster and rules are copies from st for readers that don't hold mu.
-	// They are updated before any watch receives the changes.
+	// These are copies from st for readers that don't hold mu. They are updated before
+	// any watch receives the changes.
 	rev     atomic.Int64
 	level3  atomic.Bool
+	crowded atomic.Bool
 	rules   atomic.Pointer[access.Table]
 	cluster atomic.Pointer[Cluster]
 
@@ -155,10 +156,11 @@ func (m *Machine) setStore(st *store.Store) {
 	m.publishCopies()
 }
 
-// publishCopies updates rev, cluster and rules. The caller holds mu, or m is not
+// publishCopies updates the copies from st. The caller holds mu, or m is not
 // shared yet.
 func (m *Machine) publishCopies() {
 	m.level3.Store(m.st.Level3())
+	m.crowded.Store(m.st.Crowded())
 	m.rev.Store(m.st.Rev())
 	if m.rules.Load().Rev() != m.st.Rules() {
 		m.rules.Store(access.Load(m.st))
@@ -244,6 +246,15 @@ func (m *Machine) Rev() int64 { return m.rev.Load() }
 
 // Level3 reports whether the state has level 3.
 func (m *Machine) Level3() bool { return m.level3.Load() }
+
+// Crowded returns the result of store.Store.Crowded for the last applied state.
+func (m *Machine) Crowded() bool { return m.crowded.Load() }
+
+// Cost calls store.Store.Cost. The caller has checked the rights of c's author.
+func (m *Machine) Cost(c *store.Command) (steps int, err *store.Error) {
+	m.View(func(st *store.Store) { steps, err = st.Cost(c) })
+	return steps, err
+}
 
 // Prepare calls store.Store.Prepare. The caller has checked the rights of c's author.
 func (m *Machine) Prepare(c *store.Command) (err *store.Error) {

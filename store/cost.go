@@ -1,0 +1,138 @@
+package store
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Every node must apply a committed command, whatever it costs, and again at each start. So
+// a server computes the cost before it proposes a command. Nothing here affects Apply.
+//
+// The unit of cost is a step, the time that Apply needs for one small operation: about
+// two microseconds.
+
+const (
+	// pathBytesPerStep is the length of a path that takes a step to check and to follow.
+	pathBytesPerStep = 64
+	// stepsPerDir is the cost of a new directory. The first ordinaryDirs of a write cost nothing,
+	// because they nearly always exist.
+	stepsPerDir  = 4
+	ordinaryDirs = 6
+	// visitsPerStep is the number of entries that Prepare and Apply together visit in a step.
+	visitsPerStep = 16
+)
+
+// Cost returns about the most steps that c takes in any state, apart from those that Store.Cost adds.
+func (c *Command) Cost() int {
+	pathBytes := 0
+	for i := range c.Conds {
+		pathBytes += len(c.Conds[i].Path)
+	}
+	for i := range c.Ops {
+		pathBytes += len(c.Ops[i].Path)
+	}
+	newDirs := max(0, c.dirs()-ordinaryDirs)
+	return len(c.Conds) + len(c.Ops) + newDirs*stepsPerDir + pathBytes/pathBytesPerStep
+}
+
+// dirs returns at least the number of directories above the files that c sets. A result above
+// MaxWriteDirs is exact.
+func (c *Command) dirs() int {
+	n := countDirs(c.Ops)
+	if n <= MaxWriteDirs {
+		return n
+	}
+	sorted := slices.Clone(c.Ops)
+	slices.SortFunc(sorted, func(a, b Op) int { return strings.Compare(a.Path, b.Path) })
+	return countDirs(sorted)
+}
+
+// countDirs counts the directories above each file that ops set, except those that it shares
+// with the previous file. So if ops are sorted by path, each directory counts once.
+func countDirs(ops []Op) (n int) {
+	previous := "/"
+	for i := range ops {
+		if ops[i].Del {
+			continue
+		}
+		path := ops[i].Path
+		shared := 0
+		for shared < min(len(path), len(previous)) && path[shared] == previous[shared] {
+			shared++
+		}
+		n += strings.Count(path[shared:], "/")
+		previous = path
+	}
+	return n
+}
+
+// Cost returns the steps that the state adds to the cost of c, a valid command. The error is
+// TooLarge if c must not be proposed. A server must call Cost before Prepare, and for all
+// writes while the store is Crowded.
+func (s *Store) Cost(c *Command) (int, *Error) {
+	if err := s.checkCrowding(c); err != nil {
+		return 0, err
+	}
+	visits := 0
+	for i, cond := range c.Conds {
+		if cond.Kind != DirUnchanged {
+			continue
+		}
+		visits += s.visits(cond.Files())
+		if visits > MaxVisits {
+			return 0, &Error{Code: TooLarge, Path: strings.Clone(cond.Path), Index: i, Msg: fmt.Sprintf(
+				"the conditions on prefixes cover more than %d entries; use conditions on whole directories", MaxVisits)}
+		}
+	}
+	return visits / visitsPerStep, nil
+}
+
+// visits returns the number of entries that a condition on the files of g has to visit.
+func (s *Store) visits(g *Glob) int {
+	d := s.lookup(g.Literal())
+	if d == nil || d.dir == nil {
+		return 0
+	}
+	name := g.prefix[len(d.path)+1:]
+	switch {
+	case name == "":
+		return 0
+	case d == s.root: // horizonOfGlob visits the sections of all top-level names
+		return d.dir.children.n
+	}
+	return d.dir.children.countPrefix(name)
+}
+
+// Crowded reports whether the store has more directories than its limit has room for small
+// files. Deleted directories count while they are in the history.
+//
+// Limits count only files, and a file pays for freeDirs directories. Without this second
+// bound, deep paths could fill the memory of a store that is far from full.
+func (s *Store) Crowded() bool {
+	limit := s.root.dir.limit
+	return limit > 0 && s.dirs > max(limit/minFileSize, MaxWriteDirs)
+}
+
+// checkCrowding returns an error if the store is crowded, and a file of c needs more than
+// freeDirs new directories.
+func (s *Store) checkCrowding(c *Command) *Error {
+	if !s.Crowded() || c.Kind != Write {
+		return nil
+	}
+	for i, op := range c.Ops {
+		if op.Del || strings.Count(op.Path, "/") <= freeDirs+1 {
+			continue
+		}
+		above := op.Path
+		for range freeDirs + 1 {
+			above = parentKey(above)
+		}
+		if s.nodes[above] == nil {
+			return &Error{Code: TooLarge, Path: strings.Clone(op.Path), Index: i, Op: true, Msg: fmt.Sprintf(
+				"too many directories, with deleted ones in the history: a file may add only %d; "+
+					"use a shorter path, or raise the limit in %s", freeDirs, LimitsFile)}
+		}
+	}
+	return nil
+}
