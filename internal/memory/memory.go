@@ -11,8 +11,8 @@ import (
 )
 
 // Usable returns the number of bytes of memory that this process can use: the memory
-// of the machine or a lower limit of its control groups or of GOMEMLIMIT. It returns 0
-// if the memory is unknown.
+// of the machine or a lower limit of its control groups, of ulimit -d or of GOMEMLIMIT. It
+// returns 0 if the memory is unknown.
 func Usable() int64 { return usable("/", installed()) }
 
 // usable is Usable for the file system at root. memory is the result of installed.
@@ -20,6 +20,9 @@ func usable(root string, memory int64) int64 {
 	memory = min(memory, debug.SetMemoryLimit(-1)) // math.MaxInt64 without a limit
 	if text, err := os.ReadFile(filepath.Join(root, "proc/meminfo")); err == nil {
 		memory = min(memory, totalMemory(string(text)))
+	}
+	if text, err := os.ReadFile(filepath.Join(root, "proc/self/limits")); err == nil {
+		memory = min(memory, dataLimit(string(text)))
 	}
 	groups, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup")) // missing if the kernel has no control groups
 	for line := range strings.Lines(string(groups)) {
@@ -49,6 +52,17 @@ func totalMemory(text string) int64 {
 				return kb << 10
 			}
 		}
+	}
+	return math.MaxInt64
+}
+
+// dataLimit returns the soft limit of the data size in the text of /proc/self/limits. Linux
+// counts the heap against it.
+func dataLimit(text string) int64 {
+	_, rest, _ := strings.Cut(text, "Max data size")
+	soft, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
+	if n, err := strconv.ParseInt(soft, 10, 64); err == nil { // "unlimited" is no limit
+		return n
 	}
 	return math.MaxInt64
 }

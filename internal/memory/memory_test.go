@@ -17,6 +17,9 @@ func TestUsable(t *testing.T) {
 	}{
 		{"unknown", nil, 0},
 		{"a machine", map[string]string{"proc/meminfo": machine}, 8 << 30},
+		{"ulimit -d", map[string]string{"proc/meminfo": machine,
+			"proc/self/limits": "Max file size  unlimited  unlimited  bytes\nMax data size  2147483648  unlimited  bytes\n"}, 2 << 30},
+		{"no ulimit -d", map[string]string{"proc/meminfo": machine, "proc/self/limits": "Max data size  unlimited  unlimited  bytes\n"}, 8 << 30},
 		{"a service", map[string]string{"proc/meminfo": machine, "proc/self/cgroup": "0::/system.slice/doozerd.service\n",
 			"sys/fs/cgroup/system.slice/doozerd.service/memory.max": "2147483648\n"}, 2 << 30},
 		{"a service without a limit", map[string]string{"proc/meminfo": machine, "proc/self/cgroup": "0::/system.slice/doozerd.service\n",
