@@ -14,6 +14,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/doozer-store/doozer/internal/jsonsize"
 	"github.com/doozer-store/doozer/internal/usertext"
 )
 
@@ -70,6 +71,10 @@ type op struct {
 	Base64 *string `json:"value_base64"`
 }
 
+// MaxParts is the number of conditions and operations above which Parse rejects its input
+// without decoding it. It is twice store.MaxTxnParts.
+const MaxParts = 2 * 65_535
+
 // Parse parses a single transaction. It rejects unknown members, since a misspelled
 // condition would otherwise be ignored. It calls note with a warning for a probable
 // mistake.
@@ -77,6 +82,9 @@ func Parse(input []byte, note func(string)) (*Txn, error) {
 	var in txn
 	if !utf8.Valid(input) {
 		return nil, errors.New("the input is not UTF-8: save it as that; binary values go into value_base64")
+	}
+	if jsonsize.Elements(input) > MaxParts {
+		return nil, fmt.Errorf("a transaction can have at most %d conditions and as many operations", MaxParts/2)
 	}
 	dec := json.NewDecoder(bytes.NewReader(input))
 	dec.DisallowUnknownFields()
