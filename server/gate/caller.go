@@ -10,6 +10,7 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
+	"github.com/doozer-store/doozer/server/quota"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
@@ -36,6 +37,18 @@ func (g *Gate) Caller(ctx context.Context) access.Caller {
 
 // Permit returns the rights of an RPC's caller, by the rules that this node has applied.
 func (g *Gate) Permit(ctx context.Context) access.Permit { return g.cfg.Machine.Permit(g.Caller(ctx)) }
+
+// ShareOf returns the share of an RPC's caller.
+func (g *Gate) ShareOf(ctx context.Context) *quota.Share {
+	if !g.Keyed() {
+		return g.cfg.Shares.Of(access.Permit{})
+	}
+	permit := g.Permit(ctx)
+	if permit.Known() != nil {
+		return g.cfg.Shares.Unidentified
+	}
+	return g.cfg.Shares.Of(permit)
+}
 
 // bearer returns the secret in the RPC's metadata: "authorization: Bearer SECRET".
 func bearer(ctx context.Context) string {

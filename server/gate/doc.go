@@ -8,9 +8,9 @@
 //     message.
 //   - Unary and Stream, before the method runs: whether the caller may call it.
 //
-// It also bounds the memory that grpc uses for each identity: for responses that were
-// not read, and for messages that have not arrived completely. MessageOptions applies
-// the same bounds to compressed messages.
+// It also bounds the memory that calls use, for each identity and for the node: messages that
+// are arriving (unfinished.go), decoded requests (receive.go), and responses that were not read
+// (unread.go). MessageOptions applies the same bounds to compressed messages.
 //
 // A busy node also asks new clients to come back later (Shed).
 //

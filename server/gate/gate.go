@@ -117,10 +117,16 @@ func (g handshaker) ServerHandshake(raw net.Conn) (net.Conn, credentials.AuthInf
 	return conn, own, nil
 }
 
-// admitConn performs the handshake. In a cluster with keys, it counts the connection.
+// admitConn performs the handshake. In a cluster with keys, it limits the number of
+// connections.
 func (g handshaker) admitConn(raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	if g.cfg.Identify == nil {
-		return g.handshake(raw)
+		conn, info, err := g.handshake(raw)
+		if err != nil {
+			return nil, nil, err
+		}
+		counted := newCountedConn(conn, g.cfg.Shares.Of(access.Permit{}), func() {})
+		return counted, connInfo{AuthInfo: info, conn: counted}, nil
 	}
 	if g.conns.Add(1) > int64(g.cfg.Limits.Conns) {
 		g.conns.Add(-1)
@@ -136,16 +142,14 @@ func (g handshaker) admitConn(raw net.Conn) (net.Conn, credentials.AuthInfo, err
 		g.conns.Add(-1)
 		return nil, nil, errors.New(e.Message)
 	}
-	counted := &countedConn{Conn: conn, closed: sync.OnceFunc(func() {
+	caller := h
+	if !known {
+		caller = nil
+	}
+	counted := newCountedConn(conn, caller, sync.OnceFunc(func() {
 		h.Release(quota.Conns, 1)
 		g.conns.Add(-1)
-	})}
-	counted.known.Store(known)
-	counted.unfinished.frames.skip = prefaceBytes
-	if known {
-		counted.unfinished.countAgainst(h)
-	}
-	counted.left.Store(maxUnknownBytes)
+	}))
 	return counted, connInfo{AuthInfo: info, conn: counted}, nil
 }
 
@@ -161,8 +165,7 @@ func (g handshaker) rejectFull(raw net.Conn, what string) error {
 }
 
 // shareOf returns the share that a connection counts against, and whether its
-// caller is known. A nil share means that the connection isn't limited, as with
-// --insecure.
+// caller is known.
 func (g handshaker) shareOf(raw net.Conn, info credentials.AuthInfo) (h *quota.Share, known bool) {
 	permit := g.cfg.Machine.Permit(access.NewCaller(raw.RemoteAddr().String(), g.cfg.Identify(info), ""))
 	if permit.Known() != nil {

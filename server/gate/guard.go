@@ -115,10 +115,7 @@ func (g *Gate) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo, n
 	err := g.guard(ctx, info.FullMethod)
 	var out any
 	if err == nil {
-		out, err = next(ctx, req)
-	}
-	if err == nil {
-		out, err = g.limitResponse(ctx, out)
+		out, err = g.limitUnary(ctx, req, next)
 	}
 	g.deniedError(ctx, info.FullMethod, err)
 	return out, err

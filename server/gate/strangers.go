@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -40,6 +41,16 @@ type countedConn struct {
 	incomplete atomic.Int64
 	unread     unread
 	unfinished unfinished
+}
+
+// newCountedConn wraps conn. caller is the share of its caller, or nil if that is unknown.
+func newCountedConn(conn net.Conn, caller *quota.Share, closed func()) *countedConn {
+	c := &countedConn{Conn: conn, closed: closed}
+	c.known.Store(caller != nil)
+	c.left.Store(maxUnknownBytes)
+	c.unfinished.frames.skip = prefaceBytes
+	c.unfinished.countAgainst(caller)
+	return c
 }
 
 // Close implements net.Conn.
@@ -98,10 +109,10 @@ func (s checkedStream) RecvMsg(m any) error {
 	return err
 }
 
-// connInfo is the AuthInfo of a connection that is counted or measured.
+// connInfo is the AuthInfo of a connection to a gRPC port.
 type connInfo struct {
 	credentials.AuthInfo
-	conn     *countedConn   // nil in a cluster without keys
+	conn     *countedConn
 	measured *transfer.Conn // nil except at the client port
 }
 
@@ -109,7 +120,7 @@ type connInfo struct {
 // is called.
 func (i connInfo) OnUpload(fn func()) (stop func()) { return i.measured.OnProgress(fn) }
 
-// connOf returns the connection of an RPC, or nil if it has no limits.
+// connOf returns the connection of an RPC, or nil if it comes from another port.
 func connOf(ctx context.Context) *countedConn {
 	if p, ok := peer.FromContext(ctx); ok {
 		if info, ok := p.AuthInfo.(connInfo); ok {

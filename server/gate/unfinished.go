@@ -139,11 +139,7 @@ const maxInflating = 4
 func (g *Gate) MessageOptions() []grpc.ServerOption {
 	gunzip := inflater{limit: int64(g.cfg.Limits.MaxMessage), running: make(chan struct{}, maxInflating)}
 	//lint:ignore SA1019 its replacement applies to the whole process, and also compresses responses
-	options := []grpc.ServerOption{grpc.RPCDecompressor(gunzip)}
-	if g.Keyed() {
-		options = append(options, grpc.StatsHandler(messageCounter{}))
-	}
-	return options
+	return []grpc.ServerOption{grpc.RPCDecompressor(gunzip), grpc.StatsHandler(messageCounter{})}
 }
 
 // inflater implements grpc.Decompressor for gzip.

@@ -17,11 +17,8 @@ import (
 // grpc keeps a response in memory until the client's flow control lets it send all of
 // it. A client that doesn't read could fill the node's memory with the responses to a
 // few thousand requests. Large responses therefore wait, before they are encoded, until
-// the responses of the same identity need less than Limits.ResponseBytes.
-//
-// Many programs can share an identity, and one of them must not block the others
-// forever. So a connection is closed if one of its calls reads nothing for
-// Limits.ResponseStall while other responses wait.
+// they fit into Limits.ResponseBytes. quota.Reservation.Guard closes the connection of a
+// client that blocks others.
 
 // pieceBytes is the size of the pieces into which a response is cut. A client on a slow
 // link shows progress by reading one.
@@ -44,13 +41,6 @@ func (r *reading) Put(*[]byte) {
 	r.last = time.Now()
 }
 
-// stalled reports whether no piece was sent within d.
-func (r *reading) stalled(d time.Duration) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return time.Since(r.last) >= d
-}
-
 // unread contains the counted responses that grpc has not sent completely on one
 // connection.
 type unread struct {
@@ -62,12 +52,22 @@ type unread struct {
 // response is the buffer pool of the last piece of a response. grpc calls Put after
 // sending or dropping the response, but not always if the connection breaks.
 type response struct {
-	conn  *countedConn
-	room  *quota.Reservation
-	call  *reading
-	parts mem.BufferSlice // the buffers that the pieces refer to
-	stall *time.Timer     // set under unread.mu
+	conn      *countedConn
+	room      *quota.Reservation
+	call      *reading
+	parts     mem.BufferSlice // the buffers that the pieces refer to
+	stopGuard func()          // set under unread.mu
 }
+
+// Stalled implements quota.Reader.
+func (r *response) Stalled(d time.Duration) bool {
+	r.call.mu.Lock()
+	defer r.call.mu.Unlock()
+	return time.Since(r.call.last) >= d
+}
+
+// Abort implements quota.Reader.
+func (r *response) Abort() { r.conn.Close() }
 
 // Get implements mem.BufferPool. It is not called.
 func (r *response) Get(n int) *[]byte { b := make([]byte, n); return &b }
@@ -87,13 +87,12 @@ func (r *response) Put(*[]byte) {
 }
 
 func (r *response) release() {
-	r.stall.Stop()
+	r.stopGuard()
 	r.room.Release()
 }
 
-// add makes r pending. Once its call has read nothing for stall, its connection is closed
-// as soon as r blocks other responses.
-func (u *unread) add(r *response, stall time.Duration) {
+// add makes r pending.
+func (u *unread) add(r *response) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.closed {
@@ -104,18 +103,7 @@ func (u *unread) add(r *response, stall time.Duration) {
 		u.pending = map[*response]struct{}{}
 	}
 	u.pending[r] = struct{}{}
-	r.stall = time.AfterFunc(stall, func() {
-		u.mu.Lock()
-		_, pending := u.pending[r]
-		blocks := pending && r.call.stalled(stall) && r.room.Blocks()
-		if pending && !blocks {
-			r.stall.Reset(stall / 5)
-		}
-		u.mu.Unlock()
-		if blocks {
-			r.conn.Close()
-		}
-	})
+	r.stopGuard = r.room.Guard(r)
 }
 
 // close releases all pending responses.
@@ -141,57 +129,92 @@ func (g *Gate) encode(conn *countedConn, call *reading, room *quota.Reservation,
 		return m, err
 	}
 	r := &response{conn: conn, call: call, room: room.Detach(parts.Len()), parts: parts}
-	conn.unread.add(r, g.cfg.Limits.ResponseStall)
+	conn.unread.add(r)
 	return &wire.Encoded{Parts: r.pieces()}, nil
 }
 
-// pieces returns the bytes of r in buffers that report when grpc has sent them.
-func (r *response) pieces() (pieces mem.BufferSlice) {
+// pieces returns the bytes of r in buffers. One for each pieceBytes, and the last one, report
+// when grpc has sent them.
+func (r *response) pieces() mem.BufferSlice {
 	left := r.parts.Len()
+	pieces := make(mem.BufferSlice, 0, len(r.parts)+left/pieceBytes)
+	unreported := 0
 	for _, part := range r.parts {
 		for data := range slices.Chunk(part.ReadOnlyData(), pieceBytes) {
 			left -= len(data)
-			if left > 0 {
-				pieces = append(pieces, mem.NewBuffer(&data, r.call))
-				continue
+			unreported += len(data)
+			switch {
+			case left == 0:
+				pieces = append(pieces, reporting(data, r))
+			case unreported >= pieceBytes:
+				pieces = append(pieces, reporting(data, r.call))
+				unreported = 0
+			case len(data) == part.Len():
+				part.Ref()
+				pieces = append(pieces, part)
+			default:
+				pieces = append(pieces, mem.SliceBuffer(data))
 			}
-			if mem.IsBelowBufferPoolingThreshold(cap(data)) { // NewBuffer would ignore the pool
-				data = append(make([]byte, 0, quota.SmallResponse), data...)
-			}
-			pieces = append(pieces, mem.NewBuffer(&data, r))
 		}
 	}
 	return pieces
 }
 
-// NewReservation returns an empty reservation in the share of the caller.
-func (g *Gate) NewReservation(ctx context.Context) *quota.Reservation {
-	return g.cfg.Shares.Of(g.Permit(ctx)).NewReservation()
+// minPooled is a capacity from which mem.NewBuffer doesn't ignore its pool.
+const minPooled = 1<<10 + 1
+
+// reporting returns a buffer with data that calls pool.Put when it is freed.
+func reporting(data []byte, pool mem.BufferPool) mem.Buffer {
+	if mem.IsBelowBufferPoolingThreshold(cap(data)) {
+		data = append(make([]byte, 0, minPooled), data...)
+	}
+	return mem.NewBuffer(&data, pool)
 }
 
-// limitResponse returns out, the response of a unary call, in a form that counts against
-// the caller's share. At the client port, only the responses of Get can be large.
-func (g *Gate) limitResponse(ctx context.Context, out any) (any, error) {
+// NewReservation returns an empty reservation in the share of the caller.
+func (g *Gate) NewReservation(ctx context.Context) *quota.Reservation {
+	return g.ShareOf(ctx).NewReservation()
+}
+
+// limitUnary calls next, and returns its response in a form that counts against the caller's
+// share. At the client port, only the responses of Get can be large. At another port, the
+// handler finds the reservation in its context.
+func (g *Gate) limitUnary(ctx context.Context, req any, next grpc.UnaryHandler) (any, error) {
 	conn := connOf(ctx)
-	size := 0
-	if get, ok := out.(*doozerpb.GetResponse); ok {
-		size = len(get.GetFile().GetValue())
-	} else if g.guest != nil && conn != nil {
-		size = proto.Size(out.(proto.Message))
+	if conn == nil {
+		return next(ctx, req)
 	}
-	if conn == nil || size < quota.SmallResponse {
+	var room *quota.Reservation
+	if g.guest != nil {
+		room = g.NewReservation(ctx)
+		ctx = quota.WithReservation(ctx, room)
+	}
+	defer func() { room.Release() }()
+	out, err := next(ctx, req)
+	if err != nil {
+		return out, err
+	}
+	size := 0
+	if g.guest != nil {
+		size = proto.Size(out.(proto.Message))
+	} else if get, ok := out.(*doozerpb.GetResponse); ok {
+		size = len(get.GetFile().GetValue())
+	}
+	if size < quota.SmallResponse {
 		return out, nil
 	}
-	room := g.NewReservation(ctx)
+	if room == nil {
+		room = g.NewReservation(ctx)
+	}
 	if err := room.Await(ctx, size); err != nil {
 		return nil, err
 	}
 	return g.encode(conn, new(reading), room, out)
 }
 
-// limitStream is limitResponse for streams. The caller must release the reservation
-// when the handler has returned. Handlers that encode their messages themselves find
-// it in the stream's context, and reserve before they encode.
+// limitStream is limitUnary for streams. The caller must release the reservation
+// when the handler has returned. Handlers of the client port find
+// it in the stream's context, and reserve before they build a message.
 func (g *Gate) limitStream(stream grpc.ServerStream) (grpc.ServerStream, *quota.Reservation) {
 	ctx := stream.Context()
 	conn := connOf(ctx)
@@ -223,18 +246,8 @@ func (s *limitedStream) SendMsg(m any) error {
 		// Limits.Backups bounds these. They are sent on a goroutine that outlives
 		// the handler, and so must not use room.
 		return s.ServerStream.SendMsg(m)
-	case *doozerpb.ListResponse:
-		for _, f := range m.Files {
-			size += len(f.Path) + len(f.Value) + len(f.Message)
-		}
-	case *doozerpb.LogResponse:
-		for _, e := range m.Events {
-			size += len(e.Path) + len(e.Value) + len(e.Message)
-		}
 	case proto.Message:
-		if s.g.guest != nil {
-			size = proto.Size(m)
-		}
+		size = proto.Size(m)
 	}
 	if err := s.room.Await(s.ctx, size); err != nil {
 		return err

@@ -57,17 +57,22 @@ type Limits struct {
 	// OVERLOADED.
 	Proposals     int
 	ProposalBytes int
+	// ProposalSteps bounds the cost of the pending writes (2^20 steps, which take about two
+	// seconds to apply; see store.Command.Cost). So a small write never waits long for
+	// expensive ones. The first FreeSteps of each write don't count. Further writes fail
+	// with OVERLOADED.
+	ProposalSteps int
 
 	// Watchers is the maximum number of watches on this node (100,000). Each needs
-	// about 5 KiB including its stream, or 500 MB in total. Further watches fail
-	// with OVERLOADED.
+	// about 5 KiB including its stream, or 500 MB in total. A watch counts once more
+	// for each 4 KiB that a long glob needs. Further watches fail with OVERLOADED.
 	Watchers int
 	// GlobCost bounds the different globs that one identity watches, by the sum of
 	// their costs (5000; see store.IndexCost). Globs that are found by literal text,
 	// such as /app/* and /app/**, cost nothing. All others are compared with each
 	// changed path before the next change is applied, so they delay the writes of all
-	// clients: 5000 delay each write by less than 1 ms. Further watches fail with
-	// OVERLOADED.
+	// clients: 5000 delay a small write by less than 1 ms. The watches compare large
+	// writes themselves. Further watches fail with OVERLOADED.
 	GlobCost int
 	// WatchEvents (1024) and WatchBytes (1 MiB) bound the queue of one watch. When
 	// the queue exceeds either limit, the queue is dropped, and the watch reads the
@@ -93,17 +98,24 @@ type Limits struct {
 	BackupStall time.Duration
 
 	// ResponseBytes bounds the large responses and watch messages of one identity that
-	// its clients have not read yet (64 MiB). Further ones wait until the clients read
-	// or cancel earlier ones. While some wait, a connection to the client port is
-	// closed if one of its calls reads nothing for ResponseStall (5 s: a third of the
-	// default TTL of sessions, whose heartbeats may be queued behind a waiting response).
+	// are being built, or that its clients have not read yet (64 MiB). The node has twice
+	// as much. Further ones wait until the clients read or cancel earlier ones. While some
+	// wait, a connection is closed if one of its calls reads nothing for ResponseStall
+	// (5 s: a third of the default TTL of sessions, whose heartbeats may be queued behind a
+	// waiting response).
 	ResponseBytes int
 	ResponseStall time.Duration
-	// RequestBytes bounds the received parts of one identity's gRPC messages that are
-	// not complete yet (256 MiB, four times its share of ProposalBytes, so that
-	// concurrent large writes get OVERLOADED first). Beyond it, a connection that adds
-	// to them is closed, unless it has only small messages.
+	// RequestBytes bounds the memory of one identity's gRPC requests, from their first
+	// byte until they are answered (256 MiB, four times its share of ProposalBytes). The
+	// node has twice as much. From three quarters on, large requests fail with OVERLOADED.
+	// Beyond the limit, a connection that adds to incomplete messages is closed, unless it
+	// has only small ones.
 	RequestBytes int
+	// Calls is the maximum number of gRPC calls in progress on this node (one for each
+	// CallBytes in half of its memory, or 250,000 if that is unknown). A Go program has
+	// two or three. Streams, which stay open, leave an eighth to unary calls. Further calls
+	// fail with OVERLOADED.
+	Calls int
 
 	// Conns is the maximum number of connections to the client port in a cluster
 	// with keys (20,000, at about 100 KiB each, or 2 GB in total). One identity can
@@ -138,6 +150,13 @@ type Limits struct {
 	MinPing          time.Duration
 }
 
+const (
+	// FreeSteps is the cost of an ordinary write. See Limits.ProposalSteps.
+	FreeSteps = 8
+	// CallBytes is the memory of an idle stream. See Limits.Calls.
+	CallBytes = 24 << 10
+)
+
 // OrDefault returns l with defaults for all zero fields.
 func (l Limits) OrDefault() Limits {
 	l.MaxValue = cmp.Or(l.MaxValue, 1<<20)
@@ -151,6 +170,7 @@ func (l Limits) OrDefault() Limits {
 	l.RevWaiters = cmp.Or(l.RevWaiters, 100_000)
 	l.Proposals = cmp.Or(l.Proposals, 200_000)
 	l.ProposalBytes = cmp.Or(l.ProposalBytes, 128<<20)
+	l.ProposalSteps = cmp.Or(l.ProposalSteps, 1<<20)
 	l.Watchers = cmp.Or(l.Watchers, 100_000)
 	l.GlobCost = cmp.Or(l.GlobCost, 5000)
 	l.WatchEvents = cmp.Or(l.WatchEvents, 1024)
@@ -163,6 +183,7 @@ func (l Limits) OrDefault() Limits {
 	l.ResponseBytes = cmp.Or(l.ResponseBytes, 64<<20)
 	l.ResponseStall = cmp.Or(l.ResponseStall, 5*time.Second)
 	l.RequestBytes = cmp.Or(l.RequestBytes, 256<<20)
+	l.Calls = cmp.Or(l.Calls, 250_000)
 	l.Conns = cmp.Or(l.Conns, 20_000)
 	l.Handshakes = cmp.Or(l.Handshakes, 1000)
 	l.ConnStreams = cmp.Or(l.ConnStreams, 2000)

@@ -5,8 +5,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
@@ -23,53 +21,72 @@ const (
 	ProposalBytes
 	Conns
 	Backups
+	ProposalSteps
+	Calls
+	Streams
 	resources
 )
 
-var resourceNames = [resources]string{"watches", "requests that wait for a future rev", "pending writes", "bytes of pending writes", "connections", "backups"}
+var resourceNames = [resources]string{
+	"watches", "requests that wait for a future rev", "pending writes", "bytes of pending writes", "connections", "backups",
+	"steps of pending writes", "calls", "streaming calls",
+}
 
 // Shares tracks how much of each resource every identity uses. One identity can use
 // up to half of each limit. In a cluster without keys, callers have no identity,
-// and only the limits for all callers apply. Shares is safe for concurrent use.
+// and have the whole limits together. Shares is safe for concurrent use.
 type Shares struct {
 	limits     *Limits
 	clock      func() int64
 	audit      *audit.Recorder
 	byIdentity sync.Map // identity to *Share; bounded by the number of access rules
+	node       *Share   // the sum of all shares, and the share of callers without an identity
 
 	// Unidentified is the share of all connections without a known key.
 	Unidentified *Share
 }
 
-// Share is the usage of one identity. A nil Share has no limits.
+// Share is the usage of one identity, or of the whole node. A nil Share has no limits.
 type Share struct {
-	of        *Shares
-	identity  string
-	used      [resources]atomic.Int64
-	requests  Pacer
-	globs     globs
-	responses *semaphore.Weighted // bytes; see Limits.ResponseBytes
-	// responseWaiters is the number of calls that wait for responses.
-	responseWaiters atomic.Int64
-	unfinished      atomic.Int64 // bytes; see Limits.RequestBytes
+	of           *Shares
+	node         *Share // nil for the share of the node
+	identity     string
+	used         [resources]atomic.Int64
+	requests     Pacer
+	globs        globs
+	responses    *budget      // bytes; see Limits.ResponseBytes
+	turns        *budget      // see InTurn
+	jsonTurns    *budget      // see Reservation.WriteJSON; much shorter than other turns
+	requestBytes atomic.Int64 // see Limits.RequestBytes
 }
 
 // NewShares returns Shares of l. clock returns a monotonic time in nanoseconds.
 func NewShares(l *Limits, clock func() int64, r *audit.Recorder) *Shares {
 	s := &Shares{limits: l, clock: clock, audit: r}
+	s.node = &Share{
+		of:        s,
+		responses: newBudget(2*l.ResponseBytes, nil),
+		turns:     newBudget(identityTurns()+1, nil),
+		jsonTurns: newBudget(identityTurns(), nil),
+	}
 	s.Unidentified = s.newShare("callers without a known key")
 	return s
 }
 
 func (s *Shares) newShare(identity string) *Share {
-	return &Share{of: s, identity: identity, responses: semaphore.NewWeighted(int64(s.limits.ResponseBytes))}
+	return &Share{
+		of: s, node: s.node, identity: identity,
+		responses: newBudget(s.limits.ResponseBytes, s.node.responses),
+		turns:     newBudget(identityTurns(), s.node.turns),
+		jsonTurns: newBudget(identityTurns(), s.node.jsonTurns),
+	}
 }
 
-// Of returns the share of the permit's identity, or nil if it has none.
+// Of returns the share of the permit's identity, or that of the node if it has none.
 func (s *Shares) Of(permit access.Permit) *Share {
 	who := permit.Identity()
 	if who == "" {
-		return nil
+		return s.node
 	}
 	h, ok := s.byIdentity.Load(who)
 	if !ok {
@@ -78,35 +95,50 @@ func (s *Shares) Of(permit access.Permit) *Share {
 	return h.(*Share)
 }
 
-// Reserve adds n to h's usage of t, or returns an error if that exceeds the share.
-// If h uses nothing yet, Reserve always succeeds, so that the largest write is
-// possible.
+// Reserve adds n to h's usage of t, or returns an error if that exceeds the share or the
+// limit of the node. The first use may exceed either, so that the largest write is possible.
 func (h *Share) Reserve(t Resource, n int) *doozerpb.Error {
-	if h == nil {
+	if h == nil || n == 0 {
 		return nil
 	}
-	most := int64(h.of.limits.capacity(t)) / 2
+	most := int64(h.of.limits.capacity(t))
+	if h.node == nil {
+		if !h.add(t, n, most) {
+			return wire.Overloaded("the node has reached its limit of %d %s", most, resourceNames[t])
+		}
+		return nil
+	}
+	if !h.add(t, n, most/2) {
+		h.Refused()
+		return wire.Overloaded("%s has reached its share of this node's %s, %d, which is half of the limit for all clients; use several identities for more",
+			h.identity, resourceNames[t], most/2)
+	}
+	e := h.node.Reserve(t, n)
+	if e != nil {
+		h.used[t].Add(-int64(n))
+	}
+	return e
+}
+
+// add adds n to the usage of t, if that is the first use or stays within most.
+func (h *Share) add(t Resource, n int, most int64) bool {
 	if now := h.used[t].Add(int64(n)); now <= most || now == int64(n) {
-		return nil
+		return true
 	}
-	h.Release(t, n)
-	h.Refused()
-	return wire.Overloaded("%s has reached its share of this node's %s, %d, which is half of the limit for all clients; use several identities for more",
-		h.identity, resourceNames[t], most)
+	h.used[t].Add(-int64(n))
+	return false
 }
 
 // Refused logs and counts that h's identity has reached a limit.
-func (h *Share) Refused() { h.of.audit.Limited(audit.Notice{Why: audit.Share, Identity: h.identity}) }
-
-// AddUnfinished adds n, which may be negative, to the bytes of h's unfinished messages.
-// It reports whether they exceed Limits.RequestBytes.
-func (h *Share) AddUnfinished(n int) (exceeded bool) {
-	return h.unfinished.Add(int64(n)) > int64(h.of.limits.RequestBytes)
+func (h *Share) Refused() {
+	if h.node != nil {
+		h.of.audit.Limited(audit.Notice{Why: audit.Share, Identity: h.identity})
+	}
 }
 
 // Release ends the use of n of t.
 func (h *Share) Release(t Resource, n int) {
-	if h != nil {
+	for ; h != nil && n != 0; h = h.node {
 		h.used[t].Add(-int64(n))
 	}
 }
@@ -133,7 +165,7 @@ func (h *Share) Request(rate int) *doozerpb.Error {
 
 // capacity returns the limit of t for all callers together.
 func (l *Limits) capacity(t Resource) int {
-	return [resources]int{l.Watchers, l.RevWaiters, l.Proposals, l.ProposalBytes, l.Conns, l.Backups}[t]
+	return [resources]int{l.Watchers, l.RevWaiters, l.Proposals, l.ProposalBytes, l.Conns, l.Backups, l.ProposalSteps, l.Calls, l.Calls / 8 * 7}[t]
 }
 
 // Pacer limits a rate of events. The zero value is ready to use, and safe for
@@ -169,11 +201,12 @@ type globs struct {
 
 // ReserveWatch adds a watch of glob to h's usage, or returns an error if that exceeds
 // the share of watches or Limits.GlobCost. Watches of equal globs cost as much as one.
+// Callers without an identity have no limit for that cost.
 func (h *Share) ReserveWatch(glob string, cost int) *doozerpb.Error {
 	if h == nil {
 		return nil
 	}
-	if e := h.Reserve(Watches, 1); e != nil || cost == 0 {
+	if e := h.Reserve(Watches, 1); e != nil || cost == 0 || h.node == nil {
 		return e
 	}
 	g := &h.globs
@@ -202,7 +235,7 @@ func (h *Share) ReleaseWatch(glob string, cost int) {
 		return
 	}
 	h.Release(Watches, 1)
-	if cost == 0 {
+	if cost == 0 || h.node == nil {
 		return
 	}
 	g := &h.globs

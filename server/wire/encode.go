@@ -129,6 +129,12 @@ func (p *Page) Message() *doozerpb.ListResponse {
 	return m
 }
 
+// fileBytes is the memory of a File, apart from its strings and its value.
+const fileBytes = 200
+
+// Memory returns the bytes that the result of Message needs, together with its encoding.
+func (p *Page) Memory() int { return p.size() + len(p.Entries)*fileBytes }
+
 // size returns how many bytes appendTo appends.
 func (p *Page) size() int {
 	n := UintSize(uint64(p.Rev)) + UintSize(protowire.EncodeBool(p.More))
@@ -168,9 +174,12 @@ func EventSize(e *store.Event) int {
 // WatchEventBytes returns e encoded as an `events` field of a WatchResponse,
 // including the tag.
 func WatchEventBytes(e *store.Event) []byte {
-	n := EventSize(e)
-	b := make([]byte, 0, 1+protowire.SizeBytes(n))
-	b = AppendLen(b, fieldWatchEvents, n)
+	return AppendWatchEvent(make([]byte, 0, BytesSize(EventSize(e))), e)
+}
+
+// AppendWatchEvent appends the result of WatchEventBytes to b.
+func AppendWatchEvent(b []byte, e *store.Event) []byte {
+	b = AppendLen(b, fieldWatchEvents, EventSize(e))
 	if e.Del() {
 		b = AppendUint(b, 1, uint64(doozerpb.Event_DEL))
 	}

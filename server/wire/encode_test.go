@@ -111,15 +111,3 @@ func TestCodec(t *testing.T) {
 		t.Fatalf("got %v, %v", plain, err)
 	}
 }
-
-func TestCodecRefusesHugeTransactions(t *testing.T) {
-	txn := &doozerpb.TxnRequest{}
-	for range maxTxnParts + 1 {
-		txn.Ops = append(txn.Ops, &doozerpb.Op{})
-	}
-	c := NewCodec()
-	data, _ := c.Marshal(txn)
-	if err := c.Unmarshal(data, &doozerpb.TxnRequest{}); err == nil {
-		t.Error("the transaction was decoded")
-	}
-}

@@ -151,6 +151,16 @@ func Quarantined(reason string) *doozerpb.Error {
 	return Errorf(doozerpb.Code_QUARANTINED, "the node is quarantined: %s", reason)
 }
 
+// ReceiveError returns the error that ends a stream if receiving a message has failed with err.
+func ReceiveError(err error) *doozerpb.Error {
+	for _, d := range status.Convert(err).Details() {
+		if e, ok := d.(*doozerpb.Error); ok {
+			return e
+		}
+	}
+	return Errorf(doozerpb.Code_BAD_REQUEST, "can't read the stream: %v", err)
+}
+
 // gRPC sends the error of a unary or streaming RPC in HTTP/2 headers. Most
 // libraries and proxies reject large headers. The caller would then see a generic
 // gRPC error, or none, and not know that a write was rejected. So errors are

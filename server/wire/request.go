@@ -1,11 +1,6 @@
 package wire
 
 import (
-	"fmt"
-
-	"google.golang.org/grpc/encoding"
-	grpcproto "google.golang.org/grpc/encoding/proto"
-	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
@@ -50,7 +45,7 @@ type Request struct {
 	Tag     uint64
 	Timeout uint32 // in milliseconds; 0 means the server's default
 	Verb    Verb
-	Size    int // encoded size in bytes
+	Size    int // bytes of memory
 
 	Path    string // for rev: the glob
 	Rev     int64  // get, stat
@@ -64,6 +59,8 @@ type Request struct {
 
 	Msg proto.Message   // *TxnRequest, *ListRequest, *AwaitRequest; nil for the others
 	Err *doozerpb.Error // the request is invalid and fails with this error
+
+	encoded []byte // Msg, from PeekRequest until Decode
 }
 
 type writeID struct{ Client, Seq, Ack uint64 }
@@ -77,6 +74,26 @@ func WriteIDOf(id *doozerpb.WriteId) writeID {
 // boundary of the next request is unknown and the stream can't continue. An error
 // that only affects this request is in r.Err.
 func NextRequest(b []byte, r *Request) (rest []byte, ok bool, err error) {
+	rest, ok, err = PeekRequest(b, r)
+	if ok && err == nil {
+		err = r.Decode()
+	}
+	return rest, ok, err
+}
+
+// Decode completes PeekRequest.
+func (r *Request) Decode() error {
+	if r.encoded == nil {
+		return nil
+	}
+	b := r.encoded
+	r.encoded = nil
+	return Unmarshal(b, r.Msg)
+}
+
+// PeekRequest is like NextRequest, but leaves r.Msg empty until r.Decode is called. So the
+// caller can first make room for r.Size bytes.
+func PeekRequest(b []byte, r *Request) (rest []byte, ok bool, err error) {
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeTag(b)
 		if n < 0 {
@@ -141,25 +158,28 @@ func (r *Request) decodeOp(b []byte) error {
 			return nil
 		})
 	case VerbTxn:
-		m := &doozerpb.TxnRequest{}
-		r.Msg = m
-		if err := countTxn(b); err != nil {
-			r.Err = Errorf(doozerpb.Code_BAD_REQUEST, "%v", err)
-			return nil
-		}
-		return proto.Unmarshal(b, m)
+		return r.measure(b, &doozerpb.TxnRequest{})
 	case VerbList:
-		m := &doozerpb.ListRequest{}
-		r.Msg = m
-		return proto.Unmarshal(b, m)
+		return r.measure(b, &doozerpb.ListRequest{})
 	case VerbAwait:
-		m := &doozerpb.AwaitRequest{}
-		r.Msg = m
-		if err := countTxn(b); err != nil {
-			r.Err = Errorf(doozerpb.Code_BAD_REQUEST, "%v", err)
-			return nil
-		}
-		return proto.Unmarshal(b, m)
+		return r.measure(b, &doozerpb.AwaitRequest{})
+	}
+	return nil
+}
+
+// measure prepares to decode b into m.
+func (r *Request) measure(b []byte, m proto.Message) error {
+	r.Msg = m
+	r.encoded = nil
+	size, err := Measure(b, m)
+	switch err {
+	case nil:
+		r.Size += size - len(b)
+		r.encoded = b
+	case errTooManyElements:
+		r.Err = Errorf(doozerpb.Code_BAD_REQUEST, "%v", err)
+	default:
+		return err
 	}
 	return nil
 }
@@ -223,23 +243,6 @@ func (r *Request) delField(f frame.Field) error {
 	return nil
 }
 
-// maxTxnParts is the maximum number of fields in a TxnRequest: the conditions, the
-// operations, an id, a message and a delay. countTxn checks it before unmarshaling,
-// because an empty operation has two bytes when encoded and about a hundred in
-// memory.
-const maxTxnParts = 2*store.MaxTxnParts + 3
-
-func countTxn(b []byte) error {
-	n := 0
-	return frame.EachField(b, func(frame.Field) error {
-		n++
-		if n > maxTxnParts {
-			return fmt.Errorf("a transaction can have at most %d conditions and %d operations", store.MaxTxnParts, store.MaxTxnParts)
-		}
-		return nil
-	})
-}
-
 // FillTxn copies m to cmd. Command.Validate checks it later, like any command.
 func FillTxn(cmd *store.Command, m *doozerpb.TxnRequest) {
 	id := WriteIDOf(m.Id)
@@ -268,60 +271,4 @@ func CondKind(k doozerpb.If_Kind) store.CondKind {
 	default:
 		return ^store.CondKind(0)
 	}
-}
-
-// codec is grpc's protobuf codec with shortcuts for two types on busy streams:
-//
-//   - Encoded is a message that is already encoded. Do encodes its responses
-//     directly from the store's events, and all watches that send an event share
-//     the encoded bytes.
-//   - RawDoRequest is a received DoRequest that stays encoded. Its requests are
-//     decoded one at a time, so a message with millions of empty requests needs no
-//     more memory than its own bytes.
-//
-// grpc's codec handles all other messages.
-type codec struct{ encoding.CodecV2 }
-
-func NewCodec() codec { return codec{encoding.GetCodecV2(grpcproto.Name)} }
-
-// Encoded is an encoded protobuf message. grpc frees the buffers after writing or
-// dropping the message.
-type Encoded struct{ Parts mem.BufferSlice }
-
-// RawDoRequest holds the bytes of a received DoRequest until Free is called.
-type RawDoRequest struct{ buf mem.Buffer }
-
-// Bytes returns the message. The result is invalid after Free.
-func (b *RawDoRequest) Bytes() []byte { return b.buf.ReadOnlyData() }
-
-// Free releases the buffer. Then b can receive another message.
-func (b *RawDoRequest) Free() {
-	if b.buf != nil {
-		b.buf.Free()
-		b.buf = nil
-	}
-}
-
-func (c codec) Marshal(v any) (mem.BufferSlice, error) {
-	if e, ok := v.(*Encoded); ok {
-		return e.Parts, nil
-	}
-	return c.CodecV2.Marshal(v)
-}
-
-func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
-	b, ok := v.(*RawDoRequest)
-	if !ok {
-		if _, ok := v.(*doozerpb.TxnRequest); ok {
-			if err := countTxn(data.Materialize()); err != nil {
-				return err
-			}
-		}
-		return c.CodecV2.Unmarshal(data, v)
-	}
-	if b.buf != nil {
-		return fmt.Errorf("wire: receive into a DoRequest that was not freed")
-	}
-	b.buf = data.MaterializeToBuffer(mem.DefaultBufferPool())
-	return nil
 }

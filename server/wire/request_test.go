@@ -160,7 +160,7 @@ func TestDecodeSkipsUnknownFields(t *testing.T) {
 
 func TestTxnWithTooManyPartsIsNotUnpacked(t *testing.T) {
 	txn := &doozerpb.TxnRequest{}
-	for range maxTxnParts + 1 {
+	for range maxElements + 1 {
 		txn.Ops = append(txn.Ops, &doozerpb.Op{})
 	}
 	b, _ := proto.Marshal(&doozerpb.DoRequest{Requests: []*doozerpb.Request{{Tag: 1, Op: &doozerpb.Request_Txn{Txn: txn}}}})

@@ -1,0 +1,138 @@
+package gate
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/reflection"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/server/wire"
+)
+
+// Registrar returns a registrar for the services of s. Each of their calls counts against the
+// caller's share, and so does the memory of a request, before it is decoded. Interceptors
+// can't do that, because they get a unary request already decoded.
+func (g *Gate) Registrar(s *grpc.Server) reflection.GRPCServer { return registrar{s, g} }
+
+type registrar struct {
+	*grpc.Server
+	g *Gate
+}
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (r registrar) RegisterService(service *grpc.ServiceDesc, impl any) {
+	counted := *service
+	counted.Methods = slices.Clone(service.Methods)
+	for i, m := range service.Methods {
+		counted.Methods[i].Handler = r.g.countUnary(m.Handler)
+	}
+	counted.Streams = slices.Clone(service.Streams)
+	for i, m := range service.Streams {
+		counted.Streams[i].Handler = r.g.countStream(m.Handler)
+	}
+	r.Server.RegisterService(&counted, impl)
+}
+
+func (g *Gate) countUnary(next grpc.MethodHandler) grpc.MethodHandler {
+	return func(srv any, ctx context.Context, receive func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+		in, err := g.openInbox(ctx, receive)
+		if err != nil {
+			return nil, err
+		}
+		defer in.close()
+		return next(srv, ctx, in.receive, intercept)
+	}
+}
+
+func (g *Gate) countStream(next grpc.StreamHandler) grpc.StreamHandler {
+	return func(srv any, stream grpc.ServerStream) error {
+		in, err := g.openInbox(stream.Context(), stream.RecvMsg)
+		if err != nil {
+			return err
+		}
+		defer in.close()
+		if e := in.share.Reserve(quota.Streams, 1); e != nil {
+			return wire.Status(e)
+		}
+		defer in.share.Release(quota.Streams, 1)
+		return next(srv, countedStream{stream, in})
+	}
+}
+
+// countedStream is a stream that receives through an inbox.
+type countedStream struct {
+	grpc.ServerStream
+	in *inbox
+}
+
+// RecvMsg implements grpc.ServerStream.
+func (s countedStream) RecvMsg(m any) error { return s.in.receive(m) }
+
+// inbox receives the requests of one call. A request counts until the call asks for the next
+// one, or ends.
+type inbox struct {
+	share *quota.Share
+	next  func(any) error
+
+	mu   sync.Mutex // guards hold; a stream may still receive when its handler returns
+	hold quota.Hold
+}
+
+// openInbox counts a call until the inbox is closed. It returns an error if the caller has
+// too many calls.
+func (g *Gate) openInbox(ctx context.Context, next func(any) error) (*inbox, error) {
+	share := g.ShareOf(ctx)
+	if e := share.Reserve(quota.Calls, 1); e != nil {
+		return nil, wire.Status(e)
+	}
+	return &inbox{share: share, next: next, hold: share.NewHold()}, nil
+}
+
+func (in *inbox) close() {
+	in.share.Release(quota.Calls, 1)
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.hold.Release()
+	in.hold = quota.Hold{}
+}
+
+func (in *inbox) resize(n int) *doozerpb.Error {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.hold.Resize(n)
+}
+
+// receive receives the next request into m.
+func (in *inbox) receive(m any) error {
+	in.resize(0)
+	request, ok := m.(proto.Message)
+	if !ok {
+		return in.next(m) // a Do stream counts its requests one by one
+	}
+	var raw wire.Raw
+	if err := in.next(&raw); err != nil {
+		return err
+	}
+	defer raw.Free()
+	if e := in.resize(len(raw.Bytes())); e != nil {
+		return wire.Status(e)
+	}
+	size, err := wire.Measure(raw.Bytes(), request)
+	if err != nil {
+		return wire.Status(wire.Errorf(doozerpb.Code_BAD_REQUEST, "%v", err))
+	}
+	if e := in.resize(size); e != nil {
+		return wire.Status(e)
+	}
+	if err := wire.Unmarshal(raw.Bytes(), request); err != nil {
+		return status.Errorf(codes.Internal, "can't decode the request: %v", err)
+	}
+	return nil
+}

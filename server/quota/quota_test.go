@@ -1,0 +1,177 @@
+package quota
+
+import (
+	"log/slog"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doozer-store/doozer/server/audit"
+)
+
+const mib = 1 << 20
+
+// threeShares returns the shares of three identities.
+func threeShares(l Limits) (ann, bob, cat *Share) {
+	l = l.OrDefault()
+	s := NewShares(&l, nil, audit.New(func(string) {}, nil, slog.New(slog.DiscardHandler), time.Now))
+	return s.newShare("ann"), s.newShare("bob"), s.newShare("cat")
+}
+
+// reserved returns a reservation with n bytes.
+func reserved(t *testing.T, h *Share, n int) *Reservation {
+	t.Helper()
+	r := h.NewReservation()
+	if !r.Try(n) {
+		t.Fatalf("%s has no room for %d bytes", h.identity, n)
+	}
+	return r
+}
+
+func TestIdentitiesShareTheNode(t *testing.T) {
+	ann, bob, cat := threeShares(Limits{Calls: 4})
+	if ann.Reserve(Calls, 2) != nil || ann.Reserve(Calls, 1) == nil || bob.Reserve(Calls, 2) != nil {
+		t.Error("an identity must get half, and no more")
+	}
+	if cat.Reserve(Calls, 1) == nil || cat.Used(Calls) != 0 {
+		t.Errorf("a third identity has got %d calls at a full node", cat.Used(Calls))
+	}
+	ann.Release(Calls, 1)
+	if e := cat.Reserve(Calls, 1); e != nil {
+		t.Errorf("after a release: %v", e)
+	}
+}
+
+func TestResponsesWaitForTheNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ann, bob, cat := threeShares(Limits{ResponseBytes: mib})
+		first := reserved(t, ann, 100*mib) // as much as an identity has
+		if ann.NewReservation().Try(SmallResponse) || !ann.NewReservation().Try(SmallResponse-1) {
+			t.Error("only small responses may exceed a share")
+		}
+		reserved(t, bob, mib)
+		waiting := cat.NewReservation()
+		if waiting.Try(mib) || first.Blocks() {
+			t.Fatal("a third identity has got room at a full node, or waits for it")
+		}
+		go waiting.AwaitRetry(t.Context(), 1)
+		synctest.Wait()
+		if !first.Blocks() {
+			t.Error("a response doesn't notice that another identity waits for its room")
+		}
+		first.Release()
+		synctest.Wait()
+		if waiting.Empty() {
+			t.Error("the waiting call has not got the room")
+		}
+	})
+}
+
+func TestGrantCountsOnce(t *testing.T) {
+	ann, bob, _ := threeShares(Limits{ResponseBytes: mib})
+	freed := false
+	g := reserved(t, ann, mib).Share(func() { freed = true })
+	other := bob.NewReservation()
+	g.Hold()
+	other.Use(g)
+	sent := other.Detach(0)
+	g.Release()
+	if freed || ann.NewReservation().Try(mib) {
+		t.Error("the grant has ended before its last message")
+	}
+	reserved(t, bob, mib)
+	sent.Release()
+	if !freed || g.Hold() || !ann.NewReservation().Try(mib) {
+		t.Error("the grant has outlived its last message")
+	}
+}
+
+func TestFillReadsAgainAfterWaiting(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ann, _, _ := threeShares(Limits{ResponseBytes: mib})
+		other := reserved(t, ann, mib)
+		r := ann.NewReservation()
+		var reads atomic.Int64
+		go r.Fill(t.Context(), func() bool {
+			reads.Add(1)
+			return r.Try(mib)
+		})
+		synctest.Wait()
+		if reads.Load() != 1 || ann.InTurn(t.Context(), func() {}) != nil {
+			t.Errorf("%d reads before there is room, want 1", reads.Load())
+		}
+		other.Release()
+		synctest.Wait()
+		if reads.Load() != 2 || r.Empty() {
+			t.Errorf("%d reads afterwards, want 2 and the room", reads.Load())
+		}
+	})
+}
+
+func TestTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ann, bob, _ := threeShares(Limits{})
+		var running atomic.Int64
+		for range 4 * identityTurns() {
+			go ann.InTurn(t.Context(), func() {
+				running.Add(1)
+				<-t.Context().Done()
+			})
+		}
+		synctest.Wait()
+		if got := running.Load(); got != int64(max(2, runtime.GOMAXPROCS(0))) {
+			t.Errorf("%d reads of one identity run at once", got)
+		}
+		bob.InTurn(t.Context(), func() {}) // doesn't wait
+	})
+}
+
+type stalledReader struct{ aborted atomic.Bool }
+
+func (*stalledReader) Stalled(time.Duration) bool { return true }
+func (r *stalledReader) Abort()                   { r.aborted.Store(true) }
+
+// A reader of a shared message blocks the identity that it counts against.
+func TestGuard(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ann, bob, _ := threeShares(Limits{ResponseBytes: mib, ResponseStall: time.Second})
+		r := bob.NewReservation()
+		r.Use(reserved(t, ann, mib).Share(nil))
+		var client stalledReader
+		defer r.Guard(&client)()
+		time.Sleep(time.Minute)
+		if client.aborted.Load() {
+			t.Error("a stalled client was aborted although nobody waits")
+		}
+		go ann.NewReservation().Await(t.Context(), mib)
+		time.Sleep(time.Second)
+		if !client.aborted.Load() {
+			t.Error("a stalled client goes on blocking others")
+		}
+	})
+}
+
+func TestHold(t *testing.T) {
+	ann, bob, cat := threeShares(Limits{RequestBytes: 4 * mib})
+	first := ann.NewHold()
+	second := ann.NewHold()
+	if first.Resize(3*mib) != nil || second.Resize(mib/2) == nil || second.Resize(SmallRequest) != nil {
+		t.Error("requests must get three quarters of the limit, and only small ones more")
+	}
+	if ann.AddUnfinished(mib) || !ann.AddUnfinished(mib) {
+		t.Error("messages that are arriving must get the last quarter")
+	}
+	if first.Resize(2*mib) != nil {
+		t.Error("a hold can't shrink beyond the limit")
+	}
+	others := []Hold{bob.NewHold(), cat.NewHold()}
+	if others[0].Resize(2*mib) != nil || others[1].Resize(mib) == nil {
+		t.Error("the node must have twice the limit of an identity, and no more")
+	}
+	first.Release()
+	if e := others[1].Resize(mib); e != nil {
+		t.Errorf("after a release: %v", e)
+	}
+}

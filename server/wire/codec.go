@@ -1,0 +1,67 @@
+package wire
+
+import (
+	"errors"
+
+	"google.golang.org/grpc/encoding"
+	grpcproto "google.golang.org/grpc/encoding/proto"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/proto"
+)
+
+// codec is grpc's protobuf codec with two more types:
+//
+//   - Encoded is a message that is already encoded. Do encodes its responses
+//     directly from the store's events, and all watches that send an event share
+//     the encoded bytes.
+//   - Raw is a received message that stays encoded, so that it can be measured. The
+//     requests of a DoRequest are decoded one at a time, so a message with millions of
+//     empty requests needs no more memory than its own bytes.
+type codec struct{ encoding.CodecV2 }
+
+func NewCodec() codec { return codec{encoding.GetCodecV2(grpcproto.Name)} }
+
+// Encoded is an encoded protobuf message. grpc frees the buffers after writing or
+// dropping the message.
+type Encoded struct{ Parts mem.BufferSlice }
+
+// RawDoRequest holds the bytes of a received message until Free is called.
+type RawDoRequest struct{ buf mem.Buffer }
+
+// Raw is the name of RawDoRequest for messages of other types.
+type Raw = RawDoRequest
+
+// Bytes returns the message. The result is invalid after Free.
+func (b *RawDoRequest) Bytes() []byte { return b.buf.ReadOnlyData() }
+
+// Free releases the buffer. Then b can receive another message.
+func (b *RawDoRequest) Free() {
+	if b.buf != nil {
+		b.buf.Free()
+		b.buf = nil
+	}
+}
+
+func (c codec) Marshal(v any) (mem.BufferSlice, error) {
+	switch m := v.(type) {
+	case *Encoded:
+		return m.Parts, nil
+	case proto.Message:
+		if proto.Size(m) >= largeMessage {
+			return encodeLarge(m)
+		}
+	}
+	return c.CodecV2.Marshal(v)
+}
+
+func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
+	b, ok := v.(*Raw)
+	if !ok {
+		return c.CodecV2.Unmarshal(data, v)
+	}
+	if b.buf != nil {
+		return errors.New("wire: receive into a message that was not freed")
+	}
+	b.buf = data.MaterializeToBuffer(mem.DefaultBufferPool())
+	return nil
+}
