@@ -7,6 +7,7 @@ import (
 	"github.com/doozer-store/doozer/consensus"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/watch"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
 )
@@ -22,6 +23,12 @@ const maxCommitWait = 24 * time.Hour
 // It checks no rights.
 func (l Local) Sync(ctx context.Context) *doozerpb.Error { return l.s.readIndex(ctx) }
 
+// Subscribe returns a subscription to the changes that g matches. It checks no rights. The
+// subscription counts against the share of permit.
+func (l Local) Subscribe(permit access.Permit, g *store.Glob) (*watch.Subscription, *doozerpb.Error) {
+	return l.s.hub.Subscribe(l.s.shares.Of(permit), g)
+}
+
 // Commit applies cmd, a write, and returns its rev. It checks no rights, and keeps the author
 // of cmd. The write counts against the share of permit.
 //
@@ -35,7 +42,7 @@ func (l Local) Commit(ctx context.Context, permit access.Permit, cmd *store.Comm
 }
 
 func (s *Server) commit(ctx context.Context, permit access.Permit, cmd *store.Command) (int64, *doozerpb.Error) {
-	if e := s.prepareCommit(cmd); e != nil {
+	if e := s.validateCommit(cmd); e != nil {
 		return 0, e
 	}
 	deadline, ok := ctx.Deadline()
@@ -49,10 +56,18 @@ func (s *Server) commit(ctx context.Context, permit access.Permit, cmd *store.Co
 		Deadline: deadline,
 		Done:     func(result any, err error) { c.deliver(c.response(result, err)) },
 	}
-	if e := c.reserve(permit); e != nil {
+	if e := c.reserve(permit, cmd); e != nil {
 		return 0, e
 	}
-	s.consensus.Propose(&c.Proposal)
+	proposal := &c.Proposal
+	if s.needsState(cmd) {
+		if e := c.prepareCommit(cmd); e != nil {
+			c.release()
+			return 0, e
+		}
+		proposal = &consensus.Proposal{Data: cmd.Append(nil), Deadline: deadline, Done: c.Done}
+	}
+	s.consensus.Propose(proposal)
 	select {
 	case a := <-to:
 		return a.Rev, a.Err
@@ -61,19 +76,20 @@ func (s *Server) commit(ctx context.Context, permit access.Permit, cmd *store.Co
 	}
 }
 
-// prepareCommit makes cmd ready to be proposed. It returns an error if cmd is sure to fail.
-func (s *Server) prepareCommit(cmd *store.Command) *doozerpb.Error {
+// validateCommit completes cmd. It returns an error if cmd fails in every state.
+func (s *Server) validateCommit(cmd *store.Command) *doozerpb.Error {
 	if e := s.unavailable(); e != nil {
 		return e
 	}
 	level3 := s.machine.Level3()
 	cmd.UseReserve = level3 && mayUseReserve(cmd)
-	err := cmd.Validate(store.Options{MaxValue: s.limits.MaxValue, MaxCommand: s.limits.MaxCommand, Level3: level3})
-	if err != nil || !cmd.NeedsPrepare() {
-		return wire.ErrorOf(err)
-	}
-	if err := s.machine.Prepare(cmd); err != nil {
-		return wire.ErrorOf(err)
+	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: s.limits.MaxValue, MaxCommand: s.limits.MaxCommand, Level3: level3}))
+}
+
+// prepareCommit is like prepare, but also returns an error if cmd is sure to fail.
+func (c *pendingWrite) prepareCommit(cmd *store.Command) *doozerpb.Error {
+	if e := c.prepare(cmd); e != nil {
+		return e
 	}
 	for i, cond := range cmd.Conds {
 		if cond.Kind == store.DirUnchanged { // Prepare has replaced those that still hold

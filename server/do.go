@@ -29,6 +29,7 @@ type doStream struct {
 	stream grpc.ServerStream
 	ctx    context.Context
 	who    access.Caller
+	share  *quota.Share // of who, for memory and turns
 
 	// wake has a token when the sender has work. room has a token when the receiver
 	// may call admit again.
@@ -41,6 +42,7 @@ type doStream struct {
 	groups    []*readGroup    // confirmed, ready to perform
 	// requests and bytes count requests that were received but not yet answered.
 	requests, bytes int
+	hold            quota.Hold      // for these requests
 	receiveDone     bool            // the receiver has exited
 	err             *doozerpb.Error // set if the receiver exited because of a bad request
 	closed          bool            // the sender has exited; responses are dropped
@@ -48,13 +50,14 @@ type doStream struct {
 
 	// Owned by the sender.
 	out     outMessage
-	outRoom *quota.Reservation // for out; nil in a cluster without keys
+	outRoom *quota.Reservation // for out; may be nil
 	dataAge uint64             // of the reads in out; see Server.dataAge
 }
 
 func (s *Server) newDoStream(stream grpc.ServerStream, who access.Caller) *doStream {
+	share := s.shares.Of(s.machine.Permit(who))
 	return &doStream{
-		s: s, stream: stream, ctx: stream.Context(), who: who,
+		s: s, stream: stream, ctx: stream.Context(), who: who, share: share, hold: share.NewHold(),
 		wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
 		parked: map[*parkedRead]struct{}{}, outRoom: quota.ReservationOf(stream.Context()),
 	}
@@ -81,7 +84,7 @@ func (s *Server) Do(stream grpc.BidiStreamingServer[doozerpb.DoRequest, doozerpb
 // receive processes messages until the caller closes its side of the stream or
 // sends an invalid message.
 func (d *doStream) receive() {
-	in := &intake{d: d}
+	in := &intake{d: d, message: d.share.NewHold()}
 	var b wire.RawDoRequest
 	for {
 		err := d.stream.RecvMsg(&b)
@@ -101,24 +104,52 @@ func (d *doStream) finishReceive(err error) {
 	d.mu.Lock()
 	d.receiveDone = true
 	if !errors.Is(err, io.EOF) {
-		d.err = wire.Errorf(doozerpb.Code_BAD_REQUEST, "can't read the stream: %v", err)
+		d.err = wire.ReceiveError(err)
 	}
 	d.mu.Unlock()
 	d.signal()
 }
 
-// admit counts a received request. It returns false if the stream has too many
-// requests in flight.
-func (d *doStream) admit(size int) bool {
+// admit counts a received request. It returns false if the stream must first answer others. If
+// the node has no memory for a large request, that must be answered with refusal, and r.Size
+// becomes 0.
+func (d *doStream) admit(r *wire.Request) (admitted bool, refusal *doozerpb.Error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	l := &d.s.limits
-	if d.requests > 0 && (d.requests >= l.StreamRequests || d.bytes+size > l.StreamBytes) {
-		return false
+	if d.requests > 0 && (d.requests >= l.StreamRequests || d.bytes+r.Size > l.StreamBytes) {
+		return false, nil
+	}
+	refusal = d.hold.Resize(heldBytes(d.requests+1, d.bytes+r.Size))
+	if refusal != nil {
+		if d.requests >= minStreamRequests {
+			return false, nil
+		}
+		if r.Size > smallRequest {
+			r.Size = 0
+		} else {
+			refusal = nil
+		}
 	}
 	d.requests++
-	d.bytes += size
-	return true
+	d.bytes += r.Size
+	return true, refusal
+}
+
+const (
+	// A stream can always have minStreamRequests of up to smallRequest bytes in flight, even if
+	// other streams use all memory.
+	minStreamRequests = 16
+	smallRequest      = 1 << 10
+	// requestOverhead is the memory of a request in flight and its response, apart from their data.
+	requestOverhead = 512
+)
+
+// heldBytes returns the memory of requests in flight. It is a multiple of quota.SmallRequest, so
+// that few requests have to change the counters of the whole node.
+func heldBytes(requests, bytes int) int {
+	n := requests*requestOverhead + bytes
+	return (n + quota.SmallRequest - 1) / quota.SmallRequest * quota.SmallRequest
 }
 
 // waitRoom blocks until another call of admit may succeed.
@@ -136,6 +167,7 @@ func (d *doStream) release(requests, bytes int) {
 	d.mu.Lock()
 	d.requests -= requests
 	d.bytes -= bytes
+	d.hold.Resize(heldBytes(d.requests, d.bytes))
 	d.mu.Unlock()
 	d.s.metrics.inFlight.Add(-int64(requests))
 	sleep.Wake(d.room)
@@ -346,4 +378,6 @@ func (d *doStream) close() {
 	d.responses, d.groups = nil, nil
 	d.s.metrics.inFlight.Add(-int64(d.requests))
 	d.requests = 0
+	d.hold.Release()
+	d.hold = quota.Hold{}
 }

@@ -108,7 +108,7 @@ func (d *doStream) readPage(r *read) wire.Response {
 		a.Err = errParked
 		return a
 	}
-	a.Page, _, a.Err = d.s.page(r.list, func() *doozerpb.Error {
+	a.Page, _, a.Err = d.s.page(d.ctx, r.list, func() *doozerpb.Error {
 		if d.ctx.Err() != nil || d.s.clock() > r.deadline {
 			return wire.Errorf(doozerpb.Code_DEADLINE, "the deadline passed before the list was read")
 		}

@@ -42,7 +42,7 @@ func TestListLetsApplyIn(t *testing.T) {
 		}
 		rev := n.machine.Rev()
 		holds := 0
-		p, ended, e := n.page(l, func() *doozerpb.Error {
+		p, ended, e := n.page(t.Context(), l, func() *doozerpb.Error {
 			holds++
 			if holds > 1 {
 				index++
@@ -82,7 +82,7 @@ func TestRevLeavesTheWindow(t *testing.T) {
 	n.configure(t, store.Config{History: 2})
 	l, _ := n.newLister(access.Anybody(""), &doozerpb.ListRequest{Glob: "/**/none"})
 	holds := 0
-	_, _, e := n.page(l, func() *doozerpb.Error {
+	_, _, e := n.page(t.Context(), l, func() *doozerpb.Error {
 		holds++
 		if holds > 1 {
 			n.set(t, "/z", "v")
@@ -93,7 +93,7 @@ func TestRevLeavesTheWindow(t *testing.T) {
 		t.Errorf("list: %v in hold %d", e, holds)
 	}
 	c := &changeScan{who: access.Anybody(""), glob: l.glob, span: store.Span{From: n.machine.Oldest()}}
-	if _, _, e := n.nextChanges(c); e.GetCode() != doozerpb.Code_TOO_LATE || e.Rev != n.machine.Oldest() {
+	if _, _, e := n.nextChanges(t.Context(), c); e.GetCode() != doozerpb.Code_TOO_LATE || e.Rev != n.machine.Oldest() {
 		t.Errorf("log: %v", e)
 	}
 }
@@ -105,7 +105,7 @@ func TestListEnds(t *testing.T) {
 	bigTree(t, n, 300)
 	l, _ := n.newLister(access.Anybody(""), &doozerpb.ListRequest{Glob: "/**/none"})
 	holds := 0
-	_, _, e := n.page(l, func() *doozerpb.Error {
+	_, _, e := n.page(t.Context(), l, func() *doozerpb.Error {
 		holds++
 		if holds > 2 {
 			return wire.Errorf(doozerpb.Code_DEADLINE, "enough")

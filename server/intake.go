@@ -18,7 +18,8 @@ type intake struct {
 
 	req       wire.Request
 	cmd       store.Command
-	remaining int // bytes of the message that are not yet decoded
+	remaining int        // bytes of the message that are not yet decoded
+	message   quota.Hold // for the message, while it waits for room
 
 	// share and limit are the share and the rate limit that the caller had when the
 	// message arrived.
@@ -47,22 +48,60 @@ func (in *intake) process(msg []byte) error {
 		in.share = in.d.s.shares.Of(permit)
 		in.limit = permit.Limit()
 	}
+	size := len(msg)
+	defer in.finish(size)
 	for {
 		in.remaining = len(msg)
-		rest, ok, err := wire.NextRequest(msg, &in.req)
+		rest, ok, err := wire.PeekRequest(msg, &in.req)
 		if err != nil || !ok {
-			in.flush()
 			return err
 		}
 		msg = rest
-		for !in.d.admit(in.req.Size) {
-			in.flush() // otherwise, all requests in flight may be waiting for this flush
-			if err := in.d.waitRoom(); err != nil {
-				return err
-			}
+		refusal, err := in.admit(size)
+		if err != nil {
+			return err
 		}
 		in.d.s.metrics.inFlight.Add(1)
-		in.serve(&in.req)
+		if refusal != nil {
+			in.respond(&in.req, wire.Response{Err: refusal})
+		} else if err := in.req.Decode(); err != nil {
+			in.d.release(1, in.req.Size)
+			return err
+		} else {
+			in.serve(&in.req)
+		}
+	}
+}
+
+// admit waits until the stream has room for in.req, and counts it. If the node has no memory for
+// the request, it must be answered with refusal. size is that of the whole message, which counts
+// too while it waits.
+func (in *intake) admit(size int) (refusal *doozerpb.Error, err error) {
+	for {
+		admitted, refusal := in.d.admit(&in.req)
+		if admitted {
+			return refusal, nil
+		}
+		in.flush() // otherwise, all requests in flight may be waiting for this flush
+		if e := in.message.Resize(size); e != nil {
+			return nil, wire.Status(e)
+		}
+		if err := in.d.waitRoom(); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// finish submits the remaining requests of a message of the given size. An idle stream must not
+// keep the memory of a large one.
+func (in *intake) finish(size int) {
+	in.flush()
+	in.message.Release()
+	in.req = wire.Request{}
+	if size > quota.SmallRequest {
+		in.cmd = store.Command{}
+		in.writeSlab = nil
+		in.dataSlab = nil
 	}
 }
 
@@ -122,7 +161,7 @@ func (in *intake) write(r *wire.Request) {
 		Data: in.encode(r), Deadline: s.timeOf(in.deadline(r)), Done: c.done,
 		MaxDelay: maxDelay(r, s.limits.Timeout(r.Timeout)),
 	}
-	if e := c.reserve(permit); e != nil {
+	if e := c.reserve(permit, &in.cmd); e != nil {
 		in.respond(r, wire.Response{Err: e})
 		return
 	}

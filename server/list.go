@@ -3,11 +3,14 @@ package server
 import (
 	"context"
 	"math"
+	"slices"
 
 	"google.golang.org/grpc"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/internal/changes"
+	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
@@ -43,9 +46,12 @@ func (s *Server) List(req *doozerpb.ListRequest, stream grpc.ServerStreamingServ
 		age := s.dataAge(req.Local)
 		for ended := false; !ended; {
 			var p *wire.Page
-			p, ended, e = s.page(l, alive)
+			p, ended, e = s.page(ctx, l, alive)
 			if e != nil {
 				return e
+			}
+			if quota.ReservationOf(ctx).Await(ctx, p.Memory()) != nil {
+				return nil
 			}
 			m := p.Message()
 			// Only the last message may have More set. There it means that more
@@ -94,7 +100,7 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 		}
 	})
 	if req.Limit > 0 {
-		if e := s.skipToNewest(c, int(min(req.Limit, math.MaxInt32))); e != nil {
+		if e := s.skipToNewest(ctx, c, int(min(req.Limit, math.MaxInt32))); e != nil {
 			return e
 		}
 	}
@@ -104,7 +110,7 @@ func (s *Server) logChanges(ctx context.Context, req *doozerpb.LogRequest, send 
 		}
 		var events []*store.Event
 		var e *doozerpb.Error
-		events, more, e = s.nextChanges(c)
+		events, more, e = s.nextChanges(ctx, c)
 		if e != nil {
 			return e
 		}
@@ -132,57 +138,78 @@ type changeScan struct {
 	first *store.Event // if not nil, earlier changes of its rev are skipped
 }
 
-// read acquires the lock once and calls fn with the next changes of span.
-func (c *changeScan) read(m *state.Machine, span *store.Span, fn func(*store.Event) bool) (more bool, e *doozerpb.Error) {
-	var err *store.Error
-	m.ViewFor(c.who, func(v state.View) {
-		if reach, _ := v.Reach(c.glob); span.From <= reach.Oldest {
-			c.reach = reach
-		}
-		more, err = v.Events(c.glob, span, fn)
-	})
-	return more, wire.ErrorOf(err)
+// read acquires the lock once and returns the next changes of span.
+func (c *changeScan) read(s *Server, span *store.Span) (events []*store.Event, more bool, e *doozerpb.Error) {
+	view := func(fn func(state.View)) {
+		s.machine.ViewFor(c.who, func(v state.View) {
+			if reach, _ := v.Reach(c.glob); span.From <= reach.Oldest {
+				c.reach = reach
+			}
+			fn(v)
+		})
+	}
+	events, more, err := changes.Next(view, c.glob, span, &s.limits)
+	return events, more, wire.ErrorOf(err)
 }
 
-// nextChanges acquires the lock once and reads the next changes of c. more is false
+// nextChanges reads the changes of c for one message, and reserves its memory. more is false
 // when c.span is complete. A message ends between two revs, so a caller can
 // continue after the last rev it received without missing a change.
-func (s *Server) nextChanges(c *changeScan) (events []*store.Event, more bool, e *doozerpb.Error) {
-	size := 0
-	more, e = c.read(s.machine, &c.span, func(ev *store.Event) bool {
-		if c.first != nil && ev.Rev == c.first.Rev && ev.Ordinal() < c.first.Ordinal() {
-			return true
-		}
-		if size >= s.limits.MessageBytes && ev.Rev != events[len(events)-1].Rev {
+func (s *Server) nextChanges(ctx context.Context, c *changeScan) (events []*store.Event, more bool, e *doozerpb.Error) {
+	room := quota.ReservationOf(ctx)
+	err := room.Fill(ctx, func() bool {
+		span := c.span
+		events, more, e = c.read(s, &span)
+		events = slices.DeleteFunc(events, c.skips)
+		if !room.Try(changes.Memory(events)) {
+			events = nil
 			return false
 		}
-		events = append(events, ev)
-		size += wire.EventSize(ev)
+		c.span = span
 		return true
 	})
+	if err != nil {
+		return nil, false, errLogDeadline()
+	}
 	return events, more, e
+}
+
+func errLogDeadline() *doozerpb.Error {
+	return wire.Errorf(doozerpb.Code_DEADLINE, "the deadline passed before the log was complete")
+}
+
+// skips reports whether e comes before c.first.
+func (c *changeScan) skips(e *store.Event) bool {
+	return c.first != nil && e.Rev == c.first.Rev && e.Ordinal() < c.first.Ordinal()
 }
 
 // skipToNewest makes c skip the oldest matches, so that at most limit matches
 // remain. It has to visit all matches, because the history has no index by path. It
 // finds the first one to send. A count of the others would be wrong if the store
-// discarded one of them meanwhile.
-func (s *Server) skipToNewest(c *changeScan, limit int) (e *doozerpb.Error) {
-	var newest []*store.Event // a ring of the last limit matches
-	all := 0
-	for span, more := c.span, true; more && e == nil; {
-		more, e = c.read(s.machine, &span, func(ev *store.Event) bool {
-			if all < limit {
-				newest = append(newest, nil)
+// discarded one of them meanwhile. It takes a single turn, which bounds the memory of all such
+// searches.
+func (s *Server) skipToNewest(ctx context.Context, c *changeScan, limit int) (e *doozerpb.Error) {
+	err := s.gate.ShareOf(ctx).InTurn(ctx, func() {
+		var newest []*store.Event // a ring of the last limit matches
+		all := 0
+		for span, more := c.span, true; more && e == nil && ctx.Err() == nil; {
+			var events []*store.Event
+			events, more, e = c.read(s, &span)
+			for _, ev := range events {
+				if all < limit {
+					newest = append(newest, nil)
+				}
+				newest[all%limit] = ev
+				all++
 			}
-			newest[all%limit] = ev
-			all++
-			return true
-		})
-	}
-	if all > limit {
-		c.first = newest[all%limit]
-		c.span.From = c.first.Rev
+		}
+		if all > limit {
+			c.first = newest[all%limit]
+			c.span.From = c.first.Rev
+		}
+	})
+	if err != nil || ctx.Err() != nil {
+		return errLogDeadline()
 	}
 	return e
 }

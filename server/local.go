@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 
+	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/gate"
@@ -12,10 +13,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
-	"google.golang.org/protobuf/proto"
 )
 
 // Local provides the methods of a Server to callers on another port of the node.
@@ -115,6 +114,7 @@ func (l Local) Log(ctx context.Context, req *doozerpb.LogRequest, send func(*doo
 }
 
 // Watch calls send with each message of the watch until ctx is done or send fails.
+// Watches share their events, so send must not modify them.
 func (l Local) Watch(ctx context.Context, req *doozerpb.WatchRequest, send func(*doozerpb.WatchResponse) error) error {
 	return callStream(ctx, l.s, doozerpb.Doozer_Watch_FullMethodName, req, l.s.Watch, send)
 }
@@ -155,33 +155,11 @@ type localStream[M any] struct {
 // Context implements grpc.ServerStream.
 func (l *localStream[M]) Context() context.Context { return l.ctx }
 
-// Send implements grpc.ServerStreamingServer.
+// Send implements grpc.ServerStreamingServer. The handler has reserved the memory of m, which
+// counts as unread until send returns.
 func (l *localStream[M]) Send(m *M) error {
-	return l.sendCounted(proto.Size(any(m).(proto.Message)), func() error { return l.send(m) })
+	return l.room.WriteJSON(transfer.ResponseOf(l.ctx), func() error { return l.send(m) })
 }
 
-// sendCounted calls send for a message of size bytes. The copies that send makes count
-// as unread until it returns.
-func (l *localStream[M]) sendCounted(size int, send func() error) error {
-	if err := l.room.Await(l.ctx, size); err != nil {
-		return err
-	}
-	defer l.room.Release()
-	return send()
-}
-
-// SendMsg implements grpc.ServerStream. The server calls it for messages that it
-// encodes itself.
-func (l *localStream[M]) SendMsg(m any) error {
-	parts := m.(*wire.Encoded).Parts
-	return l.sendCounted(parts.Len(), func() error {
-		out := new(M)
-		b := parts.MaterializeToBuffer(mem.DefaultBufferPool())
-		err := proto.Unmarshal(b.ReadOnlyData(), any(out).(proto.Message))
-		b.Free() // before send, which can block
-		if err != nil {
-			return err
-		}
-		return l.send(out)
-	})
-}
+// SendDecoded implements watch.LocalStream.
+func (l *localStream[M]) SendDecoded(m *M) error { return l.Send(m) }

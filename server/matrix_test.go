@@ -161,6 +161,8 @@ func TestEveryLimit(t *testing.T) {
 		"RequestBytes":     TestUnfinishedRequests,
 		"Proposals":        TestShares,
 		"ProposalBytes":    TestShareOfBytes,
+		"ProposalSteps":    limitProposalSteps,
+		"Calls":            limitCalls,
 		"Backups":          limitBackups,
 		"BackupStall":      limitBackupStall,
 		"WatchEvents":      TestWatchStalled,

@@ -127,7 +127,7 @@ func (s *Server) newLister(who access.Caller, req *doozerpb.ListRequest) (*liste
 // lock as often as necessary, and calls alive each time to check whether to
 // continue. ended is false if the request has further pages. More in the page is
 // true if any entries remain, even beyond the request's limit.
-func (s *Server) page(l *lister, alive func() *doozerpb.Error) (p *wire.Page, ended bool, e *doozerpb.Error) {
+func (s *Server) page(ctx context.Context, l *lister, alive func() *doozerpb.Error) (p *wire.Page, ended bool, e *doozerpb.Error) {
 	p = &wire.Page{Values: l.req.Values}
 	// A typical page fits on the stack, so that only its final copy is allocated.
 	entries := make([]wire.Entry, 0, 128)
@@ -152,11 +152,9 @@ func (s *Server) page(l *lister, alive func() *doozerpb.Error) (p *wire.Page, en
 		}
 		return true
 	}
-	for more := true; more && !p.More; {
-		if e := alive(); e != nil {
-			return nil, true, e
-		}
-		var err *store.Error
+	more := true
+	var err *store.Error
+	read := func() {
 		s.machine.ViewFor(l.who, func(v state.View) {
 			if l.glob == nil {
 				more, err = v.List(l.req.Dir, &l.scan, take)
@@ -164,6 +162,16 @@ func (s *Server) page(l *lister, alive func() *doozerpb.Error) (p *wire.Page, en
 				more, err = v.Find(l.glob, &l.scan, func(ev *store.Event) bool { return take(store.Info{}, ev) })
 			}
 		})
+	}
+	for first := true; more && !p.More; first = false {
+		if e := alive(); e != nil {
+			return nil, true, e
+		}
+		if first {
+			read() // most pages need no more
+		} else {
+			_ = s.shares.Of(s.machine.Permit(l.who)).InTurn(ctx, read) // alive reports that ctx is done
+		}
 		if err != nil {
 			return nil, true, wire.ErrorOf(err)
 		}

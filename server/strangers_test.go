@@ -56,7 +56,7 @@ func TestUnknownCallers(t *testing.T) {
 // TestUnfinishedRequests: complete messages don't add up, however they are sent. A
 // connection whose unfinished ones exceed the limit is closed, which frees the share.
 func TestUnfinishedRequests(t *testing.T) {
-	n := startKeyed(t, quota.Limits{RequestBytes: 500 << 10}, map[string]string{"web": "write /**"})
+	n := startKeyed(t, quota.Limits{RequestBytes: 900 << 10}, map[string]string{"web": "write /**"}) // a request counts until just after its response
 	ctx := testContext(t)
 	web := n.clientAs("web")
 	d := openDoAs(t, n, "web")

@@ -525,6 +525,11 @@ func TestWatchRefused(t *testing.T) {
 		code, _ := codeOf(err)
 		return code
 	}
+	n.c.set(func(f *fakeConsensus) { f.fail = consensus.ErrDeadline })
+	if got := ends(&doozerpb.WatchRequest{Glob: "/**"}); got != doozerpb.Code_NO_QUORUM {
+		t.Errorf("without a majority: %v", got)
+	}
+	n.c.set(func(f *fakeConsensus) { f.fail = nil })
 	d := runDirect(t, n, &doozerpb.WatchRequest{Glob: "/**"})
 	d.next()
 	for want, req := range map[doozerpb.Code]*doozerpb.WatchRequest{
@@ -537,9 +542,6 @@ func TestWatchRefused(t *testing.T) {
 		}
 	}
 	n.c.set(func(f *fakeConsensus) { f.fail = consensus.ErrDeadline })
-	if got := ends(&doozerpb.WatchRequest{Glob: "/**"}); got != doozerpb.Code_NO_QUORUM {
-		t.Errorf("without a majority: %v", got)
-	}
 	if got := ends(&doozerpb.WatchRequest{Glob: "/**", Local: true}); got != doozerpb.Code_OVERLOADED {
 		t.Errorf("local: %v", got)
 	}

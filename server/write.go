@@ -22,6 +22,7 @@ type pendingWrite struct {
 	s     *Server
 	who   *access.Caller
 	share *quota.Share // share that the write counts against
+	steps int          // counted against share
 	to    sink
 	tag   uint64
 	verb  wire.Verb
@@ -57,7 +58,7 @@ func (c *pendingWrite) done(result any, err error) {
 
 // reserve counts the write against the identity's share until deliver. It returns
 // an error if that exceeds the share.
-func (c *pendingWrite) reserve(permit access.Permit) *doozerpb.Error {
+func (c *pendingWrite) reserve(permit access.Permit, cmd *store.Command) *doozerpb.Error {
 	h := c.s.shares.Of(permit)
 	if e := h.Reserve(quota.Proposals, 1); e != nil {
 		return e
@@ -67,13 +68,57 @@ func (c *pendingWrite) reserve(permit access.Permit) *doozerpb.Error {
 		return e
 	}
 	c.share = h
-	return nil
+	e := c.reserveSteps(cmd.Cost())
+	if e != nil {
+		c.release()
+	}
+	return e
+}
+
+// reserveSteps makes the write count with the given cost, instead of its previous one.
+func (c *pendingWrite) reserveSteps(cost int) *doozerpb.Error {
+	c.share.Release(quota.ProposalSteps, c.steps)
+	c.steps = max(0, cost-quota.FreeSteps)
+	e := c.share.Reserve(quota.ProposalSteps, c.steps)
+	if e != nil {
+		c.steps = 0
+	}
+	return e
+}
+
+func (c *pendingWrite) release() {
+	c.share.Release(quota.Proposals, 1)
+	c.share.Release(quota.ProposalBytes, len(c.Data))
+	c.share.Release(quota.ProposalSteps, c.steps)
 }
 
 func (c *pendingWrite) deliver(a wire.Response) {
-	c.share.Release(quota.Proposals, 1)
-	c.share.Release(quota.ProposalBytes, len(c.Data))
+	c.release()
 	c.to.deliver(a)
+}
+
+// needsState reports whether cmd must be passed to prepare before it is proposed.
+func (s *Server) needsState(cmd *store.Command) bool {
+	if cmd.NeedsPrepare() {
+		return true
+	}
+	if !s.machine.Crowded() {
+		return false
+	}
+	_, err := s.machine.Cost(cmd)
+	return err != nil
+}
+
+// prepare counts what cmd costs in the current state, and makes it ready to be proposed.
+func (c *pendingWrite) prepare(cmd *store.Command) *doozerpb.Error {
+	steps, err := c.s.machine.Cost(cmd)
+	if err != nil {
+		return wire.ErrorOf(err)
+	}
+	if e := c.reserveSteps(cmd.Cost() + steps); e != nil {
+		return e
+	}
+	return wire.ErrorOf(c.s.machine.Prepare(cmd))
 }
 
 // recheck checks the command, which was not applied, against the current access
@@ -93,12 +138,16 @@ func (c *pendingWrite) recheck(err error) {
 	}
 	permit := c.s.machine.Permit(*c.who)
 	permit.Sign(&cmd)
-	refused := permit.Check(&cmd)
-	if refused == nil {
-		refused = c.s.machine.Prepare(&cmd)
+	if denied := permit.Check(&cmd); denied != nil {
+		a.Err = wire.ErrorOf(denied)
+		c.deliver(a)
+		return
 	}
-	if refused != nil {
-		a.Err = wire.ErrorOf(refused)
+	done := c.done
+	a.Err = c.prepare(&cmd)
+	if a.Err.GetCode() == doozerpb.Code_TOO_LARGE && cmd.Client != 0 {
+		done = c.refuseInLog(&cmd, a)
+	} else if a.Err != nil {
 		c.deliver(a)
 		return
 	}
@@ -106,14 +155,31 @@ func (c *pendingWrite) recheck(err error) {
 		c.deliver(a) // nobody receives it
 		return
 	}
-	c.s.consensus.Propose(&consensus.Proposal{Data: cmd.Append(nil), Deadline: c.Deadline, Done: c.done})
+	c.s.consensus.Propose(&consensus.Proposal{Data: cmd.Append(nil), Deadline: c.Deadline, Done: done})
+}
+
+// refuseInLog replaces cmd with a write that has the same id and always fails. It returns the
+// callback for its proposal, which turns that failure into refusal.
+//
+// The state has made cmd too expensive, but an earlier attempt may have been cheap enough. Only
+// the log can say that it was not applied, and ensure that it never will be.
+func (c *pendingWrite) refuseInLog(cmd *store.Command, refusal wire.Response) func(any, error) {
+	cmd.Conds = []store.Condition{{Path: "/", Kind: store.Unchanged}} // the root is no file
+	cmd.Ops = nil
+	return func(result any, err error) {
+		if res, ok := result.(*store.Result); ok && res.Err != nil && res.Err.Code == store.RevMismatch {
+			c.deliver(refusal)
+			return
+		}
+		c.done(result, err)
+	}
 }
 
 // permitted reports whether cmd can be proposed now. If not, this node may lack the
 // newest access rules, level or files. So permitted starts a ReadIndex call, after which
 // recheck checks the command again.
 func (c *pendingWrite) permitted(permit access.Permit, cmd *store.Command) bool {
-	if !cmd.NeedsPrepare() && permit.Check(cmd) == nil {
+	if !c.s.needsState(cmd) && permit.Check(cmd) == nil {
 		return true
 	}
 	c.s.consensus.ReadIndex(c.Deadline, c.recheck)
@@ -227,7 +293,7 @@ func (s *Server) write(ctx context.Context, r *wire.Request) (wire.Response, *do
 	left := s.limits.TimeLeft(ctx)
 	left -= min(50*time.Millisecond, left/10)
 	c.Proposal = consensus.Proposal{Data: cmd.Append(nil), Deadline: s.now().Add(left), Done: c.done, MaxDelay: maxDelay(r, left)}
-	if e := c.reserve(permit); e != nil {
+	if e := c.reserve(permit, &cmd); e != nil {
 		return wire.Response{}, e
 	}
 	if c.permitted(permit, &cmd) {

@@ -16,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/consensus/members"
 	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/memory"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/internal/ports"
@@ -164,6 +165,7 @@ func (c *Config) prepare() error {
 		c.clock = time.Now
 	}
 	c.limits.MaxValue = c.MaxValue
+	c.limits.Calls = int(memory.Usable() / 2 / quota.CallBytes)
 	for _, l := range []struct{ flag, addr string }{{"--listen", c.Listen}, {"--peer-listen", c.PeerListen}, {"--web", c.Web}, {"--etcd", c.Etcd}} {
 		if l.addr == "" || l.flag == "--web" && l.addr == "false" {
 			continue

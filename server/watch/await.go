@@ -31,6 +31,7 @@ type awaiter struct {
 	cutOff chan *doozerpb.Error // receives the error of a node that is cut off
 	sub    *subscription        // nil until the first wait
 	share  *quota.Share         // share that sub counts against
+	weight int                  // of sub in that share
 	newest *store.Event         // found by the last scan; nil if no older file exists
 	older  uint64               // number of files found by the last scan
 	rev    int64                // last rev at which the conditions held, and newest and older were correct
@@ -50,7 +51,7 @@ func (h *Hub) Await(ctx context.Context, who access.Caller, req *doozerpb.AwaitR
 	defer a.close()
 	timeout := time.NewTimer(time.Duration(req.WaitMs) * time.Millisecond)
 	defer timeout.Stop()
-	if e := a.scan(); e != nil || a.satisfied() || req.WaitMs == 0 {
+	if e := a.scan(ctx); e != nil || a.satisfied() || req.WaitMs == 0 {
 		return a.response(false), e
 	}
 	for {
@@ -60,7 +61,7 @@ func (h *Hub) Await(ctx context.Context, who access.Caller, req *doozerpb.AwaitR
 		// Check after subscribing: any later change wakes the awaiter.
 		changed, e := a.changed()
 		if changed && e == nil {
-			e = a.scan()
+			e = a.scan(ctx)
 			if e == nil && !a.satisfied() {
 				continue // wait for the file that is now the newest
 			}
@@ -114,12 +115,13 @@ func (a *awaiter) parse() *doozerpb.Error {
 
 // scan finds the newest of the older files and checks the conditions at the same
 // rev. If that rev drops out of the history during the scan, scan starts over.
-func (a *awaiter) scan() *doozerpb.Error {
+func (a *awaiter) scan(ctx context.Context) *doozerpb.Error {
 	for {
 		sc := store.Scan{}
 		a.newest, a.older = nil, 0
 		var e *store.Error
-		for more := true; more && e == nil; {
+		more := true
+		read := func() {
 			a.h.Machine.ViewFor(a.who, func(v state.View) {
 				if sc.Rev == 0 {
 					a.rev = v.Rev()
@@ -132,6 +134,12 @@ func (a *awaiter) scan() *doozerpb.Error {
 					more, e = v.Find(a.glob, &sc, a.visit)
 				}
 			})
+		}
+		read() // most scans need no more
+		for more && e == nil {
+			if a.h.Shares.Of(a.h.Machine.Permit(a.who)).InTurn(ctx, read) != nil || ctx.Err() != nil {
+				return wire.Errorf(doozerpb.Code_DEADLINE, "the deadline passed before the files were read")
+			}
 		}
 		if e == nil || e.Code != store.TooLate {
 			return wire.ErrorOf(e)
@@ -205,20 +213,19 @@ func (a *awaiter) subscribe() *doozerpb.Error {
 		globs = append(globs, g)
 	}
 	h := a.h.Shares.Of(a.h.Machine.Permit(a.who))
-	if e := h.Reserve(quota.Watches, 1); e != nil {
+	weight := weightOf(globs...)
+	if e := h.Reserve(quota.Watches, weight); e != nil {
 		return e
 	}
 	a.share = h
+	a.weight = weight
 	a.sub = a.h.subscribe(func() { sleep.Wake(a.wake) }, true, globs...)
-	if a.sub == nil {
-		return wire.Overloaded("the node has reached its limit of %d watches", a.h.Limits.Watchers)
-	}
 	a.sub.onCutOff(func(e *doozerpb.Error) { a.cutOff <- e })
 	return nil
 }
 
 func (a *awaiter) close() {
-	a.share.Release(quota.Watches, 1)
+	a.share.Release(quota.Watches, a.weight)
 	if a.sub != nil {
 		a.sub.close()
 	}

@@ -9,6 +9,13 @@
 // history. If the history no longer has them, the watch starts over with a snapshot
 // (RESYNC). Each event is encoded only once, by the first watch that sends it.
 //
+// # Large changes
+//
+// A large rev fits into no queue, so all its watches read it from the history. They take turns
+// for that, and get memory before they keep what they have read. Watches that find the same
+// events share one message (batch.go). The applier matches changes once for all watches with
+// the same glob, and for a bounded time (publish.go).
+//
 // # Goroutines
 //
 // The handler of a call sends. Watches has a second goroutine, which receives, and

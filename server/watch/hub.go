@@ -44,7 +44,8 @@ type Counters struct{ Events, Lags, Resyncs atomic.Uint64 }
 // that doesn't keep up costs the hub no more than one bounded queue.
 type Hub struct {
 	Config
-	revs revWaiters
+	revs    revWaiters
+	batches batches
 
 	// rev is the last published rev. Each subscription either has queued all
 	// matching changes up to rev or is lagging.
@@ -58,22 +59,23 @@ type Hub struct {
 	newWaiter chan struct{}
 
 	mu    sync.Mutex // acquired before the mutex of a subscription
-	index store.Index[*subscription]
+	index store.Index[*feed]
+	feeds map[string]*feed // by pattern
 	subs  map[*subscription]struct{}
 	// waiters has the subscriptions that end when the node is cut off; see onCutOff.
 	waiters map[*subscription]func(*doozerpb.Error)
-	// touched contains the subscriptions with fresh events. It is scratch space of
-	// publish.
-	touched []*subscription
+	// touched contains the feeds that the current publish has changed.
+	touched []*feed
 }
 
-// sharedEvent is an event in the queues of one or more watches. It is encoded when
-// it is first sent.
+// sharedEvent is an event in the queues of one or more watches. It is encoded or
+// converted when it is first sent.
 type sharedEvent struct {
 	*store.Event
-	size int // length of the encoded event
-	once sync.Once
-	wire mem.Buffer
+	size  int // length of the encoded event
+	once  sync.Once
+	wire  mem.Buffer
+	local atomic.Pointer[doozerpb.Event]
 }
 
 func newSharedEvent(e *store.Event) *sharedEvent {
@@ -87,17 +89,21 @@ func (e *sharedEvent) buffer() mem.Buffer {
 	return e.wire
 }
 
+// decoded returns the event for a LocalStream.
+func (e *sharedEvent) decoded() *doozerpb.Event {
+	if e.local.Load() == nil {
+		e.local.Store(wire.EventOf(e.Event, true))
+	}
+	return e.local.Load()
+}
+
 // subscription connects a watch or awaiter to the hub.
 type subscription struct {
 	hub   *Hub
-	globs []*store.Glob // guarded by hub.mu
+	feeds []membership // one for each glob; guarded by hub.mu
 	// onWake is called when popAll has something to return, possibly while holding
 	// hub.mu.
 	onWake func()
-
-	// fresh contains the events of the current publish; guarded by hub.mu.
-	fresh      []*sharedEvent
-	freshBytes int
 
 	mu sync.Mutex
 	// queue holds complete revs, in order. It is empty while lagging.
@@ -112,6 +118,7 @@ type subscription struct {
 func New(c Config) *Hub {
 	h := &Hub{
 		Config: c, newWaiter: make(chan struct{}, 1),
+		batches: batches{byKey: map[batchKey]*batch{}}, feeds: map[string]*feed{},
 		subs: map[*subscription]struct{}{}, waiters: map[*subscription]func(*doozerpb.Error){},
 	}
 	h.revs.limit = c.Limits.RevWaiters
@@ -121,17 +128,14 @@ func New(c Config) *Hub {
 
 // subscribe adds a subscription, which receives every change that matches a glob
 // and whose publish begins after the call. If lagging is set, it queues no events
-// and only wakes up. subscribe returns nil if the node has too many subscriptions.
+// and only wakes up. A subscription with several globs must be lagging.
 func (h *Hub) subscribe(onWake func(), lagging bool, globs ...*store.Glob) *subscription {
-	s := &subscription{hub: h, onWake: onWake, lagging: lagging, globs: globs}
+	s := &subscription{hub: h, onWake: onWake, lagging: lagging}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if len(h.subs) >= h.Limits.Watchers {
-		return nil
-	}
 	h.subs[s] = struct{}{}
 	for _, g := range globs {
-		h.index.Add(g, s)
+		s.feeds = append(s.feeds, h.join(s, g))
 	}
 	return s
 }
@@ -141,11 +145,8 @@ func (s *subscription) replaceGlob(g *store.Glob) {
 	h := s.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.index.Remove(s.globs[0], s)
-	s.globs[0] = g
-	for _, g := range s.globs { // Remove has also removed any other glob that equals the old one
-		h.index.Add(g, s)
-	}
+	h.leave(s.feeds[0])
+	s.feeds[0] = h.join(s, g)
 }
 
 // close removes the subscription from the hub. Nothing is queued after close.
@@ -154,9 +155,10 @@ func (s *subscription) close() {
 	h.mu.Lock()
 	delete(h.subs, s)
 	delete(h.waiters, s)
-	for _, g := range s.globs {
-		h.index.Remove(g, s)
+	for _, m := range s.feeds {
+		h.leave(m)
 	}
+	s.feeds = nil
 	h.mu.Unlock()
 	s.mu.Lock()
 	s.drop()
@@ -192,65 +194,24 @@ func (h *Hub) Reset(rev int64) {
 	h.revs.advance(rev)
 }
 
-// publish queues events. They must be complete revs, in order, and newer than all
-// events published before. publish never blocks on a watch: it takes only the time
-// to find the matching subscriptions and fill their queues.
-func (h *Hub) publish(events []*store.Event) {
-	if len(events) == 0 {
-		return
-	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if len(h.subs) > 0 {
-		h.match(events)
-		for i, s := range h.touched {
-			s.flush()
-			h.touched[i] = nil
-		}
-		h.touched = h.touched[:0]
-	}
-	h.rev.Store(events[len(events)-1].Rev)
-}
-
-// match appends events to the fresh lists of the matching subscriptions.
-func (h *Hub) match(events []*store.Event) {
-	var e *store.Event
-	var shared *sharedEvent // e, created for the first match
-	add := func(s *subscription) {
-		if shared == nil {
-			shared = newSharedEvent(e)
-		}
-		if len(s.fresh) == 0 {
-			h.touched = append(h.touched, s)
-		}
-		s.fresh = append(s.fresh, shared)
-		s.freshBytes += shared.size
-	}
-	for _, e = range events {
-		shared = nil
-		h.index.Match(e.Path(), add)
-	}
-}
-
-// flush moves the fresh events to the queue and wakes the watch. It moves all
+// push appends the fresh events of f to the queue and wakes the watch. It appends all
 // events or none, so that a rev is never split.
-func (s *subscription) flush() {
+func (s *subscription) push(f *feed) {
 	l := s.hub.Limits
 	s.mu.Lock()
 	switch {
 	case s.lagging:
-	case len(s.queue)+len(s.fresh) > l.WatchEvents,
-		s.bytes+s.freshBytes > l.WatchBytes,
-		s.hub.queued.Load()+int64(s.freshBytes) > l.HubBytes:
+	case f.overflow,
+		len(s.queue)+len(f.fresh) > l.WatchEvents,
+		s.bytes+f.freshBytes > l.WatchBytes,
+		s.hub.queued.Load()+int64(f.freshBytes) > l.HubBytes:
 		s.lag()
 	default:
-		s.queue = append(s.queue, s.fresh...)
-		s.bytes += s.freshBytes
-		s.hub.queued.Add(int64(s.freshBytes))
+		s.queue = append(s.queue, f.fresh...)
+		s.bytes += f.freshBytes
+		s.hub.queued.Add(int64(f.freshBytes))
 	}
 	s.mu.Unlock()
-	clear(s.fresh)
-	s.fresh, s.freshBytes = s.fresh[:0], 0
 	s.onWake()
 }
 

@@ -1,6 +1,7 @@
 package watch
 
 import (
+	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"google.golang.org/grpc/mem"
@@ -28,6 +29,23 @@ const (
 	fieldToldProgress = 6
 )
 
+// addQueued is like add, for a message of outbox. If x is a read, addQueued performs it.
+func (b *watchesResponse) addQueued(x *message) error {
+	if x.read == nil {
+		return b.add(x)
+	}
+	if !b.t.reserved.Empty() { // the read may wait for memory
+		if err := b.flush(); err != nil {
+			return err
+		}
+	}
+	x = x.read()
+	if x == nil {
+		return nil
+	}
+	return b.add(x)
+}
+
 // add appends x. If the response would become too large, add sends it first. Each
 // message of a Watch call is a separate response.
 func (b *watchesResponse) add(x *message) error {
@@ -39,7 +57,7 @@ func (b *watchesResponse) add(x *message) error {
 		ids += protowire.SizeVarint(id)
 	}
 	n := wire.BytesSize(ids) + wire.UintSize(uint64(x.kind)) + wire.UintSize(uint64(x.rev)) + wire.UintSize(uint64(x.progressMs))
-	events := eventBytes(x.events)
+	events := x.eventBytes()
 	var why []byte
 	if x.err != nil {
 		// Can't fail, because all strings were checked for valid UTF-8 when
@@ -47,7 +65,9 @@ func (b *watchesResponse) add(x *message) error {
 		why, _ = proto.Marshal(x.err)
 		n += wire.BytesSize(len(why))
 	}
-	if b.size > 0 && b.size+n+events > b.t.hub.Limits.MessageBytes {
+	if x.grant() != nil {
+		b.t.reserved.Use(x.grant())
+	} else if b.size > 0 && b.size+n+events > b.t.hub.Limits.MessageBytes {
 		if err := b.flush(); err != nil {
 			return err
 		}
@@ -67,11 +87,11 @@ func (b *watchesResponse) add(x *message) error {
 	head = wire.AppendUint(head, fieldToldRev, uint64(x.rev))
 	head = wire.AppendBytes(head, fieldToldError, why)
 	head = wire.AppendUint(head, fieldToldProgress, uint64(x.progressMs))
-	b.parts = append(b.parts, mem.SliceBuffer(head))
-	for _, e := range x.events {
-		b.parts = append(b.parts, e.buffer())
-	}
+	b.parts = x.appendEvents(append(b.parts, mem.SliceBuffer(head)))
 	b.size += len(head) + events
+	if x.grant() != nil {
+		return b.flush() // the grant covers no further events
+	}
 	return nil
 }
 
@@ -88,25 +108,71 @@ func (b *watchesResponse) flush() error {
 
 // sendAlone sends x as a WatchResponse.
 func (t *watchSet) sendAlone(x *message) error {
-	if err := t.reserved.Await(t.ctx, eventBytes(x.events)); err != nil {
+	if x.grant() != nil {
+		t.reserved.Use(x.grant())
+	} else if err := t.reserved.Await(t.ctx, x.eventBytes()); err != nil {
 		return err
 	}
 	head := t.hub.AppendHeader(make([]byte, 0, 96), wire.FieldWatchHeader)
 	head = wire.AppendUint(head, wire.FieldWatchKind, uint64(x.kind))
 	head = wire.AppendUint(head, wire.FieldWatchRev, uint64(x.rev))
 	head = wire.AppendUint(head, wire.FieldWatchProgress, uint64(x.progressMs))
-	parts := make(mem.BufferSlice, 1, 1+len(x.events))
-	parts[0] = mem.SliceBuffer(head)
-	for _, e := range x.events {
-		parts = append(parts, e.buffer())
+	if local, ok := t.stream.(LocalStream); ok {
+		m := new(doozerpb.WatchResponse)
+		if err := proto.Unmarshal(head, m); err != nil {
+			return err
+		}
+		m.Events = x.decodedEvents()
+		return local.SendDecoded(m)
 	}
-	return t.stream.SendMsg(&wire.Encoded{Parts: parts})
+	parts := make(mem.BufferSlice, 1, 2+len(x.events))
+	parts[0] = mem.SliceBuffer(head)
+	return t.stream.SendMsg(&wire.Encoded{Parts: x.appendEvents(parts)})
 }
 
-// eventBytes returns the length of the events' buffers, without encoding them.
-func eventBytes(events []*sharedEvent) (n int) {
-	for _, e := range events {
+// LocalStream is implemented by the stream of a Watch call from inside the node. It gets
+// messages that were never encoded. Other watches share their events.
+type LocalStream interface {
+	SendDecoded(*doozerpb.WatchResponse) error
+}
+
+// grant returns the Grant that covers the events of x, or nil.
+func (x *message) grant() *quota.Grant {
+	if x.batch == nil {
+		return nil
+	}
+	return x.batch.grant
+}
+
+// eventBytes returns the length of the encoded events, without encoding them.
+func (x *message) eventBytes() (n int) {
+	if x.batch != nil {
+		return x.batch.size
+	}
+	for _, e := range x.events {
 		n += wire.BytesSize(e.size)
 	}
 	return n
+}
+
+// appendEvents appends the encoded events to parts.
+func (x *message) appendEvents(parts mem.BufferSlice) mem.BufferSlice {
+	if x.batch != nil {
+		return append(parts, x.batch.encoded())
+	}
+	for _, e := range x.events {
+		parts = append(parts, e.buffer())
+	}
+	return parts
+}
+
+// decodedEvents returns the events for a LocalStream.
+func (x *message) decodedEvents() (events []*doozerpb.Event) {
+	if x.batch != nil {
+		return x.batch.decoded()
+	}
+	for _, e := range x.events {
+		events = append(events, e.decoded())
+	}
+	return events
 }

@@ -61,7 +61,7 @@ func (t *watchSet) deliver(now time.Time) error {
 	out, ready := t.popWork(now)
 	b := watchesResponse{t: t}
 	for i := range out {
-		if err := b.add(&out[i]); err != nil {
+		if err := b.addQueued(&out[i]); err != nil {
 			return err
 		}
 	}

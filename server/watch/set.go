@@ -16,7 +16,6 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
-	"github.com/doozer-store/doozer/store"
 )
 
 // watchSet serves the watches of one call: any number of them for Watches, and one
@@ -25,7 +24,7 @@ import (
 // several watches are sent once, with all ids. A second goroutine receives
 // requests. A watch that starts with past changes or a snapshot, or that catches
 // up, has its own goroutine until it is live. Such goroutines pass their messages
-// to the sender through outbox.
+// and their reads of the store to the sender, through outbox.
 type watchSet struct {
 	hub    *Hub
 	who    access.Caller
@@ -60,9 +59,8 @@ type watchSet struct {
 	// closed means that the handler is returning, so no more goroutines may start.
 	closed bool
 
-	// turns has a token for each watch that has read a message from the store and not
-	// yet added it to outbox. So thousands of watches that wait for a slow caller don't
-	// hold a message each.
+	// turns has a token for each watch with a read in outbox. So the events of live watches
+	// don't wait behind thousands of reads.
 	turns chan struct{}
 
 	// reserved is the room for the next message. It is owned by the sender.
@@ -78,7 +76,11 @@ type message struct {
 	kind   doozerpb.WatchResponse_Kind
 	rev    int64
 	events []*sharedEvent
-	err    *doozerpb.Error
+	batch  *batch // has the events if they were read from the store
+	// read, if not nil, stands for a message that it reads from the store. It returns nil if
+	// there is nothing to send.
+	read func() *message
+	err  *doozerpb.Error
 	// progressMs is the time until the next progress mark, or 0.
 	progressMs uint32
 }
@@ -86,11 +88,11 @@ type message struct {
 // outboxBytes is the size of outbox at which watches that catch up must wait, and the
 // receiver too.
 // markBytes is the approximate size of a message without events.
-// maxTurns is the number of watches of a set that read from the store at once.
+// maxTurns is the number of reads in outbox.
 const (
 	outboxBytes = 1 << 20
 	markBytes   = 64
-	maxTurns    = 4
+	maxTurns    = 16
 )
 
 // Watch serves a Watch call. It returns the error that ended the watch, or nil if
@@ -131,7 +133,7 @@ func (t *watchSet) receive(stream grpc.BidiStreamingServer[doozerpb.WatchesReque
 			t.mu.Lock()
 			t.receiveDone = true
 			if !errors.Is(err, io.EOF) {
-				t.err = wire.Errorf(doozerpb.Code_BAD_REQUEST, "can't read the stream: %v", err)
+				t.err = wire.ReceiveError(err)
 			}
 			t.mu.Unlock()
 			t.signal()
@@ -211,12 +213,12 @@ func (t *watchSet) reserve(m *watcher) *doozerpb.Error {
 			return e
 		}
 	}
-	if e := m.share.ReserveWatch(m.glob.String(), store.IndexCost(m.glob)); e != nil {
+	if e := reserveWatch(m.share, m.glob); e != nil {
 		return e
 	}
 	e := t.add(m)
 	if e != nil {
-		m.share.ReleaseWatch(m.glob.String(), store.IndexCost(m.glob))
+		releaseWatch(m.share, m.glob)
 	}
 	return e
 }
@@ -230,8 +232,6 @@ func (t *watchSet) add(m *watcher) *doozerpb.Error {
 		return wire.Stopping() // the caller will not receive it
 	case m.id == 0 || t.open[m.id] != nil:
 		return wire.Errorf(doozerpb.Code_BAD_REQUEST, "watch id %d is 0 or already open", m.id)
-	case len(t.open) >= t.hub.Limits.Watchers:
-		return wire.Overloaded("the node has reached its limit of %d watches", t.hub.Limits.Watchers)
 	}
 	t.open[m.id] = m
 	t.minInterval = min(t.minInterval, m.interval)
@@ -258,10 +258,6 @@ func (t *watchSet) spawn(fn func()) {
 func (t *watchSet) start(list []*watcher) {
 	for _, m := range list {
 		sub := t.hub.subscribe(m.onWake, false, m.glob)
-		if sub == nil {
-			t.closeWatch(m.id, wire.Overloaded("the node has reached its limit of %d watches", t.hub.Limits.Watchers))
-			continue
-		}
 		t.mu.Lock()
 		m.sub = sub
 		closed := m.closed
@@ -371,7 +367,7 @@ func (t *watchSet) closeWatch(id uint64, e *doozerpb.Error) {
 	sub := m.sub
 	t.mu.Unlock()
 	m.cancel()
-	m.share.ReleaseWatch(m.glob.String(), store.IndexCost(m.glob))
+	releaseWatch(m.share, m.glob)
 	if sub != nil {
 		sub.close()
 	}

@@ -8,6 +8,7 @@ import (
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/internal/changes"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
@@ -165,10 +166,7 @@ func (w *watcher) permitted() error {
 	return nil
 }
 
-func (w *watcher) recycle(all []*sharedEvent) {
-	clear(all)
-	w.spare = all[:0]
-}
+func (w *watcher) recycle(all []*sharedEvent) { w.spare = emptied(all) }
 
 // wholeRevs returns how many of events to send in a message of about the given
 // size, without splitting a rev. events must not be empty.
@@ -205,7 +203,7 @@ func (w *watcher) catchUp() error {
 			w.sub.onWake()
 			return nil
 		}
-		err := w.inTurn(func() error { return w.readHistory(end) })
+		err := w.readHistory(end)
 		if errors.Is(err, errTooLate) {
 			return w.resync()
 		}
@@ -216,34 +214,18 @@ func (w *watcher) catchUp() error {
 }
 
 // readHistory reads the next changes after cursor, up to end, from the store's
-// history, and sends them. It acquires the state's lock only once. It returns
-// errTooLate if the history no longer has the changes.
+// history, and sends them. It returns errTooLate if the history no longer has the changes.
 func (w *watcher) readHistory(end int64) error {
-	span := store.Span{From: w.cursor + 1, To: end}
-	var events []*sharedEvent
-	size := 0
-	var e *store.Error
-	w.hub.Machine.ViewFor(w.set.who, func(v state.View) {
-		_, e = v.Events(w.glob, &span, func(ev *store.Event) bool {
-			if size >= w.hub.Limits.MessageBytes && ev.Rev != events[len(events)-1].Rev {
-				return false
-			}
-			shared := newSharedEvent(ev)
-			events = append(events, shared)
-			size += shared.size
-			return true
-		})
+	view := func(fn func(state.View)) { w.hub.Machine.ViewFor(w.set.who, fn) }
+	from := w.cursor + 1
+	var span store.Span
+	err := w.sendRead(doozerpb.WatchResponse_EVENTS, 0, func() ([]*store.Event, *store.Error) {
+		span = store.Span{From: from, To: end}
+		events, _, e := changes.Next(view, w.glob, &span, w.hub.Limits)
+		return events, e
 	})
-	if e != nil && e.Code == store.TooLate {
-		return errTooLate
-	}
-	if e != nil {
-		return &wireError{wire.ErrorOf(e)}
-	}
-	if len(events) > 0 {
-		if err := w.send(doozerpb.WatchResponse_EVENTS, events[len(events)-1].Rev, events); err != nil {
-			return err
-		}
+	if err != nil {
+		return err
 	}
 	w.cursor = max(w.cursor, span.From-1)
 	return w.interrupted()
@@ -303,12 +285,17 @@ func (w *watcher) sendFiles(rev int64) error {
 	if rev == 0 {
 		return nil // no file exists at rev 0, and Scan.Rev 0 would mean the latest rev
 	}
-	scan := store.Scan{Rev: rev}
+	var scan store.Scan
 	for more := true; more; {
-		err := w.inTurn(func() (err error) {
-			more, err = w.sendPage(&scan, rev)
-			return err
+		after := scan.After
+		err := w.sendRead(doozerpb.WatchResponse_SNAPSHOT, rev, func() (files []*store.Event, e *store.Error) {
+			scan = store.Scan{Rev: rev, After: after}
+			files, more, e = w.readFiles(&scan)
+			return files, e
 		})
+		if err == nil {
+			err = w.interrupted()
+		}
 		if err != nil {
 			return err
 		}
@@ -316,82 +303,110 @@ func (w *watcher) sendFiles(rev int64) error {
 	return nil
 }
 
-// sendPage sends the next files of a snapshot at rev.
-func (w *watcher) sendPage(scan *store.Scan, rev int64) (more bool, err error) {
-	events, more, e := w.readFiles(scan)
-	if e != nil && e.Code == store.TooLate {
-		return false, errTooLate
-	}
-	if e != nil {
-		return false, &wireError{wire.ErrorOf(e)}
-	}
-	if len(events) > 0 {
-		if err := w.send(doozerpb.WatchResponse_SNAPSHOT, rev, events); err != nil {
-			return false, err
-		}
-	}
-	return more, w.interrupted()
-}
-
-// inTurn calls fn, which reads a message from the store and sends it, once fewer than
-// maxTurns watches of the set do so.
-func (w *watcher) inTurn(fn func() error) error {
-	if w.set.single {
-		return fn()
-	}
-	select {
-	case w.set.turns <- struct{}{}:
-	case <-w.ctx.Done():
-		return w.ctx.Err()
-	}
-	defer func() { <-w.set.turns }()
-	return fn()
-}
-
 // readFiles acquires the lock once and reads the next files, for one message.
-func (w *watcher) readFiles(scan *store.Scan) (events []*sharedEvent, more bool, e *store.Error) {
+func (w *watcher) readFiles(scan *store.Scan) (files []*store.Event, more bool, e *store.Error) {
 	size := 0
 	w.hub.Machine.ViewFor(w.set.who, func(v state.View) {
-		more, e = v.Find(w.glob, scan, func(ev *store.Event) bool {
-			if size >= w.hub.Limits.MessageBytes || len(events) >= w.hub.Limits.PageEntries {
+		more, e = v.Find(w.glob, scan, func(file *store.Event) bool {
+			if size >= w.hub.Limits.MessageBytes || len(files) >= w.hub.Limits.PageEntries {
 				return false
 			}
-			shared := newSharedEvent(ev)
-			events = append(events, shared)
-			size += shared.size
+			files = append(files, file)
+			size += wire.EventSize(file)
 			return true
 		})
 	})
-	return events, more, e
+	return files, more, e
+}
+
+// finder reads the events of one message from the store. It may be called again for the same
+// message, and on another goroutine.
+type finder func() ([]*store.Event, *store.Error)
+
+// sendRead sends the events that find returns, if there are any. rev is the rev of the message,
+// or 0 for that of the last event. After an error, find may still be running.
+//
+// The sender calls find, when it is ready to send. So a stream has one such message at a time,
+// however many of its watches read, and no memory waits where a stalled client goes unnoticed.
+func (w *watcher) sendRead(kind doozerpb.WatchResponse_Kind, rev int64, find finder) error {
+	t := w.set
+	if t.single || t.manual {
+		m, err := w.read(kind, rev, find)
+		if m == nil {
+			return err
+		}
+		return w.send(m)
+	}
+	select {
+	case t.turns <- struct{}{}:
+	case <-w.ctx.Done():
+		return w.ctx.Err()
+	}
+	defer func() { <-t.turns }()
+	done := make(chan error, 1)
+	err := w.send(&message{read: func() *message {
+		m, err := w.read(kind, rev, find)
+		done <- err
+		return m
+	}})
+	if err != nil {
+		return err
+	}
+	select {
+	case err := <-done:
+		return err
+	case <-w.ctx.Done():
+		return w.ctx.Err()
+	}
+}
+
+// read returns the message for sendRead, or nil. Only the sender calls it.
+func (w *watcher) read(kind doozerpb.WatchResponse_Kind, rev int64, find finder) (*message, error) {
+	var e *store.Error
+	b, err := w.hub.batches.read(w.ctx, w.set.reserved, func() (events []*store.Event) {
+		events, e = find()
+		if e != nil {
+			return nil
+		}
+		return events
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case e != nil && e.Code == store.TooLate:
+		return nil, errTooLate
+	case e != nil:
+		return nil, &wireError{wire.ErrorOf(e)}
+	case len(b.events) == 0:
+		return nil, nil
+	}
+	if kind == doozerpb.WatchResponse_EVENTS {
+		rev = b.events[len(b.events)-1].Rev
+		w.hub.Counters.Events.Add(uint64(len(b.events)))
+	}
+	return &message{ids: w.ids, kind: kind, rev: rev, batch: b}, nil
 }
 
 // sendMark sends a message without events.
 func (w *watcher) sendMark(kind doozerpb.WatchResponse_Kind, rev int64) error {
-	return w.send(kind, rev, nil)
+	m := &message{ids: w.ids, kind: kind, rev: rev}
+	if kind == doozerpb.WatchResponse_PROGRESS {
+		m.progressMs = w.progressMs()
+	}
+	return w.send(m)
 }
 
 // send sends a message while the watch is not live. It blocks on the caller's flow
 // control. Changes that are published meanwhile are queued, or make the watch lag.
-func (w *watcher) send(kind doozerpb.WatchResponse_Kind, rev int64, events []*sharedEvent) error {
-	if kind == doozerpb.WatchResponse_EVENTS {
-		w.hub.Counters.Events.Add(uint64(len(events)))
-	}
+func (w *watcher) send(m *message) error {
 	t := w.set
-	m := message{ids: w.ids, kind: kind, rev: rev, events: events}
-	if kind == doozerpb.WatchResponse_PROGRESS {
-		m.progressMs = w.progressMs()
-	}
 	if t.single {
-		return t.sendAlone(&m)
-	}
-	size := markBytes
-	for _, e := range events {
-		size += e.size
+		return t.sendAlone(m)
 	}
 	if err := t.lockForMessage(w.ctx); err != nil {
 		return err
 	}
-	t.appendMessage(m, size)
+	t.appendMessage(*m, markBytes)
 	t.mu.Unlock()
 	return nil
 }

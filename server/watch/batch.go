@@ -1,0 +1,105 @@
+package watch
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"google.golang.org/grpc/mem"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/internal/changes"
+	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/server/wire"
+	"github.com/doozer-store/doozer/store"
+)
+
+// batch has the events of one message that was read from the store. A large rev overflows the
+// queues of all its watches, and they read it at the same time. Those that find the same events
+// share a batch, so the rev is encoded once, and its memory counts once.
+type batch struct {
+	events []*store.Event
+	size   int          // of the encoded events
+	grant  *quota.Grant // nil if the batch is too small to count and to share
+
+	// Each form of the events is created for the first watch that needs it.
+	encoded func() mem.Buffer
+	decoded func() []*doozerpb.Event
+}
+
+func newBatch(events []*store.Event) *batch {
+	b := &batch{events: events}
+	for _, e := range events {
+		b.size += wire.BytesSize(wire.EventSize(e))
+	}
+	b.encoded = sync.OnceValue(func() mem.Buffer {
+		buf := make([]byte, 0, b.size)
+		for _, e := range events {
+			buf = wire.AppendWatchEvent(buf, e)
+		}
+		return mem.SliceBuffer(buf)
+	})
+	b.decoded = sync.OnceValue(func() []*doozerpb.Event {
+		decoded := make([]*doozerpb.Event, len(events))
+		for i, e := range events {
+			decoded[i] = wire.EventOf(e, true)
+		}
+		return decoded
+	})
+	return b
+}
+
+// batches has the batches that are being sent. It is safe for concurrent use.
+type batches struct {
+	mu    sync.Mutex // guards byKey
+	byKey map[batchKey]*batch
+}
+
+// batchKey tells most different batches apart.
+type batchKey struct {
+	first, last *store.Event
+	n           int
+}
+
+// read calls find in the caller's turn, and returns a batch with its result. It waits until the
+// node has memory for the batch. It keeps no events meanwhile, and calls find again afterwards.
+// room must be empty, and is empty on return. The caller must release the batch's grant.
+func (c *batches) read(ctx context.Context, room *quota.Reservation, find func() []*store.Event) (*batch, error) {
+	defer room.Release()
+	var b *batch
+	err := room.Fill(ctx, func() bool {
+		b = c.share(find(), room)
+		return b != nil
+	})
+	return b, err
+}
+
+// share returns a batch with events. It returns nil if that needs more memory than room can get.
+func (c *batches) share(events []*store.Event, room *quota.Reservation) *batch {
+	if len(events) == 0 {
+		return newBatch(nil)
+	}
+	key := batchKey{events[0], events[len(events)-1], len(events)}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if b := c.byKey[key]; b != nil && slices.Equal(b.events, events) && b.grant.Hold() {
+		return b
+	}
+	if !room.Try(changes.Memory(events)) {
+		return nil
+	}
+	b := newBatch(events)
+	b.grant = room.Share(func() { c.remove(key, b) })
+	if b.grant != nil {
+		c.byKey[key] = b
+	}
+	return b
+}
+
+func (c *batches) remove(key batchKey, b *batch) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.byKey[key] == b {
+		delete(c.byKey, key)
+	}
+}
