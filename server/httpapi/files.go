@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/doozer-store/doozer/internal/jsonsize"
 	"github.com/doozer-store/doozer/internal/txnjson"
 	"github.com/doozer-store/doozer/internal/usertext"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -179,6 +180,14 @@ func (h *Handler) txn(w http.ResponseWriter, r *request) error {
 	defer release()
 	if body, err = usertext.Decode(body); err != nil {
 		return badRequest("%v", err)
+	}
+	if parts := jsonsize.Elements(body); parts <= txnjson.MaxParts { // Parse rejects more at once
+		identity := h.cfg.Node.Identity(r.ctx)
+		size := int64(parts * partBytes)
+		if !h.bodies.add(identity, size) {
+			return overloaded("bytes in request bodies")
+		}
+		defer h.bodies.add(identity, -size)
 	}
 	t, err := txnjson.Parse(body, func(string) {}) // its warnings are harmless
 	if err != nil {

@@ -2,78 +2,16 @@ package httpapi
 
 import (
 	"bytes"
-	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
-
-// file is a file, a directory or a change. It has the same field names as "doozer
-// -o json".
-type file struct {
-	Path    string `json:"path"`
-	Dir     bool   `json:"dir,omitempty"`
-	Kind    string `json:"kind,omitempty"` // only for a change: set or del
-	Rev     int64  `json:"rev"`
-	Len     int64  `json:"len"`
-	Time    string `json:"time"`
-	Author  string `json:"author"`
-	Message string `json:"message"`
-	Hash    string `json:"hash,omitempty"` // only for a directory at the current rev
-	// If the request asks for values, Value is set for UTF-8, and Base64 for all
-	// other values.
-	Value  *string `json:"value,omitempty"`
-	Base64 *string `json:"value_base64,omitempty"`
-	// Created and Version exist only for a file, and from level 3 on.
-	Created int64 `json:"created,omitempty"`
-	Version int64 `json:"version,omitempty"`
-}
-
-func fileOf(f *doozerpb.File, values bool) *file {
-	out := &file{Path: f.Path, Dir: f.IsDir, Rev: f.Rev, Len: f.Len, Time: formatTime(f.Time), Author: f.Author, Message: f.Message}
-	out.Created, out.Version = f.Created, f.Version
-	if f.Hash != 0 {
-		out.Hash = fmt.Sprintf("%016x", f.Hash)
-	}
-	if values && !f.IsDir {
-		out.setValue(f.Value)
-	}
-	return out
-}
-
-// changeOf converts an event to a change. A file in a snapshot has an empty kind.
-func changeOf(e *doozerpb.Event, kind string, values bool) *file {
-	out := &file{Path: e.Path, Kind: kind, Rev: e.Rev, Len: e.Len, Time: formatTime(e.Time), Author: e.Author, Message: e.Message}
-	out.Created, out.Version = e.Created, e.Version
-	if values && e.Kind != doozerpb.Event_DEL {
-		out.setValue(e.Value)
-	}
-	return out
-}
-
-func kindOf(e *doozerpb.Event) string {
-	if e.Kind == doozerpb.Event_DEL {
-		return "del"
-	}
-	return "set"
-}
-
-func (f *file) setValue(value []byte) {
-	text := string(value)
-	if utf8.Valid(value) {
-		f.Value = &text
-		return
-	}
-	text = base64.StdEncoding.EncodeToString(value)
-	f.Base64 = &text
-}
 
 // formatTime formats a time in nanoseconds since 1970. It returns "" for 0.
 func formatTime(ns int64) string {
@@ -105,61 +43,62 @@ func setHeader(w http.ResponseWriter, h *doozerpb.Header, rev int64) {
 	w.Header().Set("Doozer-Age-Ms", strconv.FormatUint(h.GetAgeMs(), 10))
 }
 
-// array writes a response with many elements, either as an object that contains an
+// array writes a response with many files, either as an object that contains an
 // array or as JSON lines. It sends the response in parts.
 type array struct {
 	w       http.ResponseWriter
 	body    *compressor
+	client  *transfer.Response // writes to body
+	out     encoder
 	lines   bool
-	buf     bytes.Buffer
+	begun   bool
 	n       int  // number of elements
 	started bool // a part has been sent
 }
 
-// newArray returns an array. The caller must call end.
+// newArray returns an array, and makes the calls of r send to it. The caller must call end.
 func (h *Handler) newArray(w http.ResponseWriter, r *request) *array {
 	accept := r.Header.Get("Accept")
 	w.Header().Add("Vary", "Accept")
-	return &array{w: w, body: h.compressor(w, r), lines: strings.Contains(accept, "jsonl") || strings.Contains(accept, "ndjson")}
+	a := &array{w: w, body: h.compressor(w, r), lines: strings.Contains(accept, "jsonl") || strings.Contains(accept, "ndjson")}
+	a.client = transfer.NewResponse(w, a.body, responseStall)
+	r.ctx = transfer.WithResponse(r.ctx, a.client)
+	a.out.send = func(part []byte) error {
+		a.started = true
+		_, err := a.client.Write(part)
+		return err
+	}
+	return a
 }
 
 // begin writes the text before the first element.
 func (a *array) begin(text string) {
+	a.begun = true
 	if a.lines {
 		a.w.Header().Set("Content-Type", "application/jsonl")
 		return
 	}
 	a.w.Header().Set("Content-Type", "application/json")
-	a.buf.WriteString(text)
+	a.out.text(text)
 }
 
-func (a *array) add(v any) {
+func (a *array) add(f file) {
 	if !a.lines && a.n > 0 {
-		a.buf.WriteString(",\n")
+		a.out.text(",\n")
 	}
 	a.n++
-	a.buf.Write(encode(v))
+	a.out.file(&f)
 	if a.lines {
-		a.buf.WriteByte('\n')
+		a.out.text("\n")
 	}
 }
 
-// flush sends the buffer if it is large enough.
+// flush passes on what the compressor has of the parts so far.
 func (a *array) flush() error {
-	if a.buf.Len() < maxGap {
-		return nil
+	if a.out.err != nil || !a.started {
+		return a.out.err
 	}
-	if err := a.send(); err != nil {
-		return err
-	}
-	return a.body.Flush()
-}
-
-func (a *array) send() error {
-	a.started = true
-	defer a.buf.Reset()
-	control := http.NewResponseController(a.w)
-	return transfer.Write(a.body, a.buf.Bytes(), control.SetWriteDeadline, responseStall)
+	return a.client.Flush()
 }
 
 // end writes the text after the last element and sends the rest. If err is not nil,
@@ -173,9 +112,9 @@ func (a *array) end(text string, err error) error {
 		return err
 	}
 	if !a.lines {
-		a.buf.WriteString(text)
+		a.out.text(text)
 	}
-	if a.send() == nil {
+	if a.out.flush() == nil {
 		_ = a.body.Close() // fails only if the client has disconnected
 	}
 	return nil

@@ -47,13 +47,19 @@ const (
 	// The client can resume it at the same position.
 	eventTimeout = time.Minute
 	// maxKept is the size of the largest buffer that a watch keeps for its next event,
-	// in bytes. Thousands of watches must not keep the buffer of a large snapshot.
-	maxKept = 16 << 10
+	// in bytes. Thousands of idle watches must not keep a full one.
+	maxKept = 4 << 10
 	// retryWatch is the time after which a browser reopens a closed watch.
 	retryWatch = time.Second
 	// maxGap is the size at which a buffered response is sent, in bytes. Most
 	// errors occur before that, so they can still set the status.
-	maxGap = 64 << 10
+	maxGap = 32 << 10
+	// valuePiece is the number of bytes of a value that are converted to JSON at once. They can
+	// grow sixfold. It is a multiple of 3, which base64 needs.
+	valuePiece = 3 << 10
+	// partBytes is the memory of a condition or an operation of a transaction, in all its forms
+	// between the body and the log. It counts against maxBodies.
+	partBytes = 256
 )
 
 // usage counts how much of a resource all callers use. One identity can use up to

@@ -308,11 +308,11 @@ func TestSharesOfRequests(t *testing.T) {
 // Over HTTP/2, the deadline would end the watch.
 func TestIdleWatchHasNoDeadline(t *testing.T) {
 	w := &deadlines{ResponseRecorder: httptest.NewRecorder()}
-	e := &events{w: w, control: http.NewResponseController(w)}
+	e := newEvents(w)
 	if err := e.send(&doozerpb.WatchResponse{Kind: doozerpb.WatchResponse_PROGRESS, Rev: 1}); err != nil {
 		t.Fatal(err)
 	}
-	if len(w.write) != 2 || w.write[0].IsZero() || !w.write[1].IsZero() {
+	if len(w.write) < 2 || w.write[0].IsZero() || !w.write[len(w.write)-1].IsZero() {
 		t.Errorf("the write deadlines are %v", w.write)
 	}
 }

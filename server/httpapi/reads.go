@@ -27,7 +27,7 @@ func (h *Handler) list(w http.ResponseWriter, r *request) error {
 	more := false
 	var rev int64
 	err := h.cfg.Node.List(r.ctx, req, func(m *doozerpb.ListResponse) error {
-		if a.n == 0 && !a.started && a.buf.Len() == 0 {
+		if !a.begun {
 			setHeader(w, m.Header, m.Rev)
 			a.begin(fmt.Sprintf(`{"rev":%d,"files":[`, m.Rev))
 		}
@@ -66,7 +66,7 @@ func (h *Handler) log(w http.ResponseWriter, r *request) error {
 			begin = `{"changes":[`
 			end = "]," + reach + "}\n"
 		}
-		if a.n == 0 && !a.started && a.buf.Len() == 0 {
+		if !a.begun {
 			setHeader(w, m.Header, m.Header.GetRev())
 			a.begin(begin)
 		}

@@ -168,8 +168,8 @@ func (h *Handler) body(w http.ResponseWriter, r *request, limit int64) (body []b
 }
 
 // confirmProgress gives the client more time for the rest of its body, and sends it a
-// receipt if it has asked for receipts. It asks in the Connection header, which proxies
-// don't forward, because many of them fail on repeated interim responses.
+// receipt if it has asked for receipts. It asks in the Connection header, which most
+// proxies don't forward, because many of them fail on repeated interim responses.
 func confirmProgress(w http.ResponseWriter, r *request) {
 	control := http.NewResponseController(w)
 	// These calls fail only if deadlines are not supported.

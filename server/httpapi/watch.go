@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -22,13 +21,11 @@ import (
 // sends the last id, so it misses nothing. All changes of a rev are in one event.
 // If they were split, a browser that reconnects could receive some of them twice.
 func (h *Handler) watch(w http.ResponseWriter, r *request) error {
-	e := &events{
-		w:        w,
-		control:  http.NewResponseController(w),
-		values:   r.flag("values", true),
-		fraction: r.flag("store", false),
-		limit:    r.number("limit", math.MaxInt64),
-	}
+	e := newEvents(w)
+	e.values = r.flag("values", true)
+	e.fraction = r.flag("store", false)
+	e.limit = r.number("limit", math.MaxInt64)
+	r.ctx = transfer.WithResponse(r.ctx, e.client)
 	req := &doozerpb.WatchRequest{
 		Glob: r.query.Get("glob"), From: r.rev("from"), Snapshot: r.flag("snapshot", false),
 		ProgressMs: uint32(cmp.Or(r.number("progress_ms", maxProgress.Milliseconds()), progressEvery.Milliseconds())),
@@ -97,7 +94,8 @@ type events struct {
 	values  bool
 	// fraction means that event ids identify the store.
 	fraction bool
-	buf      bytes.Buffer
+	client   *transfer.Response
+	out      encoder
 	started  bool
 
 	limit   int64 // end the watch after this many events with changes; 0 means no limit
@@ -110,20 +108,10 @@ type events struct {
 	partSent bool // a part of the snapshot has been sent
 }
 
-// snapshotPart contains some of the files in a snapshot.
-type snapshotPart struct {
-	Rev int64 `json:"rev"`
-	// First means that the client must discard its previous files. Last means that
-	// the snapshot is complete.
-	First bool    `json:"first"`
-	Last  bool    `json:"last"`
-	Files []*file `json:"files"`
-}
-
-// changes contains all changes of a rev.
-type changes struct {
-	Rev     int64   `json:"rev"`
-	Changes []*file `json:"changes"`
+func newEvents(w http.ResponseWriter) *events {
+	e := &events{w: w, control: http.NewResponseController(w), client: transfer.NewResponse(w, w, eventTimeout)}
+	e.out.send = e.write
+	return e
 }
 
 var errLimit = errors.New("httpapi: the watch has sent the requested number of events")
@@ -151,12 +139,15 @@ func (e *events) send(m *doozerpb.WatchResponse) error {
 		e.snapshot, e.partSent = false, false
 	case doozerpb.WatchResponse_EVENTS:
 		for rest := m.Events; len(rest) > 0; {
-			c := changes{Rev: rest[0].Rev}
-			for len(rest) > 0 && rest[0].Rev == c.Rev {
-				c.Changes = append(c.Changes, changeOf(rest[0], kindOf(rest[0]), e.values))
-				rest = rest[1:]
+			rev := rest[0].Rev
+			n := 1
+			for n < len(rest) && rest[n].Rev == rev {
+				n++
 			}
-			e.event("", e.id(c.Rev, m.Header), c)
+			e.begin("", e.id(rev, m.Header))
+			e.out.text(fmt.Sprintf(`{"rev":%d,"changes":`, rev))
+			e.endWith(rest[:n], kindOf)
+			rest = rest[n:]
 			e.limit--
 			if e.limit == 0 {
 				e.limited = true
@@ -178,27 +169,47 @@ func (e *events) id(rev int64, h *doozerpb.Header) string {
 	return id.String()
 }
 
-// writePart writes a part of a snapshot. Only the last part has an id.
+// writePart writes a part of a snapshot. Only the last part has an id. In the event, first means
+// that the client must discard its previous files, and last that the snapshot is complete.
 func (e *events) writePart(m *doozerpb.WatchResponse, id string) {
-	p := snapshotPart{Rev: m.Rev, First: !e.partSent, Last: id != "", Files: []*file{}}
-	for _, f := range m.Events {
-		p.Files = append(p.Files, changeOf(f, "", e.values))
-	}
+	e.begin("snapshot", id)
+	e.out.text(fmt.Sprintf(`{"rev":%d,"first":%t,"last":%t,"files":`, m.Rev, !e.partSent, id != ""))
+	e.endWith(m.Events, func(*doozerpb.Event) string { return "" })
 	e.partSent = true
-	e.event("snapshot", id, p)
 }
 
-// event appends an event to the buffer. name and id may be empty.
+// event writes an event. name and id may be empty.
 func (e *events) event(name, id string, data any) {
-	for _, line := range [][2]string{{"id", id}, {"event", name}} {
-		if line[1] != "" {
-			fmt.Fprintf(&e.buf, "%s: %s\n", line[0], line[1])
-		}
-	}
-	fmt.Fprintf(&e.buf, "data: %s\n\n", encode(data))
+	e.begin(name, id)
+	e.out.text(string(encode(data)) + "\n\n")
 }
 
-func (e *events) flush() error {
+// begin writes an event up to its data.
+func (e *events) begin(name, id string) {
+	if id != "" {
+		e.out.text("id: " + id + "\n")
+	}
+	if name != "" {
+		e.out.text("event: " + name + "\n")
+	}
+	e.out.text("data: ")
+}
+
+// endWith ends an event whose data is an object, with list as the value of the last member.
+func (e *events) endWith(list []*doozerpb.Event, kind func(*doozerpb.Event) string) {
+	e.out.text("[")
+	for i := 0; i < len(list) && e.out.err == nil; i++ {
+		if i > 0 {
+			e.out.text(",")
+		}
+		f := changeOf(list[i], kind(list[i]), e.values)
+		e.out.file(&f)
+	}
+	e.out.text("]}\n\n")
+}
+
+// write sends a part of the response.
+func (e *events) write(part []byte) error {
 	if !e.started {
 		e.started = true
 		h := e.w.Header()
@@ -209,15 +220,17 @@ func (e *events) flush() error {
 			return err
 		}
 	}
+	_, err := e.client.Write(part)
+	return err
+}
+
+// flush sends all that was written.
+func (e *events) flush() error {
 	defer e.setDeadline(time.Time{}) // HTTP/2 resets a stream at its deadline, even if it is idle
-	if err := transfer.Write(e.w, e.buf.Bytes(), e.control.SetWriteDeadline, eventTimeout); err != nil {
+	if err := e.out.flush(); err != nil {
 		return err
 	}
-	e.buf.Reset()
-	if e.buf.Cap() > maxKept {
-		e.buf = bytes.Buffer{}
-	}
-	return e.control.Flush()
+	return e.client.Flush()
 }
 
 func (e *events) setDeadline(t time.Time) {
