@@ -8,7 +8,6 @@ package transfer
 
 import (
 	"io"
-	"slices"
 	"time"
 )
 
@@ -23,21 +22,9 @@ const (
 	stepTime  = 100 * time.Millisecond
 	// connPause ends a transfer on a Conn, so that heartbeats don't add up to progress.
 	connPause = 800 * time.Millisecond
-	// writeBytes is the size of the parts that Write sends, each with its own deadline.
+	// writeBytes is the size of the parts that a Response sends, each with its own deadline.
 	writeBytes = 64 << 10
 )
-
-// Write writes p to w. It calls setDeadline so that the write fails only if the receiver
-// makes no progress for stall.
-func Write(w io.Writer, p []byte, setDeadline func(time.Time) error, stall time.Duration) error {
-	for part := range slices.Chunk(p, writeBytes) {
-		_ = setDeadline(time.Now().Add(stall)) // fails only if deadlines are not supported
-		if _, err := w.Write(part); err != nil {
-			return err
-		}
-	}
-	return nil
-}
 
 // NewReader returns a reader of r whose Read calls onProgress whenever the transfer has
 // made progress.

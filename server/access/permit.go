@@ -293,6 +293,14 @@ func (p Permit) Write(path string) *store.Error {
 	return p.denied("write it", path)
 }
 
+// WriteAll returns nil if the caller may write every file that g can match, without exceptions.
+func (p Permit) WriteAll(g *store.Glob) *store.Error {
+	if p.level == byRule && !covers(p.rule.Write, g) {
+		return p.denied("write all of it", g.String())
+	}
+	return p.Whole(g)
+}
+
 // WritesIn reports whether a write line of the caller's rule lies within dir or covers
 // it, and no exception covers it. Callers without a rule need the right to write
 // everything.

@@ -3,6 +3,7 @@ package etcd
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"strconv"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
 	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -19,10 +21,12 @@ type attempt struct {
 	*Server
 	strategy
 	position
-	ctx     context.Context
-	permit  access.Permit
-	read    int   // bytes that count against maxRead
-	lockRev int64 // at which it took the range lock; 0 if it doesn't hold it
+	ctx        context.Context
+	permit     access.Permit
+	room       *quota.Reservation // covers keyBytes and valueBytes; may be nil
+	keyBytes   int                // of the keys that it holds; see minReadLimit
+	valueBytes int                // of the values in the response
+	lockRev    int64              // at which it took the range lock; 0 if it doesn't hold it
 
 	// The outcome depends on these.
 	files   map[string]*client.File // must be unchanged; nil if missing
@@ -50,23 +54,39 @@ type origin struct{ author, message string }
 // author returns the name of this node in the history.
 func (s *Server) author() string { return "node " + s.cfg.Name }
 
-// charge counts bytes against maxRead.
-func (a *attempt) charge(bytes int) error {
-	a.read += bytes
-	if a.read > maxRead {
-		return errTooMuchToRead
+// errNeedsRoom is the error of an attempt that must drop what it has read, and wait for memory.
+var errNeedsRoom = errors.New("the node has no memory for the response")
+
+// keySize returns the bytes that a key of the given length counts for.
+func keySize(length int) int { return int(store.FileSize("", "", int64(length))) }
+
+// charge counts a key of the given length that a holds.
+func (a *attempt) charge(length int) error {
+	a.keyBytes += keySize(length)
+	if int64(a.keyBytes) > max(minReadLimit, a.size) {
+		return errTooManyKeys
 	}
-	return nil
+	return a.reserve()
 }
 
-// chargeValues counts the values of a response against maxRead. Other values cost nothing,
-// because they share the memory of the store.
+// chargeValues counts the values of a response. They share the memory of the store, but an
+// unread response keeps them after they were deleted.
 func (a *attempt) chargeValues(kvs ...*mvccpb.KeyValue) error {
-	size := 0
 	for _, kv := range kvs {
-		size += len(kv.GetValue())
+		if len(kv.GetValue()) > maxValues-a.valueBytes {
+			return errTooManyValues
+		}
+		a.valueBytes += len(kv.GetValue())
 	}
-	return a.charge(size)
+	return a.reserve()
+}
+
+// reserve makes room for all that was counted, or returns errNeedsRoom.
+func (a *attempt) reserve() error {
+	if !a.room.Try(a.keyBytes + a.valueBytes) {
+		return errNeedsRoom
+	}
+	return nil
 }
 
 // file reads a file on which the outcome depends. It returns nil if the file is missing.
@@ -80,7 +100,7 @@ func (a *attempt) file(path string) (*client.File, error) {
 		return nil, err
 	}
 	a.files[path] = f
-	return f, a.charge(len(path) + keyOverhead)
+	return f, a.charge(len(path))
 }
 
 // dependence names the property of a key that decides the outcome of a request. A weaker
@@ -130,7 +150,7 @@ func (a *attempt) keys(r keyRange, d dependence) ([]*mvccpb.KeyValue, error) {
 	var kvs []*mvccpb.KeyValue
 	err := a.scan(a.ctx, r, a.rev, func(key []byte, e *store.Event) error {
 		kvs = append(kvs, keyValue(bytes.Clone(key), fileOf(e)))
-		return a.charge(len(key) + keyOverhead)
+		return a.charge(len(key))
 	})
 	slices.SortFunc(kvs, byKey)
 	return kvs, err

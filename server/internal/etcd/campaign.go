@@ -14,6 +14,7 @@ import (
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
 	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/server/quota"
 )
 
 // A call of Lock or Campaign that fails must not leave its key behind. The key would win later,
@@ -34,7 +35,7 @@ type candidate struct {
 
 // campaign puts the caller's key, and waits until it is the oldest. It counts as a watch.
 func (s *Server) campaign(ctx context.Context, r *nameRequest) (*campaignResponse, error) {
-	ctx, cancel := s.whileServing(ctx)
+	ctx, cancel := s.whileServing(quota.WithReservation(ctx, nil)) // keep no memory while waiting
 	defer cancel()
 	identity := s.gate.Permit(ctx).Identity()
 	if err := s.reserveWatch(identity); err != nil {

@@ -100,6 +100,9 @@ func checkTxn(r *pb.TxnRequest, room int) (all effects, err error) {
 			if branch.writes()+e.writes() > maxBranchWrites {
 				return all, errTooManyWrites
 			}
+			if len(all.reads)+len(branch.reads)+len(e.reads) > maxTxnReads {
+				return all, errTooManyReads
+			}
 			e.duplicate = e.duplicate || e.overlaps(&branch) || branch.overlaps(&e)
 			branch.add(e)
 		}

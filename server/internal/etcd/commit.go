@@ -51,6 +51,9 @@ func (a *attempt) propose(cmd *store.Command) (int64, error) {
 }
 
 func (a *attempt) checkSize(cmd *store.Command) error {
+	if len(cmd.Message) > store.MaxMessage && a.level3 {
+		return errTooManyMixedLeases
+	}
 	if len(cmd.Message) > store.MaxMessage || max(len(cmd.Ops), len(cmd.Conds)) > a.maxParts() {
 		return a.tooManyChanges()
 	}

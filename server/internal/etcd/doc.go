@@ -2,8 +2,8 @@
 // docs/etcd.md lists the differences, and package etcdfile defines the files.
 //
 // A [Server] checks the rights of its callers, and then writes in their name, so callers
-// need no rights to its own files. It reads keys directly from the node's state, and is an
-// ordinary client for watches. It keeps nothing essential in memory, and clients can move
+// need no rights to its own files. It reads keys and their changes directly from the node's
+// state. It keeps nothing essential in memory, and clients can move
 // between the ports of a cluster.
 //
 // # Transactions

@@ -20,9 +20,12 @@ import (
 var (
 	errTooManyChanges = explain(rpctypes.ErrGRPCTooManyOps, "doozer changes at most %d files at once, and a key with a lease has two; "+
 		"use smaller requests, or 'doozer del -r /etcd/DIR' to delete a large directory", store.MaxTxnParts)
-	errTooManyWrites = explain(rpctypes.ErrGRPCTooManyOps, "a branch and its nested transactions have at most %d puts and deletes", maxBranchWrites)
-	errTooMuchToRead = explain(rpctypes.ErrGRPCRequestTooLarge, "doozer reads at most %d MiB for one request; "+
-		"use a limit or a smaller range, or 'doozer dump'", maxRead>>20)
+	errTooManyWrites      = explain(rpctypes.ErrGRPCTooManyOps, "a branch and its nested transactions have at most %d puts and deletes", maxBranchWrites)
+	errTooManyMixedLeases = explain(rpctypes.ErrGRPCTooManyOps, "a transaction can put about 150 keys with a lease, "+
+		"unless all its keys have the same one; use a transaction for each lease")
+	errTooManyReads   = explain(rpctypes.ErrGRPCTooManyOps, "a request and its nested transactions have at most %d compares and ranges", maxTxnReads)
+	errTooManyKeys    = explain(rpctypes.ErrGRPCRequestTooLarge, "the ranges of the request have more keys than the whole store; use fewer ranges")
+	errTooManyValues  = explain(rpctypes.ErrGRPCRequestTooLarge, "a response has at most 2 GiB; use a lower limit, or RangeStream")
 	errTooManyLeases  = explain(rpctypes.ErrGRPCRequestTooManyRequests, "doozer has at most %d leases, and half as many for one identity", maxLeases)
 	errTooManyWatches = explain(rpctypes.ErrGRPCRequestTooManyRequests, "a node has at most %d watches, and half as many for one identity", maxWatches)
 )

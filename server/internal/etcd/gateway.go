@@ -1,6 +1,7 @@
 package etcd
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"context"
@@ -22,8 +23,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
+	"github.com/doozer-store/doozer/internal/jsonsize"
 	"github.com/doozer-store/doozer/internal/transfer"
 	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/server/wire"
 )
 
 // routes has the paths below /v3/ of each method. A path that ends in a slash also stands
@@ -82,13 +85,13 @@ var httpStatus = map[codes.Code]int{
 	codes.DeadlineExceeded:   504,
 }
 
-// envelope is the format of the text around a response or an error.
-type envelope string
+// envelope is the text around a response or an error.
+type envelope struct{ before, after string }
 
-const (
-	noEnvelope   envelope = "%s"
-	streamResult envelope = `{"result":%s}` + "\n"
-	streamError  envelope = `{"error":%s}` + "\n"
+var (
+	noEnvelope   = envelope{}
+	streamResult = envelope{`{"result":`, "}\n"}
+	streamError  = envelope{`{"error":`, "}\n"}
 )
 
 // newGateway returns the server for calls as JSON, /version and the health probes.
@@ -143,7 +146,9 @@ type exchange struct {
 	w      http.ResponseWriter
 	r      *http.Request
 	ctx    context.Context
-	room   *quota.Reservation // for the request, and then for each response
+	client *transfer.Response
+	hold   quota.Hold         // for the requests
+	room   *quota.Reservation // for each response
 	in     *json.Decoder
 	sent   bool
 }
@@ -155,18 +160,22 @@ func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request, method string
 		md.Set("authorization", bearer(header))
 	}
 	x := &exchange{s: s, method: method, w: w, r: r, ctx: metadata.NewIncomingContext(r.Context(), md)}
+	x.client = transfer.NewResponse(w, w, sendTimeout)
 	if r.Header.Get("Origin") != "" { // any web page could write through a browser on this machine
 		x.fail(noEnvelope, status.Error(codes.PermissionDenied, "the etcd port does not serve browsers; use doozer's web port"))
 		return
 	}
 	x.room = s.gate.NewReservation(x.ctx)
 	defer x.room.Release()
+	x.ctx = quota.WithReservation(x.ctx, x.room)
+	x.hold = s.gate.ShareOf(x.ctx).NewHold()
+	defer x.hold.Release()
 	serve(x)
 }
 
 func (x *exchange) unary(handler grpc.MethodHandler) {
 	res, err := x.s.call(x.ctx, x.method, func(ctx context.Context) (any, error) {
-		if err := x.readBody(ctx); err != nil {
+		if err := x.readBody(); err != nil {
 			return nil, err
 		}
 		return handler(x.s, ctx, func(m any) error {
@@ -185,7 +194,7 @@ func (x *exchange) unary(handler grpc.MethodHandler) {
 
 func (x *exchange) stream(handler grpc.StreamHandler) {
 	err := x.s.callStream(x.s, x, x.method, func(srv any, st grpc.ServerStream) error {
-		if err := x.readBody(x.ctx); err != nil {
+		if err := x.readBody(); err != nil {
 			return err
 		}
 		return handler(srv, st)
@@ -196,7 +205,7 @@ func (x *exchange) stream(handler grpc.StreamHandler) {
 }
 
 // readBody reads all requests, after the gate has admitted the caller.
-func (x *exchange) readBody(ctx context.Context) error {
+func (x *exchange) readBody() error {
 	limit := int64(2 * maxMessage) // values are in base64
 	if slices.Contains(openMethods, x.method) {
 		limit = maxHeader
@@ -204,21 +213,28 @@ func (x *exchange) readBody(ctx context.Context) error {
 	if n := x.r.ContentLength; n >= 0 {
 		limit = min(limit, n)
 	}
-	if err := x.room.Await(ctx, int(limit)); err != nil {
-		return err
+	if x.hold.Resize(int(limit)) != nil {
+		return rpctypes.ErrGRPCRequestTooManyRequests
 	}
 	control := http.NewResponseController(x.w)
 	extend := func() { control.SetReadDeadline(time.Now().Add(requestTimeout)) }
 	extend()
 	body, err := io.ReadAll(io.LimitReader(transfer.NewReader(x.r.Body, extend), limit+1))
 	if err != nil {
-		return err
+		return rpctypes.ErrGRPCTimeout // the client has stalled or left
 	}
 	if int64(len(body)) > limit {
 		return rpctypes.ErrGRPCRequestTooLarge
 	}
 	control.SetReadDeadline(time.Time{})
-	x.room.Release() // a call may wait for a long time
+	elements := jsonsize.Elements(body)
+	if elements > maxElements {
+		return rpctypes.ErrGRPCTooManyOps
+	}
+	// The body, the decoder's buffer, a raw message and its fields have about the same size.
+	if x.hold.Resize(4*len(body)+elements*elementBytes) != nil {
+		return rpctypes.ErrGRPCRequestTooManyRequests
+	}
 	x.in = json.NewDecoder(bytes.NewReader(body))
 	return nil
 }
@@ -229,7 +245,7 @@ func (x *exchange) RecvMsg(m any) error {
 	var raw json.RawMessage
 	err := x.in.Decode(&raw)
 	if err == nil {
-		err = protojson.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(raw, m.(proto.Message))
+		err = protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: wire.MaxDepth}.Unmarshal(raw, m.(proto.Message))
 	}
 	if err != nil && err != io.EOF {
 		return status.Error(codes.InvalidArgument, err.Error())
@@ -238,27 +254,28 @@ func (x *exchange) RecvMsg(m any) error {
 }
 
 func (x *exchange) SendMsg(m any) error {
-	if err := x.write(streamResult, m); err != nil {
-		return err
-	}
-	return http.NewResponseController(x.w).Flush()
+	return x.write(streamResult, m)
 }
 
 // write writes m in an envelope.
 func (x *exchange) write(e envelope, m any) error {
-	if err := x.room.Await(x.ctx, proto.Size(m.(proto.Message))); err != nil {
+	size := proto.Size(m.(proto.Message))
+	if err := x.room.Await(x.ctx, size); err != nil {
 		return err
 	}
-	defer x.room.Release()
-	b, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m.(proto.Message))
-	if err != nil {
-		return err
-	}
-	var compact bytes.Buffer // clients search the text, so it must not have protojson's random spaces
-	if err := json.Compact(&compact, b); err != nil {
-		return err
-	}
-	return x.print(e, compact.Bytes())
+	x.sent = true
+	return x.room.WriteJSON(x.client, func() error {
+		w := bufio.NewWriterSize(x.client, min(4*size+256, largeJSON))
+		w.WriteString(e.before)
+		if err := writeJSON(w, m.(proto.Message)); err != nil {
+			return err
+		}
+		w.WriteString(e.after)
+		if err := w.Flush(); err != nil || e == noEnvelope {
+			return err
+		}
+		return x.client.Flush()
+	})
 }
 
 // fail writes an error in an envelope. It has the fields of all versions of etcd's gateway,
@@ -277,11 +294,6 @@ func (x *exchange) fail(e envelope, err error) {
 		"http_code":   httpCode,
 		"http_status": http.StatusText(httpCode),
 	})
-	_ = x.print(e, b) // the client is gone
-}
-
-func (x *exchange) print(e envelope, text []byte) error {
 	x.sent = true
-	control := http.NewResponseController(x.w)
-	return transfer.Write(x.w, fmt.Appendf(nil, string(e), text), control.SetWriteDeadline, sendTimeout)
+	_, _ = x.client.Write(slices.Concat([]byte(e.before), b, []byte(e.after))) // the client is gone
 }

@@ -10,6 +10,7 @@ import (
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/server/quota"
 )
 
 // Range implements the KV service. Like Put and DeleteRange, it is a transaction with one
@@ -21,19 +22,28 @@ func (s *Server) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeRespon
 
 // RangeStream implements the KV service.
 func (s *Server) RangeStream(r *pb.RangeRequest, out pb.KV_RangeStreamServer) error {
-	ctx, cancel := context.WithTimeout(out.Context(), requestTimeout)
-	defer cancel()
-	res, err := s.Range(ctx, r)
+	ctx := out.Context()
+	room := quota.ReservationOf(ctx)
+	get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: r}}
+	all, err := s.execute(ctx, &pb.TxnRequest{Success: []*pb.RequestOp{get}}, true)
 	if err != nil {
 		return err
 	}
+	keys := room.Share(nil) // covers the keys until the last part has been read
+	defer keys.Release()
+	send := func(part *pb.RangeResponse) error {
+		keys.Hold()
+		room.Use(keys)
+		return out.Send(&pb.RangeStreamResponse{RangeResponse: part})
+	}
+	res := all.Responses[0].GetResponseRange()
 	for n := firstMessage(res.Kvs); n < len(res.Kvs); n = firstMessage(res.Kvs) {
-		if err := out.Send(&pb.RangeStreamResponse{RangeResponse: &pb.RangeResponse{Kvs: res.Kvs[:n]}}); err != nil {
+		if err := send(&pb.RangeResponse{Kvs: res.Kvs[:n]}); err != nil {
 			return err
 		}
 		res.Kvs = res.Kvs[n:]
 	}
-	return out.Send(&pb.RangeStreamResponse{RangeResponse: res})
+	return send(res)
 }
 
 // firstMessage returns how many of the parts fit into one message, but at least one.
@@ -76,8 +86,8 @@ func (s *Server) Compact(ctx context.Context, r *pb.CompactionRequest) (*pb.Comp
 		switch {
 		case err != nil:
 			return err
-		case a.permit.Admin() != nil:
-			return denied(a.permit.Admin())
+		case a.permit.WriteAll(allKeys) != nil:
+			return denied(a.permit.WriteAll(allKeys))
 		case r.Revision > a.rev:
 			return rpctypes.ErrGRPCFutureRev
 		case r.Revision <= oldest:

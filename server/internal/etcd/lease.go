@@ -20,6 +20,7 @@ import (
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/store"
 )
 
 // lease is the contents of a lease's file.
@@ -69,9 +70,18 @@ func (a *attempt) lease(id int64) (lease, *client.File, error) {
 // leased returns up to limit files from the list of a lease, or all if limit is 0. Their
 // values are the keys.
 func (a *attempt) leased(id int64, limit int) ([]client.File, error) {
-	list, err := a.filesAt(etcdfile.Leased(id)+"/*", a.rev, limit)
+	var list []client.File
+	var tooMuch error
+	err := a.eachFile(etcdfile.Leased(id)+"/*", a.rev, func(e *store.Event) bool {
+		list = append(list, *fileOf(e))
+		tooMuch = a.charge(0)
+		return tooMuch == nil && len(list) != limit
+	})
+	if err := cmp.Or(err, tooMuch); err != nil {
+		return nil, err
+	}
 	slices.SortFunc(list, func(a, b client.File) int { return bytes.Compare(a.Value, b.Value) })
-	return list, err
+	return list, nil
 }
 
 // useLease is like lease, for a caller that renews or revokes the lease.
@@ -92,24 +102,25 @@ func (a *attempt) mayUseLease(id int64) error {
 	if err := denied(a.permit.Session()); err != nil {
 		return err
 	}
-	list, err := a.leased(id, 0)
-	if err != nil {
-		return err
+	var refusal error
+	err := a.eachFile(etcdfile.Leased(id)+"/*", a.rev, func(entry *store.Event) bool {
+		refusal = a.mayWriteLeased(id, entry.Value())
+		return refusal == nil
+	})
+	return cmp.Or(err, refusal)
+}
+
+// mayWriteLeased returns an error if a key has the lease, and the caller may not write the key.
+func (a *attempt) mayWriteLeased(id int64, key []byte) error {
+	refusal := mayWrite(a.permit, key)
+	if refusal == nil {
+		return nil
 	}
-	for _, entry := range list {
-		refusal := mayWrite(a.permit, entry.Value)
-		if refusal == nil {
-			continue
-		}
-		f, err := a.fileAt(a.ctx, etcdfile.Path(entry.Value), a.rev)
-		if err != nil {
-			return err
-		}
-		if f != nil && keyValue(entry.Value, f).Lease == id { // the list may be outdated
-			return refusal
-		}
+	kv, err := a.keyAt(a.ctx, key, a.rev)
+	if err == nil && kv.GetLease() == id { // the list may be outdated
+		return refusal
 	}
-	return nil
+	return err
 }
 
 // attach checks that a key may be put with the given lease. That doesn't affect the other keys
@@ -257,9 +268,9 @@ func (a *attempt) leasedKeys(id int64) (keys [][]byte, err error) {
 // LeaseLeases implements the Lease service. Like etcd, it lists the leases in the order of
 // their expiry. Only admins see the leases of other identities.
 func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb.LeaseLeasesResponse, error) {
-	ends := map[int64]time.Time{}
+	var ends map[int64]time.Time
 	rev, err := s.transact(ctx, latest, func(a *attempt) error {
-		clear(ends)
+		ends = map[int64]time.Time{}
 		all := map[int64]bool{}
 		for f, err := range s.db.Walk(ctx, etcdfile.LeaseDir+"*", client.AtRev(a.rev)) {
 			if err != nil {
@@ -268,6 +279,10 @@ func (s *Server) LeaseLeases(ctx context.Context, _ *pb.LeaseLeasesRequest) (*pb
 			id := etcdfile.LeaseID(f.Path)
 			all[id] = true
 			l := parseLease(f.Value)
+			if err := a.charge(0); err != nil {
+				ends = nil
+				return err
+			}
 			if id != 0 && (a.permit.Admin() == nil || l.owner == a.permit.Identity()) {
 				ends[id] = f.Time.Add(l.duration())
 			}

@@ -1,18 +1,19 @@
 package etcd
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // Limits that are the same as in etcd, with the same errors.
 const (
 	// version is the version of the API. Clients choose their features by it.
 	version = "3.6.0"
-	// maxTxnOps is the number of compares, and of operations in each branch.
-	maxTxnOps = 128
 	// maxRequest is the size of a request that writes, in bytes. maxMessage is the size
 	// of any message.
 	maxRequest = 1536 << 10
 	maxMessage = 2 << 20
-	// requestTimeout limits each request.
+	// requestTimeout limits each request, except that a read may wait longer for memory.
 	requestTimeout = 7 * time.Second
 	// minTTL and maxTTL bound the TTL of a lease, in seconds. A shorter one is raised.
 	minTTL = 2
@@ -34,13 +35,29 @@ const (
 	// the cluster. One identity can use half of each. Further ones are rejected.
 	maxWatches = 20_000
 	maxLeases  = 100_000
-	// maxRead is the size of the keys and values that one request may hold, in bytes.
-	// Each key counts keyOverhead more. A request that needs more is rejected.
-	maxRead     = 64 << 20
-	keyOverhead = 128
+	// maxTxnOps is the number of compares, and of operations in each branch. etcd's default is
+	// 128, which operators can raise.
+	maxTxnOps = 1024
 	// maxBranchWrites is the number of puts and deletes in a branch, with those of nested
 	// transactions. The check for duplicates compares all pairs of them.
-	maxBranchWrites = 1024
+	maxBranchWrites = maxTxnOps
+	// maxTxnReads is the number of compares and ranges in all branches and nested transactions.
+	maxTxnReads = 16 * maxTxnOps
+	// minReadLimit is the size of the keys that one request may hold in any store, in bytes. In
+	// a larger store it may hold that store's size, so it can read all keys, but not many times
+	// over. Keys count like empty files. A request that needs more is rejected.
+	minReadLimit = 512 << 20
+	// maxValues is the size of the values in one response, which is the most that clients accept.
+	maxValues = math.MaxInt32
+	// eventOverhead is the memory of an event with a previous value, beyond changes.Memory.
+	eventOverhead = 500
+	// elementBytes is the memory of an element of an array in a JSON request, once it is decoded.
+	// maxElements is their number in the largest transaction.
+	elementBytes = 512
+	maxElements  = 4 * maxTxnReads
+	// retryGrowth is the factor by which a request that lacked memory asks for more than it has
+	// needed so far.
+	retryGrowth = 8
 	// maxScans is the number of ranges that are read at once. Further ones wait.
 	maxScans = 16
 	// scanStep is the number of files that a read visits before it lets the node apply writes.
@@ -64,6 +81,8 @@ const (
 	// probeEvery is the interval at which the server contacts a majority, and then
 	// revokes expired leases.
 	probeEvery = 250 * time.Millisecond
+	// advanceEvery is the interval at which a quiet watch records that it has missed nothing.
+	advanceEvery = time.Second
 	// outageAfter is the number of election timeouts without a majority that counts as an
 	// outage.
 	outageAfter = 2

@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
+	"github.com/doozer-store/doozer/server/quota"
 )
 
 // The Lock and Election services do for a client what etcd's Go package concurrency does.
@@ -200,7 +201,7 @@ func observe(server any, st grpc.ServerStream) error {
 	if err := st.RecvMsg(protoadapt.MessageV2Of(r)); err != nil {
 		return err
 	}
-	ctx, cancel := s.whileServing(st.Context())
+	ctx, cancel := s.whileServing(quota.WithReservation(st.Context(), nil)) // keep no memory while waiting
 	defer cancel()
 	identity := s.gate.Permit(ctx).Identity()
 	if err := s.reserveWatch(identity); err != nil {

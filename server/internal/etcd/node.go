@@ -7,9 +7,11 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
+	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	"github.com/doozer-store/doozer/internal/etcdfile"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
+	hub "github.com/doozer-store/doozer/server/watch"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -19,6 +21,7 @@ import (
 type Node interface {
 	Sync(ctx context.Context) *doozerpb.Error
 	Commit(ctx context.Context, permit access.Permit, cmd *store.Command) (int64, *doozerpb.Error)
+	Subscribe(permit access.Permit, g *store.Glob) (*hub.Subscription, *doozerpb.Error)
 }
 
 // nodeError converts an error of a Node, which may be nil.
@@ -35,6 +38,9 @@ func nodeError(e *doozerpb.Error) error {
 	case doozerpb.Code_NOTDIR:
 		return fmt.Errorf("%s: %w", e.Path, client.ErrNotDir)
 	case doozerpb.Code_TOO_LARGE:
+		if !e.Op { // the request is too expensive; otherwise the store is full
+			return explain(rpctypes.ErrGRPCRequestTooLarge, "%s", e.Message)
+		}
 		return client.ErrTooLarge
 	}
 	return fmt.Errorf("%w: %s", client.ErrUnknownOutcome, e.Message)
@@ -42,11 +48,23 @@ func nodeError(e *doozerpb.Error) error {
 
 // view calls read with the node's state. read must be short, because it delays all writes.
 func (s *Server) view(read func(*store.Store) *store.Error) error {
-	if s.cfg.State.Quarantined() != "" {
-		return client.ErrQuarantined
+	if err := s.checkQuarantine(); err != nil {
+		return err
 	}
 	var err *store.Error
 	s.cfg.State.View(func(st *store.Store) { err = read(st) })
+	return storeError(err)
+}
+
+func (s *Server) checkQuarantine() error {
+	if s.cfg.State.Quarantined() != "" {
+		return client.ErrQuarantined
+	}
+	return nil
+}
+
+// storeError converts an error of the store, which may be nil.
+func storeError(err *store.Error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -63,12 +81,13 @@ var allKeys, _ = store.CompileGlob(etcdfile.KeyDir + "**")
 type position struct {
 	oldest, rev int64 // the keys can be read at these revs, and at all between them
 	level3      bool
+	size        int64 // of all files
 }
 
 func (s *Server) currentPosition() (position, error) {
 	var p position
 	err := s.view(func(st *store.Store) *store.Error {
-		p = position{oldest: st.Reach(allKeys).Oldest, rev: st.Rev(), level3: st.Level3()}
+		p = position{oldest: st.Reach(allKeys).Oldest, rev: st.Rev(), level3: st.Level3(), size: st.Size()}
 		return nil
 	})
 	return p, err
@@ -93,23 +112,33 @@ func (s *Server) fileAt(ctx context.Context, path string, rev int64) (*client.Fi
 	return f, err
 }
 
-// filesAt returns up to limit files that match glob at rev, or all if limit is 0.
-func (s *Server) filesAt(glob string, rev int64, limit int) ([]client.File, error) {
+// eachFile calls visit with the files that match glob at rev, until visit returns false.
+func (s *Server) eachFile(glob string, rev int64, visit func(*store.Event) bool) error {
 	g, err := store.CompileGlob(glob)
-	var files []client.File
-	full := func() bool { return limit > 0 && len(files) == limit }
-	add := func(e *store.Event) bool {
-		files = append(files, *fileOf(e))
-		return !full()
+	if err != nil {
+		return err
 	}
+	var found []*store.Event
 	scan := store.Scan{Rev: rev, Visits: scanStep}
-	for more := true; more && err == nil && !full(); {
-		err = s.view(func(st *store.Store) (err *store.Error) {
-			more, err = st.Find(g, &scan, add)
+	for more := true; more; {
+		found = found[:0]
+		err := s.view(func(st *store.Store) (err *store.Error) {
+			more, err = st.Find(g, &scan, func(e *store.Event) bool {
+				found = append(found, e)
+				return true
+			})
 			return err
 		})
+		if err != nil {
+			return err
+		}
+		for _, e := range found {
+			if !visit(e) {
+				return nil
+			}
+		}
 	}
-	return files, err
+	return nil
 }
 
 // fileOf returns the fields of e that the port needs.

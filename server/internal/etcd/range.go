@@ -29,6 +29,7 @@ func (t *txn) get(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 	}
 	res := &pb.RangeResponse{Header: t.opHeader()}
 	earlier := t.changes
+	t.filled = append(t.filled, res)
 	t.later = append(t.later, func() error {
 		if r.Revision <= 0 {
 			return t.fill(res, r, t.before, earlier)
@@ -74,6 +75,9 @@ func (t *txn) fill(res *pb.RangeResponse, r *pb.RangeRequest, rev int64, changes
 			kv.Value = nil
 		}
 	}
+	if t.streamed {
+		return nil // only the values of one part are sent at a time
+	}
 	return t.chargeValues(res.Kvs...)
 }
 
@@ -108,7 +112,7 @@ func newPage(a *attempt, r *pb.RangeRequest) *page {
 	filtered := r.MinModRevision|r.MaxModRevision|r.MinCreateRevision|r.MaxCreateRevision != 0
 	cutFirst := r.SortOrder == pb.RangeRequest_NONE && !filtered // etcd then cuts before it sorts
 	if r.Limit > 0 && (byKey || cutFirst) {
-		p.keep = int(min(r.Limit, maxRead)) + 1 // one more shows that there are more
+		p.keep = int(min(r.Limit, math.MaxInt32-1)) + 1 // one more shows that there are more
 	}
 	return p
 }
@@ -147,7 +151,7 @@ func (p *page) offer(kv *mvccpb.KeyValue) error {
 	if len(p.kvs)/2 >= p.keep {
 		p.trim()
 	}
-	return p.a.charge(len(kv.Key) + keyOverhead)
+	return p.a.charge(len(kv.Key))
 }
 
 // within reports whether n is between low and high. A bound of 0 means none.
@@ -162,7 +166,7 @@ func (p *page) trim() {
 		return
 	}
 	for _, kv := range p.kvs[p.keep:] {
-		p.a.read -= len(kv.Key) + keyOverhead
+		p.a.keyBytes -= keySize(len(kv.Key))
 	}
 	p.kvs = p.kvs[:p.keep]
 	p.cutoff = p.kvs[p.keep-1].Key

@@ -153,10 +153,11 @@ func Start(cfg Config) *Server {
 	s.node = raft.ID
 	s.term.Store(raft.Term)
 	s.grpc = grpc.NewServer(s.grpcOptions()...)
+	registrar := s.gate.Registrar(s.grpc)
 	for _, service := range services {
-		s.grpc.RegisterService(service, s)
+		registrar.RegisterService(service, s)
 	}
-	healthpb.RegisterHealthServer(s.grpc, newHealthService(s.serving))
+	healthpb.RegisterHealthServer(registrar, newHealthService(s.serving))
 	s.http = s.newGateway()
 	forGRPC := newBranch(cfg.Listener)
 	forHTTP := newBranch(cfg.Listener)
@@ -258,7 +259,7 @@ func (s *Server) call(ctx context.Context, method string, run func(context.Conte
 	limited := ctx
 	if !slices.Contains(waitingMethods, method) {
 		var cancel context.CancelFunc
-		limited, cancel = context.WithTimeout(ctx, requestTimeout)
+		limited, cancel = context.WithTimeout(ctx, s.timeoutOf(method))
 		defer cancel()
 	}
 	admitted := false
@@ -274,6 +275,15 @@ func (s *Server) call(ctx context.Context, method string, run func(context.Conte
 	}
 	s.countCall(method, err)
 	return res, err
+}
+
+// timeoutOf returns the time limit of a unary method. Reads may have to wait for memory. Txn
+// sets a lower limit if it writes.
+func (s *Server) timeoutOf(method string) time.Duration {
+	if method == pb.KV_Range_FullMethodName || method == pb.KV_Txn_FullMethodName {
+		return s.limits.MaxTimeout
+	}
+	return requestTimeout
 }
 
 // callStream is like call, for a streaming method of the service srv.

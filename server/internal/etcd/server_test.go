@@ -169,11 +169,6 @@ func TestLimits(t *testing.T) {
 				t.Errorf("part %d has %d keys, and the count %d", parts, len(res.RangeResponse.Kvs), res.RangeResponse.Count)
 			}
 		}
-		var gets pb.TxnRequest
-		for range 22 {
-			gets.Success = append(gets.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: below("/v")}})
-		}
-		e.wants("reading 66 MiB", errOf(e.Txn(e.ctx, &gets)), rpctypes.ErrGRPCRequestTooLarge)
 
 		lease := e.grant(60)
 		for i := range 150 {

@@ -28,6 +28,7 @@ import (
 
 // steppedNode is a real state without Raft, and its port.
 type steppedNode struct {
+	Node // nil; its other methods are not called
 	*state.Machine
 	t     *testing.T
 	port  *Server
@@ -48,7 +49,7 @@ func newSteppedNode(t *testing.T, level string) *steppedNode {
 	limits := quota.Limits{}.OrDefault()
 	n.port = &Server{
 		cfg:    Config{State: m, Node: n},
-		gate:   gate.New(gate.Config{Machine: m, Limits: &limits}),
+		gate:   gate.New(gate.Config{Machine: m, Limits: &limits, Shares: quota.NewShares(&limits, nil, nil)}),
 		limits: limits,
 		scans:  semaphore.NewWeighted(1),
 		turns:  newTurns(),
@@ -152,9 +153,10 @@ func TestBusyKeyWithLeases(t *testing.T) {
 			t.Errorf("after the end of lease %d the key is %v; it must end with lease %d", id, kv, own)
 		}
 	}
-	if files, err := n.port.filesAt(etcdfile.StateDir+"**", n.Rev(), 0); len(files) > 0 || err != nil {
-		t.Errorf("the leases have left %v, %v", files, err)
-	}
+	n.check(n.port.eachFile(etcdfile.StateDir+"**", n.Rev(), func(e *store.Event) bool {
+		t.Errorf("the leases have left %s", e.Path())
+		return true
+	}))
 }
 
 func TestRangeDeleteWithBusyNeighbors(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
+	"github.com/doozer-store/doozer/server/quota"
 )
 
 // stream is the sending side of a call that streams in both directions. Any goroutine may
@@ -15,30 +16,45 @@ import (
 type stream[Res any] struct {
 	ctx  context.Context
 	fail context.CancelCauseFunc // ends the call with an error
-	out  chan *Res
+	out  chan outgoing[Res]
+}
+
+// outgoing is a response on its way to the handler's goroutine. If res is nil, nothing is sent.
+type outgoing[Res any] struct {
+	res   *Res
+	grant *quota.Grant // covers the memory of res; may be nil
 }
 
 // send sends res, unless the call has ended. It ends the call if the client doesn't read.
-func (st *stream[Res]) send(res *Res) {
+func (st *stream[Res]) send(res *Res) { st.sendWith(res, nil) }
+
+// awaitIdle waits until the previous response has been passed to the connection.
+func (st *stream[Res]) awaitIdle() { st.sendWith(nil, nil) }
+
+// sendWith is like send, for a response whose memory the caller's grant covers.
+func (st *stream[Res]) sendWith(res *Res, grant *quota.Grant) {
 	stalled := time.NewTimer(sendTimeout)
 	defer stalled.Stop()
 	if st.ctx.Err() != nil {
 		return // an earlier message may be lost
 	}
+	grant.Hold()
 	select {
-	case st.out <- res:
+	case st.out <- outgoing[Res]{res, grant}:
+		return
 	case <-stalled.C:
 		st.fail(rpctypes.ErrGRPCTimeout)
 	case <-st.ctx.Done():
 	}
+	grant.Release()
 }
 
 // relay runs serve for a call, and sends its responses. requests is closed when the client
 // has no more of them, or the call ends. relay returns when serve does, or when the call
 // fails. A blocked Recv returns only after that, so it is Stop that waits for the goroutines.
 func relay[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], serve func(st *stream[Res], requests <-chan *Req)) error {
-	st := &stream[Res]{out: make(chan *Res)}
-	st.ctx, st.fail = context.WithCancelCause(call.Context())
+	st := &stream[Res]{out: make(chan outgoing[Res])}
+	st.ctx, st.fail = context.WithCancelCause(quota.WithReservation(call.Context(), nil)) // it belongs to this goroutine
 	defer st.fail(nil)
 	requests := make(chan *Req)
 	s.wg.Go(func() {
@@ -68,8 +84,12 @@ func relay[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], ser
 	}
 	for {
 		select {
-		case res := <-st.out:
-			if err := call.Send(res); err != nil {
+		case o := <-st.out:
+			if o.res == nil {
+				continue
+			}
+			quota.ReservationOf(call.Context()).Use(o.grant)
+			if err := call.Send(o.res); err != nil {
 				return err
 			}
 		case <-check:

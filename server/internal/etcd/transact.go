@@ -10,6 +10,7 @@ import (
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -60,11 +61,12 @@ type overloaded time.Duration
 func (overloaded) Error() string { return "the node is overloaded" }
 
 // transact calls plan until its reads and writes take effect at one rev, and returns that
-// rev. plan must have no other effects.
+// rev. plan must have no other effects, and must keep nothing if it fails. What it has read
+// counts against the reservation in ctx, if there is one.
 func (s *Server) transact(ctx context.Context, iso isolation, plan func(*attempt) error) (int64, error) {
 	next := strategy{iso: iso, listing: exactLists}
 	for {
-		a := &attempt{Server: s, ctx: ctx, strategy: next, files: map[string]*client.File{}}
+		a := &attempt{Server: s, ctx: ctx, strategy: next, files: map[string]*client.File{}, room: quota.ReservationOf(ctx)}
 		rev, err := a.execute(plan)
 		if err == nil {
 			return rev, nil
@@ -85,6 +87,8 @@ func (a *attempt) execute(plan func(*attempt) error) (int64, error) {
 	err := plan(a)
 	writes := err == nil && len(a.ops) > 0
 	switch {
+	case err == errNeedsRoom:
+		return 0, err
 	case a.iso == optimistic && !writes:
 		return 0, errStale
 	case a.iso == optimistic && len(a.exist) > 0 && a.permit.Admin() != nil:
@@ -105,7 +109,7 @@ func (a *attempt) begin() error {
 	case a.iso == locked && !a.cfg.State.Level3():
 		err = a.takeRangeLock()
 	case a.iso >= latest:
-		err = nodeError(a.cfg.Node.Sync(a.ctx))
+		err = a.sync()
 	}
 	if err != nil {
 		return err
@@ -115,14 +119,25 @@ func (a *attempt) begin() error {
 	return err
 }
 
+// sync waits until the node has all acknowledged writes.
+func (a *attempt) sync() error {
+	ctx, cancel := context.WithTimeout(a.ctx, requestTimeout)
+	defer cancel()
+	return nodeError(a.cfg.Node.Sync(ctx))
+}
+
 // prepareRetry removes the cause of a's error, and returns the strategy of the next attempt.
 // It returns an error if there must be none.
 func (a *attempt) prepareRetry(cause error) (strategy, error) {
 	next := a.strategy
 	next.iso = max(a.iso, latest)
+	a.room.Release()
 	switch cause {
 	case errStale:
 		return next, nil
+	case errNeedsRoom:
+		*a = attempt{Server: a.Server, strategy: a.strategy, ctx: a.ctx, room: a.room}
+		return a.strategy, a.room.AwaitRetry(a.ctx, retryGrowth)
 	case errNeedsRangeLock:
 		next.iso = locked
 		return next, nil

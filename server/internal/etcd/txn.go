@@ -12,14 +12,30 @@ import (
 	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
 )
 
 // Txn implements the KV service.
 func (s *Server) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, error) {
+	return s.execute(ctx, r, false)
+}
+
+// execute executes a transaction. streamed means that the response will be sent in parts.
+func (s *Server) execute(ctx context.Context, r *pb.TxnRequest, streamed bool) (*pb.TxnResponse, error) {
 	e, err := checkTxn(r, maxTxnOps)
 	if err != nil {
 		return nil, err
+	}
+	if e.writes() > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, requestTimeout)
+		defer cancel()
+	}
+	if quota.ReservationOf(ctx) == nil { // the response is not for a client
+		room := s.gate.NewReservation(ctx)
+		defer room.Release()
+		ctx = quota.WithReservation(ctx, room)
 	}
 	iso := optimistic
 	switch {
@@ -45,8 +61,11 @@ func (s *Server) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, er
 		if err := e.authorize(a.permit); err != nil {
 			return err
 		}
-		t = txn{attempt: a}
+		t = txn{attempt: a, streamed: streamed}
 		res, err = t.run(r)
+		if err != nil {
+			t = txn{}
+		}
 		return err
 	})
 	if err != nil {
@@ -63,7 +82,9 @@ func (s *Server) Txn(ctx context.Context, r *pb.TxnRequest) (*pb.TxnResponse, er
 // condition, because it is read from the history after the commit.
 type txn struct {
 	*attempt
-	later []func() error // the steps that complete the response
+	streamed bool
+	later    []func() error      // the steps that complete the response
+	filled   []*pb.RangeResponse // that these steps fill
 	// For those steps, after is the rev of the commit, and before is the preceding rev.
 	// Without a change, they are equal.
 	before, after int64
@@ -76,12 +97,30 @@ func (t *txn) complete(rev int64) error {
 	if committed {
 		t.before--
 	}
-	for _, step := range t.later {
-		err := step()
-		if err != nil && committed {
-			return rpctypes.ErrGRPCTimeout // any other error would deny the commit
+	err := t.runLater()
+	for err == errNeedsRoom {
+		err = t.room.AwaitRetry(t.ctx, retryGrowth)
+		if err == nil {
+			err = t.runLater()
 		}
-		if err != nil {
+	}
+	if err != nil && committed {
+		return rpctypes.ErrGRPCTimeout // any other error would deny the commit
+	}
+	return err
+}
+
+// runLater runs the steps that complete the response. If one fails, it drops what they have read.
+func (t *txn) runLater() error {
+	keyBytes := t.keyBytes
+	valueBytes := t.valueBytes
+	for _, step := range t.later {
+		if err := step(); err != nil {
+			for _, res := range t.filled {
+				res.Kvs = nil
+			}
+			t.keyBytes = keyBytes
+			t.valueBytes = valueBytes
 			return err
 		}
 	}

@@ -9,20 +9,24 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/client"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
-	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/quota"
+	hub "github.com/doozer-store/doozer/server/watch"
+	"github.com/doozer-store/doozer/store"
 )
 
 // allWatches is the id in a response that is about no single watch.
 const allWatches = -1
 
-// watchStream has the watches of one call. Each is one watch of doozer, with a goroutine.
+// watchStream has the watches of one call. Each has a subscription and a goroutine.
 type watchStream struct {
 	*Server
 	*stream[pb.WatchResponse]
@@ -44,6 +48,9 @@ func (m mutex) Unlock() { <-m }
 type watch struct {
 	*pb.WatchCreateRequest
 	keys   keyRange
+	glob   *store.Glob // matches at least the files of keys
+	sub    *hub.Subscription
+	missed int64 // the changes up to this rev must be read from the history
 	stop   context.CancelFunc
 	next   int64 // all earlier changes were sent
 	told   int64 // the last rev that the client knows of; it would resume from there
@@ -62,7 +69,7 @@ func (s *Server) Watch(out pb.Watch_WatchServer) error {
 		}
 		ws.serve(requests)
 	})
-	if errors.Is(err, client.ErrOverloaded) {
+	if status.Code(err) == codes.ResourceExhausted {
 		return rpctypes.ErrGRPCTimeout // after "too many requests", clients would not resume
 	}
 	return err
@@ -126,11 +133,11 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 		w.keys.key = []byte{0}
 	}
 	var oldest int64
-	var identity string
+	var permit access.Permit
 	var refusal error
 	ws.tryToSync(ws.ctx)
 	rev, err := ws.transact(ws.ctx, local, func(a *attempt) (err error) {
-		identity = a.permit.Identity()
+		permit = a.permit
 		refusal = mayRead(a.permit, w.keys)
 		if r.StartRevision > 0 {
 			oldest, err = a.compacted()
@@ -153,7 +160,7 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 	case r.WatchId != 0 && ws.watches[r.WatchId] != nil:
 		res.CancelReason = "mvcc: duplicate watch ID provided on the WatchStream"
 	default:
-		if err := ws.reserveWatch(identity); err != nil {
+		if err := ws.subscribe(w, permit); err != nil {
 			res.CancelReason = status.Convert(err).Message()
 		}
 	}
@@ -175,9 +182,35 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 		ws.cancel(w, &pb.WatchResponse{CompactRevision: oldest})
 	}
 	ws.wg.Go(func() {
-		defer ws.releaseWatch(identity)
-		ws.follow(ctx, w, from)
+		defer ws.releaseWatch(permit.Identity())
+		defer w.sub.Close()
+		ws.follow(ctx, w)
 	})
+}
+
+// subscribe counts w, and starts to queue its changes. It drops the parts of w's request that
+// can be large, and don't matter: no key is as long as a path.
+func (ws *watchStream) subscribe(w *watch, permit access.Permit) (err error) {
+	w.keys.key = bytes.Clone(w.keys.key[:min(len(w.keys.key), store.MaxPath)])
+	w.keys.end = bytes.Clone(w.keys.end[:min(len(w.keys.end), store.MaxPath)])
+	w.Key = nil
+	w.RangeEnd = nil
+	w.Filters = slices.DeleteFunc([]pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT, pb.WatchCreateRequest_NODELETE},
+		func(f pb.WatchCreateRequest_FilterType) bool { return !slices.Contains(w.Filters, f) })
+	if w.glob, err = store.CompileGlob(w.keys.glob()); err != nil {
+		return err
+	}
+	if err := ws.reserveWatch(permit.Identity()); err != nil {
+		return err
+	}
+	sub, e := ws.cfg.Node.Subscribe(permit, w.glob)
+	if e != nil {
+		ws.releaseWatch(permit.Identity())
+		return explain(rpctypes.ErrGRPCRequestTooManyRequests, "%s", e.Message)
+	}
+	w.sub = sub
+	w.missed = ws.cfg.State.Rev()
+	return nil
 }
 
 // newID returns the next id that no watch has.
@@ -238,70 +271,14 @@ func (ws *watchStream) broken(w *watch, err error) {
 	}
 }
 
-// follow sends the events of w until ctx is done or the watch fails.
-func (ws *watchStream) follow(ctx context.Context, w *watch, from int64) {
-	mark := client.Progress(func(rev int64) {
-		ws.mu.Lock()
-		defer ws.mu.Unlock()
-		ws.deliver(w, rev, nil)
-	})
-	for step, err := range ws.db.WatchSteps(ctx, w.keys.glob(), client.From(from), client.NoResync(), client.Local(), mark) {
-		var events []*mvccpb.Event
-		if err == nil {
-			events, err = ws.events(w, step.Events)
-		}
-		ws.mu.Lock()
-		if err != nil {
-			ws.broken(w, err)
-		} else {
-			ws.deliver(w, step.Rev, events)
-		}
-		ws.mu.Unlock()
-		if err != nil {
-			return
-		}
-	}
-}
-
-// events converts the changes of one rev that w asks for.
-func (ws *watchStream) events(w *watch, changes []client.Event) (events []*mvccpb.Event, err error) {
-	for _, c := range changes {
-		key := etcdfile.Key(c.Path)
-		ev := &mvccpb.Event{Kv: keyValue(key, &c.File)}
-		filter := pb.WatchCreateRequest_NOPUT
-		if c.Del {
-			ev.Type = mvccpb.Event_DELETE
-			ev.Kv = &mvccpb.KeyValue{Key: key, ModRevision: c.Rev}
-			filter = pb.WatchCreateRequest_NODELETE
-		}
-		if key == nil || !w.keys.has(key) || slices.Contains(w.Filters, filter) {
-			continue
-		}
-		if w.PrevKv && ev.Kv.Version != 1 {
-			f, err := ws.fileAt(ws.ctx, c.Path, c.Rev-1)
-			if err != nil {
-				return nil, err
-			}
-			if f != nil {
-				ev.PrevKv = keyValue(key, f)
-			}
-		}
-		events = append(events, ev)
-	}
-	return events, nil
-}
-
-// deliver advances w to rev, and sends the events of that rev, unless they were sent before.
+// deliver advances w to rev, and sends the events of that rev. grant covers their memory, or is nil.
 //
 // A client resumes a watch after the last rev that it received. If the history has dropped that
 // rev, the watch is lost, even if none of its keys has changed. So a watch that has been quiet
 // for half of the history gets a progress notification, whether it has asked for them or not.
-func (ws *watchStream) deliver(w *watch, rev int64, events []*mvccpb.Event) {
+func (ws *watchStream) deliver(w *watch, rev int64, events []*mvccpb.Event, grant *quota.Grant) {
 	if ws.watches[w.WatchId] != w {
 		return
-	}
-	if rev < w.next {
-		events = nil
 	}
 	w.next = max(w.next, rev+1)
 	for len(events) > 0 {
@@ -309,29 +286,29 @@ func (ws *watchStream) deliver(w *watch, rev int64, events []*mvccpb.Event) {
 		if w.Fragment {
 			n = firstMessage(events)
 		}
-		ws.respond(w, rev, &pb.WatchResponse{Events: events[:n], Fragment: n < len(events)})
+		ws.respond(w, rev, &pb.WatchResponse{Events: events[:n], Fragment: n < len(events)}, grant)
 		events = events[n:]
 		w.active = true
 	}
 	if horizon := ws.horizon.Load(); w.told < horizon && horizon <= rev {
-		ws.respond(w, rev, &pb.WatchResponse{})
+		ws.respond(w, rev, &pb.WatchResponse{}, nil)
 	}
 }
 
 // respond completes and sends a response of w, if the caller still has the right to its keys.
-func (ws *watchStream) respond(w *watch, rev int64, res *pb.WatchResponse) {
+func (ws *watchStream) respond(w *watch, rev int64, res *pb.WatchResponse, grant *quota.Grant) {
 	if err := mayRead(ws.gate.Permit(ws.ctx), w.keys); err != nil {
 		ws.fail(err)
 		return
 	}
 	res.Header = ws.header(rev)
 	res.WatchId = w.WatchId
-	ws.send(res)
+	ws.sendWith(res, grant)
 	w.told = rev
 }
 
-// progress tells the client that the watches are complete up to the current rev. Doozer's
-// progress marks come only once a second, so it takes the missing events from the log. It
+// progress tells the client that the watches are complete up to the current rev. It reads the
+// missing events from the history, because a subscription may already have later ones. It
 // holds ws.mu meanwhile: after a reconnect, clients would repeat an event that overtook the
 // response.
 func (ws *watchStream) progress(id int64, watches ...*watch) {
@@ -344,43 +321,15 @@ func (ws *watchStream) progress(id int64, watches ...*watch) {
 		if w.next > rev+1 {
 			return
 		}
-		if err := ws.catchUp(w, rev); err != nil {
-			ws.broken(w, err)
-			return
+		for w.next <= rev && ws.watches[w.WatchId] == w {
+			if err := ws.readHistory(ws.ctx, w, rev); err != nil {
+				ws.broken(w, err)
+				return
+			}
 		}
 	}
 	ws.send(&pb.WatchResponse{Header: ws.header(rev), WatchId: id})
 	for _, w := range watches {
 		w.told = rev
 	}
-}
-
-// catchUp sends the events of w up to rev.
-func (ws *watchStream) catchUp(w *watch, rev int64) error {
-	if w.next > rev {
-		return nil
-	}
-	var step []client.Event
-	flush := func() error {
-		events, err := ws.events(w, step)
-		if err == nil && len(step) > 0 {
-			ws.deliver(w, step[0].Rev, events)
-		}
-		step = nil
-		return err
-	}
-	for ev, err := range ws.db.Log(ws.ctx, w.keys.glob(), client.From(w.next), client.To(rev), client.Local()) {
-		if err == nil && len(step) > 0 && ev.Rev != step[0].Rev {
-			err = flush()
-		}
-		if err != nil {
-			return err
-		}
-		step = append(step, ev)
-	}
-	err := flush()
-	if err == nil {
-		w.next = rev + 1
-	}
-	return err
 }
