@@ -239,6 +239,7 @@ func (c *Client) finalError(k *call, err error) error {
 // abortError returns the error of a call whose deadline passed, whose context was
 // canceled or whose client was closed. It includes what is known about the reason.
 func (c *Client) abortError(k *call, cause error) error {
+	cause = unserved(cause)
 	if c.life.Err() != nil {
 		cause = ErrClosed
 	}
@@ -265,6 +266,7 @@ func (c *Client) abortError(k *call, cause error) error {
 // timeoutError returns the error of a call that ended at its deadline or with its
 // context before n responded. A nil n stands for the node that calls go to.
 func (c *Client) timeoutError(cause error, n *route.Node) error {
+	cause = unserved(cause)
 	if l := c.router.LinkTo(n); l != nil {
 		reason := noReplyError(l)
 		return &route.Causes{Text: reason.Error(), Is: []error{reason, cause}}

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -114,8 +115,24 @@ func (c *Client) keyRenewed(err error, generation uint64) bool {
 // Unavailable reports whether a call failed because the cluster could not serve it,
 // for example during an election or a network partition. The same call may succeed
 // later. If the error is ErrUnknownOutcome, a write may have been applied already.
+//
+// A timeout counts if the call was waiting for a node to respond. It doesn't count if
+// the call was waiting for something else, such as a change, a lock or a future rev.
 func Unavailable(err error) bool {
-	return isAny(err, ErrUnreachable, ErrNoQuorum, ErrOverloaded, ErrStopping, ErrQuarantined, ErrUnknownOutcome)
+	return isAny(err, ErrUnreachable, ErrNoQuorum, ErrOverloaded, ErrStopping, ErrQuarantined,
+		ErrUnknownOutcome, ErrClientExpired, errUnserved)
+}
+
+// errUnserved is the context.DeadlineExceeded of a call that was waiting for a node.
+var errUnserved = fmt.Errorf("%w", context.DeadlineExceeded)
+
+// unserved returns the error of a call that cause has stopped while it was waiting for
+// a node.
+func unserved(cause error) error {
+	if cause == context.DeadlineExceeded {
+		return errUnserved
+	}
+	return cause
 }
 
 // Retryable reports whether the same call can be made again later: nothing was
@@ -129,7 +146,7 @@ func Retryable(err error) bool {
 	if isAny(err, ErrUnknownOutcome, ErrClosed, context.Canceled) {
 		return false
 	}
-	return Unavailable(err) || isAny(err, ErrClientExpired, context.DeadlineExceeded)
+	return Unavailable(err) || errors.Is(err, context.DeadlineExceeded)
 }
 
 // isAny reports whether err matches one of targets.

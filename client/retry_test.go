@@ -195,6 +195,7 @@ func TestRetryable(t *testing.T) {
 func TestUnavailable(t *testing.T) {
 	for err, want := range map[error]bool{
 		ErrUnreachable: true, ErrNoQuorum: true, ErrOverloaded: true, ErrStopping: true, ErrQuarantined: true, ErrUnknownOutcome: true,
+		ErrClientExpired: true, unserved(context.DeadlineExceeded): true, unserved(context.Canceled): false,
 		ErrDenied: false, ErrTooLate: false, ErrClosed: false, ErrWrongCluster: false, context.DeadlineExceeded: false,
 	} {
 		if got := Unavailable(&OpError{Op: "set", Err: err}); got != want {

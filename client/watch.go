@@ -214,7 +214,7 @@ func (w *Watcher) watchContext(ctx context.Context) {
 
 // contextError returns the error after ctx is done.
 func (w *Watcher) contextError(ctx context.Context) error {
-	if !w.view.started() {
+	if !w.started {
 		return w.c.timeoutError(ctx.Err(), w.queue.conn.Node)
 	}
 	return ctx.Err()
@@ -258,7 +258,7 @@ func (w *Watcher) disconnect(err error) error {
 func (w *Watcher) connect(ctx context.Context) error {
 	if w.tries > 0 {
 		if err := w.c.sleep(ctx, watchPause(w.tries), w.life.Done()); err != nil {
-			return err
+			return unserved(err)
 		}
 	}
 	if err := w.c.router.AwaitCluster(ctx); err != nil {
@@ -300,7 +300,7 @@ func (w *Watcher) awaitMain(ctx context.Context) error {
 	if w.life.Err() != nil {
 		return ErrClosed
 	}
-	return ctx.Err()
+	return unserved(ctx.Err())
 }
 
 // Step contains all changes of one rev to the files of a watch. After this step and

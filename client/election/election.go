@@ -179,8 +179,8 @@ func (l *Leadership) wrap(err error) error {
 // leadership is lost, the cause wraps session.ErrLost.
 //
 // Run also campaigns again if fn returns the error of a call that the store could not
-// serve in time, even if the leadership has outlasted that call. Wrap such errors
-// with %w.
+// serve in time, even if the leadership has outlasted that call. client.Unavailable
+// identifies such errors, so wrap them with %w.
 //
 // Otherwise Run returns fn's result if fn returns while the caller leads. It always
 // does so after fn has called Resign. When ctx is done, Run waits until fn returns, and
@@ -204,19 +204,12 @@ func Run(ctx context.Context, s *session.Session, name, text string, fn func(ctx
 			return errors.Join(ctx.Err(), err)
 		case !again:
 			return err
-		case isOutage(err):
+		case client.Unavailable(err):
 			if err := recipe.Pause(ctx); err != nil {
 				return err
 			}
 		}
 	}
-}
-
-// isOutage reports whether err means that the store could not serve a call. The
-// timeout of anything else, such as a request to a database, is no outage.
-func isOutage(err error) bool {
-	call, ok := errors.AsType[*client.OpError](err)
-	return client.Unavailable(err) || ok && client.Retryable(call)
 }
 
 // run calls fn with a context that is cancelled when ctx or the leadership ends.
@@ -231,7 +224,7 @@ func (l *Leadership) run(ctx context.Context, fn func(ctx context.Context, l *Le
 		ended := context.Cause(l.Context())
 		resignErr := l.Resign(context.WithoutCancel(ctx))
 		lost := ended != nil || errors.Is(resignErr, session.ErrLost)
-		again = !errors.Is(ended, ErrResigned) && (lost || isOutage(err))
+		again = !errors.Is(ended, ErrResigned) && (lost || client.Unavailable(err))
 	}()
 	return false, fn(within, l)
 }

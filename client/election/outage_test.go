@@ -1,6 +1,7 @@
 package election_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,6 +31,12 @@ func TestRunOutlastsOutage(t *testing.T) {
 			_, err := db.Get(ctx, "/tick")
 			return fmt.Errorf("read the tick: %w", err)
 		}
+		wait := func(ctx context.Context, _ *election.Leadership) error {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			_, err := db.Wait(ctx, "/reply", 0)
+			return err
+		}
 		resign := func(ctx context.Context, l *election.Leadership) error { return l.Resign(ctx) }
 		timeOut := func(context.Context, *election.Leadership) error { return context.DeadlineExceeded }
 		errSecond := errors.New("a second term")
@@ -42,6 +49,8 @@ func TestRunOutlastsOutage(t *testing.T) {
 			{"write", 1500 * time.Millisecond, write, errSecond},
 			{"write", 30 * time.Second, write, errSecond},
 			{"read", 5 * time.Second, read, errSecond},
+			{"read", 1500 * time.Millisecond, read, errSecond},
+			{"Wait", 1500 * time.Millisecond, wait, errSecond},
 			{"Resign", 5 * time.Second, resign, client.ErrUnknownOutcome},
 			{"call to another system", 5 * time.Second, timeOut, context.DeadlineExceeded},
 		} {
@@ -60,5 +69,62 @@ func TestRunOutlastsOutage(t *testing.T) {
 			}
 		}
 		c.Heal()
+	})
+}
+
+// The cluster is healthy, so a second term would only repeat the timeout.
+func TestRunReturnsTimeoutOfWait(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		db := c.Client()
+		s, err := session.Open(t.Context(), db)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		rev, err := db.Set(t.Context(), "/request", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, call := range map[string]func(context.Context) error{
+			"Wait": func(ctx context.Context) error {
+				_, err := db.Wait(ctx, "/reply", rev)
+				return err
+			},
+			"Await": func(ctx context.Context) error {
+				_, err := db.Await(ctx, client.Await{Glob: "/request", Before: rev + 1, For: time.Minute})
+				return cmp.Or(err, context.DeadlineExceeded)
+			},
+			"Campaign": func(ctx context.Context) error {
+				_, err := election.Campaign(ctx, s, "job", "rival")
+				return err
+			},
+			"Get at a future rev": func(ctx context.Context) error {
+				_, err := db.Get(ctx, "/reply", client.AtRev(rev+1000))
+				return err
+			},
+			"Get after the deadline": func(ctx context.Context) error {
+				<-ctx.Done()
+				_, err := db.Get(ctx, "/reply")
+				return err
+			},
+			"function of Update": func(ctx context.Context) error {
+				_, err := db.Update(ctx, "/reply", func(client.File) ([]byte, error) { return nil, context.DeadlineExceeded })
+				return err
+			},
+		} {
+			terms := 0
+			err := election.Run(t.Context(), s, "job", "me", func(ctx context.Context, _ *election.Leadership) error {
+				terms++
+				if terms > 1 {
+					return errors.New("a second term")
+				}
+				ctx, cancel := context.WithTimeout(ctx, time.Second)
+				defer cancel()
+				return call(ctx)
+			})
+			if !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("%s: Run = %v, want the timeout", name, err)
+			}
+		}
 	})
 }

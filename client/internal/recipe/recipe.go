@@ -56,11 +56,11 @@ func JSON(v any) []byte {
 	return value
 }
 
-// Transient reports whether err is likely to pass. Unlike client.Retryable, it includes
-// unknown outcomes and revs that have left the history: the writes of recipes have
-// conditions, and a new attempt reads the current state.
+// Transient reports whether a recipe may start its step again after err. It may do so
+// in every outage, even if the outcome is unknown, because its writes have conditions.
+// It may also do so if a rev has left the history, because it reads the current state.
 func Transient(err error) bool {
-	return client.Unavailable(err) || errors.Is(err, client.ErrTooLate) || errors.Is(err, context.DeadlineExceeded)
+	return client.Retryable(err) || client.Unavailable(err) || errors.Is(err, client.ErrTooLate)
 }
 
 // Pause waits before a retry. It returns ctx's error if ctx is done first.
