@@ -335,6 +335,25 @@ func TestLastAfterALoss(t *testing.T) {
 	})
 }
 
+// A restore gives all changes new revs, so a Log can't find its position again.
+func TestLogAcrossRestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		cl := c.open(t)
+		for i := range 4 {
+			c.write(&doozerpb.Op{Path: fmt.Sprintf("/d/%d", i)})
+		}
+		c.nodes[0].cutWatches(errCut)
+		var last error
+		for _, last = range cl.Log(t.Context(), "/d/*") {
+			c.set(func() { c.epoch = 2 })
+		}
+		if !errors.Is(last, ErrTooLate) {
+			t.Errorf("the log ends with %v, want %v", last, ErrTooLate)
+		}
+	})
+}
+
 func TestEpochChangeDropsTheID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)

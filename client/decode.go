@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"errors"
 
 	"google.golang.org/protobuf/proto"
 
@@ -121,6 +122,9 @@ func (p *page) decode(b []byte) error {
 		return nil
 	})
 }
+
+// errStopped means that the consumer stopped reading.
+var errStopped = errors.New("stopped")
 
 // each decodes one entry after another into e, and calls fn until it returns false.
 // each then returns errStopped.

@@ -26,12 +26,18 @@ func (s *fakeService) Log(req *doozerpb.LogRequest, stream doozerpb.Doozer_LogSe
 	if n := int(req.GetLimit()); n > 0 && len(list) > n {
 		list = list[len(list)-n:]
 	}
+	var events []*doozerpb.Event
 	for i, ev := range list {
-		if cutErr != nil && i == len(list)/2 {
-			return cutErr
+		events = append(events, ev)
+		if i+1 < len(list) && list[i+1].GetRev() == ev.GetRev() {
+			continue // a message ends between two revs
 		}
-		if err := stream.Send(&doozerpb.LogResponse{Header: h, Events: []*doozerpb.Event{ev}}); err != nil {
+		if err := stream.Send(&doozerpb.LogResponse{Header: h, Events: events}); err != nil {
 			return err
+		}
+		events = nil
+		if cutErr != nil && i+1 >= len(list)/2 {
+			return cutErr
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"time"
 
+	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/client/internal/route"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -14,7 +15,7 @@ import (
 // Log yields the changes of files that match glob, oldest first. By default it
 // yields the whole history; From, To and Last select a part of it. If it fails, the
 // error is the last element. Only ctx limits its duration. It fails with ErrTooLate
-// if From is older than the history.
+// if From is older than the history, or if the store is restored meanwhile.
 func (c *Client) Log(ctx context.Context, glob string, opts ...LogOption) iter.Seq2[Event, error] {
 	cfg := LogConfigOf(opts...)
 	return func(yield func(Event, error) bool) {
@@ -42,17 +43,16 @@ type logPosition struct {
 	req     *doozerpb.LogRequest
 	served  func(Header)
 	thinned func(oldest int64)
-	// rev is the rev of the last event. count is the number of events delivered
-	// from that rev.
-	rev   int64
-	count int
+	// timeline is the timeline of the delivered events. A restore gives them other revs.
+	timeline pipe.Timeline
 	// last is the maximum number of events to deliver, or 0 for no limit. total is
 	// the number of events delivered.
 	last, total int
 }
 
-// errStopped means that the consumer stopped reading.
-var errStopped = errors.New("stopped")
+// errSlowConsumer means that the context ended while the consumer was busy, so the node
+// is not the reason.
+var errSlowConsumer = errors.New("the consumer was too slow")
 
 // readLog reads the log to its end. If a stream breaks, readLog continues at the
 // same position, on another node if there is one.
@@ -72,10 +72,12 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 		}
 		err = c.readStream(ctx, doozerpb.NewDoozerClient(conn), p, yield)
 		switch {
-		case err == nil || errors.Is(err, errStopped):
+		case err == nil:
 			return nil
 		case c.life.Err() != nil:
 			return ErrClosed
+		case err == errSlowConsumer:
+			return contextErr(ctx)
 		case contextErr(ctx) != nil:
 			return c.timeoutError(contextErr(ctx), conn.Node)
 		}
@@ -89,7 +91,7 @@ func (c *Client) readLog(ctx context.Context, p *logPosition, yield func(Event, 
 		avoid = conn.Node
 		if cause := c.sleep(ctx, callPause(tries), nil); cause != nil && cause != ErrClosed {
 			reason := watchError(e, err)
-			return &route.Causes{Text: route.StreamText(reason), Is: []error{reason, cause}}
+			return &route.Causes{Text: route.StreamText(reason), Is: []error{reason, unserved(cause)}}
 		}
 	}
 }
@@ -110,15 +112,18 @@ func (c *Client) readStream(ctx context.Context, rpc doozerpb.DoozerClient, p *l
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.life, cancel)()
-	skip := p.count
-	stream, err := rpc.Log(ctx, p.request())
+	stream, err := rpc.Log(ctx, p.req)
 	if err != nil {
 		return err
 	}
 	for {
+		expired := contextErr(ctx) != nil
 		res, err := stream.Recv()
 		if err == io.EOF {
 			return nil
+		}
+		if err != nil && expired {
+			return errSlowConsumer
 		}
 		if err != nil {
 			return err
@@ -126,43 +131,35 @@ func (c *Client) readStream(ctx context.Context, rpc doozerpb.DoozerClient, p *l
 		if err := c.router.Cluster.Check(res.GetHeader()); err != nil {
 			return err
 		}
+		if p.total > 0 && pipe.TimelineOf(res.GetHeader()).Compare(p.timeline) != 0 {
+			return &timelineError{rev: res.GetHeader().GetRev()}
+		}
+		p.timeline = pipe.TimelineOf(res.GetHeader())
 		if p.served != nil {
 			p.served(headerOf(res.GetHeader()))
 		}
 		if p.thinned != nil {
 			p.thinned(res.GetOldest())
 		}
-		for _, e := range res.GetEvents() {
-			if e.GetRev() == p.rev && skip > 0 {
-				skip--
-				continue
-			}
-			p.advance(e.GetRev())
-			if !yield(eventOf(e), nil) {
-				return errStopped
-			}
-			if p.total == p.last {
-				return nil // after a broken stream, the request has no limit, so newer events may follow
-			}
+		if !p.deliver(res.GetEvents(), yield) {
+			return nil
 		}
 	}
 }
 
-// advance records the delivery of an event of rev.
-func (p *logPosition) advance(rev int64) {
-	if rev != p.rev {
-		p.rev, p.count = rev, 0
+// deliver yields the events of one message, and reports whether more may follow.
+//
+// A message ends between two revs, so the next stream starts after its last rev. That
+// stream has no limit, because a limit selects the first event. It may also have newer
+// events, so deliver enforces their total number.
+func (p *logPosition) deliver(events []*doozerpb.Event, yield func(Event, error) bool) (more bool) {
+	for _, e := range events {
+		p.req.From = e.GetRev() + 1
+		p.req.Limit = 0
+		p.total++
+		if !yield(eventOf(e), nil) || p.total == p.last {
+			return false
+		}
 	}
-	p.count++
-	p.total++
-}
-
-// request returns the request for the next stream. After a broken stream, it starts
-// at the rev of the last delivered event. It then has no limit, because the limit
-// only selects the first event. readStream enforces the total number of events.
-func (p *logPosition) request() *doozerpb.LogRequest {
-	if p.count > 0 {
-		p.req.From, p.req.Limit = p.rev, 0
-	}
-	return p.req
+	return p.req.To == 0 || p.req.From <= p.req.To
 }
