@@ -105,3 +105,44 @@ func TestRevokeRules(t *testing.T) {
 		}
 	}
 }
+
+// TestFirstDifference checks that any part of a version counts, except for its position
+// in the transaction.
+func TestFirstDifference(t *testing.T) {
+	type write struct {
+		rev, time             int64
+		author, message, path string
+		value                 string
+	}
+	build := func(writes ...write) *store.Store {
+		st := store.NewLevel3()
+		for _, w := range writes {
+			c := store.Command{Kind: store.Write, Author: w.author, Message: w.message, Ops: []store.Op{{Path: w.path, Value: []byte(w.value)}}}
+			if err := st.Replay(w.rev, w.time, &c); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return st
+	}
+	first := write{1, 1, "me", "why", "/a", "old"}
+	last := write{3, 3, "me", "why", "/a", "new"}
+	for name, c := range map[string]struct {
+		writes []write
+		want   string
+	}{
+		"nothing":      {[]write{first, last}, ""},
+		"rev":          {[]write{first, {4, 3, "me", "why", "/a", "new"}}, "/a"},
+		"time":         {[]write{first, {3, 4, "me", "why", "/a", "new"}}, "/a"},
+		"author":       {[]write{first, {3, 3, "you", "why", "/a", "new"}}, "/a"},
+		"message":      {[]write{first, {3, 3, "me", "how", "/a", "new"}}, "/a"},
+		"value":        {[]write{first, {3, 3, "me", "why", "/a", "odd"}}, "/a"},
+		"creation":     {[]write{{2, 2, "me", "why", "/a", "old"}, last}, "/a"},
+		"version":      {[]write{first, {2, 2, "me", "why", "/a", "old"}, last}, "/a"},
+		"another file": {[]write{first, {2, 2, "me", "why", "/b", ""}, last}, "/b"},
+	} {
+		a, b := build(first, last), build(c.writes...)
+		if ab, ba := firstDifference(a, b), firstDifference(b, a); ab != c.want || ba != c.want {
+			t.Errorf("difference in %s: found %q, and %q in reverse, want %q", name, ab, ba, c.want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -80,11 +81,11 @@ func firstDifference(a, b *store.Store) string {
 			volatile = append(volatile, g)
 		}
 	}
-	files := map[string]uint64{}
-	a.Each("/**", func(e *store.Event) { files[e.Path()] = e.Hash() })
+	files := map[string]*store.Event{}
+	a.Each("/**", func(e *store.Event) { files[e.Path()] = e })
 	found := ""
 	b.Each("/**", func(e *store.Event) {
-		if files[e.Path()] != e.Hash() && !matchesAny(volatile, e.Path()) {
+		if !sameFile(files[e.Path()], e) && !matchesAny(volatile, e.Path()) {
 			found = e.Path()
 		}
 		delete(files, e.Path())
@@ -95,6 +96,23 @@ func firstDifference(a, b *store.Store) string {
 		}
 	}
 	return found
+}
+
+// epochFile is written again in a backup whose history has only hidden changes, because
+// a state needs one change. See state.Machine.OpenRedacted.
+const epochFile = "/ctl/cluster/epoch"
+
+// sameFile reports whether a, which may be nil, is the same version of a file as b.
+// Their hashes may still differ: a hash includes the position in the transaction, and
+// an archiver doesn't see the changes that its rule hides.
+func sameFile(a, b *store.Event) bool {
+	if a == nil || !bytes.Equal(a.Value(), b.Value()) {
+		return false
+	}
+	sameChange := a.Rev == b.Rev && a.Time == b.Time
+	sameOrigin := a.Author() == b.Author() && a.Message() == b.Message()
+	sameCounts := a.Created() == b.Created() && a.Version() == b.Version()
+	return sameChange && sameOrigin && sameCounts || b.Path() == epochFile
 }
 
 func matchesAny(globs []*store.Glob, path string) bool {
