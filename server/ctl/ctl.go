@@ -85,6 +85,16 @@ const (
 // Level returns the level of the cluster's data formats.
 func Level(st *store.Store) int { return levelIn(st, levelFile) }
 
+// levelInEffect returns the level whose rules the store follows. It is lower than Level
+// if a doozerd without level 3 has restored an archive from after the raise: that
+// program copies the file, but doesn't switch the rules. Another write of the file does.
+func levelInEffect(st *store.Store) int {
+	if st.Level3() {
+		return Level(st)
+	}
+	return min(Level(st), 2)
+}
+
 // levelIn reads a level from a file. A missing file means 1.
 func levelIn(st *store.Store, path string) int {
 	if e, err := st.Get(path, 0); err == nil {
@@ -108,7 +118,7 @@ func unchanged(st *store.Store, path string) store.Condition {
 // cluster needs none: see RaiseNew.
 func LevelReminder(st *store.Store) string {
 	nodes := Nodes(st)
-	now := Level(st)
+	now := levelInEffect(st)
 	most := 0
 	for _, f := range nodes {
 		if level := levelIn(st, Path(f.ID, SpeaksField)); most == 0 || level < most {

@@ -63,6 +63,47 @@ func TestLevelRises(t *testing.T) {
 	}
 }
 
+// TestRaiseAfterOldRestore begins with the state that a doozerd without level 3 restores
+// from an archive of that level: the file says 3, but the store has not switched.
+func TestRaiseAfterOldRestore(t *testing.T) {
+	l := store.NewLoader()
+	for _, record := range [][2]string{ // such a program wrote them
+		{"m", "\x03\x01\x00\x01\x01\x01\x00\x00\x00\x00\xa83\x16\xecz\u015cG\xa83\x16\xecz\u015cG\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\xa0\x8d\x06\x80\x80\x80\x80\x01\x80\u0956\xbb\x11\x90N\x80 \x00z\xa5\xc3T\x83a\x14\x99"},
+		{"v/ctl/cluster/level\x00\x00\x00\x00\x00\x00\x00\x00\x01", "\x02\x00\x01\x00\x00\x013"},
+	} {
+		if err := l.Add([]byte(record[0]), []byte(record[1])); err != nil {
+			t.Fatal(err)
+		}
+	}
+	st, err := l.Finish(0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	register := &store.Command{Kind: store.System, Ops: []store.Op{
+		{Path: Path(1, "name"), Value: []byte("a")},
+		{Path: Path(1, SpeaksField), Value: []byte("3")},
+	}}
+	if r, _ := st.Apply(1, 2, register.Append(nil)); r.Err != nil || Level(st) != 3 || st.Level3() {
+		t.Fatalf("Apply: %v, Level = %d, Level3 = %v, want success, 3 and false", r.Err, Level(st), st.Level3())
+	}
+	raise := func() *store.Command {
+		w := NewWishes(Nodes(st), nil, nil)
+		if err := w.Raise(st, 3); err != nil {
+			t.Fatal(err)
+		}
+		return w.Command(st)
+	}
+	if got := LevelReminder(st); !strings.Contains(got, "doozer cluster level 3") {
+		t.Errorf("reminder %q, want one for level 3", got)
+	}
+	if r, _ := st.Apply(2, 3, raise().Append(nil)); r.Err != nil || !st.Level3() {
+		t.Fatalf("the raise: %v, Level3 = %v, want success and true", r.Err, st.Level3())
+	}
+	if ops, reminder := raise().Ops, LevelReminder(st); len(ops) > 0 || reminder != "" {
+		t.Errorf("a second raise writes %v, and the reminder is %q, want neither", ops, reminder)
+	}
+}
+
 // A new cluster raises its level by itself, so only an upgrade calls for a reminder.
 func TestNewClusterNeedsNoReminder(t *testing.T) {
 	st := store.New()

@@ -63,6 +63,9 @@ func (w *Wishes) Command(st *store.Store) *store.Command {
 		if f, err := st.Get(path, 0); err == nil {
 			was = string(f.Value())
 		}
+		if path == levelFile {
+			was = strconv.Itoa(levelInEffect(st))
+		}
 		if value != was {
 			cmd.Conds = append(cmd.Conds, unchanged(st, path))
 			cmd.Ops = append(cmd.Ops, store.Op{Path: path, Value: []byte(value), Del: value == ""})
