@@ -78,6 +78,9 @@ type Config struct {
 	Page http.Handler
 	// TLS enables HTTPS, with HTTP/2. Nil means plain HTTP/1.1.
 	TLS *tls.Config
+	// AllowPlain makes a server with TLS accept plain HTTP too. It then has no HTTP/2,
+	// and offers TLS only to clients that use ALPN.
+	AllowPlain bool
 	// Conns is the maximum number of open connections (default 10,000). Each further
 	// one replaces the connection that has been without a request for the longest
 	// time, or is closed if all have requests. Surplus, if not nil, is called for each
@@ -136,7 +139,11 @@ func New(cfg Config) (*Server, error) {
 
 // Serve accepts connections on lis until Close, and then returns nil.
 func (s *Server) Serve(lis net.Listener) error {
-	if s.cfg.TLS != nil {
+	switch {
+	case s.cfg.TLS == nil:
+	case s.cfg.AllowPlain:
+		lis = newEitherListener(lis, s.cfg.TLS)
+	default:
 		lis = tls.NewListener(lis, s.negotiate(s.cfg.TLS))
 	}
 	if err := s.http.Serve(lis); !errors.Is(err, http.ErrServerClosed) {
@@ -197,6 +204,7 @@ func (s *Server) Handler() http.Handler {
 		}
 		defer s.wg.Done()
 		defer s.conns.begin(r)()
+		setTLS(r)
 		path := r.URL.Path
 		switch {
 		case s.cfg.API != nil && strings.HasPrefix(path, "/v1/"):
