@@ -31,7 +31,7 @@ type Options struct {
 	// means 1.
 	Nodes int
 	// Keys gives the cluster keys, as "doozerd init" does. The clients of this package
-	// use the administrator's key. The web ports have no TLS, so HTTP requests need a
+	// use the administrator's key. Node.URL is for plain HTTP, so requests to it need a
 	// token.
 	Keys bool
 	// Etcd gives each node a port for programs that were written for etcd.

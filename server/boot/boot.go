@@ -279,12 +279,13 @@ func (n *Node) openServer() (err error) {
 	}
 	// The machine itself may be unable to reach the advertised address.
 	n.sessions = newWebSessions(n.server.Local(), n.cfg.keys, n.network, n.addrs.Advertise, n.clientLis.Addr().String())
-	secure, admit := n.secureWeb()
-	n.web, err = web.New(web.Config{
+	cfg := web.Config{
 		Surplus: n.webLis.Surplus,
 		Name:    n.id.Name, Metrics: n.metrics.Registry(), Ready: n.server.Ready, Live: n.machine.Live, Log: n.cfg.Logger,
-		TLS: secure, Admit: admit, API: n.webAPI(), Page: clients.Handler(page.Handler()),
-	})
+		API: n.webAPI(), Page: clients.Handler(page.Handler()),
+	}
+	n.secureWeb(&cfg)
+	n.web, err = web.New(cfg)
 	return err
 }
 

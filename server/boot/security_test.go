@@ -85,6 +85,48 @@ func writeCertificate(t *testing.T, dir string, from, to time.Time) {
 	}
 }
 
+// TestWebOffersTLS checks the web ports that also accept plain HTTP. Over TLS, they
+// identify a caller by its key. Their metrics need no key.
+func TestWebOffersTLS(t *testing.T) {
+	dir := t.TempDir()
+	key := filepath.Join(dir, "key")
+	if err := keys.Init(dir, key, []keys.Member{{Name: "a", Host: "127.0.0.1", Client: "127.0.0.1:1", Peer: "127.0.0.1:2"}}); err != nil {
+		t.Fatal(err)
+	}
+	own, err := tls.LoadX509KeyPair(key, key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The tests of package keys check the node's certificate.
+	config := &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{own}}
+	browser := &http.Client{Transport: &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true, DisableKeepAlives: true}}
+	for web, insecure := range map[string]bool{"127.0.0.1:0": false, "0.0.0.0:0": true} {
+		n, err := Start(Config{
+			NodeFile: filepath.Join(dir, keys.NodeFile("a")), DataDir: t.TempDir(),
+			Listen: "127.0.0.1:0", PeerListen: "127.0.0.1:0", Web: web, Insecure: insecure,
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer n.Stop(t.Context())
+		_, port, _ := net.SplitHostPort(n.WebAddr())
+		for url, want := range map[string]string{
+			"https://127.0.0.1:" + port + "/v1/status": `"identity":"admin"`,
+			"http://127.0.0.1:" + port + "/metrics":    "doozer_open",
+		} {
+			r, err := browser.Get(url)
+			if err != nil {
+				t.Fatal(err)
+			}
+			body, err := io.ReadAll(r.Body)
+			_ = r.Body.Close()
+			if err != nil || !strings.Contains(string(body), want) {
+				t.Errorf("--web %s: %s: %s, %v, %.200s; want %s", web, url, r.Status, err, body, want)
+			}
+		}
+	}
+}
+
 // TestWebWithKeys checks that a web port that other machines can reach uses HTTPS,
 // and shows callers without a key only the probes.
 func TestWebWithKeys(t *testing.T) {

@@ -2,7 +2,6 @@ package boot
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"net/http"
 	"net/url"
@@ -24,6 +23,7 @@ import (
 	"github.com/doozer-store/doozer/server/gate"
 	"github.com/doozer-store/doozer/server/httpapi"
 	"github.com/doozer-store/doozer/server/internal/ports"
+	"github.com/doozer-store/doozer/server/web"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -36,15 +36,21 @@ func (n *Node) webAPI() *httpapi.Handler {
 	return httpapi.New(httpapi.Config{Node: n.server.Local(), Sessions: n.sessions, Caller: n.security.webCaller, Hosts: hosts})
 }
 
-// secureWeb returns the TLS configuration of the web port, and a function that checks
-// who may see more than the probes. Both are nil unless the node has a key and other
-// machines can reach the port.
-func (n *Node) secureWeb() (*tls.Config, func(*http.Request) error) {
+// secureWeb sets how the web port identifies the node and its callers. A node with a
+// key always offers TLS, because a client with a key file uses nothing else. If other
+// machines can reach the port and the node is not insecure, TLS is required, and only
+// the probes are open to everyone.
+func (n *Node) secureWeb(cfg *web.Config) {
 	k := n.security.keys
-	if k == nil || n.security.insecure || address.IsLoopback(n.webLis.Addr().String()) {
-		return nil, nil
+	if k == nil {
+		return
 	}
-	return k.Web(), func(r *http.Request) error {
+	cfg.TLS = k.Web()
+	if n.security.insecure || address.IsLoopback(n.webLis.Addr().String()) {
+		cfg.AllowPlain = true
+		return
+	}
+	cfg.Admit = func(r *http.Request) error {
 		who := access.NewCaller(r.RemoteAddr, n.security.shown(k.WebClient(r.TLS)), gate.Token(r.Header.Get("Authorization")))
 		may := n.machine.Permit(who)
 		denied := may.Admin()
