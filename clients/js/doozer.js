@@ -1046,7 +1046,9 @@ function tlsAgent(nodejs, paths) {
   const checkServerIdentity = (host, cert) =>
     pinned && !tls.checkServerIdentity('doozer', cert) ? undefined : tls.checkServerIdentity(host, cert)
 
-  const agent = new https.Agent({ keepAlive: true, checkServerIdentity })
+  // Without ALPN, a web port on loopback offers no TLS. That suits a client that couldn't verify its certificate.
+  const ALPNProtocols = paths.key || paths.ca ? ['http/1.1'] : undefined
+  const agent = new https.Agent({ keepAlive: true, checkServerIdentity, ALPNProtocols })
   const connect = agent.createConnection.bind(agent)
   agent.createConnection = (options, callback) => {
     const files = reload() === foreign ? trusted : newest
@@ -1112,6 +1114,14 @@ function nodeAdapter(nodejs, paths) {
   const plain = new http.Agent({ keepAlive: true })
   let secure = paths.key || paths.ca ? tlsAgent(nodejs, paths) : undefined
 
+  function explain({ message, code }, url) {
+    if (!/wrong.version.number|packet length too long/i.test(message)) return message || `${code}`
+    const plainUrl = `http://${new URL(url).host}`
+    if (!paths.key && !paths.ca) return `the port has no TLS: use ${plainUrl}`
+    const fix = `check the address, upgrade the node, or use ${plainUrl} with a token`
+    return `the port has no TLS, so it may belong to another cluster: ${fix}`
+  }
+
   async function* chunksOf(response) {
     try {
       yield* response
@@ -1139,8 +1149,7 @@ function nodeAdapter(nodejs, paths) {
             chunks: chunksOf(response),
           })
         })
-        const fail = (cause) =>
-          reject(new RetryableError(cause.message || `${cause.code}`, { rejected: !connected, cause }))
+        const fail = (cause) => reject(new RetryableError(explain(cause, url), { rejected: !connected, cause }))
         request.on('error', fail)
         const stopListening = onAbort([signal], () => request.destroy())
         request.on('close', stopListening)
@@ -1244,7 +1253,7 @@ function splitUri(uri) {
     return [query.getAll('ca'), query.get('key') ?? undefined, query.get('stay') ?? undefined]
   }
   if (!text.includes('://')) {
-    if (!nodejs && text.startsWith('/')) return [[new URL(text, globalThis.location.href).href]]
+    if (!nodejs && globalThis.location && text.startsWith('/')) return [[new URL(text, globalThis.location.href).href]]
     if (/[/\\]|\.(key|node)$/.test(text) || isFile(text)) return [[], text]
   }
   return [text.split(/[\s,]+/).filter(Boolean)]
@@ -1269,7 +1278,7 @@ function parseAddress(address, secure) {
   if (!url || !/^https?:$/.test(url.protocol) || url.search) {
     throw new TypeError(`bad address ${JSON.stringify(address)}: use http://HOST:8000`)
   }
-  // A web port on loopback has no TLS, even in a cluster with keys.
+  // A web port on loopback accepts plain HTTP, even in a cluster with keys.
   const mayBePlain = bare && secure && /^(127(\.\d+){3}|\[::1\]|localhost)$/.test(url.hostname)
   return { url: url.origin + url.pathname.replace(/\/$/, ''), mayBePlain }
 }
@@ -1291,6 +1300,7 @@ const NOT_TLS = ['EPROTO', 'ERR_SSL_WRONG_VERSION_NUMBER', 'ERR_SSL_PACKET_LENGT
 class Nodes {
   #adapter
   #secure
+  #verifies
   #seeds
   #endpoints
   #current
@@ -1302,11 +1312,13 @@ class Nodes {
   constructor(uri, { key, ca, token = nodejs?.env.DOOZER_TOKEN, fetch, timeout, discover = Boolean(nodejs) }) {
     const [given, keyOfUri, stay] = uri === undefined && key ? [[]] : splitUri(uri ?? defaultUri())
     key ??= keyOfUri
-    if ((key || ca) && (fetch || !nodejs)) throw new TypeError("fetch can't use a key or ca: use a token")
+    if ((key || ca) && fetch) throw new TypeError("fetch can't use a key or ca: use a token")
+    if ((key || ca) && !nodejs) throw new TypeError('a key or ca needs Node.js 20.16 or later: upgrade, or use a token')
     const adapter = nodejs && !fetch ? nodeAdapter(nodejs, { key, ca }) : fetchAdapter(fetch ?? globalThis.fetch)
     this.#adapter = token ? withToken(adapter, token) : adapter
 
-    this.#secure = Boolean(key || ca || token)
+    this.#verifies = Boolean(key || ca)
+    this.#secure = this.#verifies || Boolean(token)
     const addresses = given.length === 0 && key ? addressesIn(key) : given
     if (addresses.length === 0) throw new TypeError('no address of a node: pass http://HOST:8000')
     this.#endpoints = this.#seeds = addresses.map((address) => parseAddress(address, this.#secure))
@@ -1332,7 +1344,9 @@ class Nodes {
 
   fail(endpoint, error) {
     this.#lastFailure = { url: endpoint.url, error }
-    if (endpoint.mayBePlain && NOT_TLS.includes(Object(error.cause).code)) {
+    // A token alone can't identify a cluster, so it may use plain HTTP on loopback. A key file or certificate does, and
+    // only TLS can check it.
+    if (endpoint.mayBePlain && !this.#verifies && NOT_TLS.includes(Object(error.cause).code)) {
       endpoint.url = endpoint.url.replace('https:', 'http:')
     } else {
       this.leave(endpoint)

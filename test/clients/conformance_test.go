@@ -79,7 +79,7 @@ func startSite(t *testing.T, options fields) *site {
 	})
 	for _, n := range s.Nodes() {
 		if s.keys {
-			s.startWithTLS(t, n)
+			s.startWithKey(t, n, options["loopback"] != "")
 		} else {
 			n.Start()
 		}
@@ -93,11 +93,15 @@ func startSite(t *testing.T, options fields) *site {
 	return s
 }
 
-// startWithTLS starts a node whose web port uses TLS. A port on loopback does not.
-func (s *site) startWithTLS(t *testing.T, n *cluster.Node) {
+// startWithKey starts a node whose web port requires TLS, unless it is on loopback.
+func (s *site) startWithKey(t *testing.T, n *cluster.Node, loopback bool) {
 	t.Helper()
-	_, port, _ := net.SplitHostPort(n.WebAddr())
-	p, err := cluster.StartProcess(n.LogPath(), filepath.Join(s.programs, "doozerd"), n.Args("--web", ":"+port)...)
+	web := n.WebAddr()
+	if !loopback {
+		_, port, _ := net.SplitHostPort(web)
+		web = ":" + port
+	}
+	p, err := cluster.StartProcess(n.LogPath(), filepath.Join(s.programs, "doozerd"), n.Args("--web", web)...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -111,7 +111,7 @@
 // These lines come before the steps:
 //
 //	needs FEATURE...  run only with drivers that have these features
-//	cluster OPTION... start a separate cluster: nodes=N, history=N, keys, links
+//	cluster OPTION... start a separate cluster: nodes=N, history=N, keys, loopback, links
 //	once              run once, and not for each driver
 //
 // The runner performs these verbs of a process itself:

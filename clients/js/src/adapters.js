@@ -75,6 +75,18 @@ export function nodeAdapter(nodejs, paths) {
   const plain = new http.Agent({ keepAlive: true })
   let secure = paths.key || paths.ca ? tlsAgent(nodejs, paths) : undefined
 
+  /**
+   * @param {Error & { code?: string }} cause
+   * @param {string} url
+   */
+  function explain({ message, code }, url) {
+    if (!/wrong.version.number|packet length too long/i.test(message)) return message || `${code}`
+    const plainUrl = `http://${new URL(url).host}`
+    if (!paths.key && !paths.ca) return `the port has no TLS: use ${plainUrl}`
+    const fix = `check the address, upgrade the node, or use ${plainUrl} with a token`
+    return `the port has no TLS, so it may belong to another cluster: ${fix}`
+  }
+
   /** @param {import('node:http').IncomingMessage} response */
   async function* chunksOf(response) {
     try {
@@ -104,8 +116,7 @@ export function nodeAdapter(nodejs, paths) {
           })
         })
         /** @param {Error & { code?: string }} cause */
-        const fail = (cause) =>
-          reject(new RetryableError(cause.message || `${cause.code}`, { rejected: !connected, cause }))
+        const fail = (cause) => reject(new RetryableError(explain(cause, url), { rejected: !connected, cause }))
         request.on('error', fail)
         const stopListening = onAbort([signal], () => request.destroy())
         request.on('close', stopListening)

@@ -90,7 +90,9 @@ export function tlsAgent(nodejs, paths) {
   const checkServerIdentity = (host, cert) =>
     pinned && !tls.checkServerIdentity('doozer', cert) ? undefined : tls.checkServerIdentity(host, cert)
 
-  const agent = new https.Agent({ keepAlive: true, checkServerIdentity })
+  // Without ALPN, a web port on loopback offers no TLS. That suits a client that couldn't verify its certificate.
+  const ALPNProtocols = paths.key || paths.ca ? ['http/1.1'] : undefined
+  const agent = new https.Agent({ keepAlive: true, checkServerIdentity, ALPNProtocols })
   const connect = agent.createConnection.bind(agent)
   agent.createConnection = (options, callback) => {
     const files = reload() === foreign ? trusted : newest

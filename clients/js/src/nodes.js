@@ -24,6 +24,7 @@ const NOT_TLS = ['EPROTO', 'ERR_SSL_WRONG_VERSION_NUMBER', 'ERR_SSL_PACKET_LENGT
 export class Nodes {
   #adapter
   #secure
+  #verifies
   #seeds
   #endpoints
   #current
@@ -40,11 +41,13 @@ export class Nodes {
   constructor(uri, { key, ca, token = nodejs?.env.DOOZER_TOKEN, fetch, timeout, discover = Boolean(nodejs) }) {
     const [given, keyOfUri, stay] = uri === undefined && key ? [[]] : splitUri(uri ?? defaultUri())
     key ??= keyOfUri
-    if ((key || ca) && (fetch || !nodejs)) throw new TypeError("fetch can't use a key or ca: use a token")
+    if ((key || ca) && fetch) throw new TypeError("fetch can't use a key or ca: use a token")
+    if ((key || ca) && !nodejs) throw new TypeError('a key or ca needs Node.js 20.16 or later: upgrade, or use a token')
     const adapter = nodejs && !fetch ? nodeAdapter(nodejs, { key, ca }) : fetchAdapter(fetch ?? globalThis.fetch)
     this.#adapter = token ? withToken(adapter, token) : adapter
 
-    this.#secure = Boolean(key || ca || token)
+    this.#verifies = Boolean(key || ca)
+    this.#secure = this.#verifies || Boolean(token)
     const addresses = given.length === 0 && key ? addressesIn(key) : given
     if (addresses.length === 0) throw new TypeError('no address of a node: pass http://HOST:8000')
     this.#endpoints = this.#seeds = addresses.map((address) => parseAddress(address, this.#secure))
@@ -79,7 +82,9 @@ export class Nodes {
    */
   fail(endpoint, error) {
     this.#lastFailure = { url: endpoint.url, error }
-    if (endpoint.mayBePlain && NOT_TLS.includes(Object(error.cause).code)) {
+    // A token alone can't identify a cluster, so it may use plain HTTP on loopback. A key file or certificate does, and
+    // only TLS can check it.
+    if (endpoint.mayBePlain && !this.#verifies && NOT_TLS.includes(Object(error.cause).code)) {
       endpoint.url = endpoint.url.replace('https:', 'http:')
     } else {
       this.leave(endpoint)

@@ -22,7 +22,7 @@ export function splitUri(uri) {
     return [query.getAll('ca'), query.get('key') ?? undefined, query.get('stay') ?? undefined]
   }
   if (!text.includes('://')) {
-    if (!nodejs && text.startsWith('/')) return [[new URL(text, globalThis.location.href).href]]
+    if (!nodejs && globalThis.location && text.startsWith('/')) return [[new URL(text, globalThis.location.href).href]]
     if (/[/\\]|\.(key|node)$/.test(text) || isFile(text)) return [[], text]
   }
   return [text.split(/[\s,]+/).filter(Boolean)]
@@ -52,7 +52,7 @@ export function parseAddress(address, secure) {
   if (!url || !/^https?:$/.test(url.protocol) || url.search) {
     throw new TypeError(`bad address ${JSON.stringify(address)}: use http://HOST:8000`)
   }
-  // A web port on loopback has no TLS, even in a cluster with keys.
+  // A web port on loopback accepts plain HTTP, even in a cluster with keys.
   const mayBePlain = bare && secure && /^(127(\.\d+){3}|\[::1\]|localhost)$/.test(url.hostname)
   return { url: url.origin + url.pathname.replace(/\/$/, ''), mayBePlain }
 }

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { getEventListeners } from 'node:events'
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
 import { describe, it } from 'node:test'
 import { Client, ConflictError, DeniedError, UnavailableError, UnknownOutcomeError } from 'doozer'
 import { hang, problem, setUp, suspend, until, uri } from './helpers.js'
@@ -192,6 +195,34 @@ describe('addresses', () => {
     const store = new Client(new URL(uri).host, { token: 'secret', timeout: 60_000 })
     t.after(() => store.close())
     assert.equal(await store.get('/missing'), null)
+  })
+
+  it('never uses plain HTTP with a key file or certificate', async (t) => {
+    const directory = mkdtempSync(`${tmpdir()}/doozer-`)
+    t.after(() => rmSync(directory, { recursive: true }))
+    const key = `${directory}/key`
+    execFileSync(process.env.DOOZERD, ['init', `--dir=${directory}`, `--key=${key}`, 'a=127.0.0.1'])
+    const { store, path } = setUp(t)
+    for (const options of [{ key }, { key, token: 'secret' }, { ca: key, token: 'secret' }]) {
+      // On a busy machine, a call can time out before its first handshake fails.
+      await until(t, async () => {
+        const stranger = new Client(new URL(uri).host, { ...options, timeout: 200 })
+        const outcome = await stranger.set(path, 1).catch((error) => error)
+        await stranger.close()
+        assert.ok(outcome instanceof UnavailableError, `the write returned ${outcome}`)
+        return outcome.message.includes('may belong to another cluster')
+      })
+    }
+    assert.equal(await store.get(path), null)
+  })
+
+  it('names the version of Node.js that a key file needs', () => {
+    const program = `delete process.getBuiltinModule
+      const { Client } = await import('doozer')
+      new Client('/etc/app.key')`
+    const options = { cwd: import.meta.dirname, stdio: 'pipe' }
+    const run = () => execFileSync(process.execPath, ['--input-type=module', '-e', program], options)
+    assert.throws(run, /TypeError: a key or ca needs Node.js 20.16/)
   })
 
   it('rejects bad settings at once', () => {

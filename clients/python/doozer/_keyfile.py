@@ -36,6 +36,8 @@ def tls_context(key: Path | None, ca: Path | None) -> ssl.SSLContext:
         raise ValueError(damaged if ssl.HAS_TLSv1_3 else OLD_TLS) from error
     # Python 3.13 demands extensions that nodes don't, and that `openssl req` omits.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    # Without ALPN, a web port on loopback offers no TLS.
+    context.set_alpn_protocols(["http/1.1"])
     return context
 
 

@@ -127,10 +127,11 @@ class Target:
         try:
             return self._dial_tls(node, limit)
         except ssl.SSLError as error:
-            # A web port on loopback has no TLS, even in a cluster with keys.
+            # A token alone can't identify a cluster, so it may use plain HTTP on
+            # loopback. A key file or certificate does, and only TLS can check it.
+            needs_tls = self.key or self.ca or node.scheme or not node.is_loopback
             unverified = isinstance(error, ssl.SSLCertVerificationError)
-            has_tls = unverified or ssl_reason(error) == VERSION_REJECTED
-            if has_tls or node.scheme or not node.is_loopback:
+            if needs_tls or unverified or ssl_reason(error) == VERSION_REJECTED:
                 raise
             return _dial(node, limit)
 

@@ -42,9 +42,10 @@ MAX_IDLE_CONNECTIONS = 16
 # Further calls wait, so that a burst can't use up the file descriptors.
 MAX_ACTIVE_CALLS = 64
 
-KEY_NEEDS_TLS = (
-    " (the key was not used, because this web port has no TLS:"
-    f" set DOOZER_TOKEN, or start the node with --web :{WEB_PORT})"
+KEY_NEEDS_TLS = " (the key was not used: remove http:// from the address)"
+UNPROVEN = (
+    "the port has no TLS, so it may belong to another cluster: check the address,"
+    " upgrade the node, or use http://{} with a token"
 )
 RETRY_STATUSES = (429, 503, 504)
 ERROR_CLASSES = {
@@ -413,6 +414,8 @@ class Transport:
                 raise AttemptFailed(OLD_TLS, permanent=True) from error
             if ssl_reason(error) == "WRONG_VERSION_NUMBER":
                 reason = f"the port has no TLS: use http://{node}"
+                if self._target.key or self._target.ca:
+                    reason = UNPROVEN.format(node)
                 raise AttemptFailed(reason, permanent=True) from error
             raise AttemptFailed(error) from error
         except (OSError, ValueError) as error:  # The key file may be half written.

@@ -90,7 +90,7 @@ class Secured(NamedTuple):
 def secured(
     request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Secured]:
-    """A node with keys. Its web port has TLS only if other machines can reach it."""
+    """A node with keys. On loopback, its web port also accepts plain HTTP."""
     directory = tmp_path_factory.mktemp("keys")
     key = init(directory, f"a={free_address()}")
     web = everywhere() if request.param == "TLS" else ""
@@ -111,11 +111,14 @@ def test_token(secured: Secured, monkeypatch: pytest.MonkeyPatch) -> None:
         doozer.Client(secured.address, ca=secured.key, token="wrong").get("/app/a")
 
 
-@pytest.mark.parametrize("secured", ["TLS"], indirect=True)
 def test_key(secured: Secured, tmp_path: Path) -> None:
     assert doozer.Client(secured.address, key=secured.key).set("/anywhere", 1)
     with pytest.raises(doozer.Error, match="this cluster's key file"):
         doozer.Client(secured.address, key=init(tmp_path, "a=h1")).get("/anywhere")
+
+
+@pytest.mark.parametrize("secured", ["TLS"], indirect=True)
+def test_port_that_requires_tls(secured: Secured) -> None:
     with pytest.raises(doozer.Error, match="ca="):
         doozer.Client(secured.address, token=secured.token).get("/app/a")
     with pytest.raises(doozer.Error, match="HTTPS"):
@@ -178,9 +181,22 @@ def test_plain_openssl_ca(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
 
 
 @pytest.mark.parametrize("secured", ["loopback"], indirect=True)
-def test_key_without_tls(secured: Secured) -> None:
-    with pytest.raises(doozer.Denied, match="set DOOZER_TOKEN"):
-        doozer.Client(secured.address, key=secured.key).get("/app/a")
+def test_plain_http_on_loopback(secured: Secured) -> None:
+    store = doozer.Client(secured.address, token=secured.token, timeout=PATIENCE)
+    assert store.set("/app/a", 1)
+    with pytest.raises(doozer.Denied, match="remove http://"):
+        doozer.Client(f"http://{secured.address}", key=secured.key).get("/app/a")
+
+
+@pytest.mark.parametrize("option", ["key", "ca"])
+@pytest.mark.parametrize("token", [None, "secret"])
+def test_other_cluster_without_tls(
+    node: Doozerd, tmp_path: Path, option: str, token: str | None
+) -> None:
+    options: dict[str, Any] = {option: init(tmp_path, "a=127.0.0.1"), "token": token}
+    with pytest.raises(doozer.Error, match="may belong to another cluster"):
+        doozer.Client(node.web, timeout=PATIENCE, **options).set("/stray", 1)
+    assert doozer.Client(node.url, timeout=PATIENCE).get("/stray") is None
 
 
 def test_https_never_falls_back(node: Doozerd) -> None:
