@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doozer-store/doozer/internal/frame"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -48,10 +49,14 @@ const (
 // decode decodes an Envelope. The data of the entries are parts of b.
 func (in *inbound) decode(b []byte) error {
 	in.raft = nil
+	var elements frame.Elements
+	if err := elements.Add(b, &in.rest); err != nil {
+		return status.Errorf(codes.InvalidArgument, "envelope: %v", err)
+	}
 	var rejected error // error of the first rejected message
 	rest, err := extractField(b, raftField, func(raw []byte) error {
 		var m *raftpb.Message
-		m, rejected = decodeMessage(raw)
+		m, rejected = decodeMessage(raw, &elements)
 		if rejected != nil {
 			rejected = status.Errorf(codes.InvalidArgument, "raft message: %v", rejected)
 			return rejected
@@ -74,8 +79,12 @@ func (in *inbound) decode(b []byte) error {
 	return nil
 }
 
-func decodeMessage(b []byte) (*raftpb.Message, error) {
+// decodeMessage decodes a Raft message, unless that would make too many elements.
+func decodeMessage(b []byte, elements *frame.Elements) (*raftpb.Message, error) {
 	m := &raftpb.Message{}
+	if err := elements.Add(b, m); err != nil {
+		return nil, err
+	}
 	var entries []*raftpb.Entry
 	rest, err := extractField(b, entriesField, func(raw []byte) error {
 		e, err := decodeEntry(raw)

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/doozer-store/doozer/internal/frame"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -128,8 +129,8 @@ func (p *peerServer) Snapshot(stream peerpb.Peer_SnapshotServer) error {
 	if err != nil {
 		return err
 	}
-	m := &raftpb.Message{}
-	if err := proto.Unmarshal(first.GetMessage(), m); err != nil {
+	m, err := decodeMessage(first.GetMessage(), new(frame.Elements))
+	if err != nil {
 		return status.Errorf(codes.InvalidArgument, "raft message: %v", err)
 	}
 	if err := t.checkAddressing(l.id, m); err != nil {

@@ -1,5 +1,5 @@
-// Package frame has what clients and nodes share to decode the messages of a Do stream
-// without generated code.
+// Package frame reads protobuf messages without generated code: the messages of a Do stream,
+// for clients and nodes, and the size of any message that a node receives.
 package frame
 
 import "google.golang.org/protobuf/encoding/protowire"

@@ -9,6 +9,7 @@ import (
 
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
+	"github.com/doozer-store/doozer/internal/frame"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/store"
 )
@@ -33,11 +34,11 @@ func TestMeasure(t *testing.T) {
 			Conditions: slices.Repeat([]*doozerpb.Condition{cond}, store.MaxTxnParts),
 			Ops:        slices.Repeat([]*doozerpb.Op{{}}, store.MaxTxnParts),
 		}, elements: 3 * store.MaxTxnParts},
-		"too many messages": {m: &doozerpb.TxnRequest{Ops: slices.Repeat([]*doozerpb.Op{{}}, maxElements+1)}, err: errTooManyElements},
+		"too many messages": {m: &doozerpb.TxnRequest{Ops: slices.Repeat([]*doozerpb.Op{{}}, frame.MaxElements+1)}, err: errTooManyElements},
 		"numbers":           {m: &doozerpb.WatchesRequest{Close: []uint64{1, 1 << 40, 0}}, elements: 3},
-		"too many numbers":  {m: &doozerpb.WatchesRequest{Close: make([]uint64, maxElements+1)}, err: errTooManyElements},
+		"too many numbers":  {m: &doozerpb.WatchesRequest{Close: make([]uint64, frame.MaxElements+1)}, err: errTooManyElements},
 		"nested":            {m: nested(128), elements: 256},
-		"too deep":          {m: nested(MaxDepth), err: errTooDeep},
+		"too deep":          {m: nested(frame.MaxDepth), err: frame.ErrTooDeep},
 	} {
 		b, _ := proto.Marshal(row.m)
 		size, err := Measure(b, row.m)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/doozer-store/doozer/internal/frame"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protopath"
@@ -160,7 +161,7 @@ func TestDecodeSkipsUnknownFields(t *testing.T) {
 
 func TestTxnWithTooManyPartsIsNotUnpacked(t *testing.T) {
 	txn := &doozerpb.TxnRequest{}
-	for range maxElements + 1 {
+	for range frame.MaxElements + 1 {
 		txn.Ops = append(txn.Ops, &doozerpb.Op{})
 	}
 	b, _ := proto.Marshal(&doozerpb.DoRequest{Requests: []*doozerpb.Request{{Tag: 1, Op: &doozerpb.Request_Txn{Txn: txn}}}})

@@ -23,10 +23,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
+	"github.com/doozer-store/doozer/internal/frame"
 	"github.com/doozer-store/doozer/internal/jsonsize"
 	"github.com/doozer-store/doozer/internal/transfer"
 	"github.com/doozer-store/doozer/server/quota"
-	"github.com/doozer-store/doozer/server/wire"
 )
 
 // routes has the paths below /v3/ of each method. A path that ends in a slash also stands
@@ -245,7 +245,7 @@ func (x *exchange) RecvMsg(m any) error {
 	var raw json.RawMessage
 	err := x.in.Decode(&raw)
 	if err == nil {
-		err = protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: wire.MaxDepth}.Unmarshal(raw, m.(proto.Message))
+		err = protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: frame.MaxDepth}.Unmarshal(raw, m.(proto.Message))
 	}
 	if err != nil && err != io.EOF {
 		return status.Error(codes.InvalidArgument, err.Error())
