@@ -239,7 +239,9 @@ func (c *Client) finalError(k *call, err error) error {
 // abortError returns the error of a call whose deadline passed, whose context was
 // canceled or whose client was closed. It includes what is known about the reason.
 func (c *Client) abortError(k *call, cause error) error {
-	cause = unserved(cause)
+	if k.Verb != pipe.VerbAwait { // it waits for a change, so its timeout alone is no outage
+		cause = unserved(cause)
+	}
 	if c.life.Err() != nil {
 		cause = ErrClosed
 	}

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -59,4 +60,23 @@ func TestStreamsTimeOutInOutage(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Over a long link, the node's response to an Await that runs out of time comes too late.
+func TestDistantAwaitIsNoOutage(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		c.SlowClients(doozertest.Link{Delay: 150 * time.Millisecond})
+		db := c.Client()
+		db.Set(t.Context(), "/l/first", nil)
+		own, err := db.Set(t.Context(), "/l/second", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		_, err = db.Await(ctx, client.Await{Glob: "/l/*", Before: own, For: time.Minute})
+		if !errors.Is(err, context.DeadlineExceeded) || client.Unavailable(err) {
+			t.Errorf("Await = %v, want a timeout that is not Unavailable", err)
+		}
+	})
 }
