@@ -59,9 +59,15 @@ func (s *Server) commit(ctx context.Context, permit access.Permit, cmd *store.Co
 	if e := c.reserve(permit, cmd); e != nil {
 		return 0, e
 	}
+	if c.mustWait() {
+		if e := c.awaitSteps(ctx); e != nil {
+			c.release()
+			return 0, e
+		}
+	}
 	proposal := &c.Proposal
 	if s.needsState(cmd) {
-		if e := c.prepareCommit(cmd); e != nil {
+		if e := s.prepareCommit(cmd); e != nil {
 			c.release()
 			return 0, e
 		}
@@ -86,9 +92,9 @@ func (s *Server) validateCommit(cmd *store.Command) *doozerpb.Error {
 	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: s.limits.MaxValue, MaxCommand: s.limits.MaxCommand, Level3: level3}))
 }
 
-// prepareCommit is like prepare, but also returns an error if cmd is sure to fail.
-func (c *pendingWrite) prepareCommit(cmd *store.Command) *doozerpb.Error {
-	if e := c.prepare(cmd); e != nil {
+// prepareCommit is like prepareWrite, but also returns an error if cmd is sure to fail.
+func (s *Server) prepareCommit(cmd *store.Command) *doozerpb.Error {
+	if e := s.prepareWrite(cmd); e != nil {
 		return e
 	}
 	for i, cond := range cmd.Conds {

@@ -119,19 +119,47 @@ func limitProposalSteps(t *testing.T) {
 	} {
 		n.c.set(func(f *fakeConsensus) { f.held = true })
 		d.send(req(1), req(2), setReq(3, "/small/write", ""))
-		poll.Until(t, "the last write to be pending", func() bool {
-			pending := false
-			n.c.set(func(f *fakeConsensus) { pending = len(f.pending)+len(f.reads) >= 2 && n.used(quota.Proposals) >= 2 })
-			return pending
-		})
+		if r := d.recv(1)[0]; r.Tag != 2 || r.GetError().GetCode() != doozerpb.Code_OVERLOADED {
+			t.Errorf("%s: %v, want OVERLOADED for the second expensive write", name, r)
+		}
+		poll.Until(t, "the other writes to be pending", func() bool { return n.used(quota.Proposals) == 2 })
 		n.c.set(func(f *fakeConsensus) { f.held = false })
-		for _, r := range d.recv(3) {
-			if refused := r.GetError().GetCode() == doozerpb.Code_OVERLOADED; refused != (r.Tag == 2) {
-				t.Errorf("%s: write %d: %v; only the second expensive one must be refused", name, r.Tag, r.GetError())
+		for _, r := range d.recv(2) {
+			if r.GetError() != nil {
+				t.Errorf("%s: write %d: %v", name, r.Tag, r.GetError())
 			}
 		}
 		if steps := n.used(quota.ProposalSteps); steps != 0 {
 			t.Errorf("%s: %d steps still count", name, steps)
+		}
+	}
+}
+
+// Two heavy writes fill the budget. Further ones wait until their deadline, and others don't.
+func TestHeavyWritesWait(t *testing.T) {
+	n := startLevel3(t, quota.Limits{ProposalSteps: 6 * quota.HeavySteps})
+	heavy := strings.Repeat("/a", 2000)
+	d := openDo(t, n)
+	n.c.set(func(f *fakeConsensus) { f.held = true })
+	impatient := setReq(4, heavy, "")
+	impatient.TimeoutMs = 1
+	d.send(setReq(1, heavy, ""), setReq(2, heavy, ""), setReq(3, heavy, ""), impatient, setReq(5, strings.Repeat("/b", 20), ""))
+	if r := d.recv(1)[0]; r.Tag != 4 || r.GetError().GetCode() != doozerpb.Code_OVERLOADED {
+		t.Errorf("got %v, want OVERLOADED for the write that can't wait", r)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+	defer cancel()
+	if _, e := n.Local().Commit(ctx, access.Permit{}, &store.Command{Kind: store.Write, Ops: []store.Op{{Path: heavy}}}); e.GetCode() != doozerpb.Code_OVERLOADED {
+		t.Errorf("at another port: %v, want OVERLOADED", e)
+	}
+	poll.Until(t, "three writes to be proposed", func() (ok bool) {
+		n.c.set(func(f *fakeConsensus) { ok = len(f.pending) == 3 })
+		return ok
+	})
+	n.c.set(func(f *fakeConsensus) { f.held = false })
+	for _, r := range d.recv(4) {
+		if r.GetError() != nil {
+			t.Errorf("write %d: %v", r.Tag, r.GetError())
 		}
 	}
 }

@@ -137,8 +137,8 @@ func failing(err error) func(*node) {
 }
 
 // otherLimits are the limits of package gate, which TestGateConns and
-// TestGateHandshakes reach, and the limits that only grpc enforces and tests.
-var otherLimits = "Conns Handshakes Window KeepaliveTime KeepaliveTimeout MinPing"
+// TestGateHandshakes reach, the Memory of package quota's tests, and the limits that only grpc enforces and tests.
+var otherLimits = "Memory Conns Handshakes Window KeepaliveTime KeepaliveTimeout MinPing"
 
 // TestEveryLimit reaches each limit and checks the effect that quota.Limits documents.
 // The test fails if a limit has no row.

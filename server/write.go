@@ -22,12 +22,14 @@ type pendingWrite struct {
 	s     *Server
 	who   *access.Caller
 	share *quota.Share // share that the write counts against
-	steps int          // counted against share
-	to    sink
-	tag   uint64
-	verb  wire.Verb
-	size  int
-	start int64
+	steps int          // its cost
+	// hasSteps reports whether a heavy write has its part of the budget of heavy writes.
+	hasSteps bool
+	to       sink
+	tag      uint64
+	verb     wire.Verb
+	size     int
+	start    int64
 	// stage is checking, proposed or withdrawn. Only unary writes set it before
 	// their first proposal, since only they can be withdrawn.
 	stage atomic.Int32
@@ -67,29 +69,53 @@ func (c *pendingWrite) reserve(permit access.Permit, cmd *store.Command) *doozer
 		h.Release(quota.Proposals, 1)
 		return e
 	}
-	c.share = h
-	e := c.reserveSteps(cmd.Cost())
-	if e != nil {
-		c.release()
+	c.steps = c.s.cost(cmd)
+	if e := h.Reserve(quota.ProposalSteps, c.countedSteps()); e != nil {
+		h.Release(quota.Proposals, 1)
+		h.Release(quota.ProposalBytes, len(c.Data))
+		return e
 	}
-	return e
+	c.share = h
+	c.hasSteps = c.steps > quota.HeavySteps && h.TrySteps(c.steps)
+	return nil
 }
 
-// reserveSteps makes the write count with the given cost, instead of its previous one.
-func (c *pendingWrite) reserveSteps(cost int) *doozerpb.Error {
-	c.share.Release(quota.ProposalSteps, c.steps)
-	c.steps = max(0, cost-quota.FreeSteps)
-	e := c.share.Reserve(quota.ProposalSteps, c.steps)
-	if e != nil {
-		c.steps = 0
+// countedSteps returns the steps that count against quota.ProposalSteps.
+func (c *pendingWrite) countedSteps() int {
+	return max(0, min(c.steps, quota.HeavySteps)-quota.FreeSteps)
+}
+
+// mustWait reports whether awaitSteps must be called before the write is proposed.
+func (c *pendingWrite) mustWait() bool { return c.steps > quota.HeavySteps && !c.hasSteps }
+
+// awaitSteps waits until other heavy writes have been applied.
+func (c *pendingWrite) awaitSteps(ctx context.Context) *doozerpb.Error {
+	ctx, cancel := context.WithDeadline(ctx, c.Deadline)
+	defer cancel()
+	if c.share.AwaitSteps(ctx, c.steps) != nil {
+		return wire.Overloaded("the node is busy with other large writes; nothing was done")
 	}
-	return e
+	c.hasSteps = true
+	return nil
+}
+
+// cost returns the steps that cmd takes in the current state. If it is too expensive,
+// prepareWrite will refuse it.
+func (s *Server) cost(cmd *store.Command) int {
+	steps := 0
+	if cmd.NeedsPrepare() {
+		steps, _ = s.machine.Cost(cmd)
+	}
+	return cmd.Cost() + steps
 }
 
 func (c *pendingWrite) release() {
 	c.share.Release(quota.Proposals, 1)
 	c.share.Release(quota.ProposalBytes, len(c.Data))
-	c.share.Release(quota.ProposalSteps, c.steps)
+	c.share.Release(quota.ProposalSteps, c.countedSteps())
+	if c.hasSteps {
+		c.share.ReleaseSteps(c.steps)
+	}
 }
 
 func (c *pendingWrite) deliver(a wire.Response) {
@@ -97,7 +123,7 @@ func (c *pendingWrite) deliver(a wire.Response) {
 	c.to.deliver(a)
 }
 
-// needsState reports whether cmd must be passed to prepare before it is proposed.
+// needsState reports whether cmd must be passed to prepareWrite before it is proposed.
 func (s *Server) needsState(cmd *store.Command) bool {
 	if cmd.NeedsPrepare() {
 		return true
@@ -109,16 +135,12 @@ func (s *Server) needsState(cmd *store.Command) bool {
 	return err != nil
 }
 
-// prepare counts what cmd costs in the current state, and makes it ready to be proposed.
-func (c *pendingWrite) prepare(cmd *store.Command) *doozerpb.Error {
-	steps, err := c.s.machine.Cost(cmd)
-	if err != nil {
+// prepareWrite makes cmd ready to be proposed, unless the state makes it too expensive.
+func (s *Server) prepareWrite(cmd *store.Command) *doozerpb.Error {
+	if _, err := s.machine.Cost(cmd); err != nil {
 		return wire.ErrorOf(err)
 	}
-	if e := c.reserveSteps(cmd.Cost() + steps); e != nil {
-		return e
-	}
-	return wire.ErrorOf(c.s.machine.Prepare(cmd))
+	return wire.ErrorOf(s.machine.Prepare(cmd))
 }
 
 // recheck checks the command, which was not applied, against the current access
@@ -144,7 +166,7 @@ func (c *pendingWrite) recheck(err error) {
 		return
 	}
 	done := c.done
-	a.Err = c.prepare(&cmd)
+	a.Err = c.s.prepareWrite(&cmd)
 	if a.Err.GetCode() == doozerpb.Code_TOO_LARGE && cmd.Client != 0 {
 		done = c.refuseInLog(&cmd, a)
 	} else if a.Err != nil {
@@ -177,8 +199,18 @@ func (c *pendingWrite) refuseInLog(cmd *store.Command, refusal wire.Response) fu
 
 // permitted reports whether cmd can be proposed now. If not, this node may lack the
 // newest access rules, level or files. So permitted starts a ReadIndex call, after which
-// recheck checks the command again.
+// recheck checks the command again. A heavy write may first have to wait for others.
 func (c *pendingWrite) permitted(permit access.Permit, cmd *store.Command) bool {
+	if c.mustWait() {
+		c.s.wg.Go(func() {
+			if e := c.awaitSteps(c.s.serving); e != nil {
+				c.deliver(wire.Response{Tag: c.tag, Verb: c.verb, Start: c.start, Size: c.size, Err: e})
+				return
+			}
+			c.s.consensus.ReadIndex(c.Deadline, c.recheck)
+		})
+		return false
+	}
 	if !c.s.needsState(cmd) && permit.Check(cmd) == nil {
 		return true
 	}

@@ -165,7 +165,7 @@ func (c *Config) prepare() error {
 		c.clock = time.Now
 	}
 	c.limits.MaxValue = c.MaxValue
-	c.limits.Calls = int(memory.Usable() / 2 / quota.CallBytes)
+	c.limits.Memory = memory.Usable()
 	for _, l := range []struct{ flag, addr string }{{"--listen", c.Listen}, {"--peer-listen", c.PeerListen}, {"--web", c.Web}, {"--etcd", c.Etcd}} {
 		if l.addr == "" || l.flag == "--web" && l.addr == "false" {
 			continue

@@ -49,6 +49,7 @@ func newCountedConn(conn net.Conn, caller *quota.Share, closed func()) *countedC
 	c.known.Store(caller != nil)
 	c.left.Store(maxUnknownBytes)
 	c.unfinished.frames.skip = prefaceBytes
+	c.unfinished.closeConn = func() { c.Close() }
 	c.unfinished.countAgainst(caller)
 	return c
 }

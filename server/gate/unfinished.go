@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"sync"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/stats"
@@ -16,7 +17,8 @@ import (
 // grpc keeps the parts of a message until it is complete, on any number of calls. It
 // has no limit for their sum, and doesn't report it. So a countedConn adds up the
 // payload that it reads, and subtracts each message that reaches a handler. The parts of
-// canceled messages remain counted until the connection is closed.
+// canceled and rejected messages remain counted, although grpc has dropped them. So when memory
+// gets scarce, a connection is closed if it has counted much for a long time.
 
 const (
 	// An HTTP/2 client sends a preface and then frames (RFC 9113, sections 3.4 and 4.1).
@@ -27,6 +29,8 @@ const (
 	// smallRequests is the number of bytes that a connection can always have in
 	// unfinished messages. So heartbeats don't suffer from other programs' writes.
 	smallRequests = 64 << 10
+	// staleAfter is that long time. A value of 1 MiB takes 9 s at 1 Mbit/s.
+	staleAfter = 15 * time.Second
 )
 
 // frames finds the payload of DATA frames in the bytes from a client.
@@ -64,12 +68,14 @@ func (f *frames) payload(next []byte) (n int) {
 
 // unfinished counts the bytes of a connection's messages that no handler has received.
 type unfinished struct {
-	frames frames // owned by the goroutine that reads from the connection
+	frames    frames // owned by the goroutine that reads from the connection
+	closeConn func()
 
 	mu     sync.Mutex   // guards the fields below
 	share  *quota.Share // nil while the caller is unknown
 	bytes  int          // counted against share
 	closed bool
+	stale  *time.Timer // runs while bytes exceeds smallRequests; nil otherwise
 }
 
 var errUnfinished = errors.New("server: the unfinished messages of an identity exceed its limit")
@@ -100,7 +106,24 @@ func (u *unfinished) read(next []byte) error {
 		u.share.Refused()
 		return errUnfinished
 	}
+	if u.bytes > smallRequests && u.stale == nil {
+		u.stale = time.AfterFunc(staleAfter, u.closeIfScarce)
+	}
 	return nil
+}
+
+// closeIfScarce closes the connection if others need the memory that it has counted for long.
+func (u *unfinished) closeIfScarce() {
+	u.mu.Lock()
+	stale := u.stale != nil
+	if stale {
+		u.stale.Reset(time.Second)
+	}
+	u.mu.Unlock()
+	if stale && u.share.RequestsScarce() {
+		u.share.Refused()
+		u.closeConn()
+	}
 }
 
 // received subtracts a message that has reached its handler. n is its size on the wire.
@@ -123,6 +146,10 @@ func (u *unfinished) release(n int) {
 	if n > 0 {
 		u.bytes -= n
 		u.share.AddUnfinished(-n)
+	}
+	if u.bytes <= smallRequests && u.stale != nil {
+		u.stale.Stop()
+		u.stale = nil
 	}
 }
 

@@ -2,7 +2,12 @@ package gate
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/doozer-store/doozer/server/quota"
 )
 
 // TestFrames checks that the payload does not depend on how the bytes are split.
@@ -27,4 +32,38 @@ func TestFrames(t *testing.T) {
 			t.Errorf("in parts of %d bytes: %d, want %d", size, got, want)
 		}
 	}
+}
+
+// The bytes of a canceled message never reach a handler. They must not count for ever.
+func TestStaleBytesCloseTheirConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		g, _, _ := openGate(t, quota.Limits{RequestBytes: 5 * size}, nil)
+		var closed atomic.Int64
+		send := func() *unfinished {
+			u := &unfinished{share: g.cfg.Shares.Unidentified}
+			u.closeConn = func() {
+				closed.Add(1)
+				u.close()
+			}
+			t.Cleanup(u.close)
+			header := []byte{size >> 16, 0, 0, frameData, 0, 0, 0, 0, 1}
+			if err := u.read(append(header, make([]byte, size)...)); err != nil {
+				t.Fatal(err)
+			}
+			return u
+		}
+		send()
+		send().received(size)
+		time.Sleep(2 * staleAfter)
+		if closed.Load() != 0 {
+			t.Error("a connection was closed although memory is plentiful")
+		}
+		send()
+		send()
+		time.Sleep(staleAfter / 2)
+		if closed.Load() != 1 || g.cfg.Shares.Unidentified.RequestsScarce() {
+			t.Errorf("%d connections were closed, want only the stale one", closed.Load())
+		}
+	})
 }

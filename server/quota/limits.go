@@ -3,6 +3,7 @@ package quota
 import (
 	"cmp"
 	"context"
+	"math"
 	"time"
 
 	"github.com/doozer-store/doozer/server/state"
@@ -14,6 +15,8 @@ import (
 type Limits struct {
 	// State is for the Machine. The server doesn't use it.
 	State state.Limits
+	// Memory is the memory of the node in bytes (0 if unknown). Some limits grow with it.
+	Memory int64
 
 	// MaxValue is the maximum size of a file's value in bytes (1 MiB, because
 	// doozer is for small files). A larger write fails with TOO_LARGE.
@@ -57,10 +60,11 @@ type Limits struct {
 	// OVERLOADED.
 	Proposals     int
 	ProposalBytes int
-	// ProposalSteps bounds the cost of the pending writes (2^20 steps, which take about two
-	// seconds to apply; see store.Command.Cost). So a small write never waits long for
-	// expensive ones. The first FreeSteps of each write don't count. Further writes fail
-	// with OVERLOADED.
+	// ProposalSteps bounds the cost of the pending writes (2^19 steps, which take about a
+	// second to apply; see store.Command.Cost). So a small write never waits long for
+	// expensive ones. It applies twice. Writes above HeavySteps wait for each other. The steps
+	// of all writes between FreeSteps and HeavySteps count separately, and further writes
+	// then fail with OVERLOADED.
 	ProposalSteps int
 
 	// Watchers is the maximum number of watches on this node (100,000). Each needs
@@ -99,22 +103,21 @@ type Limits struct {
 
 	// ResponseBytes bounds the large responses and watch messages of one identity that
 	// are being built, or that its clients have not read yet (64 MiB). The node has twice
-	// as much. Further ones wait until the clients read or cancel earlier ones. While some
-	// wait, a connection is closed if one of its calls reads nothing for ResponseStall
-	// (5 s: a third of the default TTL of sessions, whose heartbeats may be queued behind a
-	// waiting response).
+	// as much, or a sixteenth of Memory. Messages above 4 MiB have the same again. Further
+	// ones wait until the clients read or cancel earlier ones. While some wait, a connection
+	// is closed if one of its calls reads nothing for ResponseStall (5 s: a third of the
+	// default TTL of sessions, whose heartbeats may be queued behind a waiting response).
 	ResponseBytes int
 	ResponseStall time.Duration
 	// RequestBytes bounds the memory of one identity's gRPC requests, from their first
-	// byte until they are answered (256 MiB, four times its share of ProposalBytes). The
-	// node has twice as much. From three quarters on, large requests fail with OVERLOADED.
-	// Beyond the limit, a connection that adds to incomplete messages is closed, unless it
-	// has only small ones.
+	// byte until they are answered (a sixteenth of Memory, but from 128 to 256 MiB). The node
+	// has twice as much, or an eighth of Memory. From three quarters on, large requests fail
+	// with OVERLOADED. Beyond the limit, a connection that adds to incomplete messages is
+	// closed, unless it has only small ones.
 	RequestBytes int
-	// Calls is the maximum number of gRPC calls in progress on this node (one for each
-	// CallBytes in half of its memory, or 250,000 if that is unknown). A Go program has
-	// two or three. Streams, which stay open, leave an eighth to unary calls. Further calls
-	// fail with OVERLOADED.
+	// Calls is the maximum number of gRPC calls in progress on this node (as many as fit
+	// into half of Memory). A Go program has two or three. Streams, which stay open, leave an
+	// eighth to unary calls. Further calls fail with OVERLOADED.
 	Calls int
 
 	// Conns is the maximum number of connections to the client port in a cluster
@@ -153,8 +156,10 @@ type Limits struct {
 const (
 	// FreeSteps is the cost of an ordinary write. See Limits.ProposalSteps.
 	FreeSteps = 8
-	// CallBytes is the memory of an idle stream. See Limits.Calls.
-	CallBytes = 24 << 10
+	// HeavySteps is the cost of a transaction with a thousand operations.
+	HeavySteps = 1024
+	// callBytes is the memory of an idle stream.
+	callBytes = 24 << 10
 )
 
 // OrDefault returns l with defaults for all zero fields.
@@ -170,7 +175,7 @@ func (l Limits) OrDefault() Limits {
 	l.RevWaiters = cmp.Or(l.RevWaiters, 100_000)
 	l.Proposals = cmp.Or(l.Proposals, 200_000)
 	l.ProposalBytes = cmp.Or(l.ProposalBytes, 128<<20)
-	l.ProposalSteps = cmp.Or(l.ProposalSteps, 1<<20)
+	l.ProposalSteps = cmp.Or(l.ProposalSteps, 1<<19)
 	l.Watchers = cmp.Or(l.Watchers, 100_000)
 	l.GlobCost = cmp.Or(l.GlobCost, 5000)
 	l.WatchEvents = cmp.Or(l.WatchEvents, 1024)
@@ -182,8 +187,8 @@ func (l Limits) OrDefault() Limits {
 	l.BackupStall = cmp.Or(l.BackupStall, time.Minute)
 	l.ResponseBytes = cmp.Or(l.ResponseBytes, 64<<20)
 	l.ResponseStall = cmp.Or(l.ResponseStall, 5*time.Second)
-	l.RequestBytes = cmp.Or(l.RequestBytes, 256<<20)
-	l.Calls = cmp.Or(l.Calls, 250_000)
+	l.RequestBytes = cmp.Or(l.RequestBytes, min(max(l.partOfMemory(16), 128<<20), 256<<20))
+	l.Calls = cmp.Or(l.Calls, l.partOfMemory(2*callBytes), 250_000)
 	l.Conns = cmp.Or(l.Conns, 20_000)
 	l.Handshakes = cmp.Or(l.Handshakes, 1000)
 	l.ConnStreams = cmp.Or(l.ConnStreams, 2000)
@@ -195,6 +200,15 @@ func (l Limits) OrDefault() Limits {
 	l.MinPing = cmp.Or(l.MinPing, 5*time.Second)
 	return l
 }
+
+// partOfMemory returns Memory divided by n.
+func (l *Limits) partOfMemory(n int64) int { return int(min(l.Memory/n, math.MaxInt32)) }
+
+// nodeResponseBytes returns the limit of ResponseBytes for all identities together.
+func (l *Limits) nodeResponseBytes() int { return max(2*l.ResponseBytes, l.partOfMemory(16)) }
+
+// nodeRequestBytes returns the limit of RequestBytes for all identities together.
+func (l *Limits) nodeRequestBytes() int { return max(2*l.RequestBytes, l.partOfMemory(8)) }
 
 // Timeout returns the time limit of a request with a timeout of ms milliseconds; 0
 // means the default.

@@ -69,6 +69,31 @@ func TestResponsesWaitForTheNode(t *testing.T) {
 	})
 }
 
+func TestBulkDoesNotBlockOrdinaryResponses(t *testing.T) {
+	ann, _, _ := threeShares(Limits{ResponseBytes: 8 * mib})
+	grown := reserved(t, ann, 3*mib)
+	if !grown.Try(8*mib) || ann.NewReservation().Try(5*mib) {
+		t.Error("a reservation that has grown doesn't count as bulk")
+	}
+	reserved(t, ann, 4*mib)
+	reserved(t, ann, 4*mib)
+	grown.Share(nil).Shrink(3 * mib)
+	reserved(t, ann, 5*mib)
+}
+
+func TestLimitsGrowWithMemory(t *testing.T) {
+	for memory, want := range map[int64][4]int{
+		0:       {128 * mib, 256 * mib, 128 * mib, 250_000},
+		2 << 30: {128 * mib, 256 * mib, 128 * mib, 43_690},
+		8 << 30: {256 * mib, 1024 * mib, 512 * mib, 174_762},
+	} {
+		l := Limits{Memory: memory}.OrDefault()
+		if got := [4]int{l.RequestBytes, l.nodeRequestBytes(), l.nodeResponseBytes(), l.Calls}; got != want {
+			t.Errorf("%d bytes: %v, want %v", memory, got, want)
+		}
+	}
+}
+
 func TestGrantCountsOnce(t *testing.T) {
 	ann, bob, _ := threeShares(Limits{ResponseBytes: mib})
 	freed := false

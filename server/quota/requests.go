@@ -10,18 +10,25 @@ import (
 const SmallRequest = 8 << 10
 
 // AddUnfinished adds n, which may be negative, to the bytes of h's requests. It reports
-// whether they exceed Limits.RequestBytes, or those of all identities twice that.
+// whether they exceed Limits.RequestBytes, or those of all identities the node's limit.
 func (h *Share) AddUnfinished(n int) (exceeded bool) {
-	return h.addRequestBytes(n, h.of.limits.RequestBytes)
+	for s := h; s != nil; s = s.node {
+		s.requestBytes.Add(int64(n))
+	}
+	return h.requestsExceed(4)
 }
 
-// addRequestBytes is AddUnfinished with another limit for an identity.
-func (h *Share) addRequestBytes(n, limit int) (exceeded bool) {
+// RequestsScarce reports whether requests use over half of h's limit, or of the node's.
+func (h *Share) RequestsScarce() bool { return h.requestsExceed(2) }
+
+// requestsExceed reports whether requests use more than some quarters of h's limit, or of the
+// node's.
+func (h *Share) requestsExceed(quarters int64) bool {
+	used := h.requestBytes.Load()
 	if h.node == nil {
-		return h.requestBytes.Add(int64(n)) > 2*int64(limit)
+		return 4*used > quarters*int64(h.of.limits.nodeRequestBytes())
 	}
-	exceeded = h.node.addRequestBytes(n, limit)
-	return h.requestBytes.Add(int64(n)) > int64(limit) || exceeded
+	return 4*used > quarters*int64(h.of.limits.RequestBytes) || h.node.requestsExceed(quarters)
 }
 
 // Hold is the part of Limits.RequestBytes that a call has for the requests that it has
@@ -42,8 +49,8 @@ func (h *Hold) Resize(n int) *doozerpb.Error {
 	if growth == 0 || h.share == nil {
 		return nil
 	}
-	exceeded := h.share.addRequestBytes(growth, h.share.of.limits.RequestBytes/4*3)
-	if exceeded && growth > 0 {
+	h.share.AddUnfinished(growth)
+	if growth > 0 && h.share.requestsExceed(3) {
 		h.share.AddUnfinished(-growth)
 		h.share.Refused()
 		return wire.Overloaded("the node has no memory for more large requests at present; nothing was done")

@@ -1,15 +1,8 @@
 package quota
 
 import (
+	"cmp"
 	"context"
-	"runtime"
-	"sync"
-	"sync/atomic"
-	"time"
-
-	"golang.org/x/sync/semaphore"
-
-	"github.com/doozer-store/doozer/internal/transfer"
 )
 
 // SmallResponse is the size in bytes below which a message does not count against
@@ -17,77 +10,17 @@ import (
 // The number of calls bounds their memory.
 const SmallResponse = 4 << 10
 
-// budget is a resource for which calls wait in order of arrival. That of an identity is a
-// part of the node's, so one identity can't fill the queue for the node's.
-type budget struct {
-	own     *semaphore.Weighted
-	node    *budget // nil for the node's
-	waiters atomic.Int64
-}
+// bulkResponse is the size in bytes above which messages have a budget of their own. They take
+// long to read, and a few slow readers can hold all of it. Ordinary messages, which have at most
+// about two values, must not wait for those.
+const bulkResponse = 4 << 20
 
-func newBudget(size int, node *budget) *budget {
-	return &budget{own: semaphore.NewWeighted(int64(size)), node: node}
-}
-
-// try takes n if that needs no wait.
-func (b *budget) try(n int) bool {
-	if b == nil {
-		return true
+// laneOf returns the budget for a message of n bytes.
+func (h *Share) laneOf(n int) *budget {
+	if n > bulkResponse {
+		return h.bulkResponses
 	}
-	if !b.own.TryAcquire(int64(n)) {
-		return false
-	}
-	if !b.node.try(n) {
-		b.own.Release(int64(n))
-		return false
-	}
-	return true
-}
-
-// take waits for n.
-func (b *budget) take(ctx context.Context, n int) error {
-	if b == nil {
-		return nil
-	}
-	if !b.own.TryAcquire(int64(n)) {
-		b.waiters.Add(1)
-		err := b.own.Acquire(ctx, int64(n))
-		b.waiters.Add(-1)
-		if err != nil {
-			return err
-		}
-	}
-	err := b.node.take(ctx, n)
-	if err != nil {
-		b.own.Release(int64(n))
-	}
-	return err
-}
-
-func (b *budget) release(n int) {
-	for ; b != nil; b = b.node {
-		b.own.Release(int64(n))
-	}
-}
-
-// awaited reports whether a call waits for what the users of b hold.
-func (b *budget) awaited() bool { return b != nil && (b.waiters.Load() > 0 || b.node.awaited()) }
-
-// identityTurns returns the number of long reads that one identity may compute at once. More
-// would not finish sooner, but writes would queue behind them for a processor.
-func identityTurns() int { return max(2, runtime.GOMAXPROCS(0)) }
-
-// InTurn calls compute, a part of a long read, when the node has a processor for it. compute
-// must not wait for a client. InTurn returns an error if ctx is done first.
-func (h *Share) InTurn(ctx context.Context, compute func()) error {
-	if h != nil {
-		if err := h.turns.take(ctx, 1); err != nil {
-			return err
-		}
-		defer h.turns.release(1)
-	}
-	compute()
-	return nil
+	return h.responses
 }
 
 // Reservation is the part of Limits.ResponseBytes that a call holds for its next message.
@@ -98,8 +31,9 @@ func (h *Share) InTurn(ctx context.Context, compute func()) error {
 type Reservation struct {
 	share  *Share
 	bytes  int
-	grant  *Grant // covers the message instead of bytes; may be nil
-	wanted int    // by the last call of Try that failed
+	lane   *budget // has the bytes
+	grant  *Grant  // covers the message instead of bytes; may be nil
+	wanted int     // by the last call of Try that failed
 }
 
 // NewReservation returns an empty Reservation, or nil if h is nil.
@@ -131,10 +65,12 @@ func (r *Reservation) Await(ctx context.Context, n int) error {
 		return nil
 	}
 	n = min(n, r.share.of.limits.ResponseBytes)
-	if err := r.share.responses.take(ctx, n); err != nil {
+	lane := r.share.laneOf(n)
+	if err := lane.take(ctx, n); err != nil {
 		return err
 	}
 	r.bytes = n
+	r.lane = lane
 	return nil
 }
 
@@ -146,11 +82,21 @@ func (r *Reservation) Try(n int) bool {
 		return true
 	}
 	n = min(n, r.share.of.limits.ResponseBytes)
-	if n > r.bytes && !r.share.responses.try(n-r.bytes) {
+	if n <= r.bytes {
+		return true
+	}
+	lane := r.share.laneOf(n)
+	kept := 0
+	if lane == r.lane {
+		kept = r.bytes
+	}
+	if !lane.try(n - kept) {
 		r.wanted = n
 		return false
 	}
-	r.bytes = max(r.bytes, n)
+	r.lane.release(r.bytes - kept)
+	r.bytes = n
+	r.lane = lane
 	return true
 }
 
@@ -187,7 +133,7 @@ func (r *Reservation) Detach(n int) *Reservation {
 	if r.Empty() {
 		return nil
 	}
-	kept := &Reservation{share: r.share, bytes: min(n, r.bytes), grant: r.grant}
+	kept := &Reservation{share: r.share, bytes: min(n, r.bytes), lane: r.lane, grant: r.grant}
 	r.bytes -= kept.bytes
 	r.grant = nil
 	r.Release()
@@ -199,7 +145,7 @@ func (r *Reservation) Release() {
 	if r.Empty() {
 		return
 	}
-	r.share.responses.release(r.bytes)
+	r.lane.release(r.bytes)
 	r.grant.Release()
 	r.bytes = 0
 	r.grant = nil
@@ -208,129 +154,12 @@ func (r *Reservation) Release() {
 // Blocks reports whether other calls wait for the room that r holds, and records it as a
 // refusal.
 func (r *Reservation) Blocks() bool {
-	blocks := r.share.responses.awaited() || r.grant != nil && r.grant.room.share.responses.awaited()
+	blocks := cmp.Or(r.lane, r.share.responses).awaited()
+	if r.grant != nil {
+		blocks = r.grant.lane.awaited()
+	}
 	if blocks {
 		r.share.Refused()
 	}
 	return blocks
-}
-
-// Grant is memory that several messages share, possibly of different calls. It counts once,
-// until its last holder has released it. A nil Grant stands for memory that is too small to
-// count. Its methods are safe for concurrent use.
-type Grant struct {
-	room    Reservation
-	holders atomic.Int64
-	onFree  func()
-}
-
-// Share moves the bytes of r to a Grant, which the caller holds. It returns nil if r has none.
-// onFree, if not nil, is called when the Grant has no more holders.
-func (r *Reservation) Share(onFree func()) *Grant {
-	if r == nil || r.bytes == 0 {
-		return nil
-	}
-	g := &Grant{room: Reservation{share: r.share, bytes: r.bytes}, onFree: onFree}
-	g.holders.Store(1)
-	r.bytes = 0
-	return g
-}
-
-// Hold adds a holder. It returns false if the last holder has already released g.
-func (g *Grant) Hold() bool {
-	if g == nil {
-		return true
-	}
-	for {
-		n := g.holders.Load()
-		if n == 0 {
-			return false
-		}
-		if g.holders.CompareAndSwap(n, n+1) {
-			return true
-		}
-	}
-}
-
-// Release removes a holder.
-func (g *Grant) Release() {
-	if g == nil || g.holders.Add(-1) > 0 {
-		return
-	}
-	g.room.share.responses.release(g.room.bytes)
-	if g.onFree != nil {
-		g.onFree()
-	}
-}
-
-// Use empties r, and makes g cover its next message. r takes the caller's place as a holder.
-func (r *Reservation) Use(g *Grant) {
-	if r == nil {
-		g.Release()
-		return
-	}
-	r.Release()
-	r.grant = g
-}
-
-// WriteJSON calls write, which converts the message of r to JSON and writes it to client. It
-// guards client meanwhile, and empties r. A large message is converted in turns, as for InTurn.
-// client may be nil.
-func (r *Reservation) WriteJSON(client *transfer.Response, write func() error) error {
-	defer r.Release()
-	if r.Empty() || client == nil {
-		return write()
-	}
-	defer r.Guard(client)()
-	turns := r.share.jsonTurns
-	take := func() { _ = turns.take(context.Background(), 1) } // no turn waits for a client
-	client.Pause = func() func() {
-		turns.release(1)
-		return take
-	}
-	take()
-	defer func() {
-		client.Pause = nil
-		turns.release(1)
-	}()
-	return write()
-}
-
-// Reader is the client of a call. Its methods are safe for concurrent use.
-type Reader interface {
-	// Stalled reports whether the client has read nothing for d.
-	Stalled(d time.Duration) bool
-	// Abort ends the call, so that its messages are dropped.
-	Abort()
-}
-
-// Guard aborts client, which has to read the message of r, if it has been stalled for
-// Limits.ResponseStall while other calls wait for that room. Many programs share the room, and
-// one of them must not block the others forever. The caller must call stop before it changes r.
-func (r *Reservation) Guard(client Reader) (stop func()) {
-	if r.Empty() {
-		return func() {}
-	}
-	stall := r.share.of.limits.ResponseStall
-	var mu sync.Mutex // guards timer, which is nil after stop
-	var timer *time.Timer
-	mu.Lock()
-	defer mu.Unlock()
-	timer = time.AfterFunc(stall, func() {
-		mu.Lock()
-		blocks := timer != nil && client.Stalled(stall) && r.Blocks()
-		if timer != nil {
-			timer.Reset(stall / 5)
-		}
-		mu.Unlock()
-		if blocks {
-			client.Abort() // may call stop
-		}
-	})
-	return func() {
-		mu.Lock()
-		defer mu.Unlock()
-		timer.Stop()
-		timer = nil
-	}
 }

@@ -48,26 +48,30 @@ type Shares struct {
 
 // Share is the usage of one identity, or of the whole node. A nil Share has no limits.
 type Share struct {
-	of           *Shares
-	node         *Share // nil for the share of the node
-	identity     string
-	used         [resources]atomic.Int64
-	requests     Pacer
-	globs        globs
-	responses    *budget      // bytes; see Limits.ResponseBytes
-	turns        *budget      // see InTurn
-	jsonTurns    *budget      // see Reservation.WriteJSON; much shorter than other turns
-	requestBytes atomic.Int64 // see Limits.RequestBytes
+	of            *Shares
+	node          *Share // nil for the share of the node
+	identity      string
+	used          [resources]atomic.Int64
+	requests      Pacer
+	globs         globs
+	responses     *budget      // bytes; see Limits.ResponseBytes
+	bulkResponses *budget      // the same for messages above bulkResponse
+	steps         *budget      // of heavy writes; see Limits.ProposalSteps
+	turns         *budget      // see InTurn
+	jsonTurns     *budget      // see Reservation.WriteJSON; much shorter than other turns
+	requestBytes  atomic.Int64 // see Limits.RequestBytes
 }
 
 // NewShares returns Shares of l. clock returns a monotonic time in nanoseconds.
 func NewShares(l *Limits, clock func() int64, r *audit.Recorder) *Shares {
 	s := &Shares{limits: l, clock: clock, audit: r}
 	s.node = &Share{
-		of:        s,
-		responses: newBudget(2*l.ResponseBytes, nil),
-		turns:     newBudget(identityTurns()+1, nil),
-		jsonTurns: newBudget(identityTurns(), nil),
+		of:            s,
+		responses:     newBudget(l.nodeResponseBytes(), nil),
+		bulkResponses: newBudget(l.nodeResponseBytes(), nil),
+		steps:         newBudget(l.ProposalSteps, nil),
+		turns:         newBudget(identityTurns()+1, nil),
+		jsonTurns:     newBudget(identityTurns(), nil),
 	}
 	s.Unidentified = s.newShare("callers without a known key")
 	return s
@@ -76,9 +80,11 @@ func NewShares(l *Limits, clock func() int64, r *audit.Recorder) *Shares {
 func (s *Shares) newShare(identity string) *Share {
 	return &Share{
 		of: s, node: s.node, identity: identity,
-		responses: newBudget(s.limits.ResponseBytes, s.node.responses),
-		turns:     newBudget(identityTurns(), s.node.turns),
-		jsonTurns: newBudget(identityTurns(), s.node.jsonTurns),
+		responses:     newBudget(s.limits.ResponseBytes, s.node.responses),
+		bulkResponses: newBudget(s.limits.ResponseBytes, s.node.bulkResponses),
+		steps:         newBudget(s.limits.ProposalSteps/2, s.node.steps),
+		turns:         newBudget(identityTurns(), s.node.turns),
+		jsonTurns:     newBudget(identityTurns(), s.node.jsonTurns),
 	}
 }
 

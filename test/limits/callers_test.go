@@ -103,7 +103,7 @@ func manyWatches(n *node) {
 	n.await("doozer_watchers", 100_000)
 	n.untilRefused("Watch", "limit of 100000 watches", n.open(watchMethod, same(encode(&doozerpb.WatchRequest{Glob: "/a"}))).first)
 	n.untilRefused("HTTP watch", "limit of 100000 watches", n.web("GET", "/v1/watch?glob=/a", nil))
-	const changes = 2000
+	const changes = 1025 // one more than fit into a queue
 	_, err := n.create(changes, func(i int) string { return fmt.Sprint("/many/", i) }, nil)
 	n.check(err)
 	n.await("doozer_watch_events_total", 99_000*changes)

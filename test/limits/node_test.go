@@ -129,8 +129,8 @@ func (n *node) checkAlive() {
 	}
 }
 
-// keepWriting makes small writes on a connection of their own, until stop is called. stop returns
-// the time of the slowest one.
+// keepWriting makes small writes and reads on a connection of their own, until stop is called.
+// stop returns the time of the slowest write.
 func (n *node) keepWriting() (stop func() time.Duration) {
 	other := doozerpb.NewDoozerClient(n.dial(n.Addr()))
 	write := func() time.Duration {
@@ -140,7 +140,13 @@ func (n *node) keepWriting() (stop func() time.Duration) {
 		if _, err := other.Set(ctx, &doozerpb.SetRequest{Path: smallFile}); err != nil && n.ctx.Err() == nil && n.Running() {
 			n.t.Errorf("a small write has failed: %v", err)
 		}
-		return time.Since(began)
+		took := time.Since(began)
+		ctx, cancel = context.WithTimeout(n.ctx, smallWriteTimeout)
+		defer cancel()
+		if _, err := other.Get(ctx, &doozerpb.GetRequest{Path: smallFile}); err != nil && n.ctx.Err() == nil && n.Running() {
+			n.t.Errorf("a small read has failed: %v", err)
+		}
+		return took
 	}
 	slowest := write()
 	stopped := make(chan struct{})

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"strings"
 
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/mem"
@@ -146,10 +147,16 @@ func (n *node) doTxn(txn []byte) call {
 
 // leaveUnread makes calls that read nothing, and stay until the row ends.
 func (n *node) leaveUnread(callers int, o opener) {
-	n.atOnce(callers, func(_ context.Context, i int) error {
-		_, err := o(n.ctx, i)
-		return err
-	})
+	var g errgroup.Group
+	g.SetLimit(16) // more would starve the small writes of this process
+	for i := range callers {
+		g.Go(func() error {
+			_, err := o(n.ctx, i)
+			return err
+		})
+	}
+	_ = g.Wait() // the node may close a connection
+	n.checkAlive()
 }
 
 // web returns a call of the web port, or of the etcd port if the path begins with /v3/.

@@ -2,10 +2,12 @@ package limits
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
@@ -222,10 +224,12 @@ func prefixConditions(n *node) {
 
 // fullStore fills the store with the smallest files that count in full, and reads all of them.
 func fullStore(n *node) {
+	began := time.Now()
 	_, err := n.create(1_000_000, keyFile, make([]byte, 768))
 	if !errors.Is(err, client.ErrTooLarge) {
 		n.t.Fatalf("a million files of 1 KiB: %v, want a full store", err)
 	}
+	n.report("filling the store", "done", began)
 	n.watch("/etcd")
 	more := sets(store.MaxTxnParts, func(i int) string { return keyFile(-i) })
 	for name, c := range n.eachWay(more) {
@@ -264,9 +268,12 @@ func fullHistory(n *node) {
 func manyClients(n *node) {
 	n.watch("/etcd")
 	register := n.rpc(doozerpb.Doozer_Register_FullMethodName, &doozerpb.RegisterRequest{})
-	for range 10 {
-		n.serves("Register", store.DefaultMaxClients/2, register)
-	}
+	n.serves("Register", store.DefaultMaxClients/2, func(ctx context.Context, i int) (err error) {
+		for range 10 {
+			err = cmp.Or(err, register(ctx, i))
+		}
+		return err
+	})
 	n.serves("HTTP clients", 900, n.web("POST", "/v1/clients", nil))
 	n.refuses("a forgotten client", 100, "expired", n.rpc(setMethod, &doozerpb.SetRequest{Path: smallFile, Id: &doozerpb.WriteId{Client: 1, Seq: 1}}))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"strconv"
 
@@ -21,12 +22,11 @@ type attempt struct {
 	*Server
 	strategy
 	position
-	ctx        context.Context
-	permit     access.Permit
-	room       *quota.Reservation // covers keyBytes and valueBytes; may be nil
-	keyBytes   int                // of the keys that it holds; see minReadLimit
-	valueBytes int                // of the values in the response
-	lockRev    int64              // at which it took the range lock; 0 if it doesn't hold it
+	ctx     context.Context
+	permit  access.Permit
+	held    holdings
+	room    *quota.Reservation // covers held; may be nil
+	lockRev int64              // at which it took the range lock; 0 if it doesn't hold it
 
 	// The outcome depends on these.
 	files   map[string]*client.File // must be unchanged; nil if missing
@@ -38,6 +38,9 @@ type attempt struct {
 	changes []change
 	origin  *origin // nil means that the caller makes the change, with its rights
 }
+
+// holdings counts the keys that an attempt holds, and the values of its response.
+type holdings struct{ keys, keyBytes, valueBytes int64 }
 
 // change is a put or a deletion of a key.
 type change struct {
@@ -57,33 +60,38 @@ func (s *Server) author() string { return "node " + s.cfg.Name }
 // errNeedsRoom is the error of an attempt that must drop what it has read, and wait for memory.
 var errNeedsRoom = errors.New("the node has no memory for the response")
 
-// keySize returns the bytes that a key of the given length counts for.
-func keySize(length int) int { return int(store.FileSize("", "", int64(length))) }
-
 // charge counts a key of the given length that a holds.
 func (a *attempt) charge(length int) error {
-	a.keyBytes += keySize(length)
-	if int64(a.keyBytes) > max(minReadLimit, a.size) {
+	a.held.keys++
+	a.held.keyBytes += int64(length)
+	if a.held.keys > max(minKeyLimit, a.fileCount) || a.held.keyBytes > max(minKeyBytesLimit, a.size) {
 		return errTooManyKeys
 	}
 	return a.reserve()
+}
+
+// uncharge undoes charge.
+func (a *attempt) uncharge(length int) {
+	a.held.keys--
+	a.held.keyBytes -= int64(length)
 }
 
 // chargeValues counts the values of a response. They share the memory of the store, but an
 // unread response keeps them after they were deleted.
 func (a *attempt) chargeValues(kvs ...*mvccpb.KeyValue) error {
 	for _, kv := range kvs {
-		if len(kv.GetValue()) > maxValues-a.valueBytes {
-			return errTooManyValues
-		}
-		a.valueBytes += len(kv.GetValue())
+		a.held.valueBytes += int64(len(kv.GetValue()))
+	}
+	if a.held.valueBytes > maxValues {
+		return errTooManyValues
 	}
 	return a.reserve()
 }
 
 // reserve makes room for all that was counted, or returns errNeedsRoom.
 func (a *attempt) reserve() error {
-	if !a.room.Try(a.keyBytes + a.valueBytes) {
+	size := a.held.keys*keyOverhead + a.held.keyBytes + a.held.valueBytes
+	if !a.room.Try(int(min(size, math.MaxInt32))) {
 		return errNeedsRoom
 	}
 	return nil

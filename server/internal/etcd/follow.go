@@ -89,7 +89,13 @@ func (ws *watchStream) readHistory(ctx context.Context, w *watch, end int64) err
 	}
 	grant := room.Share(nil)
 	defer grant.Release()
-	return ws.deliverUpTo(w, span.From-1, events, grant)
+	ws.granted = 0
+	err = ws.deliverUpTo(w, span.From-1, events, grant)
+	if grant != nil {
+		ws.awaitIdle()
+		grant.Shrink(ws.granted) // only the encoded responses remain, however slowly they are read
+	}
+	return err
 }
 
 // deliverUpTo sends the changes of w up to rev, in a response for each of their revs. grant

@@ -43,10 +43,13 @@ const (
 	maxBranchWrites = maxTxnOps
 	// maxTxnReads is the number of compares and ranges in all branches and nested transactions.
 	maxTxnReads = 16 * maxTxnOps
-	// minReadLimit is the size of the keys that one request may hold in any store, in bytes. In
-	// a larger store it may hold that store's size, so it can read all keys, but not many times
-	// over. Keys count like empty files. A request that needs more is rejected.
-	minReadLimit = 512 << 20
+	// One request may hold as many keys as the store has files, and as many bytes of keys as its
+	// size. So it can read all keys, but not many times over. In a small store, it may hold
+	// minKeyLimit keys with minKeyBytesLimit bytes. A request that needs more is rejected.
+	minKeyLimit      = 500_000
+	minKeyBytesLimit = 64 << 20
+	// keyOverhead is the memory of a key in a response, apart from its bytes and its value.
+	keyOverhead = 256
 	// maxValues is the size of the values in one response, which is the most that clients accept.
 	maxValues = math.MaxInt32
 	// eventOverhead is the memory of an event with a previous value, beyond changes.Memory.
@@ -57,7 +60,7 @@ const (
 	maxElements  = 4 * maxTxnReads
 	// retryGrowth is the factor by which a request that lacked memory asks for more than it has
 	// needed so far.
-	retryGrowth = 8
+	retryGrowth = 16
 	// maxScans is the number of ranges that are read at once. Further ones wait.
 	maxScans = 16
 	// scanStep is the number of files that a read visits before it lets the node apply writes.

@@ -79,15 +79,15 @@ var allKeys, _ = store.CompileGlob(etcdfile.KeyDir + "**")
 
 // position describes the node's state at one moment.
 type position struct {
-	oldest, rev int64 // the keys can be read at these revs, and at all between them
-	level3      bool
-	size        int64 // of all files
+	oldest, rev     int64 // the keys can be read at these revs, and at all between them
+	level3          bool
+	fileCount, size int64 // of the whole store
 }
 
 func (s *Server) currentPosition() (position, error) {
 	var p position
 	err := s.view(func(st *store.Store) *store.Error {
-		p = position{oldest: st.Reach(allKeys).Oldest, rev: st.Rev(), level3: st.Level3(), size: st.Size()}
+		p = position{oldest: st.Reach(allKeys).Oldest, rev: st.Rev(), level3: st.Level3(), fileCount: st.Files(), size: st.Size()}
 		return nil
 	})
 	return p, err

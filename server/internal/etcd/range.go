@@ -166,7 +166,7 @@ func (p *page) trim() {
 		return
 	}
 	for _, kv := range p.kvs[p.keep:] {
-		p.a.keyBytes -= keySize(len(kv.Key))
+		p.a.uncharge(len(kv.Key))
 	}
 	p.kvs = p.kvs[:p.keep]
 	p.cutoff = p.kvs[p.keep-1].Key

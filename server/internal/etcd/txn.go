@@ -112,15 +112,13 @@ func (t *txn) complete(rev int64) error {
 
 // runLater runs the steps that complete the response. If one fails, it drops what they have read.
 func (t *txn) runLater() error {
-	keyBytes := t.keyBytes
-	valueBytes := t.valueBytes
+	before := t.held
 	for _, step := range t.later {
 		if err := step(); err != nil {
 			for _, res := range t.filled {
 				res.Kvs = nil
 			}
-			t.keyBytes = keyBytes
-			t.valueBytes = valueBytes
+			t.held = before
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/doozer-store/doozer/client"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
@@ -34,6 +35,7 @@ type watchStream struct {
 	mu      mutex // guards the fields below and those of the watches; held while sending
 	watches map[int64]*watch
 	nextID  int64
+	granted int // bytes of the responses that the current grant covers
 
 	ended chan struct{} // wakes serve after a watch has ended
 }
@@ -303,6 +305,9 @@ func (ws *watchStream) respond(w *watch, rev int64, res *pb.WatchResponse, grant
 	}
 	res.Header = ws.header(rev)
 	res.WatchId = w.WatchId
+	if grant != nil {
+		ws.granted += proto.Size(res)
+	}
 	ws.sendWith(res, grant)
 	w.told = rev
 }

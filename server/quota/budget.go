@@ -1,0 +1,96 @@
+package quota
+
+import (
+	"context"
+	"runtime"
+	"sync/atomic"
+
+	"golang.org/x/sync/semaphore"
+)
+
+// budget is a resource for which calls wait in order of arrival. That of an identity is a
+// part of the node's, so one identity can't fill the queue for the node's.
+type budget struct {
+	own     *semaphore.Weighted
+	node    *budget // nil for the node's
+	waiters atomic.Int64
+}
+
+func newBudget(size int, node *budget) *budget {
+	return &budget{own: semaphore.NewWeighted(int64(size)), node: node}
+}
+
+// try takes n if that needs no wait.
+func (b *budget) try(n int) bool {
+	if b == nil {
+		return true
+	}
+	if !b.own.TryAcquire(int64(n)) {
+		return false
+	}
+	if !b.node.try(n) {
+		b.own.Release(int64(n))
+		return false
+	}
+	return true
+}
+
+// take waits for n.
+func (b *budget) take(ctx context.Context, n int) error {
+	if b == nil {
+		return nil
+	}
+	if !b.own.TryAcquire(int64(n)) {
+		b.waiters.Add(1)
+		err := b.own.Acquire(ctx, int64(n))
+		b.waiters.Add(-1)
+		if err != nil {
+			return err
+		}
+	}
+	err := b.node.take(ctx, n)
+	if err != nil {
+		b.own.Release(int64(n))
+	}
+	return err
+}
+
+func (b *budget) release(n int) {
+	for ; b != nil; b = b.node {
+		b.own.Release(int64(n))
+	}
+}
+
+// awaited reports whether a call waits for what the users of b hold.
+func (b *budget) awaited() bool { return b != nil && (b.waiters.Load() > 0 || b.node.awaited()) }
+
+// identityTurns returns the number of long reads that one identity may compute at once. More
+// would not finish sooner, but writes would queue behind them for a processor.
+func identityTurns() int { return max(2, runtime.GOMAXPROCS(0)) }
+
+// InTurn calls compute, a part of a long read, when the node has a processor for it. compute
+// must not wait for a client. InTurn returns an error if ctx is done first.
+func (h *Share) InTurn(ctx context.Context, compute func()) error {
+	if h != nil {
+		if err := h.turns.take(ctx, 1); err != nil {
+			return err
+		}
+		defer h.turns.release(1)
+	}
+	compute()
+	return nil
+}
+
+// TrySteps takes the budget for a heavy write of the given cost, if that needs no wait.
+func (h *Share) TrySteps(steps int) bool { return h.steps.try(h.clampSteps(steps)) }
+
+// AwaitSteps is like TrySteps, but waits. It returns an error if ctx is done first.
+func (h *Share) AwaitSteps(ctx context.Context, steps int) error {
+	return h.steps.take(ctx, h.clampSteps(steps))
+}
+
+// ReleaseSteps undoes TrySteps or AwaitSteps.
+func (h *Share) ReleaseSteps(steps int) { h.steps.release(h.clampSteps(steps)) }
+
+// clampSteps lowers a cost to the budget of an identity, so that the largest write is possible.
+func (h *Share) clampSteps(steps int) int { return min(steps, h.of.limits.ProposalSteps/2) }
