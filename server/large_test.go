@@ -81,7 +81,7 @@ func TestWatchesShareALargeRev(t *testing.T) {
 // Watches of different large revs wait for memory, and get it when a stalled one is closed.
 func TestLargeRevsWaitForMemory(t *testing.T) {
 	const changes = 5000
-	n := startLevel3(t, quota.Limits{ResponseBytes: 1 << 20, ResponseStall: 50 * time.Millisecond})
+	n := startLevel3(t, quota.Limits{ResponseBytes: 3 << 19, ResponseStall: 50 * time.Millisecond})
 	for range 2 {
 		rev := n.setMany(t, changes, "/a/%d")
 		sendOnly(t.Context(), t, n.slowAs(""), doozerpb.Doozer_Watch_FullMethodName, &doozerpb.WatchRequest{Glob: "/a/*", From: rev})

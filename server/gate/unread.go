@@ -129,8 +129,9 @@ func (g *Gate) encode(conn *countedConn, call *reading, room *quota.Reservation,
 		return m, err
 	}
 	r := &response{conn: conn, call: call, room: room.Detach(parts.Len()), parts: parts}
+	encoded := &wire.Encoded{Parts: r.pieces()} // first, because that time is not the client's
 	conn.unread.add(r)
-	return &wire.Encoded{Parts: r.pieces()}, nil
+	return encoded, nil
 }
 
 // pieces returns the bytes of r in buffers. One for each pieceBytes, and the last one, report

@@ -9,57 +9,68 @@ import (
 )
 
 // budget is a resource for which calls wait in order of arrival. That of an identity is a
-// part of the node's, so one identity can't fill the queue for the node's.
+// part of the node's, so one identity can't fill the queue for the node's. A call that needs
+// more than a budget has takes all of it.
 type budget struct {
+	size    int
 	own     *semaphore.Weighted
 	node    *budget // nil for the node's
 	waiters atomic.Int64
 }
 
 func newBudget(size int, node *budget) *budget {
-	return &budget{own: semaphore.NewWeighted(int64(size)), node: node}
+	return &budget{size: size, own: semaphore.NewWeighted(int64(size)), node: node}
 }
 
-// try takes n if that needs no wait.
-func (b *budget) try(n int) bool {
+// between returns what a call takes of b itself when its need grows from low to high.
+func (b *budget) between(low, high int) int64 { return int64(min(high, b.size) - min(low, b.size)) }
+
+// try raises the part of a call from low to high, if that needs no wait.
+func (b *budget) try(low, high int) bool {
 	if b == nil {
 		return true
 	}
-	if !b.own.TryAcquire(int64(n)) {
+	n := b.between(low, high)
+	if n > 0 && !b.own.TryAcquire(n) {
 		return false
 	}
-	if !b.node.try(n) {
-		b.own.Release(int64(n))
+	if !b.node.try(low, high) {
+		b.own.Release(n)
 		return false
 	}
 	return true
 }
 
-// take waits for n.
-func (b *budget) take(ctx context.Context, n int) error {
+// take waits for a part of size need.
+func (b *budget) take(ctx context.Context, need int) error {
 	if b == nil {
 		return nil
 	}
-	if !b.own.TryAcquire(int64(n)) {
+	n := b.between(0, need)
+	if !b.own.TryAcquire(n) {
 		b.waiters.Add(1)
-		err := b.own.Acquire(ctx, int64(n))
+		err := b.own.Acquire(ctx, n)
 		b.waiters.Add(-1)
 		if err != nil {
 			return err
 		}
 	}
-	err := b.node.take(ctx, n)
+	err := b.node.take(ctx, need)
 	if err != nil {
-		b.own.Release(int64(n))
+		b.own.Release(n)
 	}
 	return err
 }
 
-func (b *budget) release(n int) {
-	for ; b != nil; b = b.node {
-		b.own.Release(int64(n))
+// lower lowers the part of a call from high to low.
+func (b *budget) lower(high, low int) {
+	for ; b != nil && low < high; b = b.node {
+		b.own.Release(b.between(low, high))
 	}
 }
+
+// release ends a part of size need.
+func (b *budget) release(need int) { b.lower(need, 0) }
 
 // awaited reports whether a call waits for what the users of b hold.
 func (b *budget) awaited() bool { return b != nil && (b.waiters.Load() > 0 || b.node.awaited()) }
@@ -82,7 +93,7 @@ func (h *Share) InTurn(ctx context.Context, compute func()) error {
 }
 
 // TrySteps takes the budget for a heavy write of the given cost, if that needs no wait.
-func (h *Share) TrySteps(steps int) bool { return h.steps.try(h.clampSteps(steps)) }
+func (h *Share) TrySteps(steps int) bool { return h.steps.try(0, h.clampSteps(steps)) }
 
 // AwaitSteps is like TrySteps, but waits. It returns an error if ctx is done first.
 func (h *Share) AwaitSteps(ctx context.Context, steps int) error {
@@ -92,5 +103,5 @@ func (h *Share) AwaitSteps(ctx context.Context, steps int) error {
 // ReleaseSteps undoes TrySteps or AwaitSteps.
 func (h *Share) ReleaseSteps(steps int) { h.steps.release(h.clampSteps(steps)) }
 
-// clampSteps lowers a cost to the budget of an identity, so that the largest write is possible.
+// clampSteps lowers a cost to the budget of an identity, so that another identity has room too.
 func (h *Share) clampSteps(steps int) int { return min(steps, h.of.limits.ProposalSteps/2) }

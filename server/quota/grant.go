@@ -46,9 +46,9 @@ func (g *Grant) Shrink(n int) {
 	if g == nil {
 		return
 	}
-	if excess := g.bytes.Load() - int64(n); excess > 0 {
+	if old := int(g.bytes.Load()); n < old {
 		g.bytes.Store(int64(n))
-		g.lane.release(int(excess))
+		g.lane.lower(old, n)
 	}
 }
 

@@ -47,7 +47,11 @@ func TestIdentitiesShareTheNode(t *testing.T) {
 func TestResponsesWaitForTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ann, bob, cat := threeShares(Limits{ResponseBytes: mib})
-		first := reserved(t, ann, 100*mib) // as much as an identity has
+		huge := reserved(t, ann, 2*mib)
+		if bob.NewReservation().Try(mib) {
+			t.Error("a response that needs all memory of the node leaves some to others")
+		}
+		first := huge.Detach(mib)
 		if ann.NewReservation().Try(SmallResponse) || !ann.NewReservation().Try(SmallResponse-1) {
 			t.Error("only small responses may exceed a share")
 		}

@@ -64,7 +64,11 @@ func (r *Reservation) Await(ctx context.Context, n int) error {
 	if n < SmallResponse || r == nil || !r.Empty() {
 		return nil
 	}
-	n = min(n, r.share.of.limits.ResponseBytes)
+	return r.take(ctx, min(n, r.share.of.limits.ResponseBytes))
+}
+
+// take waits for n bytes. r must be empty.
+func (r *Reservation) take(ctx context.Context, n int) error {
 	lane := r.share.laneOf(n)
 	if err := lane.take(ctx, n); err != nil {
 		return err
@@ -76,12 +80,12 @@ func (r *Reservation) Await(ctx context.Context, n int) error {
 
 // Try raises r to n bytes if that needs no wait, and reports whether r has them. It is for a
 // caller that learns the size of a message only by reading. If Try fails, the caller must drop
-// what it has read, call AwaitRetry, and read again.
+// what it has read, call AwaitRetry, and read again. Unlike in Await, n may exceed the limit of an
+// identity, and then takes more of the node's.
 func (r *Reservation) Try(n int) bool {
 	if n < SmallResponse || r == nil {
 		return true
 	}
-	n = min(n, r.share.of.limits.ResponseBytes)
 	if n <= r.bytes {
 		return true
 	}
@@ -90,11 +94,11 @@ func (r *Reservation) Try(n int) bool {
 	if lane == r.lane {
 		kept = r.bytes
 	}
-	if !lane.try(n - kept) {
+	if !lane.try(kept, n) {
 		r.wanted = n
 		return false
 	}
-	r.lane.release(r.bytes - kept)
+	r.lane.lower(r.bytes, kept)
 	r.bytes = n
 	r.lane = lane
 	return true
@@ -103,7 +107,11 @@ func (r *Reservation) Try(n int) bool {
 // AwaitRetry empties r, and waits for what Try could not reserve, times factor.
 func (r *Reservation) AwaitRetry(ctx context.Context, factor int) error {
 	r.Release()
-	return r.Await(ctx, r.wanted*factor)
+	n := r.wanted * factor
+	if limit := r.share.of.limits.ResponseBytes; r.wanted <= limit {
+		n = min(n, limit)
+	}
+	return r.take(ctx, n)
 }
 
 // Fill calls read in the caller's turn, until it returns true. read returns false if it has
@@ -134,9 +142,9 @@ func (r *Reservation) Detach(n int) *Reservation {
 		return nil
 	}
 	kept := &Reservation{share: r.share, bytes: min(n, r.bytes), lane: r.lane, grant: r.grant}
-	r.bytes -= kept.bytes
+	r.lane.lower(r.bytes, kept.bytes)
+	r.bytes = 0
 	r.grant = nil
-	r.Release()
 	return kept
 }
 

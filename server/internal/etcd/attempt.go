@@ -88,10 +88,12 @@ func (a *attempt) chargeValues(kvs ...*mvccpb.KeyValue) error {
 	return a.reserve()
 }
 
-// reserve makes room for all that was counted, or returns errNeedsRoom.
+// reserve makes room for all that was counted, or returns errNeedsRoom. Only keys need memory
+// of their own, so values never take the room of other identities.
 func (a *attempt) reserve() error {
-	size := a.held.keys*keyOverhead + a.held.keyBytes + a.held.valueBytes
-	if !a.room.Try(int(min(size, math.MaxInt32))) {
+	keys := a.held.keys*keyOverhead + a.held.keyBytes
+	withValues := min(keys+a.held.valueBytes, int64(a.limits.ResponseBytes))
+	if !a.room.Try(int(min(max(keys, withValues), math.MaxInt32/retryGrowth))) {
 		return errNeedsRoom
 	}
 	return nil
