@@ -74,8 +74,8 @@ func (in *intake) process(msg []byte) error {
 }
 
 // admit waits until the stream has room for in.req, and counts it. If the node has no memory for
-// the request, it must be answered with refusal. size is that of the whole message, which counts
-// too while it waits.
+// the request, it must be answered with refusal. While it waits, the whole message of size
+// bytes counts too.
 func (in *intake) admit(size int) (refusal *doozerpb.Error, err error) {
 	for {
 		admitted, refusal := in.d.admit(&in.req)

@@ -201,7 +201,8 @@ func TestCrowdedStoreRefusesDeepPaths(t *testing.T) {
 	ctx := testContext(t)
 	_, err := n.client.Set(ctx, &doozerpb.SetRequest{Path: "/a/b/c/d"})
 	wantCode(t, err, doozerpb.Code_TOO_LARGE)
-	if _, e := n.Local().Commit(ctx, access.Permit{}, &store.Command{Kind: store.Write, Ops: []store.Op{{Path: "/a/b/c/d"}}}); e.GetCode() != doozerpb.Code_TOO_LARGE {
+	deep := &store.Command{Kind: store.Write, Ops: []store.Op{{Path: "/a/b/c/d"}}}
+	if _, e := n.Local().Commit(ctx, access.Permit{}, deep); e.GetCode() != doozerpb.Code_TOO_LARGE {
 		t.Errorf("at another port: %v, want TOO_LARGE", e)
 	}
 	if _, err := n.client.Set(ctx, &doozerpb.SetRequest{Path: "/lock/name/id"}); err != nil {

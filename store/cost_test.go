@@ -8,7 +8,7 @@ import (
 	"unsafe"
 )
 
-// deepOps returns operations that set files below /t, each with depth directories of its own.
+// deepOps returns operations that set files below /t, each below depth new directories.
 func deepOps(name string, files, depth int) (ops []Op) {
 	for i := range files {
 		ops = append(ops, Op{Path: fmt.Sprintf("/t/%s%d%s", name, i, strings.Repeat("/a", depth))})

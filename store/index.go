@@ -185,7 +185,7 @@ func (n *indexNode[T]) empty() bool {
 func (x *Index[T]) Match(path string, fn func(v T)) { x.MatchWithin(path, math.MaxInt, fn) }
 
 // MatchWithin is like Match, but gives up after the given number of visits, as in Scan. It
-// returns how many are left. If none are, it may have missed values.
+// returns the remaining visits. If none remain, it may have missed values.
 func (x *Index[T]) MatchWithin(path string, visits int, fn func(v T)) (left int) {
 	x.root.match(path, 0, &visits, fn)
 	return visits
@@ -222,7 +222,7 @@ func (n *indexNode[T]) match(path string, at int, left *int, fn func(v T)) {
 	}
 }
 
-// match reports whether the edge matches text, unless no visits are left for that.
+// match reports whether the edge matches text, unless the remaining visits are too few.
 func (e *edge[T]) match(text string, left *int) bool {
 	*left -= e.glob.visitCost(text)
 	return *left > 0 && e.glob.Match(text)

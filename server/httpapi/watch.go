@@ -224,7 +224,7 @@ func (e *events) write(part []byte) error {
 	return err
 }
 
-// flush sends all that was written.
+// flush sends the buffered events.
 func (e *events) flush() error {
 	defer e.setDeadline(time.Time{}) // HTTP/2 resets a stream at its deadline, even if it is idle
 	if err := e.out.flush(); err != nil {

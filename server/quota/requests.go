@@ -10,7 +10,7 @@ import (
 const SmallRequest = 8 << 10
 
 // AddUnfinished adds n, which may be negative, to the bytes of h's requests. It reports
-// whether they exceed Limits.RequestBytes, or those of all identities the node's limit.
+// whether h or the node exceeds its limit; see Limits.RequestBytes.
 func (h *Share) AddUnfinished(n int) (exceeded bool) {
 	for s := h; s != nil; s = s.node {
 		s.requestBytes.Add(int64(n))

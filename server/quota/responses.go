@@ -10,7 +10,7 @@ import (
 // The number of calls bounds their memory.
 const SmallResponse = 4 << 10
 
-// bulkResponse is the size in bytes above which messages have a budget of their own. They take
+// bulkResponse is the size in bytes above which messages have a separate budget. They take
 // long to read, and a few slow readers can hold all of it. Ordinary messages, which have at most
 // about two values, must not wait for those.
 const bulkResponse = 4 << 20

@@ -88,7 +88,7 @@ func (s *Shares) newShare(identity string) *Share {
 	}
 }
 
-// Of returns the share of the permit's identity, or that of the node if it has none.
+// Of returns the share of the permit's identity, or the node's if it has none.
 func (s *Shares) Of(permit access.Permit) *Share {
 	who := permit.Identity()
 	if who == "" {

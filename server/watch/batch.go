@@ -55,7 +55,7 @@ type batches struct {
 	byKey map[batchKey]*batch
 }
 
-// batchKey tells most different batches apart.
+// batchKey is equal for equal batches, and rarely for others.
 type batchKey struct {
 	first, last *store.Event
 	n           int

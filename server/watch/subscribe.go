@@ -59,7 +59,7 @@ func (h *Hub) Subscribe(share *quota.Share, g *store.Glob) (*Subscription, *dooz
 }
 
 // Next returns the changes since the previous call, in whole revs. No other change up to rev
-// matches. The first events may be ones that the caller has already read from the history.
+// matches. The caller may already have read the first events from the history.
 //
 // If lagged is true, the queue has overflowed, and the caller must read the changes up to rev
 // from the history instead.

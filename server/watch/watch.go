@@ -324,7 +324,7 @@ func (w *watcher) readFiles(scan *store.Scan) (files []*store.Event, more bool, 
 type finder func() ([]*store.Event, *store.Error)
 
 // sendRead sends the events that find returns, if there are any. rev is the rev of the message,
-// or 0 for that of the last event. After an error, find may still be running.
+// or 0 for the last event's. After an error, find may still be running.
 //
 // The sender calls find, when it is ready to send. So a stream has one such message at a time,
 // however many of its watches read, and no memory waits where a stalled client goes unnoticed.

@@ -26,7 +26,7 @@ const (
 	watchesMethod = doozerpb.Doozer_Watches_FullMethodName
 )
 
-// watchAll opens count watches on each of some Watches streams, which read all that they get.
+// watchAll opens count watches on each of some Watches streams, and reads their events.
 func (n *node) watchAll(streams, count int, glob func(i int) string) {
 	open := n.open(watchesMethod, func(stream int) []byte {
 		var m doozerpb.WatchesRequest
@@ -56,7 +56,7 @@ func (n *node) untilRefused(name, want string, c call) {
 }
 
 // slowGlobs matches the longest globs against the longest paths. No glob matches, but only its
-// automaton can tell.
+// automaton finds that out.
 func slowGlobs(n *node) {
 	n.watch("/etcd")
 	slow := func(i, tail int) string {

@@ -23,7 +23,7 @@ import (
 const (
 	// memoryKiB is the cap of the node.
 	memoryKiB = 2 << 20
-	// patience limits everything that takes long because the node is busy. Only a hang exceeds it.
+	// patience limits the steps that take long because the node is busy. Only a hang exceeds it.
 	patience = 4 * time.Minute
 	// smallWriteTimeout is the default timeout of a call.
 	smallWriteTimeout = 10 * time.Second
@@ -129,7 +129,7 @@ func (n *node) checkAlive() {
 	}
 }
 
-// keepWriting makes small writes and reads on a connection of their own, until stop is called.
+// keepWriting makes small writes and reads on a separate connection, until stop is called.
 // stop returns the time of the slowest write.
 func (n *node) keepWriting() (stop func() time.Duration) {
 	other := doozerpb.NewDoozerClient(n.dial(n.Addr()))
@@ -189,7 +189,7 @@ func (n *node) atOnce(callers int, c call) []error {
 	return errs
 }
 
-// busy matches the errors with which a node sheds load. It may also close a connection, and
+// busy matches the errors of a node that sheds load. It may also close a connection, and
 // calls with a fixed timeout may run out of time.
 var busy = regexp.MustCompile(`ResourceExhausted|OVERLOADED|too many requests|Unavailable|connection reset|broken pipe|UNKNOWN_OUTCOME|NO_QUORUM|timed out`)
 

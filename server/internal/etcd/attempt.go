@@ -88,8 +88,8 @@ func (a *attempt) chargeValues(kvs ...*mvccpb.KeyValue) error {
 	return a.reserve()
 }
 
-// reserve makes room for all that was counted, or returns errNeedsRoom. Only keys need memory
-// of their own, so values never take the room of other identities.
+// reserve makes room for a.held, or returns errNeedsRoom. Only keys need new memory, so
+// values never take the room of other identities.
 func (a *attempt) reserve() error {
 	keys := a.held.keys*keyOverhead + a.held.keyBytes
 	withValues := min(keys+a.held.valueBytes, int64(a.limits.ResponseBytes))

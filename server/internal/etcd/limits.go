@@ -58,8 +58,8 @@ const (
 	// maxElements is their number in the largest transaction.
 	elementBytes = 512
 	maxElements  = 4 * maxTxnReads
-	// retryGrowth is the factor by which a request that lacked memory asks for more than it has
-	// needed so far.
+	// A request that has run out of memory waits for retryGrowth times what it had so far. So it
+	// rarely has to start again twice.
 	retryGrowth = 16
 	// maxScans is the number of ranges that are read at once. Further ones wait.
 	maxScans = 16
