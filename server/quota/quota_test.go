@@ -85,6 +85,18 @@ func TestBulkDoesNotBlockOrdinaryResponses(t *testing.T) {
 	reserved(t, ann, 5*mib)
 }
 
+func TestRetryStaysInItsBudget(t *testing.T) {
+	ann, _, _ := threeShares(Limits{ResponseBytes: 8 * mib})
+	for wanted, want := range map[int]int{mib / 8: 2 * mib, mib: bulkResponse, 5 * mib: 8 * mib, 9 * mib: 144 * mib} {
+		r := ann.NewReservation()
+		r.wanted = wanted
+		if err := r.AwaitRetry(t.Context(), 16); err != nil || r.bytes != want {
+			t.Errorf("after %d bytes: %d, %v; want %d", wanted, r.bytes, err, want)
+		}
+		r.Release()
+	}
+}
+
 func TestLimitsGrowWithMemory(t *testing.T) {
 	for memory, want := range map[int64][4]int{
 		0:       {128 * mib, 256 * mib, 128 * mib, 250_000},

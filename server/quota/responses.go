@@ -80,13 +80,10 @@ func (r *Reservation) take(ctx context.Context, n int) error {
 
 // Try raises r to n bytes if that needs no wait, and reports whether r has them. It is for a
 // caller that learns the size of a message only by reading. If Try fails, the caller must drop
-// what it has read, call AwaitRetry, and read again. Unlike in Await, n may exceed the limit of an
-// identity, and then takes more of the node's.
+// what it has read, call AwaitRetry, and read again. Unlike in Await, n may exceed the limit of
+// an identity, and then takes more of the node's.
 func (r *Reservation) Try(n int) bool {
-	if n < SmallResponse || r == nil {
-		return true
-	}
-	if n <= r.bytes {
+	if n < SmallResponse || r == nil || n <= r.bytes {
 		return true
 	}
 	lane := r.share.laneOf(n)
@@ -104,12 +101,15 @@ func (r *Reservation) Try(n int) bool {
 	return true
 }
 
-// AwaitRetry empties r, and waits for what Try could not reserve, times factor.
+// AwaitRetry empties r, and waits for what Try could not reserve, times factor. The factor
+// never makes it wait for another budget.
 func (r *Reservation) AwaitRetry(ctx context.Context, factor int) error {
 	r.Release()
 	n := r.wanted * factor
-	if limit := r.share.of.limits.ResponseBytes; r.wanted <= limit {
-		n = min(n, limit)
+	for _, limit := range []int{bulkResponse, r.share.of.limits.ResponseBytes} {
+		if r.wanted <= limit {
+			n = min(n, limit)
+		}
 	}
 	return r.take(ctx, n)
 }
