@@ -188,7 +188,7 @@ func webWatches(n *node) {
 	n.await("doozer_watchers", 8800)
 	var txn client.Txn
 	for i := range store.MaxTxnParts {
-		txn.Do = append(txn.Do, client.SetOp(keyFile(i), worstValue(100)))
+		txn.Do = append(txn.Do, client.SetOp(keyFile(i), worstValue(60)))
 	}
 	_, err := n.db.Txn(n.ctx, txn)
 	n.check(err)

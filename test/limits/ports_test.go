@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -190,8 +191,16 @@ func (n *node) web(method, path string, body []byte) call {
 
 // connect opens connections that send text, read nothing, and stay until the row ends.
 func (n *node) connect(addr string, count int, text string) {
+	// Loopback's large segments would let the kernel buffer megabytes for each connection.
+	dialer := net.Dialer{Control: func(_, _ string, c syscall.RawConn) (err error) {
+		set := func(fd uintptr) { err = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, 1400) }
+		if err := c.Control(set); err != nil {
+			return err
+		}
+		return err
+	}}
 	for range count {
-		conn, err := net.Dial("tcp", addr)
+		conn, err := dialer.Dial("tcp", addr)
 		n.check(err)
 		n.conns = append(n.conns, conn)
 		_, _ = io.WriteString(conn, text) // the node may have closed the connection
