@@ -148,6 +148,14 @@ func (g *Glob) Match(path string) bool {
 	return matched
 }
 
+// reachesBelow reports whether the glob could match a path below dir.
+func (g *Glob) reachesBelow(dir string) bool {
+	if g.shape == shapeDeep && strings.HasPrefix(dir, g.prefix) {
+		return true // without a copy of dir, which is most of the cost of a deep tree
+	}
+	return g.reaches(dir + "/")
+}
+
 // reaches reports whether the glob could match a path that starts with prefix.
 func (g *Glob) reaches(prefix string) bool {
 	if len(prefix) <= len(g.prefix) {

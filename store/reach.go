@@ -95,7 +95,7 @@ func (s *Store) basesOf(g *Glob) (lowest int64, highest horizon) {
 	highest = s.sections.floor
 	lowest = highest.rev
 	for _, sec := range s.sections.largest[byRevs].list {
-		if g == nil || g.Match(sec.name) || g.reaches(sec.name+"/") {
+		if g == nil || g.Match(sec.name) || g.reachesBelow(sec.name) {
 			lowest = min(lowest, sec.horizon.rev)
 			highest = later(highest, sec.horizon)
 		}

@@ -134,7 +134,7 @@ func (s *Store) Find(g *Glob, sc *Scan, fn func(*Event) bool) (more bool, err *E
 		latest: rev == s.rev,
 		from:   max(sc.After, g.prefix),
 		stop:   func(path string) bool { return path > g.prefix && !strings.HasPrefix(path, g.prefix) },
-		enter:  func(n *node) bool { return n.isDirAt(rev) && g.reaches(n.path+"/") },
+		enter:  func(n *node) bool { return n.isDirAt(rev) && g.reachesBelow(n.path) },
 		visit: func(n *node) bool {
 			if n.path <= sc.After {
 				return true // a parent of the path to resume after; at most one per level
