@@ -87,13 +87,18 @@ func (c heavyClient) ignoreErrors(t *testing.T) {
 // leaveUnread returns a row that starts 1500 calls with a response of 1 MiB each, and
 // reads none of them.
 func leaveUnread(method string, req any) func(heavyClient, *testing.T) {
+	return leaveEachUnread(method, func(int) any { return req })
+}
+
+// leaveEachUnread is like leaveUnread, with another request for each call.
+func leaveEachUnread(method string, req func(i int) any) func(heavyClient, *testing.T) {
 	return func(c heavyClient, t *testing.T) {
 		conn := c.connect()
 		before := c.refused()
-		for range 1500 {
+		for i := range 1500 {
 			st, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
 			if err == nil {
-				_ = st.SendMsg(req) // fails if the node has closed the connection
+				_ = st.SendMsg(req(i)) // fails if the node has closed the connection
 				err = st.CloseSend()
 			}
 			if err != nil && c.refused() == before {
@@ -105,12 +110,14 @@ func leaveUnread(method string, req any) func(heavyClient, *testing.T) {
 }
 
 // leaveUnreadOverHTTP is leaveUnread for watches over HTTP.
-func (c heavyClient) leaveUnreadOverHTTP(t *testing.T) {
-	for range 200 {
-		// The snapshot is larger than the kernel's buffers.
-		c.send("GET /v1/watch?glob=/app/large/*&snapshot HTTP/1.1\n%s\n\n")
+func leaveUnreadOverHTTP(watch func(i int) *doozerpb.WatchRequest) func(heavyClient, *testing.T) {
+	return func(c heavyClient, t *testing.T) {
+		before := c.refused()
+		for i := range 200 {
+			c.send(fmt.Sprintf("GET /v1/watch?glob=%s&from=%d HTTP/1.1\n%%s\n\n", watch(i).Glob, watch(i).From))
+		}
+		c.awaitUnread(t, before)
 	}
-	c.awaitUnread(t, c.refused())
 }
 
 // awaitUnread waits until large responses wait. On a slow machine the node may have

@@ -99,7 +99,14 @@ func TestOneClient(t *testing.T) {
 		return metrics != "" && !strings.Contains(metrics, `doozer_directory_limit_bytes{dir="/"} +Inf`), "it is infinite"
 	})
 	get := &doozerpb.GetRequest{Path: largeFile}
-	snapshot := &doozerpb.WatchRequest{Glob: largeFile, Snapshot: true}
+	// Watches share equal messages. So these begin at more different versions than a share holds.
+	var versions [100]int64
+	for i := range versions {
+		versions[i] = mustSet(t, admin, "/app/versions", strings.Repeat("x", 1<<20))
+	}
+	watch := func(i int) *doozerpb.WatchRequest {
+		return &doozerpb.WatchRequest{Glob: "/app/versions", From: versions[i%len(versions)]}
+	}
 	for i, row := range []struct {
 		name string
 		use  func(heavyClient, *testing.T)
@@ -109,10 +116,11 @@ func TestOneClient(t *testing.T) {
 		{"unread Log", leaveUnread(doozerpb.Doozer_Log_FullMethodName, &doozerpb.LogRequest{Glob: largeFile})},
 		{"unread Do", leaveUnread(doozerpb.Doozer_Do_FullMethodName,
 			&doozerpb.DoRequest{Requests: []*doozerpb.Request{{Op: &doozerpb.Request_Get{Get: get}}}})},
-		{"unread Watch", leaveUnread(doozerpb.Doozer_Watch_FullMethodName, snapshot)},
-		{"unread Watches", leaveUnread(doozerpb.Doozer_Watches_FullMethodName,
-			&doozerpb.WatchesRequest{Open: []*doozerpb.WatchesRequest_Open{{Id: 1, Watch: snapshot}}})},
-		{"unread watches over HTTP", heavyClient.leaveUnreadOverHTTP},
+		{"unread Watch", leaveEachUnread(doozerpb.Doozer_Watch_FullMethodName, func(i int) any { return watch(i) })},
+		{"unread Watches", leaveEachUnread(doozerpb.Doozer_Watches_FullMethodName, func(i int) any {
+			return &doozerpb.WatchesRequest{Open: []*doozerpb.WatchesRequest_Open{{Id: 1, Watch: watch(i)}}}
+		})},
+		{"unread watches over HTTP", leaveUnreadOverHTTP(watch)},
 		{"unread snapshots", heavyClient.watchSnapshots},
 		{"unread errors", heavyClient.ignoreErrors},
 		{"watches", heavyClient.watchAll},
