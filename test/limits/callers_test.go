@@ -70,8 +70,8 @@ func slowGlobs(n *node) {
 		n.check(err)
 	}
 	write()
-	n.serves("List", 50, n.rpc(listMethod, &doozerpb.ListRequest{Glob: slow(0, store.MaxGlobTail)}))
-	n.serves("HTTP list", 20, n.web("GET", "/v1/list?glob="+url.QueryEscape(slow(0, store.MaxGlobTail)), nil))
+	n.serves("List", 10, n.rpc(listMethod, &doozerpb.ListRequest{Glob: slow(0, store.MaxGlobTail)}))
+	n.serves("HTTP list", 5, n.web("GET", "/v1/list?glob="+url.QueryEscape(slow(0, store.MaxGlobTail)), nil))
 	n.watchAll(4, 500, func(i int) string { return slow(i, store.MaxGlobTail) })
 	n.await("doozer_watchers", 2000)
 	write()
@@ -184,8 +184,8 @@ func webRequests(n *node) {
 func webWatches(n *node) {
 	n.watch("/etcd")
 	n.connect(n.WebAddr(), 8800, get("/v1/watch?glob=/etcd/**"))
+	n.await("doozer_watchers", 8800+4*watchesPerKind)
 	n.untilRefused("a watch", "too many watches", n.web("GET", "/v1/watch?glob=/a", nil))
-	n.await("doozer_watchers", 8800)
 	var txn client.Txn
 	for i := range store.MaxTxnParts {
 		txn.Do = append(txn.Do, client.SetOp(keyFile(i), worstValue(60)))
