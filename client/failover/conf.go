@@ -13,9 +13,7 @@ import (
 type Conf struct {
 	V int `json:"v"`
 	// Nodes is the number of Redis servers in the group. The first master is
-	// elected when all of them have registered. The gate of a master has one
-	// connection for each node, so that real replicas alone can't keep the gate
-	// open.
+	// elected when all of them have registered.
 	Nodes int `json:"nodes"`
 	// TTLms is the TTL of the agents' sessions in milliseconds. When a host is
 	// lost, another node takes over after this time.
@@ -23,8 +21,8 @@ type Conf struct {
 	// GateLagS is Redis's min-replicas-max-lag in seconds. After its agent stops
 	// acknowledging, Redis rejects writes within this time plus two seconds.
 	GateLagS int `json:"gate_lag_s"`
-	// GateReplicas is the number of connections of a gate. Zero means Nodes. More
-	// are needed if the master has replicas that are not nodes of the group.
+	// GateReplicas is the least number of connections of a gate. Zero means Nodes. No
+	// group needs it, since the gate grows with the master's replicas.
 	GateReplicas int `json:"gate_replicas"`
 	// Sync is the number of replicas k that protects a write: once WAIT has
 	// returned k or more for a write, no failover loses it. An election then waits
@@ -113,7 +111,7 @@ func (c Conf) Flap() time.Duration { return time.Duration(c.FlapMs) * time.Milli
 // RestartWait returns RestartWaitMs as a duration.
 func (c Conf) RestartWait() time.Duration { return time.Duration(c.RestartWaitMs) * time.Millisecond }
 
-// Gate returns the number of connections of a master's gate.
+// Gate returns the least number of connections of a master's gate. See [View.GateSize].
 func (c Conf) Gate() int {
 	if c.GateReplicas > 0 {
 		return c.GateReplicas
@@ -141,7 +139,7 @@ func (c Conf) Check() error {
 	case c.GateLagS < 1 || c.GateLagS > maxGateLag:
 		return bad("gate_lag_s", c.GateLagS, fmt.Sprintf("1 to %d", maxGateLag))
 	case c.GateReplicas != 0 && (c.GateReplicas < c.Nodes || c.GateReplicas > 2*maxNodes):
-		return bad("gate_replicas", c.GateReplicas, fmt.Sprintf("0, or nodes to %d: fewer than nodes, and real replicas hold the gate open", 2*maxNodes))
+		return bad("gate_replicas", c.GateReplicas, fmt.Sprintf("0, or nodes to %d", 2*maxNodes))
 	case c.Sync < 0 || c.Sync > 0 && c.Sync >= c.Nodes:
 		return bad("sync", c.Sync, "0 to nodes-1: a master has no more replicas")
 	case c.MaxLagBytes < 0:

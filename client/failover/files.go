@@ -151,8 +151,11 @@ type Stat struct {
 	// Loading reports that Redis is loading its data from disk.
 	Loading bool `json:"loading,omitempty"`
 	// Gate is "open" or "closed".
-	Gate  string `json:"gate,omitempty"`
-	RunID string `json:"run_id,omitempty"`
+	Gate string `json:"gate,omitempty"`
+	// Outside has the addresses, separated by spaces, of a master's replicas that are not
+	// servers of the group. See View.Outside.
+	Outside string `json:"outside,omitempty"`
+	RunID   string `json:"run_id,omitempty"`
 	// Epoch is the epoch on which the agent acts.
 	Epoch int64 `json:"epoch"`
 	// Session is set by an agent that is waiting and has not registered its node

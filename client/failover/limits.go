@@ -16,6 +16,9 @@ const (
 	// maxGateLag is the maximum for Redis's min-replicas-max-lag, in seconds. A
 	// gate that takes longer to close gives no protection.
 	maxGateLag = 10
+	// maxGraceLag is the maximum of Conf.GraceLagS. After a longer stall, Redis drops its
+	// replicas anyway by default (repl-timeout).
+	maxGraceLag = 60
 	// restoreRise is the least that a restore of the store adds to all revs. If the
 	// store really changes that often during an election, the next one needs all nodes.
 	restoreRise = 1_000_000_000

@@ -12,6 +12,11 @@ func (w *world) step(a *simAgent) {
 	if !a.up || a.paused {
 		return
 	}
+	w.tendGate(a)
+	if a.redis.isolated {
+		w.inspect(a)
+		return
+	}
 	s := w.sessions[a.session]
 	if s == nil || !s.alive {
 		a.session = fmt.Sprintf("s%d", w.id())
@@ -36,7 +41,27 @@ func (w *world) step(a *simAgent) {
 		return
 	}
 	w.publish(a)
+	w.demoteOthers(a)
 	w.act(a)
+}
+
+// demoteOthers simulates oldMaster.run in package agent.
+func (w *world) demoteOthers(a *simAgent) {
+	v := w.view(a.version)
+	if v.Register.State != Running || v.Epoch != w.files[Paths("g").Register()].Rev {
+		return
+	}
+	for _, o := range w.agents {
+		r := o.redis
+		n, ok := v.Node(o.name)
+		reachable := r.up && !r.hung && !r.blocked
+		abandoned := ok && !n.Alive && o.name != v.Register.Node
+		if abandoned && reachable && r.master && v.Knows(new(r.own())) {
+			w.logf("%s demotes %s", a.name, o.name)
+			r.master = false
+			r.fenced = true
+		}
+	}
 }
 
 func (w *world) catchUp(a *simAgent) { a.version = len(w.versions) - 1 }
@@ -53,6 +78,7 @@ func (w *world) inspect(a *simAgent) {
 		a.own = Own{Hung: true, RunID: fmt.Sprint(r.runID), Killable: a.killed != r.runID}
 	default:
 		a.own = r.own()
+		w.fitGate(a)
 		v := w.view(a.version)
 		if v.Register.State == Running && (v.Register.Node == a.name && r.master && v.Register.RunID == fmt.Sprint(r.runID)) {
 			a.syncedRunID = r.runID
@@ -153,7 +179,7 @@ func (w *world) crash(a *simAgent) bool {
 func (w *world) stop(a *simAgent) {
 	w.logf("%s: the agent crashes", a.name)
 	a.up = false
-	a.gate = false
+	w.dropGate(a)
 	a.paused = false
 	a.own = Own{}
 	a.next = Held{}
@@ -170,23 +196,22 @@ func (w *world) act(a *simAgent) {
 	w.checkStall(s, act)
 	if act.Kind != WriteRegister && act.Kind != ShutOld && act.Kind != Kill && act.Kind != Refuse && (!r.up || r.hung) {
 		w.inspect(a)
-		a.gate = a.gate && act.Kind != CloseGate
+		if act.Kind == CloseGate {
+			w.endGate(a)
+		}
 		return
 	}
 	switch act.Kind {
 	case CloseGate:
-		a.gate = false
+		w.endGate(a)
 		r.shut = true
 	case OpenGate:
 		// The agent's view may be outdated. See acks for the conditions under which
 		// the gate stays open.
-		r.shut = false
 		if !r.master || s.View.Register.Session != a.session {
 			return
 		}
-		a.gate = true
-		a.gateSession = a.session
-		a.lastAck = w.now
+		w.openGate(a)
 		w.check()
 	case WriteRegister:
 		w.writeRegister(a, &s, &act)
@@ -246,7 +271,7 @@ func (w *world) act(a *simAgent) {
 	case HandOver:
 		w.handOver(a, &s, act.Addr)
 	case Kill:
-		a.gate = false
+		w.endGate(a)
 		i := slices.IndexFunc(w.redis, func(o *simRedis) bool { return o.addr == act.Addr })
 		if o := w.redis[i]; !o.up || o.hung || o.partial || o.replid != s.View.Register.ReplID {
 			w.inspect(a)
@@ -327,7 +352,7 @@ func (w *world) kill(r *simRedis) {
 
 func (w *world) bid(a *simAgent, s *Situation) {
 	r := a.redis
-	a.gate = false
+	w.endGate(a)
 	if r.master {
 		r.shut = true
 	} else {
@@ -360,7 +385,7 @@ func (w *world) bid(a *simAgent, s *Situation) {
 func (w *world) writeRegister(a *simAgent, s *Situation, act *Action) {
 	p := Paths("g")
 	if !act.Next.Writable() || act.Next.Node != a.name {
-		a.gate = false
+		w.endGate(a)
 	}
 	if w.crash(a) || !w.lossless && w.chance(3) {
 		return // the request was lost

@@ -119,7 +119,7 @@ func (w *world) shutDown(a *simAgent) {
 	a.leaving = true
 	w.work(6, 1)
 	a.leaving = false
-	a.gate = false
+	w.endGate(a)
 	w.raiseFloor(a, true)
 	if r.replid2 != "" {
 		a.origin = r.own()

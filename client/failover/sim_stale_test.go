@@ -41,7 +41,7 @@ func (w *world) checkOld(master string, has map[int]bool, chosen bool) {
 // at the master's position.
 func (w *world) raiseFloor(a *simAgent, final bool) bool {
 	r := a.redis
-	if !a.up || a.paused || !r.up || r.hung || !r.master {
+	if !a.up || a.paused || !r.up || r.hung || !r.master || r.isolated {
 		return false
 	}
 	if reg := &w.current; !reg.Writable() || reg.RunID != fmt.Sprint(r.runID) || reg.ReplID != r.replid {
@@ -126,7 +126,8 @@ func (w *world) reboot(a *simAgent) {
 	for range 5 {
 		w.step(a)
 	}
-	a.leaving, a.gate = false, false
+	a.leaving = false
+	w.endGate(a)
 	if v := w.latest(); w.raiseFloor(a, true) && !v.Restored() {
 		for _, x := range w.recent {
 			w.old = append(w.old, x.id)
@@ -166,7 +167,8 @@ func (w *world) restore(version int) {
 		s.deadline = w.now + simTTL
 	}
 	for _, a := range w.agents {
-		a.session, a.gate = "", false
+		a.session = ""
+		w.endGate(a)
 	}
 	w.snapshot()
 }

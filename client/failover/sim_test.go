@@ -24,8 +24,8 @@ func simSeeds(t *testing.T) uint64 {
 	return need.Size[uint64](4, 100)
 }
 
-// TestSimulation runs groups under all kinds of faults. No two agents may keep
-// their gates open at the same time. A master's initial data must never be lost,
+// TestSimulation runs groups under all kinds of faults. No two servers may
+// accept writes at the same time. A master's initial data must never be lost,
 // nor any write confirmed in sync mode, nor, without an operator's word, any write
 // older than max_lag_s. Once the faults end, the group must get a master that accepts
 // writes, with all others as its replicas.
@@ -44,6 +44,7 @@ func TestSimulation(t *testing.T) {
 		stale    bool
 		logs     bool
 		hosts    bool
+		cuts     bool
 		// shutdowns shuts down masters, and only if another node can take over.
 		shutdowns bool
 	}{
@@ -59,6 +60,7 @@ func TestSimulation(t *testing.T) {
 		{name: "old data, append-only files", nodes: 3, stale: true, logs: true},
 		{name: "hosts", nodes: 3, hosts: true, saves: true},
 		{name: "hosts, append-only files", nodes: 3, hosts: true, logs: true},
+		{name: "cuts", nodes: 3, cuts: true},
 		{name: "sync 2", nodes: 3, change: func(c *Conf) { c.Sync = 2 }},
 		{name: "five, sync 2", nodes: 5, change: func(c *Conf) { c.Sync = 2 }},
 		{name: "two", nodes: 2},
@@ -75,7 +77,7 @@ func TestSimulation(t *testing.T) {
 			if c.stale {
 				seeds /= 2 // each has many more steps
 			}
-			if c.hosts {
+			if c.hosts || c.cuts {
 				seeds /= 4
 			}
 			for seed := range seeds {
@@ -91,6 +93,7 @@ func TestSimulation(t *testing.T) {
 				w.saves = c.saves
 				w.stale, w.logs = c.stale, c.logs
 				w.hosts = c.hosts
+				w.cuts = c.cuts
 				w.run(1000)
 				if w.fail == "" {
 					w.heal()
@@ -112,6 +115,9 @@ func (w *world) run(steps int) {
 	for _, a := range w.agents {
 		a.up = true
 	}
+	if w.cuts {
+		steps /= 200 // each is a whole failover
+	}
 	for range steps {
 		if w.saves && w.chance(5) {
 			w.save(w.agents[w.rng.IntN(len(w.agents))])
@@ -119,6 +125,8 @@ func (w *world) run(steps int) {
 		switch {
 		case w.restarts:
 			w.randomRestartStep()
+		case w.cuts:
+			w.loseMaster()
 		case w.hosts:
 			w.randomHostStep()
 		case w.stale:

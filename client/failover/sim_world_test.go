@@ -16,19 +16,20 @@ import (
 // seed determines every run. Times are in milliseconds.
 
 const (
-	simTTL   = 2000
-	simLook  = 500  // the longest time between two checks of a Redis by its agent
-	simBound = 3000 // the longest time a gate stays open without acknowledgements
+	simTTL  = 2000
+	simLook = 500 // the longest time between two checks of a Redis by its agent
 )
 
 // simRedis is one server. log is its data, and its offset is the length of log.
 type simRedis struct {
+	simCount
 	addr            string
 	up, hung        bool
 	ending          bool // it accepts no writes and exits soon
 	denied          bool // it accepts no writes, because it can't save them
 	slow            bool // it is hung only for the time of a slow command
 	blocked         bool // other hosts can't reach its port
+	isolated        bool // its host is cut off from all others, and from the store
 	runID           int
 	master, fenced  bool
 	source          string
@@ -84,7 +85,8 @@ type simAgent struct {
 	killed                       int
 	gate                         bool
 	gateSession                  string
-	lastAck                      int
+	conf                         Conf // as its gate last saw it
+	gateSize, lastAck            int
 	leaving, started             bool
 	next                         Held // becomes the floor
 	nextAt                       int
@@ -130,6 +132,7 @@ type world struct {
 	stale     bool         // replication breaks, hosts reboot, settings change and the store is restored
 	shutdowns bool         // masters are shut down
 	hosts     bool         // hosts shut down, files are shortened, commands are slow and ports are blocked
+	cuts      bool         // masters with outside replicas are cut off, and settings of the gate change
 	storeDown bool         // the store rejects all writes
 	storeEnds bool         // it goes down in the middle of the next switch
 	copies    int          // percentage of new links that need a full copy regardless of the history
@@ -263,13 +266,6 @@ func (w *world) acks(a *simAgent) bool {
 		a.gateSession == a.session && a.redis.up && (!a.redis.hung || a.redis.slow)
 }
 
-// acceptsWrites reports whether a Redis may accept a write, in the worst case that
-// its gate allows.
-func (w *world) acceptsWrites(a *simAgent) bool {
-	r := a.redis
-	return r.up && !r.hung && !r.ending && !r.denied && r.master && !r.shut && a.up && a.gate && w.now-a.lastAck <= simBound
-}
-
 // tick advances the time, with the acknowledgements that happen meanwhile. Masters
 // sometimes write on their own.
 func (w *world) tick(d int) {
@@ -279,12 +275,8 @@ func (w *world) tick(d int) {
 	w.now += d
 	for _, a := range w.agents {
 		w.raiseFloor(a, false)
-		if w.acks(a) {
-			a.lastAck = w.now
-		}
-		if a.gate && !a.paused && !w.acks(a) {
-			a.gate = false // the agent notices that itself
-		}
+		w.tendGate(a)
+		w.replicas(a.redis)
 	}
 	for _, a := range w.agents {
 		w.exit(a)
@@ -381,7 +373,9 @@ func (w *world) client() {
 	id := w.id()
 	a.redis.log = append(a.redis.log, id)
 	w.accepted[id] = true
-	w.age(id)
+	if replaced := w.current.Writable() && w.current.Node != a.name; !replaced {
+		w.age(id)
+	}
 	// For WAIT, count the attached replicas that have the write.
 	at := a.redis.offset()
 	n := 0
@@ -397,19 +391,6 @@ func (w *world) client() {
 	}
 	if w.conf.Sync > 0 && n >= w.conf.Sync {
 		w.confirmed[id] = true
-	}
-}
-
-// check verifies the invariants that must always hold.
-func (w *world) check() {
-	var who []string
-	for _, a := range w.agents {
-		if w.acks(a) && a.redis.master && !a.redis.shut {
-			who = append(who, a.name)
-		}
-	}
-	if len(who) > 1 && w.fail == "" {
-		w.fail = fmt.Sprintf("%v keep their gates open", who)
 	}
 }
 

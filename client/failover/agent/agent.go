@@ -228,13 +228,14 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.wg.Go(func() { a.redis.target.Reserve.Run(back) })
 	a.wg.Go(func() { a.probe.run(back) })
 	a.wg.Go(func() { a.witness.run(back) })
+	a.wg.Go(func() { a.old.run(back) })
 	a.wg.Go(func() { a.tracker.run(back) })
 	a.wg.Go(func() { a.stats.run(back) })
 	a.wg.Go(func() { a.hook.run(back) })
 	a.wg.Go(func() { a.promises.Run(back) })
 	err := a.loop(ctx)
 	a.promises.Close()
-	a.gate.shut(back, "the agent is stopping")
+	a.gate.shut("the agent is stopping")
 	a.recordEnd(back)
 	if ctx.Err() != nil {
 		err = nil

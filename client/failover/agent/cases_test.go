@@ -449,7 +449,7 @@ func TestHook(t *testing.T) {
 }
 
 // TestClientsOfALostMaster checks a master that stays reachable while its agent has
-// lost the store, so no agent makes it a replica. Clients that connect to it must
+// lost the store, so it can't follow the new master. Clients that connect to it must
 // be disconnected, however late they connect.
 func TestClientsOfALostMaster(t *testing.T) {
 	t.Parallel()

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -25,6 +24,11 @@ type gatekeeper struct {
 	ready *readyGate    // attached ahead of time, or nil
 	// prepared is the epoch of the switch for which ready was prepared.
 	prepared int64
+	// lastShut is closed when last has ended, and Redis was told to reject writes. It is
+	// nil before the first gate.
+	lastShut chan struct{}
+	required int      // the last value of min-replicas-to-write for gate
+	outside  []string // the replicas that are not servers of the group
 }
 
 func (k *gatekeeper) isOpen() bool { return k.gate != nil && k.gate.IsOpen() }
@@ -37,8 +41,7 @@ func (k *gatekeeper) progress(replid string) (received, written int64) {
 	return k.last.Progress(replid)
 }
 
-// close closes the gate. Redis then rejects writes as soon as it notices the
-// closed connections.
+// close closes the gate. It does not wait until Redis rejects writes.
 func (k *gatekeeper) close(why string) {
 	k.dropReady()
 	if k.gate == nil {
@@ -54,16 +57,16 @@ func (k *gatekeeper) close(why string) {
 // shut closes the gate and waits until Redis confirms that it rejects writes.
 // Closing the connections alone is not enough: until Redis notices that they are
 // closed, it may execute commands that clients have already sent.
-func (k *gatekeeper) shut(ctx context.Context, why string) {
-	open := k.gate != nil
+func (k *gatekeeper) shut(why string) {
 	k.close(why)
-	if !open {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, shutLimit)
-	defer cancel()
-	if err := k.redis.rejectWrites(ctx); err != nil {
-		k.log.Warn("redis has not confirmed that it rejects writes", "err", err)
+	k.awaitShut()
+}
+
+// awaitShut waits until Redis has confirmed that it rejects writes after the last gate, or for
+// shutLimit. That gate must be closed.
+func (k *gatekeeper) awaitShut() {
+	if k.lastShut != nil {
+		<-k.lastShut
 	}
 }
 
@@ -82,7 +85,11 @@ func (k *gatekeeper) detach() *replica.Gate {
 // replicas too early: connections of an old gate until Redis notices that they
 // closed, and connections of a new gate before the session is known to be valid.
 func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
-	n := k.size(v)
+	if k.gate != nil {
+		k.close("reopening")
+	}
+	k.awaitShut() // otherwise the end of the last gate could shut this one
+	n := k.firstSize(v)
 	g := k.popReady(v, n)
 	if g == nil {
 		var err error
@@ -98,24 +105,47 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 	}
 	k.gate = g
 	k.last = g
-	whileOpen, closed := context.WithCancel(context.WithoutCancel(ctx))
+	k.outside = nil
+	done := make(chan struct{})
+	k.lastShut = done
+	ctx = context.WithoutCancel(ctx)
+	whileOpen, closed := context.WithCancel(ctx)
 	k.wg.Go(func() {
 		<-g.Ended()
 		closed()
 		k.wake()
+		k.rejectWrites(ctx)
+		close(done)
 	})
 	k.wg.Go(func() { k.watchShutdown(g) })
+	err := k.require(ctx, n)
+	grace := &grace{env: k.env, conf: func() failover.Conf { return k.f.View().Conf }, valid: valid}
+	k.wg.Go(func() { grace.run(whileOpen) })
+	return err
+}
+
+// rejectWrites makes Redis reject writes after a gate has ended, however many replicas
+// attach later.
+func (k *gatekeeper) rejectWrites(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, shutLimit)
+	defer cancel()
+	if err := k.redis.rejectWrites(ctx); err != nil {
+		k.log.Info("redis has not confirmed that it rejects writes", "err", err)
+	}
+}
+
+// require makes Redis accept writes with n replicas, if the gate is still open afterwards.
+func (k *gatekeeper) require(ctx context.Context, n int) error {
+	k.required = n
 	err := k.redis.set(ctx, "min-replicas-to-write", n)
-	if !v.Conf.Strict { // a client could end a round halfway, which leaves the lag high
-		grace := &grace{env: k.env, lagS: v.Conf.GateLagS, valid: valid}
-		k.wg.Go(func() { grace.run(whileOpen) })
+	if !k.isOpen() {
+		k.rejectWrites(ctx)
 	}
 	return err
 }
 
 // attach attaches a gate to a Redis that rejects writes.
 func (k *gatekeeper) attach(ctx context.Context, v *failover.View, n int) (*replica.Gate, error) {
-	k.close("reopening")
 	if err := k.redis.blockWrites(ctx, v); err != nil {
 		return nil, err
 	}
@@ -132,29 +162,43 @@ func (k *gatekeeper) attach(ctx context.Context, v *failover.View, n int) (*repl
 	return replica.Attach(ctx, k.redis.target, n, k.state.own.ReplID, k.state.own.Offset)
 }
 
-// size returns the number of connections of the gate.
-func (k *gatekeeper) size(v *failover.View) int { return max(v.Conf.Gate(), len(v.Nodes)) }
+// firstSize returns the number of connections of a new gate. It leaves replicas without a
+// port to check, since they may be the connections of another gate.
+func (k *gatekeeper) firstSize(v *failover.View) int {
+	replicas, _ := k.state.info.replicas()
+	return v.GateSize(replicas)
+}
 
-// check restores settings that others may have changed. For example, a delayed
-// request from an election may have made a master reject writes.
+// check fits an open gate to the replicas in the state, which must be new. It also restores
+// min-replicas-to-write if others have changed it, as a delayed request from an election may.
+//
+// The setting never exceeds the number of connections, so no write is rejected meanwhile.
 func (k *gatekeeper) check(ctx context.Context, v *failover.View) error {
 	if !k.isOpen() {
 		return nil
 	}
-	size := k.size(v)
-	if v.Register.State == failover.Running && k.gate.Size() < size {
-		// With fewer connections than size, Redis would reject writes whenever a
-		// replica is missing.
-		k.close("reopening, because the group has more servers now")
-		return nil
+	replicas, portless := k.state.info.replicas()
+	for range portless - k.gate.Size() {
+		replicas = append(replicas, failover.UnknownHost+":0")
 	}
-	want := fmt.Sprint(size)
-	n, err := k.redis.get(ctx, "min-replicas-to-write")
-	if err != nil || n == want {
-		return err
+	k.outside = v.Outside(replicas)
+	size := v.GateSize(replicas)
+	growing, cancel := context.WithTimeout(ctx, callLimit)
+	defer cancel()
+	growErr := k.gate.Grow(growing, k.redis.target, size)
+	size = min(size, k.gate.Size())
+
+	n, err := k.redis.getInt(ctx, "min-replicas-to-write")
+	if err == nil && n != size && k.isOpen() {
+		if n != k.required {
+			k.log.Warn("min-replicas-to-write was changed", "to", n, "back to", size)
+		}
+		err = k.require(ctx, size)
 	}
-	k.log.Warn("min-replicas-to-write was changed", "to", n, "back to", want)
-	return k.redis.set(ctx, "min-replicas-to-write", want)
+	if err == nil {
+		k.gate.Shrink(size)
+	}
+	return errors.Join(growErr, err)
 }
 
 // watchShutdown wakes the loop when Redis begins to shut down, until the gate
@@ -288,7 +332,7 @@ func (s *server) awaitPromotion(ctx context.Context, replid string) (info, error
 // prepare prepares and attaches a gate in the background, until dropReady.
 func (k *gatekeeper) prepare(ctx context.Context, v *failover.View, attach func(context.Context, *replica.Gate) error) {
 	ctx, cancel := context.WithCancel(ctx)
-	r := &readyGate{epoch: v.Epoch, runID: k.state.own.RunID, n: k.size(v), cancel: cancel, done: make(chan struct{})}
+	r := &readyGate{epoch: v.Epoch, runID: k.state.own.RunID, n: k.firstSize(v), cancel: cancel, done: make(chan struct{})}
 	k.ready = r
 	k.wg.Go(func() {
 		defer close(r.done)
@@ -317,7 +361,7 @@ func (k *gatekeeper) popReady(v *failover.View, n int) *replica.Gate {
 	defer t.Stop()
 	select {
 	case <-r.done:
-		if r.gate != nil && k.gate == nil && r.n == n && r.runID == v.Register.RunID && r.runID == k.state.own.RunID && time.Since(r.at) < readyFor {
+		if r.gate != nil && k.gate == nil && r.n >= n && r.runID == v.Register.RunID && r.runID == k.state.own.RunID && time.Since(r.at) < readyFor {
 			k.ready = nil
 			r.cancel()
 			return r.gate

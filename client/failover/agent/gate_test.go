@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,6 +12,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/redistest"
+	"github.com/doozer-store/doozer/client/failover/replica"
 )
 
 // TestGateIsAttachedFirst checks that a gate that was attached ahead of time but is
@@ -49,6 +52,75 @@ func TestGateIsAttachedFirst(t *testing.T) {
 		}
 	}
 	t.Error("min-replicas-to-write was not set")
+}
+
+// minReplicas returns the server's min-replicas-to-write.
+func minReplicas(t *testing.T, r *redistest.Server) string {
+	const name = "min-replicas-to-write"
+	return r.Client().ConfigGet(t.Context(), name).Val()[name]
+}
+
+// TestOutsideReplicas checks that the gate grows and shrinks with the replicas outside the
+// group, that the agent reports them, and that no write is rejected meanwhile.
+func TestOutsideReplicas(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 1, nil, "repl-diskless-sync-delay 0")
+	m, _ := g.awaitMaster(0)
+	await := func(size, replicas, outside string) {
+		t.Helper()
+		m.until("the gate has "+size+" connections", func() bool {
+			m.redis.Do("INCR", "n")
+			v := g.f.View()
+			return minReplicas(t, m.redis) == size && m.redis.Info("connected_slaves") == replicas && v.Nodes[0].Stat.Outside == outside
+		})
+	}
+	backup := redistest.Start(t, "replica-announce-ip backup", "replica-announce-port 7")
+	backup.Follow(m.redis)
+	await("2", "3", "backup:7")
+
+	// A migration tool may announce no port, like the gate.
+	tool, err := replica.Open(t.Context(), replica.Target{Addr: m.redis.Addr})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tool.Close()
+	if _, err := tool.Attach(t.Context(), m.redis.Info("master_replid"), 0); err != nil {
+		t.Fatal(err)
+	}
+	await("3", "5", "?:0 backup:7")
+
+	tool.Close()
+	backup.Kill()
+	await("1", "1", "")
+}
+
+// TestCopyIsNoReplica checks that the gate ignores a connection that is receiving a copy, as
+// that of redis-cli --rdb is.
+func TestCopyIsNoReplica(t *testing.T) {
+	in := parseInfo("slave0:ip=::1,port=7,state=online,offset=9,lag=0\r\nslave1:ip=h,port=0,state=online,offset=0,lag=0\r\n" +
+		"slave2:ip=h,port=0,state=send_bulk,offset=0,lag=0\r\nslave_priority:100\r\n")
+	if addrs, portless := in.replicas(); !slices.Equal(addrs, []string{"[::1]:7"}) || portless != 1 {
+		t.Errorf("replicas() = %q, %d; want [::1]:7 and 1", addrs, portless)
+	}
+}
+
+// TestEndedGateRejectsWrites checks that the end of a gate makes Redis reject writes with any
+// number of replicas, even while the agent's loop is busy.
+func TestEndedGateRejectsWrites(t *testing.T) {
+	t.Parallel()
+	var busy atomic.Bool
+	g := newGroupWith(t, 1, nil, func(n *node) {
+		n.cfg.Step = func(failover.Action) error {
+			if busy.Load() {
+				<-t.Context().Done()
+			}
+			return nil
+		}
+	})
+	m, _ := g.awaitMaster(0)
+	busy.Store(true)
+	m.redis.Do("CLIENT", "KILL", "TYPE", "replica")
+	m.until("Redis rejects writes", func() bool { return minReplicas(t, m.redis) == strconv.Itoa(shut) })
 }
 
 // slowlog returns the commands that Redis executed, oldest first.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/internal/backoff"
@@ -19,23 +20,25 @@ import (
 // of a hung agent open. So the agent raises the setting only together with a command that
 // lowers it again. It sends rounds of three commands, each round in one write:
 //
-//	CONFIG SET min-replicas-max-lag 60
+//	CONFIG SET min-replicas-max-lag 10         (Conf.GraceLagS)
 //	XREAD BLOCK 500 STREAMS doozer:gate $      (only waits: there is no such key)
 //	CONFIG SET min-replicas-max-lag 1          (gate_lag_s)
 //
 // While the agent works, the next round is already in Redis, which begins it before it
-// serves another client. A stall of any length uses up one round.
+// serves another client. A stall of any length uses up one round. Each round has the
+// current settings of the group.
 //
 // This does not give an old master more time. A round is sent only while the session is
 // valid, and at most graceRounds are pending. If the agent hangs, they end within
 // Conf.GateBound, and the last command makes Redis count with the real age of the
-// acknowledgements. If the agent exits or loses its session, the gate's connections close,
-// and then no value of the setting permits a write. DESIGN.md lists the exceptions.
+// acknowledgements. If the agent exits or loses its session, the gate's connections close.
+// The setting then stays high, but the real replicas are too few to permit a write.
+// DESIGN.md has the exception.
 //
 // BLPOP would not do in place of XREAD, since a pause of writes delays it without a limit.
 type grace struct {
 	*env
-	lagS  int
+	conf  func() failover.Conf
 	valid func() bool
 }
 
@@ -55,7 +58,8 @@ func (g *grace) run(ctx context.Context) {
 			return
 		}
 		// Redis drops the rest of a round with its connection.
-		err = errors.Join(err, g.redis.set(ctx, lagSetting, g.lagS))
+		conf := g.conf()
+		err = errors.Join(err, g.redis.set(ctx, lagSetting, conf.GateLagS))
 		if errors.Is(err, replica.ErrRefused) && !warned {
 			warned = true
 			g.log.Warn("Redis may reject writes after a slow command; the agent needs the rights +xread %R~"+graceKey, "err", err)
@@ -63,7 +67,16 @@ func (g *grace) run(ctx context.Context) {
 		if time.Since(began) > graceRound {
 			pause.Reset()
 		}
-		wait.Sleep(ctx, pause.Fail())
+		g.rest(ctx, conf, pause.Fail())
+	}
+}
+
+// rest waits for d, or until the group's settings differ from conf.
+func (g *grace) rest(ctx context.Context, conf failover.Conf, d time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	for ctx.Err() == nil && g.conf() == conf {
+		wait.Sleep(ctx, graceRound)
 	}
 }
 
@@ -77,12 +90,13 @@ func (g *grace) send(ctx context.Context) error {
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	defer stop()
 
-	round := [][]string{
-		{"CONFIG", "SET", lagSetting, strconv.Itoa(graceLagS)},
-		{"XREAD", "BLOCK", strconv.FormatInt(graceRound.Milliseconds(), 10), "STREAMS", graceKey, "$"},
-		{"CONFIG", "SET", lagSetting, strconv.Itoa(g.lagS)},
-	}
 	for sent := 1; g.valid(); sent++ {
+		conf := g.conf()
+		round := [][]string{
+			{"CONFIG", "SET", lagSetting, strconv.Itoa(conf.GraceLagS())},
+			{"XREAD", "BLOCK", strconv.FormatInt(graceRound.Milliseconds(), 10), "STREAMS", graceKey, "$"},
+			{"CONFIG", "SET", lagSetting, strconv.Itoa(conf.GateLagS)},
+		}
 		if err := c.SendAll(round...); err != nil {
 			return err
 		}

@@ -16,10 +16,10 @@ const (
 	// publishes the error.
 	tellAfter = 5
 	// shutLimit bounds an attempt to make a Redis reject writes, after the loss of
-	// a master or when the agent shuts down.
+	// a master or when a gate has ended.
 	shutLimit = time.Second
-	// keepOutFirst and keepOutMax are the first and the longest pause between
-	// attempts to disconnect the clients of a lost master.
+	// keepOutFirst is the interval at which an agent looks for old masters without an
+	// agent. While there is one, the interval doubles up to keepOutMax.
 	keepOutFirst = 500 * time.Millisecond
 	keepOutMax   = 8 * time.Second
 	// lagLimit bounds the queries that find out how far a replica is behind.
@@ -66,9 +66,6 @@ const (
 	// commands in a row need three: the current round, the next, and a third in transit.
 	graceRound  = 500 * time.Millisecond
 	graceRounds = 3
-	// graceLagS is min-replicas-max-lag during a round. After a longer stall, Redis drops
-	// its replicas anyway by default (repl-timeout).
-	graceLagS = 60
 	// graceRetryMax is the longest pause between attempts to begin a grace.
 	graceRetryMax = 30 * time.Second
 	// busyFactor extends hang_ms for a Redis that does not respond but keeps using

@@ -222,7 +222,7 @@ func (a *Agent) observe(ctx context.Context, v *failover.View) {
 	}
 	a.setup.run(ctx, v, a.gate.isOpen())
 	if err := a.gate.check(ctx, v); err != nil {
-		a.log.Warn("checking min-replicas-to-write failed", "err", err)
+		a.log.Warn("adjusting the gate failed", "err", err)
 	}
 	a.state.catchUp(ctx, v)
 	own.GateOpen = a.gate.isOpen()

@@ -226,6 +226,26 @@ func (in info) own() failover.Own {
 	return o
 }
 
+// replicas returns the addresses of the replicas that a master may count for
+// min-replicas-to-write, and the number of those that have announced no port. The connections
+// of a gate are among the latter.
+func (in info) replicas() (addrs []string, portless int) {
+	for name, value := range in {
+		if !strings.HasPrefix(name, "slave") {
+			continue
+		}
+		fields := parseInfo(strings.NewReplacer(",", "\n", "=", ":").Replace(value))
+		switch {
+		case fields["state"] != "online": // it is still receiving a copy
+		case fields["port"] == "0":
+			portless++
+		default:
+			addrs = append(addrs, net.JoinHostPort(fields["ip"], fields["port"]))
+		}
+	}
+	return addrs, portless
+}
+
 // ending reports whether Redis is shutting down.
 func (in info) ending() bool { return in["shutdown_in_milliseconds"] != "" }
 

@@ -136,6 +136,7 @@ func (a *Agent) publish(note string) {
 	}
 	if a.gate.isOpen() {
 		s.Gate = "open"
+		s.Outside = strings.Join(a.gate.outside, " ")
 		s.Slow = a.probe.slow()
 	}
 	if s.Slow {

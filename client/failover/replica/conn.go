@@ -273,6 +273,31 @@ func (c *Conn) Attach(ctx context.Context, replid string, offset int64) (full bo
 	return c.attach(ctx, replid, offset)
 }
 
+// attachAtEnd is like Attach for the current position of Redis. A busy master soon drops a
+// position from its backlog, so it is read as late as possible.
+func (c *Conn) attachAtEnd(ctx context.Context) error {
+	if err := c.introduce(ctx); err != nil {
+		return err
+	}
+	info, err := c.Do(ctx, "INFO", "replication")
+	if err != nil {
+		return err
+	}
+	offset, err := strconv.ParseInt(field(info, "master_repl_offset"), 10, 64)
+	if err != nil {
+		return fmt.Errorf("INFO: %w: %w", ErrProtocol, err)
+	}
+	_, err = c.attach(ctx, field(info, "master_replid"), offset)
+	return err
+}
+
+// field returns a field of a reply to INFO, or "".
+func field(info, name string) string {
+	_, rest, _ := strings.Cut(info, "\n"+name+":")
+	value, _, _ := strings.Cut(rest, "\r")
+	return value
+}
+
 // introduce sends the capabilities of this replica in one round trip. PSYNC can't
 // be part of it, because Redis rejects PSYNC while replies are pending.
 func (c *Conn) introduce(ctx context.Context) error {

@@ -2,7 +2,7 @@
 // for replicas that keep no data. It is not meant for use outside doozer.
 //
 // A Conn is one connection. A Gate is a set of connections from an agent to its own
-// Redis, one for each node of the group. Each connection reads the replication
+// Redis, more than that has real replicas. Each connection reads the replication
 // stream and discards it, and acknowledges it (REPLCONF ACK 0) while the function
 // given to Gate.Open returns true. min-replicas-to-write is set to the number of
 // connections, and min-replicas-max-lag is 1 by default. So Redis itself rejects

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -16,7 +17,6 @@ import (
 // Gate is a set of connections to one Redis that count as its replicas while valid
 // returns true. It is safe for concurrent use.
 type Gate struct {
-	conns  []*Conn
 	valid  func() bool
 	stop   chan struct{}
 	ended  chan struct{}
@@ -25,6 +25,9 @@ type Gate struct {
 	wg     sync.WaitGroup
 	cause  error    // written before ended is closed
 	stream progress // of the first connection
+
+	mu    sync.Mutex // guards conns once the gate is open
+	conns []*Conn
 }
 
 // Prepare opens n connections to Redis for a gate. They are ordinary clients until
@@ -99,15 +102,74 @@ func (g *Gate) Open(valid func() bool) error {
 		g.end(errInvalid)
 		return errInvalid
 	}
-	for i, c := range g.conns {
-		if i == 0 {
-			g.wg.Go(func() { g.end(c.drain(g.receive)) })
-			continue
-		}
-		g.wg.Go(func() { g.end(c.Drain()) })
+	first := g.conns[0]
+	g.wg.Go(func() { g.end(first.drain(g.receive)) })
+	for _, c := range g.conns[1:] {
+		g.wg.Go(func() { g.lose(c, c.Drain()) })
 	}
 	g.wg.Go(g.ack)
 	return nil
+}
+
+// Grow adds connections to an open gate until it has n. Redis keeps accepting writes
+// meanwhile, and the gate stays open if Grow fails.
+func (g *Gate) Grow(ctx context.Context, t Target, n int) error {
+	for g.Size() < n {
+		c, err := Open(ctx, t)
+		if err != nil {
+			return err
+		}
+		// If ctx has ended meanwhile, the connection may have kept its deadline.
+		err = cmp.Or(c.attachAtEnd(ctx), ctx.Err())
+		if err == nil {
+			err = g.add(c)
+		}
+		if err != nil {
+			c.Close()
+			return err
+		}
+	}
+	return nil
+}
+
+// add makes an attached connection part of the gate.
+func (g *Gate) add(c *Conn) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	select {
+	case <-g.stop:
+		return errInvalid
+	default:
+	}
+	g.conns = append(g.conns, c)
+	g.wg.Go(func() { g.lose(c, c.Drain()) })
+	return nil
+}
+
+// Shrink closes connections of an open gate until it has at most n, but at least one. The
+// caller must have lowered min-replicas-to-write.
+func (g *Gate) Shrink(n int) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for len(g.conns) > max(n, 1) {
+		last := len(g.conns) - 1
+		g.conns[last].Close()
+		g.conns = g.conns[:last]
+	}
+}
+
+// current returns the connections that the gate has now.
+func (g *Gate) current() []*Conn {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return slices.Clone(g.conns)
+}
+
+// lose ends the gate because c has failed, unless Shrink has closed c.
+func (g *Gate) lose(c *Conn, cause error) {
+	if slices.Contains(g.current(), c) {
+		g.end(cause)
+	}
 }
 
 var errInvalid = errors.New("the gate is no longer valid")
@@ -121,14 +183,13 @@ func (g *Gate) ack() {
 			g.end(errInvalid)
 			return
 		}
-		for _, c := range g.conns {
+		for _, c := range g.current() {
 			// Any amount of time can pass between the check and the write, for
 			// example if the machine sleeps. Redis then counts the connection for
 			// two seconds from the write, which is within GateBound counted from
 			// the end of the pause.
 			if err := c.Ack(); err != nil {
-				g.end(err)
-				return
+				g.lose(c, err)
 			}
 		}
 		select {
@@ -167,7 +228,7 @@ func (g *Gate) end(cause error) {
 }
 
 func (g *Gate) closeAll() {
-	for _, c := range g.conns {
+	for _, c := range g.current() {
 		if c != nil { // nil if it was not opened
 			c.Close()
 		}
@@ -178,7 +239,7 @@ func (g *Gate) closeAll() {
 func (g *Gate) Ended() <-chan struct{} { return g.ended }
 
 // Size returns the number of connections.
-func (g *Gate) Size() int { return len(g.conns) }
+func (g *Gate) Size() int { return len(g.current()) }
 
 // IsOpen reports whether the gate has not been closed.
 func (g *Gate) IsOpen() bool {
