@@ -70,6 +70,28 @@ func (w *world) undo() {
 	w.shows(".empty", "There is no change")
 	w.leasedKeys()
 	w.userFiles()
+	w.neededFiles()
+}
+
+// neededFiles checks that plans change the settings of a Redis group with a master, but don't
+// delete them.
+func (w *world) neededFiles() {
+	made := w.txn("", client.SetOp("/redis/used/conf", []byte("{}")), client.SetOp("/redis/unused/conf", []byte("{}")))
+	w.txn("", client.SetOp("/redis/used/master", []byte(`{"state":"electing","start_offset":0}`)))
+	w.txn("", client.SetOp("/redis/used/conf", []byte(`{"sync":1}`)))
+	undo := "m.planUndo({ changes: ['used', 'unused'].map(group => ({ path: `/redis/${group}/conf`, rev: %d })) })"
+	for plan, want := range map[string]string{
+		fmt.Sprintf(undo, made):                        "/redis/unused/conf",
+		fmt.Sprintf("m.planDir('/redis', %d)", made-1): "/redis/unused/conf",
+		fmt.Sprintf("m.planDir('/redis', %d)", made):   "/redis/used/conf",
+	} {
+		var got string
+		w.call("restore", plan+".then(steps => steps.map(step => step.path).join())", &got)
+		if got != want {
+			w.t.Errorf("%s changes %q, want only %s", plan, got, want)
+		}
+	}
+	w.txn("", client.DelOp("/redis/used/conf"), client.DelOp("/redis/used/master"), client.DelOp("/redis/unused/conf"))
 }
 
 // userFiles checks that plans distinguish a user's file from live state by its value.

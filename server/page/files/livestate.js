@@ -2,7 +2,7 @@
 // changes away, and never restores them. The node generates shapes.js from
 // internal/livestate.
 
-import { shapes } from './shapes.js'
+import { needs, shapes } from './shapes.js'
 
 // views has the view that explains each top directory.
 const views = new Map([
@@ -43,6 +43,13 @@ export const byPeople = (path, message) => !path.startsWith('/ctl/') && !kindOf(
 // isLive reports whether a version of a file is live state or one of the cluster's own.
 export const isLive = (file) =>
   !!file && (file.path.startsWith('/ctl/') || !!kindOf(file.path, file.bytes) || leased(file))
+
+// neededBy returns the path of the file that protects path from deletion if it is live
+// state, or undefined.
+export function neededBy(path) {
+  const need = needs.find((n) => n.path.test(path))
+  return need && path.replace(need.path, need.by)
+}
 
 // ofCluster reports whether a directory has only the cluster's own files.
 export const ofCluster = (dir) => `${dir}/`.startsWith('/ctl/')

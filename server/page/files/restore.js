@@ -1,11 +1,12 @@
 // Plans that return files to earlier values, and their execution. A plan is a list of
 // steps {path, rev, now, bytes}: the file has the value now at rev, and gets the value
-// bytes. A missing value is a missing file. Plans omit the files of programs.
+// bytes. A missing value is a missing file. Plans omit the files of programs, and delete
+// no file that these need.
 
 import * as api from './api.js'
 import { bytesOf, same, textOf } from './bytes.js'
 import { count, number, word } from './format.js'
-import { isLive, kindOf, ofCluster } from './livestate.js'
+import { isLive, kindOf, neededBy, ofCluster } from './livestate.js'
 import { merge } from './merge.js'
 import { readerOf, sidesOf, version } from './versions.js'
 
@@ -15,6 +16,17 @@ const mostBytes = 8 << 20 // of any transaction
 
 const stepOf = (path, file, bytes) => ({ path, rev: file?.rev ?? 0, now: file?.bytes, bytes })
 const needed = (step) => !same(step.now, step.bytes)
+
+// allowed returns the steps that change something, except those that delete a file that is
+// in use, such as the settings of a Redis group.
+async function allowed(steps) {
+  const kept = []
+  for (const step of steps.filter(needed)) {
+    const by = !step.bytes && neededBy(step.path)
+    if (!by || !isLive(await version(by, 0))) kept.push(step)
+  }
+  return kept
+}
 
 // planUndo returns the plan that undoes a transaction. If a file has changed again,
 // its step has the later version as kept, or as lost if the two can't be merged.
@@ -34,13 +46,13 @@ export async function planUndo(txn) {
         return { ...stepOf(change.path, file, before), lost: file ?? { del: true } }
       }),
   )
-  return steps.flat().filter(needed)
+  return allowed(steps.flat())
 }
 
 // planFile returns the plan that gives a file the value that it had at a rev.
 export async function planFile(path, at) {
   const [then, file] = await Promise.all([version(path, at), version(path, 0)])
-  return isLive(then) || isLive(file) ? [] : [stepOf(path, file, then?.bytes)].filter(needed)
+  return isLive(then) || isLive(file) ? [] : allowed([stepOf(path, file, then?.bytes)])
 }
 
 // planDir returns the plan that returns a directory to its state at a rev.

@@ -13,6 +13,7 @@ import { secret, summarize, summaryView } from './summary.js'
 import { toast } from './toast.js'
 
 const listed = 50 // files in a preview
+const nothing = 'There is nothing to do: the files already have these values, or running programs need them.'
 
 export const askUndo = (txn) =>
   confirm({
@@ -87,7 +88,7 @@ function confirm({ title, action, done, message, plan }) {
       body,
       steps.slice(0, listed).map(stepView),
       steps.length > listed && h('p.dim', null, `and ${count(steps.length - listed, 'more file')}`),
-      !steps.length && h('p', null, 'There is nothing to do: the files already have these values, or are live state.'),
+      !steps.length && h('p', null, nothing),
     )
     button.disabled = !steps.length
     if (!steps.some((step) => step.lost)) button.focus()
