@@ -49,7 +49,8 @@ command for the remaining files, but use the rev that was printed instead of a t
 Revert does not change sessions, files below /ctl and other live state: files by which
 running programs coordinate, such as locks, services, jobs and sequences. They are
 included if GLOB begins with their directory, or with --live-state. A sequence never goes
-back, but a deleted one returns with its last number.
+back, but a deleted one returns with its last number. The settings and the secret of a
+Redis group that has had a master are deleted only with --live-state.
 
 'doozer log GLOB' shows how far back the history goes. Each top-level directory has its
 own, so a narrower glob may reach further. For an older state, use a backup: 'doozerd
@@ -223,15 +224,25 @@ func neverReverted(f client.File) bool {
 	return strings.HasPrefix(f.Path, "/ctl/") || kindOf(&f) == livestate.Sessions
 }
 
-// keepLiveState removes the changes that the user did not select. It also removes
-// changes of sequences that exist, since they would give out numbers twice. A
-// deleted sequence gets the last number that it had in db from the rev since on, or
-// in the whole history if since is 0.
+// keepLiveState removes the changes that the user did not select, and the deletion
+// of files that live state needs. It also removes changes of sequences that exist,
+// since they would give out numbers twice. A deleted sequence gets the last number
+// that it had in db from the rev since on, or in the whole history if since is 0.
 func (c *command) keepLiveState(ctx context.Context, db *client.Client, plan tree.Plan, selected *selection, since int64) (tree.Plan, error) {
 	kept := plan[:0]
 	for _, d := range plan {
 		if selected.omits(d.Name, d.A, d.B) {
 			continue
+		}
+		if d.A == nil && !selected.all {
+			by, err := neededBy(ctx, db, d.Name)
+			if err != nil {
+				return nil, err
+			}
+			if by != livestate.None {
+				c.Warn(fmt.Sprintf("%s was not deleted: %s needs it; include it with --live-state", d.Name, by))
+				continue
+			}
 		}
 		if kindOf(d.A, d.B) == livestate.Sequences {
 			if d.B != nil {
@@ -251,6 +262,19 @@ func (c *command) keepLiveState(ctx context.Context, db *client.Client, plan tre
 	}
 	c.warnOmitted(selected)
 	return kept, nil
+}
+
+// neededBy returns the kind of the live state in db that needs the file at path, or None.
+func neededBy(ctx context.Context, db *client.Client, path string) (livestate.Kind, error) {
+	by := livestate.NeededBy(path)
+	if by == "" {
+		return livestate.None, nil
+	}
+	f, err := db.Get(ctx, by)
+	if errors.Is(err, client.ErrNotExist) {
+		return livestate.None, nil
+	}
+	return kindOf(&f), err
 }
 
 type revJSON struct {
