@@ -76,29 +76,25 @@ func (c *command) addRedisConf(parent *cobra.Command) {
 		Use:   "conf [SETTING=VALUE]...",
 		Short: "Show or change the settings of a group",
 		Long: `Conf prints the settings of a group, after changing the settings that are given. All
-changes are made together, with compare-and-set, and take effect immediately.
+changes are made together, with compare-and-set, and take effect within two seconds.
 Only a new ttl_ms needs a restart of the agents.
 
     nodes          number of servers in the group
     ttl_ms         time without a heartbeat after which another host can take over
-    gate_lag_s     if an agent stops responding, its Redis server rejects writes after
-                   this many seconds plus two
-    gate_replicas  number of connections of the gate; 0 means one per server
     sync           k: never lose a write for which WAIT k returned k or more; 0 is off
     max_lag_s      never elect a server that may lack writes older than this many
                    seconds; 0 is no limit
-    max_lag_bytes  never elect a server that is further behind; 0 is no limit
-    bid_ms         time that an election waits for the bids of live servers
     hang_ms        time without a response after which a master is killed, if another
                    server has its data; otherwise the group waits for it
-    flap_ms        minimum time between automatic failovers; 0 is no limit
     restart_wait_ms  time to wait for the data of all servers if all available ones were
                    restarted, for example after a power failure
     strict         true: after the loss of a host, the next master waits until the gate
                    of the previous master must have closed
     failsafe       true, as in new groups: without the store, the master continues while
                    all other agents respond
-    paused, pause_why  see pause`,
+    paused, pause_why  see pause
+
+Leave the other settings that conf prints at their defaults.`,
 		Examples: []string{"doozer redis conf", "doozer redis conf ttl_ms=5000 sync=1", "doozer redis conf -o json | jq .sync"},
 		Args:     cobra.ArbitraryArgs,
 		Exit:     exitRedis,

@@ -36,6 +36,10 @@ type groupJSON struct {
 	// master accepts them, or if there is no master.
 	NoWrites string      `json:"no_writes,omitempty"`
 	Nodes    []redisJSON `json:"nodes"`
+	// Outside lists the master's replicas that are not servers of the group.
+	Outside []string `json:"outside,omitempty"`
+	// NoConf reports that the settings of the group were deleted.
+	NoConf bool `json:"no_conf,omitempty"`
 	// Waiting lists running agents that have not joined the group.
 	Waiting  []waitingJSON `json:"waiting,omitempty"`
 	Cmd      *redisCmd     `json:"cmd,omitempty"`
@@ -158,6 +162,10 @@ func newGroup(v *failover.View, agents cli.Owners) *groupJSON {
 	}
 	if v.Epoch != 0 {
 		g.State = string(v.Register.State)
+		g.NoConf = !v.HasConf && len(v.Problems) == 0
+	}
+	if m, ok := v.Master(); ok {
+		g.Outside = strings.Fields(m.Stat.Outside)
 	}
 	if v.Register.Writable() {
 		g.Master, g.Addr = v.Register.Node, v.Register.Addr
@@ -237,7 +245,7 @@ func (g *groupJSON) rank() int {
 	switch {
 	case g.trouble() != nil:
 		return 0
-	case len(g.Problems)+len(g.Waiting) > 0, slices.ContainsFunc(g.Nodes, lame):
+	case g.NoConf, len(g.Problems)+len(g.Waiting) > 0, slices.ContainsFunc(g.Nodes, lame):
 		return 1
 	}
 	return 2
@@ -358,6 +366,13 @@ func (g *groupJSON) lines() []string {
 	}
 	if g.NoWrites != "" {
 		lines = append(lines, "no writes: "+g.NoWrites)
+	}
+	if g.NoConf {
+		lines = append(lines, fmt.Sprintf("no settings: agents use the defaults, and can't start; restore %s with 'doozer revert', or run 'doozer redis init'",
+			failover.Paths(g.Group).Conf()))
+	}
+	if len(g.Outside) > 0 {
+		lines = append(lines, "replicas outside the group: "+strings.Join(g.Outside, ", "))
 	}
 	lines = append(lines, g.waitingLines()...)
 	if g.Cmd != nil {

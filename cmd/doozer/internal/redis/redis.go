@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/livestate"
 )
 
 // Limits of the verbs of redis, and what happens when they are reached.
@@ -140,11 +142,16 @@ func onlyGroup(ctx context.Context, db *client.Client) (string, error) {
 
 // groupNames returns the names of all groups. It fails if no group exists.
 func groupNames(ctx context.Context, db *client.Client) (names []string, err error) {
-	for f, err := range db.Walk(ctx, failover.Dir+"/*/conf", client.NoValues()) {
+	for f, err := range db.Walk(ctx, failover.Dir+"/*/*") {
 		if err != nil {
 			return nil, err
 		}
-		names = append(names, strings.Split(f.Path, "/")[2])
+		name := strings.Split(f.Path, "/")[2]
+		// A group keeps running if its conf is deleted.
+		running := f.Path == failover.Paths(name).Register() && livestate.KindOf(f.Path, f.Value) != livestate.None
+		if (running || f.Path == failover.Paths(name).Conf()) && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
 	}
 	if len(names) == 0 {
 		return nil, cli.Exit(cli.StatusNoFile, errors.New("no group exists: create one with 'doozer redis init'"))

@@ -56,7 +56,7 @@ func (c *command) redisRemove(ctx context.Context, db *client.Client, v failover
 	taken := slices.ContainsFunc(v.Nodes, func(o failover.NodeView) bool { return o.Name != name && o.Addr == n.Addr })
 	if ok && v.Register.Node != name && !taken && c.listens(ctx, n.Addr) {
 		return fmt.Errorf("%w: a server still responds at %s; first stop the agent of %s and its redis-server, "+
-			"because a replica that keeps running could keep a lost master writable", failover.ErrRefused, n.Addr, name)
+			"because a replica that keeps running counts for WAIT", failover.ErrRefused, n.Addr, name)
 	}
 	if err := failover.Remove(ctx, db, v, name); err != nil {
 		return err

@@ -40,7 +40,8 @@ func (c *command) addRedisStatus(parent *cobra.Command) {
 		Long: `Status shows the master (*) of a group and, for each server, the state that its agent
 last published: its role and offset, the time since it last had all data of the master
 (LAG), and the link to the master. All agents publish their offsets together, every few
-seconds while there are writes.
+seconds while there are writes. Status also names the master's replicas that are not in
+the group; '?' stands for an unknown host.
 
 --wide adds the gate, which only the master's agent opens, the time since the last
 heartbeat of the agent by the clock of this machine (SESSION), and the epoch that the
