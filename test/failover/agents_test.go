@@ -63,11 +63,13 @@ func startDoozer(t *testing.T, n *network, f fault, dial bool) *group {
 		web := loopback.Addr(t)
 		dir := t.TempDir()
 		s.dirs = append(s.dirs, dir)
-		s.fronts = append(s.fronts, n.front(h.name, port))
+		front := n.front(h.name, port)
+		s.fronts = append(s.fronts, front)
 		bin := filepath.Join(bins, "doozer")
 		args := []string{
 			"-a", uri, "redis", "agent", "--group", groupName, "--name", h.name, "--redis", h.redis.Addr, "--announce", h.front,
-			"--dir", dir, "--sentinel", port, "--web", web, "--announce-web", n.front(h.name, web),
+			"--dir", dir, "--sentinel", port, "--announce-sentinel", front,
+			"--web", web, "--announce-web", n.front(h.name, web),
 		}
 		if f.die != "" {
 			bin = os.Args[0]

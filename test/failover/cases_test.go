@@ -25,6 +25,9 @@ type fault struct {
 	// noMaster means that no server may accept writes until the fault ends. The group
 	// has the setting failsafe=false.
 	noMaster bool
+	// lingers means that the old master may accept writes for a while. The fault lasts
+	// until it has stopped.
+	lingers bool
 	// conf changes doozer's settings of the group.
 	conf func(*failover.Conf)
 	// keys means that the store has keys, and that the agents' key has minimal
@@ -122,7 +125,42 @@ func faults() []fault {
 			harm: func(t *trial) { t.mustSwitch() },
 		},
 	}
-	return slices.Concat(all, savingFaults(), dyingFaults(), waitFaults(), outageFaults())
+	return slices.Concat(all, doubleFaults(), savingFaults(), dyingFaults(), waitFaults(), outageFaults())
+}
+
+// doubleFaults cut off the master's host while its agent fails, so that nobody can tell the
+// master to reject writes.
+func doubleFaults() []fault {
+	hang := func(t *trial) { t.old.signalGuard(syscall.SIGSTOP) }
+	resume := func(t *trial) {
+		t.net.heal()
+		t.old.signalGuard(syscall.SIGCONT)
+	}
+	all := []fault{
+		{
+			name: "cut-kill-agent", what: "kill -9 of its agent",
+			harm: func(t *trial) { t.old.killGuard() },
+			heal: func(t *trial) { t.net.heal() },
+		},
+		{name: "cut-stop-agent", what: "SIGSTOP of its agent", harm: hang, heal: resume},
+		{
+			name: "cut-kill-grace", what: "SIGSTOP of its agent, then CLIENT KILL TYPE normal", heal: resume,
+			harm: func(t *trial) {
+				hang(t)
+				t.old.redis.Do("CLIENT", "KILL", "TYPE", "normal")
+			},
+		},
+	}
+	for i, f := range all {
+		all[i].doozer = true
+		all[i].lingers = true
+		all[i].what = "the master's host disconnected from all others, and " + f.what
+		all[i].harm = func(t *trial) {
+			t.isolate(t.old)
+			f.harm(t)
+		}
+	}
+	return all
 }
 
 // dyingFaults kill the agent that writes the register, at each state.

@@ -63,7 +63,9 @@ func startSystem(t *testing.T, system string, f fault) *group {
 	t.Helper()
 	down, ok := strings.CutPrefix(system, "sentinel=")
 	if !ok {
-		return startDoozer(t, newNetwork(t), f, system == "doozer=redisdial")
+		g := startDoozer(t, newNetwork(t), f, system == "doozer=redisdial")
+		g.backup = system == "doozer=backup"
+		return g
 	}
 	after, err := time.ParseDuration(down)
 	if err != nil {

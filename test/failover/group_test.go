@@ -79,6 +79,8 @@ type group struct {
 	system
 	// store is doozer's store. It is nil for other systems.
 	store *store
+	// backup gives the master of each trial a replica outside the group.
+	backup bool
 }
 
 // newHosts creates three hosts with running servers.

@@ -45,8 +45,9 @@ func TestShort(t *testing.T) {
 			var g *group
 			for _, f := range faults() {
 				// Only TestCompare runs faults in which a Redis hangs, because patient
-				// keeps the agents of this test from killing it.
-				if !cluster.Long() && !slices.Contains(few, f.name) || f.needs() != kind.needs() || f.name == "stop-redis" {
+				// keeps the agents of this test from killing it. It also prolongs the grace.
+				slow := f.name == "stop-redis" || f.name == "cut-kill-grace"
+				if !cluster.Long() && !slices.Contains(few, f.name) || f.needs() != kind.needs() || slow {
 					continue
 				}
 				if g == nil {
@@ -55,6 +56,18 @@ func TestShort(t *testing.T) {
 				judge(t, f, g.run(f, 0))
 			}
 		})
+	}
+}
+
+// TestBackup checks that a replica outside the group keeps no lost master writable.
+func TestBackup(t *testing.T) {
+	need.Tier(t, need.Long)
+	g := start(t, fault{})
+	g.backup = true
+	for _, f := range faults() {
+		if slices.Contains([]string{"cut-master", "cut-kill-agent", "cut-stop-agent", "switch"}, f.name) {
+			judge(t, f, g.run(f, 0))
+		}
 	}
 }
 
@@ -107,7 +120,10 @@ func judge(t *testing.T, f fault, o outcome) {
 	// causes another failover.
 	bound := failover.DefaultConf().GateBound()
 	calm := o.failovers <= 1
-	withoutOverlap := []string{"kill-redis", "kill-both", "empty-restart", "stale-return", "switch", "restart-redis", "full-disk", "dead-store"}
+	withoutOverlap := []string{
+		"kill-redis", "kill-both", "empty-restart", "stale-return", "switch", "restart-redis", "full-disk", "dead-store",
+		"cut-kill-agent",
+	}
 	if calm && slices.Contains(withoutOverlap, f.name) {
 		bound = 0 // the old master has exited or rejects writes before there is a new one
 	}

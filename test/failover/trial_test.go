@@ -134,6 +134,10 @@ func (g *group) run(f fault, n int) outcome {
 			t.others = append(t.others, h)
 		}
 	}
+	if g.backup {
+		backup := t.attachBackup()
+		defer backup.Kill()
+	}
 	if f.before != nil {
 		f.before(t)
 	}
@@ -176,6 +180,21 @@ func (g *group) run(f fault, n int) outcome {
 	return o
 }
 
+// attachBackup starts a replica of the master without an agent. It returns when the master's
+// agent has checked its gate since.
+func (t *trial) attachBackup() *server {
+	t.t.Helper()
+	backup := startServer(t.t, "backup")
+	backup.ReplicaOf(t.old.front)
+	backup.AwaitLink(t.old.redis)
+	for range 3 { // one check may have begun earlier, and one is for the configuration file
+		checks := func() string { return t.old.redis.Section("commandstats")["cmdstat_config|get"] }
+		before := checks()
+		t.old.redis.Until("its agent has read a setting", func() bool { return checks() != before })
+	}
+	return backup
+}
+
 // failovers returns the number of failovers that doozer has on record.
 func (g *group) failovers() int {
 	if a, ok := g.system.(*agents); ok {
@@ -188,7 +207,7 @@ func (g *group) failovers() int {
 func (t *trial) await(harmed time.Time) {
 	switch {
 	case t.fault.noMaster:
-		t.awaitSilence()
+		t.awaitSilence("")
 	case t.fault.mayStay:
 		cluster.Eventually(t.t, outcomeLimit, "a server accepts writes", func() (bool, string) {
 			server, _ := t.accept.first(harmed, t.old.name)
@@ -202,13 +221,17 @@ func (t *trial) await(harmed time.Time) {
 			return server != "", server
 		})
 		t.awaitWrites(time.Now(), enough)
+		if t.backup || t.fault.lingers {
+			t.awaitSilence(t.old.name)
+		}
 	}
 }
 
-// awaitSilence waits until no server has accepted a write for a second.
-func (t *trial) awaitSilence() {
+// awaitSilence waits until a server has accepted no write for a second. An empty name means
+// all servers.
+func (t *trial) awaitSilence(server string) {
 	cluster.Eventually(t.t, outcomeLimit, "no server accepts writes", func() (bool, string) {
-		_, last := t.accept.last("")
+		_, last := t.accept.last(server)
 		return time.Since(last) > time.Second, fmt.Sprint(time.Since(last))
 	})
 }
