@@ -2,9 +2,9 @@
 // on the client; programs that don't use Redis need nothing from here or below.
 //
 // Each group has one master that all clients agree on, and replicas that can take over
-// when the master fails. Two masters can accept writes at the same time only while the
-// gate of a lost master is closing, which takes less than [Conf.GateBound]. Conf.Strict
-// prevents even that.
+// when the master fails. Two masters can accept writes at the same time only if the old
+// one's agent fails while its host is cut off, for at most [Conf.GraceLagS] plus two
+// seconds. Conf.Strict prevents even that.
 //
 // A program finds the master with a [Follower], which keeps a [View] of the group up to
 // date. Package redisdial does the same for go-redis.

@@ -126,7 +126,7 @@ func staleFaults() []fault {
 			},
 		},
 		{
-			// These are the steps in docs/redis.md.
+			// These are the steps in docs/redis-operations.md.
 			name: "by-hand",
 			harm: func(t *trial) {
 				t.store.kill()

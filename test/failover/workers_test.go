@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -14,38 +15,38 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// TestWorkers checks that workers of Celery and BullMQ, with their default settings,
-// don't exit during slow commands, maintenance and failovers, and run a job after each.
-func TestWorkers(t *testing.T) {
-	need.Tier(t, need.Long)
+const workersDir = "testdata/workers"
+
+// useCeleryPython puts the python3 that has Celery and redis-py first in PATH.
+func useCeleryPython(t *testing.T) {
 	need.Program(t, "celery")
-	const dir = "testdata/workers"
-	g := start(t, fault{})
-	ports := g.system.(*agents).fronts
 	path, _ := exec.LookPath("celery")
-	t.Setenv("PATH", filepath.Dir(path)+":"+os.Getenv("PATH")) // the python3 there has the module celery
-	t.Setenv("GROUP", groupName)
+	t.Setenv("PATH", filepath.Dir(path)+":"+os.Getenv("PATH"))
+}
+
+// startCelery starts a worker of Celery. It returns a function that sends a job from a new
+// process, and waits until the worker has run it.
+func startCelery(t *testing.T, _ *group, ports []string) func(job string) {
+	useCeleryPython(t)
 	t.Setenv("BROKER", "sentinel://"+strings.Join(ports, ";sentinel://"))
 	t.Setenv("PYTHONDONTWRITEBYTECODE", "1")
-	app := []string{"--workdir", dir, "--app", "tasks"}
+	app := []string{"--workdir", workersDir, "--app", "tasks"}
 	log := filepath.Join(t.TempDir(), "celery.log")
 	celery, err := cluster.StartProcess(log, "celery", append(app, "worker", "--concurrency", "1")...)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer celery.Kill()
-	defer syscall.Kill(-celery.Pid(), syscall.SIGKILL) // and its pool
-	args := append([]string{groupName}, ports...)
-	bullmq := viewtest.Script(t, dir, "bullmq.js", args...)
-
-	runJobs := func(job string) {
-		if out, err := exec.Command("celery", append(app, "call", "job", "--args", `["`+job+`"]`)...).CombinedOutput(); err != nil {
+	pool := -celery.Pid()
+	t.Cleanup(func() {
+		syscall.Kill(pool, syscall.SIGKILL)
+		celery.Kill()
+	})
+	return func(job string) {
+		ctx, cancel := context.WithTimeout(t.Context(), cluster.RecoverLimit)
+		defer cancel()
+		if out, err := exec.CommandContext(ctx, "celery", append(app, "call", "job", "--args", `["`+job+`"]`)...).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
-		t.Setenv("JOB", job)
-		for range viewtest.Script(t, dir, "bullmq.js", args...) {
-		}
-		awaitLine(t, "BullMQ runs a job "+job, bullmq, "done "+job)
 		cluster.Eventually(t, cluster.RecoverLimit, "Celery runs a job "+job, func() (bool, string) {
 			text, _ := os.ReadFile(log)
 			if !celery.Running() {
@@ -53,6 +54,32 @@ func TestWorkers(t *testing.T) {
 			}
 			return strings.Contains(string(text), "done "+job), cluster.Tail(log, 40)
 		})
+	}
+}
+
+// startBullMQ is like startCelery for BullMQ.
+func startBullMQ(t *testing.T, _ *group, ports []string) func(job string) {
+	args := append([]string{groupName}, ports...)
+	worker := viewtest.Script(t, workersDir, "bullmq.js", args...)
+	return func(job string) {
+		t.Setenv("JOB", job)
+		awaitLine(t, "BullMQ adds a job "+job, viewtest.Script(t, workersDir, "bullmq.js", args...), "added")
+		awaitLine(t, "BullMQ runs a job "+job, worker, "done "+job)
+	}
+}
+
+// TestWorkers checks that workers of Celery and BullMQ, with their default settings,
+// don't exit during slow commands, maintenance and failovers, and run a job after each.
+func TestWorkers(t *testing.T) {
+	need.Tier(t, need.Long)
+	g := start(t, fault{})
+	ports := g.system.(*agents).fronts
+	t.Setenv("GROUP", groupName)
+	celery := startCelery(t, g, ports)
+	bullmq := startBullMQ(t, g, ports)
+	runJobs := func(job string) {
+		celery(job)
+		bullmq(job)
 	}
 	awaitIdle := func(m *host) {
 		// The agent has a blocked connection too.

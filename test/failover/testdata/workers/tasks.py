@@ -1,10 +1,11 @@
-"""An application of Celery with its default settings. BROKER has the Sentinels."""
+"""An application of Celery with the settings in SETTINGS. BROKER has the Sentinels."""
 import os
 
 from celery import Celery
 
 app = Celery(broker=os.environ["BROKER"])
-app.conf.broker_transport_options = {"master_name": os.environ["GROUP"]}
+exec(os.environ.get("SETTINGS", ""))
+app.conf.broker_transport_options["master_name"] = os.environ["GROUP"]
 
 
 @app.task(name="job")
