@@ -271,8 +271,11 @@ func neededBy(ctx context.Context, db *client.Client, path string) (livestate.Ki
 		return livestate.None, nil
 	}
 	f, err := db.Get(ctx, by)
-	if errors.Is(err, client.ErrNotExist) {
+	switch {
+	case errors.Is(err, client.ErrNotExist):
 		return livestate.None, nil
+	case errors.Is(err, client.ErrDenied): // it may exist
+		return livestate.KindAt(by), nil
 	}
 	return kindOf(&f), err
 }
