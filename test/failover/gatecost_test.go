@@ -15,8 +15,9 @@ import (
 )
 
 var (
-	rounds = flag.Int("rounds", 0, "rounds of TestGateCost for each server; 0 skips it")
-	length = flag.Duration("for", 5*time.Second, "length of a round of TestGateCost")
+	rounds    = flag.Int("rounds", 0, "rounds of TestGateCost for each server; 0 skips it")
+	length    = flag.Duration("for", 5*time.Second, "length of a round of TestGateCost")
+	valueSize = flag.Int("bytes", 3, "size of a value in TestGateCost")
 )
 
 // TestGateCost measures what the gate costs a master with two replicas.
@@ -31,15 +32,19 @@ func TestGateCost(t *testing.T) {
 	n.direct = true
 	guarded := startDoozer(t, n, fault{}, false)
 	master := guarded.host(guarded.master()).redis
-	both := []string{master.Addr, replicated(t, n)[0].redis.Addr}
+	both := []*server{master, replicated(t, n)[0].redis}
 	rate := 0.0
-	for _, addr := range both {
-		rate = benchmark(t, addr, 50_000) // warm up, not counted
+	for _, s := range both {
+		rate = benchmark(t, s.Addr, 50_000) // warm up, not counted
 	}
 	all := make([][]float64, 2)
+	costs := make([][]time.Duration, 2)
 	for i := range *rounds {
-		for k, addr := range both {
-			rate = benchmark(t, addr, int(rate*length.Seconds()))
+		for k, s := range both {
+			sets := int(rate * length.Seconds())
+			before := processorTime(s)
+			rate = benchmark(t, s.Addr, sets)
+			costs[k] = append(costs[k], (processorTime(s)-before)/time.Duration(sets))
 			all[k] = append(all[k], rate)
 		}
 		if now := guarded.master(); now == "" || guarded.host(now).redis != master {
@@ -49,6 +54,15 @@ func TestGateCost(t *testing.T) {
 	}
 	a, b := median(all[0]), median(all[1])
 	fmt.Printf("median of %d rounds: %.0f SETs/s with the gate, %.0f without: %.1f %% less\n", *rounds, a, b, 100*(1-a/b))
+	fmt.Printf("processor time of the master per SET: %v with the gate, %v without\n", median(costs[0]), median(costs[1]))
+}
+
+// processorTime returns the processor time that a server has used.
+func processorTime(s *server) time.Duration {
+	cpu := s.Section("cpu")
+	user, _ := time.ParseDuration(cpu["used_cpu_user"] + "s")
+	system, _ := time.ParseDuration(cpu["used_cpu_sys"] + "s")
+	return user + system
 }
 
 // benchmark runs redis-benchmark with n requests, and returns the rate per second.
@@ -56,8 +70,9 @@ func benchmark(t *testing.T, addr string, n int) float64 {
 	t.Helper()
 	host, port, _ := net.SplitHostPort(addr)
 	// Both servers get the same number of keys.
+	keys := min(100_000, 16<<20 / *valueSize)
 	out, err := exec.CommandContext(t.Context(), "redis-benchmark", "-h", host, "-p", port, "-t", "set", "-c", "50",
-		"-n", strconv.Itoa(n), "-r", "100000", "--csv").Output()
+		"-n", strconv.Itoa(n), "-r", strconv.Itoa(keys), "-d", strconv.Itoa(*valueSize), "--csv").Output()
 	if err != nil {
 		t.Fatalf("redis-benchmark: %v", err)
 	}
