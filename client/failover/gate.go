@@ -7,8 +7,8 @@ import (
 )
 
 // This file decides how Redis must count its replicas, so that only the gate keeps a master
-// writable. A list of replicas has the host:port of each one that the master counts, as it
-// reports them, without the connections of the gate.
+// writable. A list of replicas has the host:port of each replica, as the master reports it.
+// It omits the connections of the gate.
 
 // UnknownHost stands for the host of a replica if only its port is known.
 const UnknownHost = "?"
@@ -56,8 +56,9 @@ func portOf(addr string) string {
 }
 
 // GraceLagS returns Redis's min-replicas-max-lag while the master's agent works. Redis rejects
-// no write after a stall of that many seconds, which is the time for which the agent tolerates
-// a hang. Strict groups have no grace, since it can outlast an agent that hangs.
+// no write after a stall of that many seconds, which is the time after which a silent Redis hangs.
+// The agent waits longer for a busy Redis, but a longer grace would also keep a lost master
+// writable for longer. For that reason, strict groups have no grace.
 func (c Conf) GraceLagS() int {
 	if c.Strict {
 		return c.GateLagS

@@ -48,7 +48,7 @@ func (w *world) step(a *simAgent) {
 // demoteOthers simulates oldMaster.run in package agent.
 func (w *world) demoteOthers(a *simAgent) {
 	v := w.view(a.version)
-	if v.Register.State != Running || v.Epoch != w.files[Paths("g").Register()].Rev {
+	if v.Register.State != Running || !v.MasterAlive || v.Epoch != w.files[Paths("g").Register()].Rev {
 		return
 	}
 	for _, o := range w.agents {

@@ -128,8 +128,8 @@ func faults() []fault {
 	return slices.Concat(all, doubleFaults(), savingFaults(), dyingFaults(), waitFaults(), outageFaults())
 }
 
-// doubleFaults cut off the master's host while its agent fails, so that nobody can tell the
-// master to reject writes.
+// doubleFaults cut off the master's host while its agent fails, so that no agent can make
+// the master reject writes.
 func doubleFaults() []fault {
 	hang := func(t *trial) { t.old.signalGuard(syscall.SIGSTOP) }
 	resume := func(t *trial) {

@@ -24,7 +24,7 @@ type gatekeeper struct {
 	ready *readyGate    // attached ahead of time, or nil
 	// prepared is the epoch of the switch for which ready was prepared.
 	prepared int64
-	// lastShut is closed when last has ended, and Redis was told to reject writes. It is
+	// lastShut is closed after last, once the request to reject writes is over. It is
 	// nil before the first gate.
 	lastShut chan struct{}
 	required int      // the last value of min-replicas-to-write for gate
@@ -124,7 +124,7 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 	return err
 }
 
-// rejectWrites makes Redis reject writes after a gate has ended, however many replicas
+// rejectWrites makes Redis reject writes after a gate has closed, however many replicas
 // attach later.
 func (k *gatekeeper) rejectWrites(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, shutLimit)

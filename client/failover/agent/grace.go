@@ -80,7 +80,7 @@ func (g *grace) rest(ctx context.Context, conf failover.Conf, d time.Duration) {
 	}
 }
 
-// send sends rounds on one connection while the gate is valid.
+// send sends rounds on one connection while the gate is valid, and the group is not strict.
 func (g *grace) send(ctx context.Context) error {
 	c, err := replica.Open(ctx, g.redis.target)
 	if err != nil {
@@ -92,6 +92,9 @@ func (g *grace) send(ctx context.Context) error {
 
 	for sent := 1; g.valid(); sent++ {
 		conf := g.conf()
+		if conf.Strict {
+			return nil
+		}
 		round := [][]string{
 			{"CONFIG", "SET", lagSetting, strconv.Itoa(conf.GraceLagS())},
 			{"XREAD", "BLOCK", strconv.FormatInt(graceRound.Milliseconds(), 10), "STREAMS", graceKey, "$"},

@@ -64,6 +64,9 @@ func TestGraceFollowsSettings(t *testing.T) {
 		g.setConf(step.change)
 		m.until("the lag is "+step.want, func() bool { return maxLag(t, m.redis) == step.want })
 	}
+	m.until("a strict group has no rounds", func() bool { return m.redis.Info("blocked_clients") == "0" })
+	g.setConf(func(c *failover.Conf) { c.Strict = false })
+	m.until("the grace has begun again", func() bool { return maxLag(t, m.redis) == "45" })
 }
 
 // TestGraceRests checks that new settings end the pause of an agent that may not send rounds.

@@ -16,7 +16,7 @@ const (
 	// publishes the error.
 	tellAfter = 5
 	// shutLimit bounds an attempt to make a Redis reject writes, after the loss of
-	// a master or when a gate has ended.
+	// a master or when a gate has closed.
 	shutLimit = time.Second
 	// keepOutFirst is the interval at which an agent looks for old masters without an
 	// agent. While there is one, the interval doubles up to keepOutMax.

@@ -59,10 +59,12 @@ func (o *oldMaster) run(ctx context.Context) {
 }
 
 // abandoned reports whether the server of a node has no agent, while another one is the master.
+// During a pause, the operator may be assigning roles by hand.
 func abandoned(v *failover.View, name string) bool {
 	r := &v.Register
 	n, ok := v.Node(name)
-	return ok && !n.Alive && r.State == failover.Running && n.Addr != r.Addr
+	led := r.State == failover.Running && v.MasterAlive && !v.Conf.Paused
+	return led && ok && !n.Alive && n.Addr != r.Addr
 }
 
 // keepOut reports whether the server of n is an old master. If so, it fences that server and
@@ -87,20 +89,20 @@ func (o *oldMaster) keepOut(ctx context.Context, n *failover.NodeView) bool {
 }
 
 // isOldMaster reports whether s, whose state is own, is certainly a master that the group has
-// replaced. The address of n may belong to another server by now, or the server to another
-// group. And an outdated view may not show that n has become the master again.
+// replaced. It must have the mark of n's agent, since the address may belong to another process by
+// now, or the process to another group. And an outdated view may not show that n has become the
+// master again.
 func (o *oldMaster) isOldMaster(ctx context.Context, s *server, n *failover.NodeView, own *failover.Own) bool {
 	v := o.f.View()
 	demoted := own.Fenced && n.Name == v.Register.Prev
-	if !own.Master && !demoted || !v.Knows(own) {
+	if !own.Master && !demoted {
 		return false
 	}
-	text, err := s.get(ctx, markSetting)
-	m, marked := parseMark(text)
-	if err != nil || marked && m.instance != n.Instance {
+	text, _ := s.get(ctx, markSetting) // after an error, there is no mark
+	if m, _ := parseMark(text); m.instance != n.Instance || m.group != o.cfg.Group {
 		return false
 	}
 	register, err := o.cfg.Store.Get(ctx, o.paths.Register())
 	v = o.f.View()
-	return err == nil && register.Rev == v.Epoch && abandoned(&v, n.Name)
+	return err == nil && register.Rev == v.Epoch && abandoned(&v, n.Name) && v.Knows(own)
 }

@@ -43,20 +43,37 @@ func TestOldMasterWithoutAgent(t *testing.T) {
 	}
 
 	old, _ := v.Node(m.name)
-	stranger := redistest.Start(t)
-	if isOldMaster(t.Context(), next, stranger, &old) {
-		t.Error("a server with another history counts as the old master")
+	other := redistest.Start(t)
+	ours := mark{"c", old.Instance, "g"}.String()
+	for _, tt := range []struct {
+		name, mark string
+		follow     *redistest.Server
+		want       bool
+	}{
+		{"a master with another history", ours, nil, false},
+		{"a master with a copy of the data", "", next.redis, false},
+		{"the master of another group", mark{"c", old.Instance, "h"}.String(), next.redis, false},
+		{"the old master", ours, next.redis, true},
+	} {
+		other.Do("CONFIG", "SET", markSetting, tt.mark)
+		if tt.follow != nil {
+			other.Follow(tt.follow)
+			if isOldMaster(t.Context(), next, other, &old) {
+				t.Error("a replica counts as the old master")
+			}
+			other.Master()
+		}
+		if got := isOldMaster(t.Context(), next, other, &old); got != tt.want {
+			t.Errorf("%s counts as the old master: %t, want %t", tt.name, got, tt.want)
+		}
 	}
-	adopted := redistest.Start(t, markSetting+" "+mark{"c", "i", "other"}.String())
-	adopted.Follow(next.redis)
-	adopted.Master()
-	if isOldMaster(t.Context(), next, adopted, &old) {
-		t.Error("the master of another group counts as the old master")
+	next.st.Cut()
+	ctx, cancel := context.WithTimeout(t.Context(), lagLimit)
+	defer cancel()
+	if isOldMaster(ctx, next, other, &old) {
+		t.Error("an agent without the store would demote a master")
 	}
-	adopted.Do("CONFIG", "SET", markSetting, "")
-	if !isOldMaster(t.Context(), next, adopted, &old) {
-		t.Error("a master with the group's history and no mark does not count as the old master")
-	}
+	next.st.Heal()
 
 	m.start()
 	g.awaitReplicas(next)
@@ -64,12 +81,25 @@ func TestOldMasterWithoutAgent(t *testing.T) {
 	if !strings.Contains(string(lost), "only") {
 		t.Errorf("the saved writes are %q, %v; want the last write of the old master", lost, err)
 	}
-	next.st.Cut()
-	defer next.st.Heal()
-	ctx, cancel := context.WithTimeout(t.Context(), lagLimit)
-	defer cancel()
-	if isOldMaster(ctx, next, adopted, &old) {
-		t.Error("an agent without the store would demote a master")
+}
+
+func TestAbandoned(t *testing.T) {
+	for name, change := range map[string]func(*failover.View){
+		"":                        func(*failover.View) {},
+		"its agent runs":          func(v *failover.View) { v.Nodes[0].Alive = true },
+		"it is the master":        func(v *failover.View) { v.Register.Addr = "a:1" },
+		"the master has no agent": func(v *failover.View) { v.MasterAlive = false },
+		"the group is paused":     func(v *failover.View) { v.Conf.Paused = true },
+		"there is a switch":       func(v *failover.View) { v.Register.State = failover.Switching },
+	} {
+		v := failover.View{
+			Register: failover.Register{State: failover.Running, Addr: "b:1"}, MasterAlive: true,
+			Nodes: []failover.NodeView{{Node: failover.Node{Name: "a", Addr: "a:1"}}},
+		}
+		change(&v)
+		if got := abandoned(&v, "a"); got != (name == "") {
+			t.Errorf("%q: abandoned = %t", name, got)
+		}
 	}
 }
 

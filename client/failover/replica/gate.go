@@ -119,7 +119,7 @@ func (g *Gate) Grow(ctx context.Context, t Target, n int) error {
 		if err != nil {
 			return err
 		}
-		// If ctx has ended meanwhile, the connection may have kept its deadline.
+		// If ctx is done by now, the connection may have kept its deadline.
 		err = cmp.Or(c.attachAtEnd(ctx), ctx.Err())
 		if err == nil {
 			err = g.add(c)
