@@ -2,10 +2,13 @@ package agent
 
 import (
 	"context"
+	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/internal/backoff"
 )
 
@@ -72,37 +75,59 @@ func abandoned(v *failover.View, name string) bool {
 // that only its own agent can save.
 //
 // It is repeated, because a client that looked up the master too early can connect at any time.
+//
+// An agent that returns promotes its server to save those writes, and a late fence would spoil
+// that. So the check and the fence share a connection, which the fence of another agent closes.
 func (o *oldMaster) keepOut(ctx context.Context, n *failover.NodeView) bool {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	old := o.redis.at(n.Addr)
-	defer old.close()
-	in, err := old.info(ctx, "replication")
-	if err != nil || !o.isOldMaster(ctx, old, n, new(in.own())) {
+	target := o.redis.target
+	target.Addr = n.Addr
+	c, err := replica.Open(ctx, target)
+	if err != nil {
 		return false
 	}
-	_, err = old.demote(ctx, fenceAddr)
-	if in["role"] == "master" {
-		o.log.Info("demote the old master, whose agent is gone", "server", n.Name, "err", err)
+	defer c.Close()
+	text, err := c.Do(ctx, "INFO", "replication")
+	own := parseInfo(text).own()
+	if err != nil || !o.isOldMaster(ctx, c, n, &own) {
+		return false
+	}
+	// As in server.demote, the commands share a packet.
+	commands := [][]string{{"CLIENT", "KILL", "TYPE", "normal"}, {"CLIENT", "KILL", "TYPE", "pubsub"}}
+	if own.Master {
+		o.log.Info("demote the old master, whose agent is gone", "server", n.Name)
+		commands = append(commands, []string{"REPLICAOF", fenceHost, fencePort})
+	}
+	err = c.DoAll(ctx, commands...)
+	if errors.Is(err, replica.ErrRefused) {
+		o.log.Warn("can't keep clients away from the old master", "server", n.Name, "err", err)
 	}
 	return true
 }
 
-// isOldMaster reports whether s, whose state is own, is certainly a master that the group has
-// replaced. It must have the mark of n's agent, since the address may belong to another process by
-// now, or the process to another group. And an outdated view may not show that n has become the
-// master again.
-func (o *oldMaster) isOldMaster(ctx context.Context, s *server, n *failover.NodeView, own *failover.Own) bool {
+// isOldMaster reports whether the server at c, whose state is own, is certainly a master that the
+// group has replaced. It must have the mark of n's agent, since the address may belong to another
+// process by now, or the process to another group. And the store must confirm the view, which may
+// not show that n's agent has returned, or that n has become the master again.
+func (o *oldMaster) isOldMaster(ctx context.Context, c *replica.Conn, n *failover.NodeView, own *failover.Own) bool {
 	v := o.f.View()
 	demoted := own.Fenced && n.Name == v.Register.Prev
-	if !own.Master && !demoted {
+	ours := (own.Master || demoted) && v.Knows(own)
+	if !ours || !abandoned(&v, n.Name) {
 		return false
 	}
-	text, _ := s.get(ctx, markSetting) // after an error, there is no mark
-	if m, _ := parseMark(text); m.instance != n.Instance || m.group != o.cfg.Group {
+	list, _ := c.Do(ctx, "CONFIG", "GET", markSetting) // after an error, there is no mark
+	_, text, _ := strings.Cut(list, "\n")
+	m, _ := parseMark(text)
+	if m.instance != n.Instance || m.group != o.cfg.Group {
 		return false
 	}
-	register, err := o.cfg.Store.Get(ctx, o.paths.Register())
-	v = o.f.View()
-	return err == nil && register.Rev == v.Epoch && abandoned(&v, n.Name) && v.Knows(own)
+	return o.unchanged(ctx, o.paths.Register(), v.Epoch) && o.unchanged(ctx, o.paths.Node(n.Name), n.Rev)
+}
+
+// unchanged reports whether the store confirms that a file is still at rev.
+func (o *oldMaster) unchanged(ctx context.Context, path string, rev int64) bool {
+	f, err := o.cfg.Store.Get(ctx, path)
+	return err == nil && f.Rev == rev
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/redistest"
+	"github.com/doozer-store/doozer/client/failover/replica"
 )
 
 // TestOldMasterWithoutAgent checks that the other agents demote a master whose agent is gone,
@@ -67,6 +68,11 @@ func TestOldMasterWithoutAgent(t *testing.T) {
 			t.Errorf("%s counts as the old master: %t, want %t", tt.name, got, tt.want)
 		}
 	}
+	earlier := old
+	earlier.Rev--
+	if isOldMaster(t.Context(), next, other, &earlier) {
+		t.Error("an agent would demote a master whose agent has registered since")
+	}
 	next.st.Cut()
 	ctx, cancel := context.WithTimeout(t.Context(), lagLimit)
 	defer cancel()
@@ -75,6 +81,14 @@ func TestOldMasterWithoutAgent(t *testing.T) {
 	}
 	next.st.Heal()
 
+	// An attempt to save the writes fails after it has promoted the server.
+	m.cfg.Step = func(act failover.Action) error {
+		if act.Kind == failover.Save && !m.agent.state.own.Master {
+			m.redis.Try("REPLICAOF", "NO", "ONE")
+			m.agent.state.reread(t.Context(), &v)
+		}
+		return nil
+	}
 	m.start()
 	g.awaitReplicas(next)
 	lost, err := os.ReadFile(filepath.Join(m.cfg.Dir, LostFile("g", v.Register.Election)))
@@ -105,8 +119,10 @@ func TestAbandoned(t *testing.T) {
 
 // isOldMaster reports whether the agent of by would demote r as the server of n.
 func isOldMaster(ctx context.Context, by *node, r *redistest.Server, n *failover.NodeView) bool {
-	s := by.agent.redis.at(r.Addr)
-	defer s.close()
-	in, err := s.info(ctx, "replication")
-	return err == nil && by.agent.old.isOldMaster(ctx, s, n, new(in.own()))
+	c, err := replica.Open(ctx, replica.Target{Addr: r.Addr})
+	if err != nil {
+		return false
+	}
+	defer c.Close()
+	return by.agent.old.isOldMaster(ctx, c, n, new(parseInfo(r.Do("INFO", "replication")).own()))
 }

@@ -44,7 +44,7 @@ func (r *rescue) done(epoch int64) bool { return r.saved == epoch && epoch != 0 
 // the number of attempts that have failed.
 func (r *rescue) save(ctx context.Context, v *failover.View, failed int) error {
 	var err error
-	if h := v.Ahead(&r.state.own); h != nil {
+	if h := v.Ahead(beforePromotion(r.state.own)); h != nil {
 		err = r.saveCommands(ctx, v, h, failed)
 	} else {
 		err = r.copies.save(ctx, v, v.Register.Election)
@@ -54,6 +54,15 @@ func (r *rescue) save(ctx context.Context, v *failover.View, failed int) error {
 		r.state.expire()
 	}
 	return err
+}
+
+// beforePromotion returns own with its previous history, if Redis has written nothing since its
+// promotion. An earlier attempt to save its commands may have promoted it.
+func beforePromotion(own failover.Own) *failover.Own {
+	if own.Master && own.ReplID2 != "" && own.Offset < own.Second {
+		own.ReplID = own.ReplID2
+	}
+	return &own
 }
 
 // saveCommands saves the commands that only this Redis has after the failover h. If

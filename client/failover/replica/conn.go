@@ -179,6 +179,20 @@ func (c *Conn) Do(ctx context.Context, args ...string) (string, error) {
 	return text, nil
 }
 
+// DoAll sends several commands in one write, and returns the errors of their replies.
+func (c *Conn) DoAll(ctx context.Context, commands ...[]string) error {
+	defer c.withDeadline(ctx, stepLimit)()
+	err := c.SendAll(commands...)
+	if err != nil {
+		return err
+	}
+	for range commands {
+		_, failed := c.reply()
+		err = errors.Join(err, failed)
+	}
+	return err
+}
+
 // Send sends a command without waiting for the reply.
 func (c *Conn) Send(args ...string) error { return c.SendAll(args) }
 
