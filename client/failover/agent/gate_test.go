@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -121,6 +122,35 @@ func TestEndedGateRejectsWrites(t *testing.T) {
 	busy.Store(true)
 	m.redis.Do("CLIENT", "KILL", "TYPE", "replica")
 	m.until("Redis rejects writes", func() bool { return minReplicas(t, m.redis) == strconv.Itoa(shut) })
+}
+
+// TestRequireWithoutGate checks that the size of a gate that has closed meanwhile does not
+// replace the setting that rejects writes.
+func TestRequireWithoutGate(t *testing.T) {
+	t.Parallel()
+	r := redistest.Start(t)
+	k := &gatekeeper{env: testEnv(t, replica.Target{Addr: r.Addr})}
+	if err := k.require(t.Context(), 3); err != nil {
+		t.Fatal(err)
+	}
+	r.Until("it rejects writes", func() bool { return minReplicas(t, r) == strconv.Itoa(shut) })
+}
+
+// TestShutWaits checks that a master steps down only after the request to reject writes.
+func TestShutWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		k := &gatekeeper{lastShut: make(chan struct{})}
+		var returned atomic.Bool
+		go func() {
+			k.shut("test")
+			returned.Store(true)
+		}()
+		synctest.Wait()
+		if returned.Load() {
+			t.Error("shut has returned before Redis rejects writes")
+		}
+		close(k.lastShut)
+	})
 }
 
 // slowlog returns the commands that Redis executed, oldest first.

@@ -80,7 +80,10 @@ func TestStrict(t *testing.T) {
 // becomes the master only if an operator accepts the loss.
 func TestMaxLag(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 3, func(c *failover.Conf) { c.MaxLagBytes, c.BidMs = 1<<20, 1000 })
+	g := newGroup(t, 3, func(c *failover.Conf) {
+		c.MaxLagBytes, c.BidMs = 1<<20, 1000
+		c.MaxLagS = 0 // on a busy machine, the writes take long enough for this limit to apply
+	})
 	m, v := g.awaitMaster(0)
 	g.awaitReady(m)
 	for _, o := range g.others(m) {
