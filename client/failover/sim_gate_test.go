@@ -19,7 +19,7 @@ const (
 	simReplTimeout = 60_000 // the time until Redis drops a silent replica
 )
 
-// simCount has the state with which a server counts its replicas.
+// simCount is the state of a server's count of its replicas.
 type simCount struct {
 	need  int            // min-replicas-to-write, unless the server is shut
 	lagS  int            // min-replicas-max-lag

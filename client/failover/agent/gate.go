@@ -77,17 +77,14 @@ func (k *gatekeeper) detach() *replica.Gate {
 	return g
 }
 
-// open opens the gate. Redis then accepts writes while the session that the
-// register names is valid and Redis does not hang.
+// open opens a gate, after the last one has closed. Redis then accepts writes while
+// the session that the register names is valid and Redis does not hang.
 //
 // min-replicas-to-write is set last. Until then Redis rejects writes, however many
 // replicas are attached. Otherwise Redis would count two kinds of connections as
 // replicas too early: connections of an old gate until Redis notices that they
 // closed, and connections of a new gate before the session is known to be valid.
 func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
-	if k.gate != nil {
-		k.close("reopening")
-	}
 	k.awaitShut() // otherwise the end of the last gate could shut this one
 	n := k.firstSize(v)
 	g := k.popReady(v, n)
@@ -146,6 +143,7 @@ func (k *gatekeeper) require(ctx context.Context, n int) error {
 
 // attach attaches a gate to a Redis that rejects writes.
 func (k *gatekeeper) attach(ctx context.Context, v *failover.View, n int) (*replica.Gate, error) {
+	k.close("reopening")
 	if err := k.redis.blockWrites(ctx, v); err != nil {
 		return nil, err
 	}
