@@ -108,6 +108,24 @@ func TestGateEnds(t *testing.T) {
 	}
 }
 
+// TestGrownGateEnds checks that the gate closes if it loses a connection that it has added.
+func TestGrownGateEnds(t *testing.T) {
+	t.Parallel()
+	s, target := master(t, 1)
+	g, err := openGate(t, target, 1, s.Info("master_replid"), offset(t, s), func() bool { return true })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer g.Close()
+	if err := g.Grow(t.Context(), target, 2); err != nil {
+		t.Fatal(err)
+	}
+	list := strings.Split(strings.TrimSpace(s.Do("CLIENT", "LIST", "TYPE", "replica")), "\n")
+	id, _, _ := strings.Cut(strings.TrimPrefix(list[1], "id="), " ")
+	s.Do("CLIENT", "KILL", "ID", id)
+	s.Until("the gate has closed", func() bool { return !g.IsOpen() })
+}
+
 // TestTail checks that Tail returns exactly the commands after an offset.
 func TestTail(t *testing.T) {
 	t.Parallel()
