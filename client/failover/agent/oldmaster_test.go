@@ -9,7 +9,6 @@ import (
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/redistest"
-	"github.com/doozer-store/doozer/client/failover/replica"
 )
 
 // TestOldMasterWithoutAgent checks that the other agents demote a master whose agent is gone,
@@ -117,12 +116,9 @@ func TestAbandoned(t *testing.T) {
 	}
 }
 
-// isOldMaster reports whether the agent of by would demote r as the server of n.
+// isOldMaster reports whether the agent of by keeps clients away from r as the server of n.
 func isOldMaster(ctx context.Context, by *node, r *redistest.Server, n *failover.NodeView) bool {
-	c, err := replica.Open(ctx, replica.Target{Addr: r.Addr})
-	if err != nil {
-		return false
-	}
-	defer c.Close()
-	return by.agent.old.isOldMaster(ctx, c, n, new(parseInfo(r.Do("INFO", "replication")).own()))
+	moved := *n
+	moved.Addr = r.Addr
+	return by.agent.old.keepOut(ctx, &moved)
 }
