@@ -3,6 +3,7 @@ package changes
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
@@ -23,6 +24,10 @@ func Memory(events []*store.Event) int {
 	return n
 }
 
+// lists has the scratch space of Next. Growing a list for each reader of a large rev would make
+// it help the garbage collector while it holds the state's lock.
+var lists = sync.Pool{New: func() any { return new([]*store.Event) }}
+
 // Next returns the next changes of span that g matches, and advances span. They are whole revs,
 // and about as many as fit into a message. more is false when span is complete.
 //
@@ -33,16 +38,22 @@ func Memory(events []*store.Event) int {
 // glob and a large rev would delay writes.
 func Next(view func(func(state.View)), g *store.Glob, span *store.Span, l *quota.Limits) (events []*store.Event, more bool, err *store.Error) {
 	span.Unmatched = true
-	var candidates []*store.Event
+	list := lists.Get().(*[]*store.Event)
+	defer func() {
+		clear(*list)
+		*list = (*list)[:0]
+		lists.Put(list)
+	}()
 	view(func(v state.View) {
 		more, err = v.Events(g, span, func(e *store.Event) bool {
-			candidates = append(candidates, e)
+			*list = append(*list, e)
 			return true
 		})
 	})
 	if err != nil {
 		return nil, false, err
 	}
+	candidates := *list
 	size := 0
 	for len(candidates) > 0 {
 		rev := candidates[0].Rev
