@@ -73,6 +73,45 @@ func TestResponsesWaitForTheNode(t *testing.T) {
 	})
 }
 
+func TestAwaitWaitsOnlyForTheFirstLargePart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ann, _, _ := threeShares(Limits{ResponseBytes: mib})
+		all := reserved(t, ann, mib)
+		small := ann.NewReservation()
+		if err := small.Await(t.Context(), SmallResponse-1); err != nil || !small.Empty() {
+			t.Errorf("a small message: %v, with %d bytes reserved", err, small.bytes)
+		}
+		if err := all.Await(t.Context(), mib/2); err != nil || all.bytes != mib {
+			t.Errorf("a call that has a part: %v, with %d bytes reserved", err, all.bytes)
+		}
+	})
+}
+
+func TestTryKeepsWhatItHas(t *testing.T) {
+	ann, _, _ := threeShares(Limits{ResponseBytes: mib})
+	if !reserved(t, ann, mib/2).Try(mib) {
+		t.Error("a reservation can't grow to the limit")
+	}
+}
+
+func TestNilHasNoLimit(t *testing.T) {
+	var h *Share
+	if e := h.Reserve(Calls, 1<<30); e != nil {
+		t.Errorf("calls: %v", e)
+	}
+	r := h.NewReservation()
+	if err := r.Fill(t.Context(), func() bool { return r.Try(1 << 30) }); err != nil {
+		t.Errorf("a response: %v", err)
+	}
+	g := r.Share(nil)
+	if g != nil || !g.Hold() {
+		t.Errorf("its grant is %v, want a nil grant that can be held", g)
+	}
+	g.Shrink(0)
+	r.Use(g)
+	r.Release()
+}
+
 func TestBulkDoesNotBlockOrdinaryResponses(t *testing.T) {
 	ann, _, _ := threeShares(Limits{ResponseBytes: 8 * mib})
 	grown := reserved(t, ann, 3*mib)
