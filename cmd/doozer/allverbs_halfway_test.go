@@ -189,6 +189,7 @@ func interrupt(t *testing.T, n *clitest.Node, line string) {
 	var inv clitest.Invocation
 	inv.Status = watched.Run(ctx, clitest.Words(t, line), []string{"DOOZER_URI=" + n.Addr}, strings.NewReader(""), &inv.Stdout, &inv.Stderr)
 	clitest.Step{Line: line, Status: cli.StatusError, Stdout: `.*`, Stderr: `.*; \d+ \w+ were \w+.*; repeat the command .*`}.Compare(t, &inv)
+	synctest.Wait() // the interrupted request may have been sent, and still take effect
 }
 
 func currentRev(t *testing.T, db *client.Client) int64 {
