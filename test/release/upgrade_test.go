@@ -45,7 +45,7 @@ func upgradeAllAtOnce(t *testing.T, release string, now programs) {
 	was = was.withoutSessions()
 	replay(t, release, c, now)
 	Keep(t, "http.txt", pages(t, c))
-	Keep(t, "metrics.txt", metrics(t, c))
+	series := metrics(t, c)
 
 	written := writeThroughEach(t, c, "after")
 	stop(t, c.Node("b"))
@@ -53,6 +53,7 @@ func upgradeAllAtOnce(t *testing.T, release string, now programs) {
 	compare(t, "one node started again", was, cl)
 	raiseLevel(t, c.URI(), now)
 	compare(t, "the level raised", was, cl)
+	Keep(t, "metrics.txt", append(series, metrics(t, c)...)) // some need the newest level
 	for _, n := range c.Nodes() {
 		stop(t, n)
 	}

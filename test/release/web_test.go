@@ -73,11 +73,13 @@ func agent(node, method, path string) *httptest.ResponseRecorder {
 }
 
 // seriesLine matches a line of a scrape. The values of valueLabels, such as bucket
-// bounds and response codes, are not part of a metric's name.
+// bounds and response codes, are not part of a metric's name. Nor are the names of
+// directories, except for the root.
 var (
 	seriesLine    = regexp.MustCompile(`(?m)^([a-z_0-9]+(\{.*\})?) \S+$`)
 	requestLabels = regexp.MustCompile(`^(doozer_requests_total\{code,verb)="[a-z]*"`)
 	valueLabels   = regexp.MustCompile(`\b(le|code|node|group|cluster_id|history)="[^"]*"`)
+	dirLabel      = regexp.MustCompile(`\b(dir)="/[^"]+"`)
 )
 
 // metrics lists the names and labels of all metrics of doozer, because dashboards
@@ -93,6 +95,7 @@ func metrics(t *testing.T, c *cluster.Cluster) []string {
 	for _, found := range seriesLine.FindAllStringSubmatch(text, -1) {
 		if strings.HasPrefix(found[1], "doozer") {
 			line := valueLabels.ReplaceAllString(found[1], "$1")
+			line = dirLabel.ReplaceAllString(line, "$1")
 			// The series of a verb appears with its first request, so verbs are not
 			// compared.
 			lines = append(lines, requestLabels.ReplaceAllString(line, "$1"))
