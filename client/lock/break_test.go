@@ -87,9 +87,13 @@ func TestDeletedByHand(t *testing.T) {
 		if len(entries) != 2 {
 			t.Fatalf("%d entries, want 2", len(entries))
 		}
+		// The waiter's entry goes first, or it could acquire the lock between the deletions.
 		for _, e := range entries {
-			st.Del(e.Path)
+			if e.Path != lk.Path() {
+				st.Del(e.Path)
+			}
 		}
+		st.Del(lk.Path())
 		time.Sleep(time.Second)
 		st.Set("/lock/x/e/zz", "not an entry")
 		time.Sleep(time.Second)
