@@ -119,7 +119,7 @@ func (n *node) rpc(method string, request proto.Message) call {
 	return n.open(method, same(encode(request))).read
 }
 
-// do returns a call that sends an encoded Request on a Do stream of its own.
+// do returns a call that sends an encoded Request on a new Do stream.
 func (n *node) do(request []byte) call {
 	open := n.open(doozerpb.Doozer_Do_FullMethodName, same(field(1, request)))
 	return func(ctx context.Context, i int) error {
@@ -224,7 +224,7 @@ func b64(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) 
 const watchesPerKind = 60
 
 // watch opens 300 watches of all files below dir and all etcd keys below it, on all ports. They
-// read all that they get until the row ends.
+// read every event until the row ends.
 func (n *node) watch(dir string) {
 	n.t.Helper()
 	files := &doozerpb.WatchRequest{Glob: dir + "/**"}

@@ -312,7 +312,7 @@ func (ws *watchStream) respond(w *watch, rev int64, res *pb.WatchResponse, grant
 	w.told = rev
 }
 
-// progress tells the client that the watches are complete up to the current rev. It reads the
+// progress sends a response that marks the watches as complete up to the current rev. It reads the
 // missing events from the history, because a subscription may already have later ones. It
 // holds ws.mu meanwhile: after a reconnect, clients would repeat an event that overtook the
 // response.
