@@ -176,6 +176,14 @@ func (c *Cluster) Cut(a, b *Node) {
 // does. Nodes send their messages on their own connections, so from still hears to.
 func (c *Cluster) CutOneWay(from, to *Node) { c.net.silence(route{from.Name(), to.Name()}) }
 
+// BlackHole makes the link between two nodes pass small messages, but no large ones, as a
+// path with a wrong MTU does. A connection hangs at the first message of over 1400 bytes.
+// After two seconds it is closed, as Linux does with the connections of a node.
+func (c *Cluster) BlackHole(a, b *Node) {
+	c.net.dropLarge(route{a.Name(), b.Name()})
+	c.net.dropLarge(route{b.Name(), a.Name()})
+}
+
 // CutClients silences the connections of Client, HTTPClient and Dial to the given nodes,
 // or to all current nodes if none is given.
 func (c *Cluster) CutClients(nodes ...*Node) {

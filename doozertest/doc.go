@@ -36,6 +36,7 @@
 //	Node.SlowDisk         late votes and acknowledgements     Cluster.Heal
 //	Node.HangDisk         only responses to heartbeats        Cluster.Heal
 //	Cluster.Cut           silence between two nodes           Cluster.Heal
+//	Cluster.BlackHole     only small messages between two     Cluster.Heal
 //	Cluster.CutClients    silence between clients and nodes   Cluster.Heal
 //	Cluster.Slow          a slow link between two nodes       Cluster.Heal
 //	Cluster.SlowClients   a slow link to the clients          Cluster.Heal

@@ -30,6 +30,11 @@ const (
 	// window is the number of packets of a connection that can be on their way. Then the
 	// sender's buffer fills, and its writes block.
 	window = 128
+	// holeBytes is the size of the largest packet that passes a black hole.
+	holeBytes = 1400
+	// userTimeout is the TCP_USER_TIMEOUT that nodes set. The kernel closes a connection
+	// whose data is not acknowledged within it.
+	userTimeout = 2 * time.Second
 )
 
 // lane is one direction of a slow link.
@@ -84,6 +89,7 @@ type flow struct {
 	opened, direction route
 	src               io.Reader
 	dst               io.Writer
+	hangUp            func() // closes both ends
 }
 
 // copy copies from src to dst while the route is open. It reports whether it has reached
@@ -148,6 +154,12 @@ func (f flow) send(packets chan<- packet, stop <-chan struct{}) {
 
 // deliver writes data to dst once the route is open, and reports whether that succeeded.
 func (f flow) deliver(data []byte) bool {
+	if hole := f.net.hole(f.direction); hole != nil && len(data) > holeBytes {
+		if sleep.For(hole, userTimeout) == nil {
+			f.hangUp()
+			return false
+		}
+	}
 	err := f.net.await(f.net.ctx, f.opened)
 	if err == nil && len(data) > 0 {
 		_, err = f.dst.Write(data)

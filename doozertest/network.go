@@ -63,6 +63,7 @@ type network struct {
 	mu       sync.Mutex
 	machines map[string]string // names of nodes by address
 	silent   map[route]bool
+	holes    map[route]bool  // by the direction of the bytes; see Cluster.BlackHole
 	lanes    map[route]*lane // by the direction of the bytes
 	// faults is done when the current faults end. heal replaces it.
 	faults    context.Context
@@ -70,7 +71,7 @@ type network struct {
 }
 
 func newNetwork(w wires) *network {
-	n := &network{wires: w, machines: map[string]string{}, silent: map[route]bool{}, lanes: map[route]*lane{}}
+	n := &network{wires: w, machines: map[string]string{}, silent: map[route]bool{}, holes: map[route]bool{}, lanes: map[route]*lane{}}
 	n.buffers.New = func() any { return new([maxPacket]byte) }
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.faults, n.endFaults = context.WithCancel(n.ctx)
@@ -106,6 +107,24 @@ func (n *network) silence(r route) {
 	n.silent[r] = true
 }
 
+// dropLarge makes large packets hang in one direction.
+func (n *network) dropLarge(direction route) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.holes[direction] = true
+}
+
+// hole returns nil if large packets pass in the given direction, and otherwise a context
+// that heal ends.
+func (n *network) hole(direction route) context.Context {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.holes[direction] {
+		return n.faults
+	}
+	return nil
+}
+
 // slow puts one link between a machine and all of the given nodes.
 func (n *network) slow(l Link, machine string, nodes []*Node) {
 	n.mu.Lock()
@@ -130,6 +149,7 @@ func (n *network) heal() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	clear(n.silent)
+	clear(n.holes)
 	clear(n.lanes)
 	n.endFaults()
 	n.faults, n.endFaults = context.WithCancel(n.ctx)

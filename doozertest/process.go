@@ -95,7 +95,7 @@ func (p *process) relay(far net.Conn, r route) (net.Conn, error) {
 	own, near := memnet.Pipe(far.LocalAddr(), far.RemoteAddr())
 	hangUp := func() { _, _ = near.Close(), far.Close() }
 	carry := func(dst, src net.Conn, direction route) {
-		f := flow{net: p.net, opened: r, direction: direction, src: src, dst: dst}
+		f := flow{net: p.net, opened: r, direction: direction, src: src, dst: dst, hangUp: hangUp}
 		// If only dst is closed, the other direction may still have bytes to deliver.
 		if f.copy() {
 			hangUp()
