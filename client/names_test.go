@@ -11,9 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/net/dns/dnsmessage"
-
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/testutil/nameserver"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/boot"
 )
@@ -42,29 +41,10 @@ func TestMain(m *testing.M) {
 }
 
 func startNameServer(t *testing.T) *nameServer {
-	conn, err := net.ListenPacket("udp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	s := &nameServer{srv: map[string]netip.AddrPort{}, hosts: map[string][]netip.Addr{}}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for buf := make([]byte, 4096); ; {
-			n, from, err := conn.ReadFrom(buf)
-			if err != nil {
-				return
-			}
-			conn.WriteTo(s.answer(buf[:n]), from)
-		}
-	}()
-	addr := conn.LocalAddr().String()
+	addr := nameserver.Start(t, "127.0.0.1:0", s.records)
 	nameServerAddr.Store(&addr)
-	t.Cleanup(func() {
-		nameServerAddr.Store(nil)
-		conn.Close()
-		<-done
-	})
+	t.Cleanup(func() { nameServerAddr.Store(nil) })
 	return s
 }
 
@@ -76,38 +56,14 @@ func (s *nameServer) set(name, addr string) {
 	s.hosts["host.test."] = []netip.Addr{s.srv[name].Addr()}
 }
 
-func (s *nameServer) answer(question []byte) []byte {
+func (s *nameServer) records(name string) (r nameserver.Records) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var m dnsmessage.Message
-	if m.Unpack(question) != nil || len(m.Questions) != 1 {
-		return nil
+	r.Addrs = s.hosts[name]
+	if srv, ok := s.srv[name]; ok {
+		r.SRV = []net.SRV{{Target: "host.test.", Port: srv.Port()}}
 	}
-	m.Response = true
-	m.Authoritative = true
-	m.Additionals = nil
-	q := m.Questions[0]
-	head := dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class}
-	srv, isSRV := s.srv[q.Name.String()]
-	ips, isHost := s.hosts[q.Name.String()]
-	switch {
-	case !isSRV && !isHost:
-		m.RCode = dnsmessage.RCodeNameError
-	case isSRV && q.Type == dnsmessage.TypeSRV:
-		m.Answers = append(m.Answers, dnsmessage.Resource{
-			Header: head,
-			Body:   &dnsmessage.SRVResource{Port: srv.Port(), Target: dnsmessage.MustNewName("host.test.")},
-		})
-	case q.Type == dnsmessage.TypeA:
-		for _, ip := range ips {
-			m.Answers = append(m.Answers, dnsmessage.Resource{Header: head, Body: &dnsmessage.AResource{A: ip.As4()}})
-		}
-	}
-	packed, err := m.Pack()
-	if err != nil {
-		panic(err)
-	}
-	return packed
+	return r
 }
 
 func startNode(t *testing.T, dir string) *boot.Node {

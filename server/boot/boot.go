@@ -16,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/consensus/transport"
 	"github.com/doozer-store/doozer/consensus/wal"
+	"github.com/doozer-store/doozer/internal/names"
 	"github.com/doozer-store/doozer/server"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/datadir"
@@ -82,6 +83,7 @@ func Start(cfg Config) (*Node, error) {
 	n.addrs = address.Own{Listen: cfg.Listen, Advertise: cfg.Advertise, PeerListen: cfg.PeerListen, PeerAdvertise: cfg.PeerAdvertise}
 	n.network = ports.Network{
 		Custom:       cfg.Network,
+		Names:        new(names.Cache),
 		Refused:      n.metrics.RefusedConnections,
 		Log:          cfg.Logger,
 		KeysRequired: cfg.keys != nil && !cfg.Insecure,

@@ -25,6 +25,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/internal/memnet"
+	"github.com/doozer-store/doozer/internal/names"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
@@ -172,7 +173,7 @@ func (c *testCluster) dial(n *Node) doozerpb.DoozerClient { return doozerpb.NewD
 // open returns a client of package client.
 func (c *testCluster) open(target string, opts ...client.Option) *client.Client {
 	c.t.Helper()
-	db, err := client.Open(c.t.Context(), target, append(opts, client.WithDialOptions(ports.Network{Custom: c.network()}.DialOption()))...)
+	db, err := client.Open(c.t.Context(), target, append(opts, client.WithDialOptions(ports.Network{Custom: c.network(), Names: new(names.Cache)}.DialOption()))...)
 	if err != nil {
 		c.t.Fatal(err)
 	}

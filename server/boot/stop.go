@@ -113,6 +113,7 @@ func (n *Node) close() {
 	if n.db != nil {
 		_ = n.db.Close()
 	}
+	n.network.Names.Close()
 	n.audit.close()
 	if n.lock != nil {
 		// A child process that is just being started may hold a copy of the

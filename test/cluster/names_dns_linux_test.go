@@ -3,13 +3,11 @@ package cluster_test
 import (
 	"net"
 	"net/netip"
-	"strings"
 	"sync"
 	"testing"
 
-	"golang.org/x/net/dns/dnsmessage"
-
 	"github.com/doozer-store/doozer/drill/cluster"
+	"github.com/doozer-store/doozer/internal/testutil/nameserver"
 )
 
 // podNames is a DNS server that responds like the one of Kubernetes for a headless
@@ -23,26 +21,8 @@ type podNames struct {
 
 func startNames(t *testing.T) *podNames {
 	t.Helper()
-	conn, err := net.ListenPacket("udp", nameServer+":53")
-	if err != nil {
-		t.Fatal(err)
-	}
 	s := &podNames{pods: map[string][]netip.Addr{}, missed: map[string]bool{}}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for buf := make([]byte, 4096); ; {
-			n, from, err := conn.ReadFrom(buf)
-			if err != nil {
-				return
-			}
-			conn.WriteTo(s.answer(buf[:n]), from)
-		}
-	}()
-	t.Cleanup(func() {
-		conn.Close()
-		<-done
-	})
+	nameserver.Start(t, nameServer+":53", s.records)
 	return s
 }
 
@@ -69,48 +49,19 @@ func (s *podNames) awaitMiss(t *testing.T, name string) {
 	})
 }
 
-func (s *podNames) answer(question []byte) []byte {
+func (s *podNames) records(name string) (r nameserver.Records) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var m dnsmessage.Message
-	if m.Unpack(question) != nil || len(m.Questions) != 1 {
-		return nil
-	}
-	m.Response = true
-	m.Authoritative = true
-	m.Additionals = nil
-	q := m.Questions[0]
-	name := strings.ToLower(q.Name.String())
-	found := false
 	for pod, ips := range s.pods {
 		switch name {
 		case "_doozer._tcp." + wholeName("doozer"):
-			found = true
-			if q.Type == dnsmessage.TypeSRV {
-				m.Answers = append(m.Answers, dnsmessage.Resource{
-					Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class},
-					Body:   &dnsmessage.SRVResource{Port: 8046, Target: dnsmessage.MustNewName(pod)},
-				})
-			}
+			r.SRV = append(r.SRV, net.SRV{Target: pod, Port: 8046})
 		case pod, wholeName("doozer"):
-			found = true
-			for _, ip := range ips {
-				if q.Type == dnsmessage.TypeA {
-					m.Answers = append(m.Answers, dnsmessage.Resource{
-						Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class},
-						Body:   &dnsmessage.AResource{A: ip.As4()},
-					})
-				}
-			}
+			r.Addrs = append(r.Addrs, ips...)
 		}
 	}
-	if !found {
-		m.RCode = dnsmessage.RCodeNameError
+	if r.Addrs == nil && r.SRV == nil {
 		s.missed[name] = true
 	}
-	packed, err := m.Pack()
-	if err != nil {
-		panic(err)
-	}
-	return packed
+	return r
 }

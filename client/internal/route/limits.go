@@ -17,8 +17,8 @@ const (
 	giveUpAfter  = 24 * time.Second
 	// closeGrace limits the orderly shutdown of a connection.
 	closeGrace = 20 * time.Millisecond
-	// lookupTimeout limits DNS lookups. The client then tries the nodes that it
-	// knows.
+	// lookupTimeout limits the wait for DNS lookups. The client then tries the nodes that
+	// it knows, and the next search finds the result.
 	lookupTimeout = time.Second
 	// surveyTimeout limits how long the client waits for addresses to report their
 	// cluster. It bounds the delay that unresponsive addresses can add to the first

@@ -20,6 +20,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/names"
 	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -62,6 +63,7 @@ type Conn struct {
 type Nodes struct {
 	creds credentials.TransportCredentials
 	dial  []grpc.DialOption
+	names names.Cache
 	// namedOnly limits calls and watches to the addresses of the target.
 	namedOnly bool
 	// onSilent is Monitor.OnSilent of all connections.
@@ -126,8 +128,8 @@ func (t *Nodes) conn(n *Node) (*Conn, error) {
 // Dial returns a separate connection to addr, which the caller must close. It does
 // not wait until the connection is ready.
 func (t *Nodes) Dial(addr string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
-	creds := []grpc.DialOption{grpc.WithTransportCredentials(t.creds)}
-	return grpc.NewClient("passthrough:///"+addr, slices.Concat(creds, opts, t.dial)...)
+	defaults := []grpc.DialOption{grpc.WithTransportCredentials(t.creds), t.names.DialOption(addr)}
+	return grpc.NewClient("passthrough:///"+addr, slices.Concat(defaults, opts, t.dial)...)
 }
 
 // Status requests the status of one node over a separate connection.
@@ -290,6 +292,7 @@ func (t *Nodes) close() {
 	t.closed = true
 	t.mu.Unlock()
 	t.closeOthers(nil)
+	t.names.Close()
 }
 
 // closeOthers closes the connections to all nodes except keep.

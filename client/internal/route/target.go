@@ -207,11 +207,11 @@ func srvName(name string) string {
 func (r *Router) lookUp() error {
 	var lookups []func(ctx context.Context) ([]string, error)
 	for _, name := range r.Target.SRV {
-		lookups = append(lookups, func(ctx context.Context) ([]string, error) { return lookUpSRV(ctx, srvName(name)) })
+		lookups = append(lookups, func(ctx context.Context) ([]string, error) { return r.Nodes.lookUpSRV(ctx, srvName(name)) })
 	}
 	for _, addr := range r.Target.Addrs {
 		if host, port, err := net.SplitHostPort(addr); err == nil && net.ParseIP(host) == nil && r.findingAny.Failed() {
-			lookups = append(lookups, func(ctx context.Context) ([]string, error) { return lookUpHost(ctx, host, port) })
+			lookups = append(lookups, func(ctx context.Context) ([]string, error) { return r.Nodes.lookUpHost(ctx, host, port) })
 		}
 	}
 	if len(lookups) == 0 {
@@ -236,9 +236,11 @@ func (r *Router) lookUp() error {
 	return nil
 }
 
-func lookUpSRV(ctx context.Context, name string) (addrs []string, err error) {
-	_, records, err := net.DefaultResolver.LookupSRV(ctx, "", "", name)
-	return srvAddrs(name, records, err)
+func (t *Nodes) lookUpSRV(ctx context.Context, name string) (addrs []string, err error) {
+	return t.names.Lookup(ctx, name, func(ctx context.Context) ([]string, error) {
+		_, records, err := net.DefaultResolver.LookupSRV(ctx, "", "", name)
+		return srvAddrs(name, records, err)
+	})
 }
 
 // srvAddrs converts the result of a lookup. An error may come with valid records.
@@ -258,8 +260,8 @@ func srvAddrs(name string, records []*net.SRV, err error) (addrs []string, _ err
 }
 
 // lookUpHost returns the addresses of a host name if it has more than one.
-func lookUpHost(ctx context.Context, host, port string) (addrs []string, err error) {
-	ips, err := net.DefaultResolver.LookupHost(ctx, host)
+func (t *Nodes) lookUpHost(ctx context.Context, host, port string) (addrs []string, err error) {
+	ips, err := t.names.Host(ctx, host)
 	if err != nil || len(ips) < 2 {
 		return nil, err
 	}

@@ -124,6 +124,7 @@ func (r *rivals) ask(ctx context.Context) map[string]history.Rival {
 // askOne returns nil if no program listens at addr. A node that is loading its
 // data already listens, and responds later.
 func (r *rivals) askOne(ctx context.Context, addr string) (*doozerpb.WhoResponse, error) {
+	r.cfg.Network.Prepare(ctx, addr)
 	dialing, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := r.cfg.Network.Dial(dialing, addr)

@@ -17,17 +17,19 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc"
 
+	"github.com/doozer-store/doozer/internal/names"
 	"github.com/doozer-store/doozer/internal/repeatlog"
 )
 
-// Network opens the listeners and connections of a node. The zero value can dial with
-// TCP.
+// Network opens the listeners and connections of a node.
 type Network struct {
 	// Custom replaces TCP if it is not nil; see boot.Network.
 	Custom interface {
 		Listen(addr string) (net.Listener, error)
 		Dial(ctx context.Context, addr string) (net.Conn, error)
 	}
+	// Names looks up the hosts that Dial connects to. It is required without Custom.
+	Names *names.Cache
 	// Refused returns the counter of the connections that the named port has closed.
 	Refused func(port string) prometheus.Counter
 	Log     *slog.Logger
@@ -45,18 +47,20 @@ func (n Network) listen(addr string) (net.Listener, error) {
 // Dial opens a connection.
 func (n Network) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if n.Custom == nil {
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		return n.Names.Dial(ctx, new(net.Dialer), addr)
 	}
 	return n.Custom.Dial(ctx, addr)
 }
 
-// DialOption makes gRPC use the network.
-func (n Network) DialOption() grpc.DialOption {
+// Prepare looks up the host of addr. Call it before a Dial that is not repeated.
+func (n Network) Prepare(ctx context.Context, addr string) {
 	if n.Custom == nil {
-		return grpc.EmptyDialOption{}
+		n.Names.Prepare(ctx, addr)
 	}
-	return grpc.WithContextDialer(n.Custom.Dial)
 }
+
+// DialOption makes gRPC use the network.
+func (n Network) DialOption() grpc.DialOption { return grpc.WithContextDialer(n.Dial) }
 
 // Kind describes one of a node's ports. reserve is the share of the reserved file
 // descriptors, in quarters, that the port leaves free. Clients must leave all of them
