@@ -239,8 +239,5 @@ func (c Config) withDefaults() Config {
 		c.Now = time.Now
 	}
 	c.Limits = c.Limits.withDefaults()
-	if c.Dial == nil {
-		c.Dial = dialTCP
-	}
 	return c
 }

@@ -8,14 +8,15 @@ import (
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
-// openControl opens the control lane. If it succeeds, the peer has accepted the Hello.
+// openControl opens the control lane. If it succeeds, the peer has accepted the Hello, and
+// the route has carried packets of full size.
 func (s *session) openControl(cc *client) error {
 	stream, err := peerpb.NewMeshClient(cc).Control(s.ctx)
 	if err != nil {
 		return err
 	}
 	var first peerpb.Report
-	if err := s.greet(stream, &first); err != nil {
+	if err := s.greet(stream, paddingBytes, &first); err != nil {
 		return err
 	}
 	s.control = newLane(cc, stream)

@@ -13,6 +13,9 @@ import (
 	"google.golang.org/grpc/keepalive"
 )
 
+// errNoAnswer means that a connection has opened, so its address is probably right.
+var errNoAnswer = errors.New("the port accepts connections, but doesn't answer: the process hangs, or the network drops large packets")
+
 // client is a grpc client on one connection.
 type client struct {
 	*grpc.ClientConn
@@ -35,6 +38,12 @@ type dialOptions struct {
 
 // limit returns the timeout for all hops together.
 func (o dialOptions) limit() time.Duration { return time.Duration(1+len(o.via)) * o.timeout }
+
+// dialTCP is the default Config.Dial.
+func (t *Transport) dialTCP(ctx context.Context, addr string) (net.Conn, error) {
+	d := net.Dialer{KeepAliveConfig: keepAlive()}
+	return t.names.Dial(ctx, &d, addr)
+}
 
 // dialBytes connects to the peer's port, directly or through a tunnel. ctx has no effect
 // on the open connection.
@@ -103,7 +112,7 @@ func (l *link) call(ctx context.Context, o dialOptions, start func(*client) erro
 		timer := time.AfterFunc(o.limit(), cc.close)
 		err = start(cc)
 		if !timer.Stop() {
-			return nil, fmt.Errorf("transport: no answer from %s: %w", l.addr, context.DeadlineExceeded)
+			return nil, fmt.Errorf("transport: %s: %w", l.addr, errNoAnswer)
 		}
 		if err == nil {
 			return cc, nil

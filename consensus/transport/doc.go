@@ -56,9 +56,21 @@
 // direction has its own route. A node that accepts connections from no peer can't be
 // reached. Older nodes report no routes, and are on none.
 //
-// While a node uses a tunnel, it keeps dialing the peer directly. It leaves a session
-// only when the peer has answered on the better route. The Handler sees PeerDown and
-// PeerUp, since messages may be lost in between.
+// # Good routes
+//
+// A route is good if it carries data. Small packets prove nothing: a path with a wrong
+// MTU passes every heartbeat, and no large entry. So a session begins with some KiB of
+// padding, and it ends, with both lanes, when data stalls on any of its connections. Linux
+// reports a stall on each hop after Limits.Silence. On other systems and behind proxies,
+// the server's ping does (Limits.Ping). A leader whose data reaches no majority thus sends
+// no heartbeats either, and the others elect a new one.
+//
+// While a node uses a tunnel, it keeps dialing shorter routes. It leaves a session only
+// when the peer has answered on such a route, and not during a snapshot. The Handler sees
+// PeerDown and PeerUp, since messages may be lost in between.
+//
+// A route on which a session has stalled is held down, for longer after each stall. A node
+// takes it only if it has no working session. So a link that flaps loses against a relay.
 //
 // # Limits
 //

@@ -2,11 +2,8 @@ package transport
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"hash/crc32"
 	"net"
-	"syscall"
 	"time"
 )
 
@@ -71,6 +68,15 @@ const (
 	// the direct dial win when a peer starts, and lets relays withdraw their routes when
 	// it dies.
 	scoutDelay = 150 * time.Millisecond
+	// paddingBytes is the size of the data that a route must carry before it gets a session.
+	// It fills a jumbo frame, and fits into TCP's first window, so it costs no round trip.
+	paddingBytes = 9 << 10
+	// A route that has stalled is held down for minHoldDown. Each further stall multiplies
+	// that time by holdDownGrowth, up to maxHoldDown. A route is forgiven if it doesn't stall
+	// for maxHoldDown after its hold-down.
+	minHoldDown    = 2 * time.Second
+	holdDownGrowth = 4
+	maxHoldDown    = 5 * time.Minute
 	// maxRelays limits the length of a route. A chain of five voters and a standby needs
 	// four relays. Longer routes are not tried, and a relay rejects them.
 	maxRelays = 4
@@ -110,41 +116,4 @@ func (l Limits) withDefaults() Limits {
 // TCP_USER_TIMEOUT (Silence).
 func keepAlive() net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second, Count: 2}
-}
-
-// dialTCP is the default Config.Dial. A name may have several addresses. Some may
-// not respond for a while, for example because a pod was deleted, so each address
-// gets a part of the time.
-func dialTCP(ctx context.Context, addr string) (net.Conn, error) {
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return nil, err
-	}
-	ips, err := net.DefaultResolver.LookupHost(ctx, host)
-	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
-	}
-	d := net.Dialer{KeepAliveConfig: keepAlive()}
-	for i, ip := range ips {
-		c, e := dialPart(ctx, &d, net.JoinHostPort(ip, port), len(ips)-i)
-		if e == nil {
-			return c, nil
-		}
-		// Return "connection refused" only if all addresses refuse, since it means
-		// that the process has exited.
-		if err == nil || errors.Is(err, syscall.ECONNREFUSED) {
-			err = e
-		}
-	}
-	return nil, err
-}
-
-// dialPart dials with a timeout of the remaining time of ctx, divided by parts.
-func dialPart(ctx context.Context, d *net.Dialer, addr string, parts int) (net.Conn, error) {
-	if end, ok := ctx.Deadline(); ok {
-		part, cancel := context.WithTimeout(ctx, time.Until(end)/time.Duration(parts))
-		defer cancel()
-		ctx = part
-	}
-	return d.DialContext(ctx, "tcp", addr)
 }

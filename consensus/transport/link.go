@@ -45,6 +45,7 @@ type link struct {
 	misplaced         bool      // see Transport.Misplaced; guarded by mu
 	sendingSnapshot   bool      // a snapshot is being sent; guarded by mu
 	receivingSnapshot bool      // a snapshot is being received; guarded by mu
+	holdDowns         holdDowns // guarded by mu
 	incoming          *incoming // the newest Messages stream from the peer; guarded by mu
 
 	// Owned by run.
@@ -76,7 +77,7 @@ func (a *absence) log(l *link, err error) {
 		return
 	}
 	a.lastLogged = now
-	misplaced := l.t.Incoming(l.id) != nil
+	misplaced := l.t.Incoming(l.id) != nil && !errors.Is(err, errNoAnswer)
 	l.mu.Lock()
 	l.misplaced = misplaced
 	l.mu.Unlock()
@@ -213,6 +214,9 @@ func (l *link) use(s *session) *session {
 	ctx, stop := l.awaitOffer()
 	err := s.serve(ctx)
 	offered := stop()
+	if working, _ := l.working(); offered == nil || working == nil {
+		l.holdDown(s.via)
+	}
 	l.disconnect()
 	if l.draining.Load() {
 		l.cancel()
@@ -253,6 +257,9 @@ func (l *link) handleDialError(err error) {
 		l.absence.log(l, err)
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {
+		if l.lost {
+			l.forgive(l.lostRoute) // the peer has exited, which is not the route's fault
+		}
 		l.lost = false
 		if l.reported != stateRefused {
 			l.reported = stateRefused

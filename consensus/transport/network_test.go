@@ -10,7 +10,7 @@ import (
 // network is the in-memory network of the tests, which use different addresses and
 // run in synctest bubbles. Only TestThreeNodes, TestKill and BenchmarkAppends use
 // TCP.
-var network = memnet.Net{Else: dialTCP}
+var network = memnet.Net{Else: new(Transport).dialTCP}
 
 // relisten listens at an address that loopback.Listen returned before.
 func relisten(t testing.TB, addr string) net.Listener {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/doozer-store/doozer/internal/backoff"
 	"github.com/doozer-store/doozer/internal/sleep"
@@ -13,26 +14,46 @@ import (
 // scout for the direct route and one for detours, because a dial on a broken link takes
 // seconds to fail.
 
-// wantedDirect returns the direct route if the session uses a tunnel. Without a session,
-// link.run dials that route itself.
+// wantedDirect returns the direct route if it is wanted in place of a tunnel. Without a
+// session, link.run dials that route itself.
 func (l *link) wantedDirect() []route {
-	if s := l.openSession(); s != nil && !s.via.direct() {
-		return []route{nil}
-	}
-	return nil
-}
-
-// wantedDetours returns the detours that are shorter than the route of the working
-// session. If no session works, it returns all detours.
-func (l *link) wantedDetours() []route {
-	s, _ := l.working()
-	if s == nil {
-		return l.t.detours(l.id)
-	}
-	if s.via.direct() {
+	if s := l.openSession(); s == nil || s.via.direct() {
 		return nil
 	}
-	return slices.DeleteFunc(l.t.detours(l.id), func(r route) bool { return len(r) >= len(s.via) })
+	return l.wanted([]route{nil})
+}
+
+// wantedDetours returns the detours that are wanted.
+func (l *link) wantedDetours() []route {
+	if s, _ := l.working(); s != nil && s.via.direct() {
+		return nil
+	}
+	return l.wanted(l.t.detours(l.id))
+}
+
+// wanted returns those of the routes that the link would change to, in the order to try
+// them. If no session works, any route will do, but those that are held down come last.
+// A working session is left only for a shorter route that is not held down, and never
+// during a snapshot, which would have to start again.
+func (l *link) wanted(routes []route) []route {
+	s, _ := l.working()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var good, held []route
+	for _, r := range routes {
+		if l.holdDowns.holds(r, time.Now()) {
+			held = append(held, r)
+		} else {
+			good = append(good, r)
+		}
+	}
+	switch {
+	case s == nil:
+		return append(good, held...)
+	case l.sendingSnapshot:
+		return nil
+	}
+	return slices.DeleteFunc(good, func(r route) bool { return len(r) >= len(s.via) })
 }
 
 // scout tries the wanted routes in turn, until the link is closed.

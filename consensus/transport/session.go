@@ -112,10 +112,11 @@ func (s *session) openMain(cc *client) error {
 }
 
 // greet sends the Hello on a new stream, and receives the response.
-func (s *session) greet(stream grpc.ClientStream, response any) error {
+func (s *session) greet(stream grpc.ClientStream, padding int, response any) error {
 	hello := s.l.t.hello(s.l.id)
 	hello.Session = s.id
-	_ = stream.SendMsg(&peerpb.Envelope{Hello: hello}) // if it fails, RecvMsg returns the reason
+	first := &peerpb.Envelope{Hello: hello, Padding: make([]byte, padding)}
+	_ = stream.SendMsg(first) // if it fails, RecvMsg returns the reason
 	return stream.RecvMsg(response)
 }
 
@@ -125,7 +126,7 @@ func (s *session) handshake() error {
 	timer := time.AfterFunc(l.t.c.Limits.Handshake, func() { s.cancel(errSilent) })
 	sent := time.Now()
 	var w peerpb.Welcome
-	err := s.greet(s.main.stream, &w)
+	err := s.greet(s.main.stream, 0, &w)
 	if !timer.Stop() {
 		return errSilent
 	}
@@ -265,13 +266,22 @@ func (s *session) confirm() error {
 	return nil
 }
 
-// besideSession returns the lifetime and the options for a further connection to the peer.
-// It takes the route of the session and ends with it, so it does not stay on a broken link.
-func (l *link) besideSession() (context.Context, dialOptions) {
+// besideSession returns the options for a further connection to the peer, and the session
+// that it belongs to, or nil. It takes the route of the session and must end with it, so
+// that it does not stay on a broken link.
+func (l *link) besideSession() (*session, dialOptions) {
 	timeout := l.t.c.Limits.Handshake
 	s := l.openSession()
 	if s == nil || s.control == nil {
-		return l.ctx, dialOptions{timeout: timeout, ping: clientPing}
+		return nil, dialOptions{timeout: timeout, ping: clientPing}
 	}
-	return s.ctx, dialOptions{via: s.via, timeout: timeout, ping: bulkPing}
+	return s, dialOptions{via: s.via, timeout: timeout, ping: bulkPing}
+}
+
+// lifetime returns the context of s, or of the link if s is nil.
+func (l *link) lifetime(s *session) context.Context {
+	if s == nil {
+		return l.ctx
+	}
+	return s.ctx
 }

@@ -35,6 +35,7 @@ func (l *link) sendSnapshot(m *raftpb.Message) {
 		l.mu.Lock()
 		l.sendingSnapshot = false
 		l.mu.Unlock()
+		l.t.routesChanged.notify()
 		l.t.snapshotSent(l.id, err)
 	})
 }
@@ -67,8 +68,17 @@ func (l *link) streamSnapshot(m *raftpb.Message) error {
 	if err != nil {
 		return fmt.Errorf("transport: encode a snapshot message: %w", err)
 	}
+	s, options := l.besideSession()
+	err = l.callSnapshot(l.lifetime(s), options, raw, r)
+	if s != nil && status.Code(err) == codes.Unavailable {
+		s.cancel(err) // its lanes carry too little meanwhile to notice a stall
+	}
+	return err
+}
+
+// callSnapshot sends an encoded MsgSnap and the state in r, on a new connection.
+func (l *link) callSnapshot(ctx context.Context, options dialOptions, message []byte, r io.Reader) error {
 	// After an error, cancel ends the call, and the peer sees an incomplete stream.
-	ctx, options := l.besideSession()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cc, err := l.dial(ctx, options)
@@ -80,7 +90,7 @@ func (l *link) streamSnapshot(m *raftpb.Message) error {
 	if err != nil {
 		return err
 	}
-	if err := sendChunks(stream, &peerpb.SnapshotChunk{Hello: l.t.hello(l.id), Message: raw}, r); err != nil {
+	if err := sendChunks(stream, &peerpb.SnapshotChunk{Hello: l.t.hello(l.id), Message: message}, r); err != nil {
 		return err
 	}
 	_, err = stream.CloseAndRecv()

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/doozer-store/doozer/internal/names"
 	"github.com/doozer-store/doozer/internal/repeatlog"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
@@ -28,11 +29,12 @@ type Transport struct {
 	// links is immutable and replaced under mu. It may be read without mu.
 	links atomic.Pointer[map[uint64]*link]
 
-	// routesChanged is notified when a session begins, ends, falls silent or recovers, and
-	// when a peer reports other routes.
+	// routesChanged is notified when a session begins, ends, falls silent or recovers, when
+	// a peer reports other routes, and when a snapshot or a hold-down ends.
 	routesChanged broadcast
 	tunnels       atomic.Int64 // open tunnels that this node relays
 
+	names    names.Cache   // for the default Config.Dial
 	refusals repeatlog.Log // a refused peer calls again about twice a second
 
 	mu      sync.Mutex
@@ -49,6 +51,9 @@ func New(c Config) (*Transport, error) {
 		return nil, err
 	}
 	t := &Transport{c: c.withDefaults()}
+	if t.c.Dial == nil {
+		t.c.Dial = t.dialTCP
+	}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	links := make(map[uint64]*link, len(c.Peers))
 	for id, addr := range c.Peers {
@@ -116,6 +121,7 @@ func (t *Transport) Close() error {
 	t.cancel()
 	t.server.Stop()
 	t.wg.Wait()
+	t.names.Close()
 	t.refusals.Close()
 	if started {
 		return nil // the server closed the listener
@@ -275,8 +281,8 @@ func (t *Transport) Tree(ctx context.Context, id uint64, dir string, rev int64) 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	life, options := l.besideSession()
-	defer context.AfterFunc(life, cancel)()
+	s, options := l.besideSession()
+	defer context.AfterFunc(l.lifetime(s), cancel)()
 	cc, err := l.dial(ctx, options)
 	if err != nil {
 		return nil, err

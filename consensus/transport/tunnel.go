@@ -103,6 +103,7 @@ func (m *meshServer) Tunnel(stream peerpb.Mesh_TunnelServer) error {
 	if err != nil {
 		return status.Errorf(codes.Unavailable, "dial node %d: %v", to.id, err)
 	}
+	setUserTimeout(conn, t.c.Limits.Silence)
 	_ = stream.Send(&peerpb.TunnelFrame{}) // if it fails, splice returns at once
 	t.splice(ctx, stream, conn)
 	return nil

@@ -451,7 +451,7 @@ func (x *Refusal) GetEpoch() uint64 {
 
 type Envelope struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Only in the first message of a stream, which has no other content.
+	// Only in the first message of a stream, which has no other content except padding.
 	Hello *Hello `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`
 	// Encoded raftpb.Message.
 	Raft [][]byte `protobuf:"bytes,2,rep,name=raft,proto3" json:"raft,omitempty"`
@@ -459,7 +459,10 @@ type Envelope struct {
 	Forward []*Forward   `protobuf:"bytes,3,rep,name=forward,proto3" json:"forward,omitempty"`
 	Hash    []*StateHash `protobuf:"bytes,4,rep,name=hash,proto3" json:"hash,omitempty"`
 	// Asks the callee to confirm this envelope. Only for callees that serve Mesh.
-	Ping          bool `protobuf:"varint,5,opt,name=ping,proto3" json:"ping,omitempty"`
+	Ping bool `protobuf:"varint,5,opt,name=ping,proto3" json:"ping,omitempty"`
+	// Only beside the Hello of a Control stream. The callee ignores it. It fills a packet of
+	// the largest size, so the stream doesn't open on a path that drops such packets.
+	Padding       []byte `protobuf:"bytes,6,opt,name=padding,proto3" json:"padding,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -527,6 +530,13 @@ func (x *Envelope) GetPing() bool {
 		return x.Ping
 	}
 	return false
+}
+
+func (x *Envelope) GetPadding() []byte {
+	if x != nil {
+		return x.Padding
+	}
+	return nil
 }
 
 // Report lists the members that the callee can reach.
@@ -1367,13 +1377,14 @@ const file_doozer_peer_v1_peer_proto_rawDesc = "" +
 	"\afounded\x18\x03 \x01(\bR\afounded\x12\x10\n" +
 	"\x03run\x18\x04 \x01(\x04R\x03run\x12\x15\n" +
 	"\x06run_id\x18\x05 \x01(\x06R\x05runId\x12\x14\n" +
-	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"\xc1\x01\n" +
+	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"\xdb\x01\n" +
 	"\bEnvelope\x12+\n" +
 	"\x05hello\x18\x01 \x01(\v2\x15.doozer.peer.v1.HelloR\x05hello\x12\x12\n" +
 	"\x04raft\x18\x02 \x03(\fR\x04raft\x121\n" +
 	"\aforward\x18\x03 \x03(\v2\x17.doozer.peer.v1.ForwardR\aforward\x12-\n" +
 	"\x04hash\x18\x04 \x03(\v2\x19.doozer.peer.v1.StateHashR\x04hash\x12\x12\n" +
-	"\x04ping\x18\x05 \x01(\bR\x04ping\"K\n" +
+	"\x04ping\x18\x05 \x01(\bR\x04ping\x12\x18\n" +
+	"\apadding\x18\x06 \x01(\fR\apadding\"K\n" +
 	"\x06Report\x12-\n" +
 	"\x06routes\x18\x01 \x03(\v2\x15.doozer.peer.v1.RouteR\x06routes\x12\x12\n" +
 	"\x04pong\x18\x02 \x01(\bR\x04pong\")\n" +

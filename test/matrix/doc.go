@@ -6,7 +6,8 @@
 //	promises   the guarantees in docs/guarantees.md; a holder keeps its lock; a follower
 //	           becomes current; slow nodes serve; the leader stays
 //	faults     a node is killed, frozen, cut off, cut one way, or restarted; a disk is
-//	           slow or hangs; a link to peers or clients is long, thin or broken
+//	           slow or hangs; a link to peers or clients is long, thin or broken;
+//	           links drop large packets
 //	nodes      a standby, a follower, the leader; all at once, if they are only slow
 //	clusters   a new one; an aged one, with keys, standbys, a full history and a full
 //	           store, which was restored once and whose programs renew their key

@@ -45,6 +45,8 @@ var partialFaults = []fault{
 	{name: "thin link", inject: slowPeers(thinLink), serves: true, leads: true, large: 4},
 	{name: "thin links", inject: slowPeers(thinLink), all: true, serves: true, leads: true, large: 4},
 	{name: "broken link", inject: breakLink, serves: true, leads: true},
+	{name: "black hole on a link", inject: holeInLink, serves: true, leads: true, large: 1},
+	{name: "black holes around a node", inject: holesAround, large: 1},
 	{name: "thin client link", inject: slowClients, serves: true, leads: true, large: 1},
 	{name: "thin client links", inject: slowClients, all: true, serves: true, leads: true, large: 1},
 	{name: "broken client link", inject: cutClients, unreachable: true, leads: true},
@@ -82,11 +84,19 @@ func cutOneWay(w *world, n *doozertest.Node) {
 	}
 }
 
-// breakLink cuts the link between n and the leader, or a follower if n leads.
-func breakLink(w *world, n *doozertest.Node) {
-	other := w.c.Leader()
-	if other == n {
-		other = w.nodeWith("follower")
+func breakLink(w *world, n *doozertest.Node)  { w.c.Cut(n, w.partner(n)) }
+func holeInLink(w *world, n *doozertest.Node) { w.c.BlackHole(n, w.partner(n)) }
+
+func holesAround(w *world, n *doozertest.Node) {
+	for _, other := range w.others(n) {
+		w.c.BlackHole(n, other)
 	}
-	w.c.Cut(n, other)
+}
+
+// partner returns the leader, or a follower if n leads.
+func (w *world) partner(n *doozertest.Node) *doozertest.Node {
+	if leader := w.c.Leader(); leader != n {
+		return leader
+	}
+	return w.nodeWith("follower")
 }
