@@ -1078,6 +1078,10 @@ function tlsAgent(nodejs, paths) {
 // body with receipts, which fetch can't receive.
 const LARGE_BODY = 8192
 
+const UNPROVEN =
+  'the port has no TLS, so it may belong to another cluster: ' +
+  'check the address, upgrade the node, or add a token of this cluster'
+
 function fetchAdapter(fetch) {
   const step = (promise, signal) =>
     /** @type {Promise<T>} */ (waitFor(promise, [signal])).catch((cause) => {
@@ -1116,10 +1120,7 @@ function nodeAdapter(nodejs, paths) {
 
   function explain({ message, code }, url) {
     if (!/wrong.version.number|packet length too long/i.test(message)) return message || `${code}`
-    const plainUrl = `http://${new URL(url).host}`
-    if (!paths.key && !paths.ca) return `the port has no TLS: use ${plainUrl}`
-    const fix = `check the address, upgrade the node, or use ${plainUrl} with a token`
-    return `the port has no TLS, so it may belong to another cluster: ${fix}`
+    return paths.key || paths.ca ? UNPROVEN : `the port has no TLS: use http://${new URL(url).host}`
   }
 
   async function* chunksOf(response) {
@@ -1186,6 +1187,7 @@ class Attempt {
   }
 
   async send({ route, method = 'GET', query = {}, headers = {}, body }) {
+    if (this.endpoint.unproven) await this.#checkToken()
     const params = Object.entries(query).flatMap(([name, value]) => (value == null ? [] : [[name, `${value}`]]))
     const url = this.endpoint.url + route + (params.length > 0 ? `?${new URLSearchParams(params)}` : '')
     const init = { method, headers, body, signal: this.#controller.signal }
@@ -1193,6 +1195,18 @@ class Attempt {
     this.lastHeard = now()
     if (response.status >= 200 && response.status <= 299) return response
     throw errorFromResponse(response.status, await this.readAll(response), this.endpoint.url)
+  }
+
+  async #checkToken() {
+    const init = { method: 'GET', headers: {}, signal: this.#controller.signal }
+    let reason = UNPROVEN
+    try {
+      const response = await this.#adapter.send(`${this.endpoint.url}/v1/status`, init, noop)
+      if (JSON.parse(decoder.decode(await this.readAll(response))).identity) return
+    } catch (error) {
+      if (error instanceof RetryableError) reason = error.message
+    }
+    throw new RetryableError(reason, { rejected: true })
   }
 
   async readAll({ chunks }) {
@@ -1301,6 +1315,7 @@ class Nodes {
   #adapter
   #secure
   #verifies
+  #hasToken
   #seeds
   #endpoints
   #current
@@ -1318,7 +1333,8 @@ class Nodes {
     this.#adapter = token ? withToken(adapter, token) : adapter
 
     this.#verifies = Boolean(key || ca)
-    this.#secure = this.#verifies || Boolean(token)
+    this.#hasToken = Boolean(token)
+    this.#secure = this.#verifies || this.#hasToken
     const addresses = given.length === 0 && key ? addressesIn(key) : given
     if (addresses.length === 0) throw new TypeError('no address of a node: pass http://HOST:8000')
     this.#endpoints = this.#seeds = addresses.map((address) => parseAddress(address, this.#secure))
@@ -1344,10 +1360,10 @@ class Nodes {
 
   fail(endpoint, error) {
     this.#lastFailure = { url: endpoint.url, error }
-    // A token alone can't identify a cluster, so it may use plain HTTP on loopback. A key file or certificate does, and
-    // only TLS can check it.
-    if (endpoint.mayBePlain && !this.#verifies && NOT_TLS.includes(Object(error.cause).code)) {
+    // Without TLS, a key file or certificate can't identify the cluster, so a token has to.
+    if (endpoint.mayBePlain && this.#hasToken && NOT_TLS.includes(Object(error.cause).code)) {
       endpoint.url = endpoint.url.replace('https:', 'http:')
+      endpoint.unproven = this.#verifies
     } else {
       this.leave(endpoint)
     }

@@ -12,6 +12,10 @@ import { onAbort, waitFor } from './time.js'
 // body with receipts, which fetch can't receive.
 const LARGE_BODY = 8192
 
+export const UNPROVEN =
+  'the port has no TLS, so it may belong to another cluster: ' +
+  'check the address, upgrade the node, or add a token of this cluster'
+
 /**
  * @typedef {{ method: string, headers: Record<string, string>, body?: Uint8Array<ArrayBuffer>, signal: AbortSignal }} Init
  * @typedef {{ status: number, header(name: string): string | undefined, chunks: AsyncIterable<Uint8Array> }} Incoming
@@ -81,10 +85,7 @@ export function nodeAdapter(nodejs, paths) {
    */
   function explain({ message, code }, url) {
     if (!/wrong.version.number|packet length too long/i.test(message)) return message || `${code}`
-    const plainUrl = `http://${new URL(url).host}`
-    if (!paths.key && !paths.ca) return `the port has no TLS: use ${plainUrl}`
-    const fix = `check the address, upgrade the node, or use ${plainUrl} with a token`
-    return `the port has no TLS, so it may belong to another cluster: ${fix}`
+    return paths.key || paths.ca ? UNPROVEN : `the port has no TLS: use http://${new URL(url).host}`
   }
 
   /** @param {import('node:http').IncomingMessage} response */

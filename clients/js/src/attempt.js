@@ -1,6 +1,9 @@
 // One attempt of a request, at one node.
 
+import { UNPROVEN } from './adapters.js'
 import { errorFromResponse, RetryableError } from './errors.js'
+import { decoder } from './file.js'
+import { noop } from './runtime.js'
 import { Deadline, now, onAbort, TIMED_OUT, waitFor } from './time.js'
 
 /** @import { Adapter, Incoming } from './adapters.js' */
@@ -32,6 +35,7 @@ export class Attempt {
    * @returns {Promise<Incoming>}
    */
   async send({ route, method = 'GET', query = {}, headers = {}, body }) {
+    if (this.endpoint.unproven) await this.#checkToken()
     const params = Object.entries(query).flatMap(([name, value]) => (value == null ? [] : [[name, `${value}`]]))
     const url = this.endpoint.url + route + (params.length > 0 ? `?${new URLSearchParams(params)}` : '')
     const init = { method, headers, body, signal: this.#controller.signal }
@@ -39,6 +43,22 @@ export class Attempt {
     this.lastHeard = now()
     if (response.status >= 200 && response.status <= 299) return response
     throw errorFromResponse(response.status, await this.readAll(response), this.endpoint.url)
+  }
+
+  /**
+   * Checks that a port without TLS knows the token, and so is this cluster's. A cluster without keys accepts any token,
+   * but has no identity for it.
+   */
+  async #checkToken() {
+    const init = { method: 'GET', headers: {}, signal: this.#controller.signal }
+    let reason = UNPROVEN
+    try {
+      const response = await this.#adapter.send(`${this.endpoint.url}/v1/status`, init, noop)
+      if (JSON.parse(decoder.decode(await this.readAll(response))).identity) return
+    } catch (error) {
+      if (error instanceof RetryableError) reason = error.message
+    }
+    throw new RetryableError(reason, { rejected: true })
   }
 
   /** @param {Incoming} response */

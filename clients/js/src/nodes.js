@@ -25,6 +25,7 @@ export class Nodes {
   #adapter
   #secure
   #verifies
+  #hasToken
   #seeds
   #endpoints
   #current
@@ -47,7 +48,8 @@ export class Nodes {
     this.#adapter = token ? withToken(adapter, token) : adapter
 
     this.#verifies = Boolean(key || ca)
-    this.#secure = this.#verifies || Boolean(token)
+    this.#hasToken = Boolean(token)
+    this.#secure = this.#verifies || this.#hasToken
     const addresses = given.length === 0 && key ? addressesIn(key) : given
     if (addresses.length === 0) throw new TypeError('no address of a node: pass http://HOST:8000')
     this.#endpoints = this.#seeds = addresses.map((address) => parseAddress(address, this.#secure))
@@ -82,10 +84,10 @@ export class Nodes {
    */
   fail(endpoint, error) {
     this.#lastFailure = { url: endpoint.url, error }
-    // A token alone can't identify a cluster, so it may use plain HTTP on loopback. A key file or certificate does, and
-    // only TLS can check it.
-    if (endpoint.mayBePlain && !this.#verifies && NOT_TLS.includes(Object(error.cause).code)) {
+    // Without TLS, a key file or certificate can't identify the cluster, so a token has to.
+    if (endpoint.mayBePlain && this.#hasToken && NOT_TLS.includes(Object(error.cause).code)) {
       endpoint.url = endpoint.url.replace('https:', 'http:')
+      endpoint.unproven = this.#verifies
     } else {
       this.leave(endpoint)
     }

@@ -45,7 +45,7 @@ MAX_ACTIVE_CALLS = 64
 KEY_NEEDS_TLS = " (the key was not used: remove http:// from the address)"
 UNPROVEN = (
     "the port has no TLS, so it may belong to another cluster: check the address,"
-    " upgrade the node, or use http://{} with a token"
+    " upgrade the node, or add a token of this cluster"
 )
 RETRY_STATUSES = (429, 503, 504)
 ERROR_CLASSES = {
@@ -415,7 +415,7 @@ class Transport:
             if ssl_reason(error) == "WRONG_VERSION_NUMBER":
                 reason = f"the port has no TLS: use http://{node}"
                 if self._target.key or self._target.ca:
-                    reason = UNPROVEN.format(node)
+                    reason = UNPROVEN
                 raise AttemptFailed(reason, permanent=True) from error
             raise AttemptFailed(error) from error
         except (OSError, ValueError) as error:  # The key file may be half written.
