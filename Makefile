@@ -62,7 +62,7 @@ setup:
 	@.ci/setup
 
 # These packages have no tests in the first tier, and linking each takes a second.
-higher-tiers = /(examples/(barrier|flags|once|queue|redisring|registry|sequence)|test/(clients|deployment|recipes))$$
+higher-tiers = /(examples/(barrier|flags|once|queue|redisring|registry|sequence)|test/(clients|deployment|network|recipes))$$
 
 # With two processors, a package that waits for a timer or the disk would leave half of
 # the machine idle.
