@@ -97,7 +97,7 @@ groups:
       # is not written.
       - alert: DoozerWarning
         # The other kinds have their own alerts.
-        expr: doozer_warning{kind!~"access|certificate|clients|clock|disk|level|open|size|sync"} > 0
+        expr: doozer_warning{kind!~"access|certificate|clients|clock|disk|level|open|repair|size|sync"} > 0
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has a warning of the kind {{ $labels.kind }}: see 'doozer status'"}
@@ -191,6 +191,11 @@ groups:
         expr: doozer_warning{kind="sync"} > 0
         labels: {severity: critical}
         annotations: {summary: "{{ $labels.instance }}: the disk hangs, and the node stores no writes"}
+      # A node has repaired damaged files in the last three days. Its disk may need replacing.
+      - alert: DoozerDiskRepaired
+        expr: doozer_warning{kind="repair"} > 0
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} has repaired damaged files: check its disk"}
       # The leader changes often. A disk or the network has problems, or the timeouts are too short.
       - alert: DoozerElections
         expr: increase(doozer_leader_changes_total[10m]) > 5

@@ -196,6 +196,20 @@ tests:
       - eval_time: 2m
         alertname: DoozerWarning
 
+  - name: a node has repaired its files
+    interval: 10s
+    input_series:
+      - {series: 'doozer_warning{job="doozer",instance="a",kind="repair"}', values: "1x12"}
+      - {series: 'doozer_warning{job="doozer",instance="b",kind="repair"}', values: "0x12"}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: DoozerDiskRepaired
+        exp_alerts:
+          - exp_labels: {severity: warning, job: doozer, instance: a, kind: repair}
+            exp_annotations: {summary: "a has repaired damaged files: check its disk"}
+      - eval_time: 2m
+        alertname: DoozerWarning
+
   - name: warnings of doozer status, and a copy
     interval: 1m
     input_series:

@@ -36,6 +36,7 @@ type Node struct {
 	addrs   address.Own
 	metrics *server.Metrics
 	audit   *auditFile // nil if disabled
+	repairs repairs
 
 	network  ports.Network
 	security *security

@@ -45,6 +45,9 @@ func (n *Node) registerMetrics() {
 		func() float64 { return float64(n.disk.freeBytes.Load()) })
 	gauge("doozer_disk_reserve_bytes", "Free bytes that checkpoints, snapshots and the log may need soon. The node warns if there are fewer.", nil,
 		func() float64 { return float64(n.disk.reserve()) })
+	n.metrics.Registry().MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+		Name: "doozer_disk_repairs_total", Help: "Repairs of damage in the data directory, including those before the last start.",
+	}, func() float64 { return float64(n.repairs.get(n.cfg.DataDir).Count) }))
 	gauge("doozer_clients_limit", "Limit of doozer_clients. Beyond it, the cluster forgets the client that has been idle longest.", nil,
 		func() (limit float64) {
 			n.machine.View(func(st *store.Store) { limit = float64(st.Config().MaxClients) })
