@@ -251,6 +251,13 @@ func (k *checkpointer) commit(j checkpointJob) bool {
 		k.n.fail(fmt.Errorf("the state can't be written: %w", err))
 		return false
 	}
+	// After this, damage in the last entry is like any other that the checkpoint covers.
+	if log, ok := k.n.cfg.Log.(interface{ Seal() error }); ok {
+		if err := log.Seal(); err != nil {
+			k.n.fail(fmt.Errorf("the log can't be written: %w", err))
+			return false
+		}
+	}
 	newest := k.n.storage.recordCheckpoint(j.meta)
 	if j.requested {
 		return true

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -87,16 +88,41 @@ func (l *Log) validate(hs *raftpb.HardState, entries []*raftpb.Entry) ([]*raftpb
 	return entries, nil
 }
 
-// position is the index and term of an entry.
-type position struct{ index, term uint64 }
+// Seal makes everything durable, and ends the log with a batch that has no entries.
+// Damage in the last batch can't be repaired, because that batch may have had a vote.
+// So call Seal after a checkpoint. Any error is final, as in Append.
+func (l *Log) Seal() error {
+	l.wmu.Lock()
+	defer l.wmu.Unlock()
+	if err := l.failure(); err != nil {
+		return err
+	}
+	l.metaDirty = l.metaDirty || !l.sealed
+	err := l.sync() // so that the new batch confirms all others as durable
+	if err == nil {
+		err = l.flush()
+	}
+	if err != nil {
+		return l.fail(err)
+	}
+	return nil
+}
+
+// Position is the index and term of an entry.
+type Position struct{ Index, Term uint64 }
+
+// Compare orders the ends of two logs as an election does: by term, and then by index.
+func (p Position) Compare(q Position) int {
+	return cmp.Or(cmp.Compare(p.Term, q.Term), cmp.Compare(p.Index, q.Index))
+}
 
 // batch is the content of one write. It always has the HardState. encode adds the
-// log's base to the first batch of a segment, and to the next batch when metaDirty
-// is set.
+// log's base to the first batch of a segment, to the next batch when metaDirty is
+// set, and to a batch without entries. So each batch shows where the log ends.
 type batch struct {
 	hs      hardState
 	entries []*raftpb.Entry
-	reset   *position // if set, the log restarts after this position
+	reset   *Position // if set, the log restarts after this position
 }
 
 // encode stores b in l.buf, with space for the header. It returns the refs of the
@@ -105,8 +131,8 @@ func (l *Log) encode(b batch, withBase bool) []ref {
 	buf := append(l.buf[:0], make([]byte, batchHeaderLen)...)
 	switch {
 	case b.reset != nil:
-		buf = appendUints(buf, recordReset, b.reset.index, b.reset.term)
-	case withBase:
+		buf = appendUints(buf, recordReset, b.reset.Index, b.reset.Term)
+	case withBase, len(b.entries) == 0:
 		buf = appendUints(buf, recordBase, l.index.base, l.index.baseTerm, l.index.last())
 	}
 	if b.hs.set {
@@ -131,7 +157,7 @@ func (l *Log) write(b batch, sync bool) error {
 		first := l.index.last() + 1
 		switch {
 		case b.reset != nil:
-			first = b.reset.index + 1
+			first = b.reset.Index + 1
 		case len(b.entries) > 0:
 			first = b.entries[0].GetIndex()
 		}
@@ -151,6 +177,7 @@ func (l *Log) write(b batch, sync bool) error {
 	l.written++
 	l.unsynced += len(l.buf)
 	l.metaDirty = false
+	l.sealed = len(b.entries) == 0
 	s.end += int64(len(l.buf))
 	l.size.Add(int64(len(l.buf)))
 	if cap(l.buf) > maxKeptBuffer {
@@ -200,7 +227,7 @@ func (l *Log) publish(b batch, refs []ref, start int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if b.reset != nil {
-		l.index.reset(b.reset.index, b.reset.term)
+		l.index.reset(b.reset.Index, b.reset.Term)
 		l.cache.clear()
 	}
 	l.index.setHardState(b.hs)

@@ -75,7 +75,7 @@ func (l *Log) compact(index, term uint64) (dead int, err error) {
 func (l *Log) Reset(index, term uint64, hs *raftpb.HardState) error {
 	l.rmu.Lock()
 	defer l.rmu.Unlock()
-	dead, err := l.reset(position{index, term}, hs)
+	dead, err := l.reset(Position{index, term}, hs)
 	if err != nil {
 		return err
 	}
@@ -84,20 +84,20 @@ func (l *Log) Reset(index, term uint64, hs *raftpb.HardState) error {
 
 // reset writes the batch and returns the number of segments that are no longer
 // needed. The caller holds rmu.
-func (l *Log) reset(to position, hs *raftpb.HardState) (dead int, err error) {
+func (l *Log) reset(to Position, hs *raftpb.HardState) (dead int, err error) {
 	l.wmu.Lock()
 	defer l.wmu.Unlock()
 	if err := l.failure(); err != nil {
 		return 0, err
 	}
-	if hs.GetCommit() > to.index {
-		return 0, fmt.Errorf("%w: commit %d, reset to %d", ErrBeyond, hs.GetCommit(), to.index)
+	if hs.GetCommit() > to.Index {
+		return 0, fmt.Errorf("%w: commit %d, reset to %d", ErrBeyond, hs.GetCommit(), to.Index)
 	}
 	h := l.index.hs
 	if hs != nil {
 		h = hardState{term: hs.GetTerm(), vote: hs.GetVote()}
 	}
-	h.commit, h.set = to.index, true
+	h.commit, h.set = to.Index, true
 	if err := l.write(batch{hs: h, reset: &to}, true); err != nil {
 		return 0, l.fail(err)
 	}

@@ -80,13 +80,18 @@
 // missing or misplaced segment, older segments that are missing although no batch
 // records their removal, and records that contradict each other. Open clears a torn
 // tail and syncs the file before anything is appended; Torn describes what it
-// cleared. For damage it returns a *CorruptError with segment and offset, and
-// leaves the segments unchanged.
+// cleared. For damage that it can't repair, it returns a *CorruptError with segment
+// and offset, and leaves the segments unchanged.
+//
+// Without its newest segment, a log looks as it did before that segment was created.
+// So the caller saves the number of each new segment elsewhere (Options.OnSegment),
+// and gives it to Open (Options.Newest). The number is saved when the segment is
+// durable, and before its first batch. It may be too low, but never too high.
 //
 // Open can't detect every loss. If the newest batch, or group of batches, was
 // synced and later lost all its data or whole sectors, it looks like a torn write.
-// Open also can't detect that the newest segment was removed, or that the end of a
-// segment reads as zeros, because the disk looks as it did before the last writes.
+// Open also can't detect that the end of the newest segment reads as zeros, because
+// the disk looks as it did before the last writes.
 // For this to happen, the disk must lose the last synced write and also all later
 // data that would reveal the loss. A log can't detect this loss if only its data
 // shows where it ends. The node has then lost entries or a vote that it
@@ -96,6 +101,29 @@
 //
 // Open reports a partially written sector, which the assumptions above exclude, as
 // damage or cuts it off. It never accepts such a sector as data.
+//
+// # Repair
+//
+// Salvage reads the intact batches of a damaged log. A gap in their numbers shows
+// that batches are lost. These may have replaced any earlier entry, so only the
+// batches after the last gap show what the log contains. Each of them shows where the
+// log ends: a batch without entries repeats the base and the last index.
+//
+// Open repairs a log if its last batch is intact, and no entry after the checkpoint
+// precedes the last gap. The last batch has the current term and vote. If it is
+// damaged, it may have had a newer vote than any other batch, so Open refuses. Seal
+// keeps the entries of a checkpoint out of the last batch. The repair writes the
+// HardState and the entries after the checkpoint to a new segment, and removes all
+// others.
+//
+// A valid batch header shows where the next batch starts. After an invalid one,
+// Salvage searches the following sectors, which may contain a client's data. That
+// data can't pass for a batch: the CRC of a batch header depends on a random salt in
+// the segment's header, which never leaves the node. Segments of older versions have
+// no salt. Salvage doesn't search in them, and continues with the next segment.
+//
+// Join combines the intact entries of several logs, for a cluster in which no
+// majority can start.
 //
 // # Requirements for callers
 //

@@ -1,5 +1,7 @@
 package wal
 
+import "encoding/binary"
+
 // Helpers for the external tests, to build and read segments.
 
 var SegmentName = segmentName
@@ -48,4 +50,26 @@ func Payload() []byte {
 		b, _, _ = appendEntry(b, e)
 	}
 	return appendUints(b, recordReset, 9, 3)
+}
+
+// Forge returns a batch with a HardState, as a client could compute it for a segment:
+// the client knows all of the segment's header except its salt.
+func Forge(segment []byte, seq, term, vote uint64) []byte {
+	h, _ := decodeSegmentHeader(segment)
+	h.salt = 0
+	b := appendUints(make([]byte, batchHeaderLen), recordReset, 1, 1)
+	b = appendUints(b, recordHardState, term, vote, 1)
+	return sealBatch(b, headerSum(h.encode()), seq, seq-1)
+}
+
+// Unsalt turns a segment into one of an older version, which has no salt.
+func Unsalt(segment []byte) {
+	extents := Batches(segment)
+	h, _ := decodeSegmentHeader(segment)
+	h.salt = 0
+	copy(segment, h.encode())
+	for _, x := range extents {
+		b := segment[x[0]:]
+		binary.LittleEndian.PutUint32(b[4:], checksum(headerSum(segment), b[8:batchHeaderLen]))
+	}
 }

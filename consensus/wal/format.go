@@ -33,17 +33,17 @@ type segmentHeader struct {
 	first     uint64 // index of its first entry when it was created; used only in the file name
 	batch     uint64 // sequence number of its first batch
 	size      int64  // preallocated bytes, header included
+	salt      uint64 // random, so that no client knows the header's CRC; 0 in segments of older versions
 }
 
 // A segment header is one sector, little endian. Magic, version and CRC keep their
 // positions in all future versions, so a newer log can be distinguished from a
 // damaged one.
 //
-//	 0        8         12      16            32     40    48      56      64     72
-//	+--------+---------+-------+-------------+------+-----+-------+-------+------+-----+---------+
-//	| magic  | version | zero  | bootstrap id| node | seq | first | batch | size |zeros| CRC32C  |
-//	+--------+---------+-------+-------------+------+-----+-------+-------+------+-----+---------+
-//	                                                                                   508     512
+//	0       8         12     16             32     40    48      56      64     72     80      508
+//	+-------+---------+------+--------------+------+-----+-------+-------+------+------+-------+--------+
+//	| magic | version | zero | bootstrap id | node | seq | first | batch | size | salt | zeros | CRC32C |
+//	+-------+---------+------+--------------+------+-----+-------+-------+------+------+-------+--------+
 //
 // The CRC covers the 508 bytes before it.
 func (h *segmentHeader) encode() []byte {
@@ -57,6 +57,7 @@ func (h *segmentHeader) encode() []byte {
 	le.PutUint64(b[48:], h.first)
 	le.PutUint64(b[56:], h.batch)
 	le.PutUint64(b[64:], uint64(h.size))
+	le.PutUint64(b[72:], h.salt)
 	le.PutUint32(b[508:], checksum(0, b[:508]))
 	return b
 }
@@ -84,6 +85,7 @@ func decodeSegmentHeader(b []byte) (h segmentHeader, err error) {
 	h.first = le.Uint64(b[48:])
 	h.batch = le.Uint64(b[56:])
 	h.size = int64(le.Uint64(b[64:]))
+	h.salt = le.Uint64(b[72:])
 	return h, nil
 }
 

@@ -23,13 +23,24 @@ type Options struct {
 	CacheBytes  int64    // limit of the cache of the newest entries; 0 means DefaultCacheBytes
 	FS          FS       // nil means the operating system's file system
 	// Foreground disables the background goroutine: each segment is prepared by the
-	// call that needs it. File operations then have a deterministic order, for
-	// simulations.
+	// call that needs it. File operations then have a deterministic order and
+	// content, for simulations.
 	Foreground bool
 	// OnSync, if set, is called after each fdatasync of batches with its duration
 	// and the number of bytes it covered. The log is locked for writing during the
 	// call.
 	OnSync func(d time.Duration, bytes int)
+	// Newest is the sequence number of a segment that the log is known to have had.
+	// If the log ends before it, that is damage. Zero means that none is known.
+	Newest uint64
+	// OnSegment, if set, is called with the sequence number of a new segment, when
+	// the segment is durable and still empty. It saves the number outside the log,
+	// for Newest. An error is final. Open does not call it; see Log.Newest.
+	OnSegment func(seq uint64) error
+	// Checkpoint, if set, lets Open repair damage in entries that a checkpoint
+	// covers. Open calls it only if it finds damage. It returns the last entry of the
+	// checkpoint, or an error unless the checkpoint is durable and intact.
+	Checkpoint func() (Position, error)
 }
 
 func (o Options) withDefaults() (Options, error) {
@@ -66,10 +77,12 @@ type Log struct {
 	durable   uint64        // sequence number of the last synced batch
 	unsynced  int           // bytes of batches above durable
 	metaDirty bool          // HardState or base changed only in memory; the next batch stores them
+	sealed    bool          // the last batch is known to have no entries
 	next      chan prepared // delivers the segment being prepared; nil if not in progress
 
-	size atomic.Int64 // bytes of headers and batches, for Size
-	torn *Torn        // set by Open, never changed
+	size     atomic.Int64  // bytes of headers and batches, for Size
+	torn     *Torn         // set by Open, never changed
+	repaired *CorruptError // set by Open, never changed
 
 	mu       sync.RWMutex // protects the fields below; writers also hold wmu or rmu
 	index    index
@@ -96,6 +109,16 @@ type Torn struct {
 // Torn returns what Open cleared, or nil if there was nothing to clear. An
 // interrupted write of which no byte reached the disk leaves no trace.
 func (l *Log) Torn() *Torn { return l.torn }
+
+// Repaired returns the first damage that Open found and repaired, or nil.
+func (l *Log) Repaired() *CorruptError { return l.repaired }
+
+// Newest returns the sequence number of the newest segment.
+func (l *Log) Newest() uint64 {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.active.seq
+}
 
 // Size returns the number of bytes that Open would replay. It excludes allocated
 // space that was not written yet, and never waits for the disk.

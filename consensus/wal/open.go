@@ -7,29 +7,57 @@ import (
 	"slices"
 )
 
-// Open opens the log in o.Dir, or creates an empty one. It replays all segments and
-// clears the torn tail of an interrupted write. It returns a *CorruptError for any
-// other damage, and ErrForeign or ErrNewerFormat for a log that it must not use.
+// Open opens the log in o.Dir, or creates an empty one. It replays all segments, clears
+// the torn tail of an interrupted write, and repairs damage that o.Checkpoint covers. It
+// returns a *CorruptError for any other damage, and ErrForeign or ErrNewerFormat for a
+// log that it must not use.
 func Open(o Options) (*Log, error) {
 	o, err := o.withDefaults()
 	if err != nil {
 		return nil, err
 	}
-	l := &Log{o: o, index: index{lo: 1}, cache: cache{limit: o.CacheBytes}}
-	if err := l.open(); err != nil {
-		return nil, errors.Join(err, l.closeFiles())
+	l, err := openIntact(o)
+	damage, ok := errors.AsType[*CorruptError](err)
+	if !ok || o.Checkpoint == nil {
+		return l, err
 	}
+	if err := repair(o); err != nil {
+		return nil, fmt.Errorf("%w; it can't be repaired: %w", damage, err)
+	}
+	if l, err = openIntact(o); err != nil {
+		return nil, err
+	}
+	l.repaired = damage
 	return l, nil
 }
 
-// open does the work of Open. No other goroutine uses the Log yet, so open itself
+// openIntact opens a log that has no damage.
+func openIntact(o Options) (*Log, error) {
+	l := &Log{o: o, index: index{lo: 1}, cache: cache{limit: o.CacheBytes}}
+	l.o.OnSegment = nil // not during Open
+	if err := l.open(); err != nil {
+		return nil, errors.Join(err, l.closeFiles())
+	}
+	l.o.OnSegment = o.OnSegment
+	return l, nil
+}
+
+// open replays the segments. No other goroutine uses the Log yet, so open itself
 // acquires no lock.
 func (l *Log) open() error {
 	if err := l.o.FS.MkdirAll(l.o.Dir); err != nil {
 		return fmt.Errorf("wal: create directory: %w", err)
 	}
-	names, err := l.list()
+	names, leftovers, err := list(&l.o)
 	if err != nil {
+		return err
+	}
+	for _, name := range leftovers {
+		if err := l.o.FS.Remove(filepath.Join(l.o.Dir, name)); err != nil {
+			return fmt.Errorf("wal: remove %s: %w", name, err)
+		}
+	}
+	if err := checkNewest(names, l.o.Newest); err != nil {
 		return err
 	}
 	if len(names) == 0 {
@@ -60,27 +88,37 @@ func (l *Log) open() error {
 	return nil
 }
 
-// list returns the names of the segments in order. It removes the files that an
-// interrupted prepare left.
-func (l *Log) list() ([]string, error) {
-	all, err := l.o.FS.ReadDir(l.o.Dir)
+// list returns the names of the segments in order, and the files that an interrupted
+// prepare left.
+func list(o *Options) (names, leftovers []string, err error) {
+	all, err := o.FS.ReadDir(o.Dir)
 	if err != nil {
-		return nil, fmt.Errorf("wal: list: %w", err)
+		return nil, nil, fmt.Errorf("wal: list: %w", err)
 	}
-	var names []string
 	for _, name := range all {
 		switch {
 		case name == nextName, name == oversizeName:
-			if err := l.o.FS.Remove(filepath.Join(l.o.Dir, name)); err != nil {
-				return nil, fmt.Errorf("wal: remove %s: %w", name, err)
-			}
+			leftovers = append(leftovers, name)
 		case isSegment(name):
 			if _, _, ok := parseSegmentName(name); !ok {
-				return nil, &CorruptError{name, 0, "invalid segment name"}
+				return nil, nil, &CorruptError{name, 0, "invalid segment name"}
 			}
 			names = append(names, name)
 		}
 	}
 	slices.Sort(names) // by sequence number, since it has a fixed width
-	return names, nil
+	return names, leftovers, nil
+}
+
+// checkNewest returns a *CorruptError if the segments end before the one with the
+// sequence number newest.
+func checkNewest(names []string, newest uint64) error {
+	var seq uint64
+	if len(names) > 0 {
+		seq, _, _ = parseSegmentName(names[len(names)-1])
+	}
+	if seq < newest {
+		return &CorruptError{fmt.Sprintf("%016x-*%s", newest, segmentSuffix), 0, "the file is missing, and it was the newest of the log"}
+	}
+	return nil
 }

@@ -43,7 +43,8 @@ func (r *replay) segment(name string, last bool) error {
 			return err
 		}
 		if v != valid {
-			return r.tail(w, s, h, payload, v, last)
+			r.dirtyEnd, err = tail(w, flaw{l.written + 1, v, h, payload}, last)
+			return err
 		}
 		if err := r.apply(s, payload); err != nil {
 			return &CorruptError{name, s.end, err.Error()}
@@ -69,42 +70,53 @@ func (r *replay) header(name string) (*segment, *window, error) {
 	previous := l.active
 	l.segments = append(l.segments, s)
 	l.active = s
-	corrupt := func(format string, a ...any) error {
-		return &CorruptError{name, 0, fmt.Sprintf(format, a...)}
-	}
-	size, err := f.Size()
-	if err != nil {
-		return nil, nil, fmt.Errorf("wal: size of %s: %w", name, err)
-	}
-	if size < sectorSize {
-		return nil, nil, &CorruptError{name, size, "file ends inside the segment header"}
-	}
-	w := &window{s: s, size: size}
-	sector, err := w.load(0, sectorSize)
+	w, h, err := readHeader(&l.o, s)
 	if err != nil {
 		return nil, nil, err
 	}
-	h, err := decodeSegmentHeader(sector)
+	if w.size != h.size {
+		return nil, nil, &CorruptError{name, min(w.size, h.size), fmt.Sprintf("file has %d bytes, but was created with %d", w.size, h.size)}
+	}
+	return s, w, r.checkSequence(previous, s, h)
+}
+
+// readHeader reads the header of s, checks that it belongs to this file and this log,
+// and copies its fields to s.
+func readHeader(o *Options, s *segment) (w *window, h segmentHeader, err error) {
+	corrupt := func(format string, a ...any) error {
+		return &CorruptError{s.name, 0, fmt.Sprintf(format, a...)}
+	}
+	size, err := s.file.Size()
+	if err != nil {
+		return nil, h, fmt.Errorf("wal: size of %s: %w", s.name, err)
+	}
+	if size < sectorSize {
+		return nil, h, &CorruptError{s.name, size, "file ends inside the segment header"}
+	}
+	w = &window{s: s, size: size}
+	sector, err := w.load(0, sectorSize)
+	if err != nil {
+		return nil, h, err
+	}
+	h, err = decodeSegmentHeader(sector)
 	switch {
 	case errors.Is(err, ErrNewerFormat):
-		return nil, nil, fmt.Errorf("segment %s: %w", name, err)
+		return nil, h, fmt.Errorf("segment %s: %w", s.name, err)
 	case err != nil:
-		return nil, nil, corrupt("%v", err)
-	case h.bootstrap != l.o.BootstrapID:
-		return nil, nil, fmt.Errorf("%w: segment %s has bootstrap id %x, not %x", ErrForeign, name, h.bootstrap, l.o.BootstrapID)
-	case h.node != l.o.Node:
-		return nil, nil, fmt.Errorf("%w: segment %s has node id %x, not %x", ErrForeign, name, h.node, l.o.Node)
-	case segmentName(h.seq, h.first) != name:
-		return nil, nil, corrupt("header belongs to segment %s", segmentName(h.seq, h.first))
-	case size != h.size:
-		return nil, nil, &CorruptError{name, min(size, h.size), fmt.Sprintf("file has %d bytes, but was created with %d", size, h.size)}
-	case size%sectorSize != 0 || size > 2*maxSegmentSize:
-		return nil, nil, corrupt("impossible size %d", size)
+		return nil, h, corrupt("%v", err)
+	case h.bootstrap != o.BootstrapID:
+		return nil, h, fmt.Errorf("%w: segment %s has bootstrap id %x, not %x", ErrForeign, s.name, h.bootstrap, o.BootstrapID)
+	case h.node != o.Node:
+		return nil, h, fmt.Errorf("%w: segment %s has node id %x, not %x", ErrForeign, s.name, h.node, o.Node)
+	case segmentName(h.seq, h.first) != s.name:
+		return nil, h, corrupt("header belongs to segment %s", segmentName(h.seq, h.first))
+	case h.size%sectorSize != 0 || h.size > 2*maxSegmentSize:
+		return nil, h, corrupt("impossible size %d", h.size)
 	}
 	s.seq = h.seq
 	s.size = h.size
 	s.sum = headerSum(sector)
-	return s, w, r.checkSequence(previous, s, h)
+	return w, h, nil
 }
 
 // checkSequence verifies that no segment or batch is missing before s.
@@ -211,57 +223,65 @@ func (r *replay) apply(s *segment, payload []byte) error {
 	})
 }
 
-// tail classifies the data at s.end, where no valid batch starts: the end of the
-// log, the torn tail of a write that was never synced, or damage. doc.go explains
-// the rules. h is valid unless v is blank or badHeader. bad is the whole batch if v
-// is badPayload.
-func (r *replay) tail(w *window, s *segment, h batchHeader, bad []byte, v verdict, last bool) error {
+// flaw describes a position where no valid batch starts.
+type flaw struct {
+	want    uint64 // sequence number of the batch that belongs there
+	verdict verdict
+	header  batchHeader // valid unless the verdict is blank or badHeader
+	batch   []byte      // the whole batch if the verdict is badPayload
+}
+
+// tail classifies the data from the flaw at w.s.end on. It returns 0 for the end of the
+// log, the end of the torn tail of a write that was never synced, or a *CorruptError.
+// doc.go explains the rules. last means that the log has no later segment.
+func tail(w *window, f flaw, last bool) (dirtyEnd int64, err error) {
+	s := w.s
+	v := f.verdict
 	corrupt := func(format string, a ...any) error {
 		return &CorruptError{s.name, s.end, string(v) + fmt.Sprintf(format, a...)}
 	}
-	want := r.l.written + 1
+	want := f.want
 	torn := v == blank
 	var nonzero int64
 	boundary := int64(0) // where batch number seq starts; 0 if unknown
 	seq := want + 1
 	if v == badPayload {
-		boundary = s.end + h.extent()
-		torn = zeroSectors(bad) > h.zeros
+		boundary = s.end + f.header.extent()
+		torn = zeroSectors(f.batch) > f.header.zeros
 	}
 	for off := s.end; off < s.size; off += sectorSize {
 		sector, err := w.load(off, sectorSize)
 		if err != nil {
-			return err
+			return 0, err
 		}
 		if isZero(sector) {
 			continue
 		}
 		nonzero = off + sectorSize
 		if !last && v == blank {
-			return corrupt("; data follows at %d, and a later segment exists", off)
+			return 0, corrupt("; data follows at %d, and a later segment exists", off)
 		}
 		later, ok := decodeBatchHeader(sector, s.sum)
 		if ok && off > s.end && later.seq > want && later.durable >= want {
-			return corrupt("; batch %d at %d was written after it had been synced", later.seq, off)
+			return 0, corrupt("; batch %d at %d was written after it had been synced", later.seq, off)
 		}
 		if off == boundary {
 			// The sector is not zero, so it was written completely.
 			if !ok || later.seq != seq {
-				return corrupt("; the data after it at %d is not batch %d", off, seq)
+				return 0, corrupt("; the data after it at %d is not batch %d", off, seq)
 			}
 			boundary, seq = off+later.extent(), seq+1
 		}
 	}
 	switch {
 	case nonzero == 0:
-		return nil
+		return 0, nil
 	case !last:
-		return corrupt("; a later segment exists")
+		return 0, corrupt("; a later segment exists")
 	case !torn:
-		return corrupt(", and no sector of it is missing")
+		return 0, corrupt(", and no sector of it is missing")
 	}
-	r.dirtyEnd = nonzero
-	return nil
+	return nonzero, nil
 }
 
 // repairTail clears the torn tail. It also writes the newest batches again and

@@ -1,6 +1,8 @@
 package wal
 
 import (
+	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -112,7 +114,7 @@ func (l *Log) rotate(first uint64, need int64) error {
 		return p.err
 	}
 	h := segmentHeader{
-		bootstrap: l.o.BootstrapID, node: l.o.Node, size: size,
+		bootstrap: l.o.BootstrapID, node: l.o.Node, size: size, salt: l.o.newSalt(),
 		seq: 1, first: first, batch: l.written + 1,
 	}
 	if l.active != nil {
@@ -132,11 +134,24 @@ func (l *Log) rotate(first uint64, need int64) error {
 	if l.next == nil {
 		l.prepareNext()
 	}
+	if l.o.OnSegment != nil {
+		return l.o.OnSegment(h.seq)
+	}
 	return nil
 }
 
-func install(fs FS, dir string, p prepared, name string, header []byte) error {
-	if _, err := p.file.WriteAt(header, 0); err != nil {
+// newSalt returns the salt of a new segment, which is never 0.
+func (o *Options) newSalt() uint64 {
+	var b [8]byte
+	if !o.Foreground { // a simulation must be repeatable
+		_, _ = rand.Read(b[:]) // never fails
+	}
+	return binary.LittleEndian.Uint64(b[:]) | 1
+}
+
+// install writes the start of a prepared file, and durably gives it its final name.
+func install(fs FS, dir string, p prepared, name string, start []byte) error {
+	if _, err := p.file.WriteAt(start, 0); err != nil {
 		return err
 	}
 	if err := p.file.Datasync(); err != nil {
