@@ -165,20 +165,15 @@ func (n *Node) openState() (err error) {
 			return n.diskError(err)
 		}
 	}
-	n.wal, err = wal.Open(wal.Options{
-		Dir: filepath.Join(dir, datadir.LogDir), BootstrapID: n.id.BootstrapID(), Node: n.id.ID, OnSync: n.metrics.ObserveSync,
-		SegmentSize: n.cfg.SegmentBytes,
-	})
-	if err != nil {
+	if err := n.openLog(); err != nil {
 		return n.diskError(err)
-	}
-	if t := n.wal.Torn(); t != nil {
-		// Expected after a crash or a power cut. The write was never acknowledged.
-		n.cfg.Logger.Warn("removed an incomplete write from the end of the log", "segment", t.Segment, "offset", t.Offset, "bytes", t.Bytes)
 	}
 	last, err := n.wal.LastIndex()
 	participated := err != nil || n.wal.HardState().GetVote() != 0 || last > 1 || n.db.Meta().Index > 1
 	if err := n.member.BeginRun(n.db.Meta().ConfState.GetVoters(), participated); err != nil {
+		return err
+	}
+	if err := n.member.Past().RecordSegment(n.wal.Newest()); err != nil {
 		return err
 	}
 	n.disk = newDisk(&n.cfg, n.lock, n.wal, n.db)

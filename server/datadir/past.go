@@ -43,6 +43,9 @@ type Facts struct {
 	// Run is the number of starts. Runs holds the ids of the last ones.
 	Run  uint64
 	Runs []runID
+	// Segment is the sequence number of a segment that the log has reached, normally
+	// the newest. It is 0 after a start of an older version, which drops the field.
+	Segment uint64 `json:",omitempty"`
 	// Peers holds the latest known run of each peer.
 	Peers map[uint64]PeerRun `json:",omitempty"`
 	// Lost is the reason why the directory must not be used any more.
@@ -106,9 +109,26 @@ func OpenPast(dir string) (*Past, error) {
 
 // WasQuarantined reports whether the data in a directory is known to be wrong.
 func WasQuarantined(dir string) bool {
+	f, err := ReadFacts(dir)
+	return err == nil && f.Quarantined
+}
+
+// ReadFacts reads the past of a data directory, even if the directory must not be used
+// any more. Without past.json, the facts are zero.
+func ReadFacts(dir string) (Facts, error) {
 	var f Facts
-	data, err := os.ReadFile(filepath.Join(dir, pastFile))
-	return err == nil && f.decode(data) == nil && f.Quarantined
+	path := filepath.Join(dir, pastFile)
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return f, nil
+	}
+	if err != nil {
+		return f, err
+	}
+	if err := f.decode(data); err != nil {
+		return Facts{}, fmt.Errorf("%s is damaged: %w", path, err)
+	}
+	return f, nil
 }
 
 func (f *Facts) decode(data []byte) error {
@@ -148,6 +168,23 @@ func (p *Past) RecordStart(founded bool) error {
 		f.Runs = append(f.Runs, runID(binary.BigEndian.Uint64(id[:])))
 		f.Runs = f.Runs[max(0, len(f.Runs)-pastRuns):]
 	})
+}
+
+// Segment returns the number that RecordSegment has saved, or 0.
+func (p *Past) Segment() uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.facts.Segment
+}
+
+// RecordSegment saves the sequence number of the log's newest segment, which must be
+// durable. The log alone can't show that this segment was deleted. RecordStart must have
+// been called before.
+func (p *Past) RecordSegment(seq uint64) error {
+	if p.Segment() == seq {
+		return nil
+	}
+	return p.Change(func(f *Facts) { f.Segment = seq })
 }
 
 // Founded reports whether the node takes part in its cluster.

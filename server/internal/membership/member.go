@@ -112,6 +112,9 @@ func Open(cfg Config) (_ *Member, err error) {
 // Identity returns the identity of the node's data directory.
 func (m *Member) Identity() *datadir.Identity { return m.id }
 
+// Past returns the past of the node's data directory.
+func (m *Member) Past() *datadir.Past { return m.past }
+
 // BeginRun records this start of the node. voters lists the voters in its checkpoint.
 // participated means that it has voted or stored log entries. In a directory without
 // past.json, that is the only proof that its cluster was founded.
