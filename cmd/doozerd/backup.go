@@ -291,12 +291,12 @@ func parseMoment(s string) (rev int64, t time.Time, err error) {
 }
 
 func (p *program) recoverCommand() *cobra.Command {
-	var from, into string
-	var lost []string
+	var into string
+	var from, lost []string
 	var reopen bool
 	cmd := &cobra.Command{
-		Use:   "recover --data-dir OLD [--into NEW --lost NAME,...]",
-		Short: "Restart a cluster whose majority is permanently lost",
+		Use:   "recover --data-dir OLD... [--into NEW] [--lost NAME,...]",
+		Short: "Restart a cluster whose majority is permanently lost or damaged",
 		Long: `recover is for a cluster that has lost the disks of most of its nodes. If a majority can
 still be started, start it instead, and nothing is lost.
 
@@ -305,30 +305,40 @@ log ends. Then run it with --into on the node with the highest term and, among t
 the highest index. It creates the data directory of a single node with all data of the
 surviving node. The other nodes join it with empty directories. OLD is not changed.
 
+If most nodes can't start because their files are damaged, copy their directories to one
+machine, and name each with --data-dir. recover combines the intact parts, and needs no
+--lost. It refuses if an acknowledged write may be missing, and says how to give it up.
+
 Old nodes that return afterwards are refused, and can't start again. If the restore or
 recovery was a mistake, stop its nodes, and run recover --reopen for each old node.`,
 		Example: `  doozerd recover --data-dir /var/lib/doozer
   doozerd recover --data-dir /var/lib/doozer --into /var/lib/doozer-new --lost b,c
+  doozerd recover --data-dir a --data-dir b --data-dir c --into /var/lib/doozer-new
   doozerd recover --data-dir /var/lib/doozer --reopen`,
 		Args: onlyFlags("--data-dir names the directory, and --lost takes names with commas between"),
 		RunE: func(_ *cobra.Command, _ []string) error {
 			switch {
-			case from == "":
+			case len(from) == 0 || slices.Contains(from, ""):
 				return errors.New("--data-dir is missing: name the data directory of a surviving node")
 			case reopen && (into != "" || len(lost) > 0):
 				return errors.New("--reopen changes --data-dir itself: omit --into and --lost")
+			case reopen && len(from) > 1:
+				return errors.New("--reopen takes one --data-dir: run it once for each node")
 			case reopen:
-				return datadir.Reopen(from)
+				return datadir.Reopen(from[0])
 			case into == "" && len(lost) > 0:
 				return errors.New("--into is missing: name a new directory, or omit --lost to only inspect the node")
-			case into != "" && len(lost) == 0:
+			case into != "" && len(lost) == 0 && len(from) == 1:
 				return errors.New("--lost is missing: name the nodes whose disks are lost, such as --lost b,c")
 			}
 			var r *restore.Recovery
 			err := p.interruptible(func(ctx context.Context) (err error) {
-				r, err = restore.Recover(ctx, from, into, lost)
+				r, err = restore.RecoverAll(ctx, from, into, lost)
 				return err
 			})
+			if r != nil {
+				p.warn(r.Warnings)
+			}
 			if err != nil {
 				return err
 			}
@@ -337,7 +347,7 @@ recovery was a mistake, stop its nodes, and run recover --reopen for each old no
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&from, "data-dir", "", "data `directory` of a surviving, stopped node")
+	f.StringArrayVar(&from, "data-dir", nil, "data `directory` of a surviving, stopped node; repeat it to combine several")
 	f.StringVar(&into, "into", "", "new or empty `directory` for the new node")
 	f.BoolVar(&reopen, "reopen", false, "let the node start again on its data, if you abandon a newer restore or recovery")
 	f.StringSliceVar(&lost, "lost", nil, "`names` of the permanently lost nodes")
@@ -345,22 +355,30 @@ recovery was a mistake, stop its nodes, and run recover --reopen for each old no
 }
 
 func (p *program) printRecovery(r *restore.Recovery, into string, lost []string) {
-	p.warn(r.Warnings)
 	table(p.stdout, [][2]string{
 		{"node", r.Name},
 		{"log", fmt.Sprintf("ends at term %d, index %d", r.Term, r.Index)},
 		{"rev", fmt.Sprintf("%d of %s", r.Rev, r.Time.Format(time.RFC3339Nano))},
 	})
-	if r.Restored == nil {
+	switch names := strings.Join(lost, " and "); {
+	case r.Complete:
+		fmt.Fprintf(p.stdout, "\nSafe: every acknowledged write, up to rev %d.\n", r.Rev)
+	case r.Restored == nil:
 		fmt.Fprintln(p.stdout, "\nCompare all surviving nodes. The one with the highest term, and then the highest index, has the most data.")
-		return
-	}
-	names := strings.Join(lost, " and ")
-	fmt.Fprintf(p.stdout, `
+	case len(lost) == 0:
+		fmt.Fprintf(p.stdout, "\nSafe: all data of these nodes, up to rev %d.\n", r.Rev)
+	default:
+		fmt.Fprintf(p.stdout, `
 Safe: all data of this node, up to rev %d.
 Lost: later writes that only %s had. They can't be listed; a newer backup may have them.
-Destroy the disks of %s. Without contact with the new cluster, they would serve old data.
-`, r.Rev, names, names)
+`, r.Rev, names)
+	}
+	if r.Restored == nil {
+		return
+	}
+	if gone := slices.DeleteFunc(slices.Clone(lost), func(name string) bool { return name == r.Name }); len(gone) > 0 {
+		fmt.Fprintf(p.stdout, "Destroy the disks of %s. Without contact with the new cluster, they would serve old data.\n", strings.Join(gone, " and "))
+	}
 	if len(r.Others) > 0 {
 		fmt.Fprintf(p.stdout, "Start %s with empty directories: their old data is not needed any more.\n", strings.Join(r.Others, " and "))
 	}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"net"
 	"os"
 	"path/filepath"
@@ -14,11 +12,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doozer-store/doozer/consensus"
-	"github.com/doozer-store/doozer/consensus/checkpoint"
-	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/internal/wholefile"
-	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/history"
 	"github.com/doozer-store/doozer/server/state"
@@ -26,17 +20,19 @@ import (
 )
 
 // Recovery describes a cluster that has permanently lost its majority, as seen by
-// one of its nodes.
+// some of its nodes.
 type Recovery struct {
 	Name        string
 	Index, Term uint64 // of the last entry in the log
 	Rev         int64
 	Time        time.Time // of the last command
 	Voters      []Voter   // including this node
-	Others      []string  // voters that are neither lost nor this node
+	Others      []string  // voters that are neither lost nor among these nodes
 	Restored    *Restored // nil if nothing was written
 	// Warnings say what may be missing or wrong in the node's data.
 	Warnings []string
+	// Complete means that the data provably has every acknowledged write.
+	Complete bool
 }
 
 // Voter is a node that votes, according to /ctl.
@@ -56,47 +52,59 @@ const probeTimeout = time.Second
 // acknowledged. lost names the nodes that are permanently lost. Recover fails when
 // ctx is done.
 func Recover(ctx context.Context, from, into string, lost []string) (*Recovery, error) {
-	id, lock, err := datadir.LockStopped(from)
-	if err != nil {
-		return nil, err
+	return RecoverAll(ctx, []string{from}, into, lost)
+}
+
+// RecoverAll is like Recover, but combines the directories of several nodes. The new
+// node gets the name of the first.
+//
+// The directories may be damaged. RecoverAll fails if a write that one of them had may be
+// missing, unless it can prove that the write was not acknowledged, or lost names that
+// directory's node.
+func RecoverAll(ctx context.Context, from []string, into string, lost []string) (*Recovery, error) {
+	if len(from) == 0 {
+		return nil, errors.New("--data-dir is missing: name the data directory of a surviving node")
 	}
-	defer lock.Close()
-	if into == "" {
-		scratch, err := os.MkdirTemp("", "doozerd-recover-")
+	var nodes []*survivor
+	for i, dir := range from {
+		if slices.Contains(from[:i], dir) {
+			continue
+		}
+		id, lock, err := datadir.LockStopped(dir)
 		if err != nil {
 			return nil, err
 		}
-		r, _, err := loadStopped(ctx, from, scratch, id)
-		if wholefile.NoRoom(err) {
-			err = fmt.Errorf("%w; set TMPDIR to a directory on another disk", err)
-		}
-		return r, errors.Join(err, os.RemoveAll(scratch))
+		defer lock.Close()
+		nodes = append(nodes, &survivor{dir: dir, id: id})
+	}
+	if into == "" {
+		return inspect(ctx, nodes, lost)
 	}
 	var r *Recovery
-	err = inNewDir(into, func(dir string) error {
-		scratch := filepath.Join(dir, oldDir)
+	err := inNewDir(into, func(dir string) (err error) {
 		var st *store.Store
-		if r, st, err = loadStopped(ctx, from, scratch, id); err != nil {
+		if r, st, err = combine(ctx, nodes, filepath.Join(dir, oldDir)); err != nil {
 			return err
 		}
-		if err := os.RemoveAll(scratch); err != nil { // make room for the new state
+		if err := r.checkDamage(nodes, lost); err != nil {
 			return err
 		}
 		if st.Config().ClusterID == [16]byte{} {
-			return fmt.Errorf("data directory %s has no data of its cluster yet: recover another node, or restore a backup", from)
+			return fmt.Errorf("data directory %s has no data of its cluster yet: recover another node, or restore a backup", from[0])
 		}
-		if err := r.checkLost(lost); err != nil {
+		if err := r.checkLost(nodes, lost); err != nil {
 			return err
 		}
 		now := newTimeline()
-		origin := history.OriginOf(st, st.Config().Epoch)
+		id := &datadir.Identity{Name: r.Name, Origin: history.OriginOf(st, st.Config().Epoch)}
+		id.Keyed = slices.ContainsFunc(nodes, func(s *survivor) bool { return s.id.Keyed })
 		index := st.Index()
 		st, err = state.LoadRecords(&now, index, st.Drain())
 		if err != nil {
 			return err
 		}
 		sequences := raiseSequences(st, id.Name) // the lost nodes may have issued more numbers
-		if r.Restored, err = writeNode(ctx, dir, &datadir.Identity{Name: id.Name, Keyed: id.Keyed, Origin: origin}, st, nil); err == nil {
+		if r.Restored, err = writeNode(ctx, dir, id, st, nil); err == nil {
 			r.Restored.LiveState.Sequences = sequences
 		}
 		return err
@@ -104,113 +112,72 @@ func Recover(ctx context.Context, from, into string, lost []string) (*Recovery, 
 	return r, err
 }
 
-// loadStopped loads the state from a copy of the directory, because opening the
-// original files would repair them.
-func loadStopped(ctx context.Context, dir, scratch string, id *datadir.Identity) (*Recovery, *store.Store, error) {
-	if err := copyFiles(ctx, dir, scratch); err != nil {
-		return nil, nil, fmt.Errorf("copy %s to %s: %w", dir, scratch, err)
-	}
-	db, err := checkpoint.Open(filepath.Join(scratch, datadir.StateFile), checkpoint.Options{})
+// inspect describes what a recovery from nodes would have.
+func inspect(ctx context.Context, nodes []*survivor, lost []string) (*Recovery, error) {
+	scratch, err := os.MkdirTemp("", "doozerd-recover-")
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	defer db.Close()
-	meta := consensus.Meta(db.Meta())
-	st, err := state.LoadRecords(nil, meta.Index, func(add func(k, v []byte) error) error { return db.Load(cancellable(ctx, add)) })
-	st, warnings, err := salvaged(st, err)
-	if err != nil {
-		return nil, nil, fmt.Errorf("the checkpoint of %s: %w", dir, err)
+	r, _, err := combine(ctx, nodes, scratch)
+	if err == nil {
+		err = r.checkDamage(nodes, lost)
 	}
-	log, err := wal.Open(wal.Options{Dir: filepath.Join(scratch, datadir.LogDir), BootstrapID: id.BootstrapID(), Node: id.ID})
-	if err != nil {
-		return nil, nil, err
+	if wholefile.NoRoom(err) {
+		err = fmt.Errorf("%w; set TMPDIR to a directory on another disk", err)
 	}
-	defer log.Close()
-	if datadir.WasQuarantined(dir) {
-		warnings = append(warnings, "this node was quarantined because its data is wrong: prefer another node or a backup")
-	}
-	r := &Recovery{Name: id.Name, Warnings: warnings}
-	r.Index, r.Term, err = consensus.Replay(log, meta, store.Readable, func(index uint64, now int64, commands [][]byte) {
-		for _, c := range commands {
-			st.Apply(index, now, c)
-		}
-	})
-	if err != nil {
-		return nil, nil, fmt.Errorf("the log of %s: %w", dir, err)
-	}
-	r.Rev = st.Rev()
-	r.Time = time.Unix(0, st.Time()).UTC()
-	r.Voters = votersIn(st)
-	return r, st, nil
+	return r, errors.Join(err, os.RemoveAll(scratch))
 }
 
-func copyFiles(ctx context.Context, from, to string) error {
-	if err := os.MkdirAll(filepath.Join(to, datadir.LogDir), 0o700); err != nil {
-		return err
-	}
-	names := []string{datadir.StateFile, datadir.StateFile + ".redo"}
-	segments, err := os.ReadDir(filepath.Join(from, datadir.LogDir))
-	if err != nil {
-		return err
-	}
-	for _, s := range segments {
-		names = append(names, filepath.Join(datadir.LogDir, s.Name()))
-	}
-	for _, name := range names {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		err := copyFile(filepath.Join(from, name), filepath.Join(to, name))
-		if err != nil && (name != datadir.StateFile+".redo" || !errors.Is(err, fs.ErrNotExist)) {
-			return err
+// checkDamage returns an error if r may lack an acknowledged write that one of nodes has
+// stored, unless that node is named lost.
+func (r *Recovery) checkDamage(nodes []*survivor, lost []string) error {
+	var names []string
+	for _, s := range nodes {
+		if !r.Complete && !r.includes(s) && !slices.Contains(lost, s.id.Name) {
+			names = append(names, s.id.Name)
 		}
 	}
-	return nil
+	if len(names) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the data is intact only up to rev %d (term %d, index %d), and %s may have had later writes: "+
+		"name the directories of other nodes too, each with --data-dir, or restore a newer backup; to give these writes up, use --into with --lost %s",
+		r.Rev, r.Term, r.Index, strings.Join(names, " and "), strings.Join(slices.Concat(names, lost), ","))
 }
 
-func copyFile(from, to string) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	return errors.Join(err, out.Close())
-}
-
-// votersIn returns the nodes that vote, according to /ctl.
-func votersIn(st *store.Store) (list []Voter) {
-	for _, f := range ctl.Nodes(st) {
-		if f.Role == ctl.Voter {
-			list = append(list, Voter{Name: f.Name, Addr: f.Addr, PeerAddr: f.PeerAddr})
-		}
-	}
-	return list
-}
-
-// checkLost returns an error unless the cluster can be recovered without the nodes
-// named lost.
-func (r *Recovery) checkLost(lost []string) error {
-	names := make([]string, 0, len(r.Voters))
+// checkLost returns an error unless the cluster needs a recovery from nodes, and can do
+// without the nodes named lost. It sets r.Others.
+func (r *Recovery) checkLost(nodes []*survivor, lost []string) error {
+	// A node may be named lost unless its directory is here and lets it start.
+	var names, losable, left []string
 	for _, v := range r.Voters {
+		i := slices.IndexFunc(nodes, func(s *survivor) bool { return s.id.Name == v.Name })
+		starts := i >= 0 && nodes[i].starts
+		unseen := i < 0 && !slices.Contains(lost, v.Name)
 		names = append(names, v.Name)
-		if v.Name != r.Name && !slices.Contains(lost, v.Name) {
+		if !starts {
+			losable = append(losable, v.Name)
+		}
+		if starts || unseen {
+			left = append(left, v.Name)
+		}
+		if unseen {
 			r.Others = append(r.Others, v.Name)
 		}
 	}
 	for _, name := range lost {
-		if name == r.Name || !slices.Contains(names, name) {
-			return fmt.Errorf("--lost: %s is not one of the other voters, %s",
-				name, strings.Join(slices.DeleteFunc(names, func(n string) bool { return n == r.Name }), ", "))
+		damaged := slices.ContainsFunc(nodes, func(s *survivor) bool { return s.id.Name == name && !s.starts })
+		if !damaged && !slices.Contains(losable, name) {
+			return fmt.Errorf("--lost: %s is not one of the other voters, %s", name, strings.Join(losable, ", "))
 		}
 	}
-	if left := len(names) - len(lost); 2*left > len(names) {
+	if 2*len(left) > len(names) {
 		return fmt.Errorf("%s are a majority of %s: start them to lose nothing; if more nodes are lost, name them all with --lost",
-			strings.Join(append([]string{r.Name}, r.Others...), ", "), strings.Join(names, ", "))
+			strings.Join(left, ", "), strings.Join(names, ", "))
+	}
+	if !r.Complete && len(r.Others) > 0 && 2*len(lost) < len(names) {
+		return fmt.Errorf("%s may have later writes: name each node's directory with --data-dir, or the node with --lost",
+			strings.Join(r.Others, " and "))
 	}
 	return r.checkSilent(lost)
 }

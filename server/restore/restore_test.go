@@ -35,7 +35,7 @@ func TestCheckLost(t *testing.T) {
 			}
 			r.Voters = append(r.Voters, v)
 		}
-		err := r.checkLost(strings.Fields(c.lost))
+		err := r.checkLost([]*survivor{{id: &datadir.Identity{Name: "a"}, starts: true}}, strings.Fields(c.lost))
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s, lost %s: %v, want %q", c.voters, c.lost, err, c.want)
 		}

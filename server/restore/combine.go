@@ -1,0 +1,139 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/consensus/wal"
+	"github.com/doozer-store/doozer/server/ctl"
+	"github.com/doozer-store/doozer/server/state"
+	"github.com/doozer-store/doozer/store"
+)
+
+// combine builds the newest state that the intact parts of the directories prove: their
+// best checkpoint, and all entries that continue it. scratch is a directory for temporary
+// files, which combine removes if it succeeds.
+func combine(ctx context.Context, nodes []*survivor, scratch string) (*Recovery, *store.Store, error) {
+	start, err := readAll(ctx, nodes, scratch)
+	if err != nil {
+		return nil, nil, err
+	}
+	var logs []*wal.Remains
+	for _, s := range nodes {
+		if s.log != nil {
+			logs = append(logs, s.log)
+		}
+	}
+	entries, err := wal.Join(start.position(), logs...)
+	if err != nil {
+		return nil, nil, err
+	}
+	r := &Recovery{Name: nodes[0].id.Name, Warnings: start.warnings}
+	if r.Index, r.Term, err = applyEntries(start, entries, scratch); err != nil {
+		return nil, nil, err
+	}
+	st := start.store
+	r.Rev = st.Rev()
+	r.Time = time.Unix(0, st.Time()).UTC()
+	members := ctl.Nodes(st)
+	for _, s := range nodes {
+		if slices.ContainsFunc(members, func(f *ctl.Node) bool { return f.Name == s.id.Name && f.ID > s.id.ID }) {
+			s.distrustEnd(errors.New("the node has joined again since, with another directory"))
+		}
+		for _, err := range s.damage {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("%s: %v", s.dir, err))
+		}
+	}
+	var voters []uint64
+	for _, f := range members {
+		if f.Role == ctl.Voter {
+			r.Voters = append(r.Voters, Voter{Name: f.Name, Addr: f.Addr, PeerAddr: f.PeerAddr})
+			voters = append(voters, f.ID)
+		}
+	}
+	switch {
+	case start.doubtful:
+	case slices.ContainsFunc(entries, changesMembers):
+		// The roles in /ctl may lag behind a change, so a majority of them proves nothing.
+		r.Complete = len(voters) > 0 && r.countIncluded(nodes, voters) == len(voters)
+	default:
+		// Each commit needs a majority of these voters, in a joint state too.
+		voters = start.meta.ConfState.GetVoters()
+		r.Complete = 2*r.countIncluded(nodes, voters) > len(voters)
+	}
+	return r, st, os.RemoveAll(scratch)
+}
+
+func changesMembers(e *raftpb.Entry) bool { return e.GetType() != raftpb.EntryNormal }
+
+// includes reports whether the recovered log is at least as up to date as that of s was
+// before any damage. It then has all committed entries that s had.
+func (r *Recovery) includes(s *survivor) bool {
+	return s.hasEnd && s.end.Compare(wal.Position{Index: r.Index, Term: r.Term}) <= 0
+}
+
+// countIncluded counts the nodes with one of the ids whose logs r includes.
+func (r *Recovery) countIncluded(nodes []*survivor, ids []uint64) (n int) {
+	for _, s := range nodes {
+		if slices.Contains(ids, s.id.ID) && r.includes(s) {
+			n++
+		}
+	}
+	return n
+}
+
+// readAll reads the directories, and returns the best checkpoint. If all are damaged, it
+// returns the empty state with which a cluster begins, since the logs may reach back to it.
+func readAll(ctx context.Context, nodes []*survivor, scratch string) (best *savedState, err error) {
+	for i, s := range nodes {
+		c, err := s.read(ctx, scratch)
+		if err != nil {
+			return nil, err
+		}
+		if c != nil && c.isBetter(best) {
+			best = c
+		}
+		for _, other := range nodes[:i] {
+			if err := cmp.Or(other.checkRelated(s), s.checkRelated(other)); err != nil {
+				return nil, err
+			}
+		}
+	}
+	if best == nil {
+		best = &savedState{meta: consensus.Bootstrap(nodes[0].id.Voters())}
+		best.store, err = state.LoadRecords(nil, best.meta.Index, store.New().Snapshot)
+	}
+	return best, err
+}
+
+// applyEntries applies entries to c.store as a node would, from a log that it writes to dir. It
+// returns the position of the last one.
+func applyEntries(c *savedState, entries []*raftpb.Entry, dir string) (index, term uint64, err error) {
+	const segmentSize = 4 << 20 // most of a default segment would stay empty
+	log, err := wal.Open(wal.Options{Dir: dir, SegmentSize: segmentSize, Foreground: true})
+	if err != nil {
+		return 0, 0, err
+	}
+	defer func() { err = errors.Join(err, log.Close()) }()
+	if err := log.Reset(c.meta.Index, c.meta.Term, nil); err != nil {
+		return 0, 0, err
+	}
+	for one := range slices.Chunk(entries, 1) {
+		if err := log.Append(nil, one, false); err != nil {
+			return 0, 0, err
+		}
+	}
+	return consensus.Replay(log, c.meta, store.Readable, func(index uint64, now int64, commands [][]byte) {
+		for _, command := range commands {
+			c.store.Apply(index, now, command)
+		}
+	})
+}

@@ -1,0 +1,212 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/consensus/checkpoint"
+	"github.com/doozer-store/doozer/consensus/wal"
+	"github.com/doozer-store/doozer/server/datadir"
+	"github.com/doozer-store/doozer/server/state"
+	"github.com/doozer-store/doozer/store"
+)
+
+// survivor is the data directory of a stopped node. Its files may be damaged.
+type survivor struct {
+	dir string
+	id  *datadir.Identity
+
+	// Set by read.
+	facts  datadir.Facts
+	log    *wal.Remains // nil if nothing can be read
+	damage []error
+	starts bool // the node can start on the directory
+	// end is at or after the last entry that the node has stored, if hasEnd is set.
+	end    wal.Position
+	hasEnd bool
+}
+
+// savedState is a checkpoint in memory.
+type savedState struct {
+	store *store.Store
+	meta  consensus.Meta
+	// doubtful means that the store is known to be wrong or incomplete.
+	doubtful bool
+	warnings []string
+}
+
+func (c *savedState) position() wal.Position {
+	return wal.Position{Index: c.meta.Index, Term: c.meta.Term}
+}
+
+// isBetter reports whether a recovery should rather begin with c than with other, which
+// may be nil.
+func (c *savedState) isBetter(other *savedState) bool {
+	switch {
+	case other == nil:
+		return true
+	case c.doubtful != other.doubtful:
+		return other.doubtful
+	}
+	return c.meta.Index > other.meta.Index
+}
+
+// read reads the directory, and returns its checkpoint, or nil if that is damaged. It
+// works on a copy in scratch, because opening the original files would change them.
+func (s *survivor) read(ctx context.Context, scratch string) (*savedState, error) {
+	if err := copyFiles(ctx, s.dir, scratch); err != nil {
+		return nil, fmt.Errorf("copy %s to %s: %w", s.dir, scratch, err)
+	}
+	var factsErr error
+	s.facts, factsErr = datadir.ReadFacts(s.dir)
+	c, err := s.readState(ctx, filepath.Join(scratch, datadir.StateFile))
+	if isDamage(err) {
+		s.damage = append(s.damage, fmt.Errorf("%s is damaged: %w", datadir.StateFile, err))
+	} else if err != nil {
+		return nil, fmt.Errorf("the checkpoint of %s: %w", s.dir, err)
+	}
+	if err := s.readLog(filepath.Join(scratch, datadir.LogDir), c); err != nil {
+		return nil, fmt.Errorf("the log of %s: %w", s.dir, err)
+	}
+	if factsErr != nil { // nothing shows whether the log has its newest segment
+		s.distrustEnd(factsErr)
+	}
+	return c, os.RemoveAll(scratch)
+}
+
+// distrustEnd records why the node may have stored more than its directory has.
+func (s *survivor) distrustEnd(why error) {
+	s.damage = append(s.damage, why)
+	s.hasEnd = false
+	s.starts = false
+}
+
+var errEmpty = errors.New("it is missing or empty")
+
+func isDamage(err error) bool {
+	return errors.As(err, new(*wal.CorruptError)) || errors.As(err, new(*checkpoint.CorruptError)) ||
+		errors.Is(err, store.ErrDamaged) || errors.Is(err, errEmpty)
+}
+
+func (s *survivor) readState(ctx context.Context, path string) (*savedState, error) {
+	db, err := checkpoint.Open(path, checkpoint.Options{})
+	if err != nil {
+		return nil, err
+	}
+	defer db.Close()
+	c := &savedState{meta: consensus.Meta(db.Meta())}
+	if c.meta.Index == 0 {
+		return nil, errEmpty
+	}
+	st, err := state.LoadRecords(nil, c.meta.Index, func(add func(k, v []byte) error) error { return db.Load(cancellable(ctx, add)) })
+	c.doubtful = err != nil || s.facts.Quarantined
+	if c.store, c.warnings, err = salvaged(st, err); err != nil {
+		return nil, err
+	}
+	if s.facts.Quarantined {
+		c.warnings = append(c.warnings, "this node was quarantined because its data is wrong: prefer another node or a backup")
+	}
+	return c, nil
+}
+
+// readLog reads the log in dir. c is the node's checkpoint, or nil.
+func (s *survivor) readLog(dir string, c *savedState) (err error) {
+	if names, err := os.ReadDir(dir); err != nil || len(names) == 0 {
+		s.distrustEnd(errors.New("the log is missing"))
+		return err
+	}
+	o := wal.Options{Dir: dir, BootstrapID: s.id.BootstrapID(), Node: s.id.ID, Newest: s.facts.Segment, Foreground: true}
+	var covered wal.Position
+	if c != nil && !c.doubtful {
+		covered = c.position()
+	}
+	s.log, err = wal.Salvage(o, covered.Index)
+	if isDamage(err) {
+		s.distrustEnd(err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s.end, s.hasEnd = s.log.End()
+	if covered.Index > 0 {
+		entries, err := s.log.After(covered)
+		s.starts = err == nil
+		if s.starts && len(entries) == 0 { // the checkpoint replaces the log
+			s.end = covered
+		}
+	}
+	log, err := wal.Open(o) // describes the damage
+	if isDamage(err) {
+		s.damage = append(s.damage, err)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return log.Close()
+}
+
+// checkRelated returns an error unless s and other are different nodes of one cluster. It
+// also notices if other has met a later run of the node than s has.
+func (s *survivor) checkRelated(other *survivor) error {
+	met := other.facts.Peers[s.id.ID]
+	switch {
+	case s.id.BootstrapID() != other.id.BootstrapID(), met.Incarnation != "" && met.Incarnation != s.id.Incarnation:
+		return fmt.Errorf("%s and %s belong to different clusters or timelines: omit one of them", s.dir, other.dir)
+	case s.id.ID == other.id.ID:
+		return fmt.Errorf("%s and %s both belong to node %s: omit the older one", s.dir, other.dir, s.id.Name)
+	case s.facts.Run > 0 && met.Run > s.facts.Run:
+		s.distrustEnd(fmt.Errorf("it is an old copy: node %s has met a later run", other.id.Name))
+	}
+	return nil
+}
+
+// copyFiles copies the checkpoint and the segments of a data directory, as far as they
+// exist.
+func copyFiles(ctx context.Context, from, to string) error {
+	if err := os.MkdirAll(filepath.Join(to, datadir.LogDir), 0o700); err != nil {
+		return err
+	}
+	names := []string{datadir.StateFile, datadir.StateFile + ".redo"}
+	segments, err := os.ReadDir(filepath.Join(from, datadir.LogDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, s := range segments {
+		if strings.HasSuffix(s.Name(), ".wal") {
+			names = append(names, filepath.Join(datadir.LogDir, s.Name()))
+		}
+	}
+	for _, name := range names {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		err := copyFile(filepath.Join(from, name), filepath.Join(to, name))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+func copyFile(from, to string) error {
+	in, err := os.Open(from)
+	if err != nil {
+		return err
+	}
+	defer in.Close()
+	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(out, in)
+	return errors.Join(err, out.Close())
+}
