@@ -24,7 +24,7 @@ func (n *Node) openLog() (err error) {
 		n.cfg.Logger.Warn("removed an incomplete write from the end of the log", "segment", t.Segment, "offset", t.Offset, "bytes", t.Bytes)
 	}
 	if damage := n.wal.Repaired(); damage != nil {
-		n.cfg.Logger.Warn("dropped a damaged part of the log, which the checkpoint covers: check the disk", "damage", damage)
+		n.reportRepair(damage.Error() + "; rewrote the log without the part that the checkpoint covers")
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func TestCoveredDamageInTheLog(t *testing.T) {
 			if n.consensus.Term() <= term {
 				t.Errorf("the node leads in term %d, after term %d", n.consensus.Term(), term)
 			}
-			if !strings.Contains(c.logs.String(), "which the checkpoint covers") {
+			if !strings.Contains(n.repairWarning(), "rewrote the log") {
 				t.Error("the repair is not reported")
 			}
 		})
