@@ -9,14 +9,15 @@ import (
 )
 
 // openControl opens the control lane. If it succeeds, the peer has accepted the Hello, and
-// the route has carried packets of full size.
+// the route has carried a packet of full size. More padding would prove no more, and would
+// make it harder to connect over a link that loses packets.
 func (s *session) openControl(cc *client) error {
 	stream, err := peerpb.NewMeshClient(cc).Control(s.ctx)
 	if err != nil {
 		return err
 	}
 	var first peerpb.Report
-	if err := s.greet(stream, paddingBytes, &first); err != nil {
+	if err := s.greet(stream, packetBytes(cc.raw), &first); err != nil {
 		return err
 	}
 	s.control = newLane(cc, stream)

@@ -59,8 +59,8 @@
 // # Good routes
 //
 // A route is good if it carries data. Small packets prove nothing: a path with a wrong
-// MTU passes every heartbeat, and no large entry. So a session begins with some KiB of
-// padding, and it ends, with both lanes, when data stalls on any of its connections. Linux
+// MTU passes every heartbeat, and no large entry. So a session begins with a packet of
+// full size, and it ends, with both lanes, when data stalls on any of its connections. Linux
 // reports a stall on each hop after Limits.Silence. On other systems and behind proxies,
 // the server's ping does (Limits.Ping). A leader whose data reaches no majority thus sends
 // no heartbeats either, and the others elect a new one.

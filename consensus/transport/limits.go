@@ -68,9 +68,9 @@ const (
 	// the direct dial win when a peer starts, and lets relays withdraw their routes when
 	// it dies.
 	scoutDelay = 150 * time.Millisecond
-	// paddingBytes is the size of the data that a route must carry before it gets a session.
-	// It fills a jumbo frame, and fits into TCP's first window, so it costs no round trip.
-	paddingBytes = 9 << 10
+	// maxPacketBytes fills a jumbo frame. It stands in for the size of a packet where that is
+	// unknown, as in a tunnel. It fits into TCP's first window, so it costs no round trip.
+	maxPacketBytes = 9 << 10
 	// A route that has stalled is held down for minHoldDown. Each further stall multiplies
 	// that time by holdDownGrowth, up to maxHoldDown. A route is forgiven if it doesn't stall
 	// for maxHoldDown after its hold-down.
