@@ -44,4 +44,7 @@ var (
 	// this node has applied. A majority has lost committed entries, and the
 	// leader's new entries must not be appended to this node's log.
 	ErrOtherHistory = errors.New("the cluster has lost log entries that this node has")
+	// ErrInconsistent is wrapped by the error of Open if the log and the checkpoint don't
+	// fit together.
+	ErrInconsistent = errors.New("the data is damaged")
 )

@@ -45,13 +45,11 @@ func newStorage(log Log, state Meta) (*storage, error) {
 		return nil, err
 	}
 	if first > state.Index+1 {
-		return nil, fmt.Errorf("the log begins at index %d but the checkpoint ends at %d: entries between them are missing; "+
-			"restore this node's data directory as it was when it last ran", first, state.Index)
+		return nil, fmt.Errorf("%w: the log begins at index %d but the checkpoint ends at %d: entries between them are missing", ErrInconsistent, first, state.Index)
 	}
 	hs := log.HardState() // nil works like an empty HardState
 	if hs.GetCommit() > last {
-		return nil, fmt.Errorf("the log ends at index %d but index %d was committed: entries it had stored are missing; "+
-			"restore this node's data directory as it was when it last ran", last, hs.GetCommit())
+		return nil, fmt.Errorf("%w: the log ends at index %d but index %d was committed: entries it had stored are missing", ErrInconsistent, last, hs.GetCommit())
 	}
 	fits := state.Index <= last
 	if fits {
@@ -61,8 +59,8 @@ func newStorage(log Log, state Meta) (*storage, error) {
 		}
 		fits = term == state.Term
 		if !fits && hs.GetCommit() >= state.Index {
-			return nil, fmt.Errorf("index %d has term %d in the checkpoint, but term %d in the log, "+
-				"where it is committed: checkpoint and log do not belong together", state.Index, state.Term, term)
+			return nil, fmt.Errorf("%w: index %d has term %d in the checkpoint, but term %d in the log, "+
+				"where it is committed: checkpoint and log do not belong together", ErrInconsistent, state.Index, state.Term, term)
 		}
 	}
 	if !fits {

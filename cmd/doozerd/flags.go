@@ -45,6 +45,7 @@ func (p *program) addNodeFlags(flags *pflag.FlagSet) {
 		f.StringVar(&c.Name, "name", "", "`name` of this node (default: its previous name)")
 		f.StringVar(&c.Cluster, "cluster", "", "first `members`: a=h1:8056,b=h2:8056,c=h3:8056 *")
 		f.StringVar(&c.Join, "join", "", "client `addresses` of a running cluster to join, or to look up nodes whose address has changed")
+		f.BoolVar(&c.NoRejoin, "no-rejoin", false, "exit if the data is damaged, instead of setting it aside and joining again")
 	})
 	addGroup(flags, "Security", func(f *pflag.FlagSet) {
 		f.StringVar(&c.NodeFile, "node", "", "key `file` from 'doozerd init'; also sets --name, --cluster, --join, --listen and --web")

@@ -74,13 +74,25 @@ type Node struct {
 	stopOnce sync.Once
 }
 
-// Start starts a node. An error is a single sentence, written for an operator.
+// Start starts a node. If its files are damaged, it rejoins its cluster under a new id; see
+// Config.NoRejoin. An error is a single sentence, written for an operator.
 func Start(cfg Config) (*Node, error) {
 	if err := cfg.prepare(); err != nil {
 		return nil, err
 	}
+	n, err := start(cfg)
+	if !datadir.IsDamage(err) {
+		return n, err
+	}
+	if err := newNode(cfg).rejoin(err); err != nil {
+		return nil, err
+	}
+	return start(cfg)
+}
+
+// newNode returns a node that has opened nothing yet.
+func newNode(cfg Config) *Node {
 	n := &Node{cfg: cfg, metrics: server.NewMetrics(), changed: make(chan struct{}, 1), failed: make(chan struct{})}
-	n.audit = newAudit(cfg.Audit, cfg.Logger)
 	n.addrs = address.Own{Listen: cfg.Listen, Advertise: cfg.Advertise, PeerListen: cfg.PeerListen, PeerAdvertise: cfg.PeerAdvertise}
 	n.network = ports.Network{
 		Custom:       cfg.Network,
@@ -90,6 +102,13 @@ func Start(cfg Config) (*Node, error) {
 		KeysRequired: cfg.keys != nil && !cfg.Insecure,
 	}
 	n.security = &security{keys: cfg.keys, pki: cfg.TLS != "", insecure: cfg.Insecure}
+	return n
+}
+
+// start starts a node with the files that its directory has.
+func start(cfg Config) (*Node, error) {
+	n := newNode(cfg)
+	n.audit = newAudit(cfg.Audit, cfg.Logger)
 	if err := n.open(); err != nil {
 		n.close()
 		return nil, err
@@ -115,17 +134,23 @@ func (n *Node) openDir() (err error) {
 	if restore.Interrupted(n.cfg.DataDir) {
 		return fmt.Errorf("data directory %s: a restore has not ended: run it again, or use another directory", n.cfg.DataDir)
 	}
-	c := &n.cfg
-	n.member, err = membership.Open(membership.Config{
-		Name: c.Name, DataDir: c.DataDir, Cluster: c.Cluster, Join: c.Join, Version: c.Version, Level: c.Level,
-		Heartbeat: c.Heartbeat, ElectionTimeout: c.ElectionTimeout, SwapAfter: c.SwapAfter, History: c.History, Volatile: c.volatile(),
-		Addrs: &n.addrs, Network: n.network, Keys: c.keys, PKI: n.security.pki, Clock: c.clock, Logger: c.Logger, Changed: n.changed, Fail: n.fail,
-	})
-	if err != nil {
+	if err := datadir.FinishRejoin(n.cfg.DataDir); err != nil {
+		return fmt.Errorf("data directory %s: setting its damaged files aside: %w", n.cfg.DataDir, err)
+	}
+	if n.member, err = membership.Open(n.memberConfig()); err != nil {
 		return err
 	}
 	n.id = n.member.Identity()
-	return n.security.open(c, n.member)
+	return n.security.open(&n.cfg, n.member)
+}
+
+func (n *Node) memberConfig() membership.Config {
+	c := &n.cfg
+	return membership.Config{
+		Name: c.Name, DataDir: c.DataDir, Cluster: c.Cluster, Join: c.Join, Version: c.Version, Level: c.Level,
+		Heartbeat: c.Heartbeat, ElectionTimeout: c.ElectionTimeout, SwapAfter: c.SwapAfter, History: c.History, Volatile: c.volatile(),
+		Addrs: &n.addrs, Network: n.network, Keys: c.keys, PKI: n.security.pki, Clock: c.clock, Logger: c.Logger, Changed: n.changed, Fail: n.fail,
+	}
 }
 
 // listen opens the ports before the state is loaded, because a port in use is the
@@ -239,6 +264,7 @@ func (n *Node) openConsensus() (err error) {
 		return n.diskError(err)
 	}
 	if !n.id.Ready {
+		n.reportRejoin()
 		// From now on, a missing log or state means that data was lost.
 		n.id.Ready = true
 		return n.id.Save(n.cfg.DataDir)

@@ -297,7 +297,10 @@ func TestStartRefusals(t *testing.T) {
 			c.DataDir = filepath.Join(filepath.Dir(c.DataDir), "b")
 		}, "is in use by another process"},
 		{"of another node", func(c *Config) { c.Name = "b" }, "belongs to node a"},
-		{"damaged state", func(c *Config) { flip(t, filepath.Join(c.DataDir, datadir.StateFile), 0) }, "data directory"},
+		{"damaged state", func(c *Config) {
+			c.NoRejoin = true
+			flip(t, filepath.Join(c.DataDir, datadir.StateFile), 0)
+		}, "with an empty directory and --join"},
 	} {
 		t.Run(r.name, func(t *testing.T) {
 			cfg := c.config("a")
@@ -389,6 +392,10 @@ func testQuarantine(t *testing.T, writes bool) {
 		c.stop("b")
 		if err := c.refusal(c.config("b")); !strings.Contains(err.Error(), "quarantined") {
 			t.Errorf("the restart of b failed with %q, want the quarantine named", err)
+		}
+		c.damage("b", datadir.StateFile, os.Remove)
+		if err := c.refusal(c.config("b")); !strings.Contains(err.Error(), "quarantined") {
+			t.Errorf("the restart of a damaged b failed with %q, want the quarantine named", err)
 		}
 	})
 }

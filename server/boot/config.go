@@ -53,6 +53,9 @@ type Config struct {
 	// A node that has data asks there for the addresses of its peers when it has no
 	// contact with a leader.
 	Join string
+	// NoRejoin makes Start fail if the node's files are damaged. By default, the node waits
+	// up to 30 s for a majority of its cluster, sets the files aside, and joins under a new id.
+	NoRejoin bool
 	// SwapAfter is the time after which a standby replaces a silent voter (5
 	// minutes).
 	SwapAfter time.Duration

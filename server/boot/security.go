@@ -27,8 +27,8 @@ type security struct {
 	member   *membership.Member // set by open
 }
 
-// open checks the node's key against its data directory, and sets who may connect
-// with a key.
+// open checks the node's key against its data directory, and sets the hosts whose
+// certificates belong to nodes.
 func (s *security) open(cfg *Config, m *membership.Member) error {
 	s.member = m
 	id := m.Identity()
@@ -40,7 +40,6 @@ func (s *security) open(cfg *Config, m *membership.Member) error {
 		}
 		return nil
 	}
-	k.Policy = keys.Policy{Open: s.insecure, Admins: cfg.Admins}
 	for _, addr := range id.Addresses {
 		k.Hosts = append(k.Hosts, address.Host(addr))
 	}
@@ -135,7 +134,10 @@ func (c *Config) openKeys() (err error) {
 		c.Join = cmp.Or(c.Join, f.Join)
 		c.Listen = cmp.Or(c.Listen, f.Listen)
 		c.Web = cmp.Or(c.Web, f.Web)
+	default:
+		return nil
 	}
+	c.keys.Policy = keys.Policy{Open: c.Insecure, Admins: c.Admins}
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -116,11 +117,15 @@ func (n *Node) close() {
 	n.network.Names.Close()
 	n.audit.close()
 	if n.lock != nil {
-		// A child process that is just being started may hold a copy of the
-		// descriptor, so unlock explicitly.
-		_ = unix.Flock(int(n.lock.Fd()), unix.LOCK_UN)
-		_ = n.lock.Close()
+		unlock(n.lock)
 	}
+}
+
+// unlock releases the lock on a data directory. A child process that is just being started
+// may hold a copy of the descriptor, so closing it is not enough.
+func unlock(lock *os.File) {
+	_ = unix.Flock(int(lock.Fd()), unix.LOCK_UN)
+	_ = lock.Close()
 }
 
 // isolationTimeout limits how long a stopping node waits after it has lost contact
@@ -171,7 +176,8 @@ func (n *Node) reachesMajority() bool {
 	return 2*reached > voters
 }
 
-// diskError adds the data directory and a remedy to err.
+// diskError adds the data directory and a remedy to err. The remedy for damage depends on
+// the cluster; see rejoin.
 func (n *Node) diskError(err error) error {
 	remedy := ""
 	switch {
@@ -179,8 +185,6 @@ func (n *Node) diskError(err error) error {
 		remedy = ": use a newer doozerd" + n.otherVersions()
 	case errors.As(err, new(*store.UnprovenError)):
 		remedy = ": while other nodes still run, save their files with 'doozer dump'; otherwise 'doozerd recover' saves all that is here"
-	case errors.As(err, new(*wal.CorruptError)), errors.As(err, new(*checkpoint.CorruptError)), errors.Is(err, store.ErrDamaged):
-		remedy = ": check the disk, then restore the directory as it was when the node last ran"
 	case errors.Is(err, wal.ErrForeign):
 		remedy = ": the log belongs to another node; correct --data-dir"
 	}

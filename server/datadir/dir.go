@@ -45,6 +45,7 @@ const (
 	pastFile     = "past.json"
 	rosterFile   = "nodes.json"
 	joinFile     = "join.json"
+	spareFile    = "spare.json"
 	LockFile     = "LOCK"
 	LogDir       = "log"
 	StateFile    = "state.db"
@@ -71,21 +72,33 @@ func Lock(dir string) (*os.File, error) {
 
 // writeJSON replaces a file in the data directory atomically and syncs it.
 func writeJSON(dir, name string, v any) error {
-	data, err := json.MarshalIndent(v, "", "\t")
+	data, err := encodeJSON(v)
 	if err != nil {
 		return err
 	}
 	path := filepath.Join(dir, name)
-	if err := wholefile.Write(path, path+".new", append(data, '\n')); err != nil {
+	if err := wholefile.Write(path, path+".new", data); err != nil {
 		return fmt.Errorf("writing %s: %w", path, err)
 	}
 	return nil
+}
+
+// encodeJSON returns the content of a file in the data directory.
+func encodeJSON(v any) ([]byte, error) {
+	data, err := json.MarshalIndent(v, "", "\t")
+	data = append(data, '\n')
+	return append(data, checksumLine(data)...), err
 }
 
 // LockStopped locks the data directory of a stopped node, so that no doozerd can
 // start on it.
 func LockStopped(dir string) (*Identity, *os.File, error) {
 	id, err := readIdentity(dir)
+	if errors.Is(err, fs.ErrNotExist) || IsDamage(err) {
+		if s, spareErr := readSpare(dir); spareErr == nil {
+			id, err = s.Identity, nil
+		}
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil, fmt.Errorf("--data-dir %s is not a data directory: it has no %s", dir, IdentityFile)
 	}
@@ -135,7 +148,7 @@ func DropUnfounded(dir string, log *slog.Logger) error {
 	}
 	log.Info("removing the files of a cluster that was never founded, to join a running one", "dir", dir)
 	state, _ := filepath.Glob(filepath.Join(dir, StateFile) + ".*") // other files of package checkpoint
-	for _, f := range append(state, LogDir, StateFile, peersFile, rosterFile, IdentityFile, pastFile) {
+	for _, f := range append(state, LogDir, StateFile, peersFile, rosterFile, spareFile, IdentityFile, pastFile) {
 		if err := os.RemoveAll(filepath.Join(dir, filepath.Base(f))); err != nil {
 			return FlagError(err)
 		}

@@ -7,6 +7,9 @@
 //	nodes.json     names and peer addresses of the other nodes; see Roster
 //	join.json      the incarnation of a joining node, until it has an identity
 //	past.json      the runs of this directory and of the peers; see Past
+//	spare.json     a copy of the identity, and the peers' client addresses; see Spare
+//	rejoin/        the files of the next node, during a rejoin
+//	damaged-*/     the files of an earlier node, after a rejoin
 //	log/           the Raft log, package consensus/wal
 //	state.db       the last checkpoint, package consensus/checkpoint
 //
@@ -22,5 +25,13 @@
 // copy, or a copy that another process uses too.
 //
 // Each file is replaced atomically, and synced before any message that depends on it
-// is sent.
+// is sent. It ends with a checksum; see checksumLine.
+//
+// # Rejoin
+//
+// A node with damaged files may have forgotten votes and entries, so it is replaced by a
+// successor with a new id and incarnation. The successor joins in rejoin/, while the old
+// files stay in place. The rejoin commits when rejoin/ has an identity. Each start then calls
+// FinishRejoin first, which exchanges the files. They never leave the data directory, because
+// that may be a mount point, or have a parent that the node can't write.
 package datadir

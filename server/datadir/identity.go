@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -49,12 +48,21 @@ type Identity struct {
 	First []uint64 `json:",omitempty"`
 	// Origin is set for the first node after a restore or recovery.
 	Origin *history.Origin `json:",omitempty"`
+	// Aside is set for a node that has rejoined in place of a damaged one. It is the name
+	// of the directory with the damaged files.
+	Aside string `json:",omitempty"`
+	// Inherited means that a node that has rejoined keeps the address of a first member.
+	Inherited bool `json:",omitempty"`
 
 	changed []string // names whose address in --cluster differs from the last start
 }
 
 // Joined reports whether the node joined an existing cluster.
 func (id *Identity) Joined() bool { return len(id.First) > 0 }
+
+// Dialled reports whether the node's address is the one that other first members have in
+// --cluster.
+func (id *Identity) Dialled() bool { return len(id.Members) > 1 || id.Inherited }
 
 // Valid reports whether the fields of an identity are consistent.
 func (id *Identity) Valid() bool {
@@ -77,9 +85,10 @@ func (id *Identity) setAddresses(members []address.Member, listen string) {
 		}
 	}
 	id.Addresses = address.ByName(members)
-	if id.Joined() { // the list may have the address of the node that this one replaced, or lack the name
+	own := id.Addresses[id.Name]
+	if own == "" || id.Joined() && !id.Inherited { // the list may have the address of the node that this one replaced
 		id.Addresses[id.Name] = current
-	} else if own := id.Addresses[id.Name]; own != current || id.Listened == "" {
+	} else if own != current || id.Listened == "" {
 		id.Listened = cmp.Or(listen, own)
 	}
 }
@@ -133,45 +142,45 @@ func OpenIdentity(c Flags) (*Identity, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := id.UseFlags(c); err != nil {
+		return nil, err
+	}
+	if id.Ready {
+		if err := checkComplete(c.DataDir, id); err != nil {
+			return nil, err
+		}
+	}
+	return id, id.Save(c.DataDir)
+}
+
+// UseFlags checks id against the flags, and takes the addresses in --cluster.
+func (id *Identity) UseFlags(c Flags) error {
 	if c.Name != "" && c.Name != id.Name && id.Bootstrap != "" && !id.Joined() {
-		return nil, fmt.Errorf("data directory %s was restored for node %s, not for %s: restore the backup again with --name %s, or start node %s here",
+		return fmt.Errorf("data directory %s was restored for node %s, not for %s: restore the backup again with --name %s, or start node %s here",
 			c.DataDir, id.Name, c.Name, c.Name, id.Name)
 	}
 	if c.Name != "" && c.Name != id.Name {
-		return nil, fmt.Errorf("data directory %s belongs to node %s, not to %s: start it with --name %s or use another --data-dir",
+		return fmt.Errorf("data directory %s belongs to node %s, not to %s: start it with --name %s or use another --data-dir",
 			c.DataDir, id.Name, c.Name, id.Name)
 	}
 	if c.Cluster != "" {
 		members, err := address.ParseCluster(c.Cluster)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		given := address.Names(members)
 		if id.Bootstrap != "" { // the list names former or future members
 			if !slices.Contains(given, id.Name) && !id.Joined() {
-				return nil, fmt.Errorf("--cluster lacks this node's own name: %s is not among %s", id.Name, strings.Join(given, ", "))
+				return fmt.Errorf("--cluster lacks this node's own name: %s is not among %s", id.Name, strings.Join(given, ", "))
 			}
 		} else if !slices.Equal(given, id.Members) && !knownNames(c.DataDir, id.Name, given) {
-			return nil, fmt.Errorf("data directory %s belongs to a cluster of %s, but --cluster names %s: "+
+			return fmt.Errorf("data directory %s belongs to a cluster of %s, but --cluster names %s: "+
 				"correct --cluster or use another --data-dir; to add nodes, keep --cluster and start them with --join",
 				c.DataDir, strings.Join(id.Members, ", "), strings.Join(given, ", "))
 		}
 		id.setAddresses(members, c.PeerListen)
 	}
-	if id.Ready {
-		for _, f := range []string{LogDir, StateFile} {
-			if _, err := os.Stat(filepath.Join(c.DataDir, f)); err != nil {
-				return nil, fmt.Errorf("data directory %s is damaged: %s is missing; restore the directory as it was when the node last ran", c.DataDir, f)
-			}
-		}
-		// Without this check, a lost log would look like a log that a snapshot is
-		// about to replace.
-		if found, err := filepath.Glob(filepath.Join(c.DataDir, LogDir, "*.wal")); err == nil && len(found) == 0 {
-			return nil, fmt.Errorf("data directory %s is damaged: %s has no segments; restore the directory as it was when the node last ran",
-				c.DataDir, LogDir)
-		}
-	}
-	return id, id.Save(c.DataDir)
+	return nil
 }
 
 func readIdentity(dir string) (*Identity, error) {
@@ -182,18 +191,20 @@ func readIdentity(dir string) (*Identity, error) {
 	return decodeIdentity(dir, data)
 }
 
+var errContradiction = errors.New("its fields contradict each other")
+
 // decodeIdentity parses dir's identity.json and validates it.
 func decodeIdentity(dir string, data []byte) (*Identity, error) {
-	path := filepath.Join(dir, IdentityFile)
 	id := &Identity{}
-	if err := json.Unmarshal(data, id); err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w; restore it from a backup of the directory", path, err)
-	}
+	err := decodeJSON(data, id)
 	if id.Format > IdentityFormat {
 		return nil, fmt.Errorf("data directory %s has format %d, and this doozerd supports up to %d: use a newer doozerd", dir, id.Format, IdentityFormat)
 	}
-	if !id.Valid() {
-		return nil, fmt.Errorf("%s is damaged: its fields contradict each other; restore it from a backup of the directory", path)
+	if err == nil && !id.Valid() {
+		err = errContradiction
+	}
+	if err != nil {
+		return nil, damaged(dir, IdentityFile, err)
 	}
 	return id, nil
 }
@@ -231,10 +242,8 @@ func increasing(names []string) bool {
 
 // newIdentity creates the identity for an empty directory.
 func newIdentity(c Flags) (*Identity, error) {
-	for _, f := range []string{LogDir, StateFile} {
-		if _, err := os.Stat(filepath.Join(c.DataDir, f)); err == nil {
-			return nil, fmt.Errorf("data directory %s is damaged: it has %s but no %s; restore the directory or use another one", c.DataDir, f, IdentityFile)
-		}
+	if _, err := IsNew(c.DataDir); err != nil {
+		return nil, err
 	}
 	name := c.Name
 	members := []address.Member{{Name: "doozer", Addr: address.DefaultPeers}}
@@ -271,7 +280,7 @@ func newIdentity(c Flags) (*Identity, error) {
 func JoinIncarnation(dir, name string) ([]byte, error) {
 	var is struct{ Name, Incarnation string }
 	data, err := os.ReadFile(filepath.Join(dir, joinFile))
-	if err == nil && json.Unmarshal(data, &is) == nil && is.Name == name && isIncarnation(is.Incarnation) {
+	if err == nil && decodeJSON(data, &is) == nil && is.Name == name && isIncarnation(is.Incarnation) {
 		return hex.DecodeString(is.Incarnation)
 	}
 	id := make([]byte, 16)

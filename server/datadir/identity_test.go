@@ -51,6 +51,7 @@ func TestIdentityRefusals(t *testing.T) {
 		if err != nil || !strings.Contains(string(b), from) {
 			t.Fatalf("identity.json lacks %q: %s, %v", from, b, err)
 		}
+		b = b[:len(b)-checksumLineSize] // as earlier versions write it
 		if err := os.WriteFile(path, []byte(strings.Replace(string(b), from, to, 1)), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -52,6 +51,8 @@ type Facts struct {
 	Lost string `json:",omitempty"`
 	// Quarantined means that the directory is Lost because its data is wrong.
 	Quarantined bool `json:",omitempty"`
+	// Damaged means that the directory is Lost because its log lacks synced entries.
+	Damaged bool `json:",omitempty"`
 	// Removed is the reason that the node received when it was removed from its
 	// cluster.
 	Removed string `json:",omitempty"`
@@ -93,13 +94,16 @@ func OpenPast(dir string) (*Past, error) {
 	}
 	p.known = true
 	if err := p.facts.decode(data); err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w; restore it from a backup of the directory", filepath.Join(dir, pastFile), err)
+		return nil, damaged(dir, pastFile, err)
 	}
 	if p.facts.Removed != "" {
 		return nil, fmt.Errorf("%w: data directory %s can't be used again; to rejoin, start the node with an empty directory and --join", ErrRemoved, dir)
 	}
 	if p.facts.Superseded != "" {
 		return nil, fmt.Errorf("data directory %s: %w", dir, &supersededError{p.facts.Superseded})
+	}
+	if p.facts.Damaged && !p.facts.Quarantined {
+		return nil, fmt.Errorf("data directory %s is %w and can't be used any more: %s", dir, ErrDamaged, p.facts.Lost)
 	}
 	if p.facts.Lost != "" {
 		return nil, fmt.Errorf("data directory %s can't be used any more: %s", dir, p.facts.Lost)
@@ -132,7 +136,7 @@ func ReadFacts(dir string) (Facts, error) {
 }
 
 func (f *Facts) decode(data []byte) error {
-	if err := json.Unmarshal(data, f); err != nil {
+	if err := decodeJSON(data, f); err != nil {
 		return err
 	}
 	if uint64(len(f.Runs)) > f.Run || f.Run > 0 && len(f.Runs) == 0 {

@@ -3,7 +3,6 @@ package datadir
 import (
 	"cmp"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -74,19 +73,19 @@ func OpenRoster(dir string, id *Identity) (*Roster, error) {
 
 // readPeers reads the file of the roster. It returns nil if the file is missing.
 func readPeers(dir string) (peers map[uint64]KnownPeer, err error) {
-	path := filepath.Join(dir, rosterFile)
-	data, err := os.ReadFile(path)
+	data, err := os.ReadFile(filepath.Join(dir, rosterFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	if err == nil {
-		err = json.Unmarshal(data, &peers)
+	if err != nil {
+		return nil, err
 	}
+	err = decodeJSON(data, &peers)
 	if err == nil && peers == nil {
 		err = errors.New("it is null")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w; remove it to start with the addresses in --cluster", path, err)
+		return nil, fmt.Errorf("%w; remove it to start with the addresses in --cluster", damaged(dir, rosterFile, err))
 	}
 	return peers, nil
 }
@@ -233,7 +232,7 @@ func OpenBook(dir string) (*Book, error) {
 
 func decodePeerBook(dir string, data []byte) (*Book, error) {
 	b := &Book{dir: dir}
-	err := json.Unmarshal(data, &b.known)
+	err := decodeJSON(data, &b.known)
 	if err == nil && b.known == nil {
 		err = errors.New("it is null")
 	}
@@ -243,7 +242,7 @@ func decodePeerBook(dir string, data []byte) (*Book, error) {
 		}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s is damaged: %w; restore it from a backup of the directory", filepath.Join(dir, peersFile), err)
+		return nil, damaged(dir, peersFile, err)
 	}
 	return b, nil
 }

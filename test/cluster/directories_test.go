@@ -262,8 +262,10 @@ func TestEntriesThatTheLeaderLacks(t *testing.T) {
 	old.restore(a)
 	old.restore(b)
 	for _, n := range c.Nodes() {
-		if err := os.Remove(filepath.Join(n.DataDir(), "past.json")); err != nil {
-			t.Fatal(err)
+		for _, name := range []string{"past.json", "spare.json"} {
+			if err := os.RemoveAll(filepath.Join(n.DataDir(), name)); err != nil {
+				t.Fatal(err)
+			}
 		}
 	}
 	for range 4 { // reach terms that the third node has not seen

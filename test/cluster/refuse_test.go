@@ -147,11 +147,11 @@ func TestDamagedLog(t *testing.T) {
 	log.b[at] ^= 0x40
 	log.write(t)
 	t.Logf("flipped a bit at %d of %d bytes in %s", at, log.used, log.path)
-	n.Start()
-	checkRefusal(t, n.ExitStatus(), n.Output(), regexp.QuoteMeta(filepath.Base(log.path)), "damage|corrupt|checksum|crc")
-	log.b[at] ^= 0x40
-	log.write(t)
+	expectRefusal(t, c, n.Args("--no-rejoin"), regexp.QuoteMeta(filepath.Base(log.path)), "damage|corrupt|checksum|crc")
 	n.Restart()
+	if !strings.Contains(n.Output(), "rejoined") {
+		t.Errorf("node %s does not report a rejoin:\n%s", n.Name, n.Tail(20))
+	}
 	verify(c, c.Client(), loadDir, load.stop())
 }
 

@@ -42,6 +42,10 @@
 // hello. Without a leader, a node asks its connected peers and the addresses in
 // --join for the other nodes (seek.go).
 //
+// A node whose files are damaged joins in the same way, as its own replacement
+// (rejoin.go). It first reads its old incarnation in /ctl. That proves that a majority
+// runs, that the cluster is its own, and that it was not removed.
+//
 // # Timelines
 //
 // Each restore or recovery begins a new timeline of the cluster. Its random id is

@@ -36,10 +36,11 @@ func (m *Member) follow(ctx context.Context) {
 	}
 }
 
-// updatePeers makes the roster and the transport agree with /ctl/node.
+// updatePeers makes the roster, the transport and the spare file agree with /ctl/node.
 func (m *Member) updatePeers(members consensus.Members) error {
 	files := map[uint64]*ctl.Node{}
-	for _, node := range m.nodes() {
+	nodes := m.nodes()
+	for _, node := range nodes {
 		files[node.ID] = node
 		if node.ID == m.id.ID || node.Name == "" || node.PeerAddr == "" {
 			continue
@@ -63,5 +64,5 @@ func (m *Member) updatePeers(members consensus.Members) error {
 			}
 		}
 	}
-	return nil
+	return m.saveSpare(nodes)
 }

@@ -7,10 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -34,15 +31,6 @@ const joinTimeout = 30 * time.Second
 // addresses.
 func (m *Member) joinCluster() error {
 	c := m.cfg
-	if c.Join == "" {
-		return nil
-	}
-	if err := datadir.DropUnfounded(c.DataDir, c.Logger); err != nil {
-		return err
-	}
-	if _, err := os.Stat(filepath.Join(c.DataDir, datadir.IdentityFile)); !errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	if c.Name == "" {
 		return errors.New("--name is missing: the new node needs a name in the cluster")
 	}
@@ -54,7 +42,7 @@ func (m *Member) joinCluster() error {
 		return err
 	}
 	c.Addrs.DerivePeers()
-	r := &doozerpb.JoinRequest{Name: c.Name, Incarnation: incarnation, Version: c.Version, Level: NewestLevel, OldestLevel: 1}
+	r := m.joinRequest(c.Name, incarnation)
 	for _, p := range []struct {
 		kind      ports.Kind
 		listen    *string
@@ -75,7 +63,12 @@ func (m *Member) joinCluster() error {
 	if err != nil {
 		return err
 	}
-	return m.saveJoin(r, resp)
+	return m.saveJoin(joinedIdentity(r, resp), resp)
+}
+
+// joinRequest returns the request of a new node, without its addresses.
+func (m *Member) joinRequest(name string, incarnation []byte) *doozerpb.JoinRequest {
+	return &doozerpb.JoinRequest{Name: name, Incarnation: incarnation, Version: m.cfg.Version, Level: NewestLevel, OldestLevel: 1}
 }
 
 // requestJoin asks the members in --join in turn until one of them responds.
@@ -155,16 +148,24 @@ func (m *Member) requestJoinAt(ctx context.Context, addr string, r *doozerpb.Joi
 	return doozerpb.NewOperatorClient(conn).Join(ctx, r)
 }
 
-// saveJoin saves the identity that the cluster has assigned to this node.
-func (m *Member) saveJoin(r *doozerpb.JoinRequest, a *doozerpb.JoinResponse) error {
-	id := &datadir.Identity{
+// joinedIdentity returns the identity that the cluster has assigned to this node.
+func joinedIdentity(r *doozerpb.JoinRequest, a *doozerpb.JoinResponse) *datadir.Identity {
+	return &datadir.Identity{
 		Format: datadir.IdentityFormat, Name: r.Name, ID: a.GetId(), Addresses: map[string]string{r.Name: r.PeerAddr},
 		Incarnation: hex.EncodeToString(r.Incarnation), Bootstrap: hex.EncodeToString(a.GetBootstrapId()), First: a.GetFirstVoters(),
 	}
+}
+
+// saveJoin saves the identity of a node that was admitted, and the members in the response.
+func (m *Member) saveJoin(id *datadir.Identity, a *doozerpb.JoinResponse) error {
 	peers := map[uint64]datadir.KnownPeer{}
+	spare := &datadir.Spare{Identity: id}
 	for _, p := range a.GetMembers() {
 		if p.GetId() != id.ID {
 			peers[p.GetId()] = datadir.KnownPeer{Name: p.GetName(), Said: p.GetPeerAddr(), Now: p.GetPeerAddr()}
+		}
+		if p.GetName() != id.Name && p.GetAddr() != "" {
+			spare.Members = append(spare.Members, p.GetAddr())
 		}
 	}
 	if !id.Valid() || len(peers) == 0 {
@@ -172,6 +173,9 @@ func (m *Member) saveJoin(r *doozerpb.JoinRequest, a *doozerpb.JoinResponse) err
 	}
 	// Write the identity last: it completes the join.
 	if err := datadir.SaveRoster(m.cfg.DataDir, peers); err != nil {
+		return err
+	}
+	if err := spare.Save(m.cfg.DataDir); err != nil {
 		return err
 	}
 	if err := id.Save(m.cfg.DataDir); err != nil {

@@ -78,6 +78,8 @@ type Member struct {
 	transport *transport.Transport // set by Connect
 	consensus *consensus.Node      // set by Attach
 
+	spare *datadir.Spare // as last saved by this process; owned by follow
+
 	founded       atomic.Bool   // the node takes part in consensus; see founding
 	peersChanged  chan struct{} // wakes follow
 	snapshotBytes byteCounter   // of the latest snapshot from a leader, as they arrive
@@ -87,14 +89,22 @@ type Member struct {
 // directory, it joins the cluster in cfg.Join, or creates an identity if that is empty.
 func Open(cfg Config) (_ *Member, err error) {
 	m := &Member{cfg: cfg, log: cfg.Logger, peersChanged: make(chan struct{}, 1)}
-	if err = m.checkNewStore(); err != nil {
-		return nil, err
+	if cfg.Join != "" {
+		if err = datadir.DropUnfounded(cfg.DataDir, cfg.Logger); err != nil {
+			return nil, err
+		}
 	}
-	if err = m.joinCluster(); err != nil {
-		return nil, err
+	isNew, err := datadir.IsNew(cfg.DataDir)
+	switch {
+	case isNew && cfg.Join != "":
+		err = m.joinCluster()
+	case isNew && cfg.Cluster == "":
+		err = m.checkNewStore()
 	}
-	m.id, err = datadir.OpenIdentity(datadir.Flags{DataDir: cfg.DataDir, Name: cfg.Name, Cluster: cfg.Cluster, PeerListen: cfg.Addrs.PeerListen})
 	if err != nil {
+		return nil, err
+	}
+	if m.id, err = datadir.OpenIdentity(m.flags()); err != nil {
 		return nil, err
 	}
 	if m.roster, err = datadir.OpenRoster(cfg.DataDir, m.id); err != nil {
@@ -107,6 +117,11 @@ func Open(cfg Config) (_ *Member, err error) {
 		return nil, err
 	}
 	return m, nil
+}
+
+// flags returns the flags that must fit the node's identity.
+func (m *Member) flags() datadir.Flags {
+	return datadir.Flags{DataDir: m.cfg.DataDir, Name: m.cfg.Name, Cluster: m.cfg.Cluster, PeerListen: m.cfg.Addrs.PeerListen}
 }
 
 // Identity returns the identity of the node's data directory.

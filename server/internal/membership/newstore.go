@@ -1,11 +1,7 @@
 package membership
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -13,7 +9,6 @@ import (
 
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/proto/peerpb"
-	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/internal/ports"
 )
 
@@ -29,10 +24,6 @@ const memberCallWait = 1500 * time.Millisecond
 // them proves that a cluster exists.
 func (m *Member) checkNewStore() error {
 	c := &m.cfg
-	_, err := os.Stat(filepath.Join(c.DataDir, datadir.IdentityFile))
-	if c.Cluster != "" || c.Join != "" || !errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
 	if addr := m.cfg.Addrs.AsMember(); addr != "" {
 		// If the address can't be used, the node reports the error later.
 		if lis, err := c.Network.Open(ports.Peer, addr); err == nil {

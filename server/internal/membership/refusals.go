@@ -21,9 +21,8 @@ import (
 	"github.com/doozer-store/doozer/server/history"
 )
 
-// remedyLost is the remedy for a node that has forgotten its votes or acknowledged
-// entries.
-const remedyLost = "restore its directory as it was when the node last ran, or all directories from copies made while all were stopped"
+// remedyOldCopy is the remedy for a node that runs on an older copy of its directory.
+const remedyOldCopy = "use the directory with which the node last ran; if that is lost, start it with an empty one and --join"
 
 // refusals records which peers refuse this node, and decides whether it must exit.
 // Any program can listen at a peer's address and refuse calls, so the node exits
@@ -163,7 +162,7 @@ func (m *Member) hasLeader() bool {
 func (m *Member) OnStopped(ctx context.Context, err error) {
 	switch {
 	case errors.Is(err, consensus.ErrLostEntries):
-		m.failForever(fmt.Errorf("%w; %s", err, remedyLost))
+		m.failDamaged(err)
 	case errors.Is(err, consensus.ErrOtherHistory):
 		// The peers learn the reason when they send their next message.
 		err = fmt.Errorf("%w; keep this directory: it may have the only copy of acknowledged writes; "+
@@ -192,6 +191,19 @@ func (m *Member) failRemoved(reason string) {
 		m.log.Error("can't save that this node was removed", "err", werr)
 	}
 	m.cfg.Fail(err)
+}
+
+// failDamaged stops a node whose log has lost synced entries. Its next start treats the
+// data directory as damaged.
+func (m *Member) failDamaged(err error) {
+	werr := m.past.Change(func(f *datadir.Facts) {
+		f.Lost = err.Error()
+		f.Damaged = true
+	})
+	if werr != nil {
+		m.log.Error("can't mark this data directory as damaged", "err", werr)
+	}
+	m.cfg.Fail(fmt.Errorf("%w; check the disk, and start the node again, so that it rejoins", err))
 }
 
 // failForever stops the node and marks its data directory as unusable, because it

@@ -109,7 +109,7 @@ func (t *trust) checkPeer(id uint64, name string, incarnation []byte, of *peerpb
 	is := hexOf(incarnation)
 	if run, forgotten := t.past.Check(id, is, of); forgotten {
 		return t.reportTrouble(id, fmt.Errorf("node %s uses an older copy of its data directory, or a copy that another process uses too: %w; %s",
-			name, &transport.ForgottenRun{Number: run.Run, ID: uint64(run.ID)}, remedyLost))
+			name, &transport.ForgottenRun{Number: run.Run, ID: uint64(run.ID)}, remedyOldCopy))
 	}
 	if err := t.duplicates.check(id, name, of, open); err != nil {
 		return err
@@ -135,7 +135,7 @@ func (t *trust) reportTrouble(id uint64, err error) error {
 // acknowledged entries, so it must not return under the old id.
 func (t *trust) checkIncarnation(id uint64, name string, incarnation []byte) error {
 	lost := fmt.Errorf("node %s: the data directory was emptied or replaced; "+
-		"restore it as it was when the node last ran, or empty it and start with --join %s", name, t.cfg.Addrs.Advertise)
+		"mount the disk with which the node last ran, or empty the directory and start with --join %s", name, t.cfg.Addrs.Advertise)
 	if recorded, ok := t.file(ctl.Path(id, "incarnation")); ok && recorded != hexOf(incarnation) {
 		return lost
 	}

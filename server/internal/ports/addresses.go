@@ -33,11 +33,12 @@ func DialAddr(given string, lis net.Listener) string {
 // instead.
 func (n Network) ChoosePeerListen(o *address.Own, id *datadir.Identity, cluster string) {
 	own := id.Addresses[id.Name]
-	if id.Joined() {
+	joined := id.Joined() && !id.Inherited
+	if joined {
 		_ = n.ListenAsFirstMember(o, cluster, id.Name) // the list was parsed before
 	}
-	moved := id.Ready && o.PeerListen == "" && n.isElsewhere(own)
-	if o.Listen != DefaultListen && (moved || id.Joined() || cluster == "" && len(id.Members) == 1) {
+	moved := (id.Ready || id.Inherited) && o.PeerListen == "" && n.isElsewhere(own)
+	if o.Listen != DefaultListen && (moved || joined || cluster == "" && len(id.Members) == 1) {
 		o.DerivePeers()
 	}
 	o.PeerListen = cmp.Or(o.PeerListen, own)
@@ -61,7 +62,7 @@ func (n Network) ListenAsFirstMember(o *address.Own, cluster, name string) error
 // addresses of the listeners.
 func (n Network) Advertise(o *address.Own, id *datadir.Identity, cluster, clients, peers string) {
 	o.Advertise = cmp.Or(o.Advertise, clients)
-	h := address.Home{Given: id.Addresses[id.Name], Listened: id.Listened, Dialled: len(id.Members) > 1, Current: cluster != ""}
+	h := address.Home{Given: id.Addresses[id.Name], Listened: id.Listened, Dialled: id.Dialled(), Current: cluster != ""}
 	if o.AdvertisePeers(h, peers) {
 		n.Log.Warn("--peer-listen has changed, but the other nodes still dial this node's address in --cluster; "+
 			"if that does not lead here, add --peer-advertise HOST:PORT",

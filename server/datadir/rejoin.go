@@ -1,0 +1,164 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/doozer-store/doozer/internal/wholefile"
+)
+
+// MaxSetAside limits the sets of damaged files in a data directory. A node never deletes
+// them. At the limit it no longer rejoins, since its disk is probably dying.
+const MaxSetAside = 2
+
+const (
+	// asidePrefix begins the name of a directory with damaged files.
+	asidePrefix = "damaged-"
+	// stageDir has the files of the new node during a rejoin.
+	stageDir = "rejoin"
+)
+
+// Spare is the content of spare.json: what a node needs to rejoin its cluster if any other
+// file is damaged.
+type Spare struct {
+	Identity *Identity
+	// Members holds the client addresses of the other nodes.
+	Members []string
+}
+
+// Save writes s to a data directory.
+func (s *Spare) Save(dir string) error { return writeJSON(dir, spareFile, s) }
+
+func readSpare(dir string) (*Spare, error) {
+	data, err := os.ReadFile(filepath.Join(dir, spareFile))
+	if err != nil {
+		return nil, err
+	}
+	s := &Spare{}
+	if err := decodeJSON(data, s); err != nil {
+		return nil, damaged(dir, spareFile, err)
+	}
+	if s.Identity == nil || !s.Identity.Valid() {
+		return nil, damaged(dir, spareFile, errContradiction)
+	}
+	return s, nil
+}
+
+// Recall returns what a damaged directory still knows about its node, or nil if the node
+// is unknown. It fails if the node must stay out of its cluster.
+func Recall(dir string) (*Spare, error) {
+	if _, err := OpenPast(dir); err != nil && !IsDamage(err) {
+		return nil, err
+	}
+	s, _ := readSpare(dir) // the other file may be enough
+	id, err := readIdentity(dir)
+	if err != nil {
+		return s, nil
+	}
+	if s == nil || s.Identity.Incarnation != id.Incarnation {
+		return &Spare{Identity: id}, nil
+	}
+	return &Spare{Identity: id, Members: s.Members}, nil
+}
+
+// SetAside returns the paths of the directories with damaged files in a data directory.
+func SetAside(dir string) (paths []string) {
+	files, _ := os.ReadDir(dir) // a node notices in other ways that it has lost its directory
+	for _, f := range files {
+		if f.IsDir() && strings.HasPrefix(f.Name(), asidePrefix) {
+			paths = append(paths, filepath.Join(dir, f.Name()))
+		}
+	}
+	return paths
+}
+
+// BeginRejoin returns the directory in which the successor of dir's node joins. The rejoin
+// commits when that directory has an identity; see Identity.Succeed.
+func BeginRejoin(dir string) (stage string, err error) {
+	stage = filepath.Join(dir, stageDir)
+	return stage, wholefile.MkdirAll(stage)
+}
+
+// Succeed makes id the successor of old. It keeps the addresses of old, so that the same
+// flags have the same meaning.
+func (id *Identity) Succeed(old *Identity, now time.Time) {
+	id.Addresses = old.Addresses
+	id.Listened = old.Listened
+	id.Keyed = old.Keyed
+	id.Inherited = old.Dialled()
+	id.Aside = fmt.Sprintf("%s%d-%s", asidePrefix, old.ID, now.UTC().Format("20060102T150405Z"))
+}
+
+// FinishRejoin completes a rejoin that has committed: it sets the files of the old node
+// aside, and puts those of its successor in their place. After a crash, the next call
+// continues. It does nothing if no rejoin has committed.
+func FinishRejoin(dir string) error { return finishRejoin(dir, move) }
+
+// finishRejoin is FinishRejoin with a function that tests can interrupt.
+func finishRejoin(dir string, move func(from, to string) error) error {
+	stage := filepath.Join(dir, stageDir)
+	if !exists(stage, IdentityFile) {
+		return nil
+	}
+	id, err := readIdentity(stage)
+	if err != nil {
+		return err
+	}
+	// A later rejoin with the same incarnation would get the same id, and vote again.
+	if err := os.RemoveAll(filepath.Join(stage, joinFile)); err != nil {
+		return err
+	}
+	if err := wholefile.SyncDir(stage); err != nil {
+		return err
+	}
+	aside := filepath.Join(dir, id.Aside)
+	if !exists(dir, id.Aside) {
+		if err := collect(dir, filepath.Join(stage, "old"), move); err != nil {
+			return err
+		}
+		if err := move(filepath.Join(stage, "old"), aside); err != nil {
+			return err
+		}
+	}
+	for _, name := range []string{rosterFile, spareFile, IdentityFile} {
+		if err := move(filepath.Join(stage, name), filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return os.RemoveAll(stage)
+}
+
+// collect moves the files of dir's node to a new data directory. Other files stay, such as
+// an audit log. The log moves first and the identity last, so that a version that knows
+// no rejoin refuses to start in between.
+func collect(dir, to string, move func(from, to string) error) error {
+	lock, err := Lock(to) // 'doozerd recover' needs the file
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	state, err := fs.Glob(os.DirFS(dir), StateFile+"*")
+	if err != nil {
+		return err
+	}
+	for _, name := range slices.Concat([]string{LogDir}, state, []string{joinFile, peersFile, rosterFile, pastFile, spareFile, IdentityFile}) {
+		if err := move(filepath.Join(dir, name), filepath.Join(to, name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// move renames a file, unless it is missing, and makes that durable.
+func move(from, to string) error {
+	if err := os.Rename(from, to); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return errors.Join(wholefile.SyncDir(filepath.Dir(to)), wholefile.SyncDir(filepath.Dir(from)))
+}
