@@ -33,6 +33,8 @@ func TestCanaries(t *testing.T) {
 		{"a leader that takes living voters for dead", Wrong{DeafLeader: true}, 3},
 		{"a restored node that finds no rivals", Wrong{NoRivals: true}, 3},
 		{"a node that stays cut off", Wrong{NeverHeal: true}, 3},
+		{"a damaged node that stays out", Wrong{NoRejoin: true}, 3},
+		{"an end of the log that vanishes", Wrong{VanishedEnd: true}, 3},
 	} {
 		if need.Race && c.wrong != (Wrong{StaleReads: true}) {
 			continue
@@ -43,8 +45,12 @@ func TestCanaries(t *testing.T) {
 			if c.wrong.DeafLeader {
 				lasts = time.Minute // a check needs nodes that have long been healthy
 			}
+			damage := c.wrong.NoRejoin || c.wrong.VanishedEnd
+			if damage {
+				lasts = damageFor
+			}
 			for seed := range uint64(seeds) {
-				_, err := run(t, Config{Seed: seed + 1, Nodes: c.nodes, For: lasts, Wrong: c.wrong})
+				_, err := run(t, Config{Seed: seed + 1, Nodes: c.nodes, For: lasts, Damage: damage, Wrong: c.wrong})
 				if err != nil {
 					t.Logf("seed %d: %.300v", seed+1, err)
 					return

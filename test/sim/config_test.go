@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/consensus/members"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
@@ -14,9 +15,11 @@ type Config struct {
 	Seed uint64
 	// Nodes is the initial cluster size: 1, 3 or 5. Zero lets the seed decide.
 	Nodes int
-	// For is the simulated time during which faults are injected. Zero means 60 s.
-	// The recovery that follows is not included.
+	// For is the simulated time during which faults are injected. Zero means 60 s,
+	// or damageFor. The recovery that follows is not included.
 	For time.Duration
+	// Damage damages the disks of stopped nodes, in addition to the other faults.
+	Damage bool
 	// Random makes crypto/rand a function of the seed. Required.
 	Random func(seed uint64)
 	// Trace receives a line for each thing that happens. It may be nil.
@@ -59,6 +62,10 @@ type Wrong struct {
 	NoRivals bool
 	// NeverHeal keeps one node isolated after all other faults end.
 	NeverHeal bool
+	// NoRejoin keeps damaged nodes from joining again.
+	NoRejoin bool
+	// VanishedEnd lets damage erase the end of a log without a trace.
+	VanishedEnd bool
 }
 
 // Result holds the counters of a run.
@@ -84,6 +91,9 @@ type Result struct {
 	Changes                int // membership changes
 	Restores, Recoveries   int // new timelines
 	Superseded             int // nodes that exited because of a newer timeline
+	Damaged, Rejoins       int // disks; nodes that replaced themselves
+	Traceless              int // damage that was left out, because the end of a log would have vanished
+	Stopped                int // runs that ended with a damaged majority
 	Faults                 [numFaults]int
 }
 
@@ -100,6 +110,12 @@ type settings struct {
 	keyed bool
 	// membersChange is set if nodes join and leave.
 	membersChange bool
+	// timing is the leader's for changes of members, and controlGap the longest time
+	// between two of its steps.
+	timing     members.Timing
+	controlGap time.Duration
+	// damageMajority is set if damage may hit more than a minority.
+	damageMajority bool
 	// stay is set if clients and watches stay at standbys. delays is set if their
 	// heartbeats may wait for other writes.
 	stay, delays bool
@@ -169,6 +185,8 @@ func (w *world) drawSettings() {
 	s.faultGap = pick(w, 700*time.Millisecond, 2*time.Second, 5*time.Second)
 	kinds := join // join is the first kind that changes members
 	s.membersChange = w.cfg.Seed%5 < 2
+	s.timing = members.NewTiming(swapAfter)
+	s.controlGap = 2 * time.Second
 	if s.membersChange {
 		kinds = numFaults
 	}
@@ -182,6 +200,9 @@ func (w *world) drawSettings() {
 		if w.chance(0.6) {
 			s.faultKinds = append(s.faultKinds, k)
 		}
+	}
+	if w.cfg.Damage {
+		w.useDamageProfile()
 	}
 }
 

@@ -46,7 +46,7 @@ func newControl(w *world) *control {
 		c.admit(uint64(id+1), fmt.Sprint("n", id+1))
 	}
 	if w.set.membersChange {
-		w.every(func() time.Duration { return w.between(100*time.Millisecond, 2*time.Second) }, func() bool {
+		w.every(func() time.Duration { return w.between(100*time.Millisecond, w.set.controlGap) }, func() bool {
 			for _, n := range w.nodes {
 				if n.up && !n.paused() {
 					n.exec(0, func() { c.step(n) })
@@ -116,7 +116,7 @@ func (c *control) step(n *node) {
 	}
 	n.recordReachability()
 	now := time.Duration(n.clock.local(c.w.now))
-	timing := members.NewTiming(swapAfter)
+	timing := c.w.set.timing
 	n.tracker.Look(now, n.step.Status(), timing)
 	v := members.View{
 		Members: n.step.Members(), Self: n.id, Size: c.size, SinceSwap: n.tracker.SinceSwap(now), Timing: timing,

@@ -15,7 +15,17 @@ type disk struct {
 	fs    *faultfs.MemFS
 	image *image // the durable checkpoint
 
+	// previous is the checkpoint before image, or nil. newest is the highest index of
+	// any checkpoint.
+	previous *image
+	newest   uint64
+
 	promises promises
+
+	// damaged is set from damage until a process starts. badState is the error for a
+	// damaged checkpoint, or nil.
+	damaged  bool
+	badState error
 
 	full       bool
 	stallUntil int64
@@ -37,6 +47,12 @@ type disk struct {
 
 func newDisk(n *node) *disk {
 	return &disk{n: n, fs: faultfs.New(), image: firstImage(n.w.set.nodes), cutAfter: -1}
+}
+
+// setImage makes im the durable checkpoint.
+func (d *disk) setImage(im *image) {
+	d.previous, d.image = d.image, im
+	d.newest = max(d.newest, im.meta.Index)
 }
 
 // fileSystem returns the file system for a process that starts.

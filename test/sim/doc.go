@@ -57,6 +57,15 @@
 // In a third of the seeds the cluster has keys: commands carry the access rules
 // that allowed them, and clients rewrite a rule all the time.
 //
+// With Config.Damage, runs are short, and also damage the disks of stopped nodes. A
+// segment of the log gets a wrong bit or a block of zeros, or is cut, emptied or
+// deleted. A checkpoint fails its checksum, or is replaced by the previous one. If
+// datadir.IsDamage accepts the error of the start, the node needs a ReadIndex at another
+// node, and then joins as its own replacement. The small files and their exchange are not
+// simulated; the tests of server/boot cover them. Damage hits only a minority, except in
+// one of ten seeds, where the cluster may stop instead of recovering. Zeros and deletions
+// are left out if they would erase the end of a log without a trace.
+//
 // # What is checked
 //
 // Raft, at every step:

@@ -73,6 +73,9 @@ func newFaults(w *world) *faults {
 		}
 		return !f.healed
 	})
+	if w.cfg.Damage {
+		f.startDamage()
+	}
 	return f
 }
 

@@ -76,6 +76,9 @@ func (s *database) Size() int64 { return int64(len(s.d.image.records)) }
 
 // Load implements state.DB.
 func (s *database) Load(fn func(k, v []byte) error) error {
+	if s.d.badState != nil {
+		return s.d.badState
+	}
 	for _, r := range s.d.image.records {
 		if err := fn(r.key, r.value); err != nil {
 			return err
@@ -98,14 +101,14 @@ func (s *database) replace(im *image) error {
 		d.cutAfter--
 		if d.cutAfter < 0 {
 			if d.n.w.chance(0.5) {
-				d.image = im
+				d.setImage(im)
 			}
 			return d.powerCut("a checkpoint")
 		}
 	}
 	failed := countDown(&d.failState)
 	if !failed || d.n.w.chance(0.5) {
-		d.image = im
+		d.setImage(im)
 	}
 	if failed {
 		return d.inject(syscall.EIO)

@@ -22,7 +22,10 @@ func (f *faults) injectMembers(k faultKind) {
 			w.after(w.between(0, 10*time.Second), func() { w.join(name) })
 		}
 	case resize:
-		c.size = pick(w, 1, 3, 3, 5)
+		size := pick(w, 1, 3, 3, 5)
+		if !w.cfg.Damage || len(w.lostNames()) < 2 { // two lost nodes could be a majority of the new voters
+			c.size = size
+		}
 	case swap:
 		// Operators change one node at a time. The wish may also be withdrawn.
 		a := c.node(f.randomNode().id)
@@ -64,7 +67,7 @@ func (f *faults) canLose(n *node) bool {
 	w := f.w
 	m := f.w.truth.members.last()
 	for _, a := range w.control.nodes {
-		if w.node(a.id) == nil || w.control.hasReplacement(a.name) {
+		if p := w.node(a.id); p == nil || p.disk.damaged || w.control.hasReplacement(a.name) {
 			return false
 		}
 	}

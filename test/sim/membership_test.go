@@ -112,7 +112,7 @@ func hasMajorities(m consensus.Members, has func(id uint64) bool) bool {
 func (w *world) synced(index, term uint64) func(id uint64) bool {
 	return func(id uint64) bool {
 		d := w.disks[id]
-		return d != nil && (index <= d.image.meta.Index || d.promises.hasSynced(index, term))
+		return d != nil && (index <= max(d.image.meta.Index, d.newest) || d.promises.hasSynced(index, term))
 	}
 }
 

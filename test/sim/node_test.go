@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/consensus/members"
 	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/server"
+	"github.com/doozer-store/doozer/server/datadir"
 	"github.com/doozer-store/doozer/server/history"
 	"github.com/doozer-store/doozer/server/state"
 )
@@ -30,6 +31,10 @@ type node struct {
 	exitedAt    int64 // time at which the last process exited
 	// gone is set if the machine and its disk no longer exist.
 	gone bool
+	// refuses is set while the node can't start because of damage. setAside counts the
+	// damaged nodes that the machine had before.
+	refuses  bool
+	setAside int
 	// lastMemberIndex is the index of the last membership change after which the
 	// node was a member, or 0.
 	lastMemberIndex uint64
@@ -120,6 +125,10 @@ func (n *node) start() {
 	if n.w.violation != nil {
 		return
 	}
+	if n.w.cfg.Damage && datadir.IsDamage(err) && (n.disk.damaged || n.disk.hadFault()) {
+		n.foundDamage(err)
+		return
+	}
 	if err != nil {
 		if !n.disk.hadFault() {
 			n.w.fail("node %d does not start: %v", n.id, err)
@@ -128,17 +137,26 @@ func (n *node) start() {
 		n.exited(err)
 		return
 	}
+	n.disk.damaged = false
+	n.refuses = false
 	n.commitAtStart = n.log.HardState().GetCommit()
 	n.scheduleTick(n.incarnation)
 	n.w.net.processStarted(n)
 	n.schedule()
 }
 
-func (n *node) open() error {
-	log, err := wal.Open(wal.Options{
-		Dir: "/log", Node: n.id, BootstrapID: n.w.bootstrap, FS: n.disk.fileSystem(), Foreground: true,
+// logDir is the directory of the log on each disk.
+const logDir = "/log"
+
+func (n *node) openLog(fs wal.FS) (*wal.Log, error) {
+	return wal.Open(wal.Options{
+		Dir: logDir, Node: n.id, BootstrapID: n.w.bootstrap, FS: fs, Foreground: true,
 		SegmentSize: n.w.set.segmentBytes, CacheBytes: n.w.set.cacheBytes,
 	})
+}
+
+func (n *node) open() error {
+	log, err := n.openLog(n.disk.fileSystem())
 	if err != nil {
 		return err
 	}

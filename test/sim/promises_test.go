@@ -64,7 +64,7 @@ func (d *disk) checkPromises(log *wal.Log) {
 	last, _ := log.LastIndex()
 	for i, e := range p.entries {
 		index := p.first + uint64(i)
-		if !e.synced || index < first && index <= d.image.meta.Index {
+		if !e.synced || index < first && index <= max(d.image.meta.Index, d.newest) {
 			continue
 		}
 		if term, err := log.Term(index); err != nil || term != e.term {

@@ -53,7 +53,11 @@ func newWorld(cfg Config) *world {
 		engine:    &engine{cfg: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, 0x600d)), metrics: server.NewMetrics()},
 		bootstrap: [16]byte{7},
 	}
-	if w.cfg.For == 0 {
+	switch {
+	case w.cfg.For != 0:
+	case w.cfg.Damage:
+		w.cfg.For = damageFor
+	default:
 		w.cfg.For = 60 * time.Second
 	}
 	w.drawSettings()
@@ -86,7 +90,7 @@ func (w *world) begin() {
 
 // heal ends all faults and requires that the cluster recovers: a write through
 // every node succeeds, all nodes and watches reach the same rev, and all nodes have
-// the same records.
+// the same records. A cluster in which more than a minority was damaged may stop instead.
 func (w *world) heal() {
 	if w.violation != nil {
 		return
@@ -113,15 +117,23 @@ func (w *world) heal() {
 	for i, n := range w.nodes {
 		probes[i] = newProbe(w, n)
 	}
-	whole := "probes"
+	checked, done := begin, false
 	w.runUntil(limit, func() bool {
-		whole = w.notRecovered(probes)
-		return whole == ""
+		if w.now-checked >= int64(time.Millisecond) { // a check costs more than most events
+			checked = w.now
+			done = w.notRecovered(probes) == "" || w.overDamaged && w.hasStopped()
+		}
+		return done
 	})
 	if w.violation != nil {
 		return
 	}
-	whole = w.notRecovered(probes)
+	whole := w.notRecovered(probes)
+	if whole != "" && w.overDamaged {
+		w.result.Stopped++
+		w.runUntil(w.now+int64(2*time.Second), nil) // the remaining nodes must give no wrong answer
+		return
+	}
 	if whole != "" {
 		w.fail("%v: %s\n%s", errNotRecovered, whole, w.status())
 		return

@@ -50,6 +50,8 @@ type world struct {
 	// If vanishing is set, all other nodes lose power when the next removed node is
 	// destroyed.
 	vanishing bool
+	// overDamaged is set once damage has hit more than a minority.
+	overDamaged bool
 }
 
 // node returns the machine with that ID, or nil if it doesn't exist.
