@@ -91,7 +91,8 @@ type Result struct {
 	Changes                int // membership changes
 	Restores, Recoveries   int // new timelines
 	Superseded             int // nodes that exited because of a newer timeline
-	Damaged, Rejoins       int // disks; nodes that replaced themselves
+	Damaged                int // disks
+	Repairs, Rejoins       int // logs that a start repaired; nodes that replaced themselves
 	Traceless              int // damage that was left out, because the end of a log would have vanished
 	Stopped                int // runs that ended with a damaged majority
 	Faults                 [numFaults]int

@@ -10,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/consensus/members"
+	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/consensus/wal/faultfs"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/server/datadir"
@@ -152,9 +153,13 @@ func (d *disk) damage() string {
 // log would vanish without a trace, which is outside the guarantees, erase does nothing and
 // returns "".
 func (d *disk) erase(what string, change func(*faultfs.MemFS)) string {
+	before := d.endOfLog(copyOf(d.fs))
+	if before == "" {
+		return "" // earlier damage hides the effect
+	}
 	trial := copyOf(d.fs)
 	change(trial)
-	if end := d.endOfLog(trial); end != "" && end != d.endOfLog(copyOf(d.fs)) && !d.n.w.cfg.Wrong.VanishedEnd {
+	if after := d.endOfLog(trial); after != "" && after != before && !d.n.w.cfg.Wrong.VanishedEnd {
 		d.n.w.result.Traceless++
 		return ""
 	}
@@ -162,9 +167,10 @@ func (d *disk) erase(what string, change func(*faultfs.MemFS)) string {
 	return what
 }
 
-// endOfLog describes the end of the log in fs. It returns "" if the log does not open.
+// endOfLog describes the end of the log in fs. It returns "" if the log does not open
+// without a repair.
 func (d *disk) endOfLog(fs *faultfs.MemFS) string {
-	log, err := d.n.openLog(fs)
+	log, err := wal.Open(d.n.logOptions(fs))
 	if err != nil {
 		return ""
 	}
@@ -254,7 +260,7 @@ func TestDamage(t *testing.T) {
 	for seed := range seeds(t, need.Size(30, 100)) {
 		total.add(mustRun(t, Config{Seed: seed + 1, Damage: true}))
 	}
-	if s := total.sum; s.Rejoins < total.runs/4 || s.Stopped == 0 {
-		t.Errorf("in %d seeds, %d nodes have rejoined and %d clusters have stopped", total.runs, s.Rejoins, s.Stopped)
+	if s := total.sum; s.Rejoins < total.runs/4 || s.Repairs == 0 || s.Stopped == 0 {
+		t.Errorf("%d seeds had %d rejoins, %d repaired logs and %d stopped clusters", total.runs, s.Rejoins, s.Repairs, s.Stopped)
 	}
 }

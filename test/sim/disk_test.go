@@ -20,6 +20,9 @@ type disk struct {
 	previous *image
 	newest   uint64
 
+	// segment is the newest segment of the log, as past.json has it.
+	segment uint64
+
 	promises promises
 
 	// damaged is set from damage until a process starts. badState is the error for a
@@ -53,6 +56,15 @@ func newDisk(n *node) *disk {
 func (d *disk) setImage(im *image) {
 	d.previous, d.image = d.image, im
 	d.newest = max(d.newest, im.meta.Index)
+}
+
+// recordSegment acts like datadir.Past.RecordSegment.
+func (d *disk) recordSegment(seq uint64) error {
+	if d.cut {
+		return faultfs.ErrPower
+	}
+	d.segment = seq
+	return nil
 }
 
 // fileSystem returns the file system for a process that starts.

@@ -59,12 +59,13 @@
 //
 // With Config.Damage, runs are short, and also damage the disks of stopped nodes. A
 // segment of the log gets a wrong bit or a block of zeros, or is cut, emptied or
-// deleted. A checkpoint fails its checksum, or is replaced by the previous one. If
-// datadir.IsDamage accepts the error of the start, the node needs a ReadIndex at another
-// node, and then joins as its own replacement. The small files and their exchange are not
-// simulated; the tests of server/boot cover them. Damage hits only a minority, except in
-// one of ten seeds, where the cluster may stop instead of recovering. Zeros and deletions
-// are left out if they would erase the end of a log without a trace.
+// deleted. A checkpoint fails its checksum, or is replaced by the previous one. The
+// log repairs what it can. If datadir.IsDamage accepts the error of the start, the
+// node needs a ReadIndex at another node, and then joins as its own replacement. The
+// small files and their exchange are not simulated; the tests of server/boot cover
+// them. Damage hits only a minority, except in one of ten seeds, where the cluster may
+// stop instead of recovering. Zeros and deletions are left out if they would erase the
+// end of a log without a trace.
 //
 // # What is checked
 //

@@ -148,15 +148,37 @@ func (n *node) start() {
 // logDir is the directory of the log on each disk.
 const logDir = "/log"
 
-func (n *node) openLog(fs wal.FS) (*wal.Log, error) {
-	return wal.Open(wal.Options{
+// logOptions returns the options for the node's log in fs, without any hooks.
+func (n *node) logOptions(fs wal.FS) wal.Options {
+	return wal.Options{
 		Dir: logDir, Node: n.id, BootstrapID: n.w.bootstrap, FS: fs, Foreground: true,
-		SegmentSize: n.w.set.segmentBytes, CacheBytes: n.w.set.cacheBytes,
-	})
+		SegmentSize: n.w.set.segmentBytes, CacheBytes: n.w.set.cacheBytes, Newest: n.disk.segment,
+	}
+}
+
+// openLog opens the log, like server/boot. Only damage may need a repair.
+func (n *node) openLog() (*wal.Log, error) {
+	d := n.disk
+	o := n.logOptions(d.fileSystem())
+	o.OnSegment = d.recordSegment
+	if d.damaged {
+		o.Checkpoint = func() (wal.Position, error) {
+			return wal.Position{Index: d.image.meta.Index, Term: d.image.meta.Term}, d.badState
+		}
+	}
+	log, err := wal.Open(o)
+	if err != nil {
+		return nil, err
+	}
+	if log.Repaired() != nil {
+		n.w.tracef("node %d repairs its log: %v", n.id, log.Repaired())
+		n.w.result.Repairs++
+	}
+	return log, d.recordSegment(log.Newest())
 }
 
 func (n *node) open() error {
-	log, err := n.openLog(n.disk.fileSystem())
+	log, err := n.openLog()
 	if err != nil {
 		return err
 	}

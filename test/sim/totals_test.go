@@ -38,6 +38,7 @@ func (t *totals) add(r Result) {
 	s.Recoveries += r.Recoveries
 	s.Superseded += r.Superseded
 	s.Damaged += r.Damaged
+	s.Repairs += r.Repairs
 	s.Rejoins += r.Rejoins
 	s.Traceless += r.Traceless
 	s.Stopped += r.Stopped
@@ -63,8 +64,8 @@ func (t *totals) report(took, used time.Duration) string {
 	fmt.Fprintf(&b, "%d calls completed by standbys, %d heartbeats that could wait\n", s.AtStandbys, s.Delayed)
 	fmt.Fprintf(&b, "%d rewrites of volatile files forgotten, %d of them left out of watches that resumed\n", s.Forgotten, s.LeftOut)
 	fmt.Fprintf(&b, "%d restores and %d recoveries; %d nodes exited because of a newer timeline\n", s.Restores, s.Recoveries, s.Superseded)
-	fmt.Fprintf(&b, "%d disks damaged, %d more spared because no trace would remain; %d rejoins; %d clusters stopped with a damaged majority\n",
-		s.Damaged, s.Traceless, s.Rejoins, s.Stopped)
+	fmt.Fprintf(&b, "%d disks damaged, %d more spared because no trace would remain\n", s.Damaged, s.Traceless)
+	fmt.Fprintf(&b, "%d logs repaired, %d rejoins; %d clusters stopped with a damaged majority\n", s.Repairs, s.Rejoins, s.Stopped)
 	n := 0
 	for _, c := range s.Faults {
 		n += c
