@@ -1202,7 +1202,8 @@ class Attempt {
     let reason = UNPROVEN
     try {
       const response = await this.#adapter.send(`${this.endpoint.url}/v1/status`, init, noop)
-      if (JSON.parse(decoder.decode(await this.readAll(response))).identity) return
+      const { identity } = JSON.parse(decoder.decode(await this.readAll(response)))
+      if (identity && !identity.includes(':')) return
     } catch (error) {
       if (error instanceof RetryableError) reason = error.message
     }

@@ -46,15 +46,16 @@ export class Attempt {
   }
 
   /**
-   * Checks that a port without TLS knows the token, and so is this cluster's. A cluster without keys accepts any token,
-   * but has no identity for it.
+   * Checks that a port without TLS knows the token, and so is this cluster's. A cluster without keys accepts any token.
+   * But it calls the caller by its address and port, and no identity has a colon.
    */
   async #checkToken() {
     const init = { method: 'GET', headers: {}, signal: this.#controller.signal }
     let reason = UNPROVEN
     try {
       const response = await this.#adapter.send(`${this.endpoint.url}/v1/status`, init, noop)
-      if (JSON.parse(decoder.decode(await this.readAll(response))).identity) return
+      const { identity } = JSON.parse(decoder.decode(await this.readAll(response)))
+      if (identity && !identity.includes(':')) return
     } catch (error) {
       if (error instanceof RetryableError) reason = error.message
     }

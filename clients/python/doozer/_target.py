@@ -143,7 +143,8 @@ class Target:
     def _knows_token(self, node: Endpoint, limit: Limit) -> bool:
         """Report whether a port without TLS knows the token, and so is this cluster's.
 
-        A cluster without keys accepts any token, but has no identity for it.
+        A cluster without keys accepts any token. But it calls the caller by its address
+        and port, and no identity has a colon.
         """
         if not self.token:
             return False
@@ -155,7 +156,8 @@ class Target:
                 status = json.loads(connection.getresponse().read(MAX_STATUS))
             except (http.client.HTTPException, ValueError):
                 return False
-        return isinstance(status, dict) and bool(status.get("identity"))
+        identity = status.get("identity") if isinstance(status, dict) else None
+        return isinstance(identity, str) and identity != "" and ":" not in identity
 
     def _dial_tls(self, node: Endpoint, limit: Limit) -> socket.socket:
         # Reading the files for each connection picks up renewed keys. If they are
