@@ -368,10 +368,14 @@ func (p *program) printRecovery(r *restore.Recovery, into string, lost []string)
 	case len(lost) == 0:
 		fmt.Fprintf(p.stdout, "\nSafe: all data of these nodes, up to rev %d.\n", r.Rev)
 	default:
+		safe := "all data of this node"
+		if slices.Contains(lost, r.Name) {
+			safe = "all writes"
+		}
 		fmt.Fprintf(p.stdout, `
-Safe: all data of this node, up to rev %d.
+Safe: %s, up to rev %d.
 Lost: later writes that only %s had. They can't be listed; a newer backup may have them.
-`, r.Rev, names)
+`, safe, r.Rev, names)
 	}
 	if r.Restored == nil {
 		return

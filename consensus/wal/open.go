@@ -17,12 +17,12 @@ func Open(o Options) (*Log, error) {
 		return nil, err
 	}
 	l, err := openIntact(o)
-	damage, ok := errors.AsType[*CorruptError](err)
-	if !ok || o.Checkpoint == nil {
+	damage := damageIn(err)
+	if damage == nil || o.Checkpoint == nil {
 		return l, err
 	}
-	if err := repair(o); err != nil {
-		return nil, fmt.Errorf("%w; it can't be repaired: %w", damage, err)
+	if why := repair(o); why != nil {
+		return nil, fmt.Errorf("%w; it can't be repaired: %w", err, why)
 	}
 	if l, err = openIntact(o); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -159,6 +160,27 @@ func TestDamageInTheLastBatchIsNeverRepaired(t *testing.T) {
 	name := f.names()[2]
 	for _, h := range harms()[:3] {
 		refused(t, covered(nil, m, 9), f.with(h, name, wal.Batches(f[name])[3]))
+	}
+}
+
+// The disk can't read one sector of the newest segment.
+func TestABadSector(t *testing.T) {
+	f, m := sealedLog(t)
+	name := f.names()[2]
+	for i, x := range wal.Batches(f[name]) {
+		fs := f.fs()
+		fs.SetFault(func(op faultfs.Op) error {
+			if op.Kind == faultfs.OpRead && op.Name == name && op.Off <= x[0] && x[0] < op.Off+int64(op.Len) {
+				return syscall.EIO
+			}
+			return nil
+		})
+		o := covered(fs, m, 8)
+		if i < 2 { // entries 7 and 8
+			same(t, open(t, o), m.from(8))
+		} else if _, err := wal.Open(o); !errors.Is(err, syscall.EIO) {
+			t.Errorf("batch %d: got %v", i, err)
+		}
 	}
 }
 

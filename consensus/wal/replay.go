@@ -342,7 +342,7 @@ func (w *window) load(off, n int64) ([]byte, error) {
 		w.buf = w.buf[:want]
 		if _, err := w.s.file.ReadAt(w.buf, off); err != nil {
 			w.buf = w.buf[:0]
-			return nil, fmt.Errorf("wal: read %s at %d: %w", w.s.name, off, err)
+			return nil, &readFailure{w.s.name, off, err}
 		}
 		w.off = off
 	}

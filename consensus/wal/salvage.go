@@ -65,7 +65,7 @@ func (r *Remains) readSegment(o *Options, name string, last bool) (whole bool, e
 		return false, fmt.Errorf("wal: open %s: %w", name, err)
 	}
 	defer f.Close()
-	s := &segment{name: name, file: f, end: sectorSize}
+	s := &segment{name: name, file: badSectorFile{f}, end: sectorSize}
 	w, h, err := readHeader(o, s)
 	if isDamage(err) {
 		return false, nil
