@@ -177,7 +177,7 @@ func (l *Log) write(b batch, sync bool) error {
 	l.written++
 	l.unsynced += len(l.buf)
 	l.metaDirty = false
-	l.sealed = len(b.entries) == 0
+	l.sealed = len(b.entries) == 0 && l.durable == l.written-1
 	s.end += int64(len(l.buf))
 	l.size.Add(int64(len(l.buf)))
 	if cap(l.buf) > maxKeptBuffer {

@@ -77,7 +77,7 @@ type Log struct {
 	durable   uint64        // sequence number of the last synced batch
 	unsynced  int           // bytes of batches above durable
 	metaDirty bool          // HardState or base changed only in memory; the next batch stores them
-	sealed    bool          // the last batch is known to have no entries
+	sealed    bool          // the last batch has no entries, and confirms all others as durable
 	next      chan prepared // delivers the segment being prepared; nil if not in progress
 
 	size     atomic.Int64  // bytes of headers and batches, for Size

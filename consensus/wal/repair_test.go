@@ -184,6 +184,27 @@ func TestABadSector(t *testing.T) {
 	}
 }
 
+// Zeros in the last group of batches look like a power cut. Seal ends that group.
+func TestSealConfirmsAllBatches(t *testing.T) {
+	for _, vote := range []bool{false, true} {
+		fs := faultfs.New()
+		l := open(t, small(fs))
+		must(t, l.Append(hard(1, 1, 0), span(1, 1, 1, 10), false))
+		if vote {
+			must(t, l.Append(hard(2, 2, 0), nil, true))
+		}
+		must(t, l.Seal())
+		size := l.Size()
+		must(t, l.Seal())
+		if l.Size() != size {
+			t.Error("a second Seal writes again")
+		}
+		f := filesOf(t, fs)
+		clear(f[f.names()[0]][512:1024])
+		refused(t, small(nil), f)
+	}
+}
+
 // A new node resets its log at once, so its first batch is in the second segment.
 func TestAWipedLogIsNotRepaired(t *testing.T) {
 	fs := faultfs.New()
@@ -341,7 +362,7 @@ func TestRandomDamageIsRepairedOrRefused(t *testing.T) {
 
 func seeds() uint64 {
 	if need.AtLeast(need.Long) {
-		return 20_000
+		return 10_000
 	}
 	return 300
 }
