@@ -30,6 +30,12 @@ func Join(checkpoint Position, logs ...*Remains) ([]*raftpb.Entry, error) {
 			}
 		}
 	}
+	for _, r := range logs {
+		// A log may lack the checkpoint's entry, and yet show that it continues it.
+		if entries, _ := r.After(checkpoint); len(entries) > 0 {
+			copies[Position{entries[0].GetIndex(), entries[0].GetTerm()}] = entryCopy{entries[0], checkpoint.Term}
+		}
+	}
 	end := checkpoint
 	before := map[Position]Position{checkpoint: {}} // of each position that can be reached
 	for _, p := range slices.SortedFunc(maps.Keys(copies), Position.Compare) {

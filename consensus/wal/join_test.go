@@ -2,6 +2,7 @@ package wal_test
 
 import (
 	"errors"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -132,5 +133,35 @@ func TestJoinRefusesLogsOfDifferentClusters(t *testing.T) {
 	}
 	if _, err := wal.Join(wal.Position{}, remains...); !errors.Is(err, wal.ErrForeign) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// The checkpoint's entry was in a segment that is removed, and a new term follows it.
+func TestJoinOfACompactedLog(t *testing.T) {
+	f, _ := sealedLog(t)
+	delete(f, f.names()[0])
+	r, err := wal.Salvage(small(f.fs()), 3)
+	must(t, err)
+	if entries, err := wal.Join(wal.Position{Index: 3, Term: 3}, r); len(entries) != 6 {
+		t.Errorf("%d entries, %v", len(entries), err)
+	}
+}
+
+// Intact batches that contradict each other prove nothing.
+func TestSalvageOfContradictions(t *testing.T) {
+	o := small(nil)
+	name := dir + "/" + wal.SegmentName(1, 1)
+	f, _ := sealedLog(t)
+	other := faultfs.New()
+	must(t, open(t, small(other)).Reset(1, 1, nil)) // its batch 1 is in segment 2
+	maps.Copy(f, filesOf(t, other))
+	for what, f := range map[string]files{
+		"gap":            {name: wal.MakeSegment(o, 4096, []byte{2, 8, 0, 0, 0, 0, 2, 1, 5, 'x'})},
+		"wrong last":     {name: wal.MakeSegment(o, 4096, []byte{3, 3, 0, 0, 9})},
+		"repeated batch": f,
+	} {
+		if _, err := wal.Salvage(small(f.fs()), 0); !errors.As(err, new(*wal.CorruptError)) {
+			t.Errorf("%s: %v", what, err)
+		}
 	}
 }

@@ -168,9 +168,8 @@ func (r *Remains) addEntry(body []byte) error {
 }
 
 func (r *Remains) addBase(body []byte) error {
-	var base Position
-	var last uint64
-	if err := decodeUints(body, &base.Index, &base.Term, &last); err != nil {
+	var base, term, last uint64
+	if err := decodeUints(body, &base, &term, &last); err != nil {
 		return err
 	}
 	if r.adrift {
@@ -178,9 +177,6 @@ func (r *Remains) addBase(body []byte) error {
 	}
 	if last != r.last() {
 		return fmt.Errorf("base record: the last entry before it should be %d, but is %d", last, r.last())
-	}
-	if base.Index == r.base.Index {
-		r.base = base
 	}
 	return nil
 }
@@ -208,18 +204,18 @@ func (r *Remains) End() (_ Position, ok bool) {
 	return Position{r.last(), cmp.Or(r.term(r.last()), r.hs.term)}, r.whole && !r.adrift
 }
 
-// After returns the entries that follow a checkpoint, whose index must not be below the
-// one given to Salvage. It returns an error unless these entries and the HardState are
-// certainly those that the intact log had.
+// After returns the entries that follow a checkpoint. It returns an error unless these
+// entries and the HardState are certainly those that the intact log had.
 func (r *Remains) After(checkpoint Position) ([]*raftpb.Entry, error) {
 	end, ok := r.End()
+	first := max(r.base.Index, r.after)
 	switch {
 	case !ok || r.hs.commit > end.Index:
 		return nil, errors.New("the end of the log is lost, and may have had a vote or a write")
 	case end.Index < checkpoint.Index:
 		return nil, nil
-	case r.base.Index > checkpoint.Index:
-		return nil, fmt.Errorf("the log is intact only after entry %d, and the checkpoint ends at %d", r.base.Index, checkpoint.Index)
+	case first > checkpoint.Index:
+		return nil, fmt.Errorf("the log is intact only after entry %d, and the checkpoint ends at %d", first, checkpoint.Index)
 	}
 	// After a crash during the installation of a snapshot, the log may be an old one,
 	// whose uncommitted entries don't continue the checkpoint.
