@@ -312,6 +312,12 @@ var table = []Drill{
 		setUp:   smallDisk,
 	},
 	{
+		Name:    "damaged-disk",
+		Summary: "files of a stopped minority are damaged; the nodes repair themselves, and vote again",
+		steps:   []step{damagedDisks},
+		setUp:   swapSoon,
+	},
+	{
 		Name:    "wiped",
 		Summary: "a node refuses to start after its data was wiped, and works when the data is back",
 		steps:   []step{wiped},

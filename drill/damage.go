@@ -1,0 +1,63 @@
+package drill
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/drill/cluster"
+)
+
+// damagedDisks kills as many nodes as the cluster can lose, and damages a file of each. When
+// they start again with the same flags, they must repair themselves and report it.
+func damagedDisks(x *scene) {
+	for _, n := range aMinority(x) {
+		oldID := x.idOf(n)
+		x.markDown(n)
+		n.Kill()
+		what, err := x.damageFile(n)
+		x.noError(err)
+		x.addFault("damaged disk", func() {
+			n.Restart()
+			x.checkRepaired(n, oldID)
+		}, "%s of %s", what, x.label(n))
+	}
+}
+
+// damageFile damages a random file of a stopped node, so that the node can't start with it.
+func (x *scene) damageFile(n *cluster.Node) (what string, err error) {
+	segments, err := filepath.Glob(filepath.Join(n.DataDir(), "log", "*.wal"))
+	if err != nil || len(segments) == 0 {
+		return "", fmt.Errorf("find the log of node %s: %q, %v", n.Name, segments, err)
+	}
+	path := []string{slices.Max(segments), filepath.Join(n.DataDir(), "state.db"), filepath.Join(n.DataDir(), "identity.json")}[x.r.IntN(3)]
+	name := filepath.Base(path)
+	if x.r.IntN(2) == 0 {
+		return name + " cut short", os.Truncate(path, 100)
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	_, err = f.Write([]byte(strings.Repeat("?", 64<<10)))
+	return "garbage in " + name, err
+}
+
+// checkRepaired waits until a node votes in place of its damaged predecessor, and checks that
+// it reports the repair.
+func (x *scene) checkRepaired(n *cluster.Node, oldID string) {
+	x.await("node "+n.Name+" votes under a new id, and the old one is removed", func() bool {
+		named := slices.DeleteFunc(x.members(), func(m client.Member) bool { return m.Name != n.Name })
+		return len(named) == 1 && named[0].Voter && fmt.Sprint(named[0].ID) != oldID
+	})
+	var err error
+	warning := x.c.Status()[n.Name].Warning
+	if !strings.Contains(warning, "was repaired") {
+		err = fmt.Errorf("the status of node %s lacks its repair: %q", n.Name, warning)
+	}
+	x.addCheck("the node repairs itself", err, "node %s: %s", n.Name, warning)
+}
