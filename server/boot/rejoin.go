@@ -28,7 +28,7 @@ func (n *Node) rejoin(damage error) error {
 	if err != nil {
 		return err
 	}
-	if old == nil && n.cfg.Cluster == "" && n.cfg.Join == "" || old != nil && isAlone(old) {
+	if old == nil && n.cfg.Cluster == "" && n.cfg.Join == "" || old != nil && old.Alone() {
 		return fmt.Errorf("%w; %s", damage, remedyAlone)
 	}
 	if old == nil || n.cfg.NoRejoin {
@@ -40,9 +40,6 @@ func (n *Node) rejoin(damage error) error {
 	}
 	return nil
 }
-
-// isAlone reports whether a node is the only one of its cluster, as far as it knows.
-func isAlone(s *datadir.Spare) bool { return len(s.Members) == 0 && len(s.Identity.Members) == 1 }
 
 // reportRejoin reports the repair if the node has replaced a damaged one.
 func (n *Node) reportRejoin() {

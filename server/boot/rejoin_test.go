@@ -381,6 +381,18 @@ func TestRejoinAfterAPowerCut(t *testing.T) {
 	})
 }
 
+// TestRejoinAtAnUpgrade damages a directory without spare.json, as earlier versions leave it.
+func TestRejoinAtAnUpgrade(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.startWithJewel()
+		c.stop("c")
+		c.damage("c", "spare.json", os.Remove)
+		c.damage("c", datadir.StateFile, harms["flipped"])
+		c.start("c")
+		c.wantWhole()
+	})
+}
+
 // TestJoinedNodeRejoins checks that a node with --join does not take a directory without
 // identity, log and checkpoint for a new one. It would get its old id again.
 func TestJoinedNodeRejoins(t *testing.T) {

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -50,21 +51,39 @@ func readSpare(dir string) (*Spare, error) {
 	return s, nil
 }
 
-// Recall returns what a damaged directory still knows about its node, or nil if the node
-// is unknown. It fails if the node must stay out of its cluster.
-func Recall(dir string) (*Spare, error) {
-	if _, err := OpenPast(dir); err != nil && !IsDamage(err) {
+// Remains is what a damaged directory still knows about its node.
+type Remains struct {
+	Spare
+	// Peers and Past are nil if their files are damaged.
+	Peers map[uint64]KnownPeer
+	Past  *Past
+}
+
+// Alone reports whether the node is the only one of its cluster, as far as it knows.
+func (r *Remains) Alone() bool {
+	return len(r.Identity.Members) == 1 && len(r.Members)+len(r.Peers) == 0
+}
+
+// Recall reads a damaged directory. It returns nil if the node is unknown, and fails if the
+// node must stay out of its cluster.
+func Recall(dir string) (*Remains, error) {
+	past, err := OpenPast(dir)
+	if err != nil && !IsDamage(err) {
 		return nil, err
 	}
-	s, _ := readSpare(dir) // the other file may be enough
-	id, err := readIdentity(dir)
-	if err != nil {
-		return s, nil
+	r := &Remains{Past: past}
+	// Any of these files may be the damaged one.
+	r.Peers, _ = readPeers(dir)
+	r.Identity, _ = readIdentity(dir)
+	spare, _ := readSpare(dir)
+	if spare != nil && (r.Identity == nil || r.Identity.Incarnation == spare.Identity.Incarnation) {
+		r.Identity = cmp.Or(r.Identity, spare.Identity)
+		r.Members = spare.Members
 	}
-	if s == nil || s.Identity.Incarnation != id.Incarnation {
-		return &Spare{Identity: id}, nil
+	if r.Identity == nil {
+		return nil, nil
 	}
-	return &Spare{Identity: id, Members: s.Members}, nil
+	return r, nil
 }
 
 // SetAside returns the paths of the directories with damaged files in a data directory.
@@ -85,13 +104,15 @@ func BeginRejoin(dir string) (stage string, err error) {
 	return stage, wholefile.MkdirAll(stage)
 }
 
-// Succeed makes id the successor of old. It keeps the addresses of old, so that the same
-// flags have the same meaning.
+// Succeed makes id, which has just joined, the successor of old. It keeps the addresses of a
+// first member, so that the same flags have the same meaning.
 func (id *Identity) Succeed(old *Identity, now time.Time) {
-	id.Addresses = old.Addresses
-	id.Listened = old.Listened
+	if old.Dialled() {
+		id.Inherited = true
+		id.Addresses = old.Addresses
+		id.Listened = old.Listened
+	}
 	id.Keyed = old.Keyed
-	id.Inherited = old.Dialled()
 	id.Aside = fmt.Sprintf("%s%d-%s", asidePrefix, old.ID, now.UTC().Format("20060102T150405Z"))
 }
 

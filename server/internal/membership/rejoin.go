@@ -2,6 +2,7 @@ package membership
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,8 +14,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/consensus/members"
+	"github.com/doozer-store/doozer/consensus/transport"
 	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/proto/peerpb"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/ctl"
 	"github.com/doozer-store/doozer/server/datadir"
@@ -25,7 +28,7 @@ import (
 // addresses but a new id. The caller has locked the data directory. Rejoin writes to it only
 // after a majority has confirmed that old is a member, and changes no file of old: that is
 // left to datadir.FinishRejoin.
-func Rejoin(cfg Config, old *datadir.Spare) error {
+func Rejoin(cfg Config, old *datadir.Remains) error {
 	m := &Member{cfg: cfg, log: cfg.Logger}
 	id := old.Identity
 	if err := id.UseFlags(m.flags()); err != nil {
@@ -34,12 +37,7 @@ func Rejoin(cfg Config, old *datadir.Spare) error {
 	if aside := datadir.SetAside(cfg.DataDir); len(aside) >= datadir.MaxSetAside {
 		return fmt.Errorf("the disk was damaged %d times before, so replace it, or delete %s", len(aside), strings.Join(aside, " and "))
 	}
-	targets, _ := address.ParseJoin(cfg.Join) // validated before, unless it is empty
-	targets = slices.Concat(targets, old.Members)
-	if len(targets) == 0 {
-		return errors.New("it knows no other node, so add --join")
-	}
-	by, err := m.awaitMajority(id, targets)
+	by, err := m.awaitMajority(old)
 	if err != nil {
 		return err
 	}
@@ -51,24 +49,67 @@ func Rejoin(cfg Config, old *datadir.Spare) error {
 	return m.joinAsSuccessor(id)
 }
 
-// awaitMajority returns the first of targets that confirms the membership of old. After a
+// awaitMajority returns the address of a node that confirms the membership of old. After a
 // power cut, the other nodes may start later than this one.
-func (m *Member) awaitMajority(old *datadir.Identity, targets []string) (addr string, err error) {
+func (m *Member) awaitMajority(old *datadir.Remains) (addr string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
 	defer cancel()
-	reasons := make([]string, len(targets))
+	given, _ := address.ParseJoin(m.cfg.Join) // validated before, unless it is empty
 	for {
-		for i, addr := range targets {
-			err := m.confirmMember(old, addr)
+		known := old.Members
+		if len(known) == 0 {
+			known = m.askForAddresses(old)
+		}
+		var reasons []string
+		for _, addr := range slices.Concat(given, known) {
+			err := m.confirmMember(old.Identity, addr)
 			if err == nil {
 				return addr, nil
 			}
-			reasons[i] = addr + ": " + plainMessage(err)
+			reasons = append(reasons, addr+": "+plainMessage(err))
 		}
 		if sleep.For(ctx, registerRetry) != nil {
-			return "", fmt.Errorf("no majority confirms that it is a member (%s)", strings.Join(reasons, "; "))
+			return "", fmt.Errorf("no majority confirms that it is a member (%s)", cmp.Or(strings.Join(reasons, "; "), "it has found no other node"))
 		}
 	}
+}
+
+// askForAddresses returns the client addresses of the peers that welcome old. Earlier
+// versions don't save them, and an upgrade is a likely time to find damage.
+func (m *Member) askForAddresses(old *datadir.Remains) (addrs []string) {
+	if old.Past == nil {
+		return nil
+	}
+	id := old.Identity
+	bootstrap := id.BootstrapID()
+	for to, peer := range old.Peers {
+		w, err := m.greet(peer, &peerpb.Hello{
+			From: id.ID, To: to, Name: id.Name, Version: m.cfg.Version, Level: NewestLevel,
+			BootstrapId: bootstrap[:], Incarnation: id.IncarnationID(), Past: old.Past.Message(),
+			Protocol: transport.Protocol, OldestProtocol: transport.OldestProtocol,
+		})
+		if err == nil && w.GetAddr() != "" {
+			addrs = append(addrs, w.GetAddr())
+		}
+	}
+	return addrs
+}
+
+// greet sends a hello to a peer, and closes the connection after the response.
+func (m *Member) greet(peer datadir.KnownPeer, hello *peerpb.Hello) (*peerpb.Welcome, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), whoTimeout)
+	defer cancel()
+	conn, err := m.dialOnce(peer.Addr(), m.cfg.Keys.DialPeer(peer.Name))
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	stream, err := peerpb.NewPeerClient(conn).Messages(ctx)
+	if err != nil {
+		return nil, err
+	}
+	_ = stream.Send(&peerpb.Envelope{Hello: hello}) // if it fails, Recv returns the reason
+	return stream.Recv()
 }
 
 // confirmMember returns nil if the node at addr, backed by a majority, has old as a member
