@@ -22,7 +22,8 @@ import (
 )
 
 // remedyOldCopy is the remedy for a node that runs on an older copy of its directory.
-const remedyOldCopy = "use the directory with which the node last ran; if that is lost, start it with an empty one and --join"
+const remedyOldCopy = "use the directory with which the node last ran, or an empty one and --join, " +
+	"or restore all directories from copies made while all were stopped"
 
 // refusals records which peers refuse this node, and decides whether it must exit.
 // Any program can listen at a peer's address and refuse calls, so the node exits
