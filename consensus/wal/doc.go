@@ -114,7 +114,8 @@
 // damaged, it may have had a newer vote than any other batch, so Open refuses. Seal
 // keeps the entries of a checkpoint out of the last batch. The repair writes the
 // HardState and the entries after the checkpoint to a new segment, and removes all
-// others.
+// others. Open also refuses a log that lacks its oldest segments without a record of
+// their removal, because that record may have vanished with the last batches.
 //
 // A valid batch header shows where the next batch starts. After an invalid one,
 // Salvage searches the following sectors, which may contain a client's data. That

@@ -18,7 +18,7 @@ func Open(o Options) (*Log, error) {
 	}
 	l, err := openIntact(o)
 	damage := damageIn(err)
-	if damage == nil || o.Checkpoint == nil {
+	if damage == nil || o.Checkpoint == nil || errors.Is(err, errEndInDoubt) {
 		return l, err
 	}
 	if why := repair(o); why != nil {
@@ -30,6 +30,10 @@ func Open(o Options) (*Log, error) {
 	l.repaired = damage
 	return l, nil
 }
+
+// errEndInDoubt marks a log that lacks the record of why its oldest segments are gone. That
+// record may have vanished with the last batches, and a repair would hide their loss.
+var errEndInDoubt = errors.New("the end of the log may be lost")
 
 // openIntact opens a log that has no damage.
 func openIntact(o Options) (*Log, error) {
@@ -71,10 +75,11 @@ func (l *Log) open() error {
 		l.size.Add(l.active.end)
 	}
 	if first := l.segments[0]; first.seq > 1 && first.end == sectorSize {
-		return &CorruptError{names[0], sectorSize, "the segment is empty, but older segments were removed, which requires a synced batch in it"}
+		const reason = "the segment is empty, but older segments were removed, which requires a synced batch in it"
+		return fmt.Errorf("%w; %w", &CorruptError{names[0], sectorSize, reason}, errEndInDoubt)
 	}
 	if err := l.index.check(); err != nil {
-		return &CorruptError{names[0], 0, err.Error()}
+		return fmt.Errorf("%w; %w", &CorruptError{names[0], 0, err.Error()}, errEndInDoubt)
 	}
 	if err := r.repairTail(); err != nil {
 		return err

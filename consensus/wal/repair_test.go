@@ -121,7 +121,8 @@ func refused(t *testing.T, o wal.Options, f files) {
 }
 
 // Each batch of each segment is damaged in each way, with a checkpoint at each entry. The
-// log opens if, and only if, the checkpoint covers the damage and the log's end is intact.
+// log opens if, and only if, the checkpoint covers the damage and the log's end is
+// certainly intact.
 func TestDamageThatACheckpointCovers(t *testing.T) {
 	f, m := sealedLog(t)
 	for s, name := range f.names() {
@@ -136,7 +137,7 @@ func TestDamageThatACheckpointCovers(t *testing.T) {
 					for index := uint64(1); index <= 9; index++ {
 						o := covered(damaged.fs(), m, index)
 						o.Newest = 3
-						if index < lost || h.file && s == 2 {
+						if index < lost || h.file && s == 2 || h.name == "deleted" && s == 0 {
 							refused(t, o, damaged)
 							continue
 						}
@@ -161,6 +162,19 @@ func TestDamageInTheLastBatchIsNeverRepaired(t *testing.T) {
 	for _, h := range harms()[:3] {
 		refused(t, covered(nil, m, 9), f.with(h, name, wal.Batches(f[name])[3]))
 	}
+}
+
+// The last batches, with a vote and the record of a compaction, have vanished. That looks like
+// a deleted oldest segment, so neither is repaired.
+func TestVanishedCompactionIsNeverRepaired(t *testing.T) {
+	f, m := sealedLog(t)
+	fs := f.fs()
+	l := open(t, small(fs))
+	must(t, l.Append(hard(10, 1, 9), nil, true))
+	must(t, l.Compact(3, m.term(3)))
+	must(t, l.Close())
+	maps.DeleteFunc(f, func(name string, _ []byte) bool { return !slices.Contains(fs.Files(), name) })
+	refused(t, covered(nil, m, 9), f)
 }
 
 // The disk can't read one sector of the newest segment.
