@@ -109,6 +109,10 @@ func (w *world) canDamage(n *node) bool {
 // changed nothing.
 func (d *disk) damage() string {
 	w := d.n.w
+	if d.erased && d.damaged {
+		return "" // more damage could destroy the only trace
+	}
+	d.erased = false
 	switch kind := w.rng.IntN(10); {
 	case kind == 0:
 		d.badState = &checkpoint.CorruptError{Path: datadir.StateFile, Reason: "a block fails its checksum"}
@@ -164,6 +168,7 @@ func (d *disk) erase(what string, change func(*faultfs.MemFS)) string {
 		return ""
 	}
 	change(d.fs)
+	d.erased = true
 	return what
 }
 

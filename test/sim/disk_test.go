@@ -29,6 +29,8 @@ type disk struct {
 	// damaged checkpoint, or nil.
 	damaged  bool
 	badState error
+	// erased is set if the last damage has erased a part of the log.
+	erased bool
 
 	full       bool
 	stallUntil int64
