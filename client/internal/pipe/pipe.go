@@ -363,8 +363,9 @@ func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
 	p.completed += len(calls)
 	if len(b.replies) == 0 { // a receipt for a part of an upload
 		p.monitored.m.Progress()
+	} else {
+		p.monitored.Responded()
 	}
-	p.monitored.Responded()
 	if p.pending > 0 {
 		p.monitored.Expect(time.Now())
 	}

@@ -315,7 +315,7 @@ func TestExpiry(t *testing.T) {
 					t.Errorf("the call with %d ms returned %d after %v", ms, got, d)
 				}
 			}
-			s.respond()
+			s.respond(&doozerpb.Request{Tag: pingTag})
 			time.Sleep(time.Minute)
 		}
 	})

@@ -9,8 +9,8 @@ import (
 // MaxSilence bounds how long a pending call stays at a silent node after its response
 // was due, in every state of the client. A response is due at once, or after the
 // call's Delay. The call goes to another node, provided that one responds.
-// A node is not silent while a transfer makes progress. The times of sessions depend
-// on this bound.
+// A node is not silent while a transfer makes progress, or pauses for up to maxPause. The
+// times of sessions depend on this bound.
 const MaxSilence = 2 * time.Second
 
 const (
@@ -21,6 +21,12 @@ const (
 	pingAfter   = 400 * time.Millisecond
 	silentAfter = 400 * time.Millisecond
 	CloseAfter  = 1500 * time.Millisecond
+
+	// If a full queue drops a packet, nothing can be read until TCP's copy has passed that
+	// queue. So a transfer may pause for pauseFactor times as long as a ping has waited
+	// behind it, up to maxPause. On a fast link no ping waits, and nothing may pause.
+	pauseFactor = 2
+	maxPause    = 3 * time.Second
 )
 
 // Monitor detects that the node at the other end of a connection is silent. The streams
@@ -29,7 +35,8 @@ const (
 // this process may have been suspended, never counts against the node.
 //
 // A ping may wait behind a large message in either direction. So the time begins
-// again whenever a transfer on the connection makes progress.
+// again whenever a transfer on the connection makes progress, after the pause that this
+// transfer may take.
 //
 // Set OnSilent before use. A Monitor is safe for concurrent use.
 type Monitor struct {
@@ -41,8 +48,8 @@ type Monitor struct {
 	streams map[*Stream]struct{}
 	timer   *time.Timer // runs check
 	next    time.Time   // when timer fires; zero if it doesn't
-	// progressed is the time of the last call of Progress.
-	progressed time.Time
+	// moving is the time until which transfers count as making progress.
+	moving time.Time
 }
 
 // Stream is a monitored stream.
@@ -104,23 +111,33 @@ func (s *Stream) Responded() {
 func (m *Monitor) Progress() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.progressed = time.Now()
+	now := time.Now()
+	var pause time.Duration
+	for s := range m.streams {
+		if !s.pinged.IsZero() {
+			pause = max(pause, pauseFactor*now.Sub(s.pinged))
+		}
+	}
+	if until := now.Add(min(pause, maxPause)); until.After(m.moving) {
+		m.moving = until
+	}
 	if !m.next.IsZero() { // after a long silence, the next check is far away
-		m.checkAt(m.progressed.Add(pingAfter + silentAfter))
+		m.checkAt(m.moving.Add(pingAfter + silentAfter))
 	}
 }
 
-// ProgressedSince reports whether Progress was called after t.
+// ProgressedSince reports whether a transfer has made progress after t, or may only have
+// paused then.
 func (m *Monitor) ProgressedSince(t time.Time) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.progressed.After(t)
+	return m.moving.After(t)
 }
 
 // waited returns the age of the unanswered ping. After progress, the ping counts as
 // sent when a new one would be, so the age can be negative. The caller holds s.m.mu.
 func (s *Stream) waited(now time.Time) time.Duration {
-	return min(now.Sub(s.pinged), now.Sub(s.m.progressed)-pingAfter)
+	return min(now.Sub(s.pinged), now.Sub(s.m.moving)-pingAfter)
 }
 
 // Silent reports whether a ping has been unanswered for silentAfter.

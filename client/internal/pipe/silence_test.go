@@ -39,13 +39,26 @@ func TestMonitor(t *testing.T) {
 			time.Sleep(500 * ms)
 			b.Responded()
 		}, []string{"400ms ping a", "800ms silent", "1.9s final"}},
-		{"progress restarts the time", func(m *Monitor, a, b *Stream) {
+		{"a long transfer may pause", func(m *Monitor, a, b *Stream) {
 			a.Expect(time.Now())
 			for range 10 {
 				time.Sleep(700 * ms)
 				m.Progress()
 			}
-		}, []string{"400ms ping a", "7.8s silent", "8.9s final"}},
+		}, []string{"400ms ping a", "10.8s silent", "11.9s final"}},
+		{"a short transfer may pause briefly", func(m *Monitor, a, b *Stream) {
+			a.Expect(time.Now())
+			time.Sleep(700 * ms)
+			m.Progress()
+		}, []string{"400ms ping a", "2.1s silent", "3.2s final"}},
+		{"the traffic of a busy client may not pause", func(m *Monitor, a, b *Stream) {
+			for range 70 {
+				time.Sleep(100 * ms)
+				a.Responded()
+				a.Expect(time.Now())
+				m.Progress()
+			}
+		}, []string{"7.4s ping a", "7.8s silent", "8.9s final"}},
 		{"after a suspension", func(m *Monitor, a, b *Stream) { b.Expect(time.Now().Add(-time.Hour)) }, []string{"0s ping b", "400ms silent", "1.5s final"}},
 		{"removed", func(m *Monitor, a, b *Stream) {
 			a.Expect(time.Now())
