@@ -178,10 +178,10 @@ func (m *Member) wrongAddress(id uint64) string {
 	}
 	at := m.roster.Get(id)
 	remedy := "correct its address in the --cluster of " + m.id.Name
-	if at.Addr() != at.Given {
+	if _, worked := m.transport.Peer(id); worked || at.Addr() != at.Given {
 		remedy = fmt.Sprintf("start it with --peer-advertise HOST:PORT, where %s can reach it", m.id.Name)
 	}
-	return fmt.Sprintf("node %s reaches %s but can't be reached at %s: %s", m.roster.Name(id), m.id.Name, at.Addr(), remedy)
+	return fmt.Sprintf("node %s reaches %s but can't be reached at %s: check the network, or %s", m.roster.Name(id), m.id.Name, at.Addr(), remedy)
 }
 
 // Who implements server.Members.

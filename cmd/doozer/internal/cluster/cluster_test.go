@@ -4,10 +4,12 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
+	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/drill/cluster"
 )
 
@@ -71,7 +73,7 @@ func TestStatusNoMajority(t *testing.T) {
 func TestStatusUnreachable(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		n.Cluster.Nodes()[0].Crash()
-		if inv := n.Do("", "status"); inv.Status != cli.StatusError || !strings.Contains(inv.Stdout.String(), "0 of 1 reachable, NO LEADER") {
+		if inv := n.Do("", "status"); inv.Status != cli.StatusError || !strings.Contains(inv.Stdout.String(), "0 of 1 reachable, LEADER UNKNOWN") {
 			t.Errorf("status %d, stdout %q, stderr %q", inv.Status, &inv.Stdout, &inv.Stderr)
 		}
 	})
@@ -130,4 +132,14 @@ func TestRealCluster(t *testing.T) {
 	if inv := program.Do(c.URI(), "", "get", "/x"); inv.Stdout.String() != "2" {
 		t.Errorf("/x is %q", inv.Stdout.String())
 	}
+}
+
+// A node that the others reach gets more time than a lost packet takes.
+func TestStatusOfLateNode(t *testing.T) {
+	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+		c := n.Cluster
+		n.Addr = c.URI()
+		c.SlowClients(doozertest.Link{Delay: 600 * time.Millisecond}, clitest.Others(c, c.Leader())[0])
+		clitest.Step{Line: "status", Stdout: `cluster .*, 3 of 3 reachable, leader .*`}.On(t, n)
+	})
 }

@@ -118,9 +118,9 @@ func (h *health) count() {
 // started yet does not know the addresses of its members, so queried nodes without
 // an id count as members.
 func withMissingMembers(nodes []client.NodeStatus) []client.NodeStatus {
-	all := slices.Clone(nodes)
+	all := withIDs(nodes)
 	unidentified := 0
-	for _, n := range nodes {
+	for _, n := range all {
 		unidentified += b2i(n.ID == 0)
 	}
 	counted := map[uint64]bool{} // members for which a node without an id stands
@@ -136,6 +136,22 @@ func withMissingMembers(nodes []client.NodeStatus) []client.NodeStatus {
 				unidentified--
 			default:
 				all = append(all, client.NodeStatus{Addr: m.Addr, ID: m.ID, Name: m.Name})
+			}
+		}
+	}
+	return all
+}
+
+// withIDs returns a copy of nodes in which those that did not respond have the id of the
+// member at their address. The client lacks these ids if it failed to read the members.
+func withIDs(nodes []client.NodeStatus) []client.NodeStatus {
+	all := slices.Clone(nodes)
+	for _, by := range nodes {
+		for _, m := range by.Members {
+			listed := slices.ContainsFunc(all, func(n client.NodeStatus) bool { return n.ID == m.ID })
+			i := slices.IndexFunc(all, func(n client.NodeStatus) bool { return n.ID == 0 && n.Addr == m.Addr })
+			if !listed && i >= 0 {
+				all[i].ID = m.ID
 			}
 		}
 	}
@@ -206,6 +222,8 @@ func (h *health) summary() string {
 		epoch = strconv.FormatUint(h.reference.Epoch, 10)
 	}
 	switch {
+	case h.reference == nil:
+		leader = "LEADER UNKNOWN"
 	case h.leader != 0:
 		leader = "leader " + h.nameOf(h.leader)
 	case h.unreached != 0:

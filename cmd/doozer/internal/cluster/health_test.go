@@ -124,6 +124,20 @@ ID  NAME  ROLE      ADDRESS        REV  LAG   AGE       DB       LOG  VERSION  R
 `,
 		},
 		{
+			"a member whose id the client doesn't know",
+			[]client.NodeStatus{
+				up(1, client.RoleLeader, 120), up(2, client.RoleFollower, 120),
+				{Addr: "10.0.0.3:8046", Err: errors.New("connection refused")},
+			}, true, 1,
+			`cluster abcd, epoch 1, 2 of 3 reachable, leader n1 (1)
+
+ID  NAME  ROLE      ADDRESS        REV  LAG   AGE       DB       LOG  VERSION  REACHABLE
+ 1  n1    leader*   10.0.0.1:8046  120    0  0.0s  3.0 MiB  64.0 MiB  v1.2.3   yes
+ 2  n2    follower  10.0.0.2:8046  120    0  0.0s  3.0 MiB  64.0 MiB  v1.2.3   yes
+ 3  n3    -         10.0.0.3:8046    -    -     -        -         -  -        no: connection refused
+`,
+		},
+		{
 			"address of a replaced node",
 			[]client.NodeStatus{
 				up(1, client.RoleLeader, 120), up(2, client.RoleFollower, 120), up(3, client.RoleFollower, 120),
@@ -141,7 +155,7 @@ ID  NAME  ROLE      ADDRESS        REV  LAG   AGE       DB       LOG  VERSION  R
 		{
 			"no node responds",
 			[]client.NodeStatus{{Addr: "10.0.0.9:8046", Err: errors.New("timed out")}}, false, 0,
-			`cluster -, epoch -, 0 of 1 reachable, NO LEADER
+			`cluster -, epoch -, 0 of 1 reachable, LEADER UNKNOWN
 
 ID  NAME  ROLE  ADDRESS        REV  LAG  AGE  DB  LOG  VERSION  REACHABLE
  -  -     -     10.0.0.9:8046    -    -    -   -    -  -        no: timed out

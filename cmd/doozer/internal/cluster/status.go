@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -23,10 +24,10 @@ func (c *command) addStatus(root *cobra.Command) {
 		Synonyms: []string{"health"},
 		Short:    "Show the state of all nodes",
 		Long: `Status queries every node and prints a row for each: its role (* marks the leader), its
-rev and how many revs it is behind the leader, the age of its data (the time since it
-last heard from a leader), and the size of its database and of its log. It does not need
-a majority, and reports whether there is one. If the nodes belong to several clusters,
-it shows each cluster and fails.`,
+rev and how many revs it is behind the leader, the age of its data (the time since a
+majority confirmed that it is up to date), and the size of its database and of its log.
+It does not need a majority, and reports whether there is one. If the nodes belong to
+several clusters, it shows each cluster and fails.`,
 		Examples: []string{
 			"doozer status",
 			"doozer status -o json | jq .ok",
@@ -76,6 +77,9 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(nodes, func(n client.NodeStatus) bool { return mayBeLate(n, nodes) }) {
+		nodes = c.askPatiently(ctx, nodes)
+	}
 	found := newClusters(nodes)
 	for _, h := range found {
 		h.wide = wide
@@ -89,6 +93,30 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 		return err
 	}
 	return found.err()
+}
+
+// patientTimeout is the time that nodes get at a second try. TCP repeats a lost attempt to
+// connect only after a second, which is all that they get at the first.
+const patientTimeout = 3 * time.Second
+
+// mayBeLate reports whether n did not respond in time, although another node is connected to it.
+func mayBeLate(n client.NodeStatus, all []client.NodeStatus) bool {
+	connected := func(m client.Member) bool { return m.Connected && m.Addr == n.Addr }
+	reaches := func(by client.NodeStatus) bool { return slices.ContainsFunc(by.Members, connected) }
+	return errors.Is(n.Err, context.DeadlineExceeded) && slices.ContainsFunc(all, reaches)
+}
+
+// askPatiently asks all nodes again. If that fails, it returns the first result.
+func (c *command) askPatiently(ctx context.Context, first []client.NodeStatus) []client.NodeStatus {
+	var second []client.NodeStatus
+	err := c.WithClient(ctx, func(ctx context.Context, db *client.Client) (err error) {
+		second, err = db.Status(ctx)
+		return err
+	}, client.WithoutWait(), client.WithStatusTimeout(patientTimeout))
+	if err != nil {
+		return first
+	}
+	return second
 }
 
 // Scripts rely on the JSON names here and in all *JSON types. Add fields, but never
