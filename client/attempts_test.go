@@ -313,7 +313,7 @@ func TestDeadlines(t *testing.T) {
 	}{
 		{"no response", fault{drop: true}, true, context.DeadlineExceeded, "outcome unknown"},
 		{"no majority", fault{refuse: nodeError(doozerpb.Code_NO_QUORUM, "no leader")}, false, ErrNoQuorum,
-			") last heard from a leader 5.2s ago"},
+			") was last in touch with a majority 5.2s ago"},
 		{"stopping", fault{refuse: nodeError(doozerpb.Code_STOPPING, "bye")}, false, ErrStopping, "set /x: node is stopping: bye"},
 		{"overloaded", fault{refuse: nodeError(doozerpb.Code_OVERLOADED, "full")}, false, ErrOverloaded, "set /x: overloaded: full"},
 		{"unknown", fault{refuse: nodeError(doozerpb.Code_UNKNOWN_OUTCOME, "?")}, true, context.DeadlineExceeded, "outcome unknown"},

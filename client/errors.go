@@ -223,7 +223,7 @@ func noMajorityError(l *route.Link) error {
 	if age > time.Second {
 		age = age.Round(100 * time.Millisecond)
 	}
-	return fmt.Errorf("%w: node %d (%s) last heard from a leader %v ago", ErrNoQuorum, l.NodeID.Load(), l.Node.Addr, age)
+	return fmt.Errorf("%w: node %d (%s) was last in touch with a majority %v ago", ErrNoQuorum, l.NodeID.Load(), l.Node.Addr, age)
 }
 
 // noReplyError returns the error of an attempt that got no response from l's node

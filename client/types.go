@@ -73,7 +73,7 @@ type Self struct {
 	ClusterID []byte
 	Epoch     uint64
 	// Rev is the node's applied rev. Leader is the id of the leader that it knows,
-	// or 0. Age is the time since it last heard from a leader.
+	// or 0. Age is the time for which it has lacked a majority.
 	Rev    int64
 	Leader uint64
 	Age    time.Duration
@@ -85,7 +85,7 @@ type Header struct {
 	Node uint64
 	// Rev is the node's applied rev when it replied. The result of a Local read is out of
 	// date by at most Age plus the duration of the call. For other calls, Age is at least
-	// the time since the node last heard from a leader.
+	// the time for which the node has lacked a majority.
 	Rev int64
 	Age time.Duration
 	// Leader is the id of the leader that the node knows, or 0.
@@ -150,7 +150,8 @@ type NodeStatus struct {
 	Rev    int64
 	Oldest int64
 	Hash   uint64
-	// Age is the time since the node last heard from a leader.
+	// Age is the maximum age of the node's data. Older nodes report the time since they
+	// last heard from a leader.
 	Age time.Duration
 	// DBSize, LogSize and DiskFree are in bytes. DiskFree is the free space on the
 	// disk of the data directory, or 0 if unknown.

@@ -258,13 +258,6 @@ func (c *core) nextWake() time.Time {
 	return next
 }
 
-// isHeardBy reports whether the leader seems to receive this node's messages. A node
-// that can't send still hears the leader, but completes no calls and soon gets no
-// entries.
-func (c *core) isHeardBy(leader uint64) bool {
-	return c.cfg.Transport.Connected(leader) && !c.reads.isOverdue()
-}
-
 // receive processes messages from a peer that passed the transport's checks.
 func (c *core) receive(now time.Time, from uint64, msgs []*raftpb.Message) {
 	c.now = now
@@ -291,7 +284,7 @@ func (c *core) receive(now time.Time, from uint64, msgs []*raftpb.Message) {
 		}
 		switch m.GetType() {
 		case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-			if m.GetTerm() >= c.term && c.isHeardBy(from) && c.keepsStoring() {
+			if m.GetTerm() >= c.term {
 				c.driver.setContact(now)
 			}
 		case raftpb.MsgAppResp, raftpb.MsgHeartbeatResp:
@@ -371,8 +364,9 @@ func (c *core) peerUp(now time.Time, id uint64) {
 	c.election.up(c, id)
 	switch c.leader {
 	case id:
-		// Commands that were forwarded on the old connection may be lost.
+		// Commands and read requests that were sent on the old connection may be lost.
 		c.requeueForwarded()
+		c.reads.repeatAll = true
 	case c.cfg.ID:
 		c.reads.heartbeat(c)
 	}
@@ -514,7 +508,7 @@ func (c *core) observeState() {
 		c.termIndex = 0
 	}
 	if leader != c.leader && leader != raft.None {
-		c.reads.leaderChanged = true
+		c.reads.repeatAll = true
 	}
 	c.term, c.role, c.leader = term, role, leader
 	if c.acceptedTerm != term {

@@ -12,6 +12,8 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/doozer-store/doozer/internal/repeatlog"
 )
 
 // Node is a member of the cluster. Its methods may be called from any goroutine.
@@ -46,6 +48,8 @@ type Node struct {
 
 	staged      stagedSnapshot
 	checkpoints *checkpointer
+	// snapshotErrors limits the log lines, since raft tries again after each heartbeat.
+	snapshotErrors repeatlog.Log
 
 	failOnce sync.Once
 	failed   chan struct{}
@@ -227,6 +231,11 @@ func (n *Node) Unreachable(id uint64) {
 
 // SnapshotSent reports the result of sending a snapshot.
 func (n *Node) SnapshotSent(id uint64, err error) {
+	if err != nil {
+		n.snapshotErrors.Add("snapshot", id, func(times int) {
+			n.cfg.Logger.Warn("sending a snapshot failed", "peer", id, "err", err, "times", times)
+		})
+	}
 	n.post(func(c *core, _ time.Time) { c.snapshotSent(id, err == nil) })
 }
 
@@ -280,9 +289,9 @@ func (n *Node) TransferLeadership(ctx context.Context) error {
 // Leader returns the leader's id, or 0 if it is unknown.
 func (n *Node) Leader() uint64 { return n.state.Load().leader }
 
-// Age returns the time since the node last heard from a leader that it can reach. On
-// a leader, it is the time since a majority last responded, or 0 if that was less than
-// three heartbeats ago. Messages that arrive while a follower's disk stalls don't count.
+// Age returns the time since the node last heard from a leader. On a leader, it is the
+// time since a majority last responded, or 0 if that was less than three heartbeats ago.
+// A low Age does not show that the node is up to date. Only ReadIndex does.
 func (n *Node) Age() time.Duration {
 	age := n.now().Sub(n.start) - time.Duration(n.lastContact.Load())
 	if n.state.Load().role == raft.StateLeader && age < 3*n.cfg.heartbeat() {
@@ -338,6 +347,7 @@ func (n *Node) Stop() error {
 		n.wg.Wait()
 		n.saveCommit()
 		n.staged.close()
+		n.snapshotErrors.Close()
 		n.failPending()
 	})
 	if err := n.Err(); err != nil && !errors.Is(err, ErrStopped) {

@@ -368,14 +368,12 @@ func (r *resendTimer) check(c *core) {
 	if stillPending || r.gaveUp {
 		r.transit = min(time.Duration(c.pending.largeSize())*transitPerByte, maxTransit)
 		if c.now.Sub(r.started) < r.interval+r.transit {
-			c.reads.probe(c, c.now.Add(2*r.interval))
 			return
 		}
 		c.requeueForwarded()
 	}
 	if stillPending {
 		r.interval = min(2*r.interval, 16*first)
-		c.reads.probe(c, c.now.Add(2*r.interval)) // is the leader slow, or can't it hear this node?
 	} else {
 		r.interval = first
 	}

@@ -22,8 +22,7 @@ type readBatch struct {
 	numbers []uint64
 	reads   []*read
 	sentAt  time.Time
-	tries   int       // requests to the current leader
-	until   time.Time // a batch without reads is dropped at this time
+	tries   int // requests to the current leader
 }
 
 // confirmedReads can be completed once index is applied.
@@ -38,13 +37,12 @@ const maxNumbers = 16
 
 // readQueue is the part of the core that requests read indexes from raft.
 type readQueue struct {
-	queued        []*read
-	inFlight      []readBatch
-	lastNumber    uint64 // number of the last request
-	leaderChanged bool   // the leader changed: all requests in flight must be repeated
-	repeated      bool   // retry has repeated a request since the last response
-	nonce         uint64
-	maxInFlight   int
+	queued      []*read
+	inFlight    []readBatch
+	lastNumber  uint64 // number of the last request
+	repeatAll   bool   // the leader or the connection to it changed: all requests in flight must be repeated
+	nonce       uint64
+	maxInFlight int
 }
 
 func (q *readQueue) init(cfg *Config) {
@@ -57,11 +55,11 @@ func (q *readQueue) add(rs []*read) { q.queued = append(q.queued, rs...) }
 // submit puts all queued reads into one request, if there is a leader to respond
 // and not too many requests are in flight.
 func (q *readQueue) submit(c *core) {
-	if len(q.queued) == 0 && !q.leaderChanged || !c.canRead() {
+	if len(q.queued) == 0 && !q.repeatAll || !c.canRead() {
 		return
 	}
-	if q.leaderChanged {
-		q.leaderChanged, q.repeated = false, false
+	if q.repeatAll {
+		q.repeatAll = false
 		for i := range q.inFlight {
 			q.inFlight[i].tries = 0
 			q.request(c, &q.inFlight[i])
@@ -109,24 +107,8 @@ func (q *readQueue) confirm(c *core, states []raft.ReadState) {
 		if !ok || i < 0 {
 			continue
 		}
-		if reads := q.inFlight[i].reads; len(reads) > 0 {
-			c.out.reads = append(c.out.reads, confirmedReads{s.Index, reads})
-		}
+		c.out.reads = append(c.out.reads, confirmedReads{s.Index, q.inFlight[i].reads})
 		q.inFlight = slices.Delete(q.inFlight, i, i+1)
-		q.repeated = false
-	}
-}
-
-// isOverdue reports whether a request to the current leader had to be repeated, and
-// neither it nor a later one has got a response.
-func (q *readQueue) isOverdue() bool { return q.repeated && len(q.inFlight) > 0 }
-
-// probe sends a request without reads, unless another one is in flight. It shows whether
-// the leader hears this node.
-func (q *readQueue) probe(c *core, until time.Time) {
-	if len(q.inFlight) == 0 && c.canRead() {
-		q.inFlight = append(q.inFlight, readBatch{until: until})
-		q.request(c, &q.inFlight[0])
 	}
 }
 
@@ -137,7 +119,6 @@ func (q *readQueue) retry(c *core) {
 		b := &q.inFlight[i]
 		if c.canRead() && c.now.Sub(b.sentAt) > c.cfg.readRetry()<<min(b.tries-1, 4) {
 			q.request(c, b)
-			q.repeated = true
 		}
 	}
 }
@@ -160,8 +141,7 @@ func (q *readQueue) expire(c *core) {
 	for i := range q.inFlight {
 		q.inFlight[i].reads = expire(q.inFlight[i].reads)
 	}
-	q.inFlight = slices.DeleteFunc(q.inFlight, func(b readBatch) bool { return len(b.reads) == 0 && !b.until.After(c.now) })
-	q.repeated = q.isOverdue()
+	q.inFlight = slices.DeleteFunc(q.inFlight, func(b readBatch) bool { return len(b.reads) == 0 })
 }
 
 // readContextSize is the length of a readContext.

@@ -145,6 +145,19 @@ func TestReadRetry(t *testing.T) {
 	})
 }
 
+// A request on a lost connection must not wait for the next retry, which may be seconds away.
+func TestReadRepeatedOnNewConnection(t *testing.T) {
+	h := newHandCore(t).become("follower")
+	h.c.reads.add([]*read{{deadline: h.now.Add(time.Hour), done: func(error) {}}})
+	h.run()
+	h.sent = nil
+	h.c.peerUp(h.now, 2)
+	h.run()
+	if len(h.sent) != 1 || h.sent[0].GetType() != raftpb.MsgReadIndex {
+		t.Errorf("the node sent %v, want a read request", h.sent)
+	}
+}
+
 // TestGreeting checks that a peer that reconnects hears from its leader at once,
 // not with the next tick. The peer's response must complete only the pending reads.
 func TestGreeting(t *testing.T) {

@@ -28,13 +28,6 @@ func stalledAt(d driver, now time.Time) time.Duration {
 	return now.Sub(since)
 }
 
-// stallTimeouts is the duration of a write, in election timeouts, from which a follower's
-// Age grows although it hears the leader. Its clients then look for another node, in time
-// to keep their sessions.
-const stallTimeouts = 3
-
-func (c *core) keepsStoring() bool { return c.stalled() < stallTimeouts*c.cfg.electionTimeout() }
-
 // cannotStore reports whether m must be dropped because the disk hangs. The leader repeats
 // an unacknowledged append after each heartbeat, so the responses in the writer's queue
 // would grow without a limit.

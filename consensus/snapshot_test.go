@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -58,6 +60,23 @@ func TestCatchUpBySnapshot(t *testing.T) {
 			c.stop(f)
 			c.start(f)
 			c.mustRetry(f, fmt.Sprint("again at ", f, time.Now()))
+		}
+	})
+}
+
+func TestFailedSnapshotIsLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		c := newCluster(t, 1, 1, func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+		n := c.node(c.leader())
+		n.SnapshotSent(2, nil)
+		for range 3 {
+			n.SnapshotSent(2, errors.New("link broke"))
+		}
+		c.stop(1)
+		const line = `msg="sending a snapshot failed" peer=2 err="link broke" times=`
+		if got := log.String(); strings.Count(got, "snapshot failed") != 2 || !strings.Contains(got, line+"1") || !strings.Contains(got, line+"2") {
+			t.Errorf("the log lacks one line for the first failure and one for the others:\n%s", got)
 		}
 	})
 }

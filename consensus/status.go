@@ -24,6 +24,9 @@ type Status struct {
 	Members               []MemberStatus
 	// Stalled is the result of Node.Stalled.
 	Stalled time.Duration
+	// Uncommitted is the time since this leader proposed its oldest entry that is not
+	// committed. It is 0 if there is none, or if the node doesn't lead.
+	Uncommitted time.Duration
 }
 
 // MemberStatus is the state of a member as this node sees it.
@@ -44,6 +47,8 @@ type progress struct {
 	term    uint64
 	at      time.Time
 	members map[uint64]memberProgress
+	// uncommitted is Status.Uncommitted.
+	uncommitted time.Duration
 }
 
 type memberProgress struct {
@@ -77,8 +82,8 @@ func (n *Node) QueueLengths() (writer, applier, reader int) {
 	return n.writes.len(), n.applies.len(), n.reads.len()
 }
 
-// Status returns the node's status. It does not block. On a leader, the state of
-// the members may be progressEvery heartbeats old.
+// Status returns the node's status. It does not block. On a leader, Uncommitted and the
+// state of the members may be progressEvery heartbeats old.
 func (n *Node) Status() Status {
 	last, _ := n.storage.LastIndex() // there is no error once the log is open
 	l := n.state.Load()
@@ -93,6 +98,7 @@ func (n *Node) Status() Status {
 	if l.role != raft.StateLeader || l.term != p.term {
 		p = &progress{}
 	}
+	s.Uncommitted = p.uncommitted
 	voters := n.storage.voters()
 	for _, id := range memberIDs(n.storage.confState()) {
 		s.Members = append(s.Members, n.memberStatus(id, voters[id], p))
@@ -128,5 +134,8 @@ func (n *Node) publishProgress() {
 	c.raw.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		p.members[id] = memberProgress{match: pr.Match, lastResponse: c.lastResponse[id]}
 	})
+	if len(c.uncommitted) > 0 {
+		p.uncommitted = c.now.Sub(c.uncommitted[0].at)
+	}
 	n.progress.Store(p)
 }

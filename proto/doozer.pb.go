@@ -394,15 +394,19 @@ type Header struct {
 	Node uint64 `protobuf:"varint,3,opt,name=node,proto3" json:"node,omitempty"`
 	// The node's applied rev. The content of the message is not newer.
 	Rev int64 `protobuf:"varint,4,opt,name=rev,proto3" json:"rev,omitempty"`
-	// Milliseconds since the node last heard from a leader or, on a leader, since a
-	// majority last responded. 0 on a leader that has a majority. In the response to a
-	// local read, it is also at least the age that the node's data had at the read.
+	// Milliseconds for which the node has lacked a majority: since it last heard from a
+	// leader, or since a confirmation that it is up to date became overdue. 0 on a leader
+	// that has a majority. In the response to a local read or to Status, it is also at
+	// least the age that the node's data had then.
 	AgeMs uint64 `protobuf:"varint,5,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// Id of the leader, or 0 if the node knows none.
 	Leader uint64 `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`
 	// Id of the cluster's timeline, 16 bytes. Every restore and recovery begins a new
 	// one. Of two timelines with the same epoch, the one with the greater id is valid.
-	History       []byte `protobuf:"bytes,7,opt,name=history,proto3" json:"history,omitempty"`
+	History []byte `protobuf:"bytes,7,opt,name=history,proto3" json:"history,omitempty"`
+	// The part of age_ms that was added for the age of the data. Subtract it to decide
+	// whether to use another node. 0 from older nodes.
+	ExtraAgeMs    uint64 `protobuf:"varint,8,opt,name=extra_age_ms,json=extraAgeMs,proto3" json:"extra_age_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -484,6 +488,13 @@ func (x *Header) GetHistory() []byte {
 		return x.History
 	}
 	return nil
+}
+
+func (x *Header) GetExtraAgeMs() uint64 {
+	if x != nil {
+		return x.ExtraAgeMs
+	}
+	return 0
 }
 
 // Error is the error of a response on Do. For other RPCs, it is a detail of the
@@ -4227,7 +4238,7 @@ var File_doozer_v1_doozer_proto protoreflect.FileDescriptor
 
 const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\n" +
-	"\x16doozer/v1/doozer.proto\x12\tdoozer.v1\"\xac\x01\n" +
+	"\x16doozer/v1/doozer.proto\x12\tdoozer.v1\"\xce\x01\n" +
 	"\x06Header\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\fR\tclusterId\x12\x14\n" +
@@ -4236,7 +4247,9 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x03rev\x18\x04 \x01(\x03R\x03rev\x12\x15\n" +
 	"\x06age_ms\x18\x05 \x01(\x04R\x05ageMs\x12\x16\n" +
 	"\x06leader\x18\x06 \x01(\x04R\x06leader\x12\x18\n" +
-	"\ahistory\x18\a \x01(\fR\ahistory\"\xf9\x01\n" +
+	"\ahistory\x18\a \x01(\fR\ahistory\x12 \n" +
+	"\fextra_age_ms\x18\b \x01(\x04R\n" +
+	"extraAgeMs\"\xf9\x01\n" +
 	"\x05Error\x12#\n" +
 	"\x04code\x18\x01 \x01(\x0e2\x0f.doozer.v1.CodeR\x04code\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x12\x12\n" +

@@ -92,14 +92,8 @@ func TestCutOff(t *testing.T) {
 			if len(got) != 3 || !got["Watch"] || !got["Watches"] || !got["Await"] {
 				t.Errorf("ended after %v: %v", limit+time.Second, got)
 			}
-
-			// Only local watches remain, so the node stops asking the majority.
-			var before, after int
-			n.c.set(func(f *fakeConsensus) { before = f.confirms })
-			time.Sleep(time.Minute)
-			n.c.set(func(f *fakeConsensus) { after = f.confirms })
-			if after != before || n.hub.Len() != 2 {
-				t.Errorf("%d checks in a minute with %d watches, want none with 2", after-before, n.hub.Len())
+			if n.hub.Len() != 2 {
+				t.Errorf("%d watches remain, want the 2 local ones", n.hub.Len())
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -192,8 +193,12 @@ func (d *doClient) recvAny() []*doozerpb.Response {
 
 // All reads in a message share one ReadIndex call. Local reads and reads at a given
 // rev need none.
-func TestDoReadsAskOnce(t *testing.T) {
+func TestDoReadsAskOnce(t *testing.T) { synctest.Test(t, testDoReadsAskOnce) }
+
+func testDoReadsAskOnce(t *testing.T) {
 	n := start(t, quota.Limits{})
+	synctest.Wait() // the node's own confirmation; no time passes, so there is no other
+	n.c.confirms = 0
 	n.set(t, "/a", "v")
 	d := openDo(t, n)
 	var reqs []*doozerpb.Request

@@ -58,9 +58,11 @@ func (g *gauges) addConsensus() {
 	g.add("doozer_index_last", "Last log index stored.", func(s *sample) float64 { return float64(s.Last) })
 	g.add("doozer_index_checkpoint", "Log index of the last checkpoint.", func(s *sample) float64 { return float64(s.Checkpoint) })
 	g.add("doozer_log_size_bytes", "Bytes of the log that a restart would replay.", func(s *sample) float64 { return float64(s.LogSize) })
-	g.add("doozer_leader_age_seconds", "Seconds since this node heard from a leader that it can reach. "+
+	g.add("doozer_leader_age_seconds", "Seconds since this node heard from a leader. "+
 		"On the leader: since a majority last responded, or 0 while it responds.",
 		func(s *sample) float64 { return s.Age.Seconds() })
+	g.add("doozer_unconfirmed_seconds", "Seconds for which this node has waited for a majority to confirm that it is up to date, or 0.",
+		func(*sample) float64 { return g.s.fresh.Wait().Seconds() })
 	g.add("doozer_is_leader", "1 if this node is the leader, otherwise 0.", func(s *sample) float64 { return oneIf(s.Leader != 0 && s.Leader == s.ID) })
 	g.add("doozer_members", "Members of the cluster, including this node.", func(s *sample) float64 { return float64(len(s.Members)) })
 	g.add("doozer_peers_connected", "Other members that this node is connected to.", func(s *sample) float64 {

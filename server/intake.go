@@ -244,7 +244,7 @@ func (in *intake) flush() {
 	if g := in.global; g != nil {
 		in.global = nil
 		// The group waits until the latest deadline of its reads.
-		in.d.s.consensus.ReadIndex(in.d.s.timeOf(g.deadline), g.confirmed)
+		in.d.s.fresh.ReadIndex(in.d.s.timeOf(g.deadline), g.confirmed)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/gate"
+	"github.com/doozer-store/doozer/server/internal/freshness"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 	"github.com/doozer-store/doozer/store"
@@ -27,6 +28,9 @@ func (s *Server) Local() Local { return Local{s} }
 
 // Gate returns the gate of the client port.
 func (l Local) Gate() *gate.Gate { return l.s.gate }
+
+// Freshness returns the tracker that knows whether the node is up to date.
+func (l Local) Freshness() *freshness.Tracker { return l.s.fresh }
 
 // WithCaller returns a context for a call from addr. info has the credentials that
 // the connection proved, and authorization is the Authorization header.

@@ -21,7 +21,7 @@ import (
 // the call.
 func (s *Server) readIndex(ctx context.Context) *doozerpb.Error {
 	done := make(chan error, 1)
-	s.consensus.ReadIndex(time.Now().Add(s.limits.TimeLeft(ctx)), func(err error) { done <- err })
+	s.fresh.ReadIndex(time.Now().Add(s.limits.TimeLeft(ctx)), func(err error) { done <- err })
 	select {
 	case err := <-done:
 		if err == nil {

@@ -18,14 +18,17 @@ import (
 	"google.golang.org/grpc/reflection"
 
 	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/server/gate"
+	"github.com/doozer-store/doozer/server/internal/freshness"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/watch"
 	"github.com/doozer-store/doozer/server/wire"
+	"github.com/doozer-store/doozer/store"
 )
 
 // Config configures a Server. Machine and Consensus are required.
@@ -43,8 +46,8 @@ type Config struct {
 	// so that the health service can update its status. It should have a capacity
 	// of 1; a pending value covers all later changes. May be nil.
 	Leaders <-chan struct{}
-	// ElectionTimeout is that of Consensus. If it is above a second, watches wait
-	// longer for a majority before they fail. May be zero.
+	// ElectionTimeout is that of Consensus. If it is above a second, the node waits
+	// longer for a majority before it ends watches and is not ready. May be zero.
 	ElectionTimeout time.Duration
 	// NotReady returns why the node can't serve requests, apart from the reasons
 	// that the server checks itself. Trouble describes a problem between this node
@@ -62,7 +65,7 @@ type Config struct {
 	// unknown. May be nil.
 	DiskFree func() int64
 	// DataAge returns the maximum age of the state: it has all writes that were
-	// acknowledged earlier. If it is nil, local reads report the age in Consensus.Status.
+	// acknowledged earlier. If it is nil, the server measures that itself.
 	DataAge func() time.Duration
 
 	// Metrics must not be shared between Servers. Nil disables metrics.
@@ -98,6 +101,7 @@ type Server struct {
 	started   time.Time        // also the origin of clock
 	machine   *state.Machine
 	consensus Consensus
+	fresh     *freshness.Tracker // all calls of ReadIndex go through it
 	metrics   *Metrics
 	limits    quota.Limits
 	hub       *watch.Hub
@@ -110,6 +114,8 @@ type Server struct {
 	status statusCache
 	grpc   *grpc.Server
 	health *health.Server
+	// freshChanged has a token when the node may have become stale, or has recovered.
+	freshChanged chan struct{}
 
 	// serving is canceled when the server stops accepting requests.
 	serving    context.Context
@@ -120,13 +126,14 @@ type Server struct {
 }
 
 // New returns a Server that is not listening yet. It starts goroutines for health,
-// watches and the refusal log, which run until Stop.
+// freshness and the refusal log, which run until Stop.
 func New(cfg Config) (*Server, error) {
 	if cfg.Machine == nil || cfg.Consensus == nil {
 		return nil, errors.New("server: Config lacks a Machine or a Consensus")
 	}
 	s := newServer(cfg, time.Now)
 	s.health = health.NewServer()
+	s.freshChanged = make(chan struct{}, 1)
 	s.grpc = grpc.NewServer(s.options(cfg.Credentials)...)
 	services := s.gate.Registrar(s.grpc)
 	doozerpb.RegisterDoozerServer(services, s)
@@ -136,7 +143,7 @@ func New(cfg Config) (*Server, error) {
 	s.metrics.addServer(s)
 	s.setHealth(false)
 	s.wg.Go(func() { s.watchHealth(cfg.Leaders) })
-	s.wg.Go(func() { s.hub.Run(cfg.ElectionTimeout) })
+	s.wg.Go(func() { s.fresh.Run(s.serving, s.onFreshness) })
 	s.wg.Go(func() { s.audit.Run(s.serving) })
 	return s, nil
 }
@@ -155,6 +162,14 @@ func newServer(cfg Config, now func() time.Time) *Server {
 	}
 	s.serving, s.endServing = context.WithCancel(context.Background())
 	wall := func() time.Time { return s.now() } // tests replace s.now
+	var logTime time.Time
+	s.machine.View(func(st *store.Store) { logTime = time.Unix(0, st.Time()) })
+	s.fresh = freshness.New(freshness.Config{
+		ReadIndex: s.consensus.ReadIndex, ElectionTimeout: cfg.ElectionTimeout, LogTime: logTime, Now: wall,
+	})
+	if cfg.DataAge == nil {
+		s.cfg.DataAge = s.fresh.Age
+	}
 	s.audit = audit.New(s.metrics.refused, cfg.Audit, cfg.Log, wall)
 	s.shares = quota.NewShares(&s.limits, s.clock, s.audit)
 	s.gate = gate.New(gate.Config{
@@ -232,7 +247,7 @@ func (s *Server) Stop(ctx context.Context) {
 // Ready returns nil if a majority confirms, before ctx is done, that this node can
 // serve a linearizable read.
 func (s *Server) Ready(ctx context.Context) error {
-	if reason := s.notReady(); reason != "" {
+	if reason := s.obstacle(); reason != "" {
 		return errors.New(reason)
 	}
 	if e := s.readIndex(ctx); e != nil {
@@ -243,6 +258,15 @@ func (s *Server) Ready(ctx context.Context) error {
 
 // notReady returns why clients should use another node, or "" if this one is ready.
 func (s *Server) notReady() string {
+	reason := s.obstacle()
+	if reason == "" && s.fresh.IsStale() {
+		return "not up to date"
+	}
+	return reason
+}
+
+// obstacle is like notReady, but omits what the next confirmation could change.
+func (s *Server) obstacle() string {
 	if reason := s.machine.Quarantined(); reason != "" {
 		return "quarantined: " + reason
 	}
@@ -260,6 +284,14 @@ func (s *Server) notReady() string {
 	return ""
 }
 
+// onFreshness is called when the node has missed a confirmation, or has one again.
+func (s *Server) onFreshness() {
+	if s.fresh.IsCutOff() {
+		s.hub.CutOff(s.fresh.Wait())
+	}
+	sleep.Wake(s.freshChanged)
+}
+
 // watchHealth updates the health service whenever a condition of notReady may have
 // changed, until Stop.
 func (s *Server) watchHealth(leaders <-chan struct{}) {
@@ -270,6 +302,7 @@ func (s *Server) watchHealth(leaders <-chan struct{}) {
 		case <-s.serving.Done():
 			return
 		case <-leaders:
+		case <-s.freshChanged:
 		case <-quarantined:
 			quarantined = nil // a quarantine is permanent
 		}
@@ -344,6 +377,9 @@ const (
 	// response headers. Every response has a header, and Status costs an allocation
 	// and locks of consensus. headerAge adds the time since the call.
 	statusEvery = 50 * time.Millisecond
+	// A confirmation is overdue after an election timeout, but not before minConfirmTime.
+	// Clients wait for another second, and the sum must exceed a slow sync.
+	minConfirmTime = 500 * time.Millisecond
 	// leaderAnswers limits how long a Status request with AskLeader waits for the
 	// leader's information about the members. The leader needs one round trip to
 	// respond. An unresponsive leader must not delay the information that the node

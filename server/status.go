@@ -26,9 +26,10 @@ func (s *Server) statusResponse(who access.Caller) (*doozerpb.StatusResponse, *d
 		return nil, wire.ErrorOf(err)
 	}
 	st := s.consensus.Status()
+	age := s.dataAge(true)
 	m := s.machine.Stats()
 	r := &doozerpb.StatusResponse{
-		Header:          s.header(),
+		Header:          s.readHeader(age),
 		Name:            s.cfg.Name,
 		Role:            role(st.Role),
 		Term:            st.Term,
@@ -167,19 +168,26 @@ func (s *Server) currentStatus(now int64) *cachedStatus {
 	return fresh
 }
 
-// headerAge returns the age for a response header at time now. It is the age in the
-// cached status plus the time since then, or zero on a leader that has a majority.
-func (c *cachedStatus) headerAge(now int64) time.Duration {
+// leaderAge returns the time since the node heard from a leader, at time now. It is the age
+// in the cached status plus the time since then, or zero on a leader that has a majority.
+func (c *cachedStatus) leaderAge(now int64) time.Duration {
 	if c.Age == 0 && c.Leader != 0 && c.Leader == c.ID {
 		return 0
 	}
 	return c.Age + time.Duration(max(0, now-c.at))
 }
 
-// age returns the time since the node last heard from a leader.
+// headerAge returns the time for which the node has lacked a majority. Clients leave at a
+// second. A leader that is silent shows this soonest. Otherwise it is the time by which a
+// confirmation is overdue, which allows for the slow disks and links of docs/guarantees.md.
+func (s *Server) headerAge(st *cachedStatus, now int64) time.Duration {
+	return max(st.leaderAge(now), s.fresh.Wait()-max(s.cfg.ElectionTimeout, minConfirmTime))
+}
+
+// age returns the current headerAge.
 func (s *Server) age() time.Duration {
 	now := s.clock()
-	return s.currentStatus(now).headerAge(now)
+	return s.headerAge(s.currentStatus(now), now)
 }
 
 // header returns the header for a response. Call it after reading the content, so
@@ -193,7 +201,7 @@ func (s *Server) header() *doozerpb.Header {
 		Epoch:     cluster.Epoch,
 		Node:      s.cfg.Node,
 		Rev:       s.machine.Rev(),
-		AgeMs:     uint64(st.headerAge(now).Milliseconds()),
+		AgeMs:     uint64(s.headerAge(st, now).Milliseconds()),
 		Leader:    st.Leader,
 		History:   s.cfg.History,
 	}
@@ -202,7 +210,7 @@ func (s *Server) header() *doozerpb.Header {
 // dataAge returns the maximum age of a read's result in milliseconds. Call it before the
 // read, because the node may catch up afterwards.
 func (s *Server) dataAge(local bool) uint64 {
-	if !local || s.cfg.DataAge == nil {
+	if !local {
 		return 0
 	}
 	return uint64((s.cfg.DataAge() + time.Millisecond - 1).Milliseconds())
@@ -211,7 +219,10 @@ func (s *Server) dataAge(local bool) uint64 {
 // readHeader is like header, for a read with the given dataAge.
 func (s *Server) readHeader(dataAge uint64) *doozerpb.Header {
 	h := s.header()
-	h.AgeMs = max(h.AgeMs, dataAge)
+	if dataAge > h.AgeMs {
+		h.ExtraAgeMs = dataAge - h.AgeMs
+		h.AgeMs = dataAge
+	}
 	return h
 }
 
@@ -226,9 +237,11 @@ func (s *Server) appendReadHeader(b []byte, num protowire.Number, dataAge uint64
 	st := s.currentStatus(now)
 	cluster := s.machine.Cluster()
 	rev := uint64(s.machine.Rev())
-	age := max(uint64(st.headerAge(now).Milliseconds()), dataAge)
+	cutOff := uint64(s.headerAge(st, now).Milliseconds())
+	age := max(cutOff, dataAge)
 	n := wire.BytesSize(len(cluster.ID)) + wire.UintSize(cluster.Epoch) + wire.UintSize(s.cfg.Node) +
-		wire.UintSize(rev) + wire.UintSize(age) + wire.UintSize(st.Leader) + wire.BytesSize(len(s.cfg.History))
+		wire.UintSize(rev) + wire.UintSize(age) + wire.UintSize(st.Leader) + wire.BytesSize(len(s.cfg.History)) +
+		wire.UintSize(age-cutOff)
 	b = wire.AppendLen(b, num, n)
 	b = wire.AppendBytes(b, 1, cluster.ID)
 	b = wire.AppendUint(b, 2, cluster.Epoch)
@@ -236,5 +249,6 @@ func (s *Server) appendReadHeader(b []byte, num protowire.Number, dataAge uint64
 	b = wire.AppendUint(b, 4, rev)
 	b = wire.AppendUint(b, 5, age)
 	b = wire.AppendUint(b, 6, st.Leader)
-	return wire.AppendBytes(b, 7, s.cfg.History)
+	b = wire.AppendBytes(b, 7, s.cfg.History)
+	return wire.AppendUint(b, 8, age-cutOff)
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/metadata"
@@ -255,8 +256,11 @@ func TestStatusAsksTheLeader(t *testing.T) {
 
 // TestWriteWithdrawn cancels a write while the node still checks the access rules.
 // Nothing was proposed, so the outcome is known, and nothing may be proposed later.
-func TestWriteWithdrawn(t *testing.T) {
+func TestWriteWithdrawn(t *testing.T) { synctest.Test(t, testWriteWithdrawn) }
+
+func testWriteWithdrawn(t *testing.T) {
 	n := startKeyed(t, quota.Limits{}, nil)
+	synctest.Wait() // the node's own confirmation
 	n.c.set(func(f *fakeConsensus) { f.held = true })
 	ctx, cancel := context.WithCancel(testContext(t))
 	ctx = metadata.NewIncomingContext(peer.NewContext(ctx, &peer.Peer{}), metadata.Pairs("authorization", "Bearer web"))

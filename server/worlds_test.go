@@ -88,7 +88,8 @@ func compareWorlds(t *testing.T, rule string) {
 func clearOwnValues(m protoreflect.Message) {
 	m.Range(func(f protoreflect.FieldDescriptor, v protoreflect.Value) bool {
 		switch {
-		case f.Name() == "age_ms" || f.Name() == "started" || f.Name() == "db_size" || f.Name() == "disk_free" || f.Name() == "clock":
+		case f.Name() == "age_ms" || f.Name() == "extra_age_ms" ||
+			f.Name() == "started" || f.Name() == "db_size" || f.Name() == "disk_free" || f.Name() == "clock":
 			m.Clear(f)
 		case f.Message() != nil && f.IsList():
 			for i := range v.List().Len() {

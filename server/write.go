@@ -207,14 +207,14 @@ func (c *pendingWrite) permitted(permit access.Permit, cmd *store.Command) bool 
 				c.deliver(wire.Response{Tag: c.tag, Verb: c.verb, Start: c.start, Size: c.size, Err: e})
 				return
 			}
-			c.s.consensus.ReadIndex(c.Deadline, c.recheck)
+			c.s.fresh.ReadIndex(c.Deadline, c.recheck)
 		})
 		return false
 	}
 	if !c.s.needsState(cmd) && permit.Check(cmd) == nil {
 		return true
 	}
-	c.s.consensus.ReadIndex(c.Deadline, c.recheck)
+	c.s.fresh.ReadIndex(c.Deadline, c.recheck)
 	return false
 }
 

@@ -178,7 +178,7 @@ func TestMinority(t *testing.T) {
 // minority runs verbs while third is the only node that responds.
 func minority(t *testing.T, n *clitest.Node, third *doozertest.Node) {
 	t.Helper()
-	who := `no majority: node \d \(` + regexp.QuoteMeta(third.Addr()) + `\) last heard from a leader [0-9.m]+s ago; `
+	who := `no majority: node \d \(` + regexp.QuoteMeta(third.Addr()) + `\) was last in touch with a majority [0-9.m]+s ago; `
 	const reads = `see 'doozer status', or read from one node with --local \(get, stat, ls, find, log, rev, dump, backup\)`
 	for _, target := range []string{third.Addr(), n.Addr} {
 		for _, s := range []clitest.Step{

@@ -65,7 +65,7 @@ func TestReferenceOfCommands(t *testing.T) {
 // has a prefix of its name, after "doozer_".
 var metricGroups = []struct{ title, prefixes string }{
 	{"Requests", "request connections_refused refused"},
-	{"Cluster", "is_leader term leader members peers link history_info quarantined"},
+	{"Cluster", "is_leader term leader unconfirmed members peers link history_info quarantined"},
 	{"Warnings", "warning open certificate access clock time_ahead start_time"},
 	{"Log and disk", "log commit apply checkpoint index db disk"},
 	{"Pending work", "proposals reads queue rev_waiters"},

@@ -356,7 +356,7 @@ func (p *planner) swapSilent() Step {
 	remedy := "if it is gone for good, start a new node with --join and --name " + out.Name
 	if out.Stuck > 0 {
 		problem, during = "stores no writes", "without progress"
-		remedy = "check its disk, unless it is loading a snapshot"
+		remedy = "check its disk and its links, unless it is loading a snapshot"
 	}
 	subject := out.Name + " " + problem
 	ready, later := p.candidates(true), p.candidates(false)

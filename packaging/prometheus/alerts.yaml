@@ -37,6 +37,11 @@ groups:
             {{- if $labels.history }}
             {{- range printf "doozer:history:last{cluster_id=%q,history=%q}" $labels.cluster_id $labels.history | query | sortByLabel "instance" }} {{ .Labels.instance }}{{ end }}
             {{- else }} all of job {{ $labels.job }}{{ end }}
+      # The followers respond to the leader, but no majority stores its entries. Writes fail.
+      - alert: DoozerWritesStall
+        expr: doozer_warning{kind="commit"} > 0
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} leads, but commits no writes"}
       # Prometheus has no target with job="doozer". All nodes are gone, or the job has another name.
       # In both cases, the other alerts can't fire.
       - alert: DoozerNotScraped
@@ -60,12 +65,12 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} is not scraped: a cluster of three may stop if it loses another node"}
-      # A node has lost contact with the leader.
+      # A node serves only local reads. It hears no leader, or can't confirm that it is up to date.
       - alert: DoozerNodeCutOff
-        expr: doozer_leader_age_seconds > 5
+        expr: doozer_leader_age_seconds > 5 or doozer_unconfirmed_seconds > 10
         for: 10s
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} has not heard from a leader for {{ $value | humanizeDuration }}"}
+        annotations: {summary: "{{ $labels.instance }} has been out of touch with the majority for {{ $value | humanizeDuration }}"}
       # A node is not connected to all other members: a node or a link is down.
       - alert: DoozerPeerMissing
         expr: doozer_peers_connected < doozer_members - 1
@@ -97,7 +102,7 @@ groups:
       # is not written.
       - alert: DoozerWarning
         # The other kinds have their own alerts.
-        expr: doozer_warning{kind!~"access|certificate|clients|clock|disk|level|open|repair|size|sync"} > 0
+        expr: doozer_warning{kind!~"access|certificate|clients|clock|commit|disk|level|open|repair|size|stale|sync"} > 0
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} has a warning of the kind {{ $labels.kind }}: see 'doozer status'"}

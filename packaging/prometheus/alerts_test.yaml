@@ -182,6 +182,29 @@ tests:
           - exp_labels: {severity: warning, job: doozer, instance: a}
             exp_annotations: {summary: "a has 100MiB of free disk space and will exit when the disk is full"}
 
+  - name: heartbeats pass, but entries don't
+    interval: 10s
+    input_series:
+      - {series: 'doozer_leader_age_seconds{job="doozer",instance="a"}', values: "0x12"}
+      - {series: 'doozer_unconfirmed_seconds{job="doozer",instance="a"}', values: "0x12"}
+      - {series: 'doozer_warning{job="doozer",instance="a",kind="commit"}', values: "1x12"}
+      - {series: 'doozer_leader_age_seconds{job="doozer",instance="b"}', values: "0.1x12"}
+      - {series: 'doozer_unconfirmed_seconds{job="doozer",instance="b"}', values: "0+10x12"}
+      - {series: 'doozer_warning{job="doozer",instance="b",kind="stale"}', values: "1x12"}
+    alert_rule_test:
+      - eval_time: 30s
+        alertname: DoozerNodeCutOff
+        exp_alerts:
+          - exp_labels: {severity: warning, job: doozer, instance: b}
+            exp_annotations: {summary: "b has been out of touch with the majority for 30s"}
+      - eval_time: 30s
+        alertname: DoozerWritesStall
+        exp_alerts:
+          - exp_labels: {severity: critical, job: doozer, instance: a, kind: commit}
+            exp_annotations: {summary: "a leads, but commits no writes"}
+      - eval_time: 2m
+        alertname: DoozerWarning
+
   - name: the disk of a node hangs
     interval: 10s
     input_series:

@@ -55,7 +55,6 @@ type Node struct {
 	machine   *state.Machine
 	transport *transport.Transport
 	consensus *consensus.Node
-	fresh     *freshness
 	waiting   *waitingRoom
 	server    *server.Server
 	sessions  *webSessions // nil without a web port
@@ -289,11 +288,10 @@ func (n *Node) waitApplied(index uint64) error {
 
 func (n *Node) openServer() (err error) {
 	history := n.id.BootstrapID()
-	n.machine.View(func(st *store.Store) { n.fresh = newFreshness(n.consensus, time.Unix(0, st.Time())) })
-	n.waiting = newWaitingRoom(n.fresh, n.member.IsSetUp)
+	n.waiting = newWaitingRoom(n.consensus, n.member.IsSetUp)
 	n.server, err = server.New(server.Config{
-		Members: n.member, DataAge: n.fresh.age,
-		Node: n.id.ID, Name: n.id.Name, Version: n.cfg.Version, History: history[:], ElectionTimeout: n.cfg.ElectionTimeout,
+		Members: n.member,
+		Node:    n.id.ID, Name: n.id.Name, Version: n.cfg.Version, History: history[:], ElectionTimeout: n.cfg.ElectionTimeout,
 		Machine: n.machine, Consensus: n.waiting, Leaders: n.changed, Limits: n.cfg.limits, Metrics: n.metrics, Log: n.cfg.Logger,
 		NotReady: n.member.NotReady, Trouble: n.member.Trouble, AskLeader: n.member.LeaderProgress,
 		Warning: n.warnings, DiskFree: n.disk.free, Credentials: n.security.clients(), Audit: n.audit.recorder(),
@@ -324,7 +322,7 @@ func (n *Node) serve() {
 	if n.web != nil {
 		n.group.Go(func() { n.fail(n.web.Serve(n.webLis)) })
 	}
-	for _, run := range []func(context.Context){n.fresh.run, n.waiting.run, n.watchConsensus, n.watchDisk, n.watchSyncs, n.notifyCaughtUp} {
+	for _, run := range []func(context.Context){n.waiting.run, n.watchConsensus, n.watchDisk, n.watchSyncs, n.notifyCaughtUp} {
 		n.group.Go(func() { run(ctx) })
 	}
 	n.logWarnings()

@@ -55,8 +55,6 @@ type Hub struct {
 	queued atomic.Int64
 	// streams is the number of open Watch, Watches and Do calls.
 	streams atomic.Int64
-	// newWaiter has a token when waiters has grown.
-	newWaiter chan struct{}
 
 	mu    sync.Mutex // acquired before the mutex of a subscription
 	index store.Index[*feed]
@@ -117,7 +115,7 @@ type subscription struct {
 // New returns a Hub that follows c.Machine.
 func New(c Config) *Hub {
 	h := &Hub{
-		Config: c, newWaiter: make(chan struct{}, 1),
+		Config:  c,
 		batches: batches{byKey: map[batchKey]*batch{}}, feeds: map[string]*feed{},
 		subs: map[*subscription]struct{}{}, waiters: map[*subscription]func(*doozerpb.Error){},
 	}

@@ -108,7 +108,7 @@ func ErrorOf(err error) *doozerpb.Error {
 }
 
 // ConsensusError converts an error of consensus to one of the protocol. age is the
-// time since the node last heard from a leader. Clients must know whether a write
+// time for which the node has lacked a majority. Clients must know whether a write
 // may have been applied: only ErrUnknown leaves that open. An unexpected error is a
 // bug and becomes INTERNAL.
 func ConsensusError(err error, age time.Duration) *doozerpb.Error {
@@ -116,7 +116,7 @@ func ConsensusError(err error, age time.Duration) *doozerpb.Error {
 	case err == nil:
 		return nil
 	case errors.Is(err, consensus.ErrDeadline):
-		return Errorf(doozerpb.Code_NO_QUORUM, "no majority answered before the deadline: last heard from a leader %v ago; nothing was done",
+		return Errorf(doozerpb.Code_NO_QUORUM, "no majority answered before the deadline: last in touch with one %v ago; nothing was done",
 			age.Round(time.Millisecond))
 	case errors.Is(err, consensus.ErrUnknown):
 		return Errorf(doozerpb.Code_UNKNOWN_OUTCOME, "it is unknown whether the write was applied: %v", err)

@@ -387,9 +387,13 @@ func (p *Pipe) readHeader(b []byte) error {
 	}
 	p.NodeID.Store(h.GetNode())
 	p.Timeline.Store(uint64(TimelineOf(&h)))
-	p.Age.Store(h.GetAgeMs())
+	p.Age.Store(AgeOf(&h))
 	return p.OnHeader(&h)
 }
+
+// AgeOf returns the milliseconds for which the sender of h has lacked a majority. The age of
+// its data doesn't count, because that also grows with the distance to the other nodes.
+func AgeOf(h *doozerpb.Header) uint64 { return h.GetAgeMs() - min(h.GetExtraAgeMs(), h.GetAgeMs()) }
 
 // Supersede fails the pending calls that need a leader, so that their callers send
 // them to the new one.

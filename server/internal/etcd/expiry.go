@@ -80,11 +80,11 @@ func (ts *timers) pause(id int64) time.Duration {
 	return renewalPause
 }
 
-// silence returns the time since a majority last responded, or since the start.
-func (ts *timers) silence() time.Duration {
+// any reports whether a lease has a timer.
+func (ts *timers) any() bool {
 	ts.mu.Lock()
 	defer ts.mu.Unlock()
-	return time.Since(ts.contact)
+	return len(ts.leases) > 0
 }
 
 // due records a response of a majority, and returns the leases to revoke.

@@ -81,8 +81,7 @@ const (
 )
 
 const (
-	// probeEvery is the interval at which the server contacts a majority, and then
-	// revokes expired leases.
+	// probeEvery is the interval at which the server revokes expired leases.
 	probeEvery = 250 * time.Millisecond
 	// advanceEvery is the interval at which a quiet watch records that it has missed nothing.
 	advanceEvery = time.Second

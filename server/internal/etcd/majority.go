@@ -8,27 +8,31 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
-	"github.com/doozer-store/doozer/internal/etcdfile"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
-// probeMajority contacts a majority at every probeEvery, until ctx is done. After each response
-// it updates the term and the horizon, and revokes the leases that have expired.
-func (s *Server) probeMajority(ctx context.Context) {
+// followNode updates the term and the horizon at every probeEvery, until ctx is done. If the node
+// has had a confirmation meanwhile, it also revokes the leases that have expired.
+func (s *Server) followNode(ctx context.Context) {
 	revocations := semaphore.NewWeighted(maxParallel)
-	oldest := int64(-1) // of the previous response
-	for {
-		history, err := s.db.Reach(ctx, etcdfile.KeyDir+"**")
-		if err == nil {
-			if oldest >= 0 && history.Oldest > oldest {
-				s.horizon.Store((history.Oldest + history.Rev + 1) / 2)
-			}
-			oldest = history.Oldest
-			s.term.Store(s.cfg.Raft().Term)
+	oldest := int64(-1) // of the previous round
+	confirmed := s.cfg.Fresh.Confirmed()
+	for sleep.For(ctx, probeEvery) == nil {
+		p, err := s.currentPosition()
+		if err != nil {
+			continue
+		}
+		if oldest >= 0 && p.oldest > oldest {
+			s.horizon.Store((p.oldest + p.rev + 1) / 2)
+		}
+		oldest = p.oldest
+		s.term.Store(s.cfg.Raft().Term)
+		if latest := s.cfg.Fresh.Confirmed(); !latest.Equal(confirmed) {
+			confirmed = latest
 			s.expireLeases(ctx, revocations)
 		}
-		if err := sleep.For(ctx, probeEvery); err != nil {
-			return
+		if s.timers.any() { // the pause of an idle node would look like an outage
+			s.cfg.Fresh.Hurry()
 		}
 	}
 }
@@ -57,5 +61,5 @@ func requiresLeader(ctx context.Context) bool {
 }
 
 func (s *Server) lacksLeader() bool {
-	return s.timers.silence() > noLeaderAfter*s.cfg.ElectionTimeout
+	return s.cfg.Fresh.Wait() > noLeaderAfter*s.cfg.ElectionTimeout || s.checkQuarantine() != nil
 }

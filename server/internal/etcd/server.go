@@ -30,6 +30,7 @@ import (
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	"github.com/doozer-store/doozer/server/gate"
+	"github.com/doozer-store/doozer/server/internal/freshness"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/server/wire"
@@ -53,6 +54,8 @@ type Config struct {
 	Name  string
 	State *state.Machine
 	Node  Node
+	// Fresh knows whether the node is up to date.
+	Fresh *freshness.Tracker
 	// Raft returns the status of the node, and DBSize the size of its checkpoint in bytes.
 	Raft            func() consensus.Status
 	DBSize          func() int64
@@ -165,7 +168,7 @@ func Start(cfg Config) *Server {
 	s.wg.Go(func() { _ = s.grpc.Serve(forGRPC) }) // a branch fails only when it is closed
 	s.wg.Go(func() { _ = s.http.Serve(forHTTP) })
 	s.wg.Go(func() { s.followLeases(s.serving) })
-	s.wg.Go(func() { s.probeMajority(s.serving) })
+	s.wg.Go(func() { s.followNode(s.serving) })
 	return s
 }
 

@@ -79,7 +79,7 @@ function card(m, own) {
       fact('Version', m.version),
       fact('Log', !leads && !m.down && lagOf(m)),
       m.self && [
-        fact('Last contact with the leader', !leads && `${span(own.age_ms)} ago`),
+        fact('Age of the data', span(own.age_ms)),
         fact('Rev', number(own.rev)),
         fact('Files', number(own.files)),
         fact('Uptime', span(now() - Date.parse(own.started))),

@@ -1,0 +1,136 @@
+package freshness
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// majority responds to requests after a delay, which a test may change.
+type majority struct {
+	mu       sync.Mutex
+	delay    time.Duration // negative: never
+	err      error
+	requests int
+	reacted  []string
+}
+
+func (m *majority) set(delay time.Duration, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.delay = delay
+	m.err = err
+}
+
+func (m *majority) readIndex(_ time.Time, done func(error)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.requests++
+	if err := m.err; m.delay >= 0 {
+		time.AfterFunc(m.delay, func() { done(err) })
+	}
+}
+
+// requestsIn returns the number of requests while f runs.
+func (m *majority) requestsIn(f func()) int {
+	synctest.Wait()
+	before := m.requests
+	f()
+	synctest.Wait()
+	return m.requests - before
+}
+
+// run calls f with a running Tracker that has just had its first confirmation.
+func run(t *testing.T, f func(*testing.T, *Tracker, *majority)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := new(majority)
+		fresh := New(Config{ReadIndex: m.readIndex, Now: time.Now})
+		go fresh.Run(t.Context(), func() {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			m.reacted = append(m.reacted, fmt.Sprint(fresh.Wait(), " ", fresh.IsCutOff(), " ", fresh.IsStale()))
+		})
+		synctest.Wait()
+		f(t, fresh, m)
+	})
+}
+
+func TestAgeAtStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if age := New(Config{LogTime: time.Now().Add(-time.Hour), Now: time.Now}).Age(); age != time.Hour {
+			t.Errorf("an hour after the last entry, the age is %v", age)
+		}
+		if age := New(Config{LogTime: time.Now().Add(time.Hour), Now: time.Now}).Age(); age < 24*time.Hour {
+			t.Errorf("an hour before the last entry, the age is %v", age)
+		}
+	})
+}
+
+func TestPace(t *testing.T) {
+	run(t, func(t *testing.T, fresh *Tracker, m *majority) {
+		if n := m.requestsIn(func() { time.Sleep(10 * idleConfirm) }); n != 10 {
+			t.Errorf("an idle node made %d requests, want 10", n)
+		}
+		localReads := func() {
+			for range 1000 {
+				time.Sleep(busyConfirm / 100)
+				fresh.Age()
+			}
+		}
+		if n := m.requestsIn(localReads); n != 10 {
+			t.Errorf("local reads caused %d requests, want 10", n)
+		}
+		time.Sleep(idleConfirm / 4)
+		fresh.ReadIndex(time.Now().Add(time.Second), func(error) {})
+		time.Sleep(2 * idleConfirm)
+		synctest.Wait()
+		if at := fresh.Confirmed(); !at.Equal(at.Truncate(idleConfirm)) {
+			t.Errorf("after a read, the node asks at %v, and not together with the others", at)
+		}
+		m.set(0, errors.New("overloaded"))
+		if n := m.requestsIn(func() { time.Sleep(10 * idleConfirm) }); n != 10 {
+			t.Errorf("a node that rejects requests made %d, want 10", n)
+		}
+	})
+}
+
+// A node whose reads all succeed, but late, must notice that.
+func TestWaitIsTheDelay(t *testing.T) {
+	run(t, func(t *testing.T, fresh *Tracker, m *majority) {
+		const delay = 3 * time.Second
+		const step = 50 * time.Millisecond
+		m.set(delay, nil)
+		var longest time.Duration
+		for i := range 400 {
+			time.Sleep(step)
+			fresh.ReadIndex(time.Now().Add(time.Minute), func(error) {})
+			longest = max(longest, fresh.Wait())
+			if age := fresh.Age(); i > 100 && (age < delay || age > delay+2*step) {
+				t.Fatalf("the age is %v, want about %v", age, delay)
+			}
+		}
+		if longest < delay-step || longest > delay {
+			t.Errorf("the longest wait was %v, want %v", longest, delay)
+		}
+		m.set(0, nil)
+		time.Sleep(2 * delay)
+	})
+}
+
+func TestReact(t *testing.T) {
+	run(t, func(t *testing.T, fresh *Tracker, m *majority) {
+		m.set(-1, nil)
+		time.Sleep(12 * time.Second)
+		m.set(0, nil)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		want := []string{"5s true false", "10s true true", "15s true true", "0s false false"}
+		if !slices.Equal(m.reacted, want) {
+			t.Errorf("got %q, want %q", m.reacted, want)
+		}
+	})
+}
