@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Remains is what the intact batches of a log prove. The log may be damaged.
+// Remains holds the intact parts of a log that may be damaged.
 type Remains struct {
 	after  uint64                 // copies has only entries above this index
 	copies map[Position]entryCopy // includes entries that were replaced later
@@ -103,7 +103,7 @@ func (r *Remains) readSegment(o *Options, name string, last bool) (whole bool, e
 }
 
 // seekBatch moves w.s.end to the next header of a batch with a sequence number above
-// seq. It returns that number, or 0 if there is none.
+// seq. It returns that number, or 0 at the end of the segment.
 func seekBatch(w *window, seq uint64) (uint64, error) {
 	s := w.s
 	for ; s.end < s.size; s.end += sectorSize {

@@ -91,7 +91,7 @@ func (r *Recovery) countIncluded(nodes []*survivor, ids []uint64) (n int) {
 }
 
 // readAll reads the directories, and returns the best checkpoint. If all are damaged, it
-// returns the empty state with which a cluster begins, since the logs may reach back to it.
+// returns the empty state of a new cluster, since the logs may reach back to it.
 func readAll(ctx context.Context, nodes []*survivor, scratch string) (best *savedState, err error) {
 	for i, s := range nodes {
 		c, err := s.read(ctx, scratch)
