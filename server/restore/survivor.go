@@ -67,8 +67,8 @@ func (s *survivor) read(ctx context.Context, scratch string) (*savedState, error
 	var factsErr error
 	s.facts, factsErr = datadir.ReadFacts(s.dir)
 	c, err := s.readState(ctx, filepath.Join(scratch, datadir.StateFile))
-	if isDamage(err) {
-		s.damage = append(s.damage, fmt.Errorf("%s is damaged: %w", datadir.StateFile, err))
+	if datadir.IsDamage(err) {
+		s.damage = append(s.damage, fmt.Errorf("%s: %w", datadir.StateFile, err))
 	} else if err != nil {
 		return nil, fmt.Errorf("the checkpoint of %s: %w", s.dir, err)
 	}
@@ -88,13 +88,6 @@ func (s *survivor) distrustEnd(why error) {
 	s.starts = false
 }
 
-var errEmpty = errors.New("it is missing or empty")
-
-func isDamage(err error) bool {
-	return errors.As(err, new(*wal.CorruptError)) || errors.As(err, new(*checkpoint.CorruptError)) ||
-		errors.Is(err, store.ErrDamaged) || errors.Is(err, errEmpty)
-}
-
 func (s *survivor) readState(ctx context.Context, path string) (*savedState, error) {
 	db, err := checkpoint.Open(path, checkpoint.Options{})
 	if err != nil {
@@ -103,7 +96,7 @@ func (s *survivor) readState(ctx context.Context, path string) (*savedState, err
 	defer db.Close()
 	c := &savedState{meta: consensus.Meta(db.Meta())}
 	if c.meta.Index == 0 {
-		return nil, errEmpty
+		return nil, fmt.Errorf("missing, empty or %w", datadir.ErrDamaged)
 	}
 	st, err := state.LoadRecords(nil, c.meta.Index, func(add func(k, v []byte) error) error { return db.Load(cancellable(ctx, add)) })
 	c.doubtful = err != nil || s.facts.Quarantined
@@ -128,7 +121,7 @@ func (s *survivor) readLog(dir string, c *savedState) (err error) {
 		covered = c.position()
 	}
 	s.log, err = wal.Salvage(o, covered.Index)
-	if isDamage(err) {
+	if datadir.IsDamage(err) {
 		s.distrustEnd(err)
 		return nil
 	}
@@ -144,7 +137,7 @@ func (s *survivor) readLog(dir string, c *savedState) (err error) {
 		}
 	}
 	log, err := wal.Open(o) // describes the damage
-	if isDamage(err) {
+	if datadir.IsDamage(err) {
 		s.damage = append(s.damage, err)
 		return nil
 	}
