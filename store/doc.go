@@ -11,7 +11,8 @@
 // A Command is a log entry, and Store.Apply executes it. A server calls Command.Validate
 // before it proposes one. An Event is one change of one file, and also the version that the
 // change created. A Capture has the changes since the previous one as records, and a Loader
-// creates a Store from records. The limits in Config are replicated, because a node's own
+// creates a Store from records. An Image has all records, and a Checker verifies records
+// without keeping them. The limits in Config are replicated, because a node's own
 // settings must never affect the result of Apply.
 //
 // # Ownership

@@ -94,7 +94,11 @@ func (d records) load(index uint64) (*Store, error) {
 		clear(key) // Add must have copied what it keeps
 		clear(value)
 	}
-	return l.Finish(index)
+	s, err := l.Finish(index)
+	if err == nil {
+		err = d.check() // a Checker must accept all that loads
+	}
+	return s, err
 }
 
 // snapshot returns all records of s. It fails if they are out of order.

@@ -65,19 +65,26 @@ func TestLoader(t *testing.T) {
 	}
 }
 
-// TestLoaderDamage checks that a Loader detects a missing record, an additional
-// one, and a change of any byte.
+// TestLoaderDamage checks that a Loader and a Checker detect a missing record, an
+// additional one, and a change of any byte.
 func TestLoaderDamage(t *testing.T) {
 	for _, good := range sampleRecords(t) {
-		checkDamage(t, good)
+		checkDamage(t, good, records.check)
+		checkDamage(t, good, func(d records) error {
+			_, err := d.load(1)
+			return err
+		})
 	}
 }
 
-func checkDamage(t *testing.T, good records) {
+func checkDamage(t *testing.T, good records, read func(records) error) {
+	if err := read(good); err != nil {
+		t.Fatal(err)
+	}
 	for _, k := range good.keys() {
 		d := maps.Clone(good)
 		delete(d, k)
-		if _, err := d.load(1); !errors.Is(err, ErrDamaged) {
+		if err := read(d); !errors.Is(err, ErrDamaged) {
 			t.Errorf("without %q: %v", k, err)
 		}
 		for i := range len(good[k]) {
@@ -86,7 +93,7 @@ func checkDamage(t *testing.T, good records) {
 				v := []byte(d[k])
 				v[i] ^= flip
 				d[k] = string(v)
-				if _, err := d.load(1); !errors.Is(err, ErrDamaged) {
+				if err := read(d); !errors.Is(err, ErrDamaged) {
 					t.Errorf("%q with byte %d changed: %v", k, i, err)
 				}
 			}
@@ -97,7 +104,7 @@ func checkDamage(t *testing.T, good records) {
 			b := []byte(k)
 			b[i] ^= 1
 			d[string(b)] = good[k]
-			if _, err := d.load(1); !errors.Is(err, ErrDamaged) {
+			if err := read(d); !errors.Is(err, ErrDamaged) {
 				t.Errorf("%q instead of %q: %v", b, k, err)
 			}
 		}
@@ -105,7 +112,7 @@ func checkDamage(t *testing.T, good records) {
 	for _, k := range []string{"", "a", "mm", "c", "v", "z", "v/x\x00\x00\x00\x00\x00\x00\x00\x00\x01", "c12345678"} {
 		d := maps.Clone(good)
 		d[k] = "\x00\x00\x00\x00"
-		if _, err := d.load(1); !errors.Is(err, ErrDamaged) {
+		if err := read(d); !errors.Is(err, ErrDamaged) {
 			t.Errorf("with %q: %v", k, err)
 		}
 	}

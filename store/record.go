@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -404,14 +405,19 @@ func (s *Store) Records(put func(key, value []byte) error) error {
 	if err := s.leadingRecords(put); err != nil {
 		return err
 	}
+	return versionRecords(s.recordedVersions, s.history.since(0), put)
+}
+
+// versionRecords calls put with the records of versions, and then with the groups of history.
+func versionRecords(versions iter.Seq[*Event], history []change, put func(key, value []byte) error) error {
 	var key, value []byte
-	for e := range s.recordedVersions {
+	for e := range versions {
 		key, value = e.appendRecord(key)
 		if err := put(key, value); err != nil {
 			return err
 		}
 	}
-	return groupRecords(splitGroups(s.history.since(0)), put, func([]byte) error { return nil })
+	return groupRecords(splitGroups(history), put, func([]byte) error { return nil })
 }
 
 // leadingRecords calls put with the records that come before the versions. put may keep
