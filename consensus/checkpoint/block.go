@@ -3,8 +3,10 @@ package checkpoint
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 
 	"go.etcd.io/bbolt"
+	berrors "go.etcd.io/bbolt/errors"
 )
 
 // Records are stored in blocks. A block is one value in bbolt and has several
@@ -115,6 +117,9 @@ func (e *editor) load(c *bbolt.Cursor, k, v []byte) {
 }
 
 func (e *editor) setErr(err error) {
+	if errors.Is(err, berrors.ErrIncompatibleValue) { // the flags of a block say that it is a bucket
+		err = badBlock(e.b.Tx().DB().Path())
+	}
 	if e.err == nil {
 		e.err = err
 	}

@@ -14,7 +14,8 @@ import (
 // DB.
 //
 // If records fails, nothing has changed. The same is true if the disk is full,
-// unless a large commit has passed its commit point. Any other error is final.
+// unless a large commit has passed its commit point. After a *CorruptError, all commits
+// and reads fail until Install has replaced the file. Any other error is final.
 // m.Index must not be below the index of the last commit.
 func (db *DB) Commit(m Meta, records func(put func(k, v []byte) error, del func(k []byte) error) error) error {
 	db.write.Lock()
@@ -49,14 +50,28 @@ func (db *DB) commit(h *handle, m Meta, records func(put func(k, v []byte) error
 	if err = records(g.put, g.del); err == nil {
 		err = g.err
 	}
-	switch {
-	case err != nil:
-		g.discard()
-		return false, err
-	case g.redo == nil:
-		return commitSmall(h.b, m, g.ops)
+	if err == nil && g.redo != nil {
+		err = g.redo.finish()
 	}
-	return db.commitLarge(h.b, g.redo)
+	db.fileMu.Lock()
+	defer db.fileMu.Unlock()
+	if err == nil {
+		err = db.checkHead(h)
+	}
+	if err != nil {
+		g.discard()
+		return false, db.found(h, err)
+	}
+	if g.redo == nil {
+		final, err = commitSmall(h.b, m, g.ops)
+	} else {
+		final, err = db.commitLarge(h.b, g.redo)
+	}
+	if err == nil {
+		h.head, err = h.readHead()
+	}
+	// Nothing more is written to a damaged file, but another one may replace it.
+	return final && !isDamage(err), db.found(h, err)
 }
 
 // commitSmall commits ops and m in one transaction.
@@ -140,7 +155,7 @@ func (g *collector) add(o op) error {
 
 // spill creates a redo file and writes the operations so far to it.
 func (g *collector) spill() (err error) {
-	if g.redo, err = g.db.newRedo(g.h.b, g.meta); err != nil {
+	if g.redo, err = g.db.newRedo(g.h, g.meta); err != nil {
 		return err
 	}
 	for _, o := range g.ops {

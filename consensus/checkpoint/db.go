@@ -57,10 +57,10 @@ type DB struct {
 	o    Options
 	lock *os.File // locked from Open to Close
 
-	write sync.Mutex // held by Commit, Install and Close; acquired before redoMu
-	// redoMu is locked while the file has only a part of a large commit, and
-	// read-locked while a reader starts its transaction. It is acquired before mu.
-	redoMu sync.RWMutex
+	write sync.Mutex // held by Commit, Install and Close; acquired before fileMu
+	// fileMu is locked while a commit changes the file, and read-locked while a reader
+	// starts its transaction. It is acquired before mu.
+	fileMu sync.RWMutex
 
 	mu      sync.Mutex
 	cur     *handle // the file at path; guarded by mu
@@ -68,14 +68,21 @@ type DB struct {
 	failed  error   // final error of a commit; guarded by mu
 	staging bool    // a Stage exists; guarded by mu
 	closed  bool    // guarded by mu
+	watch   Watch   // guarded by mu
 }
 
 // handle is an open bbolt file with a reference count. The DB has a reference to
 // the current file, and so has each running Load, Commit and Export. The last
 // release closes it.
 type handle struct {
-	b    *bbolt.DB
-	refs int // guarded by DB.mu
+	b        *bbolt.DB
+	file     *os.File // of b, which closes it
+	pageSize int64
+	refs     int // guarded by DB.mu
+	// head is the checksum of the file's head after the last commit. Guarded by DB.fileMu.
+	head uint32
+	// damage is the first damage that was found in the file, or nil. Guarded by DB.mu.
+	damage error
 }
 
 // Open opens the database at path, or creates it. It completes an interrupted large
@@ -111,7 +118,7 @@ func (db *DB) open() error {
 		// bbolt would initialize an empty file, but this package never creates one.
 		return &CorruptError{Path: db.path, Reason: fmt.Sprintf("file has only %d bytes", fi.Size())}
 	}
-	b, err := openBolt(db.path, db.o.MapSize, nil)
+	b, file, err := openBolt(db.path, db.o.MapSize, nil)
 	if err != nil {
 		return err
 	}
@@ -124,14 +131,16 @@ func (db *DB) open() error {
 		}
 		return errors.Join(err, b.Close())
 	}
-	db.cur = &handle{b: b, refs: 1}
+	if db.cur, err = newHandle(b, file); err != nil {
+		return errors.Join(err, b.Close())
+	}
 	return nil
 }
 
 // create creates an empty database under a temporary name and renames it, so that a
 // file at path is always complete.
 func (db *DB) create() error {
-	b, err := openBolt(db.stagedPath(), 0, nil)
+	b, _, err := openBolt(db.stagedPath(), 0, nil)
 	if err != nil {
 		return err
 	}
@@ -199,7 +208,7 @@ func (db *DB) Load(fn func(k, v []byte) error) error {
 	tx, err := db.beginRead(h)
 	if err == nil {
 		stop := db.prefetch(tx.Size())
-		err = load(tx, db.path, fn)
+		err = db.load(h, tx, fn)
 		stop()
 	}
 	return errors.Join(err, db.release(h))
@@ -225,10 +234,13 @@ func (db *DB) prefetch(size int64) (stop func()) {
 	}
 }
 
-// beginRead starts a read transaction. It waits for a large commit to complete.
+// beginRead starts a read transaction. It waits for a commit that is changing the file.
 func (db *DB) beginRead(h *handle) (*bbolt.Tx, error) {
-	db.redoMu.RLock()
-	defer db.redoMu.RUnlock()
+	db.fileMu.RLock()
+	defer db.fileMu.RUnlock()
+	if err := db.checkHead(h); err != nil {
+		return nil, db.found(h, err)
+	}
 	tx, err := h.b.Begin(false)
 	if err != nil {
 		return nil, fmt.Errorf("checkpoint: read %s: %w", db.path, err)
@@ -237,90 +249,13 @@ func (db *DB) beginRead(h *handle) (*bbolt.Tx, error) {
 }
 
 // load reads all records and closes tx.
-func load(tx *bbolt.Tx, path string, fn func(k, v []byte) error) error {
+func (db *DB) load(h *handle, tx *bbolt.Tx, fn func(k, v []byte) error) error {
 	defer func() { _ = tx.Rollback() }()
-	s, err := newScan(tx, path)
+	s, err := db.newScan(h, tx)
 	if err != nil {
 		return err
 	}
-	for {
-		k, v, err := s.next()
-		if k == nil || err != nil {
-			return err
-		}
-		if err := fn(k, v); err != nil {
-			return err
-		}
-	}
-}
-
-// scan reads the records of a transaction in order. Only its own steps run in
-// guard, so a panic in the caller is not reported as damage.
-type scan struct {
-	path    string
-	tx      *bbolt.Tx
-	c       *bbolt.Cursor
-	started bool
-	bytes   int // read since pages were last released
-	block   []byte
-	rest    []byte // unread part of block
-}
-
-// scanBytes is the amount that a scan reads before it releases the pages.
-const scanBytes = 4 << 20
-
-func newScan(tx *bbolt.Tx, path string) (s *scan, err error) {
-	s = &scan{path: path, tx: tx}
-	err = guard(path, func() error {
-		b := tx.Bucket([]byte(recordsBucket))
-		if b == nil {
-			return &CorruptError{Path: path, Reason: "a bucket is missing"}
-		}
-		s.c = b.Cursor()
-		return nil
-	})
-	return s, err
-}
-
-// next returns the next record, which is valid until the next call. The key is nil
-// after the last record.
-func (s *scan) next() (k, v []byte, err error) {
-	for len(s.rest) == 0 {
-		if err := s.nextBlock(); err != nil || len(s.rest) == 0 {
-			return nil, nil, err
-		}
-	}
-	k, v, end := cutRecord(s.rest)
-	if end == 0 {
-		return nil, nil, badBlock(s.path)
-	}
-	s.rest = s.rest[end:]
-	return k, v, nil
-}
-
-// nextBlock copies the next block out of the memory map, whose pages may be
-// damaged. After the last block, s.block is empty.
-func (s *scan) nextBlock() error {
-	err := guard(s.path, func() error {
-		step := s.c.Next
-		if !s.started {
-			s.started = true
-			step = s.c.First
-		}
-		k, v := step()
-		if k != nil && len(v) == 0 {
-			return badBlock(s.path)
-		}
-		s.block = append(s.block[:0], v...)
-		s.rest = s.block
-		return nil
-	})
-	s.bytes += len(s.block)
-	if s.bytes >= scanBytes || len(s.block) == 0 {
-		releaseTxPages(s.tx)
-		s.bytes = 0
-	}
-	return err
+	return s.each(fn)
 }
 
 // Close closes the database. It waits for a running Commit or Install. An open

@@ -35,16 +35,16 @@
 //
 // If a callback fails, the transaction is rolled back and the DB remains usable.
 // The same applies to a full disk, because bbolt has not written a meta page then.
-// Any other failure of a commit is final, because the kernel may have dropped the
-// data that it could not write: the DB rejects all later commits, and the process
-// should exit.
+// Any other failure of a commit, except damage, is final, because the kernel may have
+// dropped the data that it could not write: the DB rejects all later commits, and the
+// process should exit.
 //
 // # Goroutines and memory
 //
 // Load starts a goroutine that reads the file ahead, and stops it before it
 // returns. There are no other goroutines. Commit, Install and Close exclude one
 // another. Load and Export run concurrently with them, on the state that was
-// committed when they started. If a large commit is being applied, they first wait
+// committed when they started. If a commit is changing the file, they first wait
 // for it to complete.
 //
 // While an Export is open, bbolt can't reuse the pages that the Export reads, so
@@ -66,6 +66,8 @@
 //
 // # Errors
 //
-// bbolt has no checksums on its data pages, so *CorruptError reports only
-// structural damage. The state machine verifies the content by its own hash.
+// bbolt has no checksums on its data pages, and panics or faults on damaged ones. Every
+// read and commit turns that into a *CorruptError. The records have hashes of their own,
+// which all reads verify after a call to Watch. Scrub reads the file for no other purpose.
+// A file in which damage was found is neither read nor changed again. Install replaces it.
 package checkpoint

@@ -37,8 +37,8 @@ type Export struct {
 	err   error
 }
 
-// Export starts reading the current state. It first waits for a large commit to
-// complete. Commits can continue, but the file grows with each of them until the
+// Export starts reading the current state. It first waits for a commit that is changing
+// the file. Commits can continue, but the file grows with each of them until the
 // Export is closed.
 func (db *DB) Export() (*Export, error) {
 	h, err := db.acquire()
@@ -56,21 +56,12 @@ func (db *DB) Export() (*Export, error) {
 }
 
 func (e *Export) start() error {
-	var enc []byte
-	err := guard(e.db.path, func() error {
-		enc = e.tx.Bucket([]byte(metaBucket)).Get([]byte(metaKey))
-		return nil
-	})
-	if err != nil {
+	var err error
+	if e.s, err = e.db.newScan(e.h, e.tx); err != nil {
 		return err
 	}
-	if e.meta, err = decodeMeta(enc); err != nil {
-		return &CorruptError{Path: e.db.path, Reason: err.Error()}
-	}
-	if e.s, err = newScan(e.tx, e.db.path); err != nil {
-		return err
-	}
-	enc = e.meta.encode()
+	e.meta = e.s.meta
+	enc := e.meta.encode()
 	e.buf = append(e.buf, magic...)
 	e.buf = binary.BigEndian.AppendUint32(e.buf, uint32(len(enc)))
 	e.buf = append(e.buf, enc...)
@@ -93,7 +84,7 @@ func (e *Export) Measure(visit func(k, v []byte)) (int64, error) {
 	if e.tx == nil {
 		return 0, ErrClosed
 	}
-	s, err := newScan(e.tx, e.db.path)
+	s, err := e.db.newScan(e.h, e.tx)
 	if err != nil {
 		return 0, err
 	}

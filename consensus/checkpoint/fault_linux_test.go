@@ -70,12 +70,25 @@ func redirect(t *testing.T, path, device string) (restore func()) {
 	}
 }
 
+// readSeparately lets db check its file through a new descriptor, so that a fault of bbolt's
+// descriptor affects only bbolt.
+func readSeparately(t *testing.T, db *DB) {
+	t.Helper()
+	f, err := os.Open(db.path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { f.Close() })
+	db.cur.file = f
+}
+
 // commitRedirected commits index 11 while writes to the database go to a device.
 func commitRedirected(t *testing.T, db *DB, device string) error {
 	t.Helper()
 	restore := func() {}
 	err := db.Commit(Meta{Index: 11}, func(put func(k, v []byte) error, del func(k []byte) error) error {
 		restore = redirect(t, db.path, device) // bbolt has already checked the file
+		readSeparately(t, db)
 		return numbered(100, "new").all(put, del)
 	})
 	restore()
@@ -442,6 +455,7 @@ func TestOthersFail(t *testing.T) {
 	if !errors.Is(err, broken) {
 		t.Errorf("an error instead of the end: %v", err)
 	}
+	readSeparately(t, db)
 	if err := db.cur.b.Close(); err != nil {
 		t.Fatal(err)
 	}

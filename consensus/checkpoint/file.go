@@ -50,8 +50,9 @@ func boltOptions(mapSize int64, files *[]*os.File) *bbolt.Options {
 	return o
 }
 
-// openBolt opens or creates a bbolt file, and translates the errors of bbolt.
-func openBolt(path string, mapSize int64, change func(*bbolt.Options)) (*bbolt.DB, error) {
+// openBolt opens or creates a bbolt file, and translates the errors of bbolt. It also
+// returns the open file, which bbolt closes.
+func openBolt(path string, mapSize int64, change func(*bbolt.Options)) (*bbolt.DB, *os.File, error) {
 	var files []*os.File
 	o := boltOptions(mapSize, &files)
 	if change != nil {
@@ -65,7 +66,7 @@ func openBolt(path string, mapSize int64, change func(*bbolt.Options)) (*bbolt.D
 	var corrupt *CorruptError
 	switch {
 	case err == nil:
-		return b, nil
+		return b, files[0], nil
 	case errors.As(err, &corrupt):
 		// bbolt panicked during Open, so the file that it opened and locked is
 		// still open. It is also still mapped, and the lock would survive closing
@@ -74,13 +75,13 @@ func openBolt(path string, mapSize int64, change func(*bbolt.Options)) (*bbolt.D
 			_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN)
 			_ = f.Close()
 		}
-		return nil, err
+		return nil, nil, err
 	case errors.Is(err, berrors.ErrTimeout):
-		return nil, fmt.Errorf("%w: %s", ErrInUse, path)
+		return nil, nil, fmt.Errorf("%w: %s", ErrInUse, path)
 	case errors.Is(err, berrors.ErrInvalid), errors.Is(err, berrors.ErrChecksum), errors.Is(err, berrors.ErrVersionMismatch):
-		return nil, &CorruptError{Path: path, Reason: err.Error()}
+		return nil, nil, &CorruptError{Path: path, Reason: err.Error()}
 	}
-	return nil, fmt.Errorf("checkpoint: open %s: %w", path, err)
+	return nil, nil, fmt.Errorf("checkpoint: open %s: %w", path, err)
 }
 
 // initialize creates both buckets and stores m, in one transaction.

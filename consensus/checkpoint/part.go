@@ -44,11 +44,13 @@ func (o op) wrap(err error) error {
 	return fmt.Errorf("key %q: %w", o.key[:min(len(o.key), 64)], err)
 }
 
-// part is an open write transaction.
+// part is an open write transaction. Its methods return a *CorruptError if they meet a
+// damaged page.
 type part struct {
-	tx  *bbolt.Tx
-	e   editor
-	ops int
+	path string
+	tx   *bbolt.Tx
+	e    editor
+	ops  int
 }
 
 // newPart starts a transaction. kept provides memory that bbolt needs until the
@@ -59,22 +61,29 @@ func newPart(b *bbolt.DB, kept *arena) (*part, error) {
 		return nil, err
 	}
 	kept.reset()
-	bucket := tx.Bucket([]byte(recordsBucket))
-	bucket.FillPercent = 1 // fill pages completely, since blocks have free space
-	return &part{tx: tx, e: editor{b: bucket, kept: kept}}, nil
+	p := &part{path: b.Path(), tx: tx, e: editor{kept: kept}}
+	err = guard(p.path, func() error {
+		p.e.b = tx.Bucket([]byte(recordsBucket))
+		p.e.b.FillPercent = 1 // fill pages completely, since blocks have free space
+		return nil
+	})
+	if err != nil {
+		return nil, errors.Join(err, p.rollback())
+	}
+	return p, nil
 }
 
 // apply applies o. The caller may reuse the memory of o.
 func (p *part) apply(o op) error {
 	p.ops++
-	if err := p.e.apply(o); err != nil {
+	if err := guard(p.path, func() error { return p.e.apply(o) }); err != nil {
 		return o.wrap(err)
 	}
 	return nil
 }
 
 func (p *part) putMeta(enc []byte) error {
-	return p.tx.Bucket([]byte(metaBucket)).Put([]byte(metaKey), enc)
+	return guard(p.path, func() error { return p.tx.Bucket([]byte(metaBucket)).Put([]byte(metaKey), enc) })
 }
 
 // full reports whether the part has reached ops operations or partBytes, and should
@@ -82,13 +91,17 @@ func (p *part) putMeta(enc []byte) error {
 func (p *part) full(ops int) bool { return p.ops >= ops || p.e.bytes >= partBytes }
 
 func (p *part) commit() error {
-	if err := p.e.flush(); err != nil {
+	if err := guard(p.path, p.e.flush); err != nil {
 		return errors.Join(err, p.rollback())
 	}
-	return p.tx.Commit()
+	err := guard(p.path, p.tx.Commit)
+	if isDamage(err) {
+		_ = p.rollback() // after a panic, bbolt still holds its lock
+	}
+	return err
 }
 
-func (p *part) rollback() error { return p.tx.Rollback() }
+func (p *part) rollback() error { return guard(p.path, p.tx.Rollback) }
 
 const arenaBlock = 256 << 10
 

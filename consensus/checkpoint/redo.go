@@ -55,9 +55,13 @@ type redoWriter struct {
 	err   error // first error; nothing is written after it
 }
 
-func (db *DB) newRedo(b *bbolt.DB, m Meta) (*redoWriter, error) {
-	before, err := lastTx(b)
+func (db *DB) newRedo(h *handle, m Meta) (*redoWriter, error) {
+	tx, err := db.beginRead(h)
 	if err != nil {
+		return nil, err
+	}
+	before := uint64(tx.ID())
+	if err := tx.Rollback(); err != nil {
 		return nil, err
 	}
 	f, err := os.OpenFile(db.redoPath()+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
@@ -149,12 +153,8 @@ func (w *redoWriter) discard() error {
 	return errors.Join(w.f.Close(), os.Remove(w.db.redoPath()+".new"))
 }
 
+// commitLarge commits the finished file of w. The caller holds fileMu.
 func (db *DB) commitLarge(b *bbolt.DB, w *redoWriter) (final bool, err error) {
-	if err := w.finish(); err != nil {
-		return false, errors.Join(err, w.discard())
-	}
-	db.redoMu.Lock()
-	defer db.redoMu.Unlock()
 	if err := w.publish(); err != nil {
 		return true, err // the file may be durable or not; the next Open will find out
 	}
@@ -280,7 +280,7 @@ func (r *redoReader) next() (op, error) {
 
 // applyRedo applies the operations of r to the database, in transactions of limited
 // size, and removes the file. Until the last transaction, the meta marks the
-// database as incomplete. The caller holds redoMu, except in Open.
+// database as incomplete. The caller holds fileMu, except in Open.
 func (db *DB) applyRedo(b *bbolt.DB, r *redoReader) error {
 	defer func() { _ = r.f.Close() }()
 	var kept arena
@@ -306,11 +306,16 @@ func (db *DB) applyRedo(b *bbolt.DB, r *redoReader) error {
 		releasePages(b)
 		db.o.step("part")
 	}
-	if err := os.Remove(r.path); err != nil {
+	return db.removeRedo()
+}
+
+// removeRedo removes the redo file. The removal must be durable before another
+// file can replace the database.
+func (db *DB) removeRedo() error {
+	if err := os.Remove(db.redoPath()); err != nil {
 		return err
 	}
 	db.o.step("redo removed")
-	// The removal must be durable before another file can replace the database.
 	return wholefile.SyncDir(filepath.Dir(db.path))
 }
 

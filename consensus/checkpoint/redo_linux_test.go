@@ -269,6 +269,7 @@ func TestRedoOnAFullDisk(t *testing.T) {
 // A commit to a closed file fails, whether it is small or large.
 func TestCommitWithoutAFile(t *testing.T) {
 	db := openWith(t, tempPath(t), lowLimits)
+	readSeparately(t, db)
 	if err := db.cur.b.Close(); err != nil {
 		t.Fatal(err)
 	}

@@ -47,32 +47,22 @@ func (db *DB) Stage(m Meta) (*Stage, error) {
 		return nil, fmt.Errorf("checkpoint: remove an old file: %w", err)
 	}
 	s := &Stage{db: db, meta: m.clone()}
-	b, err := openBolt(db.stagedPath(), db.o.MapSize, s.configure)
+	// Commit syncs the whole file, so the transactions before it need no sync. But
+	// bbolt must still sync the file when it grows: on ext4, fdatasync alone may
+	// not make the new size durable.
+	b, file, err := openBolt(db.stagedPath(), db.o.MapSize, func(o *bbolt.Options) { o.NoSync = true })
 	if err != nil {
 		_ = os.Remove(db.stagedPath()) // best effort: the next Stage removes it
 		return nil, err
 	}
 	s.b = b
+	s.file = file
 	if err := initialize(b, Meta{}); err != nil {
 		return nil, errors.Join(fmt.Errorf("checkpoint: stage: %w", err), b.Close(), os.Remove(db.stagedPath()))
 	}
 	db.staging = true
 	db.o.step("stage")
 	return s, nil
-}
-
-// configure adapts the options for the file of s.
-func (s *Stage) configure(o *bbolt.Options) {
-	// Commit syncs the whole file, so the transactions before it need no sync. But
-	// bbolt must still sync the file when it grows: on ext4, fdatasync alone may
-	// not make the new size durable.
-	o.NoSync = true
-	open := o.OpenFile
-	o.OpenFile = func(name string, flag int, mode os.FileMode) (*os.File, error) {
-		f, err := open(name, flag, mode)
-		s.file = f
-		return f, err
-	}
 }
 
 // Meta describes the state that the stage will have.
@@ -191,7 +181,7 @@ func (db *DB) Install(s *Stage) error {
 	db.write.Lock()
 	defer db.write.Unlock()
 	db.mu.Lock()
-	closed, failed := db.closed, db.failed
+	closed, failed, damage := db.closed, db.failed, db.cur.damage
 	db.mu.Unlock()
 	switch {
 	case closed:
@@ -199,11 +189,18 @@ func (db *DB) Install(s *Stage) error {
 	case failed != nil:
 		return fmt.Errorf("checkpoint: disabled by an earlier failure: %w", failed)
 	}
-	if err := os.Rename(db.stagedPath(), db.path); err != nil {
+	h, err := newHandle(s.b, s.file)
+	if err == nil && damage != nil {
+		err = db.removeRedo() // of a commit that met the damage, if there was one
+	}
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		err = os.Rename(db.stagedPath(), db.path)
+	}
+	if err != nil {
 		return fmt.Errorf("checkpoint: install: %w", err)
 	}
 	db.o.step("renamed")
-	err := wholefile.SyncDir(filepath.Dir(db.path))
+	err = wholefile.SyncDir(filepath.Dir(db.path))
 	if err != nil {
 		err = fmt.Errorf("checkpoint: install: %w", err)
 	}
@@ -211,11 +208,12 @@ func (db *DB) Install(s *Stage) error {
 	s.closed = true
 	db.mu.Lock()
 	old := db.cur
-	db.cur = &handle{b: s.b, refs: 1}
+	db.cur = h
 	db.meta = s.meta
 	db.failed = err
 	db.staging = false
 	db.mu.Unlock()
 	db.o.step("installed")
-	return errors.Join(err, db.release(old))
+	_ = db.release(old) // the file has no name any more, so an error does not matter
+	return err
 }

@@ -243,5 +243,5 @@ func (s *Stage) Load(fn func(k, v []byte) error) error {
 	if err != nil {
 		return fmt.Errorf("checkpoint: read %s: %w", s.db.stagedPath(), err)
 	}
-	return load(tx, s.db.stagedPath(), fn)
+	return s.db.load(&handle{b: s.b}, tx, fn)
 }

@@ -1,0 +1,203 @@
+package checkpoint
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"testing"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/doozer-store/doozer/internal/records"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+)
+
+// equalTo is a Checker that accepts only the records in want.
+type equalTo struct {
+	want contents
+	seen int
+}
+
+func (c *equalTo) Add(k, v []byte) error {
+	c.seen++
+	if want, ok := c.want[string(k)]; !ok || want != string(v) {
+		return errors.New("wrong record")
+	}
+	return nil
+}
+
+func (c *equalTo) Finish() error {
+	if c.seen != len(c.want) {
+		return errors.New("wrong count")
+	}
+	return nil
+}
+
+func noPause(int) error { return nil }
+
+// watched is an open DB with two commits and inner pages.
+type watched struct {
+	*DB
+	want    contents
+	used    int64 // bytes of the file
+	reports int
+}
+
+func openWatched(t *testing.T, o Options) *watched {
+	w := &watched{DB: openWith(t, tempPath(t), o), want: numbered(60, string(bytes.Repeat([]byte("v"), 1000)))}
+	commit(t, w.DB, 1, w.want)
+	commit(t, w.DB, 2, contents{"k000001": w.want["k000001"]})
+	_ = w.cur.b.View(func(tx *bbolt.Tx) error { w.used = tx.Size(); return nil })
+	w.Watch(Watch{NewChecker: func() Checker { return &equalTo{want: w.want} }, OnDamage: func(error) { w.reports++ }})
+	return w
+}
+
+// read returns the part of the file that is in use.
+func (w *watched) read(t *testing.T) []byte {
+	t.Helper()
+	data := make([]byte, w.used)
+	if _, err := w.cur.file.ReadAt(data, 0); err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+// change changes the byte at off in the file.
+func (w *watched) change(t *testing.T, off int64, mask byte) {
+	t.Helper()
+	var b [1]byte
+	_, readErr := w.cur.file.ReadAt(b[:], off)
+	_, err := w.cur.file.WriteAt([]byte{b[0] ^ mask}, off)
+	if err := errors.Join(readErr, err); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// replace installs a new file, and checks that it opens with the right records.
+func (w *watched) replace(t *testing.T) {
+	t.Helper()
+	s, err := w.Stage(Meta{Index: 9})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(w.want.all(s.Put, nil), s.Commit(), w.Install(s), w.Scrub(noPause), w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	check(t, open(t, w.path), 9, w.want)
+}
+
+// TestScrubFindsWhatMatters changes a bit at the start of each page, where bbolt has its
+// structure. A file that passes the scrub must open with the same records.
+func TestScrubFindsWhatMatters(t *testing.T) {
+	w := openWatched(t, Options{})
+	step := int64(13)
+	if need.AtLeast(3) {
+		step = 1
+	}
+	found := 0
+	for page := int64(0); page < w.used; page += pageSize {
+		for off := page; off < page+112; off += step {
+			w.change(t, off, 0x10)
+			err := w.Scrub(noPause)
+			if err == nil {
+				w.checkCopy(t, off)
+			} else if found++; !isDamage(err) || w.reports == 0 {
+				t.Fatalf("offset %d: %v, %d reports", off, err, w.reports)
+			}
+			w.change(t, off, 0x10)
+			w.cur.damage, w.reports = nil, 0
+		}
+	}
+	if err := w.Scrub(noPause); err != nil || found == 0 {
+		t.Errorf("%d changes were found, and without one: %v", found, err)
+	}
+}
+
+// checkCopy checks that a copy of the file has the right state.
+func (w *watched) checkCopy(t *testing.T, changed int64) {
+	t.Helper()
+	if err := errors.Join(os.WriteFile(w.path+".copy", w.read(t), 0o600), os.Truncate(w.path+".copy", w.Size())); err != nil {
+		t.Fatal(err)
+	}
+	db, err := Open(w.path+".copy", Options{})
+	if err != nil {
+		t.Fatalf("offset %d: %v", changed, err)
+	}
+	defer db.Close()
+	if db.Meta().Index != 2 || !maps.Equal(loadAll(t, db), w.want) {
+		t.Errorf("offset %d: the scrub has missed a change", changed)
+	}
+}
+
+// TestDamageWhileOpen checks that no use of a damaged file crashes, hangs or succeeds, and
+// that another file can replace it.
+func TestDamageWhileOpen(t *testing.T) {
+	zero := func(from, to int64) func(*watched) error {
+		return func(w *watched) error {
+			_, err := w.cur.file.WriteAt(make([]byte, to-from), from)
+			return err
+		}
+	}
+	harms := map[string]func(*watched) error{
+		"first meta page":  zero(0, pageSize),
+		"second meta page": zero(pageSize, 2*pageSize),
+		"both meta pages":  zero(0, 2*pageSize),
+		"emptied":          func(w *watched) error { return os.Truncate(w.path, 0) },
+		"cut":              func(w *watched) error { return os.Truncate(w.path, 7*pageSize) },
+		"pages of records": func(w *watched) error {
+			at := int64(bytes.Index(w.read(t), []byte("k000040v"))) / pageSize * pageSize
+			return zero(at, at+pageSize)(w)
+		},
+	}
+	uses := map[string]func(*watched) error{
+		"scrub":        func(w *watched) error { return w.Scrub(noPause) },
+		"load":         func(w *watched) error { return w.Load(func(_, _ []byte) error { return nil }) },
+		"small commit": func(w *watched) error { return w.Commit(Meta{Index: 3}, contents{"k000040": ""}.all) },
+		"large commit": func(w *watched) error { return w.Commit(Meta{Index: 3}, numbered(60, "new").all) },
+	}
+	for what, harm := range harms {
+		for how, use := range uses {
+			t.Run(fmt.Sprint(what, "/", how), func(t *testing.T) {
+				w := openWatched(t, Options{})
+				w.o.smallOps, w.o.partOps = 10, 10
+				if err := harm(w); err != nil {
+					t.Fatal(err)
+				}
+				if err := use(w); !isDamage(err) || w.reports == 0 {
+					t.Fatalf("%v, %d reports", err, w.reports)
+				}
+				if _, err := w.Export(); !isDamage(err) {
+					t.Errorf("a later export: %v", err)
+				}
+				w.replace(t)
+			})
+		}
+	}
+}
+
+// TestExportOfChangedRecords checks that the stream of a damaged state is never complete, and
+// that a replaced file causes no report.
+func TestExportOfChangedRecords(t *testing.T) {
+	w := openWatched(t, Options{})
+	e, err := w.Export()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	w.change(t, int64(bytes.Index(w.read(t), []byte("k000059v"))+10), 1)
+	w.replace(t)
+	stream, err := io.ReadAll(e)
+	if !isDamage(err) || w.reports != 0 {
+		t.Errorf("%v, %d reports", err, w.reports)
+	}
+	r, err := NewReader(bytes.NewReader(stream))
+	if err == nil {
+		err = records.Each(r.Next, func(_, _ []byte) error { return nil })
+	}
+	if !errors.Is(err, ErrBadStream) {
+		t.Errorf("reading the stream: %v", err)
+	}
+}

@@ -1,0 +1,124 @@
+package checkpoint
+
+import (
+	"bytes"
+
+	"go.etcd.io/bbolt"
+)
+
+// scan reads the records of a transaction in order, and checks them. Only its own steps
+// run in guard, so a panic in the caller is not reported as damage.
+type scan struct {
+	db      *DB
+	h       *handle
+	tx      *bbolt.Tx
+	meta    Meta
+	checker Checker // may be nil
+	c       *bbolt.Cursor
+	// seeker, if not nil, looks up each block as a commit would. That checks the keys in
+	// bbolt's inner pages, which c does not read.
+	seeker  *bbolt.Cursor
+	started bool
+	bytes   int // read since pages were last released
+	block   []byte
+	rest    []byte // unread part of block
+}
+
+// scanBytes is the amount that a scan reads before it releases the pages.
+const scanBytes = 4 << 20
+
+func (db *DB) newScan(h *handle, tx *bbolt.Tx) (*scan, error) {
+	s := &scan{db: db, h: h, tx: tx, checker: db.newChecker()}
+	err := guard(db.path, func() (err error) {
+		records, meta := tx.Bucket([]byte(recordsBucket)), tx.Bucket([]byte(metaBucket))
+		if records == nil || meta == nil {
+			return &CorruptError{Path: db.path, Reason: "a bucket is missing"}
+		}
+		s.c = records.Cursor()
+		s.meta, err = decodeMeta(meta.Get([]byte(metaKey)))
+		return db.corrupt(err)
+	})
+	return s, db.found(h, err)
+}
+
+// each calls fn with the remaining records.
+func (s *scan) each(fn func(k, v []byte) error) error {
+	for {
+		k, v, err := s.next()
+		if k == nil || err != nil {
+			return err
+		}
+		if err := fn(k, v); err != nil {
+			return err
+		}
+	}
+}
+
+// next returns the next record, which is valid until the next call. The key is nil
+// after the last record. Only then is it known that all records were right.
+func (s *scan) next() (k, v []byte, err error) {
+	k, v, err = s.read()
+	switch {
+	case err != nil, s.checker == nil:
+	case k == nil:
+		err = s.db.corrupt(s.checker.Finish())
+	default:
+		err = s.db.corrupt(s.checker.Add(k, v))
+	}
+	if err != nil {
+		return nil, nil, s.db.found(s.h, err)
+	}
+	return k, v, nil
+}
+
+func (s *scan) read() (k, v []byte, err error) {
+	for len(s.rest) == 0 {
+		if err := s.nextBlock(); err != nil || len(s.rest) == 0 {
+			return nil, nil, err
+		}
+	}
+	k, v, end := cutRecord(s.rest)
+	if end == 0 {
+		return nil, nil, badBlock(s.db.path)
+	}
+	s.rest = s.rest[end:]
+	return k, v, nil
+}
+
+// nextBlock copies the next block out of the memory map, whose pages may be
+// damaged. After the last block, s.block is empty.
+func (s *scan) nextBlock() error {
+	err := guard(s.db.path, func() error {
+		step := s.c.Next
+		if !s.started {
+			s.started = true
+			step = s.c.First
+		}
+		k, v := step()
+		if k != nil && !s.isBlock(k, v) {
+			return badBlock(s.db.path)
+		}
+		s.block = append(s.block[:0], v...)
+		s.rest = s.block
+		return nil
+	})
+	s.bytes += len(s.block)
+	if s.bytes >= scanBytes || len(s.block) == 0 {
+		releaseTxPages(s.tx)
+		s.bytes = 0
+	}
+	return err
+}
+
+// isBlock reports whether a key and value of bbolt can be a block.
+func (s *scan) isBlock(k, v []byte) bool {
+	if len(v) == 0 || int64(len(v)) > s.tx.Size() {
+		return false
+	}
+	if s.seeker == nil {
+		return true
+	}
+	first, _, _ := cutRecord(v)
+	sought, _ := s.seeker.Seek(k)
+	return bytes.Equal(k, first) && bytes.Equal(k, sought)
+}
