@@ -1,7 +1,9 @@
 package wal
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -129,7 +131,7 @@ func (l *Log) removeOldest(n int) error {
 		// If a reader still uses s, its read fails, and readError translates the
 		// error.
 		s.file.Close()
-		if err := l.o.FS.Remove(filepath.Join(l.o.Dir, s.name)); err != nil {
+		if err := l.o.FS.Remove(filepath.Join(l.o.Dir, s.name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return l.fail(fmt.Errorf("wal: remove %s: %w", s.name, err))
 		}
 		if err := l.o.FS.SyncDir(l.o.Dir); err != nil {

@@ -147,18 +147,25 @@ func (l *Log) Close() error {
 // closeFiles closes all files, after the background goroutine has stopped. The
 // caller holds wmu.
 func (l *Log) closeFiles() error {
-	var errs []error
-	if l.next != nil {
-		if p := <-l.next; p.err == nil {
-			errs = append(errs, p.file.Close())
-			_ = l.o.FS.Remove(filepath.Join(l.o.Dir, p.name)) // best effort: Open removes leftovers
-		}
-		l.next = nil
-	}
+	errs := []error{l.dropPrepared()}
 	for _, s := range l.segments {
 		errs = append(errs, s.file.Close())
 	}
 	return errors.Join(errs...)
+}
+
+// dropPrepared waits for the background goroutine, and removes the file that it has
+// prepared. It returns the error of closing the file. The caller holds wmu.
+func (l *Log) dropPrepared() (err error) {
+	if l.next == nil {
+		return nil
+	}
+	if p := <-l.next; p.err == nil {
+		err = p.file.Close()
+		_ = l.o.FS.Remove(filepath.Join(l.o.Dir, p.name)) // best effort: Open removes leftovers
+	}
+	l.next = nil
+	return err
 }
 
 // failure returns the error after which the log accepts no changes, or nil.
