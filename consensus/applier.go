@@ -8,11 +8,11 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// applyJob is a job for the applier, of one of four kinds. A job with a message
+// applyJob is a job for the applier, of one of five kinds. A job with a message
 // applies committed entries. A job with install replaces the state with a staged
 // snapshot; discard is called if install will never run. A job with checkpoint
 // requests a checkpoint, unless the last one was begun at the index checkpoint or
-// later. For the fourth kind, see discardStaged.
+// later. For the other kinds, see discardStaged and between.
 type applyJob struct {
 	message    *raftpb.Message
 	checkpoint uint64
@@ -23,12 +23,15 @@ type applyJob struct {
 	// discardStaged is set to discard the staged snapshot, because raft did not
 	// accept it.
 	discardStaged bool
+	// between is called between two entries, with the index and term of the first.
+	between func(Meta)
 }
 
 // applier runs in the applier goroutine. No other goroutine calls
 // StateMachine.Apply.
 func (n *Node) applier() {
 	a := newApplier(n)
+	defer a.quiet.stop()
 	var jobs []applyJob
 	for {
 		var ok bool
@@ -41,6 +44,7 @@ func (n *Node) applier() {
 				return
 			}
 		}
+		a.watchQuiet()
 	}
 }
 
@@ -59,6 +63,7 @@ type applier struct {
 	reader  entryReader
 	applied uint64
 	term    uint64
+	quiet   quietTimer
 
 	commands  [][]byte
 	results   []any
@@ -81,6 +86,10 @@ func (a *applier) step(j applyJob) bool {
 func (a *applier) execute(j applyJob) error {
 	if j.checkpoint != 0 {
 		a.n.checkpoints.request(Meta{Index: a.applied, Term: a.term}, j.checkpoint)
+		return nil
+	}
+	if j.between != nil {
+		j.between(Meta{Index: a.applied, Term: a.term})
 		return nil
 	}
 	if j.discardStaged {

@@ -70,6 +70,9 @@ type Hooks struct {
 	Members func(Members)
 	// Checkpoint receives the duration of each checkpoint and its error.
 	Checkpoint func(d time.Duration, err error)
+	// Damage is called whenever applied entries can't be read for a follower. The
+	// follower may have to wait for Node.Repair.
+	Damage func(error)
 }
 
 func (c *Config) prepare() error {

@@ -89,5 +89,6 @@
 // ErrNoLeader, ErrOverloaded, ErrTooLarge, ErrStopped and ErrDeadline mean that
 // nothing was done. So do ErrNotLeader, ErrChanging and ErrBadChange for a
 // membership change. ErrUnknown means that the outcome is unknown. An error from
-// Log is final: the node fails (Done, Err), and its process should exit.
+// Log is final: the node fails (Done, Err), and its process should exit. The exception is
+// damage of applied entries or of the checkpoint, which Repair removes (repair.go).
 package consensus

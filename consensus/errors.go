@@ -37,6 +37,9 @@ var (
 	// makes the node fail: if the node skipped the entry, its state would differ
 	// from the state of newer nodes.
 	ErrNewerFormat = errors.New("it was written by a newer version")
+	// ErrDamaged is wrapped by the error of a checkpoint that has met damage in the
+	// previous one. The node continues, but makes no checkpoint until Node.Repair.
+	ErrDamaged = errors.New("the checkpoint needs a repair")
 	// ErrLostEntries is reported when a peer proves that this node once had entries
 	// that are now missing: its disk lost synced data.
 	ErrLostEntries = errors.New("this node has lost log entries it had acknowledged")

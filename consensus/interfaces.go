@@ -60,9 +60,9 @@ type StateMachine interface {
 	Apply(index uint64, now int64, commands [][]byte, results []any)
 	// Checkpoint captures the state between two calls to Apply, without copying it.
 	// It returns a function that makes this state durable together with m. These
-	// functions are called on another goroutine, one at a time. An error makes the
-	// node fail. If a snapshot was installed before the call, the function must do
-	// nothing, since the durable state is newer.
+	// functions are called on another goroutine, one at a time. An error other than
+	// ErrDamaged makes the node fail. If a snapshot was installed before the call, the
+	// function must do nothing, since the durable state is newer.
 	Checkpoint(m Meta) func() error
 	// OpenSnapshot opens a stream of the last durable checkpoint.
 	OpenSnapshot() (Meta, io.ReadCloser, error)

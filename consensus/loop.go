@@ -30,6 +30,9 @@ func (n *Node) loop() {
 		case <-timer.C:
 			next = time.Time{} // the timer has to be set again
 		}
+		if n.Err() != nil { // the core may have been interrupted
+			return
+		}
 		n.iterate()
 		if at := n.core.nextWake(); !at.Equal(next) {
 			next = at
@@ -40,6 +43,7 @@ func (n *Node) loop() {
 
 // iterate passes core its input, and then the current time: see core.wake.
 func (n *Node) iterate() {
+	defer n.failIfUnreadable()
 	now := n.now()
 	n.process(now, n.inbox.popAll())
 	n.core.wake(now)
@@ -55,6 +59,7 @@ func (n *Node) iterate() {
 
 // begin runs before any message arrives.
 func (n *Node) begin() {
+	defer n.failIfUnreadable()
 	// A single voter has no peers to wait for.
 	if v := n.storage.voters(); len(v) == 1 && v[n.cfg.ID] {
 		_ = n.core.raw.Campaign()

@@ -86,6 +86,7 @@ func newNode(cfg Config, now func() time.Time) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	st.onDamage = cfg.Hooks.Damage
 	n := &Node{
 		cfg: cfg, storage: st, pending: newPending(), now: now, start: now(),
 		appliedIndex: newWatermark(cfg.State.Index),

@@ -1,6 +1,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -127,6 +128,7 @@ type checkpointer struct {
 	n         *Node
 	jobs      chan checkpointJob // one slot: one checkpoint at a time
 	bytes     int64              // applied since the last regular checkpoint began, plus offset
+	total     int64              // applied since the start
 	offset    int64              // see checkpointOffset
 	lastIndex uint64             // index of the last checkpoint that was begun
 	idle      chan struct{}      // has one token while no checkpoint is running
@@ -145,8 +147,16 @@ func newCheckpointer(n *Node) *checkpointer {
 	k := &checkpointer{n: n, jobs: make(chan checkpointJob, 1), lastIndex: n.cfg.State.Index, idle: make(chan struct{}, 1), regular: n.cfg.State}
 	k.idle <- struct{}{}
 	k.updateOffset()
+	if n.cfg.Log.Size() > longLog*n.cfg.CheckpointBytes {
+		k.bytes += n.cfg.CheckpointBytes
+	}
 	return k
 }
+
+// longLog is the size of a log, in units of Config.CheckpointBytes, above which a start
+// makes a regular checkpoint due. A start does not apply and count the entries that its
+// checkpoint covers. So the log of a node that is restarted often would never be compacted.
+const longLog = 3
 
 // updateOffset adapts offset to the current voters.
 func (k *checkpointer) updateOffset() {
@@ -175,7 +185,10 @@ func checkpointOffset(id uint64, voters map[uint64]bool, distance int64) int64 {
 // entryCost is added to the size of every entry, for its overhead in the log.
 const entryCost = 512
 
-func (k *checkpointer) addSize(size int) { k.bytes += int64(size) + entryCost }
+func (k *checkpointer) addSize(size int) {
+	k.bytes += int64(size) + entryCost
+	k.total += int64(size) + entryCost
+}
 
 // reset is called when a snapshot was installed, which also serves as a checkpoint.
 func (k *checkpointer) reset(index uint64) {
@@ -247,6 +260,10 @@ func (k *checkpointer) commit(j checkpointJob) bool {
 	if f := k.n.cfg.Hooks.Checkpoint; f != nil {
 		f(time.Since(begin), err)
 	}
+	if errors.Is(err, ErrDamaged) {
+		k.n.storage.recordDamage(err)
+		return true
+	}
 	if err != nil {
 		k.n.fail(fmt.Errorf("the state can't be written: %w", err))
 		return false
@@ -277,27 +294,20 @@ func (k *checkpointer) commit(j checkpointJob) bool {
 }
 
 // CheckpointNow waits for a durable checkpoint that contains everything applied
-// here before the call, and returns its Meta. It returns ErrStopped, the error that
-// made the node fail, or the context's error.
+// here before the call, and returns its Meta. It returns ErrStopped, ErrDamaged, the
+// error that made the node fail, or the context's error.
 func (n *Node) CheckpointNow(ctx context.Context) (Meta, error) {
 	index := n.Applied()
-	retry := time.NewTicker(n.cfg.Tick)
-	defer retry.Stop()
-	for {
-		if m := n.storage.lastCheckpoint(); m.Index >= index {
-			return m, nil
+	var damage error
+	err := n.await(ctx, func() (done bool) {
+		done, damage = n.storage.covers(index)
+		if !done && damage == nil {
+			n.applies.put(applyJob{checkpoint: index})
 		}
-		if !n.applies.put(applyJob{checkpoint: index}) {
-			return Meta{}, ErrStopped
-		}
-		select {
-		case <-retry.C:
-		case <-ctx.Done():
-			return Meta{}, ctx.Err()
-		case <-n.failed:
-			return Meta{}, n.err
-		case <-n.stopping:
-			return Meta{}, ErrStopped
-		}
+		return done || damage != nil
+	})
+	if err = cmp.Or(err, damage); err != nil {
+		return Meta{}, err
 	}
+	return n.storage.lastCheckpoint(), nil
 }

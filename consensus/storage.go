@@ -23,6 +23,10 @@ type storage struct {
 	// checkpointNeeded is set when raft requested a snapshot that the last
 	// checkpoint can't provide. Owned by the loop.
 	checkpointNeeded bool
+	// unreadable is the highest index from which entries could not be read for a
+	// follower, or 0. Owned by the loop.
+	unreadable uint64
+	onDamage   func(error) // Hooks.Damage
 
 	mu         sync.Mutex
 	checkpoint Meta // the last durable one
@@ -30,6 +34,8 @@ type storage struct {
 	// kept is the index after which entries are kept for receivers of snapshots, or
 	// 0; see keepFrom.
 	kept uint64
+	// damage is the error of the last checkpoint if that wraps ErrDamaged, or nil.
+	damage error
 }
 
 // newStorage checks that the log and the state on disk belong together. If a crash
@@ -93,12 +99,15 @@ func (s *storage) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 // streams the state, and replaces the metadata with the stream's metadata. A node
 // ignores a snapshot that does not list it as a member. So if the last checkpoint
 // lacks a member, there is no snapshot until the next checkpoint, and raft asks
-// again.
+// again. The same holds if it ends before entries that can't be read.
 func (s *storage) Snapshot() (*raftpb.Snapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !hasMembers(s.checkpoint.ConfState, s.members.Load().conf) {
 		s.checkpointNeeded = true
+		return nil, raft.ErrSnapshotTemporarilyUnavailable
+	}
+	if s.checkpoint.Index < s.unreadable {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
 	s.keepFrom(s.checkpoint.Index)
@@ -121,11 +130,30 @@ func (s *storage) confState() *raftpb.ConfState { return s.members.Load().conf }
 func (s *storage) recordCheckpoint(m Meta) (before Meta) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.damage = nil
 	before = s.checkpoint
 	if m.Index > before.Index {
 		s.checkpoint = m
 	}
 	return before
+}
+
+// recordDamage records that a checkpoint has failed with ErrDamaged.
+func (s *storage) recordDamage(err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.damage = err
+}
+
+// covers reports whether the last checkpoint includes index. If not, and no checkpoint can
+// be made before a repair, it returns the reason.
+func (s *storage) covers(index uint64) (bool, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.checkpoint.Index >= index {
+		return true, nil
+	}
+	return false, s.damage
 }
 
 func (s *storage) lastCheckpoint() Meta {
