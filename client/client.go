@@ -25,6 +25,8 @@ type Client struct {
 	// backoff returns the pause before the next attempt. Tests replace it.
 	backoff func(attempts int) time.Duration
 	closed  sync.Once
+
+	brokenBackups brokenBackups
 }
 
 // Open connects to the cluster that target names. The target is one of:

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
+	"sync"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -24,6 +26,10 @@ import (
 // the leader. With Local, it comes from a node named in the target, and may be out
 // of date.
 //
+// If a node fails before anything was written to w, for example because its disk is
+// damaged, Backup asks the next one. After a later error, also one from w, it returns.
+// The next call then prefers the other nodes.
+//
 // The backup is complete only if Backup returns nil. Its first line describes the
 // contents. Its last 32 bytes are a SHA-256 checksum, which doozer and doozerd
 // verify. Only ctx limits the duration. The caller needs the right to read
@@ -34,14 +40,21 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...ReadOption) er
 	if err != nil {
 		return &OpError{Op: "backup", Err: err}
 	}
-	slices.SortStableFunc(nodes, func(a, b NodeStatus) int { return cmp.Compare(backupRank(a), backupRank(b)) })
+	broken := c.brokenBackups.counts()
+	slices.SortStableFunc(nodes, func(a, b NodeStatus) int {
+		return cmp.Or(cmp.Compare(broken[a.Addr], broken[b.Addr]), cmp.Compare(backupRank(a), backupRank(b)))
+	})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.life, cancel)()
 	for _, n := range nodes {
 		var begun bool
 		if begun, err = c.backupFrom(ctx, n.Addr, w, local); err == nil {
+			c.brokenBackups.reset()
 			return nil
+		}
+		if begun {
+			c.brokenBackups.add(n.Addr)
 		}
 		if begun || ctx.Err() != nil || errors.Is(err, ErrDenied) {
 			break
@@ -56,6 +69,34 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...ReadOption) er
 		return &OpError{Op: "backup", Path: "/**", Err: err}
 	}
 	return &OpError{Op: "backup", Err: err}
+}
+
+// brokenBackups counts the backups that have failed after their start, by the address of
+// their node, until one succeeds.
+type brokenBackups struct {
+	mu     sync.Mutex
+	byAddr map[string]int
+}
+
+func (b *brokenBackups) counts() map[string]int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return maps.Clone(b.byAddr)
+}
+
+func (b *brokenBackups) add(addr string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.byAddr == nil {
+		b.byAddr = map[string]int{}
+	}
+	b.byAddr[addr]++
+}
+
+func (b *brokenBackups) reset() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.byAddr = nil
 }
 
 // reachableNodes returns the nodes of the client's cluster that respond, at least one.

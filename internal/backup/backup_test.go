@@ -4,33 +4,60 @@ import (
 	"bufio"
 	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"errors"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/cespare/xxhash/v2"
 	"golang.org/x/sys/unix"
 
+	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/store"
 )
 
-// sample returns a backup whose state is arbitrary data.
+// sample returns a backup of a store with one file.
 func sample(t *testing.T) []byte { return sampleOf(t, 10_000) }
 
 func sampleOf(t *testing.T, n int) []byte {
+	return changedSample(t, n, func(_, v []byte) []byte { return v })
+}
+
+// changedSample returns a backup with right checksums. change returns the value of each record.
+func changedSample(t *testing.T, n int, change func(k, v []byte) []byte) []byte {
 	t.Helper()
-	state := bytes.Repeat([]byte("state"), n)
-	sum := sha256.Sum256(state)
-	head, err := Header{Rev: 7, Files: 3, Size: int64(len(state) + len(sum))}.Encode()
-	if err != nil {
+	st := store.New()
+	c := store.Command{Kind: store.Write, Ops: []store.Op{{Path: "/a", Value: bytes.Repeat([]byte("state"), n)}}}
+	st.Apply(1, 1, c.Append(nil))
+	var state bytes.Buffer
+	_, err := checkpoint.Write(&state, checkpoint.Meta{Index: 1}, func(put func(k, v []byte) error) error {
+		return st.Snapshot(func(k, v []byte) error { return put(k, change(k, v)) })
+	})
+	head, headErr := Header{Rev: 7, Files: 3, Size: int64(state.Len())}.Encode()
+	if err := errors.Join(err, headErr); err != nil {
 		t.Fatal(err)
 	}
-	return append(append(head, state...), sum[:]...)
+	return append(head, state.Bytes()...)
+}
+
+// TestNewerRecords checks that a program saves the backup of a newer node.
+func TestNewerRecords(t *testing.T) {
+	newer := changedSample(t, 1, func(k, _ []byte) []byte {
+		v := []byte{200}
+		sealed := slices.Concat(binary.BigEndian.AppendUint64(nil, uint64(len(k))), k, v)
+		return binary.BigEndian.AppendUint64(v, xxhash.Sum64(sealed))
+	})
+	if _, err := Save(t.Context(), filepath.Join(t.TempDir(), "b"), Options{}, inPieces(newer, 100)); err != nil {
+		t.Error(err)
+	}
 }
 
 // inPieces returns a function that writes b in pieces of n bytes.
@@ -114,6 +141,7 @@ func TestSaveFails(t *testing.T) {
 	lost := errors.New("lost")
 	bad := bytes.Clone(b)
 	bad[len(bad)/2] ^= 1
+	badDisk := changedSample(t, 10, func(_, v []byte) []byte { return bytes.Replace(v, []byte("state"), []byte("stale"), 1) })
 	for what, c := range map[string]struct {
 		filter string
 		from   func(io.Writer) error
@@ -122,6 +150,7 @@ func TestSaveFails(t *testing.T) {
 		"cut":            {"", inPieces(b[:len(b)-1], 100), ErrDamaged},
 		"empty":          {"", func(io.Writer) error { return nil }, ErrDamaged},
 		"changed":        {"", inPieces(bad, 100), ErrDamaged},
+		"bad disk":       {"", inPieces(badDisk, 100), ErrDamaged},
 		"too long":       {"", inPieces(append(bytes.Clone(b), 0), 100), ErrDamaged},
 		"connection":     {"", func(w io.Writer) error { return errors.Join(inPieces(b[:1000], 100)(w), lost) }, lost},
 		"filter":         {"exit 3", inPieces(b, 100), nil},

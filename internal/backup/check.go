@@ -16,6 +16,9 @@ type Checker struct {
 	// OnHeader, if not nil, is called once, when the header has been read.
 	OnHeader func(Header)
 
+	// state, if not nil, receives the state, and is closed after its last byte.
+	state io.WriteCloser
+
 	head   []byte // input until the header is complete
 	header Header
 	known  bool
@@ -57,7 +60,22 @@ func (c *Checker) Write(p []byte) (int, error) {
 	c.sum.Write(p[:summed])
 	c.last = append(c.last, p[summed:]...)
 	c.bytes += int64(len(p))
+	if err := c.passOn(p); err != nil {
+		return 0, err
+	}
 	return all, nil
+}
+
+// passOn writes the latest part of the state to c.state. The source of a damaged backup thus
+// gets an error from its last Write at the latest.
+func (c *Checker) passOn(p []byte) error {
+	if c.state == nil || len(p) == 0 {
+		return nil
+	}
+	if _, err := c.state.Write(p); err != nil || c.bytes < c.header.Size {
+		return err
+	}
+	return c.state.Close()
 }
 
 // Finish returns the header if a complete and undamaged backup was written.

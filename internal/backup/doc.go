@@ -8,9 +8,9 @@
 //	DOOZERCK ...                                              Header.Size bytes: the state
 //
 // The state has the format of the snapshots that nodes send to each other; see
-// consensus/checkpoint. Its last 32 bytes are the SHA-256 of the rest. This package
-// does not look inside: only loading the state shows whether its records form a
-// valid store.
+// consensus/checkpoint. Its last 32 bytes are the SHA-256 of the rest. Save and Write
+// also check its records against their hashes. Only loading the state shows whether they
+// form a valid store.
 //
 // The file may be compressed with gzip, and then encrypted by any command. Open
 // detects the compression, but needs the command that decrypts.

@@ -98,7 +98,8 @@ func write(ctx context.Context, out *os.File, compress bool, o Options, from fun
 		z, _ = gzip.NewWriterLevel(buffer, gzip.BestSpeed) // a valid level
 		to = z
 	}
-	check := &Checker{OnHeader: o.OnHeader}
+	check := &Checker{OnHeader: o.OnHeader, state: newRecordChecker()}
+	defer check.state.Close()
 	err := from(&countingWriter{io.MultiWriter(check, to), o.OnBytes})
 	var h Header
 	if err == nil {

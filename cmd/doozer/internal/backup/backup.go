@@ -6,6 +6,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -36,7 +37,7 @@ func Register(env *cli.Env, root *cobra.Command) {
 		Synonyms: []string{"snapshot"},
 		Long: `Backup saves all files with their history, while clients continue to use the store. It
 includes every write that was acknowledged before it started. It reads from a standby if
-there is one, otherwise from a follower.
+there is one, otherwise from a follower. If that node has a damaged disk, it uses another.
 
 Backup writes to FILE.part, and renames it to FILE when it is complete, verified and on
 disk. It replaces an existing FILE. If the name ends in .gz, the backup is compressed.
@@ -61,8 +62,8 @@ state of any rev of its history.`,
 	cmd.ValidArgsFunction = nil // complete file names
 }
 
-// attempts limits how often a backup is started when its node becomes unavailable.
-// pause is the delay between two attempts.
+// attempts limits how often a backup is started when its node becomes unavailable or sends
+// damaged data. pause is the delay between two attempts.
 const (
 	attempts = 3
 	pause    = time.Second
@@ -93,7 +94,8 @@ func (c *command) run(ctx context.Context, file string) error {
 	var h backup.Header
 	for try := 1; ; try++ {
 		h, err = c.save(ctx, db, file)
-		if err == nil || try == attempts || isLast(ctx) || !cli.IsUnreachable(err) {
+		repeatable := cli.IsUnreachable(err) || errors.Is(err, backup.ErrDamaged)
+		if !repeatable || try == attempts || isLast(ctx) {
 			break
 		}
 		c.Warn(cli.Reason(err) + "; starting again")
