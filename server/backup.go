@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/consensus/checkpoint"
 	"github.com/doozer-store/doozer/internal/backup"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
@@ -136,17 +137,28 @@ func (b *backupSender) open(ctx context.Context) *doozerpb.Error {
 		return wire.Errorf(doozerpb.Code_INTERNAL, "this node can't update its checkpoint")
 	}
 	if _, err := c.CheckpointNow(ctx); err != nil {
-		return wire.ConsensusError(err, b.s.age())
+		return b.errorOf(err)
 	}
 	export, err := b.openExport()
 	if err != nil {
-		return wire.Errorf(doozerpb.Code_INTERNAL, "%v", err)
+		return b.errorOf(err)
 	}
+	// This reads and verifies the whole state, so the caller learns of damage before the
+	// backup begins, and can ask another node.
 	if b.head, err = b.s.backupHeader(export); err != nil {
-		return wire.Errorf(doozerpb.Code_INTERNAL, "%v", errors.Join(err, export.Close()))
+		return b.errorOf(errors.Join(err, export.Close()))
 	}
 	b.export = export
 	return nil
+}
+
+// errorOf converts an error of making or reading the checkpoint. Damage gets a code that lets
+// the caller try again, since the node repairs it.
+func (b *backupSender) errorOf(err error) *doozerpb.Error {
+	if damage, ok := errors.AsType[*checkpoint.CorruptError](err); ok {
+		return wire.Overloaded("node %s sends no backup until it has repaired its files: %v", b.s.cfg.Name, damage)
+	}
+	return wire.ConsensusError(err, b.s.age())
 }
 
 // openExport opens the last checkpoint, without the files that omit reports.
@@ -212,7 +224,7 @@ func (b *backupSender) run(ctx context.Context) *doozerpb.Error {
 		select {
 		case err := <-done:
 			if err != nil && ctx.Err() == nil {
-				return wire.Errorf(doozerpb.Code_INTERNAL, "%v", err)
+				return b.errorOf(err)
 			}
 			return nil
 		case <-tick.C:

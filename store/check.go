@@ -82,6 +82,14 @@ func (c *Checker) addVersion(v Version) string {
 	return ""
 }
 
+// MayNeedSalvage reports whether the error of Finish may be the one that Loader.Salvage
+// repairs: the history is a thinned one, and has lost whole versions. Changed bytes don't
+// have that effect.
+func (c *Checker) MayNeedSalvage() bool {
+	m := &c.stored
+	return m.complete > 0 && !m.level3 && c.found.clients == m.clients && c.found.versions != m.versions
+}
+
 // Finish returns nil if the records were complete and unchanged. A changed version shows
 // only here. Errors wrap ErrDamaged.
 func (c *Checker) Finish() error {

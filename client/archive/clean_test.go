@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -158,11 +157,7 @@ func saveRecords(t *testing.T, path string, records func(put func(k, v []byte) e
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = backup.Save(t.Context(), path, backup.Options{}, func(w io.Writer) error {
-		_, err := w.Write(append(head, state.Bytes()...))
-		return err
-	})
-	if err != nil {
+	if err := os.WriteFile(path, append(head, state.Bytes()...), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }

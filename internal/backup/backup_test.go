@@ -60,6 +60,23 @@ func TestNewerRecords(t *testing.T) {
 	}
 }
 
+// TestDamagedHistory checks that the backup of a node whose version has damaged the history
+// is saved, since a restore repairs it.
+func TestDamagedHistory(t *testing.T) {
+	in, err := Open(t.Context(), "../../test/release/testdata/36895c71/damaged.backup.gz", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.Close()
+	_, err = Save(t.Context(), filepath.Join(t.TempDir(), "b"), Options{}, func(w io.Writer) error {
+		_, err := io.Copy(w, in)
+		return err
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
 // inPieces returns a function that writes b in pieces of n bytes.
 func inPieces(b []byte, n int) func(io.Writer) error {
 	return func(w io.Writer) error {

@@ -59,6 +59,8 @@ func checkRecords(r io.Reader) error {
 		return err
 	case damage != nil:
 		return damage
+	case c.MayNeedSalvage(): // all nodes have these records, and a restore repairs them
+		return nil
 	}
 	return c.Finish()
 }

@@ -32,11 +32,12 @@ import (
 // Node is a running node. Its parts have their own state and goroutines. Node starts
 // them in the order of their fields, and closes them.
 type Node struct {
-	cfg     Config
-	addrs   address.Own
-	metrics *server.Metrics
-	audit   *auditFile // nil if disabled
-	repairs repairs
+	cfg      Config
+	addrs    address.Own
+	metrics  *server.Metrics
+	audit    *auditFile // nil if disabled
+	repairs  repairs
+	scrubber *scrubber
 
 	network  ports.Network
 	security *security
@@ -92,6 +93,7 @@ func Start(cfg Config) (*Node, error) {
 // newNode returns a node that has opened nothing yet.
 func newNode(cfg Config) *Node {
 	n := &Node{cfg: cfg, metrics: server.NewMetrics(), changed: make(chan struct{}, 1), failed: make(chan struct{})}
+	n.scrubber = newScrubber()
 	n.addrs = address.Own{Listen: cfg.Listen, Advertise: cfg.Advertise, PeerListen: cfg.PeerListen, PeerAdvertise: cfg.PeerAdvertise}
 	n.network = ports.Network{
 		Custom:       cfg.Network,
@@ -203,7 +205,7 @@ func (n *Node) openState() (err error) {
 	n.disk = newDisk(&n.cfg, n.lock, n.wal, n.db)
 	n.machine, err = state.New(state.Config{
 		DB: state.OnDisk{DB: n.db}, Limits: n.cfg.limits.State,
-		OnHash: n.member.OnHash, OnRule: n.audit.recordRule, OnNodes: n.onControlFiles,
+		OnHash: n.member.OnHash, OnRule: n.audit.recordRule, OnNodes: n.onControlFiles, OnDamage: n.scrubber.found,
 	})
 	if err != nil {
 		return n.diskError(err)
@@ -249,7 +251,7 @@ func (n *Node) openConsensus() (err error) {
 		CheckpointBytes: n.cfg.CheckpointBytes,
 		Hooks: consensus.Hooks{
 			Commit: n.metrics.ObserveCommit, Leader: n.member.OnLeader, Members: n.member.OnMembers, Checkpoint: n.metrics.ObserveCheckpoint,
-			Apply: func(d time.Duration, _ int) { n.metrics.ObserveApply(d) },
+			Apply: func(d time.Duration, _ int) { n.metrics.ObserveApply(d) }, Damage: n.scrubber.found,
 		},
 		Logger: n.cfg.Logger, Wall: func() int64 { return n.member.Now().UnixNano() },
 	})
@@ -322,7 +324,7 @@ func (n *Node) serve() {
 	if n.web != nil {
 		n.group.Go(func() { n.fail(n.web.Serve(n.webLis)) })
 	}
-	for _, run := range []func(context.Context){n.waiting.run, n.watchConsensus, n.watchDisk, n.watchSyncs, n.notifyCaughtUp} {
+	for _, run := range []func(context.Context){n.waiting.run, n.watchConsensus, n.watchDisk, n.scrubAndRepair, n.watchSyncs, n.notifyCaughtUp} {
 		n.group.Go(func() { run(ctx) })
 	}
 	n.logWarnings()

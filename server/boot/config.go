@@ -108,6 +108,8 @@ type Config struct {
 	// limits and clock are changed by tests.
 	limits quota.Limits
 	clock  func() time.Time // time.Now
+	// scrubInterval is changed by tests. Zero means defaultScrubInterval.
+	scrubInterval time.Duration
 	// keys holds the keys in NodeFile or TLS; nil if neither is set.
 	keys *keys.Keys
 }

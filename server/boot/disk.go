@@ -84,8 +84,9 @@ func (d *disk) warning() string {
 		d.dir, free>>20, reserve>>20)
 }
 
-// watchDisk stops the node if its files are deleted, moved or unmounted. Writes to the
-// open files would still succeed, and be lost with the process. watchDisk also measures
+// watchDisk stops the node if its directory is deleted, moved or unmounted. Writes to the
+// open files would still succeed, and be lost with the process. A single missing file is
+// damage, but stops the node too unless it can be repaired at once. watchDisk also measures
 // the free space, and logs warnings about it, about a full store or table of clients,
 // and about keys that expire soon. It returns when ctx is done.
 func (n *Node) watchDisk(ctx context.Context) {
@@ -105,7 +106,10 @@ func (n *Node) watchDisk(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if err := n.disk.checkFiles(); err != nil {
+		err := n.disk.checkFiles()
+		if err != nil && n.disk.checkDir() == nil && !n.scrubber.pausing.Load() {
+			n.scrubber.found(err)
+		} else if err != nil {
 			n.fail(fmt.Errorf("data directory %s was deleted, moved or unmounted while the node ran: %w; put it back before the next start",
 				n.cfg.DataDir, err))
 			return
@@ -138,20 +142,35 @@ func (n *Node) watchSyncs(ctx context.Context) {
 	}
 }
 
-// checkFiles returns an error if the data directory lacks files that the node has
-// open. It ignores other errors: if they matter, the next write fails too.
-func (d *disk) checkFiles() error {
+// checkDir returns an error if the data directory, or the directory of the log, is no longer
+// in its place.
+func (d *disk) checkDir() error {
 	path := filepath.Join(d.dir, datadir.LockFile)
 	current, err := os.Stat(path)
 	if err == nil {
 		if locked, lockErr := d.lock.Stat(); lockErr == nil && !os.SameFile(locked, current) {
 			return fmt.Errorf("%s is another file", path)
 		}
-		_, err = os.Stat(filepath.Join(d.dir, datadir.StateFile))
+		_, err = os.Stat(filepath.Join(d.dir, datadir.LogDir))
 	}
+	return ifMissing(err)
+}
+
+// checkFiles returns an error if the data directory lacks files that the node has open.
+func (d *disk) checkFiles() error {
+	if err := d.checkDir(); err != nil {
+		return err
+	}
+	_, err := os.Stat(filepath.Join(d.dir, datadir.StateFile))
 	if err == nil {
 		err = d.log.CheckFiles()
 	}
+	return ifMissing(err)
+}
+
+// ifMissing returns err if it means that a file is missing. It ignores other errors: if they
+// matter, the next write fails too.
+func ifMissing(err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return err
 	}

@@ -25,7 +25,6 @@ func TestDataDirDeleted(t *testing.T) {
 		{"all files", remove(""), datadir.LockFile},
 		{"the lock", remove(datadir.LockFile), datadir.LockFile},
 		{"the log", remove(datadir.LogDir), datadir.LogDir},
-		{"the checkpoint", remove(datadir.StateFile), datadir.StateFile},
 		{"moved, with a copy in its place", func(dir string) error {
 			if err := os.Rename(dir, dir+".old"); err != nil {
 				return err

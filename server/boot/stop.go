@@ -44,6 +44,7 @@ const transferTimeout = 2 * time.Second
 // Stop shuts the node down. It transfers leadership, sends clients to other nodes,
 // and completes pending requests until ctx is done or the node has lost the
 // majority. The remaining requests fail with their connections, as after a crash.
+// Unless ctx is done by then, the node writes a checkpoint.
 // Stop returns when all goroutines have returned and all files are closed. Only the
 // first call has an effect.
 func (n *Node) Stop(ctx context.Context) { n.stop(ctx, true) }
@@ -61,6 +62,7 @@ func StopAll(ctx context.Context, nodes []*Node) {
 func (n *Node) stop(ctx context.Context, transfer bool) {
 	n.stopOnce.Do(func() {
 		n.cfg.Logger.Info("stopping", "node", n.id.Name)
+		whole := ctx // a checkpoint needs no majority
 		ctx, end := n.majorityContext(ctx)
 		if transfer {
 			transferCtx, cancel := context.WithTimeout(ctx, transferTimeout)
@@ -80,6 +82,7 @@ func (n *Node) stop(ctx context.Context, transfer bool) {
 		n.server.Stop(ctx)
 		hangUp()
 		end()
+		n.saveState(whole)
 		n.close()
 		n.group.Wait()
 	})

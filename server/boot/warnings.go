@@ -43,7 +43,7 @@ func (n *Node) ownProblems() []problem {
 		return ""
 	}
 	return []problem{
-		{"sync", n.syncWarning}, {"repair", n.repairWarning},
+		{"sync", n.syncWarning}, {"damage", n.scrubber.warning}, {"repair", n.repairWarning},
 		{"history", n.member.TimelineWarning}, {"disk", n.disk.warning}, {"open", open}, {"audit", n.audit.warning},
 		{"certificate", n.security.expiryWarning}, {"access", n.accessWarning},
 	}

@@ -4,6 +4,8 @@
 // A Machine is the store with its lock and its checkpoints. A View reads it within the access
 // rights of a caller. LoadRecords and LoadBackup build a store without a Machine.
 //
+// All reads of the checkpoint verify its hashes. If it is damaged, Rewrite replaces it.
+//
 // # Long reads
 //
 // Reads of many files or changes visit the state in parts. Each part holds the

@@ -32,6 +32,9 @@ type Config struct {
 	// OnNodes, if not nil, is called on the applier's goroutine when a file below
 	// /ctl/node or /ctl/cluster may have changed. It must not block.
 	OnNodes func()
+	// OnDamage, if not nil, is called whenever a read or a checkpoint finds damage in a
+	// DB of type OnDisk, after New. Rewrite repairs it. OnDamage must not block.
+	OnDamage func(error)
 }
 
 // Follower is notified of changes, on the applier's goroutine. It must not block.
@@ -117,6 +120,7 @@ func New(cfg Config) (*Machine, error) {
 	if err != nil {
 		return nil, err
 	}
+	watchDB(cfg.DB, cfg.OnDamage)
 	m.hashes = hashes{every: m.limits.HashEvery, report: cfg.OnHash, last: cfg.DB.Meta().Index}
 	m.setStore(st)
 	return m, nil
@@ -131,7 +135,7 @@ func loadStore(db DB) (*store.Store, error) {
 	}
 	st, err := LoadRecords(nil, meta.Index, db.Load)
 	if err == nil && st.Salvaged() {
-		err = replaceRecords(db, st)
+		err = replaceRecords(db, meta, st.Records)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("state: load the checkpoint at index %d: %w", meta.Index, err)

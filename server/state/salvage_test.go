@@ -39,6 +39,7 @@ func TestDamagedHistory(t *testing.T) {
 			must(db.Commit(meta, func(put func(k, v []byte) error, _ func([]byte) error) error {
 				return records.Each(in.Next, put)
 			}))
+			db.Watch(checkpoint.Watch{}) // as after a start
 			m, err = New(Config{DB: OnDisk{db}})
 			must(err)
 		} else {

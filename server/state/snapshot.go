@@ -16,6 +16,12 @@ import (
 // crashes first, the log still has the changes, and the next checkpoint includes
 // them.
 func (m *Machine) Checkpoint(meta consensus.Meta) func() error {
+	return m.capture(meta, func(c *store.Capture) error { return markDamage(m.db.Commit(checkpoint.Meta(meta), c.Records)) })
+}
+
+// capture captures the changes since the last checkpoint. It returns a function that calls
+// write with them, and takes them back if write fails.
+func (m *Machine) capture(meta consensus.Meta, write func(*store.Capture) error) func() error {
 	m.mu.Lock()
 	st, installs := m.st, m.installs
 	c := st.Capture()
@@ -26,8 +32,7 @@ func (m *Machine) Checkpoint(meta consensus.Meta) func() error {
 		if m.installs != installs {
 			return nil // an installed snapshot has already replaced the database with a newer state
 		}
-		err := m.db.Commit(checkpoint.Meta(meta), c.Records)
-		if err != nil {
+		if err := write(c); err != nil {
 			m.mu.Lock()
 			st.Uncapture(c)
 			m.mu.Unlock()
@@ -38,7 +43,8 @@ func (m *Machine) Checkpoint(meta consensus.Meta) func() error {
 }
 
 // OpenSnapshot opens a stream of the last durable checkpoint. The stream stays
-// consistent however long it is read, but the database grows while it is open.
+// consistent however long it is read, but the database grows while it is open. If the
+// checkpoint is damaged, the stream fails before it is complete.
 func (m *Machine) OpenSnapshot() (consensus.Meta, io.ReadCloser, error) {
 	e, err := m.db.Export()
 	if err != nil {
@@ -82,18 +88,18 @@ func (m *Machine) stage(meta consensus.Meta, r io.Reader) (Stage, *store.Store, 
 		if err := stage.Abort(); err != nil {
 			return nil, nil, err
 		}
-		stage, err = stageStore(m.db, checkpoint.Meta(meta), st)
+		stage, err = stageRecords(m.db, checkpoint.Meta(meta), st.Records)
 	}
 	return stage, st, err
 }
 
-// stageStore returns a committed stage with the records of st.
-func stageStore(db DB, meta checkpoint.Meta, st *store.Store) (Stage, error) {
+// stageRecords returns a committed stage with the records of from.
+func stageRecords(db DB, meta checkpoint.Meta, from recordSource) (Stage, error) {
 	stage, err := db.Stage(meta)
 	if err != nil {
 		return nil, err
 	}
-	err = st.Records(stage.Put)
+	err = from(stage.Put)
 	if err == nil {
 		err = stage.Commit()
 	}
@@ -103,9 +109,9 @@ func stageStore(db DB, meta checkpoint.Meta, st *store.Store) (Stage, error) {
 	return stage, nil
 }
 
-// replaceRecords replaces the records in db with those of st.
-func replaceRecords(db DB, st *store.Store) error {
-	stage, err := stageStore(db, db.Meta(), st)
+// replaceRecords replaces the records in db with those of from.
+func replaceRecords(db DB, meta checkpoint.Meta, from recordSource) error {
+	stage, err := stageRecords(db, meta, from)
 	if err != nil {
 		return err
 	}

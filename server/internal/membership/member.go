@@ -78,7 +78,8 @@ type Member struct {
 	transport *transport.Transport // set by Connect
 	consensus *consensus.Node      // set by Attach
 
-	spare *datadir.Spare // as last saved by this process; owned by follow
+	spareMu sync.Mutex
+	spare   *datadir.Spare // as last saved by this process; guarded by spareMu
 
 	founded       atomic.Bool   // the node takes part in consensus; see founding
 	peersChanged  chan struct{} // wakes follow

@@ -186,6 +186,8 @@ func (m *Member) joinAsSuccessor(old *datadir.Identity) error {
 // saveSpare keeps spare.json up to date with the client addresses in files. Only the
 // goroutine of follow calls it.
 func (m *Member) saveSpare(files []*ctl.Node) error {
+	m.spareMu.Lock()
+	defer m.spareMu.Unlock()
 	var addrs []string
 	for _, f := range files {
 		if f.Name != m.id.Name && f.Addr != "" {

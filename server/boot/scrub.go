@@ -1,0 +1,199 @@
+package boot
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sleep"
+)
+
+// A running node has its whole state in memory, so it can replace any of its files. A scrub,
+// an export, a checkpoint, a read of the log and watchDisk can each find damage. All of them
+// call scrubber.found, and the repair is always the same.
+
+// defaultScrubInterval is the mean time between two scrubs. A start reads all files too.
+const defaultScrubInterval = 24 * time.Hour
+
+// A scrub pauses for scrubPause after every scrubStep bytes, so that it leaves the disk and
+// the processors to the clients.
+const (
+	scrubStep  = 256 << 10
+	scrubPause = 10 * time.Millisecond
+)
+
+// The pause after a repair doubles from minRepairPause to maxRepairPause, so that a dying
+// disk is not written all the time. A regular scrub without damage resets it.
+const (
+	minRepairPause = time.Minute
+	maxRepairPause = time.Hour
+)
+
+// scrubber holds what a node knows about damage of its files.
+type scrubber struct {
+	damage  atomic.Pointer[error] // the first that is not repaired; nil if there is none
+	wake    chan struct{}         // signaled when damage is set
+	pausing atomic.Bool           // the next repair has to wait
+	done    chan struct{}         // closed when scrubAndRepair returns
+	// rotatedAt is the last index in the segments that the last repair has closed. Owned by
+	// the goroutine that repairs.
+	rotatedAt uint64
+}
+
+func newScrubber() *scrubber {
+	return &scrubber{wake: make(chan struct{}, 1), done: make(chan struct{})}
+}
+
+// found records damage. It does not block.
+func (s *scrubber) found(err error) {
+	if s.damage.CompareAndSwap(nil, &err) {
+		sleep.Wake(s.wake)
+	}
+}
+
+// warning returns a warning while damage is not repaired, or "".
+func (s *scrubber) warning() string {
+	err := s.damage.Load()
+	if err == nil {
+		return ""
+	}
+	return fmt.Sprintf("a file is damaged and not yet repaired (%v): if this lasts, read the node's log, and replace the node", *err)
+}
+
+// scrubAndRepair scrubs the files regularly, and repairs them whenever damage is found. It
+// returns when ctx is done.
+func (n *Node) scrubAndRepair(ctx context.Context) {
+	s := n.scrubber
+	defer close(s.done)
+	interval := cmp.Or(n.cfg.scrubInterval, defaultScrubInterval)
+	pause := backoff.Backoff{Min: minRepairPause, Max: maxRepairPause}
+	for ctx.Err() == nil {
+		if s.damage.Load() != nil {
+			n.repair(ctx, ctx)
+			s.pausing.Store(true)
+			_ = sleep.For(ctx, pause.Fail()) // the loop checks ctx
+			s.pausing.Store(false)
+			continue
+		}
+		select {
+		case <-ctx.Done():
+		case <-s.wake:
+		case <-time.After(interval*3/4 + rand.N(interval/2)): // nodes that started together scrub at different times
+			begin := time.Now()
+			if n.scrub(ctx) == nil {
+				n.cfg.Logger.Info("scrubbed the data directory", "took", time.Since(begin).Round(time.Millisecond))
+				pause.Reset()
+			}
+		}
+	}
+}
+
+// scrub reads all files from the disk, with a pause after each step. It records any damage,
+// and returns it or context.Canceled. ctx must have no deadline.
+func (n *Node) scrub(ctx context.Context) error {
+	unpaused := 0
+	pace := func(bytes int) error {
+		unpaused += bytes
+		if unpaused < scrubStep {
+			return nil
+		}
+		steps := unpaused / scrubStep
+		unpaused = 0
+		return sleep.For(ctx, time.Duration(steps)*scrubPause)
+	}
+	err := n.member.Files().Scrub()
+	if err == nil {
+		err = n.wal.Scrub(pace)
+	}
+	if err == nil {
+		err = n.db.Scrub(pace)
+	}
+	if err != nil && !errors.Is(err, context.Canceled) {
+		n.scrubber.found(err)
+	}
+	return err
+}
+
+// repair repairs the recorded damage, and reports the outcome. Once patience is done, it
+// neither waits for the peers nor checks the new files.
+func (n *Node) repair(ctx, patience context.Context) {
+	s := n.scrubber
+	damage := *s.damage.Load()
+	n.cfg.Logger.Error("a file is damaged; writing the files again from memory", "err", damage)
+	confirmed, err := n.rewriteFiles(ctx, patience)
+	if err == nil {
+		s.damage.Store(nil)
+		err = n.scrub(patience)
+		if errors.Is(err, context.Canceled) {
+			err = nil
+		}
+	}
+	switch {
+	case err == nil && confirmed:
+		n.reportRepair(fmt.Sprintf("%v; the files were written again from memory", damage))
+	case err == nil:
+		n.reportRepair(fmt.Sprintf("%v; the files were written again from memory, which too few peers could confirm", damage))
+	case ctx.Err() == nil:
+		n.cfg.Logger.Error("the repair failed; the node serves from memory, and will try again", "err", err)
+	}
+}
+
+// rewriteFiles replaces the checkpoint, the segments of the log, and the small files that are
+// damaged. A segment remains while it has entries that are not applied. confirmed reports
+// whether a majority had the same state as this node.
+func (n *Node) rewriteFiles(ctx, patience context.Context) (confirmed bool, err error) {
+	if n.machine.Quarantined() != "" {
+		return false, errors.New("the node is quarantined")
+	}
+	if err := n.disk.checkDir(); err != nil {
+		return false, err
+	}
+	if err := n.member.Files().Repair(); err != nil {
+		return false, err
+	}
+	// New entries must not go to a damaged or deleted file while the node waits.
+	if err := n.rotateLog(); err != nil {
+		return false, err
+	}
+	confirmed, err = n.member.Confirm(patience, max(n.scrubber.rotatedAt, n.consensus.Applied()))
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		return false, err
+	}
+	return confirmed, n.consensus.Repair(ctx, n.machine.Rewrite)
+}
+
+// rotateLog begins a new segment, unless the log still has those that the last call has
+// closed. Repairs that fail must not fill the disk.
+func (n *Node) rotateLog() error {
+	first, err := n.wal.FirstIndex()
+	if err != nil || first <= n.scrubber.rotatedAt {
+		return err
+	}
+	if n.scrubber.rotatedAt, err = n.wal.Rotate(); err != nil {
+		n.fail(fmt.Errorf("data directory %s: the log can't be written: %w", n.cfg.DataDir, err))
+	}
+	return err
+}
+
+// saveState makes the files of a node complete before its memory is lost: it writes a
+// checkpoint, and repairs known damage. The node's goroutines must have been canceled.
+func (n *Node) saveState(ctx context.Context) {
+	<-n.scrubber.done
+	if ctx.Err() != nil || n.Err() != nil {
+		return
+	}
+	_, err := n.consensus.CheckpointNow(ctx)
+	if n.scrubber.damage.Load() != nil {
+		now, cancel := context.WithCancel(context.Background())
+		cancel()
+		n.repair(ctx, now)
+	} else if err != nil && !errors.Is(err, consensus.ErrStopped) {
+		n.cfg.Logger.Warn("no checkpoint at the stop; the next start replays the log", "err", err)
+	}
+}

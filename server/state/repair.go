@@ -1,0 +1,57 @@
+package state
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/consensus/checkpoint"
+	"github.com/doozer-store/doozer/store"
+)
+
+// watchDB makes a database on disk verify all records that it reads, so that no damaged
+// state leaves the node as a snapshot or backup.
+func watchDB(db DB, onDamage func(error)) {
+	if d, ok := db.(OnDisk); ok {
+		d.Watch(checkpoint.Watch{NewChecker: func() checkpoint.Checker { return new(store.Checker) }, OnDamage: onDamage})
+	}
+}
+
+// markDamage adds consensus.ErrDamaged to an error that reports damage of the database.
+func markDamage(err error) error {
+	if errors.As(err, new(*checkpoint.CorruptError)) {
+		return fmt.Errorf("%w: %w", consensus.ErrDamaged, err)
+	}
+	return err
+}
+
+// Rewrite is like Checkpoint, but writes the whole state to a new database, without reading
+// the old one. It fails if the state in memory does not match its own hashes. The capture
+// visits all files, while nothing is applied.
+func (m *Machine) Rewrite(meta consensus.Meta) func() error {
+	var image *store.Image
+	m.View(func(st *store.Store) { image = st.Image() })
+	return m.capture(meta, func(*store.Capture) error {
+		return replaceRecords(m.db, checkpoint.Meta(meta), checked(image.Records))
+	})
+}
+
+// recordSource calls put with all records of a state, and returns the first error.
+type recordSource func(put func(k, v []byte) error) error
+
+// checked returns a source that fails if the records of from are damaged.
+func checked(from recordSource) recordSource {
+	return func(put func(k, v []byte) error) error {
+		var c store.Checker
+		err := from(func(k, v []byte) error {
+			if err := c.Add(k, v); err != nil {
+				return err
+			}
+			return put(k, v)
+		})
+		if err != nil {
+			return err
+		}
+		return c.Finish()
+	}
+}
