@@ -29,7 +29,7 @@ func (l damagedLog) Entries(lo, hi, maxSize uint64) ([]*raftpb.Entry, error) {
 }
 
 // TestRepairForFollower checks that a leader survives entries that it can't read for a
-// follower, and sends a snapshot only when it has one that covers them.
+// follower, and sends a snapshot only if the snapshot covers them.
 func TestRepairForFollower(t *testing.T) {
 	var upTo [4]atomic.Uint64 // by id
 	var reports atomic.Uint64

@@ -82,8 +82,8 @@ func (c *Checker) addVersion(v Version) string {
 	return ""
 }
 
-// MayNeedSalvage reports whether the error of Finish may be the one that Loader.Salvage
-// repairs: the history is a thinned one, and has lost whole versions. Changed bytes don't
+// MayNeedSalvage reports whether Loader.Salvage may repair the damage that Finish
+// finds: the history is a thinned one, and has lost whole versions. Changed bytes don't
 // have that effect.
 func (c *Checker) MayNeedSalvage() bool {
 	m := &c.stored

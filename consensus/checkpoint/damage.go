@@ -169,8 +169,8 @@ func (db *DB) Scrub(pace func(bytes int) error) error {
 }
 
 // reread replaces the kernel's cache of the file with what the disk has. It uses system
-// calls, because a goroutine that waits for a mapped page holds up the garbage collector,
-// and with it the whole process.
+// calls, because a goroutine that waits for a mapped page holds up the garbage collector.
+// That would stop the whole process.
 func (db *DB) reread(h *handle, pace func(bytes int) error) error {
 	tx, err := db.beginRead(h)
 	if err != nil {

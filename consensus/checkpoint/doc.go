@@ -67,7 +67,7 @@
 // # Errors
 //
 // bbolt has no checksums on its data pages, and panics or faults on damaged ones. Every
-// read and commit turns that into a *CorruptError. The records have hashes of their own,
+// read and commit turns that into a *CorruptError. The records have their own hashes,
 // which all reads verify after a call to Watch. Scrub reads the file for no other purpose.
 // A file in which damage was found is neither read nor changed again. Install replaces it.
 package checkpoint

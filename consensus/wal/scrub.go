@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -11,8 +12,8 @@ import (
 
 // Scrub reads all segments from the disk, not from the kernel's cache, and checks them. It
 // calls pace with the bytes of each step, so that the caller can slow it down. The log
-// remains in use meanwhile. Errors are those of pace, ErrClosed, and *CorruptError, also
-// for a segment that is missing or can't be read.
+// remains in use meanwhile. It returns a *CorruptError also for a segment that is missing
+// or can't be read. Other errors are ErrClosed, and those of pace and of opening a file.
 func (l *Log) Scrub(pace func(bytes int) error) error {
 	l.mu.RLock()
 	segments := slices.Clone(l.segments)
@@ -36,8 +37,11 @@ func (l *Log) Scrub(pace func(bytes int) error) error {
 // scrubSegment checks the file that has the name of s, as the next Open would find it.
 func (l *Log) scrubSegment(s *segment, pace func(bytes int) error) error {
 	f, err := l.o.FS.Open(filepath.Join(l.o.Dir, s.name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return &CorruptError{s.name, 0, "the file is missing"}
+	}
 	if err != nil {
-		return &CorruptError{s.name, 0, err.Error()}
+		return fmt.Errorf("wal: open %s: %w", s.name, err)
 	}
 	defer f.Close()
 	end, limit, err := l.writtenPart(s, f)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/doozer-store/doozer/consensus"
@@ -95,7 +96,7 @@ func (n *Node) scrubAndRepair(ctx context.Context) {
 }
 
 // scrub reads all files from the disk, with a pause after each step. It records any damage,
-// and returns it or context.Canceled. ctx must have no deadline.
+// and returns the first error. ctx must have no deadline.
 func (n *Node) scrub(ctx context.Context) error {
 	unpaused := 0
 	pace := func(bytes int) error {
@@ -114,10 +115,16 @@ func (n *Node) scrub(ctx context.Context) error {
 	if err == nil {
 		err = n.db.Scrub(pace)
 	}
-	if err != nil && !errors.Is(err, context.Canceled) {
+	if isDamage(err) {
 		n.scrubber.found(err)
 	}
 	return err
+}
+
+// isDamage reports whether the error of a scrub says anything about the files.
+func isDamage(err error) bool {
+	noDescriptors := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+	return err != nil && !noDescriptors && !errors.Is(err, context.Canceled)
 }
 
 // repair repairs the recorded damage, and reports the outcome. Once patience is done, it
@@ -129,9 +136,8 @@ func (n *Node) repair(ctx, patience context.Context) {
 	confirmed, err := n.rewriteFiles(ctx, patience)
 	if err == nil {
 		s.damage.Store(nil)
-		err = n.scrub(patience)
-		if errors.Is(err, context.Canceled) {
-			err = nil
+		if again := n.scrub(patience); isDamage(again) {
+			err = again
 		}
 	}
 	switch {

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -25,7 +26,7 @@ import (
 // precious is a value that tests look for in files.
 const precious = "PRECIOUS-VALUE"
 
-// target returns the offset of the last copy of precious in data, or else its middle.
+// target returns the offset of the last copy of precious in data, and otherwise its middle.
 func target(data []byte) int {
 	if at := bytes.LastIndex(data, []byte(precious)); at >= 0 {
 		return at
@@ -47,7 +48,7 @@ func overwrite(path string, change func(data []byte) (at int, with []byte)) erro
 	return errors.Join(err, f.Close())
 }
 
-// flipBit changes a bit in each copy of precious, or else in the middle of the file.
+// flipBit changes a bit in each copy of precious, and otherwise in the middle of the file.
 func flipBit(path string) error {
 	return overwrite(path, func(data []byte) (int, []byte) {
 		if !bytes.Contains(data, []byte(precious)) {
@@ -209,7 +210,7 @@ func TestScrub(t *testing.T) {
 	}
 }
 
-// TestScrubFindsNothing scrubs nodes that are busy, one of which has a file of an earlier version.
+// TestScrubFindsNothing scrubs busy nodes. One of them has a file of an earlier version.
 func TestScrubFindsNothing(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.scrubbing(20*time.Millisecond, "a", "b", "c")
@@ -225,6 +226,15 @@ func TestScrubFindsNothing(t *testing.T) {
 			t.Error("the nodes have found damage, or have not scrubbed")
 		}
 	})
+}
+
+// TestIsDamage checks that a node without free descriptors begins no repair, which would fail.
+func TestIsDamage(t *testing.T) {
+	for cause, want := range map[error]bool{syscall.EIO: true, syscall.ENOENT: true, syscall.EMFILE: false, syscall.ENFILE: false} {
+		if got := isDamage(&os.PathError{Op: "open", Err: cause}); got != want {
+			t.Errorf("%v: %t", cause, got)
+		}
+	}
 }
 
 // backup saves a backup through db, and checks that it loads.
@@ -273,7 +283,7 @@ func TestBackupFindsDamage(t *testing.T) {
 }
 
 // TestBackupAvoidsNode checks that a client turns to other nodes after backups that failed
-// halfway, as those of an older node with a damaged disk do.
+// halfway, as they do at an older node with a damaged disk.
 func TestBackupAvoidsNode(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.scrubbing(0, "a", "b", "c")
@@ -360,7 +370,7 @@ func TestSingleNodeRepairs(t *testing.T) {
 	})
 }
 
-// TestDamageReturns damages a file again after each repair. The node must go on serving, slow
+// TestDamageReturns damages a file again after each repair. The node must keep serving, slow
 // down its repairs, and make the last one when it stops.
 func TestDamageReturns(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
@@ -389,7 +399,7 @@ func TestDamageReturns(t *testing.T) {
 }
 
 // TestRepairFails checks that failing repairs don't fill the disk, and that a node stops if
-// it would go on writing to a deleted file.
+// it would keep writing to a deleted file.
 func TestRepairFails(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		n := c.single(time.Second)

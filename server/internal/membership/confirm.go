@@ -20,7 +20,7 @@ func (m *Member) Files() datadir.Files {
 
 // ErrDisputed means that a peer has another state than this node, and no majority has
 // this node's.
-var ErrDisputed = errors.New("the state of this node differs from that of a peer")
+var ErrDisputed = errors.New("this node's state differs from a peer's")
 
 // confirmPatience limits the wait of Confirm. A peer that keeps up reports its state several
 // times within it. confirmPoll is the interval at which Confirm looks for the reports.
