@@ -69,7 +69,7 @@ func fillForBench(b *testing.B, n *Node) {
 	err := n.Ready(b.Context())
 	value := make([]byte, benchValue)
 	for i := 0; i < benchFiles && err == nil; {
-		c := &store.Command{Kind: store.System}
+		c := &store.Command{Kind: store.Write}
 		for ; len(c.Ops) < 125; i++ {
 			c.Ops = append(c.Ops, store.Op{Path: benchPath(i), Value: value})
 		}
