@@ -200,6 +200,7 @@ func (s *Server) self(who access.Caller) (*doozerpb.SelfResponse, *doozerpb.Erro
 	if err := permit.Known(); err != nil {
 		return nil, wire.ErrorOf(err)
 	}
+	s.fresh.Hurry() // clients send self when a call is late, to learn whether they should leave
 	return &doozerpb.SelfResponse{
 		Name: s.cfg.Name, Version: s.cfg.Version, Identity: permit.Who(),
 		ProgressMs: uint32(s.hub.Crowding().Milliseconds()),

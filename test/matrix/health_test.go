@@ -190,8 +190,8 @@ func TestClientLeavesFollowerThatServesNothing(t *testing.T) {
 		within time.Duration
 	}{
 		{"cut off", plain((*doozertest.Node).Isolate), 1300 * time.Millisecond},
-		{"cut one way", cutOneWay, 2500 * time.Millisecond},
-		{"hung disk", plain((*doozertest.Node).HangDisk), 2500 * time.Millisecond},
+		{"cut one way", cutOneWay, 2100 * time.Millisecond},
+		{"hung disk", plain((*doozertest.Node).HangDisk), 2100 * time.Millisecond},
 	}
 	for _, f := range faults {
 		t.Run(f.name, func(t *testing.T) {
