@@ -155,25 +155,34 @@ func TestHeartbeatsOvertakeLargeValues(t *testing.T) {
 	})
 }
 
-// The size of a value earns a silent node no time.
+// The size of a value earns a silent node no time. Only a transfer that has been slow may
+// pause for a retransmission.
 func TestNodeHangsDuringTransfer(t *testing.T) {
-	for _, verb := range []string{"Get", "Set"} {
+	const ms = time.Millisecond
+	for _, tt := range []struct {
+		verb               string
+		hangsAfter, within time.Duration
+	}{
+		{"Get", 350 * ms, 900 * ms},
+		{"Set", 350 * ms, 900 * ms},
+		{"Get", 3 * time.Second, 3900 * ms},
+		{"Set", 3 * time.Second, 3900 * ms},
+	} {
 		doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
-			const hangsAfter = 3 * time.Second
 			leader := c.Leader()
 			db := openAt(t, c, leader)
 			value := make([]byte, mebibyte)
 			mustWrite(t, db, "/big", value)
 			c.SlowClients(doozertest.Link{BitsPerSecond: 1e6}, leader)
-			time.AfterFunc(hangsAfter, func() { c.CutClients(leader) })
+			time.AfterFunc(tt.hangsAfter, func() { c.CutClients(leader) })
 			start := time.Now()
-			if verb == "Set" {
+			if tt.verb == "Set" {
 				mustWrite(t, db, "/big", value)
 			} else if _, err := db.Get(t.Context(), "/big"); err != nil {
 				t.Fatalf("Get = %v, want success", err)
 			}
-			if late := time.Since(start) - hangsAfter; late < 0 || late > 900*time.Millisecond {
-				t.Errorf("%s returned %v after the node fell silent, want 0 to 900ms", verb, late)
+			if late := time.Since(start) - tt.hangsAfter; late < 0 || late > tt.within {
+				t.Errorf("%s returned %v after the node fell silent, want 0 to %v", tt.verb, late, tt.within)
 			}
 		})
 	}

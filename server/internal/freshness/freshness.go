@@ -161,7 +161,7 @@ func (t *Tracker) IsCutOff() bool { return t.Wait() >= t.CutOffAfter() }
 func (t *Tracker) IsStale() bool { return t.Wait() >= t.StaleAfter() }
 
 // Run requests a confirmation whenever clients have not caused one for a while. It calls
-// react after each request that has failed, and after the next one that succeeds. While the
+// react after each request that has failed, and after the next success. While the
 // node is cut off, that is once in CutOffAfter. Run returns when ctx is done.
 func (t *Tracker) Run(ctx context.Context, react func()) {
 	failing := false
