@@ -14,7 +14,7 @@
 #                 data, protocol, API and scripts
 #   make release-snapshot REV=v1.2  record the current tree as a release there
 #   make sim      simulate whole clusters with SEEDS=n seeds from SEED (default: the
-#                 time), in PROCS processes
+#                 time), in PROCS processes; DAMAGE=1 makes short runs with damaged disks
 #   make campaign run fire drills FOR=1h, on one cluster of each size in NODES="3 5"
 #                 concurrently; reports go to OUT=dir (default: a temporary directory)
 #   make failover compare Redis failover by doozer and by Redis Sentinel, with TRIALS=30
@@ -139,7 +139,7 @@ sim:
 	each=$$(( ($(SEEDS) + $(PROCS) - 1) / $(PROCS) )) && cd test/sim && \
 	for i in $$(seq 0 $$(($(PROCS) - 1))); do \
 		{ GOGC=400 GOMAXPROCS=1 "$$tmp/sim" -test.run '^TestSeeds$$' -test.v -test.timeout 0 -seeds $$each \
-			-seed $$(($(SEED) + i * each)) > "$$tmp/out$$i" 2>&1 || touch "$$tmp/failed"; } & \
+			-seed $$(($(SEED) + i * each)) $(if $(DAMAGE),-damage) > "$$tmp/out$$i" 2>&1 || touch "$$tmp/failed"; } & \
 	done && wait && cat "$$tmp"/out* && test ! -e "$$tmp/failed"
 
 # Runs drills for FOR on a cluster of each of these sizes, concurrently. OUT

@@ -9,6 +9,9 @@
 //	<-n.Done()
 //	return n.Err()
 //
+// If the node's files are damaged, Start waits for a majority of its cluster, and joins
+// it again under a new id.
+//
 // An error of Start is a single sentence that names the flag, file or node, and the
 // remedy. A running node fails only if its disk fails or loses the node's files, if
 // a peer proves that the node has lost data, if the node is removed or replaced by

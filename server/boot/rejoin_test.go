@@ -45,8 +45,8 @@ var harms = map[string]func(path string) error{
 	"deleted": os.Remove,
 }
 
-// vital returns the offsets of the jewel in a file. In a JSON file it returns that of the last
-// digit, so that the file stays valid if the lowest bit changes.
+// vital returns the offsets of the jewel in a file. In a JSON file it returns the last digit's
+// offset, so that the file stays valid if the lowest bit changes.
 func vital(b []byte) (offsets []int) {
 	if b[0] == '{' {
 		return []int{bytes.LastIndexAny(b, "0123456789")}

@@ -60,8 +60,7 @@ type Identity struct {
 // Joined reports whether the node joined an existing cluster.
 func (id *Identity) Joined() bool { return len(id.First) > 0 }
 
-// Dialled reports whether the node's address is the one that other first members have in
-// --cluster.
+// Dialled reports whether the node's peers dial its address in --cluster.
 func (id *Identity) Dialled() bool { return len(id.Members) > 1 || id.Inherited }
 
 // Valid reports whether the fields of an identity are consistent.

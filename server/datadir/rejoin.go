@@ -51,7 +51,7 @@ func readSpare(dir string) (*Spare, error) {
 	return s, nil
 }
 
-// Remains is what a damaged directory still knows about its node.
+// Remains holds the intact small files of a damaged directory.
 type Remains struct {
 	Spare
 	// Peers and Past are nil if their files are damaged.
@@ -117,7 +117,7 @@ func (id *Identity) Succeed(old *Identity, now time.Time) {
 }
 
 // FinishRejoin completes a rejoin that has committed: it sets the files of the old node
-// aside, and puts those of its successor in their place. After a crash, the next call
+// aside, and moves its successor's files into place. After a crash, the next call
 // continues. It does nothing if no rejoin has committed.
 func FinishRejoin(dir string) error { return finishRejoin(dir, move) }
 

@@ -64,7 +64,7 @@
 // node needs a ReadIndex at another node, and then joins as its own replacement. The
 // small files and their exchange are not simulated; the tests of server/boot cover
 // them. Damage hits only a minority, except in one of ten seeds, where the cluster may
-// stop instead of recovering. Zeros and deletions are left out if they would erase the
+// stop instead of recovering. Zeros and deletions are skipped if they would erase the
 // end of a log without a trace.
 //
 // # What is checked
