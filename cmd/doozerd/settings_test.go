@@ -18,6 +18,7 @@ func TestWrongValueOfEveryFlag(t *testing.T) {
 	table := map[string][][2]string{ // flag to invalid values, each with part of its error
 		"admin":            {{`"/a`, "is not a list with commas"}, {"ops.corp", "--admin needs --tls DIR"}},
 		"insecure":         {{"maybe", "is not true or false"}},
+		"no-rejoin":        {{"maybe", "is not true or false"}},
 		"node":             {{"/dev/null", "is not a key file"}, {"/none/a.node", "'doozerd init' makes key files"}},
 		"tls":              {{"/dev/null/x", "not a directory"}, {"/", "needs tls.crt, tls.key and ca.crt"}},
 		"advertise":        {{"0.0.0.0:8046", "no host that others could dial"}, {"h1", "is not HOST:PORT"}},
