@@ -15,7 +15,14 @@ import (
 func TestDataDirDeleted(t *testing.T) {
 	need.Slow(t)
 	remove := func(name string) func(string) error {
-		return func(dir string) error { return os.RemoveAll(filepath.Join(dir, name)) }
+		return func(dir string) (err error) {
+			for range 100 { // a node that has just started still creates files
+				if err = os.RemoveAll(filepath.Join(dir, name)); err == nil {
+					break
+				}
+			}
+			return err
+		}
 	}
 	for _, row := range []struct {
 		what   string
