@@ -35,7 +35,6 @@ type Cache struct {
 	known   map[string][]string // guarded by mu
 	pending map[string]*lookup  // guarded by mu
 	closed  bool                // guarded by mu
-	running sync.WaitGroup
 }
 
 // lookup is one question to the name servers.
@@ -97,11 +96,11 @@ func (c *Cache) begin(name string, ask func(context.Context) ([]string, error)) 
 		ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 		l := &lookup{began: time.Now(), cancel: cancel, done: make(chan struct{})}
 		c.pending[name] = l
-		c.running.Go(func() {
+		go func() {
 			defer cancel()
 			l.found, l.err = ask(ctx)
 			c.finish(name, l)
-		})
+		}()
 	}
 	return c.pending[name], c.known[name]
 }
@@ -134,15 +133,15 @@ func (c *Cache) remember(name string, found []string) {
 	}
 }
 
-// Close ends all lookups and waits for them. Later ones fail. It may be called twice.
+// Close cancels all lookups, and makes later ones fail. It may be called twice. It does not
+// wait, because Go's resolver ignores a cancellation until a silent server has timed out.
 func (c *Cache) Close() {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.closed = true
 	for _, l := range c.pending {
 		l.cancel()
 	}
-	c.mu.Unlock()
-	c.running.Wait()
 }
 
 // share returns one of equal parts of the time that ctx has left, but at most patience.

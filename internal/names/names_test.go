@@ -66,7 +66,8 @@ func TestLookup(t *testing.T) {
 			if took := time.Since(began); got != step.want || (err != nil) != (got == "") || took != step.after {
 				t.Errorf("%s: %q, %v after %v; want %q after %v", step.name, got, err, took, step.want, step.after)
 			}
-			c.running.Wait()
+			time.Sleep(step.delay) // simulated time
+			synctest.Wait()
 		}
 	})
 }
@@ -88,6 +89,20 @@ func TestSharedLookup(t *testing.T) {
 		if _, err := c.Host(t.Context(), "host"); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("Host after Close: %v, want %v", err, net.ErrClosed)
 		}
+	})
+}
+
+func TestCloseDoesNotWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c Cache
+		answered := make(chan struct{})
+		defer close(answered)
+		go c.Lookup(t.Context(), "host", func(context.Context) ([]string, error) {
+			<-answered
+			return nil, nil
+		})
+		synctest.Wait()
+		c.Close() // the bubble reports a deadlock if it blocks
 	})
 }
 
