@@ -18,7 +18,7 @@ func Open(o Options) (*Log, error) {
 	}
 	l, err := openIntact(o)
 	damage := damageIn(err)
-	if damage == nil || o.Checkpoint == nil || errors.Is(err, errEndInDoubt) {
+	if damage == nil || o.Checkpoint == nil || errors.Is(err, ErrEndInDoubt) {
 		return l, err
 	}
 	if why := repair(o); why != nil {
@@ -31,9 +31,9 @@ func Open(o Options) (*Log, error) {
 	return l, nil
 }
 
-// errEndInDoubt marks a log that lacks the record of why its oldest segments are gone. That
+// ErrEndInDoubt marks a log that lacks the record of why its oldest segments are gone. That
 // record may have vanished with the last batches, and a repair would hide their loss.
-var errEndInDoubt = errors.New("the end of the log may be lost")
+var ErrEndInDoubt = errors.New("the end of the log may be lost")
 
 // openIntact opens a log that has no damage.
 func openIntact(o Options) (*Log, error) {
@@ -76,10 +76,10 @@ func (l *Log) open() error {
 	}
 	if first := l.segments[0]; first.seq > 1 && first.end == sectorSize {
 		const reason = "the segment is empty, but older segments were removed, which requires a synced batch in it"
-		return fmt.Errorf("%w; %w", &CorruptError{names[0], sectorSize, reason}, errEndInDoubt)
+		return fmt.Errorf("%w; %w", &CorruptError{names[0], sectorSize, reason}, ErrEndInDoubt)
 	}
 	if err := l.index.check(); err != nil {
-		return fmt.Errorf("%w; %w", &CorruptError{names[0], 0, err.Error()}, errEndInDoubt)
+		return fmt.Errorf("%w; %w", &CorruptError{names[0], 0, err.Error()}, ErrEndInDoubt)
 	}
 	if err := r.repairTail(); err != nil {
 		return err

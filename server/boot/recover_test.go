@@ -108,6 +108,10 @@ func withoutNewestSegment(t *testing.T, dir string) {
 	without(slices.Max(segmentsIn(dir)))(t, "")
 }
 
+func withoutOldestSegment(t *testing.T, dir string) {
+	without(slices.Min(segmentsIn(dir)))(t, "")
+}
+
 func withoutSegments(t *testing.T, dir string) {
 	for _, name := range segmentsIn(dir) {
 		without(name)(t, "")
@@ -133,6 +137,17 @@ func asOldCopy(t *testing.T, dir string) {
 	}
 }
 
+// asLost marks a directory as a node does when its leader shows that it has lost entries.
+func asLost(t *testing.T, dir string) {
+	past, err := datadir.OpenPast(dir)
+	if err == nil {
+		err = past.Change(func(f *datadir.Facts) { f.Lost = "it has lost entries" })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestRecoverDamagedDirectories(t *testing.T) {
 	t.Parallel()
 	image := crashedCluster(t)
@@ -151,11 +166,13 @@ func TestRecoverDamagedDirectories(t *testing.T) {
 		{name: "one end", harms: []dirHarm{inWrite(crashWrites), inWrite(5), inWrite(8)}, files: crashWrites},
 		{name: "two ends", harms: []dirHarm{withoutNewestSegment, inWrite(crashWrites), intact}, refusal: "--lost a,b"},
 		{name: "two ends, given up", harms: []dirHarm{withoutNewestSegment, inWrite(crashWrites), intact}, lost: "a b", files: crashWrites},
+		{name: "two ends in doubt", harms: []dirHarm{withoutOldestSegment, withoutOldestSegment, intact}, refusal: "--lost a,b"},
 		{name: "no good copy", harms: []dirHarm{inWrite(9), inWrite(9), inWrite(9)}, refusal: "--lost a,b,c"},
 		{name: "no good copy, given up", harms: []dirHarm{inWrite(9), inWrite(9), inWrite(9)}, lost: "a b c", files: 8},
 		{name: "no log", harms: []dirHarm{without(datadir.LogDir)}, lost: "b c", refusal: "--lost a,b,c"},
 		{name: "no segments", harms: []dirHarm{withoutSegments}, lost: "b c", refusal: "--lost a,b,c"},
 		{name: "an old copy", harms: []dirHarm{asOldCopy, inWrite(5)}, refusal: "--lost a"},
+		{name: "a node knows that it has lost entries", harms: []dirHarm{asLost, intact}, refusal: "--lost a"},
 		{name: "a node is not named", harms: []dirHarm{inState}, lost: "b", refusal: "c may have later writes"},
 		{name: "a majority starts", harms: []dirHarm{inWrite(5), inWrite(2), intact}, refusal: "b, c are a majority"},
 	} {

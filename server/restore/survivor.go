@@ -78,6 +78,9 @@ func (s *survivor) read(ctx context.Context, scratch string) (*savedState, error
 	if factsErr != nil { // nothing shows whether the log has its newest segment
 		s.distrustEnd(factsErr)
 	}
+	if s.facts.Lost != "" && !s.facts.Quarantined {
+		s.distrustEnd(errors.New(s.facts.Lost))
+	}
 	return c, os.RemoveAll(scratch)
 }
 
@@ -137,6 +140,10 @@ func (s *survivor) readLog(dir string, c *savedState) (err error) {
 		}
 	}
 	log, err := wal.Open(o) // describes the damage
+	if errors.Is(err, wal.ErrEndInDoubt) {
+		s.distrustEnd(err)
+		return nil
+	}
 	if datadir.IsDamage(err) {
 		s.damage = append(s.damage, err)
 		return nil
