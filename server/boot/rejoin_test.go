@@ -275,6 +275,15 @@ func (c *testCluster) wantRefusal(cfg Config, want string) {
 	}
 }
 
+// moveLog replaces the log of a data directory with a symbolic link, and returns its path.
+func (c *testCluster) moveLog(dir string) string {
+	log := filepath.Join(dir, datadir.LogDir)
+	if err := errors.Join(os.Rename(log, dir+"-log"), os.Symlink(dir+"-log", log)); err != nil {
+		c.t.Fatal(err)
+	}
+	return log
+}
+
 func TestDamagedNodeStaysOut(t *testing.T) {
 	for _, row := range []struct {
 		name    string
@@ -283,6 +292,17 @@ func TestDamagedNodeStaysOut(t *testing.T) {
 	}{
 		{"turned off", func(_ *testCluster, cfg *Config) { cfg.NoRejoin = true }, "with an empty directory and --join"},
 		{"no majority", func(c *testCluster, _ *Config) { c.stop("b") }, "no majority confirms"},
+		{"the log is a link", func(c *testCluster, cfg *Config) { c.moveLog(cfg.DataDir) }, "check that it is mounted"},
+		{"the log is not mounted", func(c *testCluster, cfg *Config) {
+			log := c.moveLog(cfg.DataDir)
+			old, err := datadir.Recall(cfg.DataDir)
+			if err == nil {
+				err = errors.Join(old.Save(cfg.DataDir), os.Remove(log), os.Mkdir(log, 0o700))
+			}
+			if err != nil {
+				c.t.Fatal(err)
+			}
+		}, "check that it is mounted"},
 		{"asked to leave", func(c *testCluster, _ *Config) {
 			c.startWith("d", c.joining("d", "d", c.nodes["a"].Addr()))
 			c.ready()

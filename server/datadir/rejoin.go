@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
@@ -31,10 +33,24 @@ type Spare struct {
 	Identity *Identity
 	// Members holds the client addresses of the other nodes.
 	Members []string
+	// LogElsewhere means that the log had its own file system, which may be unmounted now.
+	LogElsewhere bool `json:",omitempty"`
 }
 
 // Save writes s to a data directory.
-func (s *Spare) Save(dir string) error { return writeJSON(dir, spareFile, s) }
+func (s Spare) Save(dir string) error {
+	s.LogElsewhere = logIsElsewhere(dir)
+	return writeJSON(dir, spareFile, s)
+}
+
+// logIsElsewhere reports whether the log of dir is a symbolic link, or on another device.
+func logIsElsewhere(dir string) bool {
+	var outer, log unix.Stat_t
+	if unix.Stat(dir, &outer) != nil || unix.Lstat(filepath.Join(dir, LogDir), &log) != nil {
+		return false
+	}
+	return log.Mode&unix.S_IFMT == unix.S_IFLNK || log.Dev != outer.Dev
+}
 
 func readSpare(dir string) (*Spare, error) {
 	data, err := os.ReadFile(filepath.Join(dir, spareFile))
@@ -79,7 +95,9 @@ func Recall(dir string) (*Remains, error) {
 	if spare != nil && (r.Identity == nil || r.Identity.Incarnation == spare.Identity.Incarnation) {
 		r.Identity = cmp.Or(r.Identity, spare.Identity)
 		r.Members = spare.Members
+		r.LogElsewhere = spare.LogElsewhere
 	}
+	r.LogElsewhere = r.LogElsewhere || logIsElsewhere(dir)
 	if r.Identity == nil {
 		return nil, nil
 	}

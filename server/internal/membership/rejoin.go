@@ -34,6 +34,9 @@ func Rejoin(cfg Config, old *datadir.Remains) error {
 	if err := id.UseFlags(m.flags()); err != nil {
 		return err
 	}
+	if old.LogElsewhere {
+		return errors.New("its log is not on the file system of its directory, so check that it is mounted")
+	}
 	if aside := datadir.SetAside(cfg.DataDir); len(aside) >= datadir.MaxSetAside {
 		return fmt.Errorf("the disk was damaged %d times before, so replace it, or delete %s", len(aside), strings.Join(aside, " and "))
 	}
