@@ -73,6 +73,9 @@ type Hooks struct {
 	// Damage is called whenever applied entries can't be read for a follower. The
 	// follower may have to wait for Node.Repair.
 	Damage func(error)
+	// LowOnSpace reports whether a checkpoint might fill the disk. The node then makes
+	// none just because it is quiet.
+	LowOnSpace func() bool
 }
 
 func (c *Config) prepare() error {

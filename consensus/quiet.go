@@ -5,7 +5,7 @@ import "time"
 // A store with few writes would need years for Config.CheckpointBytes of log. Until then,
 // each write would be in the log alone, where any damage loses it. So a node also makes a
 // checkpoint after a quietPeriod in which it has applied less than quietBytes. These are at
-// most 512 entries, so the checkpoint is small and costs a busy node nothing.
+// most 512 entries, so a busy node makes no such checkpoints.
 const (
 	quietPeriod = time.Minute
 	quietBytes  = 512 * entryCost
@@ -34,6 +34,9 @@ func (a *applier) watchQuiet() {
 func (a *applier) endPeriod(m Meta) {
 	q, k := &a.quiet, a.n.checkpoints
 	q.running = false
+	if low := a.n.cfg.Hooks.LowOnSpace; low != nil && low() {
+		return
+	}
 	if k.total-q.begin < quietBytes {
 		k.request(m, m.Index)
 	}

@@ -251,7 +251,7 @@ func (n *Node) openConsensus() (err error) {
 		CheckpointBytes: n.cfg.CheckpointBytes,
 		Hooks: consensus.Hooks{
 			Commit: n.metrics.ObserveCommit, Leader: n.member.OnLeader, Members: n.member.OnMembers, Checkpoint: n.metrics.ObserveCheckpoint,
-			Apply: func(d time.Duration, _ int) { n.metrics.ObserveApply(d) }, Damage: n.scrubber.found,
+			Apply: func(d time.Duration, _ int) { n.metrics.ObserveApply(d) }, Damage: n.scrubber.found, LowOnSpace: n.disk.isLow,
 		},
 		Logger: n.cfg.Logger, Wall: func() int64 { return n.member.Now().UnixNano() },
 	})

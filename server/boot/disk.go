@@ -73,15 +73,17 @@ func (d *disk) reserve() int64 {
 	return d.db.Size() + 2*d.checkpointBytes + 2*wal.DefaultSegmentSize
 }
 
-// warning returns a warning if the node may soon have too little free space, or "".
+// isLow reports whether the node may soon have too little free space. It then avoids checkpoints
+// that can wait, because it can't start while one is half written to a full disk.
+func (d *disk) isLow() bool { return d.freeBytes.Load() < d.reserve() }
+
+// warning returns a warning if the disk is low, or "".
 func (d *disk) warning() string {
-	free := d.freeBytes.Load()
-	reserve := d.reserve()
-	if free >= reserve {
+	if !d.isLow() {
 		return ""
 	}
 	return fmt.Sprintf("the disk of data directory %s has %d MiB free, but the node may need %d MiB: make room, because a full disk stops the node",
-		d.dir, free>>20, reserve>>20)
+		d.dir, d.free()>>20, d.reserve()>>20)
 }
 
 // watchDisk stops the node if its directory is deleted, moved or unmounted. Writes to the

@@ -194,7 +194,10 @@ func (n *Node) saveState(ctx context.Context) {
 	if ctx.Err() != nil || n.Err() != nil {
 		return
 	}
-	_, err := n.consensus.CheckpointNow(ctx)
+	var err error
+	if !n.disk.isLow() {
+		_, err = n.consensus.CheckpointNow(ctx)
+	}
 	if n.scrubber.damage.Load() != nil {
 		now, cancel := context.WithCancel(context.Background())
 		cancel()

@@ -449,6 +449,23 @@ func TestCheckpointWhenQuietAndAtStop(t *testing.T) {
 	})
 }
 
+func TestNoSpareCheckpointsOnLowDisk(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.spec = "a=" + c.addr()
+		cfg := c.config("a")
+		cfg.CheckpointBytes = 1 << 60 // no disk has room for that
+		n := c.startWith("a", cfg)
+		c.ready()
+		before := n.db.Meta().Index
+		c.set("a", "/quiet", "1")
+		time.Sleep(3 * time.Minute) // simulated time
+		c.stop("a")
+		if after := n.db.Meta().Index; after != before {
+			t.Errorf("the checkpoint has moved from %d to %d", before, after)
+		}
+	})
+}
+
 // TestRestartsBoundTheLog restarts a node, always before a regular checkpoint is due.
 func TestRestartsBoundTheLog(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
