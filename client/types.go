@@ -150,8 +150,7 @@ type NodeStatus struct {
 	Rev    int64
 	Oldest int64
 	Hash   uint64
-	// Age is the maximum age of the node's data. Older nodes report the time since they
-	// last heard from a leader.
+	// Age is the time for which the node has lacked a majority.
 	Age time.Duration
 	// DBSize, LogSize and DiskFree are in bytes. DiskFree is the free space on the
 	// disk of the data directory, or 0 if unknown.

@@ -396,8 +396,8 @@ type Header struct {
 	Rev int64 `protobuf:"varint,4,opt,name=rev,proto3" json:"rev,omitempty"`
 	// Milliseconds for which the node has lacked a majority: since it last heard from a
 	// leader, or since a confirmation that it is up to date became overdue. 0 on a leader
-	// that has a majority. In the response to a local read or to Status, it is also at
-	// least the age that the node's data had then.
+	// that has a majority. In the response to a local read, it is also at least the
+	// age that the node's data had then.
 	AgeMs uint64 `protobuf:"varint,5,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
 	// Id of the leader, or 0 if the node knows none.
 	Leader uint64 `protobuf:"varint,6,opt,name=leader,proto3" json:"leader,omitempty"`

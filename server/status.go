@@ -26,10 +26,9 @@ func (s *Server) statusResponse(who access.Caller) (*doozerpb.StatusResponse, *d
 		return nil, wire.ErrorOf(err)
 	}
 	st := s.consensus.Status()
-	age := s.dataAge(true)
 	m := s.machine.Stats()
 	r := &doozerpb.StatusResponse{
-		Header:          s.readHeader(age),
+		Header:          s.header(),
 		Name:            s.cfg.Name,
 		Role:            role(st.Role),
 		Term:            st.Term,
@@ -179,7 +178,8 @@ func (c *cachedStatus) leaderAge(now int64) time.Duration {
 
 // headerAge returns the time for which the node has lacked a majority. Clients leave at a
 // second. A leader that is silent shows this soonest. Otherwise it is the time by which a
-// confirmation is overdue, which allows for the slow disks and links of docs/guarantees.md.
+// confirmation is overdue. So clients also leave a follower whose disk is much slower than the
+// others, but stay at a distant one.
 func (s *Server) headerAge(st *cachedStatus, now int64) time.Duration {
 	return max(st.leaderAge(now), s.fresh.Wait()-max(s.cfg.ElectionTimeout, minConfirmTime))
 }

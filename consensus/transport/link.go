@@ -82,7 +82,7 @@ func (a *absence) log(l *link, err error) {
 	l.misplaced = misplaced
 	l.mu.Unlock()
 	if misplaced {
-		l.t.c.Logger.Error("a peer that reaches this node can't be reached: correct its --peer-advertise, or its address in this node's --cluster",
+		l.t.c.Logger.Error("a peer that reaches this node can't be reached: check the network, its --peer-advertise, and its address in this node's --cluster",
 			"peer", l.id, "addr", l.addr, "err", err)
 		return
 	}

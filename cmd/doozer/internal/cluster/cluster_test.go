@@ -134,12 +134,15 @@ func TestRealCluster(t *testing.T) {
 	}
 }
 
-// A node that the others reach gets more time than a lost packet takes.
+// A node that the others reach is not called dead. If the result depends on it, it gets more
+// time than a lost packet takes.
 func TestStatusOfLateNode(t *testing.T) {
 	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
 		c := n.Cluster
 		n.Addr = c.URI()
 		c.SlowClients(doozertest.Link{Delay: 600 * time.Millisecond}, clitest.Others(c, c.Leader())[0])
+		clitest.Step{Line: "status", Stdout: `cluster .*, 2 of 3 reachable, .*no answer in time, but other nodes reach it.*`}.On(t, n)
+		c.SlowClients(doozertest.Link{Delay: 600 * time.Millisecond}, c.Leader())
 		clitest.Step{Line: "status", Stdout: `cluster .*, 3 of 3 reachable, leader .*`}.On(t, n)
 	})
 }

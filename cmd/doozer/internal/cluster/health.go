@@ -250,6 +250,9 @@ func (h *health) print(out *bufio.Writer) error {
 		if note != "" {
 			note = "; the others say: " + note
 		}
+		if note == "" && mayBeLate(n, h.nodes) {
+			note = ", but other nodes reach it"
+		}
 		if h.isStale(n) {
 			note = "; no member has this address"
 		}

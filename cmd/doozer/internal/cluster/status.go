@@ -24,8 +24,8 @@ func (c *command) addStatus(root *cobra.Command) {
 		Synonyms: []string{"health"},
 		Short:    "Show the state of all nodes",
 		Long: `Status queries every node and prints a row for each: its role (* marks the leader), its
-rev and how many revs it is behind the leader, the age of its data (the time since a
-majority confirmed that it is up to date), and the size of its database and of its log.
+rev and how many revs it is behind the leader, its age (the time for which no majority
+has confirmed that it is up to date), and the size of its database and of its log.
 It does not need a majority, and reports whether there is one. If the nodes belong to
 several clusters, it shows each cluster and fails.`,
 		Examples: []string{
@@ -77,7 +77,8 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(nodes, func(n client.NodeStatus) bool { return mayBeLate(n, nodes) }) {
+	late := slices.ContainsFunc(nodes, func(n client.NodeStatus) bool { return mayBeLate(n, nodes) })
+	if late && newClusters(nodes).err() != nil {
 		nodes = c.askPatiently(ctx, nodes)
 	}
 	found := newClusters(nodes)
@@ -95,8 +96,9 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 	return found.err()
 }
 
-// patientTimeout is the time that nodes get at a second try. TCP repeats a lost attempt to
-// connect only after a second, which is all that they get at the first.
+// patientTimeout is the time that nodes get at a second try, if the command would otherwise
+// fail. TCP repeats a lost attempt to connect only after a second, which is all that they get
+// at the first.
 const patientTimeout = 3 * time.Second
 
 // mayBeLate reports whether n did not respond in time, although another node is connected to it.
