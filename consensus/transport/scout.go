@@ -31,9 +31,9 @@ func (l *link) wantedDetours() []route {
 	return l.wanted(l.t.detours(l.id))
 }
 
-// wanted returns those of the routes that the link would change to, in the order to try
+// wanted selects the routes that the link would change to, in the order to try
 // them. If no session works, any route will do, but those that are held down come last.
-// A working session is left only for a shorter route that is not held down, and never
+// The link leaves a working session only for a shorter route that is not held down, and never
 // during a snapshot, which would have to start again.
 func (l *link) wanted(routes []route) []route {
 	s, _ := l.working()

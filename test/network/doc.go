@@ -8,7 +8,7 @@
 //	node 2 ---+--- router --- the test, with its clients and two name servers
 //	node 3 ---+
 //
-// Faults act at the router, so no sender is told. During each fault, clients use every node,
+// Faults act at the router, so no sender gets an error. During each fault, clients use every node,
 // hold a lock and watch. Package drill/check then checks what they have seen.
 //
 // The tests belong to the long tier. They need Linux, iproute2 and nftables, and either root

@@ -150,7 +150,7 @@ func (l *load) finish() {
 }
 
 // ledger returns the committed log. The store forgets the heartbeats of a session, so each
-// missing rev gets a change of a file that nobody reads.
+// missing rev gets a change of a file that no caller reads.
 func (l *load) ledger() *check.Ledger {
 	var log []check.Event
 	var rev int64

@@ -24,7 +24,7 @@ func TestMain(m *testing.M) {
 }
 
 // isolate reports whether this process has its own namespaces. If not, it runs the test in
-// one that has, and the caller must return.
+// such a process, and the caller must return.
 func isolate(t *testing.T) bool {
 	need.Tier(t, need.Long)
 	if os.Getenv(isolatedEnv) != "" {
@@ -48,7 +48,7 @@ func isolate(t *testing.T) bool {
 	return false
 }
 
-// host is a machine, with a subnet of its own. Nodes run on the hosts 1, 2 and 3.
+// host is a machine, with its own subnet. Nodes run on the hosts 1, 2 and 3.
 type host int
 
 // here is the host of the test itself.
@@ -171,7 +171,7 @@ func (r *router) thin(from, to host, rate string) {
 	r.rule("queues", from, to, "meta priority set 1:%d", from)
 }
 
-// silence makes a name server drop all questions, also those of the test's clients.
+// silence makes a name server drop all questions, from nodes and clients alike.
 func (r *router) silence(nameServer string) {
 	r.shell(`nft "add table test
 		add chain test names { type filter hook input priority 0; }

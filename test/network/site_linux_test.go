@@ -112,7 +112,7 @@ func (s *site) kill(h host) {
 	s.nodes[h].Kill()
 }
 
-// target returns the target of a client that uses only the given nodes, or else all.
+// target returns the target of a client that uses only the given nodes. None means all.
 func (s *site) target(only ...host) string {
 	query := url.Values{"stay": {"named"}}
 	if only == nil {

@@ -97,8 +97,8 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 }
 
 // patientTimeout is the time that nodes get at a second try, if the command would otherwise
-// fail. TCP repeats a lost attempt to connect only after a second, which is all that they get
-// at the first.
+// fail. TCP repeats a lost attempt to connect only after a second, when the first try has
+// ended.
 const patientTimeout = 3 * time.Second
 
 // mayBeLate reports whether n did not respond in time, although another node is connected to it.
