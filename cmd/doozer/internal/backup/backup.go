@@ -37,7 +37,7 @@ func Register(env *cli.Env, root *cobra.Command) {
 		Synonyms: []string{"snapshot"},
 		Long: `Backup saves all files with their history, while clients continue to use the store. It
 includes every write that was acknowledged before it started. It reads from a standby if
-there is one, otherwise from a follower. If that node has a damaged disk, it uses another.
+there is one, otherwise from a follower. If that node is damaged, it uses another.
 
 Backup writes to FILE.part, and renames it to FILE when it is complete, verified and on
 disk. It replaces an existing FILE. If the name ends in .gz, the backup is compressed.
