@@ -98,3 +98,21 @@ func TestCutOff(t *testing.T) {
 		})
 	}
 }
+
+// Clients leave a node whose age exceeds a second.
+func TestAgeOfSlowNode(t *testing.T) {
+	for leader, want := range map[uint64]bool{1: false, 2: true} {
+		synctest.Test(t, func(t *testing.T) {
+			n := startOn(t, quota.Limits{}, bufconn.Listen(1<<20), func(*Config) {})
+			n.c.set(func(f *fakeConsensus) {
+				f.status.Leader = leader
+				f.held = true
+			})
+			time.Sleep(4 * time.Second)
+			if age := n.age(); (age > time.Second) != want {
+				t.Errorf("node 1 with the leader %d has the age %v", leader, age)
+			}
+			n.c.set(func(f *fakeConsensus) { f.held = false })
+		})
+	}
+}

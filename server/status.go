@@ -177,11 +177,18 @@ func (c *cachedStatus) leaderAge(now int64) time.Duration {
 }
 
 // headerAge returns the time for which the node has lacked a majority. Clients leave at a
-// second. A leader that is silent shows this soonest. Otherwise it is the time by which a
-// confirmation is overdue. So clients also leave a follower whose disk is much slower than the
+// second. A leader that is silent shows this soonest. Otherwise it is how long a confirmation
+// has been overdue. So clients also leave a follower whose disk is much slower than the
 // others, but stay at a distant one.
+//
+// A leader gets more time, because no other node is faster. After an election on thin links
+// it waits for seconds, and clients that left would send their large writes again.
 func (s *Server) headerAge(st *cachedStatus, now int64) time.Duration {
-	return max(st.leaderAge(now), s.fresh.Wait()-max(s.cfg.ElectionTimeout, minConfirmTime))
+	allowed := max(s.cfg.ElectionTimeout, minConfirmTime)
+	if st.Leader == st.ID {
+		allowed = s.fresh.CutOffAfter()
+	}
+	return max(st.leaderAge(now), s.fresh.Wait()-allowed)
 }
 
 // age returns the current headerAge.

@@ -11,7 +11,7 @@
 // shows that something is wrong:
 //
 //	Wait exceeds           the node
-//	an election timeout    reports the excess in its headers, so that clients leave
+//	an election timeout    reports the excess in its headers if it follows, so that clients leave
 //	CutOffAfter            ends its watches
 //	StaleAfter             is not ready, and warns
 package freshness
