@@ -5,6 +5,8 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -46,6 +48,19 @@ func (c *Cache) Prepare(ctx context.Context, addr string) {
 	if host, _, ok := splitName(addr); ok {
 		_, _ = c.Host(ctx, host)
 	}
+}
+
+// Listen is like net.Listen for TCP. If addr has a name, it prefers an IPv4 address too.
+func (c *Cache) Listen(ctx context.Context, addr string) (net.Listener, error) {
+	if host, port, ok := splitName(addr); ok {
+		ips, err := c.Host(ctx, host)
+		if err != nil {
+			return nil, &net.OpError{Op: "listen", Net: "tcp", Err: err}
+		}
+		first := slices.IndexFunc(ips, func(ip string) bool { return !strings.Contains(ip, ":") })
+		addr = net.JoinHostPort(ips[max(first, 0)], port)
+	}
+	return net.Listen("tcp", addr)
 }
 
 // splitName splits an address, and reports whether its host has to be looked up.

@@ -117,6 +117,19 @@ func TestMaxNames(t *testing.T) {
 	}
 }
 
+func TestListen(t *testing.T) {
+	c := Cache{Resolver: &server{ips: []string{"::1", "127.0.0.1"}}}
+	defer c.Close()
+	lis, err := c.Listen(t.Context(), "host:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lis.Close()
+	if addr := lis.Addr().String(); !strings.HasPrefix(addr, "127.0.0.1:") {
+		t.Errorf("it listens at %s, want the IPv4 address", addr)
+	}
+}
+
 // byName dials addresses whose hosts say what happens.
 type byName struct{ open atomic.Int32 }
 

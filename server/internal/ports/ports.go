@@ -28,7 +28,7 @@ type Network struct {
 		Listen(addr string) (net.Listener, error)
 		Dial(ctx context.Context, addr string) (net.Conn, error)
 	}
-	// Names looks up the hosts that Dial connects to. It is required without Custom.
+	// Names looks up the hosts of addresses. It is required without Custom.
 	Names *names.Cache
 	// Refused returns the counter of the connections that the named port has closed.
 	Refused func(port string) prometheus.Counter
@@ -39,7 +39,7 @@ type Network struct {
 
 func (n Network) listen(addr string) (net.Listener, error) {
 	if n.Custom == nil {
-		return net.Listen("tcp", addr)
+		return n.Names.Listen(context.Background(), addr)
 	}
 	return n.Custom.Listen(addr)
 }
