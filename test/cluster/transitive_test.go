@@ -145,14 +145,28 @@ func brokenLinks(t *testing.T, c *doozertest.Cluster) []string {
 	return broken
 }
 
-// healLinks heals all links, and checks that the nodes soon use them.
+// healLinks heals all links, and checks that the nodes use them after the shortest hold-down.
 func healLinks(t *testing.T, c *doozertest.Cluster) {
 	t.Helper()
 	c.Heal()
-	time.Sleep(2 * time.Second) // simulated time
+	time.Sleep(3 * time.Second) // simulated time
 	if broken := brokenLinks(t, c); len(broken) > 0 {
-		t.Fatalf("broken links 2s after healing: %v, want none", broken)
+		t.Fatalf("broken links 3s after healing: %v, want none", broken)
 	}
+}
+
+// resetLinks is like healLinks for links that have broken repeatedly. It restarts the nodes,
+// which would otherwise avoid such links for minutes.
+func resetLinks(t *testing.T, c *doozertest.Cluster) {
+	t.Helper()
+	c.Heal()
+	for _, n := range c.Nodes() {
+		n.Crash()
+	}
+	for _, n := range c.Nodes() {
+		n.Restart()
+	}
+	healLinks(t, c)
 }
 
 // TestGraphsOfThree tries all combinations of one-way cuts that leave a majority.
@@ -171,7 +185,7 @@ func TestGraphsOfThree(t *testing.T) {
 			if !g.inMajority(0, 3) && !g.inMajority(1, 3) {
 				continue
 			}
-			healLinks(t, c)
+			resetLinks(t, c)
 			checkGraph(t, c, leaderFirst(c), g)
 		}
 	})
@@ -191,7 +205,7 @@ func TestGraphsOfFive(t *testing.T) {
 	}
 	doozertest.Run(t, doozertest.Options{Nodes: 5}, func(t *testing.T, c *doozertest.Cluster) {
 		for _, g := range graphs {
-			healLinks(t, c)
+			resetLinks(t, c)
 			checkGraph(t, c, leaderFirst(c), g)
 		}
 	})
