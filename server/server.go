@@ -161,15 +161,15 @@ func newServer(cfg Config, now func() time.Time) *Server {
 		machine: cfg.Machine, consensus: cfg.Consensus, metrics: cfg.Metrics, limits: cfg.Limits.OrDefault(),
 	}
 	s.serving, s.endServing = context.WithCancel(context.Background())
-	wall := func() time.Time { return s.now() } // tests replace s.now
 	var logTime time.Time
 	s.machine.View(func(st *store.Store) { logTime = time.Unix(0, st.Time()) })
 	s.fresh = freshness.New(freshness.Config{
-		ReadIndex: s.consensus.ReadIndex, ElectionTimeout: cfg.ElectionTimeout, LogTime: logTime, Now: wall,
+		ReadIndex: s.consensus.ReadIndex, ElectionTimeout: cfg.ElectionTimeout, LogTime: logTime, Now: now,
 	})
 	if cfg.DataAge == nil {
 		s.cfg.DataAge = s.fresh.Age
 	}
+	wall := func() time.Time { return s.now() } // tests replace s.now
 	s.audit = audit.New(s.metrics.refused, cfg.Audit, cfg.Log, wall)
 	s.shares = quota.NewShares(&s.limits, s.clock, s.audit)
 	s.gate = gate.New(gate.Config{

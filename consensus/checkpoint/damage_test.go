@@ -92,6 +92,7 @@ func (w *watched) replace(t *testing.T) {
 // TestScrubFindsWhatMatters changes a bit at the start of each page, where bbolt has its
 // structure. A file that passes the scrub must open with the same records.
 func TestScrubFindsWhatMatters(t *testing.T) {
+	need.NoRace(t, "it has one goroutine, and the detector's pointer checks abort bbolt on a damaged page")
 	w := openWatched(t, Options{})
 	step := int64(13)
 	if need.AtLeast(3) {

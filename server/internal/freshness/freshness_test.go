@@ -37,11 +37,16 @@ func (m *majority) readIndex(_ time.Time, done func(error)) {
 
 // requestsIn returns the number of requests while f runs.
 func (m *majority) requestsIn(f func()) int {
-	synctest.Wait()
-	before := m.requests
+	before := m.count()
 	f()
+	return m.count() - before
+}
+
+func (m *majority) count() int {
 	synctest.Wait()
-	return m.requests - before
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.requests
 }
 
 // run calls f with a running Tracker that has just had its first confirmation.
