@@ -25,7 +25,7 @@ type Status struct {
 	// Stalled is the result of Node.Stalled.
 	Stalled time.Duration
 	// Uncommitted is the time since this leader proposed its oldest entry that is not
-	// committed. It is 0 if there is none, or if the node doesn't lead.
+	// committed. It is 0 if all entries are committed, or if the node doesn't lead.
 	Uncommitted time.Duration
 }
 

@@ -177,8 +177,8 @@ func (c *cachedStatus) leaderAge(now int64) time.Duration {
 }
 
 // headerAge returns the time for which the node has lacked a majority. Clients leave at a
-// second. A leader that is silent shows this soonest. Otherwise it is how long a confirmation
-// has been overdue. So clients also leave a follower whose disk is much slower than the
+// second. A leader that is silent shows this soonest. An overdue confirmation
+// counts too. So clients also leave a follower whose disk is much slower than the
 // others, but stay at a distant one.
 //
 // A leader gets more time, because no other node is faster. After an election on thin links

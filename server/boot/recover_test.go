@@ -61,8 +61,8 @@ func copyOf(t *testing.T, image string) []string {
 	return []string{filepath.Join(dir, "a"), filepath.Join(dir, "b"), filepath.Join(dir, "c")}
 }
 
-// recoverNumbered recovers from dirs. It returns the number of files that the result has,
-// which must be the first ones that setNumbered wrote.
+// recoverNumbered recovers from dirs. It returns the number of files that the result has.
+// They must be numbered from 1 without a gap.
 func recoverNumbered(t *testing.T, dirs []string, lost ...string) (files int, r *restore.Recovery, err error) {
 	t.Helper()
 	into := filepath.Join(t.TempDir(), "new")

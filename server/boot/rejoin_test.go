@@ -144,7 +144,7 @@ func digests(t *testing.T, dir string) map[string][32]byte {
 }
 
 // TestDamagedNodeReturns damages each file of a stopped node in each way. The node must vote
-// again with all data, and under a new id unless it has lost nothing that it needs.
+// again with all data. It may keep its id only after a harm that is listed as harmless.
 func TestDamagedNodeReturns(t *testing.T) {
 	all := slices.Sorted(maps.Keys(harms))
 	for _, row := range []struct {

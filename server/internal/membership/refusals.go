@@ -22,7 +22,7 @@ import (
 )
 
 // remedyOldCopy is the remedy for a node that runs on an older copy of its directory.
-const remedyOldCopy = "use the directory with which the node last ran, or an empty one and --join, " +
+const remedyOldCopy = "use the directory of the node's last run, or an empty one and --join, " +
 	"or restore all directories from copies made while all were stopped"
 
 // refusals records which peers refuse this node, and decides whether it must exit.

@@ -135,7 +135,7 @@ func (t *trust) reportTrouble(id uint64, err error) error {
 // acknowledged entries, so it must not return under the old id.
 func (t *trust) checkIncarnation(id uint64, name string, incarnation []byte) error {
 	lost := fmt.Errorf("node %s: the data directory was emptied or replaced; "+
-		"mount the disk with which the node last ran, or empty the directory and start with --join %s", name, t.cfg.Addrs.Advertise)
+		"mount the disk of the node's last run, or empty the directory and start with --join %s", name, t.cfg.Addrs.Advertise)
 	if recorded, ok := t.file(ctl.Path(id, "incarnation")); ok && recorded != hexOf(incarnation) {
 		return lost
 	}
