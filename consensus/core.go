@@ -274,34 +274,46 @@ func (c *core) receive(now time.Time, from uint64, msgs []*raftpb.Message) {
 			}
 			continue
 		}
-		if c.cannotStore(m) || c.tie.ignores(c, m) {
-			continue
+		switch {
+		case m.GetType() == raftpb.MsgReadIndex:
+			c.receiveReadRequest(m)
+		case isFromWitness(m):
+			c.reads.receiveWitness(c, m)
+		default:
+			c.receiveForRaft(m)
 		}
-		c.tie.receive(c, m)
-		c.ballot.receive(c, m)
-		if c.ballot.ignores(c, m) {
-			continue
+	}
+}
+
+// receiveForRaft passes a valid message to raft, unless a rule of this package withholds it.
+func (c *core) receiveForRaft(m *raftpb.Message) {
+	if c.cannotStore(m) || c.tie.ignores(c, m) {
+		return
+	}
+	c.tie.receive(c, m)
+	c.ballot.receive(c, m)
+	if c.ballot.ignores(c, m) {
+		return
+	}
+	switch m.GetType() {
+	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
+		if m.GetTerm() >= c.term {
+			c.driver.setContact(c.now)
 		}
-		switch m.GetType() {
-		case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-			if m.GetTerm() >= c.term {
-				c.driver.setContact(now)
-			}
-		case raftpb.MsgAppResp, raftpb.MsgHeartbeatResp:
-			if m.GetTerm() == c.term && c.role == raft.StateLeader {
-				c.lastResponse[from] = now
-			}
+	case raftpb.MsgAppResp, raftpb.MsgHeartbeatResp:
+		if m.GetTerm() == c.term && c.role == raft.StateLeader {
+			c.lastResponse[m.GetFrom()] = c.now
 		}
-		if m.GetType() == raftpb.MsgSnap {
-			c.snapshotOffered = true
-		}
-		c.learnCommit(m)
-		c.step(m)
-		switch m.GetType() {
-		case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
-			if c.leader == from && m.GetTerm() == c.term {
-				c.clock.restart(now)
-			}
+	}
+	if m.GetType() == raftpb.MsgSnap {
+		c.snapshotOffered = true
+	}
+	c.learnCommit(m)
+	c.step(m)
+	switch m.GetType() {
+	case raftpb.MsgApp, raftpb.MsgHeartbeat, raftpb.MsgSnap:
+		if c.leader == m.GetFrom() && m.GetTerm() == c.term {
+			c.clock.restart(c.now)
 		}
 	}
 }

@@ -48,10 +48,11 @@
 //
 // # Reads
 //
-// ReadIndex asks raft for an index that a majority confirms (ReadOnlySafe, which
-// does not rely on clocks). All waiting reads share one request, and each request
-// has a context that is never used again. The reads complete when this node has
-// applied the index.
+// ReadIndex obtains the leader's commit index, and a majority's word that there is no
+// later leader. That takes one round trip, and does not rely on clocks. A leader asks
+// raft (ReadOnlySafe), and other nodes ask the voters themselves (witness.go). All waiting
+// reads share one request, and each request has a context that is never used again. The
+// reads complete when this node has applied the index.
 //
 // # Failure of the leader
 //

@@ -31,7 +31,8 @@ type labCore struct {
 	c       *core
 	log     *memLog
 	applied uint64
-	entries int // applied entries with commands
+	entries int      // applied entries with commands
+	reads   []uint64 // the indexes of confirmed reads
 }
 
 // newLab returns a lab of n nodes. tune changes each Config, and may be nil.
@@ -71,6 +72,9 @@ func (l *lab) run(n *labCore) {
 	for {
 		out := n.c.advance()
 		l.mail = append(l.mail, out.send...)
+		for _, b := range out.reads {
+			n.reads = append(n.reads, b.index)
+		}
 		appends, applies := slices.Clone(out.append), slices.Clone(out.apply)
 		for _, m := range appends {
 			var hs *raftpb.HardState
@@ -129,8 +133,15 @@ func (l *lab) tick() {
 // deliver delivers all messages, including those that result.
 func (l *lab) deliver() {
 	for len(l.mail) > 0 {
-		m := l.mail[0]
-		l.mail = l.mail[1:]
+		l.hop()
+	}
+}
+
+// hop delivers the messages that are on their way, but not those that result.
+func (l *lab) hop() {
+	mail := l.mail
+	l.mail = nil
+	for _, m := range mail {
 		if l.cut[[2]uint64{m.GetFrom(), m.GetTo()}] || l.lose != nil && l.lose(m) {
 			continue
 		}

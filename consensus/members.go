@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"context"
+	"encoding/binary"
 	"fmt"
 	"slices"
 	"sync"
@@ -65,6 +66,26 @@ func (m *membership) voterSets() [][]uint64 {
 		return [][]uint64{m.conf.GetVoters(), m.conf.GetVotersOutgoing()}
 	}
 	return [][]uint64{m.conf.GetVoters()}
+}
+
+// voterIDs returns the ids in all voter sets, in order.
+func (m *membership) voterIDs() []uint64 {
+	ids := slices.Concat(m.voterSets()...)
+	slices.Sort(ids)
+	return slices.Compact(ids)
+}
+
+// encodeVoters returns bytes that are equal on two nodes only if their voter sets are.
+func (m *membership) encodeVoters() []byte {
+	sorted := m.export()
+	var b []byte
+	for _, set := range [][]uint64{sorted.Voters, sorted.Outgoing} {
+		b = binary.AppendUvarint(b, uint64(len(set)))
+		for _, id := range set {
+			b = binary.AppendUvarint(b, id)
+		}
+	}
+	return b
 }
 
 // majority reports whether ok holds for a majority of each voter set.

@@ -14,15 +14,15 @@ type read struct {
 	done     func(error)
 }
 
-// readBatch contains the reads that share a read request to raft. If there is no
+// readBatch contains the reads that share a read request. If there is no
 // response, the request is repeated under another number. A response to any of
 // these numbers is good enough, since all reads of the batch were pending before
 // the first request.
 type readBatch struct {
-	numbers []uint64
-	reads   []*read
-	sentAt  time.Time
-	tries   int // requests to the current leader
+	requests []readRequest
+	reads    []*read
+	sentAt   time.Time
+	tries    int // requests to the current leader
 }
 
 // confirmedReads can be completed once index is applied.
@@ -31,16 +31,18 @@ type confirmedReads struct {
 	reads []*read
 }
 
-// maxNumbers is the number of requests that a batch remembers. Responses to earlier
+// maxRequests is the number of requests that a batch remembers. Responses to earlier
 // requests are ignored.
-const maxNumbers = 16
+const maxRequests = 16
 
-// readQueue is the part of the core that requests read indexes from raft.
+// readQueue is the part of the core that requests read indexes. A leader asks raft, and
+// other nodes ask witnesses (witness.go).
 type readQueue struct {
 	queued      []*read
 	inFlight    []readBatch
 	lastNumber  uint64 // number of the last request
 	repeatAll   bool   // the leader or the connection to it changed: all requests in flight must be repeated
+	waivesRound bool   // witnesses have confirmed a read, and no request has timed out since
 	nonce       uint64
 	maxInFlight int
 }
@@ -76,13 +78,18 @@ func (q *readQueue) submit(c *core) {
 // request requests a read index for b under a new number.
 func (q *readQueue) request(c *core, b *readBatch) {
 	q.lastNumber++
-	if len(b.numbers) == maxNumbers {
-		b.numbers = slices.Delete(b.numbers, 0, 1)
+	if len(b.requests) == maxRequests {
+		b.requests = slices.Delete(b.requests, 0, 1)
 	}
-	b.numbers = append(b.numbers, q.lastNumber)
+	r := readRequest{number: q.lastNumber, members: c.storage.members.Load()}
+	if c.role == raft.StateLeader {
+		c.raw.ReadIndex(readContext(q.nonce, r.number))
+	} else {
+		q.askWitnesses(c, r)
+	}
+	b.requests = append(b.requests, r)
 	b.sentAt = c.now
 	b.tries++
-	c.raw.ReadIndex(readContext(q.nonce, q.lastNumber))
 }
 
 // heartbeat makes raft send heartbeats at once, as it does for every read request.
@@ -102,14 +109,30 @@ func (q *readQueue) heartbeat(c *core) {
 // confirm processes raft's responses.
 func (q *readQueue) confirm(c *core, states []raft.ReadState) {
 	for _, s := range states {
-		number, ok := readNumber(q.nonce, s.RequestCtx)
-		i := slices.IndexFunc(q.inFlight, func(b readBatch) bool { return slices.Contains(b.numbers, number) })
-		if !ok || i < 0 {
-			continue
+		if batch, r := q.find(s.RequestCtx); r != nil {
+			q.confirmBatch(c, batch, s.Index)
 		}
-		c.out.reads = append(c.out.reads, confirmedReads{s.Index, q.inFlight[i].reads})
-		q.inFlight = slices.Delete(q.inFlight, i, i+1)
 	}
+}
+
+// find returns the pending request with this context, or nil, and the position of its batch.
+func (q *readQueue) find(context []byte) (batch int, r *readRequest) {
+	number, ok := readNumber(q.nonce, context)
+	if !ok {
+		return 0, nil
+	}
+	for batch, b := range q.inFlight {
+		if i := slices.IndexFunc(b.requests, func(r readRequest) bool { return r.number == number }); i >= 0 {
+			return batch, &b.requests[i]
+		}
+	}
+	return 0, nil
+}
+
+// confirmBatch lets the reads of a batch complete once index is applied.
+func (q *readQueue) confirmBatch(c *core, batch int, index uint64) {
+	c.out.reads = append(c.out.reads, confirmedReads{index, q.inFlight[batch].reads})
+	q.inFlight = slices.Delete(q.inFlight, batch, batch+1)
 }
 
 // retry repeats unanswered requests at growing intervals, since the message or the
@@ -118,6 +141,7 @@ func (q *readQueue) retry(c *core) {
 	for i := range q.inFlight {
 		b := &q.inFlight[i]
 		if c.canRead() && c.now.Sub(b.sentAt) > c.cfg.readRetry()<<min(b.tries-1, 4) {
+			q.waivesRound = false
 			q.request(c, b)
 		}
 	}

@@ -85,17 +85,12 @@ func (p *peerChecks) check(c *core, from uint64, m *raftpb.Message) error {
 		if m.GetTerm() != 0 || len(m.GetEntries()) != 1 || len(m.GetEntries()[0].GetData()) != readContextSize {
 			return invalid("malformed read request")
 		}
-		// With a single voter, raft responds at once, even if its commit index is
-		// old: see canRead. With more voters, it waits.
-		if c.role != raft.StateLeader || c.storage.members.Load().single() && !c.canRead() {
-			return errStale // the node will repeat its request
-		}
 		return nil
 	case raftpb.MsgReadIndexResp:
 		if len(m.GetEntries()) != 1 || m.GetTerm() == 0 {
 			return invalid("malformed read response")
 		}
-		if from != c.leader {
+		if from != c.leader && !isFromWitness(m) {
 			return errStale
 		}
 		return nil

@@ -171,7 +171,7 @@ func TestPeerChecks(t *testing.T) {
 		{"read", "leader", peerMessage(raftpb.MsgReadIndex, 0, func(m *message) { m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}} }), nil},
 		{"read to a follower", "follower", peerMessage(raftpb.MsgReadIndex, 0, func(m *message) {
 			m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}}
-		}), errStale},
+		}), nil},
 		{"read of nothing", "leader", peerMessage(raftpb.MsgReadIndex, 0, nil), ErrInvalidMessage},
 		{"read with a term", "leader", peerMessage(raftpb.MsgReadIndex, led, func(m *message) {
 			m.Entries = []*raftpb.Entry{{Data: readContext(1, 1)}}
@@ -233,8 +233,10 @@ func TestReadOfSingleVoter(t *testing.T) {
 		if !committed {
 			h.c.termIndex++
 		}
-		if err := h.c.checks.check(h.c, 2, ask); (err == nil) != committed || err != nil && !errors.Is(err, errStale) {
-			t.Errorf("with an entry of its term committed (%v): %v", committed, err)
+		h.sent = nil
+		h.receive(ask)
+		if (len(h.sent) > 0) != committed {
+			t.Errorf("with an entry of its term committed (%v), it sent %v", committed, h.sent)
 		}
 	}
 }
