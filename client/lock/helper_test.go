@@ -21,8 +21,11 @@ func acquire(t *testing.T, p *sessiontest.Program, name string, opts ...Option) 
 
 // acquireLater calls Acquire in the background. The channel receives the lock.
 func acquireLater(t *testing.T, p *sessiontest.Program, name string, opts ...Option) <-chan *Lock {
-	t.Helper()
-	ctx := t.Context()
+	return acquireWithin(t.Context(), p, name, opts...)
+}
+
+// acquireWithin is like acquireLater, but gives up when ctx is done.
+func acquireWithin(ctx context.Context, p *sessiontest.Program, name string, opts ...Option) <-chan *Lock {
 	got := make(chan *Lock, 1)
 	go func() {
 		if lk, err := Acquire(ctx, p.Session, name, opts...); err == nil {

@@ -3,6 +3,8 @@ package lock
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -133,6 +135,61 @@ func TestSemaphore(t *testing.T) {
 			waiting[i] = make(chan *Lock)
 		}
 	})
+}
+
+// A release of a semaphore wakes only the first few waiters. The first holder may keep it all
+// the time, and any waiter may give up.
+func TestLongQueueOfSemaphore(t *testing.T) {
+	const limit, waiters = 3, 60
+	for seed := range uint64(4) {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			p := sessiontest.Start(t, st)
+			var held []*Lock
+			for range limit {
+				held = append(held, acquire(t, p, "x", Limit(limit)))
+			}
+			var waiting []<-chan *Lock
+			var giveUp []context.CancelFunc
+			for range waiters {
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				waiting = append(waiting, acquireWithin(ctx, p, "x", Limit(limit)))
+				giveUp = append(giveUp, cancel)
+			}
+			leave := func(i int) {
+				giveUp[i]()
+				synctest.Wait()
+				waiting = slices.Delete(waiting, i, i+1)
+				giveUp = slices.Delete(giveUp, i, i+1)
+			}
+			before := st.Count()
+			leave(waiters / 2)
+			if reads := st.Count().Walks - before.Walks; reads != 1 {
+				t.Errorf("%d waiters read the queue when one gave up, want 1", reads)
+			}
+			for len(waiting) > 0 {
+				before := st.Count()
+				leaves := random.IntN(limit)
+				if seed%2 == 0 {
+					leaves = limit - 1 // the others keep the semaphore
+				}
+				release(t, held[leaves])
+				if !acquired(waiting[0]) || slices.ContainsFunc(waiting[1:], acquired) {
+					t.Fatalf("seed %d: want only the first of %d waiters to get the semaphore", seed, len(waiting))
+				}
+				if wakes := st.Count().Wakes - before.Wakes; wakes > 2*limit {
+					t.Fatalf("seed %d: a release woke %d of %d waiters", seed, wakes, len(waiting))
+				}
+				held = append(slices.Delete(held, leaves, leaves+1), <-waiting[0])
+				waiting, giveUp = waiting[1:], giveUp[1:]
+
+				if i := random.IntN(waiters); i < len(waiting) {
+					leave(i)
+				}
+			}
+		})
+	}
 }
 
 // A waiter that gives up does not block the waiters behind it.

@@ -27,8 +27,8 @@
 // Each entry waits for the one directly before it, so a release wakes one client. A
 // waiting client watches the sessions ahead of it, from the nearest to the first
 // that is alive. If all entries ahead hold the lock, it watches all their sessions.
-// If Limit is more than 1, each client watches the whole queue. It reads the queue
-// only when its entry becomes the first waiter or may hold the lock.
+// If Limit is more than 1, the first Limit+1 waiters may watch the whole queue. The others
+// wait for the Limit+1 entries directly ahead, unless Limit exceeds 128.
 //
 // # Unknown outcomes
 //

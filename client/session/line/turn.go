@@ -84,7 +84,7 @@ func (q *waiter) await(ctx context.Context, known string, wait time.Duration) (c
 // directly ahead.
 func (q *waiter) awaitTurn(ctx context.Context, known string) error {
 	for {
-		a, err := q.await(ctx, known, max(timing.Of(q.s.TTL()).Interval, time.Second))
+		a, err := q.await(ctx, known, q.awaitTime())
 		switch {
 		case err != nil:
 			return err
@@ -94,6 +94,10 @@ func (q *waiter) awaitTurn(ctx context.Context, known string) error {
 		}
 	}
 }
+
+// awaitTime returns the duration of one Await of a long wait. A node keeps an abandoned
+// request for that long.
+func (q *waiter) awaitTime() time.Duration { return max(timing.Of(q.s.TTL()).Interval, time.Second) }
 
 // existedAt reports whether the entry and the session's file existed at rev. This
 // must be known before the caller may rely on the lock. Any node can reply for a
@@ -218,10 +222,13 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 // watch waits for the deletion that may let this entry hold the lock. If all
 // entries ahead must go first, it waits for the one directly ahead, so that a
 // release wakes one client. Otherwise the first waiter must see every release, and
-// every waiter must notice when it becomes the first.
+// every waiter must notice when it becomes the first (semaphore.go).
 func (q *waiter) watch(ctx context.Context, ahead []Entry) error {
 	if q.usesAwait {
 		return q.awaitTurn(ctx, ahead[len(ahead)-1].Path)
+	}
+	if q.sp.isFarBack(ahead) {
+		return q.awaitFront(ctx, ahead)
 	}
 	glob := ahead[len(ahead)-1].Path
 	left := map[string]bool{}
