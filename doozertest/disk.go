@@ -5,6 +5,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // forever is the duration of a sync on a disk that hangs.
@@ -20,24 +22,23 @@ type disk struct {
 
 	mu       sync.Mutex
 	syncTime time.Duration
-	changed  chan struct{} // closed and replaced by set
+	changed  sleep.Broadcast // notified by set
 }
 
-func newDisk() *disk { return &disk{changed: make(chan struct{})} }
+func newDisk() *disk { return &disk{} }
 
 // set changes the duration of syncs, including those that have begun.
 func (d *disk) set(syncTime time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.syncTime = syncTime
-	close(d.changed)
-	d.changed = make(chan struct{})
+	d.changed.Notify()
 }
 
 func (d *disk) get() (syncTime time.Duration, changed <-chan struct{}) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.syncTime, d.changed
+	return d.syncTime, d.changed.Next()
 }
 
 // sync waits for the duration of a sync, or until ctx is done.

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
 	"github.com/doozer-store/doozer/client/internal/recipe"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Follower keeps the View of a group up to date. It is safe for concurrent use.
@@ -30,7 +30,7 @@ type Follower struct {
 	files    map[string]client.File
 	sessions map[string]*followedSession
 	view     View
-	changed  chan struct{}
+	changed  sleep.Broadcast
 	// confirmed is the time of the last request whose response showed that the
 	// register in files is current.
 	confirmed time.Time
@@ -61,7 +61,7 @@ func FollowWith(ctx context.Context, st session.Store, group string, log *slog.L
 	}
 	f := &Follower{
 		st: st, paths: paths, log: log.With("group", group),
-		sessions: make(map[string]*followedSession), changed: make(chan struct{}),
+		sessions: make(map[string]*followedSession),
 	}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	asked := time.Now()
@@ -95,11 +95,7 @@ func (f *Follower) View() View {
 
 // Changed returns a channel that is closed when the view changes. The channel is
 // not closed when the view becomes stale: Fresh is computed when View is called.
-func (f *Follower) Changed() <-chan struct{} {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.changed
-}
+func (f *Follower) Changed() <-chan struct{} { return f.changed.Next() }
 
 // Wait returns the first view for which ok returns true, or the error of ctx.
 func (f *Follower) Wait(ctx context.Context, ok func(View) bool) (View, error) {
@@ -148,7 +144,7 @@ func (f *Follower) watch() {
 			return
 		}
 		f.log.Warn("the watch of the group failed; starting it again", "err", err)
-		wait.Sleep(f.ctx, freshInterval(f.View().Conf.TTL()))
+		_ = sleep.For(f.ctx, freshInterval(f.View().Conf.TTL()))
 	}
 }
 
@@ -164,8 +160,7 @@ func (f *Follower) rebuild() {
 	})
 	f.view.Rev = max(f.view.Rev, rev)
 	f.followSessions()
-	close(f.changed)
-	f.changed = make(chan struct{})
+	f.changed.Notify()
 }
 
 // followSessions follows exactly the sessions that the view names. f.mu is held.
@@ -212,7 +207,7 @@ func (f *Follower) followSession(ctx context.Context, id string, s *followedSess
 				return
 			}
 		}
-		wait.Sleep(ctx, freshInterval(f.View().Conf.TTL()))
+		_ = sleep.For(ctx, freshInterval(f.View().Conf.TTL()))
 	}
 }
 
@@ -276,6 +271,6 @@ func (f *Follower) checkFresh() {
 			}
 			f.mu.Unlock()
 		}
-		wait.Sleep(f.ctx, freshInterval(ttl))
+		_ = sleep.For(f.ctx, freshInterval(ttl))
 	}
 }

@@ -79,7 +79,7 @@ type Flags struct {
 	cells []*cell
 	// settings holds the settings that flags share, by settingKey.
 	settings map[any]any
-	changed  chan struct{} // closed and replaced after each change
+	changed  sleep.Broadcast // notified after each change
 }
 
 // text is the value of a flag in the store.
@@ -113,7 +113,7 @@ func Open(ctx context.Context, st session.Store, group string, cfg Config) (*Fla
 	}
 	cfg.TTL = cmp.Or(cfg.TTL, session.DefaultTTL)
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	f := &Flags{st: st, group: group, cfg: cfg, reportDue: make(chan struct{}, 1), changed: make(chan struct{}), settings: make(map[any]any)}
+	f := &Flags{st: st, group: group, cfg: cfg, reportDue: make(chan struct{}, 1), settings: make(map[any]any)}
 	life, stop := context.WithCancel(context.Background())
 	f.stop = stop
 	f.wg.Go(func() { f.run(life) })
@@ -130,7 +130,7 @@ func (f *Flags) await(ctx context.Context) error {
 	defer patience.Stop()
 	for {
 		f.mu.Lock()
-		changed, known, err := f.changed, f.known, f.err
+		changed, known, err := f.changed.Next(), f.known, f.err
 		f.mu.Unlock()
 		if known || err != nil && f.loadSnapshot() {
 			return nil
@@ -165,11 +165,7 @@ func (l *link) valid() bool { return l != nil && l.life.Safe(l.span) }
 
 // Changed returns a channel that is closed at the next change of any flag or of
 // Connected. Call it before Get, so that you don't miss a change.
-func (f *Flags) Changed() <-chan struct{} {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.changed
-}
+func (f *Flags) Changed() <-chan struct{} { return f.changed.Next() }
 
 // run opens the session and follows the flags. It starts again whenever the session
 // is lost.
@@ -222,16 +218,10 @@ func (f *Flags) handleError(ctx context.Context, err error) {
 		f.cfg.Logger.Warn("can't follow the flags", "group", f.group, "reason", err)
 		f.mu.Lock()
 		f.err = err
-		f.notify()
+		f.changed.Notify()
 		f.mu.Unlock()
 	}
 	recipe.Pause(ctx)
-}
-
-// notify wakes callers that wait for a change. The caller holds f.mu.
-func (f *Flags) notify() {
-	close(f.changed)
-	f.changed = make(chan struct{})
 }
 
 // follow applies changes until ctx is done or the watch fails. file is the file in
@@ -300,7 +290,7 @@ func (f *Flags) connect(ctx context.Context, l *link) {
 // The caller holds f.mu.
 func (f *Flags) setLink(l *link) {
 	f.link.Store(l)
-	f.notify()
+	f.changed.Notify()
 }
 
 // apply replaces the current texts and updates all flags. The caller holds f.mu.
@@ -314,7 +304,7 @@ func (f *Flags) apply(rev int64, texts map[string]text) {
 		f.update(c)
 	}
 	if news {
-		f.notify()
+		f.changed.Notify()
 	}
 	sleep.Wake(f.reportDue)
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Config configures a Live. A zero field means its default.
@@ -59,8 +60,8 @@ type Live struct {
 
 	mu      sync.Mutex // guards the fields below
 	status  Status
-	changed chan struct{} // closed and replaced at each change of the ring
-	news    chan struct{} // closed and replaced when ring or status.Err may have changed
+	changed sleep.Broadcast // notified at each change of the ring
+	news    sleep.Broadcast // notified when ring or status.Err may have changed
 
 	updates chan update
 	state   state // owned by run
@@ -88,10 +89,7 @@ func Open(ctx context.Context, c *client.Client, name string, cfg Config) (*Live
 		cfg.Patience = defaultPatience
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	l := &Live{
-		c: c, name: name, path: path, cfg: cfg,
-		changed: make(chan struct{}), news: make(chan struct{}), updates: make(chan update),
-	}
+	l := &Live{c: c, name: name, path: path, cfg: cfg, updates: make(chan update)}
 	l.life, l.stop = context.WithCancel(context.Background())
 	l.wg.Go(l.run)
 	if err := l.await(ctx); err != nil {
@@ -108,7 +106,7 @@ func (l *Live) await(ctx context.Context) error {
 	tried := false
 	for {
 		l.mu.Lock()
-		news := l.news
+		news := l.news.Next()
 		err := l.status.Err
 		l.mu.Unlock()
 		if l.ring.Load() != nil {
@@ -153,11 +151,7 @@ func (l *Live) Epoch() int64 { return l.Ring().Epoch() }
 
 // Changed returns a channel that is closed at the next change of the ring. Call it
 // before Ring, so that you don't miss a change.
-func (l *Live) Changed() <-chan struct{} {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.changed
-}
+func (l *Live) Changed() <-chan struct{} { return l.changed.Next() }
 
 // Wait waits until the ring has the given epoch or a later one, and returns it. Use
 // it when a server has rejected a request because the client's epoch was too old.
@@ -316,9 +310,8 @@ func (l *Live) publish(late bool) {
 	if s.fromStore {
 		l.status.Saved = time.Time{}
 	}
-	close(l.changed)
-	l.changed = make(chan struct{})
-	l.notify()
+	l.changed.Notify()
+	l.news.Notify()
 	l.mu.Unlock()
 	if l.cfg.OnChange != nil {
 		l.cfg.OnChange(old, next)
@@ -346,11 +339,5 @@ func (l *Live) report(path string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.status.Err = first
-	l.notify()
-}
-
-// notify wakes await. The caller holds l.mu.
-func (l *Live) notify() {
-	close(l.news)
-	l.news = make(chan struct{})
+	l.news.Notify()
 }

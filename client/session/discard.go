@@ -15,8 +15,8 @@ import (
 type discards struct {
 	mu   sync.Mutex
 	list []discard
-	// room is closed and replaced after each round of deletions.
-	room  chan struct{}
+	// room is notified after each round of deletions.
+	room  sleep.Broadcast
 	added chan struct{}
 	start func()        // starts deleteDiscards once; many sessions need it only in Close
 	done  chan struct{} // closed when deleteDiscards returns
@@ -88,7 +88,7 @@ func (l *Life) Room(ctx context.Context) error {
 	for {
 		d.mu.Lock()
 		full := len(d.list) >= maxDiscards
-		room := d.room
+		room := d.room.Next()
 		d.mu.Unlock()
 		if !full {
 			return nil
@@ -135,8 +135,7 @@ func (s *Session) deleteAll(last bool) (left bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.list = append(failed, d.list[len(list):]...)
-	close(d.room)
-	d.room = make(chan struct{})
+	d.room.Notify()
 	return len(d.list) > 0
 }
 

@@ -184,7 +184,7 @@ func (l *Life) acknowledge(beat, rev int64, sent time.Duration, kept bool) {
 		l.span, l.cancelSpan = context.WithCancelCause(context.Background())
 		sleep.Wake(l.s.spanChanged)
 	}
-	l.notify()
+	l.changed.Notify()
 	l.mu.Unlock()
 	if l.s.cfg.onBeat != nil {
 		l.s.cfg.onBeat(l.id, deadline)

@@ -61,9 +61,9 @@ type Life struct {
 	keepRequested, kept bool
 	// attached holds the paths of files to delete when the life ends.
 	attached map[string]struct{}
-	// changed is closed and replaced when a heartbeat is acknowledged and when a
+	// changed is notified when a heartbeat is acknowledged and when a
 	// span starts or ends.
-	changed chan struct{}
+	changed sleep.Broadcast
 
 	// pending holds the heartbeats with an unknown outcome: the time at which each
 	// was sent, by mark. Owned by Session.run.
@@ -75,7 +75,7 @@ func newLife(s *Session) *Life {
 	l := &Life{
 		s: s, id: id, path: PathOf(id), record: s.cfg.record(),
 		dead: make(chan struct{}), poke: make(chan struct{}, 1),
-		attached: make(map[string]struct{}), changed: make(chan struct{}), pending: make(map[string]time.Duration),
+		attached: make(map[string]struct{}), pending: make(map[string]time.Duration),
 	}
 	if st, ok := s.st.(restorable); ok {
 		l.restored = st.Restored()
@@ -146,7 +146,7 @@ func (l *Life) Span(ctx context.Context) (context.Context, error) {
 	for {
 		l.mu.Lock()
 		l.expireSpan()
-		span, changed, err := l.span, l.changed, l.err
+		span, changed, err := l.span, l.changed.Next(), l.err
 		l.mu.Unlock()
 		if err != nil {
 			return nil, err
@@ -180,7 +180,7 @@ func (l *Life) Fence(ctx context.Context) error {
 	l.mu.Unlock()
 	for {
 		l.mu.Lock()
-		acked, changed, err := l.lastAcked, l.changed, l.err
+		acked, changed, err := l.lastAcked, l.changed.Next(), l.err
 		l.mu.Unlock()
 		if err != nil {
 			return err
@@ -220,13 +220,7 @@ func (l *Life) endSpan(cause error) {
 	}
 	l.cancelSpan(cause)
 	l.span, l.cancelSpan = nil, nil
-	l.notify()
-}
-
-// notify wakes callers that wait for a change. The caller holds l.mu.
-func (l *Life) notify() {
-	close(l.changed)
-	l.changed = make(chan struct{})
+	l.changed.Notify()
 }
 
 // create creates the file. After an error the file may exist, so the life must not
@@ -259,6 +253,6 @@ func (l *Life) end(err error) {
 	}
 	l.err = err
 	l.endSpan(err)
-	l.notify()
+	l.changed.Notify()
 	close(l.dead)
 }

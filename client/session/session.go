@@ -86,7 +86,7 @@ type Session struct {
 
 	mu      sync.Mutex // guards the fields below, except discards
 	current *Life      // the latest life, which may have ended
-	changed chan struct{}
+	changed sleep.Broadcast
 	closed  bool
 	// full is the result of Full, and setFull cancels it.
 	full    context.Context
@@ -109,10 +109,10 @@ func Open(ctx context.Context, st Store, opts ...Option) (*Session, error) {
 		return nil, fmt.Errorf("open session: %w", err)
 	}
 	s := &Session{
-		st: st, cfg: cfg, spanChanged: make(chan struct{}, 1), changed: make(chan struct{}),
+		st: st, cfg: cfg, spanChanged: make(chan struct{}, 1),
 		atClose: map[string]func(context.Context){}, cleaners: map[string]func(context.Context, Store) error{},
 		background: map[string]bool{}, cache: map[string]any{},
-		discards: discards{room: make(chan struct{}), added: make(chan struct{}, 1), done: make(chan struct{})},
+		discards: discards{added: make(chan struct{}, 1), done: make(chan struct{})},
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.heartbeatCtx, s.stopHeartbeats = context.WithCancel(s.ctx)
@@ -199,7 +199,7 @@ func (s *Session) ID() string {
 func (s *Session) Life(ctx context.Context) (*Life, error) {
 	for {
 		s.mu.Lock()
-		l, changed, closed := s.current, s.changed, s.closed
+		l, changed, closed := s.current, s.changed.Next(), s.closed
 		s.mu.Unlock()
 		if closed {
 			return nil, ErrClosed
@@ -244,8 +244,7 @@ func (s *Session) setCurrent(l *Life) {
 	if s.full.Err() != nil {
 		s.full, s.setFull = context.WithCancelCause(context.Background())
 	}
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed.Notify()
 	s.mu.Unlock()
 	sleep.Wake(s.spanChanged)
 }

@@ -57,7 +57,7 @@ func (s *session) recordPing() int {
 	defer s.l.mu.Unlock()
 	s.unanswered++
 	if s.unanswered == silentPings {
-		s.l.t.routesChanged.notify()
+		s.l.t.routesChanged.Notify()
 	}
 	return s.unanswered
 }
@@ -67,7 +67,7 @@ func (s *session) recordAnswer() {
 	s.l.mu.Lock()
 	defer s.l.mu.Unlock()
 	if s.unanswered >= silentPings {
-		s.l.t.routesChanged.notify()
+		s.l.t.routesChanged.Notify()
 	}
 	s.unanswered = 0
 }
@@ -96,7 +96,7 @@ func (s *session) recordRoutes(routes routeTable) {
 	defer s.l.mu.Unlock()
 	if !routes.equal(s.routes) {
 		s.routes = routes
-		s.l.t.routesChanged.notify()
+		s.l.t.routesChanged.Notify()
 	}
 }
 
@@ -129,7 +129,7 @@ func (t *Transport) sendReports(stream peerpb.Mesh_ControlServer, pinged <-chan 
 	var sent routeTable
 	pong := false
 	for {
-		changed := t.routesChanged.next()
+		changed := t.routesChanged.Next()
 		routes := t.routes()
 		if sent == nil || pong || !routes.equal(sent) {
 			err := stream.Send(&peerpb.Report{Routes: routes.encode(), Pong: pong})

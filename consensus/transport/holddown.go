@@ -48,7 +48,7 @@ func (l *link) holdDown(via route) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	length := l.holdDowns.add(via, time.Now())
-	time.AfterFunc(length, l.t.routesChanged.notify)
+	time.AfterFunc(length, l.t.routesChanged.Notify)
 }
 
 // forgive forgets the stalls of a route.

@@ -383,5 +383,5 @@ func (l *link) disconnect() {
 		sleep.Wake(l.drops)
 	}
 	l.q = queue{}
-	l.t.routesChanged.notify()
+	l.t.routesChanged.Notify()
 }

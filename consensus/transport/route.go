@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"sync"
 
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
@@ -106,29 +105,4 @@ func (t *Transport) detours(to uint64) []route {
 		return cmp.Or(cmp.Compare(len(a), len(b)), slices.Compare(a, b))
 	})
 	return found
-}
-
-// broadcast wakes all goroutines that wait for a change. The zero value is ready to use.
-type broadcast struct {
-	mu sync.Mutex
-	c  chan struct{} // nil if nobody waits; guarded by mu
-}
-
-// next returns a channel that the next notify closes. Call it before reading the state.
-func (b *broadcast) next() <-chan struct{} {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.c == nil {
-		b.c = make(chan struct{})
-	}
-	return b.c
-}
-
-func (b *broadcast) notify() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.c != nil {
-		close(b.c)
-		b.c = nil
-	}
 }

@@ -134,7 +134,7 @@ func (l *link) nextOffer(ctx context.Context) *session {
 // done.
 func (t *Transport) awaitRoutes(ctx context.Context, holds func() bool) bool {
 	for ctx.Err() == nil {
-		changed := t.routesChanged.next()
+		changed := t.routesChanged.Next()
 		if holds() {
 			return true
 		}

@@ -146,7 +146,7 @@ func (s *session) handshake() error {
 	}
 	l.known = true
 	l.misplaced = false
-	l.t.routesChanged.notify()
+	l.t.routesChanged.Notify()
 	return nil
 }
 

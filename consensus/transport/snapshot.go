@@ -35,7 +35,7 @@ func (l *link) sendSnapshot(m *raftpb.Message) {
 		l.mu.Lock()
 		l.sendingSnapshot = false
 		l.mu.Unlock()
-		l.t.routesChanged.notify()
+		l.t.routesChanged.Notify()
 		l.t.snapshotSent(l.id, err)
 	})
 }

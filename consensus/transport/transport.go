@@ -14,6 +14,7 @@ import (
 
 	"github.com/doozer-store/doozer/internal/names"
 	"github.com/doozer-store/doozer/internal/repeatlog"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -31,7 +32,7 @@ type Transport struct {
 
 	// routesChanged is notified when a session begins, ends, falls silent or recovers, when
 	// a peer reports other routes, and when a snapshot or a hold-down ends.
-	routesChanged broadcast
+	routesChanged sleep.Broadcast
 	tunnels       atomic.Int64 // open tunnels that this node relays
 
 	names    names.Cache   // for the default Config.Dial

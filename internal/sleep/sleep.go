@@ -1,5 +1,5 @@
 // Package sleep pauses a goroutine in a way that a context can interrupt, and wakes
-// a goroutine that waits for work.
+// goroutines that wait for work or for a change.
 package sleep
 
 import (

@@ -20,3 +20,34 @@ func TestFor(t *testing.T) {
 		}
 	})
 }
+
+// TestWake checks that a call is not lost while the goroutine is busy, and never blocks.
+func TestWake(t *testing.T) {
+	c := make(chan struct{}, 1)
+	Wake(c)
+	Wake(c)
+	if len(c) != 1 {
+		t.Errorf("two calls wake the goroutine %d times, want once", len(c))
+	}
+}
+
+func TestBroadcast(t *testing.T) {
+	closed := func(c <-chan struct{}) bool {
+		select {
+		case <-c:
+			return true
+		default:
+			return false
+		}
+	}
+	var b Broadcast
+	b.Notify()
+	first, second := b.Next(), b.Next()
+	if closed(first) {
+		t.Error("an earlier Notify has closed the channel")
+	}
+	b.Notify()
+	if !closed(first) || !closed(second) || closed(b.Next()) {
+		t.Error("Notify must close all earlier channels, and no later one")
+	}
+}

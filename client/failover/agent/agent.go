@@ -20,9 +20,9 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/promise"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Config configures an agent. The zero value of a field means its default.
@@ -139,7 +139,7 @@ func Open(ctx context.Context, cfg Config) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &env{cfg: cfg, log: cfg.Logger.With("group", cfg.Group, "node", cfg.Name), paths: paths, instance: id.text, woken: wait.NewSignal()}
+	e := &env{cfg: cfg, log: cfg.Logger.With("group", cfg.Group, "node", cfg.Name), paths: paths, instance: id.text, woken: make(chan struct{}, 1)}
 	if e.f, err = failover.FollowWith(ctx, cfg.Store, cfg.Group, e.log); err != nil {
 		return nil, errors.Join(err, id.close())
 	}
@@ -344,7 +344,7 @@ type env struct {
 	redis    *server
 	instance string // the agent's id on disk
 	// woken makes the loop run again.
-	woken wait.Signal
+	woken chan struct{}
 	// wg counts the goroutines of all parts. Run waits for them.
 	wg sync.WaitGroup
 	// spareWhole reports that the spare file has its full size.
@@ -352,7 +352,7 @@ type env struct {
 }
 
 // wake makes the loop run again.
-func (e *env) wake() { e.woken.Set() }
+func (e *env) wake() { sleep.Wake(e.woken) }
 
 // commit is like txn, and then waits until the view includes the change.
 func (e *env) commit(ctx context.Context, t client.Txn) (rev int64, err error) {

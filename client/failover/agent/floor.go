@@ -8,7 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // floor is the position that the next master must have reached (failover.Held). The
@@ -101,7 +101,7 @@ func (f *floor) awaitGate(ctx context.Context, o *failover.Own) {
 		if received == 0 || received >= o.Offset { // zero means that the gate can't tell
 			return
 		}
-		wait.Sleep(ctx, lagPoll)
+		_ = sleep.For(ctx, lagPoll)
 	}
 }
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
 	"github.com/doozer-store/doozer/client/failover/replica"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // gatekeeper opens the gate of this Redis while it is the master, and closes it.
@@ -212,7 +212,7 @@ func (k *gatekeeper) watchShutdown(g *replica.Gate) {
 		if in, err := k.redis.info(ctx, "server"); err == nil && in.ending() {
 			k.wake()
 		}
-		wait.Sleep(ctx, shutdownPause)
+		_ = sleep.For(ctx, shutdownPause)
 	}
 }
 
@@ -320,7 +320,7 @@ func (s *server) awaitPromotion(ctx context.Context, replid string) (info, error
 		if in := parseInfo(text); in["role"] == "master" && in["master_replid2"] == replid {
 			return in, nil
 		}
-		wait.Sleep(ctx, promotionPoll)
+		_ = sleep.For(ctx, promotionPoll)
 		if ctx.Err() != nil {
 			return nil, ctx.Err()
 		}

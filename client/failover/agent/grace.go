@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // grace keeps Redis from blaming the gate for its own stall.
@@ -76,7 +76,7 @@ func (g *grace) rest(ctx context.Context, conf failover.Conf, d time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	for ctx.Err() == nil && g.conf() == conf {
-		wait.Sleep(ctx, graceRound)
+		_ = sleep.For(ctx, graceRound)
 	}
 }
 

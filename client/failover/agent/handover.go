@@ -8,7 +8,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // handOver makes the Redis at act.Addr the master instead of this one, without
@@ -208,7 +208,7 @@ func (h *handover) awaitOffset(ctx context.Context, target *server, own info) (t
 		if left <= 0 {
 			return there, nil
 		}
-		wait.Sleep(ctx, handOverPoll)
+		_ = sleep.For(ctx, handOverPoll)
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("the target is %d bytes behind after %v", left, handOverLimit)
 		}

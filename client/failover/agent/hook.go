@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // hook runs the operator's command when the master changes. It runs one command at
@@ -19,13 +19,13 @@ import (
 // change is reported.
 type hook struct {
 	*env
-	news wait.Signal // there is a change to report
+	news chan struct{} // there is a change to report
 
 	next atomic.Pointer[failover.View] // to report, or nil
 	last string                        // state and node last reported; the loop owns it
 }
 
-func newHook(e *env) *hook { return &hook{env: e, news: wait.NewSignal()} }
+func newHook(e *env) *hook { return &hook{env: e, news: make(chan struct{}, 1)} }
 
 // notify is called with each view.
 func (h *hook) notify(v *failover.View) {
@@ -36,7 +36,7 @@ func (h *hook) notify(v *failover.View) {
 		h.last = key
 		view := *v // a copy, because the loop changes its view
 		h.next.Store(&view)
-		h.news.Set()
+		sleep.Wake(h.news)
 	}
 }
 

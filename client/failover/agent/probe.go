@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
 	"github.com/doozer-store/doozer/client/failover/replica"
 	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // probe detects whether a Redis responds. It keeps one connection, which closes
@@ -121,7 +122,7 @@ func (p *probe) run(ctx context.Context) {
 			// A Redis that responds with an error does not hang.
 			s.hung = !s.dead && s.runID != "" && wait.TimedOut(err) && time.Since(lost) > p.hang()
 		})
-		wait.Sleep(ctx, pause.Fail())
+		_ = sleep.For(ctx, pause.Fail())
 	}
 }
 

@@ -23,10 +23,10 @@ import (
 type stats struct {
 	*env
 	lag  lagMeter
-	news wait.Signal // there is a state to write
+	news chan struct{} // there is a state to write
 	// opened ends the delay when the gate has opened, because the Sentinel ports
 	// hold their clients until they see that.
-	opened wait.Signal
+	opened chan struct{}
 
 	mu      sync.Mutex // guards current
 	current failover.Stat
@@ -41,7 +41,7 @@ type report struct {
 }
 
 func newStats(e *env) *stats {
-	return &stats{env: e, lag: lagMeter{env: e}, news: wait.NewSignal(), opened: wait.NewSignal()}
+	return &stats{env: e, lag: lagMeter{env: e}, news: make(chan struct{}, 1), opened: make(chan struct{}, 1)}
 }
 
 // set sets the current state of the node.
@@ -61,7 +61,7 @@ func (w *stats) get() failover.Stat {
 // put schedules s to be written.
 func (w *stats) put(s failover.Stat, session string) {
 	w.want.Store(&report{s, session})
-	w.news.Set()
+	sleep.Wake(w.news)
 }
 
 func (w *stats) run(ctx context.Context) {
@@ -81,9 +81,9 @@ func (w *stats) run(ctx context.Context) {
 		}
 		if err := w.publish(ctx, r.stat, r.session); err != nil && ctx.Err() == nil {
 			w.log.Debug("writing the state failed", "err", err)
-			wait.Sleep(ctx, retryAfter)
+			_ = sleep.For(ctx, retryAfter)
 			w.want.CompareAndSwap(nil, r) // unless there is a newer state
-			w.news.Set()
+			sleep.Wake(w.news)
 		}
 	}
 }
@@ -162,7 +162,7 @@ func (a *Agent) publish(note string) {
 	if last := n.Stat; v.Register.State != failover.Switching && (differs(&s, &last, v.Conf.MaxLagBytes) || a.offsets.due(&v, &s, &last)) {
 		a.stats.put(s, id)
 		if s.Gate == "open" && last.Gate != "open" {
-			a.stats.opened.Set()
+			sleep.Wake(a.stats.opened)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // A failover creates files, but a full store accepts only writes that don't grow it. So
@@ -64,7 +64,7 @@ const (
 // done.
 func (e *env) awaitReplacement(ctx context.Context) error {
 	var since time.Time // when a node of another cluster first responded
-	for wait.Sleep(ctx, replacedEvery); ctx.Err() == nil; wait.Sleep(ctx, replacedEvery) {
+	for sleep.For(ctx, replacedEvery) == nil {
 		var err error
 		if !e.f.View().Fresh {
 			call, cancel := context.WithTimeout(ctx, callLimit)

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
 	"github.com/doozer-store/doozer/client/failover/replica"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // witness checks that the master on another host answers at the address that clients use.
@@ -45,7 +46,7 @@ func (w *witness) run(ctx context.Context) {
 		case time.Since(heard) >= max(unreachableAfter, v.Conf.TTL()):
 			w.report(epoch)
 		}
-		wait.Sleep(ctx, checkEvery)
+		_ = sleep.For(ctx, checkEvery)
 	}
 }
 

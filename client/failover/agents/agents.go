@@ -12,10 +12,10 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/agent"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
 	"github.com/doozer-store/doozer/client/failover/sentinel"
 	"github.com/doozer-store/doozer/client/failover/web"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 const (
@@ -194,7 +194,7 @@ func await(ctx context.Context, log *slog.Logger, fn func() error) error {
 		case !logged:
 			log.Warn("waiting for the store", "err", err)
 		}
-		wait.Sleep(ctx, storePause)
+		_ = sleep.For(ctx, storePause)
 	}
 }
 
@@ -207,11 +207,11 @@ type runner struct {
 
 	mu      sync.Mutex // guards the fields below
 	a       *agent.Agent
-	changed chan struct{} // closed when the view changes, with the same or another agent
+	changed sleep.Broadcast // notified when the view changes, with the same or another agent
 }
 
 func newRunner(cfg agent.Config, log *slog.Logger) *runner {
-	return &runner{cfg: cfg, log: log.With("group", cfg.Group), changed: make(chan struct{})}
+	return &runner{cfg: cfg, log: log.With("group", cfg.Group)}
 }
 
 // agent returns the current agent, or nil.
@@ -225,18 +225,10 @@ func (s *runner) set(a *agent.Agent) {
 	s.mu.Lock()
 	s.a = a
 	s.mu.Unlock()
-	s.notify()
+	s.changed.Notify()
 }
 
-// notify wakes those that wait for a change.
-func (s *runner) notify() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	close(s.changed)
-	s.changed = make(chan struct{})
-}
-
-// forward calls notify after each change of the agent's view, until ctx is done.
+// forward notifies s.changed after each change of the agent's view, until ctx is done.
 // changed is closed at the next change.
 func (s *runner) forward(ctx context.Context, a *agent.Agent, changed <-chan struct{}) {
 	for {
@@ -245,8 +237,8 @@ func (s *runner) forward(ctx context.Context, a *agent.Agent, changed <-chan str
 		case <-ctx.Done():
 			return
 		}
-		changed = a.Changed() // before notify, so that no change is missed
-		s.notify()
+		changed = a.Changed() // before Notify, so that no change is missed
+		s.changed.Notify()
 	}
 }
 
@@ -259,11 +251,7 @@ func (s *runner) View() failover.View {
 }
 
 // Changed returns a channel that is closed when the view changes.
-func (s *runner) Changed() <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.changed
-}
+func (s *runner) Changed() <-chan struct{} { return s.changed.Next() }
 
 func (s *runner) lag() (bytes int64, age time.Duration, ok bool) {
 	if a := s.agent(); a != nil {
@@ -314,7 +302,7 @@ func (s *runner) keepRunning(ctx context.Context) error {
 		if err != nil && ctx.Err() == nil {
 			s.log.Error("the agent stopped; restarting it", "after", restartPause, "err", err)
 		}
-		wait.Sleep(ctx, restartPause)
+		_ = sleep.For(ctx, restartPause)
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Gate is a set of connections to one Redis that count as its replicas while valid
@@ -20,7 +20,7 @@ type Gate struct {
 	valid  func() bool
 	stop   chan struct{}
 	ended  chan struct{}
-	asked  wait.Signal
+	asked  chan struct{}
 	once   sync.Once
 	wg     sync.WaitGroup
 	cause  error    // written before ended is closed
@@ -33,7 +33,7 @@ type Gate struct {
 // Prepare opens n connections to Redis for a gate. They are ordinary clients until
 // Attach is called.
 func Prepare(ctx context.Context, t Target, n int) (*Gate, error) {
-	g := &Gate{conns: make([]*Conn, n), stop: make(chan struct{}), ended: make(chan struct{}), asked: wait.NewSignal()}
+	g := &Gate{conns: make([]*Conn, n), stop: make(chan struct{}), ended: make(chan struct{}), asked: make(chan struct{}, 1)}
 	err := g.each(func(i int) error {
 		c, err := Open(ctx, t)
 		if err != nil {
@@ -209,7 +209,7 @@ func (g *Gate) receive(part []byte) {
 	if !bytes.HasSuffix(part, []byte(getAck)) {
 		return
 	}
-	g.asked.Set()
+	sleep.Wake(g.asked)
 }
 
 // Asked returns a channel that receives a value when Redis has asked for an

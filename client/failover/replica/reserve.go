@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Reserve keeps connections to one Redis open, for Target.Dial. With them, an agent
@@ -19,7 +19,7 @@ import (
 type Reserve struct {
 	target Target
 	size   func() int
-	taken  wait.Signal
+	taken  chan struct{}
 
 	mu    sync.Mutex // guards conns
 	conns []net.Conn
@@ -29,7 +29,7 @@ type Reserve struct {
 // called.
 func NewReserve(t Target, size func() int) *Reserve {
 	t.Reserve = nil
-	return &Reserve{target: t, size: size, taken: wait.NewSignal()}
+	return &Reserve{target: t, size: size, taken: make(chan struct{}, 1)}
 }
 
 // Run fills the reserve until ctx is done, and then closes its connections.
@@ -96,7 +96,7 @@ func (r *Reserve) add(ctx context.Context, nc net.Conn) bool {
 
 // take returns a connection, or nil if the reserve is empty.
 func (r *Reserve) take() net.Conn {
-	defer r.taken.Set()
+	defer sleep.Wake(r.taken)
 	for {
 		r.mu.Lock()
 		n := len(r.conns)

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
 	"github.com/doozer-store/doozer/internal/backoff"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Config configures a Server. The zero value of every field except Source means its
@@ -129,7 +129,7 @@ func (s *Server) Serve(lis net.Listener) error {
 			// For example, the process may be out of file descriptors until other
 			// connections close.
 			s.cfg.Logger.Warn("sentinel port: accepting a connection failed", "reason", err)
-			wait.Sleep(s.life, pause.Fail())
+			_ = sleep.For(s.life, pause.Fail())
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 )
 
@@ -17,7 +18,7 @@ import (
 type Source struct {
 	mu      sync.Mutex // guards the fields below
 	view    failover.View
-	changed chan struct{}
+	changed sleep.Broadcast
 }
 
 // New returns a source with a fresh view of the group g1. The group has the nodes
@@ -33,7 +34,7 @@ func New(addrs ...string) *Source {
 		n.Stat = failover.Stat{Role: failover.RoleReplica, Link: "up", RunID: fmt.Sprintf("%040d", i+1), Epoch: 10}
 		v.Nodes = append(v.Nodes, n)
 	}
-	s := &Source{view: v, changed: make(chan struct{})}
+	s := &Source{view: v}
 	s.Change(func(v *failover.View) { run(v, "n1") })
 	return s
 }
@@ -46,11 +47,7 @@ func (s *Source) View() failover.View {
 }
 
 // Changed returns a channel that is closed when the view changes.
-func (s *Source) Changed() <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.changed
-}
+func (s *Source) Changed() <-chan struct{} { return s.changed.Next() }
 
 // Change applies fn to the view and wakes the waiters.
 func (s *Source) Change(fn func(*failover.View)) {
@@ -60,8 +57,7 @@ func (s *Source) Change(fn func(*failover.View)) {
 	v.Nodes = slices.Clone(v.Nodes)
 	fn(&v)
 	s.view = v
-	close(s.changed)
-	s.changed = make(chan struct{})
+	s.changed.Notify()
 }
 
 // Elect starts an election, in a new epoch.

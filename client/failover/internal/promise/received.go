@@ -17,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/internal/wait"
 	"github.com/doozer-store/doozer/client/failover/replica"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // received is the master's side. It records until when all other agents
@@ -78,7 +79,7 @@ func (s *received) run(ctx context.Context) {
 		ttl := min(s.cfg.TTL, v.Conf.TTL())
 		if !v.Conf.Failsafe || v.Register.State != failover.Running || v.Register.Node != s.cfg.Name {
 			s.report(nil)
-			wait.Sleep(ctx, checkEvery)
+			_ = sleep.For(ctx, checkEvery)
 			continue
 		}
 		// A heartbeat every third of the TTL keeps a session valid for longer.
@@ -95,7 +96,7 @@ func (s *received) run(ctx context.Context) {
 				}
 				s.mu.Unlock()
 			}
-			wait.Sleep(ctx, ttl/6)
+			_ = sleep.For(ctx, ttl/6)
 			continue
 		case time.Since(s.rehearsed) >= rehearseEvery:
 			s.reset() // at a rehearsal, agents of the previous release end their promises
@@ -103,7 +104,7 @@ func (s *received) run(ctx context.Context) {
 			s.rehearsed = time.Now()
 			s.report(err)
 		}
-		wait.Sleep(ctx, min(max(left-enough, ttl/20), rehearseEvery))
+		_ = sleep.For(ctx, min(max(left-enough, ttl/20), rehearseEvery))
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/failover"
-	"github.com/doozer-store/doozer/client/failover/internal/wait"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // macHeader is the header with the signature of a request or response: the
@@ -75,9 +75,9 @@ func (s *secret) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		if s.cfg.Follower.View().Conf.Failsafe {
 			s.read(ctx)
-			wait.Sleep(ctx, secretEvery)
+			_ = sleep.For(ctx, secretEvery)
 		} else {
-			wait.Sleep(ctx, checkEvery)
+			_ = sleep.For(ctx, checkEvery)
 		}
 	}
 }

@@ -1,5 +1,4 @@
-// Package wait lets the goroutines of Redis failover wait for time, for each other or
-// for a Redis.
+// Package wait explains why a wait for a Redis has failed.
 package wait
 
 import (
@@ -8,28 +7,7 @@ import (
 	"net"
 	"os"
 	"strings"
-	"time"
-
-	"github.com/doozer-store/doozer/internal/sleep"
 )
-
-// Sleep waits for d, or until ctx is done.
-func Sleep(ctx context.Context, d time.Duration) { _ = sleep.For(ctx, d) }
-
-// Signal wakes the goroutine that receives from it. Several calls of Set before the
-// goroutine receives count as one.
-type Signal chan struct{}
-
-// NewSignal returns a signal that is not set.
-func NewSignal() Signal { return make(Signal, 1) }
-
-// Set sets the signal and returns at once.
-func (s Signal) Set() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
 
 // TimedOut reports whether err means that there was no response in time.
 func TimedOut(err error) bool {

@@ -7,38 +7,7 @@ import (
 	"net"
 	"syscall"
 	"testing"
-	"testing/synctest"
-	"time"
 )
-
-// TestSleep checks that a context ends a pause early.
-func TestSleep(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		for _, tt := range []struct{ d, want time.Duration }{{time.Millisecond, time.Millisecond}, {time.Hour, 999 * time.Millisecond}} {
-			began := time.Now()
-			Sleep(ctx, tt.d)
-			if took := time.Since(began); took != tt.want {
-				t.Errorf("a pause of %v took %v, want %v", tt.d, took, tt.want)
-			}
-		}
-	})
-}
-
-// TestSignal checks that a signal is not lost while its goroutine is busy, and that
-// Set never blocks.
-func TestSignal(t *testing.T) {
-	s := NewSignal()
-	s.Set()
-	s.Set()
-	<-s
-	select {
-	case <-s:
-		t.Error("two calls of Set woke the goroutine twice")
-	default:
-	}
-}
 
 // TestReason checks that reasons have no addresses, which vary, and have a remedy.
 func TestReason(t *testing.T) {
