@@ -6,7 +6,6 @@ import (
 	"runtime/metrics"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/doozer-store/doozer/internal/memory"
 )
@@ -14,13 +13,10 @@ import (
 // The garbage collector runs when the heap has grown by some percentage of the live
 // heap. For a small store, a large percentage costs little memory and saves time. A store
 // with a million files runs for years, and must not need twice its memory.
-// So the percentage lets the heap grow to gcSmallHeap bytes, and by the garbage of one
-// second, within these bounds.
+// So the percentage allows gcRoom bytes of garbage, within these bounds.
 const (
-	gcSmallHeap  = 96 << 20
-	gcMinRoom    = 32 << 20 // half of it saves only 4 % of the memory with 200,000 files
-	gcMaxRoom    = 96 << 20 // less room slows large writes, which make the most garbage
-	gcSmallShare = 300      // percent
+	gcRoom       = 64 << 20
+	gcSmallShare = 300 // percent
 	gcLargeShare = 14
 	// gcStartShare is the minimum while a node catches up, because its peers wait
 	// for it.
@@ -31,12 +27,9 @@ const (
 // percentage is 100.
 const runtimeMinHeap = 4 << 20
 
-// gcPercent returns the percentage for a live heap of the given size in bytes. rate is
-// the garbage of one second, in bytes.
-func gcPercent(live, rate uint64) int {
-	room := min(max(rate, gcMinRoom), gcMaxRoom)
-	room = max(room, gcSmallHeap-min(live, gcSmallHeap))
-	return int(min(max(room*100/max(live, 1), gcLargeShare), gcSmallShare))
+// gcPercent returns the percentage for a live heap of the given size in bytes.
+func gcPercent(live uint64) int {
+	return int(min(max(gcRoom*100/max(live, 1), gcLargeShare), gcSmallShare))
 }
 
 // gcCeiling returns the highest percentage for a process that can use the given bytes
@@ -56,25 +49,7 @@ type gcTuner struct {
 	stopped  bool
 	starting bool
 	reading  uint64 // bytes that the node reads at the start
-	garbage  garbageMeter
 	last     int
-}
-
-// garbageMeter measures how fast the process makes garbage.
-type garbageMeter struct {
-	at    time.Time // of the last collection
-	total uint64    // bytes until then
-	rate  uint64    // bytes per second between the last two collections
-}
-
-// record notes a collection, and the bytes of garbage since the process started.
-func (m *garbageMeter) record(now time.Time, total uint64) {
-	if !now.After(m.at) || total < m.total {
-		return
-	}
-	m.rate = uint64(float64(total-m.total) / now.Sub(m.at).Seconds())
-	m.at = now
-	m.total = total
 }
 
 // tuneGC tunes the collector until stop is called. If GOGC or GOMEMLIMIT is set, it
@@ -113,9 +88,6 @@ func (g *gcTuner) follow() {
 	if g.stopped {
 		return
 	}
-	live := gcMetric("/gc/heap/live:bytes")
-	allocated := gcMetric("/gc/heap/allocs:bytes")
-	g.garbage.record(time.Now(), allocated-min(live, allocated))
 	g.tune()
 	unreachable := new([64]byte) // large enough for an allocation of its own
 	runtime.AddCleanup(unreachable, (*gcTuner).follow, g)
@@ -137,7 +109,7 @@ func (g *gcTuner) tune() {
 // percent returns gcPercent, a higher value while the node starts, or a lower one if
 // memory is scarce.
 func (g *gcTuner) percent(live uint64) int {
-	p := gcPercent(live, g.garbage.rate)
+	p := gcPercent(live)
 	if g.starting {
 		p = max(p, gcStartShare)
 	}

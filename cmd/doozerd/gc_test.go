@@ -4,7 +4,8 @@ import (
 	"runtime"
 	"runtime/debug"
 	"testing"
-	"time"
+
+	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 func TestGCPercent(t *testing.T) {
@@ -12,39 +13,15 @@ func TestGCPercent(t *testing.T) {
 		live uint64
 		want int
 	}{
-		{0, 300}, {16 << 20, 300}, {48 << 20, 100}, {64 << 20, 50}, {128 << 20, 25}, {256 << 20, 14}, {64 << 30, 14},
+		{0, 300}, {16 << 20, 300}, {32 << 20, 200}, {64 << 20, 100}, {256 << 20, 25}, {512 << 20, 14}, {64 << 30, 14},
 	} {
-		if got := gcPercent(c.live, 0); got != c.want {
+		if got := gcPercent(c.live); got != c.want {
 			t.Errorf("gcPercent(%d) = %d, want %d", c.live, got, c.want)
 		}
 	}
 	for live := uint64(0); live < 600<<20; live += 1 << 20 {
-		if p, q := gcPercent(live, 0), gcPercent(live+1<<20, 0); q > p || q < gcLargeShare {
+		if p, q := gcPercent(live), gcPercent(live+1<<20); q > p || q < gcLargeShare {
 			t.Fatalf("gcPercent(%d) = %d, but %d for a larger heap", live, p, q)
-		}
-	}
-}
-
-// TestGCPercentFollowsTheLoad checks that a node has more room only while it makes much
-// garbage.
-func TestGCPercentFollowsTheLoad(t *testing.T) {
-	const mb = 1 << 20
-	var g gcTuner
-	began := time.Now()
-	for _, c := range []struct {
-		at    time.Duration
-		total uint64
-		want  int
-	}{
-		{0, 1000 * mb, 32}, // the first collection has no rate
-		{time.Second, 1050 * mb, 50},
-		{time.Second, 1051 * mb, 50}, // a coarse clock
-		{2 * time.Second, 2000 * mb, 96},
-		{time.Minute, 2096 * mb, 32},
-	} {
-		g.garbage.record(began.Add(c.at), c.total)
-		if got := g.percent(100 * mb); got != c.want {
-			t.Errorf("after %v: %d %%, want %d %%", c.at, got, c.want)
 		}
 	}
 }
@@ -78,21 +55,20 @@ func TestTuneGCRespectsTheEnvironment(t *testing.T) {
 	g.stop()
 }
 
-// TestTuneGCFollowsTheHeap checks that collections adjust the percentage until the
-// tuner is stopped.
+// TestTuneGCFollowsTheHeap checks that collections adjust the percentage.
 func TestTuneGCFollowsTheHeap(t *testing.T) {
 	before := debug.SetGCPercent(77)
 	defer debug.SetGCPercent(before)
 	percent := func() uint64 { return gcMetric("/gc/gogc:percent") }
 	g := tuneGC(nil, 0)
+	defer g.stop()
 	first := percent()
 	alive := make([]byte, 200<<20)
-	for percent() == first {
+	poll.Until(t, "a lower percentage", func() bool { // cleanups run on a separate goroutine
 		runtime.GC()
-		time.Sleep(time.Millisecond) // cleanups run on a separate goroutine
-	}
+		return percent() < first
+	})
 	runtime.KeepAlive(alive)
-	g.stop()
 }
 
 // TestGCPercentOfAStart checks that a starting node collects less often than a
