@@ -328,8 +328,8 @@ func TestLargeDirectory(t *testing.T) {
 			for i := range 20 {
 				r.must(fmt.Sprintf("/x=%d", i))
 			}
-			if d := r.s.lookup("/d").dir; len(d.children.chunks) != 1 {
-				t.Fatalf("one entry in %d chunks", len(d.children.chunks))
+			if d := r.s.lookup("/d").dir; len(d.present.chunks) != 1 || cap(d.present.chunks[0]) > minFit {
+				t.Fatalf("one entry in %d chunks, with room for %d", len(d.present.chunks), cap(d.present.chunks[0]))
 			}
 		})
 	}

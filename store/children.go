@@ -10,14 +10,10 @@ import (
 // pointer per chunk.
 const maxChunk = 512
 
-// children holds the nodes below a directory, ordered by name. It includes entries
-// that exist only in the history. The nodes are in sorted, non-empty chunks: a
-// small directory needs one short slice, and a large directory needs little more
-// than a pointer per entry.
-type children struct {
-	chunks [][]*node
-	n      int // nodes in all chunks
-}
+// children is a list of nodes with the same parent, ordered by name. The nodes are in
+// sorted, non-empty chunks: a small directory needs one short slice, and a large directory
+// needs little more than a pointer per entry.
+type children struct{ chunks [][]*node }
 
 func (c *children) empty() bool { return len(c.chunks) == 0 }
 
@@ -28,12 +24,20 @@ type cursor struct {
 	i      int // in chunks[0]
 }
 
-// next returns the next node, or nil at the end.
-func (c *cursor) next() *node {
+// peek returns the result of next, but does not advance.
+func (c *cursor) peek() *node {
 	if len(c.chunks) == 0 {
 		return nil
 	}
-	n := c.chunks[0][c.i]
+	return c.chunks[0][c.i]
+}
+
+// next returns the next node, or nil at the end.
+func (c *cursor) next() *node {
+	n := c.peek()
+	if n == nil {
+		return nil
+	}
 	c.i++
 	if c.i == len(c.chunks[0]) {
 		c.chunks, c.i = c.chunks[1:], 0
@@ -79,7 +83,6 @@ func (c *children) countPrefix(prefix string) int {
 
 // insert adds n. No other child may have the same name.
 func (c *children) insert(n *node) {
-	c.n++
 	k, i := c.search(n.name())
 	if k == len(c.chunks) {
 		if k == 0 || len(c.chunks[k-1]) == maxChunk {
@@ -102,11 +105,13 @@ func (c *children) insert(n *node) {
 	c.chunks[k] = slices.Insert(c.chunks[k], i, n)
 }
 
-// remove removes n, which must be present.
+// remove removes n if c has it.
 func (c *children) remove(n *node) {
-	c.n--
 	k, i := c.search(n.name())
-	c.chunks[k] = slices.Delete(c.chunks[k], i, i+1)
+	if k == len(c.chunks) || c.chunks[k][i] != n {
+		return
+	}
+	c.chunks[k] = fit(slices.Delete(c.chunks[k], i, i+1))
 	if len(c.chunks[k]) == 0 {
 		c.chunks = slices.Delete(c.chunks, k, k+1)
 		if len(c.chunks) == 0 {
@@ -120,59 +125,43 @@ func (c *children) remove(n *node) {
 	}
 }
 
-// The children of a directory include deleted entries until the history no longer
-// needs them. If files are created and deleted all the time, like the queue
-// positions of a lock, most children are deleted entries. Every List would visit
-// them all. Such a directory keeps a separate list of the entries that exist, until
-// most of the deleted ones have left the history.
+// Each child of a directory is in one of two lists: present if it exists now, and deleted if
+// only the history has it. So a read of the latest rev never visits a deleted entry.
 
-const (
-	// minPast is the number of deleted entries that is always cheap to visit.
-	minPast = 64
-	// mostPast is the number of deleted entries per existing entry above which a
-	// separate list pays off.
-	mostPast = 2
-)
+// listing iterates over both lists in order.
+type listing struct{ present, deleted cursor }
 
-// candidates returns the children that a read must visit. A read of the latest rev
-// needs only existing entries, so it uses the separate list if there is one.
-func (d *directory) candidates(latest bool) *children {
-	if latest && d.present != nil {
-		return d.present
+// seek returns a listing that begins at the first name that is not less than name. If latest
+// is set, it has only the children that exist now.
+func (d *directory) seek(name string, latest bool) listing {
+	if latest {
+		return listing{present: d.present.seek(name)}
 	}
-	return &d.children
+	return listing{d.present.seek(name), d.deleted.seek(name)}
 }
 
-// updatePresent updates the separate list after child appeared (delta > 0) or
-// disappeared.
-func (d *directory) updatePresent(child *node, delta int64) {
-	past := int64(d.children.n) - d.entries
-	switch {
-	case d.present != nil && delta > 0:
-		d.present.insert(child)
-	case d.present != nil:
-		d.present.remove(child)
-	case past > minPast && past > mostPast*d.entries:
-		d.present = new(children)
-		for cur := d.children.seek(""); ; {
-			n := cur.next()
-			if n == nil {
-				break
-			}
-			// The newest version of child may not have been replaced yet, so use
-			// delta for it.
-			if n == child && delta > 0 || n != child && (n.file() != nil || n.isDir()) {
-				d.present.insert(n)
-			}
-		}
-		return
+// next returns the next node, or nil at the end.
+func (l *listing) next() *node {
+	present := l.present.peek()
+	deleted := l.deleted.peek()
+	if deleted == nil || present != nil && present.path < deleted.path {
+		return l.present.next()
 	}
-	d.maybeDropPresent()
+	return l.deleted.next()
 }
 
-// maybeDropPresent drops the separate list if few deleted entries remain.
-func (d *directory) maybeDropPresent() {
-	if past := int64(d.children.n) - d.entries; past <= minPast/2 || past <= d.entries/mostPast {
-		d.present = nil
+// move moves child to the other list after it has appeared (delta > 0) or disappeared. A new
+// node is in no list until it appears.
+func (d *directory) move(child *node, delta int64) {
+	from, to := &d.present, &d.deleted
+	if delta > 0 {
+		from, to = to, from
 	}
+	from.remove(child)
+	to.insert(child)
+}
+
+// countPrefix returns the number of children, present or deleted, whose names begin with prefix.
+func (d *directory) countPrefix(prefix string) int {
+	return d.present.countPrefix(prefix) + d.deleted.countPrefix(prefix)
 }

@@ -16,7 +16,6 @@ func TestPresent(t *testing.T) {
 	r.configure(Config{History: 400})
 	present := map[string]bool{}
 	past := map[int64][]string{}
-	separate, combined := 0, 0
 	for i := range 6000 {
 		limit := 10
 		if i/1000%3 == 2 {
@@ -40,17 +39,9 @@ func TestPresent(t *testing.T) {
 			past[r.s.Rev()] = sortedPaths(present)
 			checkInvariants(t, r.s)
 		}
-		if n := r.s.lookup("/d/0"); n != nil && n.dir != nil && n.dir.present != nil {
-			separate++
-		} else if separate > 0 {
-			combined++
-		}
 		if i%200 == 0 {
 			comparePresent(t, r.s, past)
 		}
-	}
-	if separate == 0 || combined == 0 {
-		t.Errorf("%d times with a separate list, %d times without", separate, combined)
 	}
 }
 
@@ -83,6 +74,22 @@ func sortedPaths(set map[string]bool) (list []string) {
 	}
 	slices.Sort(list)
 	return list
+}
+
+// TestFirstEntrySkipsDeletedOnes lists the head of a queue with a backlog, and allows one visit.
+func TestFirstEntrySkipsDeletedOnes(t *testing.T) {
+	r := newRig(t)
+	for i := range 300 {
+		r.must(fmt.Sprintf("/q/%03d=v", i))
+	}
+	for i := range 100 {
+		r.must(fmt.Sprintf("-/q/%03d", i))
+	}
+	first := ""
+	r.s.List("/q", &Scan{Visits: 1}, func(i Info, _ *Event) bool { first = i.Path; return true })
+	if first != "/q/100" {
+		t.Errorf("the first visit found %q, want /q/100", first)
+	}
 }
 
 // BenchmarkPastEntries finds ten files in a directory where 50,000 were deleted.

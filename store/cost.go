@@ -99,9 +99,9 @@ func (s *Store) visits(g *Glob) int {
 	case name == "":
 		return 0
 	case d == s.root: // horizonOfGlob visits the sections of all top-level names
-		return d.dir.children.n
+		return d.dir.countPrefix("")
 	}
-	return d.dir.children.countPrefix(name)
+	return d.dir.countPrefix(name)
 }
 
 // Crowded reports whether the store has more directories than its limit has room for small

@@ -128,7 +128,7 @@ func TestVisits(t *testing.T) {
 		{"/d/**", 128, 0},
 		{"/missing/k**", 128, 0},
 		{"/d/o**", 128, 128},
-		{"/x**", 128, 128 * r.s.root.dir.children.n},
+		{"/x**", 128, 128 * r.s.root.dir.countPrefix("")},
 		{"/d/k**", 100, MaxVisits},
 		{"/d/k**", 101, -1},
 	} {
@@ -151,7 +151,7 @@ func TestVisits(t *testing.T) {
 				want++
 			}
 		}
-		if got := r.s.lookup("/d").dir.children.countPrefix(prefix); got != want {
+		if got := r.s.lookup("/d").dir.countPrefix(prefix); got != want {
 			t.Errorf("%d names begin with %s, want %d", got, prefix, want)
 		}
 	}

@@ -73,7 +73,7 @@ func (s *Store) summarize(g *Glob) (hash uint64, changed int64) {
 	if name == "" {
 		return d.dir.hash, d.dir.changed
 	}
-	cur := d.dir.children.seek(name)
+	cur := d.dir.seek(name, false)
 	for n := cur.next(); n != nil && strings.HasPrefix(n.path, g.prefix); n = cur.next() {
 		if n.head != nil {
 			changed = max(changed, n.head.Rev)

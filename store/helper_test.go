@@ -233,7 +233,7 @@ func checkDirectory(t testing.TB, s *Store, n *node) {
 	kids := 0
 	last := ""
 	var present []*node
-	for cur := n.dir.children.seek(""); ; {
+	for cur := n.dir.seek("", false); ; {
 		kid := cur.next()
 		if kid == nil {
 			break
@@ -263,20 +263,8 @@ func checkDirectory(t testing.TB, s *Store, n *node) {
 	if kids == 0 && n != s.root || hash != n.dir.hash || entries != n.dir.entries {
 		t.Fatalf("directory %q: %d entries, counted %d, or the wrong hash", n.path, n.dir.entries, entries)
 	}
-	if d := n.dir; d.children.n != kids {
-		t.Fatalf("directory %q: %d children, counted %d", n.path, kids, d.children.n)
-	} else if d.present != nil {
-		var kept []*node
-		for cur := d.present.seek(""); ; {
-			kid := cur.next()
-			if kid == nil {
-				break
-			}
-			kept = append(kept, kid)
-		}
-		if !slices.Equal(kept, present) || d.present.n != len(present) {
-			t.Fatalf("directory %q: %d entries exist, the separate list has %d", n.path, len(present), len(kept))
-		}
+	if kept := slices.Concat(n.dir.present.chunks...); !slices.Equal(kept, present) {
+		t.Fatalf("directory %q: %d entries exist, its list has %d", n.path, len(present), len(kept))
 	}
 	oldest := s.baseOf(n.path).rev
 	if n == s.root { // it keeps the counts of all sections

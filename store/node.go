@@ -24,13 +24,13 @@ type node struct {
 // directory is the part of a node that only directories need. It remains after all
 // entries have been deleted, until the history has no file below it.
 type directory struct {
-	children children
-	present  *children // the children that exist now; nil if there is no separate list
-	hash     uint64    // sum of the hashes of all files below, at any depth
-	bytes    int64     // total size of all files below, at any depth
-	limit    int64     // writes must not grow the directory beyond it; 0 means no limit
-	changed  int64     // rev of the last change below; may be lower once that has left the history
-	entries  int64     // number of children that exist now
+	present children // the children that exist now
+	deleted children // the children that only the history has
+	hash    uint64   // sum of the hashes of all files below, at any depth
+	bytes   int64    // total size of all files below, at any depth
+	limit   int64    // writes must not grow the directory beyond it; 0 means no limit
+	changed int64    // rev of the last change below; may be lower once that has left the history
+	entries int64    // number of children that exist now
 	// pastCounts contains the number of entries before each rev in the history that
 	// changed it, in ascending order. A single search finds the number at a past
 	// rev.
@@ -110,11 +110,7 @@ func (d *directory) trim(oldest int64) {
 	for i < len(d.pastCounts) && d.pastCounts[i].rev <= oldest {
 		i++
 	}
-	if i == len(d.pastCounts) {
-		d.pastCounts = nil
-	} else if i > 0 {
-		d.pastCounts = d.pastCounts[i:]
-	}
+	d.pastCounts = cutFront(d.pastCounts, i)
 }
 
 // push makes e the newest version.
@@ -142,8 +138,7 @@ func (n *node) removePast(i int) {
 		return
 	}
 	copy(n.past[1:], n.past[:i])
-	n.past[0] = nil
-	n.past = n.past[1:]
+	n.past = cutFront(n.past, 1)
 }
 
 func (n *node) oldest() *Event {
@@ -155,15 +150,11 @@ func (n *node) oldest() *Event {
 
 // shift removes the oldest version.
 func (n *node) shift() {
-	switch len(n.past) {
-	case 0:
+	if len(n.past) == 0 {
 		n.head = nil
-	case 1:
-		n.past = nil // releases the array too
-	default:
-		n.past[0] = nil
-		n.past = n.past[1:]
+		return
 	}
+	n.past = cutFront(n.past, 1)
 }
 
 // A node is created with the first version at or below its path and deleted with
@@ -185,7 +176,6 @@ func (s *Store) addNode(path string) *node {
 		n.parent.dir = &directory{limit: s.limits[up]}
 		s.dirs++
 	}
-	n.parent.dir.children.insert(n)
 	s.nodes[n.path] = n
 	return n
 }
@@ -196,9 +186,8 @@ func (s *Store) prune(n *node) {
 	for n.head == nil && n.dir == nil {
 		up := n.parent
 		delete(s.nodes, n.path)
-		up.dir.children.remove(n)
-		up.dir.maybeDropPresent()
-		if !up.dir.children.empty() || up.parent == nil {
+		up.dir.deleted.remove(n)
+		if !up.dir.present.empty() || !up.dir.deleted.empty() || up.parent == nil {
 			return
 		}
 		up.dir = nil
@@ -260,7 +249,7 @@ func (s *Store) replace(n *node, rev int64, from, to *Event) {
 		}
 		was := d.entries > 0
 		d.resize(rev, entries)
-		d.updatePresent(child, entries)
+		d.move(child, entries)
 		if was == (d.entries > 0) {
 			entries = 0
 		}

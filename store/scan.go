@@ -83,7 +83,7 @@ func (s *Store) List(dir string, sc *Scan, fn func(Info, *Event) bool) (more boo
 		return false, nil
 	}
 	visits := meter{limit: sc.Visits}
-	cur := d.dir.candidates(sc.Rev == s.rev).seek(name)
+	cur := d.dir.seek(name, sc.Rev == s.rev)
 	for n := cur.next(); n != nil; n = cur.next() {
 		if n.path <= sc.After {
 			continue

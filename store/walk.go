@@ -65,12 +65,12 @@ func precedes(n, d *node) bool {
 	return len(n.path) > len(d.path) && n.path[len(d.path)] < '/' && strings.HasPrefix(n.path, d.path)
 }
 
-// seek returns a cursor at the first child of d that from does not exclude, and the
+// seek returns a listing at the first child of d that from does not exclude, and the
 // directories that are deferred at this point.
-func (w *walker) seek(d *node) (cursor, []*node) {
+func (w *walker) seek(d *node) (listing, []*node) {
 	at := len(d.path) + 1
 	if len(w.from) < at || w.from[:at-1] != d.path || w.from[at-1] != '/' {
-		return d.dir.candidates(w.latest).seek(""), nil
+		return d.dir.seek("", w.latest), nil
 	}
 	name := w.from[at:]
 	if i := strings.IndexByte(name, '/'); i >= 0 {
@@ -84,5 +84,5 @@ func (w *walker) seek(d *node) (cursor, []*node) {
 			}
 		}
 	}
-	return d.dir.candidates(w.latest).seek(name), deferred
+	return d.dir.seek(name, w.latest), deferred
 }

@@ -1,0 +1,35 @@
+package store
+
+import (
+	"math/bits"
+	"slices"
+)
+
+// A list that was once long must not keep its array, because no limit counts that memory.
+
+// minFit is the capacity up to which an array is not worth replacing.
+const minFit = 16
+
+// fit returns list, in a smaller array if it uses less than a quarter of its own.
+func fit[T any](list []T) []T {
+	if cap(list) > minFit && len(list) < cap(list)/4 {
+		return slices.Clone(list)
+	}
+	return list
+}
+
+// cutFront returns list without its first n elements.
+//
+// A slice hides how much of its array lies before it. So cutFront copies the rest whenever its
+// capacity falls below a power of two.
+func cutFront[T any](list []T, n int) []T {
+	clear(list[:n])
+	rest := list[n:]
+	switch {
+	case len(rest) == 0:
+		return nil
+	case cap(list) > minFit && bits.Len(uint(cap(rest))) < bits.Len(uint(cap(list))):
+		return slices.Clone(rest)
+	}
+	return fit(rest)
+}
