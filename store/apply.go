@@ -39,7 +39,7 @@ func (s *Store) Apply(index uint64, now int64, cmd []byte) (Result, []*Event) {
 	if err := c.check(); err != nil {
 		return rejected(err)
 	}
-	if err := c.checkLevel(s.Level3()); err != nil {
+	if err := c.checkLevel(s.level); err != nil {
 		return rejected(err)
 	}
 	// Check the rules before looking up the result of an earlier attempt: the
@@ -106,6 +106,7 @@ func (s *Store) applyOps(c *Command, rev int64, limited bool) (Result, []*Event)
 		events = make([]*Event, 0, len(c.Ops))
 		nodes = make([]*node, 0, len(c.Ops))
 	}
+	size := s.Size()
 	o := s.origins.intern(c.Author, c.Message)
 	for i := range c.Ops {
 		op := &c.Ops[i]
@@ -116,7 +117,7 @@ func (s *Store) applyOps(c *Command, rev int64, limited bool) (Result, []*Event)
 			return rejected(err)
 		}
 		v := Version{Path: n.path, Rev: rev, Time: s.time, Ordinal: i, Del: op.Del, Last: i == len(c.Ops)-1, Value: op.Value}
-		if s.Level3() {
+		if s.level >= 3 {
 			v.succeed(n.file())
 		}
 		e := v.event(o)
@@ -126,25 +127,25 @@ func (s *Store) applyOps(c *Command, rev int64, limited bool) (Result, []*Event)
 		nodes = append(nodes, n)
 	}
 	if limited {
-		if err := s.checkLimits(nodes, events, c.UseReserve); err != nil {
+		if err := s.checkLimits(nodes, c.UseReserve); err != nil {
 			s.undo(nodes, events)
 			return rejected(err)
 		}
 	}
 	s.rev = rev
 	for i, e := range events {
-		s.addVersion(nodes[i], e)
+		s.addVersion(nodes[i], e, len(events))
 		s.discardRewrite(nodes[i])
-		if c.Kind == System {
-			s.systemChange(e.Path())
-		}
 	}
+	s.lend(size - s.Size())
 	clear(nodes)
 	if !c.isLarge() {
 		s.events = events
 	}
-	if !s.Level3() && c.raisesLevel() {
-		s.beginLevel3()
+	if c.Kind == System {
+		for _, e := range events {
+			s.systemChange(e)
+		}
 	}
 	s.trimHistory(maxVisits)
 	s.compact()
@@ -152,31 +153,46 @@ func (s *Store) applyOps(c *Command, rev int64, limited bool) (Result, []*Event)
 }
 
 // systemChange updates what depends on a file below /ctl that has just changed.
-func (s *Store) systemChange(path string) {
+func (s *Store) systemChange(e *Event) {
 	switch {
-	case strings.HasPrefix(path, rulesDir):
+	case strings.HasPrefix(e.path, rulesDir):
 		s.rulesRev = s.rev
-	case path == LimitsFile:
+	case e.path == LimitsFile:
 		s.loadLimits()
+	case e.path == LevelFile:
+		s.raiseTo(levelIn(e.value))
+	case e.path == ForgetFile && s.level >= 4:
+		s.forget(string(e.value))
 	}
 }
 
-// addVersion adds e, a committed new version of n, to the totals and the history.
-func (s *Store) addVersion(n *node, e *Event) {
-	s.versions++
-	s.hashSum += e.hash
-	s.history.push(n, e)
+// addVersion adds e, a committed new version of n, to the totals and the history. Its rev has
+// the given number of changes.
+func (s *Store) addVersion(n *node, e *Event, parts int) {
+	s.countVersion(n, e)
+	s.pushChange(n, e, parts)
 	n.markChanged(e.Rev)
 	if e.standalone {
-		s.unsaved.puts = append(s.unsaved.puts, e)
+		s.unsaved.addPut(e)
+	}
+	if s.level >= 4 && e.version <= 1 { // n has appeared or disappeared
+		s.updateShares(n, weights{})
 	}
 }
 
-// dropVersion updates the totals after e was removed from the tree.
-func (s *Store) dropVersion(e *Event, wasBase bool) {
+// countVersion adds e, the newest version of n, to the totals.
+func (s *Store) countVersion(n *node, e *Event) {
+	s.versions++
+	s.hashSum += e.hash
+	s.charges.addVersion(e, n.previous())
+}
+
+// dropVersion updates the totals after e, which was not a current file, was removed from the tree.
+func (s *Store) dropVersion(e *Event) {
 	s.versions--
 	s.hashSum -= e.hash
-	if e.standalone || wasBase {
+	s.charges.versions -= e.pastCost()
+	if e.hasRecord() {
 		s.unsaved.addDrop(e)
 	}
 }
@@ -274,7 +290,7 @@ func (s *Store) Replay(rev, now int64, c *Command) error {
 	if err := c.check(); err != nil {
 		return err
 	}
-	if err := c.checkLevel(s.Level3()); err != nil {
+	if err := c.checkLevel(s.level); err != nil {
 		return err
 	}
 	s.time = max(s.time, now)

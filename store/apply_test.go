@@ -355,7 +355,7 @@ func TestOrigins(t *testing.T) {
 // TestApplyAllocs limits a rewrite to two allocations, the event and its value. It
 // also limits the size of Event and node, since a store may have millions of them.
 func TestApplyAllocs(t *testing.T) {
-	if e, n := unsafe.Sizeof(Event{}), unsafe.Sizeof(node{}); e > 96 || n > 64 {
+	if e, n := unsafe.Sizeof(Event{}), unsafe.Sizeof(node{}); e > 96 || n > 80 {
 		t.Errorf("an event has %d bytes and a node %d", e, n)
 	}
 	r := newRig(t)

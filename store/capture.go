@@ -12,7 +12,7 @@ import (
 // then need no record. Capture.Records skips them, which needs no lock. If there is
 // no Capture for a long time, compact removes them.
 type unsaved struct {
-	rev, oldest int64 // at the last Capture
+	rev int64 // at the last Capture
 
 	// puts are the versions that got their own record since the last Capture,
 	// including versions that were dropped later. drops are the dropped versions
@@ -23,9 +23,9 @@ type unsaved struct {
 	droppedPuts  int   // number of dropped versions in puts
 
 	dirtyGroups []int64 // groups whose record still contains a version that has left the history
-	// sections has the names whose section has begun, ended or lost a rev, with their
-	// horizons at the last Capture.
-	sections map[string]int64
+	// horizons has the paths whose horizon has changed. The value is false if the path had no
+	// record at the last Capture.
+	horizons map[string]bool
 }
 
 // versionID identifies a version that may no longer be in the tree.
@@ -34,21 +34,15 @@ type versionID struct {
 	rev  int64
 }
 
-// hadRecord reports whether e had its own record at the last Capture. If e is a base, its
-// section must have been touched.
-func (u *unsaved) hadRecord(e *Event) bool {
-	if e.Rev > u.rev {
-		return false
-	}
-	oldest, ok := u.sections[topName(e.path)]
-	if !ok || oldest == noSection {
-		oldest = u.oldest
-	}
-	return e.hasRecord(oldest)
+// addPut notes that e has got its own record.
+func (u *unsaved) addPut(e *Event) {
+	e.pending = true
+	u.puts = append(u.puts, e)
 }
 
+// addDrop notes that e, which had its own record, has left the tree.
 func (u *unsaved) addDrop(e *Event) {
-	if u.hadRecord(e) {
+	if !e.pending {
 		u.drops = append(u.drops, versionID{e.path, e.Rev})
 		return
 	}
@@ -69,11 +63,14 @@ func (u *unsaved) needsCompaction() bool {
 // to a constant factor of the live versions, plus minCompact and maxDroppedBytes.
 // The cost to a write is proportional to the number of versions that it dropped.
 func (s *Store) compact() {
-	u := &s.unsaved
-	if u.needsCompaction() {
-		u.puts = slices.DeleteFunc(u.puts, func(e *Event) bool { return e.dropped })
-		u.droppedPuts, u.droppedBytes = 0, 0
+	if s.unsaved.needsCompaction() {
+		s.unsaved.removeDropped()
 	}
+}
+
+func (u *unsaved) removeDropped() {
+	u.puts = slices.DeleteFunc(u.puts, func(e *Event) bool { return e.dropped })
+	u.droppedPuts, u.droppedBytes = 0, 0
 }
 
 // Capture contains the changes between two points of the log, as records. Reading
@@ -82,7 +79,8 @@ func (s *Store) compact() {
 type Capture struct {
 	unsaved  unsaved // changes until the Capture
 	groups   []group
-	sections []sectionRecord
+	indexed  bool // the groups also have index records
+	horizons []horizonRecord
 	meta     []byte
 	clients  []clientRecord
 }
@@ -102,11 +100,15 @@ func (s *Store) Capture() *Capture {
 	m := s.meta()
 	groups := s.unsavedGroups()
 	c := &Capture{unsaved: s.unsaved, groups: groups, meta: m.record(), clients: s.clients.capture()}
-	c.sections = s.sections.records(maps.Keys(s.unsaved.sections))
+	c.indexed = s.level >= 4
+	c.horizons = s.horizonRecords(maps.Keys(s.unsaved.horizons))
+	for _, e := range s.unsaved.puts {
+		e.pending = false
+	}
 	// The next Capture will probably have a similar size, so allocate its lists
 	// now.
 	s.unsaved = unsaved{
-		rev: s.rev, oldest: s.oldest,
+		rev:   s.rev,
 		puts:  make([]*Event, 0, min(len(c.unsaved.puts), minCompact)),
 		drops: make([]versionID, 0, min(len(c.unsaved.drops), minCompact)),
 	}
@@ -135,12 +137,12 @@ func (t *clients) capture() []clientRecord {
 // transaction.
 func (s *Store) Uncapture(c *Capture) {
 	u := &s.unsaved
-	u.rev, u.oldest = c.unsaved.rev, c.unsaved.oldest
+	u.rev = c.unsaved.rev
 	u.dirtyGroups = append(c.unsaved.dirtyGroups, u.dirtyGroups...)
-	since := u.sections
-	u.sections = c.unsaved.sections
-	for name, saved := range since {
-		u.touchSection(name, saved)
+	since := u.horizons
+	u.horizons = c.unsaved.horizons
+	for path, saved := range since {
+		u.touchHorizon(path, saved)
 	}
 	u.puts = append(c.unsaved.puts, u.puts...)
 	u.drops = append(c.unsaved.drops, u.drops...)
@@ -162,6 +164,9 @@ func (u *unsaved) reconcile(nodes map[string]*node) {
 		n := nodes[e.path]
 		return n == nil || n.version(e.Rev) != e
 	})
+	for _, e := range u.puts {
+		e.pending = true
+	}
 	u.drops = slices.DeleteFunc(u.drops, func(d versionID) bool { return d.rev > u.rev })
 	u.droppedPuts, u.droppedBytes = 0, 0
 }
@@ -181,8 +186,13 @@ func (c *Capture) Records(put func(key, value []byte) error, del func(key []byte
 	if err := put(metaRecordKey(), c.meta); err != nil {
 		return err
 	}
-	for _, r := range c.sections {
+	for _, r := range c.horizons {
 		if err := putOrDelete(r.key, r.value, put, del); err != nil {
+			return err
+		}
+	}
+	if c.indexed {
+		if err := indexRecords(c.groups, put, del); err != nil {
 			return err
 		}
 	}
@@ -219,7 +229,8 @@ type changedVersion struct {
 	event *Event
 }
 
-// versions returns the added and dropped versions, ordered by path and rev.
+// versions returns the added and dropped versions, ordered by path and rev. The raise to level 4
+// replaces versions. These count as added.
 func (c *Capture) versions() []changedVersion {
 	vs := make([]changedVersion, 0, len(c.unsaved.puts)+len(c.unsaved.drops))
 	for _, e := range c.unsaved.puts {
@@ -231,7 +242,14 @@ func (c *Capture) versions() []changedVersion {
 		vs = append(vs, changedVersion{versionID: d})
 	}
 	slices.SortFunc(vs, func(a, b changedVersion) int {
-		return cmp.Or(strings.Compare(a.path, b.path), cmp.Compare(a.rev, b.rev))
+		order := cmp.Or(strings.Compare(a.path, b.path), cmp.Compare(a.rev, b.rev))
+		switch {
+		case order != 0 || a.event == b.event:
+			return order
+		case a.event != nil:
+			return -1
+		}
+		return 1
 	})
-	return vs
+	return slices.CompactFunc(vs, func(a, b changedVersion) bool { return a.versionID == b.versionID })
 }

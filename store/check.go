@@ -19,7 +19,8 @@ type Checker struct {
 
 // tally holds the counts and the hash sum of a set of records.
 type tally struct {
-	clients, sections, versions int64
+	clients, horizons, versions int64
+	changes                     int64 // in the index
 	hashSum                     uint64
 }
 
@@ -29,7 +30,7 @@ func HasNewerFormat(key, value []byte) bool {
 		return false
 	}
 	_, sealed := unseal(key, value)
-	return sealed && value[0] > level3Format
+	return sealed && value[0] > level4Format
 }
 
 // Add checks a record. Records must be added in key order. Errors wrap ErrDamaged.
@@ -60,8 +61,10 @@ func (c *Checker) add(key, value []byte) (problem string) {
 		return c.stored.decode(value)
 	case key[0] == clientKey:
 		c.found.clients++
-	case key[0] == sectionKey:
-		c.found.sections++
+	case key[0] == horizonKey:
+		c.found.horizons++
+	case key[0] == indexKey:
+		return decodeIndex(key, value, func(change) { c.found.changes++ })
 	default:
 		return "it has an unknown kind"
 	}
@@ -87,7 +90,7 @@ func (c *Checker) addVersion(v Version) string {
 // have that effect.
 func (c *Checker) MayNeedSalvage() bool {
 	m := &c.stored
-	return m.complete > 0 && !m.level3 && c.found.clients == m.clients && c.found.versions != m.versions
+	return m.complete > 0 && m.level == 2 && c.found.clients == m.clients && c.found.versions != m.versions
 }
 
 // Finish returns nil if the records were complete and unchanged. A changed version shows
@@ -97,7 +100,7 @@ func (c *Checker) Finish() error {
 		return fmt.Errorf("%w: record %q is missing", ErrDamaged, metaKey)
 	}
 	m := &c.stored
-	if c.found != (tally{m.clients, m.sections, m.versions, m.hashSum}) {
+	if c.found != (tally{m.clients, m.horizons, m.versions, m.changes, m.hashSum}) {
 		return fmt.Errorf("%w: they don't match their hash", ErrDamaged)
 	}
 	return nil

@@ -33,8 +33,8 @@ func TestHasNewerFormat(t *testing.T) {
 	key := metaRecordKey()
 	m := New().meta()
 	current := m.record()
-	flipped := append([]byte{level3Format + 1}, current[1:]...)
-	newer := seal(key, []byte{level3Format + 1})
+	flipped := append([]byte{level4Format + 1}, current[1:]...)
+	newer := seal(key, []byte{level4Format + 1})
 	if HasNewerFormat(key, current) || HasNewerFormat(key, flipped) || HasNewerFormat(key, nil) || !HasNewerFormat(key, newer) {
 		t.Error("only a sealed meta record of a higher format is newer")
 	}

@@ -10,15 +10,17 @@ import (
 // The first byte of an encoded command is its version. It is 2 for a Configure with
 // volatile globs, 3 for a command that was checked by access rules, 4 for a Configure
 // with Size or Reserve, and 1, the original version, for most others. It is 5 for a write
-// that needs level 3 or begins it, so that an older node stops there.
+// that needs level 3 or begins it, so that an older node stops there. Version 6 is the same for
+// level 4.
 const (
 	commandVersion  = 1
 	volatileVersion = 2
 	checkedVersion  = 3
 	sizeVersion     = 4
 	level3Version   = 5
+	level4Version   = 6
 
-	newestVersion = level3Version
+	newestVersion = level4Version
 )
 
 // opDel is the flag of a delete operation.
@@ -27,17 +29,26 @@ const opDel = 1
 // useReserve is the flag of Command.UseReserve.
 const useReserve = 1
 
-// isLevel3 reports whether c is encoded with level3Version.
-func (c *Command) isLevel3() bool {
-	return c.Kind != Configure && (c.UseReserve || c.NeedsPrepare() || c.raisesLevel())
+// levelVersion returns level3Version or level4Version if c is encoded with it, and otherwise 0.
+func (c *Command) levelVersion() byte {
+	level := c.wantedLevel()
+	switch {
+	case c.Kind == Configure:
+		return 0
+	case level >= 4 || c.forgets():
+		return level4Version
+	case level == 3 || c.UseReserve || c.NeedsPrepare():
+		return level3Version
+	}
+	return 0
 }
 
 // Append appends the encoding of c to dst:
 //
 //	version  1 byte
 //	kind     1 byte
-//	flags    1 byte (1: use the reserve), only in version 5
-//	checked  uvarint, only in versions 3 and 5
+//	flags    1 byte (1: use the reserve), from version 5 on
+//	checked  uvarint, in version 3, and from version 5 on
 //	client   uvarint; unless it is 0, followed by seq and ack as uvarints
 //	author   uvarint length, bytes
 //	message  uvarint length, bytes
@@ -58,20 +69,20 @@ func (c *Command) Append(dst []byte) []byte {
 		version = sizeVersion
 	case c.Kind == Configure && c.Config != nil && c.Config.Volatile != "":
 		version = volatileVersion
-	case c.isLevel3():
-		version = level3Version
+	case c.levelVersion() != 0:
+		version = c.levelVersion()
 	case c.Checked != 0:
 		version = checkedVersion
 	}
 	dst = append(dst, version, byte(c.Kind))
-	if version == level3Version {
+	if version >= level3Version {
 		var flags byte
 		if c.UseReserve {
 			flags |= useReserve
 		}
 		dst = append(dst, flags)
 	}
-	if version == checkedVersion || version == level3Version {
+	if version == checkedVersion || version >= level3Version {
 		dst = binary.AppendUvarint(dst, c.Checked)
 	}
 	dst = binary.AppendUvarint(dst, c.Client)
@@ -159,7 +170,7 @@ func (c *Command) decode(b []byte) *Error {
 		}
 	}
 	maxParts := uint64(MaxOps)
-	if version == level3Version {
+	if version >= level3Version {
 		c.UseReserve = d.flags(useReserve) != 0
 		c.Checked = d.uvarint()
 		maxParts = min(MaxTxnParts, uint64(len(b)))
@@ -196,7 +207,9 @@ func (c *Command) decode(b []byte) *Error {
 			d.fail()
 		}
 	}
-	if d.bad || len(d.b) > 0 || c.isLevel3() != (version == level3Version) {
+	wanted := c.levelVersion()
+	wrongVersion := wanted != version && max(wanted, version) >= level3Version
+	if d.bad || len(d.b) > 0 || wrongVersion {
 		return badRequest("the command does not decode")
 	}
 	return nil

@@ -108,7 +108,7 @@ type Config struct {
 	// in LimitsFile.
 	Size int64
 	// Reserve is the share of the history, in percent, that a single author can't
-	// use at the expense of others. It has an effect only at level 2; see thinning.go.
+	// use at the expense of others. It has an effect only at level 2; see level2_thinning.go.
 	Reserve int
 }
 
@@ -120,7 +120,12 @@ const NoVolatile = "/"
 type Options struct {
 	MaxValue   int // bytes; 0 means DefaultMaxValue
 	MaxCommand int // bytes; 0 means DefaultMaxCommand
-	// Level3 accepts commands that need level 3. The caller must check NeedsPrepare.
+	// Level is the highest level that a command may need. If it may be higher than that of
+	// the store, the caller must check NeedsPrepare.
+	Level int
+	// Level3 is the same as a Level of 3.
+	//
+	// Deprecated: Use Level.
 	Level3 bool
 }
 
@@ -141,7 +146,10 @@ func (c *Command) validate(o Options) *Error {
 	if o.MaxCommand == 0 {
 		o.MaxCommand = DefaultMaxCommand
 	}
-	if err := cmp.Or(c.checkLevel(o.Level3), c.check()); err != nil {
+	if o.Level3 {
+		o.Level = max(o.Level, 3)
+	}
+	if err := cmp.Or(c.checkProposal(o.Level), c.check()); err != nil {
 		return err
 	}
 	switch {
@@ -186,6 +194,10 @@ func checkSetting(op *Op) (err error) {
 		_, err = parseLimits(string(op.Value))
 	case op.Path == MaxClientsFile:
 		_, err = ParseMaxClients(string(op.Value))
+	case op.Path == ForgetFile:
+		if problem := checkPath(string(op.Value)); problem != nil {
+			err = problem
+		}
 	}
 	return err
 }

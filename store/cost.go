@@ -98,41 +98,8 @@ func (s *Store) visits(g *Glob) int {
 	switch {
 	case name == "":
 		return 0
-	case d == s.root: // horizonOfGlob visits the sections of all top-level names
+	case d == s.root && s.level < 4: // oldBasesOf visits the sections of all top-level names
 		return d.dir.countPrefix("")
 	}
 	return d.dir.countPrefix(name)
-}
-
-// Crowded reports whether the store has more directories than its limit has room for small
-// files. Deleted directories count while they are in the history.
-//
-// Limits count only files, and a file pays for freeDirs directories. Without this second
-// bound, deep paths could fill the memory of a store that is far from full.
-func (s *Store) Crowded() bool {
-	limit := s.root.dir.limit
-	return limit > 0 && s.dirs > max(limit/minFileSize, MaxWriteDirs)
-}
-
-// checkCrowding returns an error if the store is crowded, and a file of c needs more than
-// freeDirs new directories.
-func (s *Store) checkCrowding(c *Command) *Error {
-	if !s.Crowded() || c.Kind != Write {
-		return nil
-	}
-	for i, op := range c.Ops {
-		if op.Del || strings.Count(op.Path, "/") <= freeDirs+1 {
-			continue
-		}
-		above := op.Path
-		for range freeDirs + 1 {
-			above = parentKey(above)
-		}
-		if s.nodes[above] == nil {
-			return &Error{Code: TooLarge, Path: strings.Clone(op.Path), Index: i, Op: true, Msg: fmt.Sprintf(
-				"too many directories, with deleted ones in the history: a file may add only %d; "+
-					"use a shorter path, or raise the limit in %s", freeDirs, LimitsFile)}
-		}
-	}
-	return nil
 }

@@ -36,7 +36,7 @@ func TestCommandCost(t *testing.T) {
 }
 
 func TestWriteDirs(t *testing.T) {
-	validate := func(ops []Op) error { return (&Command{Kind: Write, Ops: ops}).Validate(Options{Level3: true}) }
+	validate := func(ops []Op) error { return (&Command{Kind: Write, Ops: ops}).Validate(Options{Level: 3}) }
 	most := append(deepOps("", 1023, 256), deepOps("last", 1, 255)...) // and /t
 	if err := validate(most); err != nil {
 		t.Errorf("%d directories: %v", MaxWriteDirs, err)

@@ -23,13 +23,17 @@
 //
 // # History
 //
-// The history contains the changes that the store keeps readable. Each top-level name has a
-// horizon, the oldest rev at which it can be read; see sections.go. Oldest is the highest
-// horizon, and the last rev is always readable. A file keeps all its versions after its
-// horizon. It also keeps the last version before them, which is called its base.
+// The history contains the changes that the store keeps readable. A file loses its oldest
+// change first, and the last version that has left the history stays as its base. Each path has
+// a horizon, the oldest rev at which it can be read. Oldest is the highest horizon, and the last
+// rev is always readable. Three parts share the work:
 //
-// Below level 3, all names have the same horizon, and level 2 thins a full history; see
-// level.go and thinning.go. RULES.md has the rules of all levels.
+//   - charges.go counts the memory.
+//   - share.go and ranking.go choose what a full history drops.
+//   - lost.go knows what is missing, and keeps all answers exact.
+//
+// RULES.md has the rules of all levels. The code of the levels below 4 is frozen, and a reader
+// can skip its files, level2_*.go and level3_*.go.
 //
 // # Volatile files
 //
@@ -48,7 +52,7 @@
 //
 // # Limits of directories
 //
-// Each directory has the size of all files below it. With Config.Size, a write is
+// Each directory has the size of all files and directories below it. With Config.Size, a write is
 // rejected if it grows a directory beyond its limit. LimitsFile has the limits.
 // Only a change of that file visits all of them.
 //
@@ -67,8 +71,8 @@
 // rev, and how many entries it had.
 //
 // A version is deleted when the next one becomes the base. The version that marks a
-// deletion is removed as soon as it leaves the history. A node or directory is
-// removed with its last version.
+// deletion is removed as soon as it leaves the history, unless another follows it. A node or
+// directory is removed with its last version.
 //
 // # Transactions
 //

@@ -57,7 +57,7 @@ func drainGroups(list []*Event, put func(key, value []byte) error) error {
 			list[0] = nil
 			list = list[1:]
 		}
-		if err := put(appendGroupKey(nil, number), value); err != nil {
+		if err := put(appendGroupKey(nil, groupKey, number), value); err != nil {
 			return err
 		}
 	}

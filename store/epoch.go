@@ -63,7 +63,7 @@ func pointAt(now int64) restorePoint {
 func (r *Restore) raise(m *meta) (shift int64) {
 	now := r.Now
 	first := m.oldest
-	if m.level3 {
+	if m.level >= 3 {
 		first = m.lowest
 	}
 	rise := 2*(m.rev-first) + 1
@@ -79,7 +79,7 @@ func (r *Restore) raise(m *meta) (shift int64) {
 	shift = max(p.rev-m.rev, rise+max(p.rev-saved.rev, minAge))
 	shift = (shift + restoreStep - 1) / restoreStep * restoreStep
 	m.rev, m.oldest = m.rev+shift, m.oldest+shift
-	if m.level3 {
+	if m.level >= 3 {
 		m.newest.rev += shift
 		m.aged += shift
 	}

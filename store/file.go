@@ -24,9 +24,10 @@ type Event struct {
 
 	// standalone versions have their own record from the start: see group.go.
 	standalone bool
-	// dropped is set if the event left the tree before any Capture included its
-	// record. Only unsaved uses it.
-	dropped bool
+	// The other flags do change, so only the holder of the store's lock may read them.
+	base    bool // it has left the history, but not the tree
+	pending bool // it has its own record, which no Capture has included yet
+	dropped bool // it left the tree while it was pending
 }
 
 // origin is the author and the message of a change. Many events share an origin. If
@@ -66,6 +67,20 @@ func (v *Version) event(o *origin) *Event {
 	}
 	e.hash = e.computeHash()
 	return e
+}
+
+// succeed sets the creation rev and the version of v, which replaces the file old. old is
+// nil if v creates the file.
+func (v *Version) succeed(old *Event) {
+	switch {
+	case v.Del:
+	case old == nil:
+		v.Created = v.Rev
+		v.Number = 1
+	default:
+		v.Created, v.Number = old.counts()
+		v.Number = max(v.Number, v.Number+1) // a message can claim the highest number
+	}
 }
 
 // Path returns the path of the file.
@@ -175,7 +190,7 @@ func (e *Event) computeHash() uint64 {
 	return d.Sum64()
 }
 
-// cost returns the number of bytes that e adds to the size of the history.
+// cost returns the memory that e needs, in bytes.
 func (e *Event) cost() int64 {
 	return int64(len(e.path)+len(e.Author())+len(e.Message())+len(e.value)) + eventOverhead
 }

@@ -33,9 +33,8 @@ func (e *Event) markStandalone(n *node) {
 	}
 }
 
-// hasRecord reports whether e, which is in the tree, has its own record if the
-// history starts after oldest.
-func (e *Event) hasRecord(oldest int64) bool { return e.standalone || e.Rev <= oldest && !e.Del() }
+// hasRecord reports whether e has its own record.
+func (e *Event) hasRecord() bool { return e.standalone || e.base }
 
 // group has the changes in the history whose revs share a record.
 type group struct {
@@ -59,7 +58,7 @@ func splitGroups(list []change) (groups []group) {
 func groupRecords(groups []group, put func(key, value []byte) error, del func(key []byte) error) error {
 	var key, value []byte
 	for _, g := range groups {
-		key = appendGroupKey(key[:0], g.number)
+		key = appendGroupKey(key[:0], groupKey, g.number)
 		value = value[:0]
 		for _, c := range g.changes {
 			if !c.discarded() && !c.event.standalone {
@@ -73,9 +72,10 @@ func groupRecords(groups []group, put func(key, value []byte) error, del func(ke
 	return nil
 }
 
-// touchGroup marks the record of e's group as changed, because e has left the history.
-func (u *unsaved) touchGroup(e *Event) {
-	if e.Rev > u.rev || e.standalone {
+// touchGroup marks the records of e's group as changed, because e has left the history.
+func (s *Store) touchGroup(e *Event) {
+	u := &s.unsaved
+	if e.Rev > u.rev || e.standalone && s.level < 4 {
 		return // no record of a group has it
 	}
 	if n := len(u.dirtyGroups); n == 0 || u.dirtyGroups[n-1] != groupOf(e.Rev) {
@@ -104,8 +104,17 @@ func (s *Store) unsavedGroups() (groups []group) {
 	return append(groups, splitGroups(fresh)...)
 }
 
-func appendGroupKey(dst []byte, group int64) []byte {
-	return binary.BigEndian.AppendUint64(append(dst, groupKey), uint64(group))
+// appendGroupKey appends the key of a group's record. kind is groupKey or indexKey.
+func appendGroupKey(dst []byte, kind byte, group int64) []byte {
+	return binary.BigEndian.AppendUint64(append(dst, kind), uint64(group))
+}
+
+// firstRevOf returns the first rev of the group with the given key. It returns false if the key
+// is invalid.
+func firstRevOf(key []byte) (int64, bool) {
+	d := decoder{b: key[1:]}
+	group := d.uint64()
+	return int64(group) * groupRevs, !d.bad && len(d.b) == 0 && group <= (1<<63-1)/groupRevs
 }
 
 // appendGrouped appends e in the format of a group: the index of its rev in the
@@ -120,16 +129,15 @@ func (e *Event) appendGrouped(b []byte) []byte {
 // the record. decodeGroup returns the reason why the record is invalid, or the
 // first reason that fn returns.
 func decodeGroup(key, value []byte, fn func(Version) string) string {
-	d := decoder{b: key[1:]}
-	group := d.uint64()
-	if d.bad || len(d.b) > 0 || group > (1<<63-1)/groupRevs {
+	first, ok := firstRevOf(key)
+	if !ok {
 		return "its key does not decode"
 	}
 	if len(value) == 0 {
 		return "it has no versions"
 	}
-	d = decoder{b: value}
-	first, last := int64(group)*groupRevs, -1
+	d := decoder{b: value}
+	last := -1
 	for len(d.b) > 0 {
 		at := d.count(groupRevs - 1)
 		v := Version{Rev: first + int64(at), Path: d.string()}

@@ -47,6 +47,14 @@ func (r *rig) must(ops ...string) int64 {
 	return res.Rev
 }
 
+// system writes a file below /ctl.
+func (r *rig) system(path, value string) {
+	r.t.Helper()
+	if res, _ := r.apply(Command{Kind: System, Author: "admin", Ops: []Op{{Path: path, Value: []byte(value)}}}); res.Err != nil {
+		r.t.Fatal(res.Err)
+	}
+}
+
 func (r *rig) configure(c Config) {
 	r.t.Helper()
 	if res, _ := r.apply(Command{Kind: Configure, Config: &c}); res.Err != nil {
@@ -183,8 +191,11 @@ func checkInvariants(t testing.TB, s *Store) {
 			if e.hash != e.computeHash() || e.Path() != path {
 				t.Fatalf("version %+v of %q: wrong hash or path", e, path)
 			}
-			if e.Rev <= s.baseOf(path).rev && (i > 0 || e.Del()) {
-				t.Fatalf("version %d of %q is neither in the history nor a base", e.Rev, path)
+			if s.level < 4 && e.base != (e.Rev <= s.baseOf(path).rev) {
+				t.Fatalf("version %d of %q: base is %t at horizon %d", e.Rev, path, e.base, s.baseOf(path).rev)
+			}
+			if e.base && (i > 0 || e.Del() && (s.level < 4 || e == n.head)) {
+				t.Fatalf("version %d of %q can't be a base", e.Rev, path)
 			}
 		}
 		if n.file() != nil {
@@ -221,9 +232,10 @@ func checkInvariants(t testing.TB, s *Store) {
 	if results != s.clients.results || len(s.clients.byID) > s.config.MaxClients {
 		t.Fatalf("%d results of %d clients, counted %d", s.clients.results, len(s.clients.byID), results)
 	}
-	if s.rev > 0 && s.oldest >= s.rev || s.history.revs > max(s.config.History, 1) {
+	if s.rev > 0 && s.oldest >= s.rev || s.level < 4 && s.history.revs > max(s.config.History, 1) {
 		t.Fatalf("oldest %d at rev %d", s.oldest, s.rev)
 	}
+	checkCharges(t, s)
 }
 
 func checkDirectory(t testing.TB, s *Store, n *node) {
@@ -267,7 +279,10 @@ func checkDirectory(t testing.TB, s *Store, n *node) {
 		t.Fatalf("directory %q: %d entries exist, its list has %d", n.path, len(present), len(kept))
 	}
 	oldest := s.baseOf(n.path).rev
-	if n == s.root { // it keeps the counts of all sections
+	switch {
+	case s.level >= 4:
+		oldest = n.dir.lost.rev
+	case n == s.root: // it keeps the counts of all sections
 		oldest, _ = s.basesOf(nil)
 	}
 	for i, c := range n.dir.pastCounts {

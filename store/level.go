@@ -3,43 +3,67 @@ package store
 import (
 	"slices"
 	"strconv"
-
-	"github.com/doozer-store/doozer/internal/etcdfile"
 )
 
-// LevelFile contains the level of the cluster. The write that sets it to 3 changes the rules
+// The level is the version of the store's rules. Everything that only the levels below 4 need
+// is in the files level2_*.go and level3_*.go.
+
+// LevelFile contains the level of the cluster. The write that sets it to 3 or 4 changes the rules
 // of the store from the next rev on. It is an ordinary change, so the replay of an archive
 // switches at the same rev.
 const LevelFile = ctlDir + "/cluster/level"
 
-// NewLevel3 returns an empty store that has level 3 without a write of LevelFile.
-func NewLevel3() *Store {
+// NewestLevel is the highest level that this package has.
+const NewestLevel = 4
+
+// NewAt returns an empty store that has the given level without a write of LevelFile.
+func NewAt(level int) *Store {
 	s := New()
-	s.beginLevel3()
+	s.raiseTo(level)
 	return s
 }
 
-// Level3 reports whether the store follows the rules of level 3.
-func (s *Store) Level3() bool { return s.sections != nil }
+// NewLevel3 returns NewAt(3).
+//
+// Deprecated: Use NewAt.
+func NewLevel3() *Store { return NewAt(3) }
 
-// raisesLevel reports whether op, an operation of a System command, begins level 3.
-func (op Op) raisesLevel() bool {
-	if op.Path != LevelFile || op.Del {
-		return false
+// Level returns the level whose rules the store follows. Levels 1 and 2 differ only in the
+// settings that nodes choose, so it is 2 for both.
+func (s *Store) Level() int { return s.level }
+
+// Level3 reports whether the store has at least level 3.
+//
+// Deprecated: Use Level.
+func (s *Store) Level3() bool { return s.level >= 3 }
+
+// wantedLevel returns the level that c writes to LevelFile, or 0.
+func (c *Command) wantedLevel() (level int) {
+	if c.Kind != System {
+		return 0
 	}
-	level, _ := strconv.Atoi(string(op.Value))
-	return level >= 3
+	for _, op := range c.Ops {
+		if op.Path == LevelFile && !op.Del {
+			level = max(level, levelIn(op.Value))
+		}
+	}
+	return level
 }
 
-func (c *Command) raisesLevel() bool {
-	return c.Kind == System && slices.ContainsFunc(c.Ops, Op.raisesLevel)
+// levelIn returns the level in a value of LevelFile, or 0.
+func levelIn(value []byte) int {
+	level, _ := strconv.Atoi(string(value))
+	return level
 }
 
-// beginLevel3 switches to the rules of level 3. No version changes, and no rev becomes
-// unreadable.
-func (s *Store) beginLevel3() {
-	s.sections = newSections(horizon{s.oldest, s.timeAfter(s.oldest)})
-	s.history.authors = nil
+// raiseTo switches to the rules of level, unless the store has them already.
+func (s *Store) raiseTo(level int) {
+	if s.level == 2 && level >= 3 {
+		s.beginLevel3()
+	}
+	if s.level == 3 && level >= 4 {
+		s.beginLevel4()
+	}
 }
 
 // isLarge reports whether c has more conditions or operations than level 2 permits.
@@ -47,59 +71,32 @@ func (c *Command) isLarge() bool { return len(c.Conds) > MaxConds || len(c.Ops) 
 
 // NeedsPrepare reports whether c must be passed to Store.Prepare before it is proposed.
 func (c *Command) NeedsPrepare() bool {
-	return c.isLarge() || slices.ContainsFunc(c.Conds, Condition.OnDir)
+	return c.isLarge() || slices.ContainsFunc(c.Conds, Condition.OnDir) || c.forgets()
 }
 
-// checkLevel returns an error if c needs level 3, and level3 is false.
-func (c *Command) checkLevel(level3 bool) *Error {
-	const remedy = " level 3: upgrade all nodes, and run 'doozer cluster level 3'"
+// checkLevel returns the error with which Apply rejects c at the given level, or nil.
+func (c *Command) checkLevel(level int) *Error {
 	switch {
-	case level3:
+	case level >= 3:
 	case c.isLarge():
-		return badRequest("more than 128 conditions or operations need" + remedy)
-	case c.NeedsPrepare():
-		return badRequest("a condition on a directory needs" + remedy)
+		return needsLevel("more than 128 conditions or operations need", 3)
+	case slices.ContainsFunc(c.Conds, Condition.OnDir):
+		return needsLevel("a condition on a directory needs", 3)
 	case c.UseReserve:
-		return badRequest("the reserve of a full store needs" + remedy)
+		return needsLevel("the reserve of a full store needs", 3)
 	}
 	return nil
 }
 
-// counts returns the creation rev and the version of e at level 3. A version from before
-// that level counts as the first. The exception is a key of the etcd port, whose message
-// has both numbers.
-func (e *Event) counts() (created, version int64) {
-	if e.version > 0 || e.Del() {
-		return e.created, e.version
+// checkProposal is like checkLevel, but also rejects what Apply would accept without effect.
+func (c *Command) checkProposal(level int) *Error {
+	if level < 4 && c.forgets() {
+		return needsLevel("forgetting the past needs", 4)
 	}
-	if key := etcdfile.Key(e.path); key != nil {
-		m := etcdfile.MetaOf(key, e.Message(), e.Rev)
-		return m.Created, m.Version
-	}
-	return e.Rev, 1
+	return c.checkLevel(level)
 }
 
-// succeed sets the creation rev and the version of v, which replaces the file old. old is
-// nil if v creates the file.
-func (v *Version) succeed(old *Event) {
-	switch {
-	case v.Del:
-	case old == nil:
-		v.Created = v.Rev
-		v.Number = 1
-	default:
-		v.Created, v.Number = old.counts()
-		v.Number = max(v.Number, v.Number+1) // a message can claim the highest number
-	}
-}
-
-// shown returns e, which may be nil, as readers get it. At level 3, an older version gets
-// its counts in a copy, because its record and its hash must stay the same.
-func (s *Store) shown(e *Event) *Event {
-	if e == nil || e.version > 0 || e.Del() || !s.Level3() {
-		return e
-	}
-	counted := *e
-	counted.created, counted.version = e.counts()
-	return &counted
+func needsLevel(what string, level int) *Error {
+	n := strconv.Itoa(level)
+	return badRequest(what + " level " + n + ": upgrade all nodes, and run 'doozer cluster level " + n + "'")
 }

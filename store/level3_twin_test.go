@@ -9,6 +9,13 @@ import (
 // This file is the part of the twin for level 3. It follows RULES.md, and counts everything
 // again for each decision.
 
+func (w *twin) level() int {
+	if w.horizons == nil {
+		return 2
+	}
+	return 3
+}
+
 // top returns the first name of a path.
 func top(path string) string {
 	name, _, _ := strings.Cut(path[1:], "/")

@@ -58,9 +58,6 @@ const (
 	// takes about 40 ms. A condition on a prefix visits the entries of its directory that begin
 	// with it, and one on a whole directory none. More fail with TooLarge.
 	MaxVisits = 1_000_000
-	// freeDirs is the number of directories, at 300 bytes each, that fit into minFileSize
-	// beside a small file. A file may add that many even to a Crowded store.
-	freeDirs = 2
 )
 
 // Settings that apply until a Configure command changes them.
@@ -99,8 +96,35 @@ const (
 	minReserve     = 256 * minFileSize
 )
 
+// Memory that level 4 counts; see charges.go. These numbers affect the results of Apply.
+const (
+	// changeOverhead is the memory of a change in the lists of the history, of its file and of
+	// its directory.
+	changeOverhead = 80
+	// nodeOverhead is the memory that a deleted file needs in the tree.
+	nodeOverhead = 160
+	// dirOverhead is the memory of a directory in addition to its path.
+	dirOverhead = 400
+	// shareOverhead is the memory of a share and of its places in the rankings.
+	shareOverhead = 176
+	// A write gets a loan if it frees more than Config.HistoryBytes / loanDivisor.
+	loanDivisor = 16
+	// loanPeriod is the least time for which a loan lasts, in nanoseconds of log time. It lasts
+	// at most twice as long.
+	loanPeriod = 60e9
+)
+
+// Limits of the work for the reach of a read. They don't affect Apply.
+const (
+	// maxReachVisits is the number of nodes after which the reach of a glob is taken to be that
+	// of a whole directory, which may be too short.
+	maxReachVisits = 1024
+	// maxTopVisits is the number of top-level names among which Reaches chooses.
+	maxTopVisits = 1 << 16
+)
+
 // maxSlack limits the number of revs that a large history may have beyond
-// Config.History before it is trimmed. Like the limits above, it can't change
+// Config.History before it is trimmed, below level 4. Like the limits above, it can't change
 // without a new command version.
 const maxSlack = 64
 
@@ -133,6 +157,9 @@ const (
 	// eventOverhead is the memory that an event needs in the history in addition to
 	// its path, value, author and message.
 	eventOverhead = 128
+	// sharedPath is the number of bytes that a directory may keep of a longer path, in addition
+	// to twice its own.
+	sharedPath = 64
 	// maxInterned is the maximum number of shared origins. A full table is replaced
 	// by an empty one, which only affects memory.
 	maxInterned = 1024

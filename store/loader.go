@@ -30,11 +30,14 @@ type Loader struct {
 	clientRecords [][2][]byte // not decoded until the meta record arrives
 	restore       *restorer   // nil unless NewRestorer created the Loader
 	excluded      []*Event    // versions that restore excludes, for Salvage
+	index         []change    // the history without its events, at level 4
+	gone          []goneRecord
 
 	// Fields used by Link. Decode changes them only before it returns the first event.
 	// After that, it reads the horizons, which Link does not change.
-	s      *Store
-	recent []*Event // versions newer than oldest, ordered by path and rev
+	s       *Store
+	recent  []*Event // versions in the history, ordered by path and rev
+	deleted []*node  // whose base is a deletion
 	// unlinked are the bases that don't fit into the tree, for Salvage. linkErr is the
 	// error of the first one, for Finish.
 	unlinked []*Event
@@ -76,12 +79,14 @@ func (l *Loader) Decode(key, value []byte) ([]*Event, error) {
 		l.clientRecords = append(l.clientRecords, [2][]byte{bytes.Clone(key), bytes.Clone(value)})
 	case len(key) == 1 && key[0] == metaKey:
 		return nil, l.addMeta(key, value)
-	case len(key) == 0 || key[0] != sectionKey && key[0] != versionKey && key[0] != groupKey:
+	case len(key) == 0 || !slices.Contains([]byte{horizonKey, indexKey, versionKey, groupKey}, key[0]):
 		problem = "it has an unknown kind"
 	case !l.hasMeta:
 		problem = "it comes before " + string(rune(metaKey))
-	case key[0] == sectionKey:
-		problem = l.addSection(key, value)
+	case key[0] == horizonKey:
+		problem = l.addHorizon(key, value)
+	case key[0] == indexKey:
+		problem = l.addIndex(key, value)
 	case key[0] == versionKey:
 		problem = l.addStandalone(decodeVersion(key, value))
 	default:
@@ -96,15 +101,17 @@ func (l *Loader) Decode(key, value []byte) ([]*Event, error) {
 // addStandalone adds a version that has its own record. problem is the reason why
 // the record is invalid, or "".
 func (l *Loader) addStandalone(v Version, problem string) string {
-	switch {
-	case problem != "":
+	if problem != "" {
 		return problem
-	case v.Del && l.isBase(&v):
+	}
+	base := l.isBase(&v)
+	if v.Del && base && l.meta.level < 4 {
 		return "it is a deletion that is not in the history"
 	}
 	problem = l.add(v)
 	for _, e := range l.events {
 		e.standalone = true
+		e.base = base
 	}
 	return problem
 }
@@ -118,18 +125,27 @@ func (l *Loader) addGrouped(v Version) string {
 
 // isBase reports whether v has left the history.
 func (l *Loader) isBase(v *Version) bool {
-	oldest := l.s.baseOf(v.Path).rev
-	if l.restore != nil {
-		oldest -= l.restore.shift
+	if l.meta.level >= 4 {
+		return !l.isIndexed(v)
 	}
-	return v.Rev <= oldest
+	return v.Rev+l.shift() <= l.s.baseOf(v.Path).rev
+}
+
+// shift returns the number that a restore adds to all revs.
+func (l *Loader) shift() int64 {
+	if l.restore == nil {
+		return 0
+	}
+	return l.restore.shift
 }
 
 func (l *Loader) add(v Version) string {
-	if !l.meta.level3 && (v.Number > 0 || v.Ordinal >= MaxOps) {
+	switch {
+	case l.meta.level < 3 && (v.Number > 0 || v.Ordinal >= MaxOps):
 		return "it needs level 3"
-	}
-	if v.Rev > l.meta.rev || v.Time > l.meta.time {
+	case l.meta.level >= 4 && v.Number == 0 && !v.Del:
+		return "it has no version number"
+	case v.Rev > l.meta.rev || v.Time > l.meta.time:
 		return "it is newer than the state"
 	}
 	v.Path = strings.Clone(v.Path) // it aliases the record
@@ -159,19 +175,33 @@ func (l *Loader) Link(events []*Event) error {
 
 func (l *Loader) link(e *Event) error {
 	s := l.s
-	if e.Rev > s.baseOf(e.path).rev {
+	if !e.base {
 		l.recent = append(l.recent, e)
 		return nil
 	}
 	problem := "the file has a second version that is not in the history"
 	if n := s.lookup(e.Path()); n == nil || n.head == nil {
-		_, err := s.loadVersion(n, e, 0)
+		err := l.linkBase(n, e)
 		if err == nil {
 			return nil
 		}
 		problem = err.Error()
 	}
 	return damaged(appendVersionKey(nil, e.Path(), e.Rev), problem)
+}
+
+// linkBase adds the base e to the tree. n is the node at its path, or nil.
+func (l *Loader) linkBase(n *node, e *Event) (err *Error) {
+	s := l.s
+	if e.Del() {
+		n = l.linkDeleted(n, e)
+	} else {
+		n, err = s.loadVersion(n, e, 0)
+	}
+	if err == nil && s.level >= 4 {
+		n.parent.lose(e.horizon())
+	}
+	return err
 }
 
 func (l *Loader) addMeta(key, value []byte) error {
@@ -186,6 +216,7 @@ func (l *Loader) addMeta(key, value []byte) error {
 			return err
 		}
 	}
+	s.raiseTo(m.level) // while s is empty
 	s.nodes = make(map[string]*node, min(m.files, maxReserved))
 	s.nodes[""] = s.root
 	s.rev = m.rev
@@ -194,11 +225,15 @@ func (l *Loader) addMeta(key, value []byte) error {
 	s.rulesRev = m.rulesRev
 	s.history.old.complete = m.complete
 	s.configure(m.config)
-	if m.level3 {
-		s.beginLevel3()
-		s.sections.floor.time = m.floorTime
+	switch m.level {
+	case 3:
+		s.sections.floor = horizon{m.oldest, m.floorTime}
 		s.sections.newest = m.newest
 		s.sections.aged = m.aged
+	case 4:
+		s.floorTime = m.floorTime
+		s.aged = m.aged
+		s.loan = m.loan
 	}
 	s.clients.lastID, s.clients.useCount = m.lastClient, m.useCount
 	for _, r := range l.clientRecords {
@@ -233,8 +268,7 @@ func (s *Store) loadVersion(n *node, e *Event, rev int64) (*node, *Error) {
 	e.path = n.path // releases the event's own copy
 	s.linkAt(n, e, rev)
 	n.markChanged(rev)
-	s.versions++
-	s.hashSum += e.hash
+	s.countVersion(n, e)
 	return n, nil
 }
 
@@ -248,6 +282,9 @@ func (l *Loader) Finish(index uint64) (*Store, error) {
 		return nil, l.linkErr
 	}
 	s := l.s
+	for _, r := range l.gone {
+		s.root.lose(r.horizon) // the directories get theirs when they exist
+	}
 	if l.restore != nil {
 		if err := l.restore.finish(s, l.clients); err != nil {
 			return nil, err
@@ -257,10 +294,8 @@ func (l *Loader) Finish(index uint64) (*Store, error) {
 	if err := l.finishHistory(); err != nil {
 		return nil, err
 	}
-	if s.Level3() {
-		if err := l.finishSections(); err != nil {
-			return nil, err
-		}
+	if err := l.finishLevel(); err != nil {
+		return nil, err
 	}
 	if err := l.finishClients(); err != nil {
 		return nil, err
@@ -271,19 +306,26 @@ func (l *Loader) Finish(index uint64) (*Store, error) {
 	if have := s.meta(); l.restore == nil && have != l.meta {
 		return nil, fmt.Errorf("%w: the meta record does not match the records: computed %+v, stored %+v", ErrDamaged, have, l.meta)
 	}
-	if s.history.revs > 1 && s.history.needsTrim(&s.config) {
-		return nil, fmt.Errorf("%w: the history exceeds its limits with %d revs and %d bytes", ErrDamaged, s.history.revs, s.history.bytes)
-	}
-	for _, n := range s.nodes {
-		if n.dir != nil {
-			n.dir.trim(s.baseOf(n.path).rev)
-		}
-	}
 	s.loadLimits()
 	s.index = index
-	s.unsaved = unsaved{rev: s.rev, oldest: s.oldest}
+	s.unsaved = unsaved{rev: s.rev}
 	s.clients.changed = nil
 	return s, nil
+}
+
+// finishLevel rebuilds what the level of the store derives from the history.
+func (l *Loader) finishLevel() error {
+	if l.s.level < 4 {
+		return l.finishOld()
+	}
+	if int64(len(l.index)) != l.meta.changes || int64(len(l.gone)) != l.meta.horizons {
+		return fmt.Errorf("%w: a record of the index or of a horizon is missing", ErrDamaged)
+	}
+	if err := l.finishGone(); err != nil {
+		return err
+	}
+	l.s.startShares()
+	return nil
 }
 
 // finishHistory applies the changes since oldest on top of the bases, in their
@@ -292,13 +334,13 @@ func (l *Loader) Finish(index uint64) (*Store, error) {
 // If there are volatile files or authors with more than their share, revs other
 // than the newest may have been discarded.
 // In that case, the counts and the hash sum in the meta record reveal missing
-// changes. The same goes for the revs up to the highest horizon of level 3.
+// changes. The same goes for the revs up to the highest horizon.
 func (l *Loader) finishHistory() error {
 	s := l.s
 	slices.SortFunc(l.recent, compareChanges)
 	// The spare room keeps the first writes from copying the list.
 	s.history.changes = make([]change, 0, len(l.recent)+len(l.recent)/8)
-	whole := s.baseOf("/").rev + 1 // the first rev that no section has lost
+	whole := s.baseOf("/").rev + 1 // the first rev that no path has lost
 	n := sort.Search(len(l.recent), func(i int) bool { return l.recent[i].Rev >= whole })
 	for i, e := range l.recent[:n] {
 		if err := l.replay(e, i == 0 || compareChanges(l.recent[i-1], e) < 0); err != nil {
@@ -334,14 +376,14 @@ func (l *Loader) finishHistory() error {
 func (l *Loader) replay(e *Event, follows bool) error {
 	s := l.s
 	n := s.lookup(e.path)
-	if !follows || n != nil && n.head != nil && n.head.Rev == e.Rev {
+	if !follows || n != nil && n.head != nil && n.head.Rev >= e.Rev {
 		return damaged(appendVersionKey(nil, e.path, e.Rev), "it does not follow the previous change")
 	}
 	n, err := s.loadVersion(n, e, e.Rev)
 	if err != nil {
 		return damaged(appendVersionKey(nil, e.path, e.Rev), err.Error())
 	}
-	s.history.push(n, e)
+	s.pushChange(n, e, l.partsOf(e.Rev-l.shift()))
 	if e.Rev <= s.history.old.complete {
 		s.history.old.count(e, 1)
 	}

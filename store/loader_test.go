@@ -30,8 +30,9 @@ func sampleStore(t testing.TB) *rig {
 	return r
 }
 
-// sampleRecords returns the records of sampleStore, and those after more writes at level 3.
-func sampleRecords(t testing.TB) [2]records {
+// sampleRecords returns the records of sampleStore, and those after more writes at levels 3
+// and 4. The last have horizons, a part of a transaction, and a base that is a deletion.
+func sampleRecords(t testing.TB) [3]records {
 	r := sampleStore(t)
 	before := snapshot(t, r.s)
 	r.apply(raiseCommand())
@@ -39,7 +40,17 @@ func sampleRecords(t testing.TB) [2]records {
 	for range 5 {
 		r.must("/a/2=3")
 	}
-	return [2]records{before, snapshot(t, r.s)}
+	level3 := snapshot(t, r.s)
+	r.system(LevelFile, "4")
+	r.configure(Config{History: 50})
+	r.must("/f/again=1", "/f/gone=1", "/kept=1")
+	r.must("-/f/again", "-/f/gone")
+	r.system(ForgetFile, "/f/gone")
+	r.must("/f/again=2")
+	for range 2 {
+		r.s.dropChange(r.s.lookup("/f/again"))
+	}
+	return [3]records{before, level3, snapshot(t, r.s)}
 }
 
 func TestLoader(t *testing.T) {
@@ -153,8 +164,8 @@ func TestLoaderOrder(t *testing.T) {
 	if err := l.Add([]byte{metaKey}, m.record()); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a repeated key: %v", err)
 	}
-	if err := NewLoader().Add([]byte{metaKey}, append([]byte{level3Format + 1}, m.record()[1:]...)); err == nil ||
-		!strings.Contains(err.Error(), "it has format 7") {
+	if err := NewLoader().Add([]byte{metaKey}, append([]byte{level4Format + 1}, m.record()[1:]...)); err == nil ||
+		!strings.Contains(err.Error(), "it has format 8") {
 		t.Errorf("a newer format: %v", err)
 	}
 	if _, err := NewLoader().Finish(1); !errors.Is(err, ErrDamaged) {
@@ -293,7 +304,9 @@ func TestDeterminism(t *testing.T) {
 	}
 }
 
-func isSealed(kind byte) bool { return kind == clientKey || kind == metaKey || kind == sectionKey }
+func isSealed(kind byte) bool {
+	return kind == clientKey || kind == metaKey || kind == horizonKey || kind == indexKey
+}
 
 // FuzzLoader deletes, inserts or changes records of a valid state, and loads the
 // result.
@@ -308,15 +321,17 @@ func FuzzLoader(f *testing.F) {
 		f.Add(uint16(i), 7, []byte{}, v[:len(v)-8])
 	}
 	f.Add(uint16(3), 2, []byte(keys[3]), []byte(good[keys[3]]))
-	for i, k := range samples[1].keys() {
-		v := []byte(samples[1][k])
-		if isSealed(k[0]) {
-			v = v[:len(v)-8]
+	for n, sample := range samples {
+		for i, k := range sample.keys() {
+			v := []byte(sample[k])
+			if isSealed(k[0]) {
+				v = v[:len(v)-8]
+			}
+			f.Add(uint16(i), n<<3|7, []byte{}, v)
 		}
-		f.Add(uint16(i), 15, []byte{}, v)
 	}
 	f.Fuzz(func(t *testing.T, at uint16, what int, key, value []byte) {
-		d := maps.Clone(samples[what>>3&1])
+		d := maps.Clone(samples[uint(what>>3)%3])
 		k := d.keys()[int(at)%len(d)]
 		if c := what & 4; c != 0 && len(key) > 0 && isSealed(key[0]) {
 			value = seal(key, value)

@@ -9,8 +9,8 @@ import (
 // node represents a path that is a file or a directory, or was one in the history.
 //
 // Invariants: head is the newest version, and past holds the older ones. Only the
-// oldest version may have left the history, and then it is not a deletion. dir is
-// non-nil if and only if there are nodes below, or for the root. Every node except
+// oldest version may have left the history. That base is a deletion only at level 4, and only
+// if a version follows it. dir is non-nil if and only if there are nodes below, or for the root. Every node except
 // the root has a head or a dir. At any rev of the history, a node is a file, a
 // directory or neither, but never both.
 type node struct {
@@ -19,6 +19,7 @@ type node struct {
 	head   *Event
 	past   []*Event // versions before head, oldest first
 	dir    *directory
+	share  *share // at level 4, while it has an aged change at or below it
 }
 
 // directory is the part of a node that only directories need. It remains after all
@@ -35,6 +36,10 @@ type directory struct {
 	// changed it, in ascending order. A single search finds the number at a past
 	// rev.
 	pastCounts []entryCount
+	// growth is the part of bytes that the change at the rev grownAt has added.
+	growth, grownAt int64
+	// gone and lost say how far back the directory is known at level 4. See lost.go.
+	gone, lost horizon
 }
 
 // entryCount is the number of entries that a directory had before the change at
@@ -50,6 +55,17 @@ func (n *node) file() *Event { return live(n.head) }
 // isDir reports whether n is a directory now. The root always is.
 func (n *node) isDir() bool {
 	return n.dir != nil && (n.dir.entries > 0 || n.parent == nil)
+}
+
+// exists reports whether n is a file or a directory now.
+func (n *node) exists() bool { return n.file() != nil || n.isDir() }
+
+// previous returns the version before the newest one, or nil.
+func (n *node) previous() *Event {
+	if len(n.past) == 0 {
+		return nil
+	}
+	return n.past[len(n.past)-1]
 }
 
 // live returns e, or nil if e is a deletion.
@@ -110,7 +126,9 @@ func (d *directory) trim(oldest int64) {
 	for i < len(d.pastCounts) && d.pastCounts[i].rev <= oldest {
 		i++
 	}
-	d.pastCounts = cutFront(d.pastCounts, i)
+	if i > 0 {
+		d.pastCounts = cutFront(d.pastCounts, i)
+	}
 }
 
 // push makes e the newest version.
@@ -164,20 +182,43 @@ func (n *node) shift() {
 // has no versions yet.
 func (s *Store) makeNode(path string) *node { return s.addNode(strings.Clone(path)) }
 
-// addNode is like makeNode, but keeps path instead of a copy. New directories share its bytes,
-// so that their memory doesn't grow with the square of the depth.
-func (s *Store) addNode(path string) *node {
+// addNode is like makeNode, but keeps path instead of a copy.
+func (s *Store) addNode(path string) *node { return s.addSharing(path, len(path)) }
+
+// addSharing is addNode for a path that begins a string of the given length. New directories
+// share that string unless it is much longer than their own path, which is all that they pay for.
+func (s *Store) addSharing(path string, length int) *node {
+	if length > 2*len(path)+sharedPath {
+		path = strings.Clone(path)
+		length = len(path)
+	}
 	up := parentKey(path)
 	n := &node{path: path, parent: s.nodes[up]}
 	if n.parent == nil {
-		n.parent = s.addNode(up)
+		n.parent = s.addSharing(up, length)
 	}
 	if n.parent.dir == nil {
-		n.parent.dir = &directory{limit: s.limits[up]}
-		s.dirs++
+		s.makeDir(n.parent)
 	}
 	s.nodes[n.path] = n
 	return n
+}
+
+// makeDir gives n an empty directory.
+func (s *Store) makeDir(n *node) {
+	gone := n.unknown()
+	n.dir = &directory{limit: s.limits[n.path]}
+	s.dirs++
+	s.charges.deletedDirs += n.dirCost() // until it appears
+	s.markGone(n, gone)
+}
+
+// removeDir is the inverse of makeDir.
+func (s *Store) removeDir(n *node) {
+	s.passOnGone(n)
+	n.dir = nil
+	s.dirs--
+	s.charges.deletedDirs -= n.dirCost()
 }
 
 // prune deletes n if it is empty, and then each directory above that becomes empty
@@ -190,8 +231,7 @@ func (s *Store) prune(n *node) {
 		if !up.dir.present.empty() || !up.dir.deleted.empty() || up.parent == nil {
 			return
 		}
-		up.dir = nil
-		s.dirs--
+		s.removeDir(up)
 		n = up
 	}
 }
@@ -210,11 +250,7 @@ func (s *Store) linkAt(n *node, e *Event, rev int64) {
 // unlink removes e, the newest version of n, from the tree. It is the inverse of
 // link. Links with the same rev must be undone in reverse order.
 func (s *Store) unlink(n *node, e *Event) {
-	var before *Event
-	if k := len(n.past); k > 0 {
-		before = live(n.past[k-1])
-	}
-	s.replace(n, e.Rev, live(e), before)
+	s.replace(n, e.Rev, live(e), live(n.previous()))
 	n.pop()
 	s.prune(n)
 }
@@ -243,15 +279,22 @@ func (s *Store) replace(n *node, rev int64, from, to *Event) {
 	for n = n.parent; n != nil; child, n = n, n.parent {
 		d := n.dir
 		d.hash += hash
-		d.bytes += bytes
+		d.grow(rev, bytes)
 		if entries == 0 {
 			continue
 		}
 		was := d.entries > 0
 		d.resize(rev, entries)
 		d.move(child, entries)
-		if was == (d.entries > 0) {
+		if was == (d.entries > 0) || n == s.root {
 			entries = 0
+			continue
+		}
+		cost := entries * n.dirCost()
+		s.charges.liveDirs += cost
+		s.charges.deletedDirs -= cost
+		if s.level >= 4 {
+			bytes += cost
 		}
 	}
 }

@@ -6,6 +6,21 @@ import (
 	"strings"
 )
 
+// horizon is the beginning of a part of the history: the last rev that was dropped from it,
+// and the time of that rev.
+type horizon struct{ rev, time int64 }
+
+func (h horizon) before(other horizon) bool {
+	return h.rev < other.rev || h.rev == other.rev && h.time < other.time
+}
+
+func later(a, b horizon) horizon {
+	if a.before(b) {
+		return b
+	}
+	return a
+}
+
 // Reach describes how far back some files can be read.
 type Reach struct {
 	// Dir is a top-level path. Only Reaches sets it.
@@ -21,29 +36,54 @@ type Reach struct {
 // Reach returns the reach of the files that g can match. A nil g matches all.
 func (s *Store) Reach(g *Glob) Reach { return s.reachOf(s.horizonOfGlob(g)) }
 
-// Reaches returns the reach of up to n top-level directories that have most revs in the older
-// half of the history, ordered by path. It returns none below level 3.
+// Reaches returns the reach of up to n top-level directories, ordered by path. At level 4, these
+// are the ones with the shortest reach. At level 3, they have most revs in the older half of the
+// history. Lower levels have none.
 func (s *Store) Reaches(n int) (list []Reach) {
-	if !s.Level3() {
-		return nil
+	var dirs []string
+	switch {
+	case s.level == 3:
+		dirs = s.largestSections(n)
+	case s.level >= 4:
+		dirs = s.shortestDirs(n)
 	}
-	larger := func(a, b *section) int {
-		return cmp.Or(cmp.Compare(b.size[byRevs], a.size[byRevs]), strings.Compare(a.name, b.name))
-	}
-	var largest []*section // sorting all sections would take too long for the caller's lock
-	for _, sec := range s.sections.largest[byRevs].list {
-		if i, _ := slices.BinarySearchFunc(largest, sec, larger); i < n {
-			largest = slices.Insert(largest, i, sec)
-			largest = largest[:min(n, len(largest))]
-		}
-	}
-	for _, sec := range largest {
-		r := s.reachOf(s.horizonOf(sec.name))
-		r.Dir = sec.name
+	slices.Sort(dirs)
+	for _, dir := range dirs {
+		r := s.reachOf(s.horizonOf(dir))
+		r.Dir = dir
 		list = append(list, r)
 	}
-	slices.SortFunc(list, func(a, b Reach) int { return strings.Compare(a.Dir, b.Dir) })
 	return list
+}
+
+// shortestDirs returns the paths of up to n top-level directories that have lost most history.
+func (s *Store) shortestDirs(n int) (paths []string) {
+	shorter := func(a, b *node) int {
+		return cmp.Or(cmp.Compare(b.dir.lost.rev, a.dir.lost.rev), strings.Compare(a.path, b.path))
+	}
+	var shortest []*node
+	visits := meter{limit: maxTopVisits}
+	cur := s.root.dir.seek("", true)
+	for kid := cur.next(); kid != nil && !visits.full(); kid = cur.next() {
+		visits.spent++
+		if kid.isDir() {
+			shortest = insertTop(shortest, kid, n, shorter)
+		}
+	}
+	for _, dir := range shortest {
+		paths = append(paths, dir.path)
+	}
+	return paths
+}
+
+// insertTop inserts v into a sorted list, and keeps only the first n elements.
+func insertTop[T any](list []T, v T, n int, compare func(a, b T) int) []T {
+	i, _ := slices.BinarySearchFunc(list, v, compare)
+	if i >= n {
+		return list
+	}
+	list = slices.Insert(list, i, v)
+	return list[:min(n, len(list))]
 }
 
 func (s *Store) reachOf(h horizon) Reach {
@@ -71,36 +111,26 @@ func (s *Store) tooLate(h horizon) *Error {
 	return &Error{Code: TooLate, Rev: h.rev, Time: s.reachOf(h).Time}
 }
 
+// floor returns the horizon before which nothing is known at level 4. It is 0 unless the store
+// was restored, or had lost history at a lower level.
+func (s *Store) floor() horizon { return horizon{s.oldest, s.floorTime} }
+
 // baseOf returns the horizon up to which the changes at or below path have left the history.
 // For the root, that is the highest of all.
 func (s *Store) baseOf(path string) horizon {
-	switch {
-	case !s.Level3():
-		return horizon{rev: s.oldest}
-	case len(path) <= 1:
-		return s.sections.newest
+	if s.level < 4 {
+		return s.oldBaseOf(path)
 	}
-	return s.sections.horizonOf(path)
+	return later(s.floor(), s.lostAt(path))
 }
 
-// basesOf returns the lowest and the highest result of baseOf for the files that g can match.
+// basesOf returns the highest result of baseOf for the files that g can match, and a rev up to
+// which the history has none of their changes. A nil g matches all.
 func (s *Store) basesOf(g *Glob) (lowest int64, highest horizon) {
-	if g != nil && g.Literal() != "/" {
-		highest = s.baseOf(g.Literal())
-		return highest.rev, highest
+	if s.level < 4 {
+		return s.oldBasesOf(g)
 	}
-	if !s.Level3() {
-		return s.oldest, horizon{rev: s.oldest}
-	}
-	highest = s.sections.floor
-	lowest = highest.rev
-	for _, sec := range s.sections.largest[byRevs].list {
-		if g == nil || g.Match(sec.name) || g.reachesBelow(sec.name) {
-			lowest = min(lowest, sec.horizon.rev)
-			highest = later(highest, sec.horizon)
-		}
-	}
-	return lowest, highest
+	return s.oldest, later(s.floor(), s.lostOf(g))
 }
 
 // horizonOf returns the oldest rev at which path and all below it can be read.
@@ -108,7 +138,7 @@ func (s *Store) horizonOf(path string) horizon { return s.afterThinning(s.baseOf
 
 // horizonOfGlob returns the oldest rev at which all files that g can match can be read.
 func (s *Store) horizonOfGlob(g *Glob) horizon {
-	if g == nil || g.prefix == "/" && g.shape != shapeAny {
+	if g == nil || g.prefix == "/" && g.shape != shapeAny && s.level < 4 {
 		return s.horizonOf("/")
 	}
 	_, highest := s.basesOf(g)

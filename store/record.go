@@ -3,9 +3,7 @@ package store
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"iter"
-	"maps"
 	"slices"
 	"strings"
 
@@ -17,14 +15,15 @@ import (
 //
 //	"c" client id, 8 bytes      one client
 //	"m"                         the meta record: everything else
-//	"n" name                    one section of the history, at level 3
+//	"n" path                    a horizon: of a section at level 3, of a directory at level 4
+//	"o" group, 8 bytes          the index of several revs of the history, at level 4
 //	"v" path 0x00 rev, 8 bytes  one version
 //	"w" group, 8 bytes          the versions of several revs of the history
 //
 // Numbers in keys are big endian, so that records of one kind are in order. Paths
 // have no bytes below 0x20, so versions are ordered by path and rev.
 //
-// Records of the first three kinds end with an 8-byte hash of key and value. The meta
+// Records of the first four kinds end with an 8-byte hash of key and value. The meta
 // record contains the sum of the hashes of all versions. Together, these hashes
 // detect any changed byte.
 //
@@ -36,7 +35,8 @@ import (
 const (
 	clientKey  = 'c'
 	metaKey    = 'm'
-	sectionKey = 'n'
+	horizonKey = 'n'
+	indexKey   = 'o'
 	versionKey = 'v'
 	groupKey   = 'w'
 
@@ -44,170 +44,8 @@ const (
 	rulesFormat  = 4 // of the meta record, if access rules ever changed
 	sizeFormat   = 5 // of the meta record, if Config.Size or Config.Reserve is set
 	level3Format = 6 // of the meta record, at level 3
+	level4Format = 7 // of the meta record, at level 4
 )
-
-func metaRecordKey() []byte { return []byte{metaKey} }
-
-// meta is the meta record: the format, then each field as a uvarint. Hashes have 8
-// bytes, and the volatile globs have a length and bytes. Format 4 adds the rev of
-// the access rules, which is never 0. Format 5 adds this rev, which may be 0, and
-// then Size, Reserve and the first complete rev. Format 6 adds the fields of level 3 to
-// those.
-type meta struct {
-	rev, oldest, time int64
-	rulesRev          int64
-	complete          int64
-	config            Config
-	lastClient        uint64
-	useCount          uint64
-	hash              uint64 // of the root
-	hashSum           uint64 // sum of the hashes of all versions
-	files, versions   int64
-	clients, results  int64
-
-	// The fields of level 3. See type sections; oldest is the rev of its floor.
-	level3         bool
-	floorTime      int64
-	newest         horizon
-	lowest         int64 // the rev of the lowest horizon
-	aged, sections int64
-	historyBytes   int64
-}
-
-// firstComplete returns the first rev from which on the history is complete.
-func (m *meta) firstComplete() int64 { return max(m.complete, m.oldest, m.newest.rev) }
-
-func (s *Store) meta() meta {
-	m := meta{
-		rev: s.rev, oldest: s.oldest, time: s.time, rulesRev: s.rulesRev, complete: s.history.old.complete, config: s.config,
-		lastClient: s.clients.lastID, useCount: s.clients.useCount,
-		hash: s.Hash(), hashSum: s.hashSum, files: s.files, versions: s.versions,
-		clients: int64(len(s.clients.byID)), results: int64(s.clients.results),
-	}
-	if t := s.sections; t != nil {
-		m.level3 = true
-		m.floorTime = t.floor.time
-		m.newest = t.newest
-		m.lowest, _ = s.basesOf(nil)
-		m.aged = t.aged
-		m.sections = int64(len(t.byName))
-		m.historyBytes = s.history.bytes
-	}
-	return m
-}
-
-// level3Fields returns the fields that format 6 adds, in their order.
-func (m *meta) level3Fields() []*int64 {
-	return []*int64{&m.floorTime, &m.newest.rev, &m.newest.time, &m.lowest, &m.aged, &m.sections, &m.historyBytes}
-}
-
-// record returns the encoded record.
-func (m *meta) record() []byte {
-	dst := append(make([]byte, 0, 128), recordFormat)
-	switch {
-	case m.level3:
-		dst[0] = level3Format
-	case m.config.Size != 0 || m.config.Reserve != 0:
-		dst[0] = sizeFormat
-	case m.rulesRev > 0:
-		dst[0] = rulesFormat
-	}
-	for _, v := range []int64{m.rev, m.oldest, m.time, m.files, m.versions, m.clients, m.results} {
-		dst = binary.AppendUvarint(dst, uint64(v))
-	}
-	dst = binary.AppendUvarint(dst, m.lastClient)
-	dst = binary.AppendUvarint(dst, m.useCount)
-	dst = binary.BigEndian.AppendUint64(dst, m.hash)
-	dst = binary.BigEndian.AppendUint64(dst, m.hashSum)
-	dst = appendString(m.config.append(dst), m.config.Volatile)
-	if dst[0] != recordFormat {
-		dst = binary.AppendUvarint(dst, uint64(m.rulesRev))
-	}
-	if dst[0] >= sizeFormat {
-		dst = binary.AppendUvarint(m.config.appendSizes(dst), uint64(m.complete))
-	}
-	if m.level3 {
-		for _, v := range m.level3Fields() {
-			dst = binary.AppendUvarint(dst, uint64(*v))
-		}
-	}
-	return seal(metaRecordKey(), dst)
-}
-
-// decode sets m to the record b. It returns the reason why b is invalid, or "" if
-// it is valid.
-func (m *meta) decode(b []byte) string {
-	if len(b) > 0 && (b[0] < recordFormat || b[0] > level3Format) {
-		return fmt.Sprintf("it has format %d, but this program supports only formats up to %d", b[0], level3Format)
-	}
-	b, ok := unseal(metaRecordKey(), b)
-	d := decoder{b: b}
-	format := d.byte()
-	if !ok {
-		return "its hash is wrong"
-	}
-	for _, v := range []*int64{&m.rev, &m.oldest, &m.time, &m.files, &m.versions, &m.clients, &m.results} {
-		*v = d.int63()
-	}
-	m.lastClient = d.uvarint()
-	m.useCount = d.uvarint()
-	m.hash = d.uint64()
-	m.hashSum = d.uint64()
-	m.config = *d.config()
-	m.config.Volatile = strings.Clone(d.string())
-	if format != recordFormat {
-		m.rulesRev = d.int63()
-		if m.rulesRev == 0 && format == rulesFormat || m.rulesRev > m.rev {
-			return "the rev of its access rules is out of range"
-		}
-	}
-	if format >= sizeFormat {
-		d.sizes(&m.config)
-		m.complete = d.int63()
-		if format == sizeFormat && m.config.Size == 0 && m.config.Reserve == 0 {
-			d.fail()
-		}
-	}
-	if format == level3Format {
-		m.level3 = true
-		for _, v := range m.level3Fields() {
-			*v = d.int63()
-		}
-	}
-	switch {
-	case d.bad || len(d.b) > 0:
-		return "it does not decode"
-	case m.config.check() != nil || defaultConfig().merge(&m.config) != m.config:
-		return "a setting is out of range"
-	case m.rev == 0 && m.oldest != 0 || m.rev > 0 && m.oldest >= m.rev || m.complete > 0 && m.complete >= m.rev:
-		return "its history is out of range"
-	case m.level3 && !slices.IsSorted([]int64{m.lowest, m.oldest, m.newest.rev, m.aged, max(m.rev-1, 0)}):
-		return "its sections are out of range"
-	case m.lastClient < m.config.Epoch*epochClients:
-		return "its client ids belong to an earlier epoch"
-	case m.clients > int64(m.config.MaxClients) || m.results > MaxResults:
-		return "it has too many clients or results"
-	}
-	return ""
-}
-
-// Summary contains the main fields of a state's meta record.
-type Summary struct {
-	Rev, Oldest int64 // Oldest is the first rev from which on the history is complete
-	Time        int64 // log time, nanoseconds since 1970
-	Files       int64
-	Config      Config
-}
-
-// Summarize returns the summary in the meta record. Each state has one such record.
-// For any other record, and for a damaged one, Summarize returns false.
-func Summarize(key, value []byte) (Summary, bool) {
-	var m meta
-	if len(key) != 1 || key[0] != metaKey || m.decode(value) != "" {
-		return Summary{}, false
-	}
-	return Summary{Rev: m.rev, Oldest: m.firstComplete(), Time: m.time, Files: m.files, Config: m.config}, true
-}
 
 // seal appends a hash of key and value to value.
 func seal(key, value []byte) []byte {
@@ -437,22 +275,20 @@ func (s *Store) leadingRecords(put func(key, value []byte) error) error {
 	if err := put(metaRecordKey(), m.record()); err != nil {
 		return err
 	}
-	if s.Level3() {
-		for _, r := range s.sections.records(maps.Keys(s.sections.byName)) {
-			if err := put(r.key, r.value); err != nil {
-				return err
-			}
+	for _, r := range s.horizonRecords(s.horizonPaths) {
+		if err := put(r.key, r.value); err != nil {
+			return err
 		}
 	}
-	return nil
+	if s.level < 4 {
+		return nil
+	}
+	return indexRecords(splitGroups(s.history.since(0)), put, func([]byte) error { return nil })
 }
 
 // recordedVersions yields the versions that have their own record, in key order.
 func (s *Store) recordedVersions(yield func(*Event) bool) {
-	one := func(e *Event) bool {
-		recorded := e.standalone || e.hasRecord(s.baseOf(e.path).rev)
-		return !recorded || yield(e)
-	}
+	one := func(e *Event) bool { return !e.hasRecord() || yield(e) }
 	w := walker{
 		nodes: s.nodes,
 		enter: func(*node) bool { return true },

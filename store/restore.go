@@ -105,7 +105,7 @@ func (r *restorer) include(e *Event) bool {
 		return false
 	}
 	r.lastRev, r.lastTime = max(r.lastRev, e.Rev), max(r.lastTime, e.Time)
-	if r.meta.level3 && r.shift != 0 && !e.Del() {
+	if r.meta.level >= 3 && r.shift != 0 && !e.Del() {
 		e.created, e.version = e.counts()
 		e.created += r.shift
 	}
@@ -129,7 +129,7 @@ func (r *restorer) finish(s *Store, clients []*client) error {
 	if r.Time < r.firstTime {
 		return &ReachError{Oldest: m.firstComplete(), Rev: m.rev, First: r.firstTime}
 	}
-	s.rev = max(r.lastRev, m.oldest, m.newest.rev) + r.shift
+	s.rev = max(r.lastRev+r.shift, s.baseOf("/").rev)
 	s.time = r.lastTime
 	s.rulesRev = 0
 	s.raised = r.shift
@@ -138,6 +138,7 @@ func (r *restorer) finish(s *Store, clients []*client) error {
 	if t := s.sections; t != nil {
 		t.aged = max(t.newest.rev, min(t.aged, s.rev-1))
 	}
+	s.aged = max(0, min(s.aged, s.rev-1))
 	if m.rulesRev > 0 {
 		s.rulesRev = s.rev
 	}

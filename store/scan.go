@@ -123,27 +123,33 @@ func (s *Store) Find(g *Glob, sc *Scan, fn func(*Event) bool) (more bool, err *E
 	if err = s.beginScan("/", g, sc); err != nil {
 		return false, err
 	}
-	rev := sc.Rev
+	// A directory that has lost changes after the rev no longer knows whether it existed.
+	mayHaveFiles := func(n *node) bool { return sc.Rev < n.dir.lost.rev || n.isDirAt(sc.Rev) }
+	return s.scanGlob(g, sc, mayHaveFiles, func(n *node) bool {
+		e := n.fileAt(sc.Rev)
+		return e == nil || !g.Match(n.path) || fn(s.shown(e))
+	}), nil
+}
+
+// scanGlob calls visit with the nodes that g may match, until it returns false or sc has used up
+// its visits. It then reports that there is more. It skips the directories that enter rejects.
+func (s *Store) scanGlob(g *Glob, sc *Scan, enter, visit func(*node) bool) (more bool) {
 	start := s.lookup(g.Literal())
 	if start == nil || start.dir == nil {
-		return false, nil
+		return false
 	}
 	visits := meter{limit: sc.Visits}
 	w := walker{
 		nodes:  s.nodes,
-		latest: rev == s.rev,
+		latest: sc.Rev == s.rev,
 		from:   max(sc.After, g.prefix),
 		stop:   func(path string) bool { return path > g.prefix && !strings.HasPrefix(path, g.prefix) },
-		enter:  func(n *node) bool { return n.isDirAt(rev) && g.reachesBelow(n.path) },
+		enter:  func(n *node) bool { return enter(n) && g.reachesBelow(n.path) },
 		visit: func(n *node) bool {
 			if n.path <= sc.After {
 				return true // a parent of the path to resume after; at most one per level
 			}
-			if visits.full() {
-				return false
-			}
-			e := n.fileAt(rev)
-			if e != nil && g.Match(n.path) && !fn(s.shown(e)) {
+			if visits.full() || !visit(n) {
 				return false
 			}
 			visits.spent += g.visitCost(n.path)
@@ -151,7 +157,7 @@ func (s *Store) Find(g *Glob, sc *Scan, fn func(*Event) bool) (more bool, err *E
 			return true
 		},
 	}
-	return !w.walk(start), nil
+	return !w.walk(start)
 }
 
 // findOne is Find for a glob without wildcards. It can read the same revs as Get.

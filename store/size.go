@@ -111,7 +111,7 @@ func (s *Store) loadLimits() {
 	}
 }
 
-// setLimit sets the limit of a directory if it exists. Otherwise makeNode sets the
+// setLimit sets the limit of a directory if it exists. Otherwise makeDir sets the
 // limit when it creates the directory.
 func (s *Store) setLimit(dir string, limit int64) {
 	if n := s.nodes[dir]; n != nil && n.dir != nil {
@@ -120,48 +120,36 @@ func (s *Store) setLimit(dir string, limit int64) {
 }
 
 // checkLimits returns an error if a write would grow a directory beyond its limit.
-// events are the changes of the write, which are already in the tree, and nodes are
-// their nodes. A write may always shrink a directory or leave its size unchanged.
-// With useReserve, it may exceed the limit of the root by the reserve.
-func (s *Store) checkLimits(nodes []*node, events []*Event, useReserve bool) *Error {
+// Its changes are already in the tree, at nodes. A write may always shrink a directory or
+// leave its size unchanged. With useReserve, it may exceed the limit of the root by the reserve.
+func (s *Store) checkLimits(nodes []*node, useReserve bool) *Error {
 	if len(s.limits) <= 1 && s.root.dir.bytes <= s.root.dir.limit {
 		return nil // only the root has a limit
 	}
-	passed := map[*node]bool{} // full directories that don't grow
 	for i, n := range nodes {
 		for up := n.parent; up != nil; up = up.parent {
-			excess := up.dir.bytes - up.dir.limit
+			d := up.dir
+			excess := d.bytes - d.limit
 			if useReserve && up == s.root {
-				excess -= max(minReserve, up.dir.limit/reserveDivisor)
+				excess -= max(minReserve, d.limit/reserveDivisor)
 			}
-			if up.dir.limit == 0 || excess <= 0 || passed[up] {
-				continue
+			if d.limit > 0 && excess > 0 && d.growth > 0 {
+				return fullError(up, d.growth, i, n.path)
 			}
-			if grown := growth(up, nodes, events); grown > 0 {
-				return fullError(up, grown, i, events[i].path)
-			}
-			passed[up] = true
 		}
 	}
 	return nil
 }
 
-// growth returns the number of bytes by which events have grown the directory at
-// dir.
-func growth(dir *node, nodes []*node, events []*Event) (grown int64) {
-	prefix := dir.path + "/"
-	for i, n := range nodes {
-		if !strings.HasPrefix(n.path, prefix) {
-			continue
-		}
-		if e := live(events[i]); e != nil {
-			grown += e.size()
-		}
-		if k := len(n.past); k > 0 && !n.past[k-1].Del() {
-			grown -= n.past[k-1].size()
-		}
+// grow changes the size of d as part of the change at rev. A rejected write undoes its
+// growth, so the next one can use the same rev.
+func (d *directory) grow(rev, bytes int64) {
+	if d.grownAt != rev {
+		d.grownAt = rev
+		d.growth = 0
 	}
-	return grown
+	d.growth += bytes
+	d.bytes += bytes
 }
 
 func fullError(dir *node, grown int64, op int, path string) *Error {
@@ -204,5 +192,6 @@ func (s *Store) Usage() []Usage {
 	return list
 }
 
-// Size returns the total size of all files in bytes, as limits count it.
+// Size returns the total size of all files in bytes, as limits count it. From level 4 on, that
+// includes their directories.
 func (s *Store) Size() int64 { return s.root.dir.bytes }

@@ -8,7 +8,8 @@ type Store struct {
 	index    uint64 // of the last command
 	time     int64  // log time: the highest timestamp of any command
 	rev      int64
-	oldest   int64 // rev of the bases; at level 3 only of those without a section
+	level    int
+	oldest   int64 // the floor: no path reaches further back, except a section of level 3
 	raised   int64 // by the restore that created the store
 	salvaged bool  // see Salvaged
 	rulesRev int64 // rev of the last change below rulesDir
@@ -24,9 +25,16 @@ type Store struct {
 	versions int64  // number of versions in all nodes
 	hashSum  uint64 // sum of the hashes of all versions
 	history  history
-	sections *sections // nil below level 3
+	charges  charges
+	sections *sections // only at level 3
 	clients  clients
 	unsaved  unsaved
+
+	// The fields of level 4.
+	floorTime int64 // time of oldest
+	goneDirs  int64 // number of directories whose gone is set
+	aged      int64 // the last rev that has aged; see share.go
+	loan      loan
 
 	scratch Command       // reused by Apply; empty between calls
 	opNodes [MaxOps]*node // nodes of the completed operations; nil between calls
@@ -37,6 +45,7 @@ type Store struct {
 // New returns an empty store at rev 0.
 func New() *Store {
 	s := &Store{
+		level:  2,
 		config: defaultConfig(),
 		root:   &node{dir: new(directory)},
 	}
@@ -82,10 +91,6 @@ func (s *Store) Files() int64 { return s.files }
 
 // Clients returns the number of clients.
 func (s *Store) Clients() int { return len(s.clients.byID) }
-
-// HistoryBytes returns the size of the history in bytes. Config.HistoryBytes limits
-// it.
-func (s *Store) HistoryBytes() int64 { return s.history.bytes }
 
 // Hash returns the hash of the root directory, which covers all files.
 func (s *Store) Hash() uint64 { return s.root.dir.hash }

@@ -96,7 +96,7 @@ func (w *twin) trimHistory(thin bool) {
 func (w *twin) apply(now int64, c Command) Result {
 	w.time = max(w.time, now)
 	w.expire()
-	if err := cmp.Or(c.check(), c.checkLevel(w.horizons != nil)); err != nil {
+	if err := cmp.Or(c.check(), c.checkLevel(w.level())); err != nil {
 		return Result{Err: err}
 	}
 	switch c.Kind {

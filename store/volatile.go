@@ -46,26 +46,24 @@ func (s *Store) discardRewrite(n *node) {
 // then return the version before it instead. They still show correctly whether the
 // file existed, and entry counts, creations and deletions also remain exact. In
 // addition, the version must be the only change of its rev, because the history
-// contains either all changes of a rev or none.
+// contains either all changes of a rev or none. At level 4, it must not have aged, because
+// shares can only lose their oldest change.
 func (s *Store) discardVersion(n *node, i int) bool {
 	e := n.past[i]
-	if e.Del() || n.past[i-1].Del() || !e.isAlone() {
+	if e.Del() || n.past[i-1].Del() || !e.isAlone() || e.Rev <= s.aged {
 		return false
 	}
 	n.removePast(i)
-	s.forget(e)
-	return true
-}
-
-// forget updates history and records after e, which was the only change of its rev,
-// was removed from the tree.
-func (s *Store) forget(e *Event) {
-	s.history.discard(e)
-	s.dropVersion(e, false)
-	s.unsaved.touchGroup(e)
-	if s.Level3() && e.Rev <= s.sections.aged {
-		s.forgetAged(e)
+	if s.level < 4 {
+		s.discardOld(e)
+		return true
 	}
+	h := &s.history
+	discarded := h.take(e)
+	h.changes[len(h.changes)-1].replaced = discarded.replaced // that change has now replaced what e did
+	s.dropVersion(e)
+	s.touchGroup(e)
+	return true
 }
 
 func (s *Store) isVolatile(path string) bool {

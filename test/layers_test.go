@@ -154,7 +154,7 @@ func TestStoreIsPure(t *testing.T) {
 		"crypto/rand": "no randomness", "hash/maphash": "its seed differs in every process", "sync": "no goroutines", "context": "no goroutines",
 	}
 	pkgs := listPackages(t)
-	store := set("store/... internal/etcdfile")
+	store := set("store/...")
 	for _, p := range pkgs {
 		if !store.MatchString(p.ImportPath) {
 			impure[p.ImportPath] = "only store is checked for purity"

@@ -9,7 +9,7 @@ import (
 )
 
 // This file has the thinning of level 2. It is frozen, faults included: nodes of all versions
-// must thin in the same way. Level 3 thins no more, but may still have a thinned part.
+// must thin in the same way. Later levels thin no more, but may still have a thinned part.
 //
 // With Config.Reserve, a single author can't push the changes of all others out of
 // the history. If an author has more than its share, and the oldest change is
@@ -219,8 +219,8 @@ func (s *Store) discardLife(n *node, i int) {
 		n.pop()
 	}
 	hideEntry(n, created.Rev, deleted.Rev)
-	s.forget(created)
-	s.forget(deleted)
+	s.discardOld(created)
+	s.discardOld(deleted)
 	s.prune(n)
 }
 

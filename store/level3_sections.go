@@ -7,30 +7,14 @@ import (
 	"strings"
 )
 
-// At level 3, the history has a recent part and an aged part. The recent part has the newest
+// This file has the history of level 3. It is frozen: old logs must replay exactly.
+//
+// The history has a recent part and an aged part. The recent part has the newest
 // revs, up to half of the limits. Nothing is dropped from it, so readers of the whole tree,
 // such as the archiver, never depend on how many directories share the rest.
 //
 // The aged part is divided into sections, one for each top-level name. A full history drops
 // the oldest rev of the largest section.
-
-// horizon is the beginning of a part of the history: the last rev that was dropped from it,
-// and the time of that rev.
-type horizon struct{ rev, time int64 }
-
-func later(a, b horizon) horizon {
-	if b.rev > a.rev {
-		return b
-	}
-	return a
-}
-
-// The history is limited both in revs and in bytes.
-const (
-	byRevs = iota
-	byBytes
-	measures
-)
 
 // section is the aged history of one top-level directory or file. It exists while it has a
 // change.
@@ -49,7 +33,7 @@ type section struct {
 // changes are the exceptions.
 type sections struct {
 	byName  map[string]*section
-	largest [measures]ranking
+	largest [measures]sectionHeap
 	// floor is the horizon of all names without a section. A new section begins with it,
 	// and a section that ends raises it to its own.
 	floor horizon
@@ -69,6 +53,14 @@ func newSections(floor horizon) *sections {
 		t.largest[by].by = by
 	}
 	return t
+}
+
+// beginLevel3 switches to the rules of level 3. No version changes, and no rev becomes
+// unreadable.
+func (s *Store) beginLevel3() {
+	s.level = 3
+	s.sections = newSections(horizon{s.oldest, s.timeAfter(s.oldest)})
+	s.history.authors = nil
 }
 
 // topName returns the top-level path at or above path, which must not be empty.
@@ -161,7 +153,7 @@ func (s *Store) sectionFor(path string) *section {
 	if sec == nil {
 		sec = &section{name: strings.Clone(topName(path)), horizon: t.floor}
 		t.byName[sec.name] = sec
-		s.unsaved.touchSection(sec.name, noSection)
+		s.unsaved.touchHorizon(sec.name, true)
 	}
 	return sec
 }
@@ -170,7 +162,7 @@ func (s *Store) sectionFor(path string) *section {
 func (s *Store) dropOldest(sec *section) {
 	t := s.sections
 	rev := sec.events[0].Rev
-	s.unsaved.touchSection(sec.name, sec.horizon.rev)
+	s.unsaved.touchHorizon(sec.name, true)
 	sec.horizon = horizon{rev, sec.events[0].Time}
 	t.newest = later(t.newest, sec.horizon)
 	var bytes int64
@@ -179,7 +171,7 @@ func (s *Store) dropOldest(sec *section) {
 		sec.events[0] = nil
 		sec.events = sec.events[1:]
 		bytes += e.cost()
-		s.retire(s.history.punch(e), e)
+		s.retireOld(s.history.punch(e), e)
 	}
 	s.history.bytes -= bytes
 	switch t.shared[rev] {
@@ -194,8 +186,8 @@ func (s *Store) dropOldest(sec *section) {
 	s.shrinkSection(sec, bytes)
 }
 
-// forgetAged removes e, an aged rewrite of a volatile file, from its section.
-func (s *Store) forgetAged(e *Event) {
+// discardAged removes e, an aged rewrite of a volatile file, from its section.
+func (s *Store) discardAged(e *Event) {
 	sec := s.sections.byName[topName(e.path)]
 	i, _ := slices.BinarySearchFunc(sec.events, e, compareChanges)
 	sec.events = slices.Delete(sec.events, i, i+1)
@@ -224,22 +216,22 @@ func (s *Store) shrinkSection(sec *section, bytes int64) {
 // endSection deletes a section that has no changes.
 func (s *Store) endSection(sec *section) {
 	t := s.sections
-	s.unsaved.touchSection(sec.name, sec.horizon.rev)
+	s.unsaved.touchHorizon(sec.name, true)
 	delete(t.byName, sec.name)
 	t.floor = later(t.floor, sec.horizon)
 	s.oldest = t.floor.rev
 }
 
-// ranking is a heap of all sections. The first is the largest by one measure, and among equal
+// sectionHeap is a heap of all sections. The first is the largest by one measure, and among equal
 // ones the one with the oldest change.
-type ranking struct {
+type sectionHeap struct {
 	by   int
 	list []*section
 }
 
-func (r *ranking) Len() int { return len(r.list) }
+func (r *sectionHeap) Len() int { return len(r.list) }
 
-func (r *ranking) Less(i, j int) bool {
+func (r *sectionHeap) Less(i, j int) bool {
 	a, b := r.list[i], r.list[j]
 	if c := cmp.Compare(a.size[r.by], b.size[r.by]); c != 0 {
 		return c > 0
@@ -247,19 +239,19 @@ func (r *ranking) Less(i, j int) bool {
 	return compareChanges(a.events[0], b.events[0]) < 0
 }
 
-func (r *ranking) Swap(i, j int) {
+func (r *sectionHeap) Swap(i, j int) {
 	r.list[i], r.list[j] = r.list[j], r.list[i]
 	r.list[i].rank[r.by] = i
 	r.list[j].rank[r.by] = j
 }
 
-func (r *ranking) Push(x any) {
+func (r *sectionHeap) Push(x any) {
 	sec := x.(*section)
 	sec.rank[r.by] = len(r.list)
 	r.list = append(r.list, sec)
 }
 
-func (r *ranking) Pop() any {
+func (r *sectionHeap) Pop() any {
 	last := len(r.list) - 1
 	sec := r.list[last]
 	r.list = slices.Delete(r.list, last, last+1)

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -71,7 +70,7 @@ func (l *Loader) Salvage(index uint64) (*Store, error) {
 
 // canSalvage reports whether the history is a thinned one of level 2, and all files are wanted.
 func (l *Loader) canSalvage() bool {
-	return l.meta.complete > 0 && !l.meta.level3 && (l.restore == nil || l.restore.Omit == nil)
+	return l.meta.complete > 0 && l.meta.level == 2 && (l.restore == nil || l.restore.Omit == nil)
 }
 
 // takeVersions returns all versions as the records had them, in the order in which they
@@ -96,10 +95,6 @@ func (l *Loader) takeVersions() []*Event {
 	all = append(all, l.excluded...)
 	slices.SortFunc(all, compareChanges)
 	return all
-}
-
-func compareChanges(a, b *Event) int {
-	return cmp.Or(cmp.Compare(a.Rev, b.Rev), cmp.Compare(a.ordinal, b.ordinal))
 }
 
 // rebuild returns a store with the given versions and a shorter history, or nil if they
@@ -131,6 +126,9 @@ func (l *Loader) rebuild(versions []*Event, index uint64) (s *Store, proven bool
 	replacesThinned := func(e *Event) bool { return bases[e.path] != nil && bases[e.path].Rev <= m.complete }
 	proven = m.hash == l.meta.hash && (whole || !slices.ContainsFunc(recent, replacesThinned))
 
+	for _, e := range kept {
+		e.base = e.Rev <= m.oldest
+	}
 	again := NewLoader()
 	again.clientRecords = l.clientRecords
 	if again.addMeta(metaRecordKey(), m.record()) != nil || again.Link(kept) != nil {

@@ -1,0 +1,159 @@
+package store
+
+import (
+	"encoding/binary"
+	"fmt"
+	"iter"
+	"slices"
+)
+
+// The record of a horizon has its rev and its time, as uvarints. At level 4, each directory whose
+// gone is set has one. The path of the root is empty.
+
+// horizonRecord is a horizon at the time of a Capture. value is nil if there was none.
+type horizonRecord struct{ key, value []byte }
+
+// savedHorizon returns the horizon in the record of path, and reports whether there is one.
+func (s *Store) savedHorizon(path string) (horizon, bool) {
+	if s.level < 4 {
+		return s.sectionHorizon(path)
+	}
+	if n := s.nodes[path]; n != nil && n.dir != nil {
+		return n.dir.gone, n.dir.gone.rev > 0
+	}
+	return horizon{}, false
+}
+
+// horizonPaths yields the paths that have a record of a horizon.
+func (s *Store) horizonPaths(yield func(string) bool) {
+	if s.sections != nil {
+		for name := range s.sections.byName {
+			if !yield(name) {
+				return
+			}
+		}
+	}
+	if s.goneDirs > 0 {
+		for path, n := range s.nodes {
+			if n.dir != nil && n.dir.gone.rev > 0 && !yield(path) {
+				return
+			}
+		}
+	}
+}
+
+// horizonRecords returns the records of the given paths, in key order.
+func (s *Store) horizonRecords(paths iter.Seq[string]) (list []horizonRecord) {
+	for _, path := range slices.Sorted(paths) {
+		r := horizonRecord{key: append([]byte{horizonKey}, path...)}
+		if h, ok := s.savedHorizon(path); ok {
+			r.value = binary.AppendUvarint(r.value, uint64(h.rev))
+			r.value = binary.AppendUvarint(r.value, uint64(h.time))
+			r.value = seal(r.key, r.value)
+		}
+		list = append(list, r)
+	}
+	return list
+}
+
+// touchHorizon marks the record of a horizon as changed. hasRecord may be false only if there
+// is none so far.
+func (u *unsaved) touchHorizon(path string, hasRecord bool) {
+	if u.horizons == nil {
+		u.horizons = map[string]bool{}
+	}
+	if _, ok := u.horizons[path]; !ok {
+		u.horizons[path] = hasRecord
+	}
+}
+
+// removeHorizon marks the record of a horizon as deleted. One that was never saved leaves no trace,
+// so short-lived directories don't pile up between two Captures.
+func (u *unsaved) removeHorizon(path string) {
+	u.touchHorizon(path, true)
+	if !u.horizons[path] {
+		delete(u.horizons, path)
+	}
+}
+
+// goneRecord is gone of a directory, as a Loader has read it.
+type goneRecord struct {
+	path string
+	horizon
+}
+
+// addHorizon adds the record of a horizon. It returns the reason why it is invalid, or "".
+func (l *Loader) addHorizon(key, value []byte) string {
+	path := string(key[1:])
+	value, sealed := unseal(key, value)
+	d := decoder{b: value}
+	h := horizon{rev: d.int63(), time: d.int63()}
+	switch {
+	case l.meta.level < 3:
+		return "it needs level 3"
+	case !sealed:
+		return "its hash is wrong"
+	case d.bad || len(d.b) > 0:
+		return "it does not decode"
+	case h.rev > l.meta.newest.rev || h.rev == 0 && l.meta.level >= 4:
+		return "its history is out of range"
+	}
+	h.rev += l.shift()
+	if l.meta.level == 3 {
+		return l.addSection(path, h)
+	}
+	l.gone = append(l.gone, goneRecord{path, h})
+	return ""
+}
+
+// linkDeleted adds e, a base that is a deletion, to the tree. n is the node at its path, or nil.
+func (l *Loader) linkDeleted(n *node, e *Event) *node {
+	if n == nil {
+		n = l.s.addNode(e.path)
+	}
+	e.path = n.path
+	n.push(e)
+	l.s.countVersion(n, e)
+	l.deleted = append(l.deleted, n)
+	// Directories that only have deleted entries are in no list yet.
+	for kid := n; kid.parent != nil && !kid.exists(); kid = kid.parent {
+		kid.parent.dir.deleted.remove(kid)
+		kid.parent.dir.deleted.insert(kid)
+	}
+	return n
+}
+
+// finishGone gives the directories their horizons, when the tree is complete. A restore may have
+// excluded all that kept a directory or a deleted file in the tree. Its parent then takes over.
+func (l *Loader) finishGone() error {
+	s := l.s
+	for _, r := range l.gone {
+		n := s.nearest(r.path)
+		if l.restore == nil && (n.path != r.path || n.dir == nil) {
+			return fmt.Errorf("%w: %q has a horizon, but is no directory", ErrDamaged, r.path)
+		}
+		if n.dir == nil {
+			n = n.parent
+		}
+		s.markGone(n, r.horizon)
+	}
+	for _, n := range l.deleted {
+		if len(n.past) > 0 {
+			continue
+		}
+		if l.restore == nil {
+			return fmt.Errorf("%w: no version follows the deletion of %q", ErrDamaged, n.path)
+		}
+		s.markDeleted(n, n.head)
+		s.removeOldest(n)
+	}
+	for _, n := range s.nodes {
+		if n.dir != nil {
+			n.dir.trim(n.dir.lost.rev)
+		}
+	}
+	if l.restore != nil && s.floorTime == 0 {
+		s.floorTime = s.timeAfter(s.oldest)
+	}
+	return nil
+}

@@ -1,0 +1,167 @@
+package store
+
+import (
+	"math/bits"
+	"slices"
+)
+
+// ranking finds the largest share among the children of a directory, by one measure.
+//
+// Many small entries must not push out a slightly larger one: 50,000 finished jobs, with two
+// changes each, would leave no room for a setting with three. So entries that are deleted, or have
+// only been created, form crowds of similar size. A crowd competes as one entry, and loses its
+// oldest member first.
+type ranking struct {
+	by      int
+	classes []*class // in no particular order; none is empty
+}
+
+// class is a crowd, or all entries that are in none.
+type class struct {
+	id    int    // 0 for the entries that are in no crowd
+	total int64  // of the sizes
+	list  []rank // a heap, whose first entry loses next
+}
+
+// rank is a share in a class. It has copies of the fields that order it, which saves most visits
+// to the shares.
+type rank struct {
+	size, last int64
+	share      *share
+}
+
+func (c *class) isCrowd() bool { return c.id != 0 }
+
+// classID returns the id of the class to which sh belongs. Sizes are similar if they are between
+// the same powers of two.
+func (sh *share) classID() int {
+	if sh.replaces > 0 && sh.node.exists() {
+		return 0
+	}
+	return bits.Len64(uint64(sh.size[byBytes]))*64 + bits.Len64(uint64(sh.replaces))
+}
+
+// rank returns sh as its class orders it.
+func (sh *share) rank(by int) rank {
+	r := rank{sh.size[by], sh.last, sh}
+	if d := sh.node.dir; d != nil {
+		r.last = max(r.last, d.lost.rev) // a Loader doesn't see the changes that were dropped
+	}
+	return r
+}
+
+// ranking returns the ranking of the children of sh. Most directories never need one.
+func (sh *share) ranking(by int) *ranking {
+	if sh.rankings[by] == nil {
+		sh.rankings[by] = &ranking{by: by}
+		for kid := sh.first; kid != nil; kid = kid.next {
+			sh.rankings[by].place(kid)
+		}
+	}
+	return sh.rankings[by]
+}
+
+// largest returns the class whose first entry loses next.
+func (r *ranking) largest() *class {
+	best := r.classes[0]
+	for _, c := range r.classes[1:] {
+		if c.size() > best.size() || c.size() == best.size() && c.id > best.id {
+			best = c
+		}
+	}
+	return best
+}
+
+// size returns the size with which c competes.
+func (c *class) size() int64 {
+	if c.isCrowd() {
+		return c.total
+	}
+	return c.list[0].size
+}
+
+// place moves sh to its place after it has changed. An empty share has none.
+func (r *ranking) place(sh *share) {
+	id := sh.classID()
+	if c := sh.class[r.by]; c != nil && (c.id != id || sh.empty()) {
+		r.remove(c, sh)
+	}
+	if sh.empty() {
+		return
+	}
+	if sh.class[r.by] == nil {
+		r.add(id, sh)
+	}
+	c := sh.class[r.by]
+	i := int(sh.index[r.by])
+	if now := sh.rank(r.by); now != c.list[i] {
+		c.total += now.size - c.list[i].size
+		c.fix(r.by, i, now)
+	}
+}
+
+// add gives sh an empty rank at the end of the class with the given id.
+func (r *ranking) add(id int, sh *share) {
+	i := slices.IndexFunc(r.classes, func(c *class) bool { return c.id == id })
+	if i < 0 {
+		i = len(r.classes)
+		r.classes = append(r.classes, &class{id: id})
+	}
+	c := r.classes[i]
+	sh.class[r.by] = c
+	sh.index[r.by] = int32(len(c.list))
+	c.list = append(c.list, rank{})
+}
+
+// remove removes sh from its class c.
+func (r *ranking) remove(c *class, sh *share) {
+	i := int(sh.index[r.by])
+	sh.class[r.by] = nil
+	c.total -= c.list[i].size
+	end := len(c.list) - 1
+	moved := c.list[end]
+	c.list = fit(slices.Delete(c.list, end, end+1))
+	if i < end {
+		c.fix(r.by, i, moved)
+	}
+	if end == 0 {
+		r.classes = slices.DeleteFunc(r.classes, func(other *class) bool { return other == c })
+	}
+}
+
+// before reports whether a loses before b: the larger one, then the older one. In a crowd,
+// only age counts.
+func (c *class) before(a, b *rank) bool {
+	switch {
+	case a.size != b.size && !c.isCrowd():
+		return a.size > b.size
+	case a.last != b.last:
+		return a.last < b.last
+	}
+	return a.share.node.path < b.share.node.path
+}
+
+// fix replaces the rank at i with r, and moves it up or down the heap. It is heap.Fix without
+// an interface, since every write to a full history calls it for each directory above.
+func (c *class) fix(by, i int, r rank) {
+	list := c.list
+	fillFrom := func(k int) {
+		list[i] = list[k]
+		list[i].share.index[by] = int32(i)
+		i = k
+	}
+	for i > 0 && c.before(&r, &list[(i-1)/2]) {
+		fillFrom((i - 1) / 2)
+	}
+	for k := 2*i + 1; k < len(list); k = 2*i + 1 {
+		if k+1 < len(list) && c.before(&list[k+1], &list[k]) {
+			k++
+		}
+		if !c.before(&list[k], &r) {
+			break
+		}
+		fillFrom(k)
+	}
+	list[i] = r
+	r.share.index[by] = int32(i)
+}
