@@ -74,7 +74,7 @@ func (s *Server) revs(v state.View, pattern string, limits bool) (*doozerpb.RevR
 		return nil, err
 	}
 	m := &doozerpb.RevResponse{Rev: v.Rev(), Oldest: reach.Oldest, OldestTime: reach.Time}
-	if s.machine.Level3() {
+	if s.machine.Level() >= 3 {
 		m.MaxTxnBytes = int64(s.limits.MaxCommand)
 	}
 	if limits {

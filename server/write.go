@@ -290,8 +290,8 @@ func (s *Server) buildCommand(cmd *store.Command, r *wire.Request, permit access
 		}
 	}
 	permit.Sign(cmd)
-	cmd.UseReserve = s.machine.Level3() && mayUseReserve(cmd)
-	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: s.limits.MaxValue, MaxCommand: s.limits.MaxCommand, Level3: true}))
+	cmd.UseReserve = s.machine.Level() >= 3 && mayUseReserve(cmd)
+	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: s.limits.MaxValue, MaxCommand: s.limits.MaxCommand, Level: store.NewestLevel}))
 }
 
 // maxDelay returns how long r, a write with the given timeout, may wait for others

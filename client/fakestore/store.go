@@ -46,7 +46,7 @@ type Counts struct {
 
 // New returns an empty store with the default settings of a node.
 func New() *Store {
-	s := &Store{stamp: time.Now, tree: store.NewLevel3(), all: store.Below("/"), waiters: make(map[*waiter]bool)}
+	s := &Store{stamp: time.Now, tree: store.NewAt(store.NewestLevel), all: store.Below("/"), waiters: make(map[*waiter]bool)}
 	_, _ = s.command(&store.Command{Kind: store.Configure, Config: &store.Config{Epoch: 1, Volatile: livestate.SessionGlob()}})
 	return s
 }
@@ -208,7 +208,7 @@ func (s *Store) apply(author string, t client.Txn) (int64, error) {
 	for _, op := range t.Do {
 		c.Ops = append(c.Ops, store.Op{Path: op.Path, Value: op.Value, Del: op.Del})
 	}
-	if err := c.Validate(store.Options{Level3: true}); err != nil {
+	if err := c.Validate(store.Options{Level: store.NewestLevel}); err != nil {
 		return 0, err
 	}
 	s.mu.Lock()

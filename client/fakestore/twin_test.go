@@ -310,6 +310,7 @@ func TestTwinWindow(t *testing.T) {
 	withPlayers(t, 1, func(t *testing.T, st *Store, fake, node *player) {
 		play(t, fake, node, func(p *player) {
 			p.set("/a", "1")
+			p.set("/a", "2")
 			p.set("/d/2", "2")
 			p.set("/d/1", "3")
 			p.set("/d/gone", "4")

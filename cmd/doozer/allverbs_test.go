@@ -198,7 +198,7 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "cluster remove a", Status: 2, Stderr: `.*a is the last node that answers: all data would be lost.*`},
 		{Line: "cluster remove none", Status: 2, Stderr: `.*there is no node "none".*\n`},
 		{Line: "cluster swap a a", Status: 2}, {Line: "cluster keep a", Stderr: `.*nothing was written\n`},
-		{Line: "cluster level 3", Stderr: `.*nothing was written\n`},
+		{Line: "cluster level 4", Stderr: `.*nothing was written\n`},
 		{Line: "cluster level 999", Status: 2, Stderr: `.*node a speaks up to level.*\n`},
 		{Line: "cluster level x", Status: 64}, // TestRealCluster has more
 		{Line: "access add x --token", Status: 2, Stderr: `.*this cluster has no keys.*`},

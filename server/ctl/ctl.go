@@ -86,14 +86,9 @@ const (
 func Level(st *store.Store) int { return levelIn(st, levelFile) }
 
 // levelInEffect returns the level whose rules the store follows. It is lower than Level
-// if a doozerd without level 3 has restored an archive from after the raise: that
-// program copies the file, but doesn't switch the rules. Another write of the file does.
-func levelInEffect(st *store.Store) int {
-	if st.Level3() {
-		return Level(st)
-	}
-	return min(Level(st), 2)
-}
+// if an older doozerd has restored an archive from after the raise: that program copies
+// the file, but doesn't switch the rules. Another write of the file does.
+func levelInEffect(st *store.Store) int { return min(Level(st), st.Level()) }
 
 // levelIn reads a level from a file. A missing file means 1.
 func levelIn(st *store.Store, path string) int {

@@ -83,8 +83,8 @@ func TestRaiseAfterOldRestore(t *testing.T) {
 		{Path: Path(1, "name"), Value: []byte("a")},
 		{Path: Path(1, SpeaksField), Value: []byte("3")},
 	}}
-	if r, _ := st.Apply(1, 2, register.Append(nil)); r.Err != nil || Level(st) != 3 || st.Level3() {
-		t.Fatalf("Apply: %v, Level = %d, Level3 = %v, want success, 3 and false", r.Err, Level(st), st.Level3())
+	if r, _ := st.Apply(1, 2, register.Append(nil)); r.Err != nil || Level(st) != 3 || st.Level() != 2 {
+		t.Fatalf("Apply: %v, Level = %d, the store has %d, want success, 3 and 2", r.Err, Level(st), st.Level())
 	}
 	raise := func() *store.Command {
 		w := NewWishes(Nodes(st), nil, nil)
@@ -96,8 +96,8 @@ func TestRaiseAfterOldRestore(t *testing.T) {
 	if got := LevelReminder(st); !strings.Contains(got, "doozer cluster level 3") {
 		t.Errorf("reminder %q, want one for level 3", got)
 	}
-	if r, _ := st.Apply(2, 3, raise().Append(nil)); r.Err != nil || !st.Level3() {
-		t.Fatalf("the raise: %v, Level3 = %v, want success and true", r.Err, st.Level3())
+	if r, _ := st.Apply(2, 3, raise().Append(nil)); r.Err != nil || st.Level() != 3 {
+		t.Fatalf("the raise: %v, level %d, want success and 3", r.Err, st.Level())
 	}
 	if ops, reminder := raise().Ops, LevelReminder(st); len(ops) > 0 || reminder != "" {
 		t.Errorf("a second raise writes %v, and the reminder is %q, want neither", ops, reminder)

@@ -129,8 +129,8 @@ func Begin(st *store.Store, name string, o *Origin, now int64) (checkpoint.Meta,
 		{Path: "/ctl/cluster/id", Value: []byte(hex.EncodeToString(c.ClusterID[:]))},
 		{Path: "/ctl/cluster/epoch", Value: []byte(strconv.FormatUint(c.Epoch, 10))},
 	}
-	if st.Level3() { // the restored rev may be from before the raise
-		ops = append(ops, store.Op{Path: store.LevelFile, Value: []byte("3")})
+	if level := st.Level(); level >= 3 { // the restored rev may be from before the raise
+		ops = append(ops, store.Op{Path: store.LevelFile, Value: []byte(strconv.Itoa(level))})
 	}
 	if o != nil && len(o.Rivals) > 0 {
 		ops = append(ops, store.Op{Path: formerFile, Value: []byte(strings.Join(o.Rivals, "\n") + "\n")})

@@ -37,7 +37,7 @@ func fixEtcdKeys(st *store.Store, node string) (leases int) {
 		case m.Key == nil:
 		case m.Lease != 0:
 			end(e)
-		case m.Version > 1 && !st.Level3(): // at level 3, the store has raised it
+		case m.Version > 1 && st.Level() < 3: // from level 3 on, the store has raised it
 			m.Created += st.Raised()
 			replay(st, node, etcdfile.Message("a restore", m), store.Op{Path: e.Path(), Value: e.Value()})
 		}

@@ -115,7 +115,7 @@ func TestFirstDifference(t *testing.T) {
 		value                 string
 	}
 	build := func(writes ...write) *store.Store {
-		st := store.NewLevel3()
+		st := store.NewAt(store.NewestLevel)
 		for _, w := range writes {
 			c := store.Command{Kind: store.Write, Author: w.author, Message: w.message, Ops: []store.Op{{Path: w.path, Value: []byte(w.value)}}}
 			if err := st.Replay(w.rev, w.time, &c); err != nil {

@@ -79,7 +79,7 @@ type Machine struct {
 	// These are copies from st for readers that don't hold mu. They are updated before
 	// any watch receives the changes.
 	rev     atomic.Int64
-	level3  atomic.Bool
+	level   atomic.Int64
 	crowded atomic.Bool
 	rules   atomic.Pointer[access.Table]
 	cluster atomic.Pointer[Cluster]
@@ -163,7 +163,7 @@ func (m *Machine) setStore(st *store.Store) {
 // publishCopies updates the copies from st. The caller holds mu, or m is not
 // shared yet.
 func (m *Machine) publishCopies() {
-	m.level3.Store(m.st.Level3())
+	m.level.Store(int64(m.st.Level()))
 	m.crowded.Store(m.st.Crowded())
 	m.rev.Store(m.st.Rev())
 	if m.rules.Load().Rev() != m.st.Rules() {
@@ -248,8 +248,13 @@ func (m *Machine) Cluster() *Cluster { return m.cluster.Load() }
 // Rev returns the last applied rev.
 func (m *Machine) Rev() int64 { return m.rev.Load() }
 
-// Level3 reports whether the state has level 3.
-func (m *Machine) Level3() bool { return m.level3.Load() }
+// Level returns the result of store.Store.Level for the last applied state.
+func (m *Machine) Level() int { return int(m.level.Load()) }
+
+// Level3 reports whether the state has at least level 3.
+//
+// Deprecated: Use Level.
+func (m *Machine) Level3() bool { return m.Level() >= 3 }
 
 // Crowded returns the result of store.Store.Crowded for the last applied state.
 func (m *Machine) Crowded() bool { return m.crowded.Load() }

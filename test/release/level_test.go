@@ -17,7 +17,7 @@ import (
 func raiseLevel(t *testing.T, uri string, now programs) {
 	t.Helper()
 	cluster.Eventually(t, cluster.RecoverLimit, "the level rises", func() (bool, string) {
-		got := play(t, uri, now, "doozer cluster level 3 2>&1")
+		got := play(t, uri, now, "doozer cluster level 4 2>&1")
 		return got.status == 0, got.output
 	})
 }
@@ -65,10 +65,10 @@ func TestOlderProgramsAtLevel3(t *testing.T) {
 	waitArchived(t, now, archive, 1)
 
 	// A node may be ready before it has published its level.
-	cluster.Eventually(t, cluster.RecoverLimit, "the node speaks level 3", func() (bool, string) {
+	cluster.Eventually(t, cluster.RecoverLimit, "the node speaks level 4", func() (bool, string) {
 		id := c.Status()[n.Name].ID
 		f, err := cl.Get(testContext(t), ctl.Path(id, ctl.SpeaksField))
-		return string(f.Value) == "3", fmt.Sprintf("%q, %v", f.Value, err)
+		return string(f.Value) == "4", fmt.Sprintf("%q, %v", f.Value, err)
 	})
 	stop(t, n)
 	raiseLevel(t, c.URI(), now)

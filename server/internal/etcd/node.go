@@ -87,7 +87,7 @@ type position struct {
 func (s *Server) currentPosition() (position, error) {
 	var p position
 	err := s.view(func(st *store.Store) *store.Error {
-		p = position{oldest: st.Reach(allKeys).Oldest, rev: st.Rev(), level3: st.Level3(), fileCount: st.Files(), size: st.Size()}
+		p = position{oldest: st.Reach(allKeys).Oldest, rev: st.Rev(), level3: st.Level() >= 3, fileCount: st.Files(), size: st.Size()}
 		return nil
 	})
 	return p, err

@@ -106,7 +106,7 @@ func (a *attempt) begin() error {
 	err := a.ctx.Err()
 	switch {
 	case err != nil:
-	case a.iso == locked && !a.cfg.State.Level3():
+	case a.iso == locked && a.cfg.State.Level() < 3:
 		err = a.takeRangeLock()
 	case a.iso >= latest:
 		err = a.sync()

@@ -47,7 +47,7 @@ func (s *Server) execute(ctx context.Context, r *pb.TxnRequest, streamed bool) (
 		iso = local
 	case proto.Size(r) > maxRequest:
 		return nil, rpctypes.ErrGRPCRequestTooLarge
-	case !s.cfg.State.Level3():
+	case s.cfg.State.Level() < 3:
 		endTurn, err := s.turns.take(ctx, slices.Concat(e.puts, e.dels)[0].key)
 		if err != nil {
 			return nil, err

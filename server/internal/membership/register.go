@@ -172,9 +172,9 @@ func (r *registrar) publish(ctx context.Context, want map[string]string) error {
 // number for all formats on disk, in the log and between nodes, and for their
 // meaning. Nodes write in the format of the cluster's level. An operator raises the
 // level when all nodes support the next one; until then, each node can return to
-// the previous version. To introduce a format, increase NewestLevel, and write the
-// format only from that level on.
-const NewestLevel = 3 // all older levels are supported too
+// the previous version. To introduce a format, increase store.NewestLevel, and write
+// the format only from that level on.
+const NewestLevel = store.NewestLevel // all older levels are supported too
 
 // logMove logs changes of the addresses that this node advertises.
 func (m *Member) logMove() {

@@ -58,8 +58,9 @@ func (t *trust) authorize(h *peerpb.Hello, by credentials.AuthInfo) error {
 	}
 	// Such a node stops at the entry that raised the level. But if it needs a snapshot, it
 	// would never get there.
-	if t.machine.Level3() && h.GetLevel() < 3 {
-		return fmt.Errorf("the cluster has level 3, and node %s speaks up to level 2: use a newer doozerd than %s", h.GetName(), h.GetVersion())
+	if level, speaks := t.machine.Level(), max(2, int(h.GetLevel())); speaks < level {
+		return fmt.Errorf("the cluster has level %d, and node %s speaks up to level %d: use a newer doozerd than %s",
+			level, h.GetName(), speaks, h.GetVersion())
 	}
 	isNew := t.clusterID() == nil // before checkPeer, because the id may arrive meanwhile
 	err := t.checkPeer(h.GetFrom(), h.GetName(), h.GetIncarnation(), h.GetPast(), t.transport.Incoming(h.GetFrom()))
