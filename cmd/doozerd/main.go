@@ -135,9 +135,7 @@ func (p *program) serve(flags *pflag.FlagSet) error {
 		}
 	}
 	p.cfg.Version = version()
-	stored := boot.CheckpointSize(p.cfg.DataDir)
-	useHugePages(stored)
-	gc := tuneGC(p.env, stored)
+	gc := tuneGC(p.env, boot.CheckpointSize(p.cfg.DataDir))
 	defer gc.stop()
 	p.cfg.OnCaughtUp = gc.started
 	n, err := p.start()
