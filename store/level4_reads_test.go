@@ -57,7 +57,9 @@ func (t *trial) answered(err *Error, rev, oldest int64) bool {
 	return true
 }
 
-func (t *trial) isVolatile(path string) bool { return t.volatile && strings.HasPrefix(path, volatileDir) }
+func (t *trial) isVolatile(path string) bool {
+	return t.volatile && strings.HasPrefix(path, volatileDir)
+}
 
 // same reports whether got is the right answer. That of a volatile file may be too old.
 func (t *trial) same(got, want entry) bool {

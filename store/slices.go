@@ -21,14 +21,14 @@ func fit[T any](list []T) []T {
 // cutFront returns list without its first n elements.
 //
 // A slice hides how much of its array lies before it. So cutFront copies the rest whenever its
-// capacity falls below a power of two.
+// capacity falls to a power of two.
 func cutFront[T any](list []T, n int) []T {
 	clear(list[:n])
 	rest := list[n:]
 	switch {
 	case len(rest) == 0:
 		return nil
-	case cap(list) > minFit && bits.Len(uint(cap(rest))) < bits.Len(uint(cap(list))):
+	case cap(list) > minFit && bits.Len(uint(cap(rest)-1)) < bits.Len(uint(cap(list)-1)):
 		return slices.Clone(rest)
 	}
 	return fit(rest)
