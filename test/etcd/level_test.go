@@ -11,7 +11,7 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// TestVersionsThroughRaise puts a key at both levels. Its version must count on.
+// TestVersionsThroughRaise puts a key at each level. Its version must count on.
 func TestVersionsThroughRaise(t *testing.T) {
 	o := doozertest.Options{Etcd: true, Configure: func(cfg *boot.Config) { cfg.Level = 2 }}
 	doozertest.Run(t, o, func(t *testing.T, c *doozertest.Cluster) {
@@ -21,8 +21,8 @@ func TestVersionsThroughRaise(t *testing.T) {
 		for version := int64(2); version <= 5; version++ {
 			_, err := cli.Put(limited(t), "/k", "v")
 			check(t, err)
-			if version == 3 {
-				_, err := c.Client().WishMembers(limited(t), client.MembersWish{Level: 3})
+			if version == 3 || version == 4 {
+				_, err := c.Client().WishMembers(limited(t), client.MembersWish{Level: int(version)})
 				check(t, err)
 			}
 			res, err := cli.Get(limited(t), "/k")

@@ -24,7 +24,7 @@ type race struct {
 }
 
 // Some requests depend on a range or a lease having no new key. Puts at all ports race against
-// them: at level 2, while the level is raised, and at level 3.
+// them: at level 2, while the level is raised, and at level 4.
 func TestRaces(t *testing.T) {
 	rounds := 20
 	if need.AtLeast(need.Long) {
@@ -54,7 +54,7 @@ func TestRaces(t *testing.T) {
 					if n == rounds/2 {
 						db := c.Client()
 						g.Go(func() error {
-							_, err := db.WishMembers(ctx, client.MembersWish{Level: 3})
+							_, err := db.WishMembers(ctx, client.MembersWish{Level: 4})
 							return err
 						})
 					}

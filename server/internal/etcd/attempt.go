@@ -132,7 +132,7 @@ func (a *attempt) key(key []byte) (*mvccpb.KeyValue, error) {
 // lookUp is like key for any dependence. What the outcome doesn't depend on may have changed by
 // the time of the commit.
 func (a *attempt) lookUp(key []byte, d dependence) (*mvccpb.KeyValue, error) {
-	if d == onContents || !a.level3 {
+	if d == onContents || a.level < 3 {
 		return a.key(key)
 	}
 	kv, err := a.keyAt(a.ctx, key, a.rev)
@@ -176,7 +176,7 @@ func (a *attempt) write(c change) {
 func (a *attempt) change(c change) error {
 	a.write(c)
 	old := c.old.GetLease()
-	if old == c.lease && !a.level3 {
+	if old == c.lease && a.level < 3 {
 		return nil // the key has a condition, so c.old is exact
 	}
 	if c.lease != 0 {
@@ -198,7 +198,7 @@ func (a *attempt) change(c change) error {
 func (a *attempt) list(id int64, key []byte) error {
 	path := etcdfile.LeasedKey(id, key)
 	entry, err := a.fileAt(a.ctx, path, a.rev)
-	if entry == nil || a.listing == addToLists || !a.level3 {
+	if entry == nil || a.listing == addToLists || a.level < 3 {
 		a.ops = append(a.ops, client.SetOp(path, key))
 	} else {
 		a.present = append(a.present, path)
@@ -206,8 +206,8 @@ func (a *attempt) list(id int64, key []byte) error {
 	return err
 }
 
-// compacted returns the oldest revision that clients may ask for. Before the first
-// compaction that is -1, as in etcd.
+// compacted returns the revision of the last compaction. Before the first one that is -1, as in
+// etcd.
 func (a *attempt) compacted() (int64, error) {
 	f, err := a.file(etcdfile.Compacted)
 	rev := int64(-1)
@@ -215,8 +215,19 @@ func (a *attempt) compacted() (int64, error) {
 		rev, _ = strconv.ParseInt(string(f.Value), 10, 64)
 		rev = min(rev, f.Rev) // the file may be a copy from another cluster
 	}
-	if a.oldest > 0 {
-		rev = max(rev, a.oldest+1) // an event needs the rev before it
-	}
 	return rev, err
+}
+
+// firstRevs returns the oldest revisions at which clients may read the keys, and start to watch
+// them. Other keys may reach further back, or less far.
+func (a *attempt) firstRevs(keys keyRange) (read, watch int64, err error) {
+	compacted, err := a.compacted()
+	if err != nil {
+		return 0, 0, err
+	}
+	oldest, err := a.oldestOf(keys)
+	if oldest == 0 {
+		return compacted, compacted, err
+	}
+	return max(compacted, oldest), max(compacted, oldest+1), err
 }

@@ -18,7 +18,7 @@ func (a *attempt) commit() (int64, error) {
 	for _, path := range slices.Concat(a.exist, a.present) {
 		cmd.Conds = append(cmd.Conds, unchanged(path, math.MaxInt64))
 	}
-	if !a.level3 {
+	if a.level < 3 {
 		return a.commitAtLevel2(cmd)
 	}
 	for path, f := range a.files {
@@ -51,7 +51,7 @@ func (a *attempt) propose(cmd *store.Command) (int64, error) {
 }
 
 func (a *attempt) checkSize(cmd *store.Command) error {
-	if len(cmd.Message) > store.MaxMessage && a.level3 {
+	if len(cmd.Message) > store.MaxMessage && a.level >= 3 {
 		return errTooManyMixedLeases
 	}
 	if len(cmd.Message) > store.MaxMessage || max(len(cmd.Ops), len(cmd.Conds)) > a.maxParts() {
@@ -65,7 +65,7 @@ func (a *attempt) checkSize(cmd *store.Command) error {
 
 // maxParts returns the number of operations, and of conditions, that a commit can have.
 func (a *attempt) maxParts() int {
-	if a.level3 {
+	if a.level >= 3 {
 		return store.MaxTxnParts
 	}
 	return store.MaxOps
@@ -73,7 +73,7 @@ func (a *attempt) maxParts() int {
 
 // tooManyChanges returns the error for a commit with more than maxParts.
 func (a *attempt) tooManyChanges() error {
-	if a.level3 {
+	if a.level >= 3 {
 		return errTooManyChanges
 	}
 	return errNeedsLevel3

@@ -16,7 +16,7 @@ import (
 // runAtLevels is like run, for one node at each level.
 func runAtLevels(t *testing.T, f func(t *testing.T, c *doozertest.Cluster, e *caller, level int)) {
 	t.Parallel()
-	for _, level := range []int{2, 3} {
+	for _, level := range []int{2, 3, 4} {
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			o := doozertest.Options{Configure: func(cfg *boot.Config) { cfg.Level = level }}
 			run(t, o, func(t *testing.T, c *doozertest.Cluster, e *caller) { f(t, c, e, level) })

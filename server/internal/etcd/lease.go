@@ -171,7 +171,7 @@ func (s *Server) LeaseGrant(ctx context.Context, r *pb.LeaseGrantRequest) (*pb.L
 // LeaseKeepAlive implements the Lease service. It renews many leases at a time, and
 // responds in order.
 func (s *Server) LeaseKeepAlive(out pb.Lease_LeaseKeepAliveServer) error {
-	return relay(s, out, func(st *stream[pb.LeaseKeepAliveResponse], requests <-chan *pb.LeaseKeepAliveRequest) {
+	return relay(s, out, 0, func(st *stream[pb.LeaseKeepAliveResponse], requests <-chan *pb.LeaseKeepAliveRequest) {
 		var g errgroup.Group
 		g.SetLimit(maxParallel)
 		sent := make(chan struct{}) // closed when the previous response was sent

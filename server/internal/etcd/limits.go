@@ -73,6 +73,9 @@ const (
 	// sendTimeout is the time after which a stream or response that the client does not
 	// read is ended. Clients resume their watches.
 	sendTimeout = 30 * time.Second
+	// farewellTimeout is the time for which a stream of watches may delay the stop of the server,
+	// to prepare them for another node.
+	farewellTimeout = 250 * time.Millisecond
 	// idleTimeout is the time after which an idle HTTP connection is closed.
 	idleTimeout = 2 * time.Minute
 	// maxHeader is the size of a request's headers, and of the body of a request that

@@ -11,21 +11,15 @@ import (
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
-// followNode updates the term and the horizon at every probeEvery, until ctx is done. If the node
+// followNode updates the term at every probeEvery, until ctx is done. If the node
 // has had a confirmation meanwhile, it also revokes the leases that have expired.
 func (s *Server) followNode(ctx context.Context) {
 	revocations := semaphore.NewWeighted(maxParallel)
-	oldest := int64(-1) // of the previous round
 	confirmed := s.cfg.Fresh.Confirmed()
 	for sleep.For(ctx, probeEvery) == nil {
-		p, err := s.currentPosition()
-		if err != nil {
+		if s.checkQuarantine() != nil {
 			continue
 		}
-		if oldest >= 0 && p.oldest > oldest {
-			s.horizon.Store((p.oldest + p.rev + 1) / 2)
-		}
-		oldest = p.oldest
 		s.term.Store(s.cfg.Raft().Term)
 		if latest := s.cfg.Fresh.Confirmed(); !latest.Equal(confirmed) {
 			confirmed = latest

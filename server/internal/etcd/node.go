@@ -79,18 +79,32 @@ var allKeys, _ = store.CompileGlob(etcdfile.KeyDir + "**")
 
 // position describes the node's state at one moment.
 type position struct {
-	oldest, rev     int64 // the keys can be read at these revs, and at all between them
-	level3          bool
+	rev             int64
+	level           int
 	fileCount, size int64 // of the whole store
 }
 
 func (s *Server) currentPosition() (position, error) {
 	var p position
 	err := s.view(func(st *store.Store) *store.Error {
-		p = position{oldest: st.Reach(allKeys).Oldest, rev: st.Rev(), level3: st.Level() >= 3, fileCount: st.Files(), size: st.Size()}
+		p = position{rev: st.Rev(), level: st.Level(), fileCount: st.Files(), size: st.Size()}
 		return nil
 	})
 	return p, err
+}
+
+// oldestOf returns the oldest rev at which the keys can be read. The history has their changes
+// after it.
+func (s *Server) oldestOf(keys keyRange) (oldest int64, err error) {
+	g, err := store.CompileGlob(keys.glob())
+	if err != nil {
+		return 0, err
+	}
+	err = s.view(func(st *store.Store) *store.Error {
+		oldest = st.Reach(g).Oldest
+		return nil
+	})
+	return oldest, err
 }
 
 // fileAt returns a file at a rev that the node has, or nil if it is missing. The caller must

@@ -19,7 +19,7 @@ func (t *txn) get(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 		return nil, rpctypes.ErrGRPCFutureRev
 	}
 	if r.Revision > 0 {
-		oldest, err := t.compacted()
+		oldest, _, err := t.firstRevs(keyRange{r.Key, r.RangeEnd})
 		if err != nil {
 			return nil, err
 		}

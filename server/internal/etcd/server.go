@@ -94,9 +94,6 @@ type Server struct {
 
 	watchMu    sync.Mutex // guards watchUsage
 	watchUsage usage
-	// horizon is the middle of the history when it last dropped a rev, or 0. Earlier revs
-	// will be dropped next.
-	horizon atomic.Int64
 
 	requests   *prometheus.CounterVec
 	watchGauge prometheus.Gauge

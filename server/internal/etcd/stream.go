@@ -52,7 +52,8 @@ func (st *stream[Res]) sendWith(res *Res, grant *quota.Grant) {
 // relay runs serve for a call, and sends its responses. requests is closed when the client
 // has no more of them, or the call ends. relay returns when serve does, or when the call
 // fails. A blocked Recv returns only after that, so it is Stop that waits for the goroutines.
-func relay[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], serve func(st *stream[Res], requests <-chan *Req)) error {
+// When the server stops, serve has the time grace for its last responses.
+func relay[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], grace time.Duration, serve func(*stream[Res], <-chan *Req)) error {
 	st := &stream[Res]{out: make(chan outgoing[Res])}
 	st.ctx, st.fail = context.WithCancelCause(quota.WithReservation(call.Context(), nil)) // it belongs to this goroutine
 	defer st.fail(nil)
@@ -78,7 +79,8 @@ func relay[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], ser
 		defer close(done)
 		serve(st, requests)
 	})
-	var check <-chan time.Time
+	stopping := s.serving.Done()
+	var check, stopped <-chan time.Time
 	if requiresLeader(st.ctx) {
 		check = time.Tick(time.Second)
 	}
@@ -96,7 +98,10 @@ func relay[Req, Res any](s *Server, call grpc.BidiStreamingServer[Req, Res], ser
 			if s.lacksLeader() {
 				return rpctypes.ErrGRPCNoLeader
 			}
-		case <-s.serving.Done():
+		case <-stopping:
+			stopping = nil
+			stopped = time.After(grace)
+		case <-stopped:
 			return rpctypes.ErrGRPCStopped
 		case <-st.ctx.Done():
 			return context.Cause(st.ctx)

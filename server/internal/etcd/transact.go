@@ -161,7 +161,7 @@ func (a *attempt) prepareRetry(cause error) (strategy, error) {
 func (a *attempt) afterConflict(c *conflict) (strategy, error) {
 	next := a.strategy
 	next.conflicts++
-	if !a.level3 {
+	if a.level < 3 {
 		next.iso = max(a.iso, latest)
 		if c.path == etcdfile.Lock && a.iso != locked {
 			a.awaitUnlock(a.ctx, c.rev)

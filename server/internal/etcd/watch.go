@@ -61,7 +61,7 @@ type watch struct {
 
 // Watch implements the Watch service.
 func (s *Server) Watch(out pb.Watch_WatchServer) error {
-	err := relay(s, out, func(st *stream[pb.WatchResponse], requests <-chan *pb.WatchRequest) {
+	err := relay(s, out, farewellTimeout, func(st *stream[pb.WatchResponse], requests <-chan *pb.WatchRequest) {
 		ws := &watchStream{
 			Server:  s,
 			stream:  st,
@@ -91,6 +91,10 @@ func (ws *watchStream) serve(requests <-chan *pb.WatchRequest) {
 		case <-tick:
 			ws.notifyIdle()
 		case <-ws.ended:
+		case <-ws.serving.Done():
+			ws.prepareResume()
+			ws.fail(rpctypes.ErrGRPCStopped)
+			return
 		case <-ws.ctx.Done():
 			return
 		}
@@ -128,6 +132,23 @@ func (ws *watchStream) notifyIdle() {
 	}
 }
 
+// prepareResume reports the progress of the watches that could not resume at another node.
+//
+// A client resumes a watch after the last rev that it received. The history may have dropped that
+// rev, although no key of the watch has changed. At level 4, that happens only to a missing key
+// or a part of a name, in a directory where other keys come and go.
+//
+// No other watch gets a response that it has not asked for: some clients crash if one has no events.
+func (ws *watchStream) prepareResume() {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for _, w := range ws.watches {
+		if oldest, _ := ws.oldestOf(w.keys); w.told < oldest && oldest < w.next {
+			ws.respond(w, w.next-1, &pb.WatchResponse{}, nil)
+		}
+	}
+}
+
 // create starts a watch. As in etcd, that needs no majority.
 func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 	w := &watch{WatchCreateRequest: r, keys: keyRange{r.Key, r.RangeEnd}}
@@ -142,7 +163,7 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 		permit = a.permit
 		refusal = mayRead(a.permit, w.keys)
 		if r.StartRevision > 0 {
-			oldest, err = a.compacted()
+			_, oldest, err = a.firstRevs(w.keys)
 		}
 		return err
 	})
@@ -274,10 +295,6 @@ func (ws *watchStream) broken(w *watch, err error) {
 }
 
 // deliver advances w to rev, and sends the events of that rev. grant covers their memory, or is nil.
-//
-// A client resumes a watch after the last rev that it received. If the history has dropped that
-// rev, the watch is lost, even if none of its keys has changed. So a watch that has been quiet
-// for half of the history gets a progress notification, whether it has asked for them or not.
 func (ws *watchStream) deliver(w *watch, rev int64, events []*mvccpb.Event, grant *quota.Grant) {
 	if ws.watches[w.WatchId] != w {
 		return
@@ -291,9 +308,6 @@ func (ws *watchStream) deliver(w *watch, rev int64, events []*mvccpb.Event, gran
 		ws.respond(w, rev, &pb.WatchResponse{Events: events[:n], Fragment: n < len(events)}, grant)
 		events = events[n:]
 		w.active = true
-	}
-	if horizon := ws.horizon.Load(); w.told < horizon && horizon <= rev {
-		ws.respond(w, rev, &pb.WatchResponse{}, nil)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/doozertest"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
+	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	"github.com/doozer-store/doozer/server/boot"
 )
@@ -25,14 +26,11 @@ func (e *caller) watchFrom(dir string, rev int64) pb.Watch_WatchClient {
 	return w
 }
 
-// wantsEvent checks the key of the next event of w. It skips progress notifications.
+// wantsEvent checks the key of the next event of w.
 func (e *caller) wantsEvent(w pb.Watch_WatchClient, key string) {
 	e.Helper()
 	res := must(w.Recv())
-	for len(res.Events) == 0 && !res.Canceled {
-		res = must(w.Recv())
-	}
-	if res.Canceled || string(res.Events[0].Kv.Key) != key {
+	if len(res.Events) == 0 || string(res.Events[0].Kv.Key) != key {
 		e.Fatalf("Recv: %v, want an event of %s", res, key)
 	}
 }
@@ -69,35 +67,58 @@ func TestStreamForEachWatch(t *testing.T) {
 	})
 }
 
-// TestQuietWatch resumes a watch after a crash. Other keys have filled the history meanwhile.
-func TestQuietWatch(t *testing.T) {
+// runWithHistory is like run, for a node with a short history. fill overflows that with keys that
+// come and go, and whose names begin with prefix.
+func runWithHistory(t *testing.T, level int, f func(t *testing.T, c *doozertest.Cluster, e *caller, fill func(*caller, string))) {
 	const history = 100
-	for _, level := range []int{2, 3} {
-		o := doozertest.Options{Configure: func(c *boot.Config) {
-			c.Level = level
-			c.History = history
-		}}
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			run(t, o, func(t *testing.T, c *doozertest.Cluster, e *caller) {
-				fill := func() {
-					for i := range 3 * history {
-						e.mustPut(numbered("/other", i), "", 0)
-						time.Sleep(40 * time.Millisecond)
-					}
-					time.Sleep(3 * time.Second)
+	o := doozertest.Options{Configure: func(c *boot.Config) {
+		c.Level = level
+		c.History = history
+	}}
+	fill := func(e *caller, prefix string) {
+		for i := range history {
+			key := fmt.Sprint(prefix, i)
+			e.mustPut(key, "", 0)
+			must(e.DeleteRange(e.ctx, &pb.DeleteRangeRequest{Key: []byte(key)}))
+		}
+		time.Sleep(3 * time.Second) // quiet watches advance
+	}
+	run(t, o, func(t *testing.T, c *doozertest.Cluster, e *caller) { f(t, c, e.withDeadline(), fill) })
+}
+
+// TestQuietWatch resumes a watch after its node has ended. Other keys have filled the history
+// meanwhile. Only a watch that would otherwise be lost may get a response without events.
+func TestQuietWatch(t *testing.T) {
+	for _, row := range []struct {
+		name      string
+		level     int
+		exists    bool // the directory of the watch has a key
+		end       func(*doozertest.Node)
+		responses int
+	}{
+		{"level 2, stop", 2, true, (*doozertest.Node).Stop, 1},
+		{"level 3, stop", 3, true, (*doozertest.Node).Stop, 1},
+		{"level 4, stop", 4, true, (*doozertest.Node).Stop, 0},
+		{"level 4, crash", 4, true, (*doozertest.Node).Crash, 0},
+		{"level 4, stop, no key", 4, false, (*doozertest.Node).Stop, 1},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			runWithHistory(t, row.level, func(t *testing.T, c *doozertest.Cluster, e *caller, fill func(*caller, string)) {
+				if row.exists {
+					e.mustPut("/d/first", "", 0)
 				}
 				w, created := e.watch("/d")
-				time.Sleep(3 * time.Second)
-				e.mustPut("/d/first", "", 0)
-				if res := must(w.Recv()); len(res.Events) == 0 {
-					t.Errorf("Recv before the history is full: %v, want only events", res)
-				}
-				fill()
+				fill(e, "/other")
 				node := c.Nodes()[0]
-				node.Crash()
+				row.end(node)
 				told := created.Header.Revision
+				responses := 0
 				for res, err := w.Recv(); err == nil; res, err = w.Recv() {
 					told = res.Header.Revision
+					responses++
+				}
+				if responses != row.responses {
+					t.Errorf("the watch got %d responses, want %d", responses, row.responses)
 				}
 				node.Restart()
 				node.WaitReady()
@@ -106,13 +127,42 @@ func TestQuietWatch(t *testing.T) {
 				e.wants("deleting /d/", e.deleteBelow("/d"), nil)
 				e.wantsEvent(e.watchFrom("/d", told+1), "/d/brief")
 
-				fill()
+				fill(e, "/d/")
 				if res := must(e.watchFrom("/d", told+1).Recv()); res.CompactRevision == 0 {
 					t.Errorf("Recv after the history has dropped changes: %v, want a compaction", res)
 				}
 			})
 		})
 	}
+}
+
+// TestReachOfRange reads the past of a quiet key and of its busy neighbors.
+func TestReachOfRange(t *testing.T) {
+	runWithHistory(t, 4, func(t *testing.T, _ *doozertest.Cluster, e *caller, fill func(*caller, string)) {
+		e.mustPut("/app/limit", "10", 0)
+		rev := e.get("/app/limit").ModRevision
+		e.mustPut("/app/limit", "9999", 0)
+		fill(e, "/app/job")
+		res := must(e.Range(e.ctx, &pb.RangeRequest{Key: []byte("/app/limit"), Revision: rev}))
+		if len(res.Kvs) != 1 || string(res.Kvs[0].Value) != "10" {
+			t.Errorf("the quiet key at %d: %v, want 10", rev, res.Kvs)
+		}
+		all := &pb.RangeRequest{Key: below("/app").Key, RangeEnd: below("/app").RangeEnd, Revision: rev}
+		put := &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: []byte("/never")}}}
+		get := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: all}}
+		e.wants("its directory", errOf(e.Txn(e.ctx, &pb.TxnRequest{Success: []*pb.RequestOp{put, get}})), rpctypes.ErrGRPCCompacted)
+		if kv := e.get("/never"); kv != nil {
+			t.Errorf("the failed transaction has written %v", kv)
+		}
+
+		first := must(e.watchFrom("/app", rev).Recv()).CompactRevision
+		if res := must(e.watchFrom("/app", first).Recv()); len(res.Events) == 0 {
+			t.Errorf("a watch from the compact revision %d: %v, want events", first, res)
+		}
+		must(e.Compact(e.ctx, &pb.CompactionRequest{Revision: rev + 1}))
+		_, err := e.Range(e.ctx, &pb.RangeRequest{Key: []byte("/app/limit"), Revision: rev})
+		e.wants("the quiet key after a compaction", err, rpctypes.ErrGRPCCompacted)
+	})
 }
 
 func TestWatchWithoutMajority(t *testing.T) {

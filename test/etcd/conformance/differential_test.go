@@ -67,7 +67,7 @@ func TestDifferential(t *testing.T) {
 	need.Tier(t, need.All)
 	t.Parallel()
 	const epochSize = 100
-	seeds, total := 3, 3000
+	seeds, total := 4, 4000
 	if need.AtLeast(need.Long) {
 		seeds, total = 12, 60_000
 	}

@@ -15,25 +15,23 @@ type levels string
 const (
 	level2 levels = "level 2"
 	level3 levels = "level 3"
-	raised levels = "raised" // level 2 until the middle of the test
+	level4 levels = "level 4"
+	raised levels = "raised" // level 2 until the middle of the test, and then 4
 )
 
-var allLevels = []levels{raised, level3, level2}
+var allLevels = []levels{raised, level4, level3, level2}
 
 // options returns the options of a cluster at its first level.
 func (l levels) options() doozertest.Options {
-	o := doozertest.Options{Nodes: 3, Etcd: true}
-	if l != level3 {
-		o.Configure = func(cfg *boot.Config) { cfg.Level = 2 }
-	}
-	return o
+	first := map[levels]int{raised: 2, level2: 2, level3: 3, level4: 4}[l]
+	return doozertest.Options{Nodes: 3, Etcd: true, Configure: func(cfg *boot.Config) { cfg.Level = first }}
 }
 
-// raise raises the level to 3. It may run on any goroutine.
+// raise raises the level to 4. It may run on any goroutine.
 func raise(t *testing.T, db *client.Client) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	if _, err := db.WishMembers(ctx, client.MembersWish{Level: 3}); err != nil {
+	if _, err := db.WishMembers(ctx, client.MembersWish{Level: 4}); err != nil {
 		t.Errorf("raising the level: %v", err)
 	}
 }
