@@ -141,8 +141,11 @@ func (c *class) before(a, b *rank) bool {
 	return a.share.node.path < b.share.node.path
 }
 
-// fix replaces the rank at i with r, and moves it up or down the heap. It is heap.Fix without
-// an interface, since every write to a full history calls it for each directory above.
+// fanout is the number of children of an entry in a heap. Each level that a rank moves touches
+// another share, so a flat heap misses the cache less often.
+const fanout = 8
+
+// fix replaces the rank at i with r, and moves it up or down the heap.
 func (c *class) fix(by, i int, r rank) {
 	list := c.list
 	fillFrom := func(k int) {
@@ -150,17 +153,20 @@ func (c *class) fix(by, i int, r rank) {
 		list[i].share.index[by] = int32(i)
 		i = k
 	}
-	for i > 0 && c.before(&r, &list[(i-1)/2]) {
-		fillFrom((i - 1) / 2)
+	for i > 0 && c.before(&r, &list[(i-1)/fanout]) {
+		fillFrom((i - 1) / fanout)
 	}
-	for k := 2*i + 1; k < len(list); k = 2*i + 1 {
-		if k+1 < len(list) && c.before(&list[k+1], &list[k]) {
-			k++
+	for first := fanout*i + 1; first < len(list); first = fanout*i + 1 {
+		best := first
+		for k := first + 1; k < min(first+fanout, len(list)); k++ {
+			if c.before(&list[k], &list[best]) {
+				best = k
+			}
 		}
-		if !c.before(&list[k], &r) {
+		if !c.before(&list[best], &r) {
 			break
 		}
-		fillFrom(k)
+		fillFrom(best)
 	}
 	list[i] = r
 	r.share.index[by] = int32(i)
