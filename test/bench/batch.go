@@ -147,7 +147,8 @@ func (b *batch) run(ready barriers) error {
 	servers := newSystem(b.Servers)
 	var links network
 	defer links.close()
-	if b.Group == distantGroup {
+	delay := map[string]time.Duration{distantGroup: peerDelay, remoteGroup: remoteDelay}[b.Group]
+	if delay > 0 {
 		servers.(raftSystem).use(&links)
 	}
 	defer servers.stop()
@@ -162,7 +163,7 @@ func (b *batch) run(ready barriers) error {
 		}
 		return err
 	}
-	links.delayPeers()
+	links.delayPeers(delay)
 	for i := range b.Steps {
 		t := &b.Steps[i]
 		if b.Profile != "" {

@@ -84,23 +84,28 @@ func parseComparison(args []string) (*comparison, error) {
 	if len(c.rows) == 0 {
 		return nil, fmt.Errorf("-rows: no name matches %q; see -list", *rows)
 	}
-	if c.docs != "" && (len(c.rows) < len(allRows) && !c.onlyPort() || !c.withEtcd || c.profile != "") {
-		return nil, errors.New("-docs needs all rows or all port- rows, with etcd and without -profile")
+	if c.docs != "" && (len(c.rows) < len(allRows) && c.onlyPart() == "" || !c.withEtcd || c.profile != "") {
+		return nil, errors.New("-docs needs all rows, all latency- rows or all port- rows, with etcd and without -profile")
 	}
 	if c.together && (c.withEtcd || *revs == "") {
 		return nil, errors.New("-together needs -revs and -etcd=false")
 	}
-	if !*redis && (c.docs == "" || c.onlyPort()) {
+	if !*redis && (c.docs == "" || c.onlyPart() != "") {
 		c.trials = 0
 	}
 	c.revs = strings.FieldsFunc(*revs, func(r rune) bool { return r == ',' })
 	return c, nil
 }
 
-// onlyPort reports whether c has all of the etcd port's rows and no others.
-func (c *comparison) onlyPort() bool {
-	port := slices.DeleteFunc(slices.Clone(allRows), func(r row) bool { return r.part != portPart })
-	return slices.EqualFunc(c.rows, port, func(a, b row) bool { return a.name == b.name })
+// onlyPart returns the one of separateParts of which c has all rows and no others, or "".
+func (c *comparison) onlyPart() string {
+	for _, part := range separateParts {
+		rows := slices.DeleteFunc(slices.Clone(allRows), func(r row) bool { return r.part != part })
+		if slices.EqualFunc(c.rows, rows, func(a, b row) bool { return a.name == b.name }) {
+			return part
+		}
+	}
+	return ""
 }
 
 // run measures and prints the table. It returns an error if a row of this tree or of
@@ -149,7 +154,7 @@ func (c *comparison) run() error {
 		redisErr = c.measureRedis()
 	}
 	fmt.Printf("\n%s, commit %s, in %v\n", c.Machine, c.Revision, time.Since(c.Started).Round(time.Second))
-	for _, table := range []string{c.table(mainPart), c.table(morePart), c.table(portPart), c.redisTable()} {
+	for _, table := range []string{c.table(mainPart), c.table(morePart), c.table(latencyPart), c.table(portPart), c.redisTable()} {
 		if table != "" {
 			fmt.Print("\n", table)
 		}

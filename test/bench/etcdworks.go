@@ -26,9 +26,9 @@ const (
 // distantGroup is the group of works whose servers are peerDelay apart.
 const distantGroup = "distant"
 
-func (n *network) delayPeers() {
+func (n *network) delayPeers(delay time.Duration) {
 	for _, l := range n.peerLinks() {
-		l.Delay(proxy.Both, peerDelay)
+		l.Delay(proxy.Both, delay)
 	}
 }
 

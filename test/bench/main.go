@@ -42,6 +42,7 @@ type options struct {
 	profiles string // directory for the profiles of the current work
 
 	many      *fileSet  // see manyFiles
+	steady    *fileSet  // nil until it is loaded
 	loadFiles *fileSet  // the files that throughput work reads and writes
 	progress  *progress // of the run
 }

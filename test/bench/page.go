@@ -64,9 +64,9 @@ func renderPage(dir string, block blockFunc) (string, error) {
 }
 
 // block is the blockFunc of the table. It replaces all its blocks, so that they never mix
-// two runs. The block of the etcd port names its own run, and can be replaced alone.
+// two runs. The exceptions are separateParts.
 func (c *comparison) block(name, old string) (string, bool) {
-	if c.onlyPort() && name != portPart {
+	if part := c.onlyPart(); part != "" && name != part {
 		return old, true
 	}
 	run := wrap("", fmt.Sprintf("Commit %s beside etcd %s, built with %s. Machine: %s.",
@@ -78,7 +78,7 @@ func (c *comparison) block(name, old string) (string, bool) {
 		return run, true
 	case mainPart, morePart:
 		return c.table(name), true
-	case portPart:
+	case latencyPart, portPart:
 		return c.table(name) + "\n" + run, true
 	case "redis":
 		return c.redisTable() + "\n" + wrap("", c.redisMethod()), true

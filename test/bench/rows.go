@@ -17,7 +17,10 @@ type row struct {
 }
 
 // The parts of the table.
-const mainPart, morePart, portPart = "main", "more", "port"
+const mainPart, morePart, latencyPart, portPart = "main", "more", "latency", "port"
+
+// separateParts name their own run, so they can be replaced alone.
+var separateParts = []string{latencyPart, portPart}
 
 // largeValue is the size of large values, and largeFiles the number of their files.
 const largeValue, largeFiles = 64 << 10, 128
@@ -50,6 +53,10 @@ var (
 
 	idlers = &work{name: "programs", group: "programs", do: idlePrograms}
 
+	steady       = &work{name: "steady", group: "steady", do: steadyAlone}
+	steadyBackup = &work{name: "steady-backup", group: "steady", do: steadyWithBackup}
+	remote       = &work{name: "remote", group: remoteGroup, do: remoteReads}
+
 	prefixDeletes = etcdWork("prefixes", "ranges", etcdClients.deletePrefixes)
 	largeDelete   = etcdWork("delete", "ranges", etcdClients.deleteMany)
 	paging        = etcdWork("pages", "ranges", etcdClients.readPages)
@@ -58,7 +65,7 @@ var (
 	tableWorks = []*work{
 		get64, get1000, getHTTP, list64, set64, set1000, setHTTP, events, getLarge, setLarge,
 		getAlone, getFirst, setAlone, setOne, locks, killed, frozen, stored, backups, idlers,
-		prefixDeletes, largeDelete, paging, rivals,
+		steady, steadyBackup, remote, prefixDeletes, largeDelete, paging, rivals,
 	}
 )
 
@@ -100,6 +107,13 @@ var allRows = []row{
 	{"tls-get", "gets/s with keys and TLS, 64 callers", get64, "ops/s", "doozer-keys", etcdSecure, morePart},
 	{"kill", "outage after kill -9 of the leader, ms", killed, "outage p50 ms", "doozer", etcdSpread, morePart},
 	{"hang", "outage after the leader hangs, ms", frozen, "outage p50 ms", "doozer", etcdSpread, morePart},
+
+	{"latency-p99", "1,000 calls/s on a million files: p99, ms", steady, "p99 ms", "doozer", etcdLeader, latencyPart},
+	{"latency-max", "the slowest call, ms", steady, "max ms", "doozer", etcdLeader, latencyPart},
+	{"latency-backup-p99", "the same during a backup: p99, ms", steadyBackup, "p99 ms", "doozer", etcdLeader, latencyPart},
+	{"latency-backup-max", "the slowest call during a backup, ms", steadyBackup, "max ms", "doozer", etcdLeader, latencyPart},
+	{"latency-leader", "60 ms between nodes: a get at the leader, ms", remote, "leader ms", "doozer", etcdLeader, latencyPart},
+	{"latency-follower", "a get at a follower, ms", remote, "follower ms", "doozer", etcdLeader, latencyPart},
 
 	{"port-put", "puts/s, 64 callers", set64, "ops/s", "doozer-etcd", etcdBoth, portPart},
 	{"port-get", "gets/s, 64 callers", get64, "ops/s", "doozer-etcd", etcdBoth, portPart},
