@@ -68,8 +68,7 @@ higher-tiers = /(examples/(barrier|flags|once|queue|redisring|registry|sequence)
 # the machine idle.
 overlap = $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3)
 
-# DOOZER_TEST_TIER selects the tests: see internal/testutil/need. Higher tiers run one
-# package at a time, because real processes have real deadlines. Some tests of the
+# DOOZER_TEST_TIER selects the tests: see internal/testutil/need. Some tests of the
 # first tier run sh and other standard commands, which a minimal PATH may lack.
 # test/etcd is a separate module. Only its top package is in the first tier.
 test: export PATH := $(PATH):/usr/bin:/bin
@@ -78,9 +77,23 @@ test:
 	$(GO) test -C test/etcd -vet=off .
 	@echo "More: 'make test-all' adds real processes, Redis, Python, Node.js, a browser and upgrades; 'make test-long' adds all drills, canaries and fuzzing."
 
+# Real processes have real deadlines, so the packages whose tests start nodes, Redis or a browser
+# run one at a time. They are recognized by the imports of their tests.
+starters = /(drill|drill/cluster|client/failover/redistest|internal/testutil/programs)
+with-imports = $(GO) list -e -f '{{.ImportPath}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ./...
+real-time = '/(cmd/doozerd|drill/cluster) | .*$(starters) '
+
+.PHONY: test-simulated test-real
 test-all: setup
-	DOOZER_TEST_TIER=2 $(GO) test -p 1 -timeout 20m ./...
-	DOOZER_TEST_TIER=2 $(GO) test -C test/etcd -timeout 20m ./conformance
+	$(MAKE) test-simulated test-real
+
+test-simulated test-real: export PATH := $(PATH):/usr/bin:/bin
+test-simulated:
+	DOOZER_TEST_TIER=2 $(GO) test -vet=off $(overlap) -timeout 20m $$($(with-imports) | grep -Ev $(real-time) | cut -d' ' -f1)
+	DOOZER_TEST_TIER=2 $(GO) test -C test/etcd -vet=off -timeout 20m ./conformance
+
+test-real:
+	DOOZER_TEST_TIER=2 $(GO) test -vet=off -p 1 -timeout 20m $$($(with-imports) | grep -E $(real-time) | cut -d' ' -f1)
 
 # It takes hours, so a part that fails doesn't keep the others from running.
 .PHONY: under-load long-tier long-etcd
@@ -101,6 +114,7 @@ long-etcd:
 # race detector skip themselves: see need.NoRace.
 concurrent = ./client/... ./consensus/... ./server/... ./internal/... ./cmd/...
 # By default, each process with the race detector sleeps for a second before it exits.
+race prebuild: export CGO_ENABLED = 1
 race: export GORACE ?= atexit_sleep_ms=0
 race:
 	$(GO) test -race -timeout 20m $(concurrent)
