@@ -196,6 +196,8 @@ func (s *NodeStatus) fill(res *doozerpb.StatusResponse) {
 	s.Age = time.Duration(h.GetAgeMs()) * time.Millisecond
 	s.DBSize, s.LogSize, s.DiskFree = res.GetDbSize(), res.GetLogSize(), res.GetDiskFree()
 	s.Files, s.Watchers, s.Clients = res.GetFiles(), res.GetWatchers(), res.GetClients()
+	f := res.GetFootprint()
+	s.Footprint = Footprint{f.GetSize(), f.GetHistory(), f.GetHistoryLimit()}
 	s.Version = res.GetVersion()
 	s.Started = timeOf(res.GetStarted())
 	s.Clock = timeOf(res.GetClock())

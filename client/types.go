@@ -177,6 +177,15 @@ type NodeStatus struct {
 	// Change is set by the leader only. It describes how the leader is changing the
 	// members, or what prevents a change. It is empty if no change is needed.
 	Change string
+	// Footprint is zero if the caller may not read all files, or the node is older.
+	Footprint Footprint
+}
+
+// Footprint is the memory of a store in bytes, as level 4 counts it. Below that level, it
+// shows what the raise will change.
+type Footprint struct {
+	Size                  int64 // of the current files and their directories
+	History, HistoryLimit int64
 }
 
 // CondKind is the kind of a condition.

@@ -171,6 +171,9 @@ func (c *Client) revs(ctx context.Context, glob string, opts ...ReadOption) (*do
 type DirLimit struct {
 	Dir         string // "/" is the whole store
 	Used, Limit int64
+	// CountsDirs reports whether Used includes the directories below Dir, as it does from
+	// level 4 on.
+	CountsDirs bool
 }
 
 // DirLimits returns the directories with a size limit in which the caller may write,
@@ -181,7 +184,7 @@ func (c *Client) DirLimits(ctx context.Context) (limits []DirLimit, err error) {
 	var res doozerpb.RevResponse
 	err = c.run(ctx, k, &doozerpb.RevRequest{Limits: true}, &res)
 	for _, l := range res.GetLimits() {
-		limits = append(limits, DirLimit{l.GetDir(), l.GetUsed(), l.GetLimit()})
+		limits = append(limits, DirLimit{l.GetDir(), l.GetUsed(), l.GetLimit(), l.GetCountsDirs()})
 	}
 	return limits, err
 }

@@ -379,7 +379,7 @@ func (x WatchResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchResponse_Kind.Descriptor instead.
 func (WatchResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{39, 0}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{40, 0}
 }
 
 // Header is part of every response. On Do, each message has one header.
@@ -2329,10 +2329,12 @@ func (x *RevResponse) GetMaxTxnBytes() int64 {
 // DirLimit is the size of a directory and its limit, in bytes. The directory / is the
 // whole store.
 type DirLimit struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Dir           string                 `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
-	Used          int64                  `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
-	Limit         int64                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Dir   string                 `protobuf:"bytes,1,opt,name=dir,proto3" json:"dir,omitempty"`
+	Used  int64                  `protobuf:"varint,2,opt,name=used,proto3" json:"used,omitempty"`
+	Limit int64                  `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	// The directories below dir count as used too, as they do from level 4 on.
+	CountsDirs    bool `protobuf:"varint,4,opt,name=counts_dirs,json=countsDirs,proto3" json:"counts_dirs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2386,6 +2388,13 @@ func (x *DirLimit) GetLimit() int64 {
 		return x.Limit
 	}
 	return 0
+}
+
+func (x *DirLimit) GetCountsDirs() bool {
+	if x != nil {
+		return x.CountsDirs
+	}
+	return false
 }
 
 // AwaitRequest waits until there are no older files: files that match glob and
@@ -3074,7 +3083,9 @@ type StatusResponse struct {
 	// Free bytes on the disk of the data directory. 0 if unknown.
 	DiskFree int64 `protobuf:"varint,22,opt,name=disk_free,json=diskFree,proto3" json:"disk_free,omitempty"`
 	// The node's clock in nanoseconds since 1970. 0 from older nodes.
-	Clock         int64 `protobuf:"varint,23,opt,name=clock,proto3" json:"clock,omitempty"`
+	Clock int64 `protobuf:"varint,23,opt,name=clock,proto3" json:"clock,omitempty"`
+	// Missing if the caller may not read all files, and from older nodes.
+	Footprint     *Footprint `protobuf:"bytes,24,opt,name=footprint,proto3" json:"footprint,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3270,6 +3281,75 @@ func (x *StatusResponse) GetClock() int64 {
 	return 0
 }
 
+func (x *StatusResponse) GetFootprint() *Footprint {
+	if x != nil {
+		return x.Footprint
+	}
+	return nil
+}
+
+// Footprint is the memory of a store in bytes, as level 4 counts it, at any level.
+type Footprint struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The current files and their directories.
+	Size          int64 `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`
+	History       int64 `protobuf:"varint,2,opt,name=history,proto3" json:"history,omitempty"`
+	HistoryLimit  int64 `protobuf:"varint,3,opt,name=history_limit,json=historyLimit,proto3" json:"history_limit,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Footprint) Reset() {
+	*x = Footprint{}
+	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Footprint) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Footprint) ProtoMessage() {}
+
+func (x *Footprint) ProtoReflect() protoreflect.Message {
+	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
+func (*Footprint) Descriptor() ([]byte, []int) {
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *Footprint) GetSize() int64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *Footprint) GetHistory() int64 {
+	if x != nil {
+		return x.History
+	}
+	return 0
+}
+
+func (x *Footprint) GetHistoryLimit() int64 {
+	if x != nil {
+		return x.HistoryLimit
+	}
+	return 0
+}
+
 type WatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Glob  string                 `protobuf:"bytes,1,opt,name=glob,proto3" json:"glob,omitempty"`
@@ -3298,7 +3378,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3310,7 +3390,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3323,7 +3403,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{38}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WatchRequest) GetGlob() string {
@@ -3396,7 +3476,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3408,7 +3488,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3421,7 +3501,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{39}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WatchResponse) GetHeader() *Header {
@@ -3488,7 +3568,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3500,7 +3580,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3513,7 +3593,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{40}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Request) GetTag() uint64 {
@@ -3747,7 +3827,7 @@ type Response struct {
 
 func (x *Response) Reset() {
 	*x = Response{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3759,7 +3839,7 @@ func (x *Response) String() string {
 func (*Response) ProtoMessage() {}
 
 func (x *Response) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3772,7 +3852,7 @@ func (x *Response) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Response.ProtoReflect.Descriptor instead.
 func (*Response) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{41}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Response) GetTag() uint64 {
@@ -3997,7 +4077,7 @@ type DoRequest struct {
 
 func (x *DoRequest) Reset() {
 	*x = DoRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4009,7 +4089,7 @@ func (x *DoRequest) String() string {
 func (*DoRequest) ProtoMessage() {}
 
 func (x *DoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4022,7 +4102,7 @@ func (x *DoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoRequest.ProtoReflect.Descriptor instead.
 func (*DoRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{42}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DoRequest) GetRequests() []*Request {
@@ -4045,7 +4125,7 @@ type DoResponse struct {
 
 func (x *DoResponse) Reset() {
 	*x = DoResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4057,7 +4137,7 @@ func (x *DoResponse) String() string {
 func (*DoResponse) ProtoMessage() {}
 
 func (x *DoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4070,7 +4150,7 @@ func (x *DoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoResponse.ProtoReflect.Descriptor instead.
 func (*DoResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{43}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DoResponse) GetHeader() *Header {
@@ -4106,7 +4186,7 @@ type WatchesRequest_Open struct {
 
 func (x *WatchesRequest_Open) Reset() {
 	*x = WatchesRequest_Open{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4118,7 +4198,7 @@ func (x *WatchesRequest_Open) String() string {
 func (*WatchesRequest_Open) ProtoMessage() {}
 
 func (x *WatchesRequest_Open) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4164,7 +4244,7 @@ type WatchesResponse_Told struct {
 
 func (x *WatchesResponse_Told) Reset() {
 	*x = WatchesResponse_Told{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[45]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4176,7 +4256,7 @@ func (x *WatchesResponse_Told) String() string {
 func (*WatchesResponse_Told) ProtoMessage() {}
 
 func (x *WatchesResponse_Told) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[45]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4413,11 +4493,13 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x06limits\x18\x04 \x03(\v2\x13.doozer.v1.DirLimitR\x06limits\x12\x1f\n" +
 	"\voldest_time\x18\x05 \x01(\x03R\n" +
 	"oldestTime\x12\"\n" +
-	"\rmax_txn_bytes\x18\x06 \x01(\x03R\vmaxTxnBytes\"F\n" +
+	"\rmax_txn_bytes\x18\x06 \x01(\x03R\vmaxTxnBytes\"g\n" +
 	"\bDirLimit\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x12\n" +
 	"\x04used\x18\x02 \x01(\x03R\x04used\x12\x14\n" +
-	"\x05limit\x18\x03 \x01(\x03R\x05limit\"\x9f\x01\n" +
+	"\x05limit\x18\x03 \x01(\x03R\x05limit\x12\x1f\n" +
+	"\vcounts_dirs\x18\x04 \x01(\bR\n" +
+	"countsDirs\"\x9f\x01\n" +
 	"\fAwaitRequest\x12\x12\n" +
 	"\x04glob\x18\x01 \x01(\tR\x04glob\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x03R\x06before\x124\n" +
@@ -4465,7 +4547,7 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\atrouble\x18\t \x01(\tR\atrouble\x12\x1b\n" +
 	"\tsilent_ms\x18\n" +
 	" \x01(\x04R\bsilentMs\x12\x10\n" +
-	"\x03web\x18\v \x01(\tR\x03web\"\xfd\x05\n" +
+	"\x03web\x18\v \x01(\tR\x03web\"\xb1\x06\n" +
 	"\x0eStatusResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x122\n" +
@@ -4492,13 +4574,18 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\awarning\x18\x14 \x01(\tR\awarning\x12\x16\n" +
 	"\x06change\x18\x15 \x01(\tR\x06change\x12\x1b\n" +
 	"\tdisk_free\x18\x16 \x01(\x03R\bdiskFree\x12\x14\n" +
-	"\x05clock\x18\x17 \x01(\x03R\x05clock\"<\n" +
+	"\x05clock\x18\x17 \x01(\x03R\x05clock\x122\n" +
+	"\tfootprint\x18\x18 \x01(\v2\x14.doozer.v1.FootprintR\tfootprint\"<\n" +
 	"\x04Role\x12\f\n" +
 	"\bFOLLOWER\x10\x00\x12\n" +
 	"\n" +
 	"\x06LEADER\x10\x01\x12\r\n" +
 	"\tCANDIDATE\x10\x02\x12\v\n" +
-	"\aLEARNER\x10\x03\"\xce\x01\n" +
+	"\aLEARNER\x10\x03\"^\n" +
+	"\tFootprint\x12\x12\n" +
+	"\x04size\x18\x01 \x01(\x03R\x04size\x12\x18\n" +
+	"\ahistory\x18\x02 \x01(\x03R\ahistory\x12#\n" +
+	"\rhistory_limit\x18\x03 \x01(\x03R\fhistoryLimit\"\xce\x01\n" +
 	"\fWatchRequest\x12\x12\n" +
 	"\x04glob\x18\x01 \x01(\tR\x04glob\x12\x12\n" +
 	"\x04from\x18\x02 \x01(\x03R\x04from\x12\x1a\n" +
@@ -4622,7 +4709,7 @@ func file_doozer_v1_doozer_proto_rawDescGZIP() []byte {
 }
 
 var file_doozer_v1_doozer_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_doozer_v1_doozer_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_doozer_v1_doozer_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_doozer_v1_doozer_proto_goTypes = []any{
 	(Code)(0),                    // 0: doozer.v1.Code
 	(If_Kind)(0),                 // 1: doozer.v1.If.Kind
@@ -4667,14 +4754,15 @@ var file_doozer_v1_doozer_proto_goTypes = []any{
 	(*StatusRequest)(nil),        // 40: doozer.v1.StatusRequest
 	(*Member)(nil),               // 41: doozer.v1.Member
 	(*StatusResponse)(nil),       // 42: doozer.v1.StatusResponse
-	(*WatchRequest)(nil),         // 43: doozer.v1.WatchRequest
-	(*WatchResponse)(nil),        // 44: doozer.v1.WatchResponse
-	(*Request)(nil),              // 45: doozer.v1.Request
-	(*Response)(nil),             // 46: doozer.v1.Response
-	(*DoRequest)(nil),            // 47: doozer.v1.DoRequest
-	(*DoResponse)(nil),           // 48: doozer.v1.DoResponse
-	(*WatchesRequest_Open)(nil),  // 49: doozer.v1.WatchesRequest.Open
-	(*WatchesResponse_Told)(nil), // 50: doozer.v1.WatchesResponse.Told
+	(*Footprint)(nil),            // 43: doozer.v1.Footprint
+	(*WatchRequest)(nil),         // 44: doozer.v1.WatchRequest
+	(*WatchResponse)(nil),        // 45: doozer.v1.WatchResponse
+	(*Request)(nil),              // 46: doozer.v1.Request
+	(*Response)(nil),             // 47: doozer.v1.Response
+	(*DoRequest)(nil),            // 48: doozer.v1.DoRequest
+	(*DoResponse)(nil),           // 49: doozer.v1.DoResponse
+	(*WatchesRequest_Open)(nil),  // 50: doozer.v1.WatchesRequest.Open
+	(*WatchesResponse_Told)(nil), // 51: doozer.v1.WatchesResponse.Told
 }
 var file_doozer_v1_doozer_proto_depIdxs = []int32{
 	0,  // 0: doozer.v1.Error.code:type_name -> doozer.v1.Code
@@ -4698,9 +4786,9 @@ var file_doozer_v1_doozer_proto_depIdxs = []int32{
 	9,  // 18: doozer.v1.StatResponse.file:type_name -> doozer.v1.File
 	5,  // 19: doozer.v1.ListResponse.header:type_name -> doozer.v1.Header
 	9,  // 20: doozer.v1.ListResponse.files:type_name -> doozer.v1.File
-	49, // 21: doozer.v1.WatchesRequest.open:type_name -> doozer.v1.WatchesRequest.Open
+	50, // 21: doozer.v1.WatchesRequest.open:type_name -> doozer.v1.WatchesRequest.Open
 	5,  // 22: doozer.v1.WatchesResponse.header:type_name -> doozer.v1.Header
-	50, // 23: doozer.v1.WatchesResponse.told:type_name -> doozer.v1.WatchesResponse.Told
+	51, // 23: doozer.v1.WatchesResponse.told:type_name -> doozer.v1.WatchesResponse.Told
 	5,  // 24: doozer.v1.LogResponse.header:type_name -> doozer.v1.Header
 	10, // 25: doozer.v1.LogResponse.events:type_name -> doozer.v1.Event
 	5,  // 26: doozer.v1.RevResponse.header:type_name -> doozer.v1.Header
@@ -4714,78 +4802,79 @@ var file_doozer_v1_doozer_proto_depIdxs = []int32{
 	5,  // 34: doozer.v1.StatusResponse.header:type_name -> doozer.v1.Header
 	3,  // 35: doozer.v1.StatusResponse.role:type_name -> doozer.v1.StatusResponse.Role
 	41, // 36: doozer.v1.StatusResponse.members:type_name -> doozer.v1.Member
-	5,  // 37: doozer.v1.WatchResponse.header:type_name -> doozer.v1.Header
-	4,  // 38: doozer.v1.WatchResponse.kind:type_name -> doozer.v1.WatchResponse.Kind
-	10, // 39: doozer.v1.WatchResponse.events:type_name -> doozer.v1.Event
-	11, // 40: doozer.v1.Request.get:type_name -> doozer.v1.GetRequest
-	13, // 41: doozer.v1.Request.set:type_name -> doozer.v1.SetRequest
-	15, // 42: doozer.v1.Request.del:type_name -> doozer.v1.DelRequest
-	19, // 43: doozer.v1.Request.txn:type_name -> doozer.v1.TxnRequest
-	21, // 44: doozer.v1.Request.stat:type_name -> doozer.v1.StatRequest
-	23, // 45: doozer.v1.Request.list:type_name -> doozer.v1.ListRequest
-	29, // 46: doozer.v1.Request.rev:type_name -> doozer.v1.RevRequest
-	34, // 47: doozer.v1.Request.self:type_name -> doozer.v1.SelfRequest
-	36, // 48: doozer.v1.Request.nop:type_name -> doozer.v1.NopRequest
-	38, // 49: doozer.v1.Request.register:type_name -> doozer.v1.RegisterRequest
-	40, // 50: doozer.v1.Request.status:type_name -> doozer.v1.StatusRequest
-	32, // 51: doozer.v1.Request.await:type_name -> doozer.v1.AwaitRequest
-	6,  // 52: doozer.v1.Response.error:type_name -> doozer.v1.Error
-	12, // 53: doozer.v1.Response.get:type_name -> doozer.v1.GetResponse
-	14, // 54: doozer.v1.Response.set:type_name -> doozer.v1.SetResponse
-	16, // 55: doozer.v1.Response.del:type_name -> doozer.v1.DelResponse
-	20, // 56: doozer.v1.Response.txn:type_name -> doozer.v1.TxnResponse
-	22, // 57: doozer.v1.Response.stat:type_name -> doozer.v1.StatResponse
-	24, // 58: doozer.v1.Response.list:type_name -> doozer.v1.ListResponse
-	30, // 59: doozer.v1.Response.rev:type_name -> doozer.v1.RevResponse
-	35, // 60: doozer.v1.Response.self:type_name -> doozer.v1.SelfResponse
-	37, // 61: doozer.v1.Response.nop:type_name -> doozer.v1.NopResponse
-	39, // 62: doozer.v1.Response.register:type_name -> doozer.v1.RegisterResponse
-	42, // 63: doozer.v1.Response.status:type_name -> doozer.v1.StatusResponse
-	33, // 64: doozer.v1.Response.await:type_name -> doozer.v1.AwaitResponse
-	45, // 65: doozer.v1.DoRequest.requests:type_name -> doozer.v1.Request
-	5,  // 66: doozer.v1.DoResponse.header:type_name -> doozer.v1.Header
-	46, // 67: doozer.v1.DoResponse.responses:type_name -> doozer.v1.Response
-	43, // 68: doozer.v1.WatchesRequest.Open.watch:type_name -> doozer.v1.WatchRequest
-	4,  // 69: doozer.v1.WatchesResponse.Told.kind:type_name -> doozer.v1.WatchResponse.Kind
-	10, // 70: doozer.v1.WatchesResponse.Told.events:type_name -> doozer.v1.Event
-	6,  // 71: doozer.v1.WatchesResponse.Told.error:type_name -> doozer.v1.Error
-	11, // 72: doozer.v1.Doozer.Get:input_type -> doozer.v1.GetRequest
-	13, // 73: doozer.v1.Doozer.Set:input_type -> doozer.v1.SetRequest
-	15, // 74: doozer.v1.Doozer.Del:input_type -> doozer.v1.DelRequest
-	19, // 75: doozer.v1.Doozer.Txn:input_type -> doozer.v1.TxnRequest
-	21, // 76: doozer.v1.Doozer.Stat:input_type -> doozer.v1.StatRequest
-	23, // 77: doozer.v1.Doozer.List:input_type -> doozer.v1.ListRequest
-	27, // 78: doozer.v1.Doozer.Log:input_type -> doozer.v1.LogRequest
-	29, // 79: doozer.v1.Doozer.Rev:input_type -> doozer.v1.RevRequest
-	32, // 80: doozer.v1.Doozer.Await:input_type -> doozer.v1.AwaitRequest
-	34, // 81: doozer.v1.Doozer.Self:input_type -> doozer.v1.SelfRequest
-	36, // 82: doozer.v1.Doozer.Nop:input_type -> doozer.v1.NopRequest
-	38, // 83: doozer.v1.Doozer.Register:input_type -> doozer.v1.RegisterRequest
-	40, // 84: doozer.v1.Doozer.Status:input_type -> doozer.v1.StatusRequest
-	43, // 85: doozer.v1.Doozer.Watch:input_type -> doozer.v1.WatchRequest
-	25, // 86: doozer.v1.Doozer.Watches:input_type -> doozer.v1.WatchesRequest
-	47, // 87: doozer.v1.Doozer.Do:input_type -> doozer.v1.DoRequest
-	12, // 88: doozer.v1.Doozer.Get:output_type -> doozer.v1.GetResponse
-	14, // 89: doozer.v1.Doozer.Set:output_type -> doozer.v1.SetResponse
-	16, // 90: doozer.v1.Doozer.Del:output_type -> doozer.v1.DelResponse
-	20, // 91: doozer.v1.Doozer.Txn:output_type -> doozer.v1.TxnResponse
-	22, // 92: doozer.v1.Doozer.Stat:output_type -> doozer.v1.StatResponse
-	24, // 93: doozer.v1.Doozer.List:output_type -> doozer.v1.ListResponse
-	28, // 94: doozer.v1.Doozer.Log:output_type -> doozer.v1.LogResponse
-	30, // 95: doozer.v1.Doozer.Rev:output_type -> doozer.v1.RevResponse
-	33, // 96: doozer.v1.Doozer.Await:output_type -> doozer.v1.AwaitResponse
-	35, // 97: doozer.v1.Doozer.Self:output_type -> doozer.v1.SelfResponse
-	37, // 98: doozer.v1.Doozer.Nop:output_type -> doozer.v1.NopResponse
-	39, // 99: doozer.v1.Doozer.Register:output_type -> doozer.v1.RegisterResponse
-	42, // 100: doozer.v1.Doozer.Status:output_type -> doozer.v1.StatusResponse
-	44, // 101: doozer.v1.Doozer.Watch:output_type -> doozer.v1.WatchResponse
-	26, // 102: doozer.v1.Doozer.Watches:output_type -> doozer.v1.WatchesResponse
-	48, // 103: doozer.v1.Doozer.Do:output_type -> doozer.v1.DoResponse
-	88, // [88:104] is the sub-list for method output_type
-	72, // [72:88] is the sub-list for method input_type
-	72, // [72:72] is the sub-list for extension type_name
-	72, // [72:72] is the sub-list for extension extendee
-	0,  // [0:72] is the sub-list for field type_name
+	43, // 37: doozer.v1.StatusResponse.footprint:type_name -> doozer.v1.Footprint
+	5,  // 38: doozer.v1.WatchResponse.header:type_name -> doozer.v1.Header
+	4,  // 39: doozer.v1.WatchResponse.kind:type_name -> doozer.v1.WatchResponse.Kind
+	10, // 40: doozer.v1.WatchResponse.events:type_name -> doozer.v1.Event
+	11, // 41: doozer.v1.Request.get:type_name -> doozer.v1.GetRequest
+	13, // 42: doozer.v1.Request.set:type_name -> doozer.v1.SetRequest
+	15, // 43: doozer.v1.Request.del:type_name -> doozer.v1.DelRequest
+	19, // 44: doozer.v1.Request.txn:type_name -> doozer.v1.TxnRequest
+	21, // 45: doozer.v1.Request.stat:type_name -> doozer.v1.StatRequest
+	23, // 46: doozer.v1.Request.list:type_name -> doozer.v1.ListRequest
+	29, // 47: doozer.v1.Request.rev:type_name -> doozer.v1.RevRequest
+	34, // 48: doozer.v1.Request.self:type_name -> doozer.v1.SelfRequest
+	36, // 49: doozer.v1.Request.nop:type_name -> doozer.v1.NopRequest
+	38, // 50: doozer.v1.Request.register:type_name -> doozer.v1.RegisterRequest
+	40, // 51: doozer.v1.Request.status:type_name -> doozer.v1.StatusRequest
+	32, // 52: doozer.v1.Request.await:type_name -> doozer.v1.AwaitRequest
+	6,  // 53: doozer.v1.Response.error:type_name -> doozer.v1.Error
+	12, // 54: doozer.v1.Response.get:type_name -> doozer.v1.GetResponse
+	14, // 55: doozer.v1.Response.set:type_name -> doozer.v1.SetResponse
+	16, // 56: doozer.v1.Response.del:type_name -> doozer.v1.DelResponse
+	20, // 57: doozer.v1.Response.txn:type_name -> doozer.v1.TxnResponse
+	22, // 58: doozer.v1.Response.stat:type_name -> doozer.v1.StatResponse
+	24, // 59: doozer.v1.Response.list:type_name -> doozer.v1.ListResponse
+	30, // 60: doozer.v1.Response.rev:type_name -> doozer.v1.RevResponse
+	35, // 61: doozer.v1.Response.self:type_name -> doozer.v1.SelfResponse
+	37, // 62: doozer.v1.Response.nop:type_name -> doozer.v1.NopResponse
+	39, // 63: doozer.v1.Response.register:type_name -> doozer.v1.RegisterResponse
+	42, // 64: doozer.v1.Response.status:type_name -> doozer.v1.StatusResponse
+	33, // 65: doozer.v1.Response.await:type_name -> doozer.v1.AwaitResponse
+	46, // 66: doozer.v1.DoRequest.requests:type_name -> doozer.v1.Request
+	5,  // 67: doozer.v1.DoResponse.header:type_name -> doozer.v1.Header
+	47, // 68: doozer.v1.DoResponse.responses:type_name -> doozer.v1.Response
+	44, // 69: doozer.v1.WatchesRequest.Open.watch:type_name -> doozer.v1.WatchRequest
+	4,  // 70: doozer.v1.WatchesResponse.Told.kind:type_name -> doozer.v1.WatchResponse.Kind
+	10, // 71: doozer.v1.WatchesResponse.Told.events:type_name -> doozer.v1.Event
+	6,  // 72: doozer.v1.WatchesResponse.Told.error:type_name -> doozer.v1.Error
+	11, // 73: doozer.v1.Doozer.Get:input_type -> doozer.v1.GetRequest
+	13, // 74: doozer.v1.Doozer.Set:input_type -> doozer.v1.SetRequest
+	15, // 75: doozer.v1.Doozer.Del:input_type -> doozer.v1.DelRequest
+	19, // 76: doozer.v1.Doozer.Txn:input_type -> doozer.v1.TxnRequest
+	21, // 77: doozer.v1.Doozer.Stat:input_type -> doozer.v1.StatRequest
+	23, // 78: doozer.v1.Doozer.List:input_type -> doozer.v1.ListRequest
+	27, // 79: doozer.v1.Doozer.Log:input_type -> doozer.v1.LogRequest
+	29, // 80: doozer.v1.Doozer.Rev:input_type -> doozer.v1.RevRequest
+	32, // 81: doozer.v1.Doozer.Await:input_type -> doozer.v1.AwaitRequest
+	34, // 82: doozer.v1.Doozer.Self:input_type -> doozer.v1.SelfRequest
+	36, // 83: doozer.v1.Doozer.Nop:input_type -> doozer.v1.NopRequest
+	38, // 84: doozer.v1.Doozer.Register:input_type -> doozer.v1.RegisterRequest
+	40, // 85: doozer.v1.Doozer.Status:input_type -> doozer.v1.StatusRequest
+	44, // 86: doozer.v1.Doozer.Watch:input_type -> doozer.v1.WatchRequest
+	25, // 87: doozer.v1.Doozer.Watches:input_type -> doozer.v1.WatchesRequest
+	48, // 88: doozer.v1.Doozer.Do:input_type -> doozer.v1.DoRequest
+	12, // 89: doozer.v1.Doozer.Get:output_type -> doozer.v1.GetResponse
+	14, // 90: doozer.v1.Doozer.Set:output_type -> doozer.v1.SetResponse
+	16, // 91: doozer.v1.Doozer.Del:output_type -> doozer.v1.DelResponse
+	20, // 92: doozer.v1.Doozer.Txn:output_type -> doozer.v1.TxnResponse
+	22, // 93: doozer.v1.Doozer.Stat:output_type -> doozer.v1.StatResponse
+	24, // 94: doozer.v1.Doozer.List:output_type -> doozer.v1.ListResponse
+	28, // 95: doozer.v1.Doozer.Log:output_type -> doozer.v1.LogResponse
+	30, // 96: doozer.v1.Doozer.Rev:output_type -> doozer.v1.RevResponse
+	33, // 97: doozer.v1.Doozer.Await:output_type -> doozer.v1.AwaitResponse
+	35, // 98: doozer.v1.Doozer.Self:output_type -> doozer.v1.SelfResponse
+	37, // 99: doozer.v1.Doozer.Nop:output_type -> doozer.v1.NopResponse
+	39, // 100: doozer.v1.Doozer.Register:output_type -> doozer.v1.RegisterResponse
+	42, // 101: doozer.v1.Doozer.Status:output_type -> doozer.v1.StatusResponse
+	45, // 102: doozer.v1.Doozer.Watch:output_type -> doozer.v1.WatchResponse
+	26, // 103: doozer.v1.Doozer.Watches:output_type -> doozer.v1.WatchesResponse
+	49, // 104: doozer.v1.Doozer.Do:output_type -> doozer.v1.DoResponse
+	89, // [89:105] is the sub-list for method output_type
+	73, // [73:89] is the sub-list for method input_type
+	73, // [73:73] is the sub-list for extension type_name
+	73, // [73:73] is the sub-list for extension extendee
+	0,  // [0:73] is the sub-list for field type_name
 }
 
 func init() { file_doozer_v1_doozer_proto_init() }
@@ -4793,7 +4882,7 @@ func file_doozer_v1_doozer_proto_init() {
 	if File_doozer_v1_doozer_proto != nil {
 		return
 	}
-	file_doozer_v1_doozer_proto_msgTypes[40].OneofWrappers = []any{
+	file_doozer_v1_doozer_proto_msgTypes[41].OneofWrappers = []any{
 		(*Request_Get)(nil),
 		(*Request_Set)(nil),
 		(*Request_Del)(nil),
@@ -4807,7 +4896,7 @@ func file_doozer_v1_doozer_proto_init() {
 		(*Request_Status)(nil),
 		(*Request_Await)(nil),
 	}
-	file_doozer_v1_doozer_proto_msgTypes[41].OneofWrappers = []any{
+	file_doozer_v1_doozer_proto_msgTypes[42].OneofWrappers = []any{
 		(*Response_Error)(nil),
 		(*Response_Get)(nil),
 		(*Response_Set)(nil),
@@ -4828,7 +4917,7 @@ func file_doozer_v1_doozer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_doozer_v1_doozer_proto_rawDesc), len(file_doozer_v1_doozer_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   46,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -79,7 +79,7 @@ func (s *Server) revs(v state.View, pattern string, limits bool) (*doozerpb.RevR
 	}
 	if limits {
 		for _, u := range v.Usage() {
-			m.Limits = append(m.Limits, &doozerpb.DirLimit{Dir: u.Dir, Used: u.Used, Limit: u.Limit})
+			m.Limits = append(m.Limits, &doozerpb.DirLimit{Dir: u.Dir, Used: u.Used, Limit: u.Limit, CountsDirs: s.machine.Level() >= 4})
 		}
 	}
 	return m, nil

@@ -51,6 +51,8 @@ func (s *Server) statusResponse(who access.Caller) (*doozerpb.StatusResponse, *d
 	r.Header.Rev = m.Rev
 	if permit.Whole(store.Below("/")) != nil {
 		r.Hash = 0
+	} else {
+		r.Footprint = s.footprint()
 	}
 	r.Members = s.membersOf(st)
 	if s.cfg.Warning != nil {
@@ -68,6 +70,15 @@ func (s *Server) statusResponse(who access.Caller) (*doozerpb.StatusResponse, *d
 		}
 	}
 	return r, nil
+}
+
+func (s *Server) footprint() *doozerpb.Footprint {
+	f := &doozerpb.Footprint{}
+	s.machine.View(func(st *store.Store) {
+		f.Size, f.History = st.Footprint()
+		f.HistoryLimit = st.Config().HistoryBytes
+	})
+	return f
 }
 
 // membersOf returns the members in st. Their names and addresses come from files

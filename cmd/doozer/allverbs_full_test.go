@@ -304,7 +304,7 @@ func TestFullStore(t *testing.T) {
 		"it writes nothing":            readingVerbs + ", archive, dump, locks, render, status, wait, watch, access ls, registry ls",
 		"it adds a file":               "add, queue put",
 		"it writes as set does":        "edit",
-		"it writes only below /ctl":    "access apply, cluster cancel, cluster level, cluster remove, cluster swap",
+		"it writes only below /ctl":    "access apply, cluster cancel, cluster level, cluster remove, cluster swap, forget",
 		"it does not use this cluster": localVerbs,
 		"it needs Redis":               redisVerbs,
 	})

@@ -68,7 +68,7 @@ func testNeverHalfway(t *testing.T, level int) {
 		"it makes one change": "set, add, touch, edit, txn, access add, access rm, flag set, " +
 			"flag rm, queue put, sequence, ring, redis init, redis conf, redis pause, redis resume",
 		"it makes one request, which nodes or agents carry out": `cluster cancel, cluster level, cluster remove, cluster size, cluster swap,
-			redis promote, redis remove, redis switch`,
+			forget, redis promote, redis remove, redis switch`,
 		"it has no list of changes, and coordinates with other programs": "barrier, once, queue work, registry join, redis agent",
 	})
 	for _, verb := range slices.Sorted(maps.Keys(rows)) {

@@ -190,4 +190,10 @@ var helpLines = []helpLine{
 	{line: "doozer barrier --count 3 start && ./start", before: "for i in 1 2; do doozer barrier --count 3 start >/dev/null 2>&1 & done", out: `start\n`},
 	{line: "doozer sequence order", out: `1\n`},
 	{line: "doozer sequence order --count 100 >numbers", after: "[ $(tail -n 1 numbers) = 101 ]"},
+
+	// This one is last, because it shortens the history of the root.
+	{
+		line: "doozer forget /db/password -m 'it was in a screenshot'", out: `\d+\n`,
+		before: "doozer set /db/password leaked; doozer set /db/password new", after: "! doozer log /db/password --values | grep leaked",
+	},
 }

@@ -66,7 +66,7 @@ var needs = []verbRights{
 	{"redis status", "without --group", "--read '/redis/**' --read '/session/**'"},
 
 	{"backup, archive", "", "--read '/**'"},
-	{"access", "", "--admin"},
+	{"access, forget", "", "--admin"},
 	{"cluster", "to change the members or the level", "--admin"},
 	{"cluster", "to show the members", ""},
 	{"status, check, rev, whoami", "", ""},

@@ -54,6 +54,6 @@ var groups = []struct{ id, title, verbs string }{
 	{cli.Common, "Common verbs", "del elect find get lock log ls revert set status watch"},
 	{"files", "Files", "add cp diff dump edit load mv render rev stat touch txn wait"},
 	{"programs", "Programs", "barrier flag locks once queue redis registry ring run sequence"},
-	{"cluster", "Cluster", "access archive backup check cluster firedrill key whoami"},
+	{"cluster", "Cluster", "access archive backup check cluster firedrill forget key whoami"},
 	{"other", "Other", "completion man version"},
 }

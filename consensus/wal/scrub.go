@@ -155,5 +155,9 @@ func (l *Log) startSegment() (last uint64, dead int, err error) {
 	if err != nil {
 		return 0, 0, l.fail(err)
 	}
-	return l.index.last(), l.deadSegments(), nil
+	last = l.index.last()
+	for _, s := range l.segments {
+		last = max(last, s.maxIndex) // an overwritten entry keeps its segment too
+	}
+	return last, l.deadSegments(), nil
 }

@@ -11,24 +11,26 @@ import (
 // it.
 func IsRule(path string) bool { return path == Dir || strings.HasPrefix(path, Dir+"/") }
 
-// isSetting reports whether path is a file below /ctl that administrators can
-// write: a rule, or a file of limits.
-func isSetting(path string) bool { return IsRule(path) || isLimit(path) }
+// isSetting reports whether op is a change below /ctl that administrators can make.
+func isSetting(op *store.Op) bool { return IsRule(op.Path) || isOpenSetting(op) }
 
-// isLimit reports whether path is a file of limits.
-func isLimit(path string) bool { return path == store.LimitsFile || path == store.MaxClientsFile }
+// isOpenSetting reports whether op changes a file of limits, or is a forget. The record of
+// a forget can't be deleted, because it tells returning nodes to clean their disks.
+func isOpenSetting(op *store.Op) bool {
+	return op.Path == store.LimitsFile || op.Path == store.MaxClientsFile || op.Path == store.ForgetFile && !op.Del
+}
 
 // Sign sets the author of c and the rev of the rules that Check will use. If c
 // changes settings, Sign also makes it a System command. Call Validate after Sign,
 // and then Check. A Nop has no author. In a cluster without keys, a Register has
-// none either, and the only settings are the files of limits.
+// none either, and rules are no settings.
 func (p Permit) Sign(c *store.Command) {
 	if c.Kind == store.Nop || p.level == open && c.Kind == store.Register {
 		return
 	}
 	c.Author = p.who
 	if p.level == open {
-		if len(c.Ops) == 1 && isLimit(c.Ops[0].Path) {
+		if len(c.Ops) == 1 && isOpenSetting(&c.Ops[0]) {
 			c.Kind = store.System
 		}
 		return
@@ -38,7 +40,7 @@ func (p Permit) Sign(c *store.Command) {
 		c.Checked += uint64(p.table.rev)
 	}
 	for i := range c.Ops {
-		if isSetting(c.Ops[i].Path) {
+		if isSetting(&c.Ops[i]) {
 			c.Kind = store.System
 		}
 	}
@@ -101,8 +103,10 @@ func (p Permit) writeOp(c *store.Command, op *store.Op) *store.Error {
 			err = p.writeOwned(c, op)
 		}
 		return err
-	case !isSetting(op.Path):
+	case !isSetting(op):
 		return &store.Error{Code: store.BadRequest, Path: op.Path, Msg: "a transaction changes rules or other files, not both"}
+	case p.level != admin && op.Path == store.ForgetFile:
+		return p.denied("forget the past", op.Path)
 	case p.level != admin:
 		return p.denied("change rules", op.Path)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/consensus/transport"
 	"github.com/doozer-store/doozer/consensus/wal"
 	"github.com/doozer-store/doozer/internal/names"
+	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/server"
 	"github.com/doozer-store/doozer/server/address"
 	"github.com/doozer-store/doozer/server/datadir"
@@ -38,6 +39,7 @@ type Node struct {
 	audit    *auditFile // nil if disabled
 	repairs  repairs
 	scrubber *scrubber
+	purger   *purger
 
 	network  ports.Network
 	security *security
@@ -94,6 +96,7 @@ func Start(cfg Config) (*Node, error) {
 func newNode(cfg Config) *Node {
 	n := &Node{cfg: cfg, metrics: server.NewMetrics(), changed: make(chan struct{}, 1), failed: make(chan struct{})}
 	n.scrubber = newScrubber()
+	n.purger = newPurger()
 	n.addrs = address.Own{Listen: cfg.Listen, Advertise: cfg.Advertise, PeerListen: cfg.PeerListen, PeerAdvertise: cfg.PeerAdvertise}
 	n.network = ports.Network{
 		Custom:       cfg.Network,
@@ -218,10 +221,12 @@ func (n *Node) openState() (err error) {
 	return n.member.Claim(n.machine, n.clientLis)
 }
 
-// onControlFiles is called when a file below /ctl/node or /ctl/cluster may have changed.
+// onControlFiles is called when store.ForgetFile, or a file below /ctl/node or /ctl/cluster,
+// may have changed.
 func (n *Node) onControlFiles() {
 	n.fail(n.checkLevel())
 	n.member.OnFiles()
+	sleep.Wake(n.purger.wake)
 }
 
 // CheckpointSize returns the size of the checkpoint in a data directory in bytes,
@@ -324,7 +329,7 @@ func (n *Node) serve() {
 	if n.web != nil {
 		n.group.Go(func() { n.fail(n.web.Serve(n.webLis)) })
 	}
-	for _, run := range []func(context.Context){n.waiting.run, n.watchConsensus, n.watchDisk, n.scrubAndRepair, n.watchSyncs, n.notifyCaughtUp} {
+	for _, run := range []func(context.Context){n.waiting.run, n.watchConsensus, n.watchDisk, n.scrubAndRepair, n.purgeWhenDue, n.watchSyncs, n.notifyCaughtUp} {
 		n.group.Go(func() { run(ctx) })
 	}
 	n.logWarnings()

@@ -42,13 +42,17 @@ type scrubber struct {
 	wake    chan struct{}         // signaled when damage is set
 	pausing atomic.Bool           // the next repair has to wait
 	done    chan struct{}         // closed when scrubAndRepair returns
-	// rotatedAt is the last index in the segments that the last repair has closed. Owned by
-	// the goroutine that repairs.
-	rotatedAt uint64
+
+	// rewriting has a value while rewriteFiles runs, and protects the fields below.
+	rewriting chan struct{}
+	// rotatedAt is the last index in the segments that rotateLog has last closed.
+	// rotatedAfter is the rev of the last forget before that.
+	rotatedAt    uint64
+	rotatedAfter int64
 }
 
 func newScrubber() *scrubber {
-	return &scrubber{wake: make(chan struct{}, 1), done: make(chan struct{})}
+	return &scrubber{wake: make(chan struct{}, 1), done: make(chan struct{}), rewriting: make(chan struct{}, 1)}
 }
 
 // found records damage. It does not block.
@@ -133,7 +137,7 @@ func (n *Node) repair(ctx, patience context.Context) {
 	s := n.scrubber
 	damage := *s.damage.Load()
 	n.cfg.Logger.Error("a file is damaged; writing the files again from memory", "err", damage)
-	confirmed, err := n.rewriteFiles(ctx, patience)
+	done, err := n.rewriteFiles(ctx, patience)
 	if err == nil {
 		s.damage.Store(nil)
 		if again := n.scrub(patience); isDamage(again) {
@@ -141,7 +145,7 @@ func (n *Node) repair(ctx, patience context.Context) {
 		}
 	}
 	switch {
-	case err == nil && confirmed:
+	case err == nil && done.confirmed:
 		n.reportRepair(fmt.Sprintf("%v; the files were written again from memory", damage))
 	case err == nil:
 		n.reportRepair(fmt.Sprintf("%v; the files were written again from memory, which too few peers could confirm", damage))
@@ -150,37 +154,57 @@ func (n *Node) repair(ctx, patience context.Context) {
 	}
 }
 
+// rewritten is the outcome of rewriteFiles.
+type rewritten struct {
+	confirmed bool // a majority had the same state as this node
+	newLog    bool // no old segment remains
+}
+
 // rewriteFiles replaces the checkpoint, the segments of the log, and the small files that are
-// damaged. A segment remains while it has entries that are not applied. confirmed reports
-// whether a majority had the same state as this node.
-func (n *Node) rewriteFiles(ctx, patience context.Context) (confirmed bool, err error) {
+// damaged. A segment remains while it has entries that are not applied.
+func (n *Node) rewriteFiles(ctx, patience context.Context) (done rewritten, err error) {
+	s := n.scrubber
+	select {
+	case s.rewriting <- struct{}{}:
+		defer func() { <-s.rewriting }()
+	case <-ctx.Done():
+		return done, ctx.Err()
+	}
 	if n.machine.Quarantined() != "" {
-		return false, errors.New("the node is quarantined")
+		return done, errors.New("the node is quarantined")
 	}
 	if err := n.disk.checkDir(); err != nil {
-		return false, err
+		return done, err
 	}
 	if err := n.member.Files().Repair(); err != nil {
-		return false, err
+		return done, err
 	}
 	// New entries must not go to a damaged or deleted file while the node waits.
 	if err := n.rotateLog(); err != nil {
-		return false, err
+		return done, err
 	}
-	confirmed, err = n.member.Confirm(patience, max(n.scrubber.rotatedAt, n.consensus.Applied()))
+	done.confirmed, err = n.member.Confirm(patience, max(s.rotatedAt, n.consensus.Applied()))
 	if err = cmp.Or(err, ctx.Err()); err != nil {
-		return false, err
+		return done, err
 	}
-	return confirmed, n.consensus.Repair(ctx, n.machine.Rewrite)
+	if err := n.consensus.Repair(ctx, n.machine.Rewrite); err != nil {
+		return done, err
+	}
+	first, err := n.wal.FirstIndex()
+	done.newLog = first > s.rotatedAt
+	return done, err
 }
 
-// rotateLog begins a new segment, unless the log still has those that the last call has
-// closed. Repairs that fail must not fill the disk.
+// rotateLog begins a new segment. Repairs that fail must not fill the disk, so it does nothing
+// if the log still has the segments that the last call has closed, and nothing was forgotten
+// since.
 func (n *Node) rotateLog() error {
+	forget := n.lastForget()
 	first, err := n.wal.FirstIndex()
-	if err != nil || first <= n.scrubber.rotatedAt {
+	if err != nil || first <= n.scrubber.rotatedAt && forget == n.scrubber.rotatedAfter {
 		return err
 	}
+	n.scrubber.rotatedAfter = forget
 	if n.scrubber.rotatedAt, err = n.wal.Rotate(); err != nil {
 		n.fail(fmt.Errorf("data directory %s: the log can't be written: %w", n.cfg.DataDir, err))
 	}

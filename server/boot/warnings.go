@@ -31,7 +31,7 @@ func (n *Node) problems() []problem {
 		problem{"link", n.member.LinkWarning},
 		problem{"level", n.levelReminder}, problem{"clock", n.member.ClockWarning},
 		problem{"size", n.sizeWarning}, problem{"clients", n.clientsWarning}, problem{"volatile", n.volatileWarning},
-		problem{"flags", n.flagsWarning}, problem{"memory", n.memoryWarning})
+		problem{"flags", n.flagsWarning}, problem{"memory", n.memoryWarning}, problem{"footprint", n.footprintWarning})
 }
 
 // ownProblems returns the problems that a node can find without its peers.
@@ -43,7 +43,7 @@ func (n *Node) ownProblems() []problem {
 		return ""
 	}
 	return []problem{
-		{"sync", n.syncWarning}, {"damage", n.scrubber.warning}, {"repair", n.repairWarning},
+		{"sync", n.syncWarning}, {"damage", n.scrubber.warning}, {"repair", n.repairWarning}, {"forget", n.purger.warning},
 		{"history", n.member.TimelineWarning}, {"disk", n.disk.warning}, {"open", open}, {"audit", n.audit.warning},
 		{"certificate", n.security.expiryWarning}, {"access", n.accessWarning},
 	}
@@ -86,6 +86,8 @@ func (n *Node) levelReminder() string { return n.ifLeader(ctl.LevelReminder) }
 func (n *Node) flagsWarning() string { return n.ifLeader(n.member.FlagsWarning) }
 
 func (n *Node) memoryWarning() string { return n.ifLeader(ctl.MemoryWarning) }
+
+func (n *Node) footprintWarning() string { return n.ifLeader(ctl.FootprintWarning) }
 
 func (n *Node) sizeWarning() string {
 	return n.ifLeader(func(st *store.Store) string { return ctl.SizeWarning(st.Usage()) })

@@ -100,6 +100,19 @@ func levelIn(st *store.Store, path string) int {
 	return 1
 }
 
+// PurgedField is the field of a node with the rev of the last forget that it has carried
+// out on its disk.
+const PurgedField = "purged"
+
+// LastForget returns the rev of the last write of store.ForgetFile, or 0.
+func LastForget(st *store.Store) int64 {
+	e, err := st.Get(store.ForgetFile, 0)
+	if err != nil {
+		return 0
+	}
+	return e.Rev
+}
+
 // unchanged returns the condition that a file has not changed since st, or is still
 // missing.
 func unchanged(st *store.Store, path string) store.Condition {

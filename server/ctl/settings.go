@@ -137,6 +137,26 @@ func chooseHistoryBytes(now, used, memory int64) int64 {
 	return max(fits, min(limit, now))
 }
 
+// keptHistory returns the size of the history without what a large deletion adds for a
+// minute or two.
+func keptHistory(st *store.Store) int64 { return min(st.HistoryBytes(), st.Config().HistoryBytes) }
+
+// FootprintWarning returns a warning if a store below level 4 needs more than twice the
+// memory of its files and of a full history. Otherwise it returns "".
+func FootprintWarning(st *store.Store) string {
+	if st.Level() >= 4 {
+		return ""
+	}
+	size, history := st.Footprint()
+	limit := st.Config().HistoryBytes
+	if size+history <= 2*(st.Size()+limit) {
+		return ""
+	}
+	return fmt.Sprintf("the store holds %s for %s of files and a history of at most %s, because level %d does not count deleted values and directories: "+
+		"upgrade all nodes, and run 'doozer cluster level 4'",
+		store.SizeText(size+history), store.SizeText(st.Size()), store.SizeText(limit), levelInEffect(st))
+}
+
 // MemoryWarning returns a warning if a voter is too small for the history, or limits it to
 // less than half of what another could keep. Otherwise it returns "".
 func MemoryWarning(st *store.Store) string {
@@ -144,9 +164,9 @@ func MemoryWarning(st *store.Store) string {
 	fits := historyBytes(least)
 	switch {
 	case least == 0:
-	case st.HistoryBytes() > fits:
+	case keptHistory(st) > fits:
 		return fmt.Sprintf("node %s has %s of memory, too little for the history of %s: give it more, or lower --history on all nodes",
-			name, store.SizeText(least), store.SizeText(st.HistoryBytes()))
+			name, store.SizeText(least), store.SizeText(keptHistory(st)))
 	case 2*fits < historyBytes(most):
 		return fmt.Sprintf("node %s has only %s of memory, which limits the history of all nodes to %s: give it more",
 			name, store.SizeText(least), store.SizeText(st.Config().HistoryBytes))
@@ -174,7 +194,7 @@ func chooseSize(now, used, memory int64) int64 {
 func SetSizes(st *store.Store, c *store.Config) {
 	memory, _, _ := voterMemory(st)
 	if memory > 0 {
-		c.HistoryBytes = chooseHistoryBytes(c.HistoryBytes, st.HistoryBytes(), memory)
+		c.HistoryBytes = chooseHistoryBytes(c.HistoryBytes, keptHistory(st), memory)
 	}
 	if Level(st) < sizeLevel {
 		return

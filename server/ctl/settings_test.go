@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -133,5 +134,55 @@ func TestSizeWarning(t *testing.T) {
 		if got := SizeWarning(row.usage); !strings.HasPrefix(got, row.want) || row.want == "" && got != "" {
 			t.Errorf("%v: %q, want %q", row.usage, got, row.want)
 		}
+	}
+}
+
+// releases writes files of 1 MiB to new directories of a store at the given level, and
+// deletes each directory again. The limit of the history is 8 MiB.
+func releases(t *testing.T, level, count, files int) *store.Store {
+	st := store.NewAt(level)
+	apply := func(c store.Command) {
+		if res, _ := st.Apply(st.Index()+1, 1, c.Append(nil)); res.Err != nil {
+			t.Fatal(res.Err)
+		}
+	}
+	apply(store.Command{Kind: store.Configure, Config: &store.Config{HistoryBytes: minHistoryBytes}})
+	apply(store.Command{Kind: store.System, Ops: []store.Op{
+		{Path: Path(1, "role"), Value: []byte(Voter)}, {Path: Path(1, MemoryField), Value: []byte("160000000")},
+	}})
+	for release := range count {
+		del := store.Command{Kind: store.Write}
+		for file := range files {
+			path := fmt.Sprintf("/release-%d/%d", release, file)
+			apply(store.Command{Kind: store.Write, Ops: []store.Op{{Path: path, Value: make([]byte, 1<<20)}}})
+			del.Ops = append(del.Ops, store.Op{Path: path, Del: true})
+		}
+		apply(del)
+	}
+	return st
+}
+
+func TestFootprintWarning(t *testing.T) {
+	for _, row := range []struct {
+		level, releases int
+		warns           bool
+	}{{3, 1, false}, {3, 8, true}, {4, 8, false}} {
+		got := FootprintWarning(releases(t, row.level, row.releases, 6))
+		if strings.Contains(got, "doozer cluster level 4") != row.warns {
+			t.Errorf("%+v: warning %q", row, got)
+		}
+	}
+}
+
+// After a large deletion, the history exceeds its limit for a while.
+func TestLargeDeletionIsNoLackOfMemory(t *testing.T) {
+	st := releases(t, 4, 1, 20)
+	c := st.Config()
+	if st.HistoryBytes() < 2*c.HistoryBytes {
+		t.Fatalf("the history has only %d bytes", st.HistoryBytes())
+	}
+	SetSizes(st, &c)
+	if got := MemoryWarning(st); got != "" || c.HistoryBytes != minHistoryBytes {
+		t.Errorf("warning %q, limit %d, want none and %d", got, c.HistoryBytes, minHistoryBytes)
 	}
 }

@@ -45,6 +45,8 @@ type Facts struct {
 	// Segment is the sequence number of a segment that the log has reached, normally
 	// the newest. It is 0 after a start of an older version, which drops the field.
 	Segment uint64 `json:",omitempty"`
+	// Purged is the rev of the last forget after which the files were written again.
+	Purged int64 `json:",omitempty"`
 	// Peers holds the latest known run of each peer.
 	Peers map[uint64]PeerRun `json:",omitempty"`
 	// Lost is the reason why the directory must not be used any more.
@@ -189,6 +191,13 @@ func (p *Past) RecordSegment(seq uint64) error {
 		return nil
 	}
 	return p.Change(func(f *Facts) { f.Segment = seq })
+}
+
+// Purged returns Facts.Purged.
+func (p *Past) Purged() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.facts.Purged
 }
 
 // Founded reports whether the node takes part in its cluster.

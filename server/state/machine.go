@@ -220,10 +220,10 @@ func (m *Machine) Apply(index uint64, now int64, commands [][]byte, results []an
 	m.hashes.flush()
 }
 
-// aboutNodes reports whether a change is below /ctl/node or /ctl/cluster.
+// aboutNodes reports whether a change is a forget, or below /ctl/node or /ctl/cluster.
 func aboutNodes(events []*store.Event) bool {
 	return slices.ContainsFunc(events, func(e *store.Event) bool {
-		return strings.HasPrefix(e.Path(), "/ctl/node/") || strings.HasPrefix(e.Path(), "/ctl/cluster/")
+		return strings.HasPrefix(e.Path(), "/ctl/node/") || strings.HasPrefix(e.Path(), "/ctl/cluster/") || e.Path() == store.ForgetFile
 	})
 }
 

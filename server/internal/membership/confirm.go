@@ -6,6 +6,7 @@ import (
 
 	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/server/datadir"
+	"github.com/doozer-store/doozer/store"
 )
 
 // Files returns the small files of the node's data directory.
@@ -37,6 +38,7 @@ const (
 func (m *Member) Confirm(ctx context.Context, index uint64) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, confirmPatience)
 	defer cancel()
+	m.advanceTo(ctx, index)
 	m.verifier.announce()
 	for {
 		confirmed, disputed := m.verifier.compare(index)
@@ -48,6 +50,16 @@ func (m *Member) Confirm(ctx context.Context, index uint64) (bool, error) {
 			return false, ErrDisputed
 		default:
 			return false, nil
+		}
+	}
+}
+
+// advanceTo adds empty entries to the log until this node has applied index, or one of them
+// fails. An idle cluster would never reach the index of an entry that a leader has overwritten.
+func (m *Member) advanceTo(ctx context.Context, index uint64) {
+	for ctx.Err() == nil && m.consensus.Applied() < index {
+		if m.propose(ctx, &store.Command{Kind: store.Nop}) != nil {
+			return
 		}
 	}
 }

@@ -93,6 +93,9 @@ func (r *registrar) ownFiles() map[string]string {
 			want[ctl.Path(r.id.ID, field)] = addr
 		}
 	}
+	if rev := r.past.Purged(); rev > 0 {
+		want[ctl.Path(r.id.ID, ctl.PurgedField)] = strconv.FormatInt(rev, 10)
+	}
 	if bytes := memory.Usable(); bytes > 0 {
 		want[ctl.Path(r.id.ID, ctl.MemoryField)] = strconv.FormatInt(bytes, 10)
 	}

@@ -1,5 +1,5 @@
-// Package cluster has the verbs about nodes. They are status, cluster, key, whoami,
-// check and version.
+// Package cluster has the verbs about nodes. They are status, cluster, forget, key,
+// whoami, check and version.
 package cluster
 
 import (
@@ -29,6 +29,7 @@ func Register(env *cli.Env, root *cobra.Command) {
 	c.addCheck(root)
 	c.addStatus(root)
 	c.addCluster(root)
+	c.addForget(root)
 	c.addVersion(root)
 }
 
@@ -121,21 +122,26 @@ func (c *command) addRequest(
 			}
 			w.Message = message
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-				rev, err := db.WishMembers(ctx, w)
-				if err != nil {
-					return err
-				}
-				if rev == 0 {
-					c.Warn("already requested or in effect; nothing was written")
-					return nil
-				}
-				fmt.Fprintln(c.Stdout, rev)
-				return nil
+				return c.request(ctx, db, w)
 			})
 		},
 	})
 	cli.AddMessage(cmd, &message)
 	return cmd
+}
+
+// request stores w, and prints its rev.
+func (c *command) request(ctx context.Context, db *client.Client, w client.MembersWish) error {
+	rev, err := db.WishMembers(ctx, w)
+	if err != nil {
+		return err
+	}
+	if rev == 0 {
+		c.Warn("already requested or in effect; nothing was written")
+		return nil
+	}
+	fmt.Fprintln(c.Stdout, rev)
+	return nil
 }
 
 // membersJSON is the output of cluster -o json.
@@ -287,18 +293,4 @@ func (c *command) printMembers(j membersJSON) error {
 		fmt.Fprintf(c.Stdout, "\n%s\n", cli.Plain(j.Change))
 	}
 	return nil
-}
-
-// addLevel adds the verb that raises the data format of the cluster.
-func (c *command) addLevel(root *cobra.Command) {
-	c.addRequest(root, "level N", "Raise the data format after an upgrade",
-		`Until you raise the level, a new version of doozerd writes only data that the previous
-version can read, so each node can still be downgraded. All nodes must support the new
-level; 'doozer status' shows when they do. A level can't be lowered.`,
-		"doozer cluster level 4", func(args []string) (w client.MembersWish, err error) {
-			if w.Level, err = strconv.Atoi(args[0]); err != nil || w.Level < 1 || w.Level > 1<<20 {
-				return w, cli.Usagef("level %q is not a positive number", args[0])
-			}
-			return w, nil
-		}, "N")
 }

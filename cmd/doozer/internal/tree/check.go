@@ -75,6 +75,7 @@ type checker struct {
 	parents         map[string]bool // paths that are known not to be files
 	longest         int             // of the values that a node has accepted
 	limits          map[string]*room
+	dirs            *dirCounter // nil if directories don't count toward the limits
 }
 
 // room follows the size of a directory with a limit through the transactions.
@@ -183,19 +184,37 @@ func (c *checker) count(ctx context.Context, t client.Txn) error {
 		c.limits = map[string]*room{}
 		for _, l := range limits {
 			c.limits[l.Dir] = &room{DirLimit: l, now: l.Used}
+			if l.CountsDirs {
+				c.dirs = &dirCounter{db: c.db, entries: map[string]int64{}}
+			}
+		}
+	}
+	if c.dirs != nil {
+		if err := c.dirs.read(ctx, t.Do); err != nil {
+			return err
 		}
 	}
 	growth := map[*room]int64{}
-	for _, op := range t.Do {
-		grown := -c.sizes[op.Path]
-		delete(c.sizes, op.Path)
-		if !op.Del {
-			grown += store.FileSize(op.Path, t.Message, int64(len(op.Value)))
-		}
-		for dir := range parents(op.Path) {
+	grow := func(path string, bytes int64) {
+		for dir := range parents(path) {
 			if r := c.limits[dir]; r != nil {
-				growth[r] += grown
+				growth[r] += bytes
 			}
+		}
+	}
+	for _, op := range t.Do {
+		before := c.sizes[op.Path]
+		delete(c.sizes, op.Path)
+		grow(op.Path, -before)
+		if !op.Del {
+			grow(op.Path, store.FileSize(op.Path, t.Message, int64(len(op.Value))))
+		}
+		switch {
+		case c.dirs == nil:
+		case op.Del && before > 0:
+			c.dirs.count(op.Path, -1, grow)
+		case !op.Del && before == 0:
+			c.dirs.count(op.Path, 1, grow)
 		}
 	}
 	for r, grown := range growth {

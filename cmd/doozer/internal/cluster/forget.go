@@ -1,0 +1,149 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/store"
+)
+
+const (
+	// defaultPurgeWait is the default of forget --wait. A node may wait for 10 s until its
+	// peers confirm its state, and then writes the whole store.
+	defaultPurgeWait = 30 * time.Second
+	// purgePoll is the interval at which forget reads the progress of the nodes.
+	purgePoll = 200 * time.Millisecond
+)
+
+// whatRemains is printed after each forget.
+const whatRemains = "this does not reach current values, backups, archives, directories named damaged-* " +
+	"in data directories, or disk blocks that the file system has freed"
+
+// forgetFlags are the flags of forget.
+type forgetFlags struct {
+	message string
+	force   bool
+	wait    time.Duration
+}
+
+func (c *command) addForget(root *cobra.Command) {
+	var flags forgetFlags
+	cmd := c.Add(root, cli.Verb{
+		Use:   "forget PATH",
+		Short: "Erase the past of a file or directory on all nodes",
+		Long: `Forget removes all earlier values at and below PATH from the history, and from the disks
+of all nodes. Use it after you have replaced or deleted a leaked secret. It can't be
+undone, and it needs level 4. The directories above PATH can then be read only from the
+last forgotten change on. 'doozer log /ctl/forgotten' shows who forgot what.
+
+Forget prints its rev, and waits until each node has written its files again. A node that
+is down does so when it returns.
+
+These copies remain:
+  - the current values, with their authors and messages
+  - backups and archives
+  - the directories damaged-*, which a node with a damaged disk has set aside
+  - the data directories of removed nodes
+  - disk blocks that the file system has freed, but not yet overwritten`,
+		Examples: []string{"doozer forget /db/password -m 'it was in a screenshot'"},
+		Args:     cli.Args("PATH"),
+		Exit: `  0   all nodes have removed the past from their disks
+  2   some nodes have not done so yet, or any other error
+  3   PATH does not exist and has no past
+  64  usage`,
+		Writes: true, Complete: true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
+				return c.forget(ctx, db, cli.DirPath(args[0]), flags)
+			})
+		},
+	})
+	cli.AddMessage(cmd, &flags.message)
+	cmd.Flags().BoolVar(&flags.force, "force", false, "clean the disks even if the history has nothing about PATH")
+	cmd.Flags().DurationVarP(&flags.wait, "wait", "w", defaultPurgeWait, "maximum time to wait for the nodes")
+}
+
+func (c *command) forget(ctx context.Context, db *client.Client, path string, flags forgetFlags) error {
+	if !flags.force {
+		if err := checkKnown(ctx, db, path); err != nil {
+			return err
+		}
+	}
+	rev, err := db.Set(ctx, store.ForgetFile, []byte(path), client.Message(flags.message))
+	if errors.Is(err, client.ErrReadOnly) {
+		return errors.New("the node is too old to forget: upgrade all nodes, and run 'doozer cluster level 4'")
+	}
+	if err != nil {
+		return err
+	}
+	if err := c.PrintRev(rev); err != nil {
+		return err
+	}
+	missing, err := awaitPurge(ctx, db, rev, flags.wait)
+	c.Warn(whatRemains)
+	switch {
+	case err != nil:
+		err = fmt.Errorf("%s is forgotten, but the nodes may still have its past on disk: %s", path, cli.Reason(err))
+	case len(missing) > 0:
+		err = fmt.Errorf("%s is forgotten, but its past is still on the disk of %s; each node removes it as soon as it can: see 'doozer status'",
+			path, cli.Plain(strings.Join(missing, ", ")))
+	default:
+		return nil
+	}
+	return cli.Exit(cli.StatusError, err)
+}
+
+// checkKnown returns an error if the store knows nothing about path, which is then probably
+// misspelled. The path of the last forget is known, so that the command can be repeated.
+func checkKnown(ctx context.Context, db *client.Client, path string) error {
+	_, err := db.Stat(ctx, path)
+	if !errors.Is(err, client.ErrNotExist) && !errors.Is(err, client.ErrNotDir) {
+		return err
+	}
+	for _, glob := range []string{path, path + "/**"} {
+		for _, err := range db.Log(ctx, glob, client.Last(1), client.NoValues(), client.Thinned(func(int64) {})) {
+			return err
+		}
+	}
+	if last, err := db.Get(ctx, store.ForgetFile); err == nil && string(last.Value) == path {
+		return nil
+	}
+	return cli.Exit(cli.StatusNoFile, fmt.Errorf("%s does not exist and has no past: check the path; "+
+		"if it has left the history, the disks may still have it: add --force", path))
+}
+
+// awaitPurge waits until all nodes have cleaned their disks after the forget at rev. If that
+// takes longer than wait, it returns the names of the nodes that have not.
+func awaitPurge(ctx context.Context, db *client.Client, rev int64, wait time.Duration) (missing []string, err error) {
+	deadline := time.Now().Add(wait)
+	for {
+		files, err := nodeFiles(ctx, db)
+		if err != nil {
+			return nil, err
+		}
+		missing = missing[:0]
+		for _, id := range slices.Sorted(maps.Keys(files)) {
+			purged, _ := strconv.ParseInt(files[id]["purged"], 10, 64) // 0 before the first purge
+			if purged < rev {
+				missing = append(missing, "node "+files[id]["name"])
+			}
+		}
+		if len(missing) == 0 || !time.Now().Before(deadline) {
+			return missing, nil
+		}
+		if err := sleep.For(ctx, purgePoll); err != nil {
+			return nil, err
+		}
+	}
+}

@@ -1,0 +1,141 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/store"
+)
+
+// addLevel adds the verb that raises the data format of the cluster.
+func (c *command) addLevel(root *cobra.Command) {
+	var message string
+	var dryRun bool
+	cmd := c.Add(root, cli.Verb{
+		Use:   "level N",
+		Short: "Raise the data format after an upgrade",
+		Long: `Until you raise the level, a new version of doozerd writes only data that the previous
+version can read, so each node can still be downgraded. All nodes must support the new
+level; 'doozer status' shows when they do. A level can't be lowered.
+
+Level 4 counts more of the memory toward the limits. Before that raise, the command prints
+on stderr how much of the history it drops, and how full the store and the directories
+with a limit become.`,
+		Examples: []string{"doozer cluster level 4 --dry-run", "doozer cluster level 4"},
+		Args:     cli.Args("N"), Exit: cli.ExitPlain, Writes: true,
+		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+			level, err := strconv.Atoi(args[0])
+			if err != nil || level < 1 || level > 1<<20 {
+				return cli.Usagef("level %q is not a positive number", args[0])
+			}
+			return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
+				if level == 4 {
+					c.reportCost(ctx, db)
+				}
+				if dryRun {
+					c.Warn("dry run; nothing was written")
+					return nil
+				}
+				ctx, cancel := context.WithTimeout(ctx, c.Timeout.Limit)
+				defer cancel()
+				return c.request(ctx, db, client.MembersWish{Level: level, Message: message})
+			})
+		},
+	})
+	cli.AddMessage(cmd, &message)
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "print what the raise costs, without making it")
+}
+
+// reportCost prints the cost of the raise to level 4. It only informs, so an error doesn't
+// prevent the raise.
+func (c *command) reportCost(ctx context.Context, db *client.Client) {
+	lines, err := costOfLevel4(ctx, db)
+	for _, line := range lines {
+		c.Warn(line)
+	}
+	if err != nil {
+		c.Warn("can't tell what level 4 costs: " + cli.Reason(err))
+	}
+}
+
+// costOfLevel4 describes what the raise to level 4 does to the history and to the limits. The
+// result is empty if the cluster has that level.
+func costOfLevel4(ctx context.Context, db *client.Client) (lines []string, err error) {
+	limits, err := db.DirLimits(ctx)
+	if err != nil || len(limits) > 0 && limits[0].CountsDirs {
+		return nil, err
+	}
+	nodes, err := db.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(nodes, func(n client.NodeStatus) bool {
+		return n.Footprint.HistoryLimit > 0 && n.NotReady == "" && string(n.ClusterID) == string(db.ClusterID())
+	})
+	if i < 0 {
+		return nil, errNoFootprint
+	}
+	f := nodes[i].Footprint
+	lines = append(lines, historyCost(f))
+	for _, l := range limits {
+		after := f.Size
+		if l.Dir != "/" {
+			dirs, err := sizeOfDirs(ctx, db, l.Dir)
+			if err != nil {
+				return lines, err
+			}
+			after = l.Used + dirs
+		}
+		lines = append(lines, limitCost(l, after))
+	}
+	return lines, nil
+}
+
+var errNoFootprint = errors.New("no node reports it; that needs an upgraded node, and the right to read all files")
+
+func historyCost(f client.Footprint) string {
+	counted := fmt.Sprintf("at level 4, the history counts as %s, and its limit is %s", store.SizeText(f.History), store.SizeText(f.HistoryLimit))
+	excess := f.History - f.HistoryLimit
+	if excess <= 0 {
+		return counted + ": none of it is dropped"
+	}
+	return fmt.Sprintf("%s: %s (%d%%) is dropped, old values of the busiest and largest files first",
+		counted, store.SizeText(excess), (100*excess+f.History-1)/f.History)
+}
+
+// limitCost describes a directory whose size becomes after.
+func limitCost(l client.DirLimit, after int64) string {
+	what := "directory " + cli.Plain(l.Dir)
+	if l.Dir == "/" {
+		what = "the store"
+	}
+	line := fmt.Sprintf("at level 4, %s uses %d%% of its limit of %s, now %d%%", what, 100*after/l.Limit, store.SizeText(l.Limit), 100*l.Used/l.Limit)
+	if after >= l.Limit {
+		line += ": it accepts no new data until you delete files, or raise the limit in " + store.LimitsFile
+	}
+	return line
+}
+
+// sizeOfDirs returns what the directories below top add to its size at level 4.
+func sizeOfDirs(ctx context.Context, db *client.Client, top string) (size int64, err error) {
+	seen := map[string]bool{top: true}
+	for f, err := range db.Walk(ctx, top+"/**", client.NoValues()) {
+		if err != nil {
+			return 0, err
+		}
+		for dir := path.Dir(f.Path); !seen[dir]; dir = path.Dir(dir) {
+			seen[dir] = true
+			size += tree.DirSize(dir)
+		}
+	}
+	return size, nil
+}
