@@ -71,11 +71,11 @@ func longPaths(n *node) {
 	set := func(length int) opener {
 		return n.open(setMethod, func(i int) []byte { return encode(&doozerpb.SetRequest{Path: deepPath(i, length)}) })
 	}
-	const crowded = "too many directories"
-	n.accepts("Set", 5000, set(store.MaxPath).read, crowded)
+	const full = "is full" // directories count toward the limit of the store
+	n.accepts("Set", 5000, set(store.MaxPath).read, full)
 	n.accepts("HTTP PUT", 500, func(ctx context.Context, i int) error {
 		return n.web("PUT", "/v1/files"+deepPath(i, store.MaxPath), nil)(ctx, i)
-	}, crowded)
+	}, full)
 	n.accepts("etcd Put", 500, n.open(pb.KV_Put_FullMethodName, func(i int) []byte {
 		key := strings.TrimSuffix(strings.TrimPrefix(deepPath(i, store.MaxPath), "/etcd"), "=")
 		return encode(&pb.PutRequest{Key: []byte(key)})
@@ -183,7 +183,7 @@ func manyDirectories(n *node) {
 		return sets(files, func(i int) string { return fmt.Sprintf("/etcd/%x-%x%s=", caller, i, strings.Repeat("/a", perFile)) })
 	}
 	const files = store.MaxWriteDirs/perFile - 1 // /etcd is a directory too
-	n.accepts("Txn", 100, n.open(txnMethod, func(i int) []byte { return encode(txn(i, files)) }).read, "too many directories")
+	n.accepts("Txn", 100, n.open(txnMethod, func(i int) []byte { return encode(txn(i, files)) }).read, "is full")
 	for name, c := range n.eachWay(txn(0, files+1)) {
 		n.refuses(name, 100, "more than 262144 directories", c)
 	}

@@ -34,8 +34,9 @@ type age struct {
 }
 
 var ages = []age{
-	{"new", false, 3, []string{"follower", "leader"}},
-	{"aged", true, 3, []string{"standby", "follower", "leader"}},
+	{"new", false, 4, []string{"follower", "leader"}},
+	{"aged", true, 4, []string{"standby", "follower", "leader"}},
+	{"aged at level 3", true, 3, []string{"standby", "follower", "leader"}},
 	{"new at level 2", false, 2, []string{"follower", "leader"}},
 	{"aged at level 2", true, 2, []string{"standby", "follower", "leader"}},
 }

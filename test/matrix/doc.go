@@ -11,7 +11,7 @@
 //	nodes      a standby, a follower, the leader; all at once, if they are only slow
 //	clusters   a new one; an aged one, with keys, standbys, a full history and a full
 //	           store, which was restored once and whose programs renew their key
-//	levels     2 and 3
+//	levels     4; in fewer tests also 2 and 3
 //
 // To add a promise, add a row to promises in promises_test.go. The faults are in
 // faults_test.go. In tier 1, a new cluster meets every fault, and the nodes of an aged one

@@ -26,10 +26,10 @@ func TestMatrix(t *testing.T) {
 	for _, age := range ages {
 		for i, f := range cleanFaults {
 			t.Run(age.name+"/"+f.name, func(t *testing.T) {
-				if age.level < 3 && i > 0 {
+				if age.level < 4 && i > 0 {
 					need.Tier(t, need.Long)
 				}
-				if age.aged && (age.level < 3 || i > 0) {
+				if age.aged && (age.level < 4 || i > 0) {
 					need.Slow(t)
 				}
 				testRow(t, age, f)
@@ -37,7 +37,7 @@ func TestMatrix(t *testing.T) {
 		}
 		for _, f := range partialFaults {
 			t.Run(age.name+"/"+f.name, func(t *testing.T) {
-				if age.aged || age.level < 3 {
+				if age.aged || age.level < 4 {
 					need.Tier(t, need.Long)
 				}
 				testRow(t, age, f)

@@ -78,7 +78,7 @@ func TestEtcdKeys(t *testing.T) {
 			}
 			raiseLevel(t, n.addr, now)
 			if got := n.describe(t); got != string(want) {
-				t.Errorf("at level 3, the keys and leases are\n%swant\n%s", got, want)
+				t.Errorf("at level 4, the keys and leases are\n%swant\n%s", got, want)
 			}
 
 			n.put(t, "/app/limit", 0)

@@ -82,6 +82,7 @@ type Result struct {
 	AtStandbys, Delayed    int // calls that a standby completed; completed heartbeats that could wait
 	WatchEvents            int
 	Resyncs                int
+	Raises, Forgets        int // of the level; of the past of a path
 	Forgotten, LeftOut     int // rewrites of volatile files: dropped by the store; skipped by resumed watches
 	Entries                int // applied by at least one node
 	Messages               int

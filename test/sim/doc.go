@@ -57,6 +57,10 @@
 // In a third of the seeds the cluster has keys: commands carry the access rules
 // that allowed them, and clients rewrite a rule all the time.
 //
+// Two of seven seeds run at level 4, one at level 3 and one at level 2. In the others, an
+// operator raises the level to 4 during the faults. At level 4, the operator also forgets
+// the past of files, except in seeds with restores.
+//
 // With Config.Damage, runs are short, and also damage the disks of stopped nodes. A
 // segment of the log gets a wrong bit or a block of zeros, or is cut, emptied or
 // deleted. A checkpoint fails its checksum, or is replaced by the previous one. The

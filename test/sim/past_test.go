@@ -9,8 +9,12 @@ import (
 // historyTwin is a simple twin of the store's history. It derives the settings and
 // the dropped changes only from the commands. The changes themselves are in
 // truth.changes.
+//
+// From level 3 on, it leaves the policy to the twin in package store. It takes the oldest
+// rev from the first node, and also which rewrites were too old to be dropped.
 type historyTwin struct {
 	t        *truth
+	level    int
 	config   store.Config
 	volatile []*store.Glob
 	time     int64
@@ -34,9 +38,16 @@ func newHistoryTwin(t *truth) *historyTwin {
 }
 
 // replay derives the changes that an entry must make from its commands and their
-// results.
-func (p *historyTwin) replay(now int64, commands [][]byte, results []any) {
+// results. st is the state after the entry.
+func (p *historyTwin) replay(st *store.Store, now int64, commands [][]byte, results []any) {
 	p.time = max(p.time, now)
+	if st.Level() != p.level && p.level != 0 {
+		p.t.w.result.Raises++
+	}
+	p.level = st.Level()
+	if p.level >= 3 {
+		p.oldest = max(p.oldest, st.Oldest())
+	}
 	for i, b := range commands {
 		c, err := store.DecodeCommand(b)
 		r := results[i].(*store.Result)
@@ -45,7 +56,7 @@ func (p *historyTwin) replay(now int64, commands [][]byte, results []any) {
 		case c.Kind == store.Configure:
 			p.configure(c.Config)
 		case len(c.Ops) > 0 && r.Rev == p.t.rev()+1: // a lower rev is the result of an earlier attempt
-			p.write(&c)
+			p.write(st, &c)
 		}
 	}
 }
@@ -69,7 +80,7 @@ func (p *historyTwin) configure(c *store.Config) {
 	p.trim()
 }
 
-func (p *historyTwin) write(c *store.Command) {
+func (p *historyTwin) write(st *store.Store, c *store.Command) {
 	rev := p.t.rev() + 1
 	for i := range c.Ops {
 		op := &c.Ops[i]
@@ -79,7 +90,7 @@ func (p *historyTwin) write(c *store.Command) {
 	}
 	for _, e := range p.t.at(rev) {
 		p.account(e, 1)
-		p.forget(e)
+		p.forget(st, e)
 	}
 	p.trim()
 }
@@ -94,18 +105,27 @@ func (p *historyTwin) account(e *store.Event, by int64) {
 
 // forget drops the version before e if it was a rewrite of a volatile file and the
 // only change of its rev.
-func (p *historyTwin) forget(e *store.Event) {
+func (p *historyTwin) forget(st *store.Store, e *store.Event) {
 	vs := p.t.files[e.Path()]
 	if len(vs) < 3 || !p.isVolatile(e.Path()) {
 		return
 	}
 	old, older := vs[len(vs)-2], vs[len(vs)-3]
-	if old.Del() || older.Del() || old.Rev <= p.oldest || len(p.t.at(old.Rev)) > 1 {
+	if old.Del() || older.Del() || p.isTooOld(st, old) || len(p.t.at(old.Rev)) > 1 {
 		return
 	}
 	p.forgotten[old] = e.Rev
 	p.t.w.result.Forgotten++
 	p.account(old, -1)
+}
+
+// isTooOld reports whether a rewrite was too old to be dropped when it was replaced.
+func (p *historyTwin) isTooOld(st *store.Store, e *store.Event) bool {
+	if p.level < 3 {
+		return e.Rev <= p.oldest
+	}
+	kept, err := st.Get(e.Path(), e.Rev)
+	return e.Rev <= p.t.base || err == nil && kept.Rev == e.Rev
 }
 
 func (p *historyTwin) isVolatile(path string) bool {
@@ -119,7 +139,7 @@ func (p *historyTwin) isVolatile(path string) bool {
 
 // trim drops the oldest revs until the history is within its limits.
 func (p *historyTwin) trim() {
-	for p.oldest < p.t.rev()-1 && (p.revs > p.config.History || p.bytes > p.config.HistoryBytes) {
+	for p.level < 3 && p.oldest < p.t.rev()-1 && (p.revs > p.config.History || p.bytes > p.config.HistoryBytes) {
 		p.oldest++
 		for _, e := range p.t.at(p.oldest) {
 			if p.forgotten[e] == 0 {

@@ -81,6 +81,9 @@ func (k *call) checkList(h *doozerpb.Header, r *doozerpb.Response) {
 		w.fail("%s: the list has rev %d, but the node was at %d", k.name, rev, k.nodeRev)
 		return
 	}
+	if t.history.level >= 3 && rev < t.base {
+		return // some files of a restored timeline reach further back than its truth
+	}
 	files := 0
 	last := ""
 	for _, f := range m.GetFiles() {

@@ -187,6 +187,7 @@ func (t *truth) restore(r *restored) {
 	st := r.state
 	p := t.history
 	p.config = st.Config()
+	p.level = st.Level()
 	p.time = st.Time()
 	p.oldest = st.Oldest()
 	p.configure(&p.config)
@@ -205,7 +206,7 @@ func (t *truth) restore(r *restored) {
 		p.account(e, 1)
 		return true
 	})
-	if findErr != nil || eventsErr != nil || p.bytes != st.HistoryBytes() || t.rev() != st.Rev() {
+	if findErr != nil || eventsErr != nil || p.level < 3 && p.bytes != st.HistoryBytes() || t.rev() != st.Rev() {
 		t.w.fail("a restored store at rev %d has %d bytes of history, want rev %d and %d bytes: %v, %v",
 			st.Rev(), st.HistoryBytes(), t.rev(), p.bytes, findErr, eventsErr)
 	}

@@ -79,6 +79,7 @@ func (w *world) begin() {
 		n.start()
 	}
 	startOperator(w)
+	startLevels(w)
 	w.addStandbys()
 	for id := range w.set.clients {
 		w.clients = append(w.clients, newClient(w, id+1))

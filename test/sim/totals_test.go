@@ -28,6 +28,8 @@ func (t *totals) add(r Result) {
 	s.Resyncs += r.Resyncs
 	s.Forgotten += r.Forgotten
 	s.LeftOut += r.LeftOut
+	s.Raises += r.Raises
+	s.Forgets += r.Forgets
 	s.Entries += r.Entries
 	s.Messages += r.Messages
 	s.Snapshots += r.Snapshots
@@ -63,6 +65,7 @@ func (t *totals) report(took, used time.Duration) string {
 		ops, ops/max(t.runs, 1), s.Writes, s.Reads, s.Unknown, s.Retries, s.WatchEvents, s.Resyncs)
 	fmt.Fprintf(&b, "%d calls completed by standbys, %d heartbeats that could wait\n", s.AtStandbys, s.Delayed)
 	fmt.Fprintf(&b, "%d rewrites of volatile files forgotten, %d of them left out of watches that resumed\n", s.Forgotten, s.LeftOut)
+	fmt.Fprintf(&b, "%d raises of the level, %d forgets\n", s.Raises, s.Forgets)
 	fmt.Fprintf(&b, "%d restores and %d recoveries; %d nodes exited because of a newer timeline\n", s.Restores, s.Recoveries, s.Superseded)
 	fmt.Fprintf(&b, "%d disks damaged, %d more spared because no trace would remain\n", s.Damaged, s.Traceless)
 	fmt.Fprintf(&b, "%d logs repaired, %d rejoins; %d clusters stopped with a damaged majority\n", s.Repairs, s.Rejoins, s.Stopped)

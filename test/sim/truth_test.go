@@ -150,8 +150,8 @@ func (t *truth) addEntry(n *node, index uint64, e entry, before int64) {
 func (t *truth) checkReplay(n *node, index uint64, before, now int64, commands [][]byte, results []any) {
 	p := t.history
 	e := t.entries[index].summary
-	p.replay(now, commands, results)
-	if t.rev() != e.rev || p.oldest != e.oldest || p.bytes != e.window {
+	n.machine.View(func(st *store.Store) { p.replay(st, now, commands, results) })
+	if t.rev() != e.rev || p.oldest != e.oldest || p.level < 3 && p.bytes != e.window {
 		t.w.fail("index %d leads node %d to %v, and its changes to rev %d, oldest %d and %d bytes", index, n.id, e, t.rev(), p.oldest, p.bytes)
 		return
 	}
