@@ -29,7 +29,7 @@ const manyFiles = 260
 // After an interrupt, they must say what they have done.
 func TestNeverHalfway(t *testing.T) {
 	t.Run("level 2", func(t *testing.T) { testNeverHalfway(t, 2) })
-	t.Run("level 3", func(t *testing.T) { testNeverHalfway(t, 3) })
+	t.Run("level 4", func(t *testing.T) { testNeverHalfway(t, 4) })
 }
 
 func testNeverHalfway(t *testing.T, level int) {
@@ -110,7 +110,7 @@ func testNeverHalfway(t *testing.T, level int) {
 					}
 					undo()
 				}
-				if level == 2 { // at level 3, these files take one transaction
+				if level == 2 { // from level 3 on, these files take one transaction
 					interrupt(t, n, line)
 				}
 				clitest.Step{Line: "-a writer.key set /still/works x"}.On(t, n)

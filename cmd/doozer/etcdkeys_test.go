@@ -17,7 +17,7 @@ import (
 // TestLogNamesTheEtcdCaller puts a key twice. At level 2, the store has the node as the
 // author, and the version in the message.
 func TestLogNamesTheEtcdCaller(t *testing.T) {
-	for _, level := range []int{2, 3} {
+	for _, level := range []int{2, 4} {
 		o := doozertest.Options{Keys: true, Etcd: true, Configure: func(cfg *boot.Config) { cfg.Level = level }}
 		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
 			program.OnCluster(t, o, func(t *testing.T, n *clitest.Node) {

@@ -43,13 +43,13 @@ func wantChanges(t *testing.T, n *clitest.Node, step clitest.Step, changes, revs
 	}
 }
 
-// TestLargeChanges checks that each verb is one rev at level 3, and uses batches below.
+// TestLargeChanges checks that each verb is one rev from level 3 on, and uses batches below.
 func TestLargeChanges(t *testing.T) {
-	for _, level := range []int{2, 3} {
+	for _, level := range []int{2, 4} {
 		withKeys(t, func(c *boot.Config) { c.Level = level }, func(t *testing.T, n *clitest.Node) {
 			run := func(step clitest.Step, changes, revs int) {
 				t.Helper()
-				if level == 3 {
+				if level >= 3 {
 					revs = 1
 				}
 				wantChanges(t, n, step, changes, revs)

@@ -67,7 +67,7 @@ func (n *Node) purgeWhenDue(ctx context.Context) {
 	}
 }
 
-// purge removes all that the store has forgotten from the files, unless that is done.
+// purge removes the forgotten past from the files, unless that is done.
 func (n *Node) purge(ctx context.Context) error {
 	rev := n.lastForget()
 	if rev <= n.member.Past().Purged() || ctx.Err() != nil {

@@ -110,12 +110,15 @@ func TestWatch(t *testing.T) {
 	}
 	expect(t, n.watch("glob=/a/**&from=8&values=false", ""), "7 progress 7", "8  8 set/a/y=")
 
-	for i := range 20 {
-		set("/b", fmt.Sprint(i))
+	var rewrites []string
+	for rev := 9; rev <= 28; rev++ {
+		set("/a/y", "3")
+		rewrites = append(rewrites, fmt.Sprintf("%d  %d set/a/y=3", rev, rev))
 	}
 	for _, query := range []string{"glob=/a/**", "glob=/a/**&snapshot"} { // some changes have left the history
 		expect(t, n.watch(query, "Last-Event-ID: 6"), "6 progress 6", " snapshot 28 true-false /a/y=3", "28 snapshot 28 false-true")
 	}
+	expect(t, live, rewrites...)
 	// An id from before a restore: its rev is meaningless.
 	expect(t, n.watch("glob=/a/**", "Last-Event-ID: 34-7"), " snapshot 28 true-false /a/y=3", "28 snapshot 28 false-true")
 	set("/a/y", "4")

@@ -51,8 +51,9 @@ func TestVerifyArchiveWithHiddenFiles(t *testing.T) {
 		level int
 		busy  string
 	}{
-		{"visible history", 3, "/app/n"},
-		{"hidden history", 3, "/secret/n"},
+		{"visible history", 4, "/app/n"},
+		{"hidden history", 4, "/secret/n"},
+		{"hidden history at level 3", 3, "/secret/n"},
 		{"hidden history at level 2", 2, "/secret/n"},
 	} {
 		options := doozertest.Options{Keys: true, Configure: func(c *boot.Config) {

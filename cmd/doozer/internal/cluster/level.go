@@ -63,7 +63,7 @@ func (c *command) reportCost(ctx context.Context, db *client.Client) {
 		c.Warn(line)
 	}
 	if err != nil {
-		c.Warn("can't tell what level 4 costs: " + cli.Reason(err))
+		c.Warn("the cost of level 4 is unknown: " + cli.Reason(err))
 	}
 }
 

@@ -39,7 +39,7 @@ func TestHistory(t *testing.T) {
 		clitest.Step{Line: "set /h/f there"}.On(t, n)
 		later.Expect(t, "there")
 		for range 30 {
-			clitest.Step{Line: "touch /h/x"}.On(t, n)
+			clitest.Step{Line: "set /h/0 v4"}.On(t, n)
 		}
 		for _, s := range []clitest.Step{
 			{
@@ -54,7 +54,7 @@ func TestHistory(t *testing.T) {
 			s.On(t, n)
 		}
 		w := n.Start(t, "watch", "/h/0", "--from", "1")
-		w.Expect(t, fmt.Sprintf("/h/0 %d set 2\nv4\n", base+5))
+		w.Expect(t, fmt.Sprintf("/h/0 %d set 2\nv4\n", base+36))
 		w.End(t)
 		if told := w.Stderr.String(); !regexp.MustCompile(`^doozer: watch /h/0: the history no longer has revs 1 to \d+; .*\n$`).MatchString(told) {
 			t.Errorf("watch from a rev before the history: stderr %q", told)
