@@ -314,7 +314,7 @@ func (x StatusResponse_Role) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use StatusResponse_Role.Descriptor instead.
 func (StatusResponse_Role) EnumDescriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{37, 0}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{38, 0}
 }
 
 type WatchResponse_Kind int32
@@ -379,7 +379,7 @@ func (x WatchResponse_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use WatchResponse_Kind.Descriptor instead.
 func (WatchResponse_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{40, 0}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{41, 0}
 }
 
 // Header is part of every response. On Do, each message has one header.
@@ -1743,7 +1743,17 @@ type ListRequest struct {
 	// previous page.
 	After string `protobuf:"bytes,6,opt,name=after,proto3" json:"after,omitempty"`
 	// Maximum number of entries. 0 means all or, on Do, one page.
-	Limit         uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
+	Limit uint32 `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`
+	// If rev is before the reach of glob, return the files that are known at rev, and
+	// the others as gaps. Both count toward limit. Below level 4, and before the rev from
+	// which anything is known, the response is still TOO_LATE.
+	Partial bool `protobuf:"varint,8,opt,name=partial,proto3" json:"partial,omitempty"`
+	// With partial, omit the files.
+	GapsOnly bool `protobuf:"varint,9,opt,name=gaps_only,json=gapsOnly,proto3" json:"gaps_only,omitempty"`
+	// With partial, read at this time, in nanoseconds since 1970. The rev of the response
+	// is one at which all known files are as they were then. So is the oldest rev of
+	// each gap whose time is not later. rev must be -1, which older nodes reject.
+	Time          int64 `protobuf:"varint,10,opt,name=time,proto3" json:"time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1827,6 +1837,27 @@ func (x *ListRequest) GetLimit() uint32 {
 	return 0
 }
 
+func (x *ListRequest) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+func (x *ListRequest) GetGapsOnly() bool {
+	if x != nil {
+		return x.GapsOnly
+	}
+	return false
+}
+
+func (x *ListRequest) GetTime() int64 {
+	if x != nil {
+		return x.Time
+	}
+	return 0
+}
+
 type ListResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -1834,7 +1865,10 @@ type ListResponse struct {
 	Rev   int64   `protobuf:"varint,2,opt,name=rev,proto3" json:"rev,omitempty"`
 	Files []*File `protobuf:"bytes,3,rep,name=files,proto3" json:"files,omitempty"`
 	// The list has more entries after the last path. Set only in the last message.
-	More          bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	More bool `protobuf:"varint,4,opt,name=more,proto3" json:"more,omitempty"`
+	// What a partial list lacks. The next page begins after the highest path of all files
+	// and gaps. The directory with which the glob begins may be a gap in several messages.
+	Gaps          []*Gap `protobuf:"bytes,5,rep,name=gaps,proto3" json:"gaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1897,6 +1931,85 @@ func (x *ListResponse) GetMore() bool {
 	return false
 }
 
+func (x *ListResponse) GetGaps() []*Gap {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+// Gap is a file or directory that can't be read at the rev of a list.
+type Gap struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Path  string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	// Files at any depth below path were deleted, and the history no longer has their
+	// names. If it loses them during a list, only a later list may have this gap.
+	IsDir bool `protobuf:"varint,2,opt,name=is_dir,json=isDir,proto3" json:"is_dir,omitempty"`
+	// See RevResponse.
+	Oldest        int64 `protobuf:"varint,3,opt,name=oldest,proto3" json:"oldest,omitempty"`
+	OldestTime    int64 `protobuf:"varint,4,opt,name=oldest_time,json=oldestTime,proto3" json:"oldest_time,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Gap) Reset() {
+	*x = Gap{}
+	mi := &file_doozer_v1_doozer_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Gap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Gap) ProtoMessage() {}
+
+func (x *Gap) ProtoReflect() protoreflect.Message {
+	mi := &file_doozer_v1_doozer_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Gap.ProtoReflect.Descriptor instead.
+func (*Gap) Descriptor() ([]byte, []int) {
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Gap) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *Gap) GetIsDir() bool {
+	if x != nil {
+		return x.IsDir
+	}
+	return false
+}
+
+func (x *Gap) GetOldest() int64 {
+	if x != nil {
+		return x.Oldest
+	}
+	return 0
+}
+
+func (x *Gap) GetOldestTime() int64 {
+	if x != nil {
+		return x.OldestTime
+	}
+	return 0
+}
+
 type WatchesRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Open  []*WatchesRequest_Open `protobuf:"bytes,1,rep,name=open,proto3" json:"open,omitempty"`
@@ -1908,7 +2021,7 @@ type WatchesRequest struct {
 
 func (x *WatchesRequest) Reset() {
 	*x = WatchesRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[20]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +2033,7 @@ func (x *WatchesRequest) String() string {
 func (*WatchesRequest) ProtoMessage() {}
 
 func (x *WatchesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[20]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +2046,7 @@ func (x *WatchesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesRequest.ProtoReflect.Descriptor instead.
 func (*WatchesRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{20}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *WatchesRequest) GetOpen() []*WatchesRequest_Open {
@@ -1960,7 +2073,7 @@ type WatchesResponse struct {
 
 func (x *WatchesResponse) Reset() {
 	*x = WatchesResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[21]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1972,7 +2085,7 @@ func (x *WatchesResponse) String() string {
 func (*WatchesResponse) ProtoMessage() {}
 
 func (x *WatchesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[21]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1985,7 +2098,7 @@ func (x *WatchesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesResponse.ProtoReflect.Descriptor instead.
 func (*WatchesResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{21}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *WatchesResponse) GetHeader() *Header {
@@ -2015,7 +2128,7 @@ type LogRequest struct {
 	// Omit the values.
 	NoValues bool `protobuf:"varint,6,opt,name=no_values,json=noValues,proto3" json:"no_values,omitempty"`
 	// Include what remains of the changes up to RevResponse.oldest. Some revs are
-	// missing there, because busy directories or clients have lost them.
+	// missing there, because busy files have lost them.
 	Thinned       bool `protobuf:"varint,7,opt,name=thinned,proto3" json:"thinned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2023,7 +2136,7 @@ type LogRequest struct {
 
 func (x *LogRequest) Reset() {
 	*x = LogRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[22]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2035,7 +2148,7 @@ func (x *LogRequest) String() string {
 func (*LogRequest) ProtoMessage() {}
 
 func (x *LogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[22]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2048,7 +2161,7 @@ func (x *LogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogRequest.ProtoReflect.Descriptor instead.
 func (*LogRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{22}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LogRequest) GetGlob() string {
@@ -2115,7 +2228,7 @@ type LogResponse struct {
 
 func (x *LogResponse) Reset() {
 	*x = LogResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[23]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2127,7 +2240,7 @@ func (x *LogResponse) String() string {
 func (*LogResponse) ProtoMessage() {}
 
 func (x *LogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[23]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2140,7 +2253,7 @@ func (x *LogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogResponse.ProtoReflect.Descriptor instead.
 func (*LogResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{23}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LogResponse) GetHeader() *Header {
@@ -2185,7 +2298,7 @@ type RevRequest struct {
 
 func (x *RevRequest) Reset() {
 	*x = RevRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[24]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2197,7 +2310,7 @@ func (x *RevRequest) String() string {
 func (*RevRequest) ProtoMessage() {}
 
 func (x *RevRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[24]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2210,7 +2323,7 @@ func (x *RevRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevRequest.ProtoReflect.Descriptor instead.
 func (*RevRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{24}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RevRequest) GetLocal() bool {
@@ -2256,7 +2369,7 @@ type RevResponse struct {
 
 func (x *RevResponse) Reset() {
 	*x = RevResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[25]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2381,7 @@ func (x *RevResponse) String() string {
 func (*RevResponse) ProtoMessage() {}
 
 func (x *RevResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[25]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2394,7 @@ func (x *RevResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevResponse.ProtoReflect.Descriptor instead.
 func (*RevResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{25}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RevResponse) GetHeader() *Header {
@@ -2341,7 +2454,7 @@ type DirLimit struct {
 
 func (x *DirLimit) Reset() {
 	*x = DirLimit{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[26]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2353,7 +2466,7 @@ func (x *DirLimit) String() string {
 func (*DirLimit) ProtoMessage() {}
 
 func (x *DirLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[26]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2366,7 +2479,7 @@ func (x *DirLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DirLimit.ProtoReflect.Descriptor instead.
 func (*DirLimit) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{26}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DirLimit) GetDir() string {
@@ -2419,7 +2532,7 @@ type AwaitRequest struct {
 
 func (x *AwaitRequest) Reset() {
 	*x = AwaitRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[27]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2431,7 +2544,7 @@ func (x *AwaitRequest) String() string {
 func (*AwaitRequest) ProtoMessage() {}
 
 func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[27]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2444,7 +2557,7 @@ func (x *AwaitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitRequest.ProtoReflect.Descriptor instead.
 func (*AwaitRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{27}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AwaitRequest) GetGlob() string {
@@ -2501,7 +2614,7 @@ type AwaitResponse struct {
 
 func (x *AwaitResponse) Reset() {
 	*x = AwaitResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[28]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +2626,7 @@ func (x *AwaitResponse) String() string {
 func (*AwaitResponse) ProtoMessage() {}
 
 func (x *AwaitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[28]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +2639,7 @@ func (x *AwaitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitResponse.ProtoReflect.Descriptor instead.
 func (*AwaitResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{28}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *AwaitResponse) GetHeader() *Header {
@@ -2572,7 +2685,7 @@ type SelfRequest struct {
 
 func (x *SelfRequest) Reset() {
 	*x = SelfRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[29]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2584,7 +2697,7 @@ func (x *SelfRequest) String() string {
 func (*SelfRequest) ProtoMessage() {}
 
 func (x *SelfRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[29]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2597,7 +2710,7 @@ func (x *SelfRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SelfRequest.ProtoReflect.Descriptor instead.
 func (*SelfRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{29}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{30}
 }
 
 type SelfResponse struct {
@@ -2618,7 +2731,7 @@ type SelfResponse struct {
 
 func (x *SelfResponse) Reset() {
 	*x = SelfResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[30]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2743,7 @@ func (x *SelfResponse) String() string {
 func (*SelfResponse) ProtoMessage() {}
 
 func (x *SelfResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[30]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +2756,7 @@ func (x *SelfResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SelfResponse.ProtoReflect.Descriptor instead.
 func (*SelfResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{30}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SelfResponse) GetHeader() *Header {
@@ -2689,7 +2802,7 @@ type NopRequest struct {
 
 func (x *NopRequest) Reset() {
 	*x = NopRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[31]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +2814,7 @@ func (x *NopRequest) String() string {
 func (*NopRequest) ProtoMessage() {}
 
 func (x *NopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[31]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +2827,7 @@ func (x *NopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NopRequest.ProtoReflect.Descriptor instead.
 func (*NopRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{31}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{32}
 }
 
 type NopResponse struct {
@@ -2726,7 +2839,7 @@ type NopResponse struct {
 
 func (x *NopResponse) Reset() {
 	*x = NopResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[32]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2851,7 @@ func (x *NopResponse) String() string {
 func (*NopResponse) ProtoMessage() {}
 
 func (x *NopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[32]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +2864,7 @@ func (x *NopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NopResponse.ProtoReflect.Descriptor instead.
 func (*NopResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{32}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *NopResponse) GetHeader() *Header {
@@ -2769,7 +2882,7 @@ type RegisterRequest struct {
 
 func (x *RegisterRequest) Reset() {
 	*x = RegisterRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[33]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +2894,7 @@ func (x *RegisterRequest) String() string {
 func (*RegisterRequest) ProtoMessage() {}
 
 func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[33]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +2907,7 @@ func (x *RegisterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterRequest.ProtoReflect.Descriptor instead.
 func (*RegisterRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{33}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{34}
 }
 
 type RegisterResponse struct {
@@ -2811,7 +2924,7 @@ type RegisterResponse struct {
 
 func (x *RegisterResponse) Reset() {
 	*x = RegisterResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[34]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +2936,7 @@ func (x *RegisterResponse) String() string {
 func (*RegisterResponse) ProtoMessage() {}
 
 func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[34]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +2949,7 @@ func (x *RegisterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterResponse.ProtoReflect.Descriptor instead.
 func (*RegisterResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{34}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RegisterResponse) GetHeader() *Header {
@@ -2878,7 +2991,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[35]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2890,7 +3003,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[35]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2903,7 +3016,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{35}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *StatusRequest) GetAskLeader() bool {
@@ -2941,7 +3054,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[36]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2953,7 +3066,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[36]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2966,7 +3079,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{36}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Member) GetId() uint64 {
@@ -3092,7 +3205,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[37]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3104,7 +3217,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[37]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3117,7 +3230,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{37}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *StatusResponse) GetHeader() *Header {
@@ -3301,7 +3414,7 @@ type Footprint struct {
 
 func (x *Footprint) Reset() {
 	*x = Footprint{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3313,7 +3426,7 @@ func (x *Footprint) String() string {
 func (*Footprint) ProtoMessage() {}
 
 func (x *Footprint) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[38]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3326,7 +3439,7 @@ func (x *Footprint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Footprint.ProtoReflect.Descriptor instead.
 func (*Footprint) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{38}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Footprint) GetSize() int64 {
@@ -3378,7 +3491,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3390,7 +3503,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[39]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3403,7 +3516,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{39}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WatchRequest) GetGlob() string {
@@ -3476,7 +3589,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3488,7 +3601,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[40]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3501,7 +3614,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{40}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *WatchResponse) GetHeader() *Header {
@@ -3568,7 +3681,7 @@ type Request struct {
 
 func (x *Request) Reset() {
 	*x = Request{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3580,7 +3693,7 @@ func (x *Request) String() string {
 func (*Request) ProtoMessage() {}
 
 func (x *Request) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[41]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3593,7 +3706,7 @@ func (x *Request) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Request.ProtoReflect.Descriptor instead.
 func (*Request) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{41}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Request) GetTag() uint64 {
@@ -3827,7 +3940,7 @@ type Response struct {
 
 func (x *Response) Reset() {
 	*x = Response{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3839,7 +3952,7 @@ func (x *Response) String() string {
 func (*Response) ProtoMessage() {}
 
 func (x *Response) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[42]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3852,7 +3965,7 @@ func (x *Response) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Response.ProtoReflect.Descriptor instead.
 func (*Response) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{42}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Response) GetTag() uint64 {
@@ -4077,7 +4190,7 @@ type DoRequest struct {
 
 func (x *DoRequest) Reset() {
 	*x = DoRequest{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4089,7 +4202,7 @@ func (x *DoRequest) String() string {
 func (*DoRequest) ProtoMessage() {}
 
 func (x *DoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[43]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4102,7 +4215,7 @@ func (x *DoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoRequest.ProtoReflect.Descriptor instead.
 func (*DoRequest) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{43}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DoRequest) GetRequests() []*Request {
@@ -4125,7 +4238,7 @@ type DoResponse struct {
 
 func (x *DoResponse) Reset() {
 	*x = DoResponse{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4137,7 +4250,7 @@ func (x *DoResponse) String() string {
 func (*DoResponse) ProtoMessage() {}
 
 func (x *DoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[44]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4150,7 +4263,7 @@ func (x *DoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DoResponse.ProtoReflect.Descriptor instead.
 func (*DoResponse) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{44}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DoResponse) GetHeader() *Header {
@@ -4186,7 +4299,7 @@ type WatchesRequest_Open struct {
 
 func (x *WatchesRequest_Open) Reset() {
 	*x = WatchesRequest_Open{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[45]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4198,7 +4311,7 @@ func (x *WatchesRequest_Open) String() string {
 func (*WatchesRequest_Open) ProtoMessage() {}
 
 func (x *WatchesRequest_Open) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[45]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4211,7 +4324,7 @@ func (x *WatchesRequest_Open) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesRequest_Open.ProtoReflect.Descriptor instead.
 func (*WatchesRequest_Open) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{20, 0}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{21, 0}
 }
 
 func (x *WatchesRequest_Open) GetId() uint64 {
@@ -4244,7 +4357,7 @@ type WatchesResponse_Told struct {
 
 func (x *WatchesResponse_Told) Reset() {
 	*x = WatchesResponse_Told{}
-	mi := &file_doozer_v1_doozer_proto_msgTypes[46]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4256,7 +4369,7 @@ func (x *WatchesResponse_Told) String() string {
 func (*WatchesResponse_Told) ProtoMessage() {}
 
 func (x *WatchesResponse_Told) ProtoReflect() protoreflect.Message {
-	mi := &file_doozer_v1_doozer_proto_msgTypes[46]
+	mi := &file_doozer_v1_doozer_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4269,7 +4382,7 @@ func (x *WatchesResponse_Told) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchesResponse_Told.ProtoReflect.Descriptor instead.
 func (*WatchesResponse_Told) Descriptor() ([]byte, []int) {
-	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{21, 0}
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{22, 0}
 }
 
 func (x *WatchesResponse_Told) GetIds() []uint64 {
@@ -4435,7 +4548,7 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x05local\x18\x03 \x01(\bR\x05local\"^\n" +
 	"\fStatResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12#\n" +
-	"\x04file\x18\x02 \x01(\v2\x0f.doozer.v1.FileR\x04file\"\x9f\x01\n" +
+	"\x04file\x18\x02 \x01(\v2\x0f.doozer.v1.FileR\x04file\"\xea\x01\n" +
 	"\vListRequest\x12\x10\n" +
 	"\x03dir\x18\x01 \x01(\tR\x03dir\x12\x12\n" +
 	"\x04glob\x18\x02 \x01(\tR\x04glob\x12\x10\n" +
@@ -4443,12 +4556,23 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x05local\x18\x04 \x01(\bR\x05local\x12\x16\n" +
 	"\x06values\x18\x05 \x01(\bR\x06values\x12\x14\n" +
 	"\x05after\x18\x06 \x01(\tR\x05after\x12\x14\n" +
-	"\x05limit\x18\a \x01(\rR\x05limit\"\x86\x01\n" +
+	"\x05limit\x18\a \x01(\rR\x05limit\x12\x18\n" +
+	"\apartial\x18\b \x01(\bR\apartial\x12\x1b\n" +
+	"\tgaps_only\x18\t \x01(\bR\bgapsOnly\x12\x12\n" +
+	"\x04time\x18\n" +
+	" \x01(\x03R\x04time\"\xaa\x01\n" +
 	"\fListResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12\x10\n" +
 	"\x03rev\x18\x02 \x01(\x03R\x03rev\x12%\n" +
 	"\x05files\x18\x03 \x03(\v2\x0f.doozer.v1.FileR\x05files\x12\x12\n" +
-	"\x04more\x18\x04 \x01(\bR\x04more\"\xa1\x01\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\x12\"\n" +
+	"\x04gaps\x18\x05 \x03(\v2\x0e.doozer.v1.GapR\x04gaps\"i\n" +
+	"\x03Gap\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x15\n" +
+	"\x06is_dir\x18\x02 \x01(\bR\x05isDir\x12\x16\n" +
+	"\x06oldest\x18\x03 \x01(\x03R\x06oldest\x12\x1f\n" +
+	"\voldest_time\x18\x04 \x01(\x03R\n" +
+	"oldestTime\"\xa1\x01\n" +
 	"\x0eWatchesRequest\x122\n" +
 	"\x04open\x18\x01 \x03(\v2\x1e.doozer.v1.WatchesRequest.OpenR\x04open\x12\x14\n" +
 	"\x05close\x18\x02 \x03(\x04R\x05close\x1aE\n" +
@@ -4709,7 +4833,7 @@ func file_doozer_v1_doozer_proto_rawDescGZIP() []byte {
 }
 
 var file_doozer_v1_doozer_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_doozer_v1_doozer_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_doozer_v1_doozer_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_doozer_v1_doozer_proto_goTypes = []any{
 	(Code)(0),                    // 0: doozer.v1.Code
 	(If_Kind)(0),                 // 1: doozer.v1.If.Kind
@@ -4736,33 +4860,34 @@ var file_doozer_v1_doozer_proto_goTypes = []any{
 	(*StatResponse)(nil),         // 22: doozer.v1.StatResponse
 	(*ListRequest)(nil),          // 23: doozer.v1.ListRequest
 	(*ListResponse)(nil),         // 24: doozer.v1.ListResponse
-	(*WatchesRequest)(nil),       // 25: doozer.v1.WatchesRequest
-	(*WatchesResponse)(nil),      // 26: doozer.v1.WatchesResponse
-	(*LogRequest)(nil),           // 27: doozer.v1.LogRequest
-	(*LogResponse)(nil),          // 28: doozer.v1.LogResponse
-	(*RevRequest)(nil),           // 29: doozer.v1.RevRequest
-	(*RevResponse)(nil),          // 30: doozer.v1.RevResponse
-	(*DirLimit)(nil),             // 31: doozer.v1.DirLimit
-	(*AwaitRequest)(nil),         // 32: doozer.v1.AwaitRequest
-	(*AwaitResponse)(nil),        // 33: doozer.v1.AwaitResponse
-	(*SelfRequest)(nil),          // 34: doozer.v1.SelfRequest
-	(*SelfResponse)(nil),         // 35: doozer.v1.SelfResponse
-	(*NopRequest)(nil),           // 36: doozer.v1.NopRequest
-	(*NopResponse)(nil),          // 37: doozer.v1.NopResponse
-	(*RegisterRequest)(nil),      // 38: doozer.v1.RegisterRequest
-	(*RegisterResponse)(nil),     // 39: doozer.v1.RegisterResponse
-	(*StatusRequest)(nil),        // 40: doozer.v1.StatusRequest
-	(*Member)(nil),               // 41: doozer.v1.Member
-	(*StatusResponse)(nil),       // 42: doozer.v1.StatusResponse
-	(*Footprint)(nil),            // 43: doozer.v1.Footprint
-	(*WatchRequest)(nil),         // 44: doozer.v1.WatchRequest
-	(*WatchResponse)(nil),        // 45: doozer.v1.WatchResponse
-	(*Request)(nil),              // 46: doozer.v1.Request
-	(*Response)(nil),             // 47: doozer.v1.Response
-	(*DoRequest)(nil),            // 48: doozer.v1.DoRequest
-	(*DoResponse)(nil),           // 49: doozer.v1.DoResponse
-	(*WatchesRequest_Open)(nil),  // 50: doozer.v1.WatchesRequest.Open
-	(*WatchesResponse_Told)(nil), // 51: doozer.v1.WatchesResponse.Told
+	(*Gap)(nil),                  // 25: doozer.v1.Gap
+	(*WatchesRequest)(nil),       // 26: doozer.v1.WatchesRequest
+	(*WatchesResponse)(nil),      // 27: doozer.v1.WatchesResponse
+	(*LogRequest)(nil),           // 28: doozer.v1.LogRequest
+	(*LogResponse)(nil),          // 29: doozer.v1.LogResponse
+	(*RevRequest)(nil),           // 30: doozer.v1.RevRequest
+	(*RevResponse)(nil),          // 31: doozer.v1.RevResponse
+	(*DirLimit)(nil),             // 32: doozer.v1.DirLimit
+	(*AwaitRequest)(nil),         // 33: doozer.v1.AwaitRequest
+	(*AwaitResponse)(nil),        // 34: doozer.v1.AwaitResponse
+	(*SelfRequest)(nil),          // 35: doozer.v1.SelfRequest
+	(*SelfResponse)(nil),         // 36: doozer.v1.SelfResponse
+	(*NopRequest)(nil),           // 37: doozer.v1.NopRequest
+	(*NopResponse)(nil),          // 38: doozer.v1.NopResponse
+	(*RegisterRequest)(nil),      // 39: doozer.v1.RegisterRequest
+	(*RegisterResponse)(nil),     // 40: doozer.v1.RegisterResponse
+	(*StatusRequest)(nil),        // 41: doozer.v1.StatusRequest
+	(*Member)(nil),               // 42: doozer.v1.Member
+	(*StatusResponse)(nil),       // 43: doozer.v1.StatusResponse
+	(*Footprint)(nil),            // 44: doozer.v1.Footprint
+	(*WatchRequest)(nil),         // 45: doozer.v1.WatchRequest
+	(*WatchResponse)(nil),        // 46: doozer.v1.WatchResponse
+	(*Request)(nil),              // 47: doozer.v1.Request
+	(*Response)(nil),             // 48: doozer.v1.Response
+	(*DoRequest)(nil),            // 49: doozer.v1.DoRequest
+	(*DoResponse)(nil),           // 50: doozer.v1.DoResponse
+	(*WatchesRequest_Open)(nil),  // 51: doozer.v1.WatchesRequest.Open
+	(*WatchesResponse_Told)(nil), // 52: doozer.v1.WatchesResponse.Told
 }
 var file_doozer_v1_doozer_proto_depIdxs = []int32{
 	0,  // 0: doozer.v1.Error.code:type_name -> doozer.v1.Code
@@ -4786,95 +4911,96 @@ var file_doozer_v1_doozer_proto_depIdxs = []int32{
 	9,  // 18: doozer.v1.StatResponse.file:type_name -> doozer.v1.File
 	5,  // 19: doozer.v1.ListResponse.header:type_name -> doozer.v1.Header
 	9,  // 20: doozer.v1.ListResponse.files:type_name -> doozer.v1.File
-	50, // 21: doozer.v1.WatchesRequest.open:type_name -> doozer.v1.WatchesRequest.Open
-	5,  // 22: doozer.v1.WatchesResponse.header:type_name -> doozer.v1.Header
-	51, // 23: doozer.v1.WatchesResponse.told:type_name -> doozer.v1.WatchesResponse.Told
-	5,  // 24: doozer.v1.LogResponse.header:type_name -> doozer.v1.Header
-	10, // 25: doozer.v1.LogResponse.events:type_name -> doozer.v1.Event
-	5,  // 26: doozer.v1.RevResponse.header:type_name -> doozer.v1.Header
-	31, // 27: doozer.v1.RevResponse.limits:type_name -> doozer.v1.DirLimit
-	17, // 28: doozer.v1.AwaitRequest.conditions:type_name -> doozer.v1.Condition
-	5,  // 29: doozer.v1.AwaitResponse.header:type_name -> doozer.v1.Header
-	9,  // 30: doozer.v1.AwaitResponse.newest:type_name -> doozer.v1.File
-	5,  // 31: doozer.v1.SelfResponse.header:type_name -> doozer.v1.Header
-	5,  // 32: doozer.v1.NopResponse.header:type_name -> doozer.v1.Header
-	5,  // 33: doozer.v1.RegisterResponse.header:type_name -> doozer.v1.Header
-	5,  // 34: doozer.v1.StatusResponse.header:type_name -> doozer.v1.Header
-	3,  // 35: doozer.v1.StatusResponse.role:type_name -> doozer.v1.StatusResponse.Role
-	41, // 36: doozer.v1.StatusResponse.members:type_name -> doozer.v1.Member
-	43, // 37: doozer.v1.StatusResponse.footprint:type_name -> doozer.v1.Footprint
-	5,  // 38: doozer.v1.WatchResponse.header:type_name -> doozer.v1.Header
-	4,  // 39: doozer.v1.WatchResponse.kind:type_name -> doozer.v1.WatchResponse.Kind
-	10, // 40: doozer.v1.WatchResponse.events:type_name -> doozer.v1.Event
-	11, // 41: doozer.v1.Request.get:type_name -> doozer.v1.GetRequest
-	13, // 42: doozer.v1.Request.set:type_name -> doozer.v1.SetRequest
-	15, // 43: doozer.v1.Request.del:type_name -> doozer.v1.DelRequest
-	19, // 44: doozer.v1.Request.txn:type_name -> doozer.v1.TxnRequest
-	21, // 45: doozer.v1.Request.stat:type_name -> doozer.v1.StatRequest
-	23, // 46: doozer.v1.Request.list:type_name -> doozer.v1.ListRequest
-	29, // 47: doozer.v1.Request.rev:type_name -> doozer.v1.RevRequest
-	34, // 48: doozer.v1.Request.self:type_name -> doozer.v1.SelfRequest
-	36, // 49: doozer.v1.Request.nop:type_name -> doozer.v1.NopRequest
-	38, // 50: doozer.v1.Request.register:type_name -> doozer.v1.RegisterRequest
-	40, // 51: doozer.v1.Request.status:type_name -> doozer.v1.StatusRequest
-	32, // 52: doozer.v1.Request.await:type_name -> doozer.v1.AwaitRequest
-	6,  // 53: doozer.v1.Response.error:type_name -> doozer.v1.Error
-	12, // 54: doozer.v1.Response.get:type_name -> doozer.v1.GetResponse
-	14, // 55: doozer.v1.Response.set:type_name -> doozer.v1.SetResponse
-	16, // 56: doozer.v1.Response.del:type_name -> doozer.v1.DelResponse
-	20, // 57: doozer.v1.Response.txn:type_name -> doozer.v1.TxnResponse
-	22, // 58: doozer.v1.Response.stat:type_name -> doozer.v1.StatResponse
-	24, // 59: doozer.v1.Response.list:type_name -> doozer.v1.ListResponse
-	30, // 60: doozer.v1.Response.rev:type_name -> doozer.v1.RevResponse
-	35, // 61: doozer.v1.Response.self:type_name -> doozer.v1.SelfResponse
-	37, // 62: doozer.v1.Response.nop:type_name -> doozer.v1.NopResponse
-	39, // 63: doozer.v1.Response.register:type_name -> doozer.v1.RegisterResponse
-	42, // 64: doozer.v1.Response.status:type_name -> doozer.v1.StatusResponse
-	33, // 65: doozer.v1.Response.await:type_name -> doozer.v1.AwaitResponse
-	46, // 66: doozer.v1.DoRequest.requests:type_name -> doozer.v1.Request
-	5,  // 67: doozer.v1.DoResponse.header:type_name -> doozer.v1.Header
-	47, // 68: doozer.v1.DoResponse.responses:type_name -> doozer.v1.Response
-	44, // 69: doozer.v1.WatchesRequest.Open.watch:type_name -> doozer.v1.WatchRequest
-	4,  // 70: doozer.v1.WatchesResponse.Told.kind:type_name -> doozer.v1.WatchResponse.Kind
-	10, // 71: doozer.v1.WatchesResponse.Told.events:type_name -> doozer.v1.Event
-	6,  // 72: doozer.v1.WatchesResponse.Told.error:type_name -> doozer.v1.Error
-	11, // 73: doozer.v1.Doozer.Get:input_type -> doozer.v1.GetRequest
-	13, // 74: doozer.v1.Doozer.Set:input_type -> doozer.v1.SetRequest
-	15, // 75: doozer.v1.Doozer.Del:input_type -> doozer.v1.DelRequest
-	19, // 76: doozer.v1.Doozer.Txn:input_type -> doozer.v1.TxnRequest
-	21, // 77: doozer.v1.Doozer.Stat:input_type -> doozer.v1.StatRequest
-	23, // 78: doozer.v1.Doozer.List:input_type -> doozer.v1.ListRequest
-	27, // 79: doozer.v1.Doozer.Log:input_type -> doozer.v1.LogRequest
-	29, // 80: doozer.v1.Doozer.Rev:input_type -> doozer.v1.RevRequest
-	32, // 81: doozer.v1.Doozer.Await:input_type -> doozer.v1.AwaitRequest
-	34, // 82: doozer.v1.Doozer.Self:input_type -> doozer.v1.SelfRequest
-	36, // 83: doozer.v1.Doozer.Nop:input_type -> doozer.v1.NopRequest
-	38, // 84: doozer.v1.Doozer.Register:input_type -> doozer.v1.RegisterRequest
-	40, // 85: doozer.v1.Doozer.Status:input_type -> doozer.v1.StatusRequest
-	44, // 86: doozer.v1.Doozer.Watch:input_type -> doozer.v1.WatchRequest
-	25, // 87: doozer.v1.Doozer.Watches:input_type -> doozer.v1.WatchesRequest
-	48, // 88: doozer.v1.Doozer.Do:input_type -> doozer.v1.DoRequest
-	12, // 89: doozer.v1.Doozer.Get:output_type -> doozer.v1.GetResponse
-	14, // 90: doozer.v1.Doozer.Set:output_type -> doozer.v1.SetResponse
-	16, // 91: doozer.v1.Doozer.Del:output_type -> doozer.v1.DelResponse
-	20, // 92: doozer.v1.Doozer.Txn:output_type -> doozer.v1.TxnResponse
-	22, // 93: doozer.v1.Doozer.Stat:output_type -> doozer.v1.StatResponse
-	24, // 94: doozer.v1.Doozer.List:output_type -> doozer.v1.ListResponse
-	28, // 95: doozer.v1.Doozer.Log:output_type -> doozer.v1.LogResponse
-	30, // 96: doozer.v1.Doozer.Rev:output_type -> doozer.v1.RevResponse
-	33, // 97: doozer.v1.Doozer.Await:output_type -> doozer.v1.AwaitResponse
-	35, // 98: doozer.v1.Doozer.Self:output_type -> doozer.v1.SelfResponse
-	37, // 99: doozer.v1.Doozer.Nop:output_type -> doozer.v1.NopResponse
-	39, // 100: doozer.v1.Doozer.Register:output_type -> doozer.v1.RegisterResponse
-	42, // 101: doozer.v1.Doozer.Status:output_type -> doozer.v1.StatusResponse
-	45, // 102: doozer.v1.Doozer.Watch:output_type -> doozer.v1.WatchResponse
-	26, // 103: doozer.v1.Doozer.Watches:output_type -> doozer.v1.WatchesResponse
-	49, // 104: doozer.v1.Doozer.Do:output_type -> doozer.v1.DoResponse
-	89, // [89:105] is the sub-list for method output_type
-	73, // [73:89] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	25, // 21: doozer.v1.ListResponse.gaps:type_name -> doozer.v1.Gap
+	51, // 22: doozer.v1.WatchesRequest.open:type_name -> doozer.v1.WatchesRequest.Open
+	5,  // 23: doozer.v1.WatchesResponse.header:type_name -> doozer.v1.Header
+	52, // 24: doozer.v1.WatchesResponse.told:type_name -> doozer.v1.WatchesResponse.Told
+	5,  // 25: doozer.v1.LogResponse.header:type_name -> doozer.v1.Header
+	10, // 26: doozer.v1.LogResponse.events:type_name -> doozer.v1.Event
+	5,  // 27: doozer.v1.RevResponse.header:type_name -> doozer.v1.Header
+	32, // 28: doozer.v1.RevResponse.limits:type_name -> doozer.v1.DirLimit
+	17, // 29: doozer.v1.AwaitRequest.conditions:type_name -> doozer.v1.Condition
+	5,  // 30: doozer.v1.AwaitResponse.header:type_name -> doozer.v1.Header
+	9,  // 31: doozer.v1.AwaitResponse.newest:type_name -> doozer.v1.File
+	5,  // 32: doozer.v1.SelfResponse.header:type_name -> doozer.v1.Header
+	5,  // 33: doozer.v1.NopResponse.header:type_name -> doozer.v1.Header
+	5,  // 34: doozer.v1.RegisterResponse.header:type_name -> doozer.v1.Header
+	5,  // 35: doozer.v1.StatusResponse.header:type_name -> doozer.v1.Header
+	3,  // 36: doozer.v1.StatusResponse.role:type_name -> doozer.v1.StatusResponse.Role
+	42, // 37: doozer.v1.StatusResponse.members:type_name -> doozer.v1.Member
+	44, // 38: doozer.v1.StatusResponse.footprint:type_name -> doozer.v1.Footprint
+	5,  // 39: doozer.v1.WatchResponse.header:type_name -> doozer.v1.Header
+	4,  // 40: doozer.v1.WatchResponse.kind:type_name -> doozer.v1.WatchResponse.Kind
+	10, // 41: doozer.v1.WatchResponse.events:type_name -> doozer.v1.Event
+	11, // 42: doozer.v1.Request.get:type_name -> doozer.v1.GetRequest
+	13, // 43: doozer.v1.Request.set:type_name -> doozer.v1.SetRequest
+	15, // 44: doozer.v1.Request.del:type_name -> doozer.v1.DelRequest
+	19, // 45: doozer.v1.Request.txn:type_name -> doozer.v1.TxnRequest
+	21, // 46: doozer.v1.Request.stat:type_name -> doozer.v1.StatRequest
+	23, // 47: doozer.v1.Request.list:type_name -> doozer.v1.ListRequest
+	30, // 48: doozer.v1.Request.rev:type_name -> doozer.v1.RevRequest
+	35, // 49: doozer.v1.Request.self:type_name -> doozer.v1.SelfRequest
+	37, // 50: doozer.v1.Request.nop:type_name -> doozer.v1.NopRequest
+	39, // 51: doozer.v1.Request.register:type_name -> doozer.v1.RegisterRequest
+	41, // 52: doozer.v1.Request.status:type_name -> doozer.v1.StatusRequest
+	33, // 53: doozer.v1.Request.await:type_name -> doozer.v1.AwaitRequest
+	6,  // 54: doozer.v1.Response.error:type_name -> doozer.v1.Error
+	12, // 55: doozer.v1.Response.get:type_name -> doozer.v1.GetResponse
+	14, // 56: doozer.v1.Response.set:type_name -> doozer.v1.SetResponse
+	16, // 57: doozer.v1.Response.del:type_name -> doozer.v1.DelResponse
+	20, // 58: doozer.v1.Response.txn:type_name -> doozer.v1.TxnResponse
+	22, // 59: doozer.v1.Response.stat:type_name -> doozer.v1.StatResponse
+	24, // 60: doozer.v1.Response.list:type_name -> doozer.v1.ListResponse
+	31, // 61: doozer.v1.Response.rev:type_name -> doozer.v1.RevResponse
+	36, // 62: doozer.v1.Response.self:type_name -> doozer.v1.SelfResponse
+	38, // 63: doozer.v1.Response.nop:type_name -> doozer.v1.NopResponse
+	40, // 64: doozer.v1.Response.register:type_name -> doozer.v1.RegisterResponse
+	43, // 65: doozer.v1.Response.status:type_name -> doozer.v1.StatusResponse
+	34, // 66: doozer.v1.Response.await:type_name -> doozer.v1.AwaitResponse
+	47, // 67: doozer.v1.DoRequest.requests:type_name -> doozer.v1.Request
+	5,  // 68: doozer.v1.DoResponse.header:type_name -> doozer.v1.Header
+	48, // 69: doozer.v1.DoResponse.responses:type_name -> doozer.v1.Response
+	45, // 70: doozer.v1.WatchesRequest.Open.watch:type_name -> doozer.v1.WatchRequest
+	4,  // 71: doozer.v1.WatchesResponse.Told.kind:type_name -> doozer.v1.WatchResponse.Kind
+	10, // 72: doozer.v1.WatchesResponse.Told.events:type_name -> doozer.v1.Event
+	6,  // 73: doozer.v1.WatchesResponse.Told.error:type_name -> doozer.v1.Error
+	11, // 74: doozer.v1.Doozer.Get:input_type -> doozer.v1.GetRequest
+	13, // 75: doozer.v1.Doozer.Set:input_type -> doozer.v1.SetRequest
+	15, // 76: doozer.v1.Doozer.Del:input_type -> doozer.v1.DelRequest
+	19, // 77: doozer.v1.Doozer.Txn:input_type -> doozer.v1.TxnRequest
+	21, // 78: doozer.v1.Doozer.Stat:input_type -> doozer.v1.StatRequest
+	23, // 79: doozer.v1.Doozer.List:input_type -> doozer.v1.ListRequest
+	28, // 80: doozer.v1.Doozer.Log:input_type -> doozer.v1.LogRequest
+	30, // 81: doozer.v1.Doozer.Rev:input_type -> doozer.v1.RevRequest
+	33, // 82: doozer.v1.Doozer.Await:input_type -> doozer.v1.AwaitRequest
+	35, // 83: doozer.v1.Doozer.Self:input_type -> doozer.v1.SelfRequest
+	37, // 84: doozer.v1.Doozer.Nop:input_type -> doozer.v1.NopRequest
+	39, // 85: doozer.v1.Doozer.Register:input_type -> doozer.v1.RegisterRequest
+	41, // 86: doozer.v1.Doozer.Status:input_type -> doozer.v1.StatusRequest
+	45, // 87: doozer.v1.Doozer.Watch:input_type -> doozer.v1.WatchRequest
+	26, // 88: doozer.v1.Doozer.Watches:input_type -> doozer.v1.WatchesRequest
+	49, // 89: doozer.v1.Doozer.Do:input_type -> doozer.v1.DoRequest
+	12, // 90: doozer.v1.Doozer.Get:output_type -> doozer.v1.GetResponse
+	14, // 91: doozer.v1.Doozer.Set:output_type -> doozer.v1.SetResponse
+	16, // 92: doozer.v1.Doozer.Del:output_type -> doozer.v1.DelResponse
+	20, // 93: doozer.v1.Doozer.Txn:output_type -> doozer.v1.TxnResponse
+	22, // 94: doozer.v1.Doozer.Stat:output_type -> doozer.v1.StatResponse
+	24, // 95: doozer.v1.Doozer.List:output_type -> doozer.v1.ListResponse
+	29, // 96: doozer.v1.Doozer.Log:output_type -> doozer.v1.LogResponse
+	31, // 97: doozer.v1.Doozer.Rev:output_type -> doozer.v1.RevResponse
+	34, // 98: doozer.v1.Doozer.Await:output_type -> doozer.v1.AwaitResponse
+	36, // 99: doozer.v1.Doozer.Self:output_type -> doozer.v1.SelfResponse
+	38, // 100: doozer.v1.Doozer.Nop:output_type -> doozer.v1.NopResponse
+	40, // 101: doozer.v1.Doozer.Register:output_type -> doozer.v1.RegisterResponse
+	43, // 102: doozer.v1.Doozer.Status:output_type -> doozer.v1.StatusResponse
+	46, // 103: doozer.v1.Doozer.Watch:output_type -> doozer.v1.WatchResponse
+	27, // 104: doozer.v1.Doozer.Watches:output_type -> doozer.v1.WatchesResponse
+	50, // 105: doozer.v1.Doozer.Do:output_type -> doozer.v1.DoResponse
+	90, // [90:106] is the sub-list for method output_type
+	74, // [74:90] is the sub-list for method input_type
+	74, // [74:74] is the sub-list for extension type_name
+	74, // [74:74] is the sub-list for extension extendee
+	0,  // [0:74] is the sub-list for field type_name
 }
 
 func init() { file_doozer_v1_doozer_proto_init() }
@@ -4882,7 +5008,7 @@ func file_doozer_v1_doozer_proto_init() {
 	if File_doozer_v1_doozer_proto != nil {
 		return
 	}
-	file_doozer_v1_doozer_proto_msgTypes[41].OneofWrappers = []any{
+	file_doozer_v1_doozer_proto_msgTypes[42].OneofWrappers = []any{
 		(*Request_Get)(nil),
 		(*Request_Set)(nil),
 		(*Request_Del)(nil),
@@ -4896,7 +5022,7 @@ func file_doozer_v1_doozer_proto_init() {
 		(*Request_Status)(nil),
 		(*Request_Await)(nil),
 	}
-	file_doozer_v1_doozer_proto_msgTypes[42].OneofWrappers = []any{
+	file_doozer_v1_doozer_proto_msgTypes[43].OneofWrappers = []any{
 		(*Response_Error)(nil),
 		(*Response_Get)(nil),
 		(*Response_Set)(nil),
@@ -4917,7 +5043,7 @@ func file_doozer_v1_doozer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_doozer_v1_doozer_proto_rawDesc), len(file_doozer_v1_doozer_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   47,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

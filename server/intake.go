@@ -215,7 +215,7 @@ func (in *intake) read(r *wire.Request) {
 			return
 		}
 		x.list = l
-		x.rev = m.Rev
+		x.rev = l.scan.Rev
 		local = m.Local
 	}
 	if x.rev < 0 {

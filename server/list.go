@@ -31,7 +31,7 @@ func (s *Server) List(req *doozerpb.ListRequest, stream grpc.ServerStreamingServ
 		if e != nil {
 			return e
 		}
-		if e := s.prepare(ctx, req.Rev, req.Local); e != nil {
+		if e := s.prepare(ctx, l.scan.Rev, req.Local); e != nil {
 			return e
 		}
 		// page calls alive each time before it acquires the lock, not only once per

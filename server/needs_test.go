@@ -30,6 +30,7 @@ var needs = map[string]string{
 	"If.kind": "", "If.rev": "", "WriteId.client": "", "WriteId.seq": "", "WriteId.ack": "",
 	"ListRequest.dir": "below", "ListRequest.glob": "glob", "ListRequest.after": "", "ListRequest.limit": "",
 	"ListRequest.rev": "", "ListRequest.local": "", "ListRequest.values": "",
+	"ListRequest.partial": "", "ListRequest.gaps_only": "", "ListRequest.time": "",
 	"LogRequest.glob": "glob", "LogRequest.from": "", "LogRequest.to": "", "LogRequest.limit": "",
 	"LogRequest.local": "", "LogRequest.no_values": "", "LogRequest.thinned": "",
 	"RevRequest.local": "", "RevRequest.limits": "", "RevRequest.glob": "glob",

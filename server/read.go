@@ -106,7 +106,13 @@ func (s *Server) newLister(who access.Caller, req *doozerpb.ListRequest) (*liste
 	if req.Limit == 0 {
 		l.remaining = math.MaxInt
 	}
-	if req.Rev < 0 {
+	if e := checkPartial(req); e != nil {
+		return nil, e
+	}
+	if req.Time != 0 {
+		l.scan.Rev = 0 // until the first page finds it
+	}
+	if l.scan.Rev < 0 {
 		return nil, badRev()
 	}
 	if (req.Dir == "") == (req.Glob == "") {
@@ -123,6 +129,24 @@ func (s *Server) newLister(who access.Caller, req *doozerpb.ListRequest) (*liste
 	return l, nil
 }
 
+// pageSpace counts what a page has and may still get.
+type pageSpace struct {
+	paths, used int    // how many different paths it may have, and has
+	bytes       int    // that remain
+	last        string // path
+}
+
+func (s *pageSpace) full() bool { return s.used >= s.paths || s.bytes <= 0 }
+
+// use counts an entry that has some bytes besides its path.
+func (s *pageSpace) use(path string, bytes int) {
+	if path != s.last {
+		s.used++
+	}
+	s.last = path
+	s.bytes -= len(path) + bytes + 48
+}
+
 // page reads the next page, up to the limits of a message. It acquires the state's
 // lock as often as necessary, and calls alive each time to check whether to
 // continue. ended is false if the request has further pages. More in the page is
@@ -131,35 +155,38 @@ func (s *Server) page(ctx context.Context, l *lister, alive func() *doozerpb.Err
 	p = &wire.Page{Values: l.req.Values}
 	// A typical page fits on the stack, so that only its final copy is allocated.
 	entries := make([]wire.Entry, 0, 128)
-	size := 0
-	room := min(l.remaining, s.limits.PageEntries)
+	space := pageSpace{paths: min(l.remaining, s.limits.PageEntries), bytes: s.limits.MessageBytes}
 	// If an entry doesn't fit, the scan stops before that entry, and the next page
 	// begins with it.
 	take := func(info store.Info, ev *store.Event) bool {
 		switch {
-		case len(entries) >= room || size >= s.limits.MessageBytes:
+		case space.full():
 			p.More = true
 			return false
 		case ev == nil:
 			entries = append(entries, wire.Entry{Dir: wire.FileOfInfo(info, nil)})
-			size += len(info.Path) + 48
+			space.use(info.Path, 0)
 		default:
 			entries = append(entries, wire.Entry{File: ev})
-			size += len(ev.Path()) + len(ev.Author()) + len(ev.Message()) + 48
+			space.use(ev.Path(), len(ev.Author())+len(ev.Message()))
 			if p.Values {
-				size += len(ev.Value())
+				space.bytes -= len(ev.Value())
 			}
 		}
 		return true
 	}
+	takeFile := func(ev *store.Event) bool { return take(store.Info{}, ev) }
 	more := true
 	var err *store.Error
 	read := func() {
 		s.machine.ViewFor(l.who, func(v state.View) {
-			if l.glob == nil {
+			switch {
+			case l.glob == nil:
 				more, err = v.List(l.req.Dir, &l.scan, take)
-			} else {
-				more, err = v.Find(l.glob, &l.scan, func(ev *store.Event) bool { return take(store.Info{}, ev) })
+			case l.req.Partial:
+				more, err = l.findPartial(v, p, &space, takeFile)
+			default:
+				more, err = v.Find(l.glob, &l.scan, takeFile)
 			}
 		})
 	}
@@ -178,6 +205,6 @@ func (s *Server) page(ctx context.Context, l *lister, alive func() *doozerpb.Err
 	}
 	p.Entries = append(p.Entries, entries...)
 	p.Rev = l.scan.Rev
-	l.remaining -= len(entries)
+	l.remaining -= space.used
 	return p, !p.More || l.remaining == 0, nil
 }

@@ -16,7 +16,7 @@ import (
 type file struct {
 	path            string
 	dir             bool
-	kind            string // only for a change: set or del
+	kind            string // set or del for a change; gap for a gap
 	rev, len, time  int64
 	author, message string
 	hash            uint64 // only for a directory at the current rev
@@ -31,6 +31,10 @@ func fileOf(f *doozerpb.File, values bool) file {
 		path: f.Path, dir: f.IsDir, rev: f.Rev, len: f.Len, time: f.Time, author: f.Author, message: f.Message, hash: f.Hash,
 		hasValue: values && !f.IsDir, value: f.Value, created: f.Created, version: f.Version,
 	}
+}
+
+func gapOf(g *doozerpb.Gap) file {
+	return file{path: g.Path, dir: g.IsDir, kind: "gap", rev: g.Oldest, time: g.OldestTime}
 }
 
 // changeOf converts an event to a change. A file in a snapshot has an empty kind.

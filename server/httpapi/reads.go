@@ -16,9 +16,16 @@ func (h *Handler) list(w http.ResponseWriter, r *request) error {
 	req := &doozerpb.ListRequest{
 		Dir: r.query.Get("dir"), Glob: r.query.Get("glob"), Rev: r.rev("rev"), Local: r.flag("local", false),
 		Values: r.flag("values", false), After: r.query.Get("after"), Limit: uint32(r.number("limit", math.MaxInt32)),
+		Partial: r.flag("partial", false), GapsOnly: r.flag("gaps_only", false), Time: r.time("time"),
 	}
 	if r.err != nil {
 		return r.err
+	}
+	if req.Time != 0 {
+		if req.Rev != 0 {
+			return badRequest("use either rev or time")
+		}
+		req.Rev = -1
 	}
 	if req.After != "" && req.After[0] != '/' {
 		return badRequest("after=%s: use a complete path from the list", req.After)
@@ -31,8 +38,15 @@ func (h *Handler) list(w http.ResponseWriter, r *request) error {
 			setHeader(w, m.Header, m.Rev)
 			a.begin(fmt.Sprintf(`{"rev":%d,"files":[`, m.Rev))
 		}
+		gaps := m.Gaps
 		for _, f := range m.Files {
+			for ; len(gaps) > 0 && gaps[0].Path <= f.Path; gaps = gaps[1:] {
+				a.add(gapOf(gaps[0]))
+			}
 			a.add(fileOf(f, req.Values))
+		}
+		for _, gap := range gaps {
+			a.add(gapOf(gap))
 		}
 		more, rev = m.More, m.Rev
 		return a.flush()

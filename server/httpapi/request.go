@@ -78,6 +78,18 @@ func (r *request) number(name string, most int64) int64 {
 
 func (r *request) rev(name string) int64 { return r.number(name, math.MaxInt64-1) }
 
+// time returns the value of a parameter in nanoseconds since 1970, or 0 if it is absent.
+func (r *request) time(name string) int64 {
+	if !r.query.Has(name) {
+		return 0
+	}
+	t, err := time.Parse(time.RFC3339, r.query.Get(name))
+	if err != nil {
+		r.fail(badRequest("%s=%s: use a time like 2026-12-23T15:04:05Z", name, r.query.Get(name)))
+	}
+	return int64(max(t.Sub(time.Unix(0, 0)), 1))
+}
+
 func (r *request) fail(err error) {
 	if r.err == nil {
 		r.err = err

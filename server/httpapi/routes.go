@@ -29,7 +29,12 @@ var routes = []route{
 	{method: "HEAD", path: "/v1/files/{path}", query: []string{"rev", "local"}, serve: (*Handler).stat},
 	{method: "PUT", path: "/v1/files/{path}", query: []string{"message"}, serve: (*Handler).set},
 	{method: "DELETE", path: "/v1/files/{path}", query: []string{"message"}, serve: (*Handler).del},
-	{method: "GET", path: "/v1/list", query: []string{"dir", "glob", "rev", "local", "values", "after", "limit"}, serve: (*Handler).list},
+	{
+		method: "GET",
+		path:   "/v1/list",
+		query:  []string{"dir", "glob", "rev", "local", "values", "after", "limit", "partial", "gaps_only", "time"},
+		serve:  (*Handler).list,
+	},
 	{method: "GET", path: "/v1/log", query: []string{"glob", "from", "to", "limit", "local", "values", "thinned"}, serve: (*Handler).log},
 	{method: "POST", path: "/v1/txn", serve: (*Handler).txn},
 	{method: "POST", path: "/v1/clients", serve: (*Handler).register},

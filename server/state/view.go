@@ -117,6 +117,43 @@ func (v View) Find(g *store.Glob, scan *store.Scan, visit func(*store.Event) boo
 	return v.st.Find(g, scan, v.visible(visit))
 }
 
+// FindPartial omits the gaps that the caller's rule excepts. If the caller may read only some
+// files of a directory, its gap gets the path with which g begins.
+func (v View) FindPartial(g *store.Glob, scan *store.Scan, visit func(*store.Event) bool, gap func(store.Gap)) (more bool, err *store.Error) {
+	if err := v.Permit.Find(g); err != nil {
+		return false, err
+	}
+	if visit != nil {
+		visit = v.visible(visit)
+	}
+	scan.Visits = v.visits
+	return v.st.FindPartial(g, scan, visit, func(found store.Gap) {
+		if v.hidesGap(found) {
+			return
+		}
+		if found.Dir && v.Permit.Below(found.Path) != nil {
+			found.Path = g.Literal()
+		}
+		gap(found)
+	})
+}
+
+func (v View) hidesGap(gap store.Gap) bool {
+	if !gap.Dir {
+		return v.Permit.Hides(gap.Path)
+	}
+	all, _ := v.Permit.HidesDir(gap.Path)
+	return all
+}
+
+// RevAt requires the right to read the files of g, like Reach.
+func (v View) RevAt(g *store.Glob, time int64) (int64, *store.Error) {
+	if err := v.Permit.Find(g); err != nil {
+		return 0, err
+	}
+	return v.st.RevAt(time)
+}
+
 func (v View) Events(g *store.Glob, span *store.Span, visit func(*store.Event) bool) (more bool, err *store.Error) {
 	if err := v.Permit.Find(g); err != nil {
 		return false, err

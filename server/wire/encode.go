@@ -23,6 +23,7 @@ const (
 	fieldResultRev     = 2 // SetResponse, DelResponse, TxnResponse, RevResponse, ListResponse
 	fieldListFiles     = 3 // ListResponse
 	fieldListMore      = 4
+	fieldListGaps      = 5
 	fieldGetFile       = 2 // GetResponse
 	FieldWatchHeader   = 1 // WatchResponse
 	FieldWatchKind     = 2
@@ -107,6 +108,7 @@ func countsSize(e *store.Event) int {
 type Page struct {
 	Rev     int64
 	Entries []Entry
+	Gaps    []*doozerpb.Gap
 	Values  bool // include the values of files
 	More    bool
 }
@@ -119,7 +121,7 @@ type Entry struct {
 
 // Message returns p as a message without a header.
 func (p *Page) Message() *doozerpb.ListResponse {
-	m := &doozerpb.ListResponse{Rev: p.Rev, More: p.More, Files: make([]*doozerpb.File, len(p.Entries))}
+	m := &doozerpb.ListResponse{Rev: p.Rev, More: p.More, Gaps: p.Gaps, Files: make([]*doozerpb.File, len(p.Entries))}
 	for i, e := range p.Entries {
 		m.Files[i] = e.Dir
 		if e.Dir == nil {
@@ -133,7 +135,7 @@ func (p *Page) Message() *doozerpb.ListResponse {
 const fileBytes = 200
 
 // Memory returns the bytes that the result of Message needs, together with its encoding.
-func (p *Page) Memory() int { return p.size() + len(p.Entries)*fileBytes }
+func (p *Page) Memory() int { return p.size() + (len(p.Entries)+len(p.Gaps))*fileBytes }
 
 // size returns how many bytes appendTo appends.
 func (p *Page) size() int {
@@ -144,6 +146,9 @@ func (p *Page) size() int {
 		} else {
 			n += BytesSize(fileSize(e.File, p.Values))
 		}
+	}
+	for _, gap := range p.Gaps {
+		n += BytesSize(proto.Size(gap))
 	}
 	return n
 }
@@ -158,7 +163,11 @@ func (p *Page) appendTo(b []byte) []byte {
 			b = appendFile(b, fieldListFiles, e.File, p.Values)
 		}
 	}
-	return AppendUint(b, fieldListMore, protowire.EncodeBool(p.More))
+	b = AppendUint(b, fieldListMore, protowire.EncodeBool(p.More))
+	for _, gap := range p.Gaps {
+		b = appendMessage(b, fieldListGaps, gap, proto.Size(gap))
+	}
+	return b
 }
 
 // EventSize returns the length of e encoded as an Event.

@@ -73,7 +73,7 @@ func TestWireAnswers(t *testing.T) {
 				&doozerpb.Response{Tag: 200, Result: &doozerpb.Response_Get{Get: &doozerpb.GetResponse{File: FileOf(e, true)}}}})
 		}
 	}
-	for _, p := range []*Page{{}, {Rev: 7, Entries: entries}, {Rev: 300, Entries: entries, Values: true, More: true}} {
+	for _, p := range []*Page{{}, {Rev: 7, Entries: entries}, {Rev: 7, More: true, Gaps: []*doozerpb.Gap{{Path: "/a", IsDir: true, Oldest: 9}}}, {Rev: 300, Entries: entries, Values: true, More: true}} {
 		rows = append(rows, row{Response{Tag: 6, Verb: VerbList, Page: p}, &doozerpb.Response{Tag: 6, Result: &doozerpb.Response_List{List: p.Message()}}})
 	}
 	var all []byte

@@ -25,6 +25,7 @@ func requests() *doozerpb.DoRequest {
 		}}},
 		{Tag: 5, Op: &doozerpb.Request_Stat{Stat: &doozerpb.StatRequest{Path: "/s", Rev: 3, Local: true}}},
 		{Tag: 6, Op: &doozerpb.Request_List{List: &doozerpb.ListRequest{Glob: "/**", Limit: 3, After: "/a", Values: true}}},
+		{Tag: 80, Op: &doozerpb.Request_List{List: &doozerpb.ListRequest{Glob: "/**", Rev: -1, Partial: true, GapsOnly: true, Time: 5}}},
 		{Tag: 14, Op: &doozerpb.Request_List{List: &doozerpb.ListRequest{Dir: "/a", Rev: 3, Local: true}}},
 		{Tag: 7, Op: &doozerpb.Request_Rev{Rev: &doozerpb.RevRequest{Local: true, Limits: true, Glob: "/a/**"}}},
 		{Tag: 8, Op: &doozerpb.Request_Self{Self: &doozerpb.SelfRequest{}}},
