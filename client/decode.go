@@ -31,6 +31,7 @@ const (
 	fieldListRev   = 2
 	fieldListFiles = 3
 	fieldListMore  = 4
+	fieldListGaps  = 5
 )
 
 // entry is a decoded File message.
@@ -106,6 +107,7 @@ type page struct {
 	entries int
 	rev     int64
 	more    bool
+	gaps    []Gap
 }
 
 func (p *page) decode(b []byte) error {
@@ -118,6 +120,8 @@ func (p *page) decode(b []byte) error {
 			p.entries++
 		case fieldListMore:
 			p.more = f.Varint != 0
+		case fieldListGaps:
+			return p.decodeGap(f.Bytes)
 		}
 		return nil
 	})

@@ -205,9 +205,9 @@ func To(rev int64) LogOption { return to(rev) }
 // Last limits a Log to the newest n events.
 func Last(n int) LogOption { return last(n) }
 
-// Thinned makes a Log include what remains of the changes before the history. If one
-// client fills the history, the store drops its oldest changes first, and keeps those
-// of other clients. Each version that remains can be read with AtRev at its own rev.
+// Thinned makes a Log include what remains of the changes before the reach of its glob.
+// A full history drops the oldest changes of busy files first, and keeps those of
+// other files. Each version that remains can be read with AtRev at its own rev.
 //
 // Log calls fn before it yields the changes of a message. The log may lack changes up
 // to the highest rev that fn receives, and none after it.
@@ -268,6 +268,8 @@ type ReadConfig struct {
 	Limit int
 	// Served is the function of the option Served, which describes when to call it.
 	Served func(Header)
+	// Partial is the function of the option Partial, which describes when to call it.
+	Partial func(Gap)
 }
 
 // WriteConfig holds the values of WriteOptions.

@@ -392,7 +392,7 @@ func (c *Client) Walk(ctx context.Context, glob string, opts ...ReadOption) iter
 			return
 		}
 		req := &doozerpb.ListRequest{
-			Glob: glob, Rev: cfg.Rev, Local: cfg.Local, Values: !cfg.NoValues,
+			Glob: glob, Rev: cfg.Rev, Local: cfg.Local, Values: !cfg.NoValues, Partial: cfg.Partial != nil,
 		}
 		err := c.pages(ctx, req, glob, &cfg, func(e *entry, _ int) bool { return yield(e.File, nil) })
 		if err != nil {
@@ -417,6 +417,7 @@ func checkGlob(glob string) error {
 // after the last page, at the limit of cfg, or when fn returns false. Each page is
 // a separate call, so if a node fails, at most one page is requested again. fn also
 // gets the number of remaining entries in the page, including its own. It must not keep e.
+// Afterwards, req has the rev of the pages.
 func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name string, cfg *ReadConfig, fn func(e *entry, left int) bool) error {
 	left := cmp.Or(cfg.Limit, math.MaxInt)
 	for {
@@ -435,6 +436,13 @@ func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name stri
 		if err != nil {
 			return err
 		}
+		req.Rev = p.rev
+		req.Time = 0
+		after := req.After
+		for _, gap := range p.gaps {
+			cfg.Partial(gap)
+			req.After = max(req.After, gap.Path)
+		}
 		var e entry
 		n := 0
 		err = p.each(&e, func() bool { n++; return fn(&e, p.entries-n+1) })
@@ -442,10 +450,10 @@ func (c *Client) pages(ctx context.Context, req *doozerpb.ListRequest, name stri
 			return &OpError{Op: "list", Path: name, Err: fmt.Errorf("%w: %w", ErrInternal, err)}
 		}
 		left -= n
-		if err != nil || !p.more || n == 0 || left == 0 {
+		req.After = max(req.After, e.Path)
+		if err != nil || !p.more || req.After == after || left == 0 {
 			return nil
 		}
-		req.Rev, req.After = p.rev, e.Path
 	}
 }
 

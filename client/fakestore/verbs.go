@@ -74,16 +74,23 @@ func limited(cfg client.ReadConfig, n int) int {
 	return n
 }
 
+func walkCall(glob string) call { return call{verb: "list", path: glob, op: "walk", on: glob} }
+
 // Walk yields the files that match glob.
 func (c *Client) Walk(ctx context.Context, glob string, opts ...client.ReadOption) iter.Seq2[client.File, error] {
 	cfg := client.ReadConfigOf(opts...)
 	return func(yield func(client.File, error) bool) {
 		var list []client.File
-		k := call{verb: "list", path: glob, op: "walk", on: glob}
+		var gaps []client.Gap
+		k := walkCall(glob)
 		err := c.read(ctx, k, cfg, func(rev int64) error {
 			c.s.counts.Walks++
 			g, err := store.CompileGlob(glob)
-			if err == nil {
+			switch {
+			case err != nil:
+			case cfg.Partial != nil:
+				list, gaps, err = c.s.findPartial(g, rev)
+			default:
 				list, err = c.s.find(g, rev)
 			}
 			return err
@@ -91,6 +98,9 @@ func (c *Client) Walk(ctx context.Context, glob string, opts ...client.ReadOptio
 		if err != nil {
 			yield(client.File{}, err)
 			return
+		}
+		for _, gap := range gaps {
+			cfg.Partial(gap)
 		}
 		for i, f := range list[:limited(cfg, len(list))] {
 			if i > 0 && i%listPage == 0 {
@@ -260,7 +270,7 @@ func (c *Client) Log(ctx context.Context, glob string, opts ...client.LogOption)
 			cfg.Served(c.header())
 		}
 		if cfg.Thinned != nil {
-			cfg.Thinned(oldest) // this store never thins its history
+			cfg.Thinned(oldest)
 		}
 		for _, ev := range list {
 			ev.More = false
