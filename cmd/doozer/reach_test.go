@@ -5,13 +5,12 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/server/boot"
 )
 
 // TestReach checks that verbs reach as far back as their own files, while another directory
-// overflows the history.
+// overflows the history. At level 3, it takes the files of its directory with it.
 func TestReach(t *testing.T) {
-	withKeys(t, func(c *boot.Config) { c.History = 100 }, func(t *testing.T, n *clitest.Node) {
+	withKeys(t, smallHistory(3), func(t *testing.T, n *clitest.Node) {
 		clitest.Step{Line: "access add busy --read '/busy/**' --out busy.key"}.On(t, n)
 		n.Write(t, "/app/limit", "10")
 		n.Write(t, "/busy/setting", "old")

@@ -52,10 +52,13 @@ included if GLOB begins with their directory, or with --live-state. A sequence n
 back, but a deleted one returns with its last number. The settings and the secret of a
 Redis group that has had a master are deleted only with --live-state.
 
-'doozer log GLOB' shows how far back the history goes. Each top-level directory has its
-own, so a narrower glob may reach further. For an older state, use a backup: 'doozerd
-look BACKUP' serves it, and --from copies the files from there, in the last state of the
-backup or as of --to.`,
+A busy file has a shorter history than the others. If a file does not go back far
+enough, revert names it and changes nothing. With --partial, it reverts the other files,
+and lists on stderr what it has skipped. That may undo half of a transaction. It needs
+level 4.
+
+For an older state, use a backup: 'doozerd look BACKUP' serves it, and --from copies the
+files from there, in the last state of the backup or as of --to.`,
 		Examples: []string{
 			"doozer revert '/app/**' --to 120 --dry-run",
 			"doozer revert '/app/**' --to 10m -m 'the new limits were wrong'",
@@ -83,13 +86,18 @@ backup or as of --to.`,
 					}
 					defer from.Close()
 				}
-				return c.revert(ctx, db, from, args[0], &flags)
+				err := c.revert(ctx, db, from, args[0], &flags)
+				if err != nil && !flags.to.Partial {
+					return flags.to.Explain(ctx, from, args[0], err, "--partial reverts the other files, but may undo half of a transaction")
+				}
+				return err
 			})
 		},
 	})
 	flags.to.Add(cmd, "to", "rev or time to restore")
 	cmd.Flags().StringVar(&flags.from, "from", "", "copy the files from the store at these `addresses`, or with this key file; 'doozerd look' prints its own")
 	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "print and check what would change, without changing it")
+	cmd.Flags().BoolVar(&flags.to.Partial, "partial", false, "skip the files that don't go back far enough; may undo half of a transaction")
 	addLiveState(cmd, &flags.live)
 	cli.AddMessage(cmd, &flags.message)
 }
@@ -130,30 +138,39 @@ func (c *command) revert(ctx context.Context, db, from *client.Client, glob stri
 	if rev > last {
 		return cli.Usagef("--to is in the future: the store is only at rev %d", last)
 	}
-	if from != db { // reverting to a wrong store would delete all files
-		if err := anyFile(ctx, from, glob, rev, "--from: "); err != nil {
+	was := tree.Moment{DB: from, Rev: rev, Skipped: tree.NewSkipped(flags.to.Partial)}
+	return c.revertTo(ctx, glob, was, tree.Moment{DB: db, Rev: now}, flags)
+}
+
+// revertTo gives the files of now the state that they have in was.
+func (c *command) revertTo(ctx context.Context, glob string, was, now tree.Moment, flags *revertFlags) error {
+	db, rev := now.DB, was.Rev
+	if was.DB != db { // reverting to a wrong store would delete all files
+		if err := anyFile(ctx, was, glob, "--from: "); err != nil {
 			return err
 		}
 	}
-	plan, guard, err := c.planRevert(ctx, glob, tree.Moment{DB: from, Rev: rev}, tree.Moment{DB: db, Rev: now}, flags.live)
+	plan, guard, err := c.planRevert(ctx, glob, was, now, flags.live)
 	if err != nil {
 		return err
 	}
+	for _, line := range was.Skipped.Lines() {
+		c.Warn(line)
+	}
 	if len(plan) == 0 {
-		if err := anyFile(ctx, db, glob, now, ""); err != nil {
+		which := "the other files"
+		if !was.Skipped.Any() {
+			which = "the files"
+			err = anyFile(ctx, now, glob, "")
+		}
+		if err != nil || flags.dryRun {
 			return err
 		}
-		if flags.dryRun {
-			return nil
-		}
-		c.Warn(fmt.Sprintf("nothing to revert: the files are the same as at rev %d", rev))
-		return c.Print(fmt.Sprint(now), revJSON{now})
+		c.Warn(fmt.Sprintf("nothing to revert: %s are the same as at rev %d", which, rev))
+		return c.Print(fmt.Sprint(now.Rev), revJSON{now.Rev})
 	}
 	if flags.message == "" {
-		flags.message = fmt.Sprintf("revert to rev %d", rev)
-		if from != db {
-			flags.message += " of another store"
-		}
+		flags.message = revertMessage(was, db)
 	}
 	if flags.dryRun {
 		if err := c.printPlan(plan); err != nil {
@@ -171,8 +188,20 @@ func (c *command) revert(ctx context.Context, db, from *client.Client, glob stri
 	if err != nil {
 		return revertError(err, done, rev)
 	}
-	c.warnDeleted(plan, rev, now)
+	c.warnDeleted(plan, rev, now.Rev)
 	return c.PrintRev(done.Rev)
+}
+
+// revertMessage returns the default message for a revert of db.
+func revertMessage(was tree.Moment, db *client.Client) string {
+	message := fmt.Sprintf("revert to rev %d", was.Rev)
+	if was.Skipped.Any() {
+		message = "partial " + message
+	}
+	if was.DB != db {
+		message += " of another store"
+	}
+	return message
 }
 
 // planRevert returns the changes of a revert. It also returns a guard if glob is a whole
@@ -284,9 +313,13 @@ type revJSON struct {
 	Rev int64 `json:"rev"`
 }
 
-// anyFile returns an error that begins with where if glob matches no file at rev.
-func anyFile(ctx context.Context, db *client.Client, glob string, rev int64, where string) error {
-	for _, err := range db.Walk(ctx, glob, client.NoValues(), client.Limit(1), client.AtRev(rev)) {
+// anyFile returns an error that begins with where if glob matches no known file at m.
+func anyFile(ctx context.Context, m tree.Moment, glob, where string) error {
+	opts := []client.ReadOption{client.NoValues(), client.Limit(1), client.AtRev(m.Rev)}
+	if m.Skipped != nil {
+		opts = append(opts, client.Partial(func(client.Gap) {}))
+	}
+	for _, err := range m.DB.Walk(ctx, glob, opts...) {
 		return err
 	}
 	return cli.Exit(cli.StatusNoFile, fmt.Errorf("%s%w", where, noMatch(glob)))

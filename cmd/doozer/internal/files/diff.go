@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,7 @@ type diffJSON struct {
 // rewritten with the same value is unchanged.
 func (c *command) addDiff(root *cobra.Command) {
 	var rev, to tree.When
-	var unified bool
+	var unified, partial bool
 	cmd := c.Add(root, cli.Verb{
 		Use:      "diff PATH [PATH]",
 		Synonyms: []string{"compare"},
@@ -43,6 +44,9 @@ and their values.
 
 The sides are two paths, or one path at two revs or times: --rev applies to the first
 side, and --to to the second. The default is the current state.
+
+If a busy file does not go back far enough, diff names it and fails. With --partial, it
+compares the other files, and lists on stderr what it has skipped. That needs level 4.
 
 ` + tree.TimeHelp,
 		Examples: []string{
@@ -74,48 +78,80 @@ side, and --to to the second. The default is the current state.
 				if b.Path != a.Path {
 					c.CheckKey(ctx, db, b.Path, cli.ExistingPath)
 				}
-				var err error
-				a.Rev, err = rev.RevOfPath(ctx, db, a.Path)
-				if err != nil {
-					return err
-				}
-				b.Rev, err = to.RevOfPath(ctx, db, b.Path)
-				if err != nil {
-					return err
-				}
-				return c.diff(ctx, db, a, b, show)
+				return c.diff(ctx, db, [2]diffSide{{a, &rev}, {b, &to}}, partial, show)
 			})
 		},
 	})
 	rev.Add(cmd, "rev", "rev or time of the first side")
 	to.Add(cmd, "to", "rev or time of the second side")
+	cmd.Flags().BoolVar(&partial, "partial", false, "skip the files that don't go back far enough; may show half of a transaction")
 	cmd.Flags().BoolVarP(&unified, "unified", "u", false, "show the lines that differ, like 'diff -u'")
 }
 
-func (c *command) diff(ctx context.Context, db *client.Client, a, b tree.Side, show func(tree.Difference) error) error {
+// diffSide is a side of a comparison, and the flag that selects its rev.
+type diffSide struct {
+	tree.Side
+	when *tree.When
+}
+
+// explain adds to the error of a directory which files don't go back far enough.
+func (s *diffSide) explain(ctx context.Context, db *client.Client, err error) error {
+	if !tree.TooOld(err) || s.IsFileNow(ctx, db) {
+		return err
+	}
+	return s.when.Explain(ctx, db, s.Below(), err, "--partial compares the other files, but may show half of a transaction")
+}
+
+// resolveSides sets the revs of the sides. It returns an error if they can't be read, or don't
+// exist.
+func (c *command) resolveSides(ctx context.Context, db *client.Client, sides *[2]diffSide, partial bool) (err error) {
+	for i := range sides {
+		side := &sides[i]
+		side.when.Partial = partial
+		side.Rev, err = side.when.RevOfPath(ctx, db, side.Path)
+		if err != nil && !partial {
+			return side.explain(ctx, db, err)
+		}
+		if err != nil {
+			return err
+		}
+	}
 	now, err := db.Rev(ctx)
 	if err != nil {
 		return err
 	}
 	missing := 0
-	for _, side := range []*tree.Side{&a, &b} {
-		if side.Rev == 0 {
-			side.Rev = now
-		}
-		// A path that exists at only one of two revs is a difference. A misspelled
-		// name is an error.
-		if _, err = db.Stat(ctx, side.Path, client.AtRev(side.Rev)); errors.Is(err, client.ErrNotExist) {
+	for i := range sides {
+		side := &sides[i]
+		side.Rev = cmp.Or(side.Rev, now)
+		_, err = db.Stat(ctx, side.Path, client.AtRev(side.Rev))
+		switch {
+		case errors.Is(err, client.ErrNotExist):
+			// A path that exists at only one of two revs is a difference. A misspelled
+			// name is an error.
 			missing++
-			if missing == 2 || a.Path != b.Path {
+			if missing == 2 || sides[0].Path != sides[1].Path {
 				c.Subject = side.Path
 				return err
 			}
-		} else if err != nil {
+		case errors.Is(err, client.ErrTooLate):
+			if !partial {
+				return side.explain(ctx, db, err)
+			}
+		case err != nil:
 			return err
 		}
 	}
+	return nil
+}
+
+func (c *command) diff(ctx context.Context, db *client.Client, sides [2]diffSide, partial bool, show func(tree.Difference) error) error {
+	if err := c.resolveSides(ctx, db, &sides, partial); err != nil {
+		return err
+	}
+	skipped := tree.NewSkipped(partial)
 	same := true
-	for d, err := range tree.Compare(ctx, db, a, b) {
+	for d, err := range tree.Compare(ctx, db, sides[0].Side, sides[1].Side, skipped) {
 		if err == nil {
 			same = false
 			err = show(d)
@@ -123,6 +159,9 @@ func (c *command) diff(ctx context.Context, db *client.Client, a, b tree.Side, s
 		if err != nil {
 			return err
 		}
+	}
+	for _, line := range skipped.Lines() {
+		c.Warn(line)
 	}
 	if same {
 		return nil

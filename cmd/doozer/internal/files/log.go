@@ -72,9 +72,10 @@ func (c *command) addLog(root *cobra.Command) {
 kind, path, length and message. With --values, each value follows in indented lines, with
 unprintable characters escaped. 'doozer get PATH --rev REV' prints its exact bytes.
 
-A full history drops the oldest changes of the busiest top-level directory. If the files
-may have lost changes, log says on stderr from which rev and time on their history is
-complete. Diff and revert reach back that far.
+A full history drops the oldest changes of the busiest files. Log prints what remains,
+except transactions that have lost a part. It says on stderr from which rev and time on
+the history is complete, and which files are cut short. Diff and revert reach back that
+far, or further with --partial.
 
 ` + tree.TimeHelp + `
 
@@ -116,6 +117,7 @@ func (f *logFlags) period(ctx context.Context, db *client.Client, glob string) (
 		return start, 0, err
 	}
 	f.to.Local = f.read.Local
+	f.to.Partial = true
 	to, err = f.to.RevOf(ctx, db, glob)
 	if err == nil && !f.to.Time.IsZero() && start.After(f.to.Time) {
 		err = f.orderError()
@@ -167,8 +169,21 @@ func (c *command) log(ctx context.Context, db *client.Client, glob string, flags
 	}
 	if reach.Since.IsZero() || !start.After(reach.Since) {
 		c.Warn(reachText(reach, first))
+		c.warnCutShort(ctx, db, glob, min(cmp.Or(flags.from.Rev, first, reach.Oldest), reach.Oldest))
 	}
 	return nil
+}
+
+// warnCutShort names the files of glob that have lost changes from a rev on.
+func (c *command) warnCutShort(ctx context.Context, db *client.Client, glob string, from int64) {
+	if !strings.ContainsAny(glob, "*?") {
+		return
+	}
+	// The log is printed, so do without the names if the cluster is below level 4.
+	gaps, err := db.Gaps(ctx, glob, client.AtRev(max(from-1, 1)))
+	if err == nil && len(gaps) > 0 {
+		c.Warn(tree.DescribeGaps(gaps))
+	}
 }
 
 // reachText describes how far back a history is complete. first is the first rev that log has

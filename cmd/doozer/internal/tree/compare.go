@@ -20,12 +20,20 @@ type Side struct {
 // base returns the common prefix of the paths.
 func (s Side) base() string { return strings.TrimSuffix(s.Path, "/") }
 
+// Below returns the glob of the files below s.Path.
+func (s Side) Below() string { return s.base() + "/**" }
+
 // files yields the files of s in byte order: the file at s.Path, or the files below
 // it. For "/", it skips the store's own files in /ctl.
 func (s Side) files(ctx context.Context, db *client.Client) iter.Seq2[client.File, error] {
+	return s.filesBy(ctx, db, func(glob string) iter.Seq2[client.File, error] { return db.Walk(ctx, glob, client.AtRev(s.Rev)) })
+}
+
+// filesBy is like files, but reads the files of a glob with walk.
+func (s Side) filesBy(ctx context.Context, db *client.Client, walk func(glob string) iter.Seq2[client.File, error]) iter.Seq2[client.File, error] {
 	return func(yield func(client.File, error) bool) {
-		for _, glob := range []string{s.Path, s.base() + "/**"} {
-			for f, err := range db.Walk(ctx, glob, client.AtRev(s.Rev)) {
+		for _, glob := range []string{s.Path, s.Below()} {
+			for f, err := range walk(glob) {
 				if glob == s.Path && errors.Is(err, client.ErrDenied) && s.isDir(ctx, db) {
 					break // the right to DIR/** doesn't cover DIR
 				}
@@ -53,9 +61,22 @@ type Difference struct {
 }
 
 // Compare yields the differences between two sides in byte order. It stops after an
-// error.
-func Compare(ctx context.Context, db *client.Client, a, b Side) iter.Seq2[Difference, error] {
-	return compare(source{a.base(), a.files(ctx, db)}, source{b.base(), b.files(ctx, db)})
+// error. If skipped is not nil, it leaves out the files whose state on one side is unknown.
+func Compare(ctx context.Context, db *client.Client, a, b Side, skipped *Skipped) iter.Seq2[Difference, error] {
+	if skipped == nil {
+		return compare(source{a.base(), a.files(ctx, db)}, source{b.base(), b.files(ctx, db)})
+	}
+	return func(yield func(Difference, error) bool) {
+		list, err := comparePartial(ctx, db, a, b, skipped)
+		if err != nil {
+			yield(Difference{}, err)
+		}
+		for _, d := range list {
+			if !yield(d, nil) {
+				return
+			}
+		}
+	}
 }
 
 // source yields files in byte order. They are compared by their paths without base.

@@ -15,7 +15,7 @@ import (
 func Copy(ctx context.Context, db *client.Client, from, to Side, message string) (Done, error) {
 	done, err := changes(func(ctx context.Context, b *batch) error {
 		b.guard = Guard{to.Path, to.Rev}
-		for d, err := range Compare(ctx, db, from, to) {
+		for d, err := range Compare(ctx, db, from, to, nil) {
 			if d.A == nil {
 				b.guard = Guard{} // the target has other files, which may change
 			}

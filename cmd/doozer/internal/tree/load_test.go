@@ -82,7 +82,7 @@ func TestRevert(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			r, err := PlanRevert(ctx, "/**", Moment{db, was}, Moment{db, now}, func(f client.File) bool { return f.Path == "/d/007" })
+			r, err := PlanRevert(ctx, "/**", Moment{DB: db, Rev: was}, Moment{DB: db, Rev: now}, func(f client.File) bool { return f.Path == "/d/007" })
 			if err != nil {
 				t.Fatal(err)
 			}

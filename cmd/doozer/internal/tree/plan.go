@@ -107,12 +107,14 @@ func (p Plan) add(ctx context.Context, b *batch) error {
 type Moment struct {
 	DB  *client.Client
 	Rev int64
+	// Skipped, if not nil, permits a state in which only some files are known.
+	Skipped *Skipped
 }
 
 // files returns the files that match glob, except those for which leave returns true.
 func (m Moment) files(ctx context.Context, glob string, leave func(client.File) bool) source {
 	return source{files: func(yield func(client.File, error) bool) {
-		for f, err := range m.DB.Walk(ctx, glob, client.AtRev(m.Rev)) {
+		for f, err := range m.walk(ctx, glob) {
 			if err == nil && leave(f) {
 				continue
 			}
@@ -127,7 +129,11 @@ func (m Moment) files(ctx context.Context, glob string, leave func(client.File) 
 // glob. It skips files for which leave returns true. The earlier state may be in
 // another store. The values to write are held in memory.
 func PlanRevert(ctx context.Context, glob string, was, now Moment, leave func(client.File) bool) (Plan, error) {
-	return plan(was.files(ctx, glob, leave), now.files(ctx, glob, leave))
+	p, err := plan(was.files(ctx, glob, leave), now.files(ctx, glob, leave))
+	if err != nil {
+		return nil, err
+	}
+	return was.confirm(ctx, p, "", func(d Difference) bool { return d.A == nil })
 }
 
 // Changes holds the last change of each path.

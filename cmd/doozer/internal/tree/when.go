@@ -22,6 +22,9 @@ type When struct {
 	archive.Target
 	// Local makes a single node convert the time to a rev.
 	Local bool
+	// Partial accepts a time before the reach of the files. Only those that are known at the
+	// resulting rev are then as they were at that time.
+	Partial bool
 
 	name, text string
 	parsed     time.Time // the "now" to which text refers
@@ -97,7 +100,7 @@ func (w *When) RevOfPath(ctx context.Context, db *client.Client, path string) (i
 }
 
 // resolve is like RevOf. It also covers the glob below, if that is not empty and the caller
-// may read it. Both globs must be in the same top-level directory.
+// may read it. The reach of glob must include that of below.
 func (w *When) resolve(ctx context.Context, db *client.Client, glob, below string) (int64, error) {
 	if w.Time.IsZero() {
 		return w.Rev, nil
@@ -135,6 +138,8 @@ func (w *When) resolve(ctx context.Context, db *client.Client, glob, below strin
 		return s.changed, nil
 	case reach.Since.IsZero():
 		return w.firstRev(ctx, db, reach)
+	case w.Time.Before(reach.Since) && w.Partial:
+		return s.partialRev(ctx, db, reach, glob, below)
 	case w.Time.Before(reach.Since):
 		return 0, tooEarly(reach.Since, reach.Oldest)
 	}
@@ -181,6 +186,28 @@ func (s *revSearch) scan(ctx context.Context, db *client.Client, glob string) er
 	return nil
 }
 
+// partialRev is resolve for a time before reach. The log has holes there, so it asks the store.
+func (s *revSearch) partialRev(ctx context.Context, db *client.Client, reach client.Reach, glob, below string) (int64, error) {
+	if !s.now.IsZero() {
+		if err := archive.CheckTime(reach.Oldest, reach.Since, s.now); err != nil {
+			return 0, fmt.Errorf("%s %s: %w", s.name, s.text, err)
+		}
+	}
+	rev, err := db.RevAt(ctx, glob, s.Time, s.readOptions()...)
+	if err == nil && below != "" {
+		var higher int64
+		higher, err = db.RevAt(ctx, below, s.Time, s.readOptions()...)
+		if errors.Is(err, client.ErrDenied) {
+			return rev, nil
+		}
+		rev = max(rev, higher)
+	}
+	if errors.Is(err, client.ErrTooLate) || errors.Is(err, client.ErrBadRequest) { // the latter below level 4
+		return 0, tooEarly(reach.Since, reach.Oldest)
+	}
+	return rev, err
+}
+
 // firstRev returns the first rev of the store's history, unless w is before it. It is for
 // files whose reach has no time: they have lost no history, or the node is too old to say.
 func (w *When) firstRev(ctx context.Context, db *client.Client, reach client.Reach) (int64, error) {
@@ -200,9 +227,17 @@ func (w *When) firstRev(ctx context.Context, db *client.Client, reach client.Rea
 	return 0, errors.New("the store has no history")
 }
 
-func tooEarly(start time.Time, rev int64) error {
-	return fmt.Errorf("the history starts at %s with rev %d; for an earlier state, "+
-		"use a rev that 'doozer log' shows, an archive or a backup", cli.Stamp(start), rev)
+// tooEarlyError is the error for a time before the history.
+type tooEarlyError struct {
+	start time.Time
+	rev   int64
+}
+
+func tooEarly(start time.Time, rev int64) error { return &tooEarlyError{start, rev} }
+
+func (e *tooEarlyError) Error() string {
+	return fmt.Sprintf("the history starts at %s with rev %d; for an earlier state, "+
+		"use a rev that 'doozer log' shows, an archive or a backup", cli.Stamp(e.start), e.rev)
 }
 
 func (w *When) readOptions() []client.ReadOption {

@@ -1,0 +1,256 @@
+package tree
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// Skipped collects what a partial operation leaves out, because the history no longer has its
+// past. A nil *Skipped stands for an operation that must not leave out anything.
+type Skipped struct {
+	gaps map[gapKey]client.Gap
+}
+
+type gapKey struct {
+	path string
+	dir  bool
+}
+
+// NewSkipped returns an empty Skipped if partial is set, and otherwise nil.
+func NewSkipped(partial bool) *Skipped {
+	if !partial {
+		return nil
+	}
+	return &Skipped{gaps: map[gapKey]client.Gap{}}
+}
+
+func (s *Skipped) add(gap client.Gap) {
+	key := gapKey{gap.Path, gap.Dir}
+	if s.gaps[key].Oldest < gap.Oldest {
+		s.gaps[key] = gap
+	}
+}
+
+// Any reports whether something was skipped.
+func (s *Skipped) Any() bool { return s != nil && len(s.gaps) > 0 }
+
+// Lines describes each file and directory that was skipped, in order of their paths.
+func (s *Skipped) Lines() (lines []string) {
+	if s == nil {
+		return nil
+	}
+	byPath := func(a, b client.Gap) int { return strings.Compare(gapName(a), gapName(b)) }
+	for _, gap := range slices.SortedFunc(maps.Values(s.gaps), byPath) {
+		if gap.Dir {
+			lines = append(lines, fmt.Sprintf("skipped the files in %s that were deleted up to %s: their names are no longer known", gap.Path, gapStart(gap)))
+		} else {
+			lines = append(lines, fmt.Sprintf("skipped %s: it goes back only to %s", gap.Path, gapStart(gap)))
+		}
+	}
+	return lines
+}
+
+// walk yields the files of glob at m, or those that are known.
+func (m Moment) walk(ctx context.Context, glob string) iter.Seq2[client.File, error] {
+	s := m.Skipped
+	if s == nil {
+		return m.DB.Walk(ctx, glob, client.AtRev(m.Rev))
+	}
+	return func(yield func(client.File, error) bool) {
+		for f, err := range m.DB.Walk(ctx, glob, client.AtRev(m.Rev), client.Partial(s.add)) {
+			if !yield(f, err) || err != nil {
+				return
+			}
+		}
+		// A deletion may have left the history during the walk.
+		gaps, err := m.DB.Gaps(ctx, glob, client.AtRev(m.Rev))
+		if err != nil {
+			yield(client.File{}, err)
+		}
+		for _, gap := range gaps {
+			if gap.Dir {
+				s.add(gap)
+			}
+		}
+	}
+}
+
+// confirm returns list without the files whose state at m is unknown. absent reports whether a walk
+// at m has not found a file. Its path is base and its name.
+//
+// A partial walk omits both what did not exist and what is unknown, and a file may leave the
+// history between two walks. So only a read of the file itself proves that it did not exist.
+func (m Moment) confirm(ctx context.Context, list []Difference, base string, absent func(Difference) bool) ([]Difference, error) {
+	s := m.Skipped
+	if s == nil {
+		return list, nil
+	}
+	unknown := make([]*client.TooLateError, len(list))
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxReads)
+	for i, d := range list {
+		path := base + d.Name
+		if !absent(d) || s.has(path) {
+			continue
+		}
+		g.Go(func() error {
+			_, err := m.DB.Get(ctx, path, client.AtRev(m.Rev))
+			if errors.As(err, &unknown[i]) || errors.Is(err, client.ErrNotExist) || errors.Is(err, client.ErrIsDir) {
+				return nil
+			}
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return nil, err
+	}
+	for i, late := range unknown {
+		if late != nil {
+			s.add(client.Gap{Path: base + list[i].Name, Oldest: late.Oldest, Since: late.Since})
+		}
+	}
+	return slices.DeleteFunc(list, func(d Difference) bool { return absent(d) && s.has(base+d.Name) }), nil
+}
+
+// has reports whether the file at path was skipped.
+func (s *Skipped) has(path string) bool {
+	_, ok := s.gaps[gapKey{path: path}]
+	return ok
+}
+
+// comparePartial returns the differences among the files that are known on both sides.
+func comparePartial(ctx context.Context, db *client.Client, a, b Side, skipped *Skipped) ([]Difference, error) {
+	first := Moment{DB: db, Rev: a.Rev, Skipped: skipped}
+	second := Moment{DB: db, Rev: b.Rev, Skipped: skipped}
+	var list []Difference
+	for d, err := range compare(source{a.base(), a.knownFiles(ctx, first)}, source{b.base(), b.knownFiles(ctx, second)}) {
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, d)
+	}
+	list, err := first.confirm(ctx, list, a.base(), func(d Difference) bool { return d.A == nil })
+	if err != nil {
+		return nil, err
+	}
+	return second.confirm(ctx, list, b.base(), func(d Difference) bool { return d.B == nil })
+}
+
+// knownFiles is like files, but yields what is known at m, which has the rev of s.
+func (s Side) knownFiles(ctx context.Context, m Moment) iter.Seq2[client.File, error] {
+	var own *client.Gap // s.Path has one if any file below it has
+	return s.filesBy(ctx, m.DB, func(glob string) iter.Seq2[client.File, error] {
+		switch {
+		case glob == s.Path:
+			return m.DB.Walk(ctx, glob, client.AtRev(s.Rev), client.Partial(func(gap client.Gap) { own = &gap }))
+		case own != nil && s.IsFileNow(ctx, m.DB):
+			m.Skipped.add(*own)
+			return func(func(client.File, error) bool) {}
+		case own != nil && !s.hasGapsBelow(ctx, m.DB):
+			m.Skipped.add(*own)
+		}
+		return m.walk(ctx, glob)
+	})
+}
+
+// hasGapsBelow reports whether the caller can see a gap below s.
+func (s Side) hasGapsBelow(ctx context.Context, db *client.Client) bool {
+	gaps, _ := db.Gaps(ctx, s.Below(), client.AtRev(s.Rev)) // the walk that follows reports an error
+	return len(gaps) > 0
+}
+
+// IsFileNow reports whether s.Path is known to be a file at the current rev.
+func (s Side) IsFileNow(ctx context.Context, db *client.Client) bool {
+	info, err := db.Stat(ctx, s.Path)
+	return err == nil && !info.IsDir
+}
+
+// TooOld reports whether err is about a rev or a time that is before the history.
+func TooOld(err error) bool {
+	_, early := errors.AsType[*tooEarlyError](err)
+	return early || errors.Is(err, client.ErrTooLate)
+}
+
+// Explain returns err, the error of a read of glob at w. If that is before the reach of glob, and
+// other files reach further, it names the files that are in the way instead, followed by offer.
+func (w *When) Explain(ctx context.Context, db *client.Client, glob string, err error, offer string) error {
+	if !TooOld(err) || !strings.ContainsAny(glob, "*?") {
+		return err
+	}
+	gaps, failed := w.gaps(ctx, db, glob)
+	switch {
+	case failed != nil: // the cluster is below level 4, or nothing is known then
+		return err
+	case len(gaps) == 0: // the caller may not read them, or the glob doesn't match them
+		return fmt.Errorf("%s; %s", cli.Reason(err), offer)
+	}
+	return fmt.Errorf("%s; %s", DescribeGaps(gaps), offer)
+}
+
+// gaps returns the gaps of glob at w.
+func (w *When) gaps(ctx context.Context, db *client.Client, glob string) ([]client.Gap, error) {
+	rev := w.Rev
+	if !w.Time.IsZero() {
+		var err error
+		if rev, err = db.RevAt(ctx, glob, w.Time); err != nil {
+			return nil, err
+		}
+	}
+	if rev == 0 {
+		return nil, client.ErrTooLate
+	}
+	return db.Gaps(ctx, glob, client.AtRev(rev))
+}
+
+// namedGaps is the number of gaps that a message names. It counts the others.
+const namedGaps = 3
+
+// DescribeGaps names the gaps with the shortest reach, and counts the others. It sorts gaps.
+func DescribeGaps(gaps []client.Gap) string {
+	slices.SortFunc(gaps, func(a, b client.Gap) int {
+		return cmp.Or(cmp.Compare(b.Oldest, a.Oldest), strings.Compare(gapName(a), gapName(b)))
+	})
+	gaps = slices.Compact(gaps)
+	var parts []string
+	for i, gap := range gaps[:min(len(gaps), namedGaps)] {
+		verb := " goes back only to "
+		switch {
+		case i > 0:
+			verb = " to "
+		case gap.Dir:
+			verb = " go back only to "
+		}
+		name := gap.Path
+		if gap.Dir {
+			name = "deleted files in " + gap.Path
+		}
+		parts = append(parts, name+verb+gapStart(gap))
+	}
+	if more := len(gaps) - namedGaps; more > 0 {
+		parts = append(parts, fmt.Sprintf("and %d more", more))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// gapName returns the path of gap, with a final slash for a directory.
+func gapName(gap client.Gap) string {
+	if gap.Dir {
+		return gap.Path + "/"
+	}
+	return gap.Path
+}
+
+func gapStart(gap client.Gap) string {
+	return fmt.Sprintf("%s (rev %d)", cli.Stamp(gap.Since), gap.Oldest)
+}
