@@ -20,6 +20,7 @@
 //   - Names: etcd.js decodes the keys and callers of the etcd port, paths.js shows
 //     paths and keys, and nearkey.js finds the key that a path has missed.
 //   - Writes: editor.js saves, restore.js plans an undo, and undo.js confirms it.
+//     gaps.js names the files that don't go back far enough.
 //     Every write has a condition on each file that it changes.
 //
 // A view builds its whole content for each update. The function patch of dom.js then

@@ -28,8 +28,7 @@ export const root = () => kept.getItem('doozer.root') || '/'
 export const globBelow = (dir) => (dir === '/' ? '/**' : `${dir}/**`)
 export const scope = () => globBelow(root())
 
-// topOf returns the widest directory around a path that has one history. Other top-level
-// directories may have lost more of theirs.
+// topOf returns the widest directory around a path that has one history at level 3.
 export const topOf = (path) => (root() === '/' && path ? path.split('/', 2).join('/') : root())
 
 // setToken stores a token if it may read dir. dir need not exist yet.
@@ -199,15 +198,28 @@ export function txn(steps, message, conditions = steps) {
 const base64 = (bytes) => btoa(Array.from(bytes, (b) => String.fromCharCode(b)).join(''))
 
 // list yields pages of a directory, or of the files that match a glob. All pages
-// have the same rev.
-export async function* list({ dir, glob, at, values, limit = values ? 1000 : pageSize }) {
+// have the same rev. With partial, a page has gaps for the files that are unknown at that rev.
+export async function* list({ dir, glob, at, values, partial, limit = values ? 1000 : pageSize }) {
   for (let after = '', more = true; more;) {
-    const page = await json('v1/list', { query: { dir, glob, values, after, limit, ...moment(at) } })
+    const page = await json('v1/list', { query: { dir, glob, values, partial, after, limit, ...moment(at) } })
     at = page.rev
     after = page.files.at(-1)?.path
     more = page.more
-    yield { rev: page.rev, last: !more, files: page.files.map(fileOf) }
+    const files = page.files.filter((file) => !isGap(file)).map(fileOf)
+    yield { rev: page.rev, last: !more, files, gaps: page.files.filter(isGap) }
   }
+}
+
+const isGap = (entry) => entry.kind === 'gap'
+
+// gaps returns the first gaps of glob at a rev or at a time, with the fields rev and more of the
+// list. It fails below level 4, if there would be any.
+export async function gaps(glob, { at, time }) {
+  const when = time ? { time: new Date(time).toISOString().replace('Z', '999999Z'), ...present() } : { rev: at }
+  const { files, rev, more } = await json('v1/list', {
+    query: { glob, partial: true, gaps_only: true, limit: pageSize, ...when },
+  })
+  return Object.assign(files, { rev, more })
 }
 
 const encoder = new TextEncoder()

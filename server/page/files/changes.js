@@ -86,8 +86,24 @@ export class Changes {
       cards.length === this.most &&
         (more || !journal.complete) &&
         h('button.older', { onclick: older }, 'Show older changes'),
-      journal.ready && !journal.error && reachNote(journal),
+      journal.ready && !journal.error && reachNote(journal, this.gapsFrom(journal.txns[shownFrom]?.rev)),
     ]
+  }
+
+  // gapsFrom returns the files that have lost changes from a rev on, or else the last one that was
+  // lost. It returns an earlier result until it has read them.
+  gapsFrom(rev = Infinity) {
+    const { dir, oldest } = this.journal
+    if (!oldest) return null
+    const at = Math.max(Math.min(rev, oldest) - 1, 1)
+    if (at !== this.gapsAt) {
+      this.gapsAt = at
+      const show = (gaps) => {
+        if (at === this.gapsAt) Object.assign(this, { gaps }).draw()
+      }
+      api.gaps(api.globBelow(dir), { at }).then(show, () => show(null))
+    }
+    return this.gaps
   }
 }
 

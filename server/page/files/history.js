@@ -7,7 +7,7 @@ import { clock, stamp, who } from './format.js'
 import { link, place } from './place.js'
 import { askRestore } from './undo.js'
 import { version } from './versions.js'
-import { thinnedNote } from './view.js'
+import { reachNote, thinnedNote } from './view.js'
 
 const most = 500
 
@@ -76,7 +76,12 @@ export class History {
       this.compared,
       values instanceof Error
         ? h('p.note.bad', null, values.message)
-        : [this.choice(), thinned && thinnedNote(this.versions.oldest), diffView(values[0]?.bytes, values[1]?.bytes)],
+        : [
+            this.choice(),
+            thinned && thinnedNote(this.versions.oldest),
+            diffView(values[0]?.bytes, values[1]?.bytes),
+            this.versions.oldest > 0 && reachNote(this.versions),
+          ],
     )
   }
 

@@ -8,6 +8,7 @@ import { Editor, hasDraft } from './editor.js'
 import { keyOf } from './etcd.js'
 import { feed, on } from './feed.js'
 import { below, clock, roughlyAgo, size, stamp, who } from './format.js'
+import { gapNote } from './gaps.js'
 import { History } from './history.js'
 import { isLive, ofCluster, ofPrograms, viewOf } from './livestate.js'
 import { nearKey, nearKeyNote } from './nearkey.js'
@@ -97,7 +98,7 @@ export class Pane {
   }
 
   drawHead() {
-    const { path, file, dir, deleted, near, error } = this.shown
+    const { path, file, dir, deleted, near, gaps, error } = this.shown
     const view = viewOf(path)
     const tab = (id, text) =>
       h(
@@ -126,6 +127,7 @@ export class Pane {
           ),
       ),
       near && nearKeyNote(path, near),
+      gapNote(gaps),
       !editing() && [
         file && [about(file), h('nav.tabs', { 'aria-label': 'Parts' }, tab('', 'Value'), tab('history', 'History'))],
         dir && !ofPrograms(path) && authorTabs(),
@@ -137,15 +139,25 @@ export class Pane {
 
 const editing = () => place.tab === 'edit' && !place.at
 
-// inspect returns what is at a path: {file}, {dir}, {error}, or {deleted} if nothing is.
+// inspect returns what is at a path: {file}, {dir}, {error}, or {deleted} if nothing is. A
+// directory has gaps if only some of its files go back to the rev at.
 async function inspect(path, at) {
   try {
     return { path, file: await api.read(path, { at }) }
   } catch (error) {
+    const gaps = error.code === 'TOO_LATE' && (await gapsBelow(path, at).catch(() => null))
+    if (gaps) return { path, dir: true, gaps }
     if (error.code === 'ISDIR' || path === api.root()) return { path, dir: true }
     if (error.code !== 'NOENT') return { path, error }
     return { path, deleted: await deletionOf(path, at).catch(() => null) }
   }
+}
+
+// gapsBelow returns the gaps of the directory at path, or null if it has none, or is a file now.
+async function gapsBelow(path, at) {
+  const gaps = await api.gaps(api.globBelow(path), { at })
+  const file = await api.find(path, 0).catch(() => null) // a directory is an error
+  return gaps.length && !file ? gaps : null
 }
 
 // deletionOf returns the last change of a missing file or directory, with the rev at

@@ -55,29 +55,53 @@ export async function planFile(path, at) {
   return isLive(then) || isLive(file) ? [] : allowed([stepOf(path, file, then?.bytes)])
 }
 
-// planDir returns the plan that returns a directory to its state at a rev.
-export async function planDir(dir, at) {
-  const [then, now] = await Promise.all([revsOf(dir, at), revsOf(dir, 0)])
-  const paths = [...new Set([...then.keys(), ...now.keys()])].filter((path) => then.get(path) !== now.get(path))
+// planDir returns the plan that returns a directory to its state at a rev. If some of its files
+// don't go back that far, it throws an error with their gaps. With partial, the plan omits them
+// instead, and has them as skipped.
+export async function planDir(dir, at, partial) {
+  const glob = api.globBelow(dir)
+  const skipped = new Map()
+  const skip = (gap) => skipped.set(gap.dir ? `${gap.path}/` : gap.path, gap)
+  const then = await revsOf(dir, at, partial && skip).catch(async (error) => {
+    if (error.code === 'TOO_LATE' && !partial) error.gaps = await api.gaps(glob, { at }).catch(() => null)
+    throw error
+  })
+  const now = await revsOf(dir, 0)
+  const differs = (path) => then.get(path) !== now.get(path) && !skipped.has(path)
+  const paths = [...new Set([...then.keys(), ...now.keys()])].filter(differs)
   if (paths.length > mostFiles) {
+    const command = `doozer revert ${word(glob)} --to ${at}${partial ? ' --partial' : ''}`
     throw new Error(
-      `${number(paths.length)} files differ, and the page restores at most ${number(mostFiles)}. Run: doozer revert ${word(api.globBelow(dir))} --to ${at}`,
+      `${number(paths.length)} files differ, and the page restores at most ${number(mostFiles)}. Run: ${command}`,
     )
   }
-  return (await Promise.all(paths.map((path) => planFile(path, at)))).flat()
+  // A partial list also omits what is unknown, so only planFile proves that a file is new.
+  const planKnown = (path) =>
+    planFile(path, at).catch(async (error) => {
+      if (!partial || error.code !== 'TOO_LATE') throw error
+      for (const gap of await api.gaps(path, { at })) skip(gap)
+      return []
+    })
+  const steps = (await Promise.all(paths.map(planKnown))).flat()
+  // A deletion may have left the history meanwhile.
+  if (partial) for (const gap of await api.gaps(glob, { at })) if (gap.dir) skip(gap)
+  return Object.assign(steps, { skipped: [...skipped.values()] })
 }
 
-async function revsOf(dir, at) {
+// revsOf returns the revs of the files below dir by path. If skip is given, it gets the gaps.
+async function revsOf(dir, at, skip) {
+  const partial = Boolean(skip)
   const revs = new Map()
   const doubtful = new Set() // directories in which only the values show what is live state
-  for await (const page of api.list({ glob: api.globBelow(dir), at })) {
+  for await (const page of api.list({ glob: api.globBelow(dir), at, partial })) {
+    for (const gap of page.gaps) skip(gap)
     for (const file of page.files) {
       if (kindOf(file.path)) doubtful.add(dir === '/' ? file.path.split('/', 2).join('/') : dir)
       else if (!ofCluster(file.path)) revs.set(file.path, file.rev)
     }
   }
   for (const below of doubtful) {
-    for await (const page of api.list({ glob: api.globBelow(below), at, values: true })) {
+    for await (const page of api.list({ glob: api.globBelow(below), at, values: true, partial })) {
       for (const file of page.files) if (!isLive(file)) revs.set(file.path, file.rev)
     }
   }

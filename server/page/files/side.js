@@ -88,7 +88,7 @@ export class Side {
 
   // load reads the tree and the search results as of the selected rev. The previous
   // rows stay visible until then. If the whole tree does not reach that far back, it shows
-  // the selected top-level directory.
+  // the widest directory around the selection that does.
   async load(root = api.root()) {
     const tree = new Tree({
       root,
@@ -106,8 +106,8 @@ export class Side {
     this.tree = tree
     this.changed()
     await loaded
-    const top = api.topOf(place.path)
-    if (tree === this.next && tree.root.error?.code === 'TOO_LATE' && top !== root) return this.load(top)
+    const narrower = tree.root.error?.code === 'TOO_LATE' && (await widestAt(root, place))
+    if (tree === this.next && narrower) return this.load(narrower)
     this.reveal(place.path)
   }
 
@@ -345,6 +345,18 @@ export class Side {
     this.offer()
     this.box.focus()
   }
+}
+
+// widestAt returns the widest directory below root and around path that can be read at a rev, or ''.
+async function widestAt(root, { path, at }) {
+  const names = path.split('/')
+  for (let depth = 2; depth <= names.length; depth++) {
+    const dir = names.slice(0, depth).join('/')
+    if (dir === root || !below(root, dir)) continue
+    const pages = api.list({ dir, at, limit: 1 })
+    if (await pages.next().catch(() => null)) return dir
+  }
+  return ''
 }
 
 function glow(row, lit) {

@@ -81,7 +81,7 @@ export async function travel({ rev, time }) {
     if (time > now() + 1000) throw new Error(`${clock(time)} is in the future.`)
     const everywhere = rev ?? (await revAt(time, feed.rev).catch(() => 0))
     if (everywhere) return visit(everywhere, time)
-    // This rev stands for the time only in the selected directory.
+    // At level 3, a rev may stand for the time only in the selected directory.
     visit(await revAt(time, feed.rev, api.globBelow(api.topOf(place.path))))
   } catch (error) {
     toast(error.message)

@@ -5,7 +5,8 @@ import * as api from './api.js'
 import { ask, field } from './dialogs.js'
 import { fill, h, name } from './dom.js'
 import { spoken } from './etcd.js'
-import { clock, count, who } from './format.js'
+import { clock, count, number, who } from './format.js'
+import { gapText, skippedView } from './gaps.js'
 import { pathName } from './paths.js'
 import { go, place } from './place.js'
 import { execute, planDir, planFile, planUndo } from './restore.js'
@@ -14,6 +15,7 @@ import { toast } from './toast.js'
 
 const listed = 50 // files in a preview
 const nothing = 'There is nothing to do: the files already have these values, or running programs need them.'
+const halfWarning = 'Only some files will be restored. That may undo only half of a transaction.'
 
 export const askUndo = (txn) =>
   confirm({
@@ -31,7 +33,7 @@ export const askRestore = ({ path, dir, at, time }) =>
     action: 'Restore',
     done: [pathName(path, dir), ' is restored.'],
     message: `as it was at rev ${at}`,
-    plan: () => (dir ? planDir : planFile)(path, at),
+    plan: (partial) => (dir ? planDir(path, at, partial) : planFile(path, at)),
   })
 
 export const askBack = ({ path, dir, at }) =>
@@ -40,7 +42,7 @@ export const askBack = ({ path, dir, at }) =>
     action: 'Bring it back',
     done: [pathName(path, dir), ' is back.'],
     message: `brought back as it was at rev ${at}`,
-    plan: () => (dir ? planDir : planFile)(path, at),
+    plan: (partial) => (dir ? planDir(path, at, partial) : planFile(path, at)),
   })
 
 export function askDelete(file) {
@@ -73,29 +75,49 @@ export function offerUndo(text, rev) {
 }
 
 // confirm shows a plan, and executes it if the user agrees. If files change in the
-// meantime, it shows a new plan.
+// meantime, it shows a new plan. plan(true) leaves out the files that don't go back far enough.
 function confirm({ title, action, done, message, plan }) {
   const body = h('div.plan', null, h('p.dim', null, 'Comparing …'))
   let steps = []
+  let partial = false
   const dialog = ask({ title, body, action, submit })
   const button = dialog.querySelector('button.main')
 
   async function preview() {
     button.disabled = true
-    steps = await plan().catch((error) => void fill(body, h('p.note.bad', null, error.message)))
+    steps = await plan(partial).catch(refuse)
     if (!steps) return
+    const { skipped = [] } = steps
     fill(
       body,
+      partial && h('p.note.past', null, halfWarning),
       steps.slice(0, listed).map(stepView),
       steps.length > listed && h('p.dim', null, `and ${count(steps.length - listed, 'more file')}`),
       !steps.length && h('p', null, nothing),
+      skipped.slice(0, listed).map(skippedView),
+      skipped.length > listed && h('p.dim', null, `and ${number(skipped.length - listed)} more are skipped`),
     )
     button.disabled = !steps.length
-    if (!steps.some((step) => step.lost)) button.focus()
+    if (!partial && !steps.some((step) => step.lost)) button.focus()
+  }
+
+  function refuse({ message, gaps }) {
+    if (!gaps) return void fill(body, h('p.note.bad', null, message))
+    const others = () => {
+      partial = true
+      fill(body, h('p.dim', null, 'Comparing …'))
+      preview()
+    }
+    fill(
+      body,
+      h('p.note.bad', null, gaps.length ? gapText(gaps) : message),
+      h('p.dim.offer', null, 'You can restore the other files. That may undo only half of a transaction.'),
+      h('p', null, h('button', { type: 'button', onclick: others }, 'Show the other files')),
+    )
   }
 
   async function submit() {
-    const revs = await execute(steps, message).catch(async (error) => {
+    const revs = await execute(steps, partial ? `partly ${message}` : message).catch(async (error) => {
       await preview()
       const why =
         error.code === 'REV_MISMATCH'
@@ -104,8 +126,9 @@ function confirm({ title, action, done, message, plan }) {
       throw new Error([error.progress, why].filter(Boolean).join(' '))
     })
     if (place.at) go({ at: 0 })
-    if (revs.length === 1) offerUndo(done, revs[0])
-    else toast(done)
+    const text = partial ? 'The other files are restored.' : done
+    if (revs.length === 1) offerUndo(text, revs[0])
+    else toast(text)
   }
   preview()
 }

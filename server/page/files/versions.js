@@ -37,14 +37,21 @@ export function readerOf(paths) {
     const dir = parent(path)
     if (dir === '/' || counts.get(dir) < manyFiles) return version(path, rev)
     if (!lists.has(rev + dir)) lists.set(rev + dir, filesIn(dir, rev))
-    return (await lists.get(rev + dir)).get(path) ?? null
+    const files = await lists.get(rev + dir)
+    return files ? (files.get(path) ?? null) : version(path, rev)
   }
 }
 
+// filesIn returns the files of dir by path, or null if one of them doesn't go back to the rev at.
 async function filesIn(dir, at) {
   const files = new Map()
-  for await (const page of api.list({ glob: `${dir}/*`, at, values: true })) {
-    for (const file of page.files) files.set(file.path, file)
+  try {
+    for await (const page of api.list({ glob: `${dir}/*`, at, values: true })) {
+      for (const file of page.files) files.set(file.path, file)
+    }
+  } catch (error) {
+    if (error.code === 'TOO_LATE') return null
+    throw error
   }
   return files
 }

@@ -4,6 +4,7 @@
 import { h, patch, soon } from './dom.js'
 import { on } from './feed.js'
 import { clock } from './format.js'
+import { gapText } from './gaps.js'
 import { place } from './place.js'
 import { toast } from './toast.js'
 
@@ -35,14 +36,15 @@ export const heading = (title, more) => h('header', null, h('h1', null, title), 
 
 // thinnedNote says that a list has only some of the changes up to the rev oldest.
 export const thinnedNote = (oldest) =>
-  h('p.note', null, `Changes up to rev ${oldest} may be missing, because a busy client has filled the history.`)
+  h('p.note', null, `Changes up to rev ${oldest} may be missing, because busy files have filled the history.`)
 
-// reachNote says how far back the changes in a directory can be undone.
-export function reachNote({ dir, oldest, since }) {
+// reachNote says how far back the changes in a directory can be undone, or without dir those of a file.
+// It names the gaps, if there are any.
+export function reachNote({ dir, oldest, since }, gaps) {
   if (oldest && !since) return null // an older node
-  const further = dir === '/' ? ' Quiet directories may reach further.' : ''
+  const further = dir ? ' Quiet files may reach further.' : ''
   const text = oldest ? `Undo reaches back to ${clock(since)}.${further}` : 'Undo reaches back to the beginning.'
-  return h('p.dim.reach', null, text)
+  return h('p.dim.reach', null, text, gaps?.length > 0 && [' ', gapText(gaps)])
 }
 
 // problems returns notes about collections that are incomplete.

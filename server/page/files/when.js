@@ -32,6 +32,8 @@ const valid = (time) => (time > 0 ? { time } : null)
 export async function revAt(time, newest, glob = api.scope()) {
   const upTo = (to) => api.log({ glob, to, limit: 1 })
   const { oldest, since } = await upTo(0)
+  const known = Date.parse(since) > time && (await partialRevAt(time, glob).catch(() => 0))
+  if (known) return known
   let low = oldest // the result is between low and high
   let high = newest
   let found = Date.parse(since) <= time
@@ -49,4 +51,11 @@ export async function revAt(time, newest, glob = api.scope()) {
   }
   if (!found) throw new Error(next ? `The history starts later, at ${clock(next.time)}.` : 'The history is empty.')
   return low
+}
+
+// partialRevAt returns a rev at which all files of glob that can be read are as they were at a
+// time. It is for a time before the reach of glob, where the log has holes.
+async function partialRevAt(time, glob) {
+  const gaps = await api.gaps(glob, { time })
+  return gaps.reduce((rev, gap) => (Date.parse(gap.time) <= time ? Math.max(rev, gap.rev) : rev), gaps.rev)
 }
