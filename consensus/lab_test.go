@@ -26,14 +26,22 @@ type lab struct {
 	proposals int // number of proposals
 }
 
-// labCore is a core whose log and applier work immediately.
+// labCore is a core with its driver. Its applier works immediately, and so does its log unless
+// it is stalled.
 type labCore struct {
+	testDriver
 	c       *core
 	log     *memLog
 	applied uint64
 	entries int      // applied entries with commands
 	reads   []uint64 // the indexes of confirmed reads
+
+	stalled    bool
+	writes     []*raftpb.Message // that wait for the stalled disk
+	writeBegan time.Time         // the time of the first of them
 }
+
+func (n *labCore) writeStarted() time.Time { return n.writeBegan }
 
 // newLab returns a lab of n nodes. tune changes each Config, and may be nil.
 func newLab(t *testing.T, n int, tune func(*Config)) *lab {
@@ -58,11 +66,12 @@ func newLab(t *testing.T, n int, tune func(*Config)) *lab {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := newCore(cfg, testDriver{failed: func(err error) { t.Errorf("node %d failed: %v", id, err) }}, st, newPending(), l.now)
-		if err != nil {
+		node := &labCore{log: log, applied: cfg.State.Index}
+		node.failed = func(err error) { t.Errorf("node %d failed: %v", id, err) }
+		if node.c, err = newCore(cfg, node, st, newPending(), l.now); err != nil {
 			t.Fatal(err)
 		}
-		l.cores = append(l.cores, &labCore{c: c, log: log, applied: cfg.State.Index})
+		l.cores = append(l.cores, node)
 	}
 	return l
 }
@@ -77,41 +86,67 @@ func (l *lab) run(n *labCore) {
 		}
 		appends, applies := slices.Clone(out.append), slices.Clone(out.apply)
 		for _, m := range appends {
-			var hs *raftpb.HardState
-			if m.Term != nil {
-				hs = &raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
-			}
-			if err := n.log.Append(hs, m.GetEntries(), true); err != nil {
-				l.t.Fatal(err)
-			}
-			own := []*raftpb.Message{}
-			for _, r := range m.GetResponses() {
-				if r.GetTo() == n.c.cfg.ID {
-					own = append(own, r)
-				} else {
-					l.mail = append(l.mail, r)
-				}
-			}
-			n.c.handleStored(l.now, own)
+			l.store(n, m)
 		}
 		for _, m := range applies {
-			es := m.GetEntries()
-			for _, e := range es {
-				n.applied++
-				if cc, err := decodeConfChange(e); err != nil {
-					l.t.Fatal(err)
-				} else if cc != nil {
-					n.c.applyConfChange(e.GetIndex(), cc)
-				} else if len(e.GetData()) > 0 {
-					n.entries++
-				}
-			}
-			n.c.handleApplied(l.now, m.GetResponses(), n.applied, es[len(es)-1].GetTerm())
+			l.apply(n, m)
 		}
 		if len(appends)+len(applies) == 0 {
 			return
 		}
 	}
+}
+
+// store does a write of n, or holds it back if the disk is stalled.
+func (l *lab) store(n *labCore, m *raftpb.Message) {
+	if n.stalled {
+		if len(n.writes) == 0 {
+			n.writeBegan = l.now
+		}
+		n.writes = append(n.writes, m)
+		return
+	}
+	var hs *raftpb.HardState
+	if m.Term != nil {
+		hs = &raftpb.HardState{Term: m.Term, Vote: m.Vote, Commit: m.Commit}
+	}
+	if err := n.log.Append(hs, m.GetEntries(), true); err != nil {
+		l.t.Fatal(err)
+	}
+	own := []*raftpb.Message{}
+	for _, r := range m.GetResponses() {
+		if r.GetTo() == n.c.cfg.ID {
+			own = append(own, r)
+		} else {
+			l.mail = append(l.mail, r)
+		}
+	}
+	n.c.handleStored(l.now, own)
+}
+
+// sync ends the stall of n's disk.
+func (l *lab) sync(n *labCore) {
+	writes := n.writes
+	n.stalled, n.writes, n.writeBegan = false, nil, time.Time{}
+	for _, m := range writes {
+		l.store(n, m)
+	}
+	l.run(n)
+}
+
+func (l *lab) apply(n *labCore, m *raftpb.Message) {
+	es := m.GetEntries()
+	for _, e := range es {
+		n.applied++
+		if cc, err := decodeConfChange(e); err != nil {
+			l.t.Fatal(err)
+		} else if cc != nil {
+			n.c.applyConfChange(e.GetIndex(), cc)
+		} else if len(e.GetData()) > 0 {
+			n.entries++
+		}
+	}
+	n.c.handleApplied(l.now, m.GetResponses(), n.applied, es[len(es)-1].GetTerm())
 }
 
 // tick advances all clocks by a tick and delivers the resulting messages. Each

@@ -85,3 +85,28 @@ func TestProbesOmitLargeEntries(t *testing.T) {
 		t.Errorf("the entry was sent %d times, want once", copies)
 	}
 }
+
+// A follower forwards a command again if the leader has not put it into the log. A large one
+// first gets the time that it needs on a thin link.
+func TestLargeCommandIsRepeatedLater(t *testing.T) {
+	for size, transit := range map[int]time.Duration{
+		largeBytes - 1: 0,
+		1 << 20:        1 << 20 * transitPerByte,
+		8 << 20:        maxTransit,
+	} {
+		h := newHandCore(t).become("follower")
+		f := &forwardRecorder{}
+		h.c.cfg.Transport = f
+		began := h.now
+		h.c.propose(h.now, []*Proposal{{Data: make([]byte, size), Deadline: h.now.Add(time.Hour)}})
+		h.run()
+		for len(f.before) < 2 && h.now.Sub(began) < time.Minute {
+			h.tick(1)
+			h.receive(peerMessage(raftpb.MsgHeartbeat, handTerm, nil))
+		}
+		want := resendTimeouts*h.c.cfg.electionTimeout() + transit
+		if took := h.now.Sub(began); took < want || took > want+2*h.c.cfg.Tick {
+			t.Errorf("a command of %d bytes was forwarded again after %v, want %v", size, took, want)
+		}
+	}
+}
