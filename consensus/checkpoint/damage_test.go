@@ -202,3 +202,79 @@ func TestExportOfChangedRecords(t *testing.T) {
 		t.Errorf("reading the stream: %v", err)
 	}
 }
+
+// TestInvalidBlocks replaces the first block by what a wrong length or flag in a page would make
+// of it. No Checker is needed to notice that.
+func TestInvalidBlocks(t *testing.T) {
+	for name, replace := range map[string]func(b *bbolt.Bucket, k, v []byte) error{
+		"empty": func(b *bbolt.Bucket, k, _ []byte) error { return b.Put(k, nil) },
+		"cut":   func(b *bbolt.Bucket, k, v []byte) error { return b.Put(k, v[:len(v)-1]) },
+		"bucket": func(b *bbolt.Bucket, k, _ []byte) error {
+			deleteErr := b.Delete(k)
+			_, err := b.CreateBucket(k)
+			return errors.Join(deleteErr, err)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := openWatched(t, Options{})
+			w.Watch(Watch{})
+			err := w.cur.b.Update(func(tx *bbolt.Tx) error {
+				b := tx.Bucket([]byte(recordsBucket))
+				k, v := b.Cursor().First()
+				return replace(b, bytes.Clone(k), bytes.Clone(v))
+			})
+			if err == nil {
+				w.cur.head, err = w.cur.readHead()
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if name == "bucket" {
+				if err := w.Commit(Meta{Index: 3}, contents{"k000000": ""}.all); !isDamage(err) {
+					t.Errorf("a commit: %v", err)
+				}
+				w.cur.damage = nil
+			}
+			if err := w.Load(func(_, _ []byte) error { return nil }); !isDamage(err) {
+				t.Errorf("a load: %v", err)
+			}
+		})
+	}
+}
+
+// TestCommitBesideDamage shrinks the records after a damaged page. bbolt reads that page only in
+// its own commit, when it merges neighbors, and then panics while it holds its lock.
+func TestCommitBesideDamage(t *testing.T) {
+	w := openWatched(t, Options{})
+	data := w.read(t)
+	at := int64(bytes.Index(data, []byte("k000030v"))) / pageSize * pageSize
+	if _, err := w.cur.file.WriteAt(make([]byte, pageSize), at); err != nil {
+		t.Fatal(err)
+	}
+	shrunk := contents{}
+	for key := range w.want {
+		if key > "k000030" && !bytes.Contains(data[at:at+pageSize], []byte(key)) {
+			shrunk[key] = ""
+		}
+	}
+	if err := w.Commit(Meta{Index: 3}, shrunk.all); !isDamage(err) {
+		t.Errorf("a commit: %v", err)
+	}
+	w.replace(t) // closes the damaged file, which needs the lock
+}
+
+// TestDamageAfterInstallNamesTheFile checks that the error doesn't name the staged file, which is gone.
+func TestDamageAfterInstallNamesTheFile(t *testing.T) {
+	w := openWatched(t, Options{})
+	s, err := w.Stage(Meta{Index: 9})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(w.want.all(s.Put, nil), s.Commit(), w.Install(s), os.Truncate(w.path, 0)); err != nil {
+		t.Fatal(err)
+	}
+	err = w.Commit(Meta{Index: 10}, contents{"k000000": ""}.all)
+	if damage, ok := errors.AsType[*CorruptError](err); !ok || damage.Path != w.path {
+		t.Errorf("got %v, want damage of %s", err, w.path)
+	}
+}

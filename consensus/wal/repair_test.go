@@ -164,6 +164,16 @@ func TestDamageInTheLastBatchIsNeverRepaired(t *testing.T) {
 	}
 }
 
+func TestRefusedRepairGivesItsReason(t *testing.T) {
+	f, m := sealedLog(t)
+	name := f.names()[1]
+	damaged := f.with(harms()[1], name, wal.Batches(f[name])[0])
+	const want = "it can't be repaired: the log is intact only after entry 4, and the checkpoint ends at 2"
+	if _, err := wal.Open(covered(damaged.fs(), m, 2)); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want an error with %q", err, want)
+	}
+}
+
 // The last batches, with a vote and the record of a compaction, have vanished. That looks like
 // a deleted oldest segment, so neither is repaired.
 func TestVanishedCompactionIsNeverRepaired(t *testing.T) {

@@ -94,7 +94,7 @@ func (r *Remains) readSegment(o *Options, name string, last bool) (whole bool, e
 		case h.salt == 0: // a client's data may look like a batch
 			return false, nil
 		default:
-			if want, err = seekBatch(w, want); want == 0 {
+			if want, err = seekBatch(w, want); err != nil {
 				return false, err
 			}
 		}

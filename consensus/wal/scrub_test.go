@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -87,5 +88,42 @@ func TestRotate(t *testing.T) {
 	defer again.Close()
 	if first, _ := again.FirstIndex(); first != 8 || again.HardState().GetVote() != 3 {
 		t.Errorf("first index %d, %v", first, again.HardState())
+	}
+}
+
+func TestScrubNamesTheDamage(t *testing.T) {
+	write := func(s *segment, off int64) error {
+		_, err := s.file.WriteAt([]byte("damage"), off)
+		return err
+	}
+	for reason, harm := range map[string]func(s *segment, path string) error{
+		"the file is missing":  func(_ *segment, path string) error { return os.Remove(path) },
+		"but was created with": func(s *segment, path string) error { return os.Truncate(path, s.size+sectorSize) },
+		string(badHeader):      func(s *segment, _ string) error { return write(s, sectorSize) },
+		errStrayData.Error():   func(s *segment, _ string) error { return write(s, s.size-10) },
+	} {
+		l, err := Open(Options{Dir: t.TempDir(), SegmentSize: 64 << 10})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		err = l.Append(nil, []*raftpb.Entry{{Term: new(uint64(1)), Index: new(uint64(1))}}, true)
+		_, rotateErr := l.Rotate()
+		old := l.segments[0]
+		if err := errors.Join(err, rotateErr, harm(old, filepath.Join(l.o.Dir, old.name))); err != nil {
+			t.Fatal(err)
+		}
+		err = l.Scrub(unpaced)
+		if damage, ok := errors.AsType[*CorruptError](err); !ok || !strings.Contains(damage.Error(), reason) {
+			t.Errorf("got %v, want damage with %q", err, reason)
+		}
+	}
+}
+
+// A client that knew the checksum of a segment's header could write a value that looks like a batch.
+func TestSaltIsRandom(t *testing.T) {
+	var o Options
+	if a, b := o.newSalt(), o.newSalt(); a == b {
+		t.Errorf("two segments have the salt %#x", a)
 	}
 }

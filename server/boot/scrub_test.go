@@ -483,3 +483,79 @@ func TestRestartsBoundTheLog(t *testing.T) {
 		}
 	})
 }
+
+func TestScrubPauses(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		n := c.single(0)
+		for range 10 {
+			c.set("a", "/x", strings.Repeat("x", scrubStep/8))
+		}
+		began := time.Now()
+		if err := n.scrub(t.Context()); err != nil || time.Since(began) < scrubPause {
+			t.Errorf("a scrub took %v: %v", time.Since(began), err)
+		}
+	})
+}
+
+// TestRepairChecksItsResult damages a file again while the repair waits for a majority.
+func TestRepairChecksItsResult(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.scrubbing(0, "a", "b", "c")
+		c.ready()
+		c.set("a", "/x", "later than the hashes that the peers have reported")
+		c.stop("b", "c")
+		n := c.nodes["a"]
+		c.harm("a", "peers.json", flipBit)
+		_ = n.scrub(t.Context())
+		poll.Until(t, "the file is written again", func() bool { return n.member.Files().Scrub() == nil })
+		c.harm("a", "peers.json", flipBit)
+		poll.Until(t, "a repair is reported", func() bool { return n.repairsMetric() > 0 })
+		if !strings.Contains(c.logs.String(), "the repair failed") {
+			t.Error("the first repair has counted as a success")
+		}
+		if w := n.scrubber.warning(); w != "" {
+			t.Errorf("after the second repair, the warning is %q", w)
+		}
+	})
+}
+
+// TestDoubtfulStateIsNotSaved checks that a quarantined node repairs nothing from its memory, and
+// that a node that has failed makes no last checkpoint.
+func TestDoubtfulStateIsNotSaved(t *testing.T) {
+	for name, doubt := range map[string]func(*testing.T, *Node){
+		"quarantined": func(t *testing.T, n *Node) {
+			n.machine.SetQuarantine("its hash differs")
+			if _, err := n.rewriteFiles(t.Context(), t.Context()); err == nil || !strings.Contains(err.Error(), "the node is quarantined") {
+				t.Errorf("a repair: %v", err)
+			}
+		},
+		"failed": func(t *testing.T, n *Node) {
+			n.fail(errors.New("a fault"))
+			n.Stop(t.Context())
+		},
+	} {
+		simulateAs(t, name, func(t *testing.T, c *testCluster) {
+			n := c.single(0)
+			before := n.db.Meta().Index
+			c.set("a", "/after", "1")
+			doubt(t, n)
+			if after := n.db.Meta().Index; after != before {
+				t.Errorf("the checkpoint has moved from %d to %d", before, after)
+			}
+		})
+	}
+}
+
+func TestFailedCheckpointAtStopIsLogged(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		n := c.single(0)
+		c.set("a", "/after", "1")
+		if err := n.db.Close(); err != nil {
+			t.Fatal(err)
+		}
+		c.stop("a")
+		if !strings.Contains(c.logs.String(), "no checkpoint at the stop") {
+			t.Error("the log has no warning")
+		}
+	})
+}

@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -84,5 +85,50 @@ func TestLockStoppedWithoutIdentity(t *testing.T) {
 	defer lock.Close()
 	if got.Incarnation != id.Incarnation {
 		t.Errorf("the identity is %+v, want %+v", got, id)
+	}
+}
+
+func TestOnlyThePastRemains(t *testing.T) {
+	dir, _ := usedDir(t)
+	remove(t, dir, IdentityFile, LogDir, StateFile)
+	if isNew, err := IsNew(dir); isNew || !errors.Is(err, ErrDamaged) {
+		t.Errorf("IsNew = %v, %v; want ErrDamaged", isNew, err)
+	}
+}
+
+func TestPastIsMissing(t *testing.T) {
+	dir, id := usedDir(t)
+	remove(t, dir, pastFile)
+	if err := checkComplete(dir, id); !errors.Is(err, ErrDamaged) {
+		t.Errorf("got %v, want ErrDamaged", err)
+	}
+	remove(t, dir, spareFile) // the oldest version writes neither file
+	_, factsErr := ReadFacts(dir)
+	if err := errors.Join(checkComplete(dir, id), factsErr); err != nil {
+		t.Errorf("without a spare file: %v", err)
+	}
+}
+
+// TestRepairWritesOnlyDamagedFiles has a node that has saved neither a spare file nor a peer.
+func TestRepairWritesOnlyDamagedFiles(t *testing.T) {
+	dir, id := usedDir(t)
+	remove(t, dir, spareFile)
+	roster, rosterErr := OpenRoster(dir, id)
+	book, bookErr := OpenBook(dir)
+	past, pastErr := OpenPast(dir)
+	before, statErr := os.Stat(filepath.Join(dir, IdentityFile))
+	if err := errors.Join(rosterErr, bookErr, pastErr, statErr); err != nil {
+		t.Fatal(err)
+	}
+	f := Files{Dir: dir, Identity: id, Roster: roster, Book: book, Past: past, WithSpare: func(do func(*Spare) error) error { return do(nil) }}
+	if err := f.Scrub(); err != nil {
+		t.Errorf("intact files: %v", err)
+	}
+	remove(t, dir, pastFile)
+	if err := errors.Join(f.Repair(), f.Scrub()); err != nil {
+		t.Errorf("after a repair: %v", err)
+	}
+	if after, err := os.Stat(filepath.Join(dir, IdentityFile)); err != nil || !os.SameFile(before, after) {
+		t.Errorf("an intact file was replaced: %v", err)
 	}
 }

@@ -187,9 +187,6 @@ func (p *Past) Segment() uint64 {
 // durable. The log alone can't show that this segment was deleted. RecordStart must have
 // been called before.
 func (p *Past) RecordSegment(seq uint64) error {
-	if p.Segment() == seq {
-		return nil
-	}
 	return p.Change(func(f *Facts) { f.Segment = seq })
 }
 

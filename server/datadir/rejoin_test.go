@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -69,5 +70,96 @@ func TestFinishRejoinAfterACrash(t *testing.T) {
 		if exists(stage, joinFile) {
 			t.Errorf("after step %d, the next rejoin would have the same incarnation", steps)
 		}
+	}
+}
+
+// usedDir returns the directory of a first member that has run, and its identity.
+func usedDir(t *testing.T) (string, *Identity) {
+	t.Helper()
+	dir := t.TempDir()
+	id, err := OpenIdentity(Flags{DataDir: dir, Name: "b", Cluster: three})
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = errors.Join(
+		os.Mkdir(filepath.Join(dir, LogDir), 0o700),
+		os.WriteFile(filepath.Join(dir, LogDir, "1.wal"), nil, 0o600),
+		os.WriteFile(filepath.Join(dir, StateFile), nil, 0o600),
+		(&Past{dir: dir}).RecordStart(true),
+		Spare{Identity: id, Members: []string{"h1:8046"}}.Save(dir),
+	)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir, id
+}
+
+func remove(t *testing.T, dir string, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestRecallOfAnUnknownNode(t *testing.T) {
+	for _, spare := range []Spare{{}, {Identity: &Identity{Format: IdentityFormat, ID: 9}}} {
+		dir, _ := usedDir(t)
+		remove(t, dir, IdentityFile)
+		if err := spare.Save(dir); err != nil {
+			t.Fatal(err)
+		}
+		if r, err := Recall(dir); r != nil || err != nil {
+			t.Errorf("Recall with the spare identity %+v = %+v, %v; want nothing", spare.Identity, r, err)
+		}
+	}
+}
+
+func TestRecallOfARemovedNode(t *testing.T) {
+	dir, _ := usedDir(t)
+	if err := (&Past{dir: dir}).Change(func(f *Facts) { f.Removed = "by an operator" }); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := Recall(dir); !errors.Is(err, ErrRemoved) {
+		t.Errorf("got %v, want ErrRemoved", err)
+	}
+}
+
+// The successor of a first member takes its address from --cluster. Other joined nodes don't.
+func TestSuccessorKeepsTheAddress(t *testing.T) {
+	_, old := usedDir(t)
+	hex := strings.Repeat("ab", 16)
+	for _, tc := range []struct {
+		old                *Identity
+		before, afterwards string
+	}{
+		{old, old.Listened, "h2:1"},
+		{&Identity{ID: 4}, "", ""},
+	} {
+		id := &Identity{Format: IdentityFormat, Name: "b", ID: 5, Incarnation: hex, Bootstrap: hex, First: []uint64{1, 2, 3}}
+		id.Succeed(tc.old, time.Now())
+		before := id.Listened
+		err := id.UseFlags(Flags{Cluster: "a=h1:1,b=h2:1,c=h3:1"})
+		if err != nil || before != tc.before || id.Listened != tc.afterwards || id.Addresses["b"] != tc.afterwards {
+			t.Errorf("the successor of node %d listened at %q, and is then %+v, %v", tc.old.ID, before, id, err)
+		}
+	}
+}
+
+func TestJoinIncarnationIsKept(t *testing.T) {
+	dir := t.TempDir()
+	first, firstErr := JoinIncarnation(dir, "d")
+	again, againErr := JoinIncarnation(dir, "d")
+	other, otherErr := JoinIncarnation(dir, "e")
+	if err := errors.Join(firstErr, againErr, otherErr); err != nil || !bytes.Equal(first, again) || bytes.Equal(first, other) {
+		t.Errorf("got %x, then %x, and %x for another name: %v", first, again, other, err)
+	}
+}
+
+func TestMoveFails(t *testing.T) {
+	dir, _ := usedDir(t)
+	if err := move(filepath.Join(dir, StateFile), filepath.Join(dir, LogDir)); err == nil {
+		t.Error("a file has replaced a directory")
 	}
 }
