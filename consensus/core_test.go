@@ -2,6 +2,7 @@ package consensus
 
 import (
 	"testing"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 )
@@ -89,5 +90,25 @@ func TestOutdatedAnswersAreDropped(t *testing.T) {
 	}
 	if acks != 1 {
 		t.Errorf("%d acknowledgements of entry %d, want 1", acks, handLast+1)
+	}
+}
+
+// contactRecorder is a driver that records the last contact with a leader.
+type contactRecorder struct {
+	testDriver
+	at time.Time
+}
+
+func (r *contactRecorder) setContact(at time.Time) { r.at = at }
+
+func TestOnlyTheCurrentLeaderIsAContact(t *testing.T) {
+	for term, want := range map[uint64]bool{handTerm - 1: false, handTerm: true} {
+		h := newHandCore(t)
+		r := &contactRecorder{}
+		h.c.driver = r
+		h.receive(peerMessage(raftpb.MsgHeartbeat, term, nil))
+		if r.at.Equal(h.now) != want {
+			t.Errorf("after a heartbeat of term %d in term %d, the last contact is at %v", term, handTerm, r.at)
+		}
 	}
 }

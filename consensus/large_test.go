@@ -110,3 +110,47 @@ func TestLargeCommandIsRepeatedLater(t *testing.T) {
 		}
 	}
 }
+
+// Forwarded large commands wait for the window too. Their senders watch their deadlines.
+func TestForwardedLargeCommandsWait(t *testing.T) {
+	h := newHandCore(t).become("leader")
+	for before := range uint64(3) {
+		g := testGroup{origin: 2, nonce: 1, ids: []uint64{before + 1}, commands: []string{string(make([]byte, 1<<20))}}
+		h.c.receiveForward(h.now, 2, h.c.term, g.append([]byte{byte(before)}))
+	}
+	h.tick(1)
+	if proposed, waiting := h.c.uncommittedCount(), len(h.c.large); proposed != 2 || waiting != 1 {
+		t.Errorf("%d commands are proposed and %d wait, want 2 and 1", proposed, waiting)
+	}
+	if own := h.c.largeProposals(); len(own) != 0 {
+		t.Errorf("the leader's own large proposals are %v, want none", own)
+	}
+}
+
+// A small command that waits for the pipeline doesn't share the entry of a large one.
+func TestSmallCommandGoesFirst(t *testing.T) {
+	h := newHandCore(t).become("leader")
+	for range 2 {
+		h.c.propose(h.now, []*Proposal{{Data: []byte("x"), Deadline: h.now.Add(time.Second)}})
+		h.run()
+	}
+	h.proposeLarge(1)
+	if n := h.c.uncommittedCount(); n != 3 {
+		t.Errorf("the three commands are in %d entries, want 3", n)
+	}
+}
+
+// meteredRecorder is a forwardRecorder whose groups stay on their way.
+type meteredRecorder struct{ forwardRecorder }
+
+func (m *meteredRecorder) Forwarding(uint64) int { return len(m.before) << 20 }
+
+func TestFollowerForwardsOnlyAWindow(t *testing.T) {
+	h := newHandCore(t).become("follower")
+	m := &meteredRecorder{}
+	h.c.cfg.Transport = m
+	h.proposeLarge(5)
+	if len(m.before) != 2 {
+		t.Errorf("%d commands of 1 MiB are on their way, want 2", len(m.before))
+	}
+}

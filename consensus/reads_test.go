@@ -283,3 +283,15 @@ func TestReadsThroughElections(t *testing.T) {
 		}
 	})
 }
+
+func TestUnansweredRequestsAreBounded(t *testing.T) {
+	h := newHandCore(t).become("follower")
+	h.c.reads.add([]*read{{deadline: h.now.Add(time.Hour)}})
+	for range 2 * maxRequests {
+		h.c.peerUp(h.now, 2) // repeats the request
+		h.run()
+	}
+	if n := len(h.c.reads.inFlight[0].requests); n != maxRequests {
+		t.Errorf("the batch has %d requests, want %d", n, maxRequests)
+	}
+}

@@ -318,3 +318,29 @@ func TestTracker(t *testing.T) {
 		t.Errorf("the last swap was %v ago, want 1s", d)
 	}
 }
+
+// TestStuckVoter looks at a voter that responds, but stores few entries or none.
+func TestStuckVoter(t *testing.T) {
+	const hung = consensus.HungAfter
+	var k Tracker
+	for _, c := range []struct {
+		at, leaderStalled time.Duration
+		match             uint64
+		stuck             time.Duration
+	}{
+		{at: 0, match: 1},
+		{at: hung, match: 2}, // it is slow, but makes progress
+		{at: 2*hung - 1, match: 2},
+		{at: 2 * hung, match: 2, stuck: hung},
+		{at: 3 * hung, match: 2, leaderStalled: hung / 2}, // all disks may hang
+		{at: 3*hung + 1, match: 2},
+	} {
+		voter := consensus.MemberStatus{ID: 2, Voter: true, Match: c.match}
+		k.Look(c.at, consensus.Status{Term: 1, Commit: 9, Stalled: c.leaderStalled, Members: []consensus.MemberStatus{voter}}, timing)
+		n := Node{ID: 2}
+		k.Fill(c.at, &n)
+		if n.Stuck != c.stuck {
+			t.Errorf("at %v: stuck for %v, want %v", c.at, n.Stuck, c.stuck)
+		}
+	}
+}

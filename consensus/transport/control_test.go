@@ -94,3 +94,41 @@ func TestOlderPeer(t *testing.T) {
 		}
 	})
 }
+
+// The control lane of a session ends with its main lane.
+func TestControlLaneOfAnotherSession(t *testing.T) {
+	l := &link{}
+	if err := l.checkControl(1); err != errReplaced {
+		t.Errorf("without a main lane: %v, want %v", err, errReplaced)
+	}
+	l.incoming = &incoming{hello: &peerpb.Hello{Session: 2}}
+	if older, current := l.checkControl(1), l.checkControl(2); older != errReplaced || current != nil {
+		t.Errorf("%v for an older session and %v for the current one, want %v and nil", older, current, errReplaced)
+	}
+}
+
+func TestConfirmationOfNothing(t *testing.T) {
+	if err := (&session{l: &link{}}).confirm(); err == nil {
+		t.Error("a confirmation was accepted although no command was sent")
+	}
+}
+
+func TestForwardingWithoutSession(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := nodes(t, 2, func(*Config) {})[0]
+		n.SetPeer(3, network.Free())
+		if down, unknown := n.Forwarding(3), n.Forwarding(4); down != 0 || unknown != 0 {
+			t.Errorf("Forwarding = %d for a peer that is down and %d for a stranger, want 0", down, unknown)
+		}
+	})
+}
+
+func TestOnlyTheNewestHashesWait(t *testing.T) {
+	l := &link{session: &session{main: &lane{}}}
+	for i := range uint64(maxHashes + 1) {
+		l.pushHash(&peerpb.StateHash{Index: i})
+	}
+	if n, first := len(l.q.hashes), l.q.hashes[0].GetIndex(); n != maxHashes || first != 1 {
+		t.Errorf("%d hashes wait, from index %d; want %d from 1", n, first, maxHashes)
+	}
+}
