@@ -280,7 +280,9 @@ func TestDirectoryForGlob(t *testing.T) {
 	}
 	rows := map[string][]clitest.Step{
 		"dump":       {refused(cli.StatusNoFile, "dump /app"), refused(cli.StatusError, "dump --follow /app")},
-		"revert":     {refused(cli.StatusNoFile, "revert /app --to 11")},
+		"revert":     {{Line: "revert /app --to 10 --dry-run", Stdout: "del /app/db/password\n"}},
+		"log":        {{Line: "log /app", Stdout: `[^\n]*/app/db/password[^\n]*\n`}, {Line: "log /app/", Stdout: `.*/app/db/password.*`}},
+		"watch":      {{Line: "watch /app --snapshot --timeout 1s", Stdout: `/app/db/password .*`}},
 		"render":     {refused(cli.StatusError, "render --once template out")},
 		"access can": {refused(cli.StatusError, "access can old read /app")},
 		"access add --read": {

@@ -34,7 +34,7 @@ func (c *command) addRevert(root *cobra.Command) {
 		Long: `Revert restores the files that match a glob to an earlier state. Files that have changed
 get their old values, deleted files are restored, and new files are deleted. Revert
 prints the rev of the change, which you can revert like any other. --to is a rev or
-a time.
+a time. The name of a directory, even a deleted one, stands for all files below it.
 
 ` + tree.TimeHelp + `
 
@@ -77,6 +77,9 @@ files from there, in the last state of the backup or as of --to.`,
 			if flags.to.Target == (archive.Target{}) && flags.from == "" {
 				return cli.Usagef("missing flag --to: the rev or time to restore")
 			}
+			if args[0] == "/" {
+				return cli.Usagef("/ is the whole store; to revert all of it, use '/**'")
+			}
 			return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
 				from := db
 				if flags.from != "" {
@@ -86,9 +89,10 @@ files from there, in the last state of the backup or as of --to.`,
 					}
 					defer from.Close()
 				}
-				err := c.revert(ctx, db, from, args[0], &flags)
+				glob := cli.PastGlobOf(ctx, from, args[0], false)
+				err := c.revert(ctx, db, from, glob, &flags)
 				if err != nil && !flags.to.Partial {
-					return flags.to.Explain(ctx, from, args[0], err, "--partial reverts the other files, but may undo half of a transaction")
+					return flags.to.Explain(ctx, from, glob, err, "--partial reverts the other files, but may undo half of a transaction")
 				}
 				return err
 			})

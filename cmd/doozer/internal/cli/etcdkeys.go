@@ -94,7 +94,7 @@ func meantKey(ctx context.Context, db *client.Client, path string, kind PathKind
 	if exists && path == likely {
 		return ""
 	}
-	if kind == ExistingPath && path+"=" == likely && matchesFile(ctx, db, path+"/**") {
+	if kind != FilePath && path+"=" == likely && matchesFile(ctx, db, path+"/**") {
 		return "" // a directory of keys
 	}
 	for _, meant := range candidates {

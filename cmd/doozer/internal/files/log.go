@@ -79,7 +79,7 @@ far, or further with --partial.
 
 ` + tree.TimeHelp + `
 
-` + globHelp,
+` + globHelp + dirIsGlob,
 		Examples: []string{
 			"doozer log /app/config",
 			"doozer log '/**' --limit 20",
@@ -95,7 +95,7 @@ far, or further with --partial.
 				return flags.orderError()
 			}
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-				return c.log(ctx, db, args[0], &flags)
+				return c.log(ctx, db, cli.PastGlobOf(ctx, db, args[0], flags.read.Local), &flags)
 			})
 		},
 	})

@@ -124,7 +124,13 @@ func longRow(rev, length int64, time, name string) []string {
 // globHelp explains globs in the help of verbs that accept one.
 const globHelp = `In a glob, ? matches one character of a name, * any number of them, and ** any number of
 characters including slashes. Put the glob in quotes, so that the shell does not expand
-it. '/app/**' matches all files below /app. The name of a directory is an error.`
+it. '/app/**' matches all files below /app.`
+
+// These sentences can follow globHelp.
+const (
+	dirIsError = " The name of a directory is an error."
+	dirIsGlob  = " So do /app/ and, if it is a directory, /app."
+)
 
 // findFlags are the flags of find.
 type findFlags struct {
@@ -146,7 +152,7 @@ func (c *command) addFind(root *cobra.Command) {
 the same rev. It also succeeds if no file matches. With --values it prints each file in
 the format of watch, and with -o json one object per line.
 
-` + globHelp,
+` + globHelp + dirIsError,
 		Examples: []string{
 			"doozer find '/app/**'",
 			"doozer find -l '/**/owner'",

@@ -69,7 +69,7 @@ DOOZER_KIND (set or del) in its environment. After a deletion stdin is empty, so
 DOOZER_KIND before you replace a file with it. If the command fails, watch prints an
 error and continues, unless you use --exec-stop.
 
-` + globHelp,
+` + globHelp + dirIsGlob,
 		Examples: []string{
 			"doozer watch '/app/**'",
 			"doozer watch /app/config --snapshot --exec -- sh -c 'if [ $DOOZER_KIND = set ]; then cat >new && mv new app.conf && service app reload; fi'",
@@ -97,13 +97,14 @@ error and continues, unless you use --exec-stop.
 				each = child.handler(flags.execStop, func(err error) { c.PrintError(cmd, err.Error()) })
 			}
 			err := c.WithUnbounded(within, func(ctx context.Context, db *client.Client) error {
-				if err := cli.CheckGlob(ctx, db, args[0], client.Local()); err != nil {
+				glob := cli.GlobOf(ctx, db, args[0], flags.reads()...)
+				if err := cli.CheckGlob(ctx, db, glob, client.Local()); err != nil { // the caller may not read its files
 					return err
 				}
 				if flags.from != 0 {
 					c.hintFrom(ctx, db, int64(flags.from), flags.reads()...)
 				}
-				return c.watch(ctx, db, args[0], flags.options(), each)
+				return c.watch(ctx, db, glob, flags.options(), each)
 			})
 			if within.Err() != nil {
 				return nil
@@ -213,7 +214,7 @@ prints the first change at rev R or later, which may already have happened. To m
 change, use the rev after the last change that you have seen. Wait has no time limit
 unless you set --timeout. It also waits for a store that is not running yet.
 
-` + recordHelp + "\n\n" + globHelp,
+` + recordHelp + "\n\n" + globHelp + dirIsError,
 		Examples: []string{
 			"doozer wait /app/config",
 			"doozer wait '/jobs/*/done' --from 121 --timeout 1m",

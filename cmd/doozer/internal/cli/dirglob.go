@@ -1,0 +1,53 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/doozer-store/doozer/client"
+)
+
+// GlobOf returns the glob of the files below arg if that is a directory, or ends with a slash.
+// Otherwise it returns arg. It ignores errors of the store: the verb's own calls report them.
+func GlobOf(ctx context.Context, db *client.Client, arg string, opts ...client.ReadOption) string {
+	glob, _ := globOf(ctx, db, arg, opts)
+	return glob
+}
+
+// PastGlobOf is like GlobOf, but also recognizes a deleted directory, unless the history also has
+// a file of that name.
+func PastGlobOf(ctx context.Context, db *client.Client, arg string, local bool) string {
+	var reads []client.ReadOption
+	logs := []client.LogOption{client.NoValues(), client.Thinned(func(int64) {})}
+	if local {
+		reads = append(reads, client.Local())
+		logs = append(logs, client.Local())
+	}
+	hasChanges := func(glob string) bool {
+		for _, err := range db.Log(ctx, glob, logs...) {
+			return err == nil
+		}
+		return false
+	}
+	glob, missing := globOf(ctx, db, arg, reads)
+	if missing && !hasChanges(arg) && hasChanges(arg+"/**") {
+		return arg + "/**"
+	}
+	return glob
+}
+
+// globOf is GlobOf. It also reports whether arg is a path at which nothing exists.
+func globOf(ctx context.Context, db *client.Client, arg string, opts []client.ReadOption) (glob string, missing bool) {
+	switch {
+	case strings.ContainsAny(arg, "*?"):
+		return arg, false
+	case strings.HasSuffix(arg, "/"):
+		return arg + "**", false
+	}
+	info, err := db.Stat(ctx, arg, opts...)
+	if err == nil && info.IsDir {
+		return arg + "/**", false
+	}
+	return arg, errors.Is(err, client.ErrNotExist)
+}
