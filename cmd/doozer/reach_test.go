@@ -39,6 +39,8 @@ func TestReach(t *testing.T) {
 			{Line: "log /busy/setting", Stderr: ".*undo reaches back to " + since + "\n"},
 			{Line: "get /busy/setting --rev 13", Status: 2, Stderr: ".*older than the history.*" + since + ".*"},
 			{Line: "get /busy/setting --rev 15s", Status: 2, Stderr: ".*the history starts at " + since + ".*"},
+			{Line: "wait /busy/setting --from 5s", Stdout: `/busy/setting \d+ set 3\nnew\n`},
+			{Line: "wait /busy/setting --from 15s", Status: 2, Stderr: ".*older than the history.*"},
 			{Line: "revert '/**' --to 15s", Status: 2, Stderr: ".*the history starts at " + since + ".*"},
 		} {
 			step.On(t, n)

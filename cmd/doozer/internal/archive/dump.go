@@ -10,12 +10,13 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
 	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
 // dumpFlags are the flags of dump.
 type dumpFlags struct {
-	cli.ReadFlags
+	tree.ReadFlags
 	plain  bool
 	live   bool
 	follow bool
@@ -93,7 +94,7 @@ With --follow, dump then prints every change until it is interrupted. Piped into
 			})
 		},
 	})
-	cmd.Flags().Var(&flags.Rev, "rev", "export the files in their state at this rev")
+	flags.At.Add(cmd, "rev", "export the files in their state at this rev or time")
 	flags.AddLocal(cmd)
 	cmd.Flags().BoolVar(&flags.plain, "plain", false, "omit rev and time")
 	cmd.Flags().BoolVarP(&flags.follow, "follow", "f", false, "continue with every later change, for a copy in another cluster")
@@ -101,6 +102,9 @@ With --follow, dump then prints every change until it is interrupted. Piped into
 }
 
 func (c *command) dump(ctx context.Context, db *client.Client, glob string, flags *dumpFlags) error {
+	if err := flags.Resolve(ctx, db, glob); err != nil {
+		return err
+	}
 	var from cli.LocalRead
 	opts := flags.Options(&from)
 	progress := c.NewProgress(true)

@@ -21,7 +21,7 @@ const (
 // dumpFollow prints the files that match glob, and then their changes until ctx is
 // done. It waits for a store that can't be reached.
 func (c *command) dumpFollow(ctx context.Context, glob string, flags *dumpFlags) error {
-	if flags.Rev != 0 || flags.Local || flags.live {
+	if flags.At.Given() || flags.Local || flags.live {
 		return cli.Usagef("--follow can't be combined with --rev, --local or --live-state")
 	}
 	err := c.UntilReachable(ctx, func() error {

@@ -150,17 +150,11 @@ func withPort(addr string) string {
 
 // ReadFlags are the flags of all verbs that read.
 type ReadFlags struct {
-	Rev   RevFlag
+	Rev   int64 // 0 means the current one
 	Local bool
 }
 
-// Add adds --rev and --local.
-func (f *ReadFlags) Add(cmd *cobra.Command) {
-	cmd.Flags().Var(&f.Rev, "rev", "read the state at this rev; waits for the rev if it is in the future")
-	f.AddLocal(cmd)
-}
-
-// AddLocal adds only --local.
+// AddLocal adds --local.
 func (f *ReadFlags) AddLocal(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.Local, "local", false, "read from one node without a majority; the data may be outdated")
 }
@@ -169,7 +163,7 @@ func (f *ReadFlags) AddLocal(cmd *cobra.Command) {
 // a local read.
 func (f *ReadFlags) Options(from *LocalRead) (opts []client.ReadOption) {
 	if f.Rev != 0 {
-		opts = append(opts, client.AtRev(int64(f.Rev)))
+		opts = append(opts, client.AtRev(f.Rev))
 	}
 	if f.Local {
 		opts = append(opts, client.Local(), client.Served(from.Note))

@@ -46,6 +46,15 @@ func Stamp(t time.Time) string {
 	return t.UTC().Format(time.RFC3339)
 }
 
+// Stamp is like the function Stamp, but on a terminal it uses the local zone. A time without a zone
+// is local, so people can then paste any part of it.
+func (c *Env) Stamp(t time.Time) string {
+	if t.IsZero() || !IsTerminal(c.Out) {
+		return Stamp(t)
+	}
+	return t.Local().Format(time.RFC3339)
+}
+
 // StampJSON formats t for programs, to the nanosecond. It returns "" for the zero
 // time.
 func StampJSON(t time.Time) string {

@@ -18,7 +18,7 @@ import (
 // copyFlags are the flags of cp.
 type copyFlags struct {
 	recursive bool
-	rev       cli.RevFlag
+	rev       tree.When
 	message   string
 }
 
@@ -57,7 +57,7 @@ After an error, repeat the same command to copy the remaining files.`,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			from, to := cli.DirPath(args[0]), cli.DirPath(args[1])
 			c.Subject = from
-			if from == to && flags.rev == 0 {
+			if from == to && !flags.rev.Given() {
 				return cli.Usagef("FROM and TO are the same; to restore an earlier version, add --rev R")
 			}
 			if err := checkDistinct(from, to); err != nil {
@@ -69,7 +69,7 @@ After an error, repeat the same command to copy the remaining files.`,
 		},
 	})
 	cmd.Flags().BoolVarP(&flags.recursive, "recursive", "r", false, "copy a directory with all files below it")
-	cmd.Flags().Var(&flags.rev, "rev", "copy FROM in its state at this rev")
+	flags.rev.Add(cmd, "rev", "copy FROM in its state at this rev or time")
 	cli.AddMessage(cmd, &flags.message)
 }
 
@@ -78,7 +78,11 @@ func (c *command) cp(ctx context.Context, db *client.Client, from, to string, fl
 	if err != nil {
 		return err
 	}
-	source := tree.Side{Path: from, Rev: cmp.Or(int64(flags.rev), now)}
+	rev, err := flags.rev.RevOfPath(ctx, db, from)
+	if err != nil {
+		return err
+	}
+	source := tree.Side{Path: from, Rev: cmp.Or(rev, now)}
 	isDir, err := sameKind(ctx, db, source, to)
 	if err != nil {
 		return err

@@ -209,7 +209,7 @@ func (c *command) addChange(t *cli.List, ev client.Event, withValue bool) error 
 		j.ValueJSON = cli.NewValueJSON(ev.Value)
 	}
 	author, message := etcdfile.Credit(ev.Path, ev.Author, ev.Message)
-	err := t.Add(j, strconv.FormatInt(ev.Rev, 10), cli.Stamp(ev.Time), cli.Cell(author), kindOf(ev),
+	err := t.Add(j, strconv.FormatInt(ev.Rev, 10), c.Stamp(ev.Time), cli.Cell(author), kindOf(ev),
 		ev.Path, strconv.FormatInt(ev.Len, 10), cli.Plain(message))
 	if err != nil || !withValue || c.Format == cli.FormatJSON {
 		return err

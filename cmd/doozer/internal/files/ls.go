@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
 )
 
 // addLs adds the verb ls. It reads the whole directory before it prints anything,
@@ -52,12 +53,15 @@ line, in the format of stat.`,
 
 // lsFlags are the flags of ls.
 type lsFlags struct {
-	cli.ReadFlags
+	tree.ReadFlags
 	long      bool
 	recursive bool
 }
 
 func (c *command) ls(ctx context.Context, db *client.Client, dir string, flags *lsFlags) error {
+	if err := flags.ResolvePath(ctx, db, dir); err != nil {
+		return err
+	}
 	var from cli.LocalRead
 	opts := flags.Options(&from)
 	entries, err := db.List(ctx, dir, opts...)
@@ -77,7 +81,7 @@ func (c *command) ls(ctx context.Context, db *client.Client, dir string, flags *
 		case c.Format == cli.FormatJSON:
 			err = cli.PrintJSON(c.Stdout, newInfoJSON(e))
 		case flags.long:
-			err = t.Add(longRow(e.Rev, e.Len, cli.Stamp(e.Time), name(e))...)
+			err = t.Add(longRow(e.Rev, e.Len, c.Stamp(e.Time), name(e))...)
 		default:
 			_, err = c.Stdout.WriteString(name(e) + "\n")
 		}
@@ -134,7 +138,7 @@ const (
 
 // findFlags are the flags of find.
 type findFlags struct {
-	cli.ReadFlags
+	tree.ReadFlags
 	long   bool
 	values bool
 }
@@ -179,6 +183,9 @@ the format of watch, and with -o json one object per line.
 // find prints files as their pages arrive. After an error the output is incomplete,
 // and the exit status reports it.
 func (c *command) find(ctx context.Context, db *client.Client, glob string, flags *findFlags) error {
+	if err := flags.Resolve(ctx, db, glob); err != nil {
+		return err
+	}
 	var from cli.LocalRead
 	opts := flags.Options(&from)
 	if !flags.values {
@@ -217,7 +224,7 @@ func (c *command) printFound(t *cli.Table, f client.File, flags *findFlags) erro
 	case flags.values:
 		return printEvent(c.Stdout, cli.FormatText, client.Event{File: f})
 	case flags.long:
-		return t.Add(longRow(f.Rev, f.Len, cli.Stamp(f.Time), f.Path)...)
+		return t.Add(longRow(f.Rev, f.Len, c.Stamp(f.Time), f.Path)...)
 	}
 	_, err := c.Stdout.WriteString(f.Path + "\n")
 	return err

@@ -54,8 +54,7 @@ func newFileJSON(f client.File) fileJSON {
 // redirected to a file. It adds a newline only on a terminal. The exit status
 // distinguishes an empty value from a missing file.
 func (c *command) addGet(root *cobra.Command) {
-	var read cli.ReadFlags
-	var when tree.When
+	var read tree.ReadFlags
 	cmd := c.Add(root, cli.Verb{
 		Use:      "get PATH",
 		Aliases:  []string{"cat"},
@@ -83,18 +82,14 @@ responds from its own state, and get prints the age of that state to stderr.
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-				when.Local = read.Local
-				rev, err := when.RevOf(ctx, db, args[0])
-				if err != nil {
+				if err := read.Resolve(ctx, db, args[0]); err != nil {
 					return err
 				}
-				read.Rev = cli.RevFlag(rev)
-				return c.get(ctx, db, args[0], &read)
+				return c.get(ctx, db, args[0], &read.ReadFlags)
 			})
 		},
 	})
-	when.Add(cmd, "rev", "read the state at this rev or time; waits for a rev that is in the future")
-	read.AddLocal(cmd)
+	read.Add(cmd)
 }
 
 // get prints a file. It reports the age of a local read first, for users who see
@@ -149,7 +144,7 @@ func newInfoJSON(i client.Info) infoJSON {
 // its own. Its hash shows whether a file below it has changed, but exists only for
 // the current state.
 func (c *command) addStat(root *cobra.Command) {
-	var read cli.ReadFlags
+	var read tree.ReadFlags
 	cmd := c.Add(root, cli.Verb{
 		Use:   "stat PATH",
 		Short: "Show the properties of a file or a directory",
@@ -170,7 +165,10 @@ is the same on every node.`,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-				return c.stat(ctx, db, args[0], &read)
+				if err := read.ResolvePath(ctx, db, args[0]); err != nil {
+					return err
+				}
+				return c.stat(ctx, db, args[0], &read.ReadFlags)
 			})
 		},
 	})
@@ -203,7 +201,7 @@ func (c *command) stat(ctx context.Context, db *client.Client, path string, read
 	t.Add("kind:", "file")
 	t.Add("rev:", strconv.FormatInt(info.Rev, 10))
 	t.Add("length:", strconv.FormatInt(info.Len, 10))
-	t.Add("time:", cli.Stamp(info.Time))
+	t.Add("time:", c.Stamp(info.Time))
 	author, message := etcdfile.Credit(info.Path, info.Author, info.Message)
 	t.Add("author:", cli.Cell(author))
 	t.Add("message:", cli.Cell(message))

@@ -11,11 +11,12 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
 )
 
 // watchFlags are the flags of watch.
 type watchFlags struct {
-	from     cli.RevFlag
+	from     tree.When
 	snapshot bool
 	local    bool
 	exec     bool
@@ -24,10 +25,10 @@ type watchFlags struct {
 }
 
 // options converts the flags to client options. watchArgs has already rejected
-// flags that exclude each other.
-func (f *watchFlags) options() (opts []client.WatchOption) {
-	if f.from != 0 {
-		opts = append(opts, client.From(int64(f.from)))
+// flags that exclude each other. from is the rev of --from.
+func (f *watchFlags) options(from int64) (opts []client.WatchOption) {
+	if from != 0 {
+		opts = append(opts, client.From(from))
 	}
 	if f.snapshot {
 		opts = append(opts, client.Snapshot())
@@ -97,14 +98,7 @@ error and continues, unless you use --exec-stop.
 				each = child.handler(flags.execStop, func(err error) { c.PrintError(cmd, err.Error()) })
 			}
 			err := c.WithUnbounded(within, func(ctx context.Context, db *client.Client) error {
-				glob := cli.GlobOf(ctx, db, args[0], flags.reads()...)
-				if err := cli.CheckGlob(ctx, db, glob, client.Local()); err != nil { // the caller may not read its files
-					return err
-				}
-				if flags.from != 0 {
-					c.hintFrom(ctx, db, int64(flags.from), flags.reads()...)
-				}
-				return c.watch(ctx, db, glob, flags.options(), each)
+				return c.startWatch(ctx, db, args[0], &flags, each)
 			})
 			if within.Err() != nil {
 				return nil
@@ -112,7 +106,7 @@ error and continues, unless you use --exec-stop.
 			return err
 		},
 	})
-	cmd.Flags().Var(&flags.from, "from", "print all changes from this rev on")
+	flags.from.Add(cmd, "from", "print all changes from this rev or time on")
 	cmd.Flags().BoolVar(&flags.snapshot, "snapshot", false, "first print the existing files")
 	cmd.Flags().BoolVar(&flags.local, "local", false, "start from the state of one node without a majority; it may be outdated")
 	cmd.Flags().BoolVar(&flags.exec, "exec", false, "run the command after '--' for every change")
@@ -137,7 +131,7 @@ func watchArgs(flags *watchFlags) cobra.PositionalArgs {
 		switch {
 		case flags.grace < 0:
 			return cli.Usagef("--grace must not be negative")
-		case flags.from != 0 && flags.snapshot:
+		case flags.from.Given() && flags.snapshot:
 			return cli.Usagef("--from and --snapshot can't be combined")
 		case flags.exec && len(after) == 0:
 			return cli.Usagef("--exec needs a command after '--'")
@@ -146,6 +140,23 @@ func watchArgs(flags *watchFlags) cobra.PositionalArgs {
 		}
 		return nil
 	}
+}
+
+// startWatch finds the glob of arg and the first rev, and then calls watch.
+func (c *command) startWatch(ctx context.Context, db *client.Client, arg string, flags *watchFlags, each func(context.Context, client.Event) error) error {
+	glob := cli.GlobOf(ctx, db, arg, client.Local())
+	if err := cli.CheckGlob(ctx, db, glob, client.Local()); err != nil { // a directory that the caller may not read
+		return err
+	}
+	flags.from.Local = flags.local
+	from, err := flags.from.FirstRev(ctx, db, glob)
+	if err != nil {
+		return err
+	}
+	if from != 0 {
+		c.hintFrom(ctx, db, from, flags.reads()...)
+	}
+	return c.watch(ctx, db, glob, flags.options(from), each)
 }
 
 // watch calls each for every change until ctx is done, which is an error only if
@@ -205,7 +216,7 @@ LEN is the number of bytes in VALUE, which may contain newlines. After del it is
 // error, because the first change may be missing from the history. And if --timeout
 // expires, the status is 2, because there is no change to print.
 func (c *command) addWait(root *cobra.Command) {
-	var from cli.RevFlag
+	var from tree.When
 	cmd := c.Add(root, cli.Verb{
 		Use:   "wait GLOB",
 		Short: "Wait for a change of the files that match a glob",
@@ -230,7 +241,11 @@ unless you set --timeout. It also waits for a store that is not running yet.
 				if err := cli.CheckGlob(ctx, db, args[0], client.Local()); err != nil {
 					return err
 				}
-				ev, err := db.Wait(ctx, args[0], int64(from))
+				first, err := from.FirstRev(ctx, db, args[0])
+				if err != nil {
+					return err
+				}
+				ev, err := db.Wait(ctx, args[0], first)
 				if err != nil {
 					return c.waitError(ctx, err)
 				}
@@ -242,7 +257,7 @@ unless you set --timeout. It also waits for a store that is not running yet.
 			return err
 		},
 	})
-	cmd.Flags().Var(&from, "from", "print the first change at this rev or later")
+	from.Add(cmd, "from", "print the first change at this rev or time, or later")
 }
 
 // errNoChange reports that --timeout has expired.

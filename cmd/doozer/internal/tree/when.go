@@ -85,6 +85,41 @@ func (w *When) Start(ctx context.Context, db *client.Client) (time.Time, error) 
 	return w.Time, w.future
 }
 
+// Given reports whether the command line has the flag.
+func (w *When) Given() bool { return w.text != "" }
+
+// FirstRev returns the rev from which to watch glob for all changes from w on, or 0 if the flag
+// was not given. If the history may lack one of them, it lacks that rev too.
+func (w *When) FirstRev(ctx context.Context, db *client.Client, glob string) (int64, error) {
+	start, err := w.Start(ctx, db)
+	if err != nil || start.IsZero() {
+		return w.Rev, err
+	}
+	first, err := db.Rev(ctx, w.readOptions()...)
+	if err != nil {
+		return 0, err
+	}
+	first++
+	var earlier int64 // rev of the last change before start
+	for ev, err := range db.Log(ctx, glob, w.logOptions()...) {
+		if err != nil {
+			return 0, err
+		}
+		if !ev.Time.Before(start) {
+			first = min(first, ev.Rev)
+			break
+		}
+		earlier = ev.Rev
+	}
+	// Ask only now, because the history may have lost changes before the log began.
+	reach, err := db.Reach(ctx, glob, w.readOptions()...)
+	complete := earlier >= reach.Oldest || !reach.Since.IsZero() && reach.Since.Before(start)
+	if !complete {
+		first = min(first, reach.Oldest)
+	}
+	return first, err
+}
+
 // RevOf returns the rev of w, or 0 if the flag was not given. For a time, it returns a rev
 // at which the files that match glob are as they were then. Other files may not be.
 func (w *When) RevOf(ctx context.Context, db *client.Client, glob string) (int64, error) {
