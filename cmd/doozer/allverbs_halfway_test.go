@@ -138,7 +138,7 @@ func prepareMany(t *testing.T, n *clitest.Node, line string) string {
 		clitest.Step{Line: "load dump --under /from"}.On(t, n)
 	case "revert":
 		line = strings.Replace(line, "REV", strings.TrimSpace(output("load dump --under /to")), 1)
-		clitest.Step{Line: "del -r /to"}.On(t, n)
+		clitest.Step{Line: "del -r /to", Stderr: ".*deleted.*"}.On(t, n)
 	case "queue":
 		ids := output("queue put q a --delay 1h") + output("queue put q b --delay 1h") + output("queue put q c --delay 1h")
 		line = strings.Replace(line, "IDS", strings.ReplaceAll(ids, "\n", " "), 1)

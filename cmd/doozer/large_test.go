@@ -54,17 +54,20 @@ func TestLargeChanges(t *testing.T) {
 				}
 				wantChanges(t, n, step, changes, revs)
 			}
+			small := n.Write(t, "/small/file", "x")
+			run(clitest.Step{Line: "del -r /small", Stderr: fmt.Sprintf(".*deleted 1 file; .* --to %d\n", small)}, 1, 1)
 			run(clitest.Step{Line: "load -", Stdin: dumpOf("/d/a", manyFiles, "x")}, manyFiles, 3)
 			run(clitest.Step{Line: "cp -r /d/a /d/b"}, manyFiles, 3)
 			good := currentRev(t, n.DB)
 			run(clitest.Step{Line: "mv /d/b /d/c"}, 2*manyFiles, 5)
-			run(clitest.Step{Line: "del -r /d"}, 2*manyFiles, 5)
+			deleted := fmt.Sprintf(".*deleted %d files; .* --to %d\n", 2*manyFiles, currentRev(t, n.DB))
+			run(clitest.Step{Line: "del -r /d", Stderr: deleted}, 2*manyFiles, 5)
 			run(clitest.Step{Line: fmt.Sprint("revert '/d/**' --to ", good), Stderr: ".*"}, 2*manyFiles, 5)
 			clitest.Step{Line: fmt.Sprint("diff /d --rev ", good)}.On(t, n)
 
 			// This client may not put a condition on /d.
 			clitest.Step{Line: "access add most --write '/d/**' --except '/d/b/**' --out most.key"}.On(t, n)
-			run(clitest.Step{Line: "del -r /d -a most.key"}, manyFiles, 3)
+			run(clitest.Step{Line: "del -r /d -a most.key", Stderr: ".*deleted.*"}, manyFiles, 3)
 
 			for i := range manyFiles {
 				saveAs(t, fmt.Sprint("rules/team", i), "read /team/**\n")
@@ -127,6 +130,9 @@ func TestWriteMeanwhile(t *testing.T) {
 				}
 			})
 			step := clitest.Step{Line: strings.Replace(tt.line, "REV", fmt.Sprint(good), 1), Stdout: ".*"}
+			if strings.HasPrefix(tt.line, "del") {
+				step.Stderr = ".*deleted 1 file;.*"
+			}
 			if tt.changes > 0 {
 				wantChanges(t, n, step, 1+tt.changes, 2)
 				return

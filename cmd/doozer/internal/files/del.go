@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +28,8 @@ func (c *command) addDel(root *cobra.Command) {
 
 With -r, PATH can be a directory. Del deletes all files below it in one transaction, if
 they fit: see 'doozer txn --help'. If another client writes there in the meantime, del
-deletes nothing and fails.
+deletes nothing and fails. It says on stderr how many files it has deleted, and how to
+undo that.
 
 Larger directories take several transactions, and other clients may see only some of the
 files deleted. Del then leaves new files, and stops at a file that has changed. After an
@@ -82,11 +84,25 @@ func (c *command) delTree(ctx context.Context, db *client.Client, path, message 
 		return err
 	}
 	if info.IsDir {
-		return c.printDone(tree.Remove(ctx, db, path, message))
+		done, err := tree.Remove(ctx, db, path, message)
+		if err == nil && done.Files > 0 {
+			c.Warn(deletedText(path, done))
+		}
+		return c.printDone(done, err)
 	}
 	rev, err := db.Del(ctx, path, client.Message(message))
 	if err != nil {
 		return err
 	}
 	return c.PrintRev(rev)
+}
+
+// deletedText says how many files of dir were deleted, and how to undo that.
+func deletedText(dir string, done tree.Done) string {
+	files := fmt.Sprintf("%d files", done.Files)
+	if done.Files == 1 {
+		files = "1 file"
+	}
+	glob := strings.ReplaceAll(dir, "'", `'\''`) + "/**"
+	return fmt.Sprintf("deleted %s; to undo this, run: doozer revert '%s' --to %d", files, glob, done.First-1)
 }

@@ -1,6 +1,7 @@
 package tree
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +25,8 @@ const (
 type Done struct {
 	Files int
 	Rev   int64 // of the last transaction; Copy sets it to the rev of its target if nothing has changed
+	// First is the rev of the first transaction.
+	First int64
 	// Failed is the number of files in the transaction that has failed, if it is known.
 	Failed int
 }
@@ -78,7 +81,7 @@ func (add changes) inBatches(ctx context.Context, db *client.Client, message str
 		if err != nil {
 			return Done{}, err
 		}
-		return Done{Files: b.done.Files, Rev: rev}, nil
+		return Done{Files: b.done.Files, Rev: rev, First: rev}, nil
 	}
 	if err := c.checkRoom(); err != nil {
 		return Done{}, err
@@ -154,7 +157,7 @@ func (b *batch) flush(ctx context.Context) error {
 		b.done.Failed = b.steps
 		return err
 	}
-	b.done = Done{Files: b.done.Files + b.steps, Rev: rev}
+	b.done = Done{Files: b.done.Files + b.steps, Rev: rev, First: cmp.Or(b.done.First, rev)}
 	b.txn.If = nil
 	b.txn.Do = nil
 	b.steps = 0
