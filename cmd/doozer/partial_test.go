@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -151,9 +152,16 @@ func TestGapsNeedRights(t *testing.T) {
 			{Line: "revert '/app/**' -a most.key --partial" + to, Stdout: "set /app/web/conf\n"},
 			{Line: "log '/app/**' -a most.key", Stderr: "[^\n]*complete from rev[^\n/]*\n"},
 			{Line: "revert '/app/*/conf' -a conf.key --partial" + to, Stdout: "set /app/web/conf\n", Stderr: "[^\n]*skipped the files in /app that[^\n/]*\n"},
-			{Line: "revert '/app/**' -a conf.key --partial" + to, Status: 2, Stderr: ".*may not.*"},
 		} {
 			step.On(t, n)
+		}
+		db, err := client.Open(t.Context(), "conf.key", n.Options...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer db.Close()
+		if gaps, err := db.Gaps(t.Context(), "/app/**", client.AtRev(good)); !errors.Is(err, client.ErrDenied) {
+			t.Errorf("gaps without the right: %v, %v", gaps, err)
 		}
 	})
 }
