@@ -27,9 +27,9 @@ func (c *command) addLevel(root *cobra.Command) {
 version can read, so each node can still be downgraded. All nodes must support the new
 level; 'doozer status' shows when they do. A level can't be lowered.
 
-Level 4 counts more of the memory toward the limits. Before that raise, the command prints
-on stderr how much of the history it drops, and how full the store and the directories
-with a limit become.`,
+Level 4 counts more of the memory toward the limits. Before that raise, the command
+prints on stderr how much of the history it drops, and how full the store and the
+directories with a limit become.`,
 		Examples: []string{"doozer cluster level 4 --dry-run", "doozer cluster level 4"},
 		Args:     cli.Args("N"), Exit: cli.ExitPlain, Writes: true,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
