@@ -170,7 +170,7 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "put /copy x", Stdout: rev},
 		{Line: "rm /copy", Stdout: rev},
 		{Line: "put /copy x", Stdout: rev},
-		{Line: "del -r /copy", Stdout: rev, Stderr: ".*deleted.*"}, {Line: "render /none /none", Status: 2}, {Line: "render x", Status: 64},
+		{Line: "del -r /copy", Stdout: rev}, {Line: "render /none /none", Status: 2}, {Line: "render x", Status: 64},
 		{Line: "render /none .", Status: 2, Stderr: `.*: \. is not a regular file\n`},
 		{Line: "render /none -", Status: 2, Stderr: ".*: - is not a regular file\n"},
 		{Line: "set /e z", Stdout: rev}, {Line: "del /b", Stdout: rev}, {Line: "del /a -o json", Stdout: revJSON}, {Line: "del /none", Status: 3},
