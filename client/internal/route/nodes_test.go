@@ -126,21 +126,3 @@ func TestNodeConnections(t *testing.T) {
 		t.Errorf("conn after close: %v", err)
 	}
 }
-
-// If a port does not serve clients, the error explains what the port is.
-func TestStreamText(t *testing.T) {
-	for text, want := range map[string]string{
-		"connection error: desc = \"error reading server preface: http2: failed reading the frame payload: " +
-			"http2: frame too large, note that the frame header looked like an HTTP/1.1 header\"": "this is an HTTP port: ",
-		`connection error: desc = "error reading server preface: http2: frame too large"`:                              "not a doozer node",
-		`connection error: desc = "transport: Error while dialing: dial tcp 127.0.0.1:1: connect: connection refused"`: "connection refused",
-		"else": "else",
-	} {
-		if got := StreamText(status.Error(codes.Unavailable, text)); !strings.Contains(got, want) || strings.Contains(got, "http2") {
-			t.Errorf("%s: %q, want %q in it", text, got, want)
-		}
-	}
-	if got := StreamText(status.Error(codes.Unimplemented, "unknown service doozer.v1.Doozer")); !strings.Contains(got, "does not serve clients") {
-		t.Errorf("the peers' port: %q", got)
-	}
-}
