@@ -7,11 +7,13 @@ import (
 	"io"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/route"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
@@ -221,6 +223,41 @@ func TestMoveOnSlowDisks(t *testing.T) {
 		// One sync registers the client, and one stores the write.
 		if took := time.Since(began); took >= 3*syncTime {
 			t.Errorf("the first write took %v, want two syncs of %v", took, syncTime)
+		}
+	})
+}
+
+// A heartbeat may wait for the client id that an ordinary write is registering. So a
+// registration overtakes large values too, on a second connection that closes later.
+func TestRegistrationOvertakesLargeValues(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		mustWrite(t, c.Client(), "/big", make([]byte, mebibyte))
+		p := startProgram(t, c, c.URI())
+		c.SlowClients(doozertest.Link{BitsPerSecond: 1e6})
+		var wg sync.WaitGroup
+		wg.Go(func() {
+			if _, err := p.Get(t.Context(), "/big"); err != nil {
+				t.Errorf("Get = %v, want success", err)
+			}
+		})
+		time.Sleep(time.Second)
+		wg.Go(func() {
+			if _, err := p.Set(t.Context(), "/a", nil); err != nil {
+				t.Errorf("Set = %v, want success", err)
+			}
+		})
+		synctest.Wait()
+		began := time.Now()
+		_, err := p.Set(route.Urgent(t.Context()), "/beat", nil)
+		if took := time.Since(began); err != nil || took > 2*time.Second {
+			t.Errorf("an urgent Set = %v after %v, want success within 2s", err, took)
+		}
+		p.want(t, "after the transfer", c.Leader(), 2)
+		wg.Wait()
+		time.Sleep(settleTime)
+		p.want(t, "long after the transfer", c.Leader(), 1)
+		if dials := p.dials.Load(); dials != 2 {
+			t.Errorf("the program has opened %d connections, want 2", dials)
 		}
 	})
 }
