@@ -35,8 +35,11 @@ func (e *Event) pastCost() int64 {
 	return e.cost()
 }
 
+// DirSize returns what a directory adds to the size of those above it, from level 4 on.
+func DirSize(path string) int64 { return int64(len(path)) + dirOverhead }
+
 // dirCost returns the memory that n needs as a directory.
-func (n *node) dirCost() int64 { return int64(len(n.path)) + dirOverhead }
+func (n *node) dirCost() int64 { return DirSize(n.path) }
 
 // pastBytes returns the size of the history as level 4 counts it.
 func (s *Store) pastBytes() int64 {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
 	"github.com/doozer-store/doozer/store"
 )
 
@@ -134,7 +133,7 @@ func sizeOfDirs(ctx context.Context, db *client.Client, top string) (size int64,
 		}
 		for dir := path.Dir(f.Path); !seen[dir]; dir = path.Dir(dir) {
 			seen[dir] = true
-			size += tree.DirSize(dir)
+			size += store.DirSize(dir)
 		}
 	}
 	return size, nil

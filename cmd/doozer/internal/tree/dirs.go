@@ -9,10 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/store"
 )
-
-// DirSize returns what a directory adds to the size of those above it, from level 4 on.
-func DirSize(dir string) int64 { return int64(len(dir)) + 400 }
 
 // dirCounter follows which directories a sequence of transactions creates and removes.
 type dirCounter struct {
@@ -66,6 +64,6 @@ func (d *dirCounter) count(file string, sign int64, grow func(path string, bytes
 		if before != 0 && d.entries[dir] != 0 {
 			return
 		}
-		grow(dir, sign*DirSize(dir))
+		grow(dir, sign*store.DirSize(dir))
 	}
 }
