@@ -38,6 +38,15 @@ func TestHasNewerFormat(t *testing.T) {
 	if HasNewerFormat(key, current) || HasNewerFormat(key, flipped) || HasNewerFormat(key, nil) || !HasNewerFormat(key, newer) {
 		t.Error("only a sealed meta record of a higher format is newer")
 	}
+	if other := []byte{horizonKey}; HasNewerFormat(other, seal(other, []byte{level4Format + 1})) {
+		t.Error("a horizon counts as a newer format")
+	}
+}
+
+func TestCheckerWithoutRecords(t *testing.T) {
+	if err := new(Checker).Finish(); !errors.Is(err, ErrDamaged) {
+		t.Errorf("no records: %v", err)
+	}
 }
 
 // TestImage checks that later writes don't change an Image.

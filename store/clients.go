@@ -228,10 +228,6 @@ func (s *Store) acknowledge(c *client, ack uint64) {
 	c.floor = ack
 	i, _ := c.find(ack)
 	s.clients.results -= i
-	if i == len(c.results) {
-		c.results = c.results[:0]
-		return
-	}
 	c.results = slices.Delete(c.results, 0, i)
 }
 

@@ -126,10 +126,19 @@ func (t *trial) askPartial(g *Glob, rev, oldest int64) {
 		}
 		return err
 	}
-	err := scan(func(e *Event) bool { got[e.path] = entryOf(e); return true }, &gaps)
+	var declined *Event // each file is declined once, and must come again
+	err := scan(func(e *Event) bool {
+		if e != declined && !g.Exact() && rev < oldest {
+			declined = e
+			return false
+		}
+		got[e.path] = entryOf(e)
+		return true
+	}, &gaps)
 	if !t.answered(err, rev, t.s.afterThinning(t.s.floor()).rev) {
 		return
 	}
+	gaps = slices.Compact(gaps) // the first may come again with the first file
 	if err := scan(nil, &onlyGaps); err != nil || !slices.Equal(gaps, onlyGaps) || (len(gaps) > 0) != (rev < oldest) {
 		t.Fatalf("%s at %d with a reach of %d has the gaps %v, and without files %v, %v", g, rev, oldest, gaps, onlyGaps, err)
 	}

@@ -239,6 +239,9 @@ func (t *trial) restore() {
 	r := t.commands
 	old := t.s.rev
 	how := Restore{Rev: max(1, old-r.Int64N(old-t.s.Oldest()+1)), Now: t.now}
+	if how.Rev == t.s.history.old.complete {
+		how.Rev++ // thinning may have discarded that rev, and the restore would then reuse it
+	}
 	if r.IntN(2) == 0 {
 		omitted := randomPath(r)
 		how.Omit = func(path string) bool { return isAtOrBelow(path, omitted) }

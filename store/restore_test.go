@@ -347,3 +347,25 @@ func filesAt(s *Store, rev int64, hidden func(string) bool) string {
 	}
 	return b.String()
 }
+
+// TestRestoreRaisesQuietDirectory restores a store of level 3 in which a quiet directory reaches
+// back much further than missing names. Even its oldest rev must be new, with no help from the clock.
+func TestRestoreRaisesQuietDirectory(t *testing.T) {
+	r := newLevel3Rig(t, Config{History: 10, Volatile: "/v/*"})
+	for range 2 {
+		r.must("/quiet/a=1")
+	}
+	for i := range int64(20) {
+		c := Command{Kind: Write, Ops: parseOps(fmt.Sprint("/top", i, "=1"))}
+		if err := r.s.Replay(10*minAge+i, epochZero, &c); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s, err := snapshot(t, r.s).restored(t, Restore{Now: epochZero})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if oldest := s.Reach(mustGlob(t, "/quiet/**")).Oldest; oldest <= r.s.Rev() {
+		t.Errorf("the directory reaches to %d, and the old timeline was at %d", oldest, r.s.Rev())
+	}
+}
