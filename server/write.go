@@ -128,7 +128,7 @@ func (s *Server) needsState(cmd *store.Command) bool {
 	if cmd.NeedsPrepare() {
 		return true
 	}
-	if !s.machine.Crowded() {
+	if !s.machine.Crowded() && cmd.Cost() <= quota.HeavySteps {
 		return false
 	}
 	_, err := s.machine.Cost(cmd)

@@ -101,7 +101,7 @@ func (s *Store) Capture() *Capture {
 	groups := s.unsavedGroups()
 	c := &Capture{unsaved: s.unsaved, groups: groups, meta: m.record(), clients: s.clients.capture()}
 	c.indexed = s.level >= 4
-	c.horizons = s.horizonRecords(maps.Keys(s.unsaved.horizons))
+	c.horizons = s.horizonsOf(maps.Keys(s.unsaved.horizons))
 	for _, e := range s.unsaved.puts {
 		e.pending = false
 	}
@@ -186,10 +186,8 @@ func (c *Capture) Records(put func(key, value []byte) error, del func(key []byte
 	if err := put(metaRecordKey(), c.meta); err != nil {
 		return err
 	}
-	for _, r := range c.horizons {
-		if err := putOrDelete(r.key, r.value, put, del); err != nil {
-			return err
-		}
+	if err := horizonRecords(c.horizons, put, del); err != nil {
+		return err
 	}
 	if c.indexed {
 		if err := indexRecords(c.groups, put, del); err != nil {

@@ -43,9 +43,11 @@ func (c *Command) dirs() int {
 	if n <= MaxWriteDirs {
 		return n
 	}
-	sorted := slices.Clone(c.Ops)
-	slices.SortFunc(sorted, func(a, b Op) int { return strings.Compare(a.Path, b.Path) })
-	return countDirs(sorted)
+	return countDirs(sortedOps(c.Ops))
+}
+
+func sortedOps(ops []Op) []Op {
+	return slices.SortedFunc(slices.Values(ops), func(a, b Op) int { return strings.Compare(a.Path, b.Path) })
 }
 
 // countDirs counts the directories above each file that ops set, except those that it shares
@@ -53,25 +55,87 @@ func (c *Command) dirs() int {
 func countDirs(ops []Op) (n int) {
 	previous := "/"
 	for i := range ops {
-		if ops[i].Del {
-			continue
+		if op := &ops[i]; !op.Del {
+			n += strings.Count(op.Path[sharedLength(op.Path, previous):], "/")
+			previous = op.Path
 		}
-		path := ops[i].Path
-		shared := 0
-		for shared < min(len(path), len(previous)) && path[shared] == previous[shared] {
-			shared++
-		}
-		n += strings.Count(path[shared:], "/")
-		previous = path
 	}
 	return n
 }
 
+// sharedLength returns the length of the longest common prefix.
+func sharedLength(a, b string) (n int) {
+	for n < min(len(a), len(b)) && a[n] == b[n] {
+		n++
+	}
+	return n
+}
+
+// checkRoomForDirs returns an error if the new directories of c can't fit into the store. Apply
+// would reject c too, but only after it has built them.
+func (s *Store) checkRoomForDirs(c *Command) *Error {
+	root := s.root.dir
+	room := max(0, root.limit-root.bytes)
+	if root.limit == 0 || c.Kind != Write || c.UseReserve || int64(countDirs(c.Ops))*(dirOverhead+MaxPath) <= room {
+		return nil
+	}
+	grown := s.sizeOfNewDirs(c.Ops) - s.mostFreed(c.Ops)
+	if grown <= room {
+		return nil
+	}
+	i := slices.IndexFunc(c.Ops, func(op Op) bool { return !op.Del })
+	return fullError(s.root, root.bytes, grown, i, strings.Clone(c.Ops[i].Path))
+}
+
+// sizeOfNewDirs returns the size of the missing directories above the files that ops set.
+func (s *Store) sizeOfNewDirs(ops []Op) (bytes int64) {
+	previous := "/"
+	for _, op := range sortedOps(ops) {
+		if op.Del {
+			continue
+		}
+		missing := false
+		for i := sharedLength(op.Path, previous); i < len(op.Path); i++ {
+			if op.Path[i] != '/' {
+				continue
+			}
+			if !missing {
+				n := s.nodes[op.Path[:i]]
+				missing = n == nil || !n.isDir()
+			}
+			if missing {
+				bytes += DirSize(op.Path[:i])
+			}
+		}
+		previous = op.Path
+	}
+	return bytes
+}
+
+// mostFreed returns at least the size of the files and directories that ops replace or delete.
+func (s *Store) mostFreed(ops []Op) (bytes int64) {
+	for _, op := range ops {
+		n := s.lookup(op.Path)
+		if n == nil || n.file() == nil {
+			continue
+		}
+		bytes += n.file().size()
+		for up := n.parent; op.Del && up != s.root; up = up.parent {
+			bytes += up.dirCost()
+		}
+	}
+	return bytes
+}
+
 // Cost returns the steps that the state adds to the cost of c, a valid command. The error is
-// TooLarge if c must not be proposed. A server must call Cost before Prepare, and for all
-// writes while the store is Crowded.
+// TooLarge if c must not be proposed. A server must call Cost before Prepare, for expensive
+// writes, and for all while the store is Crowded.
 func (s *Store) Cost(c *Command) (int, *Error) {
-	if err := s.checkCrowding(c); err != nil {
+	checkDirs := s.checkRoomForDirs
+	if s.level < 4 {
+		checkDirs = s.checkCrowding
+	}
+	if err := checkDirs(c); err != nil {
 		return 0, err
 	}
 	visits := 0

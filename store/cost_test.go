@@ -72,6 +72,35 @@ func TestDirectoriesShareThePath(t *testing.T) {
 	}
 }
 
+// TestNoRoomForDirs checks that Cost refuses a deep write that Apply would reject, and never one that
+// it would accept.
+func TestNoRoomForDirs(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(3, 3))
+	r := newLevel4Rig(t, Config{Size: 40_000, History: 20})
+	refused, rejected := 0, 0
+	for range 3000 {
+		c := Command{Kind: Write, UseReserve: rnd.IntN(50) == 0}
+		for range 1 + rnd.IntN(3) {
+			path := fmt.Sprint("/", rnd.IntN(3), strings.Repeat("/d", 10*rnd.IntN(6)), "/", rnd.IntN(2))
+			e, _ := r.s.Get(path, 0)
+			c.Ops = append(c.Ops, Op{Path: path, Del: e != nil && rnd.IntN(8) > 0, Value: make([]byte, 3000*rnd.IntN(2))})
+		}
+		_, refusal := r.s.Cost(&c)
+		res, _ := r.apply(c)
+		switch {
+		case refusal != nil && res.Err == nil:
+			t.Fatalf("%v, but the write succeeds", refusal)
+		case refusal != nil:
+			refused++
+		case res.Err != nil && res.Err.Code == TooLarge:
+			rejected++
+		}
+	}
+	if refused < rejected || refused == 0 {
+		t.Errorf("%d writes were refused, and %d only rejected by Apply", refused, rejected)
+	}
+}
+
 func TestCrowded(t *testing.T) {
 	r := newLevel3Rig(t, Config{Size: 64 << 20, History: 4})
 	cost := func(kind Kind, ops ...string) *Error {

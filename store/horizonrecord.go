@@ -5,13 +5,18 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 )
 
 // The record of a horizon has its rev and its time, as uvarints. At level 4, each directory whose
 // gone is set has one. The path of the root is empty.
 
-// horizonRecord is a horizon at the time of a Capture. value is nil if there was none.
-type horizonRecord struct{ key, value []byte }
+// horizonRecord is the horizon of a path.
+type horizonRecord struct {
+	path string
+	horizon
+	removed bool // the path no longer has a record
+}
 
 // savedHorizon returns the horizon in the record of path, and reports whether there is one.
 func (s *Store) savedHorizon(path string) (horizon, bool) {
@@ -42,18 +47,32 @@ func (s *Store) horizonPaths(yield func(string) bool) {
 	}
 }
 
-// horizonRecords returns the records of the given paths, in key order.
-func (s *Store) horizonRecords(paths iter.Seq[string]) (list []horizonRecord) {
-	for _, path := range slices.Sorted(paths) {
-		r := horizonRecord{key: append([]byte{horizonKey}, path...)}
-		if h, ok := s.savedHorizon(path); ok {
-			r.value = binary.AppendUvarint(r.value, uint64(h.rev))
-			r.value = binary.AppendUvarint(r.value, uint64(h.time))
-			r.value = seal(r.key, r.value)
-		}
-		list = append(list, r)
+// horizonsOf returns the current horizons of the given paths.
+func (s *Store) horizonsOf(paths iter.Seq[string]) (list []horizonRecord) {
+	for path := range paths {
+		h, saved := s.savedHorizon(path)
+		list = append(list, horizonRecord{path, h, !saved})
 	}
 	return list
+}
+
+// horizonRecords sorts list, calls put or del with each record, and returns the first error. put
+// may keep its arguments.
+func horizonRecords(list []horizonRecord, put func(key, value []byte) error, del func(key []byte) error) error {
+	slices.SortFunc(list, func(a, b horizonRecord) int { return strings.Compare(a.path, b.path) })
+	for _, r := range list {
+		key := append([]byte{horizonKey}, r.path...)
+		var value []byte
+		if !r.removed {
+			value = binary.AppendUvarint(value, uint64(r.rev))
+			value = binary.AppendUvarint(value, uint64(r.time))
+			value = seal(key, value)
+		}
+		if err := putOrDelete(key, value, put, del); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // touchHorizon marks the record of a horizon as changed. hasRecord may be false only if there
@@ -76,12 +95,6 @@ func (u *unsaved) removeHorizon(path string) {
 	}
 }
 
-// goneRecord is gone of a directory, as a Loader has read it.
-type goneRecord struct {
-	path string
-	horizon
-}
-
 // addHorizon adds the record of a horizon. It returns the reason why it is invalid, or "".
 func (l *Loader) addHorizon(key, value []byte) string {
 	path := string(key[1:])
@@ -102,7 +115,7 @@ func (l *Loader) addHorizon(key, value []byte) string {
 	if l.meta.level == 3 {
 		return l.addSection(path, h)
 	}
-	l.gone = append(l.gone, goneRecord{path, h})
+	l.gone = append(l.gone, horizonRecord{path: path, horizon: h})
 	return ""
 }
 

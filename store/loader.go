@@ -24,14 +24,14 @@ type Loader struct {
 	meta          meta
 	hasMeta       bool
 	origins       origins
-	lastKey       []byte      // the previous key
-	events        []*Event    // of the current record
-	clients       []*client   // ordered by id
-	clientRecords [][2][]byte // not decoded until the meta record arrives
-	restore       *restorer   // nil unless NewRestorer created the Loader
-	excluded      []*Event    // versions that restore excludes, for Salvage
-	index         []change    // the history without its events, at level 4
-	gone          []goneRecord
+	lastKey       []byte          // the previous key
+	events        []*Event        // of the current record
+	clients       []*client       // ordered by id
+	clientRecords [][2][]byte     // not decoded until the meta record arrives
+	restore       *restorer       // nil unless NewRestorer created the Loader
+	excluded      []*Event        // versions that restore excludes, for Salvage
+	index         []change        // the history without its events, at level 4
+	gone          []horizonRecord // of directories, at level 4
 
 	// Fields used by Link. Decode changes them only before it returns the first event.
 	// After that, it reads the horizons, which Link does not change.

@@ -255,8 +255,11 @@ func versionRecords(versions iter.Seq[*Event], history []change, put func(key, v
 			return err
 		}
 	}
-	return groupRecords(splitGroups(history), put, func([]byte) error { return nil })
+	return groupRecords(splitGroups(history), put, ignore)
 }
+
+// ignore is the del of a caller that wants only the records that exist.
+func ignore([]byte) error { return nil }
 
 // leadingRecords calls put with the records that come before the versions. put may keep
 // its arguments.
@@ -275,15 +278,13 @@ func (s *Store) leadingRecords(put func(key, value []byte) error) error {
 	if err := put(metaRecordKey(), m.record()); err != nil {
 		return err
 	}
-	for _, r := range s.horizonRecords(s.horizonPaths) {
-		if err := put(r.key, r.value); err != nil {
-			return err
-		}
+	if err := horizonRecords(s.horizonsOf(s.horizonPaths), put, ignore); err != nil {
+		return err
 	}
 	if s.level < 4 {
 		return nil
 	}
-	return indexRecords(splitGroups(s.history.since(0)), put, func([]byte) error { return nil })
+	return indexRecords(splitGroups(s.history.since(0)), put, ignore)
 }
 
 // recordedVersions yields the versions that have their own record, in key order.

@@ -134,7 +134,7 @@ func (s *Store) checkLimits(nodes []*node, useReserve bool) *Error {
 				excess -= max(minReserve, d.limit/reserveDivisor)
 			}
 			if d.limit > 0 && excess > 0 && d.growth > 0 {
-				return fullError(up, d.growth, i, n.path)
+				return fullError(up, d.bytes-d.growth, d.growth, i, n.path)
 			}
 		}
 	}
@@ -152,14 +152,14 @@ func (d *directory) grow(rev, bytes int64) {
 	d.bytes += bytes
 }
 
-func fullError(dir *node, grown int64, op int, path string) *Error {
+func fullError(dir *node, used, grown int64, op int, path string) *Error {
 	what := "the store"
 	if dir.parent != nil {
 		what = "directory " + dir.path
 	}
 	return &Error{Code: TooLarge, Path: path, Index: op, Op: true, Msg: fmt.Sprintf(
 		"%s is full: it has %s, its limit is %s, and the write adds %s; delete files, or raise the limit in %s",
-		what, SizeText(dir.dir.bytes-grown), SizeText(dir.dir.limit), SizeText(grown), LimitsFile)}
+		what, SizeText(used), SizeText(dir.dir.limit), SizeText(grown), LimitsFile)}
 }
 
 // Usage is the size of a directory with a limit, in bytes.
