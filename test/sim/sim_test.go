@@ -43,7 +43,7 @@ func run(t *testing.T, cfg Config) (Result, error) {
 }
 
 func replay(cfg Config) string {
-	s := fmt.Sprintf("go test ./test/sim -run '^TestSeeds$' -count=1 -v -trace -seeds 1 -seed %d -for %v", cfg.Seed, cfg.For)
+	s := fmt.Sprintf("go test ./test/sim -run '^TestSeeds$' -count=1 -v -args -trace -seeds 1 -seed %d -for %v", cfg.Seed, cfg.For)
 	if cfg.Nodes != 0 {
 		s += fmt.Sprintf(" -nodes %d", cfg.Nodes)
 	}

@@ -114,7 +114,11 @@ func (n *node) header() *doozerpb.Header {
 		n.w.fail("node %d doesn't respond to a local read: %v", n.id, err)
 	}
 	do.Close()
-	return response.Header
+	// Who reads no data, so its header lacks their age.
+	h := response.Header
+	h.AgeMs -= h.ExtraAgeMs
+	h.ExtraAgeMs = 0
+	return h
 }
 
 // register publishes the address of a node, like server/internal/membership/register.go.
