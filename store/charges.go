@@ -6,8 +6,8 @@ package store
 //   - The size of the history has the rest: replaced values, deleted files and directories, and
 //     the bookkeeping of each change.
 //
-// So a change is charged for the value that it replaced, not for the one that it wrote. That is
-// the memory which dropping it frees.
+// So a change is charged for the previous value, not for its own. Dropping the change frees that
+// value.
 
 // charges is the memory of a store apart from its current files, in bytes. All levels keep it.
 type charges struct {

@@ -136,8 +136,8 @@ func (l *Loader) linkDeleted(n *node, e *Event) *node {
 	return n
 }
 
-// finishGone gives the directories their horizons, when the tree is complete. A restore may have
-// excluded all that kept a directory or a deleted file in the tree. Its parent then takes over.
+// finishGone gives the directories their horizons, when the tree is complete. After a restore, a
+// directory may be missing, or a deletion may have no successor. The parent then gets the horizon.
 func (l *Loader) finishGone() error {
 	s := l.s
 	for _, r := range l.gone {

@@ -22,7 +22,7 @@ var (
 
 // TestLevel4 runs random commands on a store with a tiny history, with forgets, restores and the
 // raise at a random step. Every answer must be exact or refused, every checkpoint and backup must
-// load, and a reloaded store must stay equal to one that never was.
+// load, and a reloaded store must keep the same records as the original.
 func TestLevel4(t *testing.T) {
 	need.NoRace(t, "the store has no goroutines")
 	var n trialCounts

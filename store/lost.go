@@ -208,7 +208,7 @@ func (s *Store) markDeleted(n *node, e *Event) {
 	}
 }
 
-// dropThrough drops all changes up to rev at and below n, except those of the node spared, which
+// dropThrough drops all changes up to rev at and below n, except those of spared. spared
 // may be nil. It returns the highest of their revs, or 0.
 func (s *Store) dropThrough(n *node, rev int64, spared *node) (newest int64) {
 	var files []*node // the tree must not change during a walk

@@ -186,7 +186,7 @@ func (s *Store) makeNode(path string) *node { return s.addNode(strings.Clone(pat
 func (s *Store) addNode(path string) *node { return s.addSharing(path, len(path)) }
 
 // addSharing is addNode for a path that begins a string of the given length. New directories
-// share that string unless it is much longer than their own path, which is all that they pay for.
+// share that string, unless it is much longer than their path. Limits count only the path.
 func (s *Store) addSharing(path string, length int) *node {
 	if length > 2*len(path)+sharedPath {
 		path = strings.Clone(path)

@@ -206,8 +206,7 @@ func (a *attempt) list(id int64, key []byte) error {
 	return err
 }
 
-// compacted returns the revision of the last compaction. Before the first one that is -1, as in
-// etcd.
+// compacted returns the revision of the last compaction. As in etcd, it is -1 at first.
 func (a *attempt) compacted() (int64, error) {
 	f, err := a.file(etcdfile.Compacted)
 	rev := int64(-1)
