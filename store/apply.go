@@ -137,7 +137,7 @@ func (s *Store) applyOps(c *Command, rev int64, limited bool) (Result, []*Event)
 		s.addVersion(nodes[i], e, len(events))
 		s.discardRewrite(nodes[i])
 	}
-	s.lend(size - s.Size())
+	s.notePeak(size)
 	clear(nodes)
 	if !c.isLarge() {
 		s.events = events

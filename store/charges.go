@@ -48,7 +48,7 @@ func (s *Store) pastBytes() int64 {
 }
 
 // HistoryBytes returns the size of the history in bytes. Config.HistoryBytes limits it, except
-// for a minute or two after a large deletion, and for the last rev.
+// for a minute or two after deletions, and for the last rev.
 func (s *Store) HistoryBytes() int64 {
 	if s.level < 4 {
 		return s.history.bytes
@@ -66,41 +66,36 @@ func (s *Store) Footprint() (size, history int64) {
 	return size, s.pastBytes()
 }
 
-// loan is the room that large deletions have freed lately. The history may use it, so that even
-// a deletion above its limit can be undone for a minute. That needs no memory which the store
-// did not have a moment ago.
-type loan struct {
-	period            int64 // log time of the last deletion, divided by loanPeriod
-	current, previous int64 // bytes freed in that period, and in the one before
+// peaks has the highest sizes that the store has had lately. The history may use the room that
+// deletions have freed since, so even those above its limit can be undone for a minute. That needs
+// no memory which the store did not have a moment ago.
+type peaks struct {
+	period            int64 // log time of the last write, divided by peakPeriod
+	current, previous int64 // the highest size before a write of that period, and of the previous one
 }
 
-// at returns l as it is at the log time now.
-func (l loan) at(now int64) loan {
-	switch period := now / loanPeriod; period {
-	case l.period:
-		return l
-	case l.period + 1:
-		return loan{period: period, previous: l.current}
+// at returns p as it is at the log time now.
+func (p peaks) at(now int64) peaks {
+	switch period := now / peakPeriod; period {
+	case p.period:
+		return p
+	case p.period + 1:
+		return peaks{period: period, previous: p.current}
 	default:
-		return loan{period: period}
+		return peaks{period: period}
 	}
 }
 
-// lend adds the bytes that the last write has freed to the loan, if they are many.
-func (s *Store) lend(freed int64) {
-	if s.level >= 4 && freed > s.config.HistoryBytes/loanDivisor {
-		s.loan = s.loan.at(s.time)
-		s.loan.current = min(s.loan.current+freed, maxSize)
+// notePeak records the size that the store had before the last write.
+func (s *Store) notePeak(size int64) {
+	if s.level >= 4 {
+		s.peaks = s.peaks.at(s.time)
+		s.peaks.current = max(s.peaks.current, size)
 	}
 }
 
-// lent returns the bytes by which the history may exceed its limit now. New files take
-// their room back.
+// lent returns how much the history may exceed its limit now, in bytes.
 func (s *Store) lent() int64 {
-	l := s.loan.at(s.time)
-	lent := l.current + l.previous
-	if root := s.root.dir; root.limit > 0 {
-		return min(lent, max(0, root.limit-root.bytes))
-	}
-	return lent
+	p := s.peaks.at(s.time)
+	return max(0, max(p.current, p.previous)-s.Size())
 }

@@ -73,12 +73,27 @@ func TestLargeDeletion(t *testing.T) {
 	}
 }
 
-// TestSmallDeletionsGetNoLoan checks that a busy queue stays within the limit of the history.
-func TestSmallDeletionsGetNoLoan(t *testing.T) {
+// TestManyDeletions deletes twice what the history holds, one file at a time.
+func TestManyDeletions(t *testing.T) {
+	r := newLevel4Rig(t, Config{HistoryBytes: 200_000})
+	var full int64
+	for i := range 40 {
+		full = r.must(fmt.Sprint("/big/", i, "=", strings.Repeat("v", 10_000)))
+	}
+	for i := range 40 {
+		r.must(fmt.Sprint("-/big/", i))
+	}
+	if oldest := r.s.Reach(mustGlob(t, "/big/**")).Oldest; oldest > full {
+		t.Errorf("the files reach to %d, want %d", oldest, full)
+	}
+}
+
+// TestQueueStaysWithinLimit checks that a busy queue borrows only the room of one item.
+func TestQueueStaysWithinLimit(t *testing.T) {
 	r := newLevel4Rig(t, Config{HistoryBytes: 200_000})
 	for i := range 50 {
 		r.fillAndDelete(fmt.Sprint("/queue/", i), 1)
-		if r.s.HistoryBytes() > 200_000 {
+		if r.s.HistoryBytes() > 200_000+12_000 {
 			t.Fatalf("the history has %d bytes", r.s.HistoryBytes())
 		}
 	}

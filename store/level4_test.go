@@ -46,7 +46,7 @@ func TestLevel4IsFrozen(t *testing.T) {
 			sum.WriteString(key + d[key])
 		}
 	}
-	if got, want := sum.Sum64(), uint64(0x8c8490fbe6e27e0); got != want {
+	if got, want := sum.Sum64(), uint64(0x7c6a17ab12de6d83); got != want {
 		t.Errorf("the records have the hash %#x, want %#x", got, want)
 	}
 }
@@ -221,7 +221,7 @@ func (t *trial) forget() {
 	}
 }
 
-// reload checks that the checkpoint has the records of the reference, and goes on with its store.
+// reload checks that the checkpoint has the records of the reference, and continues with its store.
 func (t *trial) reload() {
 	save(t, t.s, t.disk)
 	sameRecords(t, "checkpoint", t.disk, snapshot(t, t.reference))
@@ -234,7 +234,7 @@ func (t *trial) reload() {
 	t.reloads++
 }
 
-// restore goes on with a restored backup, which may end earlier and lack some files.
+// restore continues with a restored backup, which may end earlier and lack some files.
 func (t *trial) restore() {
 	r := t.commands
 	old := t.s.rev
@@ -278,7 +278,7 @@ func (t *trial) restore() {
 func (t *trial) checkLimits() {
 	s := t.s
 	hugeLastRev := s.oldestRecent() == nil && s.root.share.size[byBytes] <= s.config.HistoryBytes/2
-	mayHaveExpired := s.loan.at(s.time) != s.loan // since the last write
+	mayHaveExpired := s.peaks.at(s.time) != s.peaks // since the last write
 	if s.HistoryBytes() > s.config.HistoryBytes+s.lent() && !hugeLastRev && !mayHaveExpired {
 		t.Fatalf("the history has %d bytes, and its limit is %d", s.HistoryBytes(), s.config.HistoryBytes)
 	}

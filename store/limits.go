@@ -107,11 +107,9 @@ const (
 	dirOverhead = 400
 	// shareOverhead is the memory of a share and of its places in the rankings.
 	shareOverhead = 176
-	// A write gets a loan if it frees more than Config.HistoryBytes / loanDivisor.
-	loanDivisor = 16
-	// loanPeriod is the least time for which a loan lasts, in nanoseconds of log time. It lasts
-	// at most twice as long.
-	loanPeriod = 60e9
+	// peakPeriod is the least time for which the history may use the room that a deletion has
+	// freed, in nanoseconds of log time. It may use it at most twice as long.
+	peakPeriod = 60e9
 )
 
 // Limits of the work for the reach of a read. They don't affect Apply.

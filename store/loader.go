@@ -233,7 +233,7 @@ func (l *Loader) addMeta(key, value []byte) error {
 	case 4:
 		s.floorTime = m.floorTime
 		s.aged = m.aged
-		s.loan = m.loan
+		s.peaks = m.peaks
 	}
 	s.clients.lastID, s.clients.useCount = m.lastClient, m.useCount
 	for _, r := range l.clientRecords {

@@ -37,7 +37,7 @@ type meta struct {
 
 	// The fields of level 4.
 	changes, weight int64 // of the history
-	loan            loan
+	peaks           peaks
 }
 
 // firstComplete returns the first rev from which on the history is complete.
@@ -66,7 +66,7 @@ func (s *Store) meta() meta {
 		m.horizons = s.goneDirs
 		m.changes = s.history.len()
 		m.weight = s.history.weight
-		m.loan = s.loan
+		m.peaks = s.peaks
 	}
 	return m
 }
@@ -77,7 +77,7 @@ func (m *meta) levelFields() (fields []*int64) {
 		fields = append(fields, &m.floorTime, &m.newest.rev, &m.newest.time, &m.lowest, &m.aged, &m.horizons, &m.historyBytes)
 	}
 	if m.level >= 4 {
-		fields = append(fields, &m.changes, &m.weight, &m.loan.period, &m.loan.current, &m.loan.previous)
+		fields = append(fields, &m.changes, &m.weight, &m.peaks.period, &m.peaks.current, &m.peaks.previous)
 	}
 	return fields
 }
@@ -182,8 +182,8 @@ func (m *meta) problem() string {
 		return "its sections are out of range"
 	case m.level == 4 && (m.lowest != m.oldest || max(m.newest.rev, m.aged) > beforeLast):
 		return "its horizons are out of range"
-	case max(m.loan.current, m.loan.previous) > maxSize:
-		return "its loan is out of range"
+	case max(m.peaks.current, m.peaks.previous) > maxSize:
+		return "its peak size is out of range"
 	case m.lastClient < m.config.Epoch*epochClients:
 		return "its client ids belong to an earlier epoch"
 	case m.clients > int64(m.config.MaxClients) || m.results > MaxResults:

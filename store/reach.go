@@ -130,7 +130,11 @@ func (s *Store) basesOf(g *Glob) (lowest int64, highest horizon) {
 	if s.level < 4 {
 		return s.oldBasesOf(g)
 	}
-	return s.oldest, later(s.floor(), s.lostOf(g))
+	highest = later(s.floor(), s.lostOf(g))
+	if g != nil && g.Exact() {
+		return highest.rev, highest
+	}
+	return s.oldest, highest
 }
 
 // horizonOf returns the oldest rev at which path and all below it can be read.

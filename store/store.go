@@ -34,7 +34,7 @@ type Store struct {
 	floorTime int64 // time of oldest
 	goneDirs  int64 // number of directories whose gone is set
 	aged      int64 // the last rev that has aged; see share.go
-	loan      loan
+	peaks     peaks
 
 	scratch Command       // reused by Apply; empty between calls
 	opNodes [MaxOps]*node // nodes of the completed operations; nil between calls
