@@ -13,7 +13,7 @@ import (
 type Gap struct {
 	Path string
 	// Dir means that files at any depth below Path were deleted, and the history no longer has
-	// their names. A file there that a partial Walk omits may have existed: Get can tell.
+	// their names. A file there that a partial Walk omits may have existed: Get shows whether it did.
 	Dir bool
 	// Oldest and Since are as in Reach.
 	Oldest int64

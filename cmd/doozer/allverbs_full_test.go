@@ -288,7 +288,7 @@ func TestFullStore(t *testing.T) {
 		}},
 		{verbs: "barrier", what: "it opens", play: func(s scene) {
 			a, b := s.session(s.DB), s.session(s.DB)
-			s.Write(s.T, store.LimitsFile, "/barrier 2KiB")
+			s.Write(s.T, store.LimitsFile, fmt.Sprint("/barrier ", 2048+store.DirSize("/barrier/x"))) // room for two files
 			passed := s.start(func(ctx context.Context) error { return barrier.Wait(ctx, a, "x", 2) })
 			s.must(barrier.Wait(s.Context(), b, "x", 2))
 			passed()

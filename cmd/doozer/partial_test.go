@@ -73,10 +73,12 @@ func TestPartial(t *testing.T) {
 		}
 		for _, step := range []clitest.Step{
 			{Line: "log '/app/**'", Stdout: ".*/app/limit .*/app/counter .*", Stderr: "[^\n]*complete from rev[^\n]*\n[^\n]*: " + counterCause + "\n"},
-			{Line: "log '/app/**' --to 20s", Stdout: "[^\n]*/app/limit [^\n]*\n[^\n]*/app/old [^\n]*\n", Stderr: ".*" + counterCause + "\n"},
+			{Line: "log '/app/**' --to 20s", Status: 2, Stdout: "[^\n]*/app/limit [^\n]*\n[^\n]*/app/old [^\n]*\n", Stderr: ".*" + counterCause + "\n.*"},
 			{Line: "revert '/app/**' --partial --to 1h", Status: 2, Stderr: ".*the history starts at .*"},
 			{Line: "revert '/app/**' --partial --to 20s", Stdout: `\d+\n`, Stderr: ".* was rev " + good + "\n" + counterSkip + ".*deleted /app/new.*"},
 			{Line: "find '/app/**' --values", Stdout: `/app/counter \d+ set 1\n2\n/app/limit \d+ set 2\n10\n/app/old \d+ set 1\nx\n`},
+			{Line: "log /app/limit/", Status: 2, Stderr: ".*empty name.*"},
+			{Line: "revert /app/ --to 1", Status: 2, Stderr: ".*empty name.*"},
 			{Line: "log /app/limit -n 1", Stdout: ".*partial revert to rev " + good + "\n"},
 			{Line: "revert '/app/**' --partial --to " + good, Stderr: counterSkip + ".*the other files are the same.*"},
 		} {

@@ -15,7 +15,7 @@ func IsRule(path string) bool { return path == Dir || strings.HasPrefix(path, Di
 func isSetting(op *store.Op) bool { return IsRule(op.Path) || isOpenSetting(op) }
 
 // isOpenSetting reports whether op changes a file of limits, or is a forget. The record of
-// a forget can't be deleted, because it tells returning nodes to clean their disks.
+// a forget can't be deleted, because it makes returning nodes clean their disks.
 func isOpenSetting(op *store.Op) bool {
 	return op.Path == store.LimitsFile || op.Path == store.MaxClientsFile || op.Path == store.ForgetFile && !op.Del
 }

@@ -89,7 +89,10 @@ files from there, in the last state of the backup or as of --to.`,
 					}
 					defer from.Close()
 				}
-				glob := cli.PastGlobOf(ctx, from, args[0], false)
+				glob := args[0]
+				if glob == "/" || !strings.HasSuffix(glob, "/") { // "/app/$NAME" must fail if NAME is empty
+					glob = cli.PastGlobOf(ctx, from, glob, false)
+				}
 				err := c.revert(ctx, db, from, glob, &flags)
 				if err != nil && !flags.to.Partial {
 					return flags.to.Explain(ctx, from, glob, err, "--partial reverts the other files, but may undo half of a transaction")

@@ -8,8 +8,8 @@ import (
 	"github.com/doozer-store/doozer/client"
 )
 
-// GlobOf returns the glob of the files below arg if that is a directory, or ends with a slash.
-// Otherwise it returns arg. It ignores errors of the store: the verb's own calls report them.
+// GlobOf returns the glob of the files below arg if that is a directory, or ends with a slash
+// and is no file. Otherwise it returns arg. It ignores errors of the store: the verb's own calls report them.
 func GlobOf(ctx context.Context, db *client.Client, arg string, opts ...client.ReadOption) string {
 	glob, _ := globOf(ctx, db, arg, opts)
 	return glob
@@ -39,14 +39,16 @@ func PastGlobOf(ctx context.Context, db *client.Client, arg string, local bool) 
 
 // globOf is GlobOf. It also reports whether arg is a path at which nothing exists.
 func globOf(ctx context.Context, db *client.Client, arg string, opts []client.ReadOption) (glob string, missing bool) {
+	if strings.ContainsAny(arg, "*?") {
+		return arg, false
+	}
+	info, err := db.Stat(ctx, DirPath(arg), opts...)
 	switch {
-	case strings.ContainsAny(arg, "*?"):
+	case err == nil && !info.IsDir:
 		return arg, false
 	case strings.HasSuffix(arg, "/"):
 		return arg + "**", false
-	}
-	info, err := db.Stat(ctx, arg, opts...)
-	if err == nil && info.IsDir {
+	case err == nil:
 		return arg + "/**", false
 	}
 	return arg, errors.Is(err, client.ErrNotExist)

@@ -28,7 +28,8 @@ level; 'doozer status' shows when they do. A level can't be lowered.
 
 Level 4 counts more of the memory toward the limits. Before that raise, the command
 prints on stderr how much of the history it drops, and how full the store and the
-directories with a limit become.`,
+directories with a limit become. First upgrade each 'doozer archive', and each doozerd that verifies or
+restores backups: older ones can't read the new backups.`,
 		Examples: []string{"doozer cluster level 4 --dry-run", "doozer cluster level 4"},
 		Args:     cli.Args("N"), Exit: cli.ExitPlain, Writes: true,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
@@ -96,7 +97,7 @@ func costOfLevel4(ctx context.Context, db *client.Client) (lines []string, err e
 		}
 		lines = append(lines, limitCost(l, after))
 	}
-	return lines, nil
+	return append(lines, "upgrade each 'doozer archive' first: an older one can't read the new backups, and stops deleting old ones"), nil
 }
 
 var errNoFootprint = errors.New("no node reports it; that needs an upgraded node, and the right to read all files")

@@ -21,7 +21,8 @@ func TestLevelReportsCost(t *testing.T) {
 			}
 			cost := `doozer: level: at level 4, the history counts as .*: none of it is dropped\n` +
 				`doozer: level: at level 4, the store uses \d% of its limit of 1.0 MiB, now \d%\n` +
-				`doozer: level: at level 4, directory /jobs uses 112% of its limit of 16.0 KiB, now 62%: it accepts no new data.*\n`
+				`doozer: level: at level 4, directory /jobs uses 112% of its limit of 16.0 KiB, now 62%: it accepts no new data.*\n` +
+				`doozer: level: upgrade each 'doozer archive' first.*\n`
 			for _, step := range []clitest.Step{
 				{Line: "cluster level 4 --dry-run", Stderr: cost + `doozer: level: dry run; nothing was written\n`},
 				{Line: "get /ctl/cluster/level", Stdout: fmt.Sprint(level)},

@@ -3,6 +3,7 @@ package files
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -75,7 +76,8 @@ unprintable characters escaped. 'doozer get PATH --rev REV' prints its exact byt
 A full history drops the oldest changes of the busiest files. Log prints what remains,
 except transactions that have lost a part. It says on stderr from which rev and time on
 the history is complete, and which files are cut short. Diff and revert reach back that
-far, or further with --partial.
+far, or further with --partial. Log then fails if the time of --to is earlier, or the rev of
+--from, unless GLOB has a wildcard in its first name.
 
 ` + tree.TimeHelp + `
 
@@ -167,23 +169,28 @@ func (c *command) log(ctx context.Context, db *client.Client, glob string, flags
 	if err != nil {
 		reach = client.Reach{Oldest: oldest} // the log is printed, so do without the time
 	}
-	if reach.Since.IsZero() || !start.After(reach.Since) {
-		c.Warn(reachText(reach, first))
-		c.warnCutShort(ctx, db, glob, min(cmp.Or(flags.from.Rev, first, reach.Oldest), reach.Oldest))
+	if !reach.Since.IsZero() && start.After(reach.Since) {
+		return nil
+	}
+	c.Warn(reachText(reach, first))
+	// The log is printed, so do without the names if the cluster is below level 4.
+	since := min(cmp.Or(flags.from.Rev, first, reach.Oldest), reach.Oldest)
+	gaps, _ := db.Gaps(ctx, glob, client.AtRev(max(since-1, 1)))
+	if len(gaps) > 0 && strings.ContainsAny(glob, "*?") {
+		c.Warn(tree.DescribeGaps(gaps))
+	}
+	endsEarlier := !flags.to.Time.IsZero() && flags.to.Time.Before(reach.Since)
+	if endsEarlier || flags.from.Rev != 0 && len(gaps) > 0 && !spansTopLevel(glob) {
+		return errors.New("the history lacks changes of the period that was asked for")
 	}
 	return nil
 }
 
-// warnCutShort names the files of glob that have lost changes from a rev on.
-func (c *command) warnCutShort(ctx context.Context, db *client.Client, glob string, from int64) {
-	if !strings.ContainsAny(glob, "*?") {
-		return
-	}
-	// The log is printed, so do without the names if the cluster is below level 4.
-	gaps, err := db.Gaps(ctx, glob, client.AtRev(max(from-1, 1)))
-	if err == nil && len(gaps) > 0 {
-		c.Warn(tree.DescribeGaps(gaps))
-	}
+// spansTopLevel reports whether glob has a wildcard in its first name. Scripts rely on the log of
+// such a glob to succeed, although its busiest directory has lost changes.
+func spansTopLevel(glob string) bool {
+	first, _, _ := strings.Cut(glob[1:], "/")
+	return strings.ContainsAny(first, "*?")
 }
 
 // reachText describes how far back a history is complete. first is the first rev that log has

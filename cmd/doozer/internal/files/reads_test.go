@@ -49,7 +49,9 @@ func TestHistory(t *testing.T) {
 					`the oldest is \d+, of 2026-01-02T03:04:01Z; 'doozer log' shows the history that is kept\n`,
 			},
 			{Line: "wait /h/0 --from 1", Status: 2, Stderr: `doozer: wait /h/0: rev is older than the history.*\n`},
-			{Line: "log /h/0 --from 1", Stdout: `(\d+ [^\n]* /h/0  2\n){10,20}`, Stderr: `doozer: log /h/0: the history is complete from rev \d+ on.*\n`},
+			{Line: "log /h/0 --from 1", Status: 2, Stderr: `doozer: log /h/0: rev is older than the history.*\n`},
+			{Line: "log /h/* --from 1", Status: 2, Stdout: `\d+ [^\n]* /h/1  2\n.*`, Stderr: `.*/h/0 goes back only to .*lacks changes.*`},
+			{Line: "log /** --from 1 -n 1", Stdout: `.* /h/0  2\n`, Stderr: `.*/h/0 goes back only to .*`},
 		} {
 			s.On(t, n)
 		}
