@@ -133,10 +133,16 @@ func TestDirectoriesCountTowardLimits(t *testing.T) {
 	if r.s.Size() != want {
 		t.Errorf("the size after the raise is %d, but Footprint said %d", r.s.Size(), want)
 	}
-	r.must("-/a/x", "/b/x=1")
-	if res, _ := r.write("-/b/x", "/b/c/x=1"); !errors.Is(res.Err, ErrTooLarge) {
-		t.Errorf("a move to a new directory: %v, want TooLarge", res.Err)
+	r.must("-/a/x", "/b/c/x=1")
+	if res, _ := r.write("-/b/c/x", strings.Repeat("/e", 600)+"=1"); !errors.Is(res.Err, ErrTooLarge) {
+		t.Errorf("a move to more directories than the reserve holds: %v, want TooLarge", res.Err)
 	}
+
+	// So can a directory whose files alone exceed its limit and the reserve.
+	r = newLevel4Rig(t, Config{Size: 1 << 30})
+	r.must("/q/ready/1=", "/q/body="+strings.Repeat("v", 2*minReserve))
+	r.system(LimitsFile, "/q 1KiB")
+	r.must("-/q/ready/1", "/q/running/1=")
 }
 
 // liveHeap returns the bytes of all reachable objects.

@@ -75,8 +75,8 @@ func sharedLength(a, b string) (n int) {
 // would reject c too, but only after it has built them.
 func (s *Store) checkRoomForDirs(c *Command) *Error {
 	root := s.root.dir
-	room := max(0, root.limit-root.bytes)
-	if root.limit == 0 || c.Kind != Write || c.UseReserve || int64(countDirs(c.Ops))*(dirOverhead+MaxPath) <= room {
+	room := max(0, root.limit-root.bytes) + root.reserve()
+	if root.limit == 0 || c.Kind != Write || int64(countDirs(c.Ops))*(dirOverhead+MaxPath) <= room {
 		return nil
 	}
 	grown := s.sizeOfNewDirs(c.Ops) - s.mostFreed(c.Ops)

@@ -57,8 +57,10 @@ func (s *Store) raiseNode(n *node, gone horizon) {
 	}
 	up.hash += n.dir.hash
 	up.bytes += n.dir.bytes
+	up.dirBytes += n.dir.dirBytes
 	if n.isDir() {
 		up.bytes += n.dirCost()
+		up.dirBytes += n.dirCost()
 	}
 }
 

@@ -139,6 +139,9 @@ func checkCharges(t testing.TB, s *Store) {
 	if got, _ := s.Footprint(); got != size+want.liveDirs || s.charges != want {
 		t.Fatalf("size %d and charges %+v, counted %d and %+v", got, s.charges, size+want.liveDirs, want)
 	}
+	if s.level >= 4 && s.root.dir.dirBytes != want.liveDirs {
+		t.Fatalf("the directories have %d bytes, counted %d", s.root.dir.dirBytes, want.liveDirs)
+	}
 	if changes != s.history.len() || goneDirs != s.goneDirs {
 		t.Fatalf("%d changes and %d horizons, counted %d and %d", s.history.len(), s.goneDirs, changes, goneDirs)
 	}

@@ -25,19 +25,21 @@ type node struct {
 // directory is the part of a node that only directories need. It remains after all
 // entries have been deleted, until the history has no file below it.
 type directory struct {
-	present children // the children that exist now
-	deleted children // the children that only the history has
-	hash    uint64   // sum of the hashes of all files below, at any depth
-	bytes   int64    // total size of all files below, at any depth
-	limit   int64    // writes must not grow the directory beyond it; 0 means no limit
-	changed int64    // rev of the last change below; may be lower once that has left the history
-	entries int64    // number of children that exist now
+	present  children // the children that exist now
+	deleted  children // the children that only the history has
+	hash     uint64   // sum of the hashes of all files below, at any depth
+	bytes    int64    // total size of all files below, at any depth, and of dirBytes
+	dirBytes int64    // total size of the directories below, at level 4
+	limit    int64    // writes must not grow the directory beyond it; 0 means no limit
+	changed  int64    // rev of the last change below; may be lower once that has left the history
+	entries  int64    // number of children that exist now
 	// pastCounts contains the number of entries before each rev in the history that
 	// changed it, in ascending order. A single search finds the number at a past
 	// rev.
 	pastCounts []entryCount
 	// growth is the part of bytes that the change at the rev grownAt has added.
-	growth, grownAt int64
+	growth  growth
+	grownAt int64
 	// gone and lost say how far back the directory is known at level 4. See lost.go.
 	gone, lost horizon
 }
@@ -263,15 +265,16 @@ func (s *Store) unlink(n *node, e *Event) {
 // in the directory above it, and so on.
 func (s *Store) replace(n *node, rev int64, from, to *Event) {
 	var hash uint64
-	var entries, bytes int64
+	var entries int64
+	var grown growth
 	if from != nil {
 		hash -= from.hash
-		bytes -= from.size()
+		grown.files -= from.size()
 		entries--
 	}
 	if to != nil {
 		hash += to.hash
-		bytes += to.size()
+		grown.files += to.size()
 		entries++
 	}
 	s.files += entries
@@ -279,7 +282,7 @@ func (s *Store) replace(n *node, rev int64, from, to *Event) {
 	for n = n.parent; n != nil; child, n = n, n.parent {
 		d := n.dir
 		d.hash += hash
-		d.grow(rev, bytes)
+		d.grow(rev, grown)
 		if entries == 0 {
 			continue
 		}
@@ -294,7 +297,7 @@ func (s *Store) replace(n *node, rev int64, from, to *Event) {
 		s.charges.liveDirs += cost
 		s.charges.deletedDirs -= cost
 		if s.level >= 4 {
-			bytes += cost
+			grown.dirs += cost
 		}
 	}
 }

@@ -120,36 +120,55 @@ func (s *Store) setLimit(dir string, limit int64) {
 }
 
 // checkLimits returns an error if a write would grow a directory beyond its limit.
-// Its changes are already in the tree, at nodes. A write may always shrink a directory or
-// leave its size unchanged. With useReserve, it may exceed the limit of the root by the reserve.
+// Its changes are already in the tree, at nodes. With useReserve, it may exceed the limit of
+// the root by the reserve.
 func (s *Store) checkLimits(nodes []*node, useReserve bool) *Error {
 	if len(s.limits) <= 1 && s.root.dir.bytes <= s.root.dir.limit {
 		return nil // only the root has a limit
 	}
 	for i, n := range nodes {
 		for up := n.parent; up != nil; up = up.parent {
-			d := up.dir
-			excess := d.bytes - d.limit
-			if useReserve && up == s.root {
-				excess -= max(minReserve, d.limit/reserveDivisor)
-			}
-			if d.limit > 0 && excess > 0 && d.growth > 0 {
-				return fullError(up, d.bytes-d.growth, d.growth, i, n.path)
+			if d := up.dir; d.limit > 0 && !d.hasRoom(useReserve && up == s.root) {
+				grown := d.growth.files + d.growth.dirs
+				return fullError(up, d.bytes-grown, grown, i, n.path)
 			}
 		}
 	}
 	return nil
 }
 
+// growth is a change of the size of a directory, in bytes. dirs is 0 below level 4.
+type growth struct{ files, dirs int64 }
+
+// hasRoom reports whether the limit of d permits the growth of the current write.
+//
+// A write may always shrink a directory or leave its size unchanged. It may also move files to
+// new directories, or a queue could not finish its jobs. These directories get a reserve too.
+func (d *directory) hasRoom(useReserve bool) bool {
+	switch {
+	case d.growth.files+d.growth.dirs <= 0:
+		return true
+	case d.growth.files <= 0:
+		return d.bytes <= max(d.limit, d.bytes-d.dirBytes)+d.reserve()
+	case useReserve:
+		return d.bytes <= d.limit+d.reserve()
+	}
+	return d.bytes <= d.limit
+}
+
+func (d *directory) reserve() int64 { return max(minReserve, d.limit/reserveDivisor) }
+
 // grow changes the size of d as part of the change at rev. A rejected write undoes its
 // growth, so the next one can use the same rev.
-func (d *directory) grow(rev, bytes int64) {
+func (d *directory) grow(rev int64, g growth) {
 	if d.grownAt != rev {
 		d.grownAt = rev
-		d.growth = 0
+		d.growth = growth{}
 	}
-	d.growth += bytes
-	d.bytes += bytes
+	d.growth.files += g.files
+	d.growth.dirs += g.dirs
+	d.bytes += g.files + g.dirs
+	d.dirBytes += g.dirs
 }
 
 func fullError(dir *node, used, grown int64, op int, path string) *Error {

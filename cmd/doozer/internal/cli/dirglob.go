@@ -10,18 +10,16 @@ import (
 
 // GlobOf returns the glob of the files below arg if that is a directory, or ends with a slash
 // and is no file. Otherwise it returns arg. It ignores errors of the store: the verb's own calls report them.
-func GlobOf(ctx context.Context, db *client.Client, arg string, opts ...client.ReadOption) string {
-	glob, _ := globOf(ctx, db, arg, opts)
+func GlobOf(ctx context.Context, db *client.Client, arg string) string {
+	glob, _ := globOf(ctx, db, arg)
 	return glob
 }
 
 // PastGlobOf is like GlobOf, but also recognizes a deleted directory, unless the history also has
 // a file of that name.
 func PastGlobOf(ctx context.Context, db *client.Client, arg string, local bool) string {
-	var reads []client.ReadOption
 	logs := []client.LogOption{client.NoValues(), client.Thinned(func(int64) {})}
 	if local {
-		reads = append(reads, client.Local())
 		logs = append(logs, client.Local())
 	}
 	hasChanges := func(glob string) bool {
@@ -30,7 +28,7 @@ func PastGlobOf(ctx context.Context, db *client.Client, arg string, local bool) 
 		}
 		return false
 	}
-	glob, missing := globOf(ctx, db, arg, reads)
+	glob, missing := globOf(ctx, db, arg)
 	if missing && !hasChanges(arg) && hasChanges(arg+"/**") {
 		return arg + "/**"
 	}
@@ -38,11 +36,11 @@ func PastGlobOf(ctx context.Context, db *client.Client, arg string, local bool) 
 }
 
 // globOf is GlobOf. It also reports whether arg is a path at which nothing exists.
-func globOf(ctx context.Context, db *client.Client, arg string, opts []client.ReadOption) (glob string, missing bool) {
+func globOf(ctx context.Context, db *client.Client, arg string) (glob string, missing bool) {
 	if strings.ContainsAny(arg, "*?") {
 		return arg, false
 	}
-	info, err := db.Stat(ctx, DirPath(arg), opts...)
+	info, err := db.Stat(ctx, DirPath(arg), client.Local()) // without a majority, the verb must get the error
 	switch {
 	case err == nil && !info.IsDir:
 		return arg, false

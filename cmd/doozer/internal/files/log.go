@@ -76,8 +76,8 @@ unprintable characters escaped. 'doozer get PATH --rev REV' prints its exact byt
 A full history drops the oldest changes of the busiest files. Log prints what remains,
 except transactions that have lost a part. It says on stderr from which rev and time on
 the history is complete, and which files are cut short. Diff and revert reach back that
-far, or further with --partial. Log then fails if the time of --to is earlier, or the rev of
---from, unless GLOB has a wildcard in its first name.
+far, or further with --partial. Log then fails if the time of --to is earlier. So it does
+for an earlier rev in --from, unless GLOB has a wildcard in its first name.
 
 ` + tree.TimeHelp + `
 

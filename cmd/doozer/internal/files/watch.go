@@ -144,7 +144,7 @@ func watchArgs(flags *watchFlags) cobra.PositionalArgs {
 
 // startWatch finds the glob of arg and the first rev, and then calls watch.
 func (c *command) startWatch(ctx context.Context, db *client.Client, arg string, flags *watchFlags, each func(context.Context, client.Event) error) error {
-	glob := cli.GlobOf(ctx, db, arg, client.Local())
+	glob := cli.GlobOf(ctx, db, arg)
 	if err := cli.CheckGlob(ctx, db, glob, client.Local()); err != nil { // a directory that the caller may not read
 		return err
 	}

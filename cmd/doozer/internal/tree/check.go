@@ -195,12 +195,18 @@ func (c *checker) count(ctx context.Context, t client.Txn) error {
 		}
 	}
 	growth := map[*room]int64{}
-	grow := func(path string, bytes int64) {
+	dirGrowth := map[*room]int64{} // the part of growth that directories cause
+	add := func(to map[*room]int64, path string, bytes int64) {
 		for dir := range parents(path) {
 			if r := c.limits[dir]; r != nil {
-				growth[r] += bytes
+				to[r] += bytes
 			}
 		}
+	}
+	grow := func(path string, bytes int64) { add(growth, path, bytes) }
+	growDir := func(path string, bytes int64) {
+		add(growth, path, bytes)
+		add(dirGrowth, path, bytes)
 	}
 	for _, op := range t.Do {
 		before := c.sizes[op.Path]
@@ -212,14 +218,14 @@ func (c *checker) count(ctx context.Context, t client.Txn) error {
 		switch {
 		case c.dirs == nil:
 		case op.Del && before > 0:
-			c.dirs.count(op.Path, -1, grow)
+			c.dirs.count(op.Path, -1, growDir)
 		case !op.Del && before == 0:
-			c.dirs.count(op.Path, 1, grow)
+			c.dirs.count(op.Path, 1, growDir)
 		}
 	}
 	for r, grown := range growth {
 		r.now += grown
-		if grown > 0 {
+		if grown > max(0, dirGrowth[r]) { // a move may use the reserve for its directories
 			r.peak = max(r.peak, r.now)
 		}
 	}
