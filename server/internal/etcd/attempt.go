@@ -217,16 +217,16 @@ func (a *attempt) compacted() (int64, error) {
 	return rev, err
 }
 
-// firstRevs returns the oldest revisions at which clients may read the keys, and start to watch
-// them. Other keys may reach further back, or less far.
-func (a *attempt) firstRevs(keys keyRange) (read, watch int64, err error) {
-	compacted, err := a.compacted()
+// firstRev returns the oldest revision from which clients may read and watch the keys. Other
+// keys may reach further back, or less far.
+func (a *attempt) firstRev(keys keyRange) (int64, error) {
+	rev, err := a.compacted()
 	if err != nil {
-		return 0, 0, err
+		return 0, err
 	}
 	oldest, err := a.oldestOf(keys)
-	if oldest == 0 {
-		return compacted, compacted, err
+	if oldest > 0 {
+		rev = max(rev, oldest+1) // an event needs the rev before it
 	}
-	return max(compacted, oldest), max(compacted, oldest+1), err
+	return rev, err
 }

@@ -19,7 +19,7 @@ func (t *txn) get(r *pb.RangeRequest) (*pb.RangeResponse, error) {
 		return nil, rpctypes.ErrGRPCFutureRev
 	}
 	if r.Revision > 0 {
-		oldest, _, err := t.firstRevs(keyRange{r.Key, r.RangeEnd})
+		oldest, err := t.firstRev(keyRange{r.Key, r.RangeEnd})
 		if err != nil {
 			return nil, err
 		}

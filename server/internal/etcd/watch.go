@@ -163,7 +163,7 @@ func (ws *watchStream) create(r *pb.WatchCreateRequest) {
 		permit = a.permit
 		refusal = mayRead(a.permit, w.keys)
 		if r.StartRevision > 0 {
-			_, oldest, err = a.firstRevs(w.keys)
+			oldest, err = a.firstRev(w.keys)
 		}
 		return err
 	})
