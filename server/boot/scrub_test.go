@@ -500,7 +500,12 @@ func TestScrubPauses(t *testing.T) {
 // TestRepairChecksItsResult damages a file again while the repair waits for a majority.
 func TestRepairChecksItsResult(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
-		c.scrubbing(0, "a", "b", "c")
+		for _, name := range []string{"a", "b", "c"} {
+			cfg := c.config(name)
+			cfg.ElectionTimeout = 0
+			cfg.limits.State.HashEvery = 1 << 20 // a hash of the last entry would confirm the repair at once
+			c.startWith(name, cfg)
+		}
 		c.ready()
 		c.set("a", "/x", "later than the hashes that the peers have reported")
 		c.stop("b", "c")
