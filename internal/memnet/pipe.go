@@ -155,7 +155,9 @@ func (d *deadline) set(t time.Time, c *sync.Cond) {
 		d.timer.Stop()
 	}
 	d.at = t
-	if !t.IsZero() {
+	if d.passed() {
+		c.Broadcast() // in simulated time, a timer that is due at once can crash the race detector
+	} else if !t.IsZero() {
 		d.timer = time.AfterFunc(time.Until(t), func() {
 			c.L.Lock()
 			defer c.L.Unlock()
