@@ -155,7 +155,7 @@ func (s *script) running() []*labCore {
 	return slices.DeleteFunc(slices.Clone(s.cores), func(n *labCore) bool { return s.gone[n.c.cfg.ID] })
 }
 
-// selects returns a filter for messages on the given links, or for all if there are none.
+// selects returns a filter for messages on the given links. An empty list selects all links.
 func (s *script) selects(links []string) func(*raftpb.Message) bool {
 	return func(m *raftpb.Message) bool { return len(links) == 0 || slices.Contains(links, linkOf(m)) }
 }

@@ -52,7 +52,7 @@ func (l *lister) findPartial(v state.View, p *wire.Page, space *pageSpace, take 
 	return more, err
 }
 
-// mergeGap puts the gap of the directory with which the glob begins first in list. This gap may
+// mergeGap puts gap first in list. It is the gap of the glob's first directory, which may
 // occur many times, and out of order. So it takes no space, and can't end a page.
 func mergeGap(list []*doozerpb.Gap, gap *doozerpb.Gap) []*doozerpb.Gap {
 	if len(list) == 0 || list[0].Path != gap.Path {

@@ -72,8 +72,8 @@ func TestDirectoriesShareThePath(t *testing.T) {
 	}
 }
 
-// TestNoRoomForDirs checks that Cost refuses a deep write that Apply would reject, and never one that
-// it would accept.
+// TestNoRoomForDirs checks that Cost refuses deep writes. Apply must reject each write that
+// Cost refuses.
 func TestNoRoomForDirs(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 3))
 	r := newLevel4Rig(t, Config{Size: 400_000, History: 20})

@@ -75,8 +75,8 @@ func horizonRecords(list []horizonRecord, put func(key, value []byte) error, del
 	return nil
 }
 
-// touchHorizon marks the record of a horizon as changed. hasRecord may be false only if there
-// is none so far.
+// touchHorizon marks the record of a horizon as changed. hasRecord may be false only if the
+// path has no record yet.
 func (u *unsaved) touchHorizon(path string, hasRecord bool) {
 	if u.horizons == nil {
 		u.horizons = map[string]bool{}

@@ -58,8 +58,7 @@ func (n *node) unknown() horizon {
 	return n.beforeFile()
 }
 
-// nearest returns the node at path or, if there is none, the deepest node above it. path need
-// not be valid.
+// nearest returns the deepest node at or above path. path need not be valid.
 func (s *Store) nearest(path string) *node {
 	if n := s.lookup(path); n != nil {
 		return n

@@ -11,7 +11,7 @@ import (
 )
 
 // BenchmarkRaise measures the write that raises a node with a million files from level 3 to
-// level 4. Nothing else is applied meanwhile. The processor time is that of the whole process.
+// level 4. Nothing else is applied meanwhile. It reports the whole process's processor time.
 func BenchmarkRaise(b *testing.B) {
 	var pause, busy time.Duration
 	for b.Loop() {

@@ -86,8 +86,8 @@ func runWithHistory(t *testing.T, level int, f func(t *testing.T, c *doozertest.
 	run(t, o, func(t *testing.T, c *doozertest.Cluster, e *caller) { f(t, c, e.withDeadline(), fill) })
 }
 
-// TestQuietWatch resumes a watch after its node has ended. Other keys have filled the history
-// meanwhile. Only a watch that would otherwise be lost may get a response without events.
+// TestQuietWatch resumes a watch after a stop or a crash of its node. Other keys have filled the
+// history meanwhile. Only a watch that would otherwise be lost may get a response without events.
 func TestQuietWatch(t *testing.T) {
 	for _, row := range []struct {
 		name      string

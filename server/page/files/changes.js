@@ -90,8 +90,8 @@ export class Changes {
     ]
   }
 
-  // gapsFrom returns the files that have lost changes from a rev on, or else the last one that was
-  // lost. It returns an earlier result until it has read them.
+  // gapsFrom returns the files that have lost changes from a rev on. By default, it begins at the
+  // last lost rev. It returns an earlier result until it has read them.
   gapsFrom(rev = Infinity) {
     const { dir, oldest } = this.journal
     if (!oldest) return null

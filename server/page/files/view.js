@@ -38,7 +38,7 @@ export const heading = (title, more) => h('header', null, h('h1', null, title), 
 export const thinnedNote = (oldest) =>
   h('p.note', null, `Changes up to rev ${oldest} may be missing, because busy files have filled the history.`)
 
-// reachNote says how far back the changes in a directory can be undone, or without dir those of a file.
+// reachNote describes how far back undo reaches in a directory. Without dir, it describes a file.
 // It names the gaps, if there are any.
 export function reachNote({ dir, oldest, since }, gaps) {
   if (oldest && !since) return null // an older node

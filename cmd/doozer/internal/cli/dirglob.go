@@ -9,7 +9,8 @@ import (
 )
 
 // GlobOf returns the glob of the files below arg if that is a directory, or ends with a slash
-// and is no file. Otherwise it returns arg. It ignores errors of the store: the verb's own calls report them.
+// and is no file. Otherwise it returns arg. It ignores errors of the store: the verb's own calls
+// report them.
 func GlobOf(ctx context.Context, db *client.Client, arg string) string {
 	glob, _ := globOf(ctx, db, arg)
 	return glob

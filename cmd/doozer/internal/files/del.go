@@ -97,7 +97,7 @@ func (c *command) delTree(ctx context.Context, db *client.Client, path, message 
 	return c.PrintRev(rev)
 }
 
-// deletedText says how many files of dir were deleted, and how to undo that.
+// deletedText returns a message with the number of deleted files and the command that restores them.
 func deletedText(dir string, done tree.Done) string {
 	files := fmt.Sprintf("%d files", done.Files)
 	if done.Files == 1 {

@@ -181,7 +181,7 @@ func (c *command) log(ctx context.Context, db *client.Client, glob string, flags
 	}
 	endsEarlier := !flags.to.Time.IsZero() && flags.to.Time.Before(reach.Since)
 	if endsEarlier || flags.from.Rev != 0 && len(gaps) > 0 && !spansTopLevel(glob) {
-		return errors.New("the history lacks changes of the period that was asked for")
+		return errors.New("the history lacks changes in the requested period")
 	}
 	return nil
 }

@@ -19,8 +19,8 @@ type dirCounter struct {
 	entries map[string]int64
 }
 
-// read reads the number of entries of the unknown directories above ops. A directory that
-// the caller may not read counts as one that always exists.
+// read reads the number of entries of the unknown directories above ops. If the caller
+// may not read a directory, read assumes that it always exists.
 func (d *dirCounter) read(ctx context.Context, ops []client.Op) error {
 	var unknown []string
 	for _, op := range ops {
