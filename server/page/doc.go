@@ -1,4 +1,4 @@
-// Package page provides the web UI that a node serves on its web port. docs/undo.md
+// Package page provides the web UI that a node serves on its web port. docs/web.md
 // describes what it shows. The page consists of HTML, style sheets and ES modules. They
 // are embedded from files/ without a build step, and load nothing from other sites.
 // It is not meant for use outside doozer.
