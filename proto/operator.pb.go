@@ -32,8 +32,8 @@ type JoinRequest struct {
 	// Random id of the data directory, 16 bytes.
 	Incarnation []byte `protobuf:"bytes,4,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Version     string `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
-	// Newest and oldest level that the node supports. 0 means 1. See "Upgrade"
-	// in docs/cluster.md.
+	// Newest and oldest level that the node supports. 0 means 1. See
+	// docs/upgrading.md.
 	Level         uint32 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`
 	OldestLevel   uint32 `protobuf:"varint,7,opt,name=oldest_level,json=oldestLevel,proto3" json:"oldest_level,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -329,7 +329,7 @@ type WishRequest_Keep struct {
 
 type WishRequest_Level struct {
 	// Level of the data format. All nodes must support it, and it can't be lowered.
-	// See "Upgrade" in docs/cluster.md.
+	// See docs/upgrading.md.
 	Level uint32 `protobuf:"varint,6,opt,name=level,proto3,oneof"`
 }
 

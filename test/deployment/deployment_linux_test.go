@@ -219,7 +219,7 @@ func checkStopOrder(t *testing.T, h *host) {
 	}
 }
 
-// testUpgrade installs a package with a higher version, as docs/cluster.md describes. It
+// testUpgrade installs a package with a higher version, as docs/upgrading.md describes. It
 // has the same programs; test/release mixes different ones.
 func (s *site) testUpgrade(t *testing.T) {
 	s.admin.run(t, `dpkg-deb --raw-extract ~/doozer.deb ~/next
