@@ -87,11 +87,7 @@ func TestElectionOnGoPage(t *testing.T) {
 func TestGoInReadme(t *testing.T) {
 	need.Tier(t, need.All)
 	c := doozertest.Start(t, doozertest.Options{})
-	cmd := compile(t, `package main
-		import ("context"; "fmt"; "log"; "os"; "`+module+`/client")
-		import ("`+module+`/client/election"; "`+module+`/client/session")
-		func main() { log.Fatal(run(context.Background(), "h2")) }
-		func run(ctx context.Context, host string) error {`+goCode(t, "README.md", 0)+`}`, c)
+	cmd := compile(t, goCode(t, "README.md", 0), c)
 
 	store := c.Client()
 	s, err := session.Open(t.Context(), store, session.TTL(time.Hour))
@@ -125,5 +121,5 @@ func TestGoInReadme(t *testing.T) {
 	if err := first.Resign(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	poll.Until(t, "the example's takeover", func() bool { return strings.HasPrefix(out.String(), "h2 leads\n") })
+	poll.Until(t, "the example's takeover", func() bool { return strings.HasPrefix(out.String(), "leading\n") })
 }

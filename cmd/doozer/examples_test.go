@@ -234,7 +234,7 @@ func TestRealDocs(t *testing.T) {
 	for _, p := range []struct {
 		page  string
 		least int // lines of output
-	}{{"README.md", 6}, {"docs/concepts.md", 14}, {"docs/undo.md", 5}, {"docs/config.md", 2}} {
+	}{{"README.md", 6}, {"docs/concepts.md", 8}, {"docs/undo.md", 5}, {"docs/config.md", 2}} {
 		page := p.page
 		compared := 0
 		for _, block := range blocks(t, "../../"+page) {

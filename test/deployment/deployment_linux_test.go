@@ -140,6 +140,7 @@ func (s *site) testProgramAndAlert(t *testing.T) {
 	s.admin.run(t, "doozer set /worker/limit 20")
 	s.app.await(t, output, "limit: 20")
 	s.admin.await(t, query+`'sum(up{job="doozer"})'`, "=> 3 ")
+	s.admin.await(t, query+`'sum(up{job="doozer-archive"})'`, "=> 1 ")
 
 	s.nodes[0].run(t, "systemctl stop doozerd")
 	s.admin.run(t, "doozer set /worker/limit 30")
