@@ -49,6 +49,21 @@ func TestBreak(t *testing.T) {
 	})
 }
 
+// An entry whose session id has the wrong form never expires, so Break must release it.
+func TestBreakWithoutSession(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		token := st.Set("/lock/x/e/0123456789abcdef-1", `{"v":1,"nonce":"n"}`)
+		p := sessiontest.Start(t, st)
+		if _, err := Try(t.Context(), p.Session, "x"); !errors.Is(err, ErrHeld) {
+			t.Fatalf("Try = %v, want ErrHeld", err)
+		}
+		if err := Break(t.Context(), p.Client, "x", token); err != nil {
+			t.Fatal(err)
+		}
+		release(t, acquire(t, p, "x"))
+	})
+}
+
 // The reply to the heartbeat that marks the session as kept is lost, and the
 // program exits. The lock stays held.
 func TestKeepAndClose(t *testing.T) {

@@ -203,6 +203,9 @@ var ErrNotKept = errors.New("the lock's session is not kept, so it expires by it
 // Break releases a lock whose session was kept with session.Session.Keep. token
 // identifies the holder. Break does not cancel the holder's context, but the store
 // rejects further writes with the holder's token.
+//
+// Break also deletes an entry whose name has no valid session id, since that never
+// expires either.
 func Break(ctx context.Context, st session.Store, name string, token int64) error {
 	if !line.ValidName(name) {
 		return fmt.Errorf("lock %s: %w", name, ErrBadName)
@@ -224,17 +227,19 @@ func Break(ctx context.Context, st session.Store, name string, token int64) erro
 func breakEntry(ctx context.Context, st session.Store, name string, e line.Entry) error {
 	t := recipe.Delete(e.Path, e.Rev)
 	t.Message = "broken by hand"
-	f, err := st.Get(ctx, session.PathOf(e.Session))
-	switch {
-	case errors.Is(err, client.ErrNotExist):
-	case err != nil:
-		return fmt.Errorf("lock %s: %w", name, err)
-	default:
-		if r, err := session.ParseRecord(f.Value); err != nil || !r.Kept() {
-			return fmt.Errorf("lock %s: %w", name, ErrNotKept)
+	if e.Session != "" {
+		f, err := st.Get(ctx, session.PathOf(e.Session))
+		switch {
+		case errors.Is(err, client.ErrNotExist):
+		case err != nil:
+			return fmt.Errorf("lock %s: %w", name, err)
+		default:
+			if r, err := session.ParseRecord(f.Value); err != nil || !r.Kept() {
+				return fmt.Errorf("lock %s: %w", name, ErrNotKept)
+			}
+			t.If = append(t.If, client.Unchanged(f.Path, f.Rev))
+			t.Do = append(t.Do, client.DelOp(f.Path))
 		}
-		t.If = append(t.If, client.Unchanged(f.Path, f.Rev))
-		t.Do = append(t.Do, client.DelOp(f.Path))
 	}
 	if _, err := st.Txn(ctx, t); err != nil {
 		return fmt.Errorf("lock %s: %w", name, err)
