@@ -39,6 +39,7 @@
 #   make dist     build archives and packages for all SYSTEMS into OUT (dist/out), with
 #                 checksums; make dist-check: install them in a fresh Debian, as root
 #   make image    build a container image with buildah, podman or docker
+#   make version  copy the number in internal/version to the clients
 #   make lint     run gofmt, vet and staticcheck; Prettier, ESLint and TypeScript;
 #                 Black, Flake8 and mypy
 #   make js       format the JavaScript, and join the modules of its client
@@ -288,10 +289,11 @@ python-lint:
 	cd clients/python && $(PYTHON) -m flake8 $(python-sources)
 	cd clients/python && $(PYTHON) -m mypy $(python-sources)
 
-# Both tools check the format too. Checkstyle's warnings don't change its exit status.
+# These tools check the format too. Checkstyle's warnings don't change its exit status.
 .PHONY: examples-lint
 examples-lint:
 	phpcs -q --standard=PSR12 examples/php
+	rubocop --cache false --format quiet examples/ruby
 	out=$$(checkstyle -c /google_checks.xml examples/java 2>&1) && ! echo "$$out" | grep -q WARN || { echo "$$out"; exit 1; }
 
 fmt-check:
@@ -318,7 +320,11 @@ proto-check:
 clean:
 	rm -rf bin dist
 
-.PHONY: dist dist-check image install
+.PHONY: version dist dist-check image install
+version:
+	packaging/version copy
+	node clients/js/bundle.js
+
 dist:
 	packaging/build "$(or $(OUT),dist/out)"
 

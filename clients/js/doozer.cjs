@@ -2018,4 +2018,8 @@ class Client {
   }
 }
 
-module.exports = { Client, BusyError, ConflictError, DeniedError, DoozerError, LockLostError, NotFoundError, UnavailableError, UnknownOutcomeError }
+// The version of the client. "make version" writes it.
+
+const VERSION = '0.1.0'
+
+module.exports = { Client, BusyError, ConflictError, DeniedError, DoozerError, LockLostError, NotFoundError, UnavailableError, UnknownOutcomeError, VERSION }

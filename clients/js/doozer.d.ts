@@ -1,5 +1,8 @@
 /// <reference lib="esnext.disposable" />
 
+/** The version of the client, such as "0.1.0". */
+export const VERSION: string
+
 /** Strings and bytes are stored unchanged. Everything else is stored as JSON. */
 export type Value = string | number | bigint | boolean | null | ArrayBuffer | ArrayBufferView | object
 

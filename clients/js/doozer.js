@@ -2016,3 +2016,7 @@ export class Client {
     return this.close()
   }
 }
+
+// The version of the client. "make version" writes it.
+
+export const VERSION = '0.1.0'

@@ -17,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/version"
 )
 
 var program = clitest.Program(root)
@@ -41,7 +42,7 @@ func TestVersionNeedsNoStore(t *testing.T) {
 	for _, arg := range []string{"version", "--version"} {
 		var stdout, stderr bytes.Buffer
 		status := run(t.Context(), []string{arg}, []string{"DOOZER_URI=127.0.0.1:1"}, strings.NewReader(""), &stdout, &stderr)
-		if status != cli.StatusDone || !strings.HasPrefix(stdout.String(), "doozer ") || strings.Count(stdout.String(), "\n") != 1 {
+		if status != cli.StatusDone || !strings.HasPrefix(stdout.String(), "doozer v"+version.Number) || strings.Count(stdout.String(), "\n") != 1 {
 			t.Errorf("%s: status %d, stdout %q, stderr %q", arg, status, &stdout, &stderr)
 		}
 	}

@@ -76,7 +76,7 @@ func (p *program) demo(nodes int, dataDir string, options *logOptions) error {
 		n, err := boot.Start(boot.Config{
 			DataDir: filepath.Join(dataDir, m.Name), Cluster: strings.Join(cluster, ","), Listen: m.Client, Web: m.Web, Etcd: etcd[i],
 			NodeFile: filepath.Join(dataDir, keys.NodeFile(m.Name)), Insecure: true,
-			Version: version(), Logger: log.With("node", m.Name),
+			Version: thisVersion(), Logger: log.With("node", m.Name),
 		})
 		if err != nil {
 			_ = p.stop(running)

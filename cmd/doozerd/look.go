@@ -84,7 +84,7 @@ func (p *program) look(r restore.Options, options *logOptions) error {
 		return err
 	}
 	n, err := boot.Start(boot.Config{
-		DataDir: r.DataDir, NodeFile: filepath.Join(dir, keys.NodeFile(name)), Web: "false", History: out.History, Version: version(), Logger: log,
+		DataDir: r.DataDir, NodeFile: filepath.Join(dir, keys.NodeFile(name)), Web: "false", History: out.History, Version: thisVersion(), Logger: log,
 	})
 	if err != nil {
 		return err

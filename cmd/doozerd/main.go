@@ -7,13 +7,13 @@ import (
 	"io"
 	"log/slog"
 	"os"
-	"runtime/debug"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/doozer-store/doozer/internal/version"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -74,7 +74,7 @@ removed from its cluster, so starting it again does not help.`,
   doozerd --name a --data-dir /var/lib/doozer --listen h1:8046 --insecure \
       --cluster a=h1:8056,b=h2:8056,c=h3:8056`,
 		Args:          noArguments,
-		Version:       version(),
+		Version:       thisVersion(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		RunE:          func(c *cobra.Command, _ []string) error { return p.serve(c.Flags()) },
@@ -134,7 +134,7 @@ func (p *program) serve(flags *pflag.FlagSet) error {
 			*value = "" // use the value in the node's file, or the default
 		}
 	}
-	p.cfg.Version = version()
+	p.cfg.Version = thisVersion()
 	gc := tuneGC(p.env, boot.CheckpointSize(p.cfg.DataDir))
 	defer gc.stop()
 	p.cfg.OnCaughtUp = gc.started
@@ -239,24 +239,9 @@ func (p *program) stop(nodes []*boot.Node) error {
 func (p *program) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the version", Args: noArguments,
-		Run: func(*cobra.Command, []string) { fmt.Fprintln(p.stdout, "doozerd", version()) },
+		Run: func(*cobra.Command, []string) { fmt.Fprintln(p.stdout, "doozerd", thisVersion()) },
 	}
 }
 
-// version returns the version of the module, or the commit from which the program
-// was built.
-func version() string {
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return "unknown"
-	}
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
-	}
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" && len(s.Value) >= 12 {
-			return "devel-" + s.Value[:12]
-		}
-	}
-	return "devel"
-}
+// thisVersion returns the version of this program.
+func thisVersion() string { return version.This().String() }

@@ -14,6 +14,7 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
+	"github.com/doozer-store/doozer/internal/version"
 )
 
 // patience limits the wait for an event that must happen.
@@ -99,7 +100,7 @@ func TestVersionAndHelp(t *testing.T) {
 		args []string
 		want []string
 	}{
-		{[]string{"version"}, []string{"doozerd "}},
+		{[]string{"version"}, []string{"doozerd v" + version.Number}},
 		{[]string{"--help"}, []string{"--data-dir", "--cluster", "DOOZERD_DATA_DIR", "demo", "Exit status"}},
 		{[]string{"demo", "--help"}, []string{"--nodes", "8046"}},
 	} {

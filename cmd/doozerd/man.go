@@ -16,7 +16,7 @@ func addMan(root *cobra.Command) {
 		Use: "man DIR", Short: "Write the manual pages into a directory", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			root.RemoveCommand(cmd)
-			return man.Write(root, args[0], "doozerd "+version(), time.Now())
+			return man.Write(root, args[0], "doozerd "+thisVersion(), time.Now())
 		},
 	})
 }

@@ -9,7 +9,7 @@ maintainer: The doozer authors <doozer@localhost>
 description: |
   Consistent, highly available store for small amounts of important data
   doozerd is a node of a cluster, doozer the command line client.
-license: MIT
+license: MIT AND Apache-2.0 AND BSD-2-Clause AND BSD-3-Clause
 contents:
   - {src: "@DIR@/doozer", dst: /usr/bin/doozer}
   - {src: "@DIR@/doozerd", dst: /usr/bin/doozerd}
@@ -23,7 +23,7 @@ contents:
   - {src: "@DIR@/completions/doozer.zsh", dst: /usr/share/zsh/site-functions/_doozer, packager: rpm}
   - {src: "@DIR@/completions/doozer.zsh", dst: /usr/share/zsh/vendor-completions/_doozer, packager: deb}
   - {src: "@DIR@/completions/doozer.fish", dst: /usr/share/fish/vendor_completions.d/doozer.fish}
-  - {src: "@DIR@/LICENSE", dst: /usr/share/doc/doozer/copyright}
+  - {src: "@DIR@/LICENSES", dst: /usr/share/doc/doozer/copyright}
 scripts:
   postinstall: ../package/postinstall
   preremove: ../package/preremove

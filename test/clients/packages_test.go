@@ -22,10 +22,10 @@ func TestPackages(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("bash", "-euxc", `
-"$ROOT/packaging/clients" out v1.2.4-0.20260102030405-0123456789ab+dirty
+"$ROOT/packaging/clients" out 1.2.4+20260102030405.g0123456789ab.dirty
 
 "$PYTHON" -m pip --isolated install --no-index --no-compile --target site \
-	out/doozer_store-1.2.4.dev20260102030405+g0123456789ab.dirty-py3-none-any.whl
+	out/doozer_store-1.2.4+20260102030405.g0123456789ab.dirty-py3-none-any.whl
 PYTHONPATH=site "$PYTHON" -c 'import doozer.aio; print(doozer.Client("h1"))'
 
 mkdir -p repo/clients
@@ -34,8 +34,10 @@ cp -r "$ROOT/clients/js" repo/clients/
 git -C repo init -q
 git -C repo add .
 git -C repo -c user.name=test -c user.email=test@example.com commit -qm test
-for source in "$PWD"/out/doozer-1.2.4-*.tgz "git+file://$PWD/repo"; do (
-	cd "$(mktemp -d "$PWD/app.XXXX")"
+for source in "$PWD"/out/doozer-1.2.4*.tgz "git+file://$PWD/repo"; do (
+	rm -rf app
+	mkdir app
+	cd app
 	echo {} >package.json
 	npm install --offline --no-audit --no-fund "$source"
 	ls node_modules/doozer/clients/js/{doozer.d.ts,doozer.cjs}
@@ -46,6 +48,13 @@ for source in "$PWD"/out/doozer-1.2.4-*.tgz "git+file://$PWD/repo"; do (
 		const node = await startNode()
 		await new Client(node.url, { timeout: 60000 }).lock("x", (lock) => lock.set("/x", 1))'
 ) done
+
+# A later commit with the same version replaces the installed one.
+echo "// later" >>repo/clients/js/doozer.js
+git -C repo -c user.name=test -c user.email=test@example.com commit -qam later
+cd app
+npm install --offline --no-audit --no-fund "$source"
+cmp {../repo,node_modules/doozer}/clients/js/doozer.js
 `)
 	cmd.Dir = t.TempDir()
 	cmd.Env = append(os.Environ(), "ROOT="+root, "PYTHON="+interpreter, "npm_config_cache="+t.TempDir(), "npm_config_update_notifier=false",

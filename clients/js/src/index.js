@@ -12,3 +12,4 @@ export {
   UnavailableError,
   UnknownOutcomeError,
 } from './errors.js'
+export { VERSION } from './version.js'

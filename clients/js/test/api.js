@@ -23,6 +23,7 @@ function* calls(name, { parameters, type }) {
 }
 
 function* describe(owner, node) {
+  if (ts.isVariableStatement(node)) node = node.declarationList.declarations[0]
   const name = `${owner}.${textOf(node.name) || 'constructor'}`
   if (node.parameters) {
     yield* calls(name, node)

@@ -26,6 +26,6 @@ it('doozer.js and doozer.cjs are current', ({ signal }) => node(['../bundle.js',
 // TypeScript checks the members of the classes, but not the list of exports.
 it('doozer.d.ts and doozer.cjs have every export', () => {
   const types = readFileSync(new URL('../doozer.d.ts', import.meta.url), 'utf8')
-  assert.deepEqual(matches(types, /^export class (\w+)/gm).sort(), Object.keys(doozer))
+  assert.deepEqual(matches(types, /^export (?:class|const) (\w+)/gm).sort(), Object.keys(doozer))
   assert.deepEqual(Object.keys(createRequire(import.meta.url)('../doozer.cjs')).sort(), Object.keys(doozer))
 })

@@ -1,7 +1,7 @@
 """A build backend (PEP 517) that needs only the standard library.
 
-`python build_doozer.py DIR` builds the wheel. $DOOZER_VERSION sets its version, in
-Go's format. By default the version comes from git.
+`python build_doozer.py DIR` builds the wheel. $DOOZER_VERSION sets its version. By
+default, that is doozer.__version__ with the time and id of the commit.
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ import functools
 import hashlib
 import io
 import os
-import re
 import subprocess
 import sys
 import tarfile
@@ -109,41 +108,23 @@ def _read(*patterns: str) -> dict[str, bytes]:
 def _version() -> str:
     if (ROOT / "PKG-INFO").exists():  # in an sdist
         return (ROOT / "PKG-INFO").read_text().split("\nVersion: ")[1].split()[0]
-    return pep440(os.environ.get("DOOZER_VERSION") or _go_version())
+    if given := os.environ.get("DOOZER_VERSION"):
+        return given
+    source = (ROOT / "doozer" / "__init__.py").read_text()
+    number = source.split('__version__ = "')[1].split('"')[0]
+    return f"{number}+{_build()}"
 
 
-def _go_version() -> str:
-    """Return the tag of the commit, or else its pseudo-version in Go."""
+def _build() -> str:
+    """Return what follows the number, in the format of packaging/version.
+
+    pip keeps an installed package if a git URL has the same version. So each commit
+    needs its own.
+    """
     commit = _git("log", "-1", "--format=%ct %H").split()
     if not commit:  # an archive of the sources
-        newest = max(path.stat().st_mtime for path in ROOT.glob("doozer/*.py"))
-        return f"v0.0.0.dev{_timestamp(newest)}"
-    pseudo = f"{_timestamp(int(commit[0]))}-{commit[1][:12]}"
-    described = _git("describe", "--tags", "--long", "--match=v[0-9]*.[0-9]*.[0-9]*")
-    if not described:
-        return f"v0.0.0-{pseudo}"
-    tag, commits_since, _ = described.rsplit("-", 2)
-    if commits_since == "0":
-        return tag
-    return f"{tag}.0.{pseudo}" if "-" in tag else f"{_increment(tag)}-0.{pseudo}"
-
-
-def pep440(version: str) -> str:
-    """Convert a version of Go to one of Python that has the same order."""
-    version, suffix = version.removeprefix("v"), ""
-    if pseudo := re.fullmatch(
-        r"(.*?)(?:[-.]0\.|-)(\d{14})-(\w{12})(\+dirty)?", version
-    ):
-        version, stamp, commit, dirty = pseudo.groups()
-        suffix = f".dev{stamp}+g{commit}{'.dirty' if dirty else ''}"
-        if "-" in version:  # In Python, rc1.dev comes before rc1.
-            version = _increment(version)
-    return re.sub(r"-(a|b|rc)[a-z]*\.?", r"\1", version) + suffix
-
-
-def _increment(version: str) -> str:
-    stem = version.rstrip("0123456789")
-    return f"{stem}{int(version.removeprefix(stem) or 0) + 1}"
+        return _timestamp(max(p.stat().st_mtime for p in ROOT.glob("doozer/*.py")))
+    return f"{_timestamp(int(commit[0]))}.g{commit[1][:12]}"
 
 
 def _timestamp(seconds: float) -> str:

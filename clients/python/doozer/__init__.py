@@ -34,6 +34,8 @@ from ._lock import Lock
 from ._registry import Registration
 from ._watch import Update, Watch
 
+__version__ = "0.1.0"  # "make version" writes it.
+
 __all__ = [
     "Busy",
     "Client",

@@ -1,13 +1,14 @@
 from __future__ import annotations
 
 import os
-import runpy
 import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
+
+import doozer
 
 from .support import PACKAGE, Doozerd, fetch, python_code
 
@@ -19,6 +20,7 @@ from doozer.ring import Ring
 from doozer.testing import Node
 
 assert doozer.__file__.startswith(sys.argv[1])
+assert doozer.__version__ == sys.argv[3]
 with doozer.Client(sys.argv[2]).lock("packaging") as lock:
     rev = lock.set("/packaging", Ring(["a"]).get("key"))
 file = asyncio.run(doozer.aio.Client(sys.argv[2]).get("/packaging"))
@@ -31,7 +33,8 @@ def run(*args: str | Path, cwd: Path | None = None) -> None:
 
 
 def check_installation(directory: Path, node: Doozerd) -> None:
-    run(sys.executable, "-I", "-S", "-W", "error", "-c", PROGRAM, directory, node.url)
+    python = [sys.executable, "-I", "-S", "-W", "error"]
+    run(*python, "-c", PROGRAM, directory, node.url, doozer.__version__)
 
 
 def copy_package(repo: Path) -> None:
@@ -39,26 +42,25 @@ def copy_package(repo: Path) -> None:
     shutil.copytree(PACKAGE, repo / "clients" / "python", ignore=skip)
 
 
-def commit(repo: Path, day: int, tag: str = "") -> None:
+def commit(repo: Path, day: int) -> None:
     git = "git -c user.name=test -c user.email=test@example.com"
     date = f"GIT_COMMITTER_DATE=2030-01-0{day}T00:00:00Z"
     script = f"git init -q; git add .; {date} {git} commit -qm test --allow-empty"
-    run("sh", "-ec", script + (f"; git tag {tag}" if tag else ""), cwd=repo)
+    run("sh", "-ec", script, cwd=repo)
 
 
-def test_versions_rise(tmp_path: Path) -> None:
-    copy_package(tmp_path)
-    backend = tmp_path / "clients" / "python" / "backend" / "build_doozer.py"
-    history = [
-        ("", "0.0.0.dev20300101000000"),
-        ("v1.2.0-rc.1", "1.2.0rc1"),
-        ("", "1.2.0rc2.dev20300103000000"),
-        ("v1.2.0", "1.2.0"),
-        ("", "1.2.1.dev20300105000000"),
-    ]
-    for day, (tag, expected) in enumerate(history, 1):
-        commit(tmp_path, day, tag)
-        assert runpy.run_path(str(backend))["_version"]().partition("+")[0] == expected
+def test_pip_replaces_an_earlier_commit(tmp_path: Path) -> None:
+    repo, env = tmp_path / "repo", tmp_path / "env"
+    copy_package(repo)
+    venv = ["venv", "--without-pip", "--system-site-packages"]
+    run(sys.executable, "-m", *venv, env)
+    pip = [str(env / "bin" / "python"), "-m", "pip", "--isolated", "install"]
+    url = f"git+{repo.as_uri()}#subdirectory=clients/python"
+    for day in 1, 2:
+        commit(repo, day)
+        run(*pip, "--no-index", "--no-compile", url)
+        (info,) = env.rglob("*.dist-info")
+        assert f"-{doozer.__version__}+2030010{day}000000.g" in info.name
 
 
 def test_file_from_a_node(node: Doozerd, tmp_path: Path) -> None:

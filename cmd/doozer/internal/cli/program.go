@@ -3,10 +3,11 @@ package cli
 import (
 	"fmt"
 	"runtime"
-	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/internal/version"
 )
 
 const rootExit = `  0   done
@@ -164,7 +165,7 @@ func (c *Env) help(root *cobra.Command, args []string) error {
 	return cmd.Help()
 }
 
-// Version is the build information that the Go toolchain embeds in the program.
+// Version describes a build of the program.
 type Version struct {
 	Version string `json:"version"`
 	Commit  string `json:"commit,omitempty"`
@@ -175,20 +176,8 @@ type Version struct {
 
 // ThisVersion returns the version of this program.
 func ThisVersion() Version {
-	v := Version{Version: "unknown", Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
-	info, ok := debug.ReadBuildInfo()
-	if !ok {
-		return v
-	}
-	if info.Main.Version != "" {
-		v.Version = info.Main.Version
-	}
-	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" {
-			v.Commit = s.Value
-		}
-	}
-	return v
+	b := version.This()
+	return Version{Version: b.String(), Commit: b.Commit, Go: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
 }
 
 func (v Version) String() string {
