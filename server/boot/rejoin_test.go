@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/consensus"
@@ -204,6 +205,7 @@ func TestVanishedEndOfTheLog(t *testing.T) {
 		c.ready()
 		old := t.TempDir()
 		dir := filepath.Join(c.dir, "c")
+		synctest.Wait() // no file may change during the copy
 		if err := os.CopyFS(old, os.DirFS(dir)); err != nil {
 			t.Fatal(err)
 		}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -135,6 +136,7 @@ func (c *testCluster) fileOf(name, file string) string {
 // harm damages a file of a node.
 func (c *testCluster) harm(name, file string, how func(path string) error) {
 	c.t.Helper()
+	synctest.Wait() // the node may be replacing that file
 	if err := how(c.fileOf(name, file)); err != nil {
 		c.t.Fatal(err)
 	}
@@ -154,6 +156,7 @@ func (c *testCluster) repaired(name string, count int) {
 // a copy of the directory, so that a checkpoint at the stop can't hide anything.
 func (c *testCluster) checkFiles(name string) {
 	c.t.Helper()
+	synctest.Wait() // no file may change during the copy
 	cfg := c.nodes[name].cfg
 	count := c.nodes[name].repairsMetric()
 	saved := filepath.Join(c.dir, "copy")
