@@ -17,7 +17,8 @@ PATH="$bin:$PATH" protoc -I proto -I doozer/etcdapi=internal/etcdapi \
 	--go_out="$out" --go_opt=module=$module \
 	--go-grpc_out="$out" --go-grpc_opt=module=$module \
 	doozer/v1/doozer.proto doozer/v1/operator.proto doozer/peer/v1/peer.proto \
-	doozer/etcdapi/mvccpb/kv.proto doozer/etcdapi/etcdserverpb/rpc.proto
+	doozer/etcdapi/mvccpb/kv.proto doozer/etcdapi/etcdserverpb/rpc.proto \
+	doozer/etcdapi/v3lockpb/v3lock.proto doozer/etcdapi/v3electionpb/v3election.proto
 # On the wire, etcd's services keep their own names. See internal/etcdapi/doc.go.
-sed -i 's/doozer\.etcdserverpb\./etcdserverpb./' "$out/internal/etcdapi/etcdserverpb/rpc_grpc.pb.go"
+sed -i -E 's/doozer\.([a-z0-9]+pb\.)/\1/' "$out"/internal/etcdapi/*/*_grpc.pb.go
 find "$out/proto" "$out/internal/etcdapi" -name '*.pb.go' -exec sed -i -E '/^\/\/ [-\t ]*protoc +(\(unknown\)|v[0-9.]+)$/d' {} +

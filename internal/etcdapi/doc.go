@@ -1,9 +1,9 @@
 // Package etcdapi contains, in its subpackages, the part of etcd's API that the etcd port
-// serves. It is adapted from go.etcd.io/etcd/api/v3, by the etcd authors, under the license
-// in this directory.
+// serves. It is adapted from etcd's modules api and server, by the etcd authors, under the
+// license in this directory.
 //
-// doozer must not require that module. Go would raise its version in every program that
-// imports doozer's client, and etcd's clients compile only with their own version of it.
+// doozer must not require these modules. Go would raise their version in every program that
+// imports doozer's client, and etcd's clients compile only with their own version.
 //
 // The Go names and the encodings are etcd's; test/etcd compares them. The .proto files differ
 // in three ways:

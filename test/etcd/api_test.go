@@ -8,17 +8,21 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3election/v3electionpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3lock/v3lockpb"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	ourpb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	ourtypes "github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
+	ourelection "github.com/doozer-store/doozer/internal/etcdapi/v3electionpb"
+	ourlock "github.com/doozer-store/doozer/internal/etcdapi/v3lockpb"
 )
 
 // TestAPIMessages checks that internal/etcdapi has all methods of etcd, and that their
 // messages have etcd's encodings.
 func TestAPIMessages(t *testing.T) {
-	ours := methodsOf(new(ourpb.PutRequest).ProtoReflect().Descriptor().ParentFile())
-	theirs := methodsOf(new(etcdserverpb.PutRequest).ProtoReflect().Descriptor().ParentFile())
+	ours := methodsOf(new(ourpb.PutRequest), new(ourlock.LockRequest), new(ourelection.LeaderKey))
+	theirs := methodsOf(new(etcdserverpb.PutRequest), new(v3lockpb.LockRequest), new(v3electionpb.LeaderKey))
 	for name, want := range theirs {
 		got := ours[name]
 		if got == nil {
@@ -42,12 +46,16 @@ func etcdName(d protoreflect.Descriptor) string {
 	return strings.TrimPrefix(string(d.FullName()), "doozer.")
 }
 
-func methodsOf(file protoreflect.FileDescriptor) map[string]protoreflect.MethodDescriptor {
+// methodsOf returns the methods of the files that define the messages.
+func methodsOf(messages ...protoreflect.ProtoMessage) map[string]protoreflect.MethodDescriptor {
 	all := map[string]protoreflect.MethodDescriptor{}
-	for i := range file.Services().Len() {
-		methods := file.Services().Get(i).Methods()
-		for j := range methods.Len() {
-			all[etcdName(methods.Get(j))] = methods.Get(j)
+	for _, m := range messages {
+		services := m.ProtoReflect().Descriptor().ParentFile().Services()
+		for i := range services.Len() {
+			methods := services.Get(i).Methods()
+			for j := range methods.Len() {
+				all[etcdName(methods.Get(j))] = methods.Get(j)
+			}
 		}
 	}
 	return all

@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
+	"github.com/doozer-store/doozer/internal/etcdapi/v3electionpb"
 	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/server/quota"
 )
@@ -28,13 +29,13 @@ import (
 
 // candidate is a call of Lock or Campaign that has put its key.
 type candidate struct {
-	*leaderKey
+	*v3electionpb.LeaderKey
 	written   int64 // the rev of the put
 	incumbent bool  // the key was the oldest even before the call
 }
 
-// campaign puts the caller's key, and waits until it is the oldest. It counts as a watch.
-func (s *Server) campaign(ctx context.Context, r *nameRequest) (*campaignResponse, error) {
+// Campaign puts the caller's key, and waits until it is the oldest. It counts as a watch.
+func (s *Server) Campaign(ctx context.Context, r *v3electionpb.CampaignRequest) (*v3electionpb.CampaignResponse, error) {
 	ctx, cancel := s.whileServing(quota.WithReservation(ctx, nil)) // keep no memory while waiting
 	defer cancel()
 	identity := s.gate.Permit(ctx).Identity()
@@ -54,21 +55,21 @@ func (s *Server) campaign(ctx context.Context, r *nameRequest) (*campaignRespons
 		return nil, err
 	}
 	if c.incumbent {
-		return &campaignResponse{Header: s.header(c.written), Leader: c.leaderKey}, nil
+		return &v3electionpb.CampaignResponse{Header: s.header(c.written), Leader: c.LeaderKey}, nil
 	}
 	header, err := s.awaitVictory(ctx, c)
 	if err != nil {
 		s.withdraw(ctx, c)
 		return nil, err
 	}
-	return &campaignResponse{Header: header, Leader: c.leaderKey}, nil
+	return &v3electionpb.CampaignResponse{Header: header, Leader: c.LeaderKey}, nil
 }
 
 // enroll puts the caller's key. A key that exists keeps its place.
-func (s *Server) enroll(ctx context.Context, r *nameRequest) (candidate, error) {
+func (s *Server) enroll(ctx context.Context, r *v3electionpb.CampaignRequest) (candidate, error) {
 	detached, cancel := s.detach(ctx)
 	defer cancel()
-	me := &leaderKey{Name: r.Name, Key: fmt.Appendf(nil, "%s/%x", r.Name, r.Lease), Lease: r.Lease}
+	me := &v3electionpb.LeaderKey{Name: r.Name, Key: fmt.Appendf(nil, "%s/%x", r.Name, r.Lease), Lease: r.Lease}
 	oldest := candidates(r.Name, pb.RangeRequest_ASCEND, 1)
 	getOldest := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: oldest}}
 	for ctx.Err() == nil {
@@ -93,7 +94,7 @@ func (s *Server) enroll(ctx context.Context, r *nameRequest) (candidate, error) 
 			me.Rev = cmp.Or(old.GetCreateRevision(), res.Header.Revision)
 			holder := firstKey(res.Responses[0].GetResponseRange())
 			return candidate{
-				leaderKey: me,
+				LeaderKey: me,
 				written:   res.Header.Revision,
 				incumbent: bytes.Equal(holder.GetKey(), me.Key),
 			}, nil

@@ -4,121 +4,34 @@ import (
 	"context"
 	"fmt"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-	"google.golang.org/protobuf/protoadapt"
 
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
-	"github.com/doozer-store/doozer/internal/etcdapi/mvccpb"
+	"github.com/doozer-store/doozer/internal/etcdapi/v3electionpb"
+	"github.com/doozer-store/doozer/internal/etcdapi/v3lockpb"
 	"github.com/doozer-store/doozer/server/quota"
 )
 
 // The Lock and Election services do for a client what etcd's Go package concurrency does.
 // Each candidate puts the key NAME/LEASE, and the oldest key wins.
 
-// Their messages are not in etcd's API module. These structs have the same encodings.
-type (
-	nameRequest struct {
-		message
-		Name  []byte `protobuf:"bytes,1,opt,name=name,proto3"`
-		Lease int64  `protobuf:"varint,2,opt,name=lease,proto3"`
-		Value []byte `protobuf:"bytes,3,opt,name=value,proto3"`
-	}
-	unlockRequest struct {
-		message
-		Key []byte `protobuf:"bytes,1,opt,name=key,proto3"`
-	}
-	leaderRequest struct {
-		message
-		Leader *leaderKey `protobuf:"bytes,1,opt,name=leader,proto3"`
-		Value  []byte     `protobuf:"bytes,2,opt,name=value,proto3"`
-	}
-	leaderKey struct {
-		message
-		Name  []byte `protobuf:"bytes,1,opt,name=name,proto3"`
-		Key   []byte `protobuf:"bytes,2,opt,name=key,proto3"`
-		Rev   int64  `protobuf:"varint,3,opt,name=rev,proto3"`
-		Lease int64  `protobuf:"varint,4,opt,name=lease,proto3"`
-	}
-	lockResponse struct { // without Key, also the response of Unlock, Proclaim and Resign
-		message
-		Header *pb.ResponseHeader `protobuf:"bytes,1,opt,name=header,proto3"`
-		Key    []byte             `protobuf:"bytes,2,opt,name=key,proto3"`
-	}
-	campaignResponse struct {
-		message
-		Header *pb.ResponseHeader `protobuf:"bytes,1,opt,name=header,proto3"`
-		Leader *leaderKey         `protobuf:"bytes,2,opt,name=leader,proto3"`
-	}
-	leaderResponse struct {
-		message
-		Header *pb.ResponseHeader `protobuf:"bytes,1,opt,name=header,proto3"`
-		Kv     *mvccpb.KeyValue   `protobuf:"bytes,2,opt,name=kv,proto3"`
-	}
-)
-
-// message makes a struct a protoadapt.MessageV1. Its methods are never called.
-type message struct{}
-
-func (message) Reset()         {}
-func (message) String() string { return "" }
-func (message) ProtoMessage()  {}
-
-var lockService = grpc.ServiceDesc{
-	ServiceName: "v3lockpb.Lock",
-	HandlerType: (*any)(nil),
-	Methods: []grpc.MethodDesc{
-		unaryMethod("Lock", (*Server).lock),
-		unaryMethod("Unlock", (*Server).unlock),
-	},
-}
-
-var electionService = grpc.ServiceDesc{
-	ServiceName: "v3electionpb.Election",
-	HandlerType: (*any)(nil),
-	Methods: []grpc.MethodDesc{
-		unaryMethod("Campaign", (*Server).campaign),
-		unaryMethod("Proclaim", (*Server).proclaim),
-		unaryMethod("Leader", (*Server).leader),
-		unaryMethod("Resign", (*Server).resign),
-	},
-	Streams: []grpc.StreamDesc{{StreamName: "Observe", ServerStreams: true, Handler: observe}},
-}
-
 // waitingMethods have no time limit.
-var waitingMethods = []string{"/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign"}
+var waitingMethods = []string{v3lockpb.Lock_Lock_FullMethodName, v3electionpb.Election_Campaign_FullMethodName}
 
-func unaryMethod[Req any, Res protoadapt.MessageV1](name string, f func(*Server, context.Context, *Req) (Res, error)) grpc.MethodDesc {
-	handler := func(s any, ctx context.Context, decode func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
-		r := new(Req)
-		if err := decode(protoadapt.MessageV2Of(any(r).(protoadapt.MessageV1))); err != nil {
-			return nil, err
-		}
-		run := func(ctx context.Context, _ any) (any, error) {
-			res, err := f(s.(*Server), ctx, r)
-			return protoadapt.MessageV2Of(res), err
-		}
-		if intercept != nil {
-			method, _ := grpc.Method(ctx)
-			return intercept(ctx, r, &grpc.UnaryServerInfo{FullMethod: method}, run)
-		}
-		return run(ctx, r)
-	}
-	return grpc.MethodDesc{MethodName: name, Handler: handler}
-}
-
-func (s *Server) lock(ctx context.Context, r *nameRequest) (*lockResponse, error) {
-	won, err := s.campaign(ctx, &nameRequest{Name: r.Name, Lease: r.Lease})
+// Lock waits until the caller's key is the oldest.
+func (s *Server) Lock(ctx context.Context, r *v3lockpb.LockRequest) (*v3lockpb.LockResponse, error) {
+	won, err := s.Campaign(ctx, &v3electionpb.CampaignRequest{Name: r.Name, Lease: r.Lease})
 	if err != nil {
 		return nil, err
 	}
-	return &lockResponse{Header: won.Header, Key: won.Leader.Key}, nil
+	return &v3lockpb.LockResponse{Header: won.Header, Key: won.Leader.Key}, nil
 }
 
-func (s *Server) unlock(ctx context.Context, r *unlockRequest) (*lockResponse, error) {
+// Unlock deletes the key of a lock.
+func (s *Server) Unlock(ctx context.Context, r *v3lockpb.UnlockRequest) (*v3lockpb.UnlockResponse, error) {
 	res, err := s.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: r.Key})
-	return &lockResponse{Header: res.GetHeader()}, err
+	return &v3lockpb.UnlockResponse{Header: res.GetHeader()}, err
 }
 
 // candidates returns the request for the first keys of an election in the order of creation.
@@ -132,7 +45,7 @@ func candidates(name []byte, order pb.RangeRequest_SortOrder, limit int64) *pb.R
 	}
 }
 
-func putOp(l *leaderKey, value []byte) *pb.RequestOp {
+func putOp(l *v3electionpb.LeaderKey, value []byte) *pb.RequestOp {
 	put := &pb.PutRequest{Key: l.Key, Value: value, Lease: l.Lease}
 	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
 }
@@ -155,7 +68,7 @@ func (s *Server) whileServing(ctx context.Context) (context.Context, context.Can
 var errNoLeaderField = status.Error(codes.Unknown, `"leader" field must be provided`)
 
 // asLeader executes op if the key of l has existed since its campaign.
-func (s *Server) asLeader(ctx context.Context, l *leaderKey, op *pb.RequestOp) (*pb.TxnResponse, error) {
+func (s *Server) asLeader(ctx context.Context, l *v3electionpb.LeaderKey, op *pb.RequestOp) (*pb.TxnResponse, error) {
 	created := &pb.Compare{
 		Key:         l.Key,
 		Target:      pb.Compare_CREATE,
@@ -164,7 +77,8 @@ func (s *Server) asLeader(ctx context.Context, l *leaderKey, op *pb.RequestOp) (
 	return s.Txn(ctx, &pb.TxnRequest{Compare: []*pb.Compare{created}, Success: []*pb.RequestOp{op}})
 }
 
-func (s *Server) proclaim(ctx context.Context, r *leaderRequest) (*lockResponse, error) {
+// Proclaim changes the leader's value.
+func (s *Server) Proclaim(ctx context.Context, r *v3electionpb.ProclaimRequest) (*v3electionpb.ProclaimResponse, error) {
 	if r.Leader == nil {
 		return nil, errNoLeaderField
 	}
@@ -172,18 +86,20 @@ func (s *Server) proclaim(ctx context.Context, r *leaderRequest) (*lockResponse,
 	if err == nil && !res.Succeeded {
 		err = status.Error(codes.Unknown, "election: not leader")
 	}
-	return &lockResponse{Header: res.GetHeader()}, err
+	return &v3electionpb.ProclaimResponse{Header: res.GetHeader()}, err
 }
 
-func (s *Server) resign(ctx context.Context, r *leaderRequest) (*lockResponse, error) {
+// Resign deletes the leader's key.
+func (s *Server) Resign(ctx context.Context, r *v3electionpb.ResignRequest) (*v3electionpb.ResignResponse, error) {
 	if r.Leader == nil {
 		return nil, errNoLeaderField
 	}
 	res, err := s.asLeader(ctx, r.Leader, deleteOp(r.Leader.Key))
-	return &lockResponse{Header: res.GetHeader()}, err
+	return &v3electionpb.ResignResponse{Header: res.GetHeader()}, err
 }
 
-func (s *Server) leader(ctx context.Context, r *nameRequest) (*leaderResponse, error) {
+// Leader returns the oldest key of an election.
+func (s *Server) Leader(ctx context.Context, r *v3electionpb.LeaderRequest) (*v3electionpb.LeaderResponse, error) {
 	res, err := s.Range(ctx, candidates(r.Name, pb.RangeRequest_ASCEND, 1))
 	if err != nil {
 		return nil, err
@@ -191,16 +107,11 @@ func (s *Server) leader(ctx context.Context, r *nameRequest) (*leaderResponse, e
 	if len(res.Kvs) == 0 {
 		return nil, status.Error(codes.Unknown, "election: no leader")
 	}
-	return &leaderResponse{Header: res.Header, Kv: res.Kvs[0]}, nil
+	return &v3electionpb.LeaderResponse{Header: res.Header, Kv: res.Kvs[0]}, nil
 }
 
-// observe sends the current leader, and then each new leader or value. It counts as a watch.
-func observe(server any, st grpc.ServerStream) error {
-	s := server.(*Server)
-	r := new(nameRequest)
-	if err := st.RecvMsg(protoadapt.MessageV2Of(r)); err != nil {
-		return err
-	}
+// Observe sends the current leader, and then each new leader or value. It counts as a watch.
+func (s *Server) Observe(r *v3electionpb.LeaderRequest, st v3electionpb.Election_ObserveServer) error {
 	ctx, cancel := s.whileServing(quota.WithReservation(st.Context(), nil)) // keep no memory while waiting
 	defer cancel()
 	identity := s.gate.Permit(ctx).Identity()
@@ -216,8 +127,8 @@ func observe(server any, st grpc.ServerStream) error {
 			return err
 		}
 		if len(res.Kvs) > 0 && res.Kvs[0].ModRevision != sent {
-			leader := &leaderResponse{Header: res.Header, Kv: res.Kvs[0]}
-			if err := st.SendMsg(protoadapt.MessageV2Of(leader)); err != nil {
+			leader := &v3electionpb.LeaderResponse{Header: res.Header, Kv: res.Kvs[0]}
+			if err := st.Send(leader); err != nil {
 				return err
 			}
 			sent = leader.Kv.ModRevision

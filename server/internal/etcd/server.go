@@ -29,6 +29,8 @@ import (
 	"github.com/doozer-store/doozer/consensus"
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/etcdapi/rpctypes"
+	"github.com/doozer-store/doozer/internal/etcdapi/v3electionpb"
+	"github.com/doozer-store/doozer/internal/etcdapi/v3lockpb"
 	"github.com/doozer-store/doozer/server/gate"
 	"github.com/doozer-store/doozer/server/internal/freshness"
 	"github.com/doozer-store/doozer/server/quota"
@@ -72,6 +74,8 @@ type Server struct {
 	pb.UnimplementedClusterServer
 	pb.UnimplementedMaintenanceServer
 	pb.UnimplementedAuthServer
+	v3lockpb.UnimplementedLockServer
+	v3electionpb.UnimplementedElectionServer
 
 	cfg    Config
 	db     *client.Client
@@ -108,8 +112,8 @@ var services = []*grpc.ServiceDesc{
 	&pb.Cluster_ServiceDesc,
 	&pb.Maintenance_ServiceDesc,
 	&pb.Auth_ServiceDesc,
-	&lockService,
-	&electionService,
+	&v3lockpb.Lock_ServiceDesc,
+	&v3electionpb.Election_ServiceDesc,
 }
 
 // openMethods need no credentials. Probes have none, and clients such as Patroni look for the
