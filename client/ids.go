@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -24,8 +25,8 @@ type lease struct {
 	// Invariant: low <= next <= low+window.
 	next, low uint64
 	done      []bool
-	// room is closed and replaced when a number becomes free after all were in use.
-	room chan struct{}
+	// room is notified when a number becomes free after all were in use.
+	room sleep.Broadcast
 }
 
 // ids assigns ids to writes. It registers a client id before the first write, and
@@ -61,7 +62,7 @@ func (d *ids) acquire(ctx context.Context, k *call) error {
 		var err error
 		switch {
 		case l != nil:
-			room := l.room
+			room := l.room.Next()
 			d.mu.Unlock()
 			err = d.waitRoom(ctx, k, l, room)
 		case d.registering != nil:
@@ -82,7 +83,7 @@ func (d *ids) acquire(ctx context.Context, k *call) error {
 // waitRoom waits until l has a free number. After windowWait, it makes further
 // writes use a new client id, so that a single hanging write can't block all
 // others.
-func (d *ids) waitRoom(ctx context.Context, k *call, l *lease, room chan struct{}) error {
+func (d *ids) waitRoom(ctx context.Context, k *call, l *lease, room <-chan struct{}) error {
 	soon := time.Now().Add(windowWait)
 	if k.Deadline.Before(soon) {
 		soon = k.Deadline
@@ -108,7 +109,6 @@ func (d *ids) renew(ctx context.Context, deadline time.Time) error {
 	window := uint64(res.GetWindow())
 	d.cur = &lease{
 		client: res.GetClient(), timeline: begun, window: window, next: 1, low: 1,
-		room: make(chan struct{}),
 	}
 	return nil
 }
@@ -139,8 +139,7 @@ func (d *ids) release(k *call) {
 		l.low++
 	}
 	if full {
-		close(l.room)
-		l.room = make(chan struct{})
+		l.room.Notify()
 	}
 }
 

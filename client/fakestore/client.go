@@ -58,9 +58,9 @@ type Client struct {
 	fault func(op, path string) Fault
 	cut   chan struct{} // closed by Heal; nil unless the client is cut off
 	// epoch is the latest epoch of the store that the client has seen. restored is
-	// closed and replaced when it rises.
+	// notified when it rises.
 	epoch    uint64
-	restored chan struct{}
+	restored sleep.Broadcast
 	// late counts the late writes that are not applied yet, and applied is signaled
 	// when it falls. A WaitGroup would forbid a new write during WaitLate.
 	late    int
@@ -71,7 +71,7 @@ type Client struct {
 func (s *Store) Client() *Client {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := &Client{s: s, author: fmt.Sprintf("client%d:0", len(s.clients)+1), epoch: s.tree.Config().Epoch, restored: make(chan struct{})}
+	c := &Client{s: s, author: fmt.Sprintf("client%d:0", len(s.clients)+1), epoch: s.tree.Config().Epoch}
 	c.applied.L = &c.mu
 	s.clients = append(s.clients, c)
 	return c

@@ -303,7 +303,7 @@ func (s *Store) epoch() uint64 {
 func (c *Client) Restored() <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.restored
+	return c.restored.Next()
 }
 
 // observeEpoch records the store's epoch, unless the client is cut off.
@@ -312,8 +312,7 @@ func (c *Client) observeEpoch(epoch uint64) {
 	defer c.mu.Unlock()
 	if c.cut == nil && epoch > c.epoch {
 		c.epoch = epoch
-		close(c.restored)
-		c.restored = make(chan struct{})
+		c.restored.Notify()
 	}
 }
 

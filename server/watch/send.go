@@ -107,8 +107,7 @@ func (t *watchSet) popWork(now time.Time) ([]message, []*watcher) {
 	t.spareReady = nil
 	if t.bytes > 0 {
 		t.bytes = 0
-		close(t.room)
-		t.room = make(chan struct{})
+		t.room.Notify()
 	}
 	if !now.IsZero() {
 		for _, m := range t.open {

@@ -45,11 +45,11 @@ type watchSet struct {
 	open map[uint64]*watcher
 	// ready contains the live watches that may have events.
 	ready []*watcher
-	// outbox has messages from other goroutines. room is closed when the sender
+	// outbox has messages from other goroutines. room is notified when the sender
 	// empties outbox.
 	outbox []message
 	bytes  int
-	room   chan struct{}
+	room   sleep.Broadcast
 	// minInterval is the shortest interval between progress marks of any watch.
 	minInterval time.Duration
 	// receiveDone means that no more requests will arrive. err is the reason if it
@@ -117,7 +117,7 @@ func (h *Hub) Watches(stream grpc.BidiStreamingServer[doozerpb.WatchesRequest, d
 func (h *Hub) newSet(stream grpc.ServerStream, who access.Caller) *watchSet {
 	t := &watchSet{
 		hub: h, who: who, stream: stream, wake: make(chan struct{}, 1),
-		open: map[uint64]*watcher{}, room: make(chan struct{}), minInterval: h.Limits.WatchProgress,
+		open: map[uint64]*watcher{}, minInterval: h.Limits.WatchProgress,
 		turns: make(chan struct{}, maxTurns), reserved: quota.ReservationOf(stream.Context()),
 	}
 	t.ctx, t.cancel = context.WithCancel(stream.Context())
@@ -301,7 +301,7 @@ func (t *watchSet) lockForMessage(ctx context.Context) error {
 		if t.bytes < outboxBytes || t.manual {
 			return nil
 		}
-		room := t.room
+		room := t.room.Next()
 		t.mu.Unlock()
 		select {
 		case <-room:
