@@ -80,7 +80,8 @@ type Command struct {
 	Conds           []Condition
 	Ops             []Op
 	Config          *Config // only for Configure
-	// UseReserve lets a write grow a full store by its reserve. It needs level 3.
+	// UseReserve lets a write grow a full store by its reserve. It needs level 3,
+	// and has nothing to do with Config.Reserve.
 	UseReserve bool
 }
 

@@ -174,7 +174,7 @@ func (l *Lock) Set(ctx context.Context, path string, value []byte) (int64, error
 // Txn executes a transaction. If the lock was lost, Txn changes nothing and returns
 // an error that wraps session.ErrLost. If a condition of t failed, the error wraps
 // a *client.RevMismatchError, whose Index refers to t.If. Txn adds the lock's own
-// condition, which counts towards the limit of 128 conditions.
+// condition, which counts towards the limit on conditions.
 func (l *Lock) Txn(ctx context.Context, t client.Txn) (int64, error) {
 	rev, err := l.place.Txn(ctx, t)
 	return rev, l.wrap(err)
