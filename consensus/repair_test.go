@@ -90,6 +90,8 @@ func TestQuietCheckpoint(t *testing.T) {
 			ID: 1, State: Bootstrap([]uint64{1}), Log: &memLog{}, Transport: wire{newNetwork(1), 1}, Tick: time.Second,
 			Wall: func() int64 { return 1 }, Hooks: Hooks{Checkpoint: func(time.Duration, error) { checkpoints.Add(1) }},
 		}
+		var lowOnSpace atomic.Bool
+		cfg.Hooks.LowOnSpace = lowOnSpace.Load
 		cfg.Machine = newMachine(cfg.State)
 		n, err := Open(cfg)
 		if err != nil {
@@ -112,5 +114,9 @@ func TestQuietCheckpoint(t *testing.T) {
 		period("few writes", 1, 1)
 		period("idle", 0, 1)
 		period("one more write", 1, 2)
+		lowOnSpace.Store(true)
+		period("low on space", 1, 2)
+		lowOnSpace.Store(false)
+		period("enough space again", 0, 3)
 	})
 }

@@ -97,6 +97,7 @@ func TestNext(t *testing.T) {
 
 		{"dead voter, no standby", "a b c!", 3, "", "start a new node", nil},
 		{"dead voter, standby", "a b c! | d+", 3, "promote4 demote3", "does not respond", nil},
+		{"stuck voter, no standby", "a b c", 3, "", "c stores no writes", func(v *View) { v.Nodes[2].Stuck = time.Hour }},
 		{"silent for a moment", "a b c? | d+", 3, "", "after 5m0s of silence", nil},
 		{"dead voter, standby lags", "a b c! | d", 3, "", "when d has kept up", nil},
 		{"dead voter, dead standby", "a b c! | d!", 3, "", "no standby can replace it", nil},

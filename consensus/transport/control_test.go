@@ -1,6 +1,8 @@
 package transport
 
 import (
+	"context"
+	"errors"
 	"net"
 	"slices"
 	"testing"
@@ -65,20 +67,26 @@ func TestThinLink(t *testing.T) {
 	})
 }
 
+// startOlder starts a transport without the Mesh service.
+func startOlder(t *testing.T, c Config) {
+	t.Helper()
+	old, err := New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = old.Close() })
+	old.server = grpc.NewServer(old.serverOptions()...)
+	peerpb.RegisterPeerServer(old.server, &peerServer{t: old})
+	old.Start()
+}
+
 // A peer without the Mesh service gets all messages on one lane, and is on no route.
 func TestOlderPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ls := []net.Listener{network.Listen(), network.Listen()}
 		addrs := []string{ls[0].Addr().String(), ls[1].Addr().String()}
 		r1, r2 := newRecorder(), newRecorder()
-		old, err := New(config(2, ls[1], r2, addrs))
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer old.Close()
-		old.server = grpc.NewServer(old.serverOptions()...)
-		peerpb.RegisterPeerServer(old.server, &peerServer{t: old})
-		old.Start()
+		startOlder(t, config(2, ls[1], r2, addrs))
 		tr := start(t, config(1, ls[0], r1, addrs))
 		r1.waitConn(t, "up 2")
 
@@ -92,6 +100,78 @@ func TestOlderPeer(t *testing.T) {
 		if n, routes := tr.Forwarding(2), tr.routes(); n != 0 || len(routes) > 0 {
 			t.Errorf("Forwarding = %d, routes = %v; want 0 and none", n, routes)
 		}
+		if n := tr.link(2).openSession().bytesToConfirm([][]byte{make([]byte, confirmBytes)}); n != 0 {
+			t.Errorf("the session waits for a confirmation of %d bytes", n)
+		}
+		if s, options := tr.link(2).besideSession(); s != nil || options.ping != clientPing {
+			t.Errorf("a snapshot relies on a session without pings, and pings every %v", options.ping)
+		}
+	})
+}
+
+// An older peer could not open a tunnel for its responses, so it gets none either.
+func TestNoTunnelToOlderPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ls := []net.Listener{network.Listen(), network.Listen(), network.Listen()}
+		addrs := []string{ls[0].Addr().String(), ls[1].Addr().String(), ls[2].Addr().String()}
+		r1, r2 := newRecorder(), newRecorder()
+		tr := start(t, config(1, ls[0], r1, addrs))
+		start(t, config(2, ls[1], r2, addrs))
+		startOlder(t, config(3, ls[2], newRecorder(), addrs))
+		r1.waitConn(t, "up 2")
+		r2.waitConn(t, "up 3")
+		if _, err := tr.link(3).newSession(t.Context(), route{2}, time.Second); !errors.Is(err, errNoMesh) {
+			t.Errorf("a session through a relay: %v, want %v", err, errNoMesh)
+		}
+	})
+}
+
+// The peer's process answers the pings of grpc, but it reads no messages.
+func TestPeerStopsReading(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		block := make(chan struct{})
+		defer close(block)
+		ns := nodes(t, 2, func(c *Config) { c.Handler.(*recorder).block = block })
+		began := time.Now()
+		ns[0].Send([]*raftpb.Message{message(raftpb.MsgHeartbeat, 1, 2, 1, 0)})
+		s := ns[0].link(2).openSession()
+		limits := ns[0].c.Limits
+		select {
+		case <-s.ctx.Done():
+		case <-time.After(limits.Ping + limits.Silence + pingInterval):
+		}
+		if err := context.Cause(s.ctx); err != errSilent {
+			t.Errorf("after %v the session has ended with %v, want %v", time.Since(began), err, errSilent)
+		}
+	})
+}
+
+// Scouts and peers learn at once that a session has become silent, and that it works again.
+func TestSilenceChangesTheRoutes(t *testing.T) {
+	tr := &Transport{}
+	s := &session{l: &link{t: tr}}
+	ping := func() { s.recordPing() }
+	for i, step := range []struct {
+		do      func()
+		changes bool
+	}{{ping, false}, {s.recordAnswer, false}, {ping, false}, {ping, true}, {ping, false}, {s.recordAnswer, true}} {
+		next := tr.routesChanged.Next()
+		step.do()
+		if changed := tr.routesChanged.Next() != next; changed != step.changes {
+			t.Errorf("step %d: changed = %v, want %v", i, changed, step.changes)
+		}
+	}
+}
+
+// The control lane of a removed peer ends first, while the main lane still has messages.
+func TestDrainOnThinLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ns := nodesAt(t, []net.Listener{network.Listen(), thinListener{network.Listen()}}, func(c *Config) {
+			c.Limits.Handshake = hangLimit
+		})
+		ns[0].Send([]*raftpb.Message{message(raftpb.MsgApp, 1, 2, 1, 200_000)})
+		ns[0].RemovePeer(2)
+		ns[1].wait(t, "the last message", func() bool { return len(ns[1].msgs) == 1 })
 	})
 }
 

@@ -171,6 +171,16 @@ func TestWantedRoutes(t *testing.T) {
 	}
 }
 
+// link.run dials the direct route itself, unless it uses a tunnel.
+func TestDirectScoutOnlyLeavesTunnels(t *testing.T) {
+	silent := &session{unanswered: silentPings}
+	for s, want := range map[*session]int{nil: 0, {}: 0, silent: 0, {via: route{2}}: 1} {
+		if got := (&link{session: s}).wantedDirect(); len(got) != want {
+			t.Errorf("with the session %+v, routes %v are wanted", s, got)
+		}
+	}
+}
+
 // The snapshot is the only data on the link. After it has stalled, the next one takes the
 // relay, and stays there although the link is repaired.
 func TestSnapshotOnBadLink(t *testing.T) {

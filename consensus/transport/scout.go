@@ -24,12 +24,7 @@ func (l *link) wantedDirect() []route {
 }
 
 // wantedDetours returns the detours that are wanted.
-func (l *link) wantedDetours() []route {
-	if s, _ := l.working(); s != nil && s.via.direct() {
-		return nil
-	}
-	return l.wanted(l.t.detours(l.id))
-}
+func (l *link) wantedDetours() []route { return l.wanted(l.t.detours(l.id)) }
 
 // wanted selects the routes that the link would change to, in the order to try
 // them. If no session works, any route will do, but those that are held down come last.

@@ -2,10 +2,12 @@ package transport
 
 import (
 	"errors"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -63,4 +65,25 @@ func TestClockReading(t *testing.T) {
 			t.Errorf("read %v after the request, tolerance %v", r.at.Sub(sent), r.tolerance)
 		}
 	})
+}
+
+func TestPortThatDoesNotAnswer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mute := network.Listen()
+		defer mute.Close()
+		n := nodes(t, 1, nil)[0]
+		l := newLink(n.Transport, 2, mute.Addr().String())
+		if _, err := l.newSession(t.Context(), nil, time.Second); !errors.Is(err, errNoAnswer) {
+			t.Errorf("newSession: %v, want %v", err, errNoAnswer)
+		}
+	})
+}
+
+func TestDefaultDial(t *testing.T) {
+	ls := []net.Listener{loopback.Listen(t), loopback.Listen(t)}
+	ns := nodesAt(t, ls, func(c *Config) { c.Dial = nil })
+	wantRoute(t, ns[0], 2)
+	if via, ok := ns[0].Route(3); ok {
+		t.Errorf("Route = %v for a stranger, want none", via)
+	}
 }

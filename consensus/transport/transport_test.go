@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"os"
 	"os/exec"
@@ -22,6 +23,7 @@ import (
 	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -160,7 +162,10 @@ func TestPeerNotTaken(t *testing.T) {
 			t1.Send([]*raftpb.Message{message(raftpb.MsgApp, 1, 2, tries, 1)})
 			return errors.New("it is another node")
 		}
-		t1 = start(t, config(1, ls[0], r1, addrs))
+		var log output.Buffer
+		c := config(1, ls[0], r1, addrs)
+		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+		t1 = start(t, c)
 		close(started)
 		start(t, config(2, ls[1], r2, addrs))
 		r1.waitConn(t, "up 2")
@@ -168,6 +173,9 @@ func TestPeerNotTaken(t *testing.T) {
 		r2.wait(t, "a message", func() bool { return len(r2.msgs) > 0 })
 		if got := r2.received(); len(got) != 1 || got[0].GetIndex() != 9 || tries != 4 {
 			t.Errorf("after %d attempts, the peer received %v", tries, got)
+		}
+		if n := strings.Count(log.String(), "it is another node"); n != 1 {
+			t.Errorf("the reason was logged %d times, want once", n)
 		}
 	})
 }

@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"context"
 	"io"
+	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -18,6 +20,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -148,5 +151,36 @@ func TestRemovalEndsTunnels(t *testing.T) {
 		ns[1].RemovePeer(3)
 		ns[0].waitConn(t, "down 3")
 		ns[2].waitConn(t, "down 1")
+	})
+}
+
+func TestDetoursBeginWithDirectLinks(t *testing.T) {
+	tr := &Transport{c: Config{ID: 1}}
+	tr.links.Store(&map[uint64]*link{
+		2: {session: &session{routes: routeTable{5: {4}}}},
+		3: {session: &session{via: route{2}, routes: routeTable{5: nil}}},
+		4: {session: &session{routes: routeTable{2: nil}}},
+		5: {},
+	})
+	if got, want := tr.detours(5), []route{{2, 4}}; !slices.EqualFunc(got, want, slices.Equal) {
+		t.Errorf("detours = %v, want %v", got, want)
+	}
+}
+
+func TestOnlyDetoursAreWarnings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log output.Buffer
+		nodes(t, 3, func(c *Config) {
+			chain(c)
+			if c.ID == 1 {
+				c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			}
+		})
+		synctest.Wait()
+		for _, want := range []string{`INFO msg="peer up" peer=2`, `WARN msg="peer reached only through other nodes" peer=3`} {
+			if !strings.Contains(log.String(), want) {
+				t.Errorf("the log lacks %s:\n%s", want, log.String())
+			}
+		}
 	})
 }
