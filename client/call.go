@@ -129,7 +129,7 @@ func (c *Client) attempts(ctx context.Context, k *call, decode func([]byte) erro
 func (c *Client) attempt(ctx context.Context, k *call, l *route.Link, decode func([]byte) error, now time.Time) (verdict, error) {
 	k.attempts++
 	k.link = l
-	if k.lease != nil && k.lease.timeline.Compare(pipe.Timeline(l.Timeline.Load())) != 0 {
+	if k.lease != nil && k.lease.timeline.Compare(l.Timeline()) != 0 {
 		return decideExpired(true, k.unknown), fmt.Errorf("%w: the store was restored from a backup", ErrClientExpired)
 	}
 	res := c.router.RoundTrip(ctx, l, &k.Call, now)

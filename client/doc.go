@@ -95,7 +95,7 @@
 // These times begin again whenever a transfer has moved another 4 KiB, so only its
 // deadline limits a call on a slow link. If the heartbeat of a session waits behind such
 // a transfer, the client sends it on a second connection too. If a call is overdue at a
-// follower that has fallen behind, the client sends it to the leader too.
+// node that has fallen behind, the client sends it to the leader too.
 //
 // Pauses between attempts double up to a limit, and are shortened by a random part of
 // up to half. The limit is 0.1 seconds for a call, 0.5 for the search for a node, 1 for

@@ -207,7 +207,7 @@ func errorOf(e *doozerpb.Error) error {
 func responseError(e *doozerpb.Error, k *call, l *route.Link) error {
 	err := errorOf(e)
 	switch {
-	case e.GetCode() == doozerpb.Code_NO_QUORUM && l.Age.Load() > 0:
+	case e.GetCode() == doozerpb.Code_NO_QUORUM && l.Status().Age > 0:
 		return noMajorityError(l)
 	case k.Verb == pipe.VerbTxn && e.GetPath() != "":
 		return &TxnError{Index: int(e.GetIndex()), Op: e.GetOp(), Path: e.GetPath(), Err: err}
@@ -219,21 +219,21 @@ func responseError(e *doozerpb.Error, k *call, l *route.Link) error {
 
 // noMajorityError returns ErrNoQuorum with the details that l's node reported.
 func noMajorityError(l *route.Link) error {
-	age := time.Duration(l.Age.Load()) * time.Millisecond
+	age := l.Status().Age
 	if age > time.Second {
 		age = age.Round(100 * time.Millisecond)
 	}
-	return fmt.Errorf("%w: node %d (%s) was last in touch with a majority %v ago", ErrNoQuorum, l.NodeID.Load(), l.Node.Addr, age)
+	return fmt.Errorf("%w: node %d (%s) was last in touch with a majority %v ago", ErrNoQuorum, l.Status().ID, l.Node.Addr, age)
 }
 
 // noReplyError returns the error of an attempt that got no response from l's node
 // in time. If the node has no leader, the error gives that as the reason, because
 // the node then waits for a leader until the call's deadline.
 func noReplyError(l *route.Link) error {
-	if l.Stale() {
+	if l.Status().Stale() {
 		return noMajorityError(l)
 	}
-	return fmt.Errorf("node %d (%s) has not responded", l.NodeID.Load(), l.Node.Addr)
+	return fmt.Errorf("node %d (%s) has not responded", l.Status().ID, l.Node.Addr)
 }
 
 // streamError returns the error of an attempt whose stream broke.
@@ -241,7 +241,7 @@ func streamError(l *route.Link, cause error) error {
 	if route.Denied(cause) {
 		return fmt.Errorf("%w: %s: %s", ErrDenied, l.Node.Addr, route.StreamText(cause))
 	}
-	return fmt.Errorf("lost node %d (%s): %s", l.NodeID.Load(), l.Node.Addr, route.StreamText(cause))
+	return fmt.Errorf("lost node %d (%s): %s", l.Status().ID, l.Node.Addr, route.StreamText(cause))
 }
 
 // timelineError stops a watch stream whose timeline has changed. rev is the store's

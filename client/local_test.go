@@ -28,7 +28,7 @@ func TestServedIsTheAnswer(t *testing.T) {
 		c.nodes[1].age.Store(700)
 		cl := openTarget(t, c.target(1), WithTargetFirst())
 		rev := mustSet(t, cl, "/x", "1")
-		poll.Until(t, "calls go to the leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 1 })
+		poll.Until(t, "calls go to the leader", func() bool { return cl.router.Choose(false).Status().ID == 1 })
 		var got []Header
 		served := Served(func(h Header) { got = append(got, h) })
 		ctx := t.Context()
@@ -95,10 +95,10 @@ func TestTargetFirst(t *testing.T) {
 		c := newCluster(t, 3)
 		cl := openTarget(t, c.target(2), WithTargetFirst())
 		mustSet(t, cl, "/x", "1")
-		poll.Until(t, "calls go to the leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 1 })
+		poll.Until(t, "calls go to the leader", func() bool { return cl.router.Choose(false).Status().ID == 1 })
 		c.set(func() { c.leader = 2 })
 		mustSet(t, cl, "/x", "2")
-		poll.Until(t, "calls go to the next leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 2 })
+		poll.Until(t, "calls go to the next leader", func() bool { return cl.router.Choose(false).Status().ID == 2 })
 		for range 100 {
 			if id := servedBy(t, cl); id != 3 {
 				t.Fatalf("node %d responds", id)
@@ -113,7 +113,7 @@ func TestTargetFirst(t *testing.T) {
 		poll.Until(t, "local reads return to the target", func() bool { return servedBy(t, cl) == 3 })
 		c.set(func() { c.leader = 3 })
 		mustSet(t, cl, "/x", "3")
-		poll.Until(t, "calls go to the target", func() bool { return cl.router.Choose(false).NodeID.Load() == 3 })
+		poll.Until(t, "calls go to the target", func() bool { return cl.router.Choose(false).Status().ID == 3 })
 		if id := servedBy(t, cl); id != 3 {
 			t.Errorf("node %d responds", id)
 		}
@@ -135,7 +135,7 @@ func TestTargetFirstOldState(t *testing.T) {
 			}
 		}
 		mustSet(t, cl, "/x", "2")
-		poll.Until(t, "writes leave", func() bool { l := cl.router.Choose(false); return l != nil && l.NodeID.Load() != 3 })
+		poll.Until(t, "writes leave", func() bool { l := cl.router.Choose(false); return l != nil && l.Status().ID != 3 })
 		if id := servedBy(t, cl); id != 3 {
 			t.Errorf("node %d responds", id)
 		}
@@ -148,7 +148,7 @@ func TestTargetFirstStreams(t *testing.T) {
 		c := newCluster(t, 3)
 		cl := openTarget(t, c.target(2), WithTargetFirst())
 		mustSet(t, cl, "/x", "1")
-		poll.Until(t, "calls go to the leader", func() bool { return cl.router.Choose(false).NodeID.Load() == 1 })
+		poll.Until(t, "calls go to the leader", func() bool { return cl.router.Choose(false).Status().ID == 1 })
 		target := c.nodes[2].addr()
 		conn, err := cl.router.Stream(nil)
 		if err != nil || conn.Node.Addr != target {

@@ -30,11 +30,13 @@ const (
 	// NotQueued: the deadline passed or the context was canceled before the request
 	// was queued for the stream.
 	NotQueued
+	// Pending: the attempt is not over. The call is registered with the pipe.
+	Pending
 )
 
 // Call is one request and the result of its last attempt. The caller owns it. While
 // the call is registered with a pipe, the pipe's mutex guards the fields below
-// "pipe". After done was signaled, the caller owns them again.
+// "pipe". After the final outcome, the caller owns them again.
 type Call struct {
 	Verb Verb
 	Path string
@@ -44,6 +46,10 @@ type Call struct {
 	Deadline time.Time
 	// Delay is the time for which the node may hold the request on purpose.
 	Delay time.Duration
+	// Patience is the time after which a response that is due is late. Zero means never.
+	Patience time.Duration
+	// Urgent marks a small request that a full or draining pipe accepts too.
+	Urgent bool
 	// ID is the id of a write. It is zero until an id is assigned.
 	ID WriteID
 	// msg is the encoded request without its WriteID. For Get and Set, it also
@@ -52,13 +58,13 @@ type Call struct {
 	msg, value []byte
 
 	// pipe: the pipe's mutex guards these fields while the call is registered.
-	tag     uint64
-	chunk   uint64
-	size    int
-	outcome Outcome
-	head    []byte // the header of the message that contained reply
-	reply   []byte
-	done    chan struct{}
+	tag   uint64
+	chunk uint64
+	size  int
+	alarm time.Time // when the call is late, and after that its deadline
+	head  []byte    // the header of the message that contained reply
+	reply []byte
+	done  chan Outcome // has room for Pending and the final outcome
 	// Timeline is the timeline of the node that responded.
 	Timeline Timeline
 	// Cause is the reason for Unsent, Broken and NotQueued.
@@ -80,12 +86,17 @@ func (k *Call) Reset() {
 }
 
 // Copy returns a call with the same request and id, for another pipe. It shares k's
-// buffers. k must not be registered with a pipe.
+// buffers, and is never late. k may be pending.
 func (k *Call) Copy() *Call {
-	c := *k
-	c.done = nil
-	return &c
+	return &Call{
+		Verb: k.Verb, Path: k.Path, Local: k.Local, Deadline: k.Deadline, Delay: k.Delay,
+		Urgent: k.Urgent, ID: k.ID, msg: k.msg, value: k.value,
+	}
 }
+
+// Done returns the channel on which a pending call receives its outcome. A call that is
+// late first receives Pending.
+func (k *Call) Done() <-chan Outcome { return k.done }
 
 // TakeReply gives k the response that its copy has received.
 func (k *Call) TakeReply(from *Call) {

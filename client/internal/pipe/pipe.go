@@ -23,9 +23,8 @@ import (
 var (
 	ErrSilent  = errors.New("it stopped responding")
 	ErrDrained = errors.New("calls moved to another node")
-	// errFull and errSuperseded fail a call. They don't close a pipe.
-	errFull       = fmt.Errorf("%d calls are in flight", maxCalls)
-	errSuperseded = errors.New("it is no longer the leader and has not responded")
+	// errFull fails a call. It doesn't close a pipe.
+	errFull = fmt.Errorf("%d calls are in flight", maxCalls)
 )
 
 // Pipe is one Do stream to one node. It has two goroutines, send and receive. They stop
@@ -45,18 +44,17 @@ type Pipe struct {
 	// OnClose is called with mu held, before any call or Usable shows that the pipe
 	// closes. So it can discard the connection before a new pipe uses it.
 	OnClose func(error)
-	// OnDown is called after the pipe has closed, or the node has announced its
-	// shutdown.
-	OnDown func()
+	// OnGoingAway is called when the node announces its shutdown.
+	OnGoingAway func()
 
 	// gone is closed when the pipe has closed.
 	gone chan struct{}
 
-	// Fields of the latest header.
-	NodeID, Leader, Timeline, Age atomic.Uint64
-	// GoingAway: the node announced its shutdown. closing: the pipe accepts no new
-	// calls, and closes after the last one. It is set with mu held.
-	GoingAway, closing atomic.Bool
+	// timeline is from the latest header.
+	timeline atomic.Uint64
+	// closing: the pipe accepts no new calls, and closes after the last one. It is set
+	// with mu held.
+	closing atomic.Bool
 
 	mu sync.Mutex
 	// wake wakes send. No other goroutine waits for it.
@@ -94,7 +92,7 @@ type chunk struct {
 }
 
 // Open opens a stream on conn. ctx limits only the opening, and life the pipe. The
-// caller sets OnHeader, OnClose and OnDown, and then calls Run.
+// caller sets OnHeader, OnClose and OnGoingAway, and then calls Run.
 func Open(ctx, life context.Context, conn *grpc.ClientConn) (*Pipe, error) {
 	life, cancel := context.WithCancel(life)
 	stop := context.AfterFunc(ctx, cancel)
@@ -136,59 +134,86 @@ func (p *Pipe) Usable() bool { return !p.closing.Load() }
 // Gone returns a channel that is closed when the pipe has closed.
 func (p *Pipe) Gone() <-chan struct{} { return p.gone }
 
-// Busy reports whether calls are pending.
-func (p *Pipe) Busy() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.pending > 0
-}
+// Timeline returns the timeline of the node.
+func (p *Pipe) Timeline() Timeline { return Timeline(p.timeline.Load()) }
 
 // RoundTrip makes one attempt of k. It queues the request and waits for the
-// response, k's deadline or the end of ctx. When it returns, k is no longer
-// registered with the pipe.
+// response, k's deadline or the end of ctx. It also returns, with Pending, if k is late.
+// The caller must then receive the outcome from k.Done, or call Withdraw.
 func (p *Pipe) RoundTrip(ctx context.Context, k *Call, now time.Time) Outcome {
-	if out := p.enqueue(ctx, k, now); out != Replied {
-		return out
-	}
-	if cancel := ctx.Done(); cancel != nil {
-		select {
-		case <-k.done:
-			return k.outcome
-		case <-cancel:
-		}
-		p.mu.Lock()
-		mine := p.remove(k)
-		p.mu.Unlock()
-		if mine {
-			return Canceled
-		}
-	}
-	// Either another goroutine has removed k and is about to signal, or ctx can't
-	// be canceled. expire enforces the deadline.
-	<-k.done
-	return k.outcome
-}
-
-// enqueue registers k and adds its request to the queue. It waits while the limit
-// maxCalls or maxBytes is reached. It returns Replied if k is registered. The
-// request counts as sent once send has removed its chunk from the queue.
-func (p *Pipe) enqueue(ctx context.Context, k *Call, now time.Time) Outcome {
-	if k.done == nil {
-		k.done = make(chan struct{}, 1)
-	}
-	k.size = k.Length() + writeIDBound
 	p.mu.Lock()
-	for p.Usable() && (p.pending >= maxCalls || p.pending > 0 && p.bytes+k.size > maxBytes) {
-		if out := p.waitRoom(ctx, k); out != Replied {
-			return out
+	for p.accepts(k) && p.full(k) {
+		if !p.waitRoom(ctx, k) {
+			return NotQueued
 		}
 		now = time.Now()
 	}
-	if !p.Usable() {
+	if !p.accepts(k) {
 		k.Cause = p.dead
 		p.mu.Unlock()
 		return Unsent
 	}
+	p.enqueue(k, now)
+	p.mu.Unlock()
+	p.wake.Signal()
+
+	cancel := ctx.Done()
+	if cancel == nil {
+		return <-k.done // expire enforces the deadline
+	}
+	select {
+	case out := <-k.done:
+		return out
+	case <-cancel:
+		return p.Withdraw(k)
+	}
+}
+
+// Offer queues k if that needs no waiting, and reports whether k is now pending.
+func (p *Pipe) Offer(k *Call, now time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.accepts(k) || p.full(k) {
+		return false
+	}
+	p.enqueue(k, now)
+	p.wake.Signal()
+	return true
+}
+
+// Withdraw ends the attempt of a pending call. It returns Canceled, unless the call has
+// just got another outcome. The request may still reach the node.
+func (p *Pipe) Withdraw(k *Call) Outcome {
+	p.mu.Lock()
+	if p.remove(k) {
+		k.done <- Canceled
+	}
+	p.mu.Unlock()
+	out := <-k.done
+	if out == Pending {
+		out = <-k.done
+	}
+	return out
+}
+
+// accepts reports whether p still takes calls like k. The caller holds p.mu.
+func (p *Pipe) accepts(k *Call) bool { return p.Usable() || k.Urgent && p.dead == nil }
+
+// full reports whether k must wait for other calls to complete. The caller holds p.mu.
+func (p *Pipe) full(k *Call) bool {
+	if k.Urgent {
+		return p.pending >= maxSlots
+	}
+	return p.pending >= maxCalls || p.pending > 0 && p.bytes+k.Length()+writeIDBound > maxBytes
+}
+
+// enqueue registers k and adds its request to the queue. The request counts as sent
+// once send has removed its chunk from the queue. The caller holds p.mu, and wakes send.
+func (p *Pipe) enqueue(k *Call, now time.Time) {
+	if k.done == nil {
+		k.done = make(chan Outcome, 2)
+	}
+	k.size = k.Length() + writeIDBound
 	p.add(k, now)
 	n := len(p.out)
 	if n == 0 || p.out[n-1].calls >= batchCalls || len(*p.out[n-1].buf)+k.size > batchBytes {
@@ -202,37 +227,34 @@ func (p *Pipe) enqueue(ctx context.Context, k *Call, now time.Time) Outcome {
 	if p.waiting > 0 && p.pending < maxCalls {
 		sleep.Wake(p.room)
 	}
-	p.mu.Unlock()
-	p.wake.Signal()
-	return Replied
 }
 
-// waitRoom releases p.mu and waits until a call completes. When it returns
-// Replied, p.mu is held again; otherwise it is not.
-func (p *Pipe) waitRoom(ctx context.Context, k *Call) Outcome {
+// waitRoom releases p.mu and waits until a call completes. It returns true with p.mu
+// held again, or false if k can't wait any longer.
+func (p *Pipe) waitRoom(ctx context.Context, k *Call) bool {
 	p.waiting++
 	p.mu.Unlock()
 	left := time.NewTimer(time.Until(k.Deadline))
 	defer left.Stop()
-	out := Replied
+	ok := true
 	select {
 	case <-p.room:
 	case <-p.gone:
 	case <-ctx.Done():
-		out = NotQueued
+		ok = false
 	case <-left.C:
-		out = NotQueued
+		ok = false
 	}
 	p.mu.Lock()
 	p.waiting--
-	if out != Replied {
+	if !ok {
 		k.Cause = errFull
 		if p.waiting > 0 {
 			sleep.Wake(p.room) // pass on the token that this caller may have missed
 		}
 		p.mu.Unlock()
 	}
-	return out
+	return ok
 }
 
 // add registers k under a unique tag. The caller holds p.mu.
@@ -244,18 +266,22 @@ func (p *Pipe) add(k *Call, now time.Time) {
 	slot := p.free[len(p.free)-1]
 	p.free = p.free[:len(p.free)-1]
 	p.serial++
-	k.tag = p.serial*maxCalls | uint64(slot)
+	k.tag = p.serial*maxSlots | uint64(slot)
 	p.slots[slot] = k
 	p.monitored.Expect(k.Due(now))
-	p.expireAt(k.Deadline)
+	k.alarm = k.Deadline
+	if late := k.Due(now).Add(k.Patience); k.Patience > 0 && late.Before(k.Deadline) {
+		k.alarm = late
+	}
+	p.expireAt(k.alarm)
 	p.pending++
 	p.bytes += k.size
 }
 
 // remove unregisters k and reports whether it was registered. The caller holds
-// p.mu. A goroutine that removes another goroutine's call must signal on done.
+// p.mu, and must then send the outcome on done.
 func (p *Pipe) remove(k *Call) bool {
-	slot := k.tag % maxCalls
+	slot := k.tag % maxSlots
 	if slot >= uint64(len(p.slots)) || p.slots[slot] != k {
 		return false
 	}
@@ -334,8 +360,8 @@ func (p *Pipe) receive() {
 			p.Close(err)
 			return
 		}
-		if b.goingAway && !p.GoingAway.Swap(true) {
-			p.OnDown()
+		if b.goingAway {
+			p.OnGoingAway()
 		}
 		calls = p.deliver(&b, calls[:0])
 	}
@@ -345,7 +371,7 @@ func (p *Pipe) receive() {
 func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
 	p.mu.Lock()
 	for _, r := range b.replies {
-		slot := r.tag % maxCalls
+		slot := r.tag % maxSlots
 		if slot >= uint64(len(p.slots)) {
 			continue
 		}
@@ -353,10 +379,9 @@ func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
 		if k == nil || k.tag != r.tag {
 			continue // the caller gave up, or this is the response to a ping
 		}
-		k.outcome = Replied
 		k.head = b.header
 		k.reply = r.body
-		k.Timeline = Timeline(p.Timeline.Load())
+		k.Timeline = p.Timeline()
 		p.remove(k)
 		calls = append(calls, k)
 	}
@@ -372,12 +397,12 @@ func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
 	p.mu.Unlock()
 	for i, k := range calls {
 		calls[i] = nil
-		k.done <- struct{}{}
+		k.done <- Replied
 	}
 	return calls
 }
 
-// readHeader stores the node's state from a header. This happens before the
+// readHeader passes on the node's state from a header. This happens before the
 // responses of the message are delivered, so a caller that has its response sees
 // the state from the same message or a later one.
 func (p *Pipe) readHeader(b []byte) error {
@@ -385,26 +410,8 @@ func (p *Pipe) readHeader(b []byte) error {
 	if err := proto.Unmarshal(b, &h); err != nil {
 		return err
 	}
-	p.NodeID.Store(h.GetNode())
-	p.Timeline.Store(uint64(TimelineOf(&h)))
-	p.Age.Store(AgeOf(&h))
+	p.timeline.Store(uint64(TimelineOf(&h)))
 	return p.OnHeader(&h)
-}
-
-// AgeOf returns the milliseconds for which the sender of h has lacked a majority. The age of
-// its data doesn't count, because that also grows with the distance to the other nodes.
-func AgeOf(h *doozerpb.Header) uint64 { return h.GetAgeMs() - min(h.GetExtraAgeMs(), h.GetAgeMs()) }
-
-// Supersede fails the pending calls that need a leader, so that their callers send
-// them to the new one.
-func (p *Pipe) Supersede() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for _, k := range p.slots {
-		if k != nil && !k.Local {
-			p.fail(k, Broken, errSuperseded)
-		}
-	}
 }
 
 // expireAt makes expire run at t or earlier. The caller holds p.mu.
@@ -415,26 +422,27 @@ func (p *Pipe) expireAt(t time.Time) {
 	}
 }
 
-// expire fails the calls whose deadline has passed.
+// expire reports the calls that are late, and fails those whose deadline has passed.
 func (p *Pipe) expire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
 	p.expiresAt = time.Time{}
 	for _, k := range p.slots {
-		if k != nil && k.Deadline.After(now) {
-			p.expireAt(k.Deadline)
-		} else if k != nil {
-			p.fail(k, Expired, nil)
+		switch {
+		case k == nil:
+		case !k.Deadline.After(now):
+			p.remove(k)
+			k.Cause = nil
+			k.done <- Expired
+		case !k.alarm.After(now):
+			k.alarm = k.Deadline
+			k.done <- Pending
+			fallthrough
+		default:
+			p.expireAt(k.alarm)
 		}
 	}
-}
-
-// fail completes a pending call that got no response. The caller holds p.mu.
-func (p *Pipe) fail(k *Call, out Outcome, cause error) {
-	p.remove(k)
-	k.outcome, k.Cause = out, cause
-	k.done <- struct{}{}
 }
 
 // Drain stops the pipe from accepting calls and closes it after the last pending
@@ -470,11 +478,11 @@ func (p *Pipe) closeLocked(cause error) {
 			continue
 		}
 		k.Cause = cause
-		k.outcome = Unsent
 		if k.chunk < p.sentChunks {
-			k.outcome = Broken
+			k.done <- Broken
+		} else {
+			k.done <- Unsent
 		}
-		k.done <- struct{}{}
 	}
 	p.slots = nil
 	p.free = nil
@@ -484,7 +492,6 @@ func (p *Pipe) closeLocked(cause error) {
 	close(p.gone)
 	p.wake.Broadcast()
 	p.cancel()
-	p.OnDown()
 }
 
 // ping requests the node's identity, after all queued requests. No call has its tag.

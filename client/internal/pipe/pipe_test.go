@@ -74,7 +74,7 @@ func withPipe(t *testing.T, fn func(t *testing.T, p *Pipe, s *fakeStream)) {
 		p := newPipe(s, cancel)
 		p.OnHeader = func(*doozerpb.Header) error { return nil }
 		p.OnClose = func(error) {}
-		p.OnDown = func() {}
+		p.OnGoingAway = func() {}
 		// As in a client that knows no other node.
 		m := new(Monitor)
 		m.OnSilent = func(waited time.Duration) {
@@ -402,6 +402,59 @@ func TestGarbageEndsThePipe(t *testing.T) {
 		s.respond(s.receive(1)...)
 		if got := <-a; got != Broken || !errors.Is(p.dead, errForeign) {
 			t.Errorf("the call returned %d: %v", got, p.dead)
+		}
+	})
+}
+
+func TestLateCall(t *testing.T) {
+	withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
+		began := time.Now()
+		k := &Call{Verb: VerbNop, Delay: time.Second, Patience: 300 * time.Millisecond, Deadline: began.Add(time.Minute)}
+		if out := p.RoundTrip(t.Context(), k, began); out != Pending || time.Since(began) != k.Delay+k.Patience {
+			t.Fatalf("RoundTrip = %d after %v, want Pending after the delay and the patience", out, time.Since(began))
+		}
+		s.respond(s.receive(1)...)
+		if out := <-k.Done(); out != Replied {
+			t.Errorf("the late call ends with %d, want Replied", out)
+		}
+
+		short := &Call{Verb: VerbNop, Patience: time.Second, Deadline: time.Now().Add(100 * time.Millisecond)}
+		if out := p.RoundTrip(t.Context(), short, time.Now()); out != Expired || !time.Now().Equal(short.Deadline) {
+			t.Errorf("RoundTrip = %d, %v after the deadline, want Expired at once", out, time.Since(short.Deadline))
+		}
+
+		// A call that is withdrawn leaves nothing behind for its next attempt.
+		k.Delay = 0
+		if !p.Offer(k, time.Now()) {
+			t.Fatal("Offer = false, want true")
+		}
+		time.Sleep(k.Patience)
+		synctest.Wait()
+		if out := p.Withdraw(k); out != Canceled || len(k.Done()) != 0 {
+			t.Errorf("Withdraw = %d and leaves %d outcomes, want Canceled and none", out, len(k.Done()))
+		}
+	})
+}
+
+func TestUrgentCallIsAdmitted(t *testing.T) {
+	withPipe(t, func(t *testing.T, p *Pipe, s *fakeStream) {
+		admitted := func(urgent bool) (n int) {
+			for p.Offer(&Call{Verb: VerbNop, Urgent: urgent, Deadline: time.Now().Add(time.Minute)}, time.Now()) {
+				n++
+			}
+			return n
+		}
+		if got := admitted(false); got != maxCalls {
+			t.Errorf("the pipe admits %d calls, want %d", got, maxCalls)
+		}
+		p.Drain()
+		if got := admitted(true); got != maxSlots-maxCalls {
+			t.Errorf("a full pipe that drains admits %d urgent calls, want %d", got, maxSlots-maxCalls)
+		}
+		s.respond(s.receive(maxSlots)...)
+		<-p.Gone()
+		if got := admitted(true); got != 0 {
+			t.Errorf("a closed pipe admits %d urgent calls, want none", got)
 		}
 	})
 }

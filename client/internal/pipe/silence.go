@@ -41,7 +41,8 @@ const (
 // Set OnSilent before use. A Monitor is safe for concurrent use.
 type Monitor struct {
 	// OnSilent is called with the age of an unanswered ping: after silentAfter,
-	// after CloseAfter, and whenever that age has doubled.
+	// after CloseAfter, and whenever that age has doubled. When the silence ends, it is
+	// called with zero. Locks are held then, and it must not block.
 	OnSilent func(waited time.Duration)
 
 	mu      sync.Mutex // acquired after the mutex of a stream
@@ -60,6 +61,9 @@ type Stream struct {
 	// Guarded by m.mu. due is zero if no message is due. pinged is the time of the
 	// unanswered ping, or zero.
 	due, pinged time.Time
+	// silence is the age of the ping at the last call of OnSilent, or zero if the node has
+	// shown a sign of life since then.
+	silence time.Duration
 }
 
 // Add starts to monitor a stream. ping must not block, and its response must lead to a
@@ -105,6 +109,15 @@ func (s *Stream) Responded() {
 	s.m.mu.Lock()
 	defer s.m.mu.Unlock()
 	s.due, s.pinged = time.Time{}, time.Time{}
+	s.endSilence()
+}
+
+// endSilence records a sign of life. The caller holds s.m.mu.
+func (s *Stream) endSilence() {
+	if s.silence > 0 {
+		s.m.OnSilent(0)
+	}
+	s.silence = 0
 }
 
 // Progress records that a transfer on the connection has made progress.
@@ -117,6 +130,7 @@ func (m *Monitor) Progress() {
 		if !s.pinged.IsZero() {
 			pause = max(pause, pauseFactor*now.Sub(s.pinged))
 		}
+		s.endSilence()
 	}
 	if until := now.Add(min(pause, maxPause)); until.After(m.moving) {
 		m.moving = until
@@ -140,16 +154,16 @@ func (s *Stream) waited(now time.Time) time.Duration {
 	return min(now.Sub(s.pinged), now.Sub(s.m.moving)-pingAfter)
 }
 
-// Silent reports whether a ping has been unanswered for silentAfter.
-func (m *Monitor) Silent() bool {
+// Silence returns the longest age of a ping that OnSilent has reported, or zero if the
+// node is not silent.
+func (m *Monitor) Silence() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	var longest time.Duration
 	for s := range m.streams {
-		if !s.pinged.IsZero() && s.waited(time.Now()) >= silentAfter {
-			return true
-		}
+		longest = max(longest, s.silence)
 	}
-	return false
+	return longest
 }
 
 // CloseStreams closes all streams, which must then call Remove.
@@ -188,6 +202,7 @@ func (m *Monitor) check() {
 		case waited < silentAfter:
 			m.checkAt(now.Add(silentAfter - waited))
 		default:
+			s.silence = waited
 			steps = append(steps, func() { m.OnSilent(waited) })
 			m.checkAt(now.Add(max(CloseAfter-waited, waited)))
 		}

@@ -32,7 +32,12 @@ func TestMonitor(t *testing.T) {
 			a.Expect(time.Now())
 			time.Sleep(1899 * ms)
 			a.Responded()
-		}, []string{"400ms ping a", "800ms silent"}},
+		}, []string{"400ms ping a", "800ms silent", "1.899s alive"}},
+		{"progress ends a silence", func(m *Monitor, a, b *Stream) {
+			a.Expect(time.Now())
+			time.Sleep(900 * ms)
+			m.Progress()
+		}, []string{"400ms ping a", "800ms silent", "900ms alive", "2.7s silent", "3.8s final"}},
 		{"one stream does not speak for another", func(m *Monitor, a, b *Stream) {
 			b.Expect(time.Now().Add(time.Hour))
 			a.Expect(time.Now())
@@ -77,9 +82,13 @@ func TestMonitor(t *testing.T) {
 				}
 				m := new(Monitor)
 				m.OnSilent = func(waited time.Duration) {
+					if waited == 0 {
+						note("alive")
+						return
+					}
 					final := waited >= CloseAfter
-					if !m.Silent() {
-						t.Error("Silent is false in OnSilent")
+					if got := m.Silence(); got != waited {
+						t.Errorf("Silence = %v in OnSilent(%v)", got, waited)
 					}
 					note(map[bool]string{false: "silent", true: "final"}[final])
 					if final {
@@ -94,8 +103,8 @@ func TestMonitor(t *testing.T) {
 				time.Sleep(time.Minute)
 				mu.Lock()
 				defer mu.Unlock()
-				if !slices.Equal(got, tt.want) || m.Silent() {
-					t.Errorf("got %q, want %q; silent at the end: %v", got, tt.want, m.Silent())
+				if !slices.Equal(got, tt.want) || m.Silence() != 0 {
+					t.Errorf("got %q, want %q; silence at the end: %v", got, tt.want, m.Silence())
 				}
 			})
 		})

@@ -10,6 +10,7 @@ import (
 	"sync"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
+	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -27,8 +28,8 @@ type Cluster struct {
 	// latest timeline received.
 	id       []byte
 	timeline pipe.Timeline
-	// restored is closed and replaced when a new timeline begins.
-	restored chan struct{}
+	// restored is notified when a new timeline begins.
+	restored sleep.Broadcast
 }
 
 // ID returns the cluster's id, or nil if it is unknown.
@@ -46,11 +47,7 @@ func (c *Cluster) Epoch() uint64 {
 }
 
 // Restored returns a channel that is closed when a new timeline begins.
-func (c *Cluster) Restored() <-chan struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.restored
-}
+func (c *Cluster) Restored() <-chan struct{} { return c.restored.Next() }
 
 // Check returns an error if the node that sent h belongs to another cluster or is
 // from before a restore. It must be called for the header of every message.
@@ -86,8 +83,7 @@ func (c *Cluster) record(h *doozerpb.Header) (restored bool, err error) {
 	restored = timeline.Compare(c.timeline) > 0
 	c.timeline = max(c.timeline, timeline)
 	if restored {
-		close(c.restored)
-		c.restored = make(chan struct{})
+		c.restored.Notify()
 	}
 	return restored, nil
 }
@@ -114,13 +110,13 @@ var errClusters = fmt.Errorf("%w: the addresses belong to different clusters", E
 func (r *Router) checkTarget(l *Link) error {
 	target := r.Nodes.TargetAddrs()
 	own := r.Cluster.ID()
-	if r.main.Load() != nil || r.Cluster.Pinned || len(target) == 1 || len(own) == 0 {
+	if r.routes.Load().main.link != nil || r.Cluster.Pinned || len(target) == 1 || len(own) == 0 {
 		return nil
 	}
 	// Wait longer for the members than for the survey. Without them, the client connects
 	// to every address of a cluster that is busy.
 	var status doozerpb.StatusResponse
-	_ = r.ask(r.ctx, l, pipe.VerbStatus, &status)
+	_ = r.ask(r.ctx, l, dialTimeout, pipe.VerbStatus, &status)
 	known := []string{l.Node.Addr}
 	for _, m := range status.GetMembers() {
 		known = append(known, m.GetAddr())

@@ -15,8 +15,6 @@ const (
 	dialTimeout  = 2 * time.Second
 	dialAttempts = 3
 	giveUpAfter  = 24 * time.Second
-	// closeGrace limits the orderly shutdown of a connection.
-	closeGrace = 20 * time.Millisecond
 	// lookupTimeout limits the wait for DNS lookups. The client then tries the nodes that
 	// it knows, and the next search finds the result.
 	lookupTimeout = time.Second
@@ -41,47 +39,35 @@ const (
 	busyCalls  = 16
 	busyWithin = 2 * time.Second
 	// A call is late if its response is overdue by lateAfter, or by a quarter of the time
-	// until its deadline. The leader then gets a copy, unless the request has more than
-	// maxCopy bytes. A larger request is sent again after commitGrace.
-	lateAfter = 400 * time.Millisecond
-	maxCopy   = 64 << 10
-	// A client gives up its second connection when it has not needed the leader, and has
-	// not moved, for quietAfter.
+	// until its deadline. A probe of its node may take half as long, and is valid for
+	// lateCheck. A request of more than maxCopy bytes is large.
+	lateAfter    = 400 * time.Millisecond
+	probeTimeout = lateAfter / 2
+	lateCheck    = lateAfter / 4
+	maxCopy      = 64 << 10
+	// commitGrace is the longest time for which a late call gets no copy although calls
+	// go to another node, not counting transfers. It allows for slow disks.
+	commitGrace = 3 * time.Second
+	// A client gives up a second connection that it has not needed for quietAfter.
 	quietAfter = time.Minute
 	// maxComeBack limits the pause that a busy node can request. The client adds a random
 	// time of up to shedSpread times that pause.
 	maxComeBack = 5 * time.Second
 	shedSpread  = 3
-	// supersededGrace is the time for a former leader to respond to pending calls after
-	// new calls go to the new leader. The pending calls are then sent there too.
-	supersededGrace = 200 * time.Millisecond
-	// commitGrace is the further time for calls that were still being transferred, or that
-	// a follower has forwarded. It allows for slow disks.
-	commitGrace = 3 * time.Second
-	// A link is congested if a ping waits behind a transfer for congestedAfter. An
-	// urgent call that is overdue looks for a transfer every congestionCheck.
-	congestedAfter  = 400 * time.Millisecond
-	congestionCheck = 100 * time.Millisecond
-	// A bypass is closed if no call has needed it for bypassIdle, which spans several
-	// heartbeats, or if a ping on it is unanswered for bypassSilence.
-	bypassIdle    = 30 * time.Second
-	bypassSilence = 3 * time.Second
 	// refreshInterval is the time between two reads of the members' addresses.
 	refreshInterval = 30 * time.Second
 	// refreshPause is the minimum time between two such reads.
 	refreshPause = time.Second
 	// staleAge bounds the time without contact to a leader. After that, calls go to
-	// another node, unless this one reports a lower age within staleCheckTimeout.
-	staleAge          = time.Second
-	staleCheckTimeout = 200 * time.Millisecond
+	// another node, unless this one reports a lower age within probeTimeout.
+	staleAge = time.Second
 	// The pause between two searches for the nearest node doubles from
 	// nearestPauseMin to nearestPauseMax. A search sends nearestPings requests to each
-	// node; the first one includes the time to connect.
+	// node.
 	nearestPauseMin = time.Second
 	nearestPauseMax = 10 * time.Minute
-	nearestPings    = 4
-	// A node is nearer than another if twice its round trip plus nearMargin is less
-	// than the other's round trip. All nodes of one data center are equally near.
+	nearestPings    = 3
+	// nearMargin is the round trip below which no node is nearer.
 	nearMargin = 2 * time.Millisecond
 	// maxNodes limits the table of addresses. Further members are ignored.
 	maxNodes = 64

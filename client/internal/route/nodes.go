@@ -21,7 +21,6 @@ import (
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/names"
-	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -44,18 +43,14 @@ type Node struct {
 	err     error
 }
 
-// Conn is a connection to a node, with the monitor that its calls and watches share.
+// Conn is a connection to a node, which its calls and watches share.
 type Conn struct {
-	*grpc.ClientConn
-	pipe.Monitor
+	pipe.Conn
 	Node *Node
 	// WatchStreams counts the open streams of watches. Their owners update it.
 	WatchStreams atomic.Int32
-	// raw is the latest network connection. It is nil if it is not measured.
-	raw atomic.Pointer[transfer.Conn]
-	// failures counts the attempts in a row that got no answer on this connection.
-	failures atomic.Int32
-	overdue  atomic.Bool // the monitor has reported silence, and run has not reacted yet
+	// unanswered counts the attempts in a row that got no answer. Nodes.mu guards it.
+	unanswered int
 }
 
 // Nodes is the table of addresses, from the target and from the cluster. It is safe
@@ -115,7 +110,7 @@ func (t *Nodes) conn(n *Node) (*Conn, error) {
 		return n.conn, nil
 	}
 	c := &Conn{Node: n}
-	conn, err := t.Dial(n.Addr, grpc.WithTransportCredentials(measured{t.creds, c}))
+	conn, err := t.Dial(n.Addr, grpc.WithTransportCredentials(c.Measure(t.creds)))
 	if err != nil {
 		return nil, err
 	}
@@ -142,17 +137,23 @@ func (t *Nodes) Status(ctx context.Context, addr string, req *doozerpb.StatusReq
 	return doozerpb.NewDoozerClient(conn).Status(ctx, req)
 }
 
-// markFailed closes conn, so that the next attempt is not delayed by the backoff of gRPC
-// or TCP, and marks its node as suspect, unless the node already has another connection.
+// markFailed detaches and closes conn, so that the next attempt is not delayed by the
+// backoff of gRPC or TCP.
 func (t *Nodes) markFailed(conn *Conn, err error) {
+	t.detach(conn, err)
+	conn.Close()
+}
+
+// detach removes conn from the table and marks its node as suspect, unless the node
+// already has another connection.
+func (t *Nodes) detach(conn *Conn, err error) {
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	if n := conn.Node; n.conn == conn {
 		n.conn = nil
 		n.suspect = time.Now().Add(suspectFor)
 		n.err = err
 	}
-	t.mu.Unlock()
-	conn.Close()
 }
 
 // markSuspect makes the node one of the last to try. It keeps the connection,
@@ -164,25 +165,30 @@ func (t *Nodes) markSuspect(n *Node, err error) {
 	n.err = err
 }
 
-// markShed records that the node asked the client to come back later. It keeps the
-// connection, so that coming back is cheap. If the node does so twice in a row, it
-// becomes a suspect.
-func (t *Nodes) markShed(n *Node, err *shedError) {
+// markAttempt records an attempt to connect on conn, which found the node id or failed with
+// err. It reports whether to keep conn. Coming back to a busy node must be cheap.
+func (t *Nodes) markAttempt(conn *Conn, id uint64, err error) (keep bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if _, again := n.err.(*shedError); again {
-		n.suspect = time.Now().Add(suspectFor + err.pause)
+	n := conn.Node
+	shed, isShed := err.(*shedError)
+	_, wasShed := n.err.(*shedError)
+	switch {
+	case err == nil:
+		n.id = id
+		n.suspect = time.Time{}
+		conn.unanswered = 0
+	case isShed && wasShed:
+		n.suspect = time.Now().Add(suspectFor + shed.pause)
+	case isShed:
+	case mayBeBusy(err) && conn.unanswered+1 < dialAttempts:
+		n.suspect = time.Now().Add(suspectFor)
+		conn.unanswered++
+	default:
+		return false
 	}
 	n.err = err
-}
-
-// markAlive records that the node responded, and its id.
-func (t *Nodes) markAlive(n *Node, id uint64) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	n.id = id
-	n.err = nil
-	n.suspect = time.Time{}
+	return true
 }
 
 // byID returns the node with an id, or nil if its address is not known.
@@ -191,23 +197,23 @@ func (t *Nodes) byID(id uint64) *Node {
 	defer t.mu.Unlock()
 	var found *Node
 	for _, n := range t.all {
-		if n.id == id && (found == nil || n.suspect.Before(found.suspect)) {
+		if id != 0 && n.id == id && (found == nil || n.suspect.Before(found.suspect)) {
 			found = n
 		}
 	}
 	return found
 }
 
-// watched returns a node at which the client has watches, or nil.
-func (t *Nodes) watched() *Node {
+// watched returns a node at which the client has watches, if possible prefer, or nil.
+func (t *Nodes) watched(prefer *Node) (found *Node) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, n := range t.all {
-		if n.conn != nil && n.conn.WatchStreams.Load() > 0 {
-			return n
+		if n.conn != nil && n.conn.WatchStreams.Load() > 0 && (found == nil || n == prefer) {
+			found = n
 		}
 	}
-	return nil
+	return found
 }
 
 // order returns the nodes in the order to try them: preferred nodes, connected nodes,

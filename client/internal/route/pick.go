@@ -3,83 +3,31 @@ package route
 import (
 	"context"
 	"errors"
-	"sync/atomic"
+	"slices"
 	"time"
 
-	"github.com/doozer-store/doozer/client/internal/pipe"
-)
-
-// Link is a pipe and the node that it is connected to.
-type Link struct {
-	*pipe.Pipe
-	Node *Node
-	conn *Conn
-	// established is set after the handshake, and lacksMajority when the node failed a
-	// call that needs a majority.
-	established, lacksMajority atomic.Bool
-	// hasLed reports whether the node has ever named itself as the leader on this link.
-	hasLed atomic.Bool
-	// crowding is SelfResponse.progress_ms, which grows with the node's clients.
-	crowding time.Duration
-	// rtt is the shortest round trip that was measured, or 0. Only search uses it.
-	rtt time.Duration
-	// bypass lets urgent calls overtake a transfer.
-	bypass bypass
-}
-
-// responds reports whether l accepts calls and its node is not silent.
-func (l *Link) responds() bool { return l.Usable() && !l.conn.Silent() }
-
-// staysOpen reports whether l accepts calls and its node is not shutting down.
-func (l *Link) staysOpen() bool { return l.Usable() && !l.GoingAway.Load() }
-
-// failing reports whether there is a reason to leave l's node.
-func (l *Link) failing() bool {
-	return l.conn.overdue.Load() || l.GoingAway.Load() || l.lacksMajority.Load() || l.Stale()
-}
-
-// Stale reports whether the node has lost contact with the majority.
-func (l *Link) Stale() bool { return isStale(l.Age.Load()) }
-
-// isStale reports whether the age in a header is too high.
-func isStale(ageMs uint64) bool { return ageMs >= uint64(staleAge.Milliseconds()) }
-
-// hasMajority reports whether the node is in contact with a leader.
-func (l *Link) hasMajority() bool { return l.Leader.Load() != 0 && !l.Stale() }
-
-// leads reports whether the node named itself as the leader in its last message.
-func (l *Link) leads() bool { return l.Leader.Load() == l.NodeID.Load() }
-
-// A waitMode selects what wait does after a round in which no node responded.
-type waitMode int
-
-const (
-	failFast    waitMode = iota // return the round's error, unless a node may only be busy
-	keepWaiting                 // wait for the next round
+	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
 // wait returns when ready returns true, or with an error if the client is closed or
-// waiting would not help.
+// waiting would not help. final decides that after a round that found no node.
 //
 // A client that has lost its connection gets a denial, as it would have got on that
 // connection. The denial must come from the second round, because the first may have
 // begun before the call, and before the caller got its rights.
-func (r *Router) wait(ctx context.Context, mode waitMode, ready func() bool) error {
+func (r *Router) wait(ctx context.Context, ready func() bool, final func(failed error) bool) error {
 	for rounds := 0; ; rounds++ {
 		changed, failed := r.round() // before ready, so that no change is missed
 		switch {
 		case ready():
 			return nil
-		case failed != nil && mode == failFast && !mayBeBusy(failed):
+		case failed != nil && final(failed):
 			return failed
-		case errors.Is(failed, errClusters):
-			return failed
-		case rounds >= 2 && errors.Is(failed, ErrDenied) && r.main.Load() != nil:
+		case rounds >= 2 && errors.Is(failed, ErrDenied) && r.routes.Load().main.link != nil:
 			return failed
 		case r.ctx.Err() != nil:
 			return ErrClosed
 		}
-		r.notify()
 		select {
 		case <-changed:
 		case <-ctx.Done():
@@ -88,23 +36,23 @@ func (r *Router) wait(ctx context.Context, mode waitMode, ready func() bool) err
 	}
 }
 
+// isMixed reports whether err means that the target names several clusters.
+func isMixed(err error) bool { return errors.Is(err, errClusters) }
+
 // round returns the result of the last search for a node, and a channel that is
 // closed when there is another result.
-func (r *Router) round() (changed chan struct{}, failed error) {
+func (r *Router) round() (changed <-chan struct{}, failed error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.changed, r.failed
+	return r.changed.Next(), r.failed
 }
 
 // Connected reports whether writes and linearizable reads have a node.
-func (r *Router) Connected() bool {
-	main := r.main.Load()
-	return main != nil && main.Usable()
-}
+func (r *Router) Connected() bool { return r.Choose(false) != nil }
 
 // AwaitNode waits until calls have a node, or all nodes have failed.
 func (r *Router) AwaitNode(ctx context.Context) error {
-	return r.wait(ctx, failFast, r.Connected)
+	return r.wait(ctx, r.Connected, func(failed error) bool { return !mayBeBusy(failed) })
 }
 
 // AwaitCluster waits until the target's cluster is known. Calls on a link don't need
@@ -113,7 +61,7 @@ func (r *Router) AwaitCluster(ctx context.Context) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	err := r.wait(ctx, keepWaiting, func() bool { return r.main.Load() != nil })
+	err := r.wait(ctx, func() bool { return r.routes.Load().main.link != nil }, isMixed)
 	if cause := ctx.Err(); err != nil && err == cause {
 		reason := r.Nodes.Describe()
 		return &Causes{Text: reason.Error(), Is: []error{reason, cause}}
@@ -130,37 +78,82 @@ func (r *Router) Pick(ctx context.Context, local bool, deadline time.Time) (*Lin
 	}
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	err := r.wait(ctx, keepWaiting, func() bool {
+	err := r.wait(ctx, func() bool {
 		l = r.Choose(local)
 		return l != nil
-	})
+	}, isMixed)
 	return l, err
 }
 
 // Choose returns a usable link for a local or other call, or nil.
 func (r *Router) Choose(local bool) *Link {
-	if local {
-		if l := r.near.Load(); l != nil && l.Usable() {
-			return l
-		}
+	to := r.routes.Load()
+	if near := to.near.link; local && near != nil && near.Usable() {
+		return near
 	}
-	l := r.main.Load()
-	if l == nil || !l.Usable() {
-		return nil
+	if main := to.main.link; main != nil && main.Usable() && (!local || to.localAtMain) {
+		return main
 	}
-	if local && !r.fits(l) && !r.targetDown.Load() {
-		return nil // the read waits for a node of the target
-	}
-	return l
+	return nil
 }
 
 // LinkTo returns a usable link to n, or nil. A nil n stands for the node that calls
 // go to.
 func (r *Router) LinkTo(n *Node) *Link {
-	for _, l := range [...]*Link{r.main.Load(), r.near.Load()} {
-		if l != nil && l.Usable() && (n == nil || n == l.Node) {
+	for _, l := range slices.Backward(r.routes.Load().links()) {
+		if l.Usable() && (n == nil || n == l.Node) {
 			return l
 		}
+	}
+	return nil
+}
+
+// Stream returns the connection for a watch or log. It prefers the
+// node of near or main if local reads may go to it. With TargetFirst, nodes of the
+// target that are not suspects come next. All other nodes follow, connected ones
+// first. It returns avoid only if there is no other node.
+func (r *Router) Stream(avoid *Node) (*Conn, error) {
+	for _, l := range r.routes.Load().links() {
+		if l.peer().staysOpen() && l.Node != avoid && r.mode.fits(l.Node) {
+			return r.Nodes.conn(l.Node)
+		}
+	}
+	nodes := r.Nodes.order(avoid, func(n *Node) bool { return r.mode.targetFirst && n.inTarget })
+	return r.Nodes.conn(nodes[0])
+}
+
+// ReportBroken records that a watch or log failed on conn. It does nothing if calls
+// use conn, because their pipe fails too if conn is at fault.
+func (r *Router) ReportBroken(conn *Conn, err error) {
+	if l := r.LinkTo(conn.Node); l == nil || l.conn != conn {
+		r.Nodes.markFailed(conn, err)
+	}
+}
+
+// A WatchPhase is the state of the watches that receive a message.
+type WatchPhase int
+
+const (
+	WatchStarting WatchPhase = iota // waits for its node to contact a majority
+	WatchRunning                    // receives changes
+)
+
+// CheckWatch processes the header of a message that watches received on conn. It
+// returns an error if they must move to another node.
+//
+// A watch that is starting needs a majority, and so does every watch of a client that
+// stays. If their node has none, main first moves to a node that has one, and the
+// watches follow with the next message.
+func (r *Router) CheckWatch(conn *Conn, h *doozerpb.Header, phase WatchPhase) error {
+	if err := r.Cluster.Check(h); err != nil {
+		return err
+	}
+	switch main := r.Choose(false); {
+	case main == nil || r.mode.stay == "" && phase == WatchRunning:
+	case main.conn == conn:
+		r.update(main, func(s *Status) { s.Age = ageOf(h) })
+	case ageOf(h) >= staleAge && main.Status().hasMajority():
+		return errLeft
 	}
 	return nil
 }
@@ -168,8 +161,7 @@ func (r *Router) LinkTo(n *Node) *Link {
 // LacksMajority records that l's node failed a call that needs a majority. moved is
 // closed when calls go to another node.
 func (r *Router) LacksMajority(l *Link) (moved <-chan struct{}) {
-	l.lacksMajority.Store(true)
-	r.notify()
+	r.update(l, func(s *Status) { s.refused = true })
 	return r.moved(l)
 }
 
@@ -177,18 +169,18 @@ func (r *Router) LacksMajority(l *Link) (moved <-chan struct{}) {
 // closed when calls go to another node.
 func (r *Router) Unusable(l *Link, err error) (moved <-chan struct{}) {
 	r.Nodes.markSuspect(l.Node, err)
-	l.GoingAway.Store(true)
-	r.notify()
+	r.update(l, func(s *Status) { s.goingAway = true })
 	return r.moved(l)
 }
 
 // moved returns a channel that is closed when main changes. It is already closed if
 // main is not l any more.
 func (r *Router) moved(l *Link) <-chan struct{} {
-	changed, _ := r.round()
-	if main := r.main.Load(); main != l && main != nil && main.Usable() {
-		changed = make(chan struct{})
-		close(changed)
+	changed := r.changed.Next()
+	if main := r.Choose(false); main != l && main != nil {
+		done := make(chan struct{})
+		close(done)
+		return done
 	}
 	return changed
 }

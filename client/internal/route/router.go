@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math/rand/v2"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,8 +14,6 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
-	"github.com/doozer-store/doozer/internal/backoff"
-	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/sleep"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
@@ -41,70 +39,48 @@ type Config struct {
 	NodeError func(*doozerpb.Error) error
 }
 
-// Router decides which node calls go to. Only its goroutine, run, changes main and
-// near. After a possible change, notify makes run evaluate the whole situation
-// again.
-//
-// Writes and linearizable reads go to main. That is the leader if the client needs it
-// (quiet.go) and can reach it, and otherwise any node. Local reads go to near, or to
-// main if there is no near.
-//
-// With TargetFirst, near is a node of the target. Local reads then go to main
-// only if main is also a node of the target, or if no node of the target can be
-// reached (targetDown). If the target has Stay, everything goes to main, which does
-// not follow the leader (stay.go).
+// Router carries out the policy. Its goroutine, run, looks at the whole state after each
+// event, so merged or duplicate notifications do no harm. It never waits for a node.
 type Router struct {
 	Config
 	Nodes   *Nodes
 	Cluster *Cluster
+	mode    mode
 
 	// ctx is canceled when the client closes. wg counts all goroutines of the
 	// client.
 	ctx context.Context
 	wg  sync.WaitGroup
 
-	// main is nil until the target's cluster is known.
-	// Invariant: near is a different link from main and satisfies fits.
-	main, near atomic.Pointer[Link]
-	// targetDown reports whether the last attempt to reach a node of the target
-	// failed. It is used with TargetFirst only. Only run sets it.
-	targetDown atomic.Bool
-	// demand is the need of the calls for the leader.
+	// routes is the latest assignment, whose links may have closed since. It has no main
+	// until the target's cluster is known. Only run changes it.
+	routes atomic.Pointer[assignment]
 	demand demand
-	// nearest is the result of a search for the nearest node, until run follows it.
-	// measuring reports that such a search runs.
-	nearest   atomic.Pointer[Node]
-	measuring atomic.Bool
-	// refreshing reports that the members' addresses are being read.
-	refreshing atomic.Bool
-	// recheck has a token when run must evaluate the situation again.
+	// recheck has a token when the state may have changed.
 	recheck chan struct{}
+	// finished receives each search when it returns.
+	finished chan *search
 
 	mu sync.Mutex
-	// changed is closed and replaced when main changes or a round of connection
-	// attempts fails.
-	changed chan struct{}
+	// changed is notified when the roles change, or a round of connection attempts fails.
+	changed sleep.Broadcast
 	// closed reports that wg must not grow any more.
 	closed bool
 	// failed is the reason that the last round found no node. It is nil if there is
 	// a node.
 	failed error
+	// silent is view.silent of the next step.
+	silent map[*Conn]time.Duration
 
-	// Only run uses the remaining fields. The backoffs pace the searches for any main,
-	// for one to replace a failing main, for a better main, and for a near.
-	findingAny, leaving, moving, findingNear backoff.Backoff
-	// settling delays the return to one connection.
-	settling backoff.Backoff
-	// leader is the last leader that main has named.
-	leader uint64
-	// refreshed is the time at which the last read of the addresses began.
-	refreshed time.Time
+	// Only run uses the remaining fields.
+	policy   policy
+	searches [numGoals]*search
 }
 
 // New returns a router that connects to nodes after Start. ctx ends all of its
 // goroutines.
 func New(ctx context.Context, cfg Config) *Router {
-	cfg.TargetFirst = cfg.TargetFirst && cfg.Target.Stay == ""
+	m := mode{stay: cfg.Target.Stay, targetFirst: cfg.TargetFirst && cfg.Target.Stay == ""}
 	r := &Router{
 		Config: cfg,
 		Nodes:  newNodes(cfg.Target, cfg.Credentials, cfg.Dial),
@@ -113,20 +89,16 @@ func New(ctx context.Context, cfg Config) *Router {
 			Pinned:    cfg.Target.Cluster != nil,
 			log:       cfg.Log,
 			onRestore: cfg.OnRestore,
-			restored:  make(chan struct{}),
 		},
-		ctx:         ctx,
-		demand:      demand{began: time.Now()},
-		recheck:     make(chan struct{}, 1),
-		changed:     make(chan struct{}),
-		findingAny:  backoff.Backoff{Min: searchPauseMin, Max: searchPauseMax},
-		leaving:     backoff.Backoff{Min: dialStagger, Max: searchPauseMax},
-		moving:      backoff.Backoff{Min: dialStagger, Max: leaderPauseMax},
-		findingNear: backoff.Backoff{Min: suspectFor, Max: suspectFor},
+		mode:     m,
+		ctx:      ctx,
+		demand:   demand{began: time.Now()},
+		recheck:  make(chan struct{}, 1),
+		finished: make(chan *search),
+		silent:   map[*Conn]time.Duration{},
+		policy:   policy{mode: m},
 	}
-	if cfg.Target.Stay == keys.StayNearest {
-		r.moving = backoff.Backoff{Min: nearestPauseMin, Max: nearestPauseMax}
-	}
+	r.routes.Store(&assignment{})
 	r.Nodes.onSilent = r.onSilent
 	return r
 }
@@ -163,216 +135,132 @@ func (r *Router) announce(failed error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.failed = failed
-	close(r.changed)
-	r.changed = make(chan struct{})
+	r.changed.Notify()
 }
 
-// handleHeader processes the header of a message from l.
-func (r *Router) handleHeader(l *Link, h *doozerpb.Header) error {
-	if err := r.Cluster.Check(h); err != nil {
-		return err
-	}
-	if h.GetLeader() == h.GetNode() {
-		l.hasLed.Store(true)
-	}
-	previous := l.Leader.Swap(h.GetLeader())
-	if previous != h.GetLeader() || l.Stale() {
-		r.notify()
-	}
-	return nil
+// onSilent is Monitor.OnSilent of the connections in Nodes.
+func (r *Router) onSilent(c *Conn, waited time.Duration) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.silent[c] = waited
+	r.notify()
 }
 
-// linkClosed discards l's connection if l has failed. It is called with l.mu held.
-func (r *Router) linkClosed(l *Link, cause error) {
-	switch {
-	case errors.Is(cause, pipe.ErrDrained) || errors.Is(cause, errLeft) || r.ctx.Err() != nil:
-	case !l.established.Load(): // try handles it
-	default:
-		r.Log.Info("disconnected from node", "addr", l.Node.Addr, "reason", cause)
-		r.Nodes.markFailed(l.conn, cause)
-	}
-}
-
-// run keeps main and near connected to the right nodes until the client is closed.
-// It then closes both pipes.
+// run follows the policy until the client is closed. It then closes both links.
 func (r *Router) run() {
+	var ended *search
 	for r.ctx.Err() == nil {
-		wait := r.reconcile()
-		wait = min(wait, r.refresh(refreshInterval))
+		wake := r.step(ended)
+		ended = nil
 		select {
-		case <-r.ctx.Done():
+		case ended = <-r.finished:
 		case <-r.recheck:
-		case <-time.After(wait):
+		case <-time.After(time.Until(wake)):
+		case <-r.ctx.Done():
 		}
 	}
-	for _, l := range [...]*Link{r.main.Load(), r.near.Load()} {
-		if l != nil {
-			l.Close(ErrClosed)
-		}
+	for _, l := range r.routes.Load().links() {
+		l.Close(ErrClosed)
 	}
 	r.announce(ErrClosed)
 }
 
-// reconcile takes one step toward the right main and near, and returns the maximum time
-// until the next. It considers only the current state and not what happened, so merged
-// or duplicate notifications do no harm. Like the steps, it returns 0 after a change.
-func (r *Router) reconcile() time.Duration {
-	r.dropNear()
-	main := r.main.Load()
-	wait := refreshInterval
-	switch {
-	case main == nil || !main.Usable():
-		return r.findAny(main)
-	case main.failing():
-		wait = r.leave(main)
-	case r.Target.Stay == keys.StayNearest:
-		wait = r.findNearest(main)
-	case r.needsLeader():
-		wait = r.findLeader(main)
-	case r.followsLeader():
-		r.noteLeader(main)
-		wait = r.settle(main)
-	}
-	if wait == 0 {
-		return 0
-	}
-	return min(wait, r.findNear(main))
-}
-
-// findAny replaces main, which is closed or nil, with the first node that responds, even
-// if it knows no leader. During an election no node knows one, and waiting for a better
-// node would only prolong the outage.
-func (r *Router) findAny(main *Link) time.Duration {
-	l := r.near.Swap(nil) // it is already connected, and its headers name the leader
-	if l == nil {
-		if wait := r.findingAny.Left(); wait > 0 {
-			return wait
+// step makes one decision and carries it out. ended is a finished search, or nil.
+// step returns the time of the next decision.
+func (r *Router) step(ended *search) time.Time {
+	before := r.view()
+	r.mu.Lock()
+	before.silent = maps.Clone(r.silent)
+	clear(r.silent)
+	r.mu.Unlock()
+	if ended != nil && r.searches[ended.goal] == ended {
+		r.searches[ended.goal] = nil
+		before.ended = &ended.task
+		before.found = ended.found.peer()
+		before.comeBack = ended.comeBack
+		if ended.err != nil {
+			r.announce(ended.err)
 		}
-		var err error
-		if l, err = r.connect(main); err != nil {
-			r.announce(err)
-			return r.findingAny.Fail()
+		if ended.goal == leave {
+			r.update(ended.from, func(s *Status) { s.refused = false })
 		}
 	}
-	r.findingAny.Reset()
-	r.failOver(l)
-	return 0
-}
+	a := r.policy.assign(before)
+	retired := r.publish(a).links()
 
-// connect returns a link to any node of the target's cluster. It tries the node of
-// main, which may be nil, last.
-func (r *Router) connect(main *Link) (*Link, error) {
-	if err := r.lookUp(); err != nil {
-		return nil, err
+	after := r.view()
+	due, wake := r.policy.schedule(after)
+	r.keepSearches(r.mode.wanted(after), due) // first, so that their attempts don't count as failures
+	for _, conn := range a.hangUp {
+		conn.CloseStreams(pipe.ErrSilent)
 	}
-	l := r.race(r.order(main), &r.findingAny, func() bool { return true }, anyLink)
-	if l == nil {
-		return nil, r.Nodes.Describe()
+	if a.abandon {
+		before.main.link.Close(errLeft)
 	}
-	if err := r.checkTarget(l); err != nil {
-		l.Close(errLeft)
-		r.Nodes.markSuspect(l.Node, err) // the next round begins at another node
-		return nil, err
+	if a.alone {
+		r.Nodes.closeOthers(a.main.node)
 	}
-	return l, nil
-}
-
-// noteLeader returns the leader that main names, or 0. If that leader is new, it sets the
-// earliest time for a move there.
-func (r *Router) noteLeader(main *Link) uint64 {
-	leader := main.Leader.Load()
-	if leader != 0 && leader != r.leader {
-		// If all clients of a crowded node moved at once, the leader would miss its
-		// heartbeats, and they would have to move again after the next election.
-		r.leader = leader
-		r.moving.Reset()
-		r.moving.Hold(rand.N(min(crowdSpread*main.crowding, maxCrowdSpread) + 1))
+	if ended != nil {
+		retired = append(retired, ended.found)
 	}
-	return leader
-}
-
-// findLeader moves main to the leader. Until that succeeds, main forwards calls.
-func (r *Router) findLeader(main *Link) time.Duration {
-	leader := r.noteLeader(main)
-	if leader == 0 || leader == main.NodeID.Load() {
-		return refreshInterval
-	}
-	n := r.Nodes.byID(leader)
-	if n == nil {
-		return r.refresh(refreshPause)
-	}
-	if wait := r.moving.Left(); wait > 0 {
-		return wait
-	}
-	// Two nodes may each believe that the other is the leader until both have caught up.
-	agrees := func(l *Link) bool { return l.Leader.Load() == leader }
-	wanted := func() bool { return main.responds() && agrees(main) }
-	l := r.race([]*Node{n}, &r.moving, wanted, agrees)
-	wait := r.moving.Fail() // a success counts too, in case calls fail there
-	if l == nil {
-		return wait
-	}
-	r.setMain(l)
-	r.wg.Go(func() { r.supersede(main) })
-	return 0
-}
-
-// order returns all nodes in the order to try them after l, which may be nil. The first
-// is the leader if the client needs it, and the last is l's own node.
-func (r *Router) order(l *Link) []*Node {
-	if l == nil {
-		return r.Nodes.order(nil, func(*Node) bool { return false })
-	}
-	leader := l.Leader.Load()
-	return r.Nodes.order(l.Node, func(n *Node) bool { return r.needsLeader() && leader != 0 && n.id == leader })
-}
-
-// others is order without l's node.
-func (r *Router) others(l *Link) []*Node {
-	return slices.DeleteFunc(r.order(l), func(n *Node) bool { return n == l.Node })
-}
-
-// setMain makes l the main link. The previous main continues to serve local reads
-// if it is suitable and there is no near. Otherwise it closes after its last call.
-// near is stored before main changes, so that local reads never go to l in between.
-func (r *Router) setMain(l *Link) {
-	if near := r.near.Load(); near != nil && near.Node == l.Node {
-		r.near.Store(nil)
-		near.Drain()
-	}
-	old := r.main.Load()
-	keep := old != nil && old.staysOpen() && r.fits(old) && r.near.Load() == nil
-	if keep {
-		r.near.Store(old)
-	}
-	r.main.Store(l)
-	r.settling.Hold(quietAfter)
-	r.Log.Debug("calls go to node", "addr", l.Node.Addr, "node", l.NodeID.Load(), "leader", l.Leader.Load())
-	r.announce(nil)
-	if old != nil && !keep {
-		old.Drain()
-	}
-}
-
-// refresh starts to read the members' addresses if the last read is older than maxAge.
-// It returns the maximum time until it must be called again.
-func (r *Router) refresh(maxAge time.Duration) time.Duration {
-	if r.Nodes.namedOnly || !r.Connected() || r.refreshing.Load() {
-		return maxAge
-	}
-	if age := time.Since(r.refreshed); age < maxAge {
-		return maxAge - age
-	}
-	r.refreshed = time.Now()
-	r.refreshing.Store(true)
-	r.wg.Go(func() {
-		if addrs, err := r.Members(r.ctx); err == nil {
-			r.Nodes.SetMembers(addrs)
-		} else if r.ctx.Err() == nil {
-			r.Log.Debug("failed to read the members", "err", err)
+	for _, l := range retired {
+		if l != nil && l != a.main.link && l != a.near.link {
+			l.Drain()
 		}
-		r.refreshing.Store(false)
-		r.notify()
-	})
-	return maxAge
+	}
+	return wake
+}
+
+// view returns the state of the client, without the events.
+func (r *Router) view() view {
+	to := r.routes.Load()
+	v := view{now: time.Now(), main: to.main.link.peer(), near: to.near.link.peer(), demand: r.demand.end()}
+	v.leader = r.Nodes.byID(v.main.Leader)
+	v.watched = r.Nodes.watched(v.main.node)
+	v.oneAddress = len(r.Nodes.TargetAddrs()) == 1
+	return v
+}
+
+// publish sends new calls to the links of a, and returns the previous assignment.
+func (r *Router) publish(a assignment) *assignment {
+	old := r.routes.Swap(&a)
+	main, near := a.main.link, a.near.link
+	if main != old.main.link {
+		r.Log.Debug("calls go to node", "addr", main.Node.Addr, "node", a.main.ID, "leader", a.main.Leader)
+	}
+	if main != old.main.link || near != old.near.link || a.localAtMain != old.localAtMain {
+		r.announce(nil)
+	}
+	return old
+}
+
+// keepSearches cancels the searches that are not wanted, and starts those that are due.
+func (r *Router) keepSearches(wanted, due []task) {
+	for g, s := range r.searches {
+		if s != nil && !slices.Contains(wanted, s.task) {
+			s.cancel()
+			r.searches[g] = nil
+		}
+	}
+	for _, t := range due {
+		if r.searches[t.goal] != nil {
+			continue
+		}
+		ctx, cancel := context.WithCancel(r.ctx)
+		s := &search{task: t, r: r, cancel: cancel}
+		r.searches[t.goal] = s
+		r.wg.Go(func() {
+			defer cancel()
+			s.perform(ctx)
+			select {
+			case r.finished <- s:
+			case <-r.ctx.Done(): // which closes its link too
+			}
+		})
+	}
+}
+
+// links returns near and main, except those that are nil.
+func (a *assignment) links() []*Link {
+	return slices.DeleteFunc([]*Link{a.near.link, a.main.link}, func(l *Link) bool { return l == nil })
 }

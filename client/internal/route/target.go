@@ -189,15 +189,6 @@ func isNumber(addr string) bool {
 	return err == nil
 }
 
-// srvName returns the full name of the SRV records. A name that does not begin with
-// an underscore is a domain.
-func srvName(name string) string {
-	if strings.HasPrefix(name, "_") {
-		return name
-	}
-	return "_doozer._tcp." + name
-}
-
 // lookUp adds the nodes behind the target's DNS names to the table. It returns an error
 // if the table remains empty. It is called whenever the client has no node, because a
 // name may not resolve at first, or may resolve to other addresses later.
@@ -205,25 +196,22 @@ func srvName(name string) string {
 // The client first dials a host name itself. If no node responds, each address of a
 // name with several addresses becomes a separate node.
 func (r *Router) lookUp() error {
-	var lookups []func(ctx context.Context) ([]string, error)
-	for _, name := range r.Target.SRV {
-		lookups = append(lookups, func(ctx context.Context) ([]string, error) { return r.Nodes.lookUpSRV(ctx, srvName(name)) })
-	}
-	for _, addr := range r.Target.Addrs {
-		if host, port, err := net.SplitHostPort(addr); err == nil && net.ParseIP(host) == nil && r.findingAny.Failed() {
-			lookups = append(lookups, func(ctx context.Context) ([]string, error) { return r.Nodes.lookUpHost(ctx, host, port) })
-		}
-	}
-	if len(lookups) == 0 {
+	_, failed := r.round()
+	hosts := slices.DeleteFunc(slices.Clone(r.Target.Addrs), func(addr string) bool {
+		host, _, _ := net.SplitHostPort(addr)
+		return failed == nil || net.ParseIP(host) != nil
+	})
+	all := slices.Concat(r.Target.SRV, hosts)
+	if len(all) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, lookupTimeout)
 	defer cancel()
-	found := make([][]string, len(lookups))
-	errs := make([]error, len(lookups))
+	found := make([][]string, len(all))
+	errs := make([]error, len(all))
 	var wg sync.WaitGroup
-	for i, lookup := range lookups {
-		wg.Go(func() { found[i], errs[i] = lookup(ctx) })
+	for i, name := range all {
+		wg.Go(func() { found[i], errs[i] = r.Nodes.lookUp(ctx, name) })
 	}
 	wg.Wait()
 	err := errors.Join(errs...)
@@ -236,31 +224,16 @@ func (r *Router) lookUp() error {
 	return nil
 }
 
-func (t *Nodes) lookUpSRV(ctx context.Context, name string) (addrs []string, err error) {
-	return t.names.Lookup(ctx, name, func(ctx context.Context) ([]string, error) {
-		_, records, err := net.DefaultResolver.LookupSRV(ctx, "", "", name)
-		return srvAddrs(name, records, err)
-	})
-}
-
-// srvAddrs converts the result of a lookup. An error may come with valid records.
-func srvAddrs(name string, records []*net.SRV, err error) (addrs []string, _ error) {
-	for _, s := range records {
-		if s.Target != "." { // "no service", by RFC 2782
-			addrs = append(addrs, net.JoinHostPort(strings.TrimSuffix(s.Target, "."), strconv.Itoa(int(s.Port))))
+// lookUp returns the addresses of a host:port if it has more than one. A name without a port
+// is that of SRV records, or a domain if it does not begin with an underscore.
+func (t *Nodes) lookUp(ctx context.Context, name string) (addrs []string, err error) {
+	host, port, err := net.SplitHostPort(name)
+	if err != nil {
+		if !strings.HasPrefix(name, "_") {
+			name = "_doozer._tcp." + name
 		}
+		return t.names.SRV(ctx, name)
 	}
-	switch {
-	case err != nil || len(addrs) > 0:
-		return addrs, err
-	case len(records) > 0:
-		return nil, fmt.Errorf("%s has no service: its SRV record has the target \".\"", name)
-	}
-	return nil, fmt.Errorf("%s has no SRV records", name)
-}
-
-// lookUpHost returns the addresses of a host name if it has more than one.
-func (t *Nodes) lookUpHost(ctx context.Context, host, port string) (addrs []string, err error) {
 	ips, err := t.names.Host(ctx, host)
 	if err != nil || len(ips) < 2 {
 		return nil, err

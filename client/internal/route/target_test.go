@@ -3,7 +3,6 @@ package route
 import (
 	"errors"
 	"log/slog"
-	"net"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -140,16 +139,5 @@ func TestParseTarget(t *testing.T) {
 		if !errors.Is(err, ErrBadTarget) || !strings.Contains(err.Error(), test.bad) {
 			t.Errorf("%q: error %v, want one with %q", test.target, err, test.bad)
 		}
-	}
-}
-
-// The target "." means that there is no service, not that it is on this machine.
-func TestSRVWithoutService(t *testing.T) {
-	none := &net.SRV{Target: ".", Port: 8046}
-	if addrs, err := srvAddrs("name", []*net.SRV{none}, nil); addrs != nil || err == nil {
-		t.Errorf("alone: %q, %v", addrs, err)
-	}
-	if addrs, err := srvAddrs("name", []*net.SRV{none, {Target: "a.corp.", Port: 1}}, nil); !slices.Equal(addrs, []string{"a.corp:1"}) || err != nil {
-		t.Errorf("beside a node: %q, %v", addrs, err)
 	}
 }
