@@ -1,7 +1,9 @@
 package pipe
 
 import (
+	"cmp"
 	"maps"
+	"runtime"
 	"sync"
 	"time"
 )
@@ -32,7 +34,8 @@ const (
 // Monitor detects that the node at the other end of a connection is silent. The streams
 // of calls and watches report when their next message is due. It pings a stream that is
 // overdue by pingAfter, and times the ping. So the time before the ping, during which
-// this process may have been suspended, never counts against the node.
+// this process may have been suspended, never counts against the node. If the monitor
+// itself runs late, the response may only be waiting to be read, and gets as long again.
 //
 // A ping may wait behind a large message in either direction. So the time begins
 // again whenever a transfer on the connection makes progress, after the pause that this
@@ -64,6 +67,8 @@ type Stream struct {
 	// silence is the age of the ping at the last call of OnSilent, or zero if the node has
 	// shown a sign of life since then.
 	silence time.Duration
+	// extended reports that the ping has got more time because check ran late.
+	extended bool
 }
 
 // Add starts to monitor a stream. ping must not block, and its response must lead to a
@@ -186,9 +191,11 @@ func (m *Monitor) checkAt(t time.Time) {
 
 // check takes the steps that are due, and sets the timer for the next one.
 func (m *Monitor) check() {
+	runtime.Gosched() // waits for a processor, like the goroutine that reads a response
 	var steps []func()
 	m.mu.Lock()
 	now := time.Now()
+	lag := now.Sub(cmp.Or(m.next, now))
 	m.next = time.Time{}
 	for s := range m.streams {
 		switch waited := s.waited(now); {
@@ -197,10 +204,15 @@ func (m *Monitor) check() {
 			m.checkAt(s.due.Add(pingAfter))
 		case s.pinged.IsZero():
 			s.pinged = now
+			s.extended = false
 			steps = append(steps, s.ping)
 			m.checkAt(now.Add(silentAfter))
 		case waited < silentAfter:
 			m.checkAt(now.Add(silentAfter - waited))
+		case lag > 0 && !s.extended:
+			s.extended = true
+			s.pinged = s.pinged.Add(min(2*lag, now.Sub(s.pinged)))
+			m.checkAt(now.Add(silentAfter - s.waited(now)))
 		default:
 			s.silence = waited
 			steps = append(steps, func() { m.OnSilent(waited) })

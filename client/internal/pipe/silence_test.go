@@ -9,6 +9,13 @@ import (
 	"time"
 )
 
+// starve keeps m's timer from running for d.
+func starve(m *Monitor, d time.Duration) {
+	m.timer.Stop()
+	time.Sleep(d)
+	m.check()
+}
+
 func TestMonitor(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tt := range []struct {
@@ -65,6 +72,26 @@ func TestMonitor(t *testing.T) {
 			}
 		}, []string{"7.4s ping a", "7.8s silent", "8.9s final"}},
 		{"after a suspension", func(m *Monitor, a, b *Stream) { b.Expect(time.Now().Add(-time.Hour)) }, []string{"0s ping b", "400ms silent", "1.5s final"}},
+		{"short of processor time", func(m *Monitor, a, b *Stream) {
+			for range 2 {
+				a.Expect(time.Now())
+				time.Sleep(500 * ms)
+				starve(m, 2500*ms)
+				time.Sleep(300 * ms)
+				a.Responded()
+			}
+		}, []string{"400ms ping a", "3.7s ping a"}},
+		{"a little short", func(m *Monitor, a, b *Stream) {
+			a.Expect(time.Now())
+			time.Sleep(500 * ms)
+			starve(m, 400*ms)
+		}, []string{"400ms ping a", "1s silent", "2.1s final"}},
+		{"always short", func(m *Monitor, a, b *Stream) {
+			a.Expect(time.Now())
+			time.Sleep(500 * ms)
+			starve(m, time.Second)
+			starve(m, time.Second)
+		}, []string{"400ms ping a", "2.5s silent", "3.5s final"}},
 		{"removed", func(m *Monitor, a, b *Stream) {
 			a.Expect(time.Now())
 			a.Remove()
