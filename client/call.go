@@ -138,7 +138,7 @@ func (c *Client) attempt(ctx context.Context, k *call, l *route.Link, decode fun
 		k.unknown = true
 	}
 	if res.Outcome != pipe.Replied {
-		return c.handleNoReply(k, l, res.Outcome)
+		return c.handleNoReply(k, res.Link, res.Outcome)
 	}
 	nodeErr, err := k.Decode(decode)
 	if err != nil {

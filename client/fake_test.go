@@ -430,6 +430,9 @@ func (s *fakeService) Do(stream doozerpb.Doozer_DoServer) error {
 		if cut {
 			return errCut
 		}
+		if len(res.Responses) == 0 {
+			continue // a message without responses would be a receipt
+		}
 		res.Header = c.lockedHeader(n)
 		res.GoingAway = n.stopping.Load()
 		if err := stream.Send(res); err != nil {

@@ -143,6 +143,27 @@ func TestCopiesFollowTheLeader(t *testing.T) {
 	})
 }
 
+// On a thin link, another attempt would have to wait for the bytes of the copy.
+func TestCopyOutlivesOriginal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2)
+		cl := c.atFollower(t)
+		c.nodes[1].hangDisk()
+		var writes atomic.Int32
+		c.nodes[0].setHook(func(r *doozerpb.Request) fault {
+			if r.GetSet() != nil && writes.Add(1) == 1 {
+				c.nodes[1].kill()
+				time.Sleep(100 * time.Millisecond)
+			}
+			return fault{}
+		})
+		rev := mustSet(t, cl, "/x", "2")
+		if f, err := cl.Get(t.Context(), "/x"); err != nil || f.Rev != rev || writes.Load() != 1 {
+			t.Errorf("Get = %+v, %v after %d writes at the leader, want rev %d after 1", f, err, writes.Load(), rev)
+		}
+	})
+}
+
 // A link that takes no new calls can still be probed, so a healthy node gets its time.
 func TestNoCopyFromDrainingLink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -98,11 +98,12 @@ func (k *Call) Copy() *Call {
 // late first receives Pending.
 func (k *Call) Done() <-chan Outcome { return k.done }
 
-// TakeReply gives k the response that its copy has received.
+// TakeReply gives k the result of its copy.
 func (k *Call) TakeReply(from *Call) {
 	k.head = from.head
 	k.reply = from.reply
 	k.Timeline = from.Timeline
+	k.Cause = from.Cause
 }
 
 // Encode sets the request message.

@@ -62,7 +62,7 @@ type late struct {
 	passedSince time.Time
 }
 
-// wait follows the policy until the original has an outcome, or the copy a response.
+// wait follows the policy until the call has an outcome.
 func (c *late) wait(ctx context.Context) Result {
 	defer c.withdrawCopy()
 	for {
@@ -70,6 +70,9 @@ func (c *late) wait(ctx context.Context) Result {
 		finished, again := c.step(time.Now())
 		select {
 		case out := <-c.call.Done():
+			if out != pipe.Replied && c.second != nil && c.second.Node != c.first.Node {
+				return c.handOver(ctx)
+			}
 			return Result{Outcome: out, Link: c.first, Copied: c.copied}
 		case <-ctx.Done():
 			return Result{Outcome: c.first.Withdraw(c.call), Link: c.first, Copied: c.copied}
@@ -89,6 +92,14 @@ func (c *late) wait(ctx context.Context) Result {
 		case <-again:
 		}
 	}
+}
+
+// handOver makes the copy the original. Another attempt would send the request once more.
+func (c *late) handOver(ctx context.Context) Result {
+	next := &late{r: c.r, first: c.second, call: c.copy, copy: c.copy.Copy(), due: time.Now(), patience: c.patience, copied: true}
+	c.second = nil
+	defer c.call.TakeReply(c.copy)
+	return next.wait(ctx)
 }
 
 // step applies the next remedy. The one after it is due when either channel is ready.

@@ -168,7 +168,7 @@ func CheckAddr(addr string) error {
 	switch {
 	case strings.ContainsAny(addr, " ;"):
 		return fmt.Errorf("address %q is not host:port: separate addresses with a comma", addr)
-	case isNumber(addr):
+	case addr != "" && strings.Trim(addr, "0123456789") == "":
 		return fmt.Errorf("address %q is not host:port: for a node on this machine, use localhost:%s", addr, addr)
 	case err != nil:
 		return fmt.Errorf("address %q is not host:port", addr)
@@ -181,12 +181,6 @@ func CheckAddr(addr string) error {
 		return fmt.Errorf("address %q: bad port %q", addr, port)
 	}
 	return nil
-}
-
-// isNumber reports whether an address is just a port.
-func isNumber(addr string) bool {
-	_, err := strconv.ParseUint(addr, 10, 64)
-	return err == nil
 }
 
 // lookUp adds the nodes behind the target's DNS names to the table. It returns an error
