@@ -227,8 +227,8 @@ func TestMoveOnSlowDisks(t *testing.T) {
 	})
 }
 
-// A heartbeat needs a client id. So the registration overtakes large values too, on a second
-// connection that closes later.
+// A heartbeat may wait for the client id that an ordinary write is registering. So a
+// registration overtakes large values too, on a second connection that closes later.
 func TestRegistrationOvertakesLargeValues(t *testing.T) {
 	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
 		mustWrite(t, c.Client(), "/big", make([]byte, mebibyte))
@@ -241,6 +241,12 @@ func TestRegistrationOvertakesLargeValues(t *testing.T) {
 			}
 		})
 		time.Sleep(time.Second)
+		wg.Go(func() {
+			if _, err := p.Set(t.Context(), "/a", nil); err != nil {
+				t.Errorf("Set = %v, want success", err)
+			}
+		})
+		synctest.Wait()
 		began := time.Now()
 		_, err := p.Set(route.Urgent(t.Context()), "/beat", nil)
 		if took := time.Since(began); err != nil || took > 2*time.Second {
