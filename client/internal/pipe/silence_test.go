@@ -45,6 +45,15 @@ func TestMonitor(t *testing.T) {
 			time.Sleep(900 * ms)
 			m.Progress()
 		}, []string{"400ms ping a", "800ms silent", "900ms alive", "2.7s silent", "3.8s final"}},
+		{"progress after a long silence", func(m *Monitor, a, b *Stream) {
+			a.Expect(time.Now())
+			time.Sleep(1000 * ms)
+			m.mu.Lock()
+			m.next = time.Time{}
+			m.checkAt(time.Now().Add(time.Hour)) // as after many reports
+			m.mu.Unlock()
+			m.Progress()
+		}, []string{"400ms ping a", "800ms silent", "1s alive", "3s silent", "4.1s final"}},
 		{"one stream does not speak for another", func(m *Monitor, a, b *Stream) {
 			b.Expect(time.Now().Add(time.Hour))
 			a.Expect(time.Now())

@@ -126,3 +126,21 @@ func TestNodeConnections(t *testing.T) {
 		t.Errorf("conn after close: %v", err)
 	}
 }
+
+func TestWatchedNode(t *testing.T) {
+	table := newTable("a:1", "b:1", "c:1")
+	defer table.close()
+	a, b, c := table.all[0], table.all[1], table.all[2]
+	for _, n := range []*Node{b, c} {
+		conn, err := table.conn(n)
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn.WatchStreams.Add(1)
+	}
+	for prefer, want := range map[*Node]*Node{a: b, b: b, c: c} {
+		if got := table.watched(prefer); got != want {
+			t.Errorf("watched(%s) = %v, want %s", prefer.Addr, got, want.Addr)
+		}
+	}
+}

@@ -40,10 +40,8 @@ func (s *search) perform(ctx context.Context) {
 	case findTarget:
 		s.race(ctx, slices.DeleteFunc(r.order(nil), func(n *Node) bool { return !n.inTarget }))
 	case readMembers:
-		if addrs, err := r.Members(ctx); err == nil {
+		if addrs, err := r.Members(ctx); err == nil { // otherwise the table stays as it is
 			r.Nodes.SetMembers(addrs)
-		} else if ctx.Err() == nil {
-			r.Log.Debug("failed to read the members", "err", err)
 		}
 	}
 }

@@ -116,6 +116,7 @@ func TestParseTarget(t *testing.T) {
 		{target: "doozer:?ca=a:1&stay=named", want: []string{"a:1"}},
 		{target: "doozer:?ca=a:1&stay=yes", bad: "named or nearest"}, {target: "doozer:?ca=a:1&stay", bad: "named or nearest"},
 		{target: "doozer:?ca=a:1&stay=named&stay=nearest", bad: "named or nearest"},
+		{target: "doozer:?key=", bad: "one file"}, {target: "doozer:?key=a&key=b", bad: "one file"},
 		{target: "doozer:?ca=%zz", bad: "escape"},
 		{target: "a", bad: `"a" is not host:port`},
 		{target: "a:1,b", bad: `"b" is not host:port`},

@@ -1,0 +1,114 @@
+package route
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	doozerpb "github.com/doozer-store/doozer/proto"
+)
+
+// A refusal makes the client look for another node once.
+func TestRefusalIsForgotten(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.link(r.nodes[0])
+		r.assign(l, nil)
+		for _, n := range r.nodes[1:] {
+			n.delay.Store(always(never))
+		}
+		r.Start()
+		r.LacksMajority(l)
+		time.Sleep(time.Minute)
+		if dials := r.nodes[1].opened.Load(); dials != 1 || r.Choose(false) != l {
+			r.t.Errorf("%d attempts at another node, want 1 and no move", dials)
+		}
+	})
+}
+
+func TestUnwantedSearchIsCanceled(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.link(r.nodes[0])
+		r.assign(l, nil)
+		for _, n := range r.nodes[1:] {
+			n.delay.Store(always(never))
+		}
+		r.Start()
+		r.update(l, func(s *Status) { s.Age = staleAge })
+		time.Sleep(dialStagger + slowStagger)
+		r.wantOpen([4]int32{1, 1, 1, 1})
+		r.update(l, func(s *Status) { s.Age = 0 })
+		r.wantOpen([4]int32{1, 0, 0, 0})
+	})
+}
+
+func TestLinkOfUnwantedSearchIsClosed(t *testing.T) {
+	withRig(t, func(r *rig) {
+		main := r.link(r.nodes[0])
+		r.assign(main, nil)
+		r.step(&search{task: task{goal: leave, from: main}, found: r.link(r.nodes[1])})
+		r.wantOpen([4]int32{1, 0, 0, 0})
+	})
+}
+
+// Each response has another age. That must not wake the router's goroutine.
+func TestOnlyStalenessWakesTheRouter(t *testing.T) {
+	withRig(t, func(r *rig) {
+		l := r.link(r.nodes[0])
+		<-r.recheck
+		for _, step := range []struct {
+			ageMs uint64
+			wakes bool
+		}{{10, false}, {999, false}, {1000, true}, {5000, false}, {0, true}} {
+			if err := r.handleHeader(l, &doozerpb.Header{Node: 1, Leader: 1, AgeMs: step.ageMs}); err != nil {
+				r.t.Fatal(err)
+			}
+			if woken := isReady(r.recheck); woken != step.wakes {
+				r.t.Errorf("an age of %d ms wakes the router: %v, want %v", step.ageMs, woken, step.wakes)
+			}
+		}
+	})
+}
+
+func TestOnlyFailureDiscardsTheConnection(t *testing.T) {
+	for cause, kept := range map[error]bool{errLeft: true, errors.New("broken"): false} {
+		withRig(t, func(r *rig) {
+			l := r.link(r.nodes[0])
+			l.Close(cause)
+			synctest.Wait()
+			if conn, _ := r.Nodes.conn(l.Node); (conn == l.conn) != kept {
+				r.t.Errorf("after %q the connection is kept: %v, want %v", cause, !kept, kept)
+			}
+		})
+	}
+}
+
+func TestWatchesPreferNearAndThenMain(t *testing.T) {
+	withRig(t, func(r *rig) {
+		main, near := r.link(r.nodes[0]), r.link(r.nodes[1])
+		r.link(r.nodes[2])
+		r.assign(main, near)
+		for range 20 {
+			first, _ := r.Stream(nil)
+			second, _ := r.Stream(near.Node)
+			if first != near.conn || second != main.conn {
+				r.t.Fatalf("watches go to %s, and then to %s", first.Node.Addr, second.Node.Addr)
+			}
+		}
+	})
+}
+
+func TestMoved(t *testing.T) {
+	withRig(t, func(r *rig) {
+		old, next := r.link(r.nodes[0]), r.link(r.nodes[1])
+		r.assign(old, nil)
+		early := r.LacksMajority(old)
+		if isReady(early) {
+			r.t.Error("calls have moved before there is another link")
+		}
+		r.assign(next, nil)
+		if late := r.LacksMajority(old); !isReady(early) || !isReady(late) {
+			r.t.Error("a caller still waits after the move")
+		}
+	})
+}
