@@ -10,13 +10,14 @@ import (
 
 // addCompletion adds the verb completion, which prints the scripts that cobra
 // generates. Those scripts run the hidden verb __complete, which gets paths from
-// Env.CompletePath.
+// Env.CompletePath, and names from Env.CompleteName.
 func addCompletion(c *cli.Env, root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "completion bash|zsh|fish|powershell",
 		Short: "Print a completion script for a shell",
-		Long: `Completion prints a script that makes a shell complete verbs, flags and the paths in the
-store that DOOZER_URI names.`,
+		Long: `Completion prints a script that makes a shell complete verbs and flags. It also
+completes what is in the store: paths, and the names of locks, nodes,
+identities, rings, Redis groups and their servers.`,
 		Examples: []string{
 			"source <(doozer completion bash)",
 			"doozer completion zsh >\"${fpath[1]}/_doozer\"",

@@ -24,7 +24,7 @@ var helpLines = []helpLine{
 	},
 	{line: "doozer load app.jsonl -m 'as in git'", out: `\d+\n`},
 	{
-		line:  "doozer load app.jsonl --under /staging   # /app/limit becomes /staging/app/limit",
+		line:  "doozer load app.jsonl --under /staging   # /app becomes /staging/app",
 		out:   `\d+\n`,
 		after: `[ "$(doozer get /staging/app/config)" = limit=20 ]`,
 	},
@@ -90,13 +90,14 @@ var helpLines = []helpLine{
 
 	{line: "doozer watch '/app/**'", during: "doozer set /app/x 1", out: `(/app/x \d+ set 1\n1\n)+`},
 	{
-		line: "doozer watch /app/config --snapshot --exec -- sh -c 'if [ $DOOZER_KIND = set ]; then cat >new && mv new app.conf && service app reload; fi'",
+		line: "doozer watch /app/config --snapshot --exec -- sh -c '[ $DOOZER_KIND = del ] || { cat >new && mv new app.conf && ./reload; }'",
+		swap: [2]string{"./reload", "service app reload"},
 		// The command ignores deletions, so app.conf keeps the last version.
 		during: "doozer set /app/config last; doozer del /app/config", out: `(service app reload\n)+`,
 		after: `grep -E '^(last|limit=30)$' app.conf`,
 	},
 	{line: "doozer watch '/**' -o json | jq -r .path", swap: [2]string{"jq", "jq --unbuffered"}, during: "doozer set /x 1", out: `(/x\n)+`},
-	{line: "doozer watch '/app/**' --from $(($(doozer rev) + 1))   # the changes from here on", during: "doozer set /app/x 1", out: `(/app/x \d+ set 1\n1\n)+`},
+	{line: "doozer watch '/app/**' --from $(($(doozer rev) + 1))   # from here on", during: "doozer set /app/x 1", out: `(/app/x \d+ set 1\n1\n)+`},
 	{line: "doozer wait /app/config", during: "doozer set /app/config x", out: `/app/config \d+ set 1\nx\n`},
 	{line: "doozer wait '/jobs/*/done' --from 121 --timeout 1m", before: "doozer set /jobs/x/done y", out: `/jobs/x/done \d+ set 1\ny\n`},
 
@@ -140,7 +141,7 @@ var helpLines = []helpLine{
 	{line: "doozer registry ls", before: `doozer set /service/web/by-hand '{"v":1,"addr":"10.0.0.9:80"}'`, out: `SERVICE .*\nweb +10\.0\.0\.9:80 .*\n`},
 	{line: "doozer registry ls web", out: `SERVICE .*\nweb +10\.0\.0\.9:80 .*\n`},
 	{line: "doozer registry ls web -o json | jq -r .addr", out: `10\.0\.0\.9:80\n`},
-	{line: `doozer registry ls --watch web | while read -r addrs; do echo "now: $addrs"; done`, during: "true", out: `now: 10\.0\.0\.9:80\n`},
+	{line: `doozer registry ls --watch web | while read -r all; do echo "now: $all"; done`, during: "true", out: `now: 10\.0\.0\.9:80\n`},
 	{
 		line:   "doozer once --every 24h report -- ./send-report",
 		during: "until doozer get /once/report | grep succeeded; do sleep 0.1; done",

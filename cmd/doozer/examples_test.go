@@ -64,7 +64,7 @@ func TestRealHelp(t *testing.T) {
 	printed := map[string]bool{}
 	var visit func(cmd *cobra.Command)
 	visit = func(cmd *cobra.Command) {
-		for line := range strings.Lines(cmd.Example) {
+		for _, line := range examplesOf(cmd) {
 			line = strings.TrimSpace(line)
 			printed[line] = true
 			if verb := strings.Fields(cmd.CommandPath() + " ")[1:]; len(verb) > 0 && slices.Contains(testedElsewhere, verb[0]) {
@@ -85,6 +85,12 @@ func TestRealHelp(t *testing.T) {
 			t.Errorf("no help has the example: %s", line)
 		}
 	}
+}
+
+// examplesOf returns the examples in the help of cmd, each on one line.
+func examplesOf(cmd *cobra.Command) []string {
+	joined := regexp.MustCompile(`\\\n +`).ReplaceAllString(cmd.Example, "")
+	return strings.FieldsFunc(joined, func(r rune) bool { return r == '\n' })
 }
 
 // fillTo writes until the store is at rev.
@@ -402,7 +408,7 @@ func TestRealExamples(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		lines := strings.Split(cmd.Example, "\n")
+		lines := examplesOf(cmd)
 		if len(lines) != len(examples[verb]) {
 			t.Fatalf("%s has %d examples, but the test has %d: %q", verb, len(lines), len(examples[verb]), lines)
 		}

@@ -42,6 +42,11 @@ func TestRootHelp(t *testing.T) {
 	if n := strings.Count(short, "\n"); n > 50 {
 		t.Errorf("--help has %d lines", n)
 	}
+	for line := range strings.SplitSeq(all+help(t, "help", "help"), "\n") {
+		if len(line) > 80 {
+			t.Errorf("wide: %s", line)
+		}
+	}
 	for _, verb := range root(cli.New(nil, strings.NewReader(""), io.Discard, io.Discard)).Commands() {
 		if !strings.Contains(strings.ReplaceAll(short, "\n", " ")+" ", " "+verb.Name()+" ") {
 			t.Errorf("--help lacks %s", verb.Name())
@@ -52,8 +57,7 @@ func TestRootHelp(t *testing.T) {
 	}
 }
 
-// The help of every verb has a description, examples and exit statuses. Only the
-// lines of flags may be wider than a terminal.
+// The help of every verb has a description, examples and exit statuses, and fits 80 columns.
 func TestHelp(t *testing.T) {
 	var visit func(cmd *cobra.Command)
 	visit = func(cmd *cobra.Command) {
@@ -71,9 +75,8 @@ func TestHelp(t *testing.T) {
 		if cmd.HasParent() && !strings.Contains(out.String(), "Examples:\n  ") {
 			t.Errorf("%s --help: no examples", cmd.CommandPath())
 		}
-		about, _, _ := strings.Cut(out.String(), "Usage:")
-		for line := range strings.Lines(about) {
-			if len(line) > 90 {
+		for line := range strings.SplitSeq(out.String(), "\n") {
+			if len(line) > 80 {
 				t.Errorf("%s --help: wide: %s", cmd.CommandPath(), line)
 			}
 		}

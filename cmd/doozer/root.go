@@ -19,11 +19,11 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/services"
 )
 
-const rootLong = `doozer reads, writes and watches the files of a doozer store, and runs commands
-under its locks.
+const rootLong = `doozer reads, writes and watches the settings in a doozer store, runs commands
+under its locks and elections, and manages the failover of Redis.
 
-It connects to the key file or the nodes that -a or DOOZER_URI names. The default is the
-key file ~/.config/doozer/key, which 'doozerd init' writes. To try doozer, run
+It connects to the key file or nodes that -a or DOOZER_URI names. The default is
+~/.config/doozer/key, which 'doozerd init' writes. To try doozer, run
 'doozerd demo' in another shell.`
 
 // root returns the root command with all verbs.
@@ -51,9 +51,10 @@ func root(c *cli.Env) *cobra.Command {
 // groups lists the verbs in the order of the help. TestEveryVerbIsInAGroup checks
 // that no verb is missing.
 var groups = []struct{ id, title, verbs string }{
-	{cli.Common, "Common verbs", "del elect find get lock log ls revert set status watch"},
+	{cli.Common, "Common verbs", "del elect find get lock log ls redis revert set status watch"},
 	{"files", "Files", "add cp diff dump edit load mv render rev stat touch txn wait"},
-	{"programs", "Programs", "barrier flag locks once queue redis registry ring run sequence"},
+	{"programs", "Programs", "locks once ring run"},
 	{"cluster", "Cluster", "access archive backup check cluster firedrill forget key whoami"},
+	{"extras", "Extras", "barrier flag queue registry sequence"},
 	{"other", "Other", "completion man version"},
 }

@@ -27,11 +27,13 @@ func (p *program) verifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify FILE",
 		Short: "Check a backup and describe its content",
-		Long: `verify loads a backup of 'doozer backup' like a restore, but writes nothing. It detects
-any changed, missing or extra byte. It needs as much memory as a node with this data.
+		Long: `verify loads a backup of 'doozer backup' like a restore, but writes nothing. It
+detects any changed, missing or extra byte. It needs as much memory as a node
+with this data.
 
-For the directory of 'doozer archive', it loads every backup, replays the changes after
-it, and compares the result with the next backup. That needs twice the memory.`,
+For the directory of 'doozer archive', it loads every backup, replays the
+changes after it, and compares the result with the next backup. That needs twice
+the memory.`,
 		Example: `  doozerd verify store.backup
   doozerd verify /backups/doozer
   doozerd verify --filter 'age -d -i key.txt' store.backup.age`,
@@ -143,24 +145,25 @@ func (p *program) restoreCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "restore --from FILE --data-dir NEW",
 		Short: "Create a new cluster from a backup",
-		Long: `restore creates the data directory of a single node from a backup of 'doozer backup'.
-The other nodes join it with empty directories. First stop all nodes of the old
-cluster, or use --copy.
+		Long: `restore creates the data directory of a single node from a backup of
+'doozer backup'. The other nodes join it with empty directories. First stop all
+nodes of the old cluster, or use --copy.
 
-Clients reconnect by themselves. Watches report the differences. Locks are lost, and
-acquired again. All revs increase, so no rev from after the backup is used twice. Nodes
-and clients reject the remaining nodes of the old cluster.
+Clients reconnect by themselves. Watches report the differences. Locks are lost,
+and acquired again. All revs increase, so no rev from after the backup is used
+twice. Nodes and clients reject the remaining nodes of the old cluster.
 
---to restores an earlier rev or time from the history in the backup; 10m means ten
-minutes ago. A time can also be 14:00, 'yesterday 14:00', a date, or what date and git
-log print. With the directory of 'doozer archive' as FILE, it can be any moment since
-the start of the archive.
+--to restores an earlier rev or time from the history in the backup; 10m means
+ten minutes ago. A time can also be 14:00, 'yesterday 14:00', a date, or what
+date and git log print. With the directory of 'doozer archive' as FILE, it can
+be any moment since the start of the archive.
 
-Sequences continue at higher numbers, and jobs in queues are buried, because the backup
-doesn't show which numbers and jobs were used since. --live-state keeps both as they were.
+Sequences continue at higher numbers, and jobs in queues are buried, because the
+backup doesn't show which numbers and jobs were used since. --live-state keeps
+both as they were.
 
-Access rules return as they were at that moment. Key files and access tokens that were
-revoked later are valid again. restore lists the identities; --revoke omits their rules.`,
+restore lists the identities that get access again. Name those that you have
+revoked since in --revoke, or their key files and access tokens are valid again.`,
 		Example: `  doozerd restore --from store.backup --data-dir /var/lib/doozer-new
   doozerd restore --from store.backup --to 4711 --data-dir NEW
   doozerd restore --from store.backup --to '2026-12-23 15:04' --data-dir NEW
@@ -297,23 +300,26 @@ func (p *program) recoverCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "recover --data-dir OLD... [--into NEW] [--lost NAME,...]",
 		Short: "Restart a cluster whose majority is permanently lost or damaged",
-		Long: `recover is for a cluster that has lost the disks of most of its nodes. If a majority can
-still be started, start it instead, and nothing is lost.
+		Long: `recover is for a cluster that has lost the disks of most of its nodes. If a
+majority can still be started, start it instead, and nothing is lost.
 
-First run recover without --into on every surviving node. It prints where the node's
-log ends. Then run it with --into on the node with the highest term and, among those,
-the highest index. It creates the data directory of a single node with all data of the
-surviving node. The other nodes join it with empty directories. OLD is not changed.
+First run recover without --into on every surviving node. It prints where the
+node's log ends. Then run it with --into on the node with the highest term and,
+among those, the highest index. It creates the data directory of a single node
+with all data of the surviving node. The other nodes join it with empty
+directories. OLD is not changed.
 
-If most nodes can't start because their files are damaged, copy their directories to one
-machine, and name each with --data-dir. recover combines the intact parts, and needs no
---lost. It refuses if an acknowledged write may be missing, and says how to give it up.
+If most nodes can't start because their files are damaged, copy their
+directories to one machine, and name each with --data-dir. recover combines the
+intact parts, and needs no --lost. It refuses if an acknowledged write may be
+missing, and says how to give it up.
 
-Old nodes that return afterwards are refused, and can't start again. If the restore or
-recovery was a mistake, stop its nodes, and run recover --reopen for each old node.`,
+Old nodes that return afterwards are refused, and can't start again. If the
+restore or recovery was a mistake, stop its nodes, and run recover --reopen for
+each old node.`,
 		Example: `  doozerd recover --data-dir /var/lib/doozer
-  doozerd recover --data-dir /var/lib/doozer --into /var/lib/doozer-new --lost b,c
-  doozerd recover --data-dir a --data-dir b --data-dir c --into /var/lib/doozer-new
+  doozerd recover --data-dir /var/lib/doozer --into NEW --lost b,c
+  doozerd recover --data-dir a --data-dir b --data-dir c --into NEW
   doozerd recover --data-dir /var/lib/doozer --reopen`,
 		Args: onlyFlags("--data-dir names the directory, and --lost takes names with commas between"),
 		RunE: func(_ *cobra.Command, _ []string) error {

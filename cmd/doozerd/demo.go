@@ -26,14 +26,14 @@ func (p *program) demoCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Run a cluster on this machine to try doozer",
-		Long: `demo runs a whole cluster in one process, on loopback. Clients use the ports 8046,
-8047 and 8048. Browsers, metrics and probes use 8000, 8001 and 8002. If a port is in
-use, demo takes the next free one. Programs written for etcd use 2379, 2380 and 2381 in
-the same way. It prints the addresses.
+		Long: `demo runs a whole cluster in one process, on loopback. Clients use the ports
+8046, 8047 and 8048. Browsers, metrics and probes use 8000, 8001 and 8002. If a
+port is in use, demo takes the next free one. Programs written for etcd use
+2379, 2380 and 2381 in the same way. It prints the addresses.
 
-demo creates a key for clients, like init for a real cluster, but also serves clients
-without a key. By default, its data is in a temporary directory, which is removed at
-the end. Ctrl-C stops the demo.`,
+demo creates a key for clients, like init for a real cluster, but also serves
+clients without a key. By default, its data is in a temporary directory, which
+is removed at the end. Ctrl-C stops the demo.`,
 		Args: noArguments,
 		RunE: func(*cobra.Command, []string) error { return p.demo(nodes, dataDir, &log) },
 	}

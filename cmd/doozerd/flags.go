@@ -39,7 +39,6 @@ func (p *program) addNodeFlags(flags *pflag.FlagSet) {
 		f.StringVar(&c.PeerListen, "peer-listen", "", "`address` for peers (default: --cluster)")
 		f.StringVar(&c.PeerAdvertise, "peer-advertise", "", "`address` that peers dial (default: --cluster)")
 		f.StringVar(&c.Web, "web", boot.DefaultWeb, "`address` for HTTP, the web UI and metrics, or false")
-		f.StringVar(&c.Etcd, "etcd", "", "`address` for programs written for etcd (default: none)")
 	})
 	addGroup(flags, "Cluster", func(f *pflag.FlagSet) {
 		f.StringVar(&c.Name, "name", "", "`name` of this node (default: its previous name)")
@@ -67,6 +66,9 @@ func (p *program) addNodeFlags(flags *pflag.FlagSet) {
 		f.DurationVar(&c.SwapAfter, "swap-after", boot.DefaultSwapAfter, "`time` before a standby replaces a silent voter *")
 	})
 	addGroup(flags, "Log", func(f *pflag.FlagSet) { p.log.flags(f, "info") })
+	addGroup(flags, "Extras", func(f *pflag.FlagSet) {
+		f.StringVar(&c.Etcd, "etcd", "", "`address` for programs written for etcd (default: none)")
+	})
 	flags.VisitAll(func(f *pflag.Flag) {
 		f.Value = &optional{Value: f.Value}
 		f.DefValue = f.Value.String()

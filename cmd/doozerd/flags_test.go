@@ -32,11 +32,6 @@ func TestFlagGroups(t *testing.T) {
 	if status := run([]string{"--help"}, nil, &help, &stderr, nil); status != 0 {
 		t.Fatalf("--help: status %d, %s", status, stderr.String())
 	}
-	for line := range strings.Lines(help.String()) {
-		if len(line) > helpWidth+1 {
-			t.Errorf("--help has a line of %d columns: %s", len(line)-1, line)
-		}
-	}
 	dir := t.TempDir()
 	if err := man.Write(root, dir, "doozerd", time.Unix(0, 0)); err != nil {
 		t.Fatal(err)
@@ -55,6 +50,23 @@ func TestFlagGroups(t *testing.T) {
 				continue
 			}
 			text = rest
+		}
+	}
+}
+
+// TestHelpWidth checks that the help of every command fits a terminal.
+func TestHelpWidth(t *testing.T) {
+	root := (&program{}).rootCommand()
+	for _, cmd := range append(root.Commands(), root) {
+		var help, stderr output.Buffer
+		args := append(strings.Fields(cmd.CommandPath())[1:], "--help")
+		if status := run(args, nil, &help, &stderr, nil); status != 0 {
+			t.Fatalf("%s --help: status %d, %s", cmd.CommandPath(), status, stderr.String())
+		}
+		for line := range strings.SplitSeq(help.String(), "\n") {
+			if len(line) > helpWidth {
+				t.Errorf("%s --help has a line of %d columns: %s", cmd.CommandPath(), len(line), line)
+			}
 		}
 	}
 }

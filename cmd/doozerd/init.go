@@ -32,30 +32,30 @@ func (p *program) initCommand() *cobra.Command {
 		Long: `init creates the key files with which the nodes and the clients of a cluster
 authenticate each other and encrypt their connections:
 
-  NAME.node             for each node: copy it to its machine, and use it with --node
+  NAME.node             for each node: copy it to its machine, for --node
   ~/.config/doozer/key  the administrator's client key: doozer finds it there
   cluster.key           signs the keys of nodes: keep it offline
 
-All files are secret. init never replaces a file. PORT is the port for clients, by
-default 8046. Nodes use PORT+10 among themselves.
+All files are secret. init never replaces a file. PORT is the port for clients,
+by default 8046. Nodes use PORT+10 among themselves.
 
---client creates the key of another administrator, NAME.key. Like the first client key,
-it has all rights, and no access rule can limit or revoke it. For programs, create keys
-with 'doozer access add' instead.
+--client creates the key of another administrator, NAME.key. Like the first
+client key, it has all rights, and no access rule can limit or revoke it. For
+programs, create keys with 'doozer access add' instead.
 
 --renew replaces the keys of the named nodes or, without names, of all nodes and
-cluster.key. --client and --renew change the files of the nodes. Copy these to their
-machines; running nodes read them without a restart.
+cluster.key. --client and --renew change the files of the nodes. Copy these to
+their machines; running nodes read them without a restart.
 
---add creates the file of a new node, or of a node that replaces a dead one on another
-host. Started with this file, the node joins the running cluster. --add also updates the
-addresses of the nodes in ~/.config/doozer/key.`,
+--add creates the file of a new node, or of a node that replaces a dead one on
+another host. Started with this file, the node joins the running cluster. --add
+also updates the addresses of the nodes in ~/.config/doozer/key.`,
 		Example: `  doozerd init a=h1 b=h2 c=h3
-  doozerd --node a.node --data-dir /var/lib/doozer       # on h1; with b.node on h2 ...
+  doozerd --node a.node --data-dir /var/lib/doozer   # on h1, and so on
   doozer status
   doozerd init --client ops
   doozerd init --renew a
-  doozerd init --add d=h4                                # then, on h4, with an empty directory:
+  doozerd init --add d=h4   # then, on h4, with an empty directory:
   doozerd --node d.node --data-dir /var/lib/doozer`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -28,10 +28,11 @@ func Register(env *cli.Env, root *cobra.Command) {
 	cmd := c.AddGroup(root, cli.Verb{
 		Use:   "access VERB",
 		Short: "Manage the rights of clients, in a cluster with keys",
-		Long: `Access manages which files each client of a cluster with keys may read and write. The
-rights of an identity are in one rule, the file /ctl/access/NAME, which only admins can
-change. A client without a rule has no rights; the keys that 'doozerd init' creates have
-all rights. Changes take effect immediately, also for open connections.`,
+		Long: `Access manages which files each client of a cluster with keys may read and
+write. The rights of an identity are in one rule, the file /ctl/access/NAME,
+which only admins can change. A client without a rule has no rights; the keys
+that 'doozerd init' creates have all rights. Changes take effect immediately,
+also for open connections.`,
 		Examples: []string{
 			"doozer access add web --read '/app/**' --write '/app/web/**' --out web.key",
 			"doozer access add prometheus --read /ctl/metrics --token",
@@ -184,8 +185,9 @@ func (c *command) addShow(root *cobra.Command) {
 	c.Add(root, cli.Verb{
 		Use:   "show NAME",
 		Short: "Print the rule of an identity",
-		Long: `Show prints the rule of an identity. To edit it, save it to a file, change the file, and
-write it back with 'doozer set /ctl/access/NAME --if-rev REV --file FILE'.`,
+		Long: `Show prints the rule of an identity. To edit it, save it to a file, change the
+file, and write it back with 'doozer set /ctl/access/NAME --if-rev REV --file
+FILE'.`,
 		Examples: []string{"doozer access show web"},
 		Args:     cli.Args("NAME"),
 		Exit:     exitRule,
@@ -248,8 +250,9 @@ func (c *command) addCan(root *cobra.Command) {
 	c.Add(root, cli.Verb{
 		Use:   "can NAME read|write PATH",
 		Short: "Check whether an identity has a right",
-		Long: `Can checks whether the rule of an identity allows it to read or write a path, or to read
-all files that match a glob. A single line of the rule must cover the whole glob.`,
+		Long: `Can checks whether the rule of an identity allows it to read or write a path, or
+to read all files that match a glob. A single line of the rule must cover the
+whole glob.`,
 		Examples: []string{
 			"doozer access can web write /app/limits",
 			"doozer access can web read '/app/**'",

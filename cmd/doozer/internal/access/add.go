@@ -36,18 +36,20 @@ func (c *command) addAdd(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "add NAME",
 		Short: "Give a client access, or more rights",
-		Long: `Add creates the rule of an identity, and a key file for it. It prints the key file, or
-writes it to --out. The key file is all that the client needs. Keep it secret.
+		Long: `Add creates the rule of an identity, and a key file for it. It prints the key
+file, or writes it to --out. The key file is all that the client needs. Keep it
+secret.
 
-If the identity already has a rule, add gives it more rights. With --new-key it also
-creates another key, so that you can remove the old key later.
+If the identity already has a rule, add gives it more rights. With --new-key it
+also creates another key, so that you can remove the old key later.
 
-The right to write includes the right to read. --except takes files away from both,
-and all files below a directory that it matches. Repeat a flag for several values.
+The right to write includes the right to read. --except takes files away from
+both, and all files below a directory that it matches. Repeat a flag for several
+values.
 
---lock is for 'doozer lock', 'elect' and 'run', and for programs that use locks. The
-client can't end what other clients hold. --session permits what programs need to
-register services or to run Redis agents, without any locks.`,
+--lock is for 'doozer lock', 'elect' and 'run', and for programs that use locks.
+The client can't end what other clients hold. --session permits what programs
+need to register services or to run Redis agents, without any locks.`,
 		Examples: []string{
 			"doozer access add web --read '/app/**' --write '/app/web/**' --out web.key",
 			"doozer access add web --write '/flag/*'",

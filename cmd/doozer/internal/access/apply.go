@@ -30,18 +30,19 @@ func (c *command) addApply(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "apply DIR",
 		Short: "Make the rules equal to the files in a directory",
-		Long: `Apply makes the access rules equal to the files in DIR, so that you can keep them in git.
-Each file is the rule of the identity with its name, as 'doozer access show' prints it.
-Rules contain no secrets. Identities without a file lose their rules.
+		Long: `Apply makes the access rules equal to the files in DIR, so that you can keep
+them in git. Each file is the rule of the identity with its name, as
+'doozer access show' prints it. Rules contain no secrets. Identities without a
+file lose their rules.
 
-Apply first checks and prints all changes. Then it asks whether to make them, unless you
-add --yes. With --dry-run, or without a terminal and --yes, it changes nothing and exits
-with status 1 if the rules differ. A rule that somebody changes in the meantime makes
-apply fail.
+Apply first checks and prints all changes. Then it asks whether to make them,
+unless you add --yes. With --dry-run, or without a terminal and --yes, it
+changes nothing and exits with status 1 if the rules differ. A rule that
+somebody changes in the meantime makes apply fail.
 
-All rules change in one transaction, if they fit: see 'doozer txn --help'. Otherwise,
-rules with the same key change together, and admins last. After an error, repeat the
-command for the remaining rules.`,
+All rules change in one transaction, if they fit: see 'doozer txn --help'.
+Otherwise, rules with the same key change together, and admins last. After an
+error, repeat the command for the remaining rules.`,
 		Examples: []string{
 			"doozer access apply rules",
 			"doozer access apply rules --yes -m \"$(git log -1 --format=%h)\"",

@@ -47,22 +47,22 @@ func (c *command) addArchive(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "archive DIR",
 		Short: "Continuously archive the store, to restore it at any point in time",
-		Long: `Archive runs until it is interrupted. It periodically saves a backup of the whole store,
-and records every change in between, at most a second after it was made. From DIR,
-'doozerd restore --from DIR --to TIME' creates a cluster with the state at any rev or
-time.
+		Long: `Archive runs until it is interrupted. It periodically saves a backup of the
+whole store, and records every change in between, at most a second after it was
+made. From DIR, 'doozerd restore --from DIR --to TIME' creates a cluster with
+the state at any rev or time.
 
-After a crash, start it again, and it continues where it stopped. Several processes can
-write to the same directory, also from different machines. If an archive was interrupted
-for so long that the store no longer has the missing history, it prints a warning and
-starts with a new backup.
+After a crash, start it again, and it continues where it stopped. Several
+processes can write to the same directory, also from different machines. If an
+archive was interrupted for so long that the store no longer has the missing
+history, it prints a warning and starts with a new backup.
 
---list prints which revs and times can be restored. While archive runs and reaches the
-store, the last time is a few seconds ago, even if nothing changes.
+--list prints which revs and times can be restored. While archive runs and
+reaches the store, the last time is a few seconds ago, even if nothing changes.
 
-Backups older than --keep are deleted with their changes when they are no longer needed
-to restore that period, and a newer one has loaded. Loading needs as much memory as a
-node. An archive contains every secret in the store.`,
+Backups older than --keep are deleted with their changes when they are no longer
+needed to restore that period, and a newer one has loaded. Loading needs as much
+memory as a node. An archive contains every secret in the store.`,
 		Examples: []string{
 			"doozer archive /backups/doozer",
 			"doozer archive /backups/doozer --every 1h --keep 7d",
@@ -70,8 +70,8 @@ node. An archive contains every secret in the store.`,
 		},
 		Args: cli.Args("DIR"),
 		Exit: `  0   interrupted
-  2   permanent error, for example if the directory belongs to another cluster or
-      the key does not have the right to read everything
+  2   permanent error, for example if the directory belongs to another cluster
+      or the key does not have the right to read everything
   64  usage`,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]

@@ -51,20 +51,21 @@ func (c *command) addDump(root *cobra.Command) {
 		Use:      "dump GLOB",
 		Synonyms: []string{"export"},
 		Short:    "Export files as text, for git or another cluster",
-		Long: `Dump prints the files that match a glob as JSON, one per line, in byte order of their
-paths and all at the same rev. 'doozer load' writes them to the same or another cluster.
+		Long: `Dump prints the files that match a glob as JSON, one per line, in byte order of
+their paths and all at the same rev. 'doozer load' writes them to the same or
+another cluster.
 
     {"path":"/app/limit","value":"20","rev":120,"time":"2026-01-02T03:04:05Z"}
 
-If a value is not UTF-8, it is in "value_base64" instead. A line changes only when its
-file changes, so you can compare dumps and keep them in git. With --plain, lines have no
-rev and no time, so clusters with the same files have the same dump. A dump has no
-history; use 'doozer backup' for that.
+If a value is not UTF-8, it is in "value_base64" instead. A line changes only
+when its file changes, so you can compare dumps and keep them in git. With
+--plain, lines have no rev and no time, so clusters with the same files have the
+same dump. A dump has no history; use 'doozer backup' for that.
 
-Dump omits doozer's own files below /ctl, and live state: files by which running programs
-coordinate, such as locks, services, jobs and sequences. Another cluster would treat them
-as its own programs. They are included if GLOB begins with their directory, or with
---live-state.
+Dump omits doozer's own files below /ctl, and live state: files by which running
+programs coordinate, such as locks, services, jobs and sequences. Another
+cluster would treat them as its own programs. They are included if GLOB begins
+with their directory, or with --live-state.
 
 With --follow, dump then prints every change until it is interrupted. Piped into
 'doozer load -', this keeps a copy of the files in another cluster.`,

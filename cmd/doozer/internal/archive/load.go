@@ -56,28 +56,31 @@ func (c *command) addLoad(root *cobra.Command) {
 		Use:      "load FILE",
 		Synonyms: []string{"import"},
 		Short:    "Write the files of a dump",
-		Long: `Load writes the files of a dump from 'doozer dump', and prints the rev of the last
-change. If FILE is "-", it reads stdin. Files that already have the same value are not
-written, and no files are deleted. If files exist with other values, load names the
-first one and writes nothing, unless you use --overwrite or --if-missing.
+		Long: `Load writes the files of a dump from 'doozer dump', and prints the rev of the
+last change. If FILE is "-", it reads stdin. Files that already have the same
+value are not written, and no files are deleted. If files exist with other
+values, load names the first one and writes nothing, unless you use --overwrite
+or --if-missing.
 
-Load first checks the whole dump, also against your rights and the limits of the store.
-Then it writes all files in one transaction, if they fit: see 'doozer txn --help'.
-Otherwise it takes several. After an error, repeat the same command to write the
-remaining files.
+Load first checks the whole dump, also against your rights and the limits of the
+store. Then it writes all files in one transaction, if they fit: see
+'doozer txn --help'. Otherwise it takes several. After an error, repeat the same
+command to write the remaining files.
 
-Load omits live state, such as locks, services, jobs and sequences, unless you use
---live-state. It never replaces a sequence, which would give out numbers twice.
+Load omits live state, such as locks, services, jobs and sequences, unless you
+use --live-state. It never replaces a sequence, which would give out numbers
+twice.
 
-Each object needs "path", and "value" or "value_base64". Rev and time are ignored.
+Each object needs "path", and "value" or "value_base64". Rev and time are
+ignored.
 
-With the output of 'doozer dump --follow', load runs until it is interrupted, and keeps
-the files that match the glob equal to the source. It then also deletes files. At the
-start, it changes nothing if it would replace or delete a file that was not copied from
-that cluster, unless you use --overwrite.`,
+With the output of 'doozer dump --follow', load runs until it is interrupted,
+and keeps the files that match the glob equal to the source. It then also
+deletes files. At the start, it changes nothing if it would replace or delete a
+file that was not copied from that cluster, unless you use --overwrite.`,
 		Examples: []string{
 			"doozer load app.jsonl -m 'as in git'",
-			"doozer load app.jsonl --under /staging   # /app/limit becomes /staging/app/limit",
+			"doozer load app.jsonl --under /staging   # /app becomes /staging/app",
 			"doozer load app.jsonl --overwrite --dry-run",
 		},
 		Args: cli.Args("FILE"),

@@ -31,34 +31,36 @@ func (c *command) addRevert(root *cobra.Command) {
 		Use:      "revert GLOB --to REV|TIME [--from ADDR]",
 		Synonyms: []string{"rollback", "undo"},
 		Short:    "Restore files to an earlier rev or time",
-		Long: `Revert restores the files that match a glob to an earlier state. Files that have changed
-get their old values, deleted files are restored, and new files are deleted. Revert
-prints the rev of the change, which you can revert like any other. --to is a rev or
-a time. The name of a directory, even a deleted one, stands for all files below it.
+		Long: `Revert restores the files that match a glob to an earlier state. Files that have
+changed get their old values, deleted files are restored, and new files are
+deleted. Revert prints the rev of the change, which you can revert like any
+other. --to is a rev or a time. The name of a directory, even a deleted one,
+stands for all files below it.
 
 ` + tree.TimeHelp + `
 
-All files change in one transaction, if they fit: see 'doozer txn --help'. If one of
-them changes in the meantime, revert stops with an error. With a glob like '/app/**',
-any other change in that directory stops it too.
+All files change in one transaction, if they fit: see 'doozer txn --help'. If
+one of them changes in the meantime, revert stops with an error. With a glob
+like '/app/**', any other change in that directory stops it too.
 
-Larger reverts take several transactions. Revert then prints their number first, and
-other clients may see only some of the files reverted. After an error, repeat the same
-command for the remaining files, but use the rev that was printed instead of a time span.
+Larger reverts take several transactions. Revert then prints their number first,
+and other clients may see only some of the files reverted. After an error,
+repeat the same command for the remaining files, but use the rev that was
+printed instead of a time span.
 
-Revert does not change sessions, files below /ctl and other live state: files by which
-running programs coordinate, such as locks, services, jobs and sequences. They are
-included if GLOB begins with their directory, or with --live-state. A sequence never goes
-back, but a deleted one returns with its last number. The settings and the secret of a
-Redis group that has had a master are deleted only with --live-state.
+Revert does not change sessions, files below /ctl and other live state: files by
+which running programs coordinate, such as locks, services, jobs and sequences.
+They are included if GLOB begins with their directory, or with --live-state. A
+sequence never goes back, but a deleted one returns with its last number. The
+settings and the secret of a Redis group that has had a master are deleted only
+with --live-state.
 
-A busy file has a shorter history than the others. If a file does not go back far
-enough, revert names it and changes nothing. With --partial, it reverts the other files,
-and lists on stderr what it has skipped. That may undo half of a transaction. It needs
-level 4.
+If the history of a file does not go back far enough, revert names the file and
+changes nothing. With --partial, it reverts the others, and lists on stderr what
+it has skipped. That may undo half of a transaction.
 
-For an older state, use a backup: 'doozerd look BACKUP' serves it, and --from copies the
-files from there, in the last state of the backup or as of --to.`,
+For an older state, use a backup: 'doozerd look BACKUP' serves it, and --from
+copies the files from there, in the last state of the backup or as of --to.`,
 		Examples: []string{
 			"doozer revert '/app/**' --to 120 --dry-run",
 			"doozer revert '/app/**' --to 10m -m 'the new limits were wrong'",

@@ -35,18 +35,19 @@ func Register(env *cli.Env, root *cobra.Command) {
 		Use:      "backup FILE",
 		Short:    "Save the whole store to a file",
 		Synonyms: []string{"snapshot"},
-		Long: `Backup saves all files with their history, while clients continue to use the store. It
-includes every write that was acknowledged before it started. It reads from a standby if
-there is one, otherwise from a follower. If that node is damaged, it uses another.
+		Long: `Backup saves all files with their history, while clients continue to use the
+store. It includes every write that was acknowledged before it started. It reads
+from a standby if there is one, otherwise from a follower. If that node is
+damaged, it uses another.
 
-Backup writes to FILE.part, and renames it to FILE when it is complete, verified and on
-disk. It replaces an existing FILE. If the name ends in .gz, the backup is compressed.
-"-" writes to standard output.
+Backup writes to FILE.part, and renames it to FILE when it is complete, verified
+and on disk. It replaces an existing FILE. If the name ends in .gz, the backup
+is compressed. "-" writes to standard output.
 
-A backup contains every secret in the store; use --filter to encrypt it. The first line
-of an unencrypted backup describes its contents in JSON. 'doozerd verify FILE' loads a
-backup to check it. 'doozerd restore --from FILE' creates a new cluster from it, in the
-state of any rev of its history.`,
+A backup contains every secret in the store; use --filter to encrypt it. The
+first line of an unencrypted backup describes its contents in JSON.
+'doozerd verify FILE' loads a backup to check it. 'doozerd restore --from FILE'
+creates a new cluster from it, in the state of any rev of its history.`,
 		Examples: []string{
 			"doozer backup store.backup",
 			`doozer backup "/backups/$(date +%F).gz"`,

@@ -43,10 +43,10 @@ Verbs:{{range $verbs}}{{if .IsAvailableCommand}}
   {{rpad .Name .NamePadding}} {{.Short}}{{end}}{{end}}{{end}}{{end}}{{if .HasAvailableLocalFlags}}
 
 Flags:
-{{.LocalFlags.FlagUsages | trimTrailingWhitespaces}}{{end}}{{if .HasAvailableInheritedFlags}}
+{{.LocalFlags.FlagUsagesWrapped ` + helpWidth + ` | trimTrailingWhitespaces}}{{end}}{{if .HasAvailableInheritedFlags}}
 
 Global flags:
-{{.InheritedFlags.FlagUsages | trimTrailingWhitespaces}}{{end}}{{with .Annotations.rights}}
+{{.InheritedFlags.FlagUsagesWrapped ` + helpWidth + ` | trimTrailingWhitespaces}}{{end}}{{with .Annotations.rights}}
 
 Access rights, as flags of 'doozer access add':
 {{.}}{{end}}{{with .Annotations.exit}}
@@ -61,6 +61,8 @@ const (
 	// Common is the id of the group whose verbs the short help describes.
 	Common   = "common"
 	allVerbs = "all" // annotation of the root
+	// helpWidth is the number of columns that the help fits.
+	helpWidth = "80"
 )
 
 // Program returns the root command with the global flags and help. The packages of
@@ -138,7 +140,7 @@ func (c *Env) addHelp(root *cobra.Command) {
 	help := &cobra.Command{
 		Use:         "help [VERB]",
 		Short:       "Explain a verb",
-		Long:        "Help explains a verb, as VERB --help does. Without a verb, it lists the common ones.",
+		Long:        "Help explains a verb, as VERB --help does. Without VERB, it lists the verbs.",
 		Example:     "  doozer help watch\n  doozer help --all",
 		Annotations: map[string]string{"exit": "  0   done\n  64  no such verb"},
 		RunE: func(_ *cobra.Command, args []string) error {

@@ -38,15 +38,17 @@ func (c *command) addCluster(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "cluster [VERB]",
 		Short: "Show or change the members of the cluster",
-		Long: `Cluster shows the members, and the membership change that the leader is making or the
-reason why it can't. A voter takes part in elections and stores acknowledged writes. A
-standby has all data, and replaces a voter that does not respond for 5 minutes.
+		Long: `Cluster shows the members, and the membership change that the leader is making
+or the reason why it can't. A voter takes part in elections and stores
+acknowledged writes. A standby has all data, and replaces a voter that does not
+respond for 5 minutes.
 
-A new node joins with 'doozerd --join HOST:PORT --name NAME'. With the name of a dead
-node, it replaces that node. The verbs below request other changes. A request is stored
-with its author and message, and the leader fulfills it in steps that keep the store
-available. Repeating a request changes nothing; 'doozer cluster cancel NAME' cancels it.
-Where a verb takes a NAME, it also takes the ID of the node.`,
+A new node joins with 'doozerd --join HOST:PORT --name NAME'. With the name of a
+dead node, it replaces that node. The verbs below request other changes. A
+request is stored with its author and message, and the leader fulfills it in
+steps that keep the store available. Repeating a request changes nothing;
+'doozer cluster cancel NAME' cancels it. Where a verb takes a NAME, it also
+takes the ID of the node.`,
 		Examples: []string{
 			"doozer cluster",
 			"doozer cluster --watch",
@@ -68,9 +70,9 @@ Where a verb takes a NAME, it also takes the ID of the node.`,
 	})
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "update the output every second")
 	c.addRequest(cmd, "size N", "Set the number of voters: 1, 3 or 5",
-		`Three voters survive the loss of one node, five voters the loss of two. All other nodes
-are standbys. If the cluster has too few nodes, the size is reached when more nodes
-join.`,
+		`Three voters survive the loss of one node, five voters the loss of two. All
+other nodes are standbys. If the cluster has too few nodes, the size is reached
+when more nodes join.`,
 		"doozer cluster size 5", func(args []string) (w client.MembersWish, err error) {
 			size, err := strconv.ParseUint(args[0], 10, 31) // the node explains why it rejects other sizes, such as 4
 			if err != nil || size == 0 {
@@ -79,19 +81,19 @@ join.`,
 			return client.MembersWish{Size: int(size)}, nil
 		}, "N")
 	c.addRequest(cmd, "remove NAME", "Remove a node from the cluster permanently",
-		`A voter first passes its vote to a standby. Without a standby, the node remains a member
-until another node joins or the size is reduced. The node then exits, and you can delete
-its data directory.
+		`A voter first passes its vote to a standby. Without a standby, the node remains
+a member until another node joins or the size is reduced. The node then exits,
+and you can delete its data directory.
 
-While a new node replaces a dead one, both have the same name, which then means the dead
-one. To remove the new node, use its ID, which 'doozer cluster' shows. The ID is also
-required after the replacement.`,
+While a new node replaces a dead one, both have the same name, which then means
+the dead one. To remove the new node, use its ID, which 'doozer cluster' shows.
+The ID is also required after the replacement.`,
 		"doozer cluster remove c", func(args []string) (client.MembersWish, error) {
 			return client.MembersWish{Remove: args[0]}, nil
 		}, "NAME")
 	c.addRequest(cmd, "swap OUT IN", "Replace a voter by a standby",
-		`IN becomes a voter, and OUT becomes a standby. If OUT has replaced a node with the same
-name, specify its ID, which 'doozer cluster' shows.`,
+		`IN becomes a voter, and OUT becomes a standby. If OUT has replaced a node with
+the same name, specify its ID, which 'doozer cluster' shows.`,
 		"doozer cluster swap c d", func(args []string) (client.MembersWish, error) {
 			return client.MembersWish{Out: args[0], In: args[1]}, nil
 		}, "OUT", "IN")

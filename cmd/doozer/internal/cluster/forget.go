@@ -42,13 +42,14 @@ func (c *command) addForget(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "forget PATH",
 		Short: "Erase the past of a file or directory on all nodes",
-		Long: `Forget removes all earlier values at and below PATH from the history, and from the disks
-of all nodes. Use it after you have replaced or deleted a leaked secret. It can't be
-undone, and it needs level 4. The directories above PATH can then be read only from the
-last forgotten change on. 'doozer log /ctl/forgotten' shows who forgot what.
+		Long: `Forget removes all earlier values at and below PATH from the history, and from
+the disks of all nodes. Use it after you have replaced or deleted a leaked
+secret. It can't be undone. The directories above PATH can then be read only
+from the last forgotten change on. 'doozer log /ctl/forgotten' shows who forgot
+what.
 
-Forget prints its rev, and waits until each node has written its files again. A node that
-is down does so when it returns.
+Forget prints its rev, and waits until each node has written its files again. A
+node that is down does so when it returns.
 
 These copies remain:
   - the current values, with their authors and messages

@@ -22,16 +22,17 @@ func (c *command) addLevel(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "level N",
 		Short: "Raise the data format after an upgrade",
-		Long: `Until you raise the level, a new version of doozerd writes only data that the previous
-version can read, so each node can still be downgraded. All nodes must support the new
-level; 'doozer status' shows when they do. A level can't be lowered.
+		Long: `Until you raise the level, a new version of doozerd writes only data that the
+previous version can read, so each node can still be downgraded. All nodes must
+support the new level; 'doozer status' shows when they do. A level can't be
+lowered.
 
-Level 4 counts more of the memory toward the limits. Before that raise, the command
-prints on stderr how much of the history it drops, and how full the store and the
-directories with a limit become.
+Level 4 counts more of the memory toward the limits. Before that raise, the
+command prints on stderr how much of the history it drops, and how full the
+store and the directories with a limit become.
 
-First upgrade each 'doozer archive', and each doozerd that verifies or restores backups.
-Older ones can't read the new backups.`,
+First upgrade each 'doozer archive', and each doozerd that verifies or restores
+backups. Older ones can't read the new backups.`,
 		Examples: []string{"doozer cluster level 4 --dry-run", "doozer cluster level 4"},
 		Args:     cli.Args("N"), Exit: cli.ExitPlain, Writes: true,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {

@@ -23,11 +23,14 @@ func (c *command) addStatus(root *cobra.Command) {
 		Use:      "status",
 		Synonyms: []string{"health"},
 		Short:    "Show the state of all nodes",
-		Long: `Status queries every node and prints a row for each: its role (* marks the leader), its
-rev and how many revs it is behind the leader, its age (the time for which no majority
-has confirmed that it is up to date), and the size of its database and of its log.
-It does not need a majority, and reports whether there is one. If the nodes belong to
-several clusters, it shows each cluster and fails.`,
+		Long: `Status queries every node and prints a row for each: its role (* marks the
+leader), its rev and how many revs it is behind the leader, its age (the time
+for which no majority has confirmed that it is up to date), and the size of its
+database and of its log. It does not need a majority, and reports whether there
+is one. If the nodes belong to several clusters, it shows each cluster and
+fails.
+
+On a terminal, status omits the columns that don't fit, unless you use --wide.`,
 		Examples: []string{
 			"doozer status",
 			"doozer status -o json | jq .ok",
@@ -48,7 +51,7 @@ several clusters, it shows each cluster and fails.`,
 		},
 	})
 	cmd.Flags().BoolVarP(&watch, "watch", "w", false, "update the output every second, until interrupted")
-	cmd.Flags().BoolVar(&wide, "wide", false, "also show the free space on each node's disk")
+	cmd.Flags().BoolVar(&wide, "wide", false, "show all columns, and the free space on each node's disk")
 }
 
 // repeat calls show every second, with a new client each time because the set of
@@ -232,8 +235,9 @@ func (c *command) addCheck(root *cobra.Command) {
 		Use:     "check",
 		Aliases: []string{"nop"},
 		Short:   "Check that the cluster accepts writes",
-		Long: `Check sends a command that a majority of the nodes must store, as they do for a write,
-but that changes nothing. If it succeeds, the cluster accepts writes. It prints nothing.`,
+		Long: `Check sends a command that a majority of the nodes must store, as they do for a
+write, but that changes nothing. If it succeeds, the cluster accepts writes. It
+prints nothing.`,
 		Examples: []string{
 			"doozer --timeout 2s check || echo 'the cluster accepts no writes' >&2",
 		},

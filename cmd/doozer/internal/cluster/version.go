@@ -33,8 +33,8 @@ func (c *command) addVersion(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "version",
 		Short: "Print the version of doozer",
-		Long: `Version prints the version of this program, without contacting the store. With --server
-it also prints the versions of the nodes.`,
+		Long: `Version prints the version of this program, without contacting the store. With
+--server it also prints the versions of the nodes.`,
 		Examples: []string{
 			"doozer version",
 			"doozer version --server",

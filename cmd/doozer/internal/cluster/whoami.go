@@ -36,9 +36,9 @@ func (c *command) addWhoami(root *cobra.Command) {
 		Use:     "whoami",
 		Aliases: []string{"self"},
 		Short:   "Show your identity, and the node that you are connected to",
-		Long: `Whoami shows your identity, which is the author of your writes in the history. It also
-shows the id, name and version of the node that you are connected to, and how current
-its data is. It does not need a majority.`,
+		Long: `Whoami shows your identity, which is the author of your writes in the history.
+It also shows the id, name and version of the node that you are connected to,
+and how current its data is. It does not need a majority.`,
 		Examples: []string{
 			"doozer whoami",
 			"doozer -a 10.0.0.3:8046 whoami",
@@ -100,11 +100,11 @@ func (c *command) addKey(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "key",
 		Short: "Show the key in use, or export it as PEM files",
-		Long: `Key shows the key file in use, its public key as it appears in the files of the nodes,
-and the nodes that it names. It does not contact any node.
+		Long: `Key shows the key file in use, its public key as it appears in the files of the
+nodes, and the nodes that it names. It does not contact any node.
 
-With --pem it writes the key as tls.crt, tls.key and ca.crt, for programs that need
-separate files. Other programs can read the key file itself, which is PEM.`,
+With --pem it writes the key as tls.crt, tls.key and ca.crt, for programs that
+need separate files. Other programs can read the key file itself, which is PEM.`,
 		Examples: []string{
 			"doozer -a web.key key",
 			"doozer -a web.key key --pem web",

@@ -31,19 +31,20 @@ func (c *command) addCp(root *cobra.Command) {
 		Use:      "cp FROM TO",
 		Synonyms: []string{"copy"},
 		Short:    "Copy a file, or a directory with -r",
-		Long: `Cp copies the value of the file FROM to the file TO, and prints the rev of the change.
-TO is always the path of the copy, never a directory that will contain it. With --rev,
-it copies an earlier version of FROM; TO can then be the same path, to restore that
-version.
+		Long: `Cp copies the value of the file FROM to the file TO, and prints the rev of the
+change. TO is always the path of the copy, never a directory that will contain
+it. With --rev, it copies an earlier version of FROM; TO can then be the same
+path, to restore that version.
 
-With -r, FROM can be a directory. Cp copies all files below it, in their state at one
-rev. Files that exist only in TO remain, and files that already have the same value are
-not written. Cp does not overwrite a file in TO that changes in the meantime; it stops
-with an error.
+With -r, FROM can be a directory. Cp copies all files below it, in their state
+at one rev. Files that exist only in TO remain, and files that already have the
+same value are not written. Cp does not overwrite a file in TO that changes in
+the meantime; it stops with an error.
 
-All files are copied in one transaction, if they fit: see 'doozer txn --help'. Larger
-directories take several transactions, and other clients may see a part of the copy.
-After an error, repeat the same command to copy the remaining files.`,
+All files are copied in one transaction, if they fit: see 'doozer txn --help'.
+Larger directories take several transactions, and other clients may see a part
+of the copy. After an error, repeat the same command to copy the remaining
+files.`,
 		Examples: []string{
 			"doozer cp /app/config /app/config.old",
 			"doozer cp -r /app /backup/app",
@@ -102,18 +103,19 @@ func (c *command) addMv(root *cobra.Command) {
 		Use:      "mv FROM TO",
 		Synonyms: []string{"move", "rename"},
 		Short:    "Move a file or a directory",
-		Long: `Mv moves a file, or all files in a directory, to another path, and prints the rev of the
-last change. TO is always the new path, never a directory that will contain FROM. If TO
-is an existing directory, its files remain. Mv never overwrites a file. The history
-remains at the old path.
+		Long: `Mv moves a file, or all files in a directory, to another path, and prints the
+rev of the last change. TO is always the new path, never a directory that will
+contain FROM. If TO is an existing directory, its files remain. Mv never
+overwrites a file. The history remains at the old path.
 
-All files move in one transaction, if they fit: see 'doozer txn --help'. Each counts as
-two changes. If another client writes below FROM in the meantime, mv moves nothing and
-fails.
+All files move in one transaction, if they fit: see 'doozer txn --help'. Each
+counts as two changes. If another client writes below FROM in the meantime, mv
+moves nothing and fails.
 
-Larger directories take several transactions, but at every rev, each file is at exactly
-one of its two paths. Mv then leaves new files, and stops at a file that has changed.
-After an error, repeat the same command to move the remaining files.`,
+Larger directories take several transactions, but at every rev, each file is at
+exactly one of its two paths. Mv then leaves new files, and stops at a file that
+has changed. After an error, repeat the same command to move the remaining
+files.`,
 		Examples: []string{
 			"doozer mv /app/config.old /archive/config",
 			"doozer mv /app /service/app -m 'services have a directory'",

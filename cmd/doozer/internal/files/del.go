@@ -23,17 +23,19 @@ func (c *command) addDel(root *cobra.Command) {
 		Aliases:  []string{"rm"},
 		Synonyms: []string{"delete", "remove", "unset"},
 		Short:    "Delete a file, or a directory with -r",
-		Long: `Del deletes a file and prints the rev of the change. The store keeps its recent history:
-'doozer log PATH' shows the revs, and 'doozer get PATH --rev R' the value.
+		Long: `Del deletes a file and prints the rev of the change. The store keeps its recent
+history: 'doozer log PATH' shows the revs, and 'doozer get PATH --rev R' the
+value.
 
-With -r, PATH can be a directory. Del deletes all files below it in one transaction, if
-they fit: see 'doozer txn --help'. If another client writes there in the meantime, del
-deletes nothing and fails. It says on stderr how many files it has deleted, and how to
-undo that.
+With -r, PATH can be a directory. Del deletes all files below it in one
+transaction, if they fit: see 'doozer txn --help'. If another client writes
+there in the meantime, del deletes nothing and fails. It says on stderr how many
+files it has deleted, and how to undo that.
 
-Larger directories take several transactions, and other clients may see only some of the
-files deleted. Del then leaves new files, and stops at a file that has changed. After an
-error, repeat the same command to delete the remaining files.`,
+Larger directories take several transactions, and other clients may see only
+some of the files deleted. Del then leaves new files, and stops at a file that
+has changed. After an error, repeat the same command to delete the remaining
+files.`,
 		Examples: []string{
 			"doozer del /motd",
 			"doozer del -r /app/old",

@@ -32,21 +32,22 @@ func (c *command) addDiff(root *cobra.Command) {
 		Use:      "diff PATH [PATH]",
 		Synonyms: []string{"compare"},
 		Short:    "Compare two files or directories, or two revs of one",
-		Long: `Diff prints a line for each file that exists on only one side or has different values:
+		Long: `Diff prints a line for each file that exists on only one side or has different
+values:
 
     added PATH      exists only on the second side
     deleted PATH    exists only on the first side
     changed PATH    exists on both sides, with different values
 
-With -u it prints the lines that differ, like 'diff -u'. For binary files, it only
-reports that they differ. With -o json it prints one object per line, with both files
-and their values.
+With -u it prints the lines that differ, like 'diff -u'. For binary files, it
+only reports that they differ. With -o json it prints one object per line, with
+both files and their values.
 
-The sides are two paths, or one path at two revs or times: --rev applies to the first
-side, and --to to the second. The default is the current state.
+The sides are two paths, or one path at two revs or times: --rev applies to the
+first side, and --to to the second. The default is the current state.
 
-If a busy file does not go back far enough, diff names it and fails. With --partial, it
-compares the other files, and lists on stderr what it has skipped. That needs level 4.
+If a busy file does not go back far enough, diff names it and fails. With
+--partial, it compares the other files, and lists on stderr what it has skipped.
 
 ` + tree.TimeHelp,
 		Examples: []string{

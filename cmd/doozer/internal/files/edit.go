@@ -24,14 +24,14 @@ func (c *command) addEdit(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "edit PATH",
 		Short: "Edit a file in your editor",
-		Long: `Edit opens the value of a file in the editor that VISUAL or EDITOR names, by default vi.
-If you change the text, edit writes it back when the editor exits. A missing file is
-created. If another client has changed the file in the meantime, nothing is written.
-After this and any other error, your text remains in a temporary file, which the message
-names.
+		Long: `Edit opens the value of a file in the editor that VISUAL or EDITOR names, by
+default vi. If you change the text, edit writes it back when the editor exits. A
+missing file is created. If another client has changed the file in the meantime,
+nothing is written. After this and any other error, your text remains in a
+temporary file, which the message names.
 
-Many editors add a newline to the last line when they save. If the original value had
-none, edit removes it.`,
+Many editors add a newline to the last line when they save. If the original
+value had none, edit removes it.`,
 		Examples: []string{
 			"doozer edit /app/config",
 			"EDITOR=nano doozer edit /app/config -m 'raise the limit'",

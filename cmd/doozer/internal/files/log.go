@@ -69,15 +69,15 @@ func (c *command) addLog(root *cobra.Command) {
 		Use:      "log GLOB",
 		Synonyms: []string{"history"},
 		Short:    "Print the history of the files that match a glob",
-		Long: `Log prints the changes of the files that match a glob, oldest first: rev, time, author,
-kind, path, length and message. With --values, each value follows in indented lines, with
-unprintable characters escaped. 'doozer get PATH --rev REV' prints its exact bytes.
+		Long: `Log prints the changes of the files that match a glob, oldest first: rev, time,
+author, kind, path, length and message. With --values, each value follows in
+indented lines, with unprintable characters escaped. 'doozer get PATH --rev REV'
+prints its exact bytes.
 
-A full history drops the oldest changes of the busiest files. Log prints what remains,
-except transactions that have lost a part. It says on stderr from which rev and time on
-the history is complete, and which files are cut short. Diff and revert reach back that
-far, or further with --partial. Log then fails if the time of --to is earlier. So it does
-for an earlier rev in --from, unless GLOB has a wildcard in its first name.
+If the history has dropped changes, log prints what remains, except transactions
+that have lost a part. It says on stderr from when on the history is complete.
+It fails if the time of --to is earlier, or if the rev of --from is earlier and
+GLOB has no wildcard in its first name.
 
 ` + tree.TimeHelp + `
 

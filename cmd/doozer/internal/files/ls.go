@@ -21,10 +21,10 @@ func (c *command) addLs(root *cobra.Command) {
 		Use:      "ls [PATH]",
 		Synonyms: []string{"list", "dir"},
 		Short:    "List a directory",
-		Long: `Ls prints the names in a directory, in byte order and all at the same rev. The default
-directory is /. Names of directories end in a slash. With -R it prints all files below
-the directory, with their paths relative to PATH. With -o json it prints one object per
-line, in the format of stat.`,
+		Long: `Ls prints the names in a directory, in byte order and all at the same rev. The
+default directory is /. Names of directories end in a slash. With -R it prints
+all files below the directory, with their paths relative to PATH. With -o json
+it prints one object per line, in the format of stat.`,
 		Examples: []string{
 			"doozer ls",
 			"doozer ls -l /app",
@@ -126,14 +126,14 @@ func longRow(rev, length int64, time, name string) []string {
 }
 
 // globHelp explains globs in the help of verbs that accept one.
-const globHelp = `In a glob, ? matches one character of a name, * any number of them, and ** any number of
-characters including slashes. Put the glob in quotes, so that the shell does not expand
-it. '/app/**' matches all files below /app.`
+const globHelp = `In a glob, ? matches one character of a name, * any number of them, and ** any
+number of characters including slashes. Put the glob in quotes, so that the
+shell does not expand it. '/app/**' matches all files below /app.`
 
 // These sentences can follow globHelp.
 const (
-	dirIsError = " The name of a directory is an error."
-	dirIsGlob  = " So do /app/ and, if it is a directory, /app."
+	dirIsError = "\nThe name of a directory is an error."
+	dirIsGlob  = "\nSo do /app/ and, if it is a directory, /app."
 )
 
 // findFlags are the flags of find.
@@ -152,9 +152,10 @@ func (c *command) addFind(root *cobra.Command) {
 		Use:      "find GLOB",
 		Synonyms: []string{"tree"},
 		Short:    "List the files that match a glob",
-		Long: `Find prints the paths of the files that match a glob, one per line in byte order, all at
-the same rev. It also succeeds if no file matches. With --values it prints each file in
-the format of watch, and with -o json one object per line.
+		Long: `Find prints the paths of the files that match a glob, one per line in byte
+order, all at the same rev. It also succeeds if no file matches. With --values
+it prints each file in the format of watch, and with -o json one object per
+line.
 
 ` + globHelp + dirIsError,
 		Examples: []string{

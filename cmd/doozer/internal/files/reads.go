@@ -60,13 +60,14 @@ func (c *command) addGet(root *cobra.Command) {
 		Aliases:  []string{"cat"},
 		Synonyms: []string{"read", "show"},
 		Short:    "Print the value of a file",
-		Long: `Get prints the value of a file, byte for byte. On a terminal, it adds a final newline if
-there is none. With -o json it prints an object with path, rev, time, author, message,
-created, version and the value: as "value" if it is valid UTF-8, otherwise as
-"value_base64".
+		Long: `Get prints the value of a file, byte for byte. On a terminal, it adds a final
+newline if there is none. With -o json it prints an object with path, rev, time,
+author, message, created, version and the value: as "value" if it is valid
+UTF-8, otherwise as "value_base64".
 
-Get sees every write that was acknowledged before it. With --local, a single node
-responds from its own state, and get prints the age of that state to stderr.
+Get sees every write that was acknowledged before it. With --local, a single
+node responds from its own state, and get prints the age of that state to
+stderr.
 
 ` + tree.TimeHelp,
 		Examples: []string{
@@ -148,12 +149,12 @@ func (c *command) addStat(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "stat PATH",
 		Short: "Show the properties of a file or a directory",
-		Long: `Stat prints the rev and length of a file, and the time, author and message of its last
-change. From level 3 on, it adds the rev at which the file was created, and its version:
+		Long: `Stat prints the rev and length of a file, and the time, author and message of
+its last change. It adds the rev at which the file was created, and its version:
 the number of writes since then, from 1.
 
-For a directory, it prints the number of entries and a hash of all files below it, which
-is the same on every node.`,
+For a directory, it prints the number of entries and a hash of all files below
+it, which is the same on every node.`,
 		Examples: []string{
 			"doozer stat /app/config",
 			"doozer stat / -o json | jq -r .hash",
@@ -225,10 +226,10 @@ func (c *command) addRev(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "rev",
 		Short: "Print the current rev of the store",
-		Long: `Rev prints the rev of the last change in the store. It is at least the rev of every
-write that was acknowledged before the call.`,
+		Long: `Rev prints the rev of the last change in the store. It is at least the rev of
+every write that was acknowledged before the call.`,
 		Examples: []string{
-			"doozer watch '/app/**' --from $(($(doozer rev) + 1))   # the changes from here on",
+			"doozer watch '/app/**' --from $(($(doozer rev) + 1))   # from here on",
 		},
 		Args: cli.Args(),
 		Exit: cli.ExitPlain,

@@ -35,13 +35,13 @@ func (c *command) addSet(root *cobra.Command) {
 		Aliases:  []string{"put"},
 		Synonyms: []string{"write"},
 		Short:    "Write a file",
-		Long: `Set writes the whole value of a file and prints the rev of the change. Without VALUE, it
-reads the value from stdin, byte for byte.
+		Long: `Set writes the whole value of a file and prints the rev of the change. Without
+VALUE, it reads the value from stdin, byte for byte.
 
-Put -- before a value that comes from a variable; otherwise, a value that begins with
-'-' is parsed as a flag. To write the output of another program, save it to a file first
-and use --file: if a program in a pipe fails, set reads an empty value and empties the
-file.`,
+Put -- before a value that comes from a variable; otherwise, a value that begins
+with '-' is parsed as a flag. To write the output of another program, save it to
+a file first and use --file: if a program in a pipe fails, set reads an empty
+value and empties the file.`,
 		Examples: []string{
 			"doozer set /motd 'back at noon'",
 			"doozer set /app/limit -- \"$LIMIT\"",
@@ -156,8 +156,9 @@ func (c *command) addAdd(root *cobra.Command) {
 		Use:      "add PATH [VALUE]",
 		Synonyms: []string{"create", "new"},
 		Short:    "Write a file only if it does not exist",
-		Long: `Add is set --if-missing: it writes a file only if it does not exist, and prints the rev
-of the change. If several programs add the same path, exactly one succeeds.`,
+		Long: `Add is set --if-missing: it writes a file only if it does not exist, and prints
+the rev of the change. If several programs add the same path, exactly one
+succeeds.`,
 		Examples: []string{
 			"doozer add /jobs/nightly/owner -- \"$(hostname)\" && ./run-nightly",
 		},
@@ -182,9 +183,9 @@ func (c *command) addTouch(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "touch PATH",
 		Short: "Rewrite a file with the same value, or create an empty file",
-		Long: `Touch writes the current value of a file again. The file gets a new rev and time, and
-its watchers receive a change. A missing file is created empty. Touch prints the rev of
-the change. It never overwrites a write of another client.`,
+		Long: `Touch writes the current value of a file again. The file gets a new rev and
+time, and its watchers receive a change. A missing file is created empty. Touch
+prints the rev of the change. It never overwrites a write of another client.`,
 		Examples: []string{
 			"doozer touch /app/reload",
 		},

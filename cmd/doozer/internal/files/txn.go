@@ -28,25 +28,27 @@ func (c *command) addTxn(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "txn [FILE]",
 		Short: "Change several files in one transaction",
-		Long: `Txn reads a transaction from FILE. Without FILE, or if it is "-", txn reads stdin. If
-all conditions of the transaction hold, txn makes all changes at the same rev and prints
-that rev. Otherwise it changes nothing. These are the possible lines:
+		Long: `Txn reads a transaction from FILE. Without FILE, or if it is "-", txn reads
+stdin. If all conditions of the transaction hold, txn makes all changes at the
+same rev and prints that rev. Otherwise it changes nothing. These are the
+possible lines:
 
     if PATH missing      the file does not exist
     if PATH exists       the file exists
     if PATH rev R        the file exists and has not changed since rev R
-    if DIR dir-rev R     no file below DIR was created, changed or deleted since rev R
+    if DIR dir-rev R     no file below DIR was created, changed or deleted
+                         since rev R
     set PATH VALUE       VALUE is the rest of the line, byte for byte
     set64 PATH BASE64    for values that contain newlines or binary data
     del PATH
 
-Empty lines and lines that begin with '#' are ignored. Put a path with spaces in quotes.
-Conditions can name files that the transaction does not change. Lines end in LF or CR
-LF.
+Empty lines and lines that begin with '#' are ignored. Put a path with spaces in
+quotes. Conditions can name files that the transaction does not change. Lines
+end in LF or CR LF.
 
-A transaction can have up to 8 MiB of paths, values and messages, with 65,535 conditions
-and as many changes. A cluster below level 3 allows 128 of each, and no dir-rev. For
-dir-rev, you need the right to read everything below DIR.
+A transaction can have up to 8 MiB of paths, values and messages, with 65,535
+conditions and as many changes. For dir-rev, you need the right to read
+everything below DIR.
 
 With --json the input is a single object:
 

@@ -54,26 +54,26 @@ func (c *command) addWatch(root *cobra.Command) {
 	var flags watchFlags
 	cmd := c.Add(root, cli.Verb{
 		Use:   "watch GLOB [-- COMMAND [ARG]...]",
-		Short: "Print every change of the files that match a glob, or run a command for it",
-		Long: `Watch prints every change of the files that match a glob, in order and exactly once,
-until it is interrupted. It continues without gaps when nodes fail, and waits for a
-store that is not running yet. With --snapshot it first prints the existing files as
-changes. With --from R it prints all changes from rev R on. If a watch is so late that
-the store no longer has the missing changes, it prints a warning and continues with the
-current state.
+		Short: "Print each change of some files, or run a command for it",
+		Long: `Watch prints every change of the files that match a glob, in order and exactly
+once, until it is interrupted. It continues without gaps when nodes fail, and
+waits for a store that is not running yet. With --snapshot it first prints the
+existing files as changes. With --from R it prints all changes from rev R on. If
+a watch is so late that the store no longer has the missing changes, it prints a
+warning and continues with the current state.
 
 ` + recordHelp + `
 
-With --exec, watch runs the command after -- for every change, one at a time and without
-a shell. The command gets the value on stdin, and DOOZER_PATH, DOOZER_REV and
-DOOZER_KIND (set or del) in its environment. After a deletion stdin is empty, so check
-DOOZER_KIND before you replace a file with it. If the command fails, watch prints an
-error and continues, unless you use --exec-stop.
+With --exec, watch runs the command after -- for every change, one at a time and
+without a shell. The command gets the value on stdin, and DOOZER_PATH,
+DOOZER_REV and DOOZER_KIND (set or del) in its environment. After a deletion
+stdin is empty, so check DOOZER_KIND before you replace a file with it. If the
+command fails, watch prints an error and continues, unless you use --exec-stop.
 
 ` + globHelp + dirIsGlob,
 		Examples: []string{
 			"doozer watch '/app/**'",
-			"doozer watch /app/config --snapshot --exec -- sh -c 'if [ $DOOZER_KIND = set ]; then cat >new && mv new app.conf && service app reload; fi'",
+			"doozer watch /app/config --snapshot --exec -- sh -c \\\n      '[ $DOOZER_KIND = del ] || { cat >new && mv new app.conf && ./reload; }'",
 			"doozer watch '/**' -o json | jq -r .path",
 		},
 		Args: watchArgs(&flags),
@@ -208,8 +208,8 @@ const recordHelp = `The output for a change is
     PATH REV set|del LEN
     VALUE
 
-LEN is the number of bytes in VALUE, which may contain newlines. After del it is 0. With
--o json, each change is one object on one line.`
+LEN is the number of bytes in VALUE, which may contain newlines. After del it is
+0. With -o json, each change is one object on one line.`
 
 // addWait adds the verb wait. It is watch for a single change, with two
 // differences. It does not resync: a --from before the start of the history is an
@@ -220,10 +220,11 @@ func (c *command) addWait(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "wait GLOB",
 		Short: "Wait for a change of the files that match a glob",
-		Long: `Wait prints the next change of a file that matches a glob, and exits. With --from R, it
-prints the first change at rev R or later, which may already have happened. To miss no
-change, use the rev after the last change that you have seen. Wait has no time limit
-unless you set --timeout. It also waits for a store that is not running yet.
+		Long: `Wait prints the next change of a file that matches a glob, and exits. With
+--from R, it prints the first change at rev R or later, which may already have
+happened. To miss no change, use the rev after the last change that you have
+seen. Wait has no time limit unless you set --timeout. It also waits for a store
+that is not running yet.
 
 ` + recordHelp + "\n\n" + globHelp + dirIsError,
 		Examples: []string{

@@ -59,14 +59,14 @@ func (c *command) addFiredrill(root *cobra.Command) {
 	cmd = c.Add(root, cli.Verb{
 		Use:   "firedrill [DRILL]...",
 		Short: "Inject faults into a temporary cluster, and check that nothing is lost",
-		Long: `Firedrill starts a temporary cluster of doozerd processes on the loopback interface.
-While clients write, read and watch at full speed, it injects faults: it kills and
-pauses nodes, cuts connections, and slows down and fills disks. Then it checks
-everything that the clients observed against the guarantees of doozer. It never touches
-another cluster.
+		Long: `Firedrill starts a temporary cluster of doozerd processes on the loopback
+interface. While clients write, read and watch at full speed, it injects faults:
+it kills and pauses nodes, cuts connections, and slows down and fills disks.
+Then it checks everything that the clients observed against the guarantees of
+doozer. It never touches another cluster.
 
-Without DRILL, it runs all drills that this machine supports; --list shows them. It
-writes a report to --out, as text and as JSON.`,
+Without DRILL, it runs all drills that this machine supports; --list shows them.
+It writes a report to --out, as text and as JSON.`,
 		Examples: []string{
 			"doozer firedrill",
 			"doozer firedrill --list",

@@ -34,14 +34,16 @@ func (c *command) addElect(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "elect NAME [--value V] -- COMMAND [ARG]...",
 		Short: "Run a command as the elected leader, or show the leader",
-		Long: `Elect waits until it leads the election NAME, publishes the value, runs the command, and
-resigns when the command exits. If it loses the leadership, it stops the command and
-exits. Start it again to campaign again. It also waits for a store that is not running
-yet, for example while the machine boots. --wait limits both waits.
+		Long: `Elect waits until it leads the election NAME, publishes the value, runs the
+command, and resigns when the command exits. If it loses the leadership, it
+stops the command and exits. Start it again to campaign again. It also waits for
+a store that is not running yet, for example while the machine boots. --wait
+limits both waits.
 
-With --observe it prints the term and value of the leader, now and after each change,
-until it is interrupted or its output is closed. Without a leader it prints 0. It does
-not show a leader that has expired, even if no other candidate has taken over yet.
+With --observe it prints the term and value of the leader, now and after each
+change, until it is interrupted or its output is closed. Without a leader it
+prints 0. It does not show a leader that has expired, even if no other candidate
+has taken over yet.
 
 ` + turnHelp,
 		Examples: []string{

@@ -68,19 +68,20 @@ const exitTurn = `  0   the command succeeded; otherwise its own exit status, or
   76  lost while the command was running; doozer has stopped the command
   126, 127  the command can't be executed, or was not found`
 
-const turnHelp = `The command runs without a shell, in its own process group, and uses doozer's standard
-input and output. Doozer forwards signals to it, and nohup works as usual. With --grace,
-a command that is still running at that time after SIGTERM gets SIGKILL. Its environment
-has DOOZER_LOCK_NAME, DOOZER_LOCK_PATH and DOOZER_LOCK_TOKEN, the fencing token, which
-grows with every holder. The store rejects writes with the condition 'if PATH rev TOKEN'
-(see doozer txn) once another client holds the lock.
+const turnHelp = `The command runs without a shell, in its own process group, and uses doozer's
+standard input and output. Doozer forwards signals to it, and nohup works as
+usual. With --grace, a command that is still running at that time after SIGTERM
+gets SIGKILL. Its environment has DOOZER_LOCK_NAME, DOOZER_LOCK_PATH and
+DOOZER_LOCK_TOKEN, the fencing token, which grows with every holder. The store
+rejects writes with the condition 'if PATH rev TOKEN' (see doozer txn) once
+another client holds the lock.
 
-If the store does not respond in time, doozer stops the command before another client
-can acquire the lock. With a TTL of 15 s, the command gets SIGTERM 5 s and SIGKILL 1 s
-before the deadline. A second process sends these signals, even if doozer itself is
-stopped or killed. --timeout limits requests to the store, not the command. With
--o json, doozer prints two JSON lines to stderr: one when it has acquired the lock, one
-at the end.`
+If the store does not respond in time, doozer stops the command before another
+client can acquire the lock. With a TTL of 15 s, the command gets SIGTERM 5 s
+and SIGKILL 1 s before the deadline. A second process sends these signals, even
+if doozer itself is stopped or killed. --timeout limits requests to the store,
+not the command. With -o json, doozer prints two JSON lines to stderr: one when
+it has acquired the lock, one at the end.`
 
 // addLock adds the verb lock. Its command never outlives the lock: the guard
 // (package runner) ends it before another client can acquire the lock. The lock is
@@ -90,18 +91,19 @@ func (c *command) addLock(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "lock NAME -- COMMAND [ARG]...",
 		Short: "Run a command while holding a lock",
-		Long: `Lock waits until it holds the lock NAME, runs the command, and releases the lock when
-the command exits. Waiting clients get the lock in the order of their arrival.
+		Long: `Lock waits until it holds the lock NAME, runs the command, and releases the lock
+when the command exits. Waiting clients get the lock in the order of their
+arrival.
 
 ` + turnHelp + `
 
-With --wait, it also waits that long for a store that is not running yet, for example
-while the machine boots. Without --wait, it gives up after --timeout if the store does
-not respond.
+With --wait, it also waits that long for a store that is not running yet, for
+example while the machine boots. Without --wait, it gives up after --timeout if
+the store does not respond.
 
-With --keep, the lock remains held after the command exits and across reboots, until
-'doozer lock --break TOKEN NAME'. The command is then optional. Without a command,
-doozer prints the fencing token.`,
+With --keep, the lock remains held after the command exits and across reboots,
+until 'doozer lock --break TOKEN NAME'. The command is then optional. Without a
+command, doozer prints the fencing token.`,
 		Examples: []string{
 			"doozer lock db/migrate -- ./migrate --to 7",
 			"doozer lock -w 0 nightly -- backup.sh || test $? = 75",

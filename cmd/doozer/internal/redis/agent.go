@@ -43,36 +43,38 @@ type agentFlags struct {
 // reach it.
 type port struct{ listen, announce string }
 
-const agentLong = `Agent runs next to a redis-server, on the same host and as long as the server does. It
-registers the server with its group, and makes it reject writes unless it is the master
-of the group. It detects the loss of a master, and takes part in the election of a new
-one. A group needs one agent for each server.
+const agentLong = `Agent runs next to a redis-server, on the same host and as long as the server
+does. It registers the server with its group, and makes it reject writes unless
+it is the master of the group. It detects the loss of a master, and takes part
+in the election of a new one. A group needs one agent for each server.
 
 The configuration of redis-server must contain
 
     replicaof 127.0.0.1 0
 
-Then a restarted server rejects writes and follows no master until its agent configures
-it. The agent changes the roles of servers at run time, and never writes to that file.
+Then a restarted server rejects writes and follows no master until its agent
+configures it. The agent changes the roles of servers at run time, and never
+writes to that file.
 
-If a host has servers of several groups, a single process can be the agent of all of
-them, with one port for clients of Redis Sentinel. Use --redis GROUP=HOST:PORT for each
-server, and omit --group. --announce, --name, --priority, --auth-file and --dir then
-apply to all groups, or to one group as GROUP=VALUE. A problem with one server, such as a
-wrong setting, stops only its own agent, which retries until the problem is fixed.
+If a host has servers of several groups, a single process can be the agent of
+all of them, with one port for clients of Redis Sentinel. Use --redis
+GROUP=HOST:PORT for each server, and omit --group. --announce, --name,
+--priority, --auth-file and --dir then apply to all groups, or to one group as
+GROUP=VALUE. A problem with one server, such as a wrong setting, stops only its
+own agent, which retries until the problem is fixed.
 
-The first line of --auth-file is the password of the servers, or a user and a password.
-All servers of the group must have the same credentials, because replicas use them to
-connect to the master. The agent reads the file for each connection, so you can change
-the password without a restart. --sentinel-auth-file has the same format, for clients of
-the Sentinel port.
+The first line of --auth-file is the password of the servers, or a user and a
+password. All servers of the group must have the same credentials, because
+replicas use them to connect to the master. The agent reads the file for each
+connection, so you can change the password without a restart.
+--sentinel-auth-file has the same format, for clients of the Sentinel port.
 
 The command of --on-change runs without a shell whenever the master changes. Its
-environment contains DOOZER_REDIS_GROUP, _NODE, _ROLE (of this server), _STATE, _EPOCH,
-_MASTER, _ADDR, _PREV and _WHY.
+environment contains DOOZER_REDIS_GROUP, _NODE, _ROLE (of this server), _STATE,
+_EPOCH, _MASTER, _ADDR, _PREV and _WHY.
 
-On SIGTERM and SIGINT, the agent of a master first switches to another server. --timeout
-limits each request to the store.`
+On SIGTERM and SIGINT, the agent of a master first switches to another server.
+--timeout limits each request to the store.`
 
 // addRedisAgent adds the verb agent, the only redis verb that runs until it is
 // stopped.
@@ -83,10 +85,10 @@ func (c *command) addRedisAgent(parent *cobra.Command) {
 		Short: "Run the agent of a redis-server",
 		Long:  agentLong,
 		Examples: []string{
-			"doozer redis agent --group cache --redis 10.0.0.1:6379 --sentinel :26379 --web :9121",
-			"doozer redis agent --group cache --redis 127.0.0.1:6379 --announce 10.0.0.1:6379 --name a --dir /var/lib/doozer-redis",
-			"doozer redis agent --group cache --redis 10.0.0.1:6379 --auth-file /etc/redis/auth --tls --tls-ca ca.pem",
-			"doozer redis agent --redis cache=10.0.0.1:6379 --redis shop=10.0.0.1:6380 --sentinel :26379",
+			"doozer redis agent --group cache --redis 10.0.0.1:6379 \\\n      --sentinel :26379 --web :9121",
+			"doozer redis agent --group cache --redis 127.0.0.1:6379 --announce 10.0.0.1:6379 \\\n      --name a --dir /var/lib/doozer-redis",
+			"doozer redis agent --group cache --redis 10.0.0.1:6379 \\\n      --auth-file /etc/redis/auth --tls --tls-ca ca.pem",
+			"doozer redis agent --redis cache=10.0.0.1:6379 --redis shop=10.0.0.1:6380 \\\n      --sentinel :26379",
 		},
 		Args: cli.Args(),
 		Exit: "  0   stopped by a signal\n  2   any other error, for example in the configuration of the server\n  64  usage",

@@ -22,8 +22,9 @@ func (c *command) addRedisPause(parent *cobra.Command) {
 	cmd := c.Add(parent, cli.Verb{
 		Use:   "pause [--why TEXT]",
 		Short: "Suspend automatic failovers",
-		Long: `Pause suspends automatic failovers until resume. The gates stay active: if the agent of
-the master stops, the master rejects writes. 'switch' and 'promote' still work.`,
+		Long: `Pause suspends automatic failovers until resume. The gates stay active: if the
+agent of the master stops, the master rejects writes. 'switch' and 'promote'
+still work.`,
 		Examples: []string{"doozer redis pause --why 'kernel update, until 18:00'"},
 		Args:     cli.Args(),
 		Exit:     exitRedis,
@@ -75,24 +76,25 @@ func (c *command) addRedisConf(parent *cobra.Command) {
 	cmd := c.Add(parent, cli.Verb{
 		Use:   "conf [SETTING=VALUE]...",
 		Short: "Show or change the settings of a group",
-		Long: `Conf prints the settings of a group, after changing the settings that are given. All
-changes are made together, with compare-and-set, and take effect within two seconds.
-Only a new ttl_ms needs a restart of the agents.
+		Long: `Conf prints the settings of a group, after changing the settings that are given.
+All changes are made together, with compare-and-set, and take effect within two
+seconds. Only a new ttl_ms needs a restart of the agents.
 
-    nodes          number of servers in the group
-    ttl_ms         time without a heartbeat after which another host can take over
-    sync           k: never lose a write for which WAIT k returned k or more; 0 is off
-    max_lag_s      never elect a server that may lack writes older than this many
-                   seconds; 0 is no limit
-    hang_ms        time without a response after which a master is killed, if another
-                   server has its data; otherwise the group waits for it
-    restart_wait_ms  time to wait for the data of all servers if all available ones were
-                   restarted, for example after a power failure
-    strict         true: after the loss of a host, the next master waits until the gate
-                   of the previous master must have closed
-    failsafe       true, as in new groups: without the store, the master continues while
-                   all other agents respond
-    paused, pause_why  see pause
+  nodes            number of servers in the group
+  ttl_ms           time without a heartbeat until another host can take over
+  sync             k: never lose a write for which WAIT k returned k or more;
+                   0 is off
+  max_lag_s        never elect a server that may lack writes older than this
+                   many seconds; 0 is no limit
+  hang_ms          time without a response after which a master is killed, if
+                   another server has its data; otherwise the group waits for it
+  restart_wait_ms  time to wait for the data of all servers if all available
+                   ones were restarted, for example after a power failure
+  strict           true: after the loss of a host, the next master waits until
+                   the gate of the previous master must have closed
+  failsafe         true, as in new groups: without the store, the master
+                   continues while all other agents respond
+  paused, pause_why  see pause
 
 Leave the other settings that conf prints at their defaults.`,
 		Examples: []string{"doozer redis conf", "doozer redis conf ttl_ms=5000 sync=1", "doozer redis conf -o json | jq .sync"},
@@ -184,13 +186,13 @@ func (c *command) addRedisInit(parent *cobra.Command) {
 	cmd := c.Add(parent, cli.Verb{
 		Use:   "init --group G [HOST:PORT]...",
 		Short: "Create a group, and print the next steps",
-		Long: `Init writes the settings of a new group and prints the next steps. It does not contact
-any server. The group has one server for each address, or --nodes, or three.
-The first master is elected when the agents of all servers are running.
+		Long: `Init writes the settings of a new group and prints the next steps. It does not
+contact any server. The group has one server for each address, or --nodes, or
+three. The first master is elected when the agents of all servers are running.
 
-The group is failsafe: during an outage of the store, the master continues to accept
-writes while its agent reaches all other agents at their --web or --sentinel ports.
-'doozer redis conf failsafe=false' turns this off.`,
+The group is failsafe: during an outage of the store, the master continues to
+accept writes while its agent reaches all other agents at their --web or
+--sentinel ports. 'doozer redis conf failsafe=false' turns this off.`,
 		Examples: []string{
 			"doozer redis init --group cache 10.0.0.1:6379 10.0.0.2:6379 10.0.0.3:6379",
 			"doozer redis init --group cache --nodes 3",

@@ -39,11 +39,11 @@ func (c *command) addRedisDemo(parent *cobra.Command) {
 	c.Add(parent, cli.Verb{
 		Use:   "demo",
 		Short: "Show a failover on this machine",
-		Long: `Demo starts doozer, three Redis servers, their agents and a client of Redis Sentinel that
-writes all the time. It kills the master, and prints the new master, the longest pause
-between two writes, and the number of acknowledged writes that were lost. It uses free
-ports and a temporary directory, and leaves nothing behind. It needs redis-server or
-valkey-server.`,
+		Long: `Demo starts doozer, three Redis servers, their agents and a client of Redis
+Sentinel that writes all the time. It kills the master, and prints the new
+master, the longest pause between two writes, and the number of acknowledged
+writes that were lost. It uses free ports and a temporary directory, and leaves
+nothing behind. It needs redis-server or valkey-server.`,
 		Examples: []string{"doozer redis demo", "doozer redis demo -o json | jq .lost_writes"},
 		Args:     cli.Args(),
 		Exit:     cli.ExitPlain,

@@ -28,14 +28,15 @@ func (c *command) addRedisHistory(parent *cobra.Command) {
 	cmd := c.Add(parent, cli.Verb{
 		Use:   "history",
 		Short: "Show the failovers of a group, and the data they lost",
-		Long: `History shows the recorded failovers and switches of a group, oldest first. ELECTION is
-the epoch in which a failover began. The master that it chose has a later epoch, so the
-epoch that status shows belongs to the last line with a lower number.
+		Long: `History shows the recorded failovers and switches of a group, oldest first.
+ELECTION is the epoch in which a failover began. The master that it chose has a
+later epoch, so the epoch that status shows belongs to the last line with a
+lower number.
 
-LOST is the data that only other servers had. It is known when these servers have
-returned. Their agents save it to files on their hosts, which -o json names: commands or,
-if a server may have had more than the master, a copy of all its keys. A '+' after TOOK
-means that an operator accepted the loss.`,
+LOST is the data that only other servers had. It is known when these servers
+have returned. Their agents save it to files on their hosts, which -o json
+names: commands or, if a server may have had more than the master, a copy of all
+its keys. A '+' after TOOK means that an operator accepted the loss.`,
 		Examples: []string{"doozer redis history", "doozer redis history -o json | jq 'select(.lost)'"},
 		Args:     cli.Args(),
 		Exit:     "  0   done, even if the list is empty\n  2   any error\n  3   no such group\n  64  usage",

@@ -63,14 +63,14 @@ func Register(env *cli.Env, root *cobra.Command) {
 	cmd := c.AddGroup(root, cli.Verb{
 		Use:   "redis VERB",
 		Short: "Manage groups of Redis servers with automatic failover",
-		Long: `Redis manages groups of Redis servers. A group has one master, on which all clients
-agree, and replicas. If the master is lost, one of them takes over. An agent runs next
-to each server. The agents share their state in /redis/GROUP. If there is only one
-group, you can omit --group.`,
+		Long: `Redis manages groups of Redis servers. A group has one master, on which all
+clients agree, and replicas. If the master is lost, one of them takes over. An
+agent runs next to each server. The agents share their state in /redis/GROUP. If
+there is only one group, you can omit --group.`,
 		Examples: []string{
 			"doozer redis demo",
 			"doozer redis init --group cache 10.0.0.1:6379 10.0.0.2:6379 10.0.0.3:6379",
-			"doozer redis agent --group cache --redis 10.0.0.1:6379 --sentinel :26379 --web :9121",
+			"doozer redis agent --group cache --redis 10.0.0.1:6379 \\\n      --sentinel :26379 --web :9121",
 			"doozer redis status --watch",
 			"doozer redis switch --to b",
 		},

@@ -28,12 +28,12 @@ func (c *command) addRedisRemove(parent *cobra.Command) {
 	cmd := c.Add(parent, cli.Verb{
 		Use:   "remove SERVER",
 		Short: "Remove a permanently lost server from its group",
-		Long: `Remove removes SERVER from its group, so that elections no longer wait for its data.
-First stop its agent and its redis-server. The master can't be removed, and no server can
-be removed while there is no master.
+		Long: `Remove removes SERVER from its group, so that elections no longer wait for its
+data. First stop its agent and its redis-server. The master can't be removed,
+and no server can be removed while there is no master.
 
-The setting 'nodes' does not change, so that another server can replace SERVER: just
-run its agent. If there will be no replacement, reduce 'nodes': see conf.`,
+The setting 'nodes' does not change, so that another server can replace SERVER:
+just run its agent. If there will be no replacement, reduce 'nodes': see conf.`,
 		Examples: []string{"doozer redis remove c", "doozer redis remove --group cache c"},
 		Args:     cli.Args("SERVER"),
 		Exit:     exitRedis,

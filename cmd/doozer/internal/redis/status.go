@@ -37,24 +37,24 @@ func (c *command) addRedisStatus(parent *cobra.Command) {
 	cmd := c.Add(parent, cli.Verb{
 		Use:   "status [--watch] [--wide]",
 		Short: "Show the master and all servers of each group",
-		Long: `Status shows the master (*) of a group and, for each server, the state that its agent
-last published: its role and offset, the time since it last had all data of the master
-(LAG), and the link to the master. All agents publish their offsets together, every few
-seconds while there are writes. Status also names the master's replicas that are not in
-the group; '?' stands for an unknown host.
+		Long: `Status shows the master (*) of a group and, for each server, the state that its
+agent last published: its role and offset, the time since it last had all data
+of the master (LAG), and the link to the master. All agents publish their
+offsets together, every few seconds while there are writes. Status also names
+the master's replicas that are not in the group; '?' stands for an unknown host.
 
---wide adds the gate, which only the master's agent opens, the time since the last
-heartbeat of the agent by the clock of this machine (SESSION), and the epoch that the
-agent knows.
+--wide adds the gate, which only the master's agent opens, the time since the
+last heartbeat of the agent by the clock of this machine (SESSION), and the
+epoch that the agent knows.
 
-If doozer can't answer, status asks the agents at their --web ports, and exits with 2.
-If all doozer nodes are down, name these ports with --agents.
+If doozer can't answer, status asks the agents at their --web ports, and exits
+with 2. If all doozer nodes are down, name these ports with --agents.
 
-Without --group, it shows all groups, those that need attention first. With -o json, it
-prints one object per line for each group.
+Without --group, it shows all groups, those that need attention first. With
+-o json, it prints one object per line for each group.
 
-With --watch, it updates the output after each change and every second, until it is
-interrupted. With -o json, it then prints an object for each change.`,
+With --watch, it updates the output after each change and every second, until it
+is interrupted. With -o json, it then prints an object for each change.`,
 		Examples: []string{
 			"doozer redis status",
 			"doozer redis status --group cache --watch",

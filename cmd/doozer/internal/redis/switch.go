@@ -33,13 +33,14 @@ func (c *command) addRedisSwitch(parent *cobra.Command) {
 	cmd := c.Add(parent, cli.Verb{
 		Use:   "switch [--to SERVER]",
 		Short: "Make another server the master, without losing data",
-		Long: `Switch asks the agents to make another server the master, either --to or the best one,
-and waits until it is. No data is lost: the old master stops accepting writes, and the
-new master takes over with all of its data. Switch also works while the group is paused.
-It is rejected if there is no master; then see promote.
+		Long: `Switch asks the agents to make another server the master, either --to or the
+best one, and waits until it is. No data is lost: the old master stops accepting
+writes, and the new master takes over with all of its data. Switch also works
+while the group is paused. It is rejected if there is no master; then see
+promote.
 
-If the command does not complete within --timeout, it is withdrawn, unless an agent has
-already started it.`,
+If the command does not complete within --timeout, it is withdrawn, unless an
+agent has already started it.`,
 		Examples: []string{"doozer redis switch", "doozer redis switch --group cache --to b", "doozer redis switch -o json | jq .took_ms"},
 		Args:     cli.Args(),
 		Exit:     exitRedis,
@@ -58,12 +59,13 @@ func (c *command) addRedisPromote(parent *cobra.Command) {
 	cmd := c.Add(parent, cli.Verb{
 		Use:   "promote SERVER --accept-loss",
 		Short: "Make a server the master, even if writes are lost",
-		Long: `Promote makes SERVER the master of a group that has none, because its agents elect none:
-the data of the remaining servers is too old, they are too far behind, or they may lack
-writes that were confirmed to be on replicas. The group then loses all data that only
-other servers have. With --accept-loss you confirm that. Before these servers follow the
-new master, their agents save the data to files: see 'doozer redis history'. If the group
-has a live master, use switch instead.`,
+		Long: `Promote makes SERVER the master of a group that has none, because its agents
+elect none: the data of the remaining servers is too old, they are too far
+behind, or they may lack writes that were confirmed to be on replicas. The group
+then loses all data that only other servers have. With --accept-loss you confirm
+that. Before these servers follow the new master, their agents save the data to
+files: see 'doozer redis history'. If the group has a live master, use switch
+instead.`,
 		Examples: []string{"doozer redis promote --accept-loss b", "doozer redis promote b --group cache --accept-loss"},
 		Args:     cli.Args("SERVER"),
 		Exit:     exitRedis,

@@ -52,13 +52,14 @@ func Register(env *cli.Env, root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "render TEMPLATE FILE [-- COMMAND]",
 		Short: "Generate a file from the store, and keep it up to date",
-		Long: `Render executes the template and writes the result to FILE. It does so again whenever a
-file that the template has read changes. FILE is replaced atomically. COMMAND runs when
-the text of FILE has changed. If it fails, it is retried later, but only while render
-runs: if render stops before COMMAND succeeds, run COMMAND yourself.
+		Long: `Render executes the template and writes the result to FILE. It does so again
+whenever a file that the template has read changes. FILE is replaced atomically.
+COMMAND runs when the text of FILE has changed. If it fails, it is retried
+later, but only while render runs: if render stops before COMMAND succeeds, run
+COMMAND yourself.
 
-TEMPLATE is read once, at the start. It uses the language of Go's text/template, with
-these additional functions:
+TEMPLATE is read once, at the start. It uses the language of Go's text/template,
+with these additional functions:
 
     {{get "/app/limit"}}         the value of a file, which must exist
     {{range find "/web/*"}}      the files that match a glob, each with
@@ -67,15 +68,17 @@ these additional functions:
     {{.Addr}} {{.Host}} {{.Port}} {{.Meta.zone}}{{end}}
     {{(json (get "/app/db")).user}}   a member of a JSON value
 
-The template reads all files at the same rev. If it fails, for example because a file is
-missing, or if --check rejects the result, FILE remains unchanged. It also fails if it
-prints a JSON member that is missing or null. Numbers are printed as they are stored.
+The template reads all files at the same rev. If it fails, for example because a
+file is missing, or if --check rejects the result, FILE remains unchanged. It
+also fails if it prints a JSON member that is missing or null. Numbers are
+printed as they are stored.
 
-FILE keeps its owner, group and mode. A new file gets the mode that the umask allows.`,
+FILE keeps its owner, group and mode. A new file gets the mode that the umask
+allows.`,
 		Examples: []string{
 			"doozer render app.tmpl app.conf -- service app reload",
 			"doozer render --once app.tmpl app.conf",
-			"doozer render --check 'nginx -t -c {}' nginx.tmpl nginx.conf -- nginx -s reload",
+			"doozer render --check 'nginx -t -c {}' nginx.tmpl nginx.conf -- \\\n      nginx -s reload",
 		},
 		Args: func(cmd *cobra.Command, args []string) error {
 			return cli.ArgsAndCommand(cmd, args, true, "TEMPLATE", "FILE")

@@ -16,35 +16,36 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
-const ringLong = `Ring shows and changes consistent hash rings, which map keys to members, such as cache
-servers. A ring is one file, /ring/NAME, and its rev is the version of the ring. Programs
-follow it with package client/ring. Members are hashed by name, so a new address moves
-no keys.
+const ringLong = `Ring shows and changes consistent hash rings, which map keys to members, such as
+cache servers. A ring is one file, /ring/NAME, and its rev is the version of the
+ring. Programs follow it with package client/ring. Members are hashed by name,
+so a new address moves no keys.
 
-Without NAME, ring lists all rings. Without ACTION, it shows the ring. The actions are:
+Without NAME, ring lists all rings. Without ACTION, it shows the ring. The
+actions are:
 
-    new                  create an empty ring: --algo, --parts, --points, --copies,
-                         --spread zone
-    add MEMBER ADDR      add a member: --ref, --weight, --zone. With --warm it is
-                         joining: the previous owners remain second owners until 'up'
-    rm MEMBER            remove a member
-    addr MEMBER ADDR     change its address (--ref: the file that contains it)
-    weight MEMBER W      change its share, from 0.001 to 1000; the default is 1.
-                         With --warm, a ring of slots moves them with 'take'
-    drain MEMBER         move its keys away; it remains their second owner until 'rm'
-    up MEMBER            end the state joining, draining or down
-    down MEMBER          skip a member until 'up'; it keeps its place in the ring
-    take MEMBER [SLOTS]  slots only: confirm that MEMBER has the data of SLOTS (0-40,77;
-                         default: all that are moving to it)
-    balance              slots only: balance the shares with as few moves as possible
-    who KEY...           show the owners of keys
-    plan ACTION ...      show what one of the changes above would move, without making it
-    stats                show the share of each member; with --words FILE, compare how
-                         the ring and three simpler methods distribute the words in FILE
-    show                 show the ring
+  new                  create an empty ring: --algo, --parts, --points,
+                       --copies, --spread zone
+  add MEMBER ADDR      add a member: --ref, --weight, --zone. With --warm it is
+                       joining: previous owners remain second owners until 'up'
+  rm MEMBER            remove a member
+  addr MEMBER ADDR     change its address (--ref: the file that contains it)
+  weight MEMBER W      change its share, from 0.001 to 1000; the default is 1.
+                       With --warm, a ring of slots moves them with 'take'
+  drain MEMBER         move its keys away; it is their second owner until 'rm'
+  up MEMBER            end the state joining, draining or down
+  down MEMBER          skip a member until 'up'; it keeps its place in the ring
+  take MEMBER [SLOTS]  slots only: confirm that MEMBER has the data of SLOTS
+                       (0-40,77; default: all that are moving to it)
+  balance              slots only: balance the shares with the fewest moves
+  who KEY...           show the owners of keys
+  plan ACTION ...      show what a change would move, without making it
+  stats                show the share of each member; with --words FILE, compare
+                       how the ring and three simpler methods spread its words
+  show                 show the ring
 
-Changes print the new rev. They use compare-and-set, so several people can change a ring
-at the same time. See docs/ring.md for the algorithms and states.`
+Changes print the new rev. They use compare-and-set, so several people can
+change a ring at the same time. See docs/ring.md for the algorithms and states.`
 
 // ringFlags are the flags of ring. Each action accepts some of them.
 type ringFlags struct {
@@ -119,8 +120,10 @@ func Register(env *cli.Env, root *cobra.Command) {
 		},
 		Args: cobra.ArbitraryArgs,
 		Exit: `  0   done
-  1   new: the ring already exists; other actions: other clients kept changing the ring
-  2   any other error, such as an unknown member, a bad ring file or an unknown outcome
+  1   new: the ring already exists; other actions: other clients kept
+      changing the ring
+  2   any other error, such as an unknown member, a bad ring file or an
+      unknown outcome
   3   no such ring
   64  usage`,
 		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {

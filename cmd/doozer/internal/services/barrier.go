@@ -18,9 +18,9 @@ func (c *command) addBarrier(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "barrier --count N NAME",
 		Short: "Wait until N callers have arrived",
-		Long: `Barrier waits until N callers have arrived at the barrier NAME, on any machines. Then
-all of them continue, and the barrier is closed for the next N callers. Barrier has no
-time limit unless you set --timeout.`,
+		Long: `Barrier waits until N callers have arrived at the barrier NAME, on any machines.
+Then all of them continue, and the barrier is closed for the next N callers.
+Barrier has no time limit unless you set --timeout.`,
 		Examples: []string{"doozer barrier --count 3 start && ./start"},
 		Args:     cli.Args("NAME"),
 		Exit:     "  0   all callers have arrived\n  2   any other error, including --timeout\n  64  usage",

@@ -32,8 +32,9 @@ func (c *command) addFlag(root *cobra.Command) {
 	cmd := c.AddGroup(root, cli.Verb{
 		Use:   "flag VERB",
 		Short: "Manage settings that running programs follow",
-		Long: `Flag changes settings that programs read while they run, with package client/flags. With
---wait, it returns when all programs of a group use the new value.`,
+		Long: `Flag changes settings that programs read while they run, with package
+client/flags. With --wait, it returns when all programs of a group use the new
+value.`,
 		Examples: []string{"doozer flag set read-only on --wait web && ./migrate"},
 		Exit:     cli.ExitPlain,
 	})
@@ -43,13 +44,13 @@ func (c *command) addFlag(root *cobra.Command) {
 	c.addFlagRm(cmd)
 }
 
-const waitHelp = `With --wait GROUP, the command returns when no program of the group uses an earlier
-value any more. It changes nothing if no running program of the group has asked for the
-flag, since its name or the group's may be misspelled. It fails if a program can't use
-the new value. It waits for stopped or
-partitioned programs until their sessions have expired; the option WhenCutOff of the
-flag determines what these programs do then. The wait has no time limit unless you set
---timeout.`
+const waitHelp = `With --wait GROUP, the command returns when no program of the group uses an
+earlier value any more. It changes nothing if no running program of the group
+has asked for the flag, since its name or the group's may be misspelled. It
+fails if a program can't use the new value. It waits for stopped or partitioned
+programs until their sessions have expired; the option WhenCutOff of the flag
+determines what these programs do then. The wait has no time limit unless you
+set --timeout.`
 
 const exitSet = `  0   done; with --wait, the group uses the new value
   2   any other error; the message reports whether the flag was changed
@@ -187,8 +188,8 @@ func (c *command) addFlagGet(root *cobra.Command) {
 	c.Add(root, cli.Verb{
 		Use:   "get NAME",
 		Short: "Print the value of a flag",
-		Long: `Get prints the value of a flag in the store. If there is none, programs use their
-default values.`,
+		Long: `Get prints the value of a flag in the store. If there is none, programs use
+their default values.`,
 		Examples: []string{"doozer flag get read-only"},
 		Args:     cli.Args("NAME"),
 		Exit:     "  0   done\n  2   any other error\n  3   no such flag\n  64  usage",

@@ -30,11 +30,11 @@ func (c *command) addQueue(root *cobra.Command) {
 	cmd := c.AddGroup(root, cli.Verb{
 		Use:   "queue VERB",
 		Short: "Manage queues of jobs that must not be lost",
-		Long: `Queue manages work queues, for up to a few hundred jobs per second. 'put' adds a job,
-and 'work' runs a command for each job, on any number of machines. If a worker dies,
-another worker gets its job. A job that keeps failing is buried: 'ls --state buried'
-shows the reason, 'kick' tries it again, and 'delete' removes it. Programs use package
-client/queue.`,
+		Long: `Queue manages work queues, for up to a few hundred jobs per second. 'put' adds a
+job, and 'work' runs a command for each job, on any number of machines. If a
+worker dies, another worker gets its job. A job that keeps failing is buried:
+'ls --state buried' shows the reason, 'kick' tries it again, and 'delete'
+removes it. Programs use package client/queue.`,
 		Examples: []string{"doozer queue put mail 'to: ann@example.com'", "doozer queue work mail -- ./send", "doozer queue stats mail"},
 		Exit:     cli.ExitPlain,
 	})
@@ -65,9 +65,9 @@ func (c *command) addPut(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "put NAME [BODY]",
 		Short: "Add a job, and print its id",
-		Long: `Put adds a job to the queue NAME and prints its id. Without BODY, it reads the body from
-stdin, byte for byte. Workers get the job with the lowest --priority first. Among jobs
-with the same priority, they get the oldest.`,
+		Long: `Put adds a job to the queue NAME and prints its id. Without BODY, it reads the
+body from stdin, byte for byte. Workers get the job with the lowest --priority
+first. Among jobs with the same priority, they get the oldest.`,
 		Examples: []string{"doozer queue put mail 'to: ann@example.com'", "doozer queue put mail --delay 10m <letter"},
 		Args:     cli.Args("NAME", "[BODY]"),
 		Exit:     exitPut,
@@ -135,9 +135,9 @@ func (c *command) addPeek(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "peek NAME",
 		Short: "Show the next job without removing it",
-		Long: `Peek prints the body of the job that the next worker will get. With --state, it prints
-the first job that is delayed, reserved or buried. With -o json it also prints the
-reason of the last failure and the path of the job's file.`,
+		Long: `Peek prints the body of the job that the next worker will get. With --state, it
+prints the first job that is delayed, reserved or buried. With -o json it also
+prints the reason of the last failure and the path of the job's file.`,
 		Examples: []string{"doozer queue peek mail", "doozer queue peek mail --state buried -o json | jq -r .path"},
 		Args:     cli.Args("NAME"),
 		Exit:     exitPeek,
@@ -168,8 +168,8 @@ func (c *command) addJobs(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "ls NAME",
 		Short: "List jobs, with the reason of the last failure",
-		Long: `Ls lists the jobs in the queue NAME with their state, the number of tries, and the reason
-of the last failure. With -o json it also prints their bodies.`,
+		Long: `Ls lists the jobs in the queue NAME with their state, the number of tries, and
+the reason of the last failure. With -o json it also prints their bodies.`,
 		Examples: []string{"doozer queue ls mail --state buried", "doozer queue ls mail -o json | jq -r .reason"},
 		Args:     cli.Args("NAME"),
 		Exit:     "  0   done, even if the list is empty\n  2   any other error\n  64  usage",
@@ -212,9 +212,9 @@ func (c *command) addKick(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "kick NAME [ID]...",
 		Short: "Make buried or delayed jobs ready",
-		Long: `Kick makes the jobs with the given ids ready. Without an ID, it does that with the first
---count buried jobs or, if no jobs are buried, delayed jobs. It prints the number of
-jobs. A buried job then has all its tries again.`,
+		Long: `Kick makes the jobs with the given ids ready. Without an ID, it does that with
+the first --count buried jobs or, if no jobs are buried, delayed jobs. It prints
+the number of jobs. A buried job then has all its tries again.`,
 		Examples: []string{"doozer queue kick mail --count 100", "doozer queue kick mail 1000-000000000035-5H2XZAG5"},
 		Args:     atLeastOne("NAME", "[ID]"),
 		Exit:     exitJobs,
@@ -318,8 +318,8 @@ func (c *command) addStats(root *cobra.Command) {
 	c.Add(root, cli.Verb{
 		Use:   "stats NAME",
 		Short: "Count jobs by state, and waiting workers",
-		Long: `Stats prints the number of jobs in the queue NAME by state, and the number of waiting
-workers.`,
+		Long: `Stats prints the number of jobs in the queue NAME by state, and the number of
+waiting workers.`,
 		Examples: []string{"doozer queue stats mail", "doozer queue stats mail -o json | jq .buried"},
 		Args:     cli.Args("NAME"),
 		Exit:     cli.ExitPlain,

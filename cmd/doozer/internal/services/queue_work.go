@@ -35,23 +35,24 @@ func (c *command) addWork(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "work NAME -- COMMAND [ARG]...",
 		Short: "Run a command for each job",
-		Long: `Work waits for jobs in the queue NAME and runs the command for each job, one at a time,
-with the body of the job on stdin. To process several jobs at the same time, run work
-several times. The environment has DOOZER_JOB_ID and DOOZER_JOB_TRIES.
+		Long: `Work waits for jobs in the queue NAME and runs the command for each job, one at
+a time, with the body of the job on stdin. To process several jobs at the same
+time, run work several times. The environment has DOOZER_JOB_ID and
+DOOZER_JOB_TRIES.
 
-If the command succeeds, the job is done. A try fails if the command fails, runs longer
-than the time to run of the job (put --ttr), or kills its worker. Any worker can then
-get the job after --retry. Without --retry, it waits for a minute after the command has
-failed, and not at all in the other cases. After --tries failures the job is buried:
-'doozer queue ls --state buried' shows the reason, and 'doozer queue kick' makes the job
-ready again.
+If the command succeeds, the job is done. A try fails if the command fails, runs
+longer than the time to run of the job (put --ttr), or kills its worker. Any
+worker can then get the job after --retry. Without --retry, it waits for a
+minute after the command has failed, and not at all in the other cases. After
+--tries failures the job is buried: 'doozer queue ls --state buried' shows the
+reason, and 'doozer queue kick' makes the job ready again.
 
-A command that runs for too long gets SIGTERM and, 5 s later, SIGKILL. If the store has
-been unreachable for so long that another worker may soon get the job, the command is
-stopped too. No process of the command remains.
+A command that runs for too long gets SIGTERM and, 5 s later, SIGKILL. If the
+store has been unreachable for so long that another worker may soon get the job,
+the command is stopped too. No process of the command remains.
 
-Work runs until SIGTERM or Ctrl-C. It then lets the command finish for up to --grace,
-stops it, and returns the job to the queue. That try does not count.`,
+Work runs until SIGTERM or Ctrl-C. It then lets the command finish for up to
+--grace, stops it, and returns the job to the queue. That try does not count.`,
 		Examples: []string{"doozer queue work mail -- ./send", "doozer queue work mail --tries 1 -- sh -c 'cat >>letters'"},
 		Args:     withCommand("NAME"),
 		Exit:     "  0   stopped by a signal\n  2   any other error\n  64  usage\n  126, 127  the command can't be executed, or was not found",

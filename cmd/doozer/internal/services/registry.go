@@ -57,17 +57,19 @@ func (c *command) addJoin(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "join NAME ADDR -- COMMAND [ARG]...",
 		Short: "Run a command as an instance of a service",
-		Long: `Join registers the instance at ADDR, which is host:port, with the service NAME. It then
-runs the command, and removes the instance when the command exits. Join waits for a
-store that is not running yet. Clients may see the instance shortly before the command
-listens. If join loses the registration, for example because the store fails, the command
-continues. Join prints the reason, and another line when it has registered again.
+		Long: `Join registers the instance at ADDR, which is host:port, with the service NAME.
+It then runs the command, and removes the instance when the command exits. Join
+waits for a store that is not running yet. Clients may see the instance shortly
+before the command listens. If join loses the registration, for example because
+the store fails, the command continues. Join prints the reason, and another line
+when it has registered again.
 
 On SIGTERM or Ctrl-C, join first removes the instance, then sends SIGTERM to the
-command, and SIGKILL after --grace. If doozer is killed, the command gets SIGTERM too.`,
+command, and SIGKILL after --grace. If doozer is killed, the command gets
+SIGTERM too.`,
 		Examples: []string{
 			"doozer registry join web 10.0.0.7:8080 -- ./server --port 8080",
-			"doozer registry join web \"$(hostname):8080\" --meta zone=a -- ./server --port 8080",
+			"doozer registry join web \"$(hostname):8080\" --meta zone=a -- \\\n      ./server --port 8080",
 		},
 		Args: withCommand("NAME", "ADDR"),
 		Exit: "  0   the command succeeded; otherwise its own exit status, or one of these:\n" +
@@ -125,13 +127,13 @@ func (c *command) addRegistryLs(root *cobra.Command) {
 		Short: "List the instances of a service or of all services",
 		Long: `Ls lists the instances of the service NAME, or of all services.
 
-With --watch, it prints a line immediately and after each change: the addresses of all
-instances, separated by spaces, or an empty line. It runs until it is interrupted or its
-output is closed.`,
+With --watch, it prints a line immediately and after each change: the addresses
+of all instances, separated by spaces, or an empty line. It runs until it is
+interrupted or its output is closed.`,
 		Examples: []string{
 			"doozer registry ls",
 			"doozer registry ls web -o json | jq -r .addr",
-			"doozer registry ls --watch web | while read -r addrs; do echo \"now: $addrs\"; done",
+			"doozer registry ls --watch web | while read -r all; do echo \"now: $all\"; done",
 		},
 		Args: func(cmd *cobra.Command, given []string) error {
 			if watch {

@@ -16,10 +16,11 @@ func (c *command) addSequence(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "sequence NAME",
 		Short: "Print unique numbers",
-		Long: `Sequence prints the next number of the sequence NAME, or the next --count numbers. The
-first number is 1, and no number is ever used twice. In a store that was restored from a
-backup, all sequences therefore continue or begin at very high numbers. Programs use
-package client/sequence, which reserves blocks of numbers.`,
+		Long: `Sequence prints the next number of the sequence NAME, or the next --count
+numbers. The first number is 1, and no number is ever used twice. In a store
+that was restored from a backup, all sequences therefore continue or begin at
+very high numbers. Programs use package client/sequence, which reserves blocks
+of numbers.`,
 		Examples: []string{"doozer sequence order", "doozer sequence order --count 100 >numbers"},
 		Args:     cli.Args("NAME"),
 		Exit:     cli.ExitPlain,

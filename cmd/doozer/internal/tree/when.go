@@ -14,8 +14,8 @@ import (
 )
 
 // TimeHelp describes the times that a When accepts.
-const TimeHelp = `A time is local unless it has a zone. It can be 14:00, 'yesterday 14:00', a date, what
-date and git log print, or a time span before now: 10m, 2h, 3d.`
+const TimeHelp = `A time is local unless it has a zone. It can be 14:00, 'yesterday 14:00', a
+date, what date and git log print, or a time span before now: 10m, 2h, 3d.`
 
 // When is a flag whose value is a rev or a time.
 type When struct {
