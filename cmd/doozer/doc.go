@@ -29,7 +29,8 @@
 // stderr: program, verb, path, cause and, if there is one, the remedy. A usage
 // error has a second line that points to --help. Names, authors and messages, which
 // come from users, are escaped for the terminal. Values and paths are never
-// changed.
+// changed. Color, local times and the width of the screen affect only a terminal, never a
+// pipe or -o json.
 //
 // # Goroutines
 //

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -44,6 +46,27 @@ func TestReach(t *testing.T) {
 			{Line: "revert '/**' --to 15s", Status: 2, Stderr: ".*the history starts at " + since + ".*"},
 		} {
 			step.On(t, n)
+		}
+	})
+}
+
+// TestDeadlineOfUndo checks that del -r warns of a deletion that the history may not keep. A
+// client that can't learn the limit of the history assumes the lowest one.
+func TestDeadlineOfUndo(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		clitest.Step{Line: "access add app --write '/app/**' --write /app --out app.key"}.On(t, n)
+		for _, tt := range []struct {
+			mib        int
+			key, wants string
+		}{
+			{3, "app.key", "deleted 3 files; to undo this, run: "},
+			{5, "app.key", "deleted 5 files, which the history may keep for only a minute; to undo this, run at once: "},
+			{5, n.Addr, "deleted 5 files; to undo this, run: "},
+		} {
+			for i := range tt.mib {
+				n.Write(t, fmt.Sprint("/app/", i), strings.Repeat("x", 1<<20))
+			}
+			clitest.Step{Line: "del -r /app -a " + tt.key, Stderr: "doozer: del /app: " + tt.wants + "doozer revert .*"}.On(t, n)
 		}
 	})
 }

@@ -44,6 +44,7 @@ func root(c *cli.Env) *cobra.Command {
 		}
 	}
 	describeRights(root)
+	completeNames(c, root)
 	root.SetHelpCommandGroupID(groups[len(groups)-1].id)
 	return root
 }

@@ -223,7 +223,7 @@ func (c *command) addRm(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:      "rm NAME",
 		Short:    "Remove all rights of an identity",
-		Long:     "Rm deletes the rule of an identity. Its open connections lose their rights immediately.",
+		Long:     "Rm deletes the rule of an identity. Its connections lose their rights at once.",
 		Examples: []string{"doozer access rm web -m 'the key was lost'"},
 		Args:     cli.Args("NAME"),
 		Exit:     exitRule,

@@ -182,7 +182,7 @@ func (c *command) confirm(changes []ruleChange, yes, dryRun bool) error {
 		diff := printable(udiff.Unified(from, to, ch.old, ch.newText()))
 		if c.Format == cli.FormatJSON { // stdout is for the revs
 			fmt.Fprint(c.Stderr, diff)
-		} else if _, err := c.Stdout.WriteString(diff); err != nil {
+		} else if err := c.PrintDiff(diff); err != nil {
 			return err
 		}
 	}

@@ -123,7 +123,7 @@ func (c *command) listArchive(dir string) error {
 		c.Warn("the archive contains no backup; 'doozer archive DIR' creates one")
 	}
 	for _, r := range d.Ranges() {
-		err := c.Print(fmt.Sprintf("rev %d to %d, %s to %s", r.From, r.To, cli.Stamp(r.Since), cli.Stamp(r.Until)),
+		err := c.Print(fmt.Sprintf("rev %d to %d, %s to %s", r.From, r.To, c.Stamp(r.Since), c.Stamp(r.Until)),
 			rangeJSON{r.From, r.To, cli.StampJSON(r.Since), cli.StampJSON(r.Until)})
 		if err != nil {
 			return err

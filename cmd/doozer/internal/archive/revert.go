@@ -72,8 +72,9 @@ copies the files from there, in the last state of the backup or as of --to.`,
   2   any other error; the message reports whether some files were reverted
   3   no file matches, now or at the earlier rev
   64  usage`,
-		Writes: true,
-		Target: cli.GlobPath,
+		Writes:   true,
+		Target:   cli.GlobPath,
+		Complete: true,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			if flags.to.Target == (archive.Target{}) && flags.from == "" {

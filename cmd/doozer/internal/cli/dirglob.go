@@ -30,7 +30,7 @@ func PastGlobOf(ctx context.Context, db *client.Client, arg string, local bool) 
 		return false
 	}
 	glob, missing := globOf(ctx, db, arg)
-	if missing && !hasChanges(arg) && hasChanges(arg+"/**") {
+	if missing && hasChanges(arg+"/**") && !hasChanges(arg) {
 		return arg + "/**"
 	}
 	return glob

@@ -166,7 +166,10 @@ func (c *Env) finish(verb *cobra.Command, err error) int {
 
 // PrintError writes an error to stderr as one line: program, verb, subject and
 // text.
-func (c *Env) PrintError(verb *cobra.Command, text string) {
+func (c *Env) PrintError(verb *cobra.Command, text string) { c.report(Red, verb, text) }
+
+// report is PrintError. On a terminal, the part before the text is in color.
+func (c *Env) report(color Color, verb *cobra.Command, text string) {
 	prefix := "doozer"
 	if verb.HasParent() {
 		prefix += ": " + cmp.Or(verb.CalledAs(), verb.Name()) // the alias, if the user typed one
@@ -174,11 +177,14 @@ func (c *Env) PrintError(verb *cobra.Command, text string) {
 	if c.Subject != "" {
 		prefix += " " + Plain(c.Subject)
 	}
-	fmt.Fprintf(c.Stderr, "%s: %s\n", prefix, Plain(text))
+	if !c.hasColor(c.Stderr) {
+		color = ""
+	}
+	fmt.Fprintf(c.Stderr, "%s %s\n", color.paint(prefix+":"), Plain(text))
 }
 
 // Warn writes one line to stderr. The verb continues.
-func (c *Env) Warn(text string) { c.PrintError(c.verb, text) }
+func (c *Env) Warn(text string) { c.report(Yellow, c.verb, text) }
 
 // Print writes a result that fits on one line: text, or obj with -o json.
 func (c *Env) Print(text string, obj any) error {

@@ -17,11 +17,14 @@ const (
 	// columns. A longer table is aligned block by block.
 	tableRows = 1000
 
-	// completionTimeout limits how long the shell waits for path names. After that,
+	// defaultWidth is the number of columns of a terminal that reports none.
+	defaultWidth = 80
+
+	// completionTimeout limits how long the shell waits for paths or names. After that,
 	// it completes nothing.
 	completionTimeout = time.Second
 
-	// maxCompletions limits the path names offered to the shell.
+	// maxCompletions limits the paths or names offered to the shell.
 	maxCompletions = 200
 
 	// maxKeyChecks limits the paths of one change that are compared with existing etcd keys,

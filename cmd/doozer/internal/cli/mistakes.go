@@ -17,7 +17,8 @@ import (
 var verbsElsewhere = adviceOf([][2]string{
 	{"kv", "use 'doozer get' and 'doozer set'"},
 	{"endpoint ping info alarm", "use 'doozer status'"},
-	{"member members node nodes peers leader operator config reconfig move-leader", "use 'doozer cluster'"},
+	{"member members node nodes peers operator config reconfig move-leader", "use 'doozer cluster'"},
+	{"leader", "use 'doozer elect --observe NAME' for an election, or 'doozer status' for the nodes"},
 	{"keys scan", "use 'doozer find'"},
 	{"exists type", "use 'doozer stat'"},
 	{"setnx", "use 'doozer add'"},
@@ -112,9 +113,12 @@ func (c *Env) flagError(cmd *cobra.Command, err error) error {
 	}
 	name, _, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")
 	advice := flagsElsewhere[name]
+	recursive := cmd.Flags().Lookup("recursive")
 	switch {
-	case advice == flagsElsewhere["prefix"] && cmd.Flags().Lookup("recursive") != nil:
-		advice = "use -r"
+	case advice == flagsElsewhere["prefix"] && recursive != nil:
+		advice = "use -" + recursive.Shorthand
+	case advice == flagsElsewhere["prefix"] && strings.Contains(cmd.Use, "GLOB"):
+		advice = fmt.Sprintf("use a glob: %s '/app/**'", cmd.CommandPath())
 	case len(name) > 1 && cmd.Flags().Lookup(name) != nil:
 		advice = "use --" + name
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -152,6 +153,32 @@ func (t *Table) Add(cells ...string) error {
 		return nil
 	}
 	return t.Flush()
+}
+
+// Omit removes the column with a heading. Call it after the last Add, and only for a table
+// of fewer than tableRows rows.
+func (t *Table) Omit(heading string) {
+	i := slices.Index(t.rows[0], heading)
+	t.right = slices.Delete(t.right, i, i+1)
+	t.widths = slices.Delete(t.widths, i, i+1)
+	for r := range t.rows {
+		t.rows[r] = slices.Delete(t.rows[r], i, i+1)
+	}
+}
+
+// Fit calls Omit for one heading after the other, until the table fits into width. A width of
+// 0 is no limit.
+func (t *Table) Fit(width int, headings ...string) {
+	for _, heading := range headings {
+		needed := 2 * (len(t.widths) - 1)
+		for _, w := range t.widths {
+			needed += w
+		}
+		if width == 0 || needed <= width {
+			return
+		}
+		t.Omit(heading)
+	}
 }
 
 // Flush writes the buffered rows, without trailing spaces.

@@ -78,17 +78,27 @@ func ReadText(r io.Reader) ([]byte, error) {
 
 // IsTerminal reports whether stream is a terminal.
 func IsTerminal(stream any) bool {
+	_, ok := terminalWidth(stream)
+	return ok
+}
+
+// terminalWidth returns the number of columns of stream, if it is a terminal.
+func terminalWidth(stream any) (columns int, ok bool) {
 	f, ok := stream.(*os.File)
 	if !ok {
-		return false
+		return 0, false
 	}
 	conn, err := f.SyscallConn()
 	if err != nil {
-		return false
+		return 0, false
 	}
+	var size *unix.Winsize
 	var sizeErr error
-	err = conn.Control(func(fd uintptr) { _, sizeErr = unix.IoctlGetWinsize(int(fd), unix.TIOCGWINSZ) })
-	return err == nil && sizeErr == nil
+	err = conn.Control(func(fd uintptr) { size, sizeErr = unix.IoctlGetWinsize(int(fd), unix.TIOCGWINSZ) })
+	if err != nil || sizeErr != nil {
+		return 0, false
+	}
+	return int(size.Col), true
 }
 
 // UntilUnread returns a context that is also canceled when stdout is a pipe or

@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 )
@@ -15,14 +17,12 @@ type terminal struct {
 	partial []byte
 	// clear makes the next Write clear the screen first.
 	clear bool
+	// color applies to each Write.
+	color Color
 }
 
 func (t *terminal) Write(p []byte) (int, error) {
 	var out []byte
-	if t.clear {
-		out = append(out, "\x1b[H\x1b[J"...)
-		t.clear = false
-	}
 	rest := append(t.partial, p...)
 	for utf8.FullRune(rest) {
 		r, size := utf8.DecodeRune(rest)
@@ -39,7 +39,12 @@ func (t *terminal) Write(p []byte) (int, error) {
 		rest = rest[size:]
 	}
 	t.partial = rest
-	if _, err := t.w.Write(out); err != nil {
+	text := t.color.paint(string(out))
+	if t.clear {
+		text = "\x1b[H\x1b[J" + text
+		t.clear = false
+	}
+	if _, err := io.WriteString(t.w, text); err != nil {
 		return 0, err
 	}
 	return len(p), nil
@@ -61,4 +66,34 @@ func (c *Env) PrintValue(value []byte) error {
 	}
 	_, err := c.Out.Write(value)
 	return err
+}
+
+// Width returns the number of columns of stdout, or 0 if it is not a terminal.
+func (c *Env) Width() int {
+	columns, ok := terminalWidth(c.Out)
+	if !ok {
+		return 0
+	}
+	return cmp.Or(columns, defaultWidth)
+}
+
+// PrintWrapped is like PrintLine, but on a terminal it breaks a long line between words.
+func (c *Env) PrintWrapped(color Color, text string) error {
+	width := c.Width()
+	if width == 0 {
+		return c.PrintLine(color, text)
+	}
+	var lines []string
+	for word := range strings.SplitSeq(text, " ") {
+		last := len(lines) - 1
+		switch {
+		case last < 0:
+			lines = append(lines, word)
+		case utf8.RuneCountInString(lines[last]+" "+word) <= width:
+			lines[last] += " " + word
+		default:
+			lines = append(lines, "  "+word)
+		}
+	}
+	return c.PrintLine(color, strings.Join(lines, "\n"))
 }

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"encoding/hex"
@@ -11,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
 // The addresses that a user names may belong to several clusters. Each cluster may
@@ -85,17 +85,20 @@ func (h *health) noteForeignNodes(nodes []client.NodeStatus) {
 }
 
 // print writes the state of each cluster.
-func (c clusters) print(out *bufio.Writer) error {
-	if len(c) > 1 && c.restored() {
-		fmt.Fprintf(out, "%d HISTORIES of one cluster: clients of each miss the writes to the others\n", len(c))
-	} else if len(c) > 1 {
-		fmt.Fprintf(out, "%d CLUSTERS: these nodes do not belong together\n", len(c))
+func (c clusters) print(env *cli.Env) error {
+	if len(c) == 1 {
+		return c[0].print(env)
+	}
+	head := "CLUSTERS: these nodes do not belong together"
+	if c.restored() {
+		head = "HISTORIES of one cluster: clients of each miss the writes to the others"
+	}
+	if err := env.PrintWrapped(cli.Red, fmt.Sprintf("%d %s", len(c), head)); err != nil {
+		return err
 	}
 	for _, h := range c {
-		if len(c) > 1 {
-			fmt.Fprintln(out)
-		}
-		if err := h.print(out); err != nil {
+		fmt.Fprintln(env.Stdout)
+		if err := h.print(env); err != nil {
 			return err
 		}
 	}

@@ -1,11 +1,9 @@
 package cluster
 
 import (
-	"bufio"
 	"cmp"
 	"encoding/hex"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,7 +29,7 @@ type health struct {
 	voters    map[uint64]bool
 	reachable int
 	majority  bool // a majority of the voters responded
-	wide      bool // print adds the free disk space
+	wide      bool // print omits no column
 }
 
 // newHealth derives the health of a cluster from the result of Client.Status. It
@@ -234,72 +232,4 @@ func (h *health) summary() string {
 		all += b2i(!h.isStale(n))
 	}
 	return fmt.Sprintf("cluster %s, epoch %s, %d of %d reachable, %s", id, epoch, h.reachable, all, leader)
-}
-
-// print writes the summary and a row for each node.
-func (h *health) print(out *bufio.Writer) error {
-	if _, err := out.WriteString(h.summary() + "\n\n"); err != nil {
-		return err
-	}
-	t := cli.NewTable(out, h.columns(">ID", "NAME", "ROLE", "ADDRESS", ">REV", ">LAG", ">AGE", ">DB", ">LOG", ">FREE", "VERSION", "REACHABLE")...)
-	for _, n := range h.nodes {
-		id := idText(n.ID)
-		name := cli.Cell(n.Name)
-		addr := cli.Cell(n.Addr)
-		note := cli.Plain(h.reportedTrouble(n))
-		if note != "" {
-			note = "; the others say: " + note
-		}
-		if note == "" && mayBeLate(n, h.nodes) {
-			note = ", but other nodes reach it"
-		}
-		if h.isStale(n) {
-			note = "; no member has this address"
-		}
-		if !n.Reachable {
-			t.Add(h.columns(id, name, h.role(n), addr, "-", "-", "-", "-", "-", "-", "-", "no: "+cli.Plain(trouble(n))+note)...)
-			continue
-		}
-		yes := "yes"
-		if why := trouble(n); why != "" {
-			yes += ", not ready: " + cli.Plain(why)
-		}
-		free := "-" // unknown
-		if n.DiskFree > 0 {
-			free = cli.Size(n.DiskFree)
-		}
-		t.Add(h.columns(id, name, h.role(n), addr, strconv.FormatInt(n.Rev, 10), strconv.FormatInt(h.lag(n), 10),
-			cli.Span(n.Age), cli.Size(n.DBSize), cli.Size(n.LogSize), free, cli.Cell(n.Version), yes+note)...)
-	}
-	if err := t.Flush(); err != nil {
-		return err
-	}
-	return h.warn(out)
-}
-
-// columns returns a row of the table. It omits FREE unless h.wide is set, because
-// scripts count the columns.
-func (h *health) columns(row ...string) []string {
-	const free = 9
-	if h.wide {
-		return row
-	}
-	return slices.Delete(row, free, free+1)
-}
-
-// warn writes the warnings of all nodes, each text once. A warning asks the
-// operator to act.
-func (h *health) warn(out *bufio.Writer) error {
-	by := map[string][]string{}
-	for _, n := range h.nodes {
-		if n.Warning != "" {
-			by[n.Warning] = append(by[n.Warning], cli.Plain(n.Name))
-		}
-	}
-	for _, what := range slices.Sorted(maps.Keys(by)) {
-		if _, err := fmt.Fprintf(out, "\nWARNING of %s: %s\n", strings.Join(by[what], ", "), cli.Plain(what)); err != nil {
-			return err
-		}
-	}
-	return nil
 }

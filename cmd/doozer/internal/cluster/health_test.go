@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
@@ -46,6 +47,12 @@ func askedLeader(id int) client.NodeStatus {
 func with(n client.NodeStatus, change func(*client.NodeStatus)) client.NodeStatus {
 	change(&n)
 	return n
+}
+
+// printed returns what print writes to a pipe.
+func printed(t *testing.T, print func(*cli.Env) error) string {
+	t.Helper()
+	return output.Written(t, func(out *bufio.Writer) error { return print(&cli.Env{Stdout: out}) })
 }
 
 func TestHealth(t *testing.T) {
@@ -181,7 +188,7 @@ ID  NAME  ROLE      ADDRESS        REV  LAG   AGE       DB       LOG  VERSION  R
 		if h.majority != tt.majority || h.leader != tt.leader {
 			t.Errorf("%s: majority %v, leader %d", tt.name, h.majority, h.leader)
 		}
-		if got := output.Written(t, func(out *bufio.Writer) error { return h.print(out) }); got != tt.want {
+		if got := printed(t, h.print); got != tt.want {
 			t.Errorf("%s: got\n%s\nwant\n%s", tt.name, got, tt.want)
 		}
 	}
@@ -239,7 +246,7 @@ cluster ef, epoch 1, 1 of 1 reachable, leader n3 (1)
 ID  NAME  ROLE     ADDRESS        REV  LAG   AGE   DB  LOG  VERSION  REACHABLE
  1  n3    leader*  10.0.0.3:8046    9    0  0.0s  0 B  0 B  v1.2.3   yes
 `
-	if got := output.Written(t, func(out *bufio.Writer) error { return found.print(out) }); got != want {
+	if got := printed(t, found.print); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 	if err := found.err(); err == nil || !strings.Contains(err.Error(), "2 clusters: abcd, ef;") {
@@ -327,7 +334,7 @@ ID  NAME  ROLE      ADDRESS        REV  LAG   AGE       DB       LOG     FREE  V
  2  n2    -         10.0.0.2:8046    -    -     -        -         -        -  -        no: refused
  3  n3    follower  10.0.0.3:8046  120    0  0.0s  3.0 MiB  64.0 MiB        -  v1.2.3   yes
 `
-	if got := output.Written(t, h.print); got != want {
+	if got := printed(t, h.print); got != want {
 		t.Errorf("got\n%swant\n%s", got, want)
 	}
 }

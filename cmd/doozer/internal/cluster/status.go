@@ -91,7 +91,7 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 	if c.Format == cli.FormatJSON {
 		err = cli.PrintJSON(c.Stdout, found.json())
 	} else {
-		err = found.print(c.Stdout)
+		err = found.print(c.Env)
 	}
 	if err != nil {
 		return err

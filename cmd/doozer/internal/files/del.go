@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/store"
 )
 
 // addDel adds the verb del. Deleting a missing file has status 3, which scripts can
@@ -57,14 +59,14 @@ files.`,
 			}
 			return c.withTree(ctx, func(ctx context.Context, db *client.Client) error {
 				if recursive {
-					return c.delTree(ctx, db, cli.DirPath(args[0]), write.message)
+					return globHint(args[0], c.delTree(ctx, db, cli.DirPath(args[0]), write.message))
 				}
 				rev, err := db.Del(ctx, args[0], opts...)
 				if errors.Is(err, client.ErrIsDir) {
 					return cli.Exit(cli.StatusError, fmt.Errorf("%s; delete it with del -r", cli.Reason(err)))
 				}
 				if err != nil {
-					return err
+					return globHint(args[0], err)
 				}
 				c.warnAhead(args[0], write.rev, rev)
 				return c.PrintRev(rev)
@@ -75,6 +77,19 @@ files.`,
 	write.addRev(cmd)
 	cli.AddMessage(cmd, &write.message)
 }
+
+// globHint adds advice to the error for a glob in the place of a path.
+func globHint(path string, err error) error {
+	isGlob := strings.HasPrefix(path, "/") && strings.ContainsAny(path, "*?")
+	if !isGlob || !errors.Is(err, client.ErrBadPath) {
+		return err
+	}
+	loop := fmt.Sprintf(`doozer find %s | while IFS= read -r f; do doozer del "$f"; done`, quote(path))
+	return cli.Exit(cli.StatusError, fmt.Errorf("%s; use del -r for a whole directory, or run: %s", cli.Reason(err), loop))
+}
+
+// quote returns s as one word for a shell.
+func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
 // delTree deletes a directory or, like rm -r, a file.
 func (c *command) delTree(ctx context.Context, db *client.Client, path, message string) error {
@@ -88,7 +103,7 @@ func (c *command) delTree(ctx context.Context, db *client.Client, path, message 
 	if info.IsDir {
 		done, err := tree.Remove(ctx, db, path, message)
 		if err == nil && done.Files > 0 {
-			c.Warn(deletedText(path, done))
+			c.Warn(deletedText(path, done, mayBeDropped(ctx, db, done.History)))
 		}
 		return c.printDone(done, err)
 	}
@@ -100,11 +115,27 @@ func (c *command) delTree(ctx context.Context, db *client.Client, path, message 
 }
 
 // deletedText returns a message with the number of deleted files and the command that restores them.
-func deletedText(dir string, done tree.Done) string {
+// urgent means that the history may soon drop them.
+func deletedText(dir string, done tree.Done, urgent bool) string {
 	files := fmt.Sprintf("%d files", done.Files)
 	if done.Files == 1 {
 		files = "1 file"
 	}
-	glob := strings.ReplaceAll(dir, "'", `'\''`) + "/**"
-	return fmt.Sprintf("deleted %s; to undo this, run: doozer revert '%s' --to %d", files, glob, done.First-1)
+	undo := fmt.Sprintf("doozer revert %s --to %d", quote(dir+"/**"), done.First-1)
+	if urgent {
+		return fmt.Sprintf("deleted %s, which the history may keep for only a minute; to undo this, run at once: %s", files, undo)
+	}
+	return fmt.Sprintf("deleted %s; to undo this, run: %s", files, undo)
+}
+
+// mayBeDropped reports whether a deletion of size bytes exceeds the half of the history that
+// keeps the newest changes. Nodes report their limit only to those who may read all files. For
+// others, it assumes the lowest possible limit.
+func mayBeDropped(ctx context.Context, db *client.Client, size int64) bool {
+	const lowestLimit = store.DefaultMaxCommand
+	if size <= lowestLimit/2 {
+		return false
+	}
+	nodes, _ := db.Status(ctx)
+	return !slices.ContainsFunc(nodes, func(n client.NodeStatus) bool { return size <= n.Footprint.HistoryLimit/2 })
 }

@@ -171,19 +171,19 @@ func (c *command) diff(ctx context.Context, db *client.Client, sides [2]diffSide
 }
 
 func (c *command) printDifference(d tree.Difference) error {
-	kind := "changed"
+	kind, color := "changed", cli.Yellow
 	f := d.B
 	switch {
 	case d.A == nil:
-		kind = "added"
+		kind, color = "added", cli.Green
 	case d.B == nil:
-		kind, f = "deleted", d.A
+		kind, color = "deleted", cli.Red
+		f = d.A
 	}
 	if c.Format == cli.FormatJSON {
 		return cli.PrintJSON(c.Stdout, diffJSON{Kind: kind, A: sideJSON(d.A), B: sideJSON(d.B)})
 	}
-	_, err := fmt.Fprintf(c.Stdout, "%s %s\n", kind, f.Path)
-	return err
+	return c.PrintLine(color, kind+" "+f.Path)
 }
 
 func sideJSON(f *client.File) *getJSON {
@@ -202,8 +202,7 @@ func (c *command) printLines(d tree.Difference) error {
 		_, err := fmt.Fprintf(c.Stdout, "Binary files %s and %s differ\n", nameA, nameB)
 		return err
 	}
-	_, err := c.Stdout.WriteString(udiff.Unified(nameA, nameB, a, b))
-	return err
+	return c.PrintDiff(udiff.Unified(nameA, nameB, a, b))
 }
 
 // labelOf returns the name of a side in a unified diff, and its text.

@@ -88,9 +88,10 @@ GLOB has no wildcard in its first name.
 			"doozer log '/app/**' --from 2h --values",
 			"doozer log '/app/**' --from 100 --to 120 -o json",
 		},
-		Args:   cli.Args("GLOB"),
-		Exit:   cli.ExitPlain,
-		Target: cli.GlobPath,
+		Args:     cli.Args("GLOB"),
+		Exit:     cli.ExitPlain,
+		Target:   cli.GlobPath,
+		Complete: true,
 		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			if flags.to.Rev != 0 && flags.from.Rev > flags.to.Rev {

@@ -80,7 +80,8 @@ command fails, watch prints an error and continues, unless you use --exec-stop.
 		Exit: `  0   interrupted, or --timeout has expired
   2   any error; with --exec-stop, also if the command fails
   64  usage`,
-		Target: cli.GlobPath,
+		Target:   cli.GlobPath,
+		Complete: true,
 		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			each := c.printChange

@@ -3,10 +3,12 @@ package files
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/archive"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
 )
@@ -31,9 +33,19 @@ type writeFlags struct {
 	message string
 }
 
+// condRev is the rev of a condition. Unlike the flags that select a state, it takes no time.
+type condRev struct{ *cli.RevFlag }
+
+func (r condRev) Set(s string) error {
+	if target, _ := archive.ParseTarget(s, time.Now()); !target.Time.IsZero() {
+		return errors.New("must be a rev, because a time may also cover a change that you have not seen; 'doozer stat PATH' shows the rev")
+	}
+	return r.RevFlag.Set(s)
+}
+
 // addRev adds --if-rev.
 func (f *writeFlags) addRev(cmd *cobra.Command) {
-	cmd.Flags().Var(&f.rev, "if-rev", "change the file only if it exists and has not changed since this rev")
+	cmd.Flags().Var(condRev{&f.rev}, "if-rev", "change the file only if it exists and has not changed since this rev")
 }
 
 // options converts the flags to client options.

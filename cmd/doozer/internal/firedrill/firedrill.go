@@ -58,7 +58,7 @@ func (c *command) addFiredrill(root *cobra.Command) {
 	var cmd *cobra.Command
 	cmd = c.Add(root, cli.Verb{
 		Use:   "firedrill [DRILL]...",
-		Short: "Inject faults into a temporary cluster, and check that nothing is lost",
+		Short: "Inject faults into a test cluster, and check that nothing is lost",
 		Long: `Firedrill starts a temporary cluster of doozerd processes on the loopback
 interface. While clients write, read and watch at full speed, it injects faults:
 it kills and pauses nodes, cuts connections, and slows down and fills disks.

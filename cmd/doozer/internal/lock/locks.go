@@ -101,7 +101,7 @@ func (c *command) locks(ctx context.Context, db *client.Client) error {
 					p.State = "held"
 				}
 			}
-			if err := t.Add(p, p.cells()...); err != nil {
+			if err := t.Add(p, p.cells(c.Env)...); err != nil {
 				return err
 			}
 		}
@@ -134,14 +134,14 @@ func placeOf(e line.Entry, o *cli.Owner) placeJSON {
 	return p
 }
 
-func (p *placeJSON) cells() []string {
+func (p *placeJSON) cells(c *cli.Env) []string {
 	heartbeat := cli.Span(time.Duration(p.BeatMs) * time.Millisecond)
 	if p.noHeartbeat {
 		heartbeat = "-"
 	}
 	return []string{
 		cli.Plain(p.Lock), p.State, strconv.FormatInt(p.Token, 10), cli.Cell(p.Host), numberCell(p.Pid),
-		cli.Cell(p.Who), sinceCell(p.Since), heartbeat, cli.Cell(p.Why),
+		cli.Cell(p.Who), sinceCell(c, p.Since), heartbeat, cli.Cell(p.Why),
 	}
 }
 
@@ -154,7 +154,7 @@ func numberCell[N int | int64](n N) string {
 }
 
 // sinceCell converts a time of the JSON output to a cell of a table.
-func sinceCell(since string) string {
+func sinceCell(c *cli.Env, since string) string {
 	t, _ := time.Parse(time.RFC3339Nano, since) // the zero time becomes a dash
-	return cli.Stamp(t)
+	return c.Stamp(t)
 }

@@ -57,7 +57,7 @@ func (c *command) runList(ctx context.Context, db *client.Client) error {
 			return err
 		}
 		for _, r := range rows {
-			if err := t.Add(r, r.cells()...); err != nil {
+			if err := t.Add(r, r.cells(c.Env)...); err != nil {
 				return err
 			}
 		}
@@ -136,13 +136,13 @@ func allSlots(slots []slotAt, count int) (all []slotAt) {
 	return all
 }
 
-func (r *runJSON) cells() []string {
+func (r *runJSON) cells(c *cli.Env) []string {
 	exit := "-"
 	if r.LastExit != nil {
 		exit = strconv.Itoa(*r.LastExit)
 	}
 	return []string{
 		cli.Plain(r.Name), numberCell(r.Slot), r.State, cli.Cell(r.Host), numberCell(r.Pid),
-		sinceCell(r.Since), strconv.Itoa(r.Restarts), exit, numberCell(r.Token), cli.Cell(r.Who),
+		sinceCell(c, r.Since), strconv.Itoa(r.Restarts), exit, numberCell(r.Token), cli.Cell(r.Who),
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/internal/backoff"
 )
 
@@ -201,7 +202,7 @@ func TestRunRows(t *testing.T) {
 		}
 		var text strings.Builder
 		for _, r := range rows {
-			cells := r.cells()
+			cells := r.cells(&cli.Env{})
 			fmt.Fprintln(&text, append(cells[:5:5], cells[6], cells[7], cells[9]))
 		}
 		want := "[web 1 free - - 0 - -]\n[web 2 running alpha 77 5 3 me]\n[web - standby - - 0 - me]\n[web - dead - - 0 - -]\n[web - standby - - 0 - me]\n"

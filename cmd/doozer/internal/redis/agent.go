@@ -86,7 +86,7 @@ func (c *command) addRedisAgent(parent *cobra.Command) {
 		Long:  agentLong,
 		Examples: []string{
 			"doozer redis agent --group cache --redis 10.0.0.1:6379 \\\n      --sentinel :26379 --web :9121",
-			"doozer redis agent --group cache --redis 127.0.0.1:6379 --announce 10.0.0.1:6379 \\\n      --name a --dir /var/lib/doozer-redis",
+			"doozer redis agent --group cache --redis 127.0.0.1:6379 \\\n      --announce 10.0.0.1:6379 --name a --dir /var/lib/doozer-redis",
 			"doozer redis agent --group cache --redis 10.0.0.1:6379 \\\n      --auth-file /etc/redis/auth --tls --tls-ca ca.pem",
 			"doozer redis agent --redis cache=10.0.0.1:6379 --redis shop=10.0.0.1:6380 \\\n      --sentinel :26379",
 		},

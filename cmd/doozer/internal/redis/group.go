@@ -272,8 +272,12 @@ func (c *command) printGroups(groups []*groupJSON) error {
 }
 
 func (c *command) printGroup(g *groupJSON) error {
+	color := []cli.Color{cli.Red, cli.Yellow, cli.Green}[g.rank()]
 	for _, line := range g.lines() {
-		fmt.Fprintln(c.Stdout, cli.Plain(line))
+		if err := c.PrintWrapped(color, cli.Plain(line)); err != nil {
+			return err
+		}
+		color = cli.Yellow
 	}
 	if len(g.Nodes) == 0 {
 		return nil

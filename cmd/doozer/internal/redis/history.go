@@ -56,7 +56,7 @@ func (c *command) redisHistory(_ context.Context, _ *client.Client, group *failo
 		if h.AcceptedLoss {
 			text += "+"
 		}
-		err := t.Add(histJSON{Group: v.Group, Hist: h, TookMs: took}, strconv.FormatInt(h.Epoch, 10), cli.Stamp(time.UnixMilli(h.Began)),
+		err := t.Add(histJSON{Group: v.Group, Hist: h, TookMs: took}, strconv.FormatInt(h.Epoch, 10), c.Stamp(time.UnixMilli(h.Began)),
 			cli.Cell(h.From), cli.Plain(h.To), text, lostText(h), cli.Cell(h.Why))
 		if err != nil {
 			return err

@@ -14,11 +14,15 @@ import (
 // outputFunc is the name of output in templates.
 const outputFunc = "output"
 
+// defaultHint tells how to use a member that may be missing. It needs index, because $c.port fails
+// before 'or' or 'if' gets its value.
+const defaultHint = `give a default like {{or (index $c "port") 80}}, or test it like {{if index $c "port"}}`
+
 // output returns what to print for v. Objects and arrays are printed as JSON.
 func output(v any) (any, error) {
 	switch v.(type) {
 	case nil:
-		return nil, errors.New("the value is missing or null: test it with 'if', or give a default with 'or'")
+		return nil, errors.New("the value is missing or null: " + defaultHint)
 	case map[string]any, []any:
 		var text strings.Builder
 		enc := json.NewEncoder(&text)

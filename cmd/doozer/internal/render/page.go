@@ -77,6 +77,9 @@ func (p *page) text(t *template.Template) ([]byte, error) {
 	}
 	var out bytes.Buffer
 	err = t.Funcs(p.funcs()).Execute(&out, nil)
+	if err != nil && strings.Contains(err.Error(), "map has no entry for key") { // package template has no type for it
+		err = fmt.Errorf("%w: %s", err, defaultHint)
+	}
 	return out.Bytes(), err
 }
 

@@ -4,11 +4,33 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 )
+
+// TestDefaultHint checks that a member that is missing or null leads to the hint, and that the
+// hint works for both.
+func TestDefaultHint(t *testing.T) {
+	for _, value := range []string{`{}`, `{"port":null}`} {
+		execute := func(text string) ([]byte, error) {
+			tmpl, err := parseTemplate("t", fmt.Sprintf("{{$c := json %q}}%s", value, text))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return new(page).text(tmpl)
+		}
+		if _, err := execute("{{$c.port}}"); err == nil || !strings.HasSuffix(err.Error(), defaultHint) {
+			t.Errorf("%s: error %v, want the hint", value, err)
+		}
+		const want = "give a default like 80, or test it like "
+		if got, err := execute(defaultHint + "set{{end}}"); err != nil || string(got) != want {
+			t.Errorf("%s: the hint gives %q, %v; want %q", value, got, err, want)
+		}
+	}
+}
 
 func TestValuesPassUnchanged(t *testing.T) {
 	const (

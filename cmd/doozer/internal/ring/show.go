@@ -82,7 +82,7 @@ func (c *command) ringList(ctx context.Context, db *client.Client) error {
 		err := t.Add(struct {
 			Name string `json:"name"`
 			Rev  int64  `json:"rev"`
-		}{name, e.Rev}, cli.Plain(name), "rev "+strconv.FormatInt(e.Rev, 10), cli.Stamp(e.Time), cli.Plain(e.Author))
+		}{name, e.Rev}, cli.Plain(name), "rev "+strconv.FormatInt(e.Rev, 10), c.Stamp(e.Time), cli.Plain(e.Author))
 		if err != nil {
 			return err
 		}

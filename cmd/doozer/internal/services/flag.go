@@ -68,7 +68,7 @@ func (c *command) addFlagSet(root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "set NAME VALUE",
 		Short: "Set the value of a flag",
-		Long:  "Set sets a flag to a value, such as on, 12, 1.5, 30s or any text, and prints the rev\nof the change.\n\n" + waitHelp,
+		Long:  "Set sets a flag to a value, such as on, 12, 1.5, 30s or any text, and prints\nthe rev of the change.\n\n" + waitHelp,
 		Examples: []string{
 			"doozer flag set read-only on",
 			"doozer flag set read-only on --wait web && ./migrate",
@@ -93,7 +93,7 @@ func (c *command) addFlagRm(root *cobra.Command) {
 		Use:      "rm NAME",
 		Aliases:  []string{"del"},
 		Short:    "Remove a flag, so that programs use their default values",
-		Long:     "Rm removes a flag and prints the rev of the change. Each program then uses its own\ndefault value.\n\n" + waitHelp,
+		Long:     "Rm removes a flag and prints the rev of the change. Each program then uses its\nown default value.\n\n" + waitHelp,
 		Examples: []string{"doozer flag rm read-only --wait web"},
 		Args:     cli.Args("NAME"),
 		Exit:     exitRm,
@@ -226,7 +226,7 @@ func (c *command) addFlagLs(root *cobra.Command) {
 						return err
 					}
 					j := flagOf(f)
-					if err := l.Add(j, cli.Plain(j.Name), cli.Cell(string(f.Value)), cli.Stamp(f.Time), cli.Cell(f.Author)); err != nil {
+					if err := l.Add(j, cli.Plain(j.Name), cli.Cell(string(f.Value)), c.Stamp(f.Time), cli.Cell(f.Author)); err != nil {
 						return err
 					}
 				}

@@ -357,7 +357,7 @@ func (c *command) listOnce(ctx context.Context, db *client.Client) error {
 		if !s.Began.IsZero() {
 			took = cli.Span(s.Took)
 		}
-		if err := l.Add(j, cli.Plain(s.Name), j.State, cli.Stamp(s.Began), took, cli.Cell(j.Host), cli.Stamp(s.Next), cli.Cell(lastLine(s))); err != nil {
+		if err := l.Add(j, cli.Plain(s.Name), j.State, c.Stamp(s.Began), took, cli.Cell(j.Host), c.Stamp(s.Next), cli.Cell(lastLine(s))); err != nil {
 			return err
 		}
 	}

@@ -188,7 +188,7 @@ the reason of the last failure. With -o json it also prints their bodies.`,
 						if err != nil {
 							return err
 						}
-						if err := l.Add(jobOf(m, s), cli.Plain(m.ID), string(s), strconv.Itoa(m.Tries), cli.Stamp(m.Since), cli.Cell(m.Reason)); err != nil {
+						if err := l.Add(jobOf(m, s), cli.Plain(m.ID), string(s), strconv.Itoa(m.Tries), c.Stamp(m.Since), cli.Cell(m.Reason)); err != nil {
 							return err
 						}
 					}

@@ -226,7 +226,7 @@ func (c *command) listServices(ctx context.Context, db *client.Client, names []s
 			if owners[in.Session()].Dead {
 				continue // another program that uses the registry deletes it
 			}
-			if err := l.Add(instanceOf(name, in), cli.Plain(name), cli.Plain(in.Addr), cli.Stamp(in.Since), metaText(in.Meta)); err != nil {
+			if err := l.Add(instanceOf(name, in), cli.Plain(name), cli.Plain(in.Addr), c.Stamp(in.Since), metaText(in.Meta)); err != nil {
 				return err
 			}
 		}

@@ -29,6 +29,8 @@ type Done struct {
 	First int64
 	// Failed is the number of files in the transaction that has failed, if it is known.
 	Failed int
+	// History estimates the bytes that the changes take in the history. Only Remove sets it.
+	History int64
 }
 
 // batch groups changes into transactions.

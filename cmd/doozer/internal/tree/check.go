@@ -194,26 +194,22 @@ func (c *checker) count(ctx context.Context, t client.Txn) error {
 			return err
 		}
 	}
-	growth := map[*room]int64{}
-	dirGrowth := map[*room]int64{} // the part of growth that directories cause
-	add := func(to map[*room]int64, path string, bytes int64) {
+	type growth struct{ files, dirs int64 }
+	grown := map[*room]growth{}
+	add := func(path string, files, dirs int64) {
 		for dir := range parents(path) {
 			if r := c.limits[dir]; r != nil {
-				to[r] += bytes
+				grown[r] = growth{grown[r].files + files, grown[r].dirs + dirs}
 			}
 		}
 	}
-	grow := func(path string, bytes int64) { add(growth, path, bytes) }
-	growDir := func(path string, bytes int64) {
-		add(growth, path, bytes)
-		add(dirGrowth, path, bytes)
-	}
+	growDir := func(path string, bytes int64) { add(path, 0, bytes) }
 	for _, op := range t.Do {
 		before := c.sizes[op.Path]
 		delete(c.sizes, op.Path)
-		grow(op.Path, -before)
+		add(op.Path, -before, 0)
 		if !op.Del {
-			grow(op.Path, store.FileSize(op.Path, t.Message, int64(len(op.Value))))
+			add(op.Path, store.FileSize(op.Path, t.Message, int64(len(op.Value))), 0)
 		}
 		switch {
 		case c.dirs == nil:
@@ -223,9 +219,9 @@ func (c *checker) count(ctx context.Context, t client.Txn) error {
 			c.dirs.count(op.Path, 1, growDir)
 		}
 	}
-	for r, grown := range growth {
-		r.now += grown
-		if grown > max(0, dirGrowth[r]) { // a move may use the reserve for its directories
+	for r, g := range grown {
+		r.now += g.files + g.dirs
+		if g.files > 0 && g.files+g.dirs > 0 { // a move may use the reserve for its directories
 			r.peak = max(r.peak, r.now)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/store"
 )
 
 // Copy copies files from one Side to another. It writes only files that differ, and
@@ -64,6 +65,10 @@ func Move(ctx context.Context, db *client.Client, from Side, to, message string)
 	return done, err
 }
 
+// deletionCost is about what the history needs for a deletion, in bytes, besides the deleted file
+// and the path and message of the deletion. store/RULES.md has the exact figures.
+const deletionCost = 600
+
 // Remove deletes all files that exist below dir at one rev. It stops at a file that
 // was written since that rev. A new file stops it too if it has a Guard, and otherwise remains.
 func Remove(ctx context.Context, db *client.Client, dir, message string) (Done, error) {
@@ -71,10 +76,13 @@ func Remove(ctx context.Context, db *client.Client, dir, message string) (Done, 
 	if err != nil {
 		return Done{}, err
 	}
-	return changes(func(ctx context.Context, b *batch) error {
+	var history int64
+	done, err := changes(func(ctx context.Context, b *batch) error {
 		b.guard = Guard{dir, rev}
+		history = 0
 		for f, err := range db.Walk(ctx, dir+"/**", client.NoValues(), client.AtRev(rev)) {
 			if err == nil {
+				history += store.FileSize(f.Path, f.Message, f.Len) + int64(len(f.Path)+len(message)) + deletionCost
 				err = b.add(ctx, []client.Cond{b.expect(f.Path, &f)}, client.DelOp(f.Path))
 			}
 			if err != nil {
@@ -83,4 +91,6 @@ func Remove(ctx context.Context, db *client.Client, dir, message string) (Done, 
 		}
 		return nil
 	}).run(ctx, db, message)
+	done.History = history
+	return done, err
 }

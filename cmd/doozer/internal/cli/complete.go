@@ -1,0 +1,80 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+)
+
+// Completion reads the local state of one node. It offers nothing if the node does not
+// respond within completionTimeout, or if the user may not read the names.
+
+// CompletePath completes the first argument as the path of a file.
+func (c *Env) CompletePath(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	if len(args) > 0 {
+		return nil, cobra.ShellCompDirectiveNoFileComp
+	}
+	dir := typed[:strings.LastIndexByte(typed, '/')+1]
+	if dir == "" {
+		return []string{"/"}, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+	}
+	found := c.complete(cmd, typed, func(ctx context.Context, db *client.Client) (paths []string, err error) {
+		entries, err := db.List(ctx, DirPath(dir), client.Local())
+		for _, e := range entries {
+			paths = append(paths, dir+NameOf(e))
+		}
+		return paths, err
+	})
+	directive := cobra.ShellCompDirectiveNoFileComp
+	if len(found) == 1 && strings.HasSuffix(found[0], "/") {
+		directive |= cobra.ShellCompDirectiveNoSpace
+	}
+	return found, directive
+}
+
+// CompleteName returns a function that completes a flag with the names of the files that
+// match glob. name returns the name for a file.
+func (c *Env) CompleteName(glob string, name func(client.File) string) cobra.CompletionFunc {
+	list := func(ctx context.Context, db *client.Client) (names []string, err error) {
+		for f, err := range db.Walk(ctx, glob, client.Local()) {
+			if err != nil {
+				return nil, err
+			}
+			names = append(names, name(f))
+		}
+		slices.Sort(names)
+		return slices.Compact(names), nil
+	}
+	return func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+		return c.complete(cmd, typed, list), cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
+// CompleteArgs returns a function that completes the first n arguments with complete.
+func CompleteArgs(n int, complete cobra.CompletionFunc) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		if len(args) >= n {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		return complete(cmd, args, typed)
+	}
+}
+
+// complete returns the results of list that begin with typed.
+func (c *Env) complete(cmd *cobra.Command, typed string, list func(context.Context, *client.Client) ([]string, error)) []string {
+	c.Timeout = TimeoutFlag{Limit: completionTimeout}
+	var found []string
+	err := c.WithClient(cmd.Context(), func(ctx context.Context, db *client.Client) (err error) {
+		found, err = list(ctx, db)
+		return err
+	})
+	if err != nil {
+		return nil
+	}
+	found = slices.DeleteFunc(found, func(s string) bool { return !strings.HasPrefix(s, typed) })
+	return found[:min(len(found), maxCompletions)]
+}

@@ -1,0 +1,50 @@
+package clitest
+
+import (
+	"bufio"
+	"errors"
+	"os"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/doozer-store/doozer/internal/testutil/need"
+)
+
+// OnTerminal runs a command line on a terminal with a number of columns, and returns what the
+// terminal shows. That must be less than 4 KiB, because it is read only at the end.
+func (n *Node) OnTerminal(t *testing.T, columns uint16, line string, env ...string) string {
+	t.Helper()
+	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
+	if err != nil {
+		need.Skip(t, err.Error())
+	}
+	defer ours.Close()
+	fd := int(ours.Fd())
+	number, err := unix.IoctlGetInt(fd, unix.TIOCGPTN)
+	err = errors.Join(err,
+		unix.IoctlSetPointerInt(fd, unix.TIOCSPTLCK, 0),
+		unix.IoctlSetWinsize(fd, unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: columns}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	tty, err := os.OpenFile("/dev/pts/"+strconv.Itoa(number), os.O_RDWR|syscall.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tty.Close()
+
+	n.Run(t.Context(), append([]string{"-a", n.Addr}, Words(t, line)...), env, strings.NewReader(""), tty, tty)
+	const end = 0
+	if _, err := tty.Write([]byte{end}); err != nil {
+		t.Fatal(err)
+	}
+	shown, err := bufio.NewReader(ours).ReadString(end)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.ReplaceAll(shown[:len(shown)-1], "\r\n", "\n")
+}

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"cmp"
+	"path"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/failover"
+	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/server/access"
+)
+
+// completeNames makes the shell complete the arguments and flags that name something in the
+// store.
+func completeNames(c *cli.Env, root *cobra.Command) {
+	base := func(f client.File) string { return path.Base(f.Path) }
+	identities := c.CompleteName(access.Dir+"/*", base)
+	nodes := c.CompleteName("/ctl/node/*/name", func(f client.File) string { return string(f.Value) })
+	locks := c.CompleteName(line.Root+"/**/conf", func(f client.File) string {
+		return strings.TrimPrefix(path.Dir(f.Path), line.Root+"/")
+	})
+	groups := c.CompleteName(failover.Paths("*").Conf(), func(f client.File) string { return path.Base(path.Dir(f.Path)) })
+	servers := func(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+		group := cmp.Or(cmd.Flag("group").Value.String(), "*")
+		return c.CompleteName(failover.Paths(group).Node("*"), base)(cmd, args, typed)
+	}
+
+	for verbs, complete := range map[string]cobra.CompletionFunc{
+		"lock, locks, elect, run":                        cli.CompleteArgs(1, locks),
+		"cluster remove, cluster cancel":                 cli.CompleteArgs(1, nodes),
+		"cluster swap":                                   cli.CompleteArgs(2, nodes),
+		"access add, access show, access rm, access can": cli.CompleteArgs(1, identities),
+		"redis promote, redis remove":                    cli.CompleteArgs(1, servers),
+	} {
+		for verb := range strings.SplitSeq(verbs, ", ") {
+			find(root, verb).ValidArgsFunction = complete
+		}
+	}
+	_ = find(root, "redis switch").RegisterFlagCompletionFunc("to", servers)
+	for _, verb := range find(root, "redis").Commands() {
+		_ = verb.RegisterFlagCompletionFunc("group", groups) // fails for demo, which has no group
+	}
+}
+
+// find returns a verb that is known to exist.
+func find(root *cobra.Command, verb string) *cobra.Command {
+	cmd, _, _ := root.Find(strings.Fields(verb))
+	return cmd
+}
