@@ -12,7 +12,7 @@ import (
 
 var colorCode = regexp.MustCompile("\x1b\\[[0-9]*m")
 
-// TestColor checks that color is all that a terminal adds to these outputs, and that users can
+// TestColor checks that a terminal adds only color to these outputs, and that users can
 // turn it off.
 func TestColor(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {

@@ -212,8 +212,8 @@ func (h *health) reportedTrouble(n client.NodeStatus) string {
 	return strings.Join(reports, "; ")
 }
 
-// summary returns the line above the table.
-func (h *health) summary() string {
+// summary returns the line above the table, or two lines if it exceeds a width that is not 0.
+func (h *health) summary(width int) []string {
 	id, epoch, leader := "-", "-", "NO LEADER"
 	if h.reference != nil {
 		id = cli.OrDash(hex.EncodeToString(h.reference.ClusterID))
@@ -231,5 +231,10 @@ func (h *health) summary() string {
 	for _, n := range h.nodes {
 		all += b2i(!h.isStale(n))
 	}
-	return fmt.Sprintf("cluster %s, epoch %s, %d of %d reachable, %s", id, epoch, h.reachable, all, leader)
+	cluster := fmt.Sprintf("cluster %s, epoch %s", id, epoch)
+	state := fmt.Sprintf("%d of %d reachable, %s", h.reachable, all, leader)
+	if line := cluster + ", " + state; width == 0 || len(line) <= width {
+		return []string{line}
+	}
+	return []string{cluster, state}
 }

@@ -349,7 +349,7 @@ func TestMissingFirstMemberCountsOnce(t *testing.T) {
 		with(up(2, client.RoleFollower, 0), starting),
 		{Addr: threeMembers[2].Addr, Err: errors.New("connection refused")},
 	})
-	if got := h.summary(); !strings.Contains(got, "2 of 3 reachable") {
+	if got := h.summary(0)[0]; !strings.Contains(got, "2 of 3 reachable") {
 		t.Errorf("summary() = %q, want 2 of 3 reachable", got)
 	}
 }

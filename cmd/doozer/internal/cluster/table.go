@@ -13,8 +13,10 @@ import (
 
 // print writes the summary, a row for each node, and the warnings.
 func (h *health) print(c *cli.Env) error {
-	if err := c.PrintWrapped(h.color(), h.summary()); err != nil {
-		return err
+	for _, line := range h.summary(c.Width()) {
+		if err := c.PrintWrapped(h.color(), line); err != nil {
+			return err
+		}
 	}
 	fmt.Fprintln(c.Stdout)
 	t := cli.NewTable(c.Stdout, ">ID", "NAME", "ROLE", "ADDRESS", ">REV", ">LAG", ">AGE", ">DB", ">LOG", ">FREE", "VERSION", "REACHABLE")
@@ -93,7 +95,7 @@ func (h *health) reachability(n client.NodeStatus) (word, note string) {
 	return "yes", note
 }
 
-// problem returns the note of reachability as a line of its own.
+// problem returns the note of reachability as a separate line.
 func (h *health) problem(n client.NodeStatus, note string) string {
 	node := cli.Plain(n.Addr)
 	if n.ID != 0 {
