@@ -121,6 +121,27 @@ func TestPermit(t *testing.T) {
 }
 
 // TestNames checks that the names of different callers in the history differ.
+func TestReadable(t *testing.T) {
+	for text, want := range map[string]string{
+		"admin":                   "/",
+		"read /**\nwrite /app/**": "/",
+		"write /app/db/**\nread /app-2/**\nread /app/**\nwrite /app/**": "/app /app-2",
+		"read /app/*\nread /motd\nread /team/*/conf/**\nlock backup":    "",
+		"read /a/**\nread /b/**\nexcept /a/key\nexcept /b":              "/a",
+	} {
+		rule, err := Parse("ann", text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(rule.Permit().Readable(), " "); got != want {
+			t.Errorf("%q may read %q, want %q", text, got, want)
+		}
+	}
+	if got := (Permit{}).Readable(); got != nil {
+		t.Errorf("an unknown caller may read %q", got)
+	}
+}
+
 func TestNames(t *testing.T) {
 	tab := table(map[string]string{"ops": "key " + key("a") + "\nadmin\n", "admin": "key " + key("b") + "\n", "bad": "reed /x\n"})
 	for who, c := range map[string]Caller{

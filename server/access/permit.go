@@ -281,6 +281,29 @@ func (p Permit) Below(dir string) *store.Error {
 	return p.Find(store.Below(dir))
 }
 
+// Readable returns the widest directories that the caller's rule names and that Below
+// accepts, in byte order. For a caller who may read everything, that is the root.
+func (p Permit) Readable() []string {
+	if p.level > byRule {
+		return []string{"/"}
+	}
+	if p.level != byRule {
+		return nil
+	}
+	var named, dirs []string
+	for _, g := range slices.Concat(p.rule.Read, p.rule.Write) {
+		named = append(named, g.Literal())
+	}
+	slices.Sort(named) // a directory precedes those below it
+	for _, dir := range named {
+		nested := slices.ContainsFunc(dirs, func(above string) bool { return within(dir, above) })
+		if !nested && p.Below(dir) == nil {
+			dirs = append(dirs, dir)
+		}
+	}
+	return dirs
+}
+
 // Write returns nil if the caller may write the file at path, which must not be a
 // rule.
 func (p Permit) Write(path string) *store.Error {

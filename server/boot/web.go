@@ -33,7 +33,11 @@ func (n *Node) webAPI() *httpapi.Handler {
 	if name, err := os.Hostname(); err == nil {
 		hosts = append(hosts, name)
 	}
-	return httpapi.New(httpapi.Config{Node: n.server.Local(), Sessions: n.sessions, Caller: n.security.webCaller, Hosts: hosts})
+	local := n.server.Local()
+	return httpapi.New(httpapi.Config{
+		Node: local, Sessions: n.sessions, Caller: n.security.webCaller, Hosts: hosts,
+		Readable: func(ctx context.Context) []string { return local.Gate().Permit(ctx).Readable() },
+	})
 }
 
 // secureWeb sets how the web port identifies the node and its callers. A node with a

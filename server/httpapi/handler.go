@@ -32,7 +32,7 @@ type Node interface {
 	Watch(context.Context, *doozerpb.WatchRequest, func(*doozerpb.WatchResponse) error) error
 }
 
-// Config contains the settings of a Handler. Only Hosts is optional.
+// Config contains the settings of a Handler. Only Hosts and Readable are optional.
 type Config struct {
 	Node     Node
 	Sessions Sessions
@@ -42,6 +42,8 @@ type Config struct {
 	// Hosts are the names of this node that contain a dot. Browsers may use them
 	// without TLS. Addresses and names without a dot are always allowed.
 	Hosts []string
+	// Readable returns the directories that the caller may read, for /v1/whoami.
+	Readable func(context.Context) []string
 }
 
 // Handler serves all paths below /v1/. It is safe for concurrent use.

@@ -39,6 +39,7 @@ var routes = []route{
 	{method: "POST", path: "/v1/txn", serve: (*Handler).txn},
 	{method: "POST", path: "/v1/clients", serve: (*Handler).register},
 	{method: "GET", path: "/v1/status", serve: (*Handler).status},
+	{method: "GET", path: "/v1/whoami", serve: (*Handler).whoami},
 	{
 		method: "GET",
 		path:   "/v1/watch",
