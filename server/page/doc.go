@@ -16,12 +16,13 @@
 //     and journal.js keep files, directories and transactions up to date with it.
 //   - State: place.js keeps the view, the path and the rev in the address.
 //   - Views: overview.js, changes.js, change.js, pane.js, nodes.js, locks.js,
-//     services.js, redis.js and rings.js, with side.js and time.js around them.
+//     services.js, redis.js and rings.js. entries.js lists a directory in the pane.
+//   - Frame: side.js, time.js, navigation.js and account.js surround the views.
 //   - Names: etcd.js decodes the keys and callers of the etcd port, paths.js shows
 //     paths and keys, and nearkey.js finds the key that a path has missed.
 //   - Writes: editor.js saves, restore.js plans an undo, and undo.js confirms it.
-//     gaps.js names the files that don't go back far enough.
-//     Every write has a condition on each file that it changes.
+//     gaps.js names the files that don't go back far enough. directory.js deletes
+//     and exports a directory. Every write has a condition on the files that it changes.
 //
 // A view builds its whole content for each update. The function patch of dom.js then
 // changes only the nodes that differ, so readers keep their selection and focus.

@@ -76,7 +76,7 @@ func (w *world) missedKeys() {
 	w.click(".near a", "/配置/限制")
 	w.until("document.querySelector('textarea')?.value === '2'")
 	w.replaceText("3")
-	w.click("button.main", "Save")
+	w.save()
 	w.shows(".toast", "/配置/限制 is saved")
 	w.expectFile(etcdfile.Path([]byte("/配置/限制")), "3")
 

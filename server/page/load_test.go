@@ -99,7 +99,7 @@ func (w *world) prefix() {
 	}) + "/ops/doozer/"
 	w.open(base + "#/prefixed?tab=edit")
 	w.replaceText("new")
-	w.click("button.main", "Save")
+	w.save()
 	w.shows(".pane pre", "new")
 	w.click(".toast button", "Undo")
 	w.shows(".pane pre", "old")

@@ -77,6 +77,10 @@ func TestPage(t *testing.T) {
 		{"undo", (*world).undo},
 		{"bytes", (*world).bytes},
 		{"directory", (*world).directory},
+		{"entries", (*world).entries},
+		{"export", (*world).export},
+		{"deleteDirectory", (*world).deleteDirectory},
+		{"navigation", (*world).navigation},
 		{"timeBar", (*world).timeBar},
 		{"commands", (*world).commands},
 		{"firstLoad", (*world).firstLoad},
@@ -89,6 +93,7 @@ func TestPage(t *testing.T) {
 		{"contrast", (*world).contrast},
 		{"etcdKeys", (*world).etcdKeys},
 		{"token", (*world).token},
+		{"account", (*world).account},
 	} {
 		t.Run(part.name, func(t *testing.T) {
 			outer := w.t
@@ -146,6 +151,15 @@ func (w *world) edit() {
 	w.typeText("more room")
 	w.do("document.querySelector('button.main').focus()")
 	w.press("Enter")
+	w.shows("dialog .diff .less", "limit=20")
+	w.shows("dialog .diff .more", "limit=30")
+	w.screenshots("save")
+	w.click("dialog button", "Cancel")
+	w.until("!document.querySelector('dialog') && document.activeElement.matches('.editor button.main')")
+	w.expectFile("/app/web/config", "limit=20\n")
+	w.press("Enter")
+	w.until("document.activeElement.matches('dialog button.main')")
+	w.press("Enter")
 	w.shows(".pane .about", "more room")
 	w.until("document.activeElement.matches('.pane')") // so that keyboard navigation continues
 	w.shows(".pane", "limit=30")
@@ -162,7 +176,7 @@ func (w *world) refused() {
 	w.do("document.activeElement.select()")
 	w.typeText("mine\n")
 	w.set("/app/web/config", "theirs\n")
-	w.click("button.main", "Save") // with the rev that the page has read
+	w.save() // with the rev that the page has read
 	w.shows(".editor", "Nothing was saved", "theirs")
 	w.expectFile("/app/web/config", "theirs\n")
 	w.click("button", "Overwrite with mine")
@@ -174,13 +188,13 @@ func (w *world) refused() {
 	w.open(w.url + "#/app/web/merged?tab=edit")
 	w.replaceText("a: 2\n")
 	w.set("/app/web/merged", "a: 3\n")
-	w.click("button.main", "Save")
+	w.save()
 	w.click("button.main", "Merge by hand")
 	w.shows(".code", "<<<<<<< mine\na: 2\n=======\na: 3\n>>>>>>> theirs")
 	w.click("button.main", "Save")
 	w.replaceText("a: ")
 	w.press("5")
-	w.click("button.main", "Save")
+	w.save()
 	w.shows(".toast", "/app/web/merged is saved")
 	w.expectFile("/app/web/merged", "a: 5")
 }
@@ -453,6 +467,7 @@ func (w *world) many() {
 	w.open(w.url)
 	w.click(".tree .row", "many")
 	w.shows(".tree .row", "f000000")
+	w.pages()
 	w.until("document.querySelector('.tree .space').offsetHeight > 100000 * 28")
 	w.do("document.querySelector('.tree').focus()")
 	w.press("End")
@@ -480,13 +495,13 @@ func (w *world) token() {
 	w.typeText("wrong")
 	w.press("Enter")
 	w.shows("dialog .note.bad", "token")
-	w.do("{ const f = document.querySelector('dialog form'); f.token.value = 'reader\\'s'; f.root.value = '/app'; f.requestSubmit() }")
+	w.logIn("reader's", "")
 	w.shows(".verdict", "No problems found", "may not read everything")
 	w.click(".tree .row", "config")
 	w.shows(".pane pre", "limit=10")
 	w.set("/app/config", "limit=20")
 	w.shows(".pane pre", "limit=20")
-	w.click(".views a", "Locks")
+	w.open(w.url + "#locks")
 	w.shows(".cluster .note.bad", "may not read")
 	w.until("!document.querySelector('.cluster').textContent.includes('Nothing is locked')")
 	w.do("sessionStorage.clear()")

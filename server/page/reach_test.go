@@ -72,7 +72,7 @@ func TestRestoreBesideBusyFile(t *testing.T) {
 
 	w.open(w.url + "#/app/counter?tab=history")
 	w.shows(".reach", "Undo reaches back to")
-	w.open(w.url + "#/app")
+	w.open(w.url + "#/app?tab=changes")
 	w.shows(".changes .reach", "/app/counter goes back only to")
 	w.screenshots("gaps-changes")
 	w.do("document.querySelector('.time form input').focus()")

@@ -143,7 +143,7 @@ func (m *team) fasterWriter() {
 	m.write("bob", "slow checkout", object{"set": "/app/web/config.yaml", "value": longer(config)})
 	m.shows(".editor", "bob has just changed this file")
 	m.until("document.activeElement.matches('textarea')")
-	m.click("button.main", "Save")
+	m.save()
 	m.shows(".conflict", "Nothing was saved: bob changed this file first", "timeout 30s → 45s", "workers 12 → 20")
 	m.screenshots("merge")
 	m.click("button", "Save both changes")

@@ -16,6 +16,13 @@ func (w *world) replaceText(text string) {
 	w.typeText(text)
 }
 
+// save saves the text of the editor, and agrees to the difference.
+func (w *world) save() {
+	w.t.Helper()
+	w.click(".editor button.main", "Save")
+	w.click("dialog button.main", "Save")
+}
+
 func (w *world) txn(message string, ops ...client.Op) int64 {
 	w.t.Helper()
 	rev, err := w.db.Txn(w.t.Context(), client.Txn{Do: ops, Message: message})
@@ -160,7 +167,7 @@ func (w *world) directory() {
 			for time.Now().Unix() <= last.Unix() {
 				w.until("true")
 			}
-			w.open(w.url + "#/dir")
+			w.open(w.url + "#/dir?tab=changes")
 			w.until("!document.querySelector('.time').hidden")
 			w.do("document.querySelector('.time form input').focus()")
 			w.typeText(last.UTC().Format(time.RFC3339))

@@ -36,7 +36,7 @@ func (w *world) empty() {
 	w.shows(".verdict", "All is well")
 	w.until("document.querySelectorAll('.start .command').length === 3")
 	w.screenshots("empty")
-	w.click(".views a", "Locks")
+	w.open(w.url + "#locks")
 	w.shows(".empty code", "doozer lock NAME -- COMMAND")
 }
 

@@ -129,7 +129,7 @@ func (w *world) revertByVerbs(uri string, e evening) {
 func (w *world) revertByPage(e evening) {
 	w.open(w.url + "#/app")
 	w.shows(".live", "Live")
-	w.shows(".pane .change", "/app")
+	w.shows(".pane .entries", "day")
 	w.until("!document.querySelector('.time').hidden")
 	w.do("document.querySelector('.time form input').focus()")
 	w.typeText(e.time)

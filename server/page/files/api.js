@@ -1,8 +1,20 @@
 // The client for the HTTP API. docs/http.md describes the API. All URLs are relative,
 // so that a proxy can serve the page below a path.
 
+import { base64 } from './bytes.js'
 import { credit } from './etcd.js'
-import { setClock } from './format.js'
+import { below, setClock } from './format.js'
+
+/**
+ * Entry is a file or directory in a list. The len of a directory counts its entries.
+ * @typedef {{ path: string, dir?: boolean, rev: number, len: number, time: string, author: string,
+ *   message: string, bytes?: Uint8Array }} Entry
+ */
+
+/**
+ * Caller has an empty identity in a cluster without keys. readable has the directories that it may read.
+ * @typedef {{ identity: string, readable: string[] }} Caller
+ */
 
 // Refusal is an error response of the node, with doozer's code. If there was no
 // response, status is 0.
@@ -22,6 +34,7 @@ const kept = sessionStorage
 const brought = /^#token=(.+)/.exec(location.hash) // a link can contain the token; remove it from the address
 if (brought) {
   kept.setItem('doozer.token', decodeURIComponent(brought[1]))
+  kept.removeItem('doozer.root')
   history.replaceState(null, '', '#/')
 }
 export const root = () => kept.getItem('doozer.root') || '/'
@@ -31,6 +44,29 @@ export const scope = () => globBelow(root())
 // topOf returns the widest directory around a path that has one history at level 3.
 export const topOf = (path) => (root() === '/' && path ? path.split('/', 2).join('/') : root())
 
+/** @param {string} dir */
+export const setRoot = (dir) => kept.setItem('doozer.root', dir)
+
+/**
+ * @param {string} [token] by default, the stored one
+ * @returns {Promise<Caller>}
+ */
+export const whoami = (token) => json('v1/whoami', { token })
+
+/**
+ * dirAround returns the directory that a caller may read and that is or contains path, if any.
+ * @param {Caller} caller
+ * @param {string} path
+ */
+export const dirAround = (caller, path) => caller.readable.find((dir) => below(dir, `${path}/`))
+
+/**
+ * bestRoot returns the directory to show to a caller who wants to see path.
+ * @param {Caller} caller
+ * @param {string} path
+ */
+export const bestRoot = (caller, path) => dirAround(caller, path) ?? caller.readable[0]
+
 // setToken stores a token if it may read dir. dir need not exist yet.
 export async function setToken(token, dir) {
   dir = dir.replace(/\/+$/, '') || '/'
@@ -38,7 +74,12 @@ export async function setToken(token, dir) {
     if (error.code !== 'NOENT') throw error
   })
   kept.setItem('doozer.token', token)
-  kept.setItem('doozer.root', dir)
+  setRoot(dir)
+}
+
+export function forgetToken() {
+  kept.removeItem('doozer.token')
+  kept.removeItem('doozer.root')
 }
 
 // Patience aborts a request after ms milliseconds without data. Otherwise the
@@ -185,22 +226,23 @@ export const remove = (path, { rev, message }) =>
   json(pathOf(path), { method: 'DELETE', query: { message }, headers: condition(rev) })
 
 // txn applies all steps {path, rev, bytes}, or none. rev is a condition as for write.
-// A step without bytes deletes its file. conditions may name further files.
+// A step without bytes deletes its file. conditions may name further files, or with dir a
+// directory in which nothing may have changed since rev.
 export function txn(steps, message, conditions = steps) {
   const body = {
-    if: conditions.map(({ path, rev }) => (rev ? { path, rev } : { path, missing: true })),
+    if: conditions.map(({ path, rev, dir }) =>
+      dir ? { path, dir_rev: rev } : rev ? { path, rev } : { path, missing: true },
+    ),
     do: steps.map(({ path, bytes }) => (bytes ? { set: path, value_base64: base64(bytes) } : { del: path })),
     message,
   }
   return json('v1/txn', { method: 'POST', body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } })
 }
 
-const base64 = (bytes) => btoa(Array.from(bytes, (b) => String.fromCharCode(b)).join(''))
-
 // list yields pages of a directory, or of the files that match a glob. All pages
 // have the same rev. With partial, a page has gaps for the files that are unknown at that rev.
-export async function* list({ dir, glob, at, values, partial, limit = values ? 1000 : pageSize }) {
-  for (let after = '', more = true; more;) {
+export async function* list({ dir, glob, at, values, partial, after = '', limit = values ? 1000 : pageSize }) {
+  for (let more = true; more;) {
     const page = await json('v1/list', { query: { dir, glob, values, partial, after, limit, ...moment(at) } })
     at = page.rev
     after = page.files.at(-1)?.path

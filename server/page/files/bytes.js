@@ -3,15 +3,27 @@
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const control = /(?![\t\n\r\u0080-\u009f])\p{Cc}/u
 
-// textOf returns the bytes as text, or null if they are binary data.
-export function textOf(bytes) {
+/**
+ * utf8Of decodes bytes, or returns null if they are not valid UTF-8.
+ * @param {Uint8Array} bytes
+ * @returns {string | null}
+ */
+export function utf8Of(bytes) {
   try {
-    const text = decoder.decode(bytes)
-    return control.test(text) ? null : text
+    return decoder.decode(bytes)
   } catch {
     return null
   }
 }
+
+// textOf returns the bytes as text, or null if they are binary data.
+export function textOf(bytes) {
+  const text = utf8Of(bytes)
+  return text === null || control.test(text) ? null : text
+}
+
+/** @param {Uint8Array} bytes */
+export const base64 = (bytes) => btoa(Array.from(bytes, (b) => String.fromCharCode(b)).join(''))
 
 export const bytesOf = (text) => new TextEncoder().encode(text)
 

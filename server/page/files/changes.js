@@ -108,7 +108,7 @@ export class Changes {
 }
 
 // authorTabs lets the user include the changes by programs.
-export function authorTabs() {
+function authorTabs() {
   const tab = (id, text, title) =>
     h('a', { href: link({ tab: id }), title, 'aria-current': (place.tab === 'all') === (id === 'all') && 'page' }, text)
   return h(

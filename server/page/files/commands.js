@@ -63,7 +63,9 @@ function actions() {
   return [
     { icon: 'plus', label: 'New file', topics: 'create add', run: askPath },
     button('.edit', 'Edit this file'),
-    button('.danger', 'Delete this file'),
+    button('.export', 'Export this directory'),
+    button('.danger:not(.whole)', 'Delete this file'),
+    button('.danger.whole', 'Delete this directory'),
     button('.restore', 'Restore what is shown'),
     last && !place.at && { icon: 'undo', label: 'Undo the last change', topics: 'revert', run: () => askUndo(last) },
     place.at && { icon: 'clock', label: 'Back to now', run: () => go({ at: 0 }) },

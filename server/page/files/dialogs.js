@@ -97,7 +97,7 @@ export function askToken() {
     body: [
       denied && api.hasToken() && h('p.dim', null, feed.why),
       field('Token', { name: 'token', type: 'password', required: true }),
-      field('Directory that the token may read', { name: 'root', value: api.root(), pattern: '/.*' }),
+      field('Directory (optional)', { name: 'root', placeholder: 'Found automatically', pattern: '/.*' }),
       h(
         'p.dim',
         null,
@@ -108,7 +108,10 @@ export function askToken() {
     ],
     action: 'Continue',
     submit: async (data) => {
-      await api.setToken(data.get('token').trim(), data.get('root').trim())
+      const token = data.get('token').trim()
+      // If the rule names no directory, the refusal to read the root says what the token may do.
+      const dir = data.get('root').trim() || (api.bestRoot(await api.whoami(token), place.path) ?? '/')
+      await api.setToken(token, dir)
       location.reload()
     },
   })
@@ -124,7 +127,7 @@ const keys = [
   ['Enter', 'Show what is selected'],
   ['e', 'Edit the file'],
   ['h', 'Show its history'],
-  ['Ctrl Enter', 'Save'],
+  ['Ctrl Enter', 'Show the difference, to save it'],
   ['u', 'Undo what you just did'],
   ['[ ]', 'Previous and next change'],
   ['n', 'Back to now'],

@@ -1,12 +1,14 @@
-// The editor for a file. Each write includes the rev that was read, so the store
-// rejects it if there is a newer change. The editor then offers to merge.
+// The editor for a file. It shows the difference before it saves. Each write includes the rev
+// that was read, so the store rejects it if there is a newer change. The editor then offers to merge.
 
 import * as api from './api.js'
 import { bytesOf, same, textOf } from './bytes.js'
 import { conflictView } from './conflict.js'
+import { ask } from './dialogs.js'
+import { diffView } from './diffview.js'
 import { fill, h, name, patch } from './dom.js'
 import { on } from './feed.js'
-import { who } from './format.js'
+import { size, who } from './format.js'
 import { highlight } from './highlight.js'
 import { flawOf } from './json.js'
 import { hasMarkers } from './merge.js'
@@ -75,7 +77,11 @@ export class Editor {
     const upload = h('input', {
       type: 'file',
       hidden: true,
-      onchange: async () => upload.files[0] && this.write(new Uint8Array(await upload.files[0].arrayBuffer())),
+      onchange: async () => {
+        const [chosen] = upload.files
+        if (chosen) this.review(new Uint8Array(await chosen.arrayBuffer()))
+        upload.value = '' // so that the user can choose the same file again
+      },
     })
     this.element = h(
       'form.editor',
@@ -140,7 +146,33 @@ export class Editor {
   submit(e) {
     e.preventDefault()
     if (this.draft.text === null || (this.merging && hasMarkers(this.text.value))) return this.text.focus()
-    this.write(bytesOf(this.text.value.replaceAll('\n', this.draft.ends)))
+    this.review(bytesOf(this.text.value.replaceAll('\n', this.draft.ends)))
+  }
+
+  /**
+   * review shows the difference, and writes if the user agrees. A new file has none.
+   * @param {Uint8Array} bytes
+   */
+  review(bytes) {
+    const { base } = this.draft
+    if (!base) return void this.write(bytes)
+    if (this.button.disabled) return
+    const binary = [base, bytes].map(textOf).includes(null)
+    this.dialog = ask({
+      title: ['Save ', pathName(this.path), '?'],
+      body: [diffView(base, bytes), binary && h('p.dim', null, `${size(base.length)} → ${size(bytes.length)}`)],
+      action: 'Save',
+      submit: () => {
+        this.close() // the editor shows a refusal, and needs the focus for that
+        return this.write(bytes)
+      },
+    })
+    this.dialog.classList.add('review')
+    this.dialog.querySelector('button.main').focus()
+  }
+
+  close() {
+    this.dialog?.close()
   }
 
   async write(bytes, rev = this.draft.rev) {

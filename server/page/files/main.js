@@ -1,6 +1,7 @@
 // The entry point of the page. It connects the views with the address, the feed and
 // the keyboard.
 
+import { startAccount } from './account.js'
 import * as api from './api.js'
 import { changeView } from './change.js'
 import { changesView } from './changes.js'
@@ -9,6 +10,7 @@ import { fill, h, patch } from './dom.js'
 import { feed, follow, heed, on } from './feed.js'
 import { people } from './journal.js'
 import { locksView } from './locks.js'
+import { startNavigation } from './navigation.js'
 import { nodesView } from './nodes.js'
 import { overview } from './overview.js'
 import { Pane } from './pane.js'
@@ -78,7 +80,6 @@ const states = {
 function showState() {
   const live = document.querySelector('.live')
   const state = feed.alone && feed.state !== 'denied' ? 'alone' : feed.state
-  if (state === 'denied' && live.dataset.state !== state) askToken()
   live.dataset.state = state
   live.title = state === 'alone' ? 'This node has no majority. Its data may be outdated.' : feed.why
   patch(
@@ -121,6 +122,8 @@ main.before(side.element)
 on('state', showState)
 onPlace(arrive)
 onPlace(moveSide)
+startAccount()
+startNavigation()
 
 // No request waits for another, so the first screen needs a single round trip. The
 // most important ones come first, because a browser sends only six at a time.

@@ -1,10 +1,12 @@
-// The pane shows the selected file, or the changes in the selected directory.
+// The pane shows the selected file, or the entries or changes of the selected directory.
 
 import * as api from './api.js'
-import { authorTabs, Changes } from './changes.js'
+import { Changes } from './changes.js'
 import { showText } from './dialogs.js'
+import { askDeleteDir, exportDir } from './directory.js'
 import { fill, h, icon, name, paced, patch, prose } from './dom.js'
 import { Editor, hasDraft } from './editor.js'
+import { Entries } from './entries.js'
 import { keyOf } from './etcd.js'
 import { feed, on } from './feed.js'
 import { below, clock, roughlyAgo, size, stamp, who } from './format.js'
@@ -44,8 +46,16 @@ export class Pane {
       this.part?.load?.()
       this.show()
     })
-    on('state', () => feed.state === 'live' && this.shown?.error && again())
-    on('status', () => this.element.isConnected && this.shown?.path === place.path && this.drawHead())
+    on('state', () => {
+      if (feed.state !== 'live') return
+      if (this.shown?.error) again()
+      if (this.part instanceof Entries && this.part.error) this.part.load()
+    })
+    on('status', () => {
+      if (!this.element.isConnected || this.shown?.path !== place.path) return
+      this.drawHead()
+      if (this.part instanceof Entries) this.part.draw()
+    })
   }
 
   moved(before) {
@@ -76,6 +86,7 @@ export class Pane {
     if (editing() && (this.key === this.keyOf('editor') || (!dir && !error)))
       this.use('editor', () => new Editor(path, file))
     else if (error) this.use(`error ${error.message}`, () => ({ element: h('p.note.bad', null, error.message) }))
+    else if (dir && dirTab(this.shown) === '') this.use('entries', () => new Entries(path, place.at))
     else if (dir || deleted?.dir) this.use(`changes ${place.tab}`, () => new Changes(path, place.tab === 'all'))
     else if (!file || place.tab === 'history') this.use('history', () => new History(path))
     else this.use('value', () => new Value()).show(file)
@@ -100,12 +111,6 @@ export class Pane {
   drawHead() {
     const { path, file, dir, deleted, near, gaps, error } = this.shown
     const view = viewOf(path)
-    const tab = (id, text) =>
-      h(
-        'a',
-        { href: link({ tab: id }), 'aria-current': (id === 'history') === (place.tab === 'history') && 'page' },
-        text,
-      )
     patch(
       this.head,
       h(
@@ -129,8 +134,13 @@ export class Pane {
       near && nearKeyNote(path, near),
       gapNote(gaps),
       !editing() && [
-        file && [about(file), h('nav.tabs', { 'aria-label': 'Parts' }, tab('', 'Value'), tab('history', 'History'))],
-        dir && !ofPrograms(path) && authorTabs(),
+        file && [about(file), tabs(place.tab === 'history' ? place.tab : '', { '': 'Value', history: 'History' })],
+        dir &&
+          tabs(dirTab(this.shown), {
+            '': !gaps && 'Files',
+            changes: 'Changes',
+            all: !ofPrograms(path) && 'All changes',
+          }),
         !file && !dir && !error && missing(this.shown),
       ],
     )
@@ -138,6 +148,28 @@ export class Pane {
 }
 
 const editing = () => place.tab === 'edit' && !place.at
+
+/**
+ * dirTab returns the tab that a directory shows. One with gaps can't be listed.
+ * @param {{ path: string, gaps?: object[] }} shown
+ */
+function dirTab({ path, gaps }) {
+  if (place.tab === 'all' && !ofPrograms(path)) return 'all'
+  return gaps || ['changes', 'history', 'all'].includes(place.tab) ? 'changes' : ''
+}
+
+/**
+ * @param {string} current
+ * @param {Record<string, string | false>} labels by tab; false omits the tab
+ */
+const tabs = (current, labels) =>
+  h(
+    'nav.tabs',
+    { 'aria-label': 'Parts' },
+    Object.entries(labels).map(
+      ([tab, label]) => label && h('a', { href: link({ tab }), 'aria-current': tab === current && 'page' }, label),
+    ),
+  )
 
 // inspect returns what is at a path: {file}, {dir}, {error}, or {deleted} if nothing is. A
 // directory has gaps if only some of its files go back to the rev at.
@@ -177,25 +209,30 @@ async function deletionOf(path, to) {
 
 const restorable = (path, file) => (file ? !isLive(file) : !ofCluster(path))
 
-function buttons({ path, file, dir }) {
+function buttons({ path, file, dir, gaps }) {
   if (!file && !dir) return null
+  const download =
+    dir &&
+    !gaps &&
+    h('button.export', { title: 'Download for doozer load', onclick: () => exportDir(path, place.at) }, 'Export')
   if (place.at) {
     const restore = () => askRestore({ path, dir, at: place.at, time: moment() })
-    return (
+    return [
+      download,
       restorable(path, file) &&
-      h('button.restore', { onclick: restore }, dir ? 'Restore this directory' : 'Restore this file')
-    )
-  }
-  return (
-    file && [
-      h(
-        'button.edit',
-        { title: 'Edit (e)', onclick: () => go({ tab: 'edit' }) },
-        hasDraft(path) ? 'Continue editing' : 'Edit',
-      ),
-      h('button.danger', { onclick: () => askDelete(file) }, 'Delete'),
+        h('button.restore', { onclick: restore }, dir ? 'Restore this directory' : 'Restore this file'),
     ]
-  )
+  }
+  if (dir)
+    return [download, !ofCluster(path) && h('button.danger.whole', { onclick: () => askDeleteDir(path) }, 'Delete')]
+  return [
+    h(
+      'button.edit',
+      { title: 'Edit (e)', onclick: () => go({ tab: 'edit' }) },
+      hasDraft(path) ? 'Continue editing' : 'Edit',
+    ),
+    h('button.danger', { onclick: () => askDelete(file) }, 'Delete'),
+  ]
 }
 
 const about = (file) =>

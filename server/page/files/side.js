@@ -236,7 +236,7 @@ export class Side {
     }
   }
 
-  // reveal opens the directories above a path, and scrolls to the path as soon as
+  // reveal opens the directories down to a path, and scrolls to the path as soon as
   // it exists.
   async reveal(path) {
     this.sought = path === '/' ? '' : path

@@ -82,9 +82,10 @@ export class Tree {
     this.touch()
   }
 
-  // openTo opens the directories above a path. Directories that don't exist yet
-  // will open when they appear.
+  // openTo opens the directories above a path, and the path itself if it is one.
+  // Directories that don't exist yet will open when they appear.
   async openTo(path) {
+    if (path !== '/') path += '/'
     let dir = this.root
     for (let i = path.indexOf('/', 1); i > 0; i = path.indexOf('/', i + 1)) this.opened.add(path.slice(0, i))
     while (path.length > dir.path.length) {

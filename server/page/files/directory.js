@@ -1,0 +1,175 @@
+// The export and the deletion of a whole directory. Each works on the files of a single rev.
+
+import * as api from './api.js'
+import { base64, utf8Of } from './bytes.js'
+import { ask, field } from './dialogs.js'
+import { fill, h } from './dom.js'
+import { base, count, number, size, word } from './format.js'
+import { byPeople, isLive } from './livestate.js'
+import { nameBelow, pathName } from './paths.js'
+import { toast } from './toast.js'
+import { offerUndo } from './undo.js'
+
+// Beyond these limits, the page shows the command that does the same.
+const mostFiles = 65535 // as in one transaction
+const mostBytes = 64 << 20 // of the values in an export, which the browser holds in memory
+
+const listed = 8 // files that the question before a deletion names
+const downloadTime = 60000 // milliseconds in which the browser must begin to save an export
+
+/** @typedef {{ rev: number, files: api.Entry[] }} Listing */
+
+/**
+ * listAll returns all files below dir, without values. It returns null if there are too many.
+ * @param {string} dir
+ * @param {number} at
+ * @returns {Promise<Listing | null>}
+ */
+async function listAll(dir, at) {
+  let files = []
+  for await (const page of api.list({ glob: api.globBelow(dir), at })) {
+    files = files.concat(page.files)
+    if (files.length > mostFiles) return null
+    if (page.last) return { rev: page.rev, files }
+  }
+}
+
+/**
+ * exportDir downloads the files below dir in the format of "doozer dump".
+ * @param {string} dir
+ * @param {number} at the rev, or 0 for the present
+ */
+export async function exportDir(dir, at) {
+  toast(['Exporting ', pathName(dir, true), ' …'])
+  try {
+    const { rev, lines, omitted } = await dump(dir, at)
+    const href = URL.createObjectURL(new Blob(lines, { type: 'application/jsonl' }))
+    h('a', { href, download: `${base(dir)}-${rev}.jsonl` }).click()
+    setTimeout(() => URL.revokeObjectURL(href), downloadTime)
+    const rest = omitted ? `, without ${count(omitted, 'file')} of running programs` : ''
+    toast(`Exported ${count(lines.length, 'file')} as of rev ${rev}${rest}.`)
+  } catch (error) {
+    toast(`Nothing was exported. ${error.message}`)
+  }
+}
+
+/**
+ * @param {string} dir
+ * @param {number} at
+ * @returns {Promise<{ rev: number, lines: string[], omitted: number }>}
+ */
+async function dump(dir, at) {
+  const glob = api.globBelow(dir)
+  const listing = await listAll(dir, at)
+  if (!listing || listing.files.reduce((sum, file) => sum + file.len, 0) > mostBytes) {
+    const command = `doozer dump ${word(glob)}${at ? ` --rev ${at}` : ''}`
+    throw new Error(`The page exports at most ${number(mostFiles)} files and ${size(mostBytes)}. Run: ${command}`)
+  }
+  const lines = []
+  for await (const page of api.list({ glob, at: listing.rev, values: true })) {
+    lines.push(...page.files.filter(isDumped).map(lineOf))
+  }
+  return { rev: listing.rev, lines, omitted: listing.files.length - lines.length }
+}
+
+/**
+ * isDumped follows "doozer dump", which includes live state if the user names its directory. That
+ * does not hold for /redis and /etcd, because they have settings too.
+ * @param {api.Entry} file
+ */
+const isDumped = (file) => !/^\/(redis|etcd)\//.test(file.path) || !isLive(file)
+
+/** @param {api.Entry} file */
+function lineOf({ path, bytes, rev, time }) {
+  const value = utf8Of(bytes)
+  return `${JSON.stringify({ path, ...(value === null ? { value_base64: base64(bytes) } : { value }), rev, time })}\n`
+}
+
+/**
+ * askDeleteDir shows the files below dir, and deletes exactly these if the user agrees.
+ * @param {string} dir
+ */
+export function askDeleteDir(dir) {
+  const preview = h('div.doomed', null, h('p.dim', null, 'Counting …'))
+  const dialog = ask({
+    title: ['Delete the directory ', pathName(dir, true), '?'],
+    body: [preview, field('Reason (optional)', { name: 'message', maxlength: 1000 })],
+    action: 'Delete',
+    kind: '.danger',
+    submit,
+  })
+  const button = dialog.querySelector('button.main')
+  let shown = null
+
+  async function show() {
+    button.disabled = true
+    try {
+      shown = await listAll(dir, 0)
+      if (!shown) throw tooLarge(dir)
+      fill(preview, doomedView(dir, shown.files))
+      button.textContent = `Delete ${count(shown.files.length, 'file')}`
+      button.disabled = !shown.files.length
+    } catch (error) {
+      fill(preview, h('p.note.bad', null, error.message))
+    }
+  }
+
+  async function submit(data) {
+    const { rev } = await deleteAll(dir, shown, data.get('message')).catch(async (error) => {
+      if (error.code !== 'REV_MISMATCH') throw error
+      await show()
+      throw new Error('Nothing was deleted, because someone has just changed this directory. Check the list again.')
+    })
+    offerUndo([`Deleted ${count(shown.files.length, 'file')} in `, pathName(dir, true), '.'], rev)
+  }
+  show()
+}
+
+/** @param {string} dir */
+const tooLarge = (dir) => new Error(`One transaction can’t delete so many files. Run: doozer del -r ${word(dir)}`)
+
+/**
+ * @param {string} dir
+ * @param {api.Entry[]} files
+ */
+function doomedView(dir, files) {
+  if (!files.length) return h('p', null, 'There are no files here.')
+  const live = files.filter((file) => !byPeople(file.path, file.message)).length
+  const names = files.slice(0, listed).map((file) => h('li.mono', null, nameBelow(dir, file.path)))
+  return [
+    h('p', null, `It has ${count(files.length, 'file')}:`),
+    h('ul', null, names, files.length > listed && h('li.dim', null, `and ${number(files.length - listed)} more`)),
+    live
+      ? h(
+          'p.note.past',
+          null,
+          `Running programs may be using ${number(live)} of them, for example for a lock. `,
+          'Such files are deleted too, and undo does not bring them back.',
+        )
+      : h('p.dim', null, 'You can undo this while it is in the history.'),
+  ]
+}
+
+/**
+ * deleteAll deletes the listed files in one transaction. It fails with REV_MISMATCH if the
+ * directory has changed since the listing.
+ * @param {string} dir
+ * @param {Listing} listing
+ * @param {string} message
+ * @returns {Promise<{ rev: number }>}
+ */
+async function deleteAll(dir, { rev, files }, message) {
+  const steps = files.map(({ path, rev }) => ({ path, rev }))
+  try {
+    return await api.txn(steps, message, [{ path: dir, dir: true, rev }])
+  } catch (error) {
+    // A condition on a directory needs level 3, and a rule without exceptions in that directory.
+    if (!['DENIED', 'BAD_REQUEST', 'TOO_LARGE'].includes(error.code)) throw error
+  }
+  // Conditions on the files miss a new file. One that appears after this check stays.
+  const now = await listAll(dir, 0)
+  if (!now || now.files.some((file) => file.rev > rev)) throw Object.assign(new Error(), { code: 'REV_MISMATCH' })
+  return api.txn(steps, message).catch((error) => {
+    throw ['BAD_REQUEST', 'TOO_LARGE'].includes(error.code) && !error.path ? tooLarge(dir) : error
+  })
+}

@@ -1,0 +1,151 @@
+// The entries of a directory as a table, with the beginning of each value. It holds one page of
+// entries and reads no large values, so all directories cost about the same.
+
+import * as api from './api.js'
+import { textOf } from './bytes.js'
+import { h, icon, name, paced, patch } from './dom.js'
+import { spoken } from './etcd.js'
+import { below, clock, count, number, roughlyAgo, size, stamp, who } from './format.js'
+import { baseName } from './paths.js'
+import { link, place } from './place.js'
+import { secret } from './summary.js'
+import { version } from './versions.js'
+
+const perPage = 100 // entries
+const largest = 16 << 10 // bytes of a value that the table reads; of a larger one it shows the size
+const excerpt = { lines: 3, chars: 300 } // of a value
+const fewReads = 8 // values; for more, one list is faster than a request for each
+
+export class Entries {
+  /**
+   * @param {string} dir
+   * @param {number} at the rev, or 0 for the present
+   */
+  constructor(dir, at) {
+    Object.assign(this, { dir, at, files: null, more: false, error: null })
+    this.element = h('div.entries')
+    this.starts = [''] // the path after which each page begins, up to the selected page
+    this.first = 0 // index of the first of files in the directory
+    this.reading = false
+    this.outdated = false // the directory or the selected page has changed since the last read began
+    this.refresh = paced(500, () => this.element.isConnected && this.load())
+    this.draw()
+    this.load()
+  }
+
+  /** @param {{ path: string }} change */
+  apply(change) {
+    if (below(this.dir, change.path)) this.refresh()
+  }
+
+  /** load reads the selected page. Only one read runs at a time. */
+  async load() {
+    this.outdated = true
+    if (this.reading) return
+    this.reading = true
+    while (this.outdated) {
+      this.outdated = false
+      const { starts } = this
+      const result = await this.read(starts.at(-1)).catch((error) => ({ files: [], more: false, error }))
+      if (starts !== this.starts) continue
+      if (!result.files.length && !result.error && starts.length > 1) this.turn(starts.slice(0, -1))
+      else Object.assign(this, result, { first: (starts.length - 1) * perPage }).draw()
+    }
+    this.reading = false
+  }
+
+  /**
+   * read returns the entries after a path. Small files have their bytes.
+   * @param {string} after
+   * @returns {Promise<{ files: api.Entry[], more: boolean, error: null }>}
+   */
+  async read(after) {
+    const list = async (values) => {
+      const { value } = await api.list({ dir: this.dir, at: this.at, after, values, limit: perPage }).next()
+      return { files: value.files, more: !value.last, error: null }
+    }
+    const page = await list(false)
+    const known = new Map(this.files?.map((file) => [file.path, file]))
+    const files = page.files.map((file) =>
+      !file.dir && known.get(file.path)?.rev === file.rev ? known.get(file.path) : file,
+    )
+    const wanted = (file) => !file.dir && !file.bytes && !isLarge(file)
+    if (files.filter(wanted).length > fewReads && !files.some(isLarge)) return list(true)
+    const withValue = async (file) => (wanted(file) ? version(file.path, this.at) : file)
+    return { ...page, files: (await Promise.all(files.map(withValue))).filter(Boolean) }
+  }
+
+  /** @param {string[]} starts */
+  turn(starts) {
+    this.starts = starts
+    this.load()
+  }
+
+  draw() {
+    const { files, error } = this
+    if (error && error.code !== 'NOENT') return void patch(this.element, h('p.note.bad', null, error.message))
+    if (!files?.length)
+      return void patch(this.element, h('p.empty', null, files ? 'There are no files here.' : 'Reading …'))
+    const titles = ['Name', 'Value', 'Changed'].map((title) => h('th', null, title))
+    patch(
+      this.element,
+      this.pager(),
+      h('table.list', null, h('thead', null, h('tr', null, titles)), h('tbody', null, files.map(row))),
+    )
+  }
+
+  pager() {
+    const { files, first, more } = this
+    if (!first && !more) return null
+    const starts = this.starts.slice(0, first / perPage + 1)
+    const button = (label, enabled, to) =>
+      h('button.small', { disabled: !enabled, onclick: () => this.turn(to) }, label)
+    return h(
+      'div.pager',
+      null,
+      h('p.dim.number', null, `Entries ${number(first + 1)} to ${number(first + files.length)}`),
+      button('Previous', first > 0, starts.slice(0, -1)),
+      button('Next', more, [...starts, files.at(-1).path]),
+    )
+  }
+}
+
+/** @param {api.Entry} file */
+const isLarge = (file) => !file.dir && file.len > largest
+
+/** @param {api.Entry} file */
+function row(file) {
+  const { path, dir, rev, time, author } = file
+  return h(
+    'tr',
+    { 'data-key': path },
+    h('td', null, h('a.entry', { href: link({ path }) }, icon(dir ? 'files' : 'file'), baseName(path, dir))),
+    h('td', null, valueView(file)),
+    h(
+      'td.dim',
+      null,
+      !dir && [
+        name(who(author)),
+        ' · ',
+        h('a', { href: link({ rev }), title: stamp(time) }, place.at ? clock(time) : roughlyAgo(time)),
+      ],
+    ),
+  )
+}
+
+/**
+ * valueView shows the beginning of a value. Like a summary, it hides what may be a secret.
+ * @param {api.Entry} file
+ */
+function valueView({ path, dir, len, bytes }) {
+  const remark = (text) => h('span.dim', null, text)
+  if (dir) return remark(count(len, 'entry', 'entries'))
+  if (!len) return remark('empty')
+  if (!bytes || len > largest) return remark(size(len))
+  const text = textOf(bytes)?.trimEnd()
+  if (text === undefined) return remark(`${size(len)} of binary data`)
+  if (!text) return remark(`${size(len)} of white space`)
+  if (secret.test(spoken(path)) || secret.test(text)) return remark('value hidden')
+  const start = text.split('\n', excerpt.lines).join('\n').slice(0, excerpt.chars)
+  return [h('pre', null, start), start.length < text.length && remark(`${size(len)} in all`)]
+}
