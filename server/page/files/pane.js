@@ -30,13 +30,15 @@ export class Pane {
     this.part = null // the content of the body. It may have the methods apply, load and close
     this.key = '' // identifies the part
     this.asked = 0
-    const again = paced(200, () => this.element.isConnected && this.show())
+    this.touched = false // a file below the path has changed since the last show began
+    this.again = paced(200, () => this.element.isConnected && this.show())
     on('change', (change) => {
       if (!this.element.isConnected || place.at) return
       this.part?.apply?.(change)
+      this.touched ||= below(place.path, change.path)
       const affected =
         change.path === place.path || (below(place.path, change.path) && (change.del || !this.shown?.dir))
-      if (affected && place.tab !== 'edit') again()
+      if (affected && place.tab !== 'edit') this.again()
     })
     on('store', () => {
       this.key = ''
@@ -48,7 +50,7 @@ export class Pane {
     })
     on('state', () => {
       if (feed.state !== 'live') return
-      if (this.shown?.error) again()
+      if (this.shown?.error) this.again()
       if (this.part instanceof Entries && this.part.error) this.part.load()
     })
     on('status', () => {
@@ -71,9 +73,11 @@ export class Pane {
 
   async show() {
     const asked = ++this.asked
+    this.touched = false
     const shown = await inspect(place.path, place.at)
     if (!shown.dir && !shown.deleted?.dir) shown.near = await nearKey(shown, place.at)
     if (asked !== this.asked) return // another file was selected in the meantime
+    if (this.touched && !shown.dir) this.again() // the directory may have returned during the read
     const focused = this.element.contains(document.activeElement)
     this.shown = shown
     this.drawHead()
