@@ -209,3 +209,21 @@ func TestMatchWithin(t *testing.T) {
 		}
 	}
 }
+
+// Only the new directories of a limited write need room.
+func TestDirsThatNeedNoRoom(t *testing.T) {
+	deep := Op{Path: strings.Repeat("/d", 500)}
+	for name, tt := range map[string]struct {
+		size    int64
+		command Command
+	}{
+		"no limit":   {0, Command{Kind: Write, Ops: []Op{deep}}},
+		"the system": {10_000, Command{Kind: System, Ops: []Op{deep}}},
+		"a deletion": {10_000, Command{Kind: Write, Ops: []Op{set("/a/b/c/d/e/f"), del(deep.Path)}}},
+	} {
+		r := newLevel4Rig(t, Config{Size: tt.size})
+		if err := r.s.checkRoomForDirs(&tt.command); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

@@ -94,3 +94,13 @@ func BenchmarkIndexAdd(b *testing.B) {
 		})
 	}
 }
+
+func TestIndexSize(t *testing.T) {
+	size := func(pattern string) int {
+		g, _ := CompileGlob(pattern)
+		return IndexSize(g) - 2*len(pattern)
+	}
+	if literal, wild, slow := size("/a"), size("/a*"), size("/**a*b*c"); literal >= wild || wild >= slow {
+		t.Errorf("the sizes %d, %d and %d don't grow with the wildcards", literal, wild, slow)
+	}
+}

@@ -63,7 +63,7 @@ func TestHorizonOfNoDirectory(t *testing.T) {
 	for _, path := range []string{"/d/b", "/missing"} {
 		d := snapshot(t, r.s)
 		delete(d, string(horizonKey)+"/d")
-		if err := horizonRecords([]horizonRecord{{path: path, horizon: horizon{rev: 1}}}, d.put, d.del); err != nil {
+		if err := horizonRecords([]horizonRecord{{path: path, horizon: r.s.lookup("/d").dir.gone}}, d.put, d.del); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := d.load(1); !errors.Is(err, ErrDamaged) {

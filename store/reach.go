@@ -79,9 +79,6 @@ func (s *Store) shortestDirs(n int) (paths []string) {
 // insertTop inserts v into a sorted list, and keeps only the first n elements.
 func insertTop[T any](list []T, v T, n int, compare func(a, b T) int) []T {
 	i, _ := slices.BinarySearchFunc(list, v, compare)
-	if i >= n {
-		return list
-	}
 	list = slices.Insert(list, i, v)
 	return list[:min(n, len(list))]
 }

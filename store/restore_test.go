@@ -369,3 +369,13 @@ func TestRestoreRaisesQuietDirectory(t *testing.T) {
 		t.Errorf("the directory reaches to %d, and the old timeline was at %d", oldest, r.s.Rev())
 	}
 }
+
+// The revs of a restored store begin above those of its backup, even those that only a quiet
+// section still has.
+func TestRestoreRaisesTheLowestRev(t *testing.T) {
+	const rev = 1 << 50 // far beyond the clock, as after a restore with a wrong one
+	m := meta{level: 3, lowest: rev / 2, oldest: rev - 1, rev: rev, time: epochZero}
+	if shift := (&Restore{Now: epochZero}).raise(&m); rev/2+shift <= rev {
+		t.Errorf("the lowest rev rises only to %d, but the backup ends at %d", rev/2+shift, rev)
+	}
+}

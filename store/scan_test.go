@@ -212,3 +212,17 @@ func TestPastLength(t *testing.T) {
 		checkInvariants(t, r.s)
 	}
 }
+
+func TestUnmatchedEvents(t *testing.T) {
+	r := newRig(t)
+	r.must("/a/x.conf=1", "/a/b/y=1", "/b/x.conf=1")
+	g, _ := CompileGlob("/a/*.conf")
+	var got []string
+	r.s.Events(g, &Span{Unmatched: true}, func(e *Event) bool {
+		got = append(got, e.Path())
+		return true
+	})
+	if want := []string{"/a/x.conf", "/a/b/y"}; !slices.Equal(got, want) {
+		t.Errorf("got the changes of %q, want %q", got, want)
+	}
+}
