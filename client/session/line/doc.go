@@ -28,7 +28,7 @@
 // waiting client watches the sessions ahead of it, from the nearest to the first
 // that is alive. If all entries ahead hold the lock, it watches all their sessions.
 // If Limit is more than 1, the first Limit+1 waiters may watch the whole queue. The others
-// wait for the Limit+1 entries directly ahead, unless Limit exceeds 128.
+// wait for the Limit+1 entries directly ahead, unless Limit exceeds 8.
 //
 // # Unknown outcomes
 //

@@ -12,14 +12,15 @@ import (
 // The others need not. While the Limit+1 entries directly ahead of a waiter exist, it neither
 // holds the semaphore nor is the first waiter. So it waits only for these.
 
-// maxAwaitConds is the number of conditions that a node accepts in an Await. With a higher
+// maxAwaitedLimit is the highest Limit for which that pays. A node charges each awaited entry
+// to the quota of watches, and the waiter sends the list again with every Await. With a higher
 // Limit, all waiters watch the whole queue.
-const maxAwaitConds = 128
+const maxAwaitedLimit = 8
 
 // isFarBack reports whether a waiter behind these entries uses awaitFront. No holder is
 // then among the entries that it waits for.
 func (sp *Spec) isFarBack(ahead []Entry) bool {
-	return sp.Limit > 1 && sp.Limit <= maxAwaitConds && len(ahead) > 2*sp.Limit
+	return sp.Limit > 1 && sp.Limit <= maxAwaitedLimit && len(ahead) > 2*sp.Limit
 }
 
 // awaitFront waits until the entry may be near the front of the queue.
