@@ -55,6 +55,7 @@ func (c *Cluster) Check(h *doozerpb.Header) error {
 	restored, err := c.record(h)
 	if restored {
 		c.log.Warn("the store was restored from a backup", "epoch", h.GetEpoch())
+		c.restored.Notify()
 		c.onRestore()
 	}
 	return err
@@ -82,9 +83,6 @@ func (c *Cluster) record(h *doozerpb.Header) (restored bool, err error) {
 	}
 	restored = timeline.Compare(c.timeline) > 0
 	c.timeline = max(c.timeline, timeline)
-	if restored {
-		c.restored.Notify()
-	}
 	return restored, nil
 }
 

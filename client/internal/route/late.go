@@ -105,7 +105,7 @@ func (c *late) handOver(ctx context.Context) Result {
 // step applies the next remedy. The one after it is due when either channel is ready.
 func (c *late) step(now time.Time) (finished <-chan struct{}, again <-chan time.Time) {
 	main := c.r.Choose(false)
-	found, bypass := c.first.aided(now)
+	found, bypass := c.first.aided(now, c.call.Urgent)
 	next, demand := treat(c.state(now, main, found))
 	if demand {
 		c.r.DemandLeader(now)
@@ -176,11 +176,11 @@ type aid struct {
 }
 
 // aided returns the recent condition of l, and its bypass if the condition calls for one.
-func (l *Link) aided(now time.Time) (found condition, bypass *Link) {
+func (l *Link) aided(now time.Time, urgent bool) (found condition, bypass *Link) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a := &l.aid
-	if now.Sub(a.at) >= lateCheck {
+	if age := now.Sub(a.at); age >= trustFor || age >= lateCheck && (urgent || a.condition != keepsUp) {
 		return unprobed, nil
 	}
 	if a.condition != congested || a.bypass == nil || !a.bypass.Usable() {

@@ -71,19 +71,25 @@ func TestCopyEndsWithOriginal(t *testing.T) {
 
 // The node keeps up at the first probe, and hangs afterwards.
 func TestProbeIsRepeated(t *testing.T) {
-	withRig(t, func(r *rig) {
-		main, old := r.link(r.nodes[0]), r.link(r.nodes[1])
-		r.assign(main, nil)
-		hangs := time.Now().Add(lateAfter + ms)
-		r.nodes[1].delay.Store(delayFunc(func(_ int32, req *doozerpb.Request) time.Duration {
-			if req.GetNop() != nil || time.Now().After(hangs) {
-				return never
+	for urgent, validFor := range map[bool]time.Duration{false: trustFor, true: lateCheck} {
+		withRig(t, func(r *rig) {
+			main, old := r.link(r.nodes[0]), r.link(r.nodes[1])
+			r.assign(main, nil)
+			hangs := time.Now().Add(lateAfter + ms)
+			r.nodes[1].delay.Store(delayFunc(func(_ int32, req *doozerpb.Request) time.Duration {
+				if req.GetNop() != nil || time.Now().After(hangs) {
+					return never
+				}
+				return 0
+			}))
+			ctx := r.ctx
+			if urgent {
+				ctx = Urgent(ctx)
 			}
-			return 0
-		}))
-		res, took := r.call(r.ctx, old)
-		if want := lateAfter + lateCheck + probeTimeout; res.Link != main || took != want {
-			r.t.Errorf("node %s responded after %v, want main after %v", res.Link.Node.Addr, took, want)
-		}
-	})
+			res, took := r.call(ctx, old)
+			if want := lateAfter + validFor + probeTimeout; res.Link != main || took != want {
+				r.t.Errorf("node %s responded after %v, want main after %v", res.Link.Node.Addr, took, want)
+			}
+		})
+	}
 }

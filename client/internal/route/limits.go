@@ -40,10 +40,12 @@ const (
 	busyWithin = 2 * time.Second
 	// A call is late if its response is overdue by lateAfter, or by a quarter of the time
 	// until its deadline. A probe of its node may take half as long, and is valid for
-	// lateCheck. A request of more than maxCopy bytes is large.
+	// lateCheck. Calls that are not urgent trust a good result for trustFor, so that a
+	// slow sync causes few probes. A request of more than maxCopy bytes is large.
 	lateAfter    = 400 * time.Millisecond
 	probeTimeout = lateAfter / 2
 	lateCheck    = lateAfter / 4
+	trustFor     = time.Second
 	maxCopy      = 64 << 10
 	// commitGrace is the longest time for which a late call gets no copy although calls
 	// go to another node, not counting transfers. It allows for slow disks.
