@@ -153,4 +153,7 @@ func TestFollowerForwardsOnlyAWindow(t *testing.T) {
 	if len(m.before) != 2 {
 		t.Errorf("%d commands of 1 MiB are on their way, want 2", len(m.before))
 	}
+	if waiting := h.c.largeProposals(); len(waiting) != 3 {
+		t.Errorf("%d proposals wait, want 3", len(waiting))
+	}
 }

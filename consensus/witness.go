@@ -41,7 +41,8 @@ import (
 //
 // So witnesses may be lacking, and the leader also makes raft's round unless the request waives it.
 // The first proof to arrive counts. A reader waives the round once witnesses have confirmed a
-// read, and until it has to repeat a request.
+// read, and until it has to repeat a request. That costs time only if the way to the witnesses is
+// longer than the detour through the leader.
 //
 // The messages use fields that raft leaves empty:
 //

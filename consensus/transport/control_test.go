@@ -212,3 +212,14 @@ func TestOnlyTheNewestHashesWait(t *testing.T) {
 		t.Errorf("%d hashes wait, from index %d; want %d from 1", n, first, maxHashes)
 	}
 }
+
+func TestSessionEndsWithControlLane(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := nodes(t, 2, nil)[0].link(2).openSession()
+		s.control.cc.close()
+		synctest.Wait()
+		if s.ctx.Err() == nil {
+			t.Error("the session continues without its control lane")
+		}
+	})
+}
