@@ -43,13 +43,14 @@ func newRatio(figure string, ours, theirs []float64) ratio {
 	return ratio{math.Exp(mean), math.Exp(mean - margin), math.Exp(mean + margin)}
 }
 
-// format returns r as text, using number for each value. A mean below 1 is bold.
+// format returns r as text, using number for each value. A loss is bold, unless the
+// interval includes 1.
 func (r ratio) format(number func(float64) string) string {
 	if r.mean == 0 {
 		return "–"
 	}
 	text := number(r.mean)
-	if r.mean < 0.995 {
+	if max(r.mean, r.high) < 0.995 {
 		text = "**" + text + "**"
 	}
 	if r.high == 0 {

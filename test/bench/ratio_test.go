@@ -12,6 +12,7 @@ func TestRatio(t *testing.T) {
 		// The margin is a factor of 2^(4.303/√3).
 		{"noise", "ops/s", []float64{1, 2, 4}, []float64{1, 1, 1}, "2.00 (0.36–11.2)"},
 		{"lower is better", "peak MB", []float64{200}, []float64{100}, "**0.50**"},
+		{"a loss within the noise", "ops/s", []float64{1, 1, 1}, []float64{1, 2, 4}, "0.50 (0.09–2.80)"},
 		{"failed", "ops/s", []float64{1}, nil, "–"},
 		{"zero", "time ms", []float64{0}, []float64{1}, "–"},
 	}
