@@ -264,7 +264,7 @@ bench-check:
 # The JavaScript tools have their own package.json, so that users never install them.
 js-bin   = .ci/js/node_modules/.bin
 prettier = $(js-bin)/prettier --log-level warn --ignore-path .gitignore \
-	'**/*.{js,cjs,ts,cts,css}' '{.,.ci/js}/package.json' clients/js/tsconfig.json '!**/testdata/**' '!clients/js/doozer.{js,cjs}'
+	'**/*.{js,cjs,ts,cts,css}' '{.,.ci/js}/package.json' '{clients/js,server/page}/tsconfig.json' '!**/testdata/**' '!clients/js/doozer.{js,cjs}'
 .PHONY: js js-lint js-tools
 js: js-tools
 	@$(prettier) --write
@@ -274,6 +274,7 @@ js-lint: js-tools
 	@$(prettier) --check
 	$(js-bin)/eslint --config .ci/js/eslint.config.js --max-warnings 0 .
 	$(js-bin)/tsc --project clients/js
+	$(js-bin)/tsc --project server/page
 	node clients/js/bundle.js --check
 
 js-tools: .ci/js/node_modules/.package-lock.json

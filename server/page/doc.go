@@ -38,4 +38,6 @@
 // The tests run nodes and control the page in headless Chromium, using the DevTools
 // protocol over a pipe (chromium_test.go). If DOOZER_SCREENSHOTS is set to a
 // directory, they write screenshots there: dark, light and in phone width.
+//
+// make lint checks the types of the modules that have the line @ts-check. Add it to new ones.
 package page

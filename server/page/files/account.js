@@ -1,5 +1,7 @@
 // The account is the identity with which the page reads and writes. A cluster without keys has none.
 
+// @ts-check
+
 import * as api from './api.js'
 import { avatar } from './cards.js'
 import { ask, askToken } from './dialogs.js'

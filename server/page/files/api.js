@@ -239,8 +239,13 @@ export function txn(steps, message, conditions = steps) {
   return json('v1/txn', { method: 'POST', body: JSON.stringify(body), headers: { 'Content-Type': 'application/json' } })
 }
 
-// list yields pages of a directory, or of the files that match a glob. All pages
-// have the same rev. With partial, a page has gaps for the files that are unknown at that rev.
+/**
+ * list yields pages of a directory, or of the files that match a glob. All pages have the same
+ * rev. With partial, a page has gaps for the files that are unknown at that rev.
+ * @param {{ dir?: string, glob?: string, at?: number, values?: boolean, partial?: boolean,
+ *   after?: string, limit?: number }} query
+ * @returns {AsyncGenerator<{ rev: number, last: boolean, files: Entry[], gaps: object[] }>}
+ */
 export async function* list({ dir, glob, at, values, partial, after = '', limit = values ? 1000 : pageSize }) {
   for (let more = true; more;) {
     const page = await json('v1/list', { query: { dir, glob, values, partial, after, limit, ...moment(at) } })

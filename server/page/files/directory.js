@@ -1,5 +1,7 @@
 // The export and the deletion of a whole directory. Each works on the files of a single rev.
 
+// @ts-check
+
 import * as api from './api.js'
 import { base64, utf8Of } from './bytes.js'
 import { ask, field } from './dialogs.js'

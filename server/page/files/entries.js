@@ -1,6 +1,8 @@
 // The entries of a directory as a table, with the beginning of each value. It holds one page of
 // entries and reads no large values, so all directories cost about the same.
 
+// @ts-check
+
 import * as api from './api.js'
 import { textOf } from './bytes.js'
 import { h, icon, name, paced, patch } from './dom.js'
@@ -22,7 +24,12 @@ export class Entries {
    * @param {number} at the rev, or 0 for the present
    */
   constructor(dir, at) {
-    Object.assign(this, { dir, at, files: null, more: false, error: null })
+    this.dir = dir
+    this.at = at
+    /** @type {api.Entry[] | null} */
+    this.files = null
+    this.more = false
+    this.error = null
     this.element = h('div.entries')
     this.starts = [''] // the path after which each page begins, up to the selected page
     this.first = 0 // index of the first of files in the directory

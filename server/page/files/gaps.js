@@ -1,5 +1,7 @@
-// Gaps are the files that don't go back as far as the user has asked. A gap is {path, dir, rev,
-// time}. With dir, it stands for the deleted files below path, whose names are no longer known.
+// Gaps are the files that don't go back as far as the user has asked. A gap with dir stands for
+// the deleted files below its path, whose names are no longer known.
+
+// @ts-check
 
 import { h } from './dom.js'
 import { clock, number } from './format.js'
@@ -7,9 +9,15 @@ import { pathName } from './paths.js'
 
 const named = 3 // gaps in a note
 
+/** @typedef {{ path: string, dir?: boolean, rev: number, time: string }} Gap */
+
+/** @param {Gap} gap */
 const subject = (gap) => [gap.dir && 'deleted files in ', h('span.path', null, pathName(gap.path, gap.dir))]
 
-// gapText names the gaps with the shortest reach, and counts the others.
+/**
+ * gapText names the gaps with the shortest reach, and counts the others.
+ * @param {Gap[] & { more?: boolean }} gaps
+ */
 export function gapText(gaps) {
   const first = gaps.toSorted((a, b) => b.rev - a.rev).slice(0, named)
   const verb = first[0].dir ? ' go back only to ' : ' goes back only to '
@@ -22,9 +30,13 @@ export function gapText(gaps) {
   ]
 }
 
+/** @param {Gap[]} [gaps] */
 export const gapNote = (gaps) => gaps?.length > 0 && h('p.note.gaps', null, gapText(gaps))
 
-// skippedView shows a gap that a restore leaves out.
+/**
+ * skippedView shows a gap that a restore leaves out.
+ * @param {Gap} gap
+ */
 export const skippedView = (gap) =>
   h(
     'div.step',

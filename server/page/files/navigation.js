@@ -1,6 +1,8 @@
 // The top bar offers a view of programs only once the store has something for it. The view then
 // stays until the page is reloaded, so that short locks don't make the bar flicker.
 
+// @ts-check
+
 import * as api from './api.js'
 import { feed, on } from './feed.js'
 import { matcher } from './glob.js'
