@@ -370,8 +370,7 @@ func TestRestoreRaisesQuietDirectory(t *testing.T) {
 	}
 }
 
-// The revs of a restored store begin above those of its backup, even those that only a quiet
-// section still has.
+// All revs of a restored store are above the backup's last one, even in a quiet section.
 func TestRestoreRaisesTheLowestRev(t *testing.T) {
 	const rev = 1 << 50 // far beyond the clock, as after a restore with a wrong one
 	m := meta{level: 3, lowest: rev / 2, oldest: rev - 1, rev: rev, time: epochZero}

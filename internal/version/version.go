@@ -1,4 +1,4 @@
-// Package version has the version of doozer. docs/versions.md says what it promises.
+// Package version has the version of doozer. docs/versions.md describes its promise.
 package version
 
 import (

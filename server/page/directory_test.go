@@ -39,7 +39,7 @@ func (w *world) setShop() int64 {
 	return w.txn("", ops...)
 }
 
-// reopen loads the page anew, with the given address after the #.
+// reopen loads the page again, with the given address after the #.
 func (w *world) reopen(place string) {
 	w.t.Helper()
 	w.open("about:blank")

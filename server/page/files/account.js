@@ -1,4 +1,4 @@
-// The account is the identity with which the page reads and writes. A cluster without keys has none.
+// The page reads and writes under one identity, its account. A cluster without keys has none.
 
 // @ts-check
 
