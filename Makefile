@@ -249,6 +249,7 @@ unix-only = /client/(archive|failover/(agents?|replica|internal/.*|.*test))$$
 
 # Nothing here runs on other systems, so check that the code and the tests compile there.
 .PHONY: cross-check
+cross-check: export CGO_ENABLED = 0
 cross-check:
 	GOOS=darwin GOARCH=arm64 $(GO) vet ./...
 	GOOS=windows $(GO) build $$($(GO) list ./client/... | grep -Ev '$(unix-only)')
