@@ -9,15 +9,21 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
+// startAlone starts the router with a link to the first node. The others never respond.
+func (r *rig) startAlone() *Link {
+	l := r.link(r.nodes[0])
+	r.assign(l, nil)
+	for _, n := range r.nodes[1:] {
+		n.delay.Store(always(never))
+	}
+	r.Start()
+	return l
+}
+
 // A refusal makes the client look for another node once.
 func TestRefusalIsForgotten(t *testing.T) {
 	withRig(t, func(r *rig) {
-		l := r.link(r.nodes[0])
-		r.assign(l, nil)
-		for _, n := range r.nodes[1:] {
-			n.delay.Store(always(never))
-		}
-		r.Start()
+		l := r.startAlone()
 		r.LacksMajority(l)
 		time.Sleep(time.Minute)
 		if dials := r.nodes[1].opened.Load(); dials != 1 || r.Choose(false) != l {
@@ -28,12 +34,7 @@ func TestRefusalIsForgotten(t *testing.T) {
 
 func TestUnwantedSearchIsCanceled(t *testing.T) {
 	withRig(t, func(r *rig) {
-		l := r.link(r.nodes[0])
-		r.assign(l, nil)
-		for _, n := range r.nodes[1:] {
-			n.delay.Store(always(never))
-		}
-		r.Start()
+		l := r.startAlone()
 		r.update(l, func(s *Status) { s.Age = staleAge })
 		time.Sleep(dialStagger + slowStagger)
 		r.wantOpen([4]int32{1, 1, 1, 1})
