@@ -30,6 +30,9 @@ type Cache struct {
 	Resolver interface {
 		LookupHost(ctx context.Context, host string) ([]string, error)
 	}
+	// Spares are addresses that may be dialed later. Dial looks up their hosts too, until each
+	// has a result. Otherwise they would be of no use once the name servers are down.
+	Spares []string
 
 	mu      sync.Mutex
 	known   map[string][]string // guarded by mu
@@ -50,12 +53,32 @@ type lookup struct {
 
 // Host returns the IP addresses of a host. The caller must not change them.
 func (c *Cache) Host(ctx context.Context, host string) ([]string, error) {
-	return c.Lookup(ctx, host, func(ctx context.Context) ([]string, error) {
+	return c.Lookup(ctx, host, c.askFor(host))
+}
+
+// askFor returns the function that asks the name servers for a host.
+func (c *Cache) askFor(host string) func(context.Context) ([]string, error) {
+	return func(ctx context.Context) ([]string, error) {
 		if c.Resolver == nil {
 			return net.DefaultResolver.LookupHost(ctx, host)
 		}
 		return c.Resolver.LookupHost(ctx, host)
-	})
+	}
+}
+
+// lookUpSpares starts the lookups of the Spares without a result, other than the host except.
+func (c *Cache) lookUpSpares(except string) {
+	for _, addr := range c.Spares {
+		if host, _, ok := splitName(addr); ok && host != except && !c.knows(host) {
+			c.begin(host, c.askFor(host))
+		}
+	}
+}
+
+func (c *Cache) knows(name string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.known[name] != nil
 }
 
 // Lookup returns what ask finds for a name. Concurrent callers share one call of ask. If it

@@ -25,6 +25,7 @@ func (c *Cache) Dial(ctx context.Context, d Dialer, addr string) (net.Conn, erro
 	if !ok {
 		return d.DialContext(ctx, "tcp", addr)
 	}
+	c.lookUpSpares(host)
 	ips, err := c.Host(ctx, host)
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}

@@ -192,3 +192,24 @@ func TestDial(t *testing.T) {
 		})
 	}
 }
+
+func TestSparesAreLookedUpOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &server{ips: []string{"works"}}
+		c := Cache{Resolver: s, Spares: []string{"a:1", "b:1", "192.0.2.1:1"}}
+		defer c.Close()
+		for range 2 {
+			if _, err := c.Dial(t.Context(), new(byName), "a:1"); err != nil {
+				t.Fatal(err)
+			}
+			synctest.Wait()
+		}
+		if n := s.asked.Load(); n != 3 {
+			t.Errorf("%d lookups, want two of a and one of b", n)
+		}
+		*s = server{err: &net.DNSError{Err: "server misbehaving"}}
+		if _, err := c.Dial(t.Context(), new(byName), "b:1"); err != nil {
+			t.Errorf("without a name server: %v", err)
+		}
+	})
+}

@@ -71,7 +71,7 @@ type Nodes struct {
 
 // newNodes returns a table with the target's addresses.
 func newNodes(target Target, creds credentials.TransportCredentials, dial []grpc.DialOption) *Nodes {
-	t := &Nodes{creds: creds, dial: dial, namedOnly: target.Stay == keys.StayNamed}
+	t := &Nodes{creds: creds, dial: dial, names: names.Cache{Spares: target.Addrs}, namedOnly: target.Stay == keys.StayNamed}
 	for _, a := range target.Addrs {
 		t.all = append(t.all, &Node{Addr: a, inTarget: true})
 	}
