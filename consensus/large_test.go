@@ -157,3 +157,15 @@ func TestFollowerForwardsOnlyAWindow(t *testing.T) {
 		t.Errorf("%d proposals wait, want 3", len(waiting))
 	}
 }
+
+func TestLeaderPublishesAgeOfUncommittedEntry(t *testing.T) {
+	h := newHandCore(t).become("leader")
+	h.proposeLarge(1)
+	h.tick(2)
+	n := &Node{core: h.c, cfg: *h.c.cfg}
+	n.progress.Store(&progress{})
+	n.publishProgress()
+	if got, want := n.progress.Load().uncommitted, 2*h.c.cfg.Tick; got != want {
+		t.Errorf("the entry has been uncommitted for %v, want %v", got, want)
+	}
+}
