@@ -219,11 +219,12 @@ func responseError(e *doozerpb.Error, k *call, l *route.Link) error {
 
 // noMajorityError returns ErrNoQuorum with the details that l's node reported.
 func noMajorityError(l *route.Link) error {
-	age := l.Status().Age
+	status := l.Status()
+	age := status.Age
 	if age > time.Second {
 		age = age.Round(100 * time.Millisecond)
 	}
-	return fmt.Errorf("%w: node %d (%s) was last in touch with a majority %v ago", ErrNoQuorum, l.Status().ID, l.Node.Addr, age)
+	return fmt.Errorf("%w: node %d (%s) was last in touch with a majority %v ago", ErrNoQuorum, status.ID, l.Node.Addr, age)
 }
 
 // noReplyError returns the error of an attempt that got no response from l's node

@@ -109,7 +109,7 @@ export function askToken() {
     action: 'Continue',
     submit: async (data) => {
       const token = data.get('token').trim()
-      // If the rule names no directory, the refusal to read the root says what the token may do.
+      // If the rule names no directory, try the root. Its refusal lists the rights of the token.
       const dir = data.get('root').trim() || (api.bestRoot(await api.whoami(token), place.path) ?? '/')
       await api.setToken(token, dir)
       location.reload()

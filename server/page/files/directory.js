@@ -39,7 +39,7 @@ async function listAll(dir, at) {
 /**
  * exportDir downloads the files below dir in the format of "doozer dump".
  * @param {string} dir
- * @param {number} at the rev, or 0 for the present
+ * @param {number} at a past rev, or 0 for the current one
  */
 export async function exportDir(dir, at) {
   toast(['Exporting ', pathName(dir, true), ' …'])

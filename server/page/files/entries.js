@@ -21,7 +21,7 @@ const fewReads = 8 // values; for more, one list is faster than a request for ea
 export class Entries {
   /**
    * @param {string} dir
-   * @param {number} at the rev, or 0 for the present
+   * @param {number} at a past rev, or 0 for the current one
    */
   constructor(dir, at) {
     this.dir = dir

@@ -274,3 +274,6 @@ func (p *Progress) line(s string) {
 	fmt.Fprint(p.env.Stderr, "\r"+s+strings.Repeat(" ", max(0, p.width-len(s))))
 	p.width = len(s)
 }
+
+// ShellQuote returns s in quotes, as one word for a shell.
+func ShellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

@@ -84,12 +84,9 @@ func globHint(path string, err error) error {
 	if !isGlob || !errors.Is(err, client.ErrBadPath) {
 		return err
 	}
-	loop := fmt.Sprintf(`doozer find %s | while IFS= read -r f; do doozer del "$f"; done`, quote(path))
+	loop := fmt.Sprintf(`doozer find %s | while IFS= read -r f; do doozer del "$f"; done`, cli.ShellQuote(path))
 	return cli.Exit(cli.StatusError, fmt.Errorf("%s; use del -r for a whole directory, or run: %s", cli.Reason(err), loop))
 }
-
-// quote returns s as one word for a shell.
-func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
 // delTree deletes a directory or, like rm -r, a file.
 func (c *command) delTree(ctx context.Context, db *client.Client, path, message string) error {
@@ -121,7 +118,7 @@ func deletedText(dir string, done tree.Done, urgent bool) string {
 	if done.Files == 1 {
 		files = "1 file"
 	}
-	undo := fmt.Sprintf("doozer revert %s --to %d", quote(dir+"/**"), done.First-1)
+	undo := fmt.Sprintf("doozer revert %s --to %d", cli.ShellQuote(dir+"/**"), done.First-1)
 	if urgent {
 		return fmt.Sprintf("deleted %s, which the history may keep for only a minute; to undo this, run at once: %s", files, undo)
 	}

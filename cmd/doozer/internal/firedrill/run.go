@@ -129,7 +129,7 @@ func quoteArg(s string) string {
 	if s != "" && strings.IndexFunc(s, func(r rune) bool { return !safe(r) }) < 0 {
 		return s
 	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
+	return cli.ShellQuote(s)
 }
 
 func machine() string {

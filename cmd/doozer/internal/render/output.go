@@ -14,7 +14,7 @@ import (
 // outputFunc is the name of output in templates.
 const outputFunc = "output"
 
-// defaultHint says how to use a member that may be missing. It needs index, because $c.port fails
+// defaultHint is the advice for a member that may be missing. It uses index, because $c.port fails
 // before 'or' or 'if' gets its value.
 const defaultHint = `give a default like {{or (index $c "port") 80}}, or test it like {{if index $c "port"}}`
 
