@@ -105,6 +105,15 @@ func (c *Env) Target() string {
 	return c.URI
 }
 
+// Invocation returns the beginning of a command line for the same store. Advice that changes
+// files must use it, because without -a the command would go to the default store.
+func (c *Env) Invocation() string {
+	if c.verb.Flags().Changed("uri") {
+		return "doozer -a " + ShellQuote(c.URI)
+	}
+	return "doozer"
+}
+
 // Getenv returns the last value of name in the environment, or "" if it is not set.
 func (c *Env) Getenv(name string) (value string) {
 	for _, kv := range c.Environ {

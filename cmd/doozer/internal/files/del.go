@@ -59,14 +59,14 @@ files.`,
 			}
 			return c.withTree(ctx, func(ctx context.Context, db *client.Client) error {
 				if recursive {
-					return globHint(args[0], c.delTree(ctx, db, cli.DirPath(args[0]), write.message))
+					return c.globHint(args[0], c.delTree(ctx, db, cli.DirPath(args[0]), write.message))
 				}
 				rev, err := db.Del(ctx, args[0], opts...)
 				if errors.Is(err, client.ErrIsDir) {
 					return cli.Exit(cli.StatusError, fmt.Errorf("%s; delete it with del -r", cli.Reason(err)))
 				}
 				if err != nil {
-					return globHint(args[0], err)
+					return c.globHint(args[0], err)
 				}
 				c.warnAhead(args[0], write.rev, rev)
 				return c.PrintRev(rev)
@@ -79,12 +79,12 @@ files.`,
 }
 
 // globHint adds advice to the error for a glob in the place of a path.
-func globHint(path string, err error) error {
+func (c *command) globHint(path string, err error) error {
 	isGlob := strings.HasPrefix(path, "/") && strings.ContainsAny(path, "*?")
 	if !isGlob || !errors.Is(err, client.ErrBadPath) {
 		return err
 	}
-	loop := fmt.Sprintf(`doozer find %s | while IFS= read -r f; do doozer del "$f"; done`, cli.ShellQuote(path))
+	loop := fmt.Sprintf(`%[1]s find %[2]s | while IFS= read -r f; do %[1]s del "$f"; done`, c.Invocation(), cli.ShellQuote(path))
 	return cli.Exit(cli.StatusError, fmt.Errorf("%s; use del -r for a whole directory, or run: %s", cli.Reason(err), loop))
 }
 
@@ -100,7 +100,7 @@ func (c *command) delTree(ctx context.Context, db *client.Client, path, message 
 	if info.IsDir {
 		done, err := tree.Remove(ctx, db, path, message)
 		if err == nil && done.Files > 0 {
-			c.Warn(deletedText(path, done, mayBeDropped(ctx, db, done.History)))
+			c.Warn(c.deletedText(path, done, mayBeDropped(ctx, db, done.History)))
 		}
 		return c.printDone(done, err)
 	}
@@ -113,12 +113,12 @@ func (c *command) delTree(ctx context.Context, db *client.Client, path, message 
 
 // deletedText returns a message with the number of deleted files and the command that restores them.
 // urgent means that the history may soon drop them.
-func deletedText(dir string, done tree.Done, urgent bool) string {
+func (c *command) deletedText(dir string, done tree.Done, urgent bool) string {
 	files := fmt.Sprintf("%d files", done.Files)
 	if done.Files == 1 {
 		files = "1 file"
 	}
-	undo := fmt.Sprintf("doozer revert %s --to %d", cli.ShellQuote(dir+"/**"), done.First-1)
+	undo := fmt.Sprintf("%s revert %s --to %d", c.Invocation(), cli.ShellQuote(dir+"/**"), done.First-1)
 	if urgent {
 		return fmt.Sprintf("deleted %s, which the history may keep for only a minute; to undo this, run at once: %s", files, undo)
 	}
