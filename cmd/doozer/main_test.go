@@ -187,6 +187,7 @@ func minority(t *testing.T, n *clitest.Node, third *doozertest.Node) {
 			{Line: "get /a", Stderr: `doozer: get /a: ` + who + reads + `\n`},
 			{Line: "nop", Stderr: `doozer: nop: ` + who + reads + `\n`},
 			{Line: "log /a", Stderr: `doozer: log /a: ` + who + reads + `\n`},
+			{Line: "log /none", Stderr: `doozer: log /none: ` + who + reads + `\n`},
 			{Line: "backup " + filepath.Join(t.TempDir(), "b"), Stderr: `doozer: backup: ` + who + reads + `\n`},
 		} {
 			s.Status = cli.StatusError
@@ -198,6 +199,11 @@ func minority(t *testing.T, n *clitest.Node, third *doozertest.Node) {
 			}
 		}
 	}
+	clitest.Step{
+		Line:   "revert /none --to 1 --timeout 2s",
+		Status: cli.StatusError,
+		Stderr: `doozer: revert /none: ` + who + `nothing was changed; see 'doozer status'\n`,
+	}.On(t, n)
 	last := 2.0
 	for _, line := range []string{"get --local /a", "stat --local /a", "ls --local", "find --local /a", "log --local /a", "rev --local"} {
 		age := localAge(t, n, third, line)

@@ -93,8 +93,11 @@ copies the files from there, in the last state of the backup or as of --to.`,
 					defer from.Close()
 				}
 				glob := args[0]
-				if glob == "/" || !strings.HasSuffix(glob, "/") { // "/app/$NAME" must fail if NAME is empty
-					glob = cli.PastGlobOf(ctx, from, glob, false)
+				if !strings.HasSuffix(glob, "/") { // "/app/$NAME" must fail if NAME is empty
+					var err error
+					if glob, err = cli.PastGlobOf(ctx, from, glob, false); err != nil {
+						return err
+					}
 				}
 				err := c.revert(ctx, db, from, glob, &flags)
 				if err != nil && !flags.to.Partial {

@@ -12,15 +12,20 @@ import (
 // and is no file. Otherwise it returns arg. It ignores errors of the store: the verb's own calls
 // report them.
 func GlobOf(ctx context.Context, db *client.Client, arg string) string {
-	glob, _ := globOf(ctx, db, arg)
+	glob, _ := globOf(ctx, db, arg, client.Local())
 	return glob
 }
 
-// PastGlobOf is like GlobOf, but also recognizes a deleted directory, unless the history also has
-// a file of that name.
-func PastGlobOf(ctx context.Context, db *client.Client, arg string, local bool) string {
+// PastGlobOf is like GlobOf for a verb that reads the history. It also recognizes a deleted
+// directory. If the history has a file of that name, arg means that file, so that the verb
+// can't overlook its changes.
+//
+// If the store is unavailable, PastGlobOf returns that error beside the glob.
+func PastGlobOf(ctx context.Context, db *client.Client, arg string, local bool) (string, error) {
+	var reads []client.ReadOption
 	logs := []client.LogOption{client.NoValues(), client.Thinned(func(int64) {})}
 	if local {
+		reads = append(reads, client.Local())
 		logs = append(logs, client.Local())
 	}
 	hasChanges := func(glob string) bool {
@@ -29,26 +34,33 @@ func PastGlobOf(ctx context.Context, db *client.Client, arg string, local bool) 
 		}
 		return false
 	}
-	glob, missing := globOf(ctx, db, arg)
-	if missing && hasChanges(arg+"/**") && !hasChanges(arg) {
-		return arg + "/**"
+	glob, err := globOf(ctx, db, arg, reads...)
+	if client.Unavailable(err) { // Log would wait without a time limit
+		return glob, err
 	}
-	return glob
+	below := arg + "/**"
+	if errors.Is(err, client.ErrNotExist) && hasChanges(below) {
+		glob = below
+	}
+	if glob == below && hasChanges(arg) {
+		return arg, nil
+	}
+	return glob, nil
 }
 
-// globOf is GlobOf. It also reports whether arg is a path at which nothing exists.
-func globOf(ctx context.Context, db *client.Client, arg string) (glob string, missing bool) {
+// globOf is GlobOf. It also returns the error of looking up arg.
+func globOf(ctx context.Context, db *client.Client, arg string, opts ...client.ReadOption) (string, error) {
 	if strings.ContainsAny(arg, "*?") {
-		return arg, false
+		return arg, nil
 	}
-	info, err := db.Stat(ctx, DirPath(arg), client.Local()) // without a majority, the verb must get the error
+	info, err := db.Stat(ctx, DirPath(arg), opts...)
 	switch {
-	case err == nil && !info.IsDir:
-		return arg, false
+	case err == nil && !info.IsDir, errors.Is(err, client.ErrBadPath):
+		return arg, err
 	case strings.HasSuffix(arg, "/"):
-		return arg + "**", false
+		return arg + "**", err
 	case err == nil:
-		return arg + "/**", false
+		return arg + "/**", nil
 	}
-	return arg, errors.Is(err, client.ErrNotExist)
+	return arg, err
 }

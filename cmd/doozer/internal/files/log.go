@@ -98,7 +98,11 @@ GLOB has no wildcard in its first name.
 				return flags.orderError()
 			}
 			return c.WithClient(ctx, func(ctx context.Context, db *client.Client) error {
-				return c.log(ctx, db, cli.PastGlobOf(ctx, db, args[0], flags.read.Local), &flags)
+				glob, err := cli.PastGlobOf(ctx, db, args[0], flags.read.Local)
+				if err != nil {
+					return err
+				}
+				return c.log(ctx, db, glob, &flags)
 			})
 		},
 	})

@@ -184,7 +184,11 @@ line.
 // find prints files as their pages arrive. After an error the output is incomplete,
 // and the exit status reports it.
 func (c *command) find(ctx context.Context, db *client.Client, glob string, flags *findFlags) error {
-	if err := flags.Resolve(ctx, db, glob); err != nil {
+	resolve := flags.Resolve
+	if !strings.ContainsAny(glob, "*?") {
+		resolve = flags.ResolvePath // so that CheckGlob sees a directory of that time
+	}
+	if err := resolve(ctx, db, glob); err != nil {
 		return err
 	}
 	var from cli.LocalRead

@@ -145,7 +145,12 @@ func watchArgs(flags *watchFlags) cobra.PositionalArgs {
 
 // startWatch finds the glob of arg and the first rev, and then calls watch.
 func (c *command) startWatch(ctx context.Context, db *client.Client, arg string, flags *watchFlags, each func(context.Context, client.Event) error) error {
-	glob := cli.GlobOf(ctx, db, arg)
+	var glob string
+	if flags.from.Given() {
+		glob, _ = cli.PastGlobOf(ctx, db, arg, true) // the watch waits for an unavailable store
+	} else {
+		glob = cli.GlobOf(ctx, db, arg)
+	}
 	if err := cli.CheckGlob(ctx, db, glob, client.Local()); err != nil { // a directory that the caller may not read
 		return err
 	}
