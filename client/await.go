@@ -22,6 +22,14 @@ type Await struct {
 	// For is the maximum duration of the wait. If it is zero, Await returns the
 	// current state at once.
 	For time.Duration
+	// AtMost is the number of such files that may remain. If it is positive, nodes
+	// before version 0.1.0 fail with ErrBadRequest.
+	AtMost int
+}
+
+// endsWith reports whether res ends the wait before its time is up.
+func (a *Await) endsWith(res Awaited) bool {
+	return res.Newest == nil || a.AtMost > 0 && res.Older <= a.AtMost || a.Known != "" && res.Newest.Path != a.Known
 }
 
 // Awaited is the result of an Await.
@@ -39,14 +47,14 @@ type Awaited struct {
 	Older int
 }
 
-// Await waits until no file that matches a.Glob has a rev lower than a.Before. It
-// also returns after a.For, or when a.Known is set and is no longer the newest file
-// with such a rev. The result is the state at that time. For example, the waiters
-// of a lock use Await to wait for the entries before their own.
+// Await waits until no file that matches a.Glob has a rev lower than a.Before, or only
+// a.AtMost files do. It also returns after a.For, or when a.Known is set and is no longer
+// the newest file with such a rev. The result is the state at that time. For example,
+// the waiters of a lock use Await to wait for the entries before their own.
 //
 // The call costs one request and one response, however long it takes. The node
 // evaluates the request again only when a file named in a condition or the newest
-// file with a rev lower than a.Before changes.
+// file with a rev lower than a.Before changes, or when only a.AtMost may remain.
 //
 // Await may return early, as if a.For had passed: after one minute, or if 2048
 // other Awaits of the client are pending.
@@ -68,7 +76,7 @@ func (c *Client) Await(ctx context.Context, a Await) (Awaited, error) {
 	case waits:
 		// The node may keep the request until wait has passed.
 		time.AfterFunc(wait, c.release)
-	case err == nil && res.Newest != nil && (a.Known == "" || res.Newest.Path == a.Known):
+	case err == nil && !a.endsWith(res):
 		_ = c.sleep(ctx, min(a.For, awaitPause), nil)
 	}
 	return res, err
@@ -84,6 +92,10 @@ func (c *Client) await(ctx context.Context, a *Await, wait time.Duration) (Await
 	defer c.calls.put(k)
 	k.SetDeadline(ctx, time.Now(), c.cfg.timeout+wait)
 	req := &doozerpb.AwaitRequest{Glob: a.Glob, Before: a.Before, Known: a.Known, WaitMs: uint32(wait.Milliseconds()), Conditions: conds}
+	if a.AtMost > 0 {
+		req.Before = 0
+		req.Few = &doozerpb.AwaitRequest_Few{Before: a.Before, AtMost: uint64(a.AtMost)}
+	}
 	var res doozerpb.AwaitResponse
 	if err := c.run(ctx, k, req, &res); err != nil {
 		return Awaited{}, err

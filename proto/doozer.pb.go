@@ -2515,7 +2515,7 @@ func (x *DirLimit) GetCountsDirs() bool {
 type AwaitRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Glob  string                 `protobuf:"bytes,1,opt,name=glob,proto3" json:"glob,omitempty"`
-	// Must be above 0.
+	// Must be above 0, unless few is set.
 	Before int64 `protobuf:"varint,2,opt,name=before,proto3" json:"before,omitempty"`
 	// Up to 128 conditions that must hold during the whole wait. If one fails, the
 	// response is the same error as from a Txn.
@@ -2525,7 +2525,10 @@ type AwaitRequest struct {
 	Known string `protobuf:"bytes,4,opt,name=known,proto3" json:"known,omitempty"`
 	// Maximum wait in milliseconds. The response then contains the current state. 0
 	// means no wait.
-	WaitMs        uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	WaitMs uint32 `protobuf:"varint,5,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
+	// If set, the node responds as soon as few older files remain. It replaces
+	// before, so that a node which doesn't know it answers BAD_REQUEST.
+	Few           *AwaitRequest_Few `protobuf:"bytes,6,opt,name=few,proto3" json:"few,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2595,6 +2598,13 @@ func (x *AwaitRequest) GetWaitMs() uint32 {
 	return 0
 }
 
+func (x *AwaitRequest) GetFew() *AwaitRequest_Few {
+	if x != nil {
+		return x.Few
+	}
+	return nil
+}
+
 type AwaitResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Header *Header                `protobuf:"bytes,1,opt,name=header,proto3" json:"header,omitempty"`
@@ -2606,7 +2616,8 @@ type AwaitResponse struct {
 	// The request could not be answered at the first check.
 	Waited bool `protobuf:"varint,4,opt,name=waited,proto3" json:"waited,omitempty"`
 	// Number of older files at the last full count, which is an upper bound for the
-	// number at rev. The node counts again when newest has changed.
+	// number at rev. The node counts again when newest has changed, and when few
+	// may remain.
 	Older         uint64 `protobuf:"varint,5,opt,name=older,proto3" json:"older,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4427,6 +4438,60 @@ func (x *WatchesResponse_Told) GetProgressMs() uint32 {
 	return 0
 }
 
+type AwaitRequest_Few struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Must be above 0.
+	Before int64 `protobuf:"varint,1,opt,name=before,proto3" json:"before,omitempty"`
+	// Number of older files that may remain.
+	AtMost        uint64 `protobuf:"varint,2,opt,name=at_most,json=atMost,proto3" json:"at_most,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AwaitRequest_Few) Reset() {
+	*x = AwaitRequest_Few{}
+	mi := &file_doozer_v1_doozer_proto_msgTypes[48]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AwaitRequest_Few) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AwaitRequest_Few) ProtoMessage() {}
+
+func (x *AwaitRequest_Few) ProtoReflect() protoreflect.Message {
+	mi := &file_doozer_v1_doozer_proto_msgTypes[48]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AwaitRequest_Few.ProtoReflect.Descriptor instead.
+func (*AwaitRequest_Few) Descriptor() ([]byte, []int) {
+	return file_doozer_v1_doozer_proto_rawDescGZIP(), []int{28, 0}
+}
+
+func (x *AwaitRequest_Few) GetBefore() int64 {
+	if x != nil {
+		return x.Before
+	}
+	return 0
+}
+
+func (x *AwaitRequest_Few) GetAtMost() uint64 {
+	if x != nil {
+		return x.AtMost
+	}
+	return 0
+}
+
 var File_doozer_v1_doozer_proto protoreflect.FileDescriptor
 
 const file_doozer_v1_doozer_proto_rawDesc = "" +
@@ -4623,7 +4688,7 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"\x04used\x18\x02 \x01(\x03R\x04used\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\x03R\x05limit\x12\x1f\n" +
 	"\vcounts_dirs\x18\x04 \x01(\bR\n" +
-	"countsDirs\"\x9f\x01\n" +
+	"countsDirs\"\x86\x02\n" +
 	"\fAwaitRequest\x12\x12\n" +
 	"\x04glob\x18\x01 \x01(\tR\x04glob\x12\x16\n" +
 	"\x06before\x18\x02 \x01(\x03R\x06before\x124\n" +
@@ -4631,7 +4696,11 @@ const file_doozer_v1_doozer_proto_rawDesc = "" +
 	"conditions\x18\x03 \x03(\v2\x14.doozer.v1.ConditionR\n" +
 	"conditions\x12\x14\n" +
 	"\x05known\x18\x04 \x01(\tR\x05known\x12\x17\n" +
-	"\await_ms\x18\x05 \x01(\rR\x06waitMs\"\xa3\x01\n" +
+	"\await_ms\x18\x05 \x01(\rR\x06waitMs\x12-\n" +
+	"\x03few\x18\x06 \x01(\v2\x1b.doozer.v1.AwaitRequest.FewR\x03few\x1a6\n" +
+	"\x03Few\x12\x16\n" +
+	"\x06before\x18\x01 \x01(\x03R\x06before\x12\x17\n" +
+	"\aat_most\x18\x02 \x01(\x04R\x06atMost\"\xa3\x01\n" +
 	"\rAwaitResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12\x10\n" +
 	"\x03rev\x18\x02 \x01(\x03R\x03rev\x12'\n" +
@@ -4833,7 +4902,7 @@ func file_doozer_v1_doozer_proto_rawDescGZIP() []byte {
 }
 
 var file_doozer_v1_doozer_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
-var file_doozer_v1_doozer_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_doozer_v1_doozer_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_doozer_v1_doozer_proto_goTypes = []any{
 	(Code)(0),                    // 0: doozer.v1.Code
 	(If_Kind)(0),                 // 1: doozer.v1.If.Kind
@@ -4888,6 +4957,7 @@ var file_doozer_v1_doozer_proto_goTypes = []any{
 	(*DoResponse)(nil),           // 50: doozer.v1.DoResponse
 	(*WatchesRequest_Open)(nil),  // 51: doozer.v1.WatchesRequest.Open
 	(*WatchesResponse_Told)(nil), // 52: doozer.v1.WatchesResponse.Told
+	(*AwaitRequest_Few)(nil),     // 53: doozer.v1.AwaitRequest.Few
 }
 var file_doozer_v1_doozer_proto_depIdxs = []int32{
 	0,  // 0: doozer.v1.Error.code:type_name -> doozer.v1.Code
@@ -4920,87 +4990,88 @@ var file_doozer_v1_doozer_proto_depIdxs = []int32{
 	5,  // 27: doozer.v1.RevResponse.header:type_name -> doozer.v1.Header
 	32, // 28: doozer.v1.RevResponse.limits:type_name -> doozer.v1.DirLimit
 	17, // 29: doozer.v1.AwaitRequest.conditions:type_name -> doozer.v1.Condition
-	5,  // 30: doozer.v1.AwaitResponse.header:type_name -> doozer.v1.Header
-	9,  // 31: doozer.v1.AwaitResponse.newest:type_name -> doozer.v1.File
-	5,  // 32: doozer.v1.SelfResponse.header:type_name -> doozer.v1.Header
-	5,  // 33: doozer.v1.NopResponse.header:type_name -> doozer.v1.Header
-	5,  // 34: doozer.v1.RegisterResponse.header:type_name -> doozer.v1.Header
-	5,  // 35: doozer.v1.StatusResponse.header:type_name -> doozer.v1.Header
-	3,  // 36: doozer.v1.StatusResponse.role:type_name -> doozer.v1.StatusResponse.Role
-	42, // 37: doozer.v1.StatusResponse.members:type_name -> doozer.v1.Member
-	44, // 38: doozer.v1.StatusResponse.footprint:type_name -> doozer.v1.Footprint
-	5,  // 39: doozer.v1.WatchResponse.header:type_name -> doozer.v1.Header
-	4,  // 40: doozer.v1.WatchResponse.kind:type_name -> doozer.v1.WatchResponse.Kind
-	10, // 41: doozer.v1.WatchResponse.events:type_name -> doozer.v1.Event
-	11, // 42: doozer.v1.Request.get:type_name -> doozer.v1.GetRequest
-	13, // 43: doozer.v1.Request.set:type_name -> doozer.v1.SetRequest
-	15, // 44: doozer.v1.Request.del:type_name -> doozer.v1.DelRequest
-	19, // 45: doozer.v1.Request.txn:type_name -> doozer.v1.TxnRequest
-	21, // 46: doozer.v1.Request.stat:type_name -> doozer.v1.StatRequest
-	23, // 47: doozer.v1.Request.list:type_name -> doozer.v1.ListRequest
-	30, // 48: doozer.v1.Request.rev:type_name -> doozer.v1.RevRequest
-	35, // 49: doozer.v1.Request.self:type_name -> doozer.v1.SelfRequest
-	37, // 50: doozer.v1.Request.nop:type_name -> doozer.v1.NopRequest
-	39, // 51: doozer.v1.Request.register:type_name -> doozer.v1.RegisterRequest
-	41, // 52: doozer.v1.Request.status:type_name -> doozer.v1.StatusRequest
-	33, // 53: doozer.v1.Request.await:type_name -> doozer.v1.AwaitRequest
-	6,  // 54: doozer.v1.Response.error:type_name -> doozer.v1.Error
-	12, // 55: doozer.v1.Response.get:type_name -> doozer.v1.GetResponse
-	14, // 56: doozer.v1.Response.set:type_name -> doozer.v1.SetResponse
-	16, // 57: doozer.v1.Response.del:type_name -> doozer.v1.DelResponse
-	20, // 58: doozer.v1.Response.txn:type_name -> doozer.v1.TxnResponse
-	22, // 59: doozer.v1.Response.stat:type_name -> doozer.v1.StatResponse
-	24, // 60: doozer.v1.Response.list:type_name -> doozer.v1.ListResponse
-	31, // 61: doozer.v1.Response.rev:type_name -> doozer.v1.RevResponse
-	36, // 62: doozer.v1.Response.self:type_name -> doozer.v1.SelfResponse
-	38, // 63: doozer.v1.Response.nop:type_name -> doozer.v1.NopResponse
-	40, // 64: doozer.v1.Response.register:type_name -> doozer.v1.RegisterResponse
-	43, // 65: doozer.v1.Response.status:type_name -> doozer.v1.StatusResponse
-	34, // 66: doozer.v1.Response.await:type_name -> doozer.v1.AwaitResponse
-	47, // 67: doozer.v1.DoRequest.requests:type_name -> doozer.v1.Request
-	5,  // 68: doozer.v1.DoResponse.header:type_name -> doozer.v1.Header
-	48, // 69: doozer.v1.DoResponse.responses:type_name -> doozer.v1.Response
-	45, // 70: doozer.v1.WatchesRequest.Open.watch:type_name -> doozer.v1.WatchRequest
-	4,  // 71: doozer.v1.WatchesResponse.Told.kind:type_name -> doozer.v1.WatchResponse.Kind
-	10, // 72: doozer.v1.WatchesResponse.Told.events:type_name -> doozer.v1.Event
-	6,  // 73: doozer.v1.WatchesResponse.Told.error:type_name -> doozer.v1.Error
-	11, // 74: doozer.v1.Doozer.Get:input_type -> doozer.v1.GetRequest
-	13, // 75: doozer.v1.Doozer.Set:input_type -> doozer.v1.SetRequest
-	15, // 76: doozer.v1.Doozer.Del:input_type -> doozer.v1.DelRequest
-	19, // 77: doozer.v1.Doozer.Txn:input_type -> doozer.v1.TxnRequest
-	21, // 78: doozer.v1.Doozer.Stat:input_type -> doozer.v1.StatRequest
-	23, // 79: doozer.v1.Doozer.List:input_type -> doozer.v1.ListRequest
-	28, // 80: doozer.v1.Doozer.Log:input_type -> doozer.v1.LogRequest
-	30, // 81: doozer.v1.Doozer.Rev:input_type -> doozer.v1.RevRequest
-	33, // 82: doozer.v1.Doozer.Await:input_type -> doozer.v1.AwaitRequest
-	35, // 83: doozer.v1.Doozer.Self:input_type -> doozer.v1.SelfRequest
-	37, // 84: doozer.v1.Doozer.Nop:input_type -> doozer.v1.NopRequest
-	39, // 85: doozer.v1.Doozer.Register:input_type -> doozer.v1.RegisterRequest
-	41, // 86: doozer.v1.Doozer.Status:input_type -> doozer.v1.StatusRequest
-	45, // 87: doozer.v1.Doozer.Watch:input_type -> doozer.v1.WatchRequest
-	26, // 88: doozer.v1.Doozer.Watches:input_type -> doozer.v1.WatchesRequest
-	49, // 89: doozer.v1.Doozer.Do:input_type -> doozer.v1.DoRequest
-	12, // 90: doozer.v1.Doozer.Get:output_type -> doozer.v1.GetResponse
-	14, // 91: doozer.v1.Doozer.Set:output_type -> doozer.v1.SetResponse
-	16, // 92: doozer.v1.Doozer.Del:output_type -> doozer.v1.DelResponse
-	20, // 93: doozer.v1.Doozer.Txn:output_type -> doozer.v1.TxnResponse
-	22, // 94: doozer.v1.Doozer.Stat:output_type -> doozer.v1.StatResponse
-	24, // 95: doozer.v1.Doozer.List:output_type -> doozer.v1.ListResponse
-	29, // 96: doozer.v1.Doozer.Log:output_type -> doozer.v1.LogResponse
-	31, // 97: doozer.v1.Doozer.Rev:output_type -> doozer.v1.RevResponse
-	34, // 98: doozer.v1.Doozer.Await:output_type -> doozer.v1.AwaitResponse
-	36, // 99: doozer.v1.Doozer.Self:output_type -> doozer.v1.SelfResponse
-	38, // 100: doozer.v1.Doozer.Nop:output_type -> doozer.v1.NopResponse
-	40, // 101: doozer.v1.Doozer.Register:output_type -> doozer.v1.RegisterResponse
-	43, // 102: doozer.v1.Doozer.Status:output_type -> doozer.v1.StatusResponse
-	46, // 103: doozer.v1.Doozer.Watch:output_type -> doozer.v1.WatchResponse
-	27, // 104: doozer.v1.Doozer.Watches:output_type -> doozer.v1.WatchesResponse
-	50, // 105: doozer.v1.Doozer.Do:output_type -> doozer.v1.DoResponse
-	90, // [90:106] is the sub-list for method output_type
-	74, // [74:90] is the sub-list for method input_type
-	74, // [74:74] is the sub-list for extension type_name
-	74, // [74:74] is the sub-list for extension extendee
-	0,  // [0:74] is the sub-list for field type_name
+	53, // 30: doozer.v1.AwaitRequest.few:type_name -> doozer.v1.AwaitRequest.Few
+	5,  // 31: doozer.v1.AwaitResponse.header:type_name -> doozer.v1.Header
+	9,  // 32: doozer.v1.AwaitResponse.newest:type_name -> doozer.v1.File
+	5,  // 33: doozer.v1.SelfResponse.header:type_name -> doozer.v1.Header
+	5,  // 34: doozer.v1.NopResponse.header:type_name -> doozer.v1.Header
+	5,  // 35: doozer.v1.RegisterResponse.header:type_name -> doozer.v1.Header
+	5,  // 36: doozer.v1.StatusResponse.header:type_name -> doozer.v1.Header
+	3,  // 37: doozer.v1.StatusResponse.role:type_name -> doozer.v1.StatusResponse.Role
+	42, // 38: doozer.v1.StatusResponse.members:type_name -> doozer.v1.Member
+	44, // 39: doozer.v1.StatusResponse.footprint:type_name -> doozer.v1.Footprint
+	5,  // 40: doozer.v1.WatchResponse.header:type_name -> doozer.v1.Header
+	4,  // 41: doozer.v1.WatchResponse.kind:type_name -> doozer.v1.WatchResponse.Kind
+	10, // 42: doozer.v1.WatchResponse.events:type_name -> doozer.v1.Event
+	11, // 43: doozer.v1.Request.get:type_name -> doozer.v1.GetRequest
+	13, // 44: doozer.v1.Request.set:type_name -> doozer.v1.SetRequest
+	15, // 45: doozer.v1.Request.del:type_name -> doozer.v1.DelRequest
+	19, // 46: doozer.v1.Request.txn:type_name -> doozer.v1.TxnRequest
+	21, // 47: doozer.v1.Request.stat:type_name -> doozer.v1.StatRequest
+	23, // 48: doozer.v1.Request.list:type_name -> doozer.v1.ListRequest
+	30, // 49: doozer.v1.Request.rev:type_name -> doozer.v1.RevRequest
+	35, // 50: doozer.v1.Request.self:type_name -> doozer.v1.SelfRequest
+	37, // 51: doozer.v1.Request.nop:type_name -> doozer.v1.NopRequest
+	39, // 52: doozer.v1.Request.register:type_name -> doozer.v1.RegisterRequest
+	41, // 53: doozer.v1.Request.status:type_name -> doozer.v1.StatusRequest
+	33, // 54: doozer.v1.Request.await:type_name -> doozer.v1.AwaitRequest
+	6,  // 55: doozer.v1.Response.error:type_name -> doozer.v1.Error
+	12, // 56: doozer.v1.Response.get:type_name -> doozer.v1.GetResponse
+	14, // 57: doozer.v1.Response.set:type_name -> doozer.v1.SetResponse
+	16, // 58: doozer.v1.Response.del:type_name -> doozer.v1.DelResponse
+	20, // 59: doozer.v1.Response.txn:type_name -> doozer.v1.TxnResponse
+	22, // 60: doozer.v1.Response.stat:type_name -> doozer.v1.StatResponse
+	24, // 61: doozer.v1.Response.list:type_name -> doozer.v1.ListResponse
+	31, // 62: doozer.v1.Response.rev:type_name -> doozer.v1.RevResponse
+	36, // 63: doozer.v1.Response.self:type_name -> doozer.v1.SelfResponse
+	38, // 64: doozer.v1.Response.nop:type_name -> doozer.v1.NopResponse
+	40, // 65: doozer.v1.Response.register:type_name -> doozer.v1.RegisterResponse
+	43, // 66: doozer.v1.Response.status:type_name -> doozer.v1.StatusResponse
+	34, // 67: doozer.v1.Response.await:type_name -> doozer.v1.AwaitResponse
+	47, // 68: doozer.v1.DoRequest.requests:type_name -> doozer.v1.Request
+	5,  // 69: doozer.v1.DoResponse.header:type_name -> doozer.v1.Header
+	48, // 70: doozer.v1.DoResponse.responses:type_name -> doozer.v1.Response
+	45, // 71: doozer.v1.WatchesRequest.Open.watch:type_name -> doozer.v1.WatchRequest
+	4,  // 72: doozer.v1.WatchesResponse.Told.kind:type_name -> doozer.v1.WatchResponse.Kind
+	10, // 73: doozer.v1.WatchesResponse.Told.events:type_name -> doozer.v1.Event
+	6,  // 74: doozer.v1.WatchesResponse.Told.error:type_name -> doozer.v1.Error
+	11, // 75: doozer.v1.Doozer.Get:input_type -> doozer.v1.GetRequest
+	13, // 76: doozer.v1.Doozer.Set:input_type -> doozer.v1.SetRequest
+	15, // 77: doozer.v1.Doozer.Del:input_type -> doozer.v1.DelRequest
+	19, // 78: doozer.v1.Doozer.Txn:input_type -> doozer.v1.TxnRequest
+	21, // 79: doozer.v1.Doozer.Stat:input_type -> doozer.v1.StatRequest
+	23, // 80: doozer.v1.Doozer.List:input_type -> doozer.v1.ListRequest
+	28, // 81: doozer.v1.Doozer.Log:input_type -> doozer.v1.LogRequest
+	30, // 82: doozer.v1.Doozer.Rev:input_type -> doozer.v1.RevRequest
+	33, // 83: doozer.v1.Doozer.Await:input_type -> doozer.v1.AwaitRequest
+	35, // 84: doozer.v1.Doozer.Self:input_type -> doozer.v1.SelfRequest
+	37, // 85: doozer.v1.Doozer.Nop:input_type -> doozer.v1.NopRequest
+	39, // 86: doozer.v1.Doozer.Register:input_type -> doozer.v1.RegisterRequest
+	41, // 87: doozer.v1.Doozer.Status:input_type -> doozer.v1.StatusRequest
+	45, // 88: doozer.v1.Doozer.Watch:input_type -> doozer.v1.WatchRequest
+	26, // 89: doozer.v1.Doozer.Watches:input_type -> doozer.v1.WatchesRequest
+	49, // 90: doozer.v1.Doozer.Do:input_type -> doozer.v1.DoRequest
+	12, // 91: doozer.v1.Doozer.Get:output_type -> doozer.v1.GetResponse
+	14, // 92: doozer.v1.Doozer.Set:output_type -> doozer.v1.SetResponse
+	16, // 93: doozer.v1.Doozer.Del:output_type -> doozer.v1.DelResponse
+	20, // 94: doozer.v1.Doozer.Txn:output_type -> doozer.v1.TxnResponse
+	22, // 95: doozer.v1.Doozer.Stat:output_type -> doozer.v1.StatResponse
+	24, // 96: doozer.v1.Doozer.List:output_type -> doozer.v1.ListResponse
+	29, // 97: doozer.v1.Doozer.Log:output_type -> doozer.v1.LogResponse
+	31, // 98: doozer.v1.Doozer.Rev:output_type -> doozer.v1.RevResponse
+	34, // 99: doozer.v1.Doozer.Await:output_type -> doozer.v1.AwaitResponse
+	36, // 100: doozer.v1.Doozer.Self:output_type -> doozer.v1.SelfResponse
+	38, // 101: doozer.v1.Doozer.Nop:output_type -> doozer.v1.NopResponse
+	40, // 102: doozer.v1.Doozer.Register:output_type -> doozer.v1.RegisterResponse
+	43, // 103: doozer.v1.Doozer.Status:output_type -> doozer.v1.StatusResponse
+	46, // 104: doozer.v1.Doozer.Watch:output_type -> doozer.v1.WatchResponse
+	27, // 105: doozer.v1.Doozer.Watches:output_type -> doozer.v1.WatchesResponse
+	50, // 106: doozer.v1.Doozer.Do:output_type -> doozer.v1.DoResponse
+	91, // [91:107] is the sub-list for method output_type
+	75, // [75:91] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_doozer_v1_doozer_proto_init() }
@@ -5043,7 +5114,7 @@ func file_doozer_v1_doozer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_doozer_v1_doozer_proto_rawDesc), len(file_doozer_v1_doozer_proto_rawDesc)),
 			NumEnums:      5,
-			NumMessages:   48,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

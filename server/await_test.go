@@ -170,6 +170,7 @@ func TestAwaitTwin(t *testing.T) {
 	type ask struct {
 		before int64
 		known  string
+		atMost uint64
 	}
 	paths := make([]string, 8)
 	for i := range paths {
@@ -187,8 +188,14 @@ func TestAwaitTwin(t *testing.T) {
 	}
 	out := map[uint64]ask{}
 	due := func(files map[string]int64, a ask) bool {
+		older := uint64(0)
+		for _, rev := range files {
+			if rev < a.before {
+				older++
+			}
+		}
 		at := newest(files, a.before)
-		return at == "" || a.known != "" && at != a.known
+		return older <= a.atMost || a.known != "" && at != a.known
 	}
 	for tag := uint64(1); tag < 1500; tag++ {
 		p := paths[rng.IntN(len(paths))]
@@ -208,8 +215,14 @@ func TestAwaitTwin(t *testing.T) {
 			if rng.IntN(2) == 0 {
 				a.known = newest(present(), a.before)
 			}
+			req := &doozerpb.AwaitRequest{Glob: "/l/*", Before: a.before, Known: a.known, WaitMs: longWait}
+			if rng.IntN(2) == 0 {
+				a.atMost = rng.Uint64N(4)
+				req.Before = 0
+				req.Few = &doozerpb.AwaitRequest_Few{Before: a.before, AtMost: a.atMost}
+			}
 			out[tag] = a
-			d.send(awaitReq(tag, &doozerpb.AwaitRequest{Glob: "/l/*", Before: a.before, Known: a.known, WaitMs: longWait}))
+			d.send(awaitReq(tag, req))
 		}
 		left := 0
 		for _, a := range out {
@@ -229,6 +242,11 @@ func TestAwaitTwin(t *testing.T) {
 			delete(out, r.Tag)
 		}
 	}
+	for p := range present() {
+		n.del(t, p)
+	}
+	d.recv(len(out))
+	waitForSubs(t, n, 0)
 }
 
 // An awaiter survives the installation of a snapshot, and notices changes that the
@@ -249,5 +267,26 @@ func TestAwaitAcrossInstall(t *testing.T) {
 	n.install(t, source)
 	if r := d.recv(1)[0].GetAwait(); r == nil || r.Rev < gone || r.Newest != nil {
 		t.Errorf("got %v", r)
+	}
+}
+
+// An Await for few files counts as two watches, until it ends.
+func TestAwaitFewReleasesItsWatches(t *testing.T) {
+	n := start(t, quota.Limits{Watchers: 2})
+	d := openDo(t, n)
+	for range 3 {
+		n.set(t, "/l/a", "")
+		rev := n.set(t, "/l/b", "")
+		req := &doozerpb.AwaitRequest{Glob: "/l/*", Few: &doozerpb.AwaitRequest_Few{Before: rev + 1, AtMost: 1}, WaitMs: longWait}
+		n.set(t, "/x", "")
+		d.send(awaitReq(1, req))
+		waitForSubs(t, n, 2)
+		if r := d.do(awaitReq(2, req))[0]; r.GetError().GetCode() != doozerpb.Code_OVERLOADED {
+			t.Fatalf("a second Await got %v", r)
+		}
+		n.del(t, "/l/a")
+		if r := d.recv(1)[0].GetAwait(); r.GetOlder() != 1 || r.GetNewest().GetPath() != "/l/b" {
+			t.Fatalf("got %v", r)
+		}
 	}
 }

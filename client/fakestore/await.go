@@ -122,10 +122,13 @@ func (w *awaiter) evaluate() (out client.Awaited, wait *waiter, err error) {
 	}
 	f := fileOf(newest)
 	out.Newest = &client.Info{Path: f.Path, Rev: f.Rev, Len: f.Len, Time: f.Time, Author: f.Author, Message: f.Message}
-	if w.a.Known != "" && f.Path != w.a.Known {
+	if out.Older <= w.a.AtMost || w.a.Known != "" && f.Path != w.a.Known {
 		return out, nil, nil
 	}
 	paths := []string{f.Path}
+	if w.a.AtMost > 0 {
+		paths[0] = w.a.Glob
+	}
 	for _, c := range w.conds {
 		paths = append(paths, c.Path)
 	}

@@ -137,13 +137,13 @@ func TestSemaphore(t *testing.T) {
 	})
 }
 
-// A release of a semaphore wakes only the first few waiters. The first holder may keep it all
+// A release of a semaphore wakes only the first two waiters. The first holder may keep it all
 // the time, and any waiter may give up.
 func TestLongQueueOfSemaphore(t *testing.T) {
-	const limit, waiters = 3, 60
-	for seed := range uint64(4) {
+	const waiters = 60
+	for seed, limit := range []int{3, 3, 20, 20} {
 		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-			random := rand.New(rand.NewPCG(seed, 0))
+			random := rand.New(rand.NewPCG(uint64(seed), 0))
 			p := sessiontest.Start(t, st)
 			var held []*Lock
 			for range limit {
@@ -165,8 +165,8 @@ func TestLongQueueOfSemaphore(t *testing.T) {
 			}
 			before := st.Count()
 			leave(waiters / 2)
-			if reads := st.Count().Walks - before.Walks; reads != 1 {
-				t.Errorf("%d waiters read the queue when one gave up, want 1", reads)
+			if reads := st.Count().Walks - before.Walks; reads != 0 {
+				t.Errorf("%d waiters read the queue when one gave up", reads)
 			}
 			for len(waiting) > 0 {
 				before := st.Count()
@@ -178,7 +178,7 @@ func TestLongQueueOfSemaphore(t *testing.T) {
 				if !acquired(waiting[0]) || slices.ContainsFunc(waiting[1:], acquired) {
 					t.Fatalf("seed %d: want only the first of %d waiters to get the semaphore", seed, len(waiting))
 				}
-				if wakes := st.Count().Wakes - before.Wakes; wakes > 2*limit {
+				if wakes := st.Count().Wakes - before.Wakes; wakes > 2 {
 					t.Fatalf("seed %d: a release woke %d of %d waiters", seed, wakes, len(waiting))
 				}
 				held = append(slices.Delete(held, leaves, leaves+1), <-waiting[0])

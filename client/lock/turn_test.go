@@ -103,3 +103,41 @@ func TestNodeTooOld(t *testing.T) {
 		}
 	})
 }
+
+// withoutWaiting is a client that has too many pending Awaits.
+type withoutWaiting struct{ session.Store }
+
+func (s withoutWaiting) Await(ctx context.Context, a client.Await) (client.Awaited, error) {
+	a.For = 0
+	return s.Store.Await(ctx, a)
+}
+
+// Waiters for a semaphore watch the queue if the node doesn't wait for them.
+func TestSemaphoreWithoutAwait(t *testing.T) {
+	for _, wrap := range []func(session.Store) session.Store{
+		func(st session.Store) session.Store { return withoutAwait{st} },
+		func(st session.Store) session.Store { return withoutWaiting{st} },
+	} {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			s, err := session.Open(t.Context(), wrap(st.Client()))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Close()
+			p := &sessiontest.Program{Session: s}
+			acquire(t, p, "x", Limit(2))
+			held := acquire(t, p, "x", Limit(2))
+			var waiting []<-chan *Lock
+			for range 3 {
+				waiting = append(waiting, acquireLater(t, p, "x", Limit(2)))
+			}
+			for i, next := range waiting {
+				release(t, held)
+				if !acquired(next) {
+					t.Fatalf("waiter %d did not get the semaphore", i)
+				}
+				held = <-next
+			}
+		})
+	}
+}

@@ -19,18 +19,22 @@ import (
 //
 // The awaiter subscribes to the paths of the conditions and to a single file: the
 // newest of the files older than Before. While that file is unchanged, changes to
-// the other files can't affect the result.
+// the other files can't affect the result, unless some of them may remain. Then a second
+// subscription counts down the files that must go first.
 type awaiter struct {
-	h     *Hub
-	who   access.Caller
-	req   *doozerpb.AwaitRequest
-	glob  *store.Glob
-	conds []store.Condition
+	h      *Hub
+	who    access.Caller
+	req    *doozerpb.AwaitRequest
+	glob   *store.Glob
+	conds  []store.Condition
+	before int64  // older files have a lower rev
+	atMost uint64 // number of older files that may remain
 
 	wake   chan struct{}        // has a token when the state may have changed
 	cutOff chan *doozerpb.Error // receives the error of a node that is cut off
 	sub    *subscription        // nil until the first wait
-	share  *quota.Share         // share that sub counts against
+	count  *subscription        // to glob; nil unless the awaiter waits for few files
+	share  *quota.Share         // share that the subscriptions count against
 	weight int                  // of sub in that share
 	newest *store.Event         // found by the last scan; nil if no older file exists
 	older  uint64               // number of files found by the last scan
@@ -44,11 +48,18 @@ func (h *Hub) Await(ctx context.Context, who access.Caller, req *doozerpb.AwaitR
 	if e := a.parse(); e != nil {
 		return nil, e
 	}
-	// Until req.Before is applied, the state may lack some of the older files.
-	if e := h.WaitRev(ctx, who, req.Before); e != nil {
+	// Until a.before is applied, the state may lack some of the older files.
+	if e := h.WaitRev(ctx, who, a.before); e != nil {
 		return nil, e
 	}
+	a.share = h.Shares.Of(h.Machine.Permit(who))
 	defer a.close()
+	if a.atMost > 0 && req.WaitMs > 0 {
+		if e := reserveWatch(a.share, a.glob); e != nil {
+			return nil, e
+		}
+		a.count = h.subscribe(a.onWake, true, a.glob)
+	}
 	timeout := time.NewTimer(time.Duration(req.WaitMs) * time.Millisecond)
 	defer timeout.Stop()
 	if e := a.scan(ctx); e != nil || a.satisfied() || req.WaitMs == 0 {
@@ -85,13 +96,18 @@ func (h *Hub) Await(ctx context.Context, who access.Caller, req *doozerpb.AwaitR
 	}
 }
 
-// parse validates the request and sets glob and conds.
+// parse validates the request and sets the fields that describe it.
 func (a *awaiter) parse() *doozerpb.Error {
 	glob, err := store.CompileGlob(a.req.Glob)
 	if err != nil {
 		return wire.ErrorOf(err)
 	}
-	if a.req.Before <= 0 {
+	a.before = a.req.Before
+	if few := a.req.Few; few != nil {
+		a.before = few.Before
+		a.atMost = few.AtMost
+	}
+	if a.before <= 0 {
 		return wire.Errorf(doozerpb.Code_BAD_REQUEST, "before is a rev, above 0")
 	}
 	if a.req.Known != "" {
@@ -113,15 +129,28 @@ func (a *awaiter) parse() *doozerpb.Error {
 	return wire.ErrorOf(cmd.Validate(store.Options{MaxValue: a.h.Limits.MaxValue, MaxCommand: a.h.Limits.MaxCommand}))
 }
 
-// scan finds the newest of the older files and checks the conditions at the same
-// rev. If that rev drops out of the history during the scan, scan starts over.
+// scan reads the state, and starts the countdown for the files that are too many.
 func (a *awaiter) scan(ctx context.Context) *doozerpb.Error {
+	if a.count == nil {
+		return a.read(ctx)
+	}
+	a.count.restartCountdown()
+	e := a.read(ctx)
+	if a.older > a.atMost {
+		a.count.extendCountdown(int(a.older - a.atMost))
+	}
+	return e
+}
+
+// read finds the newest of the older files and checks the conditions at the same
+// rev. If that rev drops out of the history meanwhile, read starts over.
+func (a *awaiter) read(ctx context.Context) *doozerpb.Error {
 	for {
 		sc := store.Scan{}
 		a.newest, a.older = nil, 0
 		var e *store.Error
 		more := true
-		read := func() {
+		step := func() {
 			a.h.Machine.ViewFor(a.who, func(v state.View) {
 				if sc.Rev == 0 {
 					a.rev = v.Rev()
@@ -135,9 +164,9 @@ func (a *awaiter) scan(ctx context.Context) *doozerpb.Error {
 				}
 			})
 		}
-		read() // most scans need no more
+		step() // most scans need no more
 		for more && e == nil {
-			if a.h.Shares.Of(a.h.Machine.Permit(a.who)).InTurn(ctx, read) != nil || ctx.Err() != nil {
+			if a.share.InTurn(ctx, step) != nil || ctx.Err() != nil {
 				return wire.Errorf(doozerpb.Code_DEADLINE, "the deadline passed before the files were read")
 			}
 		}
@@ -148,7 +177,7 @@ func (a *awaiter) scan(ctx context.Context) *doozerpb.Error {
 }
 
 func (a *awaiter) visit(e *store.Event) bool {
-	if e.Rev >= a.req.Before {
+	if e.Rev >= a.before {
 		return true
 	}
 	a.older++
@@ -176,13 +205,13 @@ func (a *awaiter) changed() (changed bool, err *doozerpb.Error) {
 			a.rev = v.Rev()
 		}
 	})
-	return changed, wire.ErrorOf(e)
+	return changed || a.count != nil && a.count.countdownEnded(), wire.ErrorOf(e)
 }
 
-// satisfied reports whether the wait is over: no older file exists, or the newest
+// satisfied reports whether the wait is over: few enough older files exist, or the newest
 // one is no longer the file that the request names as Known.
 func (a *awaiter) satisfied() bool {
-	return a.newest == nil || a.req.Known != "" && a.newest.Path() != a.req.Known
+	return a.older <= a.atMost || a.req.Known != "" && a.newest.Path() != a.req.Known
 }
 
 func (a *awaiter) response(waited bool) *doozerpb.AwaitResponse {
@@ -212,21 +241,25 @@ func (a *awaiter) subscribe() *doozerpb.Error {
 		}
 		globs = append(globs, g)
 	}
-	h := a.h.Shares.Of(a.h.Machine.Permit(a.who))
 	weight := weightOf(globs...)
-	if e := h.Reserve(quota.Watches, weight); e != nil {
+	if e := a.share.Reserve(quota.Watches, weight); e != nil {
 		return e
 	}
-	a.share = h
 	a.weight = weight
-	a.sub = a.h.subscribe(func() { sleep.Wake(a.wake) }, true, globs...)
+	a.sub = a.h.subscribe(a.onWake, true, globs...)
 	a.sub.onCutOff(func(e *doozerpb.Error) { a.cutOff <- e })
 	return nil
 }
 
+func (a *awaiter) onWake() { sleep.Wake(a.wake) }
+
 func (a *awaiter) close() {
-	a.share.Release(quota.Watches, a.weight)
 	if a.sub != nil {
+		a.share.Release(quota.Watches, a.weight)
 		a.sub.close()
+	}
+	if a.count != nil {
+		releaseWatch(a.share, a.glob)
+		a.count.close()
 	}
 }

@@ -110,6 +110,8 @@ type subscription struct {
 	// lagging means that events were dropped since the last resume. The watch must
 	// read them from the store's history.
 	lagging bool
+	// countdown is the number of files that may be replaced before the next wake-up.
+	countdown int
 }
 
 // New returns a Hub that follows c.Machine.
@@ -193,8 +195,8 @@ func (h *Hub) Reset(rev int64) {
 }
 
 // push appends the fresh events of f to the queue and wakes the watch. It appends all
-// events or none, so that a rev is never split.
-func (s *subscription) push(f *feed) {
+// events or none, so that a rev is never split. replaced is the result of f.replaced.
+func (s *subscription) push(f *feed, replaced int) {
 	l := s.hub.Limits
 	s.mu.Lock()
 	switch {
@@ -209,8 +211,11 @@ func (s *subscription) push(f *feed) {
 		s.bytes += f.freshBytes
 		s.hub.queued.Add(int64(f.freshBytes))
 	}
+	due := s.countDown(replaced)
 	s.mu.Unlock()
-	s.onWake()
+	if due {
+		s.onWake()
+	}
 }
 
 // lag drops the queue, so that the watch reads the history instead. The caller
@@ -259,6 +264,7 @@ func (h *Hub) reset(rev int64) {
 		if !s.lagging {
 			s.lag()
 		}
+		s.countDown(allFiles)
 		s.mu.Unlock()
 		s.onWake()
 	}

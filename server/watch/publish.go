@@ -136,8 +136,9 @@ func (h *Hub) touch(f *feed) {
 
 // flush passes the fresh events to the subscriptions.
 func (f *feed) flush() {
+	replaced := f.replaced()
 	for element := f.subs.Front(); element != nil; element = element.Next() {
-		element.Value.(*subscription).push(f)
+		element.Value.(*subscription).push(f, replaced)
 	}
 	f.fresh = emptied(f.fresh)
 	f.freshBytes = 0

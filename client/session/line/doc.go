@@ -27,8 +27,8 @@
 // Each entry waits for the one directly before it, so a release wakes one client. A
 // waiting client watches the sessions ahead of it, from the nearest to the first
 // that is alive. If all entries ahead hold the lock, it watches all their sessions.
-// If Limit is more than 1, the first Limit+1 waiters may watch the whole queue. The others
-// wait for the Limit+1 entries directly ahead, unless Limit exceeds 8.
+// If Limit is more than 1, the first waiter watches the whole queue. The others wait until
+// a node reports that only Limit entries are ahead.
 //
 // # Unknown outcomes
 //

@@ -106,14 +106,3 @@ func TestAll(t *testing.T) {
 		t.Error(some, err)
 	}
 }
-
-func TestOnlySmallSemaphoresAwaitTheirFront(t *testing.T) {
-	for _, tt := range []struct {
-		limit, ahead int
-		want         bool
-	}{{1, 1000, false}, {2, 4, false}, {2, 5, true}, {8, 1000, true}, {9, 1000, false}} {
-		if got := (&Spec{Limit: tt.limit}).isFarBack(make([]Entry, tt.ahead)); got != tt.want {
-			t.Errorf("%d slots and %d entries ahead: isFarBack = %v, want %v", tt.limit, tt.ahead, got, tt.want)
-		}
-	}
-}

@@ -48,26 +48,30 @@ func (q *waiter) checkTurn(ctx context.Context) (*Place, []Entry, error) {
 // the queue. The time is longer if other entries are waiting too.
 func (q *waiter) awaitBriefly(ctx context.Context) (client.Awaited, error) {
 	q.monitors.waited = holderWatchDelay
-	a, err := q.await(ctx, "", holderWatchDelay)
+	a, err := q.await(ctx, q.request(holderWatchDelay))
 	if err != nil || a.Older <= 1 {
 		return a, err
 	}
 	q.monitors.waited = waiterWatchDelay
-	return q.await(ctx, a.Newest.Path, waiterWatchDelay-holderWatchDelay)
+	request := q.request(waiterWatchDelay - holderWatchDelay)
+	request.Known = a.Newest.Path
+	return q.await(ctx, request)
 }
 
-// await asks a node to reply when no entry is ahead, when an entry other than known
-// is directly ahead, or when the duration wait has passed. If known is "", it does
-// not matter which entry is directly ahead. The reply describes a rev at which the
-// entry and the session's file exist; if they don't, await returns an error.
-func (q *waiter) await(ctx context.Context, known string, wait time.Duration) (client.Awaited, error) {
-	a, err := q.st.Await(ctx, client.Await{
+// request asks a node to reply when no entry is ahead, or when the duration wait has passed.
+func (q *waiter) request(wait time.Duration) client.Await {
+	return client.Await{
 		Glob:   q.sp.root() + "/e/*",
 		Before: q.entry.Rev,
 		If:     []client.Cond{client.Unchanged(q.entry.Path, q.entry.Rev), client.Exists(q.life.Path())},
-		Known:  known,
 		For:    wait,
-	})
+	}
+}
+
+// await sends a request. The reply describes a rev at which the entry and the session's file
+// exist; if they don't, await returns an error.
+func (q *waiter) await(ctx context.Context, request client.Await) (client.Awaited, error) {
+	a, err := q.st.Await(ctx, request)
 	switch {
 	case errors.Is(err, client.ErrRevMismatch):
 		return a, q.entryLost(ctx)
@@ -83,8 +87,10 @@ func (q *waiter) await(ctx context.Context, known string, wait time.Duration) (c
 // awaitTurn waits until the entry holds the lock, or an entry other than known is
 // directly ahead.
 func (q *waiter) awaitTurn(ctx context.Context, known string) error {
+	request := q.request(q.awaitTime())
+	request.Known = known
 	for {
-		a, err := q.await(ctx, known, q.awaitTime())
+		a, err := q.await(ctx, request)
 		switch {
 		case err != nil:
 			return err
@@ -227,8 +233,10 @@ func (q *waiter) watch(ctx context.Context, ahead []Entry) error {
 	if q.usesAwait {
 		return q.awaitTurn(ctx, ahead[len(ahead)-1].Path)
 	}
-	if q.sp.isFarBack(ahead) {
-		return q.awaitFront(ctx, ahead)
+	if q.sp.Limit > 1 && len(ahead) > q.sp.Limit {
+		if err := q.awaitFront(ctx); err != errCannotAwait {
+			return err
+		}
 	}
 	glob := ahead[len(ahead)-1].Path
 	left := map[string]bool{}
