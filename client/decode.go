@@ -10,10 +10,10 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// This file decodes the responses to gets and lists without generated code, which
+// This file decodes the responses to gets, sets and lists without generated code, which
 // allocates more.
 
-// Field numbers of File, GetResponse and ListResponse in doozer.proto.
+// Field numbers of File, GetResponse, SetResponse and ListResponse in doozer.proto.
 const (
 	fieldFilePath    = 1
 	fieldFileValue   = 2
@@ -27,6 +27,7 @@ const (
 	fieldFileVersion = 12
 
 	fieldGetFile = 2
+	fieldSetRev  = 2
 
 	fieldListRev   = 2
 	fieldListFiles = 3
@@ -99,6 +100,18 @@ func (e *entry) info() Info {
 		Path: e.Path, IsDir: e.isDir, Rev: e.Rev, Len: e.Len, Time: e.Time, Author: e.Author, Message: e.Message,
 		Hash: e.hash, Created: e.Created, Version: e.Version,
 	}
+}
+
+// written is a decoded SetResponse.
+type written struct{ rev int64 }
+
+func (w *written) decode(b []byte) error {
+	return frame.EachField(b, func(f frame.Field) error {
+		if f.Num == fieldSetRev {
+			w.rev = int64(f.Varint)
+		}
+		return nil
+	})
 }
 
 // page is a ListResponse whose entries are still encoded.

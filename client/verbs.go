@@ -71,11 +71,11 @@ func (c *Client) Set(ctx context.Context, path string, value []byte, opts ...Wri
 		return 0, k.utf8Error()
 	}
 	k.EncodeSet(value, cond, message)
-	var res doozerpb.SetResponse
-	if err := c.do(ctx, k, pipe.Into(&res)); err != nil {
+	var w written
+	if err := c.do(ctx, k, w.decode); err != nil {
 		return 0, err
 	}
-	return res.GetRev(), nil
+	return w.rev, nil
 }
 
 // Del deletes a file and returns the rev of the change. It returns ErrNotExist if

@@ -84,7 +84,7 @@ func BenchmarkApplySetOnce(b *testing.B) {
 		index++
 		i++
 		c.Seq++
-		c.Ack = max(c.Seq, 65) - 64
+		c.Ack = max(c.Seq, 1001) - 1000
 		c.Ops[0].Path = paths[scatter(i, len(paths))]
 		buf = c.Append(buf[:0])
 		s.Apply(index, int64(index), buf)

@@ -228,7 +228,11 @@ func (s *Store) acknowledge(c *client, ack uint64) {
 	c.floor = ack
 	i, _ := c.find(ack)
 	s.clients.results -= i
-	c.results = slices.Delete(c.results, 0, i)
+	if len(c.results)-i > minFit {
+		c.results = cutFront(c.results, i) // a client with many callers has too many to move
+	} else {
+		c.results = slices.Delete(c.results, 0, i)
+	}
 }
 
 // find returns the index of the result for seq, and whether it exists. Sequence
