@@ -25,9 +25,11 @@ const (
 	CloseAfter  = 1500 * time.Millisecond
 
 	// If a full queue drops a packet, nothing can be read until TCP's copy has passed that
-	// queue. So a transfer may pause for pauseFactor times as long as a ping has waited
-	// behind it, up to maxPause. On a fast link no ping waits, and nothing may pause.
-	pauseFactor = 2
+	// queue, and the copy may be dropped too. So a transfer may pause for pauseFactor times
+	// as long as a ping has waited behind it, up to maxPause. The first drop comes early, when
+	// a ping has waited for only a part of the queue. On a fast link no ping waits, and
+	// nothing may pause.
+	pauseFactor = 4
 	maxPause    = 3 * time.Second
 )
 

@@ -44,7 +44,7 @@ func TestMonitor(t *testing.T) {
 			a.Expect(time.Now())
 			time.Sleep(900 * ms)
 			m.Progress()
-		}, []string{"400ms ping a", "800ms silent", "900ms alive", "2.7s silent", "3.8s final"}},
+		}, []string{"400ms ping a", "800ms silent", "900ms alive", "3.7s silent", "4.8s final"}},
 		{"progress after a long silence", func(m *Monitor, a, b *Stream) {
 			a.Expect(time.Now())
 			time.Sleep(1000 * ms)
@@ -53,7 +53,7 @@ func TestMonitor(t *testing.T) {
 			m.checkAt(time.Now().Add(time.Hour)) // as after many reports
 			m.mu.Unlock()
 			m.Progress()
-		}, []string{"400ms ping a", "800ms silent", "1s alive", "3s silent", "4.1s final"}},
+		}, []string{"400ms ping a", "800ms silent", "1s alive", "4.2s silent", "5.3s final"}},
 		{"one stream does not speak for another", func(m *Monitor, a, b *Stream) {
 			b.Expect(time.Now().Add(time.Hour))
 			a.Expect(time.Now())
@@ -71,7 +71,7 @@ func TestMonitor(t *testing.T) {
 			a.Expect(time.Now())
 			time.Sleep(700 * ms)
 			m.Progress()
-		}, []string{"400ms ping a", "2.1s silent", "3.2s final"}},
+		}, []string{"400ms ping a", "2.7s silent", "3.8s final"}},
 		{"the traffic of a busy client may not pause", func(m *Monitor, a, b *Stream) {
 			for range 70 {
 				time.Sleep(100 * ms)
