@@ -248,3 +248,34 @@ func TestWriterStops(t *testing.T) {
 		}
 	}
 }
+
+// A node that stops saves its commit index only if that is news, and the log can take it.
+func TestSaveCommit(t *testing.T) {
+	for _, tt := range []struct {
+		name                string
+		applied, checkpoint uint64
+		failed              bool
+		want                uint64
+		appends             int
+	}{
+		{name: "more is applied", applied: 4, want: 4, appends: 1},
+		{name: "less is applied than committed", applied: 2, want: 3},
+		{name: "the node has failed", applied: 4, failed: true, want: 3},
+		{name: "a snapshot is ahead of the log", applied: 20, checkpoint: 20, want: 3},
+	} {
+		log := &memLog{now: logState{base: 4, baseTerm: 1, hs: &raftpb.HardState{Commit: new(uint64(3))}}}
+		n := newWriter(t, log).n
+		n.appliedIndex = newWatermark(tt.applied)
+		n.storage = &storage{checkpoint: Meta{Index: tt.checkpoint}}
+		if tt.failed {
+			n.err = syscall.EIO
+			close(n.failed)
+		}
+		appends := 0
+		log.setHook(func([]*raftpb.Entry) error { appends++; return nil })
+		n.saveCommit()
+		if got := log.HardState().GetCommit(); got != tt.want || appends != tt.appends {
+			t.Errorf("%s: commit index %d after %d appends, want %d after %d", tt.name, got, appends, tt.want, tt.appends)
+		}
+	}
+}
