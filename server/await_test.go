@@ -279,10 +279,16 @@ func TestAwaitFewReleasesItsWatches(t *testing.T) {
 		rev := n.set(t, "/l/b", "")
 		req := &doozerpb.AwaitRequest{Glob: "/l/*", Few: &doozerpb.AwaitRequest_Few{Before: rev + 1, AtMost: 1}, WaitMs: longWait}
 		n.set(t, "/x", "")
+		brief := &doozerpb.AwaitRequest{Glob: "/l/*", Few: req.Few, WaitMs: 1}
+		if r := d.do(awaitReq(1, brief))[0]; r.GetAwait().GetOlder() != 2 {
+			t.Fatalf("after the timeout: %v", r)
+		}
 		d.send(awaitReq(1, req))
 		waitForSubs(t, n, 2)
-		if r := d.do(awaitReq(2, req))[0]; r.GetError().GetCode() != doozerpb.Code_OVERLOADED {
-			t.Fatalf("a second Await got %v", r)
+		for _, second := range []*doozerpb.AwaitRequest{brief, {Glob: "/l/*", Before: rev, WaitMs: 1}} {
+			if r := d.do(awaitReq(2, second))[0]; r.GetError().GetCode() != doozerpb.Code_OVERLOADED {
+				t.Fatalf("a second Await got %v", r)
+			}
 		}
 		n.del(t, "/l/a")
 		if r := d.recv(1)[0].GetAwait(); r.GetOlder() != 1 || r.GetNewest().GetPath() != "/l/b" {
