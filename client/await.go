@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
@@ -57,7 +58,7 @@ type Awaited struct {
 // file with a rev lower than a.Before changes, or when only a.AtMost may remain.
 //
 // Await may return early, as if a.For had passed: after one minute, or if 2048
-// other Awaits of the client are pending.
+// other Awaits of the client are pending. With a.AtMost, that limit is 1024.
 //
 // The result was correct at a rev that is at least Before. It is not a linearizable
 // read, since other clients may have made later changes. Await returns a
@@ -65,13 +66,13 @@ type Awaited struct {
 // if the store does not reach Before in time.
 func (c *Client) Await(ctx context.Context, a Await) (Awaited, error) {
 	wait := min(a.For, maxAwaitTime)
-	waits := wait > 0 && c.reserve()
+	waits := wait > 0 && c.reserve(&a)
 	if !waits {
 		wait = 0
 	}
 	res, err := c.await(ctx, &a, wait)
 	switch {
-	case waits && err == nil:
+	case waits && (err == nil || errors.Is(err, ErrBadRequest)):
 		c.release()
 	case waits:
 		// The node may keep the request until wait has passed.
@@ -109,7 +110,11 @@ func (c *Client) await(ctx context.Context, a *Await, wait time.Duration) (Await
 }
 
 // reserve acquires one of the maxAwaits tokens. It returns false if none is free.
-func (c *Client) reserve() bool {
+// Waiters for a semaphore can watch instead, so they leave half of the tokens to others.
+func (c *Client) reserve(a *Await) bool {
+	if a.AtMost > 0 && len(c.awaits) >= maxAwaits/2 {
+		return false
+	}
 	select {
 	case c.awaits <- struct{}{}:
 		return true

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -10,9 +11,12 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-// await responds immediately, like a node after the Await's timeout. The caller
-// holds c.mu.
+// await responds immediately, like a node after the Await's timeout. It ignores
+// req.Few, like an old node. The caller holds c.mu.
 func (c *fakeCluster) await(tag uint64, req *doozerpb.AwaitRequest) *doozerpb.Response {
+	if req.GetBefore() == 0 {
+		return errorResponse(tag, &doozerpb.Error{Code: doozerpb.Code_BAD_REQUEST})
+	}
 	for i, cond := range req.GetConditions() {
 		if e := c.check(cond.GetPath(), cond.GetIf()); e != nil {
 			e.Index = uint32(i)
@@ -78,7 +82,7 @@ func TestAwaitsAreBounded(t *testing.T) {
 		own := mustSet(t, cl, "/l/c", "")
 		c.nodes[0].setHook(func(r *doozerpb.Request) fault { return fault{drop: r.GetAwait().GetWaitMs() > 0} })
 		for range maxAwaits - 1 {
-			cl.reserve()
+			cl.reserve(&Await{})
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
@@ -99,6 +103,26 @@ func TestAwaitsAreBounded(t *testing.T) {
 		c.nodes[0].setHook(nil)
 		if got, err := cl.Await(t.Context(), Await{Glob: "/l/*", Before: own, For: time.Minute}); err != nil || !got.Waited {
 			t.Errorf("later: %+v, %v", got, err)
+		}
+	})
+}
+
+// Awaits for few files leave half of the limit to other Awaits. Those that an old node
+// rejects don't count.
+func TestAwaitsForFewLeaveRoom(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		cl := c.open(t)
+		few := Await{Glob: "/l/*", Before: 1, AtMost: 1, For: time.Minute}
+		if _, err := cl.Await(t.Context(), few); !errors.Is(err, ErrBadRequest) {
+			t.Errorf("at an old node: got %v, want ErrBadRequest", err)
+		}
+		reserved := 0
+		for cl.reserve(&few) {
+			reserved++
+		}
+		if reserved != maxAwaits/2 || !cl.reserve(&Await{}) {
+			t.Errorf("%d Awaits for few files may wait, want %d and room for others", reserved, maxAwaits/2)
 		}
 	})
 }

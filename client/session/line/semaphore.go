@@ -12,17 +12,19 @@ import (
 // The others let a node count the entries ahead. A release then wakes only the waiter that gets
 // the semaphore, and the one that becomes the first.
 
+// frontAwaitTime is long, because each request costs the node a scan of the queue. The node
+// drops an abandoned request when its entry is deleted.
+const frontAwaitTime = time.Minute
+
 // errCannotAwait means that the waiter must watch the whole queue instead.
 var errCannotAwait = errors.New("the node does not wait for the front of the queue")
 
 // awaitFront waits until the entry is the first waiter, or holds the semaphore. It returns
 // errCannotAwait if the node is too old for that, or the client has too many pending Awaits.
 func (q *waiter) awaitFront(ctx context.Context) error {
-	start := time.Now()
+	request := q.request(frontAwaitTime)
+	request.AtMost = q.sp.Limit
 	for {
-		// Each request costs the node a scan of the queue, so later ones last longer.
-		request := q.request(max(q.awaitTime(), time.Since(start)))
-		request.AtMost = q.sp.Limit
 		a, err := q.await(ctx, request)
 		switch {
 		case errors.Is(err, client.ErrBadRequest):

@@ -87,7 +87,7 @@ func (q *waiter) await(ctx context.Context, request client.Await) (client.Awaite
 // awaitTurn waits until the entry holds the lock, or an entry other than known is
 // directly ahead.
 func (q *waiter) awaitTurn(ctx context.Context, known string) error {
-	request := q.request(q.awaitTime())
+	request := q.request(max(timing.Of(q.s.TTL()).Interval, time.Second))
 	request.Known = known
 	for {
 		a, err := q.await(ctx, request)
@@ -100,10 +100,6 @@ func (q *waiter) awaitTurn(ctx context.Context, known string) error {
 		}
 	}
 }
-
-// awaitTime returns the duration of one Await of a long wait. A node keeps an abandoned
-// request for that long.
-func (q *waiter) awaitTime() time.Duration { return max(timing.Of(q.s.TTL()).Interval, time.Second) }
 
 // existedAt reports whether the entry and the session's file existed at rev. This
 // must be known before the caller may rely on the lock. Any node can reply for a
