@@ -205,7 +205,7 @@ func (a *awaiter) changed() (changed bool, err *doozerpb.Error) {
 			a.rev = v.Rev()
 		}
 	})
-	return changed || a.count != nil && a.count.countdownEnded(), wire.ErrorOf(e)
+	return changed || a.count != nil && a.count.countdownExpired(), wire.ErrorOf(e)
 }
 
 // satisfied reports whether the wait is over: few enough older files exist, or the newest

@@ -4,7 +4,7 @@ package watch
 const allFiles = 1 << 30
 
 // A subscription's countdown delays its wake-ups until a number of its files have been deleted
-// or overwritten. It may end early, but never late. In a new subscription it has ended.
+// or overwritten. It may expire early, but never late. In a new subscription it has expired.
 
 // restartCountdown begins to count. Call it before the files are read, and extendCountdown
 // afterwards, so that the changes in between count too.
@@ -14,20 +14,20 @@ func (s *subscription) restartCountdown() {
 	s.countdown = 0
 }
 
-// extendCountdown lets the countdown end n files after its restart.
+// extendCountdown lets the countdown expire n files after its restart.
 func (s *subscription) extendCountdown(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.countdown += n
 }
 
-func (s *subscription) countdownEnded() bool {
+func (s *subscription) countdownExpired() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.countdown <= 0
 }
 
-// countDown counts n files, and reports whether the countdown has ended. The caller holds s.mu.
+// countDown counts n files, and reports whether the countdown has expired. The caller holds s.mu.
 func (s *subscription) countDown(n int) bool {
 	s.countdown = max(s.countdown-n, -allFiles)
 	return s.countdown <= 0

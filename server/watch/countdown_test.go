@@ -30,9 +30,9 @@ func TestCountdown(t *testing.T) {
 	overwritten := store.Version{Path: "/l/a", Rev: 2, Created: 1}
 	deleted := store.Version{Path: "/l/a", Rev: 2, Del: true}
 	for _, tt := range []struct {
-		name   string
-		change func()
-		ends   bool
+		name    string
+		change  func()
+		expires bool
 	}{
 		{"three creations", publish(created, 3), false},
 		{"two deletions", publish(deleted, 2), false},
@@ -45,15 +45,15 @@ func TestCountdown(t *testing.T) {
 		sub.extendCountdown(3)
 		woken = false
 		tt.change()
-		if ended := sub.countdownEnded(); woken != tt.ends || ended != tt.ends {
-			t.Errorf("%s: woken %v and ended %v, want %v", tt.name, woken, ended, tt.ends)
+		if expired := sub.countdownExpired(); woken != tt.expires || expired != tt.expires {
+			t.Errorf("%s: woken %v and expired %v, want %v", tt.name, woken, expired, tt.expires)
 		}
 
 		sub.restartCountdown()
 		tt.change()
 		sub.extendCountdown(3)
-		if ended := sub.countdownEnded(); ended != tt.ends {
-			t.Errorf("%s during the scan: ended %v, want %v", tt.name, ended, tt.ends)
+		if expired := sub.countdownExpired(); expired != tt.expires {
+			t.Errorf("%s during the scan: expired %v, want %v", tt.name, expired, tt.expires)
 		}
 	}
 }

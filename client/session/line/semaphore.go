@@ -10,7 +10,7 @@ import (
 
 // Any holder of a semaphore may release it first, so the first waiter watches the whole queue.
 // The others let a node count the entries ahead. A release then wakes only the waiter that gets
-// the semaphore, and the one that becomes the first.
+// the semaphore, and the waiter that becomes the first.
 
 // frontAwaitTime is long, because each request costs the node a scan of the queue. The node
 // drops an abandoned request when its entry is deleted.
