@@ -35,6 +35,7 @@ var needs = map[string]string{
 	"LogRequest.local": "", "LogRequest.no_values": "", "LogRequest.thinned": "",
 	"RevRequest.local": "", "RevRequest.limits": "", "RevRequest.glob": "glob",
 	"AwaitRequest.glob": "glob", "AwaitRequest.before": "", "AwaitRequest.known": "", "AwaitRequest.wait_ms": "",
+	"Few.before": "", "Few.at_most": "",
 	"WatchRequest.glob": "glob", "WatchRequest.from": "", "WatchRequest.snapshot": "", "WatchRequest.progress_ms": "",
 	"WatchRequest.local": "", "WatchRequest.no_resync": "", "WatchRequest.max_progress_ms": "",
 	"WatchesRequest.close": "", "Open.id": "",
@@ -315,6 +316,9 @@ func newRequest(r *rand.Rand, m protoreflect.MethodDescriptor) (req proto.Messag
 	randomFields(r, msg, asked)
 	if a, ok := msg.Interface().(*doozerpb.AwaitRequest); ok {
 		a.Before = 1 // an existing rev
+		if a.Few != nil {
+			a.Few.Before = 1
+		}
 	}
 	return msg.Interface(), asked
 }
