@@ -34,6 +34,7 @@ func requests() *doozerpb.DoRequest {
 		{Tag: 11, Op: &doozerpb.Request_Status{Status: &doozerpb.StatusRequest{}}},
 		{Tag: 12, Op: &doozerpb.Request_Await{Await: &doozerpb.AwaitRequest{
 			Glob: "/*", Before: 8, Conditions: []*doozerpb.Condition{{Path: "/c", If: unchanged}}, Known: "/k", WaitMs: 9,
+			Few: &doozerpb.AwaitRequest_Few{Before: 8, AtMost: 2},
 		}}},
 		{Tag: 13},
 		{},
