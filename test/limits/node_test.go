@@ -129,6 +129,17 @@ func (n *node) checkAlive() {
 	}
 }
 
+// smallWrite sets smallFile. Without keys, a flood may take all pending writes of the node.
+// smallWrite then tries again, as clients do.
+func smallWrite(ctx context.Context, c doozerpb.DoozerClient) error {
+	for {
+		_, err := c.Set(ctx, &doozerpb.SetRequest{Path: smallFile})
+		if err == nil || !strings.HasSuffix(err.Error(), "limit of 200000 pending writes") {
+			return err
+		}
+	}
+}
+
 // keepWriting makes small writes and reads on a separate connection, until stop is called.
 // stop returns the time of the slowest write.
 func (n *node) keepWriting() (stop func() time.Duration) {
@@ -137,7 +148,7 @@ func (n *node) keepWriting() (stop func() time.Duration) {
 		ctx, cancel := context.WithTimeout(n.ctx, smallWriteTimeout)
 		defer cancel()
 		began := time.Now()
-		if _, err := other.Set(ctx, &doozerpb.SetRequest{Path: smallFile}); err != nil && n.ctx.Err() == nil && n.Running() {
+		if err := smallWrite(ctx, other); err != nil && n.ctx.Err() == nil && n.Running() {
 			n.t.Errorf("a small write has failed: %v", err)
 		}
 		took := time.Since(began)

@@ -166,7 +166,7 @@ func (n *node) web(method, path string, body []byte) call {
 	if strings.HasPrefix(path, "/v3/") {
 		addr = n.EtcdAddr()
 	}
-	transport := &http.Transport{DisableKeepAlives: true, DisableCompression: true}
+	transport := &http.Transport{DisableKeepAlives: true, DisableCompression: true, ExpectContinueTimeout: patience}
 	return func(ctx context.Context, _ int) error {
 		req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, bytes.NewReader(body))
 		if err != nil {
