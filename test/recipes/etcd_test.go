@@ -171,8 +171,12 @@ func TestEtcdMoveIn(t *testing.T) {
 	old := "etcdctl --endpoints " + addr
 	moved := "etcdctl --endpoints https://" + s.node.EtcdAddr() + " --cacert tls/ca.crt --cert tls/tls.crt --key tls/tls.key"
 	s.until("OK", s.output(old+" put 'no slash*' 1"))
-	s.run(`{ echo; printf 'put /128/%s x\n' {1..128}; echo; echo; } | ` + old + " txn")
-	s.run(`{ echo; printf 'put /129/%s x\n' {1..128}; echo; echo; } | ` + old + " txn && " + old + " put /129/129 x")
+	for _, dir := range []string{"/1024", "/1025"} {
+		for part := range 8 { // etcd takes 128 operations at once
+			s.run(fmt.Sprintf(`{ echo; printf 'put %s/%d-%%s x\n' {1..128}; echo; echo; } | %s txn`, dir, part, old))
+		}
+	}
+	s.run(old + " put /1025/last x")
 	lease := strings.Fields(s.run(old + " lease grant 600"))[1]
 	s.run(old + " put /leader a --lease " + lease)
 	same := func() {
@@ -184,10 +188,10 @@ func TestEtcdMoveIn(t *testing.T) {
 	s.start(mirror + " 2>errors")
 	same()
 	s.expect(moved+" get /leader -w fields", `"Lease" : 0`)
-	s.run(old + " lease revoke " + lease + " && " + old + " del --prefix /128/ && " + old + " put /later 1")
+	s.run(old + " lease revoke " + lease + " && " + old + " del --prefix /1024/ && " + old + " put /later 1")
 	same()
 
-	s.run(old + " del --prefix /129/")
+	s.run(old + " del --prefix /1025/")
 	s.until("too many operations", s.read("errors"))
 	s.run("doozer del -r /etcd")
 	s.start(mirror)
