@@ -76,6 +76,18 @@ func (w *watched) change(t *testing.T, off int64, mask byte) {
 	}
 }
 
+// update changes the file through bbolt, so that only its contents are wrong.
+func (w *watched) update(t *testing.T, fn func(*bbolt.Tx) error) {
+	t.Helper()
+	err := w.cur.b.Update(fn)
+	if err == nil {
+		w.cur.head, err = w.cur.readHead()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
 // replace installs a new file, and checks that it opens with the right records.
 func (w *watched) replace(t *testing.T) {
 	t.Helper()
@@ -130,6 +142,15 @@ func (w *watched) checkCopy(t *testing.T, changed int64) {
 	defer db.Close()
 	if db.Meta().Index != 2 || !maps.Equal(loadAll(t, db), w.want) {
 		t.Errorf("offset %d: the scrub has missed a change", changed)
+	}
+}
+
+// TestSecondKeyBesideTheMeta adds a key, as a wrong count in the page of the meta would.
+func TestSecondKeyBesideTheMeta(t *testing.T) {
+	w := openWatched(t, Options{})
+	w.update(t, func(tx *bbolt.Tx) error { return tx.Bucket([]byte(metaBucket)).Put([]byte("other"), nil) })
+	if err := w.Scrub(noPause); !isDamage(err) {
+		t.Errorf("got %v, want damage", err)
 	}
 }
 
@@ -218,17 +239,11 @@ func TestInvalidBlocks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := openWatched(t, Options{})
 			w.Watch(Watch{})
-			err := w.cur.b.Update(func(tx *bbolt.Tx) error {
+			w.update(t, func(tx *bbolt.Tx) error {
 				b := tx.Bucket([]byte(recordsBucket))
 				k, v := b.Cursor().First()
 				return replace(b, bytes.Clone(k), bytes.Clone(v))
 			})
-			if err == nil {
-				w.cur.head, err = w.cur.readHead()
-			}
-			if err != nil {
-				t.Fatal(err)
-			}
 			if name == "bucket" {
 				if err := w.Commit(Meta{Index: 3}, contents{"k000000": ""}.all); !isDamage(err) {
 					t.Errorf("a commit: %v", err)

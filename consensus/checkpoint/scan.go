@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"bytes"
+	"errors"
 
 	"go.etcd.io/bbolt"
 )
@@ -35,10 +36,20 @@ func (db *DB) newScan(h *handle, tx *bbolt.Tx) (*scan, error) {
 			return &CorruptError{Path: db.path, Reason: "a bucket is missing"}
 		}
 		s.c = records.Cursor()
-		s.meta, err = decodeMeta(meta.Get([]byte(metaKey)))
+		s.meta, err = scanMeta(meta.Cursor())
 		return db.corrupt(err)
 	})
 	return s, db.found(h, err)
+}
+
+// scanMeta reads the whole bucket of the meta. A lookup would not do: if the bucket's count
+// of keys is too high, bbolt searches the memory behind it, and may find the key by chance.
+func scanMeta(c *bbolt.Cursor) (Meta, error) {
+	k, v := c.First()
+	if next, _ := c.Next(); string(k) != metaKey || next != nil {
+		return Meta{}, errors.New("the bucket of the meta has wrong keys")
+	}
+	return decodeMeta(v)
 }
 
 // each calls fn with the remaining records.
