@@ -145,6 +145,21 @@ func TestSave(t *testing.T) {
 	}
 }
 
+func TestCheckFindsEveryChangedByte(t *testing.T) {
+	b := sample(t)
+	file := filepath.Join(t.TempDir(), "b")
+	for i := range b {
+		changed := bytes.Clone(b)
+		changed[i] ^= 1
+		if err := os.WriteFile(file, changed, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := Check(t.Context(), file, ""); err == nil {
+			t.Fatalf("the check missed a change of byte %d of %d", i, len(b))
+		}
+	}
+}
+
 // TestSaveFails checks that after any failure, the previous file is unchanged and
 // no other file remains.
 func TestSaveFails(t *testing.T) {
