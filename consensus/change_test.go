@@ -269,9 +269,13 @@ func TestLearnerJoins(t *testing.T) {
 						return !slices.ContainsFunc(c.ids, func(id uint64) bool { return c.hosts[id].log.state().base <= 1 })
 					})
 				}
+				began := time.Now()
 				c.join(4)
 				c.change(Change{Add: []uint64{4}})
 				c.converge("before")
+				if took := time.Since(began); took > quietPeriod/2 {
+					t.Errorf("the learner waited %v for the checkpoint of a quiet period", took)
+				}
 				if got := c.hosts[4].machine.installs; got != installs {
 					t.Errorf("%d snapshots were installed, want %d", got, installs)
 				}
