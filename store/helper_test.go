@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -103,10 +104,14 @@ func (d records) load(index uint64) (*Store, error) {
 		clear(value)
 	}
 	s, err := l.Finish(index)
-	if err == nil {
-		err = d.check() // a Checker must accept all that loads
+	if err != nil {
+		return nil, err
 	}
-	return s, err
+	if err := d.check(); err != nil {
+		// This is not ErrDamaged, or the Checker would hide what the Loader misses.
+		return nil, errors.New("a Checker rejects what a Loader accepts: " + err.Error())
+	}
+	return s, nil
 }
 
 // snapshot returns all records of s. It fails if they are out of order.
