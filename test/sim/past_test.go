@@ -111,7 +111,10 @@ func (p *historyTwin) forget(st *store.Store, e *store.Event) {
 		return
 	}
 	old, older := vs[len(vs)-2], vs[len(vs)-3]
-	if old.Del() || older.Del() || p.isTooOld(st, old) || len(p.t.at(old.Rev)) > 1 {
+	if old.Del() || older.Del() || p.isTooOld(st, old, e) {
+		return
+	}
+	if old.Rev > p.t.base && len(p.t.at(old.Rev)) > 1 {
 		return
 	}
 	p.forgotten[old] = e.Rev
@@ -119,13 +122,14 @@ func (p *historyTwin) forget(st *store.Store, e *store.Event) {
 	p.account(old, -1)
 }
 
-// isTooOld reports whether a rewrite was too old to be dropped when it was replaced.
-func (p *historyTwin) isTooOld(st *store.Store, e *store.Event) bool {
+// isTooOld reports whether the rewrite e was too old to be dropped when next replaced it.
+// It reads just before next, because e's own rev may have left the history.
+func (p *historyTwin) isTooOld(st *store.Store, e, next *store.Event) bool {
 	if p.level < 3 {
 		return e.Rev <= p.oldest
 	}
-	kept, err := st.Get(e.Path(), e.Rev)
-	return e.Rev <= p.t.base || err == nil && kept.Rev == e.Rev
+	kept, err := st.Get(e.Path(), next.Rev-1)
+	return err == nil && kept.Rev == e.Rev
 }
 
 func (p *historyTwin) isVolatile(path string) bool {

@@ -197,6 +197,10 @@ func (t *truth) restore(r *restored) {
 		panic(err)
 	}
 	_, findErr := st.Find(all, &store.Scan{Rev: t.base}, func(e *store.Event) bool {
+		// A file's history may reach further back. If e is dropped, reads show this version.
+		if earlier, err := st.Get(e.Path(), e.Rev-1); err == nil && e.Rev > 1 {
+			t.files[e.Path()] = append(t.files[e.Path()], earlier)
+		}
 		t.files[e.Path()] = append(t.files[e.Path()], e)
 		return true
 	})
