@@ -253,6 +253,18 @@ func (c *cluster) change(ch Change) {
 	})
 }
 
+// changeAt asks one node for a change, and returns its first answer other than
+// ErrChanging. A leader gives that one for a moment after its election, and after
+// it has reported a change as done.
+func (c *cluster) changeAt(id uint64, ch Change) (err error) {
+	c.t.Helper()
+	poll.Until(c.t, "a node that is ready for a change", func() bool {
+		err = c.node(id).ChangeMembers(c.t.Context(), ch)
+		return !errors.Is(err, ErrChanging)
+	})
+	return err
+}
+
 // TestLearnerJoins checks that a new node catches up even if nothing is written any
 // more. It gets the log from its beginning or, if that was compacted, a snapshot
 // that lists the node.
@@ -377,12 +389,11 @@ func leaderKilledDuringSwap(t *testing.T, step int, before bool) {
 		cut = changes == step
 		return nil
 	})
-	n := c.node(l)
-	err := n.ChangeMembers(t.Context(), swap)
+	err := c.changeAt(l, swap)
 	if err != nil && !errors.Is(err, ErrUnknown) {
 		t.Fatal(err)
 	}
-	c.writeUntilFailed(n)
+	c.writeUntilFailed(c.node(l))
 	c.stop(l)
 	c.change(swap)
 	c.start(l)
@@ -411,12 +422,11 @@ func TestRemovedNode(t *testing.T) {
 			}
 		})
 		gone = c.leader()
-		ctx := t.Context()
-		if err := c.node(gone).ChangeMembers(ctx, Change{Remove: []uint64{gone}}); !errors.Is(err, ErrBadChange) {
+		if err := c.changeAt(gone, Change{Remove: []uint64{gone}}); !errors.Is(err, ErrBadChange) {
 			t.Errorf("a leader that removes itself: %v", err)
 		}
 		poll.Until(t, "another leader", func() bool {
-			return errors.Is(c.node(gone).ChangeMembers(ctx, Change{Demote: []uint64{gone}}), ErrNotLeader) && c.leader() != gone
+			return errors.Is(c.changeAt(gone, Change{Demote: []uint64{gone}}), ErrNotLeader) && c.leader() != gone
 		})
 		c.change(Change{Demote: []uint64{gone}})
 		c.change(Change{Remove: []uint64{gone}})
