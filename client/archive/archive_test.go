@@ -178,7 +178,7 @@ func TestReach(t *testing.T) {
 }
 
 // After a crash or disk error in the last file, each remaining rev is complete, and
-// the archive reports which rev is the last.
+// the archive reports which rev is the last. A file that is only cut off is not damaged.
 func TestDamage(t *testing.T) {
 	dir := t.TempDir()
 	path := record(t, dir, "a", 11, 16)
@@ -212,9 +212,14 @@ func TestDamage(t *testing.T) {
 		return revs, to, told || late
 	}
 	for n := range whole {
-		got, to, _ := restored(whole[:n])
-		if to%2 != 0 || got != strings.Join(strings.Fields(all)[:to-9], " ") {
-			t.Errorf("cut at %d: up to %d, %s", n, to, got)
+		got, to, refused := restored(whole[:n])
+		if refused || to%2 != 0 || got != strings.Join(strings.Fields(all)[:to-9], " ") {
+			t.Errorf("cut at %d: up to %d, %s, refused: %v", n, to, got, refused)
+		}
+		d := put(whole[:n])
+		withinBlock := n > strings.IndexByte(string(whole), '\n')+1 && (len(d.changes) == 0 || d.changes[0].size < int64(n))
+		if len(d.Damaged()) > 0 || (len(d.Warnings()) > 0) != withinBlock {
+			t.Errorf("cut at %d: damage %q, warnings %q", n, d.Damaged(), d.Warnings())
 		}
 	}
 	for i := range whole {
@@ -230,6 +235,20 @@ func TestDamage(t *testing.T) {
 	record(t, dir, "b", 10, 16)
 	if p, err := put(b).Plan(Target{}); err != nil || revsOf(t, p) != all {
 		t.Errorf("with a second file: %v, %s", err, revsOf(t, p))
+	}
+}
+
+// An interrupted copy may have a later file, but not the end of an earlier one.
+func TestWarnsOfMissingChanges(t *testing.T) {
+	dir := t.TempDir()
+	record(t, dir, "a", 11, 14)
+	record(t, dir, "c", 17, 18)
+	if got := open(t, dir, 10).Warnings(); len(got) != 1 || !strings.Contains(got[0], "from rev 15 to 16 are missing") {
+		t.Errorf("warnings with a gap: %q", got)
+	}
+	record(t, dir, "b", 15, 16)
+	if got := open(t, dir, 10).Warnings(); got != nil {
+		t.Errorf("warnings without a gap: %q", got)
 	}
 }
 

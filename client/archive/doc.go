@@ -16,6 +16,10 @@
 // rev always stands for the same change, so two files may contain the same revs.
 // This happens after an archiver was killed, or while several archivers run.
 //
+// Backups never change, change files only grow, and marks are replaced whole. So the files can
+// be copied one by one while an archiver runs. A change file that ends within a block is not
+// damaged: it has the changes of the blocks before.
+//
 // # Format of a change file
 //
 //	{"doozer_changes":1, ... ,"sum":"8f0d21c79a4b6e35"}        Header, one line

@@ -184,7 +184,7 @@ var errBegun = errors.New("its first line has no end")
 // readHeader reads the header line and returns the offset of the first block.
 func readHeader(f *os.File) (h Header, at int64, err error) {
 	line, err := bufio.NewReader(io.NewSectionReader(f, 0, 1<<16)).ReadBytes('\n')
-	if err == io.EOF && !bytes.Contains(line, []byte(`"}`)) {
+	if _, rest, _ := bytes.Cut(line, []byte(`"}`)); err == io.EOF && len(rest) == 0 {
 		return h, 0, errBegun
 	}
 	if err == nil || err == io.EOF {
@@ -203,7 +203,7 @@ func readHeader(f *os.File) (h Header, at int64, err error) {
 func readBlock(f *os.File, at, size int64) (b block, ok bool, err error) {
 	var head [blockHead]byte
 	if at+blockHead > size {
-		return b, false, nil
+		return block{at: at}, false, nil
 	}
 	if _, err := f.ReadAt(head[:], at); err != nil {
 		return b, false, err
@@ -213,6 +213,20 @@ func readBlock(f *os.File, at, size int64) (b block, ok bool, err error) {
 		rev: int64(binary.BigEndian.Uint64(head[12:])), time: int64(binary.BigEndian.Uint64(head[20:])),
 	}
 	return b, b.size > 0 && b.size <= maxPayload && b.end() <= size, nil
+}
+
+// isCut reports whether b, which readBlock has found incomplete, is the beginning of a block.
+// Otherwise its length is damaged: the payload is invalid, or ends within the file.
+func isCut(f *os.File, b block, size int64) bool {
+	start := b.at + blockHead
+	if start > size {
+		return true
+	}
+	if b.size == 0 || b.size > maxPayload {
+		return false
+	}
+	_, err := io.Copy(io.Discard, flate.NewReader(io.NewSectionReader(f, start, size-start)))
+	return errors.Is(err, io.ErrUnexpectedEOF)
 }
 
 // payload reads a block's payload and verifies the checksum of the whole block.

@@ -75,6 +75,7 @@ func (p *program) verifyArchive(dir string) error {
 	if err != nil {
 		return err
 	}
+	p.warn(a.Warnings)
 	table(p.stdout, [][2]string{{"archive", fmt.Sprintf("whole, %d backups and %d changes", a.Backups, a.Changes)}})
 	for _, r := range a.Ranges {
 		table(p.stdout, [][2]string{{"revs", fmt.Sprintf("%d to %d, %s to %s", r.From, r.To, formatTime(r.Since), formatTime(r.Until))}})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -89,6 +90,61 @@ func TestVerifyArchiveWithHiddenFiles(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// archived returns the archive of a new cluster, whose last block has one change.
+func archived(t *testing.T) (dir string, lastRev int64) {
+	dir = t.TempDir()
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		a := &archive.Archiver{DB: c.Client(), Dir: dir, Every: time.Hour}
+		ctx, stop := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { a.Run(ctx) })
+		defer running.Wait()
+		defer stop()
+		awaitBackups(t, dir, 1)
+		for range 2 {
+			var err error
+			if lastRev, err = a.DB.Set(ctx, "/a", nil); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(5 * time.Second)
+		}
+	})
+	return dir, lastRev
+}
+
+// TestCopyOfArchive checks a copy that was made while a block was written, and then one into
+// which another cluster was copied too.
+func TestCopyOfArchive(t *testing.T) {
+	dir, lastRev := archived(t)
+	names, _ := filepath.Glob(dir + "/*.changes")
+	text, err := os.ReadFile(names[0])
+	if err == nil {
+		err = os.WriteFile(names[0], text[:len(text)-10], 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got, err := restore.VerifyArchive(dir); err != nil || got.Ranges[0].To != lastRev-1 || len(got.Warnings) != 1 {
+		t.Errorf("VerifyArchive = %+v, %v; want rev %d and a warning", got, err, lastRev-1)
+	}
+	got, err := restore.FromBackup(t.Context(), restore.Options{From: dir, DataDir: t.TempDir()})
+	if err != nil || got.Rev-got.Risen != lastRev-1 || len(got.Warnings) != 1 {
+		t.Errorf("FromBackup = %+v, %v; want rev %d and a warning", got, err, lastRev-1)
+	}
+
+	other, _ := archived(t)
+	if err := os.CopyFS(dir, os.DirFS(other)); err != nil {
+		t.Fatal(err)
+	}
+	_, verifyErr := restore.VerifyArchive(dir)
+	_, restoreErr := restore.FromBackup(t.Context(), restore.Options{From: dir, DataDir: t.TempDir()})
+	for _, err := range []error{verifyErr, restoreErr} {
+		if err == nil || !strings.Contains(err.Error(), "different clusters") {
+			t.Errorf("with two clusters: %v, want a refusal", err)
+		}
 	}
 }
 
