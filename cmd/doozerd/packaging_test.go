@@ -53,7 +53,9 @@ func TestTellSystemd(t *testing.T) {
 func TestUnits(t *testing.T) {
 	need.Program(t, "systemd-analyze")
 	dir := t.TempDir()
-	for _, name := range []string{"doozerd.service", "doozer-redis-agent.service", "doozer-archive.service"} {
+	for _, name := range []string{
+		"doozerd.service", "doozer-redis-agent.service", "doozer-archive.service", "doozer-archive-copy.service", "doozer-archive-copy.timer",
+	} {
 		text := distFile(t, "systemd/"+name)
 		path := filepath.Join(dir, name)
 		// The programs are not installed here.
@@ -168,7 +170,7 @@ func TestMetricsOfBoards(t *testing.T) {
 		"doozer_certificate_expiry_seconds": true, "doozer_requests_total": true, "doozer_request_seconds": true,
 		"doozer_connections_refused_total": true, "doozer_commit_seconds": true,
 		"doozer_copy_lag_seconds":    true, // of doozer load
-		"doozer_archive_lag_seconds": true, "doozer_archive_backup_ok": true,
+		"doozer_archive_lag_seconds": true, "doozer_archive_backup_ok": true, "doozer_archive_copy_lag_seconds": true,
 	}
 	for _, m := range regexp.MustCompile(`(?m)^# TYPE (\S+)`).FindAllStringSubmatch(string(page), -1) {
 		known[m[1]] = true

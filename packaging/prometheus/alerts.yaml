@@ -118,6 +118,11 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations: {summary: "The archiver {{ $labels.instance }} does not record changes"}
+      # The archive's copy in object storage lacks the last 15 minutes. The archiver needs --copy-stamp.
+      - alert: DoozerArchiveCopyBehind
+        expr: doozer_archive_copy_lag_seconds > 900
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }}: the copy of the archive is {{ $value | humanizeDuration }} behind"}
       # The archiver can't save a backup, or the newest one does not load. It keeps the older ones.
       - alert: DoozerBackupFailed
         expr: doozer_archive_backup_ok == 0

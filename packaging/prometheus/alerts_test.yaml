@@ -270,6 +270,8 @@ tests:
       - {series: 'doozer_archive_backup_ok{job="doozer-archive",instance="good"}', values: "0 1x19"}
       - {series: 'doozer_archive_lag_seconds{job="doozer-archive",instance="bad"}', values: "0+60x20"}
       - {series: 'doozer_archive_backup_ok{job="doozer-archive",instance="bad"}', values: "0x20"}
+      - {series: 'doozer_archive_copy_lag_seconds{job="doozer-archive",instance="good"}', values: "70x20"}
+      - {series: 'doozer_archive_copy_lag_seconds{job="doozer-archive",instance="bad"}', values: "0+60x20"}
       - {series: 'up{job="doozer-archive",instance="down"}', values: "0x20"}
     alert_rule_test:
       - eval_time: 5m
@@ -279,6 +281,11 @@ tests:
             exp_annotations: {summary: "The archiver bad does not record changes"}
           - exp_labels: {severity: warning, job: doozer-archive, instance: down}
             exp_annotations: {summary: "The archiver down does not record changes"}
+      - eval_time: 16m
+        alertname: DoozerArchiveCopyBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: doozer-archive, instance: bad}
+            exp_annotations: {summary: "bad: the copy of the archive is 16m 0s behind"}
       - eval_time: 16m
         alertname: DoozerBackupFailed
         exp_alerts:

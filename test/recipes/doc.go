@@ -13,6 +13,8 @@
 //   - SeaweedFS: listing and deleting a folder of 10,000 files
 //   - CoreDNS and Traefik: serving records and routes, and following their changes
 //
+// It copies an archive to SeaweedFS with rclone, as docs/backup.md describes, and restores it.
+//
 // .ci/setup installs the programs: from Debian, and through ./install from
 // conda-forge. Neither has Envoy, so its test checks only the rendered file.
 //

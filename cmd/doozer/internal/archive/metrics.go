@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -61,8 +62,8 @@ func (m *copyMetrics) reached(end endJSON) {
 // incomplete records that all files of the copy have to be compared with the source.
 func (m *copyMetrics) incomplete() { m.rev.Set(0) }
 
-// archiveMetrics returns the metrics of an archiver.
-func archiveMetrics(a *archive.Archiver) *prometheus.Registry {
+// archiveMetrics returns the metrics of an archiver. copyStamp is the value of --copy-stamp.
+func archiveMetrics(a *archive.Archiver, copyStamp string) *prometheus.Registry {
 	started := time.Now()
 	lag := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "doozer_archive_lag_seconds",
@@ -81,6 +82,19 @@ func archiveMetrics(a *archive.Archiver) *prometheus.Registry {
 	})
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(lag, backupOK)
+	if copyStamp == "" {
+		return registry
+	}
+	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "doozer_archive_copy_lag_seconds",
+		Help: "Seconds since the end of the archive's copy, or since the archiver started if there is none. Only with --copy-stamp.",
+	}, func() float64 {
+		info, err := os.Stat(copyStamp)
+		if err != nil {
+			return time.Since(started).Seconds()
+		}
+		return max(time.Since(info.ModTime()), 0).Seconds()
+	}))
 	return registry
 }
 

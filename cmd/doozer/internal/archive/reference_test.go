@@ -16,7 +16,7 @@ import (
 func TestReference(t *testing.T) {
 	for name, registry := range map[string]*prometheus.Registry{
 		"copy":    newCopyMetrics().registry,
-		"archive": archiveMetrics(new(archive.Archiver)),
+		"archive": archiveMetrics(new(archive.Archiver), "stamp"),
 	} {
 		scrape := httptest.NewRecorder()
 		promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(scrape, httptest.NewRequest("GET", "/metrics", nil))
