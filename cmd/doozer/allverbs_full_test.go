@@ -164,7 +164,7 @@ var large = strings.Repeat("x", 2000)
 // already runs.
 func TestFullStore(t *testing.T) {
 	playAll(t, []sceneRow{
-		{verbs: "del, set, touch, txn, mv, cp, revert, load", what: "files shrink", play: shrinkFiles},
+		{verbs: "del, set, touch, txn, mv, cp, revert, load, apply", what: "files shrink", play: shrinkFiles},
 		{verbs: "load, revert", what: "early files need the room of later ones", play: func(s scene) {
 			load := func(a, z string) {
 				dump := fmt.Sprintf(`{"path":"/d/z","value":%q}`, z)
@@ -332,6 +332,9 @@ func shrinkFiles(s scene) {
 	s.run("del /d/f")
 	clitest.Step{Line: "load - --overwrite", Stdin: `{"path":"/d/g","value":""}`}.On(s.T, s.Node)
 	clitest.Step{Line: "txn", Stdin: "del /d/D\nset /d/new small\n"}.On(s.T, s.Node)
+	local := s.TempDir()
+	saveAs(s.T, local+"/a", "")
+	clitest.Step{Line: "apply --yes --exclude ballast " + local + " /d", Stderr: ".*changed.*"}.On(s.T, s.Node)
 	s.run("revert '/d/**' --to %d", rev)
 }
 

@@ -49,6 +49,7 @@ func testNeverHalfway(t *testing.T, level int) {
 		obstacles []obstacle
 	}{
 		"load":   {"load dump --under /to", creating},
+		"apply":  {"apply files /to --yes --exclude inside", slices.Concat(creating[:3], creating[4:])},
 		"cp":     {"cp -r /from /to", creating},
 		"mv":     {"mv /from /to", append(creating, obstacle{"set /to/z/last x", "", `.*/to/z/last already exists.*`})},
 		"revert": {"revert '/to/**t' --to REV", creating},
@@ -134,6 +135,9 @@ func prepareMany(t *testing.T, n *clitest.Node, line string) string {
 	clitest.Step{Line: "access add most --read '/**' --write '/*/???t' --out most.key"}.On(t, n)
 	output := func(line string) string { return n.Do("", clitest.Words(t, line)...).Stdout.String() }
 	switch strings.Fields(line)[0] {
+	case "apply":
+		clitest.Step{Line: "load dump --under /from"}.On(t, n)
+		clitest.Step{Line: "dump --dir files /from"}.On(t, n)
 	case "cp", "mv", "del":
 		clitest.Step{Line: "load dump --under /from"}.On(t, n)
 	case "revert":

@@ -162,6 +162,7 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "load -", Stdin: `{"path":"/a","value":"y"}`, Stdout: rev},
 		{Line: "load - --dry-run -o json", Stdin: `{"path":"/x","value":""}`, Stdout: `\{"rev":0,"written":1,.*\}\n`},
 		{Line: "load -", Stdin: `{"path":"/a","value":"z"}`, Status: 1}, {Line: "load -", Stdin: "x", Status: 64}, {Line: "load /none", Status: 2},
+		{Line: "apply testdata /x --dry-run -o json", Status: 1, Stdout: `(\{"kind":"added",[^\n]*\n)+`}, {Line: "apply /none /x", Status: 64},
 		{Line: "revert /a --to 1ms --dry-run", Stderr: `.* was rev \d+\n`},
 		{Line: "revert /none --to 1ms", Status: 3, Stderr: `.* no file matches.*\n`},
 		{Line: "revert /a", Status: 64},
@@ -316,6 +317,7 @@ func TestDirectoryForGlob(t *testing.T) {
 	subjects := append(verbs, flagsWhere(func(f *pflag.Flag) bool { return mentions(f.Usage) })...)
 	checkCovered(t, subjects, slices.Collect(maps.Keys(rows)), map[string]string{
 		"its glob comes from dump --follow":               "load",
+		"TestApplyExcludes has its globs":                 "apply, apply --exclude",
 		"it takes names of locks, which no directory has": "access add --lock",
 	})
 
@@ -375,8 +377,10 @@ func TestSavedText(t *testing.T) {
 		verbsWhere(func(cmd *cobra.Command) bool { return takesFile.MatchString(cmd.Use) }),
 		flagsWhere(func(f *pflag.Flag) bool { return strings.Contains(f.Usage, "`file`") }),
 	), slices.Collect(maps.Keys(rows)), map[string]string{
-		"it writes the file":               "backup, archive, access add --out",
-		"tests of package redis have them": "redis agent --auth-file, redis agent --sentinel-auth-file",
+		"it stores the bytes unchanged":      "apply",
+		"it reads only the time of the file": "archive --copy-stamp",
+		"it writes the file":                 "backup, archive, access add --out",
+		"tests of package redis have them":   "redis agent --auth-file, redis agent --sentinel-auth-file",
 		"programs create certificates": `redis agent --tls-ca, redis agent --tls-cert, redis agent --tls-key,
 			redis agent --sentinel-tls-ca, redis agent --sentinel-tls-cert, redis agent --sentinel-tls-key`,
 	})

@@ -67,6 +67,12 @@ func TestLargeChanges(t *testing.T) {
 
 			// This client may not put a condition on /d.
 			clitest.Step{Line: "access add most --write '/d/**' --except '/d/b/**' --out most.key"}.On(t, n)
+			clitest.Step{Line: "access add reader --read '/d/**' --out reader.key"}.On(t, n)
+			clitest.Step{Line: "dump --dir files /d/a"}.On(t, n)
+			clitest.Step{Line: "apply files /d/e --dry-run -a reader.key", Status: 1, Stdout: "added .*", Stderr: ".*would change.*denied.*"}.On(t, n)
+			clitest.Step{Line: "access rm reader"}.On(t, n)
+			run(clitest.Step{Line: "apply files /d/e --yes", Stderr: ".*"}, manyFiles, 3)
+			run(clitest.Step{Line: "del -r /d/e", Stderr: ".*deleted.*"}, manyFiles, 3)
 			run(clitest.Step{Line: "del -r /d -a most.key", Stderr: ".*deleted.*"}, manyFiles, 3)
 
 			for i := range manyFiles {

@@ -64,6 +64,8 @@ var uses = []use{
 	{row: "find, log, wait, watch, dump", line: "wait GLOB --from 1"},
 	{row: "find, log, wait, watch, dump", line: "watch GLOB --snapshot", until: "/g/a"},
 	{row: "find, log, wait, watch, dump", line: "dump GLOB"},
+	{row: "apply", before: "del -r PATH", line: "apply testdata PATH --yes"},
+	{row: "apply: with --dry-run", before: "apply testdata PATH --yes", line: "apply testdata PATH --dry-run"},
 	{row: "revert", line: "revert GLOB --to 1"},
 	{row: "revert", before: "set /g/a x", line: "revert GLOB --to 1ms"},
 	{row: "render: each get and find", line: "render --once DIR/find DIR/out"},

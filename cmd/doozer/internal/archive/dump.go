@@ -20,6 +20,7 @@ type dumpFlags struct {
 	plain  bool
 	live   bool
 	follow bool
+	dir    string
 }
 
 // fileJSON is a line of a dump. Load needs only path and value. The other fields
@@ -68,11 +69,14 @@ cluster would treat them as its own programs. They are included if GLOB begins
 with their directory, or with --live-state.
 
 With --follow, dump then prints every change until it is interrupted. Piped into
-'doozer load -', this keeps a copy of the files in another cluster.`,
+'doozer load -', this keeps a copy of the files in another cluster.
+
+` + dumpDirHelp,
 		Examples: []string{
 			"doozer dump '/app/**' >app.jsonl",
 			"doozer dump --plain '/**' | doozer -a 10.0.0.9 load -",
 			"doozer dump --follow '/app/**' | doozer -a 10.0.0.9 load -",
+			"doozer dump --dir settings /app",
 		},
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 && strings.ContainsAny(args[0], "*?") { // without * or ?, the shell has expanded GLOB
@@ -85,13 +89,18 @@ With --follow, dump then prints every change until it is interrupted. Piped into
   3   no file matches
   64  usage`,
 		Target: cli.GlobPath,
-		Run: func(ctx context.Context, _ *cobra.Command, args []string) error {
+		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			c.Subject = args[0]
+			if cmd.Flags().Changed("dir") {
+				return c.dumpDir(ctx, args[0], &flags)
+			}
 			if flags.follow {
 				return c.dumpFollow(ctx, args[0], &flags)
 			}
 			return c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
-				return c.dump(ctx, db, args[0], &flags)
+				return c.dump(ctx, db, args[0], &flags, func(f client.File) error {
+					return cli.PrintJSON(c.Stdout, lineOf(client.Event{File: f}, flags.plain))
+				})
 			})
 		},
 	})
@@ -99,16 +108,18 @@ With --follow, dump then prints every change until it is interrupted. Piped into
 	flags.AddLocal(cmd)
 	cmd.Flags().BoolVar(&flags.plain, "plain", false, "omit rev and time")
 	cmd.Flags().BoolVarP(&flags.follow, "follow", "f", false, "continue with every later change, for a copy in another cluster")
+	cmd.Flags().StringVar(&flags.dir, "dir", "", "write plain files into this new or empty `directory`")
 	addLiveState(cmd, &flags.live)
 }
 
-func (c *command) dump(ctx context.Context, db *client.Client, glob string, flags *dumpFlags) error {
+// dump passes the selected files to write.
+func (c *command) dump(ctx context.Context, db *client.Client, glob string, flags *dumpFlags, write func(client.File) error) error {
 	if err := flags.Resolve(ctx, db, glob); err != nil {
 		return err
 	}
 	var from cli.LocalRead
 	opts := flags.Options(&from)
-	progress := c.NewProgress(true)
+	progress := c.NewProgress(flags.dir == "")
 	files := 0
 	var bytes int64
 	defer progress.End()
@@ -120,7 +131,7 @@ func (c *command) dump(ctx context.Context, db *client.Client, glob string, flag
 		if selected.omits(f.Path, &f) {
 			continue
 		}
-		if err := cli.PrintJSON(c.Stdout, lineOf(client.Event{File: f}, flags.plain)); err != nil {
+		if err := write(f); err != nil {
 			return noRoom(err)
 		}
 		files, bytes = files+1, bytes+f.Len

@@ -60,7 +60,7 @@ func (c *command) addLoad(root *cobra.Command) {
 last change. If FILE is "-", it reads stdin. Files that already have the same
 value are not written, and no files are deleted. If files exist with other
 values, load names the first one and writes nothing, unless you use --overwrite
-or --if-missing.
+or --if-missing. For a directory of plain files, see 'doozer apply'.
 
 Load first checks the whole dump, also against your rights and the limits of the
 store. Then it writes all files in one transaction, if they fit: see

@@ -1,6 +1,6 @@
 // Package archive has the verbs that copy files through time or between clusters.
-// They are dump and load for text, revert for an earlier rev, and archive for
-// continuous archiving.
+// They are dump and load for text, apply and dump --dir for local directories, revert for an
+// earlier rev, and archive for continuous archiving.
 //
 // dump --follow prints a stream of steps (steps.go), which load applies to a copy
 // (copy.go). Neither keeps state: after a restart, the stream begins with all files,
@@ -23,11 +23,12 @@ import (
 // command is one invocation of a verb of this package.
 type command struct{ *cli.Env }
 
-// Register adds the verbs dump, load, revert and archive.
+// Register adds the verbs dump, load, apply, revert and archive.
 func Register(env *cli.Env, root *cobra.Command) {
 	c := &command{env}
 	c.addDump(root)
 	c.addLoad(root)
+	c.addApply(root)
 	c.addRevert(root)
 	c.addArchive(root)
 }

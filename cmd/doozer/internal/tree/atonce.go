@@ -19,6 +19,9 @@ var ErrNeedsBatches = errors.New("the changes don't fit into one transaction")
 type Guard struct {
 	Dir string
 	Rev int64
+	// Recheck, if not nil, is called when the condition on Dir has failed or was denied. If it
+	// returns an error, the changes are not made.
+	Recheck func(context.Context) error
 }
 
 // apply replaces the conditions of t on files below g.Dir with one on the directory. It
@@ -43,10 +46,16 @@ func (g Guard) Send(ctx context.Context, db *client.Client, t client.Txn, limit 
 		return 0, ErrNeedsBatches
 	}
 	rev, err = db.Txn(ctx, sent)
-	if guarded && (errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrRevMismatch)) {
-		return Guard{}.Send(ctx, db, t, limit)
+	guardFailed := guarded && (errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrRevMismatch))
+	if !guardFailed {
+		return rev, err
 	}
-	return rev, err
+	if g.Recheck != nil {
+		if err := g.Recheck(ctx); err != nil {
+			return 0, err
+		}
+	}
+	return Guard{}.Send(ctx, db, t, limit)
 }
 
 // Fits reports whether t is within limit, the result of Client.MaxTxnBytes. It doesn't count

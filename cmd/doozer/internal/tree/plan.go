@@ -12,7 +12,7 @@ import (
 )
 
 // Plan lists the changes that bring files into a given state. In each Difference, Name
-// is the path, A is the file in that state, and B is the current file after
+// is the path, A is the file in that state, and B is the current file, usually after
 // dropValue.
 type Plan []Difference
 
@@ -136,6 +136,29 @@ func PlanRevert(ctx context.Context, glob string, was, now Moment, leave func(cl
 	return was.confirm(ctx, p, "", func(d Difference) bool { return d.A == nil })
 }
 
+// PlanFiles compares want, which must be in byte order, with the files of now that match glob.
+// It skips those of now for which leave returns true. Each B of the plan keeps its value.
+func PlanFiles(ctx context.Context, want []client.File, now Moment, glob string, leave func(client.File) bool) (p Plan, _ error) {
+	for d, err := range compare(sourceOf(want), now.files(ctx, glob, leave)) {
+		if err != nil {
+			return nil, err
+		}
+		p = append(p, d)
+	}
+	return p, nil
+}
+
+// sourceOf returns a source of files that are in byte order.
+func sourceOf(files []client.File) source {
+	return source{files: func(yield func(client.File, error) bool) {
+		for _, f := range files {
+			if !yield(f, nil) {
+				return
+			}
+		}
+	}}
+}
+
 // Changes holds the last change of each path.
 type Changes map[string]client.Op
 
@@ -190,12 +213,6 @@ func (c Changes) Plan(ctx context.Context, db *client.Client) (Plan, error) {
 // PlanAll is like Plan, but also deletes the other files of db that match glob. It
 // skips files for which leave returns true.
 func (c Changes) PlanAll(ctx context.Context, db *client.Client, glob string, leave func(client.File) bool) (Plan, error) {
-	want := source{files: func(yield func(client.File, error) bool) {
-		for _, f := range c.files() {
-			if !c[f.Path].Del && !yield(f, nil) {
-				return
-			}
-		}
-	}}
-	return plan(want, Moment{DB: db}.files(ctx, glob, leave))
+	want := slices.DeleteFunc(c.files(), func(f client.File) bool { return c[f.Path].Del })
+	return plan(sourceOf(want), Moment{DB: db}.files(ctx, glob, leave))
 }
