@@ -19,6 +19,8 @@ import (
 const (
 	// distEnv names the output directory of make dist.
 	distEnv = "DOOZER_TEST_DIST"
+	// rcloneEnv names an rclone that can serve S3. Debian's is too old.
+	rcloneEnv = "DOOZER_TEST_RCLONE"
 	// isolatedEnv is set in the process that has its own namespaces.
 	isolatedEnv = "DOOZER_TEST_ISOLATED"
 )
@@ -41,7 +43,8 @@ func TestDeployment(t *testing.T) {
 	hosts := startHosts(t, "h1", "h2", "h3", "h4", "app")
 	s := &site{dist: os.Getenv(distEnv), nodes: hosts[:3], admin: hosts[3], app: hosts[4]}
 	s.app.write(t, "/home/me/worker.py", between(t, "README.md", "```python\n", "```"))
-	s.follow(t, readFile(t, "../../docs/deployment.md"))
+	s.prepareUsers(t)
+	s.follow(t, strings.ReplaceAll(readFile(t, "../../docs/deployment.md"), "https://s3.example.com", s.startStorage(t)))
 	s.follow(t, between(t, "docs/redis.md", "\n### As a service\n", "\n##"))
 	password := strings.TrimSpace(s.admin.run(t, "cat ~/keys/redis.auth"))
 	s.counter = startCounter(t, s.nodes, password)
@@ -54,6 +57,7 @@ func TestDeployment(t *testing.T) {
 			t.Fatalf("the group after %s:\n%s", name, out)
 		}
 	}
+	step("working day", s.testWorkingDay)
 	step("program and alert", s.testProgramAndAlert)
 	step("open nodes stay on loopback", s.testOpenNodes)
 	step("Redis on one host", s.testRedisOnOneHost)
@@ -75,13 +79,20 @@ func runIsolated(t *testing.T) {
 	if _, err := os.Stat(image + ".made-by"); err != nil {
 		need.Skip(t, "there is no Debian system for the hosts: run .ci/setup long")
 	}
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", cache+"/doozer-test/recipes/bin:"+os.Getenv("PATH")) // see test/recipes/install
+	need.Program(t, "rclone")
+	rclone := strings.TrimSpace(shell(t, "command -v rclone"))
 	dist := os.Getenv(distEnv)
 	if dist == "" {
 		dist = t.TempDir()
 		shell(t, `make -C ../.. dist SYSTEMS=linux/amd64 OUT="$1"`, dist)
 	}
 	args := []string{
-		"env", "DOOZER_TEST_TIER=3", isolatedEnv + "=1", distEnv + "=" + dist,
+		"env", "DOOZER_TEST_TIER=3", isolatedEnv + "=1", distEnv + "=" + dist, rcloneEnv + "=" + rclone,
 		"unshare", "--net", "--pid", "--mount-proc", "--kill-child", os.Args[0],
 	}
 	for _, name := range []string{"test.run", "test.skip", "test.timeout", "test.v"} {
@@ -97,6 +108,42 @@ func runIsolated(t *testing.T) {
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("the test in its own namespaces: %v", err)
 	}
+}
+
+// prepareUsers sets up what the manual expects of its readers: a name for git, and access with ssh.
+func (s *site) prepareUsers(t *testing.T) {
+	for _, h := range []*host{s.admin, s.app} {
+		h.run(t, "git config --system user.name Ann; git config --system user.email ann@example.com")
+	}
+	s.app.run(t, "install -o me -m 600 ~/.ssh/id_ed25519 ~/.ssh/known_hosts ~me/.ssh")
+}
+
+// startStorage starts an S3 server on the loopback of h4, and returns its URL.
+func (s *site) startStorage(t *testing.T) string {
+	const addr = "127.0.0.1:9000"
+	h := s.admin
+	shell(t, `cp "$1" "$2/usr/local/bin/storage"`, os.Getenv(rcloneEnv), h.root)
+	h.write(t, "/etc/systemd/system/storage.service", `[Service]
+ExecStart=/usr/local/bin/storage serve s3 --addr `+addr+` --auth-key KEY,SECRET /srv/s3
+[Install]
+WantedBy=multi-user.target
+`)
+	h.run(t, "mkdir -p /srv/s3/doozer && systemctl enable --now storage")
+	h.await(t, "curl --silent http://"+addr)
+	return "http://" + addr
+}
+
+// testWorkingDay checks the web UI, the CI job and the copy of the archive.
+func (s *site) testWorkingDay(t *testing.T) {
+	token := strings.TrimSpace(s.admin.run(t, "cat ~/keys/ann.token"))
+	s.app.await(t, "curl --silent --fail http://127.0.0.1:8000/", "<title>")
+	s.app.await(t, "curl --silent --fail -H 'authorization: Bearer "+token+"' http://127.0.0.1:8000/v1/files/worker/limit", "15")
+	s.app.await(t, "tail /home/me/worker.log", "limit: 15")
+	s.admin.await(t, "doozer log /worker/limit | tail -n 1", " ci ", "Ann: Raise the limit")
+	if out, err := s.app.tryAs("me", "~/doozer -a ~/ci.key apply ~/repo/settings /other --yes"); err == nil || !strings.Contains(out, "denied") {
+		t.Errorf("the key of the job applies to another directory: %s", out)
+	}
+	s.admin.await(t, "promtool query instant http://localhost:9090 'doozer_archive_copy_lag_seconds < 900'", "doozer-archive")
 }
 
 // awaitHealth waits until all nodes and servers work, and the counter rises.
@@ -270,17 +317,21 @@ func (s *site) testShutdownAtOnce(t *testing.T) {
 	s.awaitHealth(t)
 }
 
-// testArchive checks that the archiver still records, also after a reboot of its host.
+// testArchive checks that the archiver still records and the timer still copies, also after a
+// reboot of their host.
 func (s *site) testArchive(t *testing.T) {
 	h := s.admin
 	awaitPresent := func() {
 		now := strings.TrimSpace(h.run(t, "date +%s"))
 		h.await(t, `last=$(doozer archive /var/lib/doozer-archive --list | awk 'END {print $NF}')
 			test $(date +%s -d "$last") -gt `+now)
+		h.await(t, "test $(stat -c %Y /var/lib/doozer-archive-copy/stamp) -gt "+now)
 	}
 	awaitPresent()
 	shutDown(t, h)
 	h.boot(t)
 	awaitPresent()
 	h.run(t, "doozerd verify /var/lib/doozer-archive")
+	h.run(t, "systemctl stop doozer-archive-copy.timer doozer-archive-copy")
+	h.run(t, "rclone --config /etc/doozer/rclone.conf copy offsite:doozer ~/later && doozerd verify ~/later/*")
 }
