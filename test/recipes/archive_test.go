@@ -70,7 +70,7 @@ func TestArchiveCopy(t *testing.T) {
 	c.awaitArchived()
 	c.run("cp -r " + archiveDir + " older")
 	c.run(c.upload)
-	c.checkBucket()
+	c.checkBucket(c.stamp())
 
 	for round := range 8 {
 		if round%2 == 0 { // the changes continue in a new file
@@ -79,10 +79,10 @@ func TestArchiveCopy(t *testing.T) {
 		}
 		c.awaitArchived()
 		c.killDuringUpload(1 + round/2%2)
-		c.checkBucket()
+		c.checkBucket(c.stamp())
 		if round%3 == 2 {
 			c.uploadWhileItGrows()
-			c.checkBucket()
+			c.checkBucket(c.stamp())
 		}
 	}
 
@@ -98,7 +98,7 @@ func TestArchiveCopy(t *testing.T) {
 	stopArchiver()
 	stopWriting()
 	complete := c.stamp()
-	last := c.checkBucket()
+	last := c.checkBucket(complete)
 
 	const contents = "rclone lsf --format ps --exclude '*.mark' -R offsite:doozer"
 	before := c.run(contents)
@@ -297,13 +297,13 @@ func (c *copyTest) stamp() time.Time {
 	return info.ModTime()
 }
 
-// checkBucket checks that a download verifies, restores, and has all writes up to the time of the
-// stamp. It returns its last rev.
-func (c *copyTest) checkBucket() int64 {
+// checkBucket checks that a download verifies, restores, and has all writes up to a time.
+// It returns its last rev.
+func (c *copyTest) checkBucket(complete time.Time) int64 {
 	c.t.Helper()
 	c.runAll([]string{"rm -rf archive data", c.download, c.verify, c.restore})
 	got := c.lastRange("archive").To
-	if _, want := c.lastWrite(c.stamp()); got < want {
+	if _, want := c.lastWrite(complete); got < want {
 		c.t.Errorf("the copy ends at rev %d, but its stamp promises rev %d", got, want)
 	}
 	return got
@@ -325,7 +325,7 @@ func (c *copyTest) lag(addr string) time.Duration {
 // a time.
 func (c *copyTest) checkRestore(rev int64, complete time.Time) {
 	c.t.Helper()
-	if got := c.checkBucket(); got != rev {
+	if got := c.checkBucket(complete); got != rev {
 		c.t.Errorf("the copy ends at rev %d, want %d", got, rev)
 	}
 	c.node.Kill()
