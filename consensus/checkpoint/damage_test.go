@@ -2,11 +2,13 @@ package checkpoint
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
+	"strings"
 	"testing"
 
 	"go.etcd.io/bbolt"
@@ -291,5 +293,47 @@ func TestDamageAfterInstallNamesTheFile(t *testing.T) {
 	err = w.Commit(Meta{Index: 10}, contents{"k000000": ""}.all)
 	if damage, ok := errors.AsType[*CorruptError](err); !ok || damage.Path != w.path {
 		t.Errorf("got %v, want damage of %s", err, w.path)
+	}
+}
+
+// bbolt ignores a meta page with a wrong checksum, although garbage looks like a late transaction.
+func TestGarbageInTheOlderMetaPage(t *testing.T) {
+	w := openWatched(t, Options{})
+	data := w.read(t)
+	if err := w.Close(); err != nil {
+		t.Fatal(err)
+	}
+	older := 0
+	if binary.NativeEndian.Uint64(data[boltTx:]) > binary.NativeEndian.Uint64(data[pageSize+boltTx:]) {
+		older = pageSize
+	}
+	copy(data[older:], bytes.Repeat([]byte{0xa5}, 512))
+	if err := os.WriteFile(w.path, data, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	db := openWith(t, w.path, Options{})
+	db.Watch(Watch{NewChecker: func() Checker { return &equalTo{want: w.want} }})
+	if index := db.Meta().Index; index != 2 {
+		t.Errorf("the checkpoint has index %d, want 2", index)
+	}
+	commit(t, db, 3, contents{"k000001": w.want["k000001"]})
+	if err := db.Scrub(noPause); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestFaultIsExplained(t *testing.T) {
+	w := openWatched(t, Options{})
+	if err := os.Truncate(w.path, 2*pageSize); err != nil {
+		t.Fatal(err)
+	}
+	err := guard(w.path, func() error {
+		return w.cur.b.View(func(tx *bbolt.Tx) error {
+			tx.Bucket([]byte(recordsBucket))
+			return nil
+		})
+	})
+	if !isDamage(err) || !strings.Contains(err.Error(), "the disk can't read it") {
+		t.Errorf("got %v", err)
 	}
 }

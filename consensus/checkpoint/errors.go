@@ -37,12 +37,16 @@ func (e *CorruptError) Error() string {
 
 // guard runs fn, which reads pages of the file at path, and returns a CorruptError
 // if bbolt fails on invalid pages. On such pages, bbolt panics, or accesses memory
-// beyond the end of the file, which is a fault.
+// beyond the end of the file, which is a fault. So is a sector that the disk can't read.
 func guard(path string, fn func() error) (err error) {
 	old := debug.SetPanicOnFault(true)
 	defer debug.SetPanicOnFault(old)
 	defer func() {
-		if r := recover(); r != nil {
+		switch r := recover().(type) {
+		case nil:
+		case interface{ Addr() uintptr }: // a fault
+			err = &CorruptError{Path: path, Reason: "a page is missing, or the disk can't read it"}
+		default:
 			err = &CorruptError{Path: path, Reason: fmt.Sprint(r)}
 		}
 	}()
