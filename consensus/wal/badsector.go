@@ -1,10 +1,11 @@
 package wal
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"syscall"
+
+	"github.com/doozer-store/doozer/internal/wholefile"
 )
 
 // readFailure is the error of a read from a segment.
@@ -30,24 +31,10 @@ func damageIn(err error) *CorruptError {
 	return damage
 }
 
-// badSectorFile reads the sectors that the disk can't read as 0xff bytes. Unlike zeros,
-// these can't be taken for the end of the log.
+// badSectorFile reads the sectors that the disk can't read as damaged ones.
 type badSectorFile struct{ File }
 
-// ReadAt reads whole sectors.
 func (f badSectorFile) ReadAt(p []byte, off int64) (int, error) {
-	n, err := f.File.ReadAt(p, off)
-	if !errors.Is(err, syscall.EIO) {
-		return n, err
-	}
-	for n = 0; n < len(p); n += sectorSize {
-		sector := p[n : n+sectorSize]
-		_, err := f.File.ReadAt(sector, off+int64(n))
-		if errors.Is(err, syscall.EIO) {
-			copy(sector, bytes.Repeat([]byte{0xff}, sectorSize))
-		} else if err != nil {
-			return n, err
-		}
-	}
-	return n, nil
+	s := wholefile.Salvager{File: f.File}
+	return s.ReadAt(p, off)
 }
