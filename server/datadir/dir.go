@@ -99,13 +99,19 @@ func LockStopped(dir string) (*Identity, *os.File, error) {
 			id, err = s.Identity, nil
 		}
 	}
-	if errors.Is(err, fs.ErrNotExist) {
+	if errors.Is(err, fs.ErrNotExist) && !exists(dir, StateFile) {
 		return nil, nil, fmt.Errorf("--data-dir %s is not a data directory: it has no %s", dir, IdentityFile)
+	}
+	if errors.Is(err, fs.ErrNotExist) || IsDamage(err) {
+		return nil, nil, fmt.Errorf("%w, and %s has no good copy: omit this directory, or restore a backup", err, spareFile)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 	lock, err := os.Open(filepath.Join(dir, LockFile))
+	if errors.Is(err, fs.ErrNotExist) { // no node runs without the file, and a copy may lack it
+		lock, err = os.Open(dir)
+	}
 	if err != nil {
 		return nil, nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 )
 
 const three = "a=127.0.0.1:1,b=127.0.0.1:2,c=127.0.0.1:3"
@@ -88,7 +89,7 @@ func TestIdentityRefusals(t *testing.T) {
 			if err := os.Remove(filepath.Join(dir, IdentityFile)); err != nil {
 				t.Fatal(err)
 			}
-			if err := os.Mkdir(filepath.Join(dir, LogDir), 0o700); err != nil {
+			if err := os.CopyFS(dir, fstest.MapFS{LogDir + "/1.wal": {}}); err != nil {
 				t.Fatal(err)
 			}
 		}, "has log but no identity.json"},

@@ -85,7 +85,7 @@ func readPeers(dir string) (peers map[uint64]KnownPeer, err error) {
 		err = errors.New("it is null")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%w; remove it to start with the addresses in --cluster", damaged(dir, rosterFile, err))
+		return nil, damaged(dir, rosterFile, err)
 	}
 	return peers, nil
 }

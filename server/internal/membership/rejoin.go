@@ -200,8 +200,8 @@ func (m *Member) saveSpare(files []*ctl.Node) error {
 	if m.spare != nil && slices.Equal(addrs, m.spare.Members) {
 		return nil
 	}
-	spare := &datadir.Spare{Identity: m.id, Members: addrs}
-	if err := spare.Save(m.cfg.DataDir); err != nil {
+	spare, err := datadir.SaveSpare(m.cfg.DataDir, m.id, addrs)
+	if err != nil {
 		return err
 	}
 	m.spare = spare
