@@ -313,7 +313,9 @@ directories. OLD is not changed.
 If most nodes can't start because their files are damaged, copy their
 directories to one machine, and name each with --data-dir. recover combines the
 intact parts, and needs no --lost. It refuses if an acknowledged write may be
-missing, and says how to give it up.
+missing, and says how to give it up. A store of one node is recovered in the
+same way, from its one directory. Sectors that the disk can't read count as
+damage.
 
 Old nodes that return afterwards are refused, and can't start again. If the
 restore or recovery was a mistake, stop its nodes, and run recover --reopen for
@@ -321,6 +323,7 @@ each old node.`,
 		Example: `  doozerd recover --data-dir /var/lib/doozer
   doozerd recover --data-dir /var/lib/doozer --into NEW --lost b,c
   doozerd recover --data-dir a --data-dir b --data-dir c --into NEW
+  doozerd recover --data-dir /var/lib/only-node --into NEW
   doozerd recover --data-dir /var/lib/doozer --reopen`,
 		Args: onlyFlags("--data-dir names the directory, and --lost takes names with commas between"),
 		RunE: func(_ *cobra.Command, _ []string) error {
@@ -335,8 +338,6 @@ each old node.`,
 				return datadir.Reopen(from[0])
 			case into == "" && len(lost) > 0:
 				return errors.New("--into is missing: name a new directory, or omit --lost to only inspect the node")
-			case into != "" && len(lost) == 0 && len(from) == 1:
-				return errors.New("--lost is missing: name the nodes whose disks are lost, such as --lost b,c")
 			}
 			var r *restore.Recovery
 			err := p.interruptible(func(ctx context.Context) (err error) {

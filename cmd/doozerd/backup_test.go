@@ -57,7 +57,7 @@ func TestBackupRefusals(t *testing.T) {
 		{[]string{"recover"}, "--data-dir is missing"},
 		{[]string{"recover", "--data-dir", none}, "is not a data directory"},
 		{[]string{"recover", "--data-dir", full, "--lost", "b"}, "--into is missing"},
-		{[]string{"recover", "--data-dir", full, "--into", none}, "--lost is missing"},
+		{[]string{"recover", "--data-dir", node, "--into", none}, "spare.json has no good copy: omit this directory, or restore a backup"},
 		{[]string{"recover", "--data-dir", full, "--data-dir", none, "--into", none}, "is not a data directory"},
 		{[]string{"recover", "--data-dir", full, "--data-dir", none, "--reopen"}, "--reopen takes one --data-dir"},
 	} {

@@ -23,19 +23,22 @@ func TestCheckLost(t *testing.T) {
 		{"a b c d e", "c d e", "b", ""},
 		{"a b", "b", "", ""},
 		{"a b c", "b", "", "a, c are a majority of a, b, c"},
+		{"a b c", "", "", "--lost is missing: name the nodes whose disks are lost, such as --lost b,c"},
+		{"a", "", "", "node a is the only voter, and needs no recovery"},
+		{"a", "a", "", "no voter is lost: start a"},
 		{"a b c", "b x", "", "x is not one of the other voters, b, c"},
 		{"a b c", "a b", "", "a is not one of the other voters"},
 		{"a b runs", "b runs", "", "node runs answers at " + running.Addr().String()},
 	} {
 		r := &Recovery{Name: "a"}
-		for _, name := range strings.Fields(c.voters) {
-			v := Voter{Name: name, Addr: loopback.Addr(t), PeerAddr: loopback.Addr(t)}
+		for i, name := range strings.Fields(c.voters) {
+			v := Voter{Name: name, Addr: loopback.Addr(t), PeerAddr: loopback.Addr(t), id: uint64(i + 1)}
 			if name == "runs" {
 				v.Addr = running.Addr().String()
 			}
 			r.Voters = append(r.Voters, v)
 		}
-		err := r.checkLost([]*survivor{{id: &datadir.Identity{Name: "a"}, starts: true}}, strings.Fields(c.lost))
+		err := r.checkLost([]*survivor{{id: &datadir.Identity{Name: "a", ID: 1}, starts: true}}, strings.Fields(c.lost))
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s, lost %s: %v, want %q", c.voters, c.lost, err, c.want)
 		}

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,16 +71,47 @@ func TestRealHarm(t *testing.T) {
 	}
 }
 
+// TestRealUnreadableFile recovers a store of one node whose disk can't read state.db. The log
+// has all writes.
+func TestRealUnreadableFile(t *testing.T) {
+	t.Parallel()
+	need.Strace(t)
+	c := clitest.StartReal(t, 1)
+	a := c.Node("a")
+	clitest.Step{Line: "set /f/1 kept", Stdout: `\d+\n`}.Check(t, program, c.URI())
+	want := written(t, c.URI(), "/f/*")
+	clitest.KillAll(c)
+	state := filepath.Join(a.DataDir(), "state.db")
+	if err := os.Truncate(state, 64<<10); err != nil { // strace is slow, and recover tries each sector
+		t.Fatal(err)
+	}
+	for _, fault := range []string{"pread64:error=EIO", "openat:error=EIO"} {
+		tmp := t.TempDir()
+		into := filepath.Join(tmp, "new")
+		out, err := underStrace(t, tmp, fault, []string{"recover", "--data-dir", a.DataDir(), "--into", into}, state)
+		if err != nil || !strings.Contains(out, "state.db: the disk can't read all of it") || !strings.Contains(out, "Safe: every acknowledged write") {
+			t.Fatalf("%s: %v, %s", fault, err, out)
+		}
+		if strings.HasPrefix(fault, "openat") {
+			clitest.StartOn(t, a, into)
+		}
+	}
+	if got := written(t, a.Addr(), "/f/*"); got != want {
+		t.Errorf("recovered %q, want %q", got, want)
+	}
+}
+
 // underStrace runs doozerd under strace, which makes one system call fail, or kills
-// doozerd during the call.
-func underStrace(t *testing.T, tmp, fault string, args []string) (string, error) {
+// doozerd during the call. If files are given, only calls on them are affected.
+func underStrace(t *testing.T, tmp, fault string, args []string, files ...string) (string, error) {
 	t.Helper()
 	bin := clitest.Server(t)
 	call, _, _ := strings.Cut(fault, ":")
-	cmd := exec.Command("strace", append([]string{
-		"-f", "-o", os.DevNull, "-e", "trace=" + call, "-e", "signal=none", "-e", "inject=" + fault,
-		bin,
-	}, args...)...)
+	flags := []string{"-f", "-o", os.DevNull, "-e", "trace=" + call, "-e", "signal=none", "-e", "inject=" + fault}
+	for _, file := range files {
+		flags = append(flags, "-P", file)
+	}
+	cmd := exec.Command("strace", slices.Concat(flags, []string{bin}, args)...)
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
