@@ -55,6 +55,22 @@ func printed(t *testing.T, print func(*cli.Env) error) string {
 	return output.Written(t, func(out *bufio.Writer) error { return print(&cli.Env{Stdout: out}) })
 }
 
+// A rolling restart must not go on while the old n3 has the vote, and the new one its address.
+func TestHealthAfterARejoin(t *testing.T) {
+	members := append(slices.Clone(threeMembers), client.Member{ID: 4, Name: "n3", Addr: threeMembers[2].Addr})
+	nodes := []client.NodeStatus{up(1, client.RoleLeader, 9), up(2, client.RoleFollower, 9), up(3, client.RoleLearner, 9)}
+	nodes[2].ID = 4
+	for i := range nodes {
+		nodes[i].Members = members
+	}
+	got := printed(t, newHealth(nodes).print)
+	for _, want := range []string{"3 of 4 reachable", "no: it is being replaced by n3 (4)"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("the output lacks %q:\n%s", want, got)
+		}
+	}
+}
+
 func TestHealth(t *testing.T) {
 	tests := []struct {
 		name     string

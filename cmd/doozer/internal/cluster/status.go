@@ -30,6 +30,10 @@ database and of its log. It does not need a majority, and reports whether there
 is one. If the nodes belong to several clusters, it shows each cluster and
 fails.
 
+A node that replaces another has its own row. The old node counts as not
+reachable until it has lost its vote. So when all nodes are reachable and have
+no lag, one of them may be stopped.
+
 On a terminal, status omits the columns that don't fit, unless you use --wide.`,
 		Examples: []string{
 			"doozer status",

@@ -86,7 +86,9 @@ func (h *health) reachability(n client.NodeStatus) (word, note string) {
 		note = ", but other nodes reach it"
 	}
 	why := cli.Plain(trouble(n))
-	switch {
+	switch by := h.successor(n); {
+	case !n.Reachable && by != 0:
+		return "no", ": it is being replaced by " + h.nameOf(by)
 	case !n.Reachable:
 		return "no", ": " + why + note
 	case why != "":
