@@ -7,6 +7,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/output"
@@ -81,5 +83,21 @@ func TestSignalWhileANodeStarts(t *testing.T) {
 	p.signal(t, syscall.SIGTERM)
 	if status := p.status(t); status != 0 {
 		t.Errorf("status %d, want 0", status)
+	}
+}
+
+// TestSlowStop checks that only a repair keeps the process from exiting in time.
+func TestSlowStop(t *testing.T) {
+	const slow = time.Minute
+	for damaged, want := range map[bool]time.Duration{false: exitTimeout, true: slow} {
+		synctest.Test(t, func(t *testing.T) {
+			stopped := make(chan struct{})
+			defer time.AfterFunc(slow, func() { close(stopped) }).Stop()
+			began := time.Now()
+			err := new(program).awaitStop(stopped, func() bool { return damaged }, slog.New(slog.DiscardHandler))
+			if took := time.Since(began); err != nil || took != want {
+				t.Errorf("damaged %t: the stop took %v, %v; want %v", damaged, took, err, want)
+			}
+		})
 	}
 }

@@ -4,7 +4,9 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
@@ -80,4 +82,64 @@ func TestDiskWarning(t *testing.T) {
 	if w := n.warnings(); !strings.Contains(w, n.cfg.DataDir+" has 100 MiB free, but the node may need 384 MiB") {
 		t.Errorf("with 100 MiB: %q", w)
 	}
+}
+
+// A node whose log can't begin a new segment exits, and loses the good copy in its memory.
+func TestRepairWaitsForRoom(t *testing.T) {
+	for _, full := range []string{"a", datadir.LogDir} {
+		simulateAs(t, full, func(t *testing.T, c *testCluster) {
+			var isFull atomic.Bool
+			c.spec = "a=" + c.addr()
+			cfg := c.config("a")
+			cfg.scrubInterval = time.Second
+			cfg.freeIn = func(dir string) (int64, error) {
+				if isFull.Load() && filepath.Base(dir) == full {
+					return 0, nil
+				}
+				return 1 << 40, nil
+			}
+			n := c.startWith("a", cfg)
+			c.fill()
+			segment := n.wal.Newest()
+			isFull.Store(true)
+			c.harm("a", datadir.StateFile, flipBit)
+			poll.Until(t, "the repair is put off", func() bool { return strings.Contains(c.logs.String(), errNoRoom.Error()) })
+			if n.wal.Newest() != segment {
+				t.Error("the log has begun a new segment")
+			}
+			isFull.Store(false)
+			c.repaired("a", 1)
+
+			isFull.Store(true) // the last attempt has nothing to lose
+			c.harm("a", datadir.StateFile, flipBit)
+			_ = n.scrub(t.Context())
+			c.stop("a")
+			c.start("a")
+			c.wantPrecious("a")
+		})
+	}
+}
+
+// TestLogOnItsOwnDisk gives a new node a log directory that is a link, with the content of a
+// new file system.
+func TestLogOnItsOwnDisk(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		dir := filepath.Join(c.dir, "a")
+		if err := os.MkdirAll(filepath.Join(dir, datadir.LogDir, "lost+found"), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		c.moveLog(dir)
+		n := c.single(0)
+		if err := n.scrub(t.Context()); err != nil {
+			t.Errorf("a scrub: %v", err)
+		}
+		c.harm("a", "spare.json", flipBit)
+		_ = n.scrub(t.Context())
+		c.repaired("a", 1)
+		c.stop("a")
+		c.damage("a", datadir.LogDir, os.Remove)
+		if old, err := datadir.Recall(dir); err != nil || !old.LogElsewhere {
+			t.Errorf("after a repair, the node recalls %+v, %v", old, err)
+		}
+	})
 }

@@ -28,8 +28,8 @@
 //   - So does a node if too few peers can compare their data within 30 s. Its report
 //     says so.
 //   - If a peer has other data, and no majority agrees with the node, it doesn't repair.
-//   - If the repair fails, or damage returns, the node tries again after a pause that
-//     grows to an hour.
+//   - If the repair fails or finds no room on the disk, or if damage returns, the node tries
+//     again after a pause that grows to an hour. Stop makes a last attempt.
 //   - The node exits if a log entry is damaged before it has been applied, if a file is
 //     deleted during that pause, or if the whole directory is deleted at any time.
 package boot

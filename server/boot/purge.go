@@ -74,7 +74,7 @@ func (n *Node) purge(ctx context.Context) error {
 		return ctx.Err()
 	}
 	if n.disk.isLow() { // all nodes purge at once, and a full disk stops a node
-		return errors.New("there is too little free space to write the files again")
+		return errNoRoom
 	}
 	done, err := n.rewriteFiles(ctx, ctx)
 	if err != nil {

@@ -359,7 +359,7 @@ func TestDamagedSingleNodeRefusesAtOnce(t *testing.T) {
 		c.stop("a")
 		c.damage("a", datadir.StateFile, harms["emptied"])
 		began := time.Now()
-		c.wantRefusal(cfg, remedyAlone)
+		c.wantRefusal(cfg, fmt.Sprintf(remedyAlone, cfg.DataDir))
 		if waited := time.Since(began); waited > time.Second {
 			t.Errorf("the node has waited %v for other nodes", waited)
 		}

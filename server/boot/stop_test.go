@@ -2,7 +2,10 @@ package boot
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -10,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/datadir"
 )
 
 // TestStopWithoutAMajority checks that a stopping node without reachable peers does
@@ -45,6 +49,77 @@ func TestStopWithoutAMajority(t *testing.T) {
 			}
 		case <-time.After(patience):
 			t.Error("the write did not return")
+		}
+	})
+}
+
+// stopWithin stops a node with the given time for its clients.
+func (c *testCluster) stopWithin(name string, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), limit)
+	defer cancel()
+	c.nodes[name].Stop(ctx)
+	delete(c.nodes, name)
+}
+
+// hang connects a client that never responds, so that the node waits for it when it stops.
+func (c *testCluster) hang(n *Node) {
+	c.t.Helper()
+	conn, err := c.net.Dial(c.t.Context(), n.Addr())
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.t.Cleanup(func() { _ = conn.Close() })
+	synctest.Wait()
+}
+
+func TestHungClientLeavesTimeForTheCheckpoint(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		n := c.single(0)
+		c.set("a", "/last", "1")
+		c.hang(n)
+		began := time.Now()
+		c.stopWithin("a", 5*time.Second)
+		if took := time.Since(began); took != 5*time.Second {
+			t.Errorf("the node has waited %v for its client", took)
+		}
+		if have, want := n.db.Meta().Index, n.consensus.Applied(); have != want {
+			t.Errorf("the checkpoint ends at %d of %d", have, want)
+		}
+	})
+}
+
+func TestRepairOutlastsTheTimeOfAStop(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		n := c.single(time.Second)
+		c.harm("a", datadir.StateFile, flipBit)
+		c.repaired("a", 1)
+		c.harm("a", datadir.StateFile, flipBit)
+		if err := n.scrub(t.Context()); err == nil || !n.Damaged() {
+			t.Fatalf("the second damage is not pending: %v", err)
+		}
+		c.stopWithin("a", 0)
+		c.scrubbing(0, "a")
+		c.wantPrecious("a")
+	})
+}
+
+func TestStopSkipsALongCheckpoint(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.spec = "a=" + c.addr()
+		c.start("a")
+		n := c.nodes["a"]
+		before := n.db.Meta().Index
+		value := strings.Repeat("x", DefaultMaxValue)
+		for i := range maxStopCheckpoint/len(value) + 1 {
+			c.set("a", fmt.Sprint("/large/", i), value)
+		}
+		c.stop("a")
+		if after := n.db.Meta().Index; after != before {
+			t.Errorf("the checkpoint has moved from %d to %d", before, after)
+		}
+		c.start("a")
+		if got, err := c.get("a", "/large/0"); got != value {
+			t.Errorf("after a restart, the value has %d bytes: %v", len(got), err)
 		}
 	})
 }

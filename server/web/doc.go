@@ -9,6 +9,6 @@
 //	/v1/           the HTTP API from Config (package httpapi)
 //	/metrics       metrics
 //	/livez         200 if the process can acquire its own locks, otherwise 503
-//	/readyz        200 if a read that needs a majority succeeds, otherwise 503
+//	/readyz        200 if Config.Ready succeeds, otherwise 503
 //	/debug/pprof/  profiles
 package web

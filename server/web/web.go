@@ -284,7 +284,7 @@ const indexHTML = `<!doctype html>
 <ul>
 <li><a href="/metrics">/metrics</a> measurements, for Prometheus</li>
 <li><a href="/livez">/livez</a> 200 while the process works</li>
-<li><a href="/readyz">/readyz</a> 200 when a read that needs a majority succeeds within a second</li>
+<li><a href="/readyz">/readyz</a> 200 when a read that needs a majority succeeds within a second, unless the node waits for its vote</li>
 <li><a href="/debug/pprof/">/debug/pprof/</a> profiles of the process</li>
 </ul>
 </body>
