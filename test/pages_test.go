@@ -68,3 +68,14 @@ func anchors(t *testing.T, page string) (names []string) {
 	}
 	return names
 }
+
+// TestContents checks that docs/README.md links to every page of the manual.
+func TestContents(t *testing.T) {
+	contents := readPage(t, "docs/README.md")
+	for _, page := range markdownFiles(t) {
+		name, inManual := strings.CutPrefix(page, "docs/")
+		if inManual && name != "README.md" && !strings.Contains(contents, "]("+name+")") {
+			t.Errorf("docs/README.md has no link to %s", name)
+		}
+	}
+}
