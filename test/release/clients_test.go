@@ -31,7 +31,11 @@ func TestClientsWithKeyFile(t *testing.T) {
 	if Recording() != "" {
 		return
 	}
-	old := buildIn(t, source(t, filepath.Join("testdata", "474a2813")))
+	release := filepath.Join("testdata", "474a2813")
+	if !isBuilt(release) {
+		need.Tier(t, need.Long)
+	}
+	old := buildIn(t, source(t, release))
 	dir := t.TempDir()
 	key := filepath.Join(dir, "key")
 	play(t, "", old, fmt.Sprintf("doozerd init --dir %s --key %s a=127.0.0.1", dir, key))
