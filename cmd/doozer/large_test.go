@@ -99,6 +99,12 @@ func TestBeyondOneTransaction(t *testing.T) {
 		// These exceed the limit only together with their author.
 		line := "load - -m " + strings.Repeat("m", 4096)
 		wantChanges(t, n, clitest.Step{Line: line, Stdin: dumpOf("/c", 2148, "x")}, 2148, 17)
+		local := t.TempDir()
+		for i := range 2300 {
+			saveAs(t, fmt.Sprint(local, "/", i), "x")
+		}
+		line = "apply --yes " + local + " /d -m " + strings.Repeat("m", 4096)
+		wantChanges(t, n, clitest.Step{Line: line, Stderr: ".*several transactions.* --to \\d+\n"}, 2300, 10)
 	})
 }
 

@@ -87,7 +87,7 @@ func archiveMetrics(a *archive.Archiver, copyStamp string) *prometheus.Registry 
 	}
 	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "doozer_archive_copy_lag_seconds",
-		Help: "Seconds since the end of the archive's copy, or since the archiver started if there is none. Only with --copy-stamp.",
+		Help: "Age of the file in --copy-stamp, up to which the copy is complete. While the file is missing, seconds since the archiver started.",
 	}, func() float64 {
 		info, err := os.Stat(copyStamp)
 		if err != nil {

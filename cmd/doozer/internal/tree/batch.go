@@ -46,6 +46,9 @@ type batch struct {
 	// Only such a transaction uses guard.
 	limit int
 	guard Guard
+	// If wide is set, only maxBytes limits a batch, and paths and messages count too. That
+	// needs level 3.
+	wide bool
 }
 
 func newBatch(db *client.Client, message string) *batch {
@@ -136,6 +139,15 @@ func (b *batch) add(ctx context.Context, cond []client.Cond, ops ...client.Op) e
 		if len(b.txn.Do)+len(ops) > store.MaxTxnParts || b.bytes+size > b.limit {
 			return ErrNeedsBatches // don't read the rest into memory
 		}
+	case b.wide:
+		for _, op := range ops { // the path is in a condition too, and the node adds the author
+			size += 2*len(op.Path) + len(b.txn.Message) + store.MaxName
+		}
+		if b.bytes+size > maxBytes {
+			if err := b.flush(ctx); err != nil {
+				return err
+			}
+		}
 	case len(b.txn.If)+len(cond) > maxChanges || len(b.txn.Do)+len(ops) > maxChanges || b.bytes+size > maxBytes:
 		if err := b.flush(ctx); err != nil {
 			return err
@@ -207,7 +219,7 @@ func (d Done) Stopped(err error, done, finish string) error {
 	case d.Files == 0:
 		reason += fmt.Sprintf("; perhaps up to %d %s", max(d.Failed, maxChanges), done)
 	case unknown:
-		reason += fmt.Sprintf("; %d %s, up to rev %d, and perhaps up to %d more", d.Files, done, d.Rev, maxChanges)
+		reason += fmt.Sprintf("; %d %s, up to rev %d, and perhaps up to %d more", d.Files, done, d.Rev, max(d.Failed, maxChanges))
 	default:
 		reason += fmt.Sprintf("; %d %s, up to rev %d", d.Files, done, d.Rev)
 	}

@@ -7,9 +7,9 @@
 // determines all files of a directory, one Guard replaces these conditions, and also
 // notices new files.
 //
-// A larger operation, and any below level 3, is divided into batches of 128 changes. Each
-// is a transaction with conditions on its files. If an operation stops between two
-// batches, repeating the same call completes it.
+// A larger operation, and any below level 3, is divided into batches, usually of 128
+// changes. Each is a transaction with conditions on its files. If an operation stops between
+// two batches, repeating the same call completes it.
 //
 // Before the first of several transactions, a checker asks whether the store would
 // accept them all: their paths and values, the caller's rights, and the size limits.

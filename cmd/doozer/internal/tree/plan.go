@@ -67,6 +67,38 @@ func (p Plan) InBatches(ctx context.Context, db *client.Client, message string) 
 	return changes(p.add).inBatches(ctx, db, message)
 }
 
+// InWideBatches is like InBatches, but from level 3 on, a batch has thousands of small changes.
+// That saves most of the requests.
+func (p Plan) InWideBatches(ctx context.Context, db *client.Client, message string) (Done, error) {
+	add, err := p.wide(ctx, db)
+	if err == nil {
+		err = add.check(ctx, db, message)
+	}
+	if err != nil {
+		return Done{}, err
+	}
+	b := newBatch(db, message)
+	err = add.fill(ctx, b)
+	return b.done, err
+}
+
+// CheckWide is Check for InWideBatches.
+func (p Plan) CheckWide(ctx context.Context, db *client.Client, message string) error {
+	add, err := p.wide(ctx, db)
+	if err != nil {
+		return err
+	}
+	return add.check(ctx, db, message)
+}
+
+func (p Plan) wide(ctx context.Context, db *client.Client) (changes, error) {
+	limit, err := db.MaxTxnBytes(ctx)
+	return func(ctx context.Context, b *batch) error {
+		b.wide = limit > 0
+		return p.add(ctx, b)
+	}, err
+}
+
 // Check returns an error if the store would reject a part of the plan. It changes
 // nothing.
 func (p Plan) Check(ctx context.Context, db *client.Client, message string) error {
