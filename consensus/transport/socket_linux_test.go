@@ -47,6 +47,22 @@ func TestRelaySetsUserTimeout(t *testing.T) {
 	}
 }
 
+// With a user timeout, a single lost keepalive probe would close a connection.
+func TestDialTurnsKeepAliveOff(t *testing.T) {
+	lis := loopback.Listen(t)
+	defer lis.Close()
+	conn, err := new(Transport).dialTCP(t.Context(), lis.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	on := -1
+	withSocket(conn, func(fd int) { on, err = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE) })
+	if on != 0 || err != nil {
+		t.Errorf("SO_KEEPALIVE = %d, %v; want 0", on, err)
+	}
+}
+
 func TestPacketBytes(t *testing.T) {
 	lis := loopback.Listen(t)
 	defer lis.Close()

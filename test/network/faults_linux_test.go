@@ -6,10 +6,12 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/drill/cluster"
 )
 
 func TestFaults(t *testing.T) {
@@ -18,6 +20,7 @@ func TestFaults(t *testing.T) {
 		options
 		run func(*load)
 	}{
+		{"light loss for minutes", options{keys: true}, lightLoss},
 		{"loss on all links", options{keys: true}, lossEverywhere},
 		{"loss in one direction", options{}, lossFromLeader},
 		{"black hole on a link", options{}, holeInLink},
@@ -26,6 +29,7 @@ func TestFaults(t *testing.T) {
 		{"black holes for jumbo frames", options{keys: true, mtu: 9001}, holesAroundLeader},
 		{"flapping link during a snapshot", options{}, flappingSnapshot},
 		{"firewall forgets", options{keys: true}, firewallForgets},
+		{"firewall forgets idle connections", options{}, firewallForgetsIdle},
 		{"dead name server", options{keys: true, names: true}, deadNameServer},
 		{"all name servers dead", options{keys: true, names: true}, noNameServer},
 	} {
@@ -37,6 +41,33 @@ func TestFaults(t *testing.T) {
 			}
 		})
 	}
+}
+
+// No link breaks in five minutes, so a snapshot that takes most of a minute arrives.
+func lightLoss(l *load) {
+	const duration = 5 * time.Minute
+	l.kill(l.follower)
+	for i := range 40 {
+		l.set(l.db, fmt.Sprintf("/large/%d", i), 1<<20)
+	}
+	l.thin(l.leader, l.follower, "8mbit")
+	l.thin(l.third, l.follower, "8mbit")
+	l.start(l.follower)
+	l.awaitLinks()
+
+	began := l.history.Now()
+	l.keepsLinks(func() {
+		for _, from := range l.hosts {
+			for _, to := range l.except(from) {
+				l.lose(from, to, 1)
+			}
+		}
+		cluster.Eventually(l.t, duration, "the follower catches up", func() (bool, string) { return l.hasServed(l.follower, began), "" })
+		took := l.history.Now() - began
+		l.t.Logf("the follower has caught up after %v", took.Round(time.Second))
+		time.Sleep(duration - took)
+		l.awaitService(l.hosts...)
+	})
 }
 
 func lossEverywhere(l *load) {
@@ -97,6 +128,15 @@ func firewallForgets(l *load) {
 		l.forget()
 		l.endure(l.hosts...)
 	}
+}
+
+// The followers send each other no log entries, so their main lanes carry only pings.
+func firewallForgetsIdle(l *load) {
+	const idle = 10 * time.Second
+	l.forgetIdle(idle)
+	l.endure(l.hosts...)
+	l.awaitLinks()
+	l.keepsLinks(func() { time.Sleep(3 * idle) })
 }
 
 func deadNameServer(l *load) {

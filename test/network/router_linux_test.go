@@ -160,6 +160,13 @@ func (r *router) forget() {
 		add rule test faults ip protocol tcp ct mark != $1 drop"`, r.generation)
 }
 
+// forgetIdle is like forget. From then on, the router also forgets each connection that has
+// carried no packet for the given time.
+func (r *router) forgetIdle(after time.Duration) {
+	r.forget()
+	r.shell(`ip netns exec router sh -c "echo $1 >/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_established"`, after.Seconds())
+}
+
 // heal ends all faults, except those of thin and silence.
 func (r *router) heal() { r.shell("ip netns exec router nft flush chain test faults") }
 

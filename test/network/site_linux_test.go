@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -157,4 +159,47 @@ func (s *site) awaitWarning(h host) {
 		return strings.Contains(string(out), fmt.Sprintf("WARNING of n%d", h)), string(out)
 	})
 	s.t.Logf("status warns after %v", time.Since(began).Round(100*time.Millisecond))
+}
+
+// linkEvent matches a line of a node's log about its link to a peer.
+var linkEvent = regexp.MustCompile(`(peer up|peer lost|peer reached only).* peer=(\S+).*`)
+
+// linkEvents returns the matches of linkEvent in the log of a node, since its last start.
+func (s *site) linkEvents(h host) [][]string {
+	log, err := os.ReadFile(logOf(h))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	runs := strings.Split(string(log), "\n--- ") // see cluster.StartProcess
+	return linkEvent.FindAllStringSubmatch(runs[len(runs)-1], -1)
+}
+
+// awaitLinks waits until each node has a direct link to each other.
+func (s *site) awaitLinks() {
+	for _, h := range s.hosts {
+		cluster.Eventually(s.t, hangLimit, fmt.Sprintf("node %d has all links", h), func() (bool, string) {
+			up := map[string]bool{}
+			for _, e := range s.linkEvents(h) {
+				delete(up, e[2])
+				if e[1] == "peer up" {
+					up[e[2]] = true
+				}
+			}
+			return len(up) == len(s.hosts)-1, fmt.Sprint(up)
+		})
+	}
+}
+
+// keepsLinks checks that no link between nodes breaks or changes its route during f.
+func (s *site) keepsLinks(f func()) {
+	before := map[host]int{}
+	for _, h := range s.hosts {
+		before[h] = len(s.linkEvents(h))
+	}
+	f()
+	for _, h := range s.hosts {
+		for _, e := range s.linkEvents(h)[before[h]:] {
+			s.t.Errorf("node %d: %s", h, e[0])
+		}
+	}
 }
