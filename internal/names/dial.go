@@ -19,7 +19,7 @@ type Dialer interface {
 }
 
 // Dial opens a TCP connection to addr, which is HOST:PORT. The error wraps ECONNREFUSED
-// only if all addresses of the host refuse, so it still means that no process listens.
+// only if all usable addresses of the host refuse, so it still means that no process listens.
 func (c *Cache) Dial(ctx context.Context, d Dialer, addr string) (net.Conn, error) {
 	host, port, ok := splitName(addr)
 	if !ok {
@@ -108,7 +108,7 @@ func dialAny(ctx context.Context, d Dialer, ips []string, port string) (winner n
 				cancel()
 			case r.err == nil:
 				_ = r.conn.Close()
-			case err == nil || errors.Is(err, syscall.ECONNREFUSED):
+			case weight(r.err) > weight(err):
 				err = r.err
 			}
 		}
@@ -117,4 +117,17 @@ func dialAny(ctx context.Context, d Dialer, ips []string, port string) (winner n
 		return winner, nil
 	}
 	return nil, err
+}
+
+// weight ranks the errors of a host's addresses. Dial returns the first of the highest weight.
+func weight(err error) int {
+	switch {
+	case err == nil:
+		return 0
+	case errors.Is(err, syscall.EADDRNOTAVAIL), errors.Is(err, syscall.EAFNOSUPPORT):
+		return 1 // this machine can't use the address, as with ::1 while IPv6 is off
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return 2
+	}
+	return 3 // a process may listen there
 }
