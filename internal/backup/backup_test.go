@@ -173,6 +173,8 @@ func TestSaveFails(t *testing.T) {
 	lost := errors.New("lost")
 	bad := bytes.Clone(b)
 	bad[len(bad)/2] ^= 1
+	badSum := bytes.Clone(b)
+	badSum[len(badSum)-1] ^= 1
 	badDisk := changedSample(t, 10, func(_, v []byte) []byte { return bytes.Replace(v, []byte("state"), []byte("stale"), 1) })
 	for what, c := range map[string]struct {
 		filter string
@@ -182,6 +184,8 @@ func TestSaveFails(t *testing.T) {
 		"cut":            {"", inPieces(b[:len(b)-1], 100), ErrDamaged},
 		"empty":          {"", func(io.Writer) error { return nil }, ErrDamaged},
 		"changed":        {"", inPieces(bad, 100), ErrDamaged},
+		"wrong SHA-256":  {"", inPieces(badSum, 100), ErrDamaged},
+		"error ignored":  {"", func(w io.Writer) error { _, _ = w.Write(badSum); return nil }, ErrDamaged},
 		"bad disk":       {"", inPieces(badDisk, 100), ErrDamaged},
 		"too long":       {"", inPieces(append(bytes.Clone(b), 0), 100), ErrDamaged},
 		"connection":     {"", func(w io.Writer) error { return errors.Join(inPieces(b[:1000], 100)(w), lost) }, lost},

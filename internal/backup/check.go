@@ -16,15 +16,14 @@ type Checker struct {
 	// OnHeader, if not nil, is called once, when the header has been read.
 	OnHeader func(Header)
 
-	// state, if not nil, receives the state, and is closed after its last byte.
+	// state checks the state. It is closed after the last byte, and then returns the result.
+	// Nil means a sumChecker.
 	state io.WriteCloser
 
 	head   []byte // input until the header is complete
 	header Header
 	known  bool
-	sum    hash.Hash // of the state without its last 32 bytes
-	last   []byte    // the last 32 bytes of the state
-	bytes  int64     // size of the state so far
+	bytes  int64 // size of the state so far
 }
 
 // Write implements io.Writer. It returns an error that wraps ErrDamaged, or an
@@ -44,7 +43,9 @@ func (c *Checker) Write(p []byte) (int, error) {
 		}
 		c.header = h
 		c.known = true
-		c.sum = sha256.New()
+		if c.state == nil {
+			c.state = &sumChecker{sum: sha256.New(), left: h.Size - sha256.Size}
+		}
 		if c.OnHeader != nil {
 			c.OnHeader(h)
 		}
@@ -56,9 +57,6 @@ func (c *Checker) Write(p []byte) (int, error) {
 	if int64(len(p)) > c.header.Size-c.bytes {
 		return 0, fmt.Errorf("%w: it has extra data at the end", ErrDamaged)
 	}
-	summed := int(min(int64(len(p)), max(0, c.header.Size-sha256.Size-c.bytes)))
-	c.sum.Write(p[:summed])
-	c.last = append(c.last, p[summed:]...)
 	c.bytes += int64(len(p))
 	if err := c.passOn(p); err != nil {
 		return 0, err
@@ -69,7 +67,7 @@ func (c *Checker) Write(p []byte) (int, error) {
 // passOn writes the latest part of the state to c.state. The source of a damaged backup thus
 // gets an error from its last Write at the latest.
 func (c *Checker) passOn(p []byte) error {
-	if c.state == nil || len(p) == 0 {
+	if len(p) == 0 {
 		return nil
 	}
 	if _, err := c.state.Write(p); err != nil || c.bytes < c.header.Size {
@@ -80,13 +78,36 @@ func (c *Checker) passOn(p []byte) error {
 
 // Finish returns the header if a complete and undamaged backup was written.
 func (c *Checker) Finish() (Header, error) {
-	switch {
-	case !c.known || c.bytes < c.header.Size:
+	if !c.known || c.bytes < c.header.Size {
 		return Header{}, fmt.Errorf("%w: it is cut short", ErrDamaged)
-	case !bytes.Equal(c.last, c.sum.Sum(nil)):
-		return Header{}, fmt.Errorf("%w: its SHA-256 is wrong", ErrDamaged)
+	}
+	if err := c.state.Close(); err != nil {
+		return Header{}, err
 	}
 	return c.header, nil
+}
+
+// sumChecker is an io.WriteCloser that checks only the SHA-256 at the end of a state.
+type sumChecker struct {
+	sum  hash.Hash
+	left int64  // bytes until the stored SHA-256 begins
+	want []byte // the stored SHA-256
+}
+
+func (c *sumChecker) Write(p []byte) (int, error) {
+	n := min(int64(len(p)), c.left)
+	c.sum.Write(p[:n])
+	c.left -= n
+	c.want = append(c.want, p[n:]...)
+	return len(p), nil
+}
+
+// Close returns nil if the state has the stored SHA-256. It may be called twice.
+func (c *sumChecker) Close() error {
+	if !bytes.Equal(c.want, c.sum.Sum(nil)) {
+		return fmt.Errorf("%w: its SHA-256 is wrong", ErrDamaged)
+	}
+	return nil
 }
 
 // Check reads a whole backup and returns its header. It detects any changed byte.
