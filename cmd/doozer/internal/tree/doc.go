@@ -13,6 +13,7 @@
 //
 // Before the first of several transactions, a checker asks whether the store would
 // accept them all: their paths and values, the caller's rights, and the size limits.
+// An operation also continues if its own changes push its rev out of the history.
 // So only an outage, an interrupt or another client stops an operation halfway.
 //
 // Some functions read several files concurrently. Their goroutines stop before they

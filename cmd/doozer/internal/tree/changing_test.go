@@ -1,0 +1,111 @@
+package tree
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"testing"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/server/boot"
+)
+
+// manyFiles needs three pages of a walk.
+const manyFiles = 2100
+
+// withShortHistory runs fn with a node whose history has fewer revs than the batches of one page.
+func withShortHistory(t *testing.T, fn func(t *testing.T, n *clitest.Node)) {
+	t.Helper()
+	clitest.Program(nil).OnCluster(t, doozertest.Options{Configure: func(c *boot.Config) { c.History = 4 }}, fn)
+}
+
+// fillMany writes manyFiles files to dir in one transaction, and returns its rev.
+func fillMany(t *testing.T, db *client.Client, dir, value string) int64 {
+	t.Helper()
+	var txn client.Txn
+	for i := range manyFiles {
+		txn.Do = append(txn.Do, client.SetOp(fmt.Sprintf("%s/%04d", dir, i), fmt.Append(nil, value, i)))
+	}
+	rev, err := db.Txn(t.Context(), txn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return rev
+}
+
+// The batches of each operation push the rev of its reads out of the history.
+func TestBatchesFillTheHistory(t *testing.T) {
+	for _, row := range []struct {
+		name string
+		// changes gets the rev before /d was rewritten, and the current one.
+		changes func(db *client.Client, old, now int64) changes
+		d, e    string // the expected values, or "" for no files
+	}{
+		{"remove", func(db *client.Client, _, now int64) changes { return removal(db, Side{"/d", now}, "", new(int64)) }, "", "other"},
+		{"move", func(db *client.Client, _, now int64) changes { return move(db, Side{"/d", now}, "/e") }, "", "new"},
+		{"copy", func(db *client.Client, _, now int64) changes { return copying(db, Side{"/d", now}, Side{"/e", now}) }, "new", "new"},
+		{"restore", func(db *client.Client, old, now int64) changes { return copying(db, Side{"/d", old}, Side{"/d", now}) }, "old", "other"},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			withShortHistory(t, func(t *testing.T, n *clitest.Node) {
+				if row.name != "move" {
+					fillMany(t, n.DB, "/e", "other")
+				}
+				old := fillMany(t, n.DB, "/d", "old")
+				now := fillMany(t, n.DB, "/d", "new")
+				done, err := row.changes(n.DB, old, now).inBatches(t.Context(), n.DB, "")
+				if err != nil || done.Files != manyFiles {
+					t.Fatalf("%+v, %v; want %d files", done, err, manyFiles)
+				}
+				for dir, value := range map[string]string{"/d": row.d, "/e": row.e} {
+					want := map[string]string{}
+					for i := 0; i < manyFiles && value != ""; i++ {
+						want[fmt.Sprintf("/%04d", i)] = fmt.Sprint(value, i)
+					}
+					if got := values(t, n.DB, dir); !maps.Equal(got, want) {
+						t.Errorf("%s has %d files, want %d with the value %q", dir, len(got), len(want), value)
+					}
+				}
+			})
+		})
+	}
+}
+
+// After its rev has left the history, a walk still leaves out new files, and a condition still
+// fails for a changed one.
+func TestWalkChangingAfterOtherWrites(t *testing.T) {
+	withShortHistory(t, func(t *testing.T, n *clitest.Node) {
+		ctx := t.Context()
+		rev := fillMany(t, n.DB, "/d", "")
+		found := map[string]client.File{}
+		for f, err := range walkChanging(ctx, n.DB, "/d/**", rev) {
+			if _, twice := found[f.Path]; err != nil || twice {
+				t.Fatalf("%s: %v; yielded twice: %v", f.Path, err, twice)
+			}
+			found[f.Path] = f
+			if len(found) == 1 {
+				n.Write(t, "/d/new", "")
+				for range 10 {
+					n.Write(t, "/d/2000", "changed")
+				}
+			}
+		}
+		if _, ok := found["/d/new"]; ok || len(found) != manyFiles {
+			t.Errorf("%d files, want %d; the new one: %v", len(found), manyFiles, ok)
+		}
+		_, err := n.DB.Txn(ctx, client.Txn{If: []client.Cond{client.Unchanged("/d/2000", found["/d/2000"].Rev)}})
+		if !errors.Is(err, client.ErrRevMismatch) {
+			t.Errorf("the condition on the changed file: %v, want %v", err, client.ErrRevMismatch)
+		}
+
+		var first error
+		for _, first = range walkChanging(ctx, n.DB, "/d/**", rev) {
+			break
+		}
+		if !errors.Is(first, client.ErrTooLate) {
+			t.Errorf("a walk that begins too late: %v, want %v", first, client.ErrTooLate)
+		}
+	})
+}
