@@ -28,8 +28,8 @@ func (p *program) verifyCommand() *cobra.Command {
 		Use:   "verify FILE",
 		Short: "Check a backup and describe its content",
 		Long: `verify loads a backup of 'doozer backup' like a restore, but writes nothing. It
-detects any changed, missing or extra byte. It needs as much memory as a node
-with this data.
+detects any changed, missing or extra byte. It needs about 1.3 times the memory
+of a node with this data.
 
 For the directory of 'doozer archive', it loads every backup, replays the
 changes after it, and compares the result with the next backup. That needs twice
