@@ -197,16 +197,23 @@ func (s *Store) updateShares(n *node, delta weights) {
 		sh.size[byBytes] += upkeep - sh.upkeep
 		delta.size[byBytes] += upkeep - sh.upkeep
 		sh.upkeep = upkeep
-		for _, r := range n.parent.share.rankings {
-			if r != nil {
-				r.place(sh)
-			}
+		if sh != s.dropping || sh.empty() {
+			n.parent.share.place(sh)
 		}
 		if sh.empty() {
 			s.removeShare(n)
 		}
 	}
 	s.root.share.add(delta)
+}
+
+// place updates the rankings of sh after its child kid has changed.
+func (sh *share) place(kid *share) {
+	for _, r := range sh.rankings {
+		if r != nil {
+			r.place(kid)
+		}
+	}
 }
 
 // dropLargest descends to the largest share by one measure, and drops at least one change.
@@ -230,6 +237,7 @@ func (s *Store) dropLargest(by int) {
 
 // dropShare drops all changes of sh. The result does not depend on their order.
 func (s *Store) dropShare(sh *share) {
+	s.dropping = sh
 	for !sh.empty() {
 		leaf := sh
 		for leaf.first != nil {
@@ -237,4 +245,5 @@ func (s *Store) dropShare(sh *share) {
 		}
 		s.dropChange(leaf.node)
 	}
+	s.dropping = nil
 }
