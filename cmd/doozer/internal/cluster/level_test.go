@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"testing"
@@ -66,6 +67,16 @@ func TestLevelRefusesToFillTheStore(t *testing.T) {
 		n.Write(t, store.LimitsFile, needed[1]+"\n/frozen 1KiB\n")
 		clitest.Step{Line: "cluster level 4", Stdout: `\d+\n`, Stderr: ".*"}.On(t, n)
 		n.Write(t, "/new", "")
+	})
+}
+
+// A raise can't be undone, so a failed call must not skip its check.
+func TestLevelNeedsItsCost(t *testing.T) {
+	program.OnCluster(t, doozertest.Options{Configure: func(c *boot.Config) { c.Level = 3 }}, func(t *testing.T, n *clitest.Node) {
+		_ = n.DB.Close()
+		if err := new(command).checkCost(t.Context(), n.DB); !errors.Is(err, client.ErrClosed) {
+			t.Errorf("checkCost = %v, want %v", err, client.ErrClosed)
+		}
 	})
 }
 
