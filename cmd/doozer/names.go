@@ -30,14 +30,20 @@ func completeNames(c *cli.Env, root *cobra.Command) {
 	}
 
 	for verbs, complete := range map[string]cobra.CompletionFunc{
-		"lock, locks, elect, run":                        cli.CompleteArgs(1, locks),
-		"cluster remove, cluster cancel":                 cli.CompleteArgs(1, nodes),
-		"cluster swap":                                   cli.CompleteArgs(2, nodes),
-		"access add, access show, access rm, access can": cli.CompleteArgs(1, identities),
-		"redis promote, redis remove":                    cli.CompleteArgs(1, servers),
+		"lock, locks, elect, run":            cli.CompleteArgs(1, locks),
+		"cluster remove, cluster cancel":     cli.CompleteArgs(1, nodes),
+		"cluster swap":                       cli.CompleteArgs(2, nodes),
+		"access add, access show, access rm": cli.CompleteArgs(1, identities),
+		"access can":                         c.CompletePathArgs(cli.CompleteArgs(1, identities)),
+		"redis promote, redis remove":        cli.CompleteArgs(1, servers),
 	} {
 		for verb := range strings.SplitSeq(verbs, ", ") {
 			find(root, verb).ValidArgsFunction = complete
+		}
+	}
+	for verb, flags := range map[string]string{"access add": "read write except", "load": "under"} {
+		for flag := range strings.FieldsSeq(flags) {
+			_ = find(root, verb).RegisterFlagCompletionFunc(flag, c.CompletePath)
 		}
 	}
 	_ = find(root, "redis switch").RegisterFlagCompletionFunc("to", servers)

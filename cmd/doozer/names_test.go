@@ -41,6 +41,17 @@ func TestCompleteNames(t *testing.T) {
 			"redis status --group ''":      "cache shop",
 			"redis switch -g shop --to ''": "r2",
 			"redis promote ''":             "r1 r2",
+			"dump /r":                      "/redis/",
+			"wait /r":                      "/redis/",
+			"find /r":                      "/redis/",
+			"cp /a /r":                     "/redis/",
+			"mv /a /r":                     "/redis/",
+			"diff /a /r":                   "/redis/",
+			"set /a /r":                    "",
+			"watch /a -- /r":               "",
+			"access can web read /r":       "/redis/",
+			"access add web --read /r":     "/redis/",
+			"load - --under /r":            "/redis/",
 			"log /r":                       "/redis/",
 		} {
 			out := n.Do("", clitest.Words(t, "__complete "+line)...).Stdout.String()

@@ -260,6 +260,8 @@ func (k *copier) checkLoop(ctx context.Context) error {
 	prefix := k.source.Follow
 	if i := strings.IndexAny(prefix, "*?"); i >= 0 {
 		prefix = prefix[:i]
+	} else {
+		prefix += "/"
 	}
 	// A cluster that was restored from a backup of the source has another epoch.
 	if hex.EncodeToString(self.ClusterID) == k.source.Cluster && self.Epoch == k.source.Epoch && strings.HasPrefix(k.flags.under+prefix, prefix) {

@@ -71,9 +71,9 @@ with their directory, or with --live-state.
 With --follow, dump then prints every change until it is interrupted. Piped into
 'doozer load -', this keeps a copy of the files in another cluster.
 
-` + dumpDirHelp,
+` + dumpDirHelp + "\n\n" + cli.PathHelp,
 		Examples: []string{
-			"doozer dump '/app/**' >app.jsonl",
+			"doozer dump /app >app.jsonl",
 			"doozer dump --plain '/**' | doozer -a 10.0.0.9 load -",
 			"doozer dump --follow '/app/**' | doozer -a 10.0.0.9 load -",
 			"doozer dump --dir settings /app",
@@ -88,7 +88,8 @@ With --follow, dump then prints every change until it is interrupted. Piped into
   2   any error; the dump is incomplete
   3   no file matches
   64  usage`,
-		Target: cli.GlobPath,
+		Target:   cli.GlobPath,
+		Complete: true,
 		Run: func(ctx context.Context, cmd *cobra.Command, args []string) error {
 			c.Subject = args[0]
 			if cmd.Flags().Changed("dir") {
@@ -114,7 +115,7 @@ With --follow, dump then prints every change until it is interrupted. Piped into
 
 // dump passes the selected files to write.
 func (c *command) dump(ctx context.Context, db *client.Client, glob string, flags *dumpFlags, write func(client.File) error) error {
-	if err := flags.Resolve(ctx, db, glob); err != nil {
+	if err := flags.ResolvePath(ctx, db, glob); err != nil {
 		return err
 	}
 	var from cli.LocalRead
@@ -124,7 +125,7 @@ func (c *command) dump(ctx context.Context, db *client.Client, glob string, flag
 	var bytes int64
 	defer progress.End()
 	selected := newSelection(glob, flags.live)
-	for f, err := range db.Walk(ctx, glob, opts...) {
+	for f, err := range cli.FilesOf(glob).Walk(ctx, db, opts...) {
 		if err != nil {
 			return incomplete(err, files)
 		}
@@ -140,7 +141,7 @@ func (c *command) dump(ctx context.Context, db *client.Client, glob string, flag
 	c.ReportAge(&from)
 	c.warnOmitted(selected)
 	if files == 0 {
-		return cli.Exit(cli.StatusNoFile, noMatch(glob))
+		return cli.Exit(cli.StatusNoFile, errNoMatch)
 	}
 	return noRoom(c.Stdout.Flush())
 }
@@ -165,11 +166,5 @@ func incomplete(err error, files int) error {
 	return cli.Exit(cli.StatusError, fmt.Errorf("the dump is incomplete and stops after %d files: %s", files, reason))
 }
 
-// noMatch returns the error for a glob that matches no file. Usually, such a glob
-// names a directory.
-func noMatch(glob string) error {
-	if strings.ContainsAny(glob, "*?") {
-		return errors.New("no file matches")
-	}
-	return fmt.Errorf("no file matches; for the files in a directory, use '%s/**'", strings.TrimSuffix(glob, "/"))
-}
+// errNoMatch is the error for an argument that names no file.
+var errNoMatch = errors.New("no file matches")

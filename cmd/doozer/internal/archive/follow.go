@@ -67,25 +67,22 @@ func (f *follower) run(ctx context.Context, glob string) error {
 	if len(self.ClusterID) == 0 {
 		return client.ErrNoQuorum // the cluster is being founded
 	}
-	if err := cli.CheckGlob(ctx, f.db, glob, client.Local()); err != nil {
-		return err
-	}
 	f.probe(ctx)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	w := f.db.Watcher(glob, client.Snapshot(),
+	files := cli.FilesOf(glob)
+	w, err := files.Watch(ctx, f.db, client.Snapshot(),
 		client.Resynced(func(_, _ int64) { f.snapshot, f.probeRev = true, 0 }),
 		client.Progress(func(rev int64) {
 			if err := f.endStep(ctx, rev); err != nil {
 				fail(err)
 			}
 		}))
-	defer w.Close()
-	// Print nothing if the glob is invalid or the caller may not read it.
-	if err := w.Start(ctx); err != nil {
+	if err != nil { // print nothing if the glob is invalid or the caller may not read it
 		return err
 	}
-	err = cli.PrintJSON(f.Stdout, startJSON{glob, hex.EncodeToString(self.ClusterID), self.Epoch})
+	defer w.Close()
+	err = cli.PrintJSON(f.Stdout, startJSON{files.Globs[0], hex.EncodeToString(self.ClusterID), self.Epoch})
 	for err == nil {
 		var ev client.Event
 		if ev, err = w.Next(ctx); err == nil {

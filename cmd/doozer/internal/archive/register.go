@@ -38,23 +38,25 @@ func Register(env *cli.Env, root *cobra.Command) {
 // the flag --live-state requests them. It counts the omitted live state, except for
 // sessions, which are useless in any other place or time.
 type selection struct {
-	glob    string
+	globs   []string
 	all     bool // --live-state
 	omitted map[livestate.Kind]int
 }
 
-func newSelection(glob string, all bool) *selection {
-	return &selection{glob, all, make(map[livestate.Kind]int)}
+// newSelection returns the selection among the files that arg names: see cli.FilesOf.
+func newSelection(arg string, all bool) *selection {
+	return &selection{cli.FilesOf(arg).Globs, all, make(map[livestate.Kind]int)}
 }
 
 // omits reports whether the file at path is omitted. versions are those that the verb would
 // read or replace; a nil one is ignored.
 func (s *selection) omits(path string, versions ...*client.File) bool {
 	if strings.HasPrefix(path, "/ctl/") {
-		return !strings.HasPrefix(s.glob, "/ctl/")
+		return !s.namesCtl()
 	}
 	kind := kindOf(versions...)
-	if kind == livestate.None || livestate.Requested(s.glob, kind) || s.all && kind != livestate.Sessions {
+	requests := func(glob string) bool { return livestate.Requested(glob, kind) }
+	if kind == livestate.None || slices.ContainsFunc(s.globs, requests) || s.all && kind != livestate.Sessions {
 		return false
 	}
 	if kind != livestate.Sessions {
@@ -62,6 +64,9 @@ func (s *selection) omits(path string, versions ...*client.File) bool {
 	}
 	return true
 }
+
+// namesCtl reports whether the argument is /ctl, or begins with it.
+func (s *selection) namesCtl() bool { return strings.HasPrefix(s.globs[len(s.globs)-1], "/ctl/") }
 
 // kindOf returns the kind of the first version of a file that is live state, or None. It
 // ignores nil versions.

@@ -20,7 +20,7 @@ import (
 
 // startJSON describes the source.
 type startJSON struct {
-	Follow  string `json:"follow"` // the glob
+	Follow  string `json:"follow"` // the glob, or a path with all files below it
 	Cluster string `json:"cluster"`
 	Epoch   uint64 `json:"epoch"`
 }

@@ -50,6 +50,10 @@ const (
 	ListenEvery = 250 * time.Millisecond
 	ListenLimit = 6500 * time.Millisecond
 
+	// askLogTimeout limits the look at the log with which a watch orders its events. A
+	// progress mark, which tells the same, arrives within that time.
+	askLogTimeout = time.Second
+
 	// progressEvery is the minimum time between updates of a progress line.
 	progressEvery = 200 * time.Millisecond
 

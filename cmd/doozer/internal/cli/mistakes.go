@@ -40,8 +40,8 @@ var verbsElsewhere = adviceOf([][2]string{
 // flagsElsewhere maps flags of those programs to advice.
 var flagsElsewhere = adviceOf([][2]string{
 	{"endpoints server host http-addr p port", "use -a for the addresses of the nodes"},
-	{"prefix recurse recursive r", "use a glob: doozer find --values '/app/**'"},
-	{"keys-only", "doozer find '/app/**' prints only names"},
+	{"prefix recurse recursive r", "doozer find --values /app prints all files below /app"},
+	{"keys-only", "doozer find /app prints only names"},
 	{"cas modify-index", "use --if-rev R to write only if the file has not changed since rev R"},
 	{"json write-out w format", "use -o json"},
 	{"lease ttl ephemeral", "files do not expire: see 'doozer registry' and 'doozer lock'"},
@@ -118,7 +118,7 @@ func (c *Env) flagError(cmd *cobra.Command, err error) error {
 	case advice == flagsElsewhere["prefix"] && recursive != nil:
 		advice = "use -" + recursive.Shorthand
 	case advice == flagsElsewhere["prefix"] && strings.Contains(cmd.Use, "GLOB"):
-		advice = fmt.Sprintf("use a glob: %s '/app/**'", cmd.CommandPath())
+		advice = "a directory stands for all files below it"
 	case len(name) > 1 && cmd.Flags().Lookup(name) != nil:
 		advice = "use --" + name
 	}

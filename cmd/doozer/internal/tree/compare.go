@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"iter"
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
 // Side is one side of a comparison: a file, or all files in a directory, at a rev.
@@ -32,26 +32,15 @@ func (s Side) files(ctx context.Context, db *client.Client) iter.Seq2[client.Fil
 // filesBy is like files, but reads the files of a glob with walk.
 func (s Side) filesBy(ctx context.Context, db *client.Client, walk func(glob string) iter.Seq2[client.File, error]) iter.Seq2[client.File, error] {
 	return func(yield func(client.File, error) bool) {
-		for _, glob := range []string{s.Path, s.Below()} {
-			for f, err := range walk(glob) {
-				if glob == s.Path && errors.Is(err, client.ErrDenied) && s.isDir(ctx, db) {
-					break // the right to DIR/** doesn't cover DIR
-				}
-				if err == nil && s.Path == "/" && strings.HasPrefix(f.Path, "/ctl/") {
-					continue
-				}
-				if !yield(f, err) || err != nil || f.Path == s.Path { // nothing is below a file
-					return
-				}
+		for f, err := range cli.FilesOf(s.Path).WalkBy(ctx, db, walk) {
+			if err == nil && s.Path == "/" && strings.HasPrefix(f.Path, "/ctl/") {
+				continue
+			}
+			if !yield(f, err) {
+				return
 			}
 		}
 	}
-}
-
-// isDir reports whether s is known to be a directory.
-func (s Side) isDir(ctx context.Context, db *client.Client) bool {
-	info, err := db.Stat(ctx, s.Path, client.AtRev(s.Rev))
-	return err == nil && info.IsDir
 }
 
 // Difference is a file that exists on only one side or has different values.

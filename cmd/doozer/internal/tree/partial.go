@@ -61,12 +61,21 @@ func (s *Skipped) Lines() (lines []string) {
 	return lines
 }
 
-// walk yields the files of glob at m, or those that are known.
-func (m Moment) walk(ctx context.Context, glob string) iter.Seq2[client.File, error] {
-	s := m.Skipped
-	if s == nil {
-		return m.DB.Walk(ctx, glob, client.AtRev(m.Rev))
+// Walk yields the files that arg names at m, or those that are known. See cli.FilesOf.
+func (m Moment) Walk(ctx context.Context, arg string) iter.Seq2[client.File, error] {
+	files := cli.FilesOf(arg)
+	switch {
+	case m.Skipped == nil:
+		return files.Walk(ctx, m.DB, client.AtRev(m.Rev))
+	case len(files.Globs) == 2:
+		return Side{Path: files.Path, Rev: m.Rev}.knownFiles(ctx, m)
 	}
+	return m.walkKnown(ctx, files.Globs[0])
+}
+
+// walkKnown yields the files of glob that are known at m, and adds the others to m.Skipped.
+func (m Moment) walkKnown(ctx context.Context, glob string) iter.Seq2[client.File, error] {
+	s := m.Skipped
 	return func(yield func(client.File, error) bool) {
 		for f, err := range m.DB.Walk(ctx, glob, client.AtRev(m.Rev), client.Partial(s.add)) {
 			if !yield(f, err) || err != nil {
@@ -160,7 +169,7 @@ func (s Side) knownFiles(ctx context.Context, m Moment) iter.Seq2[client.File, e
 		case own != nil && !s.hasGapsBelow(ctx, m.DB):
 			m.Skipped.add(*own)
 		}
-		return m.walk(ctx, glob)
+		return m.walkKnown(ctx, glob)
 	})
 }
 
@@ -182,15 +191,20 @@ func TooOld(err error) bool {
 	return early || errors.Is(err, client.ErrTooLate)
 }
 
-// Explain returns err, the error of a read of glob at w. If that is before the reach of glob, and
-// other files reach further, it names the files that are in the way instead, followed by offer.
-func (w *When) Explain(ctx context.Context, db *client.Client, glob string, err error, offer string) error {
-	if !TooOld(err) || !strings.ContainsAny(glob, "*?") {
+// Explain returns err, the error of a read at w of the files that arg names. If that is before
+// their reach, and some reach further, it names the files that are in the way instead, followed
+// by offer.
+func (w *When) Explain(ctx context.Context, db *client.Client, arg string, err error, offer string) error {
+	files := cli.FilesOf(arg)
+	mayBeFile := files.Globs[0] == files.Path
+	if !TooOld(err) || mayBeFile && (Side{Path: files.Path}).IsFileNow(ctx, db) {
 		return err
 	}
-	gaps, failed := w.gaps(ctx, db, glob)
+	gaps, failed := w.gaps(ctx, db, files.Below())
 	switch {
 	case failed != nil: // the cluster is below level 4, or nothing is known then
+		return err
+	case len(gaps) == 0 && mayBeFile:
 		return err
 	case len(gaps) == 0: // the caller may not read them, or the glob doesn't match them
 		return fmt.Errorf("%s; %s", cli.Reason(err), offer)

@@ -126,13 +126,21 @@ func (p Plan) Sorted() Plan {
 }
 
 func (p Plan) add(ctx context.Context, b *batch) error {
+	emptied := map[string]bool{} // the directories above deleted files
 	for _, d := range p.Sorted() {
-		cond := b.expect(d.Name, d.B)
+		conds := []client.Cond{b.expect(d.Name, d.B)}
+		if d.A == nil {
+			for dir := range parents(d.Name) {
+				emptied[dir] = true
+			}
+		} else if emptied[d.Name] {
+			conds = nil // a directory can't meet it; the deletions have their own
+		}
 		op := client.DelOp(d.Name)
 		if d.A != nil {
 			op = client.SetOp(d.Name, d.A.Value)
 		}
-		if err := b.add(ctx, []client.Cond{cond}, op); err != nil {
+		if err := b.add(ctx, conds, op); err != nil {
 			return err
 		}
 	}
@@ -147,10 +155,10 @@ type Moment struct {
 	Skipped *Skipped
 }
 
-// files returns the files that match glob, except those for which leave returns true.
+// files returns the files that glob names, as in cli.FilesOf, except those for which leave returns true.
 func (m Moment) files(ctx context.Context, glob string, leave func(client.File) bool) source {
 	return source{files: func(yield func(client.File, error) bool) {
-		for f, err := range m.walk(ctx, glob) {
+		for f, err := range m.Walk(ctx, glob) {
 			if err == nil && leave(f) {
 				continue
 			}

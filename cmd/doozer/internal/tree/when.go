@@ -88,9 +88,9 @@ func (w *When) Start(ctx context.Context, db *client.Client) (time.Time, error) 
 // Given reports whether the command line has the flag.
 func (w *When) Given() bool { return w.text != "" }
 
-// FirstRev returns the rev from which to watch glob for all changes from w on, or 0 if the flag
+// FirstRev returns the rev from which to watch files for all changes from w on, or 0 if the flag
 // was not given. If the history may lack one of them, it lacks that rev too.
-func (w *When) FirstRev(ctx context.Context, db *client.Client, glob string) (int64, error) {
+func (w *When) FirstRev(ctx context.Context, db *client.Client, files cli.Files) (int64, error) {
 	start, err := w.Start(ctx, db)
 	if err != nil || start.IsZero() {
 		return w.Rev, err
@@ -101,7 +101,7 @@ func (w *When) FirstRev(ctx context.Context, db *client.Client, glob string) (in
 	}
 	first++
 	var earlier int64 // rev of the last change before start
-	for ev, err := range db.Log(ctx, glob, w.logOptions()...) {
+	for ev, err := range files.Log(ctx, db, w.logOptions()...) {
 		if err != nil {
 			return 0, err
 		}
@@ -112,7 +112,7 @@ func (w *When) FirstRev(ctx context.Context, db *client.Client, glob string) (in
 		earlier = ev.Rev
 	}
 	// Ask only now, because the history may have lost changes before the log began.
-	reach, err := db.Reach(ctx, glob, w.readOptions()...)
+	reach, err := files.Reach(ctx, db, w.readOptions()...)
 	complete := earlier >= reach.Oldest || !reach.Since.IsZero() && reach.Since.Before(start)
 	if !complete {
 		first = min(first, reach.Oldest)
@@ -126,12 +126,13 @@ func (w *When) RevOf(ctx context.Context, db *client.Client, glob string) (int64
 	return w.resolve(ctx, db, glob, "")
 }
 
-// RevOfPath is like RevOf for a file or directory.
-func (w *When) RevOfPath(ctx context.Context, db *client.Client, path string) (int64, error) {
-	if path == "/" {
-		return w.RevOf(ctx, db, "/**")
+// RevOfPath is like RevOf for the files that arg names: see cli.FilesOf.
+func (w *When) RevOfPath(ctx context.Context, db *client.Client, arg string) (int64, error) {
+	globs := cli.FilesOf(arg).Globs
+	if len(globs) == 1 {
+		return w.RevOf(ctx, db, globs[0])
 	}
-	return w.resolve(ctx, db, path, path+"/**")
+	return w.resolve(ctx, db, globs[0], globs[1])
 }
 
 // resolve is like RevOf. It also covers the glob below, if that is not empty and the caller

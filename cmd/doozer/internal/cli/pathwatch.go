@@ -1,0 +1,292 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/doozer-store/doozer/client"
+)
+
+// Watcher is a watch that has started. Its methods are those of client.Watcher.
+type Watcher interface {
+	Next(ctx context.Context) (client.Event, error)
+	Close() error
+}
+
+// Watch starts a watch of the files, with the options and guarantees of Client.Watch. The
+// caller must close it.
+func (f Files) Watch(ctx context.Context, db *client.Client, opts ...client.WatchOption) (Watcher, error) {
+	if len(f.Globs) == 1 {
+		w := db.Watcher(f.Globs[0], opts...)
+		if err := w.Start(ctx); err != nil {
+			w.Close()
+			return nil, err
+		}
+		return w, nil
+	}
+	life, stop := context.WithCancel(context.WithoutCancel(ctx))
+	p := &pair{db: db, cfg: client.WatchConfigOf(opts...), stop: stop}
+	err := f.each(ctx, db, func(glob string) error { return p.start(ctx, life, glob, opts) })
+	if err == nil && len(p.sides) == 2 {
+		return p, nil
+	}
+	p.Close()
+	if err != nil {
+		return nil, err
+	}
+	return Files{Globs: []string{p.sides[0].glob}}.Watch(ctx, db, opts...) // the caller may read only this one
+}
+
+// pair merges the watch of a file with the watch of the files below its path. No single glob
+// matches both: /app** also matches /apple, needs the right to read it, and reaches back only as
+// far as the whole parent directory.
+//
+// An event waits until the other side is known to have none before it. That is known at once if
+// the event overwrites a file. Otherwise it costs a look at the other side's log.
+//
+// The events of a snapshot or resync don't wait. No progress is reported until both sides have
+// reached its rev.
+//
+// Only the caller of Next uses the fields.
+type pair struct {
+	db    *client.Client
+	cfg   client.WatchConfig
+	sides []*side // the file, and the files below it
+
+	inStep    *side // the side that has delivered only a part of a step, or nil
+	floor     int64 // the rev of the latest snapshot or resync
+	resyncing bool  // a resync was reported, and no progress since
+
+	stop    context.CancelFunc
+	readers sync.WaitGroup
+}
+
+// unknownRev is the position of a side that has not reported one.
+const unknownRev = -1
+
+// side is the watch of one glob.
+type side struct {
+	glob    string
+	reports chan report // from the goroutine that reads the watch
+
+	head       *client.Event // the next event, or nil if it has not arrived
+	done       int64         // all events up to this rev were delivered
+	catchingUp bool          // in a snapshot or resync, which the next mark ends
+	asked      bool          // the other side's log was read for head
+}
+
+// report is an event, an error or, if it has neither, a progress mark.
+type report struct {
+	event *client.Event
+	err   error
+	mark  int64
+	// resync is not nil if this is the first report of a resync.
+	resync *resync
+}
+
+type resync struct{ from, to int64 }
+
+// start adds a side. Its goroutine runs until life is done.
+func (p *pair) start(ctx, life context.Context, glob string, opts []client.WatchOption) error {
+	s := &side{glob: glob, reports: make(chan report), done: p.cfg.From - 1, catchingUp: p.cfg.Snapshot}
+	var pending *resync
+	send := func(r report) {
+		r.resync = pending
+		pending = nil
+		select {
+		case s.reports <- r:
+		case <-life.Done():
+		}
+	}
+	w := p.db.Watcher(glob, append(slices.Clip(opts),
+		client.Progress(func(rev int64) { send(report{mark: rev}) }),
+		client.Resynced(func(from, to int64) { pending = &resync{from, to} }))...)
+	if err := w.Start(ctx); err != nil {
+		w.Close()
+		return err
+	}
+	p.sides = append(p.sides, s)
+	p.readers.Go(func() {
+		defer w.Close()
+		for life.Err() == nil {
+			ev, err := w.Next(life)
+			send(report{event: &ev, err: err})
+		}
+	})
+	return nil
+}
+
+func (p *pair) Close() error {
+	p.stop()
+	p.readers.Wait()
+	return nil
+}
+
+func (p *pair) Next(ctx context.Context) (client.Event, error) {
+	for {
+		s := p.first()
+		switch {
+		case s != nil && p.isDue(s):
+			return p.deliver(s), nil
+		case s != nil && !s.asked && p.other(s).done != unknownRev:
+			s.asked = true
+			p.askLog(ctx, p.other(s), s.head.Rev)
+		default:
+			if err := p.receive(ctx); err != nil {
+				return client.Event{}, err
+			}
+		}
+	}
+}
+
+func (p *pair) other(s *side) *side {
+	if s == p.sides[0] {
+		return p.sides[1]
+	}
+	return p.sides[0]
+}
+
+// first returns the side whose head comes next among those that have arrived, or nil.
+func (p *pair) first() *side {
+	file, below := p.sides[0], p.sides[1]
+	s := below
+	switch {
+	case p.inStep != nil:
+		s = p.inStep
+	case file.head == nil:
+	case below.head == nil || file.catchingUp:
+		s = file
+	case !below.catchingUp && precedes(file.head, below.head):
+		s = file
+	}
+	if s.head == nil {
+		return nil
+	}
+	return s
+}
+
+// isDue reports whether the head of s, the first side, can be delivered.
+func (p *pair) isDue(s *side) bool {
+	other := p.other(s)
+	if s == p.inStep || s.catchingUp || other.head != nil {
+		return true
+	}
+	if !s.head.Del && s.head.Created != 0 { // while a file exists, the other side can't change
+		return other.done >= s.head.Created
+	}
+	return other.done >= s.head.Rev
+}
+
+// deliver removes the head of s, and returns it.
+func (p *pair) deliver(s *side) client.Event {
+	ev := *s.head
+	s.head = nil
+	p.inStep = nil
+	if ev.More {
+		p.inStep = s
+	}
+	if s.catchingUp || ev.More {
+		return ev
+	}
+	s.done = ev.Rev
+	if other := p.other(s); other.head != nil {
+		ev.More = other.head.Rev == ev.Rev
+		other.asked = other.asked && !ev.Del // this may have been the last event before its head
+	} else {
+		other.done = max(other.done, ev.Rev)
+	}
+	return ev
+}
+
+// askLog advances s towards rev without waiting for its next mark. After an error it does
+// nothing, since that mark will tell the same.
+func (p *pair) askLog(ctx context.Context, s *side, rev int64) {
+	ctx, cancel := context.WithTimeout(ctx, askLogTimeout)
+	defer cancel()
+	now, err := commonRev(ctx, p.db, 0, p.cfg.Local)
+	if err != nil {
+		return
+	}
+	if now < rev { // the store was restored, so no mark will reach rev, and both sides will resync
+		s.done = rev
+		return
+	}
+	opts := []client.LogOption{client.From(s.done + 1), client.To(now), client.NoValues()}
+	if p.cfg.Local {
+		opts = append(opts, client.Local())
+	}
+	for ev, err := range p.db.Log(ctx, s.glob, opts...) {
+		if err == nil {
+			s.done = ev.Rev - 1
+		}
+		return
+	}
+	s.done = now
+}
+
+// receive waits for a report of a side that has no head.
+func (p *pair) receive(ctx context.Context) error {
+	var from [2]chan report
+	for i, s := range p.sides {
+		if s.head == nil && (p.inStep == nil || p.inStep == s) {
+			from[i] = s.reports
+		}
+	}
+	select {
+	case r := <-from[0]:
+		return p.handle(p.sides[0], r)
+	case r := <-from[1]:
+		return p.handle(p.sides[1], r)
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// handle processes a report of s.
+func (p *pair) handle(s *side, r report) error {
+	if r.err != nil {
+		return r.err
+	}
+	if r.resync != nil {
+		p.beginResync(s, r.resync)
+	}
+	if r.event != nil {
+		s.head = r.event
+		s.asked = false
+		if !s.catchingUp {
+			s.done = max(s.done, r.event.Rev-1)
+		}
+		return nil
+	}
+	if s.catchingUp {
+		s.catchingUp = false
+		s.done = r.mark
+		p.floor = max(p.floor, r.mark)
+	}
+	s.done = max(s.done, r.mark)
+	other := p.other(s)
+	if rev := min(s.done, other.done); rev >= p.floor && !other.catchingUp {
+		p.resyncing = false
+		if p.cfg.Progress != nil {
+			p.cfg.Progress(rev)
+		}
+	}
+	return nil
+}
+
+// beginResync drops both positions, because a restore makes revs go back. If both sides resync
+// together, it reports that once.
+func (p *pair) beginResync(s *side, r *resync) {
+	s.catchingUp = true
+	s.done = unknownRev
+	p.other(s).done = unknownRev
+	if p.resyncing {
+		return
+	}
+	p.resyncing = true
+	p.floor = r.to
+	if p.cfg.Resynced != nil {
+		p.cfg.Resynced(r.from, r.to)
+	}
+}
