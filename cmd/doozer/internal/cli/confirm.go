@@ -36,7 +36,12 @@ func (c *Env) Confirm(ctx context.Context, f ConfirmFlags, what string) error {
 	case !IsTerminal(c.Stdin):
 		return Exit(StatusCondition, fmt.Errorf("nothing was changed: add --yes to change %s", what))
 	}
-	fmt.Fprintf(c.Stderr, "Change %s? [y/N] ", what)
+	return c.Ask(ctx, "Change "+what+"?")
+}
+
+// Ask returns an error unless the user answers the question with yes. Stdin must be a terminal.
+func (c *Env) Ask(ctx context.Context, question string) error {
+	fmt.Fprintf(c.Stderr, "%s [y/N] ", Plain(question))
 	answers := make(chan string, 1)
 	go func() { // nobody waits for it, because a read of stdin can't be interrupted
 		line, _ := bufio.NewReader(c.Stdin).ReadString('\n')

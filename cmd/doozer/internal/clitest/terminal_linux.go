@@ -3,6 +3,7 @@ package clitest
 import (
 	"bufio"
 	"errors"
+	"io"
 	"os"
 	"strconv"
 	"strings"
@@ -17,6 +18,18 @@ import (
 // OnTerminal runs a command line on a terminal with a number of columns, and returns what the
 // terminal shows. That must be less than 4 KiB, because it is read only at the end.
 func (n *Node) OnTerminal(t *testing.T, columns uint16, line string, env ...string) string {
+	t.Helper()
+	return n.onTerminal(t, columns, line, "", env)
+}
+
+// Answer is like OnTerminal for a verb that asks. Its stdin is the terminal, where the user has
+// typed the answer.
+func (n *Node) Answer(t *testing.T, line, answer string) string {
+	t.Helper()
+	return n.onTerminal(t, 80, line, answer+"\n", nil)
+}
+
+func (n *Node) onTerminal(t *testing.T, columns uint16, line, typed string, env []string) string {
 	t.Helper()
 	ours, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
@@ -37,7 +50,14 @@ func (n *Node) OnTerminal(t *testing.T, columns uint16, line string, env ...stri
 	}
 	defer tty.Close()
 
-	n.Run(t.Context(), append([]string{"-a", n.Addr}, Words(t, line)...), env, strings.NewReader(""), tty, tty)
+	var stdin io.Reader = strings.NewReader("")
+	if typed != "" {
+		if _, err := ours.WriteString(typed); err != nil {
+			t.Fatal(err)
+		}
+		stdin = tty
+	}
+	n.Run(t.Context(), append([]string{"-a", n.Addr}, Words(t, line)...), env, stdin, tty, tty)
 	const end = 0
 	if _, err := tty.Write([]byte{end}); err != nil {
 		t.Fatal(err)
