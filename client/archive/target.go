@@ -135,8 +135,8 @@ func normalize(s string, now time.Time) string {
 	s = strings.Join(strings.Fields(s), " ")
 	day, clock, _ := strings.Cut(s, " ")
 	switch {
-	case day == "today" && clock != "":
-	case day == "yesterday" && clock != "":
+	case day == "today":
+	case day == "yesterday":
 		now = time.Date(now.Year(), now.Month(), now.Day()-1, 12, 0, 0, 0, now.Location())
 	case strings.Index(s, ":") == 1 || strings.Index(s, ":") == 2: // a time of today
 		clock = s
@@ -146,7 +146,7 @@ func normalize(s string, now time.Time) string {
 		}
 		return s
 	}
-	return now.Format(time.DateOnly) + " " + clock
+	return strings.TrimSpace(now.Format(time.DateOnly) + " " + clock)
 }
 
 // parseLayout parses a time in one of layouts, with any zone. A time without a zone

@@ -19,7 +19,7 @@ func TestParseTarget(t *testing.T) {
 		{"2026-12-23 13:05Z", "2026-12-23T13:05:00Z"},
 		{"10m", "2026-12-23T13:50:00Z"}, {"1h30m", "2026-12-23T12:30:00Z"}, {"3d", "2026-12-20T14:00:00Z"},
 		{"2026-12-23 15:05", "2026-12-23T13:05:00Z"}, {"2026-12-23T15:05:09", "2026-12-23T13:05:09Z"},
-		{"", "! must be a rev, a time"}, {"yesterday", "! must be a rev, a time"}, {"-10m", "! must be a rev, a time"}, {"23/12/2026", "! must be a rev"},
+		{"", "! must be a rev, a time"}, {"tomorrow", "! must be a rev, a time"}, {"-10m", "! must be a rev, a time"}, {"23/12/2026", "! must be a rev"},
 		{"2999-12-23 15:04", "! it is in the future: it is 2026-12-23 16:00:00 +0200 now; use a rev, a time like "},
 	}
 	for _, tt := range tests {
@@ -79,7 +79,7 @@ func TestParseTime(t *testing.T) {
 		{at("Europe/Berlin", "2026-12-24 10:00:00"), `
 			2026-12-23T15:04:05,123456789+01:00
 			2026-12-23T14:04:05.123456789Z`, "2026-12-23T14:04:05.123456789Z"},
-		{at("Europe/Berlin", "2026-12-24 10:00:00"), "2026-12-23\nyesterday 0:00", "2026-12-22T23:00:00Z"},
+		{at("Europe/Berlin", "2026-12-24 10:00:00"), "2026-12-23\nyesterday 0:00\nyesterday", "2026-12-22T23:00:00Z"},
 		{at("Europe/Berlin", "2026-12-24 10:00:00"), "9:59\n09:59\ntoday 9:59\n2026-12-24 09:59", "2026-12-24T08:59:00Z"},
 		{at("Europe/Berlin", "2026-12-24 10:00:00"), "10:01\ntoday 14:00\n2026-12-25", "! it is in the future"},
 		{at("Europe/Berlin", "2026-12-24 10:00:00"), "Wed Dec 23 15:04:05 CST 2026\n2026-12-23 15:04 IST", "! the zone "},
@@ -95,7 +95,7 @@ func TestParseTime(t *testing.T) {
 		{at("Europe/Berlin", "2026-03-29 10:00:00"), "2:00\n2:59", "! there was no 2026-03-29 02:"},
 		{at("Europe/Berlin", "2026-03-29 10:00:00"), "3:00", "2026-03-29T01:00:00Z"},
 		{at("Australia/Lord_Howe", "2026-04-05 10:00:00"), "1:45", "! 2026-04-05 01:45 is ambiguous"},
-		{at("Europe/Berlin", "2026-12-24 10:00:00"), "noon\n2026-13-01\n2026-12-23 25:00\nyesterday\n14\u202f:00\n12/23/2026",
+		{at("Europe/Berlin", "2026-12-24 10:00:00"), "noon\n2026-13-01\n2026-12-23 25:00\nyesterday noon\n14\u202f:00\n12/23/2026",
 			"! must be a rev, a time like '2026-12-23 15:04'"},
 	}
 	for _, tt := range tests {

@@ -48,13 +48,24 @@ func (e *Expiry) Due(now time.Time) bool {
 
 // String returns a warning with the remedy.
 func (e *Expiry) String() string {
-	flag := map[string]string{"key": "--new-key", "token": "--token", "cert": "--cert NAME"}[e.Kind]
 	verb, or := "expires", ""
 	if e.Expired {
 		verb, or = "expired", ", or remove it from the rule"
 	}
-	return fmt.Sprintf("the %s of %s %s on %s: create another with 'doozer access add %s %s'%s",
-		e.Kind, e.Identity, verb, e.Until.UTC().Format(time.DateTime+" UTC"), e.Identity, flag, or)
+	return fmt.Sprintf("the %s of %s %s on %s: %s%s",
+		e.Kind, e.Identity, verb, e.Until.UTC().Format(time.DateTime+" UTC"), renewal(e.Kind, e.Identity), or)
+}
+
+// renewal returns the advice for an admin whose client has an expiring credential of a kind.
+func renewal(kind, identity string) string {
+	switch kind {
+	case "key":
+		return fmt.Sprintf("create another with 'doozer access add %s --new-key'", identity)
+	case "token":
+		return fmt.Sprintf("create another with 'doozer access add %s --token'", identity)
+	}
+	// A new certificate has the same name, so its line must change.
+	return fmt.Sprintf("change its date with 'doozer edit %s/%s'", Dir, identity)
 }
 
 // Due returns the credentials that expire soon, in order of their expiry times. One that

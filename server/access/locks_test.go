@@ -160,7 +160,8 @@ func TestExpiry(t *testing.T) {
 		"own": "key " + key("b") + "\nadmin\n",
 	}
 	tab := newTable(7, rules)
-	if err := tab.Permit(NewCaller("", Shown{}, "old")).Known(); err == nil || !strings.Contains(err.Msg, "the token of web expired on ") {
+	if err := tab.Permit(NewCaller("", Shown{}, "old")).Known(); err == nil || !strings.Contains(err.Msg, "the token of web expired on ") ||
+		!strings.Contains(err.Msg, "'doozer access add web --token'") {
 		t.Errorf("an expired token: %v", err)
 	}
 	p := tab.Permit(NewCaller("", Shown{}, "new"))

@@ -163,7 +163,7 @@ func (c *Env) remedy(err error) string {
 	case errors.Is(err, client.ErrOverloaded):
 		return "; nothing was done; try again later"
 	case errors.Is(err, client.ErrIsDir):
-		return "; doozer ls lists it"
+		return "; 'doozer ls' lists it"
 	case errors.Is(err, client.ErrBadPath), errors.Is(err, client.ErrBadGlob):
 		return c.pathRemedy(err)
 	case errors.Is(err, client.ErrNotDir) && c.Writes:

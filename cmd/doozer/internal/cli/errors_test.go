@@ -32,7 +32,7 @@ func TestDescribe(t *testing.T) {
 		{op(client.ErrNoQuorum),
 			"no majority; see 'doozer status', or read from one node with --local (get, stat, ls, find, log, rev, dump, backup)", StatusError},
 		{op(client.ErrOverloaded), "overloaded; nothing was done; try again later", StatusError},
-		{op(client.ErrIsDir), "is a directory; doozer ls lists it", StatusError},
+		{op(client.ErrIsDir), "is a directory; 'doozer ls' lists it", StatusError},
 		{op(client.ErrBadPath), "bad path", StatusError},
 		{&client.OpError{Op: "get", Path: "a", Err: client.ErrBadPath}, "bad path; write /a", StatusError},
 		{&client.OpError{Op: "get", Err: client.ErrBadPath}, "bad path; it is empty: check that the variable is set", StatusError},

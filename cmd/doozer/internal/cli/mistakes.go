@@ -40,14 +40,31 @@ var verbsElsewhere = adviceOf([][2]string{
 // flagsElsewhere maps flags of those programs to advice.
 var flagsElsewhere = adviceOf([][2]string{
 	{"endpoints server host http-addr p port", "use -a for the addresses of the nodes"},
-	{"prefix recurse recursive r", "doozer find --values /app prints all files below /app"},
-	{"keys-only", "doozer find /app prints only names"},
+	{"prefix recurse recursive r", "'doozer find --values /app' prints all files below /app"},
+	{"keys-only", "'doozer find /app' prints only names"},
 	{"cas modify-index", "use --if-rev R to write only if the file has not changed since rev R"},
 	{"json write-out w format", "use -o json"},
 	{"lease ttl ephemeral", "files do not expire: see 'doozer registry' and 'doozer lock'"},
 	{"cacert cert key user password token", "use a key file with -a FILE"},
 	{"command-timeout dial-timeout", "use --timeout"},
 })
+
+// timeFlags maps flags for a time in git, journalctl and others to the flags that may replace
+// them, best first.
+var timeFlags = adviceOf([][2]string{
+	{"since after", "from rev to"},
+	{"until before at", "to rev"},
+})
+
+// timeFlag returns the flag of cmd that replaces name, or "".
+func timeFlag(cmd *cobra.Command, name string) string {
+	for ours := range strings.FieldsSeq(timeFlags[name]) {
+		if f := cmd.Flags().Lookup(ours); f != nil && f.Value.Type() == "rev|time" {
+			return ours
+		}
+	}
+	return ""
+}
 
 // adviceOf expands a table of words and advice into a map with one entry for each
 // word.
@@ -121,6 +138,8 @@ func (c *Env) flagError(cmd *cobra.Command, err error) error {
 		advice = "a directory stands for all files below it"
 	case len(name) > 1 && cmd.Flags().Lookup(name) != nil:
 		advice = "use --" + name
+	case timeFlag(cmd, name) != "":
+		advice = "use --" + timeFlag(cmd, name)
 	}
 	if advice != "" {
 		return Usagef("unknown flag: %s; %s%s", word, advice, hint)

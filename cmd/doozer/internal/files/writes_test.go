@@ -65,6 +65,9 @@ func TestWrongInput(t *testing.T) {
 		for _, path := range []string{"", "a", "/a/", "//", "/a//b", "/.", "/a/..", "/a*", "/a?b", "/a[b]", "/a{b}", `/a\b`,
 			"/a\x00b", "/a\nb", "/\x7f", "/\xff", "/" + strings.Repeat("x", 256), strings.Repeat("/x", 2049)} {
 			for _, args := range [][]string{{"get", path}, {"set", path, "x"}, {"del", path}, {"stat", path}} {
+				if args[0] == "stat" && strings.HasSuffix(path, "/") {
+					continue // it takes a directory
+				}
 				inv := n.Do("", args...)
 				if inv.Status != cli.StatusError || inv.Stdout.Len() > 0 || strings.Count(inv.Stderr.String(), "\n") != 1 ||
 					!strings.Contains(inv.Stderr.String(), "bad path") && !(path == "/a/" || path == "//") {

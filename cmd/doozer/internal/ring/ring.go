@@ -181,7 +181,7 @@ func (c *command) ring(ctx context.Context, cmd *cobra.Command, args []string, f
 	err = call.action.run(c, ctx, &call)
 	var op *client.OpError
 	if errors.Is(err, client.ErrNotExist) && errors.As(err, &op) && op.Path == path {
-		return fmt.Errorf("%w; create the ring with 'doozer ring %s new'", client.ErrNotExist, call.name)
+		return fmt.Errorf("%w; create the ring with '%s ring %s new'", client.ErrNotExist, c.Invocation(), call.name)
 	}
 	return err
 }
