@@ -311,7 +311,7 @@ func TestRequests(t *testing.T) {
 		{"HEAD", "/v1/status", "", "-", 200, nil},
 		{"POST", "/v1/status", "", "", 405, []string{"Allow: GET, HEAD\n"}},
 		{"GET", "/v1/status", "", "-", 200, []string{`"role":"leader"`, `"rev":11`, `"silent_ms":0`}},
-		{"GET", "/v1/whoami", "", "-", 200, []string{`{"identity":"","readable":["/"]}`}},
+		{"GET", "/v1/whoami", "", "-", 200, []string{`{"identity":"","readable":["/"],"writable":["/**"]}`}},
 		{"GET", "/v1/none", "", "-", 404, []string{"/v1/openapi.json"}},
 		{"GET", "/v1/openapi.json", "", "-", 200, nil},
 		{"GET", "/v1/watch?glob=/**", "Last-Event-ID: x", "-", 400, nil},

@@ -33,6 +33,15 @@ func (w *world) account() {
 	w.screenshots("account")
 	w.click("dialog button", "/shop")
 	w.shows(".tree .row", "limit")
+
+	// A link leads to the other directory, where ann may only read.
+	w.open(w.url + "#/app/workers")
+	w.shows(".tree .row", "workers")
+	w.shows(".pane pre", "10")
+	w.until("document.querySelector('.account button') && !document.querySelector('.pane :is(.edit, .danger)')")
+	w.open(w.url + "#/shop/**")
+	w.shows(".entries tr", "limit")
+	w.shows(".pane button", "Delete")
 	w.click(".account button", "ann")
 	w.click("dialog button", "Log out")
 	w.shows("dialog", "A token is needed")

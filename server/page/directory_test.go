@@ -134,6 +134,8 @@ func (w *world) export() {
 func (w *world) deleteDirectory() {
 	w.deleteTest()
 	w.deleteLock()
+	w.bringBackMany()
+	w.restoreOtherKind()
 
 	old := doozertest.Start(w.t, doozertest.Options{Configure: func(cfg *boot.Config) { cfg.Level = 2 }})
 	newWorld(w.browser, old).deleteTest()
@@ -145,6 +147,42 @@ func (w *world) deleteDirectory() {
 	w.deleteTest()
 	w.expectFile("/test/hidden", "stays")
 	w.do("sessionStorage.clear()") // a later node may get the same port
+}
+
+// bringBackMany restores a directory of thousands of files.
+func (w *world) bringBackMany() {
+	var sets, dels []client.Op
+	for i := range 2100 {
+		path := fmt.Sprint("/gone/", i)
+		sets = append(sets, client.SetOp(path, []byte("v")))
+		dels = append(dels, client.DelOp(path))
+	}
+	w.txn("", sets...)
+	w.txn("", dels...)
+	w.reopen("/gone/")
+	w.click(".pane button", "Bring it back")
+	w.shows("dialog", "2,050 more files")
+	w.click("dialog button.main", "Bring it back")
+	w.shows(".toast", "is back")
+	w.expectFile("/gone/2099", "v")
+	w.txn("", dels...)
+}
+
+// restoreOtherKind restores a file whose path is now a directory, and then that directory.
+func (w *world) restoreOtherKind() {
+	asFile := w.set("/kind", "file")
+	asDir := w.txn("", client.DelOp("/kind"), client.SetOp("/kind/a", []byte("below")))
+	for _, tt := range []struct {
+		rev                 int64
+		button, path, value string
+	}{{asFile, "Restore this file", "/kind", "file"}, {asDir, "Restore this directory", "/kind/a", "below"}} {
+		w.reopen(fmt.Sprint("/kind?at=", tt.rev))
+		w.click(".pane button", tt.button)
+		w.shows("dialog", "will be deleted", "comes back")
+		w.click("dialog button.main", "Restore")
+		w.shows(".toast", "is restored")
+		w.expectFile(tt.path, tt.value)
+	}
 }
 
 // deleteTest deletes /test while another client writes there, and undoes that.

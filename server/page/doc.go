@@ -18,6 +18,7 @@
 //   - Views: overview.js, changes.js, change.js, pane.js, nodes.js, locks.js,
 //     services.js, redis.js and rings.js. entries.js lists a directory in the pane.
 //   - Frame: side.js, time.js, navigation.js and account.js surround the views.
+//     rights.js decides which buttons the user gets.
 //   - Names: etcd.js decodes the keys and callers of the etcd port, paths.js shows
 //     paths and keys, and nearkey.js finds the key that a path has missed.
 //   - Writes: editor.js saves, restore.js plans an undo, and undo.js confirms it.

@@ -6,22 +6,39 @@ import * as api from './api.js'
 import { avatar } from './cards.js'
 import { ask, askToken } from './dialogs.js'
 import { h, name, patch } from './dom.js'
-import { feed, on } from './feed.js'
+import { feed, on, tell } from './feed.js'
+import { below } from './format.js'
 import { pathName } from './paths.js'
-import { go, place } from './place.js'
+import { go, onPlace, place } from './place.js'
+import { setWritable } from './rights.js'
 
 const element = document.querySelector('.account')
 
 /** startAccount shows who is logged in, and asks for a token if the page may not read. */
 export function startAccount() {
   on('state', () => feed.state !== 'connecting' && feed.state !== 'lost' && identify())
+  onPlace(followLink)
+}
+
+/** @type {api.Caller | null} */
+let known = null
+
+// followLink shows another of the user's directories if the selected path is in it.
+function followLink() {
+  const dir = known && !below(api.root(), `${place.path}/`) && api.dirAround(known, place.path)
+  if (dir) showRoot(dir)
 }
 
 async function identify() {
   const denied = feed.state === 'denied'
   const caller = await api.whoami().catch(() => null)
   if (caller || denied) patch(element, caller?.identity && button(caller))
-  if (!denied) return
+  if (caller) {
+    known = caller
+    setWritable(caller.writable)
+    tell('rights')
+  }
+  if (!denied) return followLink()
   // A link with a token names no directory, and a rule may change.
   if (caller?.readable.length && !api.dirAround(caller, api.root())) showRoot(api.bestRoot(caller, place.path))
   else askToken()

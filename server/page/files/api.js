@@ -3,7 +3,7 @@
 
 import { base64 } from './bytes.js'
 import { credit } from './etcd.js'
-import { below, setClock } from './format.js'
+import { below, pathOfText, setClock } from './format.js'
 
 /**
  * Entry is a file or directory in a list. The len of a directory counts its entries.
@@ -12,8 +12,9 @@ import { below, setClock } from './format.js'
  */
 
 /**
- * Caller has an empty identity in a cluster without keys. readable has the directories that it may read.
- * @typedef {{ identity: string, readable: string[] }} Caller
+ * Caller has an empty identity in a cluster without keys. readable has the directories that it may read,
+ * and writable the globs that it may write.
+ * @typedef {{ identity: string, readable: string[], writable: string[] }} Caller
  */
 
 // Refusal is an error response of the node, with doozer's code. If there was no
@@ -69,7 +70,7 @@ export const bestRoot = (caller, path) => dirAround(caller, path) ?? caller.read
 
 // setToken stores a token if it may read dir. dir need not exist yet.
 export async function setToken(token, dir) {
-  dir = dir.replace(/\/+$/, '') || '/'
+  dir = pathOfText(dir)
   await json('v1/list', { query: { dir, limit: 1 }, token }).catch((error) => {
     if (error.code !== 'NOENT') throw error
   })

@@ -8,6 +8,7 @@ import { byPeople } from './livestate.js'
 import { nameBelow, pathName } from './paths.js'
 import { link, place } from './place.js'
 import { secret, summarize, summaryView } from './summary.js'
+import { mayWrite } from './rights.js'
 import { askUndo } from './undo.js'
 import { sidesOf } from './versions.js'
 
@@ -57,9 +58,9 @@ export function headline({ author, changes }, { created = false, show = pathLink
   return [h('b', { title: author }, name(who(author))), ` ${verb} `, object]
 }
 
-// undoButton returns null if there is nothing to undo: live state is never restored.
+// undoButton returns null if the user can undo nothing: live state is never restored.
 export function undoButton(txn, spec, label) {
-  const possible = !place.at && txn.changes.some((change) => byPeople(change.path, change.message))
+  const possible = !place.at && txn.changes.some(({ path, message }) => byPeople(path, message) && mayWrite(path))
   return possible ? h(spec, { onclick: () => askUndo(txn) }, label) : null
 }
 

@@ -42,6 +42,7 @@ let shown = null // the list that receives changes
 on('change', (change) => shown?.own && shown.journal.apply(change))
 on('reset', () => shown?.own && shown.journal.load())
 on('status', () => shown?.draw())
+on('rights', () => shown?.draw())
 
 // Changes is the list for one directory. With all, or in a directory of programs, it
 // includes the changes by programs.

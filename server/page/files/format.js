@@ -71,6 +71,16 @@ export function stamp(time) {
 
 export const parent = (path) => path.slice(0, path.lastIndexOf('/')) || '/'
 export const base = (path) => path.slice(path.lastIndexOf('/') + 1)
+
+// pathOfText returns the path that a user has typed. As on the command line, /app/ and /app/** are
+// the directory /app.
+export const pathOfText = (text) =>
+  `/${text
+    .replace(/\/\*\*$/, '')
+    .split('/')
+    .filter(Boolean)
+    .join('/')}`
+
 export const below = (dir, path) => dir === '/' || path.startsWith(`${dir}/`)
 
 // common returns the deepest directory that contains all paths.

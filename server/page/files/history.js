@@ -5,6 +5,7 @@ import { diffView } from './diffview.js'
 import { h, name, patch, prose } from './dom.js'
 import { clock, stamp, who } from './format.js'
 import { link, place } from './place.js'
+import { mayWrite } from './rights.js'
 import { askRestore } from './undo.js'
 import { version } from './versions.js'
 import { reachNote, thinnedNote } from './view.js'
@@ -119,6 +120,7 @@ export class History {
       ),
       to && !to.base && h('a', { href: link({ rev: to.rev }) }, 'Open this change'),
       old &&
+        mayWrite(path) &&
         h(
           'button',
           { onclick: () => askRestore({ path, at: to.base ?? to.rev, time: to.time }) },

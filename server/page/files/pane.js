@@ -16,6 +16,7 @@ import { isLive, ofCluster, ofPrograms, viewOf } from './livestate.js'
 import { nearKey, nearKeyNote } from './nearkey.js'
 import { crumbs } from './paths.js'
 import { go, link, place, titles } from './place.js'
+import { mayWrite } from './rights.js'
 import { moment } from './time.js'
 import { askBack, askDelete, askRestore } from './undo.js'
 import { Value } from './value.js'
@@ -53,11 +54,13 @@ export class Pane {
       if (this.shown?.error) this.again()
       if (this.part instanceof Entries && this.part.error) this.part.load()
     })
-    on('status', () => {
+    const redraw = () => {
       if (!this.element.isConnected || this.shown?.path !== place.path) return
       this.drawHead()
       if (this.part instanceof Entries) this.part.draw()
-    })
+    }
+    on('status', redraw)
+    on('rights', redraw)
   }
 
   moved(before) {
@@ -219,6 +222,7 @@ function buttons({ path, file, dir, gaps }) {
     dir &&
     !gaps &&
     h('button.export', { title: 'Download for doozer load', onclick: () => exportDir(path, place.at) }, 'Export')
+  if (!mayWrite(path, dir)) return [download]
   if (place.at) {
     const restore = () => askRestore({ path, dir, at: place.at, time: moment() })
     return [
@@ -256,7 +260,9 @@ const about = (file) =>
 
 function missing({ path, deleted }) {
   const create =
-    !place.at && h('button.quiet', { onclick: () => go({ tab: 'edit' }) }, deleted ? 'Create a new file' : 'Create it')
+    !place.at &&
+    mayWrite(path) &&
+    h('button.quiet', { onclick: () => go({ tab: 'edit' }) }, deleted ? 'Create a new file' : 'Create it')
   if (!deleted)
     return h(
       'div.missing',
@@ -275,6 +281,8 @@ function missing({ path, deleted }) {
       reason && prose(reason, 'p.message'),
     ),
     !dir && create,
-    !ofCluster(path) && h('button.main', { onclick: () => askBack({ path, dir, at }) }, 'Bring it back'),
+    !ofCluster(path) &&
+      mayWrite(path, dir) &&
+      h('button.main', { onclick: () => askBack({ path, dir, at }) }, 'Bring it back'),
   )
 }

@@ -6,6 +6,8 @@
 //	#change/812                       the change with rev 812
 //	#locks                            another view
 
+import { pathOfText } from './format.js'
+
 // titles has the views that the top bar and the search offer. Small screens show the
 // tree as a separate view.
 export const titles = {
@@ -48,7 +50,7 @@ function decode(path) {
   } catch {
     // Show the path unchanged. No such file exists.
   }
-  return `/${path.split('/').filter(Boolean).join('/')}`
+  return pathOfText(path)
 }
 
 const encode = (path) => path.split('/').map(encodeURIComponent).join('/')

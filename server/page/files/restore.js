@@ -5,12 +5,12 @@
 
 import * as api from './api.js'
 import { bytesOf, same, textOf } from './bytes.js'
-import { count, number, word } from './format.js'
+import { count, number, parent, word } from './format.js'
 import { isLive, kindOf, neededBy, ofCluster } from './livestate.js'
 import { merge } from './merge.js'
 import { readerOf, sidesOf, version } from './versions.js'
 
-const mostFiles = 2000 // in a plan
+const mostFiles = 65535 // in a plan; as many as the page deletes
 const txnLimit = { steps: 128, bytes: 6 << 20 } // of a plan that one transaction can't hold
 const mostBytes = 8 << 20 // of any transaction
 
@@ -49,16 +49,29 @@ export async function planUndo(txn) {
   return allowed(steps.flat())
 }
 
+// planPath returns the plan that returns a file or directory to its state at a rev. dir is what the
+// path was then. If it has since become the other kind, the plan deletes that.
+export async function planPath({ path, dir, at }, partial) {
+  if (!dir) {
+    const [own, isDir] = await Promise.all([planFile(path, at), api.anyFile(api.globBelow(path), 0)])
+    return isDir ? [...own, ...(await planDir(path, at))] : own
+  }
+  const plan = await planDir(path, at, partial)
+  const file = path !== api.root() && (await version(path, 0))
+  if (file && !isLive(file)) plan.push(stepOf(path, file))
+  return plan
+}
+
 // planFile returns the plan that gives a file the value that it had at a rev.
-export async function planFile(path, at) {
-  const [then, file] = await Promise.all([version(path, at), version(path, 0)])
+async function planFile(path, at, read = version) {
+  const [then, file] = await Promise.all([read(path, at), read(path, 0)])
   return isLive(then) || isLive(file) ? [] : allowed([stepOf(path, file, then?.bytes)])
 }
 
 // planDir returns the plan that returns a directory to its state at a rev. If some of its files
 // don't go back that far, it throws an error with their gaps. With partial, the plan omits them
 // instead, and has them as skipped.
-export async function planDir(dir, at, partial) {
+async function planDir(dir, at, partial) {
   const glob = api.globBelow(dir)
   const skipped = new Map()
   const skip = (gap) => skipped.set(gap.dir ? `${gap.path}/` : gap.path, gap)
@@ -76,8 +89,9 @@ export async function planDir(dir, at, partial) {
     )
   }
   // A partial list also omits what is unknown, so only planFile proves that a file is new.
+  const read = readerOf(paths)
   const planKnown = (path) =>
-    planFile(path, at).catch(async (error) => {
+    planFile(path, at, read).catch(async (error) => {
       if (!partial || error.code !== 'TOO_LATE') throw error
       for (const gap of await api.gaps(path, { at })) skip(gap)
       return []
@@ -108,13 +122,23 @@ async function revsOf(dir, at, skip) {
   return revs
 }
 
+// conditionsOf returns the steps that can be conditions. A directory that a file replaces is not
+// missing, but the deletions of its files have their own conditions.
+function conditionsOf(steps) {
+  const emptied = new Set()
+  for (const step of steps.filter(({ bytes }) => !bytes)) {
+    for (let dir = parent(step.path); !emptied.has(dir); dir = parent(dir)) emptied.add(dir)
+  }
+  return steps.filter((step) => !emptied.has(step.path))
+}
+
 // execute applies a plan in as few transactions as possible, and returns their revs.
 // Deletions come first, because a file may replace a directory.
 export async function execute(plan, message) {
   const steps = [...plan.filter((step) => !step.bytes), ...plan.filter((step) => step.bytes)]
   if (steps.reduce((sum, step) => sum + (step.bytes?.length ?? 0), 0) <= mostBytes) {
     try {
-      return [(await api.txn(steps, message)).rev]
+      return [(await api.txn(steps, message, conditionsOf(steps))).rev]
     } catch (error) {
       // The plan is too large, or the cluster is below level 3. Other errors name a file.
       if (!['BAD_REQUEST', 'TOO_LARGE'].includes(error.code) || error.path) throw error
@@ -127,7 +151,7 @@ export async function execute(plan, message) {
       .slice(done, done + txnLimit.steps)
       .filter((step) => (bytes += step.bytes?.length ?? 0) <= txnLimit.bytes)
     try {
-      revs.push((await api.txn(batch, message)).rev)
+      revs.push((await api.txn(batch, message, conditionsOf(batch))).rev)
     } catch (error) {
       if (done) error.progress = `${number(done)} of ${count(steps.length, 'file')} were restored.`
       throw error

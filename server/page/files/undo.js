@@ -9,7 +9,7 @@ import { clock, count, number, who } from './format.js'
 import { gapText, skippedView } from './gaps.js'
 import { pathName } from './paths.js'
 import { go, place } from './place.js'
-import { execute, planDir, planFile, planUndo } from './restore.js'
+import { execute, planPath, planUndo } from './restore.js'
 import { secret, summarize, summaryView } from './summary.js'
 import { toast } from './toast.js'
 
@@ -33,7 +33,7 @@ export const askRestore = ({ path, dir, at, time }) =>
     action: 'Restore',
     done: [pathName(path, dir), ' is restored.'],
     message: `as it was at rev ${at}`,
-    plan: (partial) => (dir ? planDir(path, at, partial) : planFile(path, at)),
+    plan: (partial) => planPath({ path, dir, at }, partial),
   })
 
 export const askBack = ({ path, dir, at }) =>
@@ -42,7 +42,7 @@ export const askBack = ({ path, dir, at }) =>
     action: 'Bring it back',
     done: [pathName(path, dir), ' is back.'],
     message: `brought back as it was at rev ${at}`,
-    plan: (partial) => (dir ? planDir(path, at, partial) : planFile(path, at)),
+    plan: (partial) => planPath({ path, dir, at }, partial),
   })
 
 export function askDelete(file) {

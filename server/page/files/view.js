@@ -23,6 +23,7 @@ export function view(collections, render, spec = 'section.cluster') {
   }
   on('status', draw)
   on('state', draw)
+  on('rights', draw)
   return {
     element,
     draw,
@@ -36,7 +37,11 @@ export const heading = (title, more) => h('header', null, h('h1', null, title), 
 
 // thinnedNote says that a list has only some of the changes up to the rev oldest.
 export const thinnedNote = (oldest) =>
-  h('p.note', null, `Changes up to rev ${oldest} may be missing, because busy files have filled the history.`)
+  h(
+    'p.note',
+    null,
+    `Changes up to rev ${oldest} may be missing: a full history has dropped them, or an administrator has erased them.`,
+  )
 
 // reachNote describes how far back undo reaches in a directory. Without dir, it describes a file.
 // It names the gaps, if there are any.
