@@ -33,7 +33,7 @@ var advised = regexp.MustCompile(`run(?: at once)?: doozer (.*)|'doozer ((?:-a '
 
 // TestAdviceWorks provokes messages, runs the command that each advises, and checks the result.
 func TestAdviceWorks(t *testing.T) {
-	const expired = "access add old --read /x --for 1s --out old.key; sleep"
+	const expired = "access add old --read /x --for 1m --out old.key; sleep"
 	for _, tt := range []struct {
 		before string // lines, separated by "; "
 		line   string // prints the advice; REV is the rev before the last line of before
@@ -58,7 +58,7 @@ func TestAdviceWorks(t *testing.T) {
 			for line := range strings.SplitSeq(tt.before, "; ") {
 				rev, _ = n.DB.Rev(t.Context())
 				if line == "sleep" {
-					time.Sleep(time.Minute)
+					time.Sleep(61 * time.Second)
 				} else if line != "" {
 					clitest.Step{Line: line, Stderr: ".*"}.On(t, n)
 				}

@@ -280,10 +280,6 @@ func TestDirectoryForGlob(t *testing.T) {
 		return clitest.Step{Line: line, Status: cli.StatusError, Stderr: `.*denied.*`}
 	}
 	rows := map[string][]clitest.Step{
-		"dump":       {refused(cli.StatusNoFile, "dump /app"), refused(cli.StatusError, "dump --follow /app")},
-		"revert":     {{Line: "revert /app --to 10 --dry-run", Stdout: "del /app/db/password\n"}},
-		"log":        {{Line: "log /app", Stdout: `[^\n]*/app/db/password[^\n]*\n`}, {Line: "log /app/", Stdout: `.*/app/db/password.*`}},
-		"watch":      {{Line: "watch /app --snapshot --timeout 1s", Stdout: `/app/db/password .*`}},
 		"render":     {refused(cli.StatusError, "render --once template out")},
 		"access can": {refused(cli.StatusError, "access can old read /app")},
 		"access add --read": {
@@ -309,13 +305,9 @@ func TestDirectoryForGlob(t *testing.T) {
 	}
 	mentions := func(text string) bool { return strings.Contains(strings.ToLower(text), "glob") }
 	verbs := verbsWhere(func(cmd *cobra.Command) bool { return mentions(cmd.Use + cmd.Long) })
-	for _, name := range verbs {
-		if strings.HasPrefix(allVerbs()[name].Use, name+" GLOB") && rows[name] == nil {
-			rows[name] = []clitest.Step{refused(cli.StatusError, name+" /app --timeout 1s"), refused(cli.StatusError, name+" /app/ --timeout 1s")}
-		}
-	}
 	subjects := append(verbs, flagsWhere(func(f *pflag.Flag) bool { return mentions(f.Usage) })...)
 	checkCovered(t, subjects, slices.Collect(maps.Keys(rows)), map[string]string{
+		"TestDirectorySpellings has it":                   "dump, find, log, revert, wait, watch",
 		"its glob comes from dump --follow":               "load",
 		"TestApplyExcludes has its globs":                 "apply, apply --exclude",
 		"it takes names of locks, which no directory has": "access add --lock",
