@@ -39,14 +39,17 @@ type Shares struct {
 	limits     *Limits
 	clock      func() int64
 	audit      *audit.Recorder
-	byIdentity sync.Map // identity to *Share; bounded by the number of access rules
+	byIdentity sync.Map // identity to *Share; has each identity that has called since the start
 	node       *Share   // the sum of all shares, and the share of callers without an identity
 
 	// Unidentified is the share of all connections without a known key.
 	Unidentified *Share
 }
 
-// Share is the usage of one identity, or of the whole node. A nil Share has no limits.
+// Share is the usage of one identity, or of the whole node.
+//
+// Reserve, ReserveWatch, InTurn, NewHold and NewReservation accept a nil Share, which has no
+// limits. So do the methods that release their results.
 type Share struct {
 	of            *Shares
 	node          *Share // nil for the share of the node
