@@ -19,8 +19,8 @@
 // # Goroutines
 //
 // The handler of a call sends. Watches has a second goroutine, which receives, and
-// one for each watch that is starting or catching up. Hub.Run checks whether the node
-// is cut off from the majority.
+// one for each watch that is starting or catching up. The hub has no goroutine: the server
+// calls CutOff when the node has lost the majority.
 //
 // # Locks
 //

@@ -96,12 +96,12 @@ func (t *watchSet) updateMinInterval() {
 
 // isDue reports whether the next progress mark should be sent at now instead of
 // waiting for the next tick.
-func (m *watcher) isDue(now time.Time) bool { return m.nextProgress.Sub(now) < m.interval/2 }
+func (w *watcher) isDue(now time.Time) bool { return w.nextProgress.Sub(now) < w.interval/2 }
 
-// progressMs returns WatchResponse.progress_ms for a progress mark of m.
-func (m *watcher) progressMs() uint32 {
-	if m.req.MaxProgressMs == 0 {
+// progressMs returns WatchResponse.progress_ms for a progress mark of w.
+func (w *watcher) progressMs() uint32 {
+	if w.req.MaxProgressMs == 0 {
 		return 0
 	}
-	return uint32(m.interval.Milliseconds())
+	return uint32(w.interval.Milliseconds())
 }

@@ -176,14 +176,14 @@ func (t *watchSet) collect(ready []*watcher, covered int64) (live []*watcher, li
 	return live, list
 }
 
-// startCatchUp lets m catch up on its own goroutine.
-func (m *watcher) startCatchUp() {
-	t := m.set
+// startCatchUp lets w catch up on its own goroutine.
+func (w *watcher) startCatchUp() {
+	t := w.set
 	t.mu.Lock()
-	m.live = false
-	closed := m.closed
+	w.live = false
+	closed := w.closed
 	t.mu.Unlock()
 	if !closed {
-		t.spawn(func() { m.goLive(m.catchUp()) })
+		t.spawn(func() { w.goLive(w.catchUp()) })
 	}
 }

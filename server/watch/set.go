@@ -318,37 +318,37 @@ func (t *watchSet) appendMessage(x message, size int) {
 	t.signal()
 }
 
-// goLive passes m to the sender or, if err is not nil, closes it.
-func (m *watcher) goLive(err error) {
+// goLive passes w to the sender or, if err is not nil, closes it.
+func (w *watcher) goLive(err error) {
 	if err != nil {
-		m.set.closeWatch(m.id, m.toError(err))
+		w.set.closeWatch(w.id, w.toError(err))
 		return
 	}
-	t := m.set
+	t := w.set
 	t.mu.Lock()
-	if !m.closed {
-		m.live = true
-		m.enqueue()
+	if !w.closed {
+		w.live = true
+		w.enqueue()
 	}
 	t.mu.Unlock()
 	t.signal()
 }
 
-// enqueue adds m to ready, unless it is already there. The caller holds
+// enqueue adds w to ready, unless it is already there. The caller holds
 // watchSet.mu.
-func (m *watcher) enqueue() {
-	if !m.queued {
-		m.queued = true
-		m.set.ready = append(m.set.ready, m)
+func (w *watcher) enqueue() {
+	if !w.queued {
+		w.queued = true
+		w.set.ready = append(w.set.ready, w)
 	}
 }
 
-// onWake is called by the hub when m's queue has events or m is lagging.
-func (m *watcher) onWake() {
-	t := m.set
+// onWake is called by the hub when w's queue has events or w is lagging.
+func (w *watcher) onWake() {
+	t := w.set
 	t.mu.Lock()
-	if m.live {
-		m.enqueue()
+	if w.live {
+		w.enqueue()
 	}
 	t.mu.Unlock()
 	t.signal()
