@@ -3,6 +3,7 @@ package flags_test
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
@@ -48,4 +49,23 @@ func Example() {
 	// limit 1m0s to [ann@example.com]
 	// changed in 1 program: <nil>
 	// limit 1m0s to [ann@example.com bob@example.com]
+}
+
+// A flag can have any type that a function parses from text.
+func ExampleDefine() {
+	ctx := context.Background()
+	c := fakestore.New().Client()
+	if _, err := c.Set(ctx, "/flag/office", []byte("192.0.2.0/24\n")); err != nil {
+		fmt.Println(err)
+		return
+	}
+	f, err := flags.Open(ctx, c, "web", flags.Config{})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer f.Close()
+	office := flags.Define(f, "office", netip.Prefix{}, netip.ParsePrefix)
+	fmt.Println(office.Get().Contains(netip.MustParseAddr("192.0.2.7")))
+	// Output: true
 }
