@@ -139,6 +139,21 @@ func (l *Log) Rotate() (last uint64, err error) {
 	return last, l.removeOldest(dead)
 }
 
+// RotationBytes returns the free space that Rotate needs. It needs none if the log has already
+// allocated its next segment.
+func (l *Log) RotationBytes() int64 {
+	l.wmu.Lock()
+	defer l.wmu.Unlock()
+	if l.next != nil {
+		p := <-l.next
+		l.next <- p
+		if p.err == nil {
+			return 0
+		}
+	}
+	return l.o.SegmentSize
+}
+
 // startSegment does the writes of Rotate. It also returns the number of segments without a
 // live entry. The caller holds rmu.
 func (l *Log) startSegment() (last uint64, dead int, err error) {

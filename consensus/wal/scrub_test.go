@@ -61,6 +61,23 @@ func TestScrub(t *testing.T) {
 }
 
 // TestRotate deletes all files of an open log, and then replaces them.
+func TestRotationBytes(t *testing.T) {
+	const size = 64 << 10
+	for foreground, want := range map[bool]int64{false: 0, true: size} {
+		l, err := Open(Options{Dir: t.TempDir(), SegmentSize: size, Foreground: foreground})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := l.RotationBytes(); got != want {
+			t.Errorf("foreground %t: %d bytes, want %d", foreground, got, want)
+		}
+		_, err = l.Rotate()
+		if err := errors.Join(err, l.Close()); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestRotate(t *testing.T) {
 	l := logToScrub(t)
 	removeSegments := func() {

@@ -131,11 +131,13 @@ func (l *Log) rotate(first uint64, need int64) error {
 	l.segments = append(l.segments, l.active)
 	l.mu.Unlock()
 	l.size.Add(sectorSize)
-	if l.next == nil {
-		l.prepareNext()
-	}
 	if l.o.OnSegment != nil {
-		return l.o.OnSegment(h.seq)
+		if err := l.o.OnSegment(h.seq); err != nil {
+			return err
+		}
+	}
+	if l.next == nil { // only now, since it may fill the disk for a moment
+		l.prepareNext()
 	}
 	return nil
 }
