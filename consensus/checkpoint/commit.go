@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"go.etcd.io/bbolt"
 )
@@ -46,6 +47,7 @@ func (db *DB) Commit(m Meta, records func(put func(k, v []byte) error, del func(
 
 // commit does the work of Commit. final means that no other commit may follow.
 func (db *DB) commit(h *handle, m Meta, records func(put func(k, v []byte) error, del func(k []byte) error) error) (final bool, err error) {
+	began := time.Now()
 	g := &collector{db: db, h: h, meta: m}
 	if err = records(g.put, g.del); err == nil {
 		err = g.err
@@ -68,11 +70,21 @@ func (db *DB) commit(h *handle, m Meta, records func(put func(k, v []byte) error
 		final, err = db.commitLarge(h.b, g.redo)
 	}
 	if err == nil {
+		db.partTime.Store(int64(time.Since(began)) / partsOf(g.total))
 		h.head, err = h.readHead()
 	}
 	// Nothing more is written to a damaged file, but another one may replace it.
 	return final && !isDamage(err), db.found(h, err)
 }
+
+// CommitTime estimates how long a commit of so many bytes would take, from the speed of the last
+// one. It returns 0 if there was none since Open.
+func (db *DB) CommitTime(bytes int64) time.Duration {
+	return time.Duration(db.partTime.Load() * partsOf(bytes))
+}
+
+// partsOf returns about the number of transactions that a commit of so many bytes takes.
+func partsOf(bytes int64) int64 { return bytes/partBytes + 1 }
 
 // commitSmall commits ops and m in one transaction.
 func commitSmall(b *bbolt.DB, m Meta, ops []op) (final bool, err error) {
@@ -115,7 +127,8 @@ type collector struct {
 	meta Meta
 
 	ops   []op
-	bytes int
+	bytes int   // in ops
+	total int64 // bytes of all operations
 	arena arena
 	redo  *redoWriter // nil while all operations are in ops
 	err   error       // first error, which fails the commit even if the callback ignores it
@@ -135,6 +148,7 @@ func (g *collector) add(o op) error {
 	if g.err != nil {
 		return g.err
 	}
+	g.total += int64(len(o.key) + len(o.value))
 	if g.redo == nil && (len(g.ops) >= g.db.o.smallOps || g.bytes >= partBytes) {
 		g.err = g.spill()
 	}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/doozer-store/doozer/internal/wholefile"
@@ -61,6 +62,8 @@ type DB struct {
 	// fileMu is locked while a commit changes the file, and read-locked while a reader
 	// starts its transaction. It is acquired before mu.
 	fileMu sync.RWMutex
+
+	partTime atomic.Int64 // nanoseconds for each transaction of the last commit
 
 	mu      sync.Mutex
 	cur     *handle // the file at path; guarded by mu

@@ -96,7 +96,7 @@ func TestRepairWaitsForRoom(t *testing.T) {
 				if isFull.Load() && filepath.Base(dir) == full {
 					return 0, nil
 				}
-				return 1 << 40, nil
+				return smallFiles, nil // the log has already allocated its next segment
 			}
 			n := c.startWith("a", cfg)
 			c.fill()

@@ -2,6 +2,7 @@ package boot
 
 import (
 	"maps"
+	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -20,6 +21,7 @@ type outcome string
 
 const (
 	started   outcome = "started"
+	removed   outcome = "removed the file"
 	recovered outcome = "recovered"
 	gaveUp    outcome = "gave up the writes that can't be proved"
 	restored  outcome = "restored a backup"
@@ -33,6 +35,7 @@ var (
 const (
 	adviceAll    = "run 'doozerd recover --into NEW' with a --data-dir for each node"
 	adviceJoin   = "this node with an empty directory and --join"
+	adviceRemove = "remove it, and start again"
 	adviceBackup = "restore a backup"
 )
 
@@ -132,6 +135,11 @@ func (c *testCluster) rescueAlone(file string) outcome {
 	if err == nil {
 		return started
 	}
+	if strings.Contains(err.Error(), adviceRemove) {
+		c.damage("a", file, os.Remove)
+		c.start("a")
+		return removed
+	}
 	dir := adviceAlone.FindStringSubmatch(err.Error())
 	if dir == nil {
 		c.t.Fatalf("the error has no next step: %v", err)
@@ -142,10 +150,10 @@ func (c *testCluster) rescueAlone(file string) outcome {
 func TestRemediesForOneNode(t *testing.T) {
 	eachHarm(t, []damagedFile{
 		{"state.db", "bit", []outcome{recovered}},
-		{"old segment", "", nil},
+		{"old segment", "", []outcome{gaveUp}}, // see wal.ErrEndInDoubt
 		{"new segment", "cut", []outcome{gaveUp}},
 		{"identity.json", "block", []outcome{recovered}},
-		{"nodes.json", "emptied", []outcome{recovered}},
+		{"nodes.json", "emptied", []outcome{removed}},
 		{"past.json", "", []outcome{gaveUp}},
 		{"spare.json", "", nil},
 	}, func(c *testCluster, file string, harm func(string) error) outcome {
@@ -173,13 +181,28 @@ func TestRemedyWithoutAnyGoodCopy(t *testing.T) {
 	})
 }
 
+// recover needs to know whose directory it is.
+func TestRemedyWithoutAnIdentity(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.single(0)
+		c.stop("a")
+		c.harm("a", datadir.IdentityFile, flipBit)
+		c.harm("a", "spare.json", flipBit)
+		cfg := c.config("a")
+		cfg.Cluster = ""
+		if err := c.tryStart(cfg, datadir.IdentityFile); err == nil || !strings.Contains(err.Error(), adviceBackup) {
+			t.Errorf("the start: %v", err)
+		}
+	})
+}
+
 func TestRemediesForAMajority(t *testing.T) {
 	eachHarm(t, []damagedFile{
 		{"state.db", "", []outcome{recovered}},
-		{"old segment", "", nil},
+		{"old segment", "", []outcome{gaveUp}}, // see wal.ErrEndInDoubt
 		{"new segment", "", []outcome{gaveUp}},
 		{"identity.json", "deleted", []outcome{recovered}},
-		{"nodes.json", "", []outcome{recovered}},
+		{"nodes.json", "", []outcome{removed}},
 		{"peers.json", "bit", []outcome{recovered}},
 		{"past.json", "deleted", []outcome{gaveUp}},
 	}, func(c *testCluster, file string, harm func(string) error) outcome {
@@ -194,6 +217,11 @@ func TestRemediesForAMajority(t *testing.T) {
 		err := c.tryStart(cfg, file)
 		if err == nil {
 			return started
+		}
+		if strings.Contains(err.Error(), adviceRemove) {
+			c.damage("b", file, os.Remove)
+			c.scrubbing(0, "b")
+			return removed
 		}
 		if !strings.HasSuffix(err.Error(), adviceAll) {
 			c.t.Fatalf("the error has no next step: %v", err)

@@ -103,23 +103,34 @@ func TestRepairOutlastsTheTimeOfAStop(t *testing.T) {
 	})
 }
 
+// TestStopSkipsALongCheckpoint stops a node with 20 MiB of unsaved values, which take three
+// transactions.
 func TestStopSkipsALongCheckpoint(t *testing.T) {
-	simulate(t, func(t *testing.T, c *testCluster) {
-		c.spec = "a=" + c.addr()
-		c.start("a")
-		n := c.nodes["a"]
-		before := n.db.Meta().Index
-		value := strings.Repeat("x", DefaultMaxValue)
-		for i := range maxStopCheckpoint/len(value) + 1 {
-			c.set("a", fmt.Sprint("/large/", i), value)
-		}
-		c.stop("a")
-		if after := n.db.Meta().Index; after != before {
-			t.Errorf("the checkpoint has moved from %d to %d", before, after)
-		}
-		c.start("a")
-		if got, err := c.get("a", "/large/0"); got != value {
-			t.Errorf("after a restart, the value has %d bytes: %v", len(got), err)
-		}
-	})
+	for commitTime, wantSaved := range map[time.Duration]bool{time.Second: true, 2 * time.Second: false} {
+		simulateAs(t, fmt.Sprint(commitTime), func(t *testing.T, c *testCluster) {
+			c.spec = "a=" + c.addr()
+			c.start("a")
+			c.ready()
+			n := c.nodes["a"]
+			slowly := func(func(k, v []byte) error, func(k []byte) error) error {
+				time.Sleep(commitTime)
+				return nil
+			}
+			if err := n.db.Commit(n.db.Meta(), slowly); err != nil {
+				t.Fatal(err)
+			}
+			value := strings.Repeat("x", DefaultMaxValue)
+			for i := range 20 {
+				c.set("a", fmt.Sprint("/large/", i), value)
+			}
+			c.stopWithin("a", 5*time.Second)
+			if saved := n.db.Meta().Index == n.consensus.Applied(); saved != wantSaved {
+				t.Errorf("the checkpoint ends at %d of %d", n.db.Meta().Index, n.consensus.Applied())
+			}
+			c.start("a")
+			if got, err := c.get("a", "/large/19"); got != value {
+				t.Errorf("after a restart, the value has %d bytes: %v", len(got), err)
+			}
+		})
+	}
 }

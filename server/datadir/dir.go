@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -153,12 +154,16 @@ func DropUnfounded(dir string, log *slog.Logger) error {
 		return nil // the next OpenPast reports any error
 	}
 	log.Info("removing the files of a cluster that was never founded, to join a running one", "dir", dir)
-	state, _ := filepath.Glob(filepath.Join(dir, StateFile) + ".*") // other files of package checkpoint
-	for _, f := range append(state, LogDir, StateFile, peersFile, rosterFile, spareFile, IdentityFile, pastFile) {
-		if err := os.RemoveAll(filepath.Join(dir, filepath.Base(f))); err != nil {
+	// The log's directory stays, since it may be a mount point.
+	files := os.DirFS(dir)
+	segments, _ := fs.Glob(files, LogDir+"/*.wal")
+	state, _ := fs.Glob(files, StateFile+".*") // other files of package checkpoint
+	for _, f := range slices.Concat(state, segments, []string{StateFile, peersFile, rosterFile, spareFile, IdentityFile, pastFile}) {
+		path := filepath.Join(dir, f)
+		if err := os.RemoveAll(path); err != nil {
 			return FlagError(err)
 		}
-		if err := wholefile.SyncDir(dir); err != nil {
+		if err := wholefile.SyncDir(filepath.Dir(path)); err != nil {
 			return FlagError(err)
 		}
 	}

@@ -2,6 +2,7 @@ package datadir
 
 import (
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -57,4 +58,18 @@ func TestLockDir(t *testing.T) {
 		t.Fatalf("after the first lock was released: %v", err)
 	}
 	_ = f.Close()
+}
+
+// The directory of the log may be a mount point or a link.
+func TestDropUnfoundedKeepsTheLogsDirectory(t *testing.T) {
+	dir, _ := usedDir(t)
+	if err := (&Past{dir: dir}).RecordStart(false); err != nil {
+		t.Fatal(err)
+	}
+	if err := DropUnfounded(dir, slog.New(slog.DiscardHandler)); err != nil {
+		t.Fatal(err)
+	}
+	if isNew, err := IsNew(dir); !isNew || !exists(dir, LogDir) {
+		t.Errorf("IsNew = %t, %v; the log's directory exists: %t", isNew, err, exists(dir, LogDir))
+	}
 }

@@ -85,7 +85,7 @@ func readPeers(dir string) (peers map[uint64]KnownPeer, err error) {
 		err = errors.New("it is null")
 	}
 	if err != nil {
-		return nil, damaged(dir, rosterFile, err)
+		return nil, fmt.Errorf("%w; %w", damaged(dir, rosterFile, err), ErrDispensable)
 	}
 	return peers, nil
 }
