@@ -138,7 +138,8 @@ func newCopyTest(t *testing.T) *copyTest {
 		"https://s3.example.com", c.startStorage(), "de6067969417cb7f4733b084475ba944", fmt.Sprintf("%x", self.ClusterID))
 	c.setup += r.commands[0] + "\n"
 	c.upload, c.download, c.verify, c.restore = r.commands[1], r.commands[3], r.commands[4], r.commands[5]
-	c.until("stored", c.output("echo x | rclone rcat --retries 1 --low-level-retries 1 offsite:doozer/probe && echo stored"))
+	const createBucket = "echo x | RCLONE_CONFIG_OFFSITE_NO_CHECK_BUCKET=false rclone rcat --low-level-retries 1 offsite:doozer/probe"
+	c.until("stored", c.output(createBucket+" && echo stored"))
 	c.run("rclone deletefile offsite:doozer/probe")
 	return c
 }
