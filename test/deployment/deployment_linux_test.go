@@ -43,7 +43,9 @@ func TestDeployment(t *testing.T) {
 	hosts := startHosts(t, "h1", "h2", "h3", "h4", "app")
 	s := &site{dist: os.Getenv(distEnv), nodes: hosts[:3], admin: hosts[3], app: hosts[4]}
 	s.app.write(t, "/home/me/worker.py", between(t, "README.md", "```python\n", "```"))
-	s.prepareUsers(t)
+	for _, h := range []*host{s.admin, s.app} {
+		h.run(t, "git config --system user.name Ann; git config --system user.email ann@example.com")
+	}
 	s.follow(t, strings.ReplaceAll(readFile(t, "../../docs/deployment.md"), "https://s3.example.com", s.startStorage(t)))
 	s.follow(t, between(t, "docs/redis.md", "\n### As a service\n", "\n##"))
 	password := strings.TrimSpace(s.admin.run(t, "cat ~/keys/redis.auth"))
@@ -110,14 +112,6 @@ func runIsolated(t *testing.T) {
 	}
 }
 
-// prepareUsers sets up what the manual expects of its readers: a name for git, and access with ssh.
-func (s *site) prepareUsers(t *testing.T) {
-	for _, h := range []*host{s.admin, s.app} {
-		h.run(t, "git config --system user.name Ann; git config --system user.email ann@example.com")
-	}
-	s.app.run(t, "install -o me -m 600 ~/.ssh/id_ed25519 ~/.ssh/known_hosts ~me/.ssh")
-}
-
 // startStorage starts an S3 server on the loopback of h4, and returns its URL.
 func (s *site) startStorage(t *testing.T) string {
 	const addr = "127.0.0.1:9000"
@@ -136,8 +130,9 @@ WantedBy=multi-user.target
 // testWorkingDay checks the web UI, the CI job and the copy of the archive.
 func (s *site) testWorkingDay(t *testing.T) {
 	token := strings.TrimSpace(s.admin.run(t, "cat ~/keys/ann.token"))
-	s.app.await(t, "curl --silent --fail http://127.0.0.1:8000/", "<title>")
-	s.app.await(t, "curl --silent --fail -H 'authorization: Bearer "+token+"' http://127.0.0.1:8000/v1/files/worker/limit", "15")
+	const get = "curl --silent --fail --cacert ~me/doozer.crt https://h1:8000/"
+	s.app.await(t, get, "<title>")
+	s.app.await(t, get+"v1/files/worker/limit -H 'authorization: Bearer "+token+"'", "15")
 	s.app.await(t, "tail /home/me/worker.log", "limit: 15")
 	s.admin.await(t, "doozer log /worker/limit | tail -n 1", " ci ", "Ann: Raise the limit")
 	if out, err := s.app.tryAs("me", "~/doozer -a ~/ci.key apply ~/repo/settings /other --yes"); err == nil || !strings.Contains(out, "denied") {
