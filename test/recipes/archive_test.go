@@ -16,6 +16,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -232,13 +233,19 @@ func (c *copyTest) lastRange(dir string) archive.Range {
 	return all[len(all)-1]
 }
 
-// awaitArchived waits until the local archive has a change and a mark from after the call.
+// awaitArchived waits until the local archive has a change and a mark from after the call. A copy
+// then has at least two files to upload.
 func (c *copyTest) awaitArchived() {
 	now := time.Now()
+	_, rev := c.lastWrite(now)
+	isNew := func(name string) bool {
+		info, err := os.Stat(name)
+		return err == nil && info.ModTime().After(now)
+	}
 	cluster.Eventually(c.t, limit, "the archive grows", func() (bool, string) {
 		r := c.lastRange(archiveDir)
 		marks, _ := filepath.Glob(filepath.Join(c.dir, archiveDir, "*.mark"))
-		return r.Until.After(now) && r.To > r.From && marks != nil, fmt.Sprint(r)
+		return r.To > max(r.From, rev) && slices.ContainsFunc(marks, isNew), fmt.Sprint(r)
 	})
 }
 
