@@ -57,18 +57,23 @@ func (s *Server) stream(ctx context.Context, v wire.Verb, fn func() *doozerpb.Er
 // Get implements doozerpb.DoozerServer.
 func (s *Server) Get(ctx context.Context, req *doozerpb.GetRequest) (*doozerpb.GetResponse, error) {
 	return unary(s, wire.VerbGet, func() (*doozerpb.GetResponse, *doozerpb.Error) {
-		if e := s.prepare(ctx, req.Rev, req.Local); e != nil {
-			return nil, e
-		}
-		age := s.dataAge(req.Local)
-		var ev *store.Event
-		var err *store.Error
-		s.machine.ViewFor(s.gate.Caller(ctx), func(v state.View) { ev, err = v.Get(req.Path, req.Rev) })
-		if err != nil {
-			return nil, wire.ErrorOf(err)
-		}
-		return &doozerpb.GetResponse{Header: s.readHeader(age), File: wire.FileOf(ev, true)}, nil
+		return s.readFile(ctx, s.gate.Caller(ctx), req)
 	})
+}
+
+// readFile performs a Get with the rights of who.
+func (s *Server) readFile(ctx context.Context, who access.Caller, req *doozerpb.GetRequest) (*doozerpb.GetResponse, *doozerpb.Error) {
+	if e := s.prepare(ctx, req.Rev, req.Local); e != nil {
+		return nil, e
+	}
+	age := s.dataAge(req.Local)
+	var ev *store.Event
+	var err *store.Error
+	s.machine.ViewFor(who, func(v state.View) { ev, err = v.Get(req.Path, req.Rev) })
+	if err != nil {
+		return nil, wire.ErrorOf(err)
+	}
+	return &doozerpb.GetResponse{Header: s.readHeader(age), File: wire.FileOf(ev, true)}, nil
 }
 
 // Stat implements doozerpb.DoozerServer.

@@ -34,6 +34,7 @@ func (n *node) sessions() {
 		{"PUT", "/v1/locks/db/a%20b", "", `{"session":"ID","place":3,"limit":2}`, 412, "acquire the lock as its other clients do"},
 		{"PUT", "/v1/locks/db/a%20b", "", `{"session":"ID","place":3,"limit":2}`, 412, `"path":"/lock/db/a b/conf"`},
 		{"GET", "/v1/locks/db/a%20b?session=ID&place=2&wait_ms=10", "", "-", 202, `"held":false`},
+		{"GET", "/v1/locks/db/a%20b?session=ID&place=3", "", "-", 404, `"path":"/lock/db/a b/e/ID-3"`},
 		{"GET", "/v1/locks/db/a%20b", "", "-", 200, `"who":"test"`},
 		{"DELETE", "/v1/locks/db/a%20b?session=ID&mark=m2&after=m0,m1", "", "-", 200, `"released":true`},
 		{"GET", "/v1/locks/db/a%20b?session=ID&place=2", "", "-", 200, `"held":true`},

@@ -26,7 +26,7 @@ var rows = []struct {
 	{"gRPC calls", manyCalls},
 	{"backups in progress", manyBackups},
 	{"HTTP requests", webRequests},
-	{"HTTP watches and lock waits", webWatches},
+	{"HTTP watches and lock waits", webWaits},
 	{"client connections", clientConnections},
 	{"web connections; etcd connections", otherConnections},
 }

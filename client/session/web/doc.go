@@ -14,6 +14,8 @@
 // services that its callers have joined or listed, and periodically deletes files
 // that no program waits for.
 //
+// Requests wait with Await, as Go programs do. Those in a long queue share their reads of it.
+//
 // A Service writes under the node's identity. Config.Authorize checks the rights of
 // the caller first. A session belongs to the identity that opened it.
 package web

@@ -117,6 +117,16 @@ type task[R runner] struct {
 	timer    *time.Timer // cancels the task at the deadline
 }
 
+// get returns the runner of the task with the given key, or the zero R.
+func (ts *tasks[R]) get(key string) (r R) {
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	if t := ts.running[key]; t != nil {
+		return t.runner
+	}
+	return r
+}
+
 // keep makes the task with the given key run for at least d from now, and returns
 // its runner. If there is no such task, keep starts one with the result of create.
 // It returns the zero R if maxTasks are running. The caller must be counted in wg.

@@ -2,7 +2,6 @@ package web
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"net/http"
 	"slices"
@@ -52,21 +51,29 @@ func (c *call) authorizeEntry(sp line.Spec) (path string, err error) {
 	return path, c.authorize(HoldLock, path)
 }
 
-// indexIn returns the index of the caller's entry in list, or -1. The entry may be
-// shared or not: only the request that creates it has a mode.
-func (c *call) indexIn(list []line.Entry) int {
-	exclusive, _ := line.Spec{Name: c.name}.EntryPath(c.Session, c.Place) // checked by authorizeEntry
-	shared, _ := line.Spec{Name: c.name, Shared: true}.EntryPath(c.Session, c.Place)
-	return slices.IndexFunc(list, func(e line.Entry) bool { return e.Path == exclusive || e.Path == shared })
+// authorizeWaiter is authorizeEntry for a request that may wait for the lock.
+func (c *call) authorizeWaiter(sp line.Spec) (path string, err error) {
+	path, err = c.authorizeEntry(sp)
+	if err == nil && c.s.cfg.ForWaiters != nil {
+		c.st = c.s.cfg.ForWaiters(c.st)
+	}
+	return path, err
 }
 
-// ownEntry returns the caller's entry, or nil.
+// ownEntry returns the caller's entry, or nil. The entry may be shared or not: only the
+// request that creates it has a mode.
 func (c *call) ownEntry() (*line.Entry, error) {
-	list, err := line.EntriesOf(c.ctx, c.st, c.Session, c.name)
-	if i := c.indexIn(list); i >= 0 {
-		return &list[i], nil
+	for _, shared := range []bool{false, true} {
+		path, _ := line.Spec{Name: c.name, Shared: shared}.EntryPath(c.Session, c.Place) // checked by authorizeEntry
+		e, err := line.ReadEntry(c.ctx, c.st, path)
+		if err == nil {
+			return &e, nil
+		}
+		if !errors.Is(err, client.ErrNotExist) {
+			return nil, err
+		}
 	}
-	return nil, err
+	return nil, nil
 }
 
 // acquire serves PUT /v1/locks/NAME. It adds the caller's entry if it is missing.
@@ -75,14 +82,15 @@ func (c *call) acquire() (int, any, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	path, err := c.authorizeEntry(sp)
+	path, err := c.authorizeWaiter(sp)
 	if err != nil {
 		return 0, nil, err
 	}
+	var own *line.Entry
 	f, err := c.change(func(*sessionFile) (client.Txn, error) {
 		t, err := sp.Add(c.ctx, c.st, path)
 		if errors.Is(err, line.ErrConf) {
-			if state, _, err := line.Read(c.ctx, c.st, c.name); err == nil {
+			if state, _, err := line.ReadOrder(c.ctx, c.st, c.name); err == nil {
 				c.watchSessions(state.Entries, state.Holders) // if they are dead, a later request succeeds
 			}
 			err = newError(doozerpb.Code_REV_MISMATCH, line.Root+"/"+c.name+"/conf", "%v", err)
@@ -90,11 +98,11 @@ func (c *call) acquire() (int, any, error) {
 		if err != nil {
 			return t, err
 		}
-		e, err := c.ownEntry()
+		own, err = c.ownEntry()
 		switch {
-		case e == nil:
+		case own == nil:
 			return t, err
-		case e.Path != path:
+		case own.Path != path:
 			return t, badRequest("place %d is in the queue with another mode: release it, or use another place", c.Place)
 		}
 		return client.Txn{}, nil
@@ -103,7 +111,7 @@ func (c *call) acquire() (int, any, error) {
 		return 0, nil, err
 	}
 	// A script that only repeats this request must send heartbeats often enough.
-	return c.awaitTurn(c.renewed(f), min(c.wait(), timing.Of(f.TTL()).Interval))
+	return c.awaitTurn(c.renewed(f), own, min(c.wait(), timing.Of(f.TTL()).Interval))
 }
 
 // getLock serves GET /v1/locks/NAME. It waits for the lock if the request names a
@@ -112,10 +120,14 @@ func (c *call) getLock() (int, any, error) {
 	if c.Session == "" && c.WaitMs == 0 {
 		return c.listQueue()
 	}
-	if _, err := c.authorizeEntry(line.Spec{Name: c.name}); err != nil {
+	if _, err := c.authorizeWaiter(line.Spec{Name: c.name}); err != nil {
 		return 0, nil, err
 	}
-	return c.awaitTurn(renewal{Session: c.Session}, c.wait())
+	f, err := c.readSession()
+	if err != nil {
+		return 0, nil, err
+	}
+	return c.awaitTurn(renewal{Session: c.Session, TTLms: f.TTLms}, nil, c.wait())
 }
 
 // released is the response to the deletion of a queue entry or an instance. Released
@@ -184,104 +196,6 @@ func (c *call) listQueue() (int, any, error) {
 		q.Places = append(q.Places, place{i < state.Holders, e.Rev, e.Session, owner.Who, owner.Host, e.Why, e.Since.UTC()})
 	}
 	return http.StatusOK, q, nil
-}
-
-// turn is the response that describes the caller's entry.
-type turn struct {
-	renewal
-	Held  bool   `json:"held"`
-	Token int64  `json:"token"`
-	Path  string `json:"path"`
-	// Ahead is the number of entries that the caller waits for, or 0 if it holds the
-	// lock.
-	Ahead int `json:"ahead"`
-	// Overdue is set if the caller waits only for programs that seem to be dead.
-	// Clients then keep asking after their timeout, as lock.Try keeps waiting.
-	Overdue bool `json:"overdue,omitempty"`
-}
-
-// awaitTurn responds when the caller holds the lock, or after wait. It waits for at
-// least overdueWait behind overdue sessions.
-//
-// The caller holds the lock if a read of the queue shows too few entries ahead of its
-// own, and a later read finds its session. Sessions never return, so both existed at
-// the first read. It may rely on the lock until lasts_ms after it first sent its last
-// acknowledged heartbeat. This is the deadline of package session, so
-// client/session/SAFETY.md applies.
-func (c *call) awaitTurn(r renewal, wait time.Duration) (int, any, error) {
-	start := time.Now()
-	for {
-		state, rev, err := line.Read(c.ctx, c.st, c.name)
-		if err != nil {
-			return 0, nil, err
-		}
-		// Read the session second: if it exists now, it existed at rev.
-		f, err := c.readSession()
-		if err != nil {
-			return 0, nil, err
-		}
-		i := c.indexIn(state.Entries)
-		if i < 0 {
-			return 0, nil, c.entryLost()
-		}
-		own := state.Entries[i]
-		ahead := state.Ahead(i)
-		t := turn{renewal: r, Token: own.Rev, Path: own.Path}
-		t.TTLms = f.TTLms
-		if len(ahead) < state.Conf.Limit {
-			if state.Conf.Mode == leader.Mode {
-				err = c.announce(own)
-			}
-			t.Held = true
-			return http.StatusOK, t, err
-		}
-		c.watchSessions(ahead, state.Conf.Limit)
-		overdue, _ := line.Overdue(c.ctx, c.st, c.Session, ahead, state.Conf.Limit) // only a hint
-		t.Overdue = len(overdue) > 0
-		if t.Overdue {
-			wait = max(wait, overdueWait)
-		}
-		waiting, cancel := context.WithDeadline(c.ctx, start.Add(wait))
-		t.Ahead, err = c.awaitDeletions(waiting, rev, own, ahead, state.Conf.Limit)
-		timedOut := waiting.Err() != nil && c.ctx.Err() == nil
-		cancel()
-		if timedOut {
-			return http.StatusAccepted, t, nil
-		}
-		if err != nil && !errors.Is(err, client.ErrTooLate) {
-			return 0, nil, err
-		}
-		if err := c.authorize(HoldLock, own.Path); err != nil { // the rule may have changed
-			return 0, nil, err
-		}
-	}
-}
-
-// awaitDeletions follows the queue after rev, until own is deleted or fewer than
-// limit of the entries ahead remain. It returns the number that remain.
-func (c *call) awaitDeletions(ctx context.Context, rev int64, own line.Entry, ahead []line.Entry, limit int) (int, error) {
-	if ctx.Err() != nil {
-		return len(ahead), ctx.Err()
-	}
-	left := make(map[string]bool, len(ahead))
-	for _, e := range ahead {
-		left[e.Path] = true
-	}
-	for ev, err := range c.st.Watch(ctx, line.Root+"/"+c.name+"/e/*", client.From(rev+1), client.NoResync()) {
-		if err != nil {
-			return len(left), err
-		}
-		delete(left, ev.Path) // an entry that is written again moves to the end
-		if len(left) < limit || ev.Path == own.Path {
-			break
-		}
-	}
-	return len(left), ctx.Err()
-}
-
-func (c *call) entryLost() error {
-	path, _ := line.Spec{Name: c.name}.EntryPath(c.Session, c.Place) // checked by authorizeEntry
-	return newError(doozerpb.Code_NOENT, path, "place %d of the session is not in the queue of %s: join it with PUT", c.Place, c.name)
 }
 
 // readLeader returns the term in the file that names the leader, or 0, and the

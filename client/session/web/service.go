@@ -27,7 +27,7 @@ const (
 	ReadDir
 )
 
-// Config configures a Service. Both fields are required.
+// Config configures a Service. Open and Authorize are required.
 type Config struct {
 	// Open returns the store. It is called at most once, for the first request that
 	// Authorize accepts.
@@ -35,6 +35,10 @@ type Config struct {
 	// Authorize returns the identity of the caller in ctx, which is "" in a cluster
 	// without keys. It returns an error if the caller lacks the right.
 	Authorize func(ctx context.Context, right Right, path string) (identity string, err error)
+	// ForWaiters, if not nil, returns the store for the requests that may wait for a lock. Its
+	// argument is the result of Open. A node needs it, because it has more waiters than one
+	// client may have pending Awaits.
+	ForWaiters func(session.Store) session.Store
 }
 
 // Service serves the requests for sessions, locks and services. It is safe for
@@ -49,9 +53,10 @@ type Service struct {
 	mu     sync.Mutex     // orders wg.Add in begin with cancel in Close
 	wg     sync.WaitGroup // counts requests, tasks and the sweep
 
-	monitors tasks[monitor] // by session id
-	silences tasks[silence] // by session id
-	guards   tasks[*guard]  // by directory of the service
+	monitors tasks[monitor]      // by session id
+	silences tasks[silence]      // by session id
+	guards   tasks[*guard]       // by directory of the service
+	listings tasks[*lastListing] // by name of the lock
 }
 
 // New returns a Service. It does nothing until the first request.
@@ -61,6 +66,7 @@ func New(cfg Config) *Service {
 	s.monitors.ctx, s.monitors.wg = s.ctx, &s.wg
 	s.silences.ctx, s.silences.wg = s.ctx, &s.wg
 	s.guards.ctx, s.guards.wg = s.ctx, &s.wg
+	s.listings.ctx, s.listings.wg = s.ctx, &s.wg
 	s.store = sync.OnceValues(func() (session.Store, error) {
 		st, err := cfg.Open()
 		if err == nil {

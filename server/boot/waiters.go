@@ -1,0 +1,64 @@
+package boot
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server"
+)
+
+// waiterStore is the store for the HTTP requests that wait for locks. Thousands of them call Get
+// and Await every few seconds. These calls stay within the node, so they are cheap, and can't
+// delay the heartbeats on the connection of webSessions.
+//
+// Both methods support only the arguments and results that package sessionweb uses.
+type waiterStore struct {
+	session.Store
+	local server.Local
+}
+
+// Get leaves errors other than a missing file to the client, which retries.
+func (s waiterStore) Get(ctx context.Context, path string, opts ...client.ReadOption) (client.File, error) {
+	cfg := client.ReadConfigOf(opts...)
+	res, e := s.local.GetAsNode(ctx, &doozerpb.GetRequest{Path: path, Rev: cfg.Rev, Local: cfg.Local})
+	switch {
+	case e != nil && e.Code == doozerpb.Code_NOENT:
+		return client.File{}, &client.OpError{Op: "get", Path: path, Err: client.ErrNotExist}
+	case e != nil:
+		return s.Store.Get(ctx, path, opts...)
+	}
+	if cfg.Served != nil {
+		cfg.Served(client.Header{Epoch: res.Header.Epoch})
+	}
+	f := res.File
+	return client.File{Path: path, Value: f.Value, Rev: f.Rev, Time: time.Unix(0, f.Time)}, nil
+}
+
+// Await takes all conditions as client.Unchanged.
+func (s waiterStore) Await(ctx context.Context, a client.Await) (client.Awaited, error) {
+	req := &doozerpb.AwaitRequest{
+		Glob:   a.Glob,
+		WaitMs: uint32(a.For.Milliseconds()),
+		Few:    &doozerpb.AwaitRequest_Few{Before: a.Before, AtMost: uint64(a.AtMost)},
+	}
+	for _, c := range a.If {
+		unchanged := &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: c.Rev}
+		req.Conditions = append(req.Conditions, &doozerpb.Condition{Path: c.Path, If: unchanged})
+	}
+	res, e := s.local.AwaitAsNode(ctx, req)
+	if e == nil {
+		return client.Awaited{Older: int(res.Older)}, nil
+	}
+	kind := client.ErrNoQuorum // the caller should try another node
+	switch e.Code {
+	case doozerpb.Code_REV_MISMATCH:
+		kind = client.ErrRevMismatch
+	case doozerpb.Code_OVERLOADED:
+		kind = client.ErrOverloaded
+	}
+	return client.Awaited{}, fmt.Errorf("%w: %s", kind, e.Message)
+}
