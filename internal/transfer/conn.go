@@ -26,6 +26,9 @@ func NewConn(raw net.Conn) *Conn {
 // Read implements net.Conn.
 func (c *Conn) Read(p []byte) (int, error) { return c.in.Read(p) }
 
+// NetConn returns the connection that c uses.
+func (c *Conn) NetConn() net.Conn { return c.Conn }
+
 // OnProgress makes Read call fn whenever a transfer has made progress, until stop is
 // called. fn must not block.
 func (c *Conn) OnProgress(fn func()) (stop func()) {

@@ -14,6 +14,7 @@ import (
 type Response struct {
 	body    io.Writer
 	control *http.ResponseController
+	link    Link
 	stall   time.Duration
 	// Pause, if not nil, is called before a write, and its result afterwards. It lets the writer
 	// give up what it should not hold while it waits for the client.
@@ -24,9 +25,10 @@ type Response struct {
 }
 
 // NewResponse returns a Response that writes to body, which leads to w. A write fails if the
-// client reads nothing for stall.
-func NewResponse(w http.ResponseWriter, body io.Writer, stall time.Duration) *Response {
-	return &Response{body: body, control: http.NewResponseController(w), stall: stall}
+// client reads nothing for stall. ctx is the request's, and should derive from WithLink.
+func NewResponse(ctx context.Context, w http.ResponseWriter, body io.Writer, stall time.Duration) *Response {
+	link, _ := ctx.Value(linkKey{}).(Link)
+	return &Response{body: body, control: http.NewResponseController(w), link: link, stall: stall}
 }
 
 type responseKey struct{}
@@ -85,11 +87,12 @@ func (r *Response) setBlocked(since time.Time) {
 	r.blocked = since
 }
 
-// Stalled reports whether a write has made no progress for d. Any goroutine may call it.
+// Stalled reports whether a write is pending, and the client has read nothing for d. Any
+// goroutine may call it.
 func (r *Response) Stalled(d time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.blocked.IsZero() && time.Since(r.blocked) >= d
+	return !r.blocked.IsZero() && time.Since(r.blocked) >= d && !r.link.Draining(d)
 }
 
 // Abort makes the current write fail, if there is one. Any goroutine may call it.

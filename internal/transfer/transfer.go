@@ -3,7 +3,8 @@
 //
 // Only the receiver can see progress, because the sender's bytes disappear into the
 // buffers of kernels and proxies. So a client measures its downloads, and a node
-// measures uploads and reports their progress with receipts.
+// measures uploads and reports their progress with receipts. To see that a client reads
+// its response, a node asks the kernel; see [Link].
 package transfer
 
 import (

@@ -126,6 +126,7 @@ func (g handshaker) admitConn(raw net.Conn) (net.Conn, credentials.AuthInfo, err
 			return nil, nil, err
 		}
 		counted := newCountedConn(conn, g.cfg.Shares.Of(access.Permit{}), func() {})
+		counted.link = transfer.LinkOf(raw)
 		return counted, connInfo{AuthInfo: info, conn: counted}, nil
 	}
 	if g.conns.Add(1) > int64(g.cfg.Limits.Conns) {
@@ -150,6 +151,7 @@ func (g handshaker) admitConn(raw net.Conn) (net.Conn, credentials.AuthInfo, err
 		h.Release(quota.Conns, 1)
 		g.conns.Add(-1)
 	}))
+	counted.link = transfer.LinkOf(raw)
 	return counted, connInfo{AuthInfo: info, conn: counted}, nil
 }
 

@@ -32,6 +32,7 @@ const maxUnknownBytes = 64 << 10
 // countedConn is a connection that counts against the limits until it is closed.
 type countedConn struct {
 	net.Conn
+	link   transfer.Link
 	closed func()
 	// known is set once the caller has proved its identity. Until then, left is the
 	// number of bytes that it can send before the messages of all accepted calls

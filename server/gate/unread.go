@@ -63,7 +63,7 @@ type response struct {
 func (r *response) Stalled(d time.Duration) bool {
 	r.call.mu.Lock()
 	defer r.call.mu.Unlock()
-	return time.Since(r.call.last) >= d
+	return time.Since(r.call.last) >= d && !r.conn.link.Draining(d)
 }
 
 // Abort implements quota.Reader.

@@ -61,7 +61,7 @@ func (h *Handler) newArray(w http.ResponseWriter, r *request) *array {
 	accept := r.Header.Get("Accept")
 	w.Header().Add("Vary", "Accept")
 	a := &array{w: w, body: h.compressor(w, r), lines: strings.Contains(accept, "jsonl") || strings.Contains(accept, "ndjson")}
-	a.client = transfer.NewResponse(w, a.body, responseStall)
+	a.client = transfer.NewResponse(r.Context(), w, a.body, responseStall)
 	r.ctx = transfer.WithResponse(r.ctx, a.client)
 	a.out.send = func(part []byte) error {
 		a.started = true

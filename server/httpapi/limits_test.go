@@ -308,7 +308,7 @@ func TestSharesOfRequests(t *testing.T) {
 // Over HTTP/2, the deadline would end the watch.
 func TestIdleWatchHasNoDeadline(t *testing.T) {
 	w := &deadlines{ResponseRecorder: httptest.NewRecorder()}
-	e := newEvents(w)
+	e := newEvents(t.Context(), w)
 	if err := e.send(&doozerpb.WatchResponse{Kind: doozerpb.WatchResponse_PROGRESS, Rev: 1}); err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"slices"
 	"sync"
+
+	"github.com/doozer-store/doozer/internal/transfer"
 )
 
 // conns limits the open connections of a Server. At the limit, a new connection
@@ -33,7 +35,7 @@ type openConn struct {
 type connKey struct{}
 
 func withConn(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, connKey{}, c)
+	return context.WithValue(transfer.WithLink(ctx, c), connKey{}, c)
 }
 
 // change implements http.Server.ConnState. http.Server treats a connection that

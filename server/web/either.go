@@ -66,6 +66,9 @@ type eitherConn struct {
 func (c *eitherConn) Read(p []byte) (int, error)  { return c.chosen().Read(p) }
 func (c *eitherConn) Write(p []byte) (int, error) { return c.chosen().Write(p) }
 
+// NetConn lets transfer.LinkOf find the socket.
+func (c *eitherConn) NetConn() net.Conn { return c.Conn }
+
 // CloseWrite lets net/http deliver an error to a client that is still sending.
 func (c *eitherConn) CloseWrite() error {
 	if raw, ok := c.Conn.(interface{ CloseWrite() error }); ok {

@@ -124,6 +124,7 @@ func (s *Server) newGateway() *http.Server {
 		IdleTimeout:       idleTimeout,
 		ErrorLog:          slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
+			ctx = transfer.WithLink(ctx, c)
 			return peer.NewContext(ctx, &peer.Peer{Addr: c.RemoteAddr(), LocalAddr: c.LocalAddr(), AuthInfo: c.(*conn).info})
 		},
 		ConnState: func(_ net.Conn, state http.ConnState) {
@@ -160,7 +161,7 @@ func (s *Server) serveJSON(w http.ResponseWriter, r *http.Request, method string
 		md.Set("authorization", bearer(header))
 	}
 	x := &exchange{s: s, method: method, w: w, r: r, ctx: metadata.NewIncomingContext(r.Context(), md)}
-	x.client = transfer.NewResponse(w, w, sendTimeout)
+	x.client = transfer.NewResponse(r.Context(), w, w, sendTimeout)
 	if r.Header.Get("Origin") != "" { // any web page could write through a browser on this machine
 		x.fail(noEnvelope, status.Error(codes.PermissionDenied, "the etcd port does not serve browsers; use doozer's web port"))
 		return

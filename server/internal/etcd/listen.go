@@ -118,6 +118,9 @@ func (c *conn) begins(prefix string) (bool, error) {
 
 func (c *conn) Read(b []byte) (int, error) { return c.r.Read(b) }
 
+// NetConn lets transfer.LinkOf find the socket.
+func (c *conn) NetConn() net.Conn { return c.Conn }
+
 func (c *conn) Close() error {
 	c.closed()
 	return c.Conn.Close()

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package transfer
+
+import "time"
+
+func isDraining(int, time.Duration) bool { return false }
