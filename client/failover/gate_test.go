@@ -39,6 +39,7 @@ func TestGraceLagS(t *testing.T) {
 		{DefaultConf(), 10},
 		{Conf{GateLagS: 1, HangMs: 2500}, 3},
 		{Conf{GateLagS: 5, HangMs: 2500}, 5},
+		{Conf{GateLagS: 1, HangMs: 10_000, TTLms: 40_000}, 40},
 		{Conf{GateLagS: 1, HangMs: 3_600_000}, 60},
 		{Conf{GateLagS: 1, HangMs: 10_000, Strict: true}, 1},
 	} {

@@ -164,7 +164,7 @@ func (w *world) excused(a *simAgent) bool {
 	case w.conf.Strict:
 		return false
 	case a.paused && r.graceCut, !a.up && r.unseen:
-		return silent < max(w.conf.HangMs+2000, w.conf.GateBound().Milliseconds())
+		return silent < max(w.conf.HangMs+2000, w.conf.TTLms+2000, w.conf.GateBound().Milliseconds())
 	}
 	return a.paused && silent < w.conf.GateBound().Milliseconds()
 }

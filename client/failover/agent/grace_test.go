@@ -20,13 +20,14 @@ func maxLag(t *testing.T, r *redistest.Server) string {
 // counts its replicas right after each of them.
 func TestSlowCommand(t *testing.T) {
 	t.Parallel()
-	defaults := func(c *failover.Conf) {
+	shortLag := func(c *failover.Conf) {
 		c.GateLagS = 1
 		c.HangMs = 10_000
+		c.TTLms = 20_000
 	}
-	g := newGroup(t, 1, defaults, "enable-debug-command yes", "hz 1")
+	g := newGroup(t, 1, shortLag, "enable-debug-command yes", "hz 1")
 	m, _ := g.awaitMaster(0)
-	m.until("the grace has begun", func() bool { return maxLag(t, m.redis) == "10" })
+	m.until("the grace has begun", func() bool { return maxLag(t, m.redis) == "20" })
 	for i := range 2 {
 		m.redis.Do("DEBUG", "SLEEP", "2.1")
 		for range 20 {
@@ -52,7 +53,7 @@ func (g *group) setConf(change func(*failover.Conf)) {
 // TestGraceFollowsSettings checks that new settings reach a gate that is already open.
 func TestGraceFollowsSettings(t *testing.T) {
 	t.Parallel()
-	g := newGroup(t, 1, nil)
+	g := newGroup(t, 1, func(c *failover.Conf) { c.TTLms = 30_000 })
 	m, _ := g.awaitMaster(0)
 	for _, step := range []struct {
 		change func(*failover.Conf)
