@@ -169,12 +169,15 @@ func (l *load) end() []string {
 
 // TestLostWritesAreSaved checks a master whose agent loses the store. Redis accepts
 // writes until the agent's session is no longer valid. When the agent reaches the
-// store again, it saves exactly the writes that only this server had.
+// store again, it saves exactly the writes that only this server had. The deletion of a
+// key that Redis drops meanwhile is no such write.
 func TestLostWritesAreSaved(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, func(c *failover.Conf) { c.TTLms = 12_000 })
 	m, v := g.awaitMaster(0)
 	g.awaitReady(m)
+	g.spread(m, "deleted")
+	m.redis.Do("SET", "volatile", "1", "EX", "3600")
 	g.spread(m, "both")
 	for _, o := range g.others(m) {
 		// Break the link to the master, as a partition would. The agent must not
@@ -185,6 +188,7 @@ func TestLostWritesAreSaved(t *testing.T) {
 	m.redis.Do("SET", "alone", "1")
 	m.redis.Do("SELECT", "0")
 	m.redis.Do("LPUSH", "list", "a", "b")
+	m.redis.Do("DEL", "deleted")
 	m.st.Cut()
 	if err := session.AwaitDeath(t.Context(), g.store.Client(), v.Register.Session); err != nil {
 		t.Fatal(err)
@@ -199,6 +203,10 @@ func TestLostWritesAreSaved(t *testing.T) {
 	if _, err := m.redis.Try("SET", "late", "1"); err == nil {
 		t.Error("the old master accepts writes")
 	}
+	// An eviction looks like an expiration, and needs no wait.
+	m.redis.Do("CONFIG", "SET", "maxmemory-policy", "volatile-ttl", "maxmemory", "1")
+	m.until("the key is evicted", func() bool { return m.redis.Info("evicted_keys") == "1" })
+	m.redis.Do("CONFIG", "SET", "maxmemory", "0")
 	m.st.Heal()
 	g.awaitReplicas(next)
 	h := g.await("the loss is known", func(v failover.View) bool {
@@ -206,14 +214,15 @@ func TestLostWritesAreSaved(t *testing.T) {
 	}).History
 	last := h[len(h)-1]
 	lost := last.Lost[m.name]
-	if lost.Commands != 2 || lost.Why != "" || last.From != m.name || last.To != next.name {
+	if lost.Commands != 3 || lost.Why != "" || last.From != m.name || last.To != next.name {
 		t.Errorf("%+v", last)
 	}
 	text, err := os.ReadFile(lost.File)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n*3\r\n$3\r\nSET\r\n$5\r\nalone\r\n$1\r\n1\r\n*4\r\n$5\r\nLPUSH\r\n$4\r\nlist\r\n$1\r\na\r\n$1\r\nb\r\n"
+	want := "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n*3\r\n$3\r\nSET\r\n$5\r\nalone\r\n$1\r\n1\r\n*4\r\n$5\r\nLPUSH\r\n$4\r\nlist\r\n$1\r\na\r\n$1\r\nb\r\n" +
+		"*2\r\n$3\r\nDEL\r\n$7\r\ndeleted\r\n"
 	if string(text) != want {
 		t.Errorf("saved %q, want %q", text, want)
 	}
