@@ -51,6 +51,7 @@ func TestAdviceWorks(t *testing.T) {
 		{line: "ring cache", then: clitest.Step{Line: "ring cache", Stderr: ".*"}},
 		{before: "set /etcd/db= 1; set /etcd/db= 2; set /etcd/db/a= 3", line: "forget /etcd/db", then: clitest.Step{Line: "log /etcd/db=", Stdout: "^$", Stderr: ".*"}},
 		{before: expired, line: "get /x -a old.key", prints: ".*PRIVATE KEY.*"},
+		{before: "access add web --out web.key; access rm web", line: "rev -a web.key", then: clitest.Step{Line: "rev -a web.key"}},
 		{before: "set /app/a 1", line: "get --prefix /app", prints: `/app/a \d+ set 1\n1\n`},
 	} {
 		withKeys(t, nil, func(t *testing.T, n *clitest.Node) {

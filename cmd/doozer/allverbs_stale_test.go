@@ -212,7 +212,10 @@ func followRestore(s scene) {
 	rendered := s.render(`{{get "/app/a"}}{{range service "web"}} {{.Addr}}{{end}}`)
 	s.Start(s.T, "archive", dir)
 	outputs := map[string]*output.Buffer{}
-	for _, line := range []string{"dump --follow /app/**", "watch --snapshot /app/**", "registry ls --watch web"} {
+	for _, line := range []string{
+		"dump --follow /app/**", "dump --follow /app", "watch --snapshot /app/**", "watch --snapshot /app", "watch /app/a",
+		"registry ls --watch web",
+	} {
 		out := &output.Buffer{}
 		outputs[line] = out
 		s.start(func(ctx context.Context) error {
@@ -229,6 +232,9 @@ func followRestore(s scene) {
 		})
 	}
 	rev := s.Write(s.T, "/app/b", "")
+	s.eventually("dump completes the next step", func() bool {
+		return strings.Contains(outputs["dump --follow /app"].String(), fmt.Sprintf(`Z"}`+"\n"+`{"complete":%d`, rev))
+	})
 	s.eventually("the archive follows", func() bool {
 		return slices.Contains(strings.Fields(s.run("archive %s --list", dir)), strconv.FormatInt(rev, 10)+",")
 	})

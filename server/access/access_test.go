@@ -120,7 +120,19 @@ func TestPermit(t *testing.T) {
 	}
 }
 
-// TestNames checks that the names of different callers in the history differ.
+// TestAdviceForUnknownCallers checks that each kind of credential gets its own advice.
+func TestAdviceForUnknownCallers(t *testing.T) {
+	for want, caller := range map[string]Caller{
+		"access add NAME --key sha256:k": NewCaller("", Shown{Key: "sha256:k"}, ""),
+		"access add NAME --cert shop":    NewCaller("", Shown{Names: []string{"shop"}}, ""),
+		"token is mistyped or revoked":   NewCaller("", Shown{Names: []string{"shop"}}, "typo"),
+	} {
+		if err := (&Table{}).Permit(caller).Known(); err == nil || !strings.Contains(err.Msg, want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
 func TestReadable(t *testing.T) {
 	for text, want := range map[string]string{
 		"admin":                   "/",
@@ -142,6 +154,7 @@ func TestReadable(t *testing.T) {
 	}
 }
 
+// TestNames checks that the names of different callers in the history differ.
 func TestNames(t *testing.T) {
 	tab := table(map[string]string{"ops": "key " + key("a") + "\nadmin\n", "admin": "key " + key("b") + "\n", "bad": "reed /x\n"})
 	for who, c := range map[string]Caller{

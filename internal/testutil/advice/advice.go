@@ -129,7 +129,7 @@ func textOf(e ast.Expr) string {
 	return unknown
 }
 
-// isInvocation reports whether e is the call with which a verb begins a command for its store.
+// isInvocation reports whether e calls Env.Invocation, which returns the beginning of a command.
 func isInvocation(e ast.Expr) bool {
 	call, ok := e.(*ast.CallExpr)
 	if !ok {

@@ -49,8 +49,8 @@ export async function planUndo(txn) {
   return allowed(steps.flat())
 }
 
-// planPath returns the plan that returns a file or directory to its state at a rev. dir is what the
-// path was then. If it has since become the other kind, the plan deletes that.
+// planPath returns the plan that returns a file or directory to its state at a rev. dir reports
+// whether it was a directory then. If it has since become the other kind, the plan deletes that.
 export async function planPath({ path, dir, at }, partial) {
   if (!dir) {
     const [own, isDir] = await Promise.all([planFile(path, at), api.anyFile(api.globBelow(path), 0)])

@@ -40,6 +40,7 @@ func TestLoadFollow(t *testing.T) {
 		{"incomplete step", "", start + mine + complete + a + b[:9], 2, ended, before},
 		{"a file that was not copied", "", start + a + complete, 1, "/app/mine differs from the source", before},
 		{"overwrite", "--overwrite", start + a + complete, 2, ended, "/app/a " + entry + " /other"},
+		{"path", "--overwrite", strings.Replace(start, "/**", "", 1) + a + complete, 2, ended, "/app/a " + entry + " /other"},
 		{"dry run", "--overwrite --dry-run", start + a + b + complete, 0, "would write 2 files and delete 1", before},
 		{"restart", "", start + a + mine + complete + b + start + mine + complete, 2, ended, before},
 		{"another source", "", start + a + mine + complete + strings.Replace(start, "aa", "bb", 1) + mine + complete, 1, "/app/a differs", "/app/a " + before},

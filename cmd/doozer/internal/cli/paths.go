@@ -60,7 +60,7 @@ func FilesOf(arg string) Files {
 	return Files{Path: path, Globs: []string{path, below}}
 }
 
-// DirPath returns the Path of FilesOf, for a verb that takes no other glob. If there is none, it
+// DirPath returns the Path of FilesOf, for a verb that takes no other glob. If Path is empty, it
 // returns arg, for the store to reject.
 func DirPath(arg string) string { return cmp.Or(FilesOf(arg).Path, arg) }
 

@@ -200,7 +200,7 @@ func (p *pair) deliver(s *side) client.Event {
 }
 
 // askLog advances s towards rev without waiting for its next mark. After an error it does
-// nothing, since that mark will tell the same.
+// nothing, since that mark gives the same answer.
 func (p *pair) askLog(ctx context.Context, s *side, rev int64) {
 	ctx, cancel := context.WithTimeout(ctx, askLogTimeout)
 	defer cancel()

@@ -50,7 +50,7 @@ func TestWatch(t *testing.T) {
 // A watch that has fallen behind the history prints a warning and continues.
 func TestWatchResync(t *testing.T) {
 	short := doozertest.Options{Configure: func(c *boot.Config) { c.History = 5 }}
-	for _, flags := range [][]string{nil, {"--snapshot"}} {
+	for _, args := range [][]string{{"/a*"}, {"/a*", "--snapshot"}, {"/a"}, {"/a", "--snapshot"}} {
 		program.OnCluster(t, short, func(t *testing.T, n *clitest.Node) {
 			var cut atomic.Bool
 			n.Options = append(n.Options, client.WithDialOptions(grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
@@ -59,7 +59,7 @@ func TestWatchResync(t *testing.T) {
 				}
 				return n.Cluster.Dial(ctx, addr)
 			})))
-			w := n.Start(t, append([]string{"watch", "/a*"}, flags...)...)
+			w := n.Start(t, append([]string{"watch"}, args...)...)
 			synctest.Wait()
 			n.Write(t, "/a", "1")
 			w.Expect(t, "/a 11 set 1\n1\n")
@@ -72,12 +72,12 @@ func TestWatchResync(t *testing.T) {
 			cut.Store(false)
 			w.Expect(t, fmt.Sprintf("/a %d set 1\n2\n", rev))
 			w.End(t)
-			want := `^doozer: watch /a\*: the history no longer has revs 12 to \d+; continuing with the latest change of each file`
-			if flags == nil {
+			want := `^doozer: watch /a\*?: the history no longer has revs 12 to \d+; continuing with the latest change of each file`
+			if len(args) == 1 {
 				want += "; deletions are missing"
 			}
 			if got := w.Stderr.String(); !regexp.MustCompile(want + `\n$`).MatchString(got) {
-				t.Errorf("%v: stderr %q, want %q", flags, got, want)
+				t.Errorf("%v: stderr %q, want %q", args, got, want)
 			}
 		})
 	}
