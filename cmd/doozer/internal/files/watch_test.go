@@ -145,6 +145,14 @@ func TestExecStop(t *testing.T) {
 	}
 }
 
+// A final slash may come from an empty variable, so watch says what it means.
+func TestExecWarnsOfSlash(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		clitest.Step{Line: "watch /app/ --timeout 2s --exec -- true", Stderr: ".*runs for every file below /app\n"}.On(t, n)
+		clitest.Step{Line: "watch /app --timeout 2s --exec -- true"}.On(t, n)
+	})
+}
+
 // A command may ignore its stdin, however large the value is.
 func TestExecIgnoresStdin(t *testing.T) {
 	n := program.StartNode(t)
