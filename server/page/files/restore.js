@@ -71,7 +71,7 @@ async function planFile(path, at, read = version) {
 // planDir returns the plan that returns a directory to its state at a rev. If some of its files
 // don't go back that far, it throws an error with their gaps. With partial, the plan omits them
 // instead, and has them as skipped.
-async function planDir(dir, at, partial) {
+export async function planDir(dir, at, partial) {
   const glob = api.globBelow(dir)
   const skipped = new Map()
   const skip = (gap) => skipped.set(gap.dir ? `${gap.path}/` : gap.path, gap)

@@ -9,12 +9,16 @@ const manyFiles = 200 // of a directory; reading all its files is then faster
 const waiting = []
 let running = 0
 
-// version returns the file at a rev, or null if it was missing. Rev 0 is the current rev.
+// version returns the file at a rev, or null if it was missing or a directory. Rev 0 is the
+// current rev.
 export async function version(path, rev) {
   if (running < parallel) running++
   else await new Promise((start) => waiting.push(start))
   try {
     return await api.find(path, rev)
+  } catch (error) {
+    if (error.code === 'ISDIR') return null
+    throw error
   } finally {
     if (waiting.length) waiting.shift()()
     else running--
