@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -173,6 +174,30 @@ func TestReach(t *testing.T) {
 	for oldest, want := range map[int64]int64{1: 14, 14: 14, 15: 16, 16: 16, 17: 22, 22: 22, 23: 28, 90: 28} {
 		if got := open(t, dir, 10, 12, 16, 22, 24).resumeAfter(oldest); got != want {
 			t.Errorf("store with the changes after %d: the archiver continues after %d, want %d", oldest, got, want)
+		}
+	}
+}
+
+// A file that a disk has cut off differs from an early copy by what comes after it.
+func TestCutFileThatHadMore(t *testing.T) {
+	for name, later := range map[string]func(dir string) error{
+		"mark": func(dir string) error { return mark{Rev: 16, path: filepath.Join(dir, "a"+markSuffix)}.write() },
+		"file": func(dir string) error {
+			record(t, dir, "b", 17, 18)
+			return nil
+		},
+	} {
+		dir := t.TempDir()
+		path := record(t, dir, "a", 11, 16)
+		info, err := os.Stat(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := errors.Join(os.Truncate(path, info.Size()-10), later(dir)); err != nil {
+			t.Fatal(err)
+		}
+		if damage := open(t, dir, 10).Damaged(); len(damage) != 1 {
+			t.Errorf("with a later %s, the damage is %q", name, damage)
 		}
 	}
 }

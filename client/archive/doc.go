@@ -17,8 +17,9 @@
 // This happens after an archiver was killed, or while several archivers run.
 //
 // Backups never change, change files only grow, and marks are replaced whole. So the files can
-// be copied one by one while an archiver runs. A change file that ends within a block is not
-// damaged: it has the changes of the blocks before.
+// be copied one by one while an archiver runs. A change file that ends within a block has the
+// changes of the blocks before. It is damaged only if a mark or a later file shows that it had
+// more. So a copy should read the marks first, and write them last.
 //
 // # Format of a change file
 //

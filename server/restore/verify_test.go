@@ -2,6 +2,7 @@ package restore_test
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -125,6 +126,13 @@ func TestCopyOfArchive(t *testing.T) {
 		err = os.WriteFile(names[0], text[:len(text)-10], 0o600)
 	}
 	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := restore.VerifyArchive(dir); !errors.Is(err, archive.ErrDamaged) {
+		t.Errorf("VerifyArchive with the mark of the lost change: %v", err)
+	}
+	marks, _ := filepath.Glob(dir + "/*.mark")
+	if err := os.Remove(marks[0]); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := restore.VerifyArchive(dir); err != nil || got.Ranges[0].To != lastRev-1 || len(got.Warnings) != 1 {
