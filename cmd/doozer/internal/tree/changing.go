@@ -51,3 +51,45 @@ func walkChanging(ctx context.Context, db *client.Client, glob string, rev int64
 		}
 	}
 }
+
+// maxReadAhead limits the memory in bytes for the files that a copy reads before its first batch.
+// It reads further files as it goes, and fails if the history has dropped them by then.
+const maxReadAhead = 32 << 20
+
+// readAhead reads differences of up to limit bytes before it yields the first.
+func readAhead(differences iter.Seq2[Difference, error], limit int64) iter.Seq2[Difference, error] {
+	return func(yield func(Difference, error) bool) {
+		var held []Difference
+		flush := func() bool {
+			for _, d := range held {
+				if !yield(d, nil) {
+					return false
+				}
+			}
+			held = nil
+			return true
+		}
+		var size int64
+		for d, err := range differences {
+			if err != nil {
+				yield(d, err)
+				return
+			}
+			held = append(held, d)
+			size += sizeOf(d.A) + sizeOf(d.B)
+			if size > limit && !flush() {
+				return
+			}
+		}
+		flush()
+	}
+}
+
+// sizeOf returns about the memory of f, which may be nil.
+func sizeOf(f *client.File) int64 {
+	const overhead = 200
+	if f == nil {
+		return 0
+	}
+	return overhead + int64(len(f.Path)+len(f.Value))
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
@@ -108,4 +109,24 @@ func TestWalkChangingAfterOtherWrites(t *testing.T) {
 			t.Errorf("a walk that begins too late: %v, want %v", first, client.ErrTooLate)
 		}
 	})
+}
+
+func TestReadAheadIsBounded(t *testing.T) {
+	f := &client.File{Path: "/f"}
+	read := 0
+	endless := func(yield func(Difference, error) bool) {
+		for read = 1; yield(Difference{A: f}, nil); {
+			read++
+		}
+	}
+	var seen []int
+	for range readAhead(endless, 2*sizeOf(f)) {
+		seen = append(seen, read)
+		if len(seen) == 5 {
+			break
+		}
+	}
+	if want := []int{3, 3, 3, 4, 5}; !slices.Equal(seen, want) {
+		t.Errorf("at each result, the source had yielded %v, want %v", seen, want)
+	}
 }

@@ -13,8 +13,9 @@
 //
 // Before the first of several transactions, a checker asks whether the store would
 // accept them all: their paths and values, the caller's rights, and the size limits.
-// An operation also continues if its own changes push its rev out of the history.
-// So only an outage, an interrupt or another client stops an operation halfway.
+// So only an outage, an interrupt or another client stops an operation halfway. A move or
+// a removal continues even if its own changes push its rev out of the history. A copy
+// can't, since its source must be of one rev.
 //
 // Some functions read several files concurrently. Their goroutines stop before they
 // return.

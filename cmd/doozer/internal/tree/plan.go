@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
 
@@ -18,12 +17,9 @@ import (
 type Plan []Difference
 
 // plan compares the wanted files with the current ones.
-func plan(want, now source) (Plan, error) { return collect(compare(want, now)) }
-
-// collect reads all differences into memory, without the values that they replace.
-func collect(differences iter.Seq2[Difference, error]) (Plan, error) {
+func plan(want, now source) (Plan, error) {
 	var p Plan
-	for d, err := range differences {
+	for d, err := range compare(want, now) {
 		if err != nil {
 			return nil, err
 		}
