@@ -51,13 +51,13 @@ func TestLevelReportsCost(t *testing.T) {
 	}
 }
 
-// The store must not become full. A directory that is full already, and doesn't grow, is no obstacle.
+// The store must not become full. A directory that is full already is no obstacle.
 func TestLevelRefusesToFillTheStore(t *testing.T) {
 	program.OnCluster(t, doozertest.Options{Configure: func(c *boot.Config) { c.Level = 3 }}, func(t *testing.T, n *clitest.Node) {
 		for i := range 50 {
 			n.Write(t, fmt.Sprintf("/hosts/%d/a/b/conf", i), "")
 		}
-		n.Write(t, "/frozen/file", "")
+		n.Write(t, "/frozen/dir/file", "")
 		n.Write(t, store.LimitsFile, "/ 100KiB\n/frozen 1KiB\n")
 		inv := n.Do("", "cluster", "level", "4")
 		needed := regexp.MustCompile(`first set '(/ \d+KiB)' in`).FindStringSubmatch(inv.Stderr.String())
