@@ -116,13 +116,24 @@ func (g *Gate) recordUse(ctx context.Context, identity string) {
 }
 
 // Denied counts, logs and audits a call that the access rules rejected.
+//
+// It leaves out one harmless case. To read a path as both a file and a directory, a client asks
+// for two globs, and most rules cover only one of them.
 func (g *Gate) Denied(ctx context.Context, call, path string) {
+	if takesGlob(call) && g.Permit(ctx).IsOtherHalf(path) {
+		return
+	}
 	var n audit.Notice
 	if p, ok := peer.FromContext(ctx); ok {
 		n = g.notice(p.Addr, p.AuthInfo, bearer(ctx))
 	}
 	n.Call, n.Path = call, path
 	g.cfg.Audit.Refused(n)
+}
+
+// takesGlob reports whether a call of that name reads the files of a glob.
+func takesGlob(call string) bool {
+	return call == "list" || call == "log" || call == "watch" || call == "rev"
 }
 
 // deniedError calls Denied if err, the error of an RPC, is DENIED.
