@@ -231,7 +231,8 @@ func (k *copier) plan(ctx context.Context, s *step) (tree.Plan, error) {
 	plan, err := s.changes.PlanAll(ctx, k.db, under+k.source.Follow, func(f client.File) bool {
 		f.Path = f.Path[len(under):]
 		_, wanted := s.changes[under+f.Path]
-		return !wanted && dumped.omits(f.Path, &f)
+		unfollowed := !k.source.Below && strings.HasPrefix(f.Path, k.source.Follow+"/")
+		return !wanted && (unfollowed || dumped.omits(f.Path, &f))
 	})
 	plan = withoutLiveState(plan)
 	if err != nil || k.flags.overwrite {

@@ -82,7 +82,7 @@ func (f *follower) run(ctx context.Context, glob string) error {
 		return err
 	}
 	defer w.Close()
-	err = cli.PrintJSON(f.Stdout, startJSON{files.Globs[0], hex.EncodeToString(self.ClusterID), self.Epoch})
+	err = cli.PrintJSON(f.Stdout, startJSON{files.Globs[0], hex.EncodeToString(self.ClusterID), self.Epoch, len(files.Globs) == 2})
 	for err == nil {
 		var ev client.Event
 		if ev, err = w.Next(ctx); err == nil {

@@ -20,9 +20,11 @@ import (
 
 // startJSON describes the source.
 type startJSON struct {
-	Follow  string `json:"follow"` // the glob, or a path with all files below it
+	Follow  string `json:"follow"` // the glob
 	Cluster string `json:"cluster"`
 	Epoch   uint64 `json:"epoch"`
+	// Below means that Follow is a path, and also stands for all files below it.
+	Below bool `json:"below,omitempty"`
 }
 
 // endJSON ends a step.

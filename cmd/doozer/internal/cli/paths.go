@@ -69,24 +69,27 @@ func (f Files) Below() string { return f.Globs[len(f.Globs)-1] }
 
 // each calls fn for each glob, until it fails. An access rule usually covers either a file or
 // the files below a directory, so each ignores ErrDenied for one of two globs. It does not if
-// that would hide the files of an existing directory.
+// that would hide an existing file.
 func (f Files) each(ctx context.Context, db *client.Client, fn func(glob string) error) error {
-	first := fn(f.Globs[0])
-	if len(f.Globs) == 1 || first != nil && !errors.Is(first, client.ErrDenied) {
-		return first
-	}
-	err := fn(f.Globs[1])
-	if !errors.Is(err, client.ErrDenied) {
-		return err
-	}
-	if first != nil {
-		return first
-	}
-	// Unlike Stat, Get needs no right to the files below.
-	if _, found := db.Get(ctx, f.Path, client.Local()); errors.Is(found, client.ErrIsDir) {
-		return err
+	for _, glob := range f.Globs {
+		if err := fn(glob); err != nil && !f.canOmit(ctx, db, glob, err) {
+			return err
+		}
 	}
 	return nil
+}
+
+// canOmit reports whether err is a denial of glob, which is one of two, and matches no file now.
+func (f Files) canOmit(ctx context.Context, db *client.Client, glob string, err error) bool {
+	if len(f.Globs) == 1 || !errors.Is(err, client.ErrDenied) {
+		return false
+	}
+	if glob == f.Path {
+		_, err := db.Stat(ctx, f.Path, client.Local()) // is denied only for a file, or without any right
+		return !errors.Is(err, client.ErrDenied)
+	}
+	_, err = db.Get(ctx, f.Path, client.Local()) // needs no right to the files below
+	return !errors.Is(err, client.ErrIsDir) && !errors.Is(err, client.ErrDenied)
 }
 
 // errEnough stops each without a failure.
@@ -207,8 +210,27 @@ func (f Files) mergeLogs(ctx context.Context, db *client.Client, opts []client.L
 		defer stop()
 		cursors[glob] = &logCursor{next: next}
 	}
-	err = f.each(ctx, db, func(glob string) error { return cursors[glob].advance() })
 	file, below := cursors[f.Path], cursors[f.Below()]
+	var tooLate error
+	err = f.each(ctx, db, func(glob string) error {
+		err := cursors[glob].advance()
+		if glob == f.Path && cfg.Thinned != nil && errors.Is(err, client.ErrTooLate) {
+			tooLate = err
+			return nil
+		}
+		return err
+	})
+	// The log of a single path has no thinned part, and reaches back only as far as all files
+	// below it. That must not hide what remains of their changes.
+	if err == nil && tooLate != nil {
+		if !below.ok {
+			return tooLate
+		}
+		next, stop := iter.Pull2(db.Log(ctx, f.Path, append(slices.Clip(opts), client.From(0))...))
+		defer stop()
+		file.next = next
+		err = file.advance()
+	}
 	for err == nil && (file.ok || below.ok) {
 		first := below
 		if !below.ok || file.ok && precedes(&file.head, &below.head) {

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"math"
 	"slices"
 	"sync"
 
@@ -26,7 +27,7 @@ func (f Files) Watch(ctx context.Context, db *client.Client, opts ...client.Watc
 		return w, nil
 	}
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
-	p := &pair{db: db, cfg: client.WatchConfigOf(opts...), stop: stop}
+	p := &pair{files: f, db: db, cfg: client.WatchConfigOf(opts...), stop: stop}
 	err := f.each(ctx, db, func(glob string) error { return p.start(ctx, life, glob, opts) })
 	if err == nil && len(p.sides) == 2 {
 		return p, nil
@@ -50,6 +51,7 @@ func (f Files) Watch(ctx context.Context, db *client.Client, opts ...client.Watc
 //
 // Only the caller of Next uses the fields.
 type pair struct {
+	files Files
 	db    *client.Client
 	cfg   client.WatchConfig
 	sides []*side // the file, and the files below it
@@ -62,8 +64,12 @@ type pair struct {
 	readers sync.WaitGroup
 }
 
-// unknownRev is the position of a side that has not reported one.
-const unknownRev = -1
+// unknownRev is the position of a side that has not reported one, and endRev that of a side
+// that has ended.
+const (
+	unknownRev = -1
+	endRev     = math.MaxInt64
+)
 
 // side is the watch of one glob.
 type side struct {
@@ -89,13 +95,14 @@ type resync struct{ from, to int64 }
 
 // start adds a side. Its goroutine runs until life is done.
 func (p *pair) start(ctx, life context.Context, glob string, opts []client.WatchOption) error {
-	s := &side{glob: glob, reports: make(chan report), done: p.cfg.From - 1, catchingUp: p.cfg.Snapshot}
+	reports := make(chan report)
+	s := &side{glob: glob, reports: reports, done: p.cfg.From - 1, catchingUp: p.cfg.Snapshot}
 	var pending *resync
 	send := func(r report) {
 		r.resync = pending
 		pending = nil
 		select {
-		case s.reports <- r:
+		case reports <- r:
 		case <-life.Done():
 		}
 	}
@@ -235,18 +242,22 @@ func (p *pair) receive(ctx context.Context) error {
 	}
 	select {
 	case r := <-from[0]:
-		return p.handle(p.sides[0], r)
+		return p.handle(ctx, p.sides[0], r)
 	case r := <-from[1]:
-		return p.handle(p.sides[1], r)
+		return p.handle(ctx, p.sides[1], r)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
 // handle processes a report of s.
-func (p *pair) handle(s *side, r report) error {
+func (p *pair) handle(ctx context.Context, s *side, r report) error {
 	if r.err != nil {
-		return r.err
+		if p.other(s).done == endRev || !p.files.canOmit(ctx, p.db, s.glob, r.err) {
+			return r.err
+		}
+		*s = side{glob: s.glob, done: endRev} // the caller's rule has become narrower
+		return nil
 	}
 	if r.resync != nil {
 		p.beginResync(s, r.resync)
@@ -280,7 +291,9 @@ func (p *pair) handle(s *side, r report) error {
 func (p *pair) beginResync(s *side, r *resync) {
 	s.catchingUp = true
 	s.done = unknownRev
-	p.other(s).done = unknownRev
+	if other := p.other(s); other.done != endRev {
+		other.done = unknownRev
+	}
 	if p.resyncing {
 		return
 	}
