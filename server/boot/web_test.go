@@ -73,7 +73,7 @@ func TestWebTokens(t *testing.T) {
 			{"GET", "files/app/a", "secret", 200, "value"},
 			{"GET", "list?glob=/app/**", "secret", 200, `"author":"web"`},
 			{"GET", "status", "secret", 200, `"identity":"web"`},
-			{"GET", "whoami", "secret", 200, `{"identity":"web","readable":["/app"],"writable":[]}`},
+			{"GET", "whoami", "secret", 200, `{"identity":"web","readable":["/app"],"writable":["/app/**"]}`},
 			{"GET", "whoami", "guess", 403, "mistyped or revoked"},
 			{"GET", "list?glob=/**", "secret", 403, "web may not read all of it"},
 			{"PUT", "files/b", "secret", 403, "web may not write it"},
