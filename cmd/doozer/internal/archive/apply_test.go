@@ -175,6 +175,17 @@ func TestApplyFromGit(t *testing.T) {
 	apply("changed /app/limit/web\nchanged /app/pg\n")
 }
 
+// In a CI job, "/app/$STAGE" with an empty STAGE must not delete the other stages.
+func TestApplyWithAnEmptyVariable(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
+		n.Write(t, "/app/prod/limit", "1")
+		texts{"limit": "2"}.save(t, "in")
+		clitest.Step{Line: "apply in /app/ --yes", Status: cli.StatusUsage, Stderr: `.*empty variable.*write '/app'.*`}.On(t, n)
+		clitest.Step{Line: "apply in /app/prod/ --yes", Stdout: ".*", Stderr: ".*"}.On(t, n)
+		texts{"prod/limit": "2"}.check(t, n, "/app")
+	})
+}
+
 func TestApplyPrintsItsPlan(t *testing.T) {
 	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
 		n.Write(t, "/app/a", "1\n2\n")
