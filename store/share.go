@@ -7,8 +7,24 @@ package store
 // of each limit. Nothing is dropped from it, so readers of the whole tree, such as the archiver,
 // never depend on how the rest is divided.
 //
-// Each file and directory has a share of the aged part. A full history begins at the root, descends
-// to the largest share of each directory, and drops the oldest change of the file that it finds.
+// Each file and directory has a share of the aged part. Counted in revs, the invariant is
+//
+//	share(file)      = the sum of its aged changes, where each of k changes of a rev counts 1/k
+//	share(directory) = the sum of the shares of its entries
+//
+// Counted in bytes, a share also has the upkeep of its nodes. A full history begins at the root,
+// descends to the largest share of each directory, and drops the oldest change of the file that it
+// finds.
+//
+// For example, let the limit be 100 revs, of which 50 are aged:
+//
+//	/ 50    /app 30    /app/count 28
+//	                   /app/limit  2
+//	        /db  20    /db/host   20
+//
+// The next write ages one more rev, and the history has 101. /app is larger than /db, and count is
+// larger than limit, so /app/count loses a change. If writes to /app/count keep aging, it loses one
+// for each, and the other two files keep all of theirs.
 //
 // Records have only the last aged rev, and a Loader derives the shares. So every choice must
 // depend only on the records, and never on the order in which the shares were built.
