@@ -21,7 +21,8 @@ type listing struct {
 	time      time.Time    // of the read
 	exclusive []line.Entry // the entries that are not shared
 	// calm is set if the waiters need not look at sessions: the front of the queue is
-	// watched, and all holders and the first waiter send heartbeats. Only a long queue is calm.
+	// watched, and the first waiter and enough holders to fill the lock send heartbeats. Only a
+	// long queue is calm.
 	calm bool
 }
 
@@ -36,12 +37,18 @@ func (c *call) readListing() (*listing, error) {
 	if l.isLong() && len(l.Entries) > l.Holders {
 		c.watchSessions(l.Entries, l.Holders)
 		c.watchSessions(l.exclusive, l.Conf.Limit)
-		front := l.Entries[:l.Holders+1]
-		overdue, err := line.Overdue(c.ctx, c.st, c.Session, front, len(front))
-		l.calm = err == nil && len(overdue) == 0
+		holders, waiters := l.Entries[:l.Holders], l.Entries[l.Holders:]
+		l.calm = c.areAlive(holders, l.Conf.Limit) && c.areAlive(waiters[:1], 1)
 	}
 	l.time = time.Now()
 	return l, nil
+}
+
+// areAlive reports whether n entries of list send heartbeats. It stops reading at the nth,
+// since each takes a round trip, and a lock may have hundreds of readers.
+func (c *call) areAlive(list []line.Entry, n int) bool {
+	overdue, err := line.Overdue(c.ctx, c.st, c.Session, list, n)
+	return err == nil && len(overdue) == 0
 }
 
 // isLong reports whether l is worth sharing. l may be nil.

@@ -74,6 +74,21 @@ func TestLongQueue(t *testing.T) {
 	}
 }
 
+// One live reader shows that a writer has to wait. The node need not read the others' sessions.
+func TestWriterBehindManyReaders(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n := startNode(t, st)
+		id, _ := n.live(t)
+		n.enqueue(t, id, `"mode":"read"`, 1, crowd)
+		time.Sleep(listingAge)
+		before := st.Count().Gets
+		r := n.enqueue(t, id, `"mode":"write"`, crowd+1, crowd+1)
+		if gets := st.Count().Gets - before; r.Held || gets > 20 {
+			t.Errorf("the writer got %+v after %d reads of files, want to wait after a few", r, gets)
+		}
+	})
+}
+
 // Any holder of a semaphore may release it, and the entries directly ahead may stay or give up.
 func TestSemaphoreWakes(t *testing.T) {
 	for _, leave := range [][]int{{1, 2}, {1, 3}, {3, 2}} {
