@@ -141,15 +141,8 @@ func compare(t *testing.T, what string, was contents, cl *client.Client) {
 	if err != nil {
 		t.Fatalf("window: %v", err)
 	}
-	// At level 3, the revs that were dropped need not be the oldest.
-	revs := map[int64]bool{}
-	for e, err := range cl.Log(ctx, "/**", client.Thinned(func(int64) {})) {
-		if err != nil {
-			t.Fatalf("history: %v", err)
-		}
-		revs[e.Rev] = true
-	}
-	if oldest-was.oldest > rev-was.rev && len(revs) < int(settings("").History) {
+	// From level 3 on, the revs that were dropped need not be the oldest.
+	if oldest-was.oldest > rev-was.rev && countRevs(ctx, t, cl) < int(settings("").History) {
 		t.Errorf("%s: the history was from rev %d to %d and is now from rev %d to %d, which is shorter", what, was.oldest, was.rev, oldest, rev)
 	}
 	seen := 0
@@ -163,6 +156,31 @@ func compare(t *testing.T, what string, was contents, cl *client.Client) {
 		}
 	}
 	t.Logf("%s: %d files and %d revs of history are unchanged", what, len(is.files), seen)
+}
+
+// countRevs returns the number of revs of which the history has a change. At level 4, a
+// transaction that has lost a part appears only in the logs of its other files.
+func countRevs(ctx context.Context, t *testing.T, cl *client.Client) int {
+	t.Helper()
+	revs := map[int64]bool{}
+	add := func(glob string) {
+		for e, err := range cl.Log(ctx, glob, client.NoValues(), client.Thinned(func(int64) {})) {
+			if err != nil {
+				t.Fatalf("history of %s: %v", glob, err)
+			}
+			revs[e.Rev] = true
+		}
+	}
+	add("/**")
+	whole := len(revs)
+	for f, err := range cl.Walk(ctx, "/**", client.NoValues()) {
+		if err != nil {
+			t.Fatalf("files: %v", err)
+		}
+		add(f.Path)
+	}
+	t.Logf("the history has %d whole revs, and parts of %d", whole, len(revs)-whole)
+	return len(revs)
 }
 
 // difference returns the first line that differs.
