@@ -145,12 +145,18 @@ func TestExecStop(t *testing.T) {
 	}
 }
 
-// A final slash may come from an empty variable, so watch says what it means.
+// A final slash may come from an empty variable, so watch warns of it.
 func TestExecWarnsOfSlash(t *testing.T) {
-	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
-		clitest.Step{Line: "watch /app/ --timeout 2s --exec -- true", Stderr: ".*runs for every file below /app\n"}.On(t, n)
-		clitest.Step{Line: "watch /app --timeout 2s --exec -- true"}.On(t, n)
-	})
+	n := program.StartNode(t)
+	n.Write(t, "/app/f", "x")
+	for path, want := range map[string]bool{"/app/": true, "/app": false} {
+		w := n.Start(t, "watch", path, "--from", "11", "--exec", "--", "echo", "done")
+		w.Expect(t, "done\n")
+		w.End(t)
+		if warns := strings.Contains(w.Stderr.String(), "runs for every file below /app\n"); warns != want {
+			t.Errorf("%s: stderr %q", path, &w.Stderr)
+		}
+	}
 }
 
 // A command may ignore its stdin, however large the value is.
