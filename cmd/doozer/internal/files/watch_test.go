@@ -154,7 +154,7 @@ func TestExecWarnsOfSlash(t *testing.T) {
 		w.Expect(t, "done\n")
 		w.End(t)
 		if warns := strings.Contains(w.Stderr.String(), "runs for every file below /app\n"); warns != want {
-			t.Errorf("%s: stderr %q", path, &w.Stderr)
+			t.Errorf("%s: stderr %q", path, w.Stderr)
 		}
 	}
 }
