@@ -229,6 +229,24 @@ func checkLine(t *testing.T, line string) {
 	}
 }
 
+// separateSections are the sections of the manual whose examples need a store of their own.
+var separateSections = []struct {
+	page, heading string
+	flags         []string // of the node
+	before        string   // a script that brings about what the section describes
+}{
+	{
+		page: "docs/undo.md", heading: "A busy file beside quiet ones",
+		flags: []string{"--history", "100"},
+		before: `doozer set /app/count 0; doozer set /app/limit 20; doozer set /app/limit 500
+			for i in $(seq 200); do doozer set /app/count $i; done`,
+	},
+	{
+		page: "docs/config.md", heading: "Keep settings in git",
+		before: "doozer set /app/limit 10; doozer set /app/old x",
+	},
+}
+
 // TestRealDocs runs the commands in README.md and in the pages about files, and
 // compares the output with what the pages show. Revs, times and authors may differ.
 // TestRingPage does the same for docs/ring.md.
@@ -241,22 +259,48 @@ func TestRealDocs(t *testing.T) {
 		page  string
 		least int // lines of output
 	}{{"README.md", 6}, {"docs/concepts.md", 8}, {"docs/undo.md", 5}, {"docs/config.md", 2}} {
-		page := p.page
-		compared := 0
-		for _, block := range blocks(t, "../../"+page) {
-			if script, want := typed(t, block); len(want) > 0 {
-				out, err := sh.command(t.Context(), script).CombinedOutput()
-				if masked(string(out)) != masked(strings.Join(want, "\n")+"\n") {
-					t.Errorf("%v; these lines:\n%sprint\n%s\n%s shows\n%s", err, script, out, page, strings.Join(want, "\n"))
-				}
-				compared += len(want)
-			} else {
-				sh.must(script)
+		text := readPage(t, "../../"+p.page)
+		for _, s := range separateSections {
+			if s.page == p.page {
+				text = strings.Replace(text, section(t, text, s.heading), "", 1)
 			}
 		}
-		if compared < p.least {
-			t.Errorf("%s shows only %d lines of output", page, compared)
+		sh.follow(p.page, text, p.least)
+	}
+}
+
+// TestRealSections is like TestRealDocs, for separateSections.
+func TestRealSections(t *testing.T) {
+	t.Parallel()
+	for _, s := range separateSections {
+		t.Run(s.heading, func(t *testing.T) {
+			sh := newShell(t, clitest.StartReal(t, 1, s.flags...))
+			sh.must(s.before)
+			sh.follow(s.page, section(t, readPage(t, "../../"+s.page), s.heading), 4)
+		})
+	}
+}
+
+// follow runs the commands in a text from a page, and compares their output with what
+// the text shows. That must be at least the given number of lines.
+func (sh *shell) follow(page, text string, least int) {
+	t := sh.t
+	t.Helper()
+	compared := 0
+	for _, block := range blocksIn(text) {
+		script, want := typed(t, block)
+		if len(want) == 0 {
+			sh.must(script)
+			continue
 		}
+		out, err := sh.command(t.Context(), script).CombinedOutput()
+		if masked(string(out)) != masked(strings.Join(want, "\n")+"\n") {
+			t.Errorf("%v; these lines:\n%sprint\n%s\n%s shows\n%s", err, script, out, page, strings.Join(want, "\n"))
+		}
+		compared += len(want)
+	}
+	if compared < least {
+		t.Errorf("%s shows only %d lines of output", page, compared)
 	}
 }
 
@@ -284,13 +328,33 @@ func TestDocumentedLines(t *testing.T) {
 }
 
 // blocks returns the code blocks of a page.
-func blocks(t *testing.T, page string) (found []string) {
+func blocks(t *testing.T, page string) []string {
+	t.Helper()
+	return blocksIn(readPage(t, page))
+}
+
+func readPage(t *testing.T, page string) string {
 	t.Helper()
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, part := range strings.Split(string(text), "```") {
+	return string(text)
+}
+
+// section returns the text between a heading and the next one.
+func section(t *testing.T, text, heading string) string {
+	t.Helper()
+	_, rest, ok := strings.Cut(text, "# "+heading+"\n")
+	if !ok {
+		t.Fatalf("no section is called %q", heading)
+	}
+	found, _, _ := strings.Cut(rest, "\n##")
+	return found
+}
+
+func blocksIn(text string) (found []string) {
+	for i, part := range strings.Split(text, "```") {
 		if i%2 == 1 {
 			found = append(found, strings.TrimRight(part, " \n"))
 		}
@@ -309,7 +373,7 @@ func typed(t *testing.T, block string) (script string, shown []string) {
 	lines := strings.Split(block, "\n")
 	for i, line := range lines {
 		line, ok := strings.CutPrefix(line, "$ ")
-		if !ok || !regexp.MustCompile(`\bdoozer `).MatchString(line) {
+		if !ok || !regexp.MustCompile(`\bdoozer |^printf `).MatchString(line) {
 			continue
 		}
 		if notTyped.MatchString(line) {
@@ -333,7 +397,7 @@ func typed(t *testing.T, block string) (script string, shown []string) {
 
 // masked replaces revs, times and authors in text.
 func masked(text string) string {
-	return regexp.MustCompile(`(?m)^\d+\b|\bat (rev )?\d+|^/\S+ \d+|\d{4}-\d\d-\d\dT[\d:]+Z|127\.0\.0\.1:\d+|\badmin\b`).ReplaceAllString(text, "N")
+	return regexp.MustCompile(`(?m)^\d+\b|\bat (rev )?\d+|\(rev \d+\)|--to \d+|^/\S+ \d+|\d{4}-\d\d-\d\dT[\d:]+Z|127\.0\.0\.1:\d+|\badmin\b`).ReplaceAllString(text, "N")
 }
 
 // example describes the effect of an example in a verb's help.
