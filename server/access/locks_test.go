@@ -190,3 +190,23 @@ func TestExpiry(t *testing.T) {
 		}
 	}
 }
+
+// TestIsSweep checks which refused lists stay out of the audit log.
+func TestIsSweep(t *testing.T) {
+	tab := table(map[string]string{"a": "key " + key("a") + "\nlock x\n", "b": "key " + key("b") + "\nread /app/**\n"})
+	holder := tab.Permit(NewCaller("", Shown{Key: key("a")}, ""))
+	reader := tab.Permit(NewCaller("", Shown{Key: key("b")}, ""))
+	stranger := tab.Permit(NewCaller("", Shown{Key: key("c")}, ""))
+	for glob, want := range map[string]bool{
+		"/lock/**": true, "/lock/*/**": true, "/lock/shop/order/*/**": true,
+		"/service/*/*": true, "/barrier/*/*": true, "/flag-seen/*/*": true,
+		"/**": false, "/lock/x/**": false, "/service/db/*": false, "/secret/*/**": false,
+	} {
+		if got := holder.IsSweep(glob); got != want {
+			t.Errorf("IsSweep(%s) = %v, want %v", glob, got, want)
+		}
+		if reader.IsSweep(glob) || stranger.IsSweep(glob) {
+			t.Errorf("IsSweep(%s) = true for a caller without sessions", glob)
+		}
+	}
+}

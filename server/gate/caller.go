@@ -117,10 +117,12 @@ func (g *Gate) recordUse(ctx context.Context, identity string) {
 
 // Denied counts, logs and audits a call that the access rules rejected.
 //
-// It leaves out one harmless case. To read a path as both a file and a directory, a client asks
-// for two globs, and most rules cover only one of them.
+// It leaves out the reads with which doozer's own clients find out how far their rights go.
+// To read a path as both a file and a directory, a client asks for two globs, and most rules
+// cover only one of them. And a session looks for the files of dead programs wherever it may.
 func (g *Gate) Denied(ctx context.Context, call, path string) {
-	if takesGlob(call) && g.Permit(ctx).IsOtherHalf(path) {
+	permit := g.Permit(ctx)
+	if takesGlob(call) && permit.IsOtherHalf(path) || call == "list" && permit.IsSweep(path) {
 		return
 	}
 	var n audit.Notice

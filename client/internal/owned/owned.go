@@ -77,6 +77,10 @@ func Create(ctx context.Context, s *session.Session, dir string, value []byte) (
 // a path. A file may have existed at this path.
 func TryCreate(ctx context.Context, s *session.Session, dir string, value []byte) (*File, error) {
 	s.AfterSweep("owned files", DeleteOrphans)
+	if path.Dir(dir) == FlagReports {
+		// It has no Guard, and the caller's rights may end with it.
+		s.AfterSweep(dir, func(ctx context.Context, st session.Store) error { return deleteOrphans(ctx, st, dir+"/*") })
+	}
 	life, err := s.Life(ctx)
 	if err != nil {
 		return nil, err
@@ -266,11 +270,18 @@ const (
 // directory, because a network problem may expire many sessions at once; the next
 // sweeps delete the rest. Files below FlagReports have no guards, and each describes only
 // its own session, so all orphans there are deleted at once.
+//
+// It skips each of Services, Barriers and FlagReports unless the caller may read all of it.
 func DeleteOrphans(ctx context.Context, st session.Store) error {
+	return deleteOrphans(ctx, st, Services+"/*/*", Barriers+"/*/*", FlagReports+"/*/*")
+}
+
+// deleteOrphans is like DeleteOrphans, for the files that match the globs.
+func deleteOrphans(ctx context.Context, st session.Store, globs ...string) error {
 	dirs := make(map[string][]client.File)
-	for _, root := range []string{Services, Barriers, FlagReports} {
-		files, err := recipe.List(ctx, st, root+"/*/*", client.NoValues())
-		if err != nil {
+	for _, glob := range globs {
+		files, err := recipe.List(ctx, st, glob, client.NoValues())
+		if err != nil && !errors.Is(err, client.ErrDenied) {
 			return err
 		}
 		for _, f := range files {
