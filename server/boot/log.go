@@ -13,7 +13,7 @@ func (n *Node) openLog() (err error) {
 	past := n.member.Past()
 	n.wal, err = wal.Open(wal.Options{
 		Dir: filepath.Join(n.cfg.DataDir, datadir.LogDir), BootstrapID: n.id.BootstrapID(), Node: n.id.ID,
-		SegmentSize: n.cfg.SegmentBytes, OnSync: n.metrics.ObserveSync,
+		SegmentSize: n.cfg.SegmentBytes, OnSync: n.observeSync,
 		Newest: past.Segment(), OnSegment: past.RecordSegment, Checkpoint: n.verifyCheckpoint,
 	})
 	if err != nil {
