@@ -21,7 +21,7 @@ export default defineConfig([
     languageOptions: { globals: globals.browser },
   },
   {
-    files: ['clients/js/testing.cjs', 'clients/js/test/**', 'test/**'],
+    files: ['clients/js/testing.cjs', 'clients/js/test/**', 'test/**', 'cmd/doozer/internal/life/**'],
     languageOptions: { globals: globals.node },
   },
   {

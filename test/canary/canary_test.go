@@ -82,12 +82,12 @@ func TestControls(t *testing.T) {
 // run runs the tests of c with the given build flags, and returns their output.
 func (c *canary) run(flags string) (string, error) {
 	// Only a hanging test exceeds the timeout, and a hang doesn't count as detection.
-	args := []string{"test", "-vet=off", "-count=1", "-timeout=10m", "-run=^(" + strings.Join(c.tests, "|") + ")$", "./" + c.pkg, "-args"}
+	args := []string{"test", "-vet=off", "-count=1", "-timeout=20m", "-run=^(" + strings.Join(c.tests, "|") + ")$", "./" + c.pkg, "-args"}
 	cmd := exec.Command("go", append(args, c.args...)...)
 	cmd.Dir = top
 	// The long tier selects the canaries, not longer tests. In GOFLAGS, the flags also
 	// apply to programs that the test builds.
-	cmd.Env = append(os.Environ(), "DOOZER_TEST_TIER=2", drillEnv+"="+c.drill,
+	cmd.Env = append(os.Environ(), fmt.Sprint("DOOZER_TEST_TIER=", cmp.Or(c.tier, 2)), drillEnv+"="+c.drill,
 		"GOFLAGS="+strings.TrimSpace(os.Getenv("GOFLAGS")+" "+flags), "DOOZER_TEST_BIN=", "DOOZER_TEST_CLIENT=")
 	out, err := cmd.CombinedOutput()
 	return string(out), err

@@ -10,6 +10,7 @@
 //	Related     where bugs of this kind were seen (optional)
 //	Package     the directory of the tests
 //	Tests       their names, separated by spaces
+//	Tier        3, if they run only in the long tier (optional)
 //	Drill       a drill that must fail, instead of Package and Tests
 //	Fails       a regular expression for the output of the failure
 //	Tries       the maximum number of runs, if detection depends on chance (optional)

@@ -24,6 +24,7 @@ type canary struct {
 	drill     string
 	fails     *regexp.Regexp
 	tries     int
+	tier      int // zero means 2
 }
 
 // drillTries is the minimum for a drill. Its faults are random and may miss the bug once.
@@ -79,6 +80,8 @@ func parse(name, patch string) (_ []canary, err error) {
 			c.fails, err = regexp.Compile(value)
 		case "Tries":
 			c.tries, err = strconv.Atoi(value)
+		case "Tier":
+			c.tier, err = strconv.Atoi(value)
 		case "Simulation":
 			simulation = value
 		default:

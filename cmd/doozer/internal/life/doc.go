@@ -1,0 +1,42 @@
+// Package life runs one cluster for weeks, as a small company would, and asks what an
+// operator would ask at the end.
+//
+// Other tests hit a young cluster hard, one feature at a time. This one is gentle, has
+// everything at once, and lasts long enough for the second scrub and the thirtieth reboot.
+// It is here and not in test/ because its people use the verbs of doozer.
+//
+//	make life DAYS=30 SEED=1 NODES=5    a month in simulated time
+//	make life-real FOR=2h               real processes, in real time and with packet loss
+//
+// Both write their record, their logs and a picture to OUT. The seed selects the events
+// and the work. Goroutines run in any order, so a second run differs in its details.
+//
+// # The company
+//
+//	people_test.go     people change, apply and revert settings; a CI job deploys
+//	counter_test.go    a busy counter, which also measures the pauses of writes
+//	servers_test.go    a lock and a leader for ever, cron jobs and a queue
+//	visitors_test.go   programs and services that start, exit and die
+//	readers_test.go    watchers and local readers, over gRPC and HTTP
+//	etcd_test.go       a program for etcd, with a lease
+//	archive_test.go    the archiver
+//
+// # Phases
+//
+// A run is a sequence of phases. In an event (events_test.go), something fails, or the
+// operator follows a page of the manual. The time between events is quiet.
+//
+// # Verdicts
+//
+//	at once            no lock or lease is lost; each job runs once; a local read is no
+//	                   older than it says; each command succeeds
+//	every hour         the history has each acknowledged write, each watcher has delivered
+//	                   the history, and the files are its result (book_test.go)
+//	after each phase   exactly the alerts that the event needs have fired, and they have
+//	                   ended (alerts_test.go); a quiet phase has no warning and no failed call
+//	at the end         nothing has grown (growth_test.go); the settings of the first day
+//	                   come back; the archive restores random moments
+//
+// The checkers keep only the last hours, since their memory counts in the verdict on growth.
+// The canaries in test/canary/testdata/life show that the verdicts can fail.
+package life

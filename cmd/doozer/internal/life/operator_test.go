@@ -1,0 +1,104 @@
+package life
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// Metrics are scraped every closeInterval during an event, as docs/deployment.md sets it up.
+// To save processor time, a simulation uses calmInterval while nothing happens.
+const (
+	closeInterval = 5 * time.Second
+	calmInterval  = time.Minute
+)
+
+// settleTime is the time after an event in which its alerts must end.
+const settleTime = 2 * time.Minute
+
+// operate runs the phases of the plan. An event is late if the one before has not ended.
+func (w *world) operate() {
+	for _, a := range w.events {
+		w.quietUntil(a.at)
+		if w.ctx.Err() == nil {
+			w.happen(a.event)
+		}
+	}
+	w.quietUntil(w.length)
+	if w.ctx.Err() != nil {
+		w.t.Fatal("the run has given up")
+	}
+}
+
+// quietUntil lets time pass, in phases that end with the day at the latest.
+func (w *world) quietUntil(end time.Duration) {
+	for w.age() < end && w.ctx.Err() == nil {
+		began := w.age()
+		midnight := began.Truncate(w.day) + w.day
+		evaluate := w.site.monitor(w, calmInterval)
+		w.sleep(min(end, midnight) - began)
+
+		if warnings := w.journal.takeWarnings(); len(warnings) > 0 {
+			w.failf("a quiet phase has %d warnings:\n%s", len(warnings), strings.Join(warnings[:min(len(warnings), 5)], ""))
+		}
+		evaluate(w.alertQueries(&event{}, began))
+		if w.age() >= midnight {
+			w.t.Logf("day %d: %v", midnight/w.day, w.record.last())
+		}
+	}
+}
+
+// happen runs an event at a random node. Every other time, that is the leader.
+func (w *world) happen(e *event) {
+	nodes := w.site.nodes()
+	n := nodes[w.rand.IntN(len(nodes))]
+	leader := w.leader()
+	if w.rand.IntN(2) == 0 {
+		n = leader
+	}
+	interval := closeInterval
+	if e.calm {
+		interval = calmInterval
+	}
+	began := w.age()
+	evaluate := w.site.monitor(w, interval)
+	w.sleep(time.Minute + time.Duration(w.rand.Int64N(int64(interval)))) // so that the rules know the time before
+
+	h := happening{Name: e.name, Mark: e.mark, Began: w.age()}
+	if e.atNode {
+		h.Role = "a follower"
+		if n == leader {
+			h.Role = "the leader"
+		}
+	}
+	w.logger("operator").Info("event", "what", h, "node", n.Name())
+	w.record.begin(h)
+	e.run(w, n)
+	w.await("all nodes are ready", w.allReady)
+	w.sleep(settleTime)
+
+	w.t.Logf("after %v: %v", h.Began.Round(time.Minute), w.record.end(w.age(), len(w.journal.takeWarnings())))
+	evaluate(w.alertQueries(e, began))
+}
+
+// leader returns the node that leads.
+func (w *world) leader() node {
+	all, err := w.admin.Status(w.ctx)
+	w.must(err)
+	nodes := w.site.nodes()
+	for _, s := range all {
+		if s.ID == s.Leader {
+			return nodes[slices.IndexFunc(nodes, func(n node) bool { return n.Name() == s.Name })]
+		}
+	}
+	w.t.Fatalf("no node leads: %v", all)
+	return nil
+}
+
+// allReady reports whether /readyz succeeds at every node.
+func (w *world) allReady() bool {
+	return !slices.ContainsFunc(w.site.nodes(), func(n node) bool {
+		_, _, err := w.get(n, "/readyz")
+		return err != nil
+	})
+}
