@@ -112,6 +112,6 @@ func latency(all []time.Duration) Latency {
 		return Latency{}
 	}
 	s := slices.Sorted(slices.Values(all))
-	at := func(share float64) time.Duration { return s[min(len(s)-1, int(share*float64(len(s))))] }
+	at := func(fraction float64) time.Duration { return s[min(len(s)-1, int(fraction*float64(len(s))))] }
 	return Latency{P50: at(0.5), P99: at(0.99), Max: s[len(s)-1]}
 }

@@ -94,7 +94,7 @@ func TestLargeDeletionIsFrozen(t *testing.T) {
 					sum.WriteString(key + disk[key])
 				}
 			}
-			for round := range 2 { // the second finds shares that are already ranked
+			for round := range 2 { // the second finds portions that are already ranked
 				r.must("/setting=" + fmt.Sprint(round))
 				r.deleteMany(l, 2000-300*round)
 				check()

@@ -89,7 +89,7 @@ func dialAny(ctx context.Context, d Dialer, ips []string, port string) (winner n
 		var late <-chan time.Time
 		if len(ips) > 0 {
 			addr := net.JoinHostPort(ips[0], port)
-			late = time.After(share(ctx, len(ips)))
+			late = time.After(timeSlice(ctx, len(ips)))
 			ips = ips[1:]
 			pending++
 			go func() {

@@ -68,14 +68,15 @@ func (c *batches) read(ctx context.Context, room *quota.Reservation, find func()
 	defer room.Release()
 	var b *batch
 	err := room.Fill(ctx, func() bool {
-		b = c.share(find(), room)
+		b = c.intern(find(), room)
 		return b != nil
 	})
 	return b, err
 }
 
-// share returns a batch with events. It returns nil if that needs more memory than room can get.
-func (c *batches) share(events []*store.Event, room *quota.Reservation) *batch {
+// intern returns a batch with events, which may exist already. It returns nil if that needs more
+// memory than room can get.
+func (c *batches) intern(events []*store.Event, room *quota.Reservation) *batch {
 	if len(events) == 0 {
 		return newBatch(nil)
 	}
