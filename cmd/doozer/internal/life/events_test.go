@@ -34,8 +34,6 @@ const (
 	reactionTime = 8 * time.Minute
 	// scrubLimit is the time within which a node finds damage.
 	scrubLimit = 31 * time.Hour
-	// importFiles is the size of a large deletion.
-	importFiles = 50_000
 )
 
 var (
@@ -120,10 +118,11 @@ func rotateKeys(w *world, _ node) {
 	w.doozer("set", rulePath, rule)
 }
 
+// importAndDelete creates and deletes half as many files as the history has revs.
 func importAndDelete(w *world, _ node) {
 	dir := fmt.Sprint("/import/", w.rand.Uint32())
-	const batch = 1000
-	for first := 0; first < importFiles; first += batch {
+	const batch = 500
+	for first := 0; first < int(w.history/2); first += batch {
 		var txn client.Txn
 		for i := first; i < first+batch; i++ {
 			txn.Do = append(txn.Do, client.SetOp(fmt.Sprintf("%s/%d/%d", dir, i%100, i), bytes.Repeat([]byte("x"), 100)))

@@ -33,10 +33,12 @@ type plan struct {
 	day time.Duration
 	// tick is the time between two writes of the counter.
 	tick time.Duration
-	// history is the nodes' --history, and keep the archiver's --keep.
-	history int64
-	keep    time.Duration
-	events  []appointment // in order
+	// editPeriod is the mean time between two changes of settings.
+	editPeriod time.Duration
+	// history and checkpointBytes are flags of the nodes, and keep is one of the archiver.
+	history, checkpointBytes int64
+	keep                     time.Duration
+	events                   []appointment // in order
 	// failFast ends the run at its first failure. A long run goes on, to find more.
 	failFast bool
 }
@@ -101,13 +103,13 @@ func TestLife(t *testing.T) {
 	simulate(t, plan{
 		nodes: *nodesFlag, seed: *seedFlag,
 		length: time.Duration(*daysFlag) * fullDay, day: fullDay, tick: 2 * time.Second,
-		history: defaultHistory, keep: 7 * fullDay,
+		history: defaultHistory, keep: 7 * fullDay, editPeriod: time.Hour,
 		events: aboutDaily(*seedFlag, *daysFlag),
 	})
 }
 
-// TestShortLife has each brief event once. Its days last an hour, and its history is short,
-// so that there is time for a verdict on growth.
+// TestShortLife has each brief event once. Its days last an hour, and its history and its log
+// are short, so that there is time for a verdict on growth.
 func TestShortLife(t *testing.T) {
 	need.Tier(t, need.Long)
 	const day = time.Hour
@@ -115,7 +117,7 @@ func TestShortLife(t *testing.T) {
 	simulate(t, plan{
 		nodes: 3, seed: seed, failFast: true,
 		length: 6 * day, day: day, tick: 2 * time.Second,
-		history: 3000, keep: day,
+		history: 3000, checkpointBytes: 1 << 20, keep: day, editPeriod: 15 * time.Minute,
 		events: inTurn(seed, 6*day, briefEvents),
 	})
 }

@@ -35,8 +35,8 @@ type version struct {
 	files tree
 }
 
-// startPeople starts the people, who change a setting about once an hour, and the CI job,
-// which deploys twice a day.
+// startPeople starts the people, who change settings, and the CI job, which deploys
+// about twice a day.
 func (w *world) startPeople() {
 	p := &w.people
 	r := w.newRand("people")
@@ -45,7 +45,7 @@ func (w *world) startPeople() {
 
 	w.programs.Go(func() {
 		earlier := p.first
-		for w.sleep(time.Duration(r.Int64N(int64(2 * w.hour())))) {
+		for w.sleep(time.Duration(r.Int64N(int64(2 * w.editPeriod)))) {
 			p.mu.Lock()
 			switch r.IntN(10) {
 			case 0:

@@ -26,11 +26,11 @@ type curve struct {
 }
 
 func gaugeCurve(gauge, color string) curve {
-	return curve{gauge, color, func(s sample) float64 { return s.Gauges[gauge] }}
+	return curve{gauge, color, gaugeOf(gauge)}
 }
 
 var panels = [][]curve{
-	{gaugeCurve(memory, "#1f77b4")},
+	{gaugeCurve(memory, "#1f77b4"), {"histories, MiB", "#2ca02c", func(s sample) float64 { return s.History }}},
 	{gaugeCurve(disk, "#1f77b4"), gaugeCurve(archiveSize, "#2ca02c")},
 	{{"slowest write of each hour, seconds", "#d62728", func(s sample) float64 { return s.Pause.Seconds() }}},
 }

@@ -40,18 +40,18 @@ func TestRealLife(t *testing.T) {
 		isolate(t)
 		return
 	}
-	// The days and the history are short, so that there is time for a verdict on growth.
+	// The days, the history and the log are short, so that there is time for a verdict on growth.
 	const day = 24 * time.Minute
 	events := []*event{rollingRestart, crash, frozenMachine, flipAndReboot, newKeys, largeDeletion, leakedSecret, redisCrash}
 	p := plan{
 		nodes: *nodesFlag, seed: *seedFlag,
 		length: *forFlag, day: day, tick: 100 * time.Millisecond,
-		history: 15_000, keep: day,
+		history: 15_000, checkpointBytes: 4 << 20, keep: day, editPeriod: time.Minute,
 		events: inTurn(*seedFlag, *forFlag, events),
 	}
 	out := outDir(t)
 	s := &realSite{processes: map[string]func() int{}}
-	o := cluster.Options{Binary: programs.Doozerd(t), Nodes: p.nodes, History: p.history, Keys: true, Etcd: true}
+	o := cluster.Options{Binary: programs.Doozerd(t), Nodes: p.nodes, History: p.history, CheckpointBytes: p.checkpointBytes, Keys: true, Etcd: true}
 	s.cluster = cluster.Start(t, o)
 	live(t, p, s, newJournal(t, out), out)
 }
@@ -198,23 +198,15 @@ var (
 )
 
 func (s *realSite) measure(w *world, into *sample) {
-	number := func(re *regexp.Regexp, text []byte) float64 {
-		m := re.FindSubmatch(text)
-		if m == nil {
-			return 0 // the process is down
-		}
-		n, _ := strconv.ParseFloat(string(m[1]), 64)
-		return n
-	}
 	for _, n := range s.nodes() {
 		metrics, _, _ := w.get(n, "/metrics")
-		into.Gauges[goroutines] += number(goroutineMetric, metrics)
+		into.Gauges[goroutines] += numberIn(metrics, goroutineMetric)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, pid := range s.processes {
 		status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid()))
-		used := number(anonymousMemory, status) / 1024
+		used := numberIn(status, anonymousMemory) / 1024
 		if strings.HasPrefix(name, "node ") {
 			into.Gauges[memory] += used
 		} else {

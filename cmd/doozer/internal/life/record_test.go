@@ -8,7 +8,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -26,6 +28,7 @@ const (
 	openFiles    = "open files"
 	disk         = "disk of a node, MiB"
 	archiveSize  = "archive, MiB"
+	archiveFiles = "files of the archive"
 	metricSeries = "series of a node"
 	leftovers    = "files of recipes"
 )
@@ -54,12 +57,14 @@ type sample struct {
 	// Count is the counter's value.
 	Count int
 	// Pause is the slowest write of the hour.
-	Pause  time.Duration
-	Gauges map[string]float64
+	Pause time.Duration
+	// History is the size of the histories of all nodes, in MiB.
+	History float64
+	Gauges  map[string]float64
 }
 
 func (s sample) String() string {
-	var parts []string
+	parts := []string{fmt.Sprintf("histories, MiB: %.0f", s.History)}
 	for _, name := range slices.Sorted(maps.Keys(s.Gauges)) {
 		parts = append(parts, fmt.Sprintf("%s: %.0f", name, s.Gauges[name]))
 	}
@@ -144,8 +149,10 @@ func (w *world) takeSample() {
 		metrics, _, _ := w.get(n, "/metrics") // it may be down
 		series := bytes.Count(metrics, []byte("\ndoozer_"))
 		s.Gauges[metricSeries] = max(s.Gauges[metricSeries], float64(series))
+		s.History += numberIn(metrics, historyMetric) / mebibyte
 	}
 	s.Gauges[archiveSize] = sizeOf(w.archiveDir())
+	eachFile(w.archiveDir(), func(string, fs.FileInfo) { s.Gauges[archiveFiles]++ })
 	for _, dir := range recipeDirs {
 		for _, err := range w.admin.Walk(w.ctx, dir+"/**", client.NoValues()) {
 			w.ok("count the files in "+dir, err)
@@ -158,6 +165,18 @@ func (w *world) takeSample() {
 		r.pause = 0
 		r.Samples = append(r.Samples, s)
 	})
+}
+
+var historyMetric = regexp.MustCompile(`\ndoozer_history_bytes (\S+)`)
+
+// numberIn returns the number in the first group of re, or 0 if text has no match.
+func numberIn(text []byte, re *regexp.Regexp) float64 {
+	m := re.FindSubmatch(text)
+	if m == nil {
+		return 0
+	}
+	n, _ := strconv.ParseFloat(string(m[1]), 64)
+	return n
 }
 
 // sizeOf returns the size of the files below dir in MiB.

@@ -51,6 +51,7 @@ func simulate(t *testing.T, p plan) {
 	configure := func(c *boot.Config) {
 		c.Logger = j.logger.With("at", c.Name)
 		c.History = p.history
+		c.CheckpointBytes = p.checkpointBytes
 		c.SegmentBytes = 0 // the default of doozerd, and not that of doozertest
 		if s.replaced[c.Name] {
 			c.Cluster = "" // its .node file says how to join
