@@ -71,7 +71,7 @@ func (w *world) happen(e *event) {
 			h.Role = "the leader"
 		}
 	}
-	w.logger("operator").Info("event", "what", h, "node", n.Name())
+	w.logger("operator").Info("event", "what", h.cause(), "node", n.Name())
 	w.record.begin(h)
 	e.run(w, n)
 	w.await("all nodes are ready", w.allReady)
