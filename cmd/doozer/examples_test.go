@@ -229,7 +229,7 @@ func checkLine(t *testing.T, line string) {
 	}
 }
 
-// separateSections are the sections of the manual whose examples need a store of their own.
+// separateSections are the sections of the manual whose examples need a separate store.
 var separateSections = []struct {
 	page, heading string
 	flags         []string // of the node

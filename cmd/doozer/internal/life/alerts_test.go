@@ -17,7 +17,7 @@ const (
 
 // query is a question for Prometheus, with the right answer.
 type query struct {
-	// problem says what another answer means.
+	// problem describes a wrong answer.
 	problem string
 	// expr yields one sample with the value 1 for each of some alerts, and want are their names.
 	expr string

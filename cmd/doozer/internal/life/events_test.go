@@ -18,7 +18,7 @@ import (
 type event struct {
 	name string
 	mark string // in the picture
-	// run returns when the fault has been mended. If atNode is set, it concerns the given node.
+	// run returns when the fault has been fixed. If atNode is set, it concerns the given node.
 	run    func(*world, node)
 	atNode bool
 	// alerts have to fire. No other may.
@@ -30,7 +30,7 @@ type event struct {
 const (
 	// restartDelay is the RestartSec of the systemd unit.
 	restartDelay = 2 * time.Second
-	// reactionTime is the time until a person has mended a fault.
+	// reactionTime is the time until a person has fixed a fault.
 	reactionTime = 8 * time.Minute
 	// scrubLimit is the time within which a node finds damage.
 	scrubLimit = 31 * time.Hour

@@ -39,7 +39,7 @@ type plan struct {
 	history, checkpointBytes int64
 	keep                     time.Duration
 	events                   []appointment // in order
-	// failFast ends the run at its first failure. A long run goes on, to find more.
+	// failFast ends the run at its first failure. A long run continues, to find more.
 	failFast bool
 }
 

@@ -16,7 +16,7 @@ const (
 // settleTime is the time after an event in which its alerts must end.
 const settleTime = 2 * time.Minute
 
-// operate runs the phases of the plan. An event is late if the one before has not ended.
+// operate runs the phases of the plan. An event is late if the previous event still runs.
 func (w *world) operate() {
 	for _, a := range w.events {
 		w.quietUntil(a.at)

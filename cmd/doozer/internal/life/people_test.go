@@ -22,7 +22,7 @@ const (
 	releaseFiles = 100
 )
 
-// people is what the company's people know about their settings.
+// people has the settings as the company's people expect them.
 type people struct {
 	mu       sync.Mutex // held during a change
 	settings version

@@ -56,7 +56,7 @@ func TestRealLife(t *testing.T) {
 	live(t, p, s, newJournal(t, out), out)
 }
 
-// isolate runs this test again in a network of its own.
+// isolate runs this test again in a separate network.
 func isolate(t *testing.T) {
 	need.Linux(t, "network namespaces")
 	for _, name := range []string{"unshare", "ip", "nft", "prometheus", "redis-server", "python3", "node"} {

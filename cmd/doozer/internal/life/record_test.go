@@ -191,7 +191,7 @@ func countOpenFiles(pid int) int {
 	return len(open)
 }
 
-// summary returns the figures of a run that has ended.
+// summary returns the figures of a finished run.
 func (r *record) summary() string {
 	longest := happening{Name: "no event", Pause: r.QuietPause}
 	for _, h := range r.Events {
@@ -205,7 +205,7 @@ func (r *record) summary() string {
 		longest.Pause.Round(time.Millisecond), longest.cause(), r.QuietPause.Round(time.Millisecond))
 }
 
-// save writes the record of a run that has ended, and its picture.
+// save writes the record of a finished run, and its picture.
 func (r *record) save(t *testing.T, dir string) {
 	text, err := json.MarshalIndent(r, "", "\t")
 	if err != nil {

@@ -31,14 +31,14 @@ func (w *world) runVisitors() {
 	})
 }
 
-// visit takes a lock that nobody will ask for again, and offers a service.
+// visit takes a lock with a unique name, and offers a service.
 func (w *world) visit(v visitor) error {
 	db, err := w.connect(w.key("app"))
 	if err != nil {
 		return err
 	}
 	defer db.Close()
-	// This process outlives the visitor, so its pid would tell others nothing.
+	// This process outlives the visitor, so its pid must not stand for it.
 	s, err := session.Open(w.ctx, db, session.Anonymous())
 	if err != nil {
 		return err

@@ -36,7 +36,7 @@ const patience = 5 * time.Minute
 // maxFailures is the number of failures after which any run gives up.
 const maxFailures = 40
 
-// site is what differs between simulated and real time.
+// site has the parts that differ between simulated and real time.
 type site interface {
 	nodes() []node
 	// adminKey returns the administrator's key file. The nodes' files are beside it.
@@ -182,7 +182,7 @@ func (w *world) newRand(user string) *rand.Rand {
 	return rand.New(rand.NewPCG(w.seed, h.Sum64()))
 }
 
-// sleep waits for d, and reports whether the run goes on.
+// sleep waits for d, and reports whether the run continues.
 func (w *world) sleep(d time.Duration) bool { return sleep.For(w.ctx, d) == nil }
 
 // every calls f after each period, until the run ends.
