@@ -10,8 +10,9 @@ const (
 	// at once.
 	maxBlock = 4 << 20
 	// maxFile is the file size above which changes go to a new file, so that old
-	// files can be deleted.
-	maxFile = 64 << 20
+	// files can be deleted. They also do after Archiver.Every, but at least minFileAge.
+	maxFile    = 64 << 20
+	minFileAge = 10 * time.Second
 	// maxPayload is the maximum size of a block that readers accept. A block can
 	// exceed maxBlock by the size of one rev, which is a few MB.
 	maxPayload = 256 << 20

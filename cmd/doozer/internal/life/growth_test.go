@@ -99,7 +99,7 @@ func grows(gauge string, samples []sample, extra float64) bool {
 	case gauge == disk:
 		slack = 64 + added // a segment of the log
 	case gauge == archiveSize:
-		slack = 2 + early*added/earlyHistory
+		slack = 1 + early*added/earlyHistory
 	case gauge == archiveFiles:
 		slack = 3 // a backup with its changes and its mark
 	}
