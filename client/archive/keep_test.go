@@ -5,65 +5,119 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/archive"
 	"github.com/doozer-store/doozer/doozertest"
 )
 
+const every, keep = time.Minute, time.Minute
+
+// quietStore is a store with few writes, and its archiver.
+type quietStore struct {
+	*testing.T
+	db   *client.Client
+	dir  string
+	last int64 // the rev of the last write
+}
+
+// withQuietStore calls f when the archive has a backup and one change file.
+func withQuietStore(t *testing.T, log func(string), f func(q *quietStore, changeFile string)) {
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		q := &quietStore{T: t, db: c.Client(), dir: t.TempDir()}
+		a := &archive.Archiver{DB: q.db, Dir: q.dir, Every: every, Keep: keep, Log: log}
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { _ = a.Run(ctx) })
+		defer running.Wait()
+		defer cancel()
+
+		time.Sleep(time.Second)
+		q.write()
+		files := q.files("*.changes")
+		if len(files) != 1 {
+			t.Fatalf("the change files are %q", files)
+		}
+		f(q, files[0])
+	})
+}
+
+func (q *quietStore) check(err error) {
+	q.Helper()
+	if err != nil {
+		q.Fatal(err)
+	}
+}
+
+func (q *quietStore) files(pattern string) []string {
+	paths, err := filepath.Glob(filepath.Join(q.dir, pattern))
+	q.check(err)
+	return paths
+}
+
+// write changes a file, and leaves the archiver time for a second attempt.
+func (q *quietStore) write() {
+	rev, err := q.db.Set(q.Context(), "/a", nil)
+	q.check(err)
+	q.last = rev
+	time.Sleep(15 * time.Second)
+}
+
+// wantCovered checks that the archive is sound, and can restore the given time up to now.
+func (q *quietStore) wantCovered(span time.Duration) {
+	q.Helper()
+	d, err := archive.Open(q.dir)
+	q.check(err)
+	ranges := d.Ranges()
+	if len(ranges) != 1 {
+		q.Fatalf("the archive has the ranges %v", ranges)
+	}
+	if r := ranges[0]; r.To != q.last || time.Since(r.Since) < span || time.Since(r.Until) > 5*time.Second {
+		q.Errorf("at %v and rev %d, the archive covers %v", time.Now(), q.last, r)
+	}
+	if damaged, warnings := d.Damaged(), d.Warnings(); len(damaged)+len(warnings) > 0 {
+		q.Errorf("the archive has the damage %v and the warnings %q", damaged, warnings)
+	}
+}
+
 // Changes leave the archive soon after Keep, however few they are.
 func TestOldChangesAreDeleted(t *testing.T) {
-	const every, keep = 30 * time.Second, time.Minute
 	for name, writes := range map[string]bool{"few changes": true, "no further change": false} {
 		t.Run(name, func(t *testing.T) {
-			doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
-				check := func(err error) {
-					t.Helper()
-					if err != nil {
-						t.Fatal(err)
-					}
+			log := func(line string) {
+				if strings.Contains(line, "trying again") {
+					t.Error(line)
 				}
-				db := c.Client()
-				write := func() int64 {
-					rev, err := db.Set(t.Context(), "/a", nil)
-					check(err)
-					time.Sleep(10 * time.Second)
-					return rev
-				}
-				a := &archive.Archiver{DB: db, Dir: t.TempDir(), Every: every, Keep: keep}
-				ctx, cancel := context.WithCancel(t.Context())
-				var running sync.WaitGroup
-				running.Go(func() { _ = a.Run(ctx) })
-				defer running.Wait()
-				defer cancel()
-
-				time.Sleep(time.Second)
-				last := write()
-				first, err := filepath.Glob(filepath.Join(a.Dir, "*.changes"))
-				if err != nil || len(first) != 1 {
-					t.Fatalf("the change files are %q: %v", first, err)
-				}
+			}
+			withQuietStore(t, log, func(q *quietStore, first string) {
 				end := time.Now().Add(keep + 3*every)
 				for writes && time.Now().Before(end) {
-					last = write()
+					q.write()
 				}
 				time.Sleep(time.Until(end))
-				if _, err := os.Stat(first[0]); !errors.Is(err, os.ErrNotExist) {
-					t.Errorf("the first change file is still there: %v", err)
+				if _, err := os.Stat(first); !errors.Is(err, os.ErrNotExist) {
+					q.Errorf("the first change file is still there: %v", err)
 				}
-
-				d, err := archive.Open(a.Dir)
-				check(err)
-				ranges := d.Ranges()
-				if len(ranges) != 1 || ranges[0].To != last || time.Since(ranges[0].Since) < keep || time.Since(ranges[0].Until) > 5*time.Second {
-					t.Errorf("at %v and rev %d, the archive covers %v", time.Now(), last, ranges)
-				}
-				if damaged, warnings := d.Damaged(), d.Warnings(); len(damaged)+len(warnings) > 0 {
-					t.Errorf("the archive has the damage %v and the warnings %q", damaged, warnings)
-				}
+				q.wantCovered(keep)
+				q.write()
+				q.wantCovered(keep)
 			})
 		})
 	}
+}
+
+// If the directory is emptied while no change file is open, the next change brings a new backup.
+func TestEmptiedBetweenChangeFiles(t *testing.T) {
+	withQuietStore(t, nil, func(q *quietStore, _ string) {
+		time.Sleep(every)
+		for _, path := range q.files("*") {
+			q.check(os.Remove(path))
+		}
+		q.write()
+		q.wantCovered(0)
+	})
 }
