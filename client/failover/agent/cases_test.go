@@ -193,6 +193,12 @@ func TestLostWritesAreSaved(t *testing.T) {
 	if err := session.AwaitDeath(t.Context(), g.store.Client(), v.Register.Session); err != nil {
 		t.Fatal(err)
 	}
+	m.until("the gate is closed", func() bool { return m.redis.Info("connected_slaves") == "0" })
+	// An eviction looks like an expiration, and needs no wait. Only a master evicts, so this
+	// must come before the other agents, which make it a replica.
+	m.redis.Do("CONFIG", "SET", "maxmemory-policy", "volatile-ttl", "maxmemory", "1")
+	m.until("the key is evicted", func() bool { return m.redis.Info("evicted_keys") == "1" })
+	m.redis.Do("CONFIG", "SET", "maxmemory", "0")
 	for _, o := range g.others(m) {
 		o.start()
 	}
@@ -203,10 +209,6 @@ func TestLostWritesAreSaved(t *testing.T) {
 	if _, err := m.redis.Try("SET", "late", "1"); err == nil {
 		t.Error("the old master accepts writes")
 	}
-	// An eviction looks like an expiration, and needs no wait.
-	m.redis.Do("CONFIG", "SET", "maxmemory-policy", "volatile-ttl", "maxmemory", "1")
-	m.until("the key is evicted", func() bool { return m.redis.Info("evicted_keys") == "1" })
-	m.redis.Do("CONFIG", "SET", "maxmemory", "0")
 	m.st.Heal()
 	g.awaitReplicas(next)
 	h := g.await("the loss is known", func(v failover.View) bool {
