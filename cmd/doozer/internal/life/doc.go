@@ -10,6 +10,7 @@
 //
 // Both write their record, their logs and a picture to OUT. The seed selects the events
 // and the work. Goroutines run in any order, so a second run differs in its details.
+// Ctrl-C ends a simulated run after its current phase, with all verdicts.
 //
 // # The company
 //
@@ -20,6 +21,7 @@
 //	readers_test.go    watchers and local readers, over gRPC and HTTP
 //	etcd_test.go       a program for etcd, with a lease
 //	archive_test.go    the archiver
+//	shift_test.go      when the second server and the program for etcd run
 //
 // # Phases
 //

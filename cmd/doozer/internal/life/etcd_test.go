@@ -10,6 +10,7 @@ import (
 
 	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 const (
@@ -22,37 +23,38 @@ const (
 
 var errLeaseLost = errors.New("the lease is lost")
 
-// keepLease is a program for etcd. It keeps one key alive with a lease, for the whole run.
-func (w *world) keepLease() {
+// keepLease is a program for etcd. It keeps one key alive with a lease, until ctx is done.
+// Then it leaves the lease to expire.
+func (w *world) keepLease(ctx context.Context) error {
 	k, err := keys.Open(w.key("legacy"), w.logger("legacy"))
-	if !w.ok("open the key of the etcd program", err) {
-		return
+	if err != nil {
+		return err
 	}
 	nodes := w.site.nodes()
 	var lease int64
-	for i := 0; w.sleep(100 * time.Millisecond); i++ {
+	for i := 0; sleep.For(ctx, 100*time.Millisecond) == nil; i++ {
 		conn, err := grpc.NewClient("passthrough:///"+nodes[i%len(nodes)].EtcdAddr(),
 			grpc.WithTransportCredentials(k.Dial()), grpc.WithContextDialer(w.site.dial))
-		if !w.ok("dial the etcd port", err) {
-			return
+		if err != nil {
+			return err
 		}
 		if lease == 0 {
-			lease, err = w.grantLease(conn)
+			lease, err = grantLease(ctx, conn)
 		}
 		if err == nil {
-			err = w.renewLease(conn, lease)
+			err = renewLease(ctx, conn, lease)
 		}
 		conn.Close()
-		if errors.Is(err, errLeaseLost) {
-			w.failf("%v", err)
-			lease = 0
+		if errors.Is(err, errLeaseLost) || ctx.Err() != nil {
+			return err
 		}
 		w.tolerate("the etcd program", err)
 	}
+	return ctx.Err()
 }
 
-func (w *world) grantLease(conn *grpc.ClientConn) (int64, error) {
-	ctx, cancel := context.WithTimeout(w.ctx, leaseTTL)
+func grantLease(ctx context.Context, conn *grpc.ClientConn) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, leaseTTL)
 	defer cancel()
 	granted, err := pb.NewLeaseClient(conn).LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: int64(leaseTTL.Seconds())})
 	if err != nil {
@@ -65,8 +67,8 @@ func (w *world) grantLease(conn *grpc.ClientConn) (int64, error) {
 }
 
 // renewLease sends keep-alives to one node until that fails. Now and then it reads the key.
-func (w *world) renewLease(conn *grpc.ClientConn, lease int64) error {
-	ctx, cancel := context.WithCancel(w.ctx)
+func renewLease(ctx context.Context, conn *grpc.ClientConn, lease int64) error {
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	silence := time.AfterFunc(etcdTimeout, cancel)
 	defer silence.Stop()
@@ -95,6 +97,8 @@ func (w *world) renewLease(conn *grpc.ClientConn, lease int64) error {
 			}
 		}
 		silence.Reset(leaseTTL/3 + etcdTimeout)
-		w.sleep(leaseTTL / 3)
+		if err := sleep.For(ctx, leaseTTL/3); err != nil {
+			return err
+		}
 	}
 }

@@ -1,9 +1,13 @@
 package life
 
 import (
+	"context"
 	"flag"
 	"math/rand/v2"
+	"os"
+	"os/signal"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -39,6 +43,8 @@ type plan struct {
 	history, checkpointBytes int64
 	keep                     time.Duration
 	events                   []appointment // in order
+	// shifts is set if some programs run only in shifts. See shift_test.go.
+	shifts bool
 	// failFast ends the run at its first failure. A long run continues, to find more.
 	failFast bool
 }
@@ -95,14 +101,27 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
+// interrupted makes a run end after its current phase, with all verdicts.
+var interrupted atomic.Bool
+
+// endOnInterrupt sets interrupted at the first Ctrl-C. A second one ends the process.
+func endOnInterrupt(t *testing.T) {
+	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt)
+	context.AfterFunc(ctx, func() {
+		stop()
+		interrupted.Store(t.Context().Err() == nil)
+	})
+}
+
 // TestLife is 'make life'.
 func TestLife(t *testing.T) {
 	if *daysFlag == 0 {
 		t.Skip("run 'make life'")
 	}
+	endOnInterrupt(t)
 	simulate(t, plan{
 		nodes: *nodesFlag, seed: *seedFlag,
-		length: time.Duration(*daysFlag) * fullDay, day: fullDay, tick: 2 * time.Second,
+		length: time.Duration(*daysFlag) * fullDay, day: fullDay, tick: 4 * time.Second, shifts: true,
 		history: defaultHistory, keep: 7 * fullDay, editPeriod: time.Hour,
 		events: aboutDaily(*seedFlag, *daysFlag),
 	})
@@ -115,8 +134,8 @@ func TestShortLife(t *testing.T) {
 	const day = time.Hour
 	seed := need.Seed()
 	simulate(t, plan{
-		nodes: 3, seed: seed, failFast: true,
-		length: 6 * day, day: day, tick: 2 * time.Second,
+		nodes: *nodesFlag, seed: seed, failFast: true,
+		length: 6 * day, day: day, tick: 2 * time.Second, shifts: true,
 		history: 3000, checkpointBytes: 1 << 20, keep: day, editPeriod: 15 * time.Minute,
 		events: inTurn(seed, 6*day, briefEvents),
 	})

@@ -20,7 +20,7 @@ const settleTime = 2 * time.Minute
 func (w *world) operate() {
 	for _, a := range w.events {
 		w.quietUntil(a.at)
-		if w.ctx.Err() == nil {
+		if w.goesOn() {
 			w.happen(a.event)
 		}
 	}
@@ -28,11 +28,18 @@ func (w *world) operate() {
 	if w.ctx.Err() != nil {
 		w.t.Fatal("the run has given up")
 	}
+	if w.age() < w.length {
+		w.t.Logf("interrupted after %v", w.age())
+		w.record.update(func(r *record) { r.Length = w.age() })
+	}
 }
+
+// goesOn reports whether another phase may begin.
+func (w *world) goesOn() bool { return w.ctx.Err() == nil && !interrupted.Load() }
 
 // quietUntil lets time pass, in phases that end with the day at the latest.
 func (w *world) quietUntil(end time.Duration) {
-	for w.age() < end && w.ctx.Err() == nil {
+	for w.age() < end && w.goesOn() {
 		began := w.age()
 		midnight := began.Truncate(w.day) + w.day
 		evaluate := w.site.monitor(w, calmInterval)
@@ -60,6 +67,8 @@ func (w *world) happen(e *event) {
 	if e.calm {
 		interval = calmInterval
 	}
+	w.roster.needed.Store(!e.calm)
+	defer w.roster.needed.Store(false)
 	began := w.age()
 	evaluate := w.site.monitor(w, interval)
 	w.sleep(time.Minute + time.Duration(w.rand.Int64N(int64(interval)))) // so that the rules know the time before

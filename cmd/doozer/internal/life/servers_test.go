@@ -19,7 +19,7 @@ import (
 // jobTime is the time that a cron job or a job in the queue takes.
 const jobTime = 3 * time.Second
 
-// server is a program that runs as long as the company.
+// server is a program with a session.
 type server struct {
 	db      *client.Client
 	session *session.Session
@@ -30,26 +30,36 @@ type server struct {
 // No event exceeds the bounds of docs/guarantees.md. So no session may be lost, and the
 // exceptions that let a job run twice never apply.
 func (w *world) startServers() {
-	var servers []server
-	for i, db := range w.apps {
-		s, err := session.Open(w.ctx, db, session.WithLogger(w.logger(fmt.Sprint("server ", i+1))))
-		w.must(err)
-		w.t.Cleanup(func() { s.Close() })
-		servers = append(servers, server{db, s})
-	}
-	w.holdForEver(servers[0].session, servers[1].session)
-	w.startCron(servers, "report", "*/10 * * * *")
-	w.startCron(servers, "nightly", "30 2 * * *")
-	w.startQueue(servers)
+	first, err := w.newServer(0)
+	w.must(err)
+	w.t.Cleanup(func() { first.session.Close() })
+	w.holdForEver(first.session)
+	w.startCron(first, "report", "*/10 * * * *")
+	w.startCron(first, "nightly", "30 2 * * *")
+	w.startQueue(first)
 	w.programs.Go(func() {
-		for _, err := range registry.Watch(w.ctx, servers[1].db, serviceName) {
+		for _, err := range registry.Watch(w.ctx, w.apps[1], serviceName) {
 			w.ok("follow the service", err)
 		}
 	})
 }
 
-// holdForEver gives a lock and a leadership to first, and lets second wait for both.
-func (w *world) holdForEver(first, second *session.Session) {
+// newServer opens a session with the client apps[i].
+func (w *world) newServer(i int) (server, error) {
+	s, err := session.Open(w.ctx, w.apps[i], session.WithLogger(w.logger(fmt.Sprint("server ", i+1))))
+	return server{w.apps[i], s}, err
+}
+
+// onBothServers runs a program on the first server for ever, and on the second in each shift.
+func (w *world) onBothServers(first server, what string, run func(context.Context, server) error) {
+	w.programs.Go(func() { w.failf("%s has ended: %v", what, run(w.ctx, first)) })
+	w.inShifts(func(s *shift) {
+		s.keep(what, func() error { return run(s.ctx, s.second) })
+	})
+}
+
+// holdForEver gives a lock and a leadership to first, and lets the second server wait for both.
+func (w *world) holdForEver(first *session.Session) {
 	held, err := lock.Acquire(w.ctx, first, "forever")
 	w.must(err)
 	context.AfterFunc(held.Context(), func() { w.failf("the lock is lost: %v", context.Cause(held.Context())) })
@@ -57,18 +67,20 @@ func (w *world) holdForEver(first, second *session.Session) {
 	w.must(err)
 	context.AfterFunc(led.Context(), func() { w.failf("the leadership is lost: %v", context.Cause(led.Context())) })
 
-	w.programs.Go(func() {
-		_, err := lock.Acquire(w.ctx, second, "forever")
-		w.failf("the wait for the lock has ended: %v", err)
-	})
-	w.programs.Go(func() {
-		_, err := election.Campaign(w.ctx, second, "scheduler", "second")
-		w.failf("the wait for the leadership has ended: %v", err)
+	w.inShifts(func(s *shift) {
+		s.keep("the wait for the lock", func() error {
+			_, err := lock.Acquire(s.ctx, s.second.session, "forever")
+			return err
+		})
+		s.keep("the wait for the leadership", func() error {
+			_, err := election.Campaign(s.ctx, s.second.session, "scheduler", "second")
+			return err
+		})
 	})
 }
 
-// startCron starts a job on all servers, and checks that it runs once for each of its times.
-func (w *world) startCron(servers []server, name, when string) {
+// startCron starts a job on both servers, and checks that it runs once for each of its times.
+func (w *world) startCron(first server, name, when string) {
 	schedule, err := once.Cron(when, time.UTC)
 	w.must(err)
 	var mu sync.Mutex
@@ -83,7 +95,7 @@ func (w *world) startCron(servers []server, name, when string) {
 		due = schedule.Next(a.Due)
 		mu.Unlock()
 
-		w.sleep(jobTime)
+		w.doJob()
 		path := "/app/jobs/" + name
 		rev, err := a.Set(ctx, path, []byte(a.Due.String()))
 		if w.ok("the job "+name, err) {
@@ -92,12 +104,9 @@ func (w *world) startCron(servers []server, name, when string) {
 		}
 		return err
 	}
-	for _, s := range servers {
-		w.programs.Go(func() {
-			err := once.Run(w.ctx, s.session, name, job)
-			w.failf("the job %s has ended: %v", name, err)
-		})
-	}
+	w.onBothServers(first, "the job "+name, func(ctx context.Context, s server) error {
+		return once.Run(ctx, s.session, name, job)
+	})
 	w.programs.Go(func() {
 		w.every(time.Minute, func() {
 			mu.Lock()
@@ -110,26 +119,28 @@ func (w *world) startCron(servers []server, name, when string) {
 }
 
 // startQueue puts a job every few minutes, and checks that one of the servers does it once.
-func (w *world) startQueue(servers []server) {
+func (w *world) startQueue(first server) {
+	const name = "mail"
 	done := make(chan string, 1)
-	var q *queue.Queue
-	for _, s := range servers {
-		own, err := queue.Open(s.db, "mail")
-		w.must(err)
-		q = own
-		w.programs.Go(func() {
-			err := own.Work(w.ctx, s.session, time.Minute, func(_ context.Context, job *queue.Job) error {
-				w.sleep(jobTime)
-				select {
-				case done <- string(job.Body):
-					return nil
-				case <-w.ctx.Done():
-					return errors.New("the run has ended")
-				}
-			})
-			w.failf("a worker has ended: %v", err)
-		})
+	work := func(_ context.Context, job *queue.Job) error {
+		w.doJob()
+		select {
+		case done <- string(job.Body):
+			return nil
+		case <-w.ctx.Done():
+			return errors.New("the run has ended")
+		}
 	}
+	w.onBothServers(first, "a worker", func(ctx context.Context, s server) error {
+		q, err := queue.Open(s.db, name)
+		if err != nil {
+			return err
+		}
+		return q.Work(ctx, s.session, time.Minute, work)
+	})
+
+	q, err := queue.Open(w.apps[1], name)
+	w.must(err)
 	w.programs.Go(func() {
 		w.every(w.hour()/20, func() {
 			body := fmt.Sprint("mail of ", time.Now().UnixNano())

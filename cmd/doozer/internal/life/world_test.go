@@ -90,6 +90,7 @@ type world struct {
 	book    book
 	counter counter
 	people  people
+	roster  roster
 	moments []moment // written by hourly, and read after it has stopped
 
 	// These belong to the operator.
@@ -147,7 +148,10 @@ func (w *world) found() {
 	w.startServers()
 	w.startPeople()
 	w.programs.Go(w.runVisitors)
-	w.programs.Go(w.keepLease)
+	w.inShifts(func(s *shift) {
+		s.keep("the etcd program", func() error { return w.keepLease(s.ctx) })
+	})
+	w.programs.Go(w.runShifts)
 	w.site.start(w)
 	w.programs.Go(w.hourly)
 	w.sleep(closeInterval) // until the logs of other processes have been read
