@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/doozer-store/doozer/client"
 )
 
 // Metrics are scraped every closeInterval during an event, as docs/deployment.md sets it up.
@@ -90,18 +92,20 @@ func (w *world) happen(e *event) {
 	evaluate(w.alertQueries(e, began))
 }
 
-// leader returns the node that leads.
+// leader returns the node that leads. With packet loss, it may miss one request for its status.
 func (w *world) leader() node {
-	all, err := w.admin.Status(w.ctx)
-	w.must(err)
 	nodes := w.site.nodes()
-	for _, s := range all {
-		if s.ID == s.Leader {
-			return nodes[slices.IndexFunc(nodes, func(n node) bool { return n.Name() == s.Name })]
+	leader := nodes[0]
+	w.await("a node says that it leads", func() bool {
+		all, err := w.admin.Status(w.ctx)
+		w.must(err)
+		i := slices.IndexFunc(all, func(s client.NodeStatus) bool { return s.Role == client.RoleLeader })
+		if i >= 0 {
+			leader = nodes[slices.IndexFunc(nodes, func(n node) bool { return n.Name() == all[i].Name })]
 		}
-	}
-	w.t.Fatalf("no node leads: %v", all)
-	return nil
+		return i >= 0
+	})
+	return leader
 }
 
 // allReady reports whether /readyz succeeds at every node.
