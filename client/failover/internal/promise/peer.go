@@ -23,9 +23,11 @@ const (
 	checkEvery = 500 * time.Millisecond
 	// rehearseEvery is the interval at which the master checks whether the other
 	// agents could promise. It reports a problem after rehearsals consecutive
-	// failures, since an agent may just be restarting.
+	// failures, since an agent may just be restarting. A request also fails if a packet
+	// that opens its connection is lost. With a loss of 1 %, two rehearsals in a row fail
+	// about once an hour, and four about once a month.
 	rehearseEvery = 5 * time.Second
-	rehearsals    = 2
+	rehearsals    = 4
 	// secretEvery is the interval at which the group's secret is read. minSecret is
 	// its minimum length in bytes.
 	secretEvery = 5 * time.Second
