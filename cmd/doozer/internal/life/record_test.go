@@ -116,7 +116,7 @@ func (r *record) begin(h happening) {
 	r.current = &h
 }
 
-// end records that the current event has ended, and returns it.
+// end completes the record of the current event, and returns it.
 func (r *record) end(at time.Duration, warnings int) happening {
 	r.mu.Lock()
 	defer r.mu.Unlock()
