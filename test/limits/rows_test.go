@@ -11,8 +11,6 @@ var rows = []struct {
 	{"glob", slowGlobs},
 	{"message of a change", longMessages},
 	{"transaction", largeTransactions},
-	{"directories above the files of a write", manyDirectories},
-	{"entries that a write's conditions on prefixes cover", prefixConditions},
 	{"all files", fullStore},
 	{"history", fullHistory},
 	{"time of a call", longCalls},
@@ -29,4 +27,6 @@ var rows = []struct {
 	{"HTTP watches and lock waits", webWaits},
 	{"client connections", clientConnections},
 	{"web connections; etcd connections", otherConnections},
+	{"directories above the files of a write", manyDirectories},
+	{"entries that a write's conditions on prefixes cover", prefixConditions},
 }
