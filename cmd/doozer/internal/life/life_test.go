@@ -104,7 +104,7 @@ func TestMain(m *testing.M) {
 // interrupted makes a run end after its current phase, with all verdicts.
 var interrupted atomic.Bool
 
-// endOnInterrupt sets interrupted at the first Ctrl-C. A second one ends the process.
+// endOnInterrupt sets interrupted at the first Ctrl-C. A second one kills the process.
 func endOnInterrupt(t *testing.T) {
 	ctx, stop := signal.NotifyContext(t.Context(), os.Interrupt)
 	context.AfterFunc(ctx, func() {
