@@ -17,7 +17,7 @@ import (
 	"github.com/doozer-store/doozer/internal/version"
 )
 
-// image is what packaging/Containerfile describes.
+// image holds the files and settings of packaging/Containerfile.
 type image struct {
 	root            string
 	user            syscall.Credential

@@ -195,7 +195,7 @@ func TestLostWritesAreSaved(t *testing.T) {
 	}
 	m.until("the gate is closed", func() bool { return m.redis.Info("connected_slaves") == "0" })
 	// An eviction looks like an expiration, and needs no wait. Only a master evicts, so this
-	// must come before the other agents, which make it a replica.
+	// must happen before the other agents start and make m a replica.
 	m.redis.Do("CONFIG", "SET", "maxmemory-policy", "volatile-ttl", "maxmemory", "1")
 	m.until("the key is evicted", func() bool { return m.redis.Info("evicted_keys") == "1" })
 	m.redis.Do("CONFIG", "SET", "maxmemory", "0")

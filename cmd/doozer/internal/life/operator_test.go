@@ -92,7 +92,8 @@ func (w *world) happen(e *event) {
 	evaluate(w.alertQueries(e, began))
 }
 
-// leader returns the node that leads. With packet loss, it may miss one request for its status.
+// leader returns the node that leads. It asks repeatedly, since Status misses a node if a
+// packet is lost at the wrong moment.
 func (w *world) leader() node {
 	nodes := w.site.nodes()
 	leader := nodes[0]

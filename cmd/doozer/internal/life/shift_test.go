@@ -11,8 +11,8 @@ import (
 // second server and the program for etcd may work in shifts: in the first hour of each day, and
 // during each event.
 
-// shiftCheck is the time between two looks at the roster. It is odd, so that no look falls on the
-// moment at which a server claims a job.
+// shiftCheck is the interval at which a shift may begin or end. The extra microsecond keeps the
+// end of a shift from coinciding with the start of a job.
 const shiftCheck = 10*time.Second + time.Microsecond
 
 // roster has the programs that work in shifts.
@@ -21,7 +21,7 @@ type roster struct {
 	programs []func(s *shift)
 	// needed is set during an event.
 	needed atomic.Bool
-	// jobs counts the jobs that run. A shift does not end during one, which would be repeated.
+	// jobs counts the jobs that run. A shift waits for them, since a canceled job would run again.
 	jobs atomic.Int32
 }
 
@@ -33,7 +33,7 @@ type shift struct {
 	wg     sync.WaitGroup
 }
 
-// keep runs f in the background. It must not return before the shift ends.
+// keep runs f in the background, and fails the run if f returns before the shift ends.
 func (s *shift) keep(what string, f func() error) {
 	s.wg.Go(func() {
 		if err := f(); s.ctx.Err() == nil {
