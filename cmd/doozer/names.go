@@ -15,7 +15,10 @@ import (
 )
 
 // completeNames makes the shell complete the arguments and flags that name something in the
-// store.
+// store, or a format.
+//
+// Cobra never frees a flag that has a completion. So all of them are registered here, and not in
+// the packages of the verbs, which the life test runs for weeks in one process.
 func completeNames(c *cli.Env, root *cobra.Command) {
 	base := func(f client.File) string { return path.Base(f.Path) }
 	identities := c.CompleteName(access.Dir+"/*", base)
@@ -46,6 +49,7 @@ func completeNames(c *cli.Env, root *cobra.Command) {
 			_ = find(root, verb).RegisterFlagCompletionFunc(flag, c.CompletePath)
 		}
 	}
+	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"text", "json"}, cobra.ShellCompDirectiveNoFileComp))
 	_ = find(root, "redis switch").RegisterFlagCompletionFunc("to", servers)
 	for _, verb := range find(root, "redis").Commands() {
 		_ = verb.RegisterFlagCompletionFunc("group", groups) // fails for demo, which has no group

@@ -52,6 +52,7 @@ func TestCompleteNames(t *testing.T) {
 			"access can web read /r":       "/redis/",
 			"access add web --read /r":     "/redis/",
 			"load - --under /r":            "/redis/",
+			"get -o ''":                    "text json",
 			"log /r":                       "/redis/",
 		} {
 			out := n.Do("", clitest.Words(t, "__complete "+line)...).Stdout.String()

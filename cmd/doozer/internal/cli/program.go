@@ -96,7 +96,6 @@ func (c *Env) Program(long string) *cobra.Command {
 		"the `nodes` of the store: a key file, host:port,... or doozer:?ca=host:port&ca=...; overrides DOOZER_URI. The default port is "+defaultPort)
 	flags.VarP(&c.Format, "output", "o", "format of the results")
 	flags.Var(&c.Timeout, "timeout", "time limit of an operation; by default, wait and watch have none")
-	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"text", "json"}, cobra.ShellCompDirectiveNoFileComp))
 
 	c.addHelp(root)
 	return root
