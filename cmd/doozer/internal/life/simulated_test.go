@@ -120,7 +120,6 @@ func (s *simulated) archiverMetrics() ([]byte, error) {
 
 func (s *simulated) measure(_ *world, into *sample) {
 	runtime.GC()
-	runtime.GC() // empties each sync.Pool
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
 	into.Gauges[memory] = float64(stats.HeapAlloc) / mebibyte
