@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/state"
@@ -34,7 +35,7 @@ func openHub(t testing.TB, limits quota.Limits) (h *Hub, set func(path, value st
 	recorder := audit.New(func(string) {}, nil, slog.New(slog.DiscardHandler), time.Now)
 	h = New(Config{
 		Machine: m, Limits: &limits, Counters: new(Counters), Now: time.Now, Serving: t.Context(),
-		Shares:       quota.NewShares(&limits, func() int64 { return 0 }, recorder),
+		Shares:       quota.NewShares(&limits, func() int64 { return int64(time.Hour) }, recorder),
 		ReadIndex:    func(context.Context) *doozerpb.Error { return nil },
 		AppendHeader: func(b []byte, _ protowire.Number) []byte { return b },
 		Denied:       func(context.Context, string, string) {},
@@ -43,6 +44,9 @@ func openHub(t testing.TB, limits quota.Limits) (h *Hub, set func(path, value st
 	return h, func(path, value string) {
 		index++
 		cmd := store.Command{Kind: store.Write, Ops: []store.Op{{Path: path, Value: []byte(value)}}}
+		if access.IsRule(path) {
+			cmd.Kind = store.System
+		}
 		m.Apply(index, 1, [][]byte{cmd.Append(nil)}, make([]any, 1))
 	}
 }

@@ -1,10 +1,12 @@
 package watch
 
 import (
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc"
 
+	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
 )
@@ -36,5 +38,31 @@ func TestReadBeginsWithoutRoom(t *testing.T) {
 	}}
 	if err := b.addQueued(read); err != nil || heldRoom {
 		t.Errorf("the read began while the stream held room, or failed: %v", err)
+	}
+}
+
+func TestFullResponseIsSent(t *testing.T) {
+	const size = 1000
+	h, set := openHub(t, quota.Limits{MessageBytes: size})
+	c := newCall(t, h, access.Anybody(""))
+	c.Open(1, &doozerpb.WatchRequest{Glob: "/*"})
+	c.want(t, "PROGRESS")
+
+	set("/a", strings.Repeat("v", size))
+	set("/b", strings.Repeat("v", size))
+	c.want(t, "EVENTS /a", "EVENTS /b")
+	if c.stream.responses != 2 {
+		t.Errorf("%d responses, want one for each event", c.stream.responses)
+	}
+}
+
+// Events that joined the response of a batch would count against no limit.
+func TestBatchEndsItsResponse(t *testing.T) {
+	h, _ := openHub(t, quota.Limits{})
+	room := h.Shares.Of(access.Permit{}).NewReservation()
+	b := &watchesResponse{t: &watchSet{hub: h, ctx: t.Context(), stream: releasingStream{room: room}, reserved: room}}
+	large := &message{batch: h.batches.intern(revOf(1, 1000, "/a/%d"), room)}
+	if err := b.add(large); err != nil || b.size != 0 {
+		t.Errorf("add returned %v, and left %d bytes unsent", err, b.size)
 	}
 }

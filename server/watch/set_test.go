@@ -3,8 +3,10 @@ package watch
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
@@ -63,5 +65,34 @@ func TestUnreadErrors(t *testing.T) {
 		cancel()
 		<-done
 		<-done
+	})
+}
+
+func TestOpenWithoutAWatch(t *testing.T) {
+	h, _ := openHub(t, quota.Limits{})
+	c := newCall(t, h, access.Anybody(""))
+	c.Open(1, nil)
+	c.want(t, "BAD_GLOB")
+}
+
+// Otherwise a stream could open no more watches after some thousand messages.
+func TestDeliveryMakesRoomInTheOutbox(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, _ := openHub(t, quota.Limits{})
+		set := h.newSet(new(keepStream), access.Anybody(""))
+		defer set.close()
+		set.fail(1, &doozerpb.Error{Message: strings.Repeat("x", outboxBytes)})
+		go set.openWatches([]*doozerpb.WatchesRequest_Open{{Id: 2, Watch: &doozerpb.WatchRequest{Glob: "/a"}}})
+		synctest.Wait()
+		if h.Len() != 0 {
+			t.Error("a watch was opened while the outbox was full")
+		}
+		if err := set.deliver(time.Time{}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if h.Len() != 1 {
+			t.Error("the watch still waits after the delivery")
+		}
 	})
 }

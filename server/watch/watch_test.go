@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/store"
 	"google.golang.org/grpc"
@@ -48,3 +50,38 @@ func TestSnapshotOfNothing(t *testing.T) {
 type emptyStream struct{ grpc.ServerStream }
 
 func (emptyStream) Context() context.Context { return context.Background() }
+
+func TestSnapshotComesInParts(t *testing.T) {
+	for _, limits := range []quota.Limits{{PageEntries: 1}, {MessageBytes: 1}} {
+		h, set := openHub(t, limits)
+		set("/a", "v")
+		set("/b", "v")
+		c := newCall(t, h, access.Anybody(""))
+		c.Open(1, &doozerpb.WatchRequest{Glob: "/*", Snapshot: true})
+		c.want(t, "PROGRESS", "SNAPSHOT /a", "SNAPSHOT /b", "SNAPSHOT_END")
+	}
+}
+
+// The state of a quarantined node may be wrong, so it must not complete a snapshot.
+func TestQuarantineEndsASnapshot(t *testing.T) {
+	h, set := openHub(t, quota.Limits{PageEntries: 1})
+	set("/a", "v")
+	set("/b", "v")
+	h.Machine.SetQuarantine("its hash differs")
+	c := newCall(t, h, access.Anybody(""))
+	c.Open(1, &doozerpb.WatchRequest{Glob: "/*", Snapshot: true})
+	c.want(t, "PROGRESS", "SNAPSHOT /a", "QUARANTINED")
+}
+
+// Nobody would release a batch with the events that were found before the error.
+func TestFailedReadKeepsNoBatch(t *testing.T) {
+	h, _ := openHub(t, quota.Limits{})
+	set := &watchSet{reserved: h.Shares.Of(access.Permit{}).NewReservation()}
+	w := &watcher{hub: h, set: set, ctx: t.Context()}
+	_, err := w.read(doozerpb.WatchResponse_EVENTS, 0, func() ([]*store.Event, *store.Error) {
+		return revOf(1, 1000, "/a/%d"), &store.Error{Code: store.TooLate}
+	})
+	if err != errTooLate || len(h.batches.byKey) != 0 {
+		t.Errorf("got %v and %d batches, want errTooLate and none", err, len(h.batches.byKey))
+	}
+}
