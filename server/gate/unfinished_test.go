@@ -47,8 +47,7 @@ func TestStaleBytesCloseTheirConnection(t *testing.T) {
 				u.close()
 			}
 			t.Cleanup(u.close)
-			header := []byte{size >> 16, 0, 0, frameData, 0, 0, 0, 0, 1}
-			if err := u.read(append(header, make([]byte, size)...)); err != nil {
+			if err := u.read(dataFrame(size)); err != nil {
 				t.Fatal(err)
 			}
 			return u
@@ -66,4 +65,26 @@ func TestStaleBytesCloseTheirConnection(t *testing.T) {
 			t.Errorf("%d connections were closed, want only the stale one", closed.Load())
 		}
 	})
+}
+
+func TestReceivedBytesAreNotStale(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 1 << 20
+		g, _, _ := openGate(t, quota.Limits{RequestBytes: 5 * size}, nil)
+		u := &unfinished{share: g.cfg.Shares.Unidentified}
+		u.closeConn = func() { t.Error("a connection without unfinished messages was closed") }
+		defer u.close()
+		if err := u.read(dataFrame(size)); err != nil {
+			t.Fatal(err)
+		}
+		u.received(size)
+		u.share.AddUnfinished(4 * size) // other connections make memory scarce
+		time.Sleep(staleAfter + time.Second)
+	})
+}
+
+// dataFrame returns a DATA frame with a payload of the given size.
+func dataFrame(size int) []byte {
+	header := []byte{byte(size >> 16), byte(size >> 8), byte(size), frameData, 0, 0, 0, 0, 1}
+	return append(header, make([]byte, size)...)
 }

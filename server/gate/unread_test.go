@@ -2,6 +2,7 @@ package gate
 
 import (
 	"bytes"
+	"context"
 	"crypto/rand"
 	"net"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
 )
@@ -55,4 +57,47 @@ func TestSlowReaderIsNotStalled(t *testing.T) {
 			t.Errorf("the connection is open %v after its client has stopped reading, want it closed", 2*stall)
 		}
 	})
+}
+
+func TestResponseReturnsItsRoom(t *testing.T) {
+	const size = pieceBytes + 1 // grpc ignores the pool of a piece as small as the last one
+	g, ctx := stranger(t, quota.Limits{ResponseBytes: size})
+	room := g.NewReservation(ctx)
+	reserve := func(when string) {
+		t.Helper()
+		if !room.Try(size) {
+			t.Fatalf("there is no room %s", when)
+		}
+	}
+	encode := func() mem.BufferSlice {
+		t.Helper()
+		m, err := g.encode(connOf(ctx), new(reading), room, &wire.Encoded{Parts: mem.BufferSlice{make(mem.SliceBuffer, size)}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m.(*wire.Encoded).Parts
+	}
+	reserve("at first")
+	encode().Free()
+	reserve("after a response was sent")
+	connOf(ctx).Close()
+	encode()
+	reserve("after a response to a closed connection")
+}
+
+func TestAnyResponseOfAnotherPortCounts(t *testing.T) {
+	const size = 1 << 20
+	g, ctx := stranger(t, quota.Limits{ResponseBytes: size})
+	_, err := g.Guest().limitUnary(ctx, nil, func(ctx context.Context, _ any) (any, error) {
+		if quota.ReservationOf(ctx) == nil {
+			t.Error("the handler has no reservation")
+		}
+		return &doozerpb.File{Value: make([]byte, size)}, nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if g.NewReservation(ctx).Try(size) {
+		t.Error("the unread response holds no room")
+	}
 }
