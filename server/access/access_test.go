@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/store"
 )
@@ -44,6 +45,18 @@ func TestParse(t *testing.T) {
 		if CheckName(name) == nil {
 			t.Errorf("%q is a valid name", name)
 		}
+	}
+}
+
+func TestTextOfAnAdmin(t *testing.T) {
+	issued := time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	text := IssuedLine(issued) + "key    " + key("a") + " until 2027-03-31T00:00:00Z\nadmin\n"
+	r, err := Parse("ops", text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r.Text() != text {
+		t.Errorf("Text returned\n%s\nwant\n%s", r.Text(), text)
 	}
 }
 
@@ -259,6 +272,24 @@ func TestCheck(t *testing.T) {
 	}
 }
 
+// The result of a condition on a directory reveals whether any file below it has changed.
+func TestConditionNeedsTheWholeDirectory(t *testing.T) {
+	for rule, want := range map[string]bool{
+		"read /app/**":                 true,
+		"read /app":                    false,
+		"read /**\nexcept /app/secret": false,
+	} {
+		r, err := Parse("web", rule)
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := store.Command{Kind: store.Write, Conds: []store.Condition{{Path: "/app", Kind: store.DirUnchanged, Rev: 1}}}
+		if allowed := r.Permit().Check(&c) == nil; allowed != want {
+			t.Errorf("%q allows it: %t, want %t", rule, allowed, want)
+		}
+	}
+}
+
 func TestChange(t *testing.T) {
 	tab := table(map[string]string{"ops": "key " + key("a") + "\nadmin\n", "web": "key " + key("b") + "\n"})
 	set := func(name, text string) store.Op { return store.Op{Path: Dir + "/" + name, Value: []byte(text)} }
@@ -271,6 +302,7 @@ func TestChange(t *testing.T) {
 		{"", []store.Op{del("web"), set("api", "key "+key("b"))}},
 		{"", []store.Op{del("ops"), set("new", "key "+key("c")+"\nadmin")}},
 		{"", []store.Op{del("none")}}, // Apply returns the error for a missing file
+		{"", []store.Op{del("a/b")}},  // an invalid name can be deleted
 		{"the rule api is not well formed, and was left as it is: line 1:", []store.Op{set("api", "reed /a")}},
 		{"is no name for an identity", []store.Op{set("a/b", "read /a")}},
 		{"two rules would have the line \"key " + key("b") + "\": api and web", []store.Op{set("api", "key "+key("b"))}},

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/store"
 )
 
 // A caller learns the limits only of directories in which it writes.
@@ -48,6 +49,26 @@ func TestExceptHidesWhatWasMeant(t *testing.T) {
 			if reads != want || writes != want {
 				t.Errorf("except %s: %s is readable: %t, writable: %t; want %t", c.except, path, reads, writes, want)
 			}
+		}
+	}
+}
+
+// onlyDirs is a State in which each path is a directory.
+type onlyDirs struct{}
+
+func (onlyDirs) FileAt(string) File { return File{IsDir: true} }
+
+func TestNewRightMustNotNameADirectory(t *testing.T) {
+	p := table(map[string]string{"web": "read /old"}).Permit(NewCaller("", Shown{Founder: "admin"}, ""))
+	for rule, want := range map[string]bool{
+		"read /app":                false,
+		"write /app\nread /app/**": false,
+		"read /app\nwrite /app/**": true,
+		"read /old":                true,
+	} {
+		c := store.Command{Kind: store.System, Ops: []store.Op{{Path: Dir + "/web", Value: []byte(rule)}}}
+		if accepted := p.In(onlyDirs{}).Check(&c) == nil; accepted != want {
+			t.Errorf("%q is accepted: %t, want %t", rule, accepted, want)
 		}
 	}
 }
