@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/keys"
@@ -68,6 +70,7 @@ func TestAuditFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit")
 	var log output.Buffer
 	a := newAudit(path, slog.New(slog.NewTextHandler(&log, nil)))
+	first := a.f
 	a.recorder()(audit.Notice{Event: "first"})
 	poll.Until(t, "the first event", func() bool { return strings.Contains(read(t, path), `"event":"first"`) })
 	if err := os.Rename(path, path+".1"); err != nil {
@@ -80,6 +83,9 @@ func TestAuditFile(t *testing.T) {
 	if text := read(t, path); !strings.Contains(text, `"event":"second"`) || strings.Contains(text, "first") || log.String() != "" {
 		t.Errorf("after reopen: %s, log %s", text, log.String())
 	}
+	if first.Close() == nil || a.f.Close() == nil {
+		t.Error("a file was left open")
+	}
 
 	path = filepath.Join(path, "below a file")
 	a = newAudit(path, slog.New(slog.NewTextHandler(&log, nil)))
@@ -90,4 +96,28 @@ func TestAuditFile(t *testing.T) {
 	if lost := a.dropped.Load(); lost != 2*auditQueue || !strings.Contains(a.warning(), path) || strings.Count(log.String(), "\n") != 1 {
 		t.Errorf("%d lost, warning %q, log %s", lost, a.warning(), log.String())
 	}
+}
+
+func TestAuditResumesAfterAnError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "audit")
+		const torn = `{"eve`
+		var log output.Buffer
+		a := newAudit(path, slog.New(slog.NewTextHandler(&log, nil)))
+		if _, err := a.f.WriteString(torn); err != nil {
+			t.Fatal(err)
+		}
+		a.f.Close() // so that the next write fails
+		a.recorder()(audit.Notice{Event: "lost"})
+		time.Sleep(auditRetry)
+		a.recorder()(audit.Notice{Event: "written"})
+		a.close()
+
+		if text := read(t, path); !strings.HasPrefix(text, torn+"\n") || !strings.Contains(text, "written") {
+			t.Errorf("want the torn line, and then the second notice:\n%s", text)
+		}
+		if a.warning() != "" || !strings.Contains(log.String(), "lines=1") {
+			t.Errorf("want no warning, and one lost line in the log; got %q and\n%s", a.warning(), log.String())
+		}
+	})
 }

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/etcdfile"
 )
 
 func TestPrepare(t *testing.T) {
@@ -22,6 +24,7 @@ func TestPrepare(t *testing.T) {
 		{func(c *Config) { c.Advertise = ":8046" }, "--advertise"},
 		{func(c *Config) { c.PeerListen = "x" }, "--peer-listen"},
 		{func(c *Config) { c.PeerAdvertise = "0.0.0.0:1" }, "--peer-advertise"},
+		{func(c *Config) { c.Join = "h:99999" }, "--join"},
 		{func(c *Config) { c.Web = "true" }, "--web"},
 		{func(c *Config) { c.Web = "false" }, ""},
 		{func(c *Config) { c.History = -1 }, "--history"},
@@ -44,6 +47,25 @@ func TestPrepare(t *testing.T) {
 			t.Errorf("%+v: error %v, want one with %q", cfg, err, c.want)
 		case err != nil && strings.Contains(err.Error(), "\n"):
 			t.Errorf("error with several lines: %q", err)
+		}
+	}
+}
+
+// Heartbeats and keep-alives must not fill the history, but etcd's keys need theirs.
+func TestVolatile(t *testing.T) {
+	const leases = etcdfile.LeaseDir + "*"
+	for _, c := range []struct{ etcd, flag, want string }{
+		{"", "", DefaultVolatile},
+		{"", "/etcd/**", "/etcd/**"},
+		{"127.0.0.1:2379", "", DefaultVolatile + "\n" + leases},
+		{"127.0.0.1:2379", "/etcd/** /a/*", "/a/*\n" + leases},
+	} {
+		cfg := Config{DataDir: "d", Etcd: c.etcd, Volatile: strings.Fields(c.flag)}
+		if err := cfg.prepare(); err != nil {
+			t.Fatal(err)
+		}
+		if got := cfg.volatile(); got != c.want {
+			t.Errorf("--etcd %q --volatile %q: got %q, want %q", c.etcd, c.flag, got, c.want)
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/datadir"
 )
 
 // TestHostNameIsTold checks that a node advertises its host name, not the IP
@@ -94,4 +95,32 @@ func TestSilentCallers(t *testing.T) {
 			t.Errorf("%s: the silent connection delays the node", what)
 		}
 	}
+}
+
+// A program that embeds a node can start it again on the same ports.
+func TestPortsAreReleased(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		peer := c.addr()
+		c.spec = "a=" + peer
+		cfg := c.config("a")
+		cfg.Web = c.addr()
+		cfg.Etcd = c.addr()
+		wantClosed := func(when string) {
+			t.Helper()
+			for _, addr := range []string{cfg.Listen, peer, cfg.Web, cfg.Etcd} {
+				if conn, err := c.net.Dial(t.Context(), addr); err == nil {
+					conn.Close()
+					t.Errorf("%s is open after %s", addr, when)
+				}
+			}
+		}
+		c.startWith("a", cfg)
+		c.ready()
+		c.stop("a")
+		wantClosed("a stop")
+
+		c.damage("a", datadir.StateFile, rewrite(func(b []byte) []byte { return make([]byte, len(b)) }))
+		_ = c.refusal(cfg)
+		wantClosed("a start that failed")
+	})
 }

@@ -209,3 +209,17 @@ func TestEveryRestoreEndsLeases(t *testing.T) {
 		}
 	})
 }
+
+// A node must not found an empty cluster in the directory of a restore that was killed.
+func TestInterruptedRestore(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		cfg := c.config("a")
+		cfg.DataDir = t.TempDir()
+		if err := os.WriteFile(filepath.Join(cfg.DataDir, "restoring"), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if err := c.refusal(cfg); !strings.Contains(err.Error(), "a restore has not ended") {
+			t.Errorf("the start failed with %q, want the restore as its reason", err)
+		}
+	})
+}

@@ -216,3 +216,13 @@ func TestOpenWarning(t *testing.T) {
 		n.Stop(t.Context())
 	}
 }
+
+// At the etcd port, only a loopbackConn may send a token without TLS.
+func TestOnlyLoopbackNeedsNoTLS(t *testing.T) {
+	for ip, want := range map[string]bool{"127.0.0.1": true, "::1": true, "192.0.2.1": false} {
+		_, got := identifyConn(&net.TCPAddr{IP: net.ParseIP(ip), Port: 1}, nil).(loopbackConn)
+		if got != want {
+			t.Errorf("%s counts as loopback: %t, want %t", ip, got, want)
+		}
+	}
+}

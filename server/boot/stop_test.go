@@ -3,6 +3,7 @@ package boot
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -133,4 +134,19 @@ func TestStopSkipsALongCheckpoint(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestStopHandsOverAndClosesTheLog(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		c.start("a", "b", "c")
+		leader, _ := c.roles()
+		n := c.nodes[leader]
+		c.stop(leader)
+		if !regexp.MustCompile(`(?s)msg=stopping.*msg=leader at=` + leader).MatchString(c.logs.String()) {
+			t.Error("the leader has stopped before it had a successor")
+		}
+		if _, err := n.wal.Rotate(); err == nil {
+			t.Error("the log is still open")
+		}
+	})
 }
