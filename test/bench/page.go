@@ -76,10 +76,11 @@ func (c *comparison) block(name, old string) (string, bool) {
 		return old, true
 	case "run":
 		return run, true
-	case mainPart, morePart:
+	case mainPart, morePart, latencyPart, portPart:
+		if name == c.onlyPart() { // the block "run" describes another run
+			return c.table(name) + "\n" + run, true
+		}
 		return c.table(name), true
-	case latencyPart, portPart:
-		return c.table(name) + "\n" + run, true
 	case "redis":
 		return c.redisTable() + "\n" + wrap("", c.redisMethod()), true
 	case "method":

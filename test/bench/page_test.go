@@ -50,8 +50,12 @@ func TestThePortIsReplacedAlone(t *testing.T) {
 	if err := c.writePage(); err != nil {
 		t.Fatal(err)
 	}
-	if page := readFile(t, path); !strings.HasPrefix(page, main) || !strings.Contains(page, "paging") {
+	page := readFile(t, path)
+	if !strings.HasPrefix(page, main) || !strings.Contains(page, "paging") {
 		t.Errorf("want the old main table and the new one of the port:\n%s", page)
+	}
+	if !strings.Contains(page, "Commit abc") {
+		t.Errorf("the table of the port doesn't name its run:\n%s", page)
 	}
 }
 
@@ -83,5 +87,8 @@ func TestThePageHasAllRows(t *testing.T) {
 	}
 	if !strings.Contains(page, "11,000 / 12,000") || strings.Contains(page, "| failed") {
 		t.Error("figures are missing")
+	}
+	if n := strings.Count(page, "Commit abc "); n != 1 {
+		t.Errorf("the page names the run %d times, want once", n)
 	}
 }
