@@ -2019,4 +2019,4 @@ export class Client {
 
 // The version of the client. "make version" writes it.
 
-export const VERSION = '0.1.0'
+export const VERSION = '0.2.0'
