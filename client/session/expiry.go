@@ -165,7 +165,10 @@ func (w *monitor) poll(ctx context.Context) (pause time.Duration, dead bool) {
 	switch {
 	case errors.Is(err, client.ErrNotExist):
 		pause = w.untilNoticed(now)
-		return pause, pause <= 0
+		if !w.goneSince.IsZero() {
+			w.report(now) // the owner becomes silent during the wait
+		}
+		return min(pause, w.times().Poll), pause <= 0
 	case err != nil:
 		return w.times().Retry, false
 	}
