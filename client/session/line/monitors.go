@@ -3,10 +3,12 @@ package line
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
@@ -17,9 +19,9 @@ import (
 // fields.
 type monitors struct {
 	st session.Store
-	// died receives the ids of sessions that are gone. reports receives a report
-	// when a session starts or stops sending heartbeats.
-	died    chan string
+	// died receives a report when a session is gone, and reports when it starts or
+	// stops sending heartbeats.
+	died    chan report
 	reports chan report
 	// watched holds the monitor of each session, by id.
 	watched map[string]monitor
@@ -42,14 +44,42 @@ type monitor struct {
 	// alive and silent hold the last report. Both are false before the first.
 	alive  bool
 	silent bool
-	// gone is set when the session has ended.
+	// gone is set when session.AwaitOwner has returned.
 	gone bool
+	file fileState
 }
 
-// report says that a session has started or stopped sending heartbeats.
+// A report is news of a session from the goroutine that watches it.
 type report struct {
 	id    string
 	alive bool
+	file  fileState
+}
+
+// fileState sums up the reads of a session's file by one monitor.
+type fileState int
+
+const (
+	neverSeen fileState = iota
+	present
+	deleted
+)
+
+// A witness is the store through which session.AwaitOwner reads one session's file.
+type witness struct {
+	session.Store
+	file fileState
+}
+
+// Get reads the file, and notes whether it exists.
+func (w *witness) Get(ctx context.Context, path string, opts ...client.ReadOption) (client.File, error) {
+	f, err := w.Store.Get(ctx, path, opts...)
+	if err == nil {
+		w.file = present
+	} else if w.file == present && errors.Is(err, client.ErrNotExist) {
+		w.file = deleted
+	}
+	return f, err
 }
 
 const (
@@ -67,7 +97,7 @@ const (
 func newMonitors(st session.Store) *monitors {
 	return &monitors{
 		st:      st,
-		died:    make(chan string),
+		died:    make(chan report),
 		reports: make(chan report),
 		watched: make(map[string]monitor),
 		depth:   1,
@@ -128,6 +158,7 @@ func (m *monitors) record(r report) {
 	}
 	w.alive = r.alive
 	w.silent = !r.alive
+	w.file = r.file
 	m.watched[r.id] = w
 	if r.id != m.probe {
 		return
@@ -165,42 +196,46 @@ func (m *monitors) watch(ctx context.Context, id string, after time.Duration) {
 	if after > 0 && sleep.For(ctx, after) != nil {
 		return
 	}
-	if session.AwaitOwner(ctx, m.st, id, func(alive bool) {
+	st := &witness{Store: m.st}
+	send := func(to chan<- report, alive bool) {
 		select {
-		case m.reports <- report{id, alive}:
+		case to <- report{id, alive, st.file}:
 		case <-ctx.Done():
 		}
-	}) != nil {
-		return
 	}
-	select {
-	case m.died <- id:
-	case <-ctx.Done():
+	err := session.AwaitOwner(ctx, st, id, func(alive bool) { send(m.reports, alive) })
+	if err == nil {
+		send(m.died, false)
 	}
 }
 
 // recordEnd takes note that a session is gone.
-func (m *monitors) recordEnd(id string) {
-	if w, ok := m.watched[id]; ok {
+func (m *monitors) recordEnd(r report) {
+	if w, ok := m.watched[r.id]; ok {
 		w.gone = true
-		m.watched[id] = w
+		w.file = r.file
+		m.watched[r.id] = w
 	}
-	if id == m.probe {
+	if r.id == m.probe {
 		m.probe = ""
 	}
 }
 
-// removable returns the nearest session that is gone, or "". It does not look beyond a waiter
-// that may be alive. That waiter has watched for longer: if the session of a live holder was
-// deleted by hand, only it knows that the holder needs time to stop.
+// removable returns the nearest session whose entries may be deleted, or "".
+//
+// If the session of a live holder is deleted by hand, the holder needs time to stop. A monitor
+// that has seen the file waits for that. One that started too late knows nothing, so it leaves
+// the entries to a waiter in between, unless all of those seem dead.
 func (m *monitors) removable(ahead []Entry, holders int) string {
+	waiterBetween := false
 	for i, e := range slices.Backward(ahead) {
 		w := m.watched[e.Session]
-		if w.gone {
+		if w.gone && (w.file != neverSeen || !waiterBetween) {
 			return e.Session
 		}
-		if i >= holders && e.Session != "" && !w.silent {
-			break
+		seemsDead := w.silent && w.file == present // without a file, a live owner is silent too
+		if i >= holders && e.Session != "" && !seemsDead {
+			waiterBetween = true
 		}
 	}
 	return ""

@@ -25,11 +25,11 @@ func TestMonitorsOfWaitersThatLeft(t *testing.T) {
 		check(queue, "d")
 		check(queue[:3], "c", "d")
 		check(queue[:2], "b", "d")
-		m.recordEnd("d")
+		m.recordEnd(report{id: "d"})
 		check(queue[:2], "b")
 
 		m.record(report{id: "c", alive: true})
-		m.recordEnd("c")
+		m.recordEnd(report{id: "c"})
 		if _, ok := m.watched["c"]; ok {
 			t.Error("the news of a stopped monitor was kept")
 		}
