@@ -16,6 +16,7 @@ type file struct {
 	value      string
 	rev        int64 // 0: no file
 	lowerBound int64 // for a missing file: the rev of its deletion or an earlier one
+	final      bool  // no later operation observes the file
 }
 
 const unknownRev = -1
@@ -34,6 +35,8 @@ type access struct {
 	part Part // the part of op, unless read is set
 	// failed means that the condition of part failed when the file was at op.Rev.
 	failed bool
+	// end marks the access that follows all results. It belongs to no operation.
+	end bool
 }
 
 // accessesOf returns the accesses of o by path. all holds all paths of the history.
@@ -89,7 +92,7 @@ func Linearizable(ops []Op, limit time.Duration) error {
 	for _, o := range ops {
 		back := o.Return
 		if o.Outcome == Unknown {
-			back = end + 1 // it may take effect at any later time
+			back = end + 2 // it may take effect at any later time
 		}
 		for path, t := range accessesOf(o, all) {
 			byPath[path] = append(byPath[path], porcupine.Operation{
@@ -100,8 +103,9 @@ func Linearizable(ops []Op, limit time.Duration) error {
 	var p Problems
 	m := model()
 	deadline := time.Now().Add(limit)
+	last := porcupine.Operation{Input: access{end: true}, Call: int64(end + 1), Return: int64(end + 1)}
 	for path, history := range byPath {
-		switch porcupine.CheckOperationsTimeout(m, history, max(time.Until(deadline), time.Millisecond)) {
+		switch porcupine.CheckOperationsTimeout(m, append(history, last), max(time.Until(deadline), time.Millisecond)) {
 		case porcupine.Illegal:
 			p.addf("not linearizable: %s, %d operations\n%s", path, len(history), lastOps(history))
 		case porcupine.Unknown:
@@ -112,56 +116,46 @@ func Linearizable(ops []Op, limit time.Duration) error {
 }
 
 func model() porcupine.Model {
-	m := porcupine.NondeterministicModel{
-		Init: func() []any { return []any{file{}} },
-		Step: func(state, input, _ any) []any {
-			var out []any
-			for _, f := range step(state.(file), input.(access)) {
-				out = append(out, f)
-			}
-			return out
+	return porcupine.Model{
+		Init: func() any { return file{} },
+		Step: func(state, input, _ any) (bool, any) {
+			next, ok := step(state.(file), input.(access))
+			return ok, next
 		},
 		DescribeOperation: func(input, _ any) string { return fmt.Sprint(input.(access).op) },
 	}
-	return m.ToModel()
 }
 
-// step returns the possible states after t, given its outcome. It returns none if t
-// can't have this outcome in state f.
-func step(f file, t access) []file {
+// step returns the state after t, and whether t can have its outcome in state f.
+//
+// A write of unknown outcome either changes the file, or comes after the end of the history.
+// If it could do nothing at any place, the search would try every subset of such writes there.
+func step(f file, t access) (next file, ok bool) {
 	o, part := t.op, t.part
 	switch {
+	case t.end, f.final:
+		return file{final: true}, true
 	case t.read && o.Rev == 0:
-		if f.rev != 0 {
-			return nil
-		}
-		return []file{f}
+		return f, f.rev == 0
 	case t.read:
-		if f.rev == 0 || f.value != o.Value || !f.mayHaveRev(o.Rev) {
-			return nil
-		}
-		return []file{{value: o.Value, rev: o.Rev}}
+		return file{value: o.Value, rev: o.Rev}, f.value == o.Value && f.mayHaveRev(o.Rev)
 	case o.Outcome == Unknown:
-		if !f.mayHold(part) {
-			return []file{f}
-		}
-		return []file{f, f.after(part, unknownRev)}
+		next = f.after(part, unknownRev)
+		return next, f.mayHold(part) && next != f
 	case t.failed:
 		if !f.mayHaveRev(o.Rev) || holds(part, o.Rev) || !part.hasCondition() {
-			return nil
+			return f, false
 		}
 		if f.rev != o.Rev {
 			f.rev, f.lowerBound = o.Rev, 0
 		}
-		return []file{f}
+		return f, true
 	case !f.mayHold(part):
-		return nil
+		return f, false
 	case o.Outcome == Mismatch:
-		return []file{f} // another condition of the transaction failed
-	case o.Rev <= f.minRev():
-		return nil
+		return f, true // another condition of the transaction failed
 	}
-	return []file{f.after(part, o.Rev)}
+	return f.after(part, o.Rev), o.Rev > f.minRev()
 }
 
 // after returns the file after a part is applied at rev.

@@ -124,3 +124,17 @@ func TestLinearizableOnGeneratedHistories(t *testing.T) {
 		t.Errorf("stale reads were detected in only %d of 20 histories", caught)
 	}
 }
+
+// TestLinearizableAfterOutage has many writes of unknown outcome at once, as after a hang of all
+// disks. The search must not try their subsets.
+func TestLinearizableAfterOutage(t *testing.T) {
+	ops := []Op{
+		write("/a", "x", 2, OK, 0, 1),
+		write("/a", "z", 4, OK, 2, 101), // the search tries this first, and must go back
+		write("/a", "y", 3, OK, 99, 100),
+	}
+	for i := range 40 {
+		ops = append(ops, cas(fmt.Sprint("u", i), 2, 0, Unknown, 10+i, 11+i))
+	}
+	must(t, Linearizable(ops, time.Minute), "")
+}
