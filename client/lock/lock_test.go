@@ -165,8 +165,8 @@ func TestLongQueueOfSemaphore(t *testing.T) {
 			}
 			before := st.Count()
 			leave(waiters / 2)
-			if reads := st.Count().Walks - before.Walks; reads != 1 {
-				t.Errorf("%d waiters read the queue when one gave up, want only the one behind it", reads)
+			if reads := st.Count().Walks - before.Walks; reads != 0 {
+				t.Errorf("%d waiters read the queue when one gave up, want none", reads)
 			}
 			for len(waiting) > 0 {
 				before := st.Count()

@@ -104,6 +104,39 @@ func TestNodeTooOld(t *testing.T) {
 	})
 }
 
+// lagging is a store whose node reports once that an entry is directly ahead which has left.
+type lagging struct {
+	session.Store
+	caughtUp bool
+}
+
+func (s *lagging) Await(ctx context.Context, a client.Await) (client.Awaited, error) {
+	if s.caughtUp || a.Known == "" {
+		return s.Store.Await(ctx, a)
+	}
+	s.caughtUp = true
+	return client.Awaited{Rev: a.Before, Newest: &client.Info{Path: "/lock/x/e/left-1"}, Older: 2}, nil
+}
+
+// A waiter at a node that lags behind its last read still notices the death of the holder.
+func TestLaggingNode(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		holder := sessiontest.Start(t, st)
+		acquire(t, holder, "x")
+		s, err := session.Open(t.Context(), &lagging{Store: st.Client()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		got := acquireLater(t, &sessiontest.Program{Session: s}, "x")
+		holder.Client.Cut()
+		time.Sleep(takeoverBound(1, 1))
+		if !acquired(got) {
+			t.Error("the waiter did not get the lock")
+		}
+	})
+}
+
 // withoutWaiting is a client that has too many pending Awaits.
 type withoutWaiting struct{ session.Store }
 

@@ -1,0 +1,92 @@
+package lock
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/sessiontest"
+)
+
+// A read of the queue costs as much as the queue is long. These tests check that an event doesn't
+// make many waiters read it, which would fill a slow link.
+
+func TestGivingUpCausesNoReads(t *testing.T) {
+	direct := func(st session.Store) session.Store { return st }
+	for _, tt := range []struct {
+		name  string
+		limit int
+		wrap  func(session.Store) session.Store
+	}{
+		{"mutex", 1, direct},
+		{"semaphore", 2, direct},
+		{"semaphore without Await", 2, func(st session.Store) session.Store { return withoutAwait{st} }},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+				s, err := session.Open(t.Context(), tt.wrap(st.Client()), session.TTL(ttl))
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer s.Close()
+				p := &sessiontest.Program{Session: s}
+				limit := Limit(tt.limit)
+				var held *Lock
+				for range tt.limit {
+					held = acquire(t, p, "x", limit)
+				}
+				impatient, giveUp := context.WithCancel(t.Context())
+				var patient []<-chan *Lock
+				for range 10 {
+					patient = append(patient, acquireLater(t, p, "x", limit))
+					acquireWithin(impatient, p, "x", limit)
+				}
+				time.Sleep(ttl / 2)
+
+				before := st.Count().Walks
+				giveUp()
+				time.Sleep(ttl / 2) // the session deletes the entries in the background
+				if reads := st.Count().Walks - before; reads > 0 {
+					t.Errorf("the queue was read %d times, want 0", reads)
+				}
+
+				for i, next := range patient {
+					release(t, held)
+					if !acquired(next) {
+						t.Fatalf("waiter %d did not get the lock", i)
+					}
+					held = <-next
+				}
+			})
+		})
+	}
+}
+
+// All readers behind a writer notice its silence at the same time.
+func TestSilentWriterCausesNoReads(t *testing.T) {
+	for name, holder := range map[string]Option{"it holds": nil, "behind a reader": Read(), "behind a writer": Write()} {
+		t.Run(name, func(t *testing.T) {
+			fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+				writer := sessiontest.Start(t, st)
+				p := sessiontest.Start(t, st)
+				if holder != nil {
+					acquire(t, p, "x", holder)
+				}
+				acquireLater(t, writer, "x", Write())
+				for range 10 {
+					acquireLater(t, p, "x", Read())
+				}
+				time.Sleep(ttl / 2)
+
+				before := st.Count().Walks
+				writer.Client.Cut()
+				time.Sleep(ttl * 3 / 4)
+				if reads := st.Count().Walks - before; reads > 0 {
+					t.Errorf("the queue was read %d times, want 0", reads)
+				}
+			})
+		})
+	}
+}

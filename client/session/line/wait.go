@@ -1,0 +1,169 @@
+package line
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/timing"
+)
+
+// After each wait, the waiter reads the queue. If many waiters do that at once, the cost grows with
+// the square of their number. So a wait goes on for as long as the last read is good enough. That
+// read still has all entries that are ahead, and may have some that have left.
+
+// waitForChange waits until the entry may hold the lock. It returns at once if no
+// entries are ahead, which happens after the end of a span.
+func (q *waiter) waitForChange(ctx context.Context, ahead []Entry) error {
+	if len(ahead) == 0 {
+		return nil
+	}
+	if q.sp.Waits != nil && !q.waitsCalled {
+		q.waitsCalled = true
+		q.sp.Waits()
+	}
+	within, cancel := context.WithCancel(ctx)
+	watched := make(chan error, 1)
+	moves := make(chan string)
+	moved := func(next string) {
+		select {
+		case moves <- next:
+		case <-within.Done():
+		}
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { watched <- q.watch(within, ahead, moved) })
+	err := q.waitForEvent(ctx, ahead, watched, moves)
+	cancel()
+	wg.Wait()
+	return err
+}
+
+// waitForEvent waits until the watch returns, or a session ahead is gone. It receives each new
+// entry directly ahead from moves.
+//
+// It also returns if the nearest session or the probe is silent, and ahead has more than one
+// waiter. The monitors then need a new read of the queue: a waiter further ahead may have left
+// unnoticed, and its live session would hide the dead ones before it.
+func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan error, moves <-chan string) error {
+	for {
+		if id := q.monitors.removable(ahead, q.holders); id != "" {
+			q.monitors.remove(id)
+			return q.removeEntriesOf(ctx, ahead, id)
+		}
+		q.monitors.update(ahead, q.holders)
+		silent := false
+		select {
+		case err := <-watched:
+			return err
+		case next := <-moves:
+			i := slices.IndexFunc(ahead, func(e Entry) bool { return e.Path == next })
+			if i < 0 {
+				return nil // the node and the last read disagree
+			}
+			ahead = ahead[:i+1]
+			silent = q.monitors.watched[ahead[i].Session].silent
+		case r := <-q.monitors.reports:
+			decisive := r.id == ahead[len(ahead)-1].Session || r.id == q.monitors.probe
+			silent = decisive && !r.alive
+			q.monitors.record(r)
+		case r := <-q.monitors.died:
+			q.monitors.recordEnd(r)
+		case <-q.life.Dead():
+			return session.ErrLost
+		}
+		if waiters := len(ahead) - q.holders; silent && waiters > 1 {
+			return nil
+		}
+	}
+}
+
+// watch waits for the deletion that may let this entry hold the lock. If all
+// entries ahead must go first, it waits for the one directly ahead, so that a
+// release wakes one client. Otherwise the first waiter must see every release, and
+// every waiter must notice when it becomes the first (semaphore.go).
+//
+// If the entry directly ahead leaves and the wait goes on, another session must be
+// watched. watch then calls moved with the path of the entry that is now directly ahead.
+func (q *waiter) watch(ctx context.Context, ahead []Entry, moved func(next string)) error {
+	next := ahead[len(ahead)-1].Path
+	if q.usesAwait {
+		return q.awaitTurn(ctx, next, moved)
+	}
+	if q.sp.Limit > 1 && len(ahead) > q.sp.Limit {
+		if err := q.awaitFront(ctx, next, moved); err != errCannotAwait {
+			return err
+		}
+	}
+	glob := next
+	enough := len(ahead) - 1
+	if q.sp.Limit > 1 {
+		glob = q.sp.root() + "/e/*"
+		enough = min(enough, q.sp.Limit)
+	}
+	left := map[string]bool{}
+	for _, e := range ahead {
+		left[e.Path] = true
+	}
+	for ev, err := range q.st.Watch(ctx, glob, client.From(q.watchFrom), client.NoResync()) {
+		if errors.Is(err, client.ErrTooLate) {
+			return q.restartWatch(ctx)
+		}
+		if err != nil {
+			return err
+		}
+		q.watchFrom = ev.Rev + 1
+		if !ev.Del {
+			continue
+		}
+		delete(left, ev.Path)
+		if len(left) == 0 {
+			q.clearedAt = ev.Rev
+		}
+		if len(left) <= enough {
+			return nil
+		}
+		if ev.Path == next {
+			for !left[next] {
+				ahead = ahead[:len(ahead)-1]
+				next = ahead[len(ahead)-1].Path
+			}
+			moved(next)
+		}
+	}
+	return ctx.Err()
+}
+
+// restartWatch makes the next watch start at the current rev. The read before that
+// watch shows what happened earlier.
+func (q *waiter) restartWatch(ctx context.Context) error {
+	rev, err := q.st.Rev(ctx)
+	if err == nil {
+		q.watchFrom = rev + 1
+	}
+	return err
+}
+
+// awaitTurn waits until the entry holds the lock. next is the entry directly ahead,
+// and moved is as in watch.
+func (q *waiter) awaitTurn(ctx context.Context, next string, moved func(next string)) error {
+	request := q.request(max(timing.Of(q.s.TTL()).Interval, time.Second))
+	request.Known = next
+	for {
+		a, err := q.await(ctx, request)
+		switch {
+		case err != nil:
+			return err
+		case a.Newest == nil:
+			q.granted = true
+			return nil
+		case a.Newest.Path != request.Known:
+			request.Known = a.Newest.Path
+			moved(a.Newest.Path)
+		}
+	}
+}
