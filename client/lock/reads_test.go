@@ -90,3 +90,30 @@ func TestSilentWriterCausesNoReads(t *testing.T) {
 		})
 	}
 }
+
+// A program dies, and a live waiter stands behind each of its entries in a long queue.
+func TestDeathCausesNoReads(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		dying := sessiontest.Start(t, st)
+		p := sessiontest.Start(t, st)
+		acquire(t, p, "x")
+		for range 10 {
+			acquireLater(t, p, "x")
+		}
+		for range 10 {
+			acquireLater(t, dying, "x")
+			acquireLater(t, p, "x")
+		}
+		time.Sleep(ttl / 2)
+
+		before := st.Count().Walks
+		dying.Client.Cut()
+		time.Sleep(takeoverBound(1, 10))
+		if reads := st.Count().Walks - before; reads > 0 {
+			t.Errorf("the queue was read %d times, want 0", reads)
+		}
+		if left := st.Files("/lock/x/e/" + dying.ID() + "*"); len(left) > 0 {
+			t.Errorf("%d entries of the dead program remain", len(left))
+		}
+	})
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -133,6 +134,84 @@ func TestLaggingNode(t *testing.T) {
 		time.Sleep(takeoverBound(1, 1))
 		if !acquired(got) {
 			t.Error("the waiter did not get the lock")
+		}
+	})
+}
+
+// A waiter deletes the entry of a dead holder again if its first request is lost.
+func TestLostRemoval(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		holder := sessiontest.Start(t, st)
+		acquire(t, holder, "x")
+		p := sessiontest.Start(t, st)
+		got := acquireLater(t, p, "x")
+		var lost atomic.Bool
+		p.Client.Fault(func(op, path string) fakestore.Fault {
+			if op == "txn" && strings.HasPrefix(path, "/lock/x/e/") && !lost.Swap(true) {
+				return fakestore.LoseRequest
+			}
+			return fakestore.None
+		})
+		holder.Client.Cut()
+		time.Sleep(takeoverBound(1, 1) + 10*time.Second) // the timeout of the lost request
+		if !lost.Load() {
+			t.Fatal("no request was lost")
+		}
+		if !acquired(got) {
+			t.Error("the waiter did not get the lock")
+		}
+	})
+}
+
+// A dead holder's session file comes back just before its entry is deleted, as after an undo. The
+// entry stays, so the waiter must watch the session again.
+func TestSessionComesBack(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		holder := sessiontest.Start(t, st)
+		acquire(t, holder, "x")
+		file := st.Files(session.PathOf(holder.ID()))[0]
+		p := sessiontest.Start(t, st)
+		got := acquireLater(t, p, "x")
+		var back atomic.Bool
+		p.Client.Fault(func(op, path string) fakestore.Fault {
+			if op == "txn" && strings.HasPrefix(path, "/lock/x/e/") && !back.Swap(true) {
+				st.Set(file.Path, string(file.Value))
+			}
+			return fakestore.None
+		})
+		holder.Client.Cut()
+		time.Sleep(takeoverBound(1, 1))
+		if acquired(got) {
+			t.Fatal("the waiter got the lock while the holder's session exists")
+		}
+		time.Sleep(takeoverBound(1, 1))
+		if !acquired(got) {
+			t.Error("the waiter did not get the lock")
+		}
+	})
+}
+
+// A waiter that watches the whole queue also notices when the entry directly ahead leaves.
+func TestTakeoverWithoutAwait(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		dying := sessiontest.Start(t, st)
+		for range 3 {
+			acquireLater(t, dying, "x", Limit(2))
+		}
+		ctx, giveUp := context.WithCancel(t.Context())
+		acquireWithin(ctx, sessiontest.Start(t, st), "x", Limit(2))
+		s, err := session.Open(t.Context(), withoutAwait{st.Client()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		got := acquireLater(t, &sessiontest.Program{Session: s}, "x", Limit(2))
+		time.Sleep(ttl)
+		giveUp()
+		dying.Client.Cut()
+		time.Sleep(takeoverBound(1, 3))
+		if !acquired(got) {
+			t.Error("the waiter did not get the semaphore")
 		}
 	})
 }

@@ -43,20 +43,27 @@ func (q *waiter) waitForChange(ctx context.Context, ahead []Entry) error {
 	return err
 }
 
-// waitForEvent waits until the watch returns, or a session ahead is gone. It receives each new
-// entry directly ahead from moves.
+// waitForEvent waits until the watch returns. Meanwhile it deletes the entries of sessions that
+// are gone, and receives each new entry directly ahead from moves.
 //
-// It also returns if the nearest session or the probe is silent, and ahead has more than one
-// waiter. The monitors then need a new read of the queue: a waiter further ahead may have left
-// unnoticed, and its live session would hide the dead ones before it.
+// It returns early if the monitors need a new read of the queue. They may need one when the
+// nearest session or the probe is silent, because they then look further ahead.
 func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan error, moves <-chan string) error {
+	silent := false
 	for {
 		if id := q.monitors.removable(ahead, q.holders); id != "" {
 			q.monitors.remove(id)
-			return q.removeEntriesOf(ctx, ahead, id)
+			if gone, err := q.removeEntriesOf(ctx, ahead, id); !gone {
+				return err
+			}
+			ahead = disown(ahead, id)
+			continue
 		}
 		q.monitors.update(ahead, q.holders)
-		silent := false
+		if silent && q.outdated(ctx, ahead) {
+			return nil
+		}
+		silent = false
 		select {
 		case err := <-watched:
 			return err
@@ -64,6 +71,9 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 			i := slices.IndexFunc(ahead, func(e Entry) bool { return e.Path == next })
 			if i < 0 {
 				return nil // the node and the last read disagree
+			}
+			if ahead[i].Shared {
+				return nil // many readers may hold the lock by now, and all must be watched
 			}
 			ahead = ahead[:i+1]
 			silent = q.monitors.watched[ahead[i].Session].silent
@@ -76,10 +86,42 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 		case <-q.life.Dead():
 			return session.ErrLost
 		}
-		if waiters := len(ahead) - q.holders; silent && waiters > 1 {
-			return nil
+	}
+}
+
+// maxChecked is the number of entries that one request checks. An Await takes no more
+// conditions, so with more entries the queue is read.
+const maxChecked = 128
+
+// outdated reports whether the monitors may rely on a waiter that has left, or that holds the lock
+// by now. Its live session would hide the dead ones before it. One small request checks that the
+// entries within the monitors' depth exist, and that enough others are ahead of them.
+func (q *waiter) outdated(ctx context.Context, ahead []Entry) bool {
+	if waiters := len(ahead) - q.holders; waiters <= 1 {
+		return false // the watch follows the entry directly ahead
+	}
+	nearest := ahead[max(0, len(ahead)-q.monitors.depth):]
+	if len(nearest) > maxChecked {
+		return true
+	}
+	request := client.Await{Glob: q.sp.root() + "/e/*", Before: nearest[0].Rev}
+	for _, e := range nearest {
+		request.If = append(request.If, client.Unchanged(e.Path, e.Rev))
+	}
+	a, err := q.st.Await(ctx, request)
+	return err != nil || a.Older < q.sp.Limit
+}
+
+// disown returns a copy of list in which the entries of the session id have no session. They keep
+// their positions, but the monitors ignore them.
+func disown(list []Entry, id string) []Entry {
+	list = slices.Clone(list)
+	for i := range list {
+		if list[i].Session == id {
+			list[i].Session = ""
 		}
 	}
+	return list
 }
 
 // watch waits for the deletion that may let this entry hold the lock. If all
