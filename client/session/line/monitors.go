@@ -106,11 +106,12 @@ func newMonitors(st session.Store) *monitors {
 
 // update selects the sessions ahead to watch. The first holders entries hold the lock.
 //
-// It starts with the nearest waiter, and stops at the first that is known to be alive,
-// because its client watches the sessions ahead of it. Until such a waiter is found, depth
-// limits the number of watched entries. depth grows when all of them are silent or one has
-// died. If a machine with many sessions dies, their expiry timeouts then run concurrently
-// instead of one after the other.
+// If the nearest waiter is known to be alive, it is the only one, because its client watches the
+// sessions ahead of it. Otherwise depth limits the number of watched entries. A live session among
+// them does not shorten that list, because its entry may have left.
+//
+// depth grows when all watched sessions are silent or one has died. If a machine with many sessions
+// dies, their expiry timeouts then run concurrently instead of one after the other.
 //
 // A holder watches no session. So if update gets past the waiters, it watches all holders.
 func (m *monitors) update(ahead []Entry, holders int) {
@@ -129,9 +130,12 @@ func (m *monitors) adjustDepth(ahead []Entry, holders int) int {
 		w := m.watched[id]
 		switch {
 		case id == "": // it does not expire
-		case w.alive:
+		case w.alive && i == len(ahead)-1:
 			m.probe = ""
 			return i
+		case w.alive:
+			m.probe = ""
+			return min(i, max(0, len(ahead)-m.depth))
 		case len(ahead)-i < m.depth:
 		case w.silent, w.gone:
 			m.deepen()

@@ -54,7 +54,8 @@ func TestAdjustDepth(t *testing.T) {
 		{"alive", []string{"a", "alive"}, 2, 1, ""},
 		{"silent", []string{"a", "silent"}, 0, depthFactor, ""},
 		{"gone", []string{"a", "gone"}, 0, depthFactor, ""},
-		{"alive within the depth", []string{"a", "alive", "b", "silent"}, 2, depthFactor, ""},
+		{"alive within the depth", []string{"a", "b", "c", "d", "e", "f", "alive", "g", "silent"}, 2, depthFactor, ""},
+		{"alive behind no session", []string{"a", "alive", ""}, 2, 1, ""},
 	}
 	for _, tt := range tests {
 		ahead := []Entry{{Session: "holder"}}
@@ -67,5 +68,14 @@ func TestAdjustDepth(t *testing.T) {
 			t.Errorf("%s: furthest, depth, probe = %d, %d, %q, want %d, %d, %q",
 				tt.name, furthest, m.depth, m.probe, tt.furthest, tt.depth, tt.probe)
 		}
+	}
+}
+
+// However far a waiter has looked before, a live waiter directly ahead is all that it watches.
+func TestLiveWaiterIsEnough(t *testing.T) {
+	m := monitors{watched: map[string]monitor{"alive": {alive: true}}, depth: depthFactor}
+	ahead := []Entry{{Session: "holder"}, {Session: "a"}, {Session: "alive"}}
+	if furthest := m.adjustDepth(ahead, 1); furthest != 2 {
+		t.Errorf("furthest = %d, want 2", furthest)
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // After each wait, the waiter reads the queue. If many waiters do that at once, the cost grows with
-// the square of their number. So a wait goes on for as long as the last read is good enough. That
+// the square of their number. So a wait continues while the last read is good enough. That
 // read still has all entries that are ahead, and may have some that have left.
 
 // waitForChange waits until the entry may hold the lock. It returns at once if no
@@ -53,7 +53,7 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 	for {
 		if id := q.monitors.removable(ahead, q.holders); id != "" {
 			q.monitors.remove(id)
-			if gone, err := q.removeEntriesOf(ctx, ahead, id); !gone {
+			if gone, err := q.removeEntriesOf(ctx, id); !gone {
 				return err
 			}
 			ahead = disown(ahead, id)
@@ -129,7 +129,7 @@ func disown(list []Entry, id string) []Entry {
 // release wakes one client. Otherwise the first waiter must see every release, and
 // every waiter must notice when it becomes the first (semaphore.go).
 //
-// If the entry directly ahead leaves and the wait goes on, another session must be
+// If the entry directly ahead leaves and the wait continues, another session must be
 // watched. watch then calls moved with the path of the entry that is now directly ahead.
 func (q *waiter) watch(ctx context.Context, ahead []Entry, moved func(next string)) error {
 	next := ahead[len(ahead)-1].Path

@@ -2,6 +2,8 @@ package lock
 
 import (
 	"context"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -106,14 +108,57 @@ func TestDeathCausesNoReads(t *testing.T) {
 		}
 		time.Sleep(ttl / 2)
 
-		before := st.Count().Walks
+		var reads atomic.Int64
+		p.Client.Fault(func(op, glob string) fakestore.Fault {
+			if op == "walk" && glob == "/lock/x/e/*" {
+				reads.Add(1)
+			}
+			return fakestore.None
+		})
 		dying.Client.Cut()
 		time.Sleep(takeoverBound(1, 10))
-		if reads := st.Count().Walks - before; reads > 0 {
-			t.Errorf("the queue was read %d times, want 0", reads)
+		if n := reads.Load(); n > 0 {
+			t.Errorf("the queue was read %d times, want 0", n)
 		}
 		if left := st.Files("/lock/x/e/" + dying.ID() + "*"); len(left) > 0 {
 			t.Errorf("%d entries of the dead program remain", len(left))
+		}
+	})
+}
+
+// A dead program had many entries when the waiter read the queue. The waiter deletes only those
+// that are left and ahead of it, because each write waits for the disk.
+func TestDeathCausesOneWritePerEntry(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		busy := sessiontest.Start(t, st)
+		p := sessiontest.Start(t, st)
+		early, finish := context.WithCancel(t.Context())
+		acquire(t, p, "x")
+		for range 20 {
+			acquireWithin(early, busy, "x")
+		}
+		for range 10 {
+			acquireLater(t, p, "x")
+		}
+		acquireLater(t, busy, "x")
+		waiter := sessiontest.Start(t, st)
+		acquireLater(t, waiter, "x")
+		acquireLater(t, busy, "x")
+		time.Sleep(ttl / 2)
+		finish()
+		time.Sleep(ttl / 2)
+
+		var writes atomic.Int64
+		waiter.Client.Fault(func(op, path string) fakestore.Fault {
+			if op == "txn" && strings.HasPrefix(path, "/lock/x/e/") {
+				writes.Add(1)
+			}
+			return fakestore.None
+		})
+		busy.Client.Cut()
+		time.Sleep(takeoverBound(1, 1))
+		if n := writes.Load(); n != 1 {
+			t.Errorf("the waiter sent %d deletions, want 1", n)
 		}
 	})
 }
