@@ -127,7 +127,7 @@ func TestDeathCausesNoReads(t *testing.T) {
 }
 
 // A dead program had many entries when the waiter read the queue. The waiter deletes only those
-// that are left and ahead of it, because each write waits for the disk.
+// that remain ahead of it, because each write waits for the disk.
 func TestDeathCausesOneWritePerEntry(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		busy := sessiontest.Start(t, st)

@@ -16,13 +16,9 @@ import (
 // monitors watch the sessions ahead of an entry in order to notice when they
 // expire. They keep running between two waits, so that the expiry timeouts of
 // several dead sessions run concurrently. Only the goroutine of Enter changes the
-// fields.
+// fields, except news.
 type monitors struct {
 	st session.Store
-	// died receives a report when a session is gone, and reports when it starts or
-	// stops sending heartbeats.
-	died    chan report
-	reports chan report
 	// watched holds the monitor of each session, by id.
 	watched map[string]monitor
 	// depth limits the number of sessions that are watched, starting with the
@@ -36,24 +32,29 @@ type monitors struct {
 	// started.
 	waited time.Duration
 	wg     sync.WaitGroup
+
+	// news holds the latest report of each monitor until collect takes it, and hasNews signals
+	// that. A monitor never waits for the waiter: after a gap between its reads, the expiry
+	// timeout would restart.
+	mu      sync.Mutex
+	news    map[string]report // guarded by mu
+	hasNews chan struct{}
 }
 
-// A monitor holds what is known about one session. The zero value knows nothing.
+// A monitor watches one session.
 type monitor struct {
 	cancel context.CancelFunc
-	// alive and silent hold the last report. Both are false before the first.
+	report // the last one that was collected
+}
+
+// A report holds what is known about a session. The zero value knows nothing.
+type report struct {
+	// alive and silent say whether it sends heartbeats.
 	alive  bool
 	silent bool
 	// gone is set when session.AwaitOwner has returned.
 	gone bool
 	file fileState
-}
-
-// A report is news of a session from the goroutine that watches it.
-type report struct {
-	id    string
-	alive bool
-	file  fileState
 }
 
 // fileState sums up the reads of a session's file by one monitor.
@@ -97,21 +98,22 @@ const (
 func newMonitors(st session.Store) *monitors {
 	return &monitors{
 		st:      st,
-		died:    make(chan report),
-		reports: make(chan report),
 		watched: make(map[string]monitor),
 		depth:   1,
+		news:    make(map[string]report),
+		hasNews: make(chan struct{}, 1),
 	}
 }
 
 // update selects the sessions ahead to watch. The first holders entries hold the lock.
 //
-// If the nearest waiter is known to be alive, it is the only one, because its client watches the
-// sessions ahead of it. Otherwise depth limits the number of watched entries. A live session among
-// them does not shorten that list, because its entry may have left.
+// It starts with the nearest waiter, and stops at the first that is known to be alive, because its
+// client watches the sessions ahead of it. But only the entry directly ahead is known to exist. So
+// if a waiter further ahead ends the search, up to depthFactor entries stay watched.
 //
-// depth grows when all watched sessions are silent or one has died. If a machine with many sessions
-// dies, their expiry timeouts then run concurrently instead of one after the other.
+// Until a live waiter is found, depth limits the number of watched entries. It grows when all of
+// them are silent or one has died. If a machine with many sessions dies, their expiry timeouts then
+// run concurrently instead of one after the other.
 //
 // A holder watches no session. So if update gets past the waiters, it watches all holders.
 func (m *monitors) update(ahead []Entry, holders int) {
@@ -135,7 +137,8 @@ func (m *monitors) adjustDepth(ahead []Entry, holders int) int {
 			return i
 		case w.alive:
 			m.probe = ""
-			return min(i, max(0, len(ahead)-m.depth))
+			kept := min(m.depth, depthFactor, len(ahead))
+			return min(i, len(ahead)-kept)
 		case len(ahead)-i < m.depth:
 		case w.silent, w.gone:
 			m.deepen()
@@ -154,23 +157,39 @@ func (m *monitors) deepen() {
 	m.probe = ""
 }
 
-// record takes note of a report.
-func (m *monitors) record(r report) {
-	w, ok := m.watched[r.id]
-	if !ok {
-		return
+// publish leaves a report for collect. It runs on the goroutine of a monitor.
+func (m *monitors) publish(id string, r report) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.news[id] = r
+	sleep.Wake(m.hasNews)
+}
+
+// collect takes note of the news. It reports whether the session nearest or the probe has
+// become silent.
+func (m *monitors) collect(nearest string) (silent bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for id, r := range m.news {
+		w, ok := m.watched[id]
+		if !ok {
+			continue
+		}
+		decisive := id == nearest || id == m.probe
+		if decisive && r.silent && !w.silent {
+			silent = true
+		}
+		w.report = r
+		m.watched[id] = w
+		if id == m.probe {
+			m.probe = ""
+			if r.silent {
+				m.deepen()
+			}
+		}
 	}
-	w.alive = r.alive
-	w.silent = !r.alive
-	w.file = r.file
-	m.watched[r.id] = w
-	if r.id != m.probe {
-		return
-	}
-	m.probe = ""
-	if !r.alive {
-		m.deepen()
-	}
+	clear(m.news)
+	return silent
 }
 
 // watchOnly watches the probe, the sessions of list, and no others. after is the delay
@@ -201,27 +220,15 @@ func (m *monitors) watch(ctx context.Context, id string, after time.Duration) {
 		return
 	}
 	st := &witness{Store: m.st}
-	send := func(to chan<- report, alive bool) {
-		select {
-		case to <- report{id, alive, st.file}:
-		case <-ctx.Done():
-		}
-	}
-	err := session.AwaitOwner(ctx, st, id, func(alive bool) { send(m.reports, alive) })
+	var r report
+	err := session.AwaitOwner(ctx, st, id, func(alive bool) {
+		r = report{alive: alive, silent: !alive, file: st.file}
+		m.publish(id, r)
+	})
 	if err == nil {
-		send(m.died, false)
-	}
-}
-
-// recordEnd takes note that a session is gone.
-func (m *monitors) recordEnd(r report) {
-	if w, ok := m.watched[r.id]; ok {
-		w.gone = true
-		w.file = r.file
-		m.watched[r.id] = w
-	}
-	if r.id == m.probe {
-		m.probe = ""
+		r.gone = true
+		r.file = st.file
+		m.publish(id, r)
 	}
 }
 

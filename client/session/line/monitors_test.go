@@ -4,8 +4,10 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/session/sessiontest"
 )
 
 // TestMonitorsOfWaitersThatLeft checks that only the probe is watched without an entry, and
@@ -25,11 +27,12 @@ func TestMonitorsOfWaitersThatLeft(t *testing.T) {
 		check(queue, "d")
 		check(queue[:3], "c", "d")
 		check(queue[:2], "b", "d")
-		m.recordEnd(report{id: "d"})
+		m.publish("d", report{gone: true})
+		m.collect("b")
 		check(queue[:2], "b")
 
-		m.record(report{id: "c", alive: true})
-		m.recordEnd(report{id: "c"})
+		m.publish("c", report{alive: true})
+		m.collect("b")
 		if _, ok := m.watched["c"]; ok {
 			t.Error("the news of a stopped monitor was kept")
 		}
@@ -38,9 +41,9 @@ func TestMonitorsOfWaitersThatLeft(t *testing.T) {
 
 func TestAdjustDepth(t *testing.T) {
 	watched := map[string]monitor{
-		"alive":  {alive: true},
-		"silent": {silent: true},
-		"gone":   {gone: true},
+		"alive":  {report: report{alive: true}},
+		"silent": {report: report{silent: true}},
+		"gone":   {report: report{gone: true}},
 	}
 	tests := []struct {
 		name     string
@@ -71,11 +74,34 @@ func TestAdjustDepth(t *testing.T) {
 	}
 }
 
-// However far a waiter has looked before, a live waiter directly ahead is all that it watches.
-func TestLiveWaiterIsEnough(t *testing.T) {
-	m := monitors{watched: map[string]monitor{"alive": {alive: true}}, depth: depthFactor}
-	ahead := []Entry{{Session: "holder"}, {Session: "a"}, {Session: "alive"}}
-	if furthest := m.adjustDepth(ahead, 1); furthest != 2 {
-		t.Errorf("furthest = %d, want 2", furthest)
+// A live waiter limits the watched entries, however large the depth has become.
+func TestLiveWaiterLimitsDepth(t *testing.T) {
+	const length = 100
+	for distance, want := range map[int]int{1: 1, 2: depthFactor, 20: 20} {
+		m := monitors{watched: map[string]monitor{"alive": {report: report{alive: true}}}, depth: length}
+		ahead := slices.Repeat([]Entry{{Session: "unknown"}}, length)
+		ahead[length-distance].Session = "alive"
+		if got := length - m.adjustDepth(ahead, 1); got != want {
+			t.Errorf("with a live waiter %d ahead, %d entries are watched, want %d", distance, got, want)
+		}
 	}
+}
+
+// A session expires on time while the waiter is busy, and collects no news.
+func TestMonitorsDontWaitForTheWaiter(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		dead := sessiontest.Start(t, st)
+		id := dead.ID()
+		dead.Client.Cut()
+		m := newMonitors(st.Client())
+		defer m.close()
+		m.update([]Entry{{Session: id}}, 1)
+		time.Sleep(sessiontest.TTL * 12 / 10)
+		if !m.collect(id) {
+			t.Error("the silence was not reported")
+		}
+		if !m.watched[id].gone {
+			t.Error("the session has not expired")
+		}
+	})
 }

@@ -77,12 +77,8 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 			}
 			ahead = ahead[:i+1]
 			silent = q.monitors.watched[ahead[i].Session].silent
-		case r := <-q.monitors.reports:
-			decisive := r.id == ahead[len(ahead)-1].Session || r.id == q.monitors.probe
-			silent = decisive && !r.alive
-			q.monitors.record(r)
-		case r := <-q.monitors.died:
-			q.monitors.recordEnd(r)
+		case <-q.monitors.hasNews:
+			silent = q.monitors.collect(ahead[len(ahead)-1].Session)
 		case <-q.life.Dead():
 			return session.ErrLost
 		}
