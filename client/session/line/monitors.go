@@ -221,14 +221,18 @@ func (m *monitors) watch(ctx context.Context, id string, after time.Duration) {
 	}
 	st := &witness{Store: m.st}
 	var r report
-	err := session.AwaitOwner(ctx, st, id, func(alive bool) {
-		r = report{alive: alive, silent: !alive, file: st.file}
+	publish := func() {
+		r.file = st.file
 		m.publish(id, r)
+	}
+	err := session.AwaitOwner(ctx, st, id, func(alive bool) {
+		r.alive = alive
+		r.silent = !alive
+		publish()
 	})
 	if err == nil {
 		r.gone = true
-		r.file = st.file
-		m.publish(id, r)
+		publish()
 	}
 }
 

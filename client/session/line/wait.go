@@ -51,15 +51,13 @@ func (q *waiter) waitForChange(ctx context.Context, ahead []Entry) error {
 func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan error, moves <-chan string) error {
 	silent := false
 	for {
+		// Each removal takes its turn with the other events, since one may be enough.
+		removals := make(chan string, 1)
 		if id := q.monitors.removable(ahead, q.holders); id != "" {
-			q.monitors.remove(id)
-			if gone, err := q.removeEntriesOf(ctx, id); !gone {
-				return err
-			}
-			ahead = disown(ahead, id)
-			continue
+			removals <- id
+		} else {
+			q.monitors.update(ahead, q.holders)
 		}
-		q.monitors.update(ahead, q.holders)
 		if silent && q.outdated(ctx, ahead) {
 			return nil
 		}
@@ -77,6 +75,12 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 			}
 			ahead = ahead[:i+1]
 			silent = q.monitors.watched[ahead[i].Session].silent
+		case id := <-removals:
+			q.monitors.remove(id)
+			if gone, err := q.removeEntriesOf(ctx, id); !gone {
+				return err
+			}
+			ahead = disown(ahead, id)
 		case <-q.monitors.hasNews:
 			silent = q.monitors.collect(ahead[len(ahead)-1].Session)
 		case <-q.life.Dead():
@@ -93,8 +97,8 @@ const maxChecked = 128
 // by now. Its live session would hide the dead ones before it. One small request checks that the
 // entries within the monitors' depth exist, and that enough others are ahead of them.
 func (q *waiter) outdated(ctx context.Context, ahead []Entry) bool {
-	if waiters := len(ahead) - q.holders; waiters <= 1 {
-		return false // the watch follows the entry directly ahead
+	if len(ahead) <= 2 {
+		return false // no entry stands between the nearest and the furthest
 	}
 	nearest := ahead[max(0, len(ahead)-q.monitors.depth):]
 	if len(nearest) > maxChecked {
