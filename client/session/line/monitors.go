@@ -165,8 +165,8 @@ func (m *monitors) publish(id string, r report) {
 	sleep.Wake(m.hasNews)
 }
 
-// collect takes note of the news. It reports whether the session nearest or the probe has
-// become silent.
+// collect takes note of the news. It reports whether the probe, or the session with the id
+// nearest, has become silent.
 func (m *monitors) collect(nearest string) (silent bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
