@@ -151,6 +151,13 @@ func (m *monitors) adjustDepth(ahead []Entry, holders int) int {
 	return 0
 }
 
+// nextDepth returns what depth will be after the next update. It changes nothing.
+func (m *monitors) nextDepth(ahead []Entry, holders int) int {
+	trial := monitors{watched: m.watched, depth: m.depth}
+	trial.adjustDepth(ahead, holders)
+	return trial.depth
+}
+
 // deepen increases depth. The next update selects a new probe.
 func (m *monitors) deepen() {
 	m.depth *= depthFactor

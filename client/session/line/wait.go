@@ -51,6 +51,10 @@ func (q *waiter) waitForChange(ctx context.Context, ahead []Entry) error {
 func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan error, moves <-chan string) error {
 	silent := false
 	for {
+		if silent && q.outdated(ctx, ahead) {
+			return nil
+		}
+		silent = false
 		// Each removal takes its turn with the other events, since one may be enough.
 		removals := make(chan string, 1)
 		if id := q.monitors.removable(ahead, q.holders); id != "" {
@@ -58,10 +62,6 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 		} else {
 			q.monitors.update(ahead, q.holders)
 		}
-		if silent && q.outdated(ctx, ahead) {
-			return nil
-		}
-		silent = false
 		select {
 		case err := <-watched:
 			return err
@@ -100,7 +100,8 @@ func (q *waiter) outdated(ctx context.Context, ahead []Entry) bool {
 	if len(ahead) <= 2 {
 		return false // no entry stands between the nearest and the furthest
 	}
-	nearest := ahead[max(0, len(ahead)-q.monitors.depth):]
+	depth := q.monitors.nextDepth(ahead, q.holders)
+	nearest := ahead[max(0, len(ahead)-depth):]
 	if len(nearest) > maxChecked {
 		return true
 	}
