@@ -3,6 +3,7 @@ package page_test
 import (
 	"bufio"
 	"bytes"
+	"crypto/rand"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -270,15 +271,20 @@ func (b *browser) lacks(selector, text string) {
 func (b *browser) click(selector, text string) {
 	b.t.Helper()
 	b.clicks++
+	// If the click reloads the page, its reply can be lost. The id tells the next attempt
+	// that the click has happened.
 	b.until(fmt.Sprintf(`(() => {
+		const id = %s
+		if (sessionStorage.getItem('test.click') === id) return true
 		const e = [...document.querySelectorAll(%s)].find(e => e.checkVisibility() && e.textContent.includes(%s))
 		if (!e || e.disabled) return false
 		e.scrollIntoView({ block: 'nearest' })
 		const box = e.getClientRects()[0]
 		if (!e.contains(document.elementFromPoint(box.x + box.width / 2, box.y + box.height / 2))) return false
+		sessionStorage.setItem('test.click', id)
 		e.click()
 		return true
-	})()`, quote(selector), quote(text)))
+	})()`, quote(rand.Text()), quote(selector), quote(text)))
 }
 
 // resize sets the size of the window.
