@@ -271,8 +271,8 @@ func (b *browser) lacks(selector, text string) {
 func (b *browser) click(selector, text string) {
 	b.t.Helper()
 	b.clicks++
-	// If the click reloads the page, its reply can be lost. The id tells the next attempt
-	// that the click has happened.
+	// If the click reloads the page, its reply can be lost. The next attempt then finds
+	// the stored id, and does not click again.
 	b.until(fmt.Sprintf(`(() => {
 		const id = %s
 		if (sessionStorage.getItem('test.click') === id) return true
