@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
@@ -36,7 +37,7 @@ func withQuietStore(t *testing.T, log func(string), f func(q *quietStore, change
 		defer running.Wait()
 		defer cancel()
 
-		time.Sleep(time.Second)
+		pass(time.Second)
 		q.write()
 		files := q.files("*.changes")
 		if len(files) != 1 {
@@ -44,6 +45,13 @@ func withQuietStore(t *testing.T, log func(string), f func(q *quietStore, change
 		}
 		f(q, files[0])
 	})
+}
+
+// pass lets d pass, and then waits until the archiver is idle. One of its timers may
+// expire at the same instant, and it would change files while the test looks at them.
+func pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
 }
 
 func (q *quietStore) check(err error) {
@@ -64,7 +72,7 @@ func (q *quietStore) write() {
 	rev, err := q.db.Set(q.Context(), "/a", nil)
 	q.check(err)
 	q.last = rev
-	time.Sleep(15 * time.Second)
+	pass(15 * time.Second)
 }
 
 // wantCovered checks that the archive is sound, and can restore the given time up to now.
@@ -98,7 +106,7 @@ func TestOldChangesAreDeleted(t *testing.T) {
 				for writes && time.Now().Before(end) {
 					q.write()
 				}
-				time.Sleep(time.Until(end))
+				pass(time.Until(end))
 				if _, err := os.Stat(first); !errors.Is(err, os.ErrNotExist) {
 					q.Errorf("the first change file is still there: %v", err)
 				}
@@ -113,7 +121,7 @@ func TestOldChangesAreDeleted(t *testing.T) {
 // If the directory is emptied while no change file is open, the next change brings a new backup.
 func TestEmptiedBetweenChangeFiles(t *testing.T) {
 	withQuietStore(t, nil, func(q *quietStore, _ string) {
-		time.Sleep(every)
+		pass(every)
 		for _, path := range q.files("*") {
 			q.check(os.Remove(path))
 		}
