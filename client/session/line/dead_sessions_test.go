@@ -10,9 +10,13 @@ func TestRemoveEntryAfterAnotherClient(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		e := Entry{Session: "dead", Path: "/lock/x/e/dead-1"}
 		e.Rev = st.Set(e.Path, "")
+		st.Set(e.Path, "")
+		if gone, err := removeEntry(t.Context(), st.Client(), e); gone || err != nil {
+			t.Errorf("after a write, removeEntry = %t, %v, want false, nil", gone, err)
+		}
 		st.Del(e.Path)
 		if gone, err := removeEntry(t.Context(), st.Client(), e); !gone || err != nil {
-			t.Errorf("removeEntry = %t, %v, want true, nil", gone, err)
+			t.Errorf("after a deletion, removeEntry = %t, %v, want true, nil", gone, err)
 		}
 	})
 }
@@ -25,8 +29,12 @@ func TestReaderRemovesOnlyWriters(t *testing.T) {
 		writer := &Spec{Name: "x"}
 		st.Set(reader.entryPath(id, "1"), "")
 		st.Set(writer.entryPath(id, "2"), "")
-		q := &waiter{st: st.Client(), sp: reader, entry: Entry{Rev: st.Rev() + 1}}
-		if gone, err := q.removeEntriesOf(t.Context(), id); !gone || err != nil {
+		q := &waiter{st: st.Client(), sp: reader}
+		list, err := entries(t.Context(), q.st, "x")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if gone, err := q.removeEntriesOf(t.Context(), id, ahead(list, reader.Shared)); !gone || err != nil {
 			t.Fatalf("removeEntriesOf = %t, %v, want true, nil", gone, err)
 		}
 		left := st.Files("/lock/x/e/*")

@@ -66,7 +66,7 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 		case err := <-watched:
 			return err
 		case next := <-moves:
-			i := slices.IndexFunc(ahead, func(e Entry) bool { return e.Path == next })
+			i := indexOf(ahead, next)
 			if i < 0 {
 				return nil // the node and the last read disagree
 			}
@@ -77,7 +77,7 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 			silent = q.monitors.watched[ahead[i].Session].silent
 		case id := <-removals:
 			q.monitors.remove(id)
-			if gone, err := q.removeEntriesOf(ctx, id); !gone {
+			if gone, err := q.removeEntriesOf(ctx, id, ahead); !gone {
 				return err
 			}
 			ahead = disown(ahead, id)
