@@ -15,6 +15,18 @@ import (
 // A read of the queue costs as much as the queue is long. These tests check that an event doesn't
 // make many waiters read it, which would fill a slow link.
 
+// countQueueReads counts p's reads of the whole queue x from now on.
+func countQueueReads(p *sessiontest.Program) *atomic.Int64 {
+	var reads atomic.Int64
+	p.Client.Fault(func(op, glob string) fakestore.Fault {
+		if op == "walk" && glob == "/lock/x/e/*" {
+			reads.Add(1)
+		}
+		return fakestore.None
+	})
+	return &reads
+}
+
 func TestGivingUpCausesNoReads(t *testing.T) {
 	direct := func(st session.Store) session.Store { return st }
 	for _, tt := range []struct {
@@ -108,13 +120,7 @@ func TestDeathCausesNoReads(t *testing.T) {
 		}
 		time.Sleep(ttl / 2)
 
-		var reads atomic.Int64
-		p.Client.Fault(func(op, glob string) fakestore.Fault {
-			if op == "walk" && glob == "/lock/x/e/*" {
-				reads.Add(1)
-			}
-			return fakestore.None
-		})
+		reads := countQueueReads(p)
 		dying.Client.Cut()
 		time.Sleep(takeoverBound(1, 10))
 		if n := reads.Load(); n > 0 {
@@ -122,6 +128,30 @@ func TestDeathCausesNoReads(t *testing.T) {
 		}
 		if left := st.Files("/lock/x/e/" + dying.ID() + "*"); len(left) > 0 {
 			t.Errorf("%d entries of the dead program remain", len(left))
+		}
+	})
+}
+
+// A writer watches all readers that hold the lock, so their deaths need no new read.
+func TestDeadHoldersCauseNoReads(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		p := sessiontest.Start(t, st)
+		acquire(t, p, "x", Read())
+		for range 5 {
+			dying := sessiontest.Start(t, st)
+			acquire(t, dying, "x", Read())
+			dying.Client.Cut()
+		}
+		acquireLater(t, p, "x", Write())
+		time.Sleep(ttl / 4)
+
+		reads := countQueueReads(p)
+		time.Sleep(takeoverBound(1, 1))
+		if n := reads.Load(); n > 0 {
+			t.Errorf("the queue was read %d times, want 0", n)
+		}
+		if left := st.Files("/lock/x/e/*"); len(left) != 2 {
+			t.Errorf("%d entries remain, want 2", len(left))
 		}
 	})
 }

@@ -70,7 +70,7 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 			if i < 0 {
 				return nil // the node and the last read disagree
 			}
-			if ahead[i].Shared {
+			if ahead[i].Shared && i >= q.holders {
 				return nil // many readers may hold the lock by now, and all must be watched
 			}
 			ahead = ahead[:i+1]
@@ -97,6 +97,9 @@ const maxChecked = 128
 // by now. Its live session would hide the dead ones before it. One small request checks that the
 // entries within the monitors' depth exist, and that enough others are ahead of them.
 func (q *waiter) outdated(ctx context.Context, ahead []Entry) bool {
+	if len(ahead) <= q.holders {
+		return false // all holders are watched
+	}
 	if len(ahead) <= 2 {
 		return false // no entry stands between the nearest and the furthest
 	}
