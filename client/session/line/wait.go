@@ -52,6 +52,7 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 	silent := false
 	for {
 		if silent && q.outdated(ctx, ahead) {
+			q.coverShortQueue(ahead)
 			return nil
 		}
 		silent = false
@@ -114,6 +115,20 @@ func (q *waiter) outdated(ctx context.Context, ahead []Entry) bool {
 	}
 	a, err := q.st.Await(ctx, request)
 	return err != nil || a.Older < q.sp.Limit
+}
+
+// shortQueue is the largest number of entries that coverShortQueue watches.
+const shortQueue = depthFactor * depthFactor
+
+// coverShortQueue makes the monitors watch all entries ahead, until they find a live waiter.
+// If one waiter is silent and another has left, their machine may have shut down, and many may be
+// dead. Behind 20 dead programs, this saves the step from 8 to 64 entries, or half a TTL.
+//
+// In a long queue, too many waiters would do so at once. So would the readers behind a writer.
+func (q *waiter) coverShortQueue(ahead []Entry) {
+	if len(ahead) <= shortQueue && !q.sp.Shared {
+		q.monitors.depth = max(q.monitors.depth, shortQueue)
+	}
 }
 
 // disown returns a copy of list in which the entries of the session id have no session. They keep

@@ -17,3 +17,22 @@ func TestOutdatedChecksFewEntries(t *testing.T) {
 		}
 	})
 }
+
+func TestCoverShortQueue(t *testing.T) {
+	for _, tt := range []struct {
+		name               string
+		shared             bool
+		ahead, depth, want int
+	}{
+		{"short queue", false, 64, 1, 64},
+		{"long queue", false, 65, 1, 1},
+		{"reader", true, 64, 1, 1},
+		{"already deeper", false, 64, 512, 512},
+	} {
+		q := &waiter{sp: &Spec{Shared: tt.shared}, monitors: &monitors{depth: tt.depth}}
+		q.coverShortQueue(make([]Entry, tt.ahead))
+		if got := q.monitors.depth; got != tt.want {
+			t.Errorf("%s: depth = %d, want %d", tt.name, got, tt.want)
+		}
+	}
+}
