@@ -132,6 +132,25 @@ func TestDeathCausesNoReads(t *testing.T) {
 	})
 }
 
+// The first waiter of a semaphore watches all holders, so their silence needs no new read.
+func TestSilentHolderCausesNoReads(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		holder := sessiontest.Start(t, st)
+		for range 3 {
+			acquire(t, holder, "x", Limit(3))
+		}
+		p := sessiontest.Start(t, st)
+		acquireLater(t, p, "x", Limit(3))
+
+		reads := countQueueReads(p)
+		holder.Client.Cut()
+		time.Sleep(ttl * 3 / 4)
+		if n := reads.Load(); n > 0 {
+			t.Errorf("the queue was read %d times, want 0", n)
+		}
+	})
+}
+
 // A writer watches all readers that hold the lock, so their deaths need no new read.
 func TestDeadHoldersCauseNoReads(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
