@@ -175,6 +175,31 @@ func TestDeadHoldersCauseNoReads(t *testing.T) {
 	})
 }
 
+// When the reader directly ahead releases the lock, a writer stops watching all that have done so.
+func TestReleasedReadersAreNotWatched(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		quick := sessiontest.Start(t, st)
+		first := acquire(t, quick, "x", Read())
+		acquire(t, sessiontest.Start(t, st), "x", Read())
+		last := acquire(t, quick, "x", Read())
+		writer := sessiontest.Start(t, st)
+		acquireLater(t, writer, "x", Write())
+		time.Sleep(ttl / 2)
+		release(t, first)
+		release(t, last)
+		time.Sleep(ttl / 2)
+
+		released := session.PathOf(quick.ID())
+		writer.Client.Fault(func(_, path string) fakestore.Fault {
+			if path == released {
+				t.Error("the session of a former reader is watched")
+			}
+			return fakestore.None
+		})
+		time.Sleep(ttl / 2)
+	})
+}
+
 // A dead program had many entries when the waiter read the queue. The waiter deletes only those
 // that remain ahead of it, because each write waits for the disk.
 func TestDeathCausesOneWritePerEntry(t *testing.T) {

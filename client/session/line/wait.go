@@ -71,8 +71,8 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 			if i < 0 {
 				return nil // the node and the last read disagree
 			}
-			if ahead[i].Shared && i >= q.holders {
-				return nil // many readers may hold the lock by now, and all must be watched
+			if ahead[i].Shared && !q.removedHolder(ahead) {
+				return nil // many readers may have got or released the lock by now
 			}
 			ahead = ahead[:i+1]
 			silent = q.monitors.watched[ahead[i].Session].silent
@@ -88,6 +88,13 @@ func (q *waiter) waitForEvent(ctx context.Context, ahead []Entry, watched <-chan
 			return session.ErrLost
 		}
 	}
+}
+
+// removedHolder reports whether the last of the entries ahead held the lock, and this waiter has
+// deleted it. That is no reason to doubt what the last read says about the other holders.
+func (q *waiter) removedHolder(ahead []Entry) bool {
+	last := len(ahead) - 1
+	return last < q.holders && ahead[last].Session == ""
 }
 
 // maxChecked is the number of entries that one request checks. An Await takes no more
@@ -120,7 +127,7 @@ func (q *waiter) outdated(ctx context.Context, ahead []Entry) bool {
 // shortQueue is the largest number of entries that coverShortQueue watches.
 const shortQueue = depthFactor * depthFactor
 
-// coverShortQueue makes the monitors watch all entries ahead, until they find a live waiter.
+// coverShortQueue raises the monitors' depth so that it covers all entries ahead.
 // If one waiter is silent and another has left, their machine may have shut down, and many may be
 // dead. Behind 20 dead programs, this saves the step from 8 to 64 entries, or half a TTL.
 //
