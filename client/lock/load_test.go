@@ -175,7 +175,7 @@ func TestDeadHoldersCauseNoReads(t *testing.T) {
 	})
 }
 
-// When the reader directly ahead releases the lock, a writer stops watching all that have done so.
+// When the reader directly ahead releases the lock, a writer stops watching former readers.
 func TestReleasedReadersAreNotWatched(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		quick := sessiontest.Start(t, st)
