@@ -145,20 +145,20 @@ func TestLostRemoval(t *testing.T) {
 		acquire(t, holder, "x")
 		p := sessiontest.Start(t, st)
 		got := acquireLater(t, p, "x")
-		var lost atomic.Bool
+		var deletions atomic.Int64
 		p.Client.Fault(func(op, path string) fakestore.Fault {
-			if op == "txn" && strings.HasPrefix(path, "/lock/x/e/") && !lost.Swap(true) {
+			if op == "txn" && strings.HasPrefix(path, "/lock/x/e/") && deletions.Add(1) == 1 {
 				return fakestore.LoseRequest
 			}
 			return fakestore.None
 		})
 		holder.Client.Cut()
 		time.Sleep(takeoverBound(1, 1) + 10*time.Second) // the timeout of the lost request
-		if !lost.Load() {
+		if deletions.Load() == 0 {
 			t.Fatal("no request was lost")
 		}
-		if !acquired(got) {
-			t.Error("the waiter did not get the lock")
+		if ok, n := acquired(got), deletions.Load(); !ok || n != 2 {
+			t.Errorf("acquired = %t after %d deletions, want true after 2", ok, n)
 		}
 	})
 }

@@ -36,3 +36,14 @@ func TestCoverShortQueue(t *testing.T) {
 		}
 	}
 }
+
+// Readers ahead of a deleted waiter may have got the lock since the last read.
+func TestRemovedWaiterIsNoHolder(t *testing.T) {
+	ahead := disown([]Entry{{Session: "a"}, {Session: "b"}}, "b")
+	for holders, want := range map[int]bool{1: false, 2: true} {
+		q := &waiter{holders: holders}
+		if got := q.removedHolder(ahead); got != want {
+			t.Errorf("with %d holders, removedHolder = %t, want %t", holders, got, want)
+		}
+	}
+}
