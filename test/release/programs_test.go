@@ -5,95 +5,16 @@ import (
 	"bytes"
 	"compress/gzip"
 	"crypto/rand"
-	"crypto/sha256"
 	"errors"
-	"fmt"
-	"go/ast"
-	"go/format"
-	"go/parser"
-	"go/token"
 	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
-
-const sourceFile = "source.tar.gz"
-
-// excluded matches files that neither released programs nor libraries need.
-var excluded = regexp.MustCompile(`^(test/(bench|canary|cluster|failover|release|sim)|examples|docs|\.ci)/|_test\.go$|(^|/)testdata/`)
-
-// recordSource stores the source of a revision's programs and libraries. It removes
-// comments, which saves two thirds of the space.
-func recordSource(t *testing.T, revision, file string) {
-	t.Helper()
-	all := exec.Command("git", "archive", revision)
-	all.Dir = root()
-	all.Stderr = t.Output()
-	from, err := all.Output()
-	if err != nil {
-		t.Fatalf("git archive %s: %v: this test needs a clone with the whole history (git fetch --unshallow --tags)", revision, err)
-	}
-	var out bytes.Buffer
-	z, _ := gzip.NewWriterLevel(&out, gzip.BestCompression)
-	to := tar.NewWriter(z)
-	in := tar.NewReader(bytes.NewReader(from))
-	for {
-		h, err := in.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if h.Typeflag != tar.TypeReg || excluded.MatchString(h.Name) || strings.HasSuffix(h.Name, ".md") {
-			continue
-		}
-		data, err := io.ReadAll(in)
-		if err == nil && strings.HasSuffix(h.Name, ".go") {
-			data, err = withoutComments(data)
-		}
-		if err == nil {
-			err = to.WriteHeader(&tar.Header{Name: h.Name, Mode: 0o644, Size: int64(len(data))})
-		}
-		if err == nil {
-			_, err = to.Write(data)
-		}
-		if err != nil {
-			t.Fatalf("%s: %v", h.Name, err)
-		}
-	}
-	if err := errors.Join(to.Close(), z.Close(), os.WriteFile(file, out.Bytes(), 0o666)); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// withoutComments removes all comments except directives, which are part of the
-// program.
-func withoutComments(source []byte) ([]byte, error) {
-	files := token.NewFileSet()
-	f, err := parser.ParseFile(files, "", source, parser.ParseComments)
-	if err != nil {
-		return nil, err
-	}
-	directives := []*ast.CommentGroup{}
-	for _, group := range f.Comments {
-		for _, c := range group.List {
-			if strings.HasPrefix(c.Text, "//go:") {
-				directives = append(directives, &ast.CommentGroup{List: []*ast.Comment{c}})
-			}
-		}
-	}
-	f.Comments = directives
-	var out bytes.Buffer
-	err = format.Node(&out, files, f)
-	return out.Bytes(), err
-}
 
 // unpack extracts a tar.gz into dir. Blocks of zeros become holes.
 func unpack(t *testing.T, archive, dir string) {
@@ -167,38 +88,45 @@ func buildIn(t *testing.T, dir string) programs {
 	return programs{filepath.Join(bin, "doozerd"), filepath.Join(bin, "doozer")}
 }
 
-// source unpacks a release's source and returns its directory. That is the same in
-// every run, because the build cache depends on it. Only the newest release has its source
-// in testdata. That of the others comes from git.
+// git runs git in this tree, and returns its output.
+func git(t *testing.T, args ...string) string {
+	t.Helper()
+	cmd := exec.Command("git", args...)
+	cmd.Dir = root()
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v: this test needs a clone with the whole history (git fetch --unshallow --tags)", cmd, err)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+// source takes a release's source from git, and returns its directory. That is the same in
+// every run, because the build cache depends on it.
 func source(t *testing.T, release string) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	archive := filepath.Join(release, sourceFile)
-	if _, err := os.Stat(archive); errors.Is(err, os.ErrNotExist) {
-		archive = filepath.Join(t.TempDir(), sourceFile)
-		recordSource(t, filepath.Base(release), archive)
+	commit := git(t, "rev-parse", "--verify", filepath.Base(release)+"^{commit}")
+	dir := filepath.Join(cache, "doozer-test", "releases", commit)
+	if _, err := os.Stat(dir); err == nil {
+		return dir
 	}
-	packed, err := os.ReadFile(archive)
-	if err != nil {
+	archive := filepath.Join(t.TempDir(), "source.tar.gz")
+	git(t, "archive", "--output", archive, commit)
+	partial := dir + "." + rand.Text()
+	defer os.RemoveAll(partial)
+	unpack(t, archive, partial)
+	if err := os.Rename(partial, dir); err != nil && !errors.Is(err, os.ErrExist) {
 		t.Fatal(err)
-	}
-	dir := filepath.Join(cache, "doozer-test", "releases", fmt.Sprintf("%.8x", sha256.Sum256(packed)))
-	if _, err := os.Stat(dir); err != nil {
-		partial := dir + "." + rand.Text()
-		defer os.RemoveAll(partial)
-		unpack(t, archive, partial)
-		if err := os.Rename(partial, dir); err != nil && !errors.Is(err, os.ErrExist) {
-			t.Fatal(err)
-		}
 	}
 	return dir
 }
 
 // previousRelease is the newest one in testdata.
-const previousRelease = "098db825"
+const previousRelease = "c1a760dd"
 
 // isBuilt reports whether the tests compile a release. That is slow, so only the long
 // tier does it for all. Below it, the previous release stands for the older ones, with

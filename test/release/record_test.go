@@ -33,7 +33,6 @@ func TestRecord(t *testing.T) {
 	if dir == "" {
 		return // only make release-snapshot records
 	}
-	recordSource(t, filepath.Base(dir), filepath.Join(dir, sourceFile))
 	old := buildIn(t, source(t, dir))
 	recordData(t, dir, old)
 	recordKeys(t, dir, old)
