@@ -52,6 +52,9 @@ type doStream struct {
 	out     outMessage
 	outRoom *quota.Reservation // for out; may be nil
 	dataAge uint64             // of the reads in out; see Server.dataAge
+	backlog *backlog           // nil if no response waits for room
+	// readsLocally reports whether the stream has had a local read, which may be in backlog.
+	readsLocally bool
 }
 
 func (s *Server) newDoStream(stream grpc.ServerStream, who access.Caller) *doStream {
@@ -263,27 +266,43 @@ func (d *doStream) done() (bool, *doozerpb.Error) {
 	return d.receiveDone && d.requests == 0, d.err
 }
 
-// write sends a due receipt and responses, and performs the reads in groups.
+// write sends a due backlog, a due receipt and responses, and performs the reads in groups.
 func (d *doStream) write(responses []wire.Response, groups []*readGroup) error {
-	d.dataAge = d.s.dataAge(slices.ContainsFunc(groups, func(g *readGroup) bool { return g.needsAge }))
+	if err := d.resume(); err != nil {
+		return err
+	}
+	local := slices.ContainsFunc(groups, func(g *readGroup) bool { return g.needsAge })
+	d.readsLocally = d.readsLocally || local
+	d.dataAge = d.s.dataAge(local)
 	if d.receiptDue.Swap(false) {
 		if err := d.flush(); err != nil {
 			return err
 		}
 	}
-	now := d.s.clock()
-	for i := range responses {
-		if err := d.add(&responses[i], now); err != nil {
-			return err
-		}
+	if err := d.writeResponses(responses); err != nil {
+		return err
 	}
 	for _, g := range groups {
 		if err := d.writeReads(g.reads); err != nil {
 			return err
 		}
 	}
-	if d.out.requests > 0 || d.out.goingAway {
-		return d.flush()
+	return d.flushPending()
+}
+
+// writeResponses adds each response to the outgoing message, or else to the backlog.
+func (d *doStream) writeResponses(responses []wire.Response) error {
+	now := d.s.clock()
+	for i := range responses {
+		a := &responses[i]
+		added, err := d.add(a, now)
+		if err != nil {
+			return err
+		}
+		if !added {
+			b := d.backlogFor(a)
+			b.responses = append(b.responses, *a)
+		}
 	}
 	return nil
 }
@@ -298,14 +317,32 @@ type outMessage struct {
 }
 
 // add appends a response, which was ready at time now, to the message. It sends the
-// message when it is full.
-func (d *doStream) add(a *wire.Response, now int64) error {
-	o := &d.out
-	if d.outRoom != nil && d.outRoom.Empty() {
-		if err := d.awaitRoom(a); err != nil {
-			return err
+// message when it is full. It returns false if a would have to wait for other clients.
+func (d *doStream) add(a *wire.Response, now int64) (added bool, err error) {
+	full := d.s.limits.MessageBytes
+	if !d.tryRoom(a) {
+		size := a.EncodedSize()
+		if size > quota.AllowanceBytes {
+			return false, nil
 		}
+		if err := d.flushPending(); err != nil {
+			return false, err
+		}
+		if err := d.outRoom.Await(d.ctx, size); err != nil {
+			return false, err
+		}
+		full = 0 // the room covers no further response
 	}
+	d.encode(a, now)
+	if len(*d.out.buf) >= full {
+		return true, d.flush()
+	}
+	return true, nil
+}
+
+// encode appends a to the message, which has room for it.
+func (d *doStream) encode(a *wire.Response, now int64) {
+	o := &d.out
 	if o.buf == nil {
 		o.buf = mem.DefaultBufferPool().Get(max(4<<10, o.last+o.last/4))
 		*o.buf = (*o.buf)[:0]
@@ -317,23 +354,33 @@ func (d *doStream) add(a *wire.Response, now int64) error {
 	if a.Err.GetCode() == doozerpb.Code_DENIED {
 		d.s.gate.Denied(d.ctx, a.Verb.String(), a.Err.Path)
 	}
-	if len(*o.buf) >= d.s.limits.MessageBytes {
-		return d.flush()
-	}
-	return nil
 }
 
-// awaitRoom reserves room for a full message if a makes the message large.
-func (d *doStream) awaitRoom(a *wire.Response) error {
+// tryRoom reports whether the message has room for a. If a makes it large, tryRoom reserves room
+// for a full message, unless that needs a wait.
+func (d *doStream) tryRoom(a *wire.Response) bool {
+	if d.outRoom == nil || !d.outRoom.Empty() {
+		return true
+	}
 	size := a.EncodedSize()
 	if d.out.buf != nil {
 		size += len(*d.out.buf)
 	}
-	if size < quota.SmallResponse {
-		return nil
+	return size < quota.SmallResponse || d.outRoom.Try(d.fullRoom(size))
+}
+
+// fullRoom returns the room for a message that begins with size bytes. The response that fills a
+// message can be as large as the message.
+func (d *doStream) fullRoom(size int) int {
+	return min(max(size, 2*d.s.limits.MessageBytes), d.s.limits.ResponseBytes)
+}
+
+// flushPending sends the message unless it is empty.
+func (d *doStream) flushPending() error {
+	if d.out.requests > 0 || d.out.goingAway {
+		return d.flush()
 	}
-	// The response that fills a message can be as large as the message.
-	return d.outRoom.Await(d.ctx, max(size, 2*d.s.limits.MessageBytes))
+	return nil
 }
 
 // flush sends the message. It creates the header last, so that the header's rev is

@@ -83,8 +83,12 @@ func (d *doStream) writeReads(reads []read) error {
 				d.park(reads[i])
 				continue
 			}
-			if err := d.add(&results[i], now); err != nil {
+			added, err := d.add(&results[i], now)
+			if err != nil {
 				return err
+			}
+			if !added {
+				d.postponeRead(reads[i], &results[i])
 			}
 		}
 		clear(results[:n])
@@ -108,7 +112,8 @@ func (d *doStream) readPage(r *read) wire.Response {
 		a.Err = errParked
 		return a
 	}
-	a.Page, _, a.Err = d.s.page(d.ctx, r.list, func() *doozerpb.Error {
+	list := *r.list // page advances it, but r may be performed again
+	a.Page, _, a.Err = d.s.page(d.ctx, &list, func() *doozerpb.Error {
 		if d.ctx.Err() != nil || d.s.clock() > r.deadline {
 			return wire.Errorf(doozerpb.Code_DEADLINE, "the deadline passed before the list was read")
 		}

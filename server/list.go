@@ -51,7 +51,7 @@ func (s *Server) List(req *doozerpb.ListRequest, stream grpc.ServerStreamingServ
 				return e
 			}
 			if quota.ReservationOf(ctx).Await(ctx, p.Memory()) != nil {
-				return nil
+				return wire.Errorf(doozerpb.Code_DEADLINE, "the call ended while the list waited for memory")
 			}
 			m := p.Message()
 			// Only the last message may have More set. There it means that more

@@ -19,6 +19,9 @@ type Response struct {
 	// Pause, if not nil, is called before a write, and its result afterwards. It lets the writer
 	// give up what it should not hold while it waits for the client.
 	Pause func() (resume func())
+	// BeforeWait, if not nil, is called before a large part of the response waits for memory. An
+	// error ends the call.
+	BeforeWait func() error
 
 	mu      sync.Mutex // guards blocked
 	blocked time.Time  // when the current write began; zero if there is none

@@ -41,12 +41,13 @@ type countedConn struct {
 	left       atomic.Int64
 	incomplete atomic.Int64
 	unread     unread
+	allowance  *quota.Allowance
 	unfinished unfinished
 }
 
 // newCountedConn wraps conn. caller is the share of its caller, or nil if that is unknown.
 func newCountedConn(conn net.Conn, caller *quota.Share, closed func()) *countedConn {
-	c := &countedConn{Conn: conn, closed: closed}
+	c := &countedConn{Conn: conn, closed: closed, allowance: quota.NewAllowance(nil)}
 	c.known.Store(caller != nil)
 	c.left.Store(maxUnknownBytes)
 	c.unfinished.frames.skip = prefaceBytes

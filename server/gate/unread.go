@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/quota"
 	"github.com/doozer-store/doozer/server/wire"
@@ -174,7 +175,19 @@ func reporting(data []byte, pool mem.BufferPool) mem.Buffer {
 
 // NewReservation returns an empty reservation in the share of the caller.
 func (g *Gate) NewReservation(ctx context.Context) *quota.Reservation {
-	return g.ShareOf(ctx).NewReservation()
+	return allowanceOf(ctx).NewReservation(g.ShareOf(ctx))
+}
+
+// allowanceOf returns the allowance of the caller's connection. A request at the web port counts
+// as a connection.
+func allowanceOf(ctx context.Context) *quota.Allowance {
+	if conn := connOf(ctx); conn != nil {
+		return conn.allowance
+	}
+	if client := transfer.ResponseOf(ctx); client != nil {
+		return quota.NewAllowance(client.BeforeWait)
+	}
+	return quota.NewAllowance(nil)
 }
 
 // limitUnary calls next, and returns its response in a form that counts against the caller's

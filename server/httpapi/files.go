@@ -24,6 +24,11 @@ func (h *Handler) get(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	value := m.File.GetValue()
+	if len(value) > maxGap {
+		if err := r.download.begin(); err != nil {
+			return err
+		}
+	}
 	w.Header().Set("Content-Type", contentType(value, r.Header.Get("Accept")))
 	w.Header().Set("Vary", "Accept")
 	done, err := h.writeFileHeader(w, r, m.Header, m.File)

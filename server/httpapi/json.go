@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -54,6 +55,8 @@ type array struct {
 	begun   bool
 	n       int  // number of elements
 	started bool // a part has been sent
+
+	download *download
 }
 
 // newArray returns an array, and makes the calls of r send to it. The caller must call end.
@@ -63,7 +66,14 @@ func (h *Handler) newArray(w http.ResponseWriter, r *request) *array {
 	a := &array{w: w, body: h.compressor(w, r), lines: strings.Contains(accept, "jsonl") || strings.Contains(accept, "ndjson")}
 	a.client = transfer.NewResponse(r.Context(), w, a.body, responseStall)
 	r.ctx = transfer.WithResponse(r.ctx, a.client)
+	a.download = &r.download
+	a.client.BeforeWait = a.download.begin
 	a.out.send = func(part []byte) error {
+		if len(part) >= maxGap {
+			if err := a.download.begin(); err != nil {
+				return err
+			}
+		}
 		a.started = true
 		_, err := a.client.Write(part)
 		return err
@@ -105,17 +115,17 @@ func (a *array) flush() error {
 // end returns it if no part has been sent yet, and otherwise aborts the response.
 func (a *array) end(text string, err error) error {
 	defer a.body.release()
-	if err != nil {
-		if a.started {
-			panic(http.ErrAbortHandler) // the client must not mistake this part for the whole response
+	if err == nil && a.download.refusal == nil {
+		if !a.lines {
+			a.out.text(text)
 		}
-		return err
+		if a.out.flush() == nil {
+			_ = a.body.Close() // fails only if the client has disconnected
+		}
 	}
-	if !a.lines {
-		a.out.text(text)
+	err = cmp.Or(a.download.refusal, err)
+	if err != nil && a.started {
+		panic(http.ErrAbortHandler) // the client must not mistake this part for the whole response
 	}
-	if a.out.flush() == nil {
-		_ = a.body.Close() // fails only if the client has disconnected
-	}
-	return nil
+	return err
 }

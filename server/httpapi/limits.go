@@ -10,6 +10,9 @@ const (
 	// is half the maximum number of RPCs on one gRPC connection. One identity can
 	// use half of them. Further requests get OVERLOADED.
 	maxRequests = 1000
+	// maxDownloads is how many of them may read more than maxGap. Slow readers thus leave the
+	// rest to heartbeats and small reads. Further ones get OVERLOADED.
+	maxDownloads = maxRequests * 9 / 10
 	// maxWatches is the maximum number of concurrent watches and requests that may
 	// wait for a lock. One identity can use half of them. Further ones get OVERLOADED. With maxRequests, this leaves 200
 	// of the 10,000 connections of package web to probes, metrics and the page.
@@ -90,4 +93,31 @@ func (u *usage) add(identity string, n int64) bool {
 		delete(u.byIdentity, identity)
 	}
 	return true
+}
+
+// download counts a request against maxDownloads, once its response turns out to be large. Only
+// the request's goroutine uses it.
+type download struct {
+	all      *usage
+	identity string
+	counted  bool
+	refusal  error
+}
+
+// begin counts the request, or refuses it. Further calls return the same result.
+func (d *download) begin() error {
+	if d.counted || d.refusal != nil {
+		return d.refusal
+	}
+	d.counted = d.all.add(d.identity, 1)
+	if !d.counted {
+		d.refusal = overloaded("large responses")
+	}
+	return d.refusal
+}
+
+func (d *download) end() {
+	if d.counted {
+		d.all.add(d.identity, -1)
+	}
 }

@@ -25,6 +25,8 @@ type request struct {
 	query url.Values
 	path  string // of the file
 	err   error  // error of the first invalid parameter
+
+	download download
 }
 
 // newRequest rejects unknown parameters. Otherwise a misspelled parameter would be

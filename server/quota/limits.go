@@ -104,9 +104,9 @@ type Limits struct {
 	// ResponseBytes bounds the large responses and watch messages of one identity that
 	// are being built, or that its clients have not read yet (64 MiB). The node has twice
 	// as much, or a sixteenth of Memory. Messages above 4 MiB have the same again. Further
-	// ones wait until the clients read or cancel earlier ones. While some wait, a connection
-	// is closed if one of its calls reads nothing for ResponseStall (5 s: a third of the
-	// default TTL of sessions, whose heartbeats may be queued behind a waiting response).
+	// ones use the Allowance of their connection, or wait until the clients read or cancel
+	// earlier ones. While some wait, a connection is closed if one of its calls reads nothing
+	// for ResponseStall (5 s: half of DefaultTimeout, so that a waiting call can still succeed).
 	ResponseBytes int
 	ResponseStall time.Duration
 	// RequestBytes bounds the memory of one identity's gRPC requests, from their first

@@ -34,6 +34,8 @@ type Reservation struct {
 	lane   *budget // has the bytes
 	grant  *Grant  // covers the message instead of bytes; may be nil
 	wanted int     // by the last call of Try that failed
+
+	allowance *Allowance // may be nil
 }
 
 // NewReservation returns an empty Reservation, or nil if h is nil.
@@ -70,6 +72,16 @@ func (r *Reservation) Await(ctx context.Context, n int) error {
 // take waits for n bytes. r must be empty.
 func (r *Reservation) take(ctx context.Context, n int) error {
 	lane := r.share.laneOf(n)
+	if r.tryIn(lane, n) {
+		return nil
+	}
+	if a := r.allowance; a.covers(n) {
+		lane = a.room
+	} else if a != nil && a.beforeWait != nil {
+		if err := a.beforeWait(); err != nil {
+			return err
+		}
+	}
 	if err := lane.take(ctx, n); err != nil {
 		return err
 	}
@@ -86,13 +98,20 @@ func (r *Reservation) Try(n int) bool {
 	if n < SmallResponse || r == nil || n <= r.bytes {
 		return true
 	}
-	lane := r.share.laneOf(n)
+	if r.tryIn(r.share.laneOf(n), n) || r.allowance.covers(n) && r.tryIn(r.allowance.room, n) {
+		return true
+	}
+	r.wanted = n
+	return false
+}
+
+// tryIn makes r hold n bytes of lane, if that needs no wait. r must have fewer.
+func (r *Reservation) tryIn(lane *budget, n int) bool {
 	kept := 0
 	if lane == r.lane {
 		kept = r.bytes
 	}
 	if !lane.try(kept, n) {
-		r.wanted = n
 		return false
 	}
 	r.lane.lower(r.bytes, kept)
@@ -106,7 +125,7 @@ func (r *Reservation) Try(n int) bool {
 func (r *Reservation) AwaitRetry(ctx context.Context, factor int) error {
 	r.Release()
 	n := r.wanted * factor
-	for _, limit := range []int{bulkResponse, r.share.of.limits.ResponseBytes} {
+	for _, limit := range []int{AllowanceBytes, bulkResponse, r.share.of.limits.ResponseBytes} {
 		if r.wanted <= limit {
 			n = min(n, limit)
 		}
@@ -146,6 +165,15 @@ func (r *Reservation) Detach(n int) *Reservation {
 	r.bytes = 0
 	r.grant = nil
 	return kept
+}
+
+// Take empties r, and moves the bytes of from to it. from may be nil.
+func (r *Reservation) Take(from *Reservation) {
+	r.Release()
+	if from != nil {
+		r.bytes, r.lane = from.bytes, from.lane
+		from.bytes = 0
+	}
 }
 
 // Release empties r.

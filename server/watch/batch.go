@@ -90,10 +90,10 @@ func (c *batches) intern(events []*store.Event, room *quota.Reservation) *batch 
 		return nil
 	}
 	b := newBatch(events)
-	b.grant = room.Share(func() { c.remove(key, b) })
-	if b.grant != nil {
+	if !room.Empty() && !room.InAllowance() {
 		c.byKey[key] = b
 	}
+	b.grant = room.Share(func() { c.remove(key, b) })
 	return b
 }
 

@@ -72,10 +72,9 @@ func (b *watchesResponse) add(x *message) error {
 			return err
 		}
 	}
-	if b.size+n+events >= quota.SmallResponse {
-		if err := b.t.reserved.Await(b.t.ctx, max(n+events, b.t.hub.Limits.MessageBytes)); err != nil {
-			return err
-		}
+	alone, err := b.reserve(n + events)
+	if err != nil {
+		return err
 	}
 	head := make([]byte, 0, n+16)
 	head = wire.AppendLen(head, fieldSetTold, n+events)
@@ -89,10 +88,26 @@ func (b *watchesResponse) add(x *message) error {
 	head = wire.AppendUint(head, fieldToldProgress, uint64(x.progressMs))
 	b.parts = x.appendEvents(append(b.parts, mem.SliceBuffer(head)))
 	b.size += len(head) + events
-	if x.grant() != nil {
-		return b.flush() // the grant covers no further events
+	if alone || x.grant() != nil {
+		return b.flush() // the room covers no further events
 	}
 	return nil
+}
+
+// reserve makes room for n more bytes. It prefers room for a full response. If that needs a wait,
+// it sends what b has, and reserves for these bytes alone, which may fit into the allowance.
+func (b *watchesResponse) reserve(n int) (alone bool, err error) {
+	room := b.t.reserved
+	limits := b.t.hub.Limits
+	full := min(max(n, limits.MessageBytes), limits.ResponseBytes)
+	if b.size+n < quota.SmallResponse || !room.Empty() || room.Try(full) {
+		return false, nil
+	}
+	if err := b.flush(); err != nil {
+		return false, err
+	}
+	err = room.Await(b.t.ctx, n)
+	return !room.Empty(), err
 }
 
 // flush sends the message unless it is empty.

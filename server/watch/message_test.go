@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"errors"
 	"strings"
 	"testing"
 
@@ -64,5 +65,16 @@ func TestBatchEndsItsResponse(t *testing.T) {
 	large := &message{batch: h.batches.intern(revOf(1, 1000, "/a/%d"), room)}
 	if err := b.add(large); err != nil || b.size != 0 {
 		t.Errorf("add returned %v, and left %d bytes unsent", err, b.size)
+	}
+}
+
+func TestSmallEventsDoNotWaitForSlowReaders(t *testing.T) {
+	h, _ := openHub(t, quota.Limits{ResponseBytes: 1 << 20})
+	share := h.Shares.Of(access.Permit{})
+	share.NewReservation().Try(2 << 20)
+	room := quota.NewAllowance(func() error { return errors.New("it waits") }).NewReservation(share)
+	b := &watchesResponse{t: &watchSet{hub: h, ctx: t.Context(), stream: releasingStream{room: room}, reserved: room}}
+	if err := b.add(&message{ids: make([]uint64, quota.SmallResponse)}); err != nil || b.size != 0 {
+		t.Errorf("%v, with %d bytes not sent", err, b.size)
 	}
 }

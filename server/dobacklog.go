@@ -1,0 +1,92 @@
+package server
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/doozer-store/doozer/server/quota"
+	"github.com/doozer-store/doozer/server/wire"
+)
+
+// backlog has the requests of a Do stream whose responses are large, and wait for room that other
+// clients hold. A goroutine waits in the sender's place, so that heartbeats and small responses
+// can overtake them.
+type backlog struct {
+	// Owned by the sender. Reads are performed again when there is room, since their results
+	// would keep deleted values in memory.
+	responses []wire.Response
+	reads     []read
+
+	// due is set when the sender can receive from room without waiting. It gets nil if it
+	// comes too late.
+	due  atomic.Bool
+	room chan *quota.Reservation
+}
+
+// backlogFor returns the backlog of d. If there is none, it starts one that waits for room for a.
+func (d *doStream) backlogFor(a *wire.Response) *backlog {
+	if d.backlog == nil {
+		b := &backlog{room: make(chan *quota.Reservation)}
+		n := d.fullRoom(a.EncodedSize())
+		d.s.wg.Go(func() { d.supply(b, n) }) // exits when the handler returns, or earlier
+		d.backlog = b
+	}
+	return d.backlog
+}
+
+// supply waits for n bytes of room, and offers them to the sender. It withdraws the offer if the
+// sender is blocked by its own client, because nothing guards room that has no message yet.
+func (d *doStream) supply(b *backlog, n int) {
+	defer close(b.room)
+	room := d.share.NewReservation()
+	if room.Await(d.ctx, n) != nil {
+		return
+	}
+	b.due.Store(true)
+	d.signal()
+	select {
+	case b.room <- room:
+		return
+	case <-time.After(d.s.limits.ResponseStall):
+	case <-d.ctx.Done():
+	}
+	room.Release()
+}
+
+// postponeRead adds r, whose result a has found no room, to the backlog. It refuses r if the
+// backlog has half of the requests that the stream may have, since heartbeats need some too.
+func (d *doStream) postponeRead(r read, a *wire.Response) {
+	b := d.backlogFor(a)
+	if 2*len(b.reads) >= d.s.limits.StreamRequests {
+		refusal := r.response()
+		refusal.Err = wire.Overloaded("%d large responses already wait for memory that slow readers hold", len(b.reads))
+		d.deliver(refusal)
+		return
+	}
+	b.reads = append(b.reads, r)
+}
+
+// resume sends as much of the backlog as there is room for. The outgoing message must be empty.
+func (d *doStream) resume() error {
+	b := d.backlog
+	if b == nil || !b.due.Load() {
+		return nil
+	}
+	d.backlog = nil
+	d.outRoom.Take(<-b.room)
+	defer d.outRoom.Release()
+	d.dataAge = d.s.dataAge(d.readsLocally)
+	if err := d.writeResponses(b.responses); err != nil {
+		return err
+	}
+	for i := range b.reads {
+		if next := d.backlog; next != nil { // the room is used up
+			next.reads = append(next.reads, b.reads[i:]...)
+			break
+		}
+		if err := d.writeReads(b.reads[i : i+1]); err != nil {
+			return err
+		}
+	}
+	return d.flushPending()
+}
