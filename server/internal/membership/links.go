@@ -20,7 +20,7 @@ func (m *Member) BrokenLinks() map[string]bool {
 }
 
 // LinkWarning names the peers that this node reaches only through other nodes, or
-// returns "".
+// returns "". Clients of all versions look for its words: see internal/readiness.
 func (m *Member) LinkWarning() string {
 	var broken []string
 	peers := m.roster.Peers()

@@ -1,0 +1,138 @@
+package readiness
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/doozer-store/doozer/client"
+)
+
+// ErrNoAnswer means that no node has answered, so that nothing is known.
+var ErrNoAnswer = errors.New("no node has answered, so the state of the cluster is unknown")
+
+// view is what the nodes have said about themselves at about the same time.
+type view struct {
+	leader client.NodeStatus
+	voters []client.Member              // as the leader sees them
+	nodes  map[uint64]client.NodeStatus // those that have answered, by id
+}
+
+// newView returns the view for a result of Client.Status. It fails without a leader.
+func newView(nodes []client.NodeStatus) (*view, error) {
+	v := &view{nodes: map[uint64]client.NodeStatus{}}
+	var silent []string
+	for _, n := range nodes {
+		if !n.Reachable {
+			silent = append(silent, fmt.Sprintf("%s: %v", n.Addr, n.Err))
+			continue
+		}
+		v.nodes[n.ID] = n
+		if n.Role == client.RoleLeader && n.Term > v.leader.Term {
+			v.leader = n
+		}
+	}
+	switch {
+	case len(v.nodes) == 0:
+		return nil, fmt.Errorf("%w (%s)", ErrNoAnswer, strings.Join(silent, "; "))
+	case v.leader.ID == 0:
+		return nil, joinProblems(slices.Insert(silent, 0, "no leader answers"))
+	}
+	if i := slices.IndexFunc(nodes, v.isForeign); i >= 0 {
+		return nil, fmt.Errorf("%s and %s belong to different clusters or timelines", v.leader.Addr, nodes[i].Addr)
+	}
+	for _, m := range v.leader.Members {
+		if m.Voter {
+			v.voters = append(v.voters, m)
+		}
+	}
+	return v, nil
+}
+
+// isForeign reports whether n has the data of another cluster or timeline than the leader.
+func (v *view) isForeign(n client.NodeStatus) bool {
+	differ := func(a, b []byte) bool { return len(a) > 0 && len(b) > 0 && !bytes.Equal(a, b) }
+	return differ(n.ClusterID, v.leader.ClusterID) || differ(n.History, v.leader.History)
+}
+
+// checkVoters returns what shows, without a write, that no voter may be stopped.
+func (v *view) checkVoters() error {
+	problems := v.problems(v.nodeProblem)
+	if len(problems) == 0 { // all links to a node that is down are broken too
+		problems = v.problems(v.linkProblem)
+	}
+	if len(v.voters) < 3 {
+		problems = append(problems, "writes need every voter: "+strings.Join(v.names(), ", "))
+	}
+	if v.leader.Change != "" {
+		problems = append(problems, "the leader says: "+v.leader.Change)
+	}
+	return joinProblems(problems)
+}
+
+// checkStored names the voters that have not stored and applied the entry at index.
+func (v *view) checkStored(index uint64) error {
+	return joinProblems(v.problems(func(m client.Member) string {
+		if m.Match < index || v.nodes[m.ID].AppliedIndex < index {
+			return "has not stored a test write"
+		}
+		return ""
+	}))
+}
+
+// problems returns a sentence about each voter for which problemOf returns a text.
+func (v *view) problems(problemOf func(client.Member) string) []string {
+	var all []string
+	for _, m := range v.voters {
+		if text := problemOf(m); text != "" {
+			all = append(all, fmt.Sprintf("%s (%d) %s", cmp.Or(m.Name, "node"), m.ID, text))
+		}
+	}
+	return all
+}
+
+func (v *view) nodeProblem(m client.Member) string {
+	n := v.nodes[m.ID]
+	switch {
+	case !n.Reachable:
+		return "does not answer this machine"
+	case n.NotReady != "":
+		return "is not ready: " + n.NotReady
+	case n.Term != v.leader.Term:
+		return "does not follow the leader"
+	}
+	return ""
+}
+
+func (v *view) linkProblem(m client.Member) string {
+	n := v.nodes[m.ID]
+	for _, peer := range v.voters {
+		connected := slices.ContainsFunc(n.Members, func(to client.Member) bool { return to.ID == peer.ID && to.Connected })
+		// The protocol has no field for a relay, so this is the text of Member.LinkWarning.
+		relayed := strings.Contains(n.Warning, fmt.Sprintf("the link from %s to %s at ", n.Name, peer.Name))
+		if !connected || relayed {
+			return "has no direct link to " + peer.Name
+		}
+	}
+	return ""
+}
+
+func (v *view) names() []string {
+	var names []string
+	for _, m := range v.voters {
+		names = append(names, m.Name)
+	}
+	slices.Sort(names)
+	return names
+}
+
+// joinProblems returns an error of one line, or nil if there are no problems.
+func joinProblems(problems []string) error {
+	if len(problems) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(problems, "; "))
+}
