@@ -193,6 +193,7 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "cluster", Stdout: `ID +NAME +ROLE .*\n *1 +a +voter\* .*ok\n`},
 		{Line: "cluster -o json", Stdout: `\{"leader":1,"voters":1,"change":"","nodes":\[\{"id":1,.*`},
 		{Line: "cluster size 4", Status: 2, Stderr: `doozer: size: .*size 4: a cluster has 1, 3 or 5 nodes that vote.*\n`},
+		{Line: "cluster ready", Status: 1, Stderr: `.*writes need every voter: a\n`},
 		{Line: "cluster size x", Status: 64},
 		{Line: "cluster x", Status: 64},
 		{Line: "cluster size 3", Stdout: rev}, {Line: "cluster size 3", Stderr: `doozer: .*nothing was written\n`},

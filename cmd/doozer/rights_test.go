@@ -110,10 +110,10 @@ var uses = []use{
 	{row: "access, forget", line: "access ls"},
 	{row: "access, forget", line: "forget /ctl/cluster/id"},
 	{row: "cluster: to show the members", line: "cluster"},
-	{row: "status, check, rev, whoami", line: "status"},
-	{row: "status, check, rev, whoami", line: "check"},
-	{row: "status, check, rev, whoami", line: "rev"},
-	{row: "status, check, rev, whoami", line: "whoami"},
+	{row: "status, cluster ready, check, rev, whoami", line: "status"},
+	{row: "status, cluster ready, check, rev, whoami", line: "check"},
+	{row: "status, cluster ready, check, rev, whoami", line: "rev"},
+	{row: "status, cluster ready, check, rev, whoami", line: "whoami"},
 }
 
 // TestRealRights runs verbs with exactly the rights that their help names. Without

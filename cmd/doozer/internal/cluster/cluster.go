@@ -43,6 +43,9 @@ or the reason why it can't. A voter takes part in elections and stores
 acknowledged writes. A standby has all data, and replaces a voter that does not
 respond for 5 minutes.
 
+A member is "ok" if it has answered the leader in the last 2 s, and has all of
+its log. Whether you may stop a node is the question of 'doozer cluster ready'.
+
 A new node joins with 'doozerd --join HOST:PORT --name NAME'. With the name of a
 dead node, it replaces that node. The verbs below request other changes. A
 request is stored with its author and message, and the leader fulfills it in
@@ -104,6 +107,7 @@ the same name, specify its ID, which 'doozer cluster' shows.`,
 		}, "NAME")
 	cancel.Aliases = []string{"keep"}
 	c.addLevel(cmd)
+	c.addReady(cmd)
 }
 
 // addRequest adds a verb that requests a membership change.
@@ -167,19 +171,26 @@ type memberJSON struct {
 	// Trouble describes a problem between the node and the leader, as the leader
 	// sees it.
 	Trouble string `json:"trouble,omitempty"`
+	// Doubt says why the node is not known to be well, even if SilentMs and Behind are 0.
+	Doubt string `json:"doubt,omitempty"`
 }
 
 // leaderOf returns the leader, or a node that has contact with it. Otherwise it
 // returns an error with the reasons.
 func leaderOf(nodes []client.NodeStatus) (client.NodeStatus, error) {
 	var reasons []string
+	var leader client.NodeStatus
 	for _, n := range nodes {
 		switch {
-		case n.Reachable && n.Role == client.RoleLeader:
-			return n, nil
 		case !n.Reachable:
 			reasons = append(reasons, cli.Plain(n.Addr)+": "+cli.Plain(trouble(n)))
+		case n.Role != client.RoleLeader:
+		case !leader.Reachable, sameTimeline(&n, &leader) && n.Term > leader.Term: // an old leader may not know yet
+			leader = n
 		}
+	}
+	if leader.Reachable {
+		return leader, nil
 	}
 	if by := unreachedLeader(nodes); by.Reachable {
 		return by, nil
@@ -215,6 +226,7 @@ func (c *command) showMembers(ctx context.Context, db *client.Client) error {
 	}
 	for _, m := range leader.Members {
 		is := memberJSON{ID: m.ID, Name: m.Name, Role: "standby", Addr: m.Addr, PeerAddr: m.PeerAddr, Wish: files[m.ID]["wish"], Trouble: m.Trouble}
+		is.Doubt = doubt(m, j.Leader, nodes)
 		if m.Voter {
 			is.Role = "voter"
 			j.Voters++
@@ -227,13 +239,30 @@ func (c *command) showMembers(ctx context.Context, db *client.Client) error {
 		delete(files, m.ID)
 	}
 	for id, f := range files {
-		j.Nodes = append(j.Nodes, memberJSON{ID: id, Name: f["name"], Role: cmp.Or(f["role"], "-"), Addr: f["addr"], PeerAddr: f["peer-addr"], Wish: f["wish"]})
+		j.Nodes = append(j.Nodes, memberJSON{
+			ID: id, Name: f["name"], Role: cmp.Or(f["role"], "-"), Addr: f["addr"], PeerAddr: f["peer-addr"], Wish: f["wish"],
+			Doubt: "not a member",
+		})
 	}
 	slices.SortFunc(j.Nodes, func(a, b memberJSON) int { return cmp.Compare(a.ID, b.ID) })
 	if c.Format == cli.FormatJSON {
 		return cli.PrintJSON(c.Stdout, j)
 	}
 	return c.printMembers(j)
+}
+
+// doubt returns memberJSON.Doubt for m.
+func doubt(m client.Member, leader uint64, nodes []client.NodeStatus) string {
+	own := slices.IndexFunc(nodes, func(n client.NodeStatus) bool { return n.ID == m.ID && n.NotReady != "" })
+	switch {
+	case !m.Connected:
+		return "not connected"
+	case own >= 0:
+		return "not ready: " + nodes[own].NotReady
+	case m.Match == 0 && m.ID != leader:
+		return "unknown: the leader has no report yet"
+	}
+	return m.Trouble
 }
 
 // nodeFiles reads /ctl/node, which has the requested changes and the nodes that are
@@ -272,6 +301,8 @@ func (n *memberJSON) state() string {
 		state = "no answer for " + cli.Span(silent)
 	case n.Behind > 0:
 		state = fmt.Sprintf("%d log entries behind", n.Behind)
+	case n.Doubt != "":
+		state = cli.Plain(n.Doubt)
 	}
 	if n.Wish != "" {
 		state += "; wished: " + map[string]string{"leave": "it leaves", "standby": "it gives its vote away", "voter": "it votes"}[n.Wish]

@@ -79,6 +79,35 @@ func TestStatusUnreachable(t *testing.T) {
 	})
 }
 
+// What this machine can't reach says nothing about the cluster's majority.
+func TestStatusOfHealthyClusterFromAfar(t *testing.T) {
+	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+		c := n.Cluster
+		c.CutClients(c.Nodes()[1:]...)
+		clitest.Step{
+			Line: "status", Status: cli.StatusError, Stdout: ".*",
+			Stderr: `doozer: status: this machine reaches too few nodes, but a \(1\) reports a majority; .*`,
+		}.On(t, n)
+		c.CutClients()
+		clitest.Step{
+			Line: "status", Status: cli.StatusError, Stdout: ".*",
+			Stderr: `doozer: status: no node has answered, so the state of the cluster is unknown; .*key file.*`,
+		}.On(t, n)
+	})
+}
+
+// Reads and probes need no disk, so only a write shows that all disks hang.
+func TestHungDisksFailChecks(t *testing.T) {
+	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
+		for _, node := range n.Cluster.Nodes() {
+			node.HangDisk()
+		}
+		clitest.Step{Line: "cluster ready --timeout 3s", Status: cli.StatusCondition}.On(t, n)
+		clitest.Step{Line: "check --timeout 3s", Status: cli.StatusError}.On(t, n)
+		n.Cluster.Heal()
+	})
+}
+
 func TestServerVersions(t *testing.T) {
 	program.OnCluster(t, clitest.Three, func(t *testing.T, n *clitest.Node) {
 		down := n.Cluster.Nodes()[1]

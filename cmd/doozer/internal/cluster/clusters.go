@@ -11,6 +11,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/readiness"
 )
 
 // The addresses that a user names may belong to several clusters. Each cluster may
@@ -116,6 +117,9 @@ func (c clusters) json() healthJSON {
 	return j
 }
 
+// noAnswerAdvice follows readiness.ErrNoAnswer.
+const noAnswerAdvice = "check that doozerd runs, and that -a or DOOZER_URI names its address or key file (on a node: -a /etc/doozer/node)"
+
 var (
 	errNoMajority = errors.New("no majority of the nodes is reachable")
 	errNoLeader   = errors.New("the nodes have no leader")
@@ -139,6 +143,10 @@ func (c clusters) err() error {
 		}
 		return fmt.Errorf("the nodes belong to %d clusters: %s; name only the nodes of one cluster, or its id: doozer:?ca=HOST:PORT&cluster=ID",
 			len(c), strings.Join(ids, ", "))
+	case h.reference == nil:
+		return fmt.Errorf("%w; %s", readiness.ErrNoAnswer, noAnswerAdvice)
+	case !h.majority && h.reportsMajority():
+		return fmt.Errorf("this machine reaches too few nodes, but %s reports a majority; check the network from here", h.nameOf(h.reference.ID))
 	case !h.majority:
 		return errNoMajority
 	case h.unreached != 0:

@@ -10,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/readiness"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 )
 
@@ -110,7 +111,7 @@ ID  NAME  ROLE      ADDRESS        REV  LAG   AGE       DB       LOG  VERSION  R
 		{
 			"no majority, other nodes known from one member list",
 			[]client.NodeStatus{up(3, client.RoleCandidate, 120)}, false, 0,
-			`cluster abcd, epoch 1, 1 of 3 reachable, NO LEADER
+			`cluster abcd, epoch 1, 1 of 3 reachable, NO LEADER among them
 
 ID  NAME  ROLE       ADDRESS        REV  LAG   AGE       DB       LOG  VERSION  REACHABLE
  1  n1    -          10.0.0.1:8046    -    -     -        -         -  -        no: not asked
@@ -127,7 +128,7 @@ ID  NAME  ROLE       ADDRESS        REV  LAG   AGE       DB       LOG  VERSION  
 				{Addr: "10.0.0.2:8046", Err: errors.New("connection refused")},
 				{Addr: "10.0.0.3:8046", Err: errors.New("connection refused")},
 			}, false, 0,
-			`cluster abcd, epoch 1, 1 of 3 reachable, NO LEADER
+			`cluster abcd, epoch 1, 1 of 3 reachable, NO LEADER among them
 
 ID  NAME  ROLE       ADDRESS        REV  LAG   AGE       DB       LOG  VERSION  REACHABLE
  1  n1    candidate  10.0.0.1:8046    0    0  0.0s  3.0 MiB  64.0 MiB  v1.2.3   yes
@@ -276,7 +277,7 @@ ID  NAME  ROLE     ADDRESS        REV  LAG   AGE   DB  LOG  VERSION  REACHABLE
 	if len(one) != 1 || one.err() != nil || !one.json().OK {
 		t.Errorf("one cluster: %+v", one.json())
 	}
-	if none := newClusters([]client.NodeStatus{down(1, "why")}); len(none) != 1 || none.err() != errNoMajority {
+	if none := newClusters([]client.NodeStatus{down(1, "why")}); len(none) != 1 || !errors.Is(none.err(), readiness.ErrNoAnswer) {
 		t.Errorf("no cluster: %v", none.err())
 	}
 }
@@ -334,6 +335,30 @@ func TestMemberState(t *testing.T) {
 		if got := c.member.state(); got != c.want {
 			t.Errorf("%+v: %q, want %q", c.member, got, c.want)
 		}
+	}
+}
+
+func TestMemberIsNotOKWithoutEvidence(t *testing.T) {
+	nodes := []client.NodeStatus{{ID: 3, NotReady: "quarantined"}}
+	for want, m := range map[string]client.Member{
+		"ok":                                    {ID: 2, Connected: true, Match: 7},
+		"not connected":                         {ID: 2, Match: 7},
+		"not ready: quarantined":                {ID: 3, Connected: true, Match: 7},
+		"unknown: the leader has no report yet": {ID: 2, Connected: true},
+		"two processes have its id":             {ID: 2, Connected: true, Match: 7, Trouble: "two processes have its id"},
+	} {
+		member := memberJSON{Doubt: doubt(m, 1, nodes)}
+		if got := member.state(); got != want {
+			t.Errorf("%+v: %q, want %q", m, got, want)
+		}
+	}
+}
+
+func TestDeposedLeaderDoesNotReportMembers(t *testing.T) {
+	elected := up(2, client.RoleLeader, 1)
+	elected.Term++
+	if n, err := leaderOf([]client.NodeStatus{up(1, client.RoleLeader, 1), elected}); err != nil || n.ID != 2 {
+		t.Errorf("node %d, %v; want the leader of the later term", n.ID, err)
 	}
 }
 

@@ -31,8 +31,10 @@ is one. If the nodes belong to several clusters, it shows each cluster and
 fails.
 
 A node that replaces another has its own row. The old node counts as not
-reachable until it has lost its vote. So when all nodes are reachable and have
-no lag, one of them may be stopped.
+reachable until it has lost its vote.
+
+Status writes nothing. To find out whether writes are committed, use 'doozer
+check'. Before you stop a node, use 'doozer cluster ready'.
 
 On a terminal, status omits the columns that don't fit, unless you use --wide.`,
 		Examples: []string{
@@ -240,8 +242,8 @@ func (c *command) addCheck(root *cobra.Command) {
 		Aliases: []string{"nop"},
 		Short:   "Check that the cluster accepts writes",
 		Long: `Check sends a command that a majority of the nodes must store, as they do for a
-write, but that changes nothing. If it succeeds, the cluster accepts writes. It
-prints nothing.`,
+write, but that changes nothing. If it succeeds, the cluster commits writes. A
+full store or an access rule can still reject yours. It prints nothing.`,
 		Examples: []string{
 			"doozer --timeout 2s check || echo 'the cluster accepts no writes' >&2",
 		},
