@@ -110,11 +110,11 @@ func notDown(x *scene, nodes []*cluster.Node) []*cluster.Node {
 	return slices.DeleteFunc(slices.Clone(nodes), func(n *cluster.Node) bool { return x.down[n.Name] })
 }
 
-// rolling restarts one node after another with SIGTERM, and waits until it is
-// ready.
+// rolling restarts one node after another with SIGTERM, as the manual says.
 func rolling(x *scene) {
 	x.leader()
 	for _, n := range x.c.Nodes() {
+		x.c.WaitMayStop()
 		x.addFault("terminate", nil, "restart %s", x.label(n))
 		n.Term()
 		n.Start()

@@ -53,6 +53,7 @@ func upgrade(x *scene) {
 
 // replace stops a node and starts another program with its data.
 func (x *scene) replace(n *cluster.Node, bin, version string) {
+	x.c.WaitMayStop()
 	x.leader()
 	x.addFault("replace", nil, "%s switches to the %s doozerd", x.label(n), version)
 	x.checkTerminated(n, n.Term())

@@ -23,6 +23,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/drill/proxy"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/readiness"
 )
 
 // Options configures a cluster. A zero value leaves the setting to doozerd.
@@ -419,6 +420,17 @@ func (c *Cluster) WaitEqual(timeout time.Duration, nodes ...*Node) {
 	if err := c.Equal(timeout, nodes...); err != nil {
 		c.t.Fatalf("%v", err)
 	}
+}
+
+// WaitMayStop waits until 'doozer cluster ready' would allow the stop of the next node.
+func (c *Cluster) WaitMayStop() {
+	c.t.Helper()
+	db := c.Client(client.WithoutWait())
+	defer db.Close()
+	Eventually(c.t, RecoverLimit, "a node may be stopped", func() (bool, string) {
+		_, err := readiness.Check(context.Background(), db)
+		return err == nil, fmt.Sprint(err)
+	})
 }
 
 // Equal is like WaitEqual, but returns an error instead of failing the test.

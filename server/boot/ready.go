@@ -37,8 +37,8 @@ func (n *Node) Ready(ctx context.Context) error {
 	}
 }
 
-// probeReady answers /readyz. A rolling restart stops the next node when it succeeds. So a node
-// that replaces a voter is not ready before it has the vote, although it serves.
+// probeReady answers /readyz. A rollout in Kubernetes stops the next node when it succeeds. So a
+// node that replaces a voter is not ready before it has the vote, although it serves.
 func (n *Node) probeReady(ctx context.Context) error {
 	if err := n.server.Ready(ctx); err != nil {
 		return err

@@ -14,8 +14,8 @@ func (c *testCluster) awaitProbe(name string) {
 	poll.Retry(c.t, name+" is ready", func() error { return c.nodes[name].probeReady(c.t.Context()) })
 }
 
-// TestRollingRestartMeetsDamage stops each node as soon as the one before is ready. All of
-// them rejoin, so a probe that succeeds too early ends the majority for good.
+// TestRollingRestartMeetsDamage stops each node as soon as the one before is ready, as
+// Kubernetes does. All of them rejoin, so a probe that succeeds too early ends the majority for good.
 func TestRollingRestartMeetsDamage(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
 		c.scrubbing(0, "a", "b", "c")

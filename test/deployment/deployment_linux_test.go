@@ -144,7 +144,7 @@ func (s *site) testWorkingDay(t *testing.T) {
 // awaitHealth waits until all nodes and servers work, and the counter rises.
 func (s *site) awaitHealth(t *testing.T) {
 	t.Helper()
-	s.admin.await(t, "doozer status", "3 of 3 reachable")
+	s.admin.await(t, "doozer cluster ready", "you may stop")
 	s.counter.awaitWrites(t)
 	awaitReplicas(t, s.admin, "root")
 }

@@ -77,6 +77,7 @@ func upgradeOneByOne(t *testing.T, release string, now programs) {
 	seen := watch(t, cl)
 	written := writeThroughEach(t, c, "before")
 	for _, n := range c.Nodes() {
+		c.WaitMayStop()
 		stop(t, n)
 		n.Use(now.doozerd)
 		n.Restart()

@@ -80,7 +80,7 @@ func restartAll(w *world, _ node) {
 		w.counter.hurry()
 		n.Stop()
 		n.Start()
-		w.await("all nodes are ready", w.allReady)
+		w.await("the next node may be stopped", w.mayStop)
 	}
 }
 

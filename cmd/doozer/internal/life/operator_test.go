@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/readiness"
 )
 
 // Metrics are scraped every closeInterval during an event, as docs/deployment.md sets it up.
@@ -115,4 +116,10 @@ func (w *world) allReady() bool {
 		_, _, err := w.get(n, "/readyz")
 		return err != nil
 	})
+}
+
+// mayStop reports whether 'doozer cluster ready' would succeed.
+func (w *world) mayStop() bool {
+	_, err := readiness.Check(w.ctx, w.admin)
+	return err == nil
 }
