@@ -181,23 +181,28 @@ func (t *Table) Fit(width int, headings ...string) {
 	}
 }
 
-// Flush writes the buffered rows, without trailing spaces.
+// Flush writes the buffered rows, without padding at the end of a line.
 func (t *Table) Flush() error {
 	var line strings.Builder
 	for _, row := range t.rows {
 		line.Reset()
+		end := 0 // of the last cell that has text
 		for i, cell := range row {
 			if i > 0 {
 				line.WriteString("  ")
 			}
 			pad := strings.Repeat(" ", t.widths[i]-utf8.RuneCountInString(cell))
 			if t.right[i] {
-				line.WriteString(pad + cell)
-			} else {
-				line.WriteString(cell + pad)
+				line.WriteString(pad)
+				pad = ""
 			}
+			line.WriteString(cell)
+			if cell != "" {
+				end = line.Len()
+			}
+			line.WriteString(pad)
 		}
-		if _, err := t.out.WriteString(strings.TrimRight(line.String(), " ") + "\n"); err != nil {
+		if _, err := t.out.WriteString(line.String()[:end] + "\n"); err != nil {
 			return err
 		}
 	}

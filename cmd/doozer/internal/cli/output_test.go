@@ -20,9 +20,11 @@ func TestTable(t *testing.T) {
 		tab := NewTable(out, ">ID", "NAME", "WHY")
 		tab.Add("1", "é", "")
 		tab.Add("100", "long name", "x")
+		tab.Add("2", "space ", "")
+		tab.Add("3", "", " ")
 		return tab.Flush()
 	})
-	want := " ID  NAME       WHY\n  1  é\n100  long name  x\n"
+	want := " ID  NAME       WHY\n  1  é\n100  long name  x\n  2  space \n  3              \n"
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
