@@ -18,6 +18,27 @@ type Watcher interface {
 // Watch starts a watch of the files, with the options and guarantees of Client.Watch. The
 // caller must close it.
 func (f Files) Watch(ctx context.Context, db *client.Client, opts ...client.WatchOption) (Watcher, error) {
+	return f.watch(ctx, db, false, opts)
+}
+
+// WatchEagerly is like Watch, but its events cost no requests while Path remains a file or remains
+// a directory. When Path changes between the two, Event.More and progress marks may be wrong. If it
+// changes back at once, so may the order between the file and the files below it.
+func (f Files) WatchEagerly(ctx context.Context, db *client.Client, opts ...client.WatchOption) (Watcher, error) {
+	return f.watch(ctx, db, true, opts)
+}
+
+// Wait is like Client.Wait.
+func (f Files) Wait(ctx context.Context, db *client.Client, from int64) (client.Event, error) {
+	w, err := f.Watch(ctx, db, client.From(from), client.NoResync())
+	if err != nil {
+		return client.Event{}, err
+	}
+	defer w.Close()
+	return w.Next(ctx)
+}
+
+func (f Files) watch(ctx context.Context, db *client.Client, eager bool, opts []client.WatchOption) (Watcher, error) {
 	if len(f.Globs) == 1 {
 		w := db.Watcher(f.Globs[0], opts...)
 		if err := w.Start(ctx); err != nil {
@@ -27,7 +48,7 @@ func (f Files) Watch(ctx context.Context, db *client.Client, opts ...client.Watc
 		return w, nil
 	}
 	life, stop := context.WithCancel(context.WithoutCancel(ctx))
-	p := &pair{files: f, db: db, cfg: client.WatchConfigOf(opts...), stop: stop}
+	p := &pair{files: f, db: db, cfg: client.WatchConfigOf(opts...), eager: eager, stop: stop}
 	err := f.each(ctx, db, func(glob string) error { return p.start(ctx, life, glob, opts) })
 	if err == nil && len(p.sides) == 2 {
 		return p, nil
@@ -44,7 +65,8 @@ func (f Files) Watch(ctx context.Context, db *client.Client, opts ...client.Watc
 // far as the whole parent directory.
 //
 // An event waits until the other side is known to have none before it. That is known at once if
-// the event overwrites a file. Otherwise it costs a look at the other side's log.
+// the event overwrites a file. Otherwise it costs a look at the other side's log. An eager pair
+// looks only once: it assumes that an idle side stays idle until that side reports an event.
 //
 // The events of a snapshot or resync don't wait. No progress is reported until both sides have
 // reached its rev.
@@ -54,6 +76,7 @@ type pair struct {
 	files Files
 	db    *client.Client
 	cfg   client.WatchConfig
+	eager bool
 	sides []*side // the file, and the files below it
 
 	inStep    *side // the side that has delivered only a part of a step, or nil
@@ -80,6 +103,7 @@ type side struct {
 	done       int64         // all events up to this rev were delivered
 	catchingUp bool          // in a snapshot or resync, which the next mark ends
 	asked      bool          // the other side's log was read for head
+	idle       bool          // its log had no further event, and none has arrived since
 }
 
 // report is an event, an error or, if it has neither, a progress mark.
@@ -179,6 +203,9 @@ func (p *pair) isDue(s *side) bool {
 	if s == p.inStep || s.catchingUp || other.head != nil {
 		return true
 	}
+	if p.eager && other.idle {
+		return true
+	}
 	if !s.head.Del && s.head.Created != 0 { // while a file exists, the other side can't change
 		return other.done >= s.head.Created
 	}
@@ -230,6 +257,7 @@ func (p *pair) askLog(ctx context.Context, s *side, rev int64) {
 		return
 	}
 	s.done = now
+	s.idle = true
 }
 
 // receive waits for a report of a side that has no head.
@@ -265,6 +293,7 @@ func (p *pair) handle(ctx context.Context, s *side, r report) error {
 	if r.event != nil {
 		s.head = r.event
 		s.asked = false
+		s.idle = false
 		if !s.catchingUp {
 			s.done = max(s.done, r.event.Rev-1)
 		}
@@ -290,9 +319,11 @@ func (p *pair) handle(ctx context.Context, s *side, r report) error {
 // together, it reports that once.
 func (p *pair) beginResync(s *side, r *resync) {
 	s.catchingUp = true
+	s.idle = false
 	s.done = unknownRev
 	if other := p.other(s); other.done != endRev {
 		other.done = unknownRev
+		other.idle = false
 	}
 	if p.resyncing {
 		return

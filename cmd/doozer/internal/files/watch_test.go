@@ -83,6 +83,29 @@ func TestWatchResync(t *testing.T) {
 	}
 }
 
+// A new or deleted file costs no request, so it is printed after a single trip from the node.
+func TestWatchMakesNoRequests(t *testing.T) {
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		w := n.Start(t, "watch", "/jobs")
+		synctest.Wait()
+		w.Expect(t, fmt.Sprintf("/jobs/first %d set 0\n\n", n.Write(t, "/jobs/first", "")))
+		const delay = 50 * time.Millisecond
+		n.Cluster.SlowClients(doozertest.Link{Delay: delay}, n.Cluster.Nodes()...)
+		for _, op := range []client.Op{client.DelOp("/jobs/first"), client.SetOp("/jobs/a", nil), client.SetOp("/jobs/b", nil)} {
+			rev, err := n.DB.Txn(t.Context(), client.Txn{Do: []client.Op{op}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			written := time.Now()
+			w.Expect(t, fmt.Sprintf("%s %d %s 0\n\n", op.Path, rev, kindOf(client.Event{Del: op.Del})))
+			if late := time.Since(written); late >= delay {
+				t.Errorf("%s is printed %v after the response to its writer", op.Path, late)
+			}
+		}
+		w.End(t)
+	})
+}
+
 func TestWatchJSON(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		n.Write(t, "/a", "x")
