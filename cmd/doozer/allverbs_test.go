@@ -281,7 +281,7 @@ func TestDirectoryForGlob(t *testing.T) {
 		return clitest.Step{Line: line, Status: cli.StatusError, Stderr: `.*denied.*`}
 	}
 	rows := map[string][]clitest.Step{
-		"render":     {refused(cli.StatusError, "render --once template out")},
+		"render":     {{Line: "render --once template out"}},
 		"access can": {refused(cli.StatusError, "access can old read /app")},
 		"access add --read": {
 			refused(cli.StatusError, "access add new --read /app"),
@@ -319,7 +319,7 @@ func TestDirectoryForGlob(t *testing.T) {
 		clitest.Step{Line: "access add old --read /app --out old.key"}.On(t, n)
 		n.Write(t, "/app/db/password", "x")
 		n.Write(t, "/team/a/secret/key", "x")
-		saveAs(t, "template", `{{range find "/app"}}{{end}}`)
+		saveAs(t, "template", `{{range find "/app"}}{{else}}{{fail "no files"}}{{end}}`)
 		saveAs(t, "rules/new", "read /app\n")
 		for _, name := range slices.Sorted(maps.Keys(rows)) {
 			for _, s := range rows[name] {

@@ -70,6 +70,8 @@ var uses = []use{
 	{row: "revert", before: "set /g/a x", line: "revert GLOB --to 1ms"},
 	{row: "render: each get and find", line: "render --once DIR/find DIR/out"},
 	{row: "render: each service", line: "render --once DIR/service DIR/out"},
+	{row: "render: each ls and lsdir", line: "render --once DIR/ls DIR/out"},
+	{row: "render: with services", line: "render --once DIR/services DIR/out"},
 
 	{row: "lock, elect, run, locks", line: "lock NAME -- true"},
 	{row: "lock, elect, run, locks", line: "elect NAME -- true"},
@@ -123,7 +125,13 @@ func TestRealRights(t *testing.T) {
 	dir := t.TempDir()
 	c, admin := clitest.StartKeyed(t, 1)
 	r := &rightsTest{t: t, dir: dir, admin: admin}
-	for name, text := range map[string]string{"find": `{{find "/g/*"}}`, "service": `{{service "n"}}`} {
+	templates := map[string]string{
+		"find":     `{{find "/g/*" | len}}`,
+		"service":  `{{service "n" | len}}`,
+		"ls":       arguments.Replace(`{{ls "PATH"}}`),
+		"services": `{{services}}`,
+	}
+	for name, text := range templates {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

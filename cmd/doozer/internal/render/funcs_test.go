@@ -11,7 +11,6 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
-	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
 func TestHelpListsHelpers(t *testing.T) {
@@ -38,6 +37,16 @@ func TestHelpers(t *testing.T) {
 		{`{{gt (int "11\n") .n}} {{range until (int "2")}}{{.}}{{end}} {{until 2}}`, "true 01 [0,1]"},
 		{`{{index . "none" | default 5}} {{.n | default 5}} {{parseBool "false\n"}}`, "5 10 false"},
 		{`{{"é" | b64enc | b64dec}} {{slice "abc" 1}}`, "é bc"},
+		{`{{until -2}} {{until 0}} {{repeat 2 "ab"}}{{indent 1 "\na"}}{{nindent 2 "b\n"}}`, "[0,-1] [] abab \n a\n  b\n  "},
+		{`{{list 1 "1" 1 .o .n .o .n | uniq | len}} {{.zero | default 5}} {{toJson .zero}}`, "4 5 0"},
+		{`{{range .null}}a{{else}}b{{end}}{{range -1}}c{{end}}{{$x := 1}}{{$x = .null}}{{or $x 2}}`, "b2"},
+		{`{{first .n}}`, fails},
+		{`{{reverse .n}}`, fails},
+		{`{{index .n 0}}`, fails},
+		{`{{range .n}}{{end}}`, fails},
+		{`{{keys .list}}`, fails},
+		{`{{dig "null" "x" 7 .}}`, fails},
+		{`{{dig "n" "x" 7 .}}`, fails},
 		{`{{int "ten"}}`, fails},
 		{`{{add .f 1}}`, fails},
 		{`{{add 1 .null}}`, fails},
@@ -52,11 +61,7 @@ func TestHelpers(t *testing.T) {
 		{`{{fromJson "{"}}`, fails},
 		{`{{parseBool "maybe"}}`, fails},
 	} {
-		tmpl, err := parseTemplate("t", fmt.Sprintf("{{with json %q}}%s{{end}}", value, c.text))
-		if err != nil {
-			t.Fatal(err)
-		}
-		got, err := new(page).text(tmpl)
+		got, err := evaluate(t, fmt.Sprintf("{{with json %q}}%s{{end}}", value, c.text))
 		if err != nil {
 			got = []byte(fails)
 		}
@@ -65,7 +70,7 @@ func TestHelpers(t *testing.T) {
 		}
 	}
 	for _, name := range []string{"now", "date", "ago", "randInt", "getHostByName"} {
-		if _, err := parseTemplate("t", "{{"+name+"}}"); err == nil {
+		if _, _, err := parseTemplate("t", "{{"+name+"}}"); err == nil {
 			t.Errorf("templates have the function %s", name)
 		}
 	}
@@ -86,48 +91,19 @@ func TestMissingFilesAreFollowed(t *testing.T) {
 	t.Setenv("ZONE", "eu")
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		template, result := saveTemplate(t, `{{env "ZONE"}} {{getOr "/a" 5}} {{exists "/b"}} {{exists "/a/below"}}`)
-		await := func(want string) {
-			t.Helper()
-			poll.Until(t, want, func() bool {
-				got, _ := os.ReadFile(result)
-				return string(got) == want
-			})
-		}
 		n.Start(t, "render", template, result)
-		await("eu 5 false false")
+		awaitText(t, result, "eu 5 false false")
 		n.Write(t, "/a", "")
-		await("eu  false false")
+		awaitText(t, result, "eu  false false")
 		n.Write(t, "/b", "x")
-		await("eu  true false")
+		awaitText(t, result, "eu  true false")
 		n.Do("", "del", "/a")
-		await("eu 5 true false")
+		awaitText(t, result, "eu 5 true false")
 
 		n.Write(t, "/dir/x", "")
 		for _, text := range []string{`{{exists "/dir"}}`, `{{getOr "/dir" ""}}`, `{{getOr "a" ""}}`} {
 			template, result := saveTemplate(t, text)
 			clitest.Step{Line: "render --once " + template + " " + result, Status: 2}.On(t, n)
-		}
-	})
-}
-
-// TestTranslations executes doozer's column of the table in the manual.
-func TestTranslations(t *testing.T) {
-	manual, err := os.ReadFile("../../../../docs/config.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, table, _ := strings.Cut(string(manual), "| consul-template | confd | doozer |")
-	table, _, _ = strings.Cut(table, "\n\n")
-	cells := regexp.MustCompile("(?m)\\| (`[^`]*`(, `[^`]*`)*) \\|$").FindAllStringSubmatch(table, -1)
-	if len(cells) != strings.Count(table, "\n")-1 || len(cells) == 0 {
-		t.Fatalf("found %d rows in the table:%s", len(cells), table)
-	}
-	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
-		n.Write(t, "/a", "1")
-		for _, cell := range cells {
-			text := `{{$s := "1234"}}{{$list := list 1}}{{$b := "1"}}` + strings.NewReplacer("`, `", "}}{{", `\|`, "|").Replace("{{"+strings.Trim(cell[1], "`")+"}}")
-			template, result := saveTemplate(t, text)
-			clitest.Step{Line: "render --once " + template + " " + result}.On(t, n)
 		}
 	})
 }

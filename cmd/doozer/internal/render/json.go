@@ -53,24 +53,33 @@ func withNumbers(v any) any {
 	return v
 }
 
-// number is a JSON number that prints as it was stored. Its text fills the capacity of the
-// slice. The length of a zero is 0, because that makes it false in {{if}}.
-type number []byte
+// number is a JSON number that prints as it was stored. It is a struct, so that no function takes
+// it for a list or a string.
+type number struct{ text []byte }
 
-func newNumber(text json.Number) number {
-	n := slices.Clip(number(text))
+// zero is like number for the value 0. It is an empty slice, because that makes it false in
+// {{if}}. Its text fills the capacity.
+type zero []byte
+
+func newNumber(text json.Number) any {
 	if f, _ := text.Float64(); f == 0 {
-		return n[:0]
+		return slices.Clip(zero(text))[:0]
 	}
-	return n
+	return number{[]byte(text)}
 }
 
 // MarshalJSON implements json.Marshaler.
-func (n number) MarshalJSON() ([]byte, error) { return n[:cap(n)], nil }
+func (z zero) MarshalJSON() ([]byte, error) { return z[:cap(z)], nil }
+
+// Format implements fmt.Formatter.
+func (z zero) Format(s fmt.State, verb rune) { number{z[:cap(z)]}.Format(s, verb) }
+
+// MarshalJSON implements json.Marshaler.
+func (n number) MarshalJSON() ([]byte, error) { return n.text, nil }
 
 // Format implements fmt.Formatter, for verbs such as %d and %.2f.
 func (n number) Format(s fmt.State, verb rune) {
-	text := string(n[:cap(n)])
+	text := string(n.text)
 	whole, isWhole := new(big.Int).SetString(text, 10)
 	isFloatVerb := strings.ContainsRune("eEfFgG", verb)
 	var v any
@@ -95,7 +104,7 @@ const precision = 256
 // numeric returns the value of v, or nil if v is not a number.
 func numeric(v any) *big.Float {
 	switch v.(type) {
-	case number, int, byte, float64:
+	case number, zero, int, byte, float64:
 		f, _ := new(big.Float).SetPrec(precision).SetString(fmt.Sprint(v))
 		return f
 	}

@@ -1,0 +1,155 @@
+package render
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"reflect"
+	"strings"
+)
+
+// Limits of one execution of a template, which fails beyond them. Without them, a stored number
+// could take all memory, or keep render from noticing that the number was corrected.
+const (
+	// maxCount limits the number that until or range counts to.
+	maxCount = 1_000_000
+	// maxRounds limits the rounds of all loops and the calls of templates together. That many
+	// take a few seconds.
+	maxRounds = 10_000_000
+	// maxBytes limits the result, and each value that a number can enlarge.
+	maxBytes = 64 << 20
+	// maxReads limits the different paths and globs. A node accepts no more watches.
+	maxReads = 100_000
+)
+
+const limitHint = "check the numbers that the template uses"
+
+var (
+	errTooLarge      = fmt.Errorf("the result would exceed %d MiB: %s", maxBytes>>20, limitHint)
+	errTooManyRounds = fmt.Errorf("the loops have more than %d rounds: %s", maxRounds, limitHint)
+	errTooManyReads  = fmt.Errorf("the template reads more than %d paths: use find, or %s", maxReads, limitHint)
+)
+
+// limitedBuffer collects the result of an execution, and ends the execution at a limit or when
+// ctx is done. Package template has no other way to be stopped, so instrument begins each round
+// with an empty write.
+type limitedBuffer struct {
+	ctx    context.Context
+	text   bytes.Buffer
+	rounds int
+}
+
+func (b *limitedBuffer) Write(p []byte) (int, error) {
+	if len(p) == 0 {
+		b.rounds++
+	}
+	switch {
+	case b.ctx.Err() != nil:
+		return 0, fmt.Errorf("the template has not finished: %w", b.ctx.Err())
+	case b.rounds > maxRounds:
+		return 0, errTooManyRounds
+	case b.text.Len()+len(p) > maxBytes:
+		return 0, errTooLarge
+	}
+	return b.text.Write(p)
+}
+
+func checkCount(n int) error {
+	if n > maxCount {
+		return fmt.Errorf("can't count to %d, the limit is %d: %s", n, maxCount, limitHint)
+	}
+	return nil
+}
+
+// checkLoop returns v if range may iterate over it.
+func checkLoop(v any) (any, error) {
+	switch v := v.(type) {
+	case int:
+		return v, checkCount(v)
+	case number:
+		return nil, fmt.Errorf("the JSON number %.40s is not a list: to count to it, pipe it into int", v)
+	}
+	return v, nil
+}
+
+// checkAssignment returns v if a variable may get it. A loop can enlarge a variable in each round.
+func checkAssignment(v any) (any, error) {
+	if spaceAfter(maxBytes, v) < 0 {
+		return nil, errTooLarge
+	}
+	return v, nil
+}
+
+// spaceAfter subtracts the approximate size of v from space. It stops below zero.
+func spaceAfter(space int, v any) int {
+	const header = 16 // the size of an interface
+	space -= header
+	if space < 0 {
+		return space
+	}
+	switch v := v.(type) {
+	case string:
+		space -= len(v)
+	case []int, []string:
+		space -= header * reflect.ValueOf(v).Len()
+	case []any:
+		for _, element := range v {
+			space = spaceAfter(space, element)
+		}
+	case map[string]any:
+		for key, member := range v {
+			space = spaceAfter(space-len(key), member)
+		}
+	}
+	return space
+}
+
+// fits reports whether count copies of a text are within maxBytes.
+func fits(count int, text string) bool { return text == "" || count <= maxBytes/len(text) }
+
+// The functions below are like the library's, but have limits.
+
+func until(n int) ([]int, error) {
+	if n < -maxCount {
+		return nil, fmt.Errorf("can't count down to %d, the limit is %d: %s", n, -maxCount, limitHint)
+	}
+	if err := checkCount(n); err != nil {
+		return nil, err
+	}
+	step := 1
+	if n < 0 {
+		step = -1
+	}
+	list := make([]int, n*step)
+	for i := range list {
+		list[i] = i * step
+	}
+	return list, nil
+}
+
+func repeat(count int, text string) (string, error) {
+	if !fits(count, text) {
+		return "", errTooLarge
+	}
+	return strings.Repeat(text, count), nil
+}
+
+func replaceAll(old, replacement, text string) (string, error) {
+	if !fits(strings.Count(text, old), replacement) {
+		return "", errTooLarge
+	}
+	return strings.ReplaceAll(text, old, replacement), nil
+}
+
+func nindent(spaces int, text string) (string, error) {
+	pad, err := repeat(spaces, " ")
+	if err != nil {
+		return "", err
+	}
+	return replaceAll("\n", "\n"+pad, "\n"+text)
+}
+
+func indent(spaces int, text string) (string, error) {
+	text, err := nindent(spaces, text)
+	return strings.TrimPrefix(text, "\n"), err
+}

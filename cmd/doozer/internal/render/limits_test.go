@@ -1,0 +1,65 @@
+package render
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestLargeNumbersFail(t *testing.T) {
+	for _, text := range []string{
+		`{{until 2000000000}}`,
+		`{{until -2000000000}}`,
+		`{{range 1000001}}{{end}}`,
+		`{{repeat 2000000000 "abc"}}`,
+		`{{indent 2000000000 "a"}}`,
+		`{{repeat 1000 "\n" | nindent 100000 | len}}`,
+		`{{until 1000 | join (repeat 100000 " ") | len}}`,
+		`{{range 2}}{{repeat 34000000 "a"}}{{end}}`,
+		`{{$s := repeat 1000000 "a"}}{{$l := list}}{{range 100}}{{$l = append $l $s}}{{end}}`,
+		`{{$o := until 10000}}{{range 100}}{{$o = dict "a" $o "b" $o}}{{end}}`,
+	} {
+		if _, err := evaluate(t, text); err == nil || !strings.HasSuffix(err.Error(), limitHint) {
+			t.Errorf("%s: error %v, want that of a limit", text, err)
+		}
+	}
+}
+
+// A template that prints nothing must stop too, at the limit and when its context is done.
+func TestSilentLoopsStop(t *testing.T) {
+	for _, text := range []string{
+		`{{range 5}}{{range 5}}{{$_ := env "A"}}{{end}}{{end}}`,
+		`{{block "b" 25}}{{$_ := env "A"}}{{if .}}{{template "b" sub . 1}}{{end}}{{end}}`,
+	} {
+		tmpl, _, err := parseTemplate("t", text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		p := &page{ctx: ctx, getenv: func(string) string {
+			cancel()
+			return ""
+		}}
+		if _, err := p.text(tmpl); !errors.Is(err, context.Canceled) {
+			t.Errorf("%s: error %v after an interrupt", text, err)
+		}
+		out := &limitedBuffer{ctx: t.Context(), rounds: maxRounds - 20}
+		if err := tmpl.Funcs(p.funcs()).Execute(out, nil); !errors.Is(err, errTooManyRounds) {
+			t.Errorf("%s: error %v at the limit", text, err)
+		}
+	}
+}
+
+func TestTooManyReads(t *testing.T) {
+	p := &page{noted: map[string]bool{}}
+	for i := range maxReads + 1 {
+		if err := p.note(only(fmt.Sprint("/", i%maxReads))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := p.note(only("/more")); !errors.Is(err, errTooManyReads) || len(p.read) > 0 {
+		t.Errorf("error %v, with %d paths to watch", err, len(p.read))
+	}
+}
