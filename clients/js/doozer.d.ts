@@ -86,6 +86,8 @@ export interface Snapshot {
 }
 
 export interface WatchOptions extends Abortable {
+  /** Omits the warning that a path without wildcards has no file at the start. */
+  missingOk?: boolean
   /** Milliseconds to wait for each snapshot. Then `next` rejects with an error named `TimeoutError`. Default: no limit. */
   timeout?: number
 }
@@ -99,6 +101,8 @@ export interface Watch extends AsyncGenerator<Snapshot, void, undefined>, AsyncD
 export interface FollowOptions<T = Snapshot> extends Abortable {
   /** Called with the first state and after each change, one call at a time. Its errors go to `onError`. */
   onChange?: (state: T) => unknown
+  /** As in `WatchOptions`. Only `follow` has it. */
+  missingOk?: T extends Snapshot ? boolean : never
 }
 
 /** State that stays up to date. It keeps a Node.js process running until it is closed. */

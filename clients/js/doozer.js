@@ -56,7 +56,12 @@ class RetryableError extends Error {
 const ERROR_CLASSES = { 403: DeniedError, 404: NotFoundError, 412: ConflictError, 421: DeniedError }
 
 function errorFromProblem({ status, code, detail, path, rev, retry_ms: delay }) {
-  const error = new (ERROR_CLASSES[status] ?? DoozerError)(detail, { code, path, rev })
+  // A node gives its advice as a URL, but the program has written only a glob.
+  const message = detail.replace(
+    /use \/v1\/\w+\?(glob=\S+)$/,
+    (_, query) => `use '${new URLSearchParams(query).get('glob')}'`,
+  )
+  const error = new (ERROR_CLASSES[status] ?? DoozerError)(message, { code, path, rev })
   if (status !== 429 && status < 500) return error
   return new RetryableError(detail, { rejected: status === 429 || status === 503, delay, cause: error })
 }
@@ -131,6 +136,7 @@ const OPTION_CHECKS = {
   key: checkString,
   limit: (value, name) => checkInteger(value, name, 1),
   message: checkString,
+  missingOk: checkThat('true or false', (value) => typeof value === 'boolean'),
   mode: checkThat('read or write', (value) => value === 'read' || value === 'write'),
   onChange: checkFunction,
   onError: checkFunction,
@@ -465,6 +471,14 @@ async function* applyEvents(events, files) {
   }
 }
 
+function warnIfMissing(glob, files) {
+  if (files.size > 0 || /[*?]/.test(glob)) return
+  console.warn(
+    `doozer: there is no file ${glob}: for the files below it, use '${glob}/**'; ` +
+      'to wait for this one file without a warning, pass { missingOk: true }',
+  )
+}
+
 class Watch {
   #owner
   #timeout
@@ -472,16 +486,19 @@ class Watch {
   #stopped = new AbortController()
   #unclaimed = []
 
-  constructor(owner, glob, { timeout, signal }) {
+  constructor(owner, glob, { timeout, missingOk = false, signal }) {
     this.#owner = owner
     this.#timeout = timeout ?? Infinity
-    this.#snapshots = this.#generate(glob, [this.#stopped.signal, signal, owner.closed])
+    this.#snapshots = this.#generate(glob, [this.#stopped.signal, signal, owner.closed], missingOk)
   }
 
-  async *#generate(glob, signals) {
+  async *#generate(glob, signals, missingOk) {
     const files = new Map()
+    let isFirst = true
     try {
       for await (const step of applyEvents(watchEvents(this.#owner, glob, signals), files)) {
+        if (isFirst && !missingOk) warnIfMissing(glob, files)
+        isFirst = false
         yield { ...step, files: new Map(files) }
       }
     } catch (error) {
@@ -597,10 +614,11 @@ class LiveFiles extends Map {
   }
 }
 
-async function followFiles(owner, glob, { onChange, signal }) {
+async function followFiles(owner, glob, { onChange, missingOk, signal }) {
   const follower = new Follower(owner, glob, signal)
   const files = new LiveFiles(follower)
   await follower.start(files, (step) => onChange?.({ ...step, files: new Map(files) }))
+  if (!missingOk) warnIfMissing(glob, files)
   return files
 }
 
@@ -1946,12 +1964,12 @@ export class Client {
   }
 
   watch(glob, options = {}) {
-    return new Watch(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['timeout', 'signal']))
+    return new Watch(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['timeout', 'missingOk', 'signal']))
   }
 
   follow(glob, options = {}) {
     return this.#call(() =>
-      followFiles(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['onChange', 'signal'])),
+      followFiles(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['onChange', 'missingOk', 'signal'])),
     )
   }
 

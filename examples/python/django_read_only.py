@@ -17,7 +17,7 @@ View = Callable[[HttpRequest], HttpResponse]
 
 
 def read_only(get_response: View) -> View:
-    switch = doozer.Client().follow("/site/read-only")
+    switch = doozer.Client().follow("/site/read-only", missing_ok=True)
 
     def middleware(request: HttpRequest) -> HttpResponse:
         reason = switch.get("/site/read-only")

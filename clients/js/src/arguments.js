@@ -77,6 +77,7 @@ const OPTION_CHECKS = {
   key: checkString,
   limit: (value, name) => checkInteger(value, name, 1),
   message: checkString,
+  missingOk: checkThat('true or false', (value) => typeof value === 'boolean'),
   mode: checkThat('read or write', (value) => value === 'read' || value === 'write'),
   onChange: checkFunction,
   onError: checkFunction,

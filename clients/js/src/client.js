@@ -223,13 +223,13 @@ export class Client {
 
   /** @type {api.Client['watch']} */
   watch(glob, options = {}) {
-    return new Watch(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['timeout', 'signal']))
+    return new Watch(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['timeout', 'missingOk', 'signal']))
   }
 
   /** @type {api.Client['follow']} */
   follow(glob, options = {}) {
     return this.#call(() =>
-      followFiles(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['onChange', 'signal'])),
+      followFiles(this.#owner, checkString(glob, 'glob'), checkOptions(options, ['onChange', 'missingOk', 'signal'])),
     )
   }
 

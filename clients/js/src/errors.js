@@ -66,7 +66,12 @@ const ERROR_CLASSES = { 403: DeniedError, 404: NotFoundError, 412: ConflictError
 
 /** @param {{ status: number, code: string, detail: string, path?: string, rev?: number, retry_ms?: number }} problem */
 export function errorFromProblem({ status, code, detail, path, rev, retry_ms: delay }) {
-  const error = new (ERROR_CLASSES[status] ?? DoozerError)(detail, { code, path, rev })
+  // A node gives its advice as a URL, but the program has written only a glob.
+  const message = detail.replace(
+    /use \/v1\/\w+\?(glob=\S+)$/,
+    (_, query) => `use '${new URLSearchParams(query).get('glob')}'`,
+  )
+  const error = new (ERROR_CLASSES[status] ?? DoozerError)(message, { code, path, rev })
   if (status !== 429 && status < 500) return error
   return new RetryableError(detail, { rejected: status === 429 || status === 503, delay, cause: error })
 }

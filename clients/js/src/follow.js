@@ -3,7 +3,7 @@
 import { checkName, nameRoute } from './arguments.js'
 import { classOf, noop } from './runtime.js'
 import { isAborted, now, since, sleep } from './time.js'
-import { applyEvents, watchEvents } from './watch.js'
+import { applyEvents, warnIfMissing, watchEvents } from './watch.js'
 
 /** @import * as api from '../doozer.js' */
 /** @import { Owner } from './client.js' */
@@ -105,10 +105,11 @@ class LiveFiles extends Map {
  * @param {string} glob
  * @param {api.FollowOptions} options
  */
-export async function followFiles(owner, glob, { onChange, signal }) {
+export async function followFiles(owner, glob, { onChange, missingOk, signal }) {
   const follower = new Follower(owner, glob, signal)
   const files = new LiveFiles(follower)
   await follower.start(files, (step) => onChange?.({ ...step, files: new Map(files) }))
+  if (!missingOk) warnIfMissing(glob, files)
   return files
 }
 

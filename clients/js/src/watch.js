@@ -110,6 +110,20 @@ export async function* applyEvents(events, files) {
 }
 
 /**
+ * Warns if a watch of a single path starts without its file, since the program may mean a directory. This is no error,
+ * so it doesn't go to `onError`.
+ * @param {string} glob
+ * @param {Map<string, StoredFile>} files
+ */
+export function warnIfMissing(glob, files) {
+  if (files.size > 0 || /[*?]/.test(glob)) return
+  console.warn(
+    `doozer: there is no file ${glob}: for the files below it, use '${glob}/**'; ` +
+      'to wait for this one file without a warning, pass { missingOk: true }',
+  )
+}
+
+/**
  * The iterator of `Client.watch`. Unlike a generator, it survives a timeout, and `return` ends a pending `next`.
  * @implements {api.Watch}
  */
@@ -129,20 +143,24 @@ export class Watch {
    * @param {string} glob
    * @param {api.WatchOptions} options
    */
-  constructor(owner, glob, { timeout, signal }) {
+  constructor(owner, glob, { timeout, missingOk = false, signal }) {
     this.#owner = owner
     this.#timeout = timeout ?? Infinity
-    this.#snapshots = this.#generate(glob, [this.#stopped.signal, signal, owner.closed])
+    this.#snapshots = this.#generate(glob, [this.#stopped.signal, signal, owner.closed], missingOk)
   }
 
   /**
    * @param {string} glob
    * @param {Signals} signals
+   * @param {boolean} missingOk
    */
-  async *#generate(glob, signals) {
+  async *#generate(glob, signals, missingOk) {
     const files = new Map()
+    let isFirst = true
     try {
       for await (const step of applyEvents(watchEvents(this.#owner, glob, signals), files)) {
+        if (isFirst && !missingOk) warnIfMissing(glob, files)
+        isFirst = false
         yield { ...step, files: new Map(files) }
       }
     } catch (error) {

@@ -89,6 +89,38 @@ describe('follow', () => {
   })
 })
 
+describe('a path without wildcards', () => {
+  it('gets one warning if it is missing', async (t) => {
+    const { mock } = t.mock.method(console, 'warn', () => {})
+    const { store, errors, name, path } = setUp(t)
+    await store.set(`${path}-file`, 1)
+    await store.follow(`${path}-file`)
+    const watch = store.watch(`${path}-file`)
+    await watch.next()
+    await store.delete(`${path}-file`)
+    await watch.next()
+    await store.follow(`${path}/*`)
+    await store.followLeader(name)
+    await store.follow(path, { missingOk: true })
+    await store.watch(path, { missingOk: true }).next()
+    assert.equal(mock.callCount(), 0)
+    await store.follow(path)
+    await store.watch(path).next()
+    const namesGlob = mock.calls.map((call) => call.arguments[0].includes(`use '${path}/**'`))
+    assert.deepEqual([namesGlob, errors], [[true, true], []])
+  })
+
+  it('gets an error with the glob if it is a directory', async (t) => {
+    const { store, path } = setUp(t)
+    await store.set(`${path} é/a`, 1)
+    const namesGlob = (error) => error.message.endsWith(`use '${path} é/**'`)
+    for (const dir of [`${path} é`, `${path} é/`]) {
+      await assert.rejects(store.follow(dir), namesGlob)
+      await assert.rejects(store.list(dir), namesGlob)
+    }
+  })
+})
+
 describe('followService', () => {
   it('skips files that are no instances, and changes that leave the list as it is', async (t) => {
     const { store, name } = setUp(t)

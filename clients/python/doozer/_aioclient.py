@@ -139,14 +139,26 @@ class AsyncClient:
             lambda: self._client.txn(*changes, unchanged=unchanged, message=message)
         )
 
-    def watch(self, pattern: str, *, timeout: float | None = None) -> AsyncWatch:
+    def watch(
+        self, pattern: str, *, timeout: float | None = None, missing_ok: bool = False
+    ) -> AsyncWatch:
         """Yield `(files, changed)` now and after each change."""
-        return AsyncWatch(self._client.watch(pattern, timeout=timeout))
+        return AsyncWatch(
+            self._client.watch(pattern, timeout=timeout, missing_ok=missing_ok)
+        )
 
-    async def follow(self, pattern: str, on_change: OnChange | None = None) -> Follower:
+    async def follow(
+        self,
+        pattern: str,
+        on_change: OnChange | None = None,
+        *,
+        missing_ok: bool = False,
+    ) -> Follower:
         """Return a mapping that stays up to date. `on_change` runs in the loop."""
         notify = _in_this_loop(on_change)
-        future = in_thread(lambda: self._client.follow(pattern, notify))
+        future = in_thread(
+            lambda: self._client.follow(pattern, notify, missing_ok=missing_ok)
+        )
         return await result_or_undo(future, Follower.close)
 
     async def ring(self, name: str) -> LiveRing:

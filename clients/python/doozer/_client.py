@@ -167,23 +167,35 @@ class Client:
         request = txn_request(changes, conditions_in(unchanged), message)
         return self._transport.get().write(request)
 
-    def watch(self, pattern: str, *, timeout: float | None = None) -> Watch:
+    def watch(
+        self, pattern: str, *, timeout: float | None = None, missing_ok: bool = False
+    ) -> Watch:
         """Yield `(files, changed)` for the files that match a glob.
 
         The first update has the current files, and each later one a change. After
         the first update, the watch waits out outages and misses nothing. With
         `timeout`, a longer wait for an update raises `TimeoutError`. The method
-        `close` ends the iteration, also from another thread.
+        `close` ends the iteration, also from another thread. `missing_ok` is as in
+        `follow`.
         """
-        return Watch(self._get_transport, pattern, timeout)
+        return Watch(self._get_transport, pattern, timeout, missing_ok)
 
-    def follow(self, pattern: str, on_change: OnChange | None = None) -> Follower:
+    def follow(
+        self,
+        pattern: str,
+        on_change: OnChange | None = None,
+        *,
+        missing_ok: bool = False,
+    ) -> Follower:
         """Return a mapping of the files that match a glob, which stays up to date.
 
         `on_change(files, changed)` is called once before this method returns, and
         then in a background thread after each change. Its exceptions are logged.
+
+        "/app" matches one file, and "/app/**" the files below a directory. If such
+        a single file is missing at the start, log a warning unless `missing_ok`.
         """
-        return Follower(self._get_transport, pattern, on_change)
+        return Follower(self._get_transport, pattern, on_change, missing_ok=missing_ok)
 
     def ring(self, name: str) -> LiveRing:
         """Return the ring that `doozer ring NAME` manages, kept up to date."""
@@ -241,7 +253,8 @@ class Client:
         """
         check_callback(on_change)
         notify = when_different(decode_leader, on_change)
-        return LeaderFollower(self.follow(f"/lock/{name_in_glob(name)}/val", notify))
+        path = f"/lock/{name_in_glob(name)}/val"
+        return LeaderFollower(self.follow(path, notify, missing_ok=True))
 
     def join(
         self,

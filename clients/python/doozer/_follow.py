@@ -40,9 +40,10 @@ class Follower(Mapping[str, File]):
         on_change: OnChange | None,
         required: bool = True,
         service: str = "",
+        missing_ok: bool = True,
     ) -> None:
         check_callback(on_change)
-        self._prepare(transport, glob, on_change, service)
+        self._prepare(transport, glob, on_change, service, missing_ok)
         updates = self._watcher.updates(self._scope)
         try:
             self._notify(next(updates))
@@ -111,10 +112,12 @@ class Follower(Mapping[str, File]):
         glob: str,
         on_change: OnChange | None,
         service: str,
+        missing_ok: bool = True,
     ) -> None:
         self._transport = transport
         self._on_change = on_change
         self._service = service
+        self._missing_ok = missing_ok
         self._next_listing = 0.0
         self._closed = False
         self._pid = os.getpid()
@@ -126,7 +129,9 @@ class Follower(Mapping[str, File]):
     def _new_watcher(self, glob: str, files: Mapping[str, File] | None) -> Watcher:
         # A greenlet survives a fork. The parent's transport ends its copy with Closed.
         transport = self._transport()
-        return Watcher(lambda: transport, glob, files, self._list_service_if_due)
+        return Watcher(
+            lambda: transport, glob, files, self._list_service_if_due, self._missing_ok
+        )
 
     def _list_service_if_due(self) -> None:
         def run() -> None:

@@ -8,6 +8,7 @@ import json
 import math
 import os
 import queue
+import re
 import ssl
 import threading
 import weakref
@@ -15,7 +16,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from typing import Any
-from urllib.parse import quote, urlencode
+from urllib.parse import quote, unquote, urlencode
 
 from ._connection import LARGE_BODY, NETWORK_ERRORS, Connection, Scope, first_to_respond
 from ._deadline import Deadline, Limit
@@ -140,7 +141,13 @@ def problem_error(problem: dict[str, Any]) -> Exception:
         sent = problem["status"] == 504
         return AttemptFailed(problem["detail"], sent=sent, delay=delay)
     code, path, rev = problem["code"], problem.get("path", ""), problem.get("rev", 0)
-    return ERROR_CLASSES.get(code, Error)(problem["detail"], code, path, rev)
+    # A node gives its advice as a URL, but the program has written only a glob.
+    detail = re.sub(
+        r"(?<=use )/v1/\w+\?glob=(\S+)$",
+        lambda url: repr(unquote(url[1])),
+        problem["detail"],
+    )
+    return ERROR_CLASSES.get(code, Error)(detail, code, path, rev)
 
 
 class Transport:

@@ -45,6 +45,7 @@ class Watcher:
         glob: str,
         files: Mapping[str, File] | None = None,
         on_contact: Callable[[], object] = lambda: None,
+        missing_ok: bool = True,
     ) -> None:
         check_text(pattern=glob)
         self.glob = glob
@@ -54,6 +55,7 @@ class Watcher:
         self.last_contact = now()
         self._last_id = ""
         self._on_contact = on_contact
+        self._missing_ok = missing_ok or "*" in glob or "?" in glob
 
     def updates(self, scope: Scope) -> Generator[Update, None, None]:
         """Yield a snapshot, and then each change. Once started, outlast outages."""
@@ -129,6 +131,13 @@ class Watcher:
                 self.synced.set()
 
     def _replace(self, files: dict[str, File]) -> Update | None:
+        if self.files is None and not files and not self._missing_ok:
+            logger.warning(
+                "there is no file %s: for the files below it, use %r; "
+                "to wait for this one file without a warning, pass missing_ok=True",
+                self.glob,
+                self.glob + "/**",
+            )
         old = self.files or {}
         changed = frozenset(p for p in {*old, *files} if old.get(p) != files.get(p))
         if changed or self.files is None:
@@ -153,13 +162,18 @@ class Watch(Generator[Update, None, None]):
     """
 
     def __init__(
-        self, transport: Callable[[], Transport], glob: str, timeout: float | None
+        self,
+        transport: Callable[[], Transport],
+        glob: str,
+        timeout: float | None,
+        missing_ok: bool = True,
     ) -> None:
         self._scope = Scope()
         deadline_after(timeout)
         self._transport = transport
         self._glob = glob
         self._timeout = timeout
+        self._missing_ok = missing_ok
         self._files: Mapping[str, File] | None = None  # of the last returned update
         self._updates: Iterator[Update]
         self._open()
@@ -199,7 +213,9 @@ class Watch(Generator[Update, None, None]):
     def _open(self) -> None:
         self._pid = os.getpid()
         self._pending: futures.Future[Update | None] | None = None
-        watcher = Watcher(self._transport, self._glob, self._files)
+        watcher = Watcher(
+            self._transport, self._glob, self._files, missing_ok=self._missing_ok
+        )
         self._updates = watcher.updates(self._scope)
 
     def _wait(self) -> float | None:

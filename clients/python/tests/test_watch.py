@@ -36,6 +36,34 @@ def test_bad_glob(store: doozer.Client) -> None:
     assert caught.value.code == "BAD_GLOB"
 
 
+def test_missing_path_gets_a_warning(
+    store: doozer.Client, name: str, caplog: pytest.LogCaptureFixture
+) -> None:
+    def warnings() -> int:
+        return caplog.text.count("there is no file")
+
+    store.set(f"/{name}-file", 1)
+    store.follow(f"/{name}-file")
+    store.follow(f"/{name}/*")
+    store.follow_leader(name)
+    store.follow(f"/{name}", missing_ok=True)
+    next(store.watch(f"/{name}", missing_ok=True))
+    assert warnings() == 0
+    store.follow(f"/{name}")
+    next(store.watch(f"/{name}"))
+    assert warnings() == caplog.text.count(f"use '/{name}/**'") == 2
+
+
+def test_error_for_a_directory_names_the_glob(store: doozer.Client, name: str) -> None:
+    store.set(f"/{name} é/a", 1)
+    advice = rf"use '/{name} é/\*\*'$"
+    for path in (f"/{name} é", f"/{name} é/"):
+        with pytest.raises(doozer.Error, match=advice):
+            store.follow(path)
+        with pytest.raises(doozer.Error, match=advice):
+            store.glob(path)
+
+
 def test_watch_reports_what_differs_in_a_new_store(
     own_node: Doozerd, tmp_path: Path
 ) -> None:
