@@ -2,6 +2,7 @@ package readiness
 
 import (
 	"fmt"
+	"io"
 	"testing"
 
 	"github.com/doozer-store/doozer/client"
@@ -41,6 +42,7 @@ func TestView(t *testing.T) {
 		{func(n nodes) { n[1].ID = 9 }, "b (2) does not answer this machine"},
 		{func(n nodes) { n[1].NotReady = "stopping" }, "b (2) is not ready: stopping"},
 		{func(n nodes) { n[2].Role, n[2].Term = client.RoleLeader, 4 }, "c (3) does not follow the leader"},
+		{func(n nodes) { n[0] = client.NodeStatus{Addr: "a:1", Err: io.EOF} }, "no leader answers; a:1: EOF"},
 		{func(n nodes) { n[0].Role = client.RoleCandidate }, "no leader answers"},
 		{func(n nodes) { n[1].History = []byte("old") }, "a:1 and b:1 belong to different clusters or timelines"},
 		{func(n nodes) { n[0].Members[2].Voter = false }, "writes need every voter: a, b"},

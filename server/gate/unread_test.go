@@ -101,3 +101,12 @@ func TestAnyResponseOfAnotherPortCounts(t *testing.T) {
 		t.Error("the unread response holds no room")
 	}
 }
+
+func TestCallsShareTheAllowanceOfTheirConnection(t *testing.T) {
+	const size = 1 << 20
+	g, ctx := stranger(t, quota.Limits{ResponseBytes: size})
+	g.NewReservation(ctx).Try(2 * size)
+	if !g.NewReservation(ctx).Try(quota.AllowanceBytes) || g.NewReservation(ctx).Try(quota.SmallResponse) {
+		t.Error("a connection must have one allowance")
+	}
+}

@@ -53,3 +53,18 @@ func TestSlowReadersLeaveRequestsToOthers(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatCountsAsDownload(t *testing.T) {
+	f := &fakeNode{rev: 1, latest: 1}
+	h := newFake(f)
+	h.cfg.Node = sizedNode{f, 4 * maxGap}
+	h.downloads.add("", maxDownloads)
+	poll := httptest.NewRequest("GET", "/v1/files/a", nil)
+	poll.Header.Set("If-None-Match", `"1"`)
+	if w := ask(h, poll); w.Code != 304 {
+		t.Errorf("a poll of an unchanged file has status %d, want 304", w.Code)
+	}
+	if w := ask(h, httptest.NewRequest("GET", "/v1/services/api", nil)); w.Code != 429 {
+		t.Errorf("the list of a service has status %d, want 429", w.Code)
+	}
+}

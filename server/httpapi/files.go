@@ -24,11 +24,6 @@ func (h *Handler) get(w http.ResponseWriter, r *request) error {
 		return err
 	}
 	value := m.File.GetValue()
-	if len(value) > maxGap {
-		if err := r.download.begin(); err != nil {
-			return err
-		}
-	}
 	w.Header().Set("Content-Type", contentType(value, r.Header.Get("Accept")))
 	w.Header().Set("Vary", "Accept")
 	done, err := h.writeFileHeader(w, r, m.Header, m.File)
@@ -69,6 +64,11 @@ func (h *Handler) writeFileHeader(w http.ResponseWriter, r *request, from *dooze
 	}
 	if status == http.StatusPreconditionFailed {
 		return true, conditionFailed(f.Path, f.Rev)
+	}
+	if status != http.StatusNotModified && len(f.Value) > maxGap {
+		if err := r.download.begin(); err != nil {
+			return true, err
+		}
 	}
 	w.Header().Set("ETag", etag(f.Rev))
 	w.Header().Set("Last-Modified", lastModified(f.Time).Format(http.TimeFormat))

@@ -53,7 +53,7 @@ var routes = []route{
 	{method: "GET", path: "/v1/locks/{name}", query: []string{"session", "place", "wait_ms"}, serve: (*Handler).forward, stream: true},
 	{method: "PUT", path: "/v1/locks/{name}", serve: (*Handler).forward, stream: true},
 	{method: "DELETE", path: "/v1/locks/{name}", query: []string{"session", "place", "mark", "after"}, serve: (*Handler).forward},
-	{method: "GET", path: "/v1/services/{name}", serve: (*Handler).forward},
+	{method: "GET", path: "/v1/services/{name}", serve: (*Handler).instances},
 	{method: "PUT", path: "/v1/services/{name}", serve: (*Handler).forward},
 	{method: "DELETE", path: "/v1/services/{name}", query: []string{"session", "place", "mark", "after"}, serve: (*Handler).forward},
 	{method: "GET", path: "/v1/openapi.json", serve: (*Handler).openAPI},
@@ -108,6 +108,15 @@ func (r *route) matches(path string) bool {
 // package client/session/web implements it. Its errors are gRPC errors.
 type Sessions interface {
 	Serve(ctx context.Context, method, path string, query url.Values, body []byte) (status int, response any, err error)
+}
+
+// instances lists a service. It always counts as a download, because Config.Sessions may wait for
+// memory before the size is known here.
+func (h *Handler) instances(w http.ResponseWriter, r *request) error {
+	if err := r.download.begin(); err != nil {
+		return err
+	}
+	return h.forward(w, r)
 }
 
 // forward passes a request to Config.Sessions.
