@@ -155,7 +155,7 @@ func (r *reader) enter(sh *shell, command, shown string) {
 		r.own["-9 %1"] = "-9 %" + leader.FindStringSubmatch(sh.printed())[1]
 	default:
 		sh.wait(t)
-		if strings.HasPrefix(command, "doozer set ") || strings.HasPrefix(command, "doozer revert ") {
+		if strings.HasPrefix(command, "doozer set ") || strings.HasPrefix(command, "doozer undo ") {
 			if rev := strings.TrimSpace(sh.printed()); number.FindString(rev) == rev && rev != "" {
 				r.revs[strings.TrimSpace(shown)] = rev
 			}

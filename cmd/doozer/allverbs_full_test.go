@@ -164,7 +164,7 @@ var large = strings.Repeat("x", 2000)
 // already runs.
 func TestFullStore(t *testing.T) {
 	playAll(t, []sceneRow{
-		{verbs: "del, set, touch, txn, mv, cp, revert, load, apply", what: "files shrink", play: shrinkFiles},
+		{verbs: "del, set, touch, txn, mv, cp, undo, revert, load, apply", what: "files shrink", play: shrinkFiles},
 		{verbs: "load, revert", what: "early files need the room of later ones", play: func(s scene) {
 			load := func(a, z string) {
 				dump := fmt.Sprintf(`{"path":"/d/z","value":%q}`, z)
@@ -323,7 +323,9 @@ func shrinkFiles(s scene) {
 		s.Write(s.T, "/d/"+name, large)
 	}
 	s.Write(s.T, "/small", "")
+	created := s.Write(s.T, "/d/h", large)
 	s.limit("/d")
+	s.run("undo %d", created)
 	s.run("touch /d/b")
 	s.run("set /d/b small")
 	s.run("cp /small /d/c")

@@ -53,6 +53,7 @@ func testNeverHalfway(t *testing.T, level int) {
 		"cp":     {"cp -r /from /to", creating},
 		"mv":     {"mv /from /to", append(creating, obstacle{"set /to/z/last x", "", `.*/to/z/last already exists.*`})},
 		"revert": {"revert '/to/**t' --to REV", creating},
+		"undo":   {"undo REVS --only /to", creating},
 		"del":    {"del -r /from", []obstacle{denied}},
 		"access apply": {"access apply rules --yes", []obstacle{
 			{"!copy of a rule", "", `.*two rules would have the line.*`},
@@ -143,6 +144,10 @@ func prepareMany(t *testing.T, n *clitest.Node, line string) string {
 	case "revert":
 		line = strings.Replace(line, "REV", strings.TrimSpace(output("load dump --under /to")), 1)
 		clitest.Step{Line: "del -r /to", Stderr: ".*deleted.*"}.On(t, n)
+	case "undo":
+		clitest.Step{Line: "load dump --under /to"}.On(t, n)
+		_, revs, _ := strings.Cut(n.Do("", "del", "-r", "/to").Stderr.String(), "' undo ")
+		line = strings.Replace(line, "REVS", strings.TrimSpace(revs), 1)
 	case "queue":
 		ids := output("queue put q a --delay 1h") + output("queue put q b --delay 1h") + output("queue put q c --delay 1h")
 		line = strings.Replace(line, "IDS", strings.ReplaceAll(ids, "\n", " "), 1)
@@ -171,8 +176,8 @@ func changesNothing(t *testing.T, n *clitest.Node, line, stderr string) {
 	}
 }
 
-// interrupt runs a line, and interrupts it at the request after its first change.
-func interrupt(t *testing.T, n *clitest.Node, line string) {
+// interrupt runs a line, and interrupts it at the request after its first change. It returns stderr.
+func interrupt(t *testing.T, n *clitest.Node, line string) string {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -194,6 +199,7 @@ func interrupt(t *testing.T, n *clitest.Node, line string) {
 	inv.Status = watched.Run(ctx, clitest.Words(t, line), []string{"DOOZER_URI=" + n.Addr}, strings.NewReader(""), &inv.Stdout, &inv.Stderr)
 	clitest.Step{Line: line, Status: cli.StatusError, Stdout: `.*`, Stderr: `.*; \d+ \w+ were \w+.*; repeat the command .*`}.Compare(t, &inv)
 	synctest.Wait() // the interrupted request may have been sent, and still take effect
+	return inv.Stderr.String()
 }
 
 func currentRev(t *testing.T, db *client.Client) int64 {

@@ -104,7 +104,7 @@ func TestNothingStale(t *testing.T) {
 		{verbs: "status, access add, access ls", what: "a token expires", keys: true, play: expireToken},
 	}, map[string]string{
 		"it reads the current state once": readingVerbs + ", backup, check",
-		"it changes the current state once": "add, apply, cp, del, edit, forget, mv, revert, touch, txn, queue delete, " +
+		"it changes the current state once": "add, apply, cp, del, edit, forget, mv, revert, touch, txn, undo, queue delete, " +
 			"access apply, access rm, cluster cancel, cluster level, cluster remove, cluster size, cluster swap",
 		"it waits as render does":                   "wait",
 		"the tests of package flags have dead ones": "flag set, flag rm",

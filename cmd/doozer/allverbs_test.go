@@ -166,6 +166,7 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "revert /a --to 1ms --dry-run", Stderr: `.* was rev \d+\n`},
 		{Line: "revert /none --to 1ms", Status: 3, Stderr: `.* no file matches.*\n`},
 		{Line: "revert /a", Status: 64},
+		{Line: "undo 1", Status: 2}, {Line: "undo 1 --only /none", Status: 3}, {Line: "undo", Status: 64},
 		{Line: "ls -R", Stdout: "a\n.*"},
 		{Line: "cat /a", Stdout: "y"},
 		{Line: "put /copy x", Stdout: rev},
@@ -309,6 +310,7 @@ func TestDirectoryForGlob(t *testing.T) {
 	subjects := append(verbs, flagsWhere(func(f *pflag.Flag) bool { return mentions(f.Usage) })...)
 	checkCovered(t, subjects, slices.Collect(maps.Keys(rows)), map[string]string{
 		"TestDirectorySpellings has it":                   "dump, find, log, revert, wait, watch",
+		"TestUndoWithKeys names a directory":              "undo --only",
 		"its glob comes from dump --follow":               "load",
 		"TestApplyExcludes has its globs":                 "apply, apply --exclude",
 		"it takes names of locks, which no directory has": "access add --lock",

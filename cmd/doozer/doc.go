@@ -6,7 +6,7 @@
 // packages in internal adds its verbs in its function Register:
 //
 //	files      get, set, add, del, cp, mv, edit, diff, touch, txn, stat, ls, find, log, rev, watch, wait
-//	archive    dump, load, revert, archive
+//	archive    dump, load, apply, undo, revert, archive
 //	lock       lock, locks, elect, run
 //	cluster    status, cluster, key, whoami, check, version
 //	ring       ring

@@ -55,12 +55,12 @@ func TestLargeChanges(t *testing.T) {
 				wantChanges(t, n, step, changes, revs)
 			}
 			small := n.Write(t, "/small/file", "x")
-			run(clitest.Step{Line: "del -r /small", Stderr: fmt.Sprintf(".*deleted 1 file; .* --to %d\n", small)}, 1, 1)
+			run(clitest.Step{Line: "del -r /small", Stderr: fmt.Sprintf(".*deleted 1 file; .* undo %d\n", small+1)}, 1, 1)
 			run(clitest.Step{Line: "load -", Stdin: dumpOf("/d/a", manyFiles, "x")}, manyFiles, 3)
 			run(clitest.Step{Line: "cp -r /d/a /d/b"}, manyFiles, 3)
 			good := currentRev(t, n.DB)
 			run(clitest.Step{Line: "mv /d/b /d/c"}, 2*manyFiles, 5)
-			deleted := fmt.Sprintf(".*deleted %d files; .* --to %d\n", 2*manyFiles, currentRev(t, n.DB))
+			deleted := fmt.Sprintf(".*deleted %d files; .* undo %d(-\\d+)?\n", 2*manyFiles, currentRev(t, n.DB)+1)
 			run(clitest.Step{Line: "del -r /d", Stderr: deleted}, 2*manyFiles, 5)
 			run(clitest.Step{Line: fmt.Sprint("revert '/d/**' --to ", good), Stderr: ".*"}, 2*manyFiles, 5)
 			clitest.Step{Line: fmt.Sprint("diff /d --rev ", good)}.On(t, n)
@@ -104,7 +104,9 @@ func TestBeyondOneTransaction(t *testing.T) {
 			saveAs(t, fmt.Sprint(local, "/", i), "x")
 		}
 		line = "apply --yes " + local + " /d -m " + strings.Repeat("m", 4096)
-		wantChanges(t, n, clitest.Step{Line: line, Stderr: ".*several transactions.* --to \\d+\n"}, 2300, 10)
+		wantChanges(t, n, clitest.Step{Line: line, Stderr: ".*several transactions.* undo \\d+-\\d+\n"}, 2300, 10)
+		last := currentRev(t, n.DB)
+		wantChanges(t, n, clitest.Step{Line: fmt.Sprintf("undo %d-%d", last-9, last)}, 2300, 1)
 	})
 }
 
@@ -120,6 +122,8 @@ func TestWriteMeanwhile(t *testing.T) {
 		{"del -r /a", "/a/x", 0},
 		{"mv /a /c", "/a/x", 0},
 		{"revert '/a/**' --to REV", "/a/x", 0},
+		{"undo LAST", "/a/x", 0},
+		{"undo LAST", "/a/new", 1},
 		{"mv /a /c", "/a/new", 2},
 		{"cp -r /a /c", "/c/new", 1},
 		{"cp -r /a /b", "/b/new", 1},
@@ -134,14 +138,14 @@ func TestWriteMeanwhile(t *testing.T) {
 			saveAs(t, "dump", dumpOf("/d", manyFiles, "x"))
 			n.Write(t, "/b/other", "1")
 			good := n.Write(t, "/a/x", "1")
-			n.Write(t, "/a/x", "2")
+			last := n.Write(t, "/a/x", "2")
 			write := sync.OnceFunc(func() { n.Write(t, tt.path, rule) })
 			n.Intercept(func(m any) {
 				if req, ok := m.(*doozerpb.Request); ok && req.GetTxn() != nil {
 					write()
 				}
 			})
-			step := clitest.Step{Line: strings.Replace(tt.line, "REV", fmt.Sprint(good), 1), Stdout: ".*"}
+			step := clitest.Step{Line: strings.NewReplacer("REV", fmt.Sprint(good), "LAST", fmt.Sprint(last)).Replace(tt.line), Stdout: ".*"}
 			if strings.HasPrefix(tt.line, "del") {
 				step.Stderr = ".*deleted 1 file;.*"
 			}

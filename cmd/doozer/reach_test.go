@@ -66,7 +66,7 @@ func TestDeadlineOfUndo(t *testing.T) {
 			for i := range tt.mib {
 				n.Write(t, fmt.Sprint("/app/", i), strings.Repeat("x", 1<<20))
 			}
-			clitest.Step{Line: "del -r /app -a " + tt.key, Stderr: "doozer: del /app: " + tt.wants + "doozer -a '" + tt.key + "' revert .*"}.On(t, n)
+			clitest.Step{Line: "del -r /app -a " + tt.key, Stderr: "doozer: del /app: " + tt.wants + "doozer -a '" + tt.key + "' undo .*"}.On(t, n)
 		}
 	})
 }

@@ -195,10 +195,9 @@ func TestApplyPrintsItsPlan(t *testing.T) {
 			"": "changed /app/a\nadded /app/bin\nadded /app/empty\ndeleted /app/gone\n",
 			"-u": "--- /app/a\trev 11\n+++ /app/a\n@@ -1,2 +1,2 @@\n 1\n-2\n+3\n" +
 				"Binary files /dev/null and /app/bin differ\nadded /app/empty\n" +
-				"--- /app/gone\trev 12\n+++ /dev/null\n@@ -1 +0,0 @@\n-x\n",
+				"deleted /app/gone\n",
 			"-o json --exclude bin --exclude empty": `{"kind":"changed","path":"/app/a"}` + "\n" + `{"kind":"deleted","path":"/app/gone"}` + "\n",
-			"-o json -u --exclude a --exclude bin": `{"kind":"added","path":"/app/empty"}` + "\n" + `{"kind":"deleted","path":"/app/gone",` +
-				`"diff":"--- /app/gone\trev 12\n+++ /dev/null\n@@ -1 +0,0 @@\n-x\n"}` + "\n",
+			"-o json -u --exclude a --exclude bin":  `{"kind":"added","path":"/app/empty"}` + "\n" + `{"kind":"deleted","path":"/app/gone"}` + "\n",
 		} {
 			usesNoRev(t, n, clitest.Step{Line: "apply in /app " + flags, Status: 1, Stdout: regexp.QuoteMeta(want), Stderr: ".*add --yes to change.*"})
 		}

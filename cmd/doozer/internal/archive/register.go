@@ -1,6 +1,6 @@
 // Package archive has the verbs that copy files through time or between clusters.
-// They are dump and load for text, apply and dump --dir for local directories, revert for an
-// earlier rev, and archive for continuous archiving.
+// They are dump and load for text, apply and dump --dir for local directories, undo and revert
+// for earlier values, and archive for continuous archiving.
 //
 // dump --follow prints a stream of steps (steps.go), which load applies to a copy
 // (copy.go). Neither keeps state: after a restart, the stream begins with all files,
@@ -23,12 +23,13 @@ import (
 // command is one invocation of a verb of this package.
 type command struct{ *cli.Env }
 
-// Register adds the verbs dump, load, apply, revert and archive.
+// Register adds the verbs dump, load, apply, undo, revert and archive.
 func Register(env *cli.Env, root *cobra.Command) {
 	c := &command{env}
 	c.addDump(root)
 	c.addLoad(root)
 	c.addApply(root)
+	c.addUndo(root)
 	c.addRevert(root)
 	c.addArchive(root)
 }
@@ -40,19 +41,21 @@ func Register(env *cli.Env, root *cobra.Command) {
 type selection struct {
 	globs   []string
 	all     bool // --live-state
+	ctl     bool // the user has named files below /ctl
 	omitted map[livestate.Kind]int
 }
 
 // newSelection returns the selection among the files that arg names: see cli.FilesOf.
 func newSelection(arg string, all bool) *selection {
-	return &selection{cli.FilesOf(arg).Globs, all, make(map[livestate.Kind]int)}
+	files := cli.FilesOf(arg)
+	return &selection{files.Globs, all, strings.HasPrefix(files.Below(), "/ctl/"), make(map[livestate.Kind]int)}
 }
 
 // omits reports whether the file at path is omitted. versions are those that the verb would
 // read or replace; a nil one is ignored.
 func (s *selection) omits(path string, versions ...*client.File) bool {
 	if strings.HasPrefix(path, "/ctl/") {
-		return !s.namesCtl()
+		return !s.ctl
 	}
 	kind := kindOf(versions...)
 	requests := func(glob string) bool { return livestate.Requested(glob, kind) }
@@ -64,9 +67,6 @@ func (s *selection) omits(path string, versions ...*client.File) bool {
 	}
 	return true
 }
-
-// namesCtl reports whether the argument is /ctl, or begins with it.
-func (s *selection) namesCtl() bool { return strings.HasPrefix(s.globs[len(s.globs)-1], "/ctl/") }
 
 // kindOf returns the kind of the first version of a file that is live state, or None. It
 // ignores nil versions.

@@ -1,11 +1,11 @@
 package tree
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
@@ -25,8 +25,8 @@ const (
 type Done struct {
 	Files int
 	Rev   int64 // of the last transaction; Copy sets it to the rev of its target if nothing has changed
-	// First is the rev of the first transaction.
-	First int64
+	// Revs has the revs of all transactions. A Loader doesn't set it.
+	Revs Revs
 	// Failed is the number of files in the transaction that has failed, if it is known.
 	Failed int
 	// History estimates the bytes that the changes take in the history. Only Remove sets it.
@@ -52,7 +52,30 @@ type batch struct {
 }
 
 func newBatch(db *client.Client, message string) *batch {
-	return &batch{send: db.Txn, txn: client.Txn{Message: message}}
+	send := func(ctx context.Context, t client.Txn) (int64, error) { return finishTxn(ctx, db, t) }
+	return &batch{send: send, txn: client.Txn{Message: message}}
+}
+
+// interruptGrace limits the wait for the current batch after an interrupt. After that, its
+// outcome is unknown.
+const interruptGrace = 3 * time.Second
+
+// finishTxn is like db.Txn, but outlasts an interrupt by interruptGrace: the command that undoes an
+// operation needs all its revs.
+func finishTxn(ctx context.Context, db *client.Client, t client.Txn) (int64, error) {
+	if err := ctx.Err(); err != nil {
+		return 0, err
+	}
+	call, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, cancel) })
+	defer stop()
+	if deadline, ok := ctx.Deadline(); ok {
+		limited, release := context.WithDeadline(call, deadline)
+		defer release()
+		call = limited
+	}
+	return db.Txn(call, t)
 }
 
 // changes is a function that adds changes to a batch. It adds the same ones in each
@@ -86,7 +109,7 @@ func (add changes) inBatches(ctx context.Context, db *client.Client, message str
 		if err != nil {
 			return Done{}, err
 		}
-		return Done{Files: b.done.Files, Rev: rev, First: rev}, nil
+		return Done{Files: b.done.Files, Rev: rev, Revs: Revs{rev}}, nil
 	}
 	if err := c.checkRoom(); err != nil {
 		return Done{}, err
@@ -171,7 +194,7 @@ func (b *batch) flush(ctx context.Context) error {
 		b.done.Failed = b.steps
 		return err
 	}
-	b.done = Done{Files: b.done.Files + b.steps, Rev: rev, First: cmp.Or(b.done.First, rev)}
+	b.done = Done{Files: b.done.Files + b.steps, Rev: rev, Revs: append(b.done.Revs, rev)}
 	b.txn.If = nil
 	b.txn.Do = nil
 	b.steps = 0

@@ -9,7 +9,7 @@
 //
 // A larger operation, and any below level 3, is divided into batches, usually of 128
 // changes. Each is a transaction with conditions on its files. If an operation stops between
-// two batches, repeating the same call completes it.
+// two batches, repeating the same call completes it. Done.Revs has what an undo needs.
 //
 // Before the first of several transactions, a checker asks whether the store would
 // accept them all: their paths and values, the caller's rights, and the size limits.

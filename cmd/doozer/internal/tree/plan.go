@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/server/access"
 )
 
 // Plan lists the changes that bring files into a given state. In each Difference, Name
@@ -31,9 +33,9 @@ func plan(want, now source) (Plan, error) {
 	return p, nil
 }
 
-// dropValue frees the value of f, unless it shows whether f is live state.
+// dropValue frees the value of f, unless it is an access rule or shows whether f is live state.
 func dropValue(f *client.File) {
-	if livestate.KindAt(f.Path) == livestate.None {
+	if livestate.KindAt(f.Path) == livestate.None && !access.IsRule(f.Path) {
 		f.Value = nil
 	}
 }
@@ -68,9 +70,9 @@ func (p Plan) InBatches(ctx context.Context, db *client.Client, message string) 
 }
 
 // InWideBatches is like InBatches, but from level 3 on, a batch has thousands of small changes.
-// That saves most of the requests.
-func (p Plan) InWideBatches(ctx context.Context, db *client.Client, message string) (Done, error) {
-	add, err := p.wide(ctx, db)
+// That saves most of the requests. The last batch has the message last instead.
+func (p Plan) InWideBatches(ctx context.Context, db *client.Client, message, last string) (Done, error) {
+	add, err := p.wide(ctx, db, last)
 	if err == nil {
 		err = add.check(ctx, db, message)
 	}
@@ -84,19 +86,35 @@ func (p Plan) InWideBatches(ctx context.Context, db *client.Client, message stri
 
 // CheckWide is Check for InWideBatches.
 func (p Plan) CheckWide(ctx context.Context, db *client.Client, message string) error {
-	add, err := p.wide(ctx, db)
+	add, err := p.wide(ctx, db, message)
 	if err != nil {
 		return err
 	}
 	return add.check(ctx, db, message)
 }
 
-func (p Plan) wide(ctx context.Context, db *client.Client) (changes, error) {
+func (p Plan) wide(ctx context.Context, db *client.Client, last string) (changes, error) {
 	limit, err := db.MaxTxnBytes(ctx)
 	return func(ctx context.Context, b *batch) error {
 		b.wide = limit > 0
-		return p.add(ctx, b)
+		err := p.add(ctx, b)
+		b.txn.Message = last
+		return err
 	}, err
+}
+
+// GuardAt returns a guard for the directory that has all files of p, which were read at rev. p must
+// be in byte order. A small plan needs no guard.
+func (p Plan) GuardAt(rev int64) Guard {
+	if len(p) <= maxChanges {
+		return Guard{}
+	}
+	for dir := range parents(p[0].Name) {
+		if strings.HasPrefix(p[len(p)-1].Name, dir+"/") {
+			return Guard{Dir: dir, Rev: rev}
+		}
+	}
+	return Guard{}
 }
 
 // Check returns an error if the store would reject a part of the plan. It changes

@@ -1,0 +1,90 @@
+package archive
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+)
+
+func TestApplyKeepsMissingSubmodule(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
+		modules := "[submodule \"a\"]\r\n\tpath = in/a b\r\n[submodule \"c\"]\n\tpath = \"in/c#\"\n"
+		texts{".gitmodules": modules, "in/limit": "1", "in/c#/.git": "", "in/link": "-> a b"}.save(t, ".")
+		if err := errors.Join(os.Mkdir("in/a b", 0o700), os.Mkdir("in/empty", 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		for _, name := range []string{"a b", "c#", "link"} {
+			texts{name + "/x": "1", "empty/x": "1"}.write(t, n, "/app")
+			usesNoRev(t, n, clitest.Step{Line: "apply in /app --yes", Status: cli.StatusUsage, Stderr: ".*in/" + name + " is a git submodule.*"})
+			clitest.Step{Line: "apply in /app --yes --exclude '" + name + "'", Stderr: applied}.On(t, n)
+			texts{name + "/x": "1", "limit": "1"}.check(t, n, "/app")
+			n.Do("", "del", "-r", "/app")
+		}
+	})
+}
+
+func TestApplyRefusesLocalExclude(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
+		texts{"in/a": "1", "twice/twice/a": "1"}.save(t, ".")
+		n.Write(t, "/nested/in/secrets", "x")
+		here, err := os.Getwd()
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, args := range []string{
+			"in /app --exclude in/secrets/",
+			"./in/ /app --exclude ./in/*.key",
+			here + "/in /app --exclude in/d/secrets",
+			"in /app --exclude " + here + "/in/secrets",
+			"in " + here + " --exclude " + here + "/in/secrets",
+			"in /app --exclude ../" + filepath.Base(here) + "/in/secrets",
+		} {
+			usesNoRev(t, n, clitest.Step{Line: "apply --yes " + args, Status: cli.StatusUsage, Stderr: ".*--exclude.*"})
+		}
+		for _, args := range []string{
+			"in /a --exclude in --exclude d/secrets",
+			". /b --exclude in/secrets",
+			"twice /c --exclude twice/secrets",
+			"in /nested --exclude in/secrets",
+			"in /d --exclude /d/in/secrets",
+		} {
+			clitest.Step{Line: "apply --yes " + args, Stderr: applied}.On(t, n)
+		}
+	})
+}
+
+func TestApplyMaxDeletions(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
+		texts{"a": "1", "b": "1", "c~": "1"}.write(t, n, "/app")
+		texts{"new": "1"}.save(t, "in")
+		const line = "apply in /app --yes --max-deletions "
+		for _, limit := range []string{"0", "1", "1 --dry-run"} {
+			usesNoRev(t, n, clitest.Step{Line: line + limit, Status: cli.StatusError, Stderr: ".*would delete 2 files.*"})
+		}
+		usesNoRev(t, n, clitest.Step{Line: line + "-1", Status: cli.StatusUsage})
+		clitest.Step{Line: line + "2", Stderr: applied}.On(t, n)
+	})
+}
+
+// The volume is in the middle of an update: its links still belong to the old version.
+func TestApplyConfigMap(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
+		texts{
+			"..1/a": "1", "..1/old": "1", "..2/a": "2", "..2/d/new": "2", "..data": "-> ..2",
+			"a": "-> ..data/a", "old": "-> ..data/old", "other/..plain": "3",
+		}.save(t, "in")
+		clitest.Step{Line: "apply in /app --yes", Stderr: applied}.On(t, n)
+		texts{"a": "2", "d/new": "2", "other/..plain": "3"}.check(t, n, "/app")
+	})
+}
+
+func TestApplyWarnsOfPlaceholders(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
+		texts{"a": "\x00GITCRYPT\x00x", "b": "version https://git-lfs.github.com/spec/v1\n"}.save(t, "in")
+		clitest.Step{Line: "apply in /app --yes", Stderr: ".*in/a is still encrypted.*in/b is a pointer.*"}.On(t, n)
+	})
+}

@@ -1,0 +1,112 @@
+package archive
+
+// This file has the last step of revert and undo.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/server/access"
+)
+
+// rollbackFlags are the flags that revert and undo share.
+type rollbackFlags struct {
+	dryRun  bool
+	live    bool
+	message string
+}
+
+func (f *rollbackFlags) add(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "print and check what would change, without changing it")
+	addLiveState(cmd, &f.live)
+	cli.AddMessage(cmd, &f.message)
+}
+
+// rollback is a plan that gives files earlier values.
+type rollback struct {
+	tree.Plan
+	guard tree.Guard
+	// inBatches makes the changes if they don't fit into one transaction.
+	inBatches func() (tree.Done, error)
+}
+
+// rollBack makes the changes of r. With --dry-run, it prints and checks them.
+func (c *command) rollBack(ctx context.Context, db *client.Client, r rollback, flags *rollbackFlags) (tree.Done, error) {
+	c.warnKeys(r.Plan)
+	if flags.dryRun {
+		if err := c.printPlan(r.Plan); err != nil {
+			return tree.Done{}, err
+		}
+		return tree.Done{}, r.Check(ctx, db, flags.message)
+	}
+	done, err := r.AtOnce(ctx, db, flags.message, r.guard)
+	if !errors.Is(err, tree.ErrNeedsBatches) {
+		return done, err
+	}
+	return r.inBatches()
+}
+
+// undoOf returns the command that takes back what was done of plan. live is --live-state.
+func (c *command) undoOf(plan tree.Plan, done tree.Done, live bool) string {
+	isLive := func(d tree.Difference) bool { return kindOf(d.A, d.B) != livestate.None }
+	return done.Revs.UndoCommand(c.Env, live || slices.ContainsFunc(plan, isLive))
+}
+
+// warnChanged reports what was done, and the command that takes it back.
+func (c *command) warnChanged(done tree.Done, undo string) {
+	changed := countFiles(done.Files)
+	if len(done.Revs) > 1 {
+		changed += fmt.Sprintf(" in several transactions, from rev %d on", done.Revs[0])
+	}
+	c.Warn(fmt.Sprintf("changed %s; to undo this, run: %s", changed, undo))
+}
+
+// warnKeys names the credentials that the access rules in plan gain and lose. An earlier rule may
+// have a key that was stolen since.
+func (c *command) warnKeys(plan tree.Plan) {
+	for _, d := range plan {
+		if !access.IsRule(d.Name) {
+			continue
+		}
+		if keys := admittedOnlyBy(d.A, d.B); keys != "" {
+			c.Warn(fmt.Sprintf("with this change, %s admits again: %s", d.Name, keys))
+		}
+		if keys := admittedOnlyBy(d.B, d.A); keys != "" {
+			c.Warn(fmt.Sprintf("with this change, %s no longer admits: %s", d.Name, keys))
+		}
+	}
+}
+
+// admittedOnlyBy lists the credentials that one version of a rule admits, and the other does not.
+func admittedOnlyBy(rule, other *client.File) string {
+	others := admitted(other)
+	only := slices.DeleteFunc(admitted(rule), func(proof string) bool { return slices.Contains(others, proof) })
+	return strings.Join(only, ", ")
+}
+
+// admitted returns the keys, tokens and certificates of a rule that have not expired. A missing or
+// invalid rule has none.
+func admitted(f *client.File) []string {
+	if f == nil {
+		return nil
+	}
+	rule, err := access.Parse(path.Base(f.Path), string(f.Value))
+	if err != nil {
+		return nil
+	}
+	return slices.DeleteFunc(rule.Proofs, func(proof string) bool {
+		until, expires := rule.Until[proof]
+		return expires && until.Before(time.Now())
+	})
+}
