@@ -23,8 +23,18 @@ export const askUndo = (txn) =>
     action: 'Undo',
     done: 'The change is undone.',
     message: `undo rev ${txn.rev}${txn.reason && `: ${txn.reason.slice(0, 200)}`}`,
-    plan: () => planUndo(txn),
+    plan: () => planWhole(txn),
   })
+
+// planWhole plans the undo of all changes of txn, which may come from the list of one directory.
+// The plan has a warning if there may be more of them.
+async function planWhole(txn) {
+  const changes = await api.log({ glob: api.scope(), from: txn.rev, to: txn.rev, thinned: true })
+  const warning = changes.length
+    ? api.root() !== '/' && 'If this change has files outside the directory that the page shows, they stay as they are.'
+    : `The history has lost a part of this change. ${halfWarning}`
+  return Object.assign(await planUndo(changes.length ? { changes } : txn), { warning })
+}
 
 // askRestore offers to return a file or directory to its state at the rev at.
 export const askRestore = ({ path, dir, at, time }) =>
@@ -87,10 +97,10 @@ function confirm({ title, action, done, message, plan }) {
     button.disabled = true
     steps = await plan(partial).catch(refuse)
     if (!steps) return
-    const { skipped = [] } = steps
+    const { skipped = [], warning = partial && halfWarning } = steps
     fill(
       body,
-      partial && h('p.note.past', null, halfWarning),
+      warning && h('p.note.past', null, warning),
       steps.slice(0, listed).map(stepView),
       steps.length > listed && h('p.dim', null, `and ${count(steps.length - listed, 'more file')}`),
       !steps.length && h('p', null, nothing),
