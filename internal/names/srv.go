@@ -11,8 +11,10 @@ import (
 // SRV is like Host, but returns the host:port of each SRV record of name.
 func (c *Cache) SRV(ctx context.Context, name string) ([]string, error) {
 	return c.Lookup(ctx, name, func(ctx context.Context) ([]string, error) {
-		_, records, err := net.DefaultResolver.LookupSRV(ctx, "", "", name)
-		return srvAddrs(name, records, err)
+		return c.resolve(name, func(r *net.Resolver) ([]string, error) {
+			_, records, err := r.LookupSRV(ctx, "", "", name)
+			return srvAddrs(name, records, err)
+		})
 	})
 }
 
