@@ -67,11 +67,7 @@ func (f *File) isNode(chain []*x509.Certificate, name, host string) error {
 // verify returns an error unless the certificate is currently valid and chains to
 // one of the roots.
 func (f *File) verify(chain []*x509.Certificate) error {
-	between := x509.NewCertPool()
-	for _, c := range chain[1:] {
-		between.AddCert(c)
-	}
-	_, err := chain[0].Verify(x509.VerifyOptions{Roots: f.trust, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+	_, err := f.validChains(chain)
 	switch {
 	case err == nil:
 		return nil
@@ -80,11 +76,16 @@ func (f *File) verify(chain []*x509.Certificate) error {
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return errors.New("the key belongs to another cluster: use files from the same 'doozerd init'")
 	}
-	if bad, ok := errors.AsType[x509.CertificateInvalidError](err); ok && bad.Reason == x509.Expired {
-		return fmt.Errorf("the certificate is valid from %s to %s, and it is now %s: renew it, or set the clock",
-			chain[0].NotBefore.Format(time.DateTime), chain[0].NotAfter.Format(time.DateTime), time.Now().Format(time.DateTime))
+	c := outOfDate(err)
+	if c == nil {
+		return err
 	}
-	return err
+	what := "the certificate"
+	if !c.Equal(chain[0]) {
+		what = fmt.Sprintf("the certificate of the authority %s", c.Subject)
+	}
+	return fmt.Errorf("%s is valid from %s to %s, and it is now %s: renew it, or set the clock",
+		what, c.NotBefore.Format(time.DateTime), c.NotAfter.Format(time.DateTime), time.Now().UTC().Format(time.DateTime))
 }
 
 // isHost reports whether a certificate of the user's own PKI proves that the caller

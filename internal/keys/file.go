@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/doozer-store/doozer/internal/usertext"
@@ -38,6 +39,8 @@ type File struct {
 	roots  []*x509.Certificate
 	trust  *x509.CertPool // contains roots
 	pki    bool           // issued by the user's own PKI, so nodes are identified by their hosts
+
+	chain func() []*x509.Certificate // calls findChain once; clients never need it
 }
 
 // Files in a directory issued by a PKI. A Kubernetes TLS secret uses the same
@@ -66,7 +69,8 @@ func read(path string) (*File, error) {
 	for _, c := range f.roots {
 		f.trust.AddCert(c)
 	}
-	if now := time.Now(); now.After(f.cert.Leaf.NotAfter) {
+	f.chain = sync.OnceValue(f.findChain)
+	if now := time.Now().UTC(); now.After(f.cert.Leaf.NotAfter) {
 		return nil, fmt.Errorf("%s: its certificate expired on %s, and it is now %s: renew it, or set the clock",
 			path, f.cert.Leaf.NotAfter.Format(time.DateTime), now.Format(time.DateTime))
 	} else if now.Before(f.cert.Leaf.NotBefore) {

@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"crypto/x509"
 	"fmt"
 	"log/slog"
 	"os"
@@ -126,14 +125,5 @@ func (k *Keys) signature() (s string) {
 // Fits returns an error unless the key belongs to the node called name at host.
 func (k *Keys) Fits(name, host string) error {
 	f := k.File()
-	chain := []*x509.Certificate{f.cert.Leaf}
-	for _, raw := range f.cert.Certificate[1:] {
-		if c, err := x509.ParseCertificate(raw); err == nil {
-			chain = append(chain, c)
-		}
-	}
-	return explainMove(f.isNode(chain, name, host))
+	return explainMove(f.isNode(f.presented(), name, host))
 }
-
-// Expires returns the end of the certificate's validity.
-func (f *File) Expires() time.Time { return f.cert.Leaf.NotAfter }

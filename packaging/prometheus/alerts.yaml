@@ -83,12 +83,12 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }}: any program that can connect may read and write everything"}
-      # A certificate of your own PKI was not renewed.
+      # A certificate of your own PKI was not renewed: that of a node, or of one of its authorities.
       - alert: DoozerCertificateExpires
         # The second condition is for certificates that live for less than a month.
         expr: doozer_certificate_expiry_seconds < 7 * 86400 and on (job, instance) doozer_certificate_overdue == 1
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }}: the node's certificate expires in {{ $value | humanizeDuration }}"}
+        annotations: {summary: "{{ $labels.instance }}: the node's certificate chain expires in {{ $value | humanizeDuration }}: see 'doozer status'"}
       # The key file or access token of a client expires soon, or has expired.
       - alert: DoozerAccessExpires
         # All nodes have the same rules, so one alert for each cluster is enough.

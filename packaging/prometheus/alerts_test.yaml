@@ -166,7 +166,7 @@ tests:
         alertname: DoozerCertificateExpires
         exp_alerts:
           - exp_labels: {severity: warning, job: doozer, instance: old}
-            exp_annotations: {summary: "old: the node's certificate expires in 2h 0m 0s"}
+            exp_annotations: {summary: "old: the node's certificate chain expires in 2h 0m 0s: see 'doozer status'"}
 
   - name: the disk of a node becomes full
     interval: 10s

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -96,17 +97,28 @@ func expiryMargin(c *x509.Certificate) time.Duration {
 	return min(maxExpiryMargin, c.NotAfter.Sub(c.NotBefore)/4)
 }
 
-// expiryWarning returns a warning if the node's certificate should have been renewed.
+// expiryWarning returns a warning if the certificate of the node, or of one of its
+// authorities, should have been renewed.
 func (s *security) expiryWarning() string {
 	if s.keys == nil {
 		return ""
 	}
-	c, err := s.keys.Web().GetCertificate(nil)
-	if err != nil || time.Until(c.Leaf.NotAfter) >= expiryMargin(c.Leaf) {
+	chain := s.keys.File().Chain()
+	overdue := slices.DeleteFunc(slices.Clone(chain), func(c *x509.Certificate) bool { return time.Until(c.NotAfter) >= expiryMargin(c) })
+	if len(overdue) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("its certificate expires on %s: put a new one in %s; the node reads it without a restart",
-		s.keys.File().Expires().Format(time.DateTime), s.keys.Path())
+	c := slices.MinFunc(overdue, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	what := "its certificate"
+	if c != chain[0] {
+		what = "the certificate of its authority " + c.Subject.String()
+	}
+	verb := "expires"
+	if time.Now().After(c.NotAfter) {
+		verb = "expired"
+	}
+	return fmt.Sprintf("%s %s on %s: put a new one in %s; the node reads it without a restart",
+		what, verb, c.NotAfter.Format(time.DateTime), s.keys.Path())
 }
 
 // openKeys reads the keys in NodeFile or TLS, if one is set. The settings in a

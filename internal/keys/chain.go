@@ -1,0 +1,62 @@
+package keys
+
+import (
+	"crypto/x509"
+	"errors"
+	"slices"
+	"time"
+)
+
+// Chain returns the certificate, followed by those of the authorities on which it depends.
+// The caller must not change it.
+func (f *File) Chain() []*x509.Certificate { return f.chain() }
+
+// Expires returns the earliest expiry in the Chain.
+func (f *File) Expires() time.Time { return endOf(f.Chain()) }
+
+// findChain returns the chain that lasts longest. There are several if the files have both the
+// old and the renewed certificate of an authority. If none is valid, it returns the known part.
+func (f *File) findChain() []*x509.Certificate {
+	known := f.presented()
+	chains, err := f.validChains(known)
+	if c := outOfDate(err); c != nil {
+		return append(known, c)
+	}
+	if err != nil {
+		return known
+	}
+	return slices.MaxFunc(chains, func(a, b []*x509.Certificate) int { return endOf(a).Compare(endOf(b)) })
+}
+
+// presented returns the certificates that are sent in a handshake.
+func (f *File) presented() []*x509.Certificate {
+	chain := []*x509.Certificate{f.cert.Leaf}
+	for _, raw := range f.cert.Certificate[1:] {
+		if c, err := x509.ParseCertificate(raw); err == nil {
+			chain = append(chain, c)
+		}
+	}
+	return chain
+}
+
+// validChains returns the currently valid chains from the first presented certificate to a root.
+func (f *File) validChains(presented []*x509.Certificate) ([][]*x509.Certificate, error) {
+	between := x509.NewCertPool()
+	for _, c := range presented[1:] {
+		between.AddCert(c)
+	}
+	return presented[0].Verify(x509.VerifyOptions{Roots: f.trust, Intermediates: between, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}})
+}
+
+// outOfDate returns the certificate that err reports as expired or not yet valid, or nil.
+func outOfDate(err error) *x509.Certificate {
+	if bad, ok := errors.AsType[x509.CertificateInvalidError](err); ok && bad.Reason == x509.Expired {
+		return bad.Cert
+	}
+	return nil
+}
+
+// endOf returns the earliest expiry in a chain.
+func endOf(chain []*x509.Certificate) time.Time {
+	return slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }).NotAfter
+}
