@@ -284,8 +284,12 @@ type Hist struct {
 	// AcceptedLoss reports that an operator chose a bid that could not have won
 	// otherwise.
 	AcceptedLoss bool `json:"accepted_loss,omitempty"`
+	// HandedOver reports that the old master passed all of its data on, in a switch.
+	// Agents up to 0.2.0 don't set it.
+	HandedOver bool `json:"handed_over,omitempty"`
 	// Lost has, by the name of the node, the data that other nodes had beyond
 	// Offset. Nodes that had no such data or have not returned yet are missing.
+	// So are those whose data was lost with their process.
 	Lost map[string]Lost `json:"lost,omitempty"`
 
 	Rev int64 `json:"-"`

@@ -2,6 +2,7 @@ package failover
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -36,6 +37,9 @@ func (v *View) CanFailOver() (ok bool, why string) {
 	if v.Conf.Paused {
 		return false, "failover is paused"
 	}
+	if !v.Fresh || v.Promised {
+		return false, "the store does not respond"
+	}
 	replicas := 0
 	for _, n := range v.Nodes {
 		if n.Alive && n.Stat.Role == RoleReplica {
@@ -45,7 +49,22 @@ func (v *View) CanFailOver() (ok bool, why string) {
 	if need := max(v.Conf.Nodes, len(v.Nodes)) - v.Conf.Sync; v.Conf.Sync > 0 && replicas < need {
 		return false, fmt.Sprintf("sync is %d, so a failover needs %d replicas", v.Conf.Sync, need)
 	}
-	return v.CanSwitch()
+	if ok, why := v.CanSwitch(); !ok {
+		return false, why
+	}
+	recent := func(n NodeView) bool { return n.unfit() == "" && !v.tooFarBehind(&n.Stat) }
+	if !slices.ContainsFunc(v.Nodes, recent) {
+		return false, "no replica is within max_lag_s and max_lag_bytes of the master"
+	}
+	return true, ""
+}
+
+// tooFarBehind reports whether the measured lag of a replica exceeds a limit for elections.
+func (v *View) tooFarBehind(s *Stat) bool {
+	missing := s.MasterOffset - s.Offset
+	tooOld := v.Conf.MaxLagS > 0 && s.LagMs > 1000*v.Conf.MaxLagS
+	tooMuch := v.Conf.MaxLagBytes > 0 && missing > v.Conf.MaxLagBytes
+	return missing > 0 && (tooOld || tooMuch)
 }
 
 // cutOff returns the other nodes with live agents if the running master answers none of

@@ -53,3 +53,31 @@ func TestCutOff(t *testing.T) {
 		})
 	}
 }
+
+func TestCanFailOver(t *testing.T) {
+	for _, tt := range []struct {
+		name   string
+		change func(v *View, b *Stat)
+		why    string
+	}{
+		{"healthy", func(*View, *Stat) {}, ""},
+		{"paused", func(v *View, _ *Stat) { v.Conf.Paused = true }, "paused"},
+		{"a stale view", func(v *View, _ *Stat) { v.Fresh = false }, "the store"},
+		{"only promises", func(v *View, _ *Stat) { v.Promised = true }, "the store"},
+		{"no link", func(_ *View, b *Stat) { b.Link = "down" }, "its link"},
+		{"too old", func(_ *View, b *Stat) { b.LagMs = 16_000 }, "max_lag_s"},
+		{"old without a limit", func(v *View, _ *Stat) { v.Conf.MaxLagS = 0 }, ""},
+		{"an idle master", func(_ *View, b *Stat) { b.LagMs, b.MasterOffset = 16_000, 0 }, ""},
+		{"too many bytes", func(v *View, _ *Stat) { v.Conf.MaxLagBytes = 9 }, "max_lag_bytes"},
+	} {
+		v := View{Conf: DefaultConf(), Fresh: true, Register: Register{State: Running, Node: "a"}}
+		v.Nodes = []NodeView{
+			{Node: Node{Name: "a", Priority: 100}, Alive: true, Stat: Stat{Role: RoleMaster}},
+			{Node: Node{Name: "b", Priority: 100}, Alive: true, Stat: Stat{Role: RoleReplica, Link: "up", Offset: 60, MasterOffset: 70, LagMs: 500}},
+		}
+		tt.change(&v, &v.Nodes[1].Stat)
+		if ok, why := v.CanFailOver(); ok != (tt.why == "") || !strings.Contains(why, tt.why) {
+			t.Errorf("%s: %t, %q; want %q", tt.name, ok, why, tt.why)
+		}
+	}
+}

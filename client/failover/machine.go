@@ -410,6 +410,7 @@ func (s *Situation) becomeMaster(bid *Bid) Action {
 		next.Election = s.View.Epoch
 		h.Epoch = s.View.Epoch
 		h.From = r.Node
+		h.HandedOver = true
 	}
 	if e := newElection(&s.View); bid != nil && e.keptAll(bid) {
 		h.Kept = Held{ReplID: r.ReplID, Offset: e.floor.Offset}

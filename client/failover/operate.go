@@ -137,7 +137,7 @@ func await(ctx context.Context, st session.Store, f *Follower, cmd Cmd, rev int6
 		if v.Cmd != nil && v.Cmd.ID == cmd.ID {
 			return v.Cmd.Done
 		}
-		return v.Rev >= rev && (v.Register.State == Running || v.Cmd != nil)
+		return v.Rev >= rev && v.Register.State == Running
 	})
 	switch {
 	case err != nil:
@@ -150,6 +150,8 @@ func await(ctx context.Context, st session.Store, f *Follower, cmd Cmd, rev int6
 		return v, fmt.Errorf("%w: %s", ErrRefused, v.Cmd.Error)
 	case cmd.To != "" && v.Register.Node != cmd.To:
 		return v, fmt.Errorf("%w: %s is the master: %s", ErrRefused, v.Register.Node, v.Register.Why)
+	case cmd.To == "" && v.Register.Election < cmd.Epoch:
+		return v, fmt.Errorf("%w: the command was deleted or replaced, and %s is the master", ErrRefused, v.Register.Node)
 	}
 	return v, nil
 }

@@ -35,6 +35,9 @@ type View struct {
 	// Fresh reports that the store confirmed the register in this view less than a
 	// session's TTL ago.
 	Fresh bool
+	// Promised reports that an agent's view counts as Fresh although the store does not
+	// respond, because the agents have promised to hold no election. See Conf.Failsafe.
+	Promised bool
 	// MasterAlive reports whether the session in the register is alive.
 	MasterAlive bool
 	// Problems lists files that can't be decoded. The view ignores them.

@@ -184,7 +184,7 @@ func newAgent(e *env, id *identity, s *session.Session) *Agent {
 	a.setup = setup{env: e, state: a.state, fence: fenceCheck{env: e, state: a.state}, rights: rightsCheck{env: e}}
 	a.registration = registration{env: e, state: a.state, promises: a.promises}
 	a.handover = handover{env: e, state: a.state}
-	a.rescue = rescue{env: e, state: a.state, copies: copies{env: e, state: a.state}, progress: a.gate.progress}
+	a.rescue = rescue{env: e, state: a.state, copies: copies{env: e, state: a.state}, infoAtShut: a.gate.infoAtShut}
 	return a
 }
 
@@ -279,7 +279,10 @@ func (a *Agent) View() failover.View {
 	v := a.f.View()
 	// During an outage of the store, the view stays fresh while promises rule out
 	// an election.
-	v.Fresh = v.Fresh || v.Conf.Failsafe && v.Register.State == failover.Running && (a.promises.Protects(v.Epoch) || a.promises.Held())
+	if !v.Fresh && v.Conf.Failsafe && v.Register.State == failover.Running {
+		v.Promised = a.promises.Protects(v.Epoch) || a.promises.Held()
+		v.Fresh = v.Promised
+	}
 	own := a.stats.get()
 	nodes := slices.Clone(v.Nodes)
 	for i := range nodes {

@@ -253,7 +253,7 @@ func TestKilledRedis(t *testing.T) {
 		t.Errorf("a is %q at the old master", got)
 	}
 	h := v2.History[len(v2.History)-1]
-	if h.From != m.name || h.To != next.name || !h.Auto {
+	if h.From != m.name || h.To != next.name || !h.Auto || h.HandedOver {
 		t.Errorf("%+v", h)
 	}
 }

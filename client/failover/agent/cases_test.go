@@ -193,7 +193,7 @@ func TestLostWritesAreSaved(t *testing.T) {
 	if err := session.AwaitDeath(t.Context(), g.store.Client(), v.Register.Session); err != nil {
 		t.Fatal(err)
 	}
-	m.until("the gate is closed", func() bool { return m.redis.Info("connected_slaves") == "0" })
+	m.until("the agent knows where the writes ended", func() bool { return m.agent.gate.shutInfo.Load() != nil })
 	// An eviction looks like an expiration, and needs no wait. Only a master evicts, so this
 	// must happen before the other agents start and make m a replica.
 	m.redis.Do("CONFIG", "SET", "maxmemory-policy", "volatile-ttl", "maxmemory", "1")
@@ -267,8 +267,8 @@ func TestLeave(t *testing.T) {
 		t.Fatal(err)
 	}
 	next, v2 := g.awaitMaster(v.Epoch)
-	if next == m || v2.Register.Auto {
-		t.Errorf("%+v", v2.Register)
+	if next == m || v2.Register.Auto || !v2.History[len(v2.History)-1].HandedOver {
+		t.Errorf("%+v, %+v", v2.Register, v2.History)
 	}
 	if next.redis.Do("GET", "a") != "1" {
 		t.Error("a write is lost")

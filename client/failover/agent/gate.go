@@ -3,6 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -27,6 +28,8 @@ type gatekeeper struct {
 	// lastShut is closed after last, once the request to reject writes is over. It is
 	// nil before the first gate.
 	lastShut chan struct{}
+	// shutInfo is the INFO of Redis from just after it confirmed that request, or nil.
+	shutInfo atomic.Pointer[info]
 	required int      // the last value of min-replicas-to-write for gate
 	outside  []string // the replicas that are not servers of the group
 }
@@ -70,6 +73,17 @@ func (k *gatekeeper) awaitShut() {
 	}
 }
 
+// infoAtShut returns the INFO of Redis from when it began to reject writes in the history replid,
+// or nil if that is unknown. The last gate must be closed. Its progress can't tell where the
+// writes ended, because a gate may close before it has read them all.
+func (k *gatekeeper) infoAtShut(replid string) info {
+	k.awaitShut()
+	if in := k.shutInfo.Load(); in != nil && (*in)["master_replid"] == replid {
+		return *in
+	}
+	return nil
+}
+
 // detach returns the gate, which the caller must close, or nil.
 func (k *gatekeeper) detach() *replica.Gate {
 	g := k.gate
@@ -102,6 +116,7 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 	}
 	k.gate = g
 	k.last = g
+	k.shutInfo.Store(nil)
 	k.outside = nil
 	done := make(chan struct{})
 	k.lastShut = done
@@ -128,6 +143,10 @@ func (k *gatekeeper) rejectWrites(ctx context.Context) {
 	defer cancel()
 	if err := k.redis.rejectWrites(ctx); err != nil {
 		k.log.Info("redis has not confirmed that it rejects writes", "err", err)
+		return
+	}
+	if in, err := k.redis.info(ctx, "replication", "stats"); err == nil {
+		k.shutInfo.Store(&in)
 	}
 }
 

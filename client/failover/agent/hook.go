@@ -23,6 +23,8 @@ type hook struct {
 
 	next atomic.Pointer[failover.View] // to report, or nil
 	last string                        // state and node last reported; the loop owns it
+
+	failed atomic.Bool // the last call has failed
 }
 
 func newHook(e *env) *hook { return &hook{env: e, news: make(chan struct{}, 1)} }
@@ -70,7 +72,18 @@ func (h *hook) call(ctx context.Context, v *failover.View) {
 		"DOOZER_REDIS_GROUP="+v.Group, "DOOZER_REDIS_NODE="+h.cfg.Name, "DOOZER_REDIS_ROLE="+role,
 		"DOOZER_REDIS_STATE="+string(r.State), "DOOZER_REDIS_EPOCH="+strconv.FormatInt(v.Epoch, 10),
 		"DOOZER_REDIS_MASTER="+r.Node, "DOOZER_REDIS_ADDR="+r.Addr, "DOOZER_REDIS_PREV="+r.Prev, "DOOZER_REDIS_WHY="+r.Why)
-	if out, err := cmd.CombinedOutput(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+	out, err := cmd.CombinedOutput()
+	failed := err != nil && !errors.Is(err, exec.ErrWaitDelay)
+	h.failed.Store(failed)
+	if failed {
 		h.log.Warn("the hook failed", "command", argv[0], "err", err, "output", string(out[:min(len(out), 1000)]))
 	}
+}
+
+// warning returns a warning if the last call has failed, or "".
+func (h *hook) warning() string {
+	if h.failed.Load() {
+		return "the --on-change command has failed: see the agent's log; a restart of the agent runs it again"
+	}
+	return ""
 }

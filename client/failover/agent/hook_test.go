@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -39,4 +40,20 @@ func TestHookStartsDaemon(t *testing.T) {
 	if log.Len() > 0 {
 		t.Error(&log)
 	}
+}
+
+func TestFailedHookIsPublished(t *testing.T) {
+	t.Parallel()
+	repaired := filepath.Join(t.TempDir(), "repaired")
+	g := newGroupWith(t, 1, nil, func(n *node) { n.cfg.OnChange = []string{"test", "-e", repaired} })
+	m, v := g.awaitMaster(0)
+	warns := func(v failover.View) bool { return strings.Contains(v.Nodes[0].Stat.Warning, "--on-change") }
+	g.await("the agent warns", warns)
+	if err := os.WriteFile(repaired, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	m.until("a successful call ends the warning", func() bool {
+		m.agent.hook.call(t.Context(), &v)
+		return m.agent.hook.warning() == ""
+	})
 }

@@ -77,6 +77,11 @@ func TestFailsafe(t *testing.T) {
 		}
 		return taken >= 100
 	})
+	m.until("its view is fresh, but promises no failover", func() bool {
+		v := m.agent.View()
+		_, why := v.CanFailOver()
+		return v.Fresh && strings.Contains(why, "the store")
+	})
 	// Writes stop if one of the other agents does not promise.
 	g.others(m)[0].stop()
 	m.until("writes are rejected", func() bool {

@@ -186,6 +186,21 @@ func TrimExpirations(stream []byte, keep int64) []byte {
 	return stream[:end]
 }
 
+// CountDeletions returns the number of commands in a stream that could be expirations or evictions.
+func CountDeletions(stream []byte) (count int64) {
+	for {
+		name, n, err := command(stream)
+		if err != nil || n == 0 {
+			return count
+		}
+		switch name {
+		case "DEL", "UNLINK", "HDEL":
+			count++
+		}
+		stream = stream[n:]
+	}
+}
+
 // command returns the name and size of the first command. The size is 0 if the
 // command is incomplete.
 func command(b []byte) (name string, size int, err error) {

@@ -250,8 +250,7 @@ func (c *conn) sentinels(v view) {
 	}
 }
 
-// ckquorum handles SENTINEL CKQUORUM. A fresh view implies that a majority of the
-// store responded, so a failover needs only a server that can take over.
+// ckquorum handles SENTINEL CKQUORUM.
 func (c *conn) ckquorum(v view) {
 	if ok, why := v.CanFailOver(); !ok {
 		c.out.fail("NOQUORUM %d usable Sentinels. No failover is possible: %s", v.Alive(), why)

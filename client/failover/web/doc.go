@@ -8,8 +8,8 @@
 //	/replica            200: this Redis is a replica whose link to its master is up
 //	/replica?lag=LIMIT  200: and it is no further behind than LIMIT, in bytes (1000,
 //	                    10kB, 5MB, 1GB) or as a time (500ms, 2s)
-//	/read?lag=LIMIT     200: /primary or /replica?lag=LIMIT is 200
-//	/health             200: Redis is up, and its agent can reach the store
+//	/read?lag=LIMIT     200: this Redis is the master, or /replica?lag=LIMIT is 200
+//	/health             200: Redis is up, and its agent has a session and a fresh view
 //	/metrics            metrics for Prometheus
 //
 // If one port serves several groups (Config.Groups), all paths except /metrics need
@@ -21,7 +21,8 @@
 // must not be cached.
 //
 // While the view is stale, they always return 503. Another Redis may be the master
-// by then, and a replica may have no master.
+// by then, and a replica may have no master. With failsafe, the view stays fresh without
+// the store while the agents reach each other.
 //
 // # Lag
 //
@@ -31,7 +32,8 @@
 // resolution of one second. If the agent can't reach the master, it doesn't know
 // whether the replica has all data. A master without writes sends something only
 // every repl-ping-replica-period, by default ten seconds, so the lag can then grow
-// to that time.
+// to that time. If the agent has measured that the replica has lacked data for
+// longer, that time counts.
 //
 // Config.Lag returns the current lag. Without it the files stat/N are used. While
 // there are writes, agents update them every few seconds, so the lag is then

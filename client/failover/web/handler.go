@@ -212,6 +212,10 @@ func (g *Group) state() *state {
 			s.LagBytes = bytes
 			s.LagMs = age.Milliseconds()
 		}
+		if s.LagBytes > 0 && n.Stat.MasterOffset != 0 {
+			// A replica that can't keep up hears from its master all the time.
+			s.LagMs = max(s.LagMs, n.Stat.LagMs)
+		}
 		return s
 	}
 	s.LagMs = n.Stat.LagMs
@@ -224,6 +228,15 @@ func (g *Group) state() *state {
 const stale = "the store has not responded for too long"
 
 func (s *state) primary(limit) string {
+	why := s.master()
+	if why == "" && s.Gate == "closed" {
+		return "this Redis rejects writes"
+	}
+	return why
+}
+
+// master is like primary, but also accepts a master that serves only reads.
+func (s *state) master() string {
 	switch {
 	case !s.Fresh:
 		return stale
@@ -252,7 +265,7 @@ func (s *state) replica(most limit) string {
 }
 
 func (s *state) read(most limit) string {
-	if s.primary(limit{}) == "" {
+	if s.master() == "" {
 		return ""
 	}
 	return s.replica(most)

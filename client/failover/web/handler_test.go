@@ -71,6 +71,7 @@ func TestChecks(t *testing.T) {
 		yes    string // the checks that return 200
 	}{
 		{"the master", both(), "n1", "/primary /read /health"},
+		{"a master that rejects writes", func(v *failover.View) { v.Nodes[0].Stat.Gate = "closed" }, "n1", "/read /health"},
 		{"a replica", both(), "n2", replica},
 		{"the master, stale", stale, "n1", ""},
 		{"a replica, stale", stale, "n2", ""},
@@ -101,6 +102,21 @@ func TestChecks(t *testing.T) {
 					t.Errorf("%s: %s %s is %d (%s), want %d", tt.name, method, url, got, a.Why, want)
 				}
 			}
+		}
+	}
+}
+
+// A replica that has lacked data for a minute is late, although it has just heard from its master.
+func TestReplicaThatCannotKeepUp(t *testing.T) {
+	src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
+	src.Change(func(v *failover.View) {
+		v.Nodes[1].Stat.MasterOffset = 5000
+		v.Nodes[1].Stat.LagMs = 60_000
+	})
+	for missing, want := range map[int64]int{5000: http.StatusServiceUnavailable, 0: http.StatusOK} {
+		h := Handler(Config{Source: src, Self: "n2", Lag: func() (int64, time.Duration, bool) { return missing, 0, true }})
+		if code, a := ask(t, h, "GET", "/replica?lag=2s"); code != want {
+			t.Errorf("%d bytes behind: %d, %+v; want %d", missing, code, a, want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -32,16 +33,26 @@ func collect(v failover.View, ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("doozer_redis_"+name, help, nil, labels), prometheus.GaugeValue, value)
 	}
 	serving, _ := v.Serving()
+	canFailOver, _ := v.CanFailOver()
 	lossless := func(h failover.Hist) bool { return len(h.Lost) == 0 && !h.AcceptedLoss }
-	gauge("view_fresh", truth(v.Fresh), "1 if the store responded within the TTL of a session")
+	gauge("view_fresh", truth(v.Fresh), "1 if the store responded within the TTL of a session, or failsafe rules out an election")
 	gauge("epoch", float64(v.Epoch), "Epoch of the group. A switch changes it twice, a failover three times")
-	gauge("has_master", truth(serving), "1 if there is a master that accepts writes")
+	if v.Fresh || !serving {
+		gauge("has_master", truth(serving), "1 if there is a master that accepts writes. Absent if only a stale view says so")
+	}
+	gauge("can_fail_over", truth(canFailOver), "1 if a replica would take over by itself, as far as the agents' last reports show")
+	gauge("group_warning", truth(hasWarning(&v)), "1 if the group has no settings or an invalid file, or if an outside replica puts sync at risk")
 	gauge("paused", truth(v.Conf.Paused), "1 if automatic failovers are paused")
 	gauge("history_failovers", float64(len(v.History)), "Failovers and switches that 'doozer redis history' lists")
 	gauge("history_losses", float64(len(slices.DeleteFunc(slices.Clone(v.History), lossless))),
-		"Listed failovers that lost data, or whose loss an operator accepted")
+		"Listed failovers that are known to have lost data, or whose loss an operator accepted")
 	if v.Conf.Failsafe {
 		gauge("failsafe_effective", truth(!slices.ContainsFunc(v.Nodes, spoilsFailsafe)), "1 if the master would continue without the store")
+	}
+	for _, n := range slices.Concat(v.Nodes, v.Waiting) {
+		labels["node"] = n.Name
+		noted := cmp.Or(n.Stat.Note, n.Stat.LinkWhy, n.Stat.Warning) != ""
+		gauge("node_warning", truth(noted), "1 while 'doozer redis status' shows a note of the server's agent, such as a missing boot fence")
 	}
 	for _, n := range v.Nodes {
 		labels["node"] = n.Name
@@ -61,6 +72,13 @@ func collect(v failover.View, ch chan<- prometheus.Metric) {
 		}
 		delete(labels, "role")
 	}
+}
+
+// hasWarning reports whether status warns of the group as a whole.
+func hasWarning(v *failover.View) bool {
+	m, _ := v.Master()
+	syncAtRisk := v.Conf.Sync > 0 && m.Stat.Outside != ""
+	return !v.HasConf || len(v.Problems) > 0 || syncAtRisk
 }
 
 // spoilsFailsafe reports whether the master would stop without the store, because of n.

@@ -38,3 +38,42 @@ func TestLossAndFailsafeMetrics(t *testing.T) {
 		}
 	}
 }
+
+// TestVerdictMetrics checks that monitoring sees all that status warns of.
+func TestVerdictMetrics(t *testing.T) {
+	isSet := regexp.MustCompile(`(?m)^doozer_redis_(can_fail_over|has_master|\w+_warning)\{.*\} 1$`)
+	const healthy = "can_fail_over has_master"
+	const warned = "can_fail_over group_warning has_master"
+	waiting := []failover.NodeView{{Node: failover.Node{Name: "n3"}, Stat: failover.Stat{Note: "no fence"}}}
+	for _, tt := range []struct {
+		name   string
+		change func(*failover.View)
+		want   string // the metrics that are 1
+	}{
+		{"healthy", func(*failover.View) {}, healthy},
+		{"a warning", func(v *failover.View) { v.Nodes[0].Stat.Warning = "no fence" }, healthy + " node_warning"},
+		{"a slow link", func(v *failover.View) { v.Nodes[1].Stat.LinkWhy = "slow" }, healthy + " node_warning"},
+		{"a note", func(v *failover.View) { v.Nodes[1].Stat.Note = "disk full" }, "has_master node_warning"},
+		{"an agent can't join", func(v *failover.View) { v.Waiting = waiting }, healthy + " node_warning"},
+		{"no settings", func(v *failover.View) { v.HasConf = false }, warned},
+		{"an invalid file", func(v *failover.View) { v.Problems = []string{"cmd"} }, warned},
+		{"an outside replica", func(v *failover.View) { v.Nodes[0].Stat.Outside = "h:1" }, healthy},
+		{"the same with sync", func(v *failover.View) { v.Nodes[0].Stat.Outside, v.Conf.Sync = "h:1", 1 }, warned},
+		{"a closed gate", func(v *failover.View) { v.Nodes[0].Stat.Gate = "closed" }, "can_fail_over"},
+		{"failsafe without the store", func(v *failover.View) { v.Promised = true }, "has_master"},
+		{"a stale view", func(v *failover.View) { v.Fresh = false }, ""},
+	} {
+		src := viewtest.New("10.0.0.1:6379", "10.0.0.2:6379")
+		h := Handler(Config{Source: src, Self: "n1"})
+		src.Change(tt.change)
+		rec := httptest.NewRecorder()
+		h.ServeHTTP(rec, httptest.NewRequest("GET", "/metrics", nil))
+		var got []string
+		for _, m := range isSet.FindAllStringSubmatch(rec.Body.String(), -1) {
+			got = append(got, m[1])
+		}
+		if strings.Join(got, " ") != tt.want {
+			t.Errorf("%s: %q, want %s", tt.name, got, tt.want)
+		}
+	}
+}
