@@ -33,10 +33,14 @@ ELECTION is the epoch in which a failover began. The master that it chose has a
 later epoch, so the epoch that status shows belongs to the last line with a
 lower number.
 
-LOST is the data that only other servers had. It is known when these servers
-have returned. Their agents save it to files on their hosts, which -o json
-names: commands or, if a server may have had more than the master, a copy of all
-its keys. A '+' after TOOK means that an operator accepted the loss.`,
+LOST is the data that other servers still had when they returned. Their agents
+save it to files on their hosts, which -o json names: commands or, if a server
+may have had more than the master, a copy of all its keys. A '+' after TOOK
+means that an operator accepted the loss.
+
+LOST is '-' if there was no old master, or if it handed over all of its data.
+It is 'unknown' after any other failover for which no server has reported a
+loss: the last writes of a master that has crashed leave no trace.`,
 		Examples: []string{"doozer redis history", "doozer redis history -o json | jq 'select(.lost)'"},
 		Args:     cli.Args(),
 		Exit:     "  0   done, even if the list is empty\n  2   any error\n  3   no such group\n  64  usage",
@@ -65,8 +69,15 @@ func (c *command) redisHistory(_ context.Context, _ *client.Client, group *failo
 	return t.Flush()
 }
 
+// handedOver reports whether the old master passed all of its data on. With agents up to 0.2.0,
+// only the reason shows that.
+func handedOver(h failover.Hist) bool { return h.HandedOver || h.Why == failover.VerbSwitch }
+
 // lostText summarizes the lost data.
 func lostText(h failover.Hist) string {
+	if len(h.Lost) == 0 && h.From != "" && !handedOver(h) {
+		return "unknown"
+	}
 	var parts []string
 	for _, node := range slices.Sorted(maps.Keys(h.Lost)) {
 		switch l := h.Lost[node]; {

@@ -47,6 +47,9 @@ the master's replicas that are not in the group; '?' stands for an unknown host.
 last heartbeat of the agent by the clock of this machine (SESSION), and the
 epoch that the agent knows.
 
+Notes and lost replicas don't change the exit status. To monitor them, use the
+agents' metrics.
+
 If doozer can't answer, status asks the agents at their --web ports, and exits
 with 2. If all doozer nodes are down, name these ports with --agents.
 

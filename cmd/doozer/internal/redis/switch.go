@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -38,6 +39,9 @@ best one, and waits until it is. No data is lost: the old master stops accepting
 writes, and the new master takes over with all of its data. Switch also works
 while the group is paused. It is rejected if there is no master; then see
 promote.
+
+If the master has failed, or fails meanwhile, the agents elect one instead. That
+can lose writes like any failover, and switch prints a warning.
 
 If the command does not complete within --timeout, it is withdrawn, unless an
 agent has already started it.`,
@@ -110,6 +114,10 @@ func (c *command) sendCommand(ctx context.Context, f *redisFlags, cmd failover.C
 			ms := v.History[h].Ended - v.History[h].Began
 			j.TookMs = &ms
 			took = fmt.Sprintf(" It took %d ms.", ms)
+		}
+		elected := func(h failover.Hist) bool { return h.Epoch >= before.Epoch && !handedOver(h) }
+		if cmd.Verb == failover.VerbSwitch && slices.ContainsFunc(v.History, elected) {
+			c.Warn("the old master could not hand over, so writes may be lost: see 'doozer redis history'")
 		}
 		return c.Print(fmt.Sprintf("%s is the master, at %s, epoch %d.%s", cli.Plain(j.Node), cli.Plain(j.Addr), j.Epoch, took), j)
 	})
