@@ -68,7 +68,7 @@ func (w *world) firstLoad() {
 			node.ServeHTTP(rw, r)
 		})
 	}))
-	w.shows(".verdict", "The node is healthy")
+	w.shows(".verdict", "The node is up")
 	w.shows(".tree .row", "first")
 	w.shows(".change", "/first/load")
 

@@ -21,6 +21,8 @@ func (w *world) modules() {
 	w.merges()
 	w.summaries()
 	w.times()
+	w.verdicts()
+	w.members()
 }
 
 // call evaluates an expression in which m is the module with the given name.

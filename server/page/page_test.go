@@ -87,6 +87,8 @@ func TestPage(t *testing.T) {
 		{"prefix", (*world).prefix},
 		{"nodes", (*world).nodes},
 		{"cluster", (*world).cluster},
+		{"redisVerdicts", (*world).redisVerdicts},
+		{"failedChecks", (*world).failedChecks},
 		{"many", (*world).many},
 		{"modules", (*world).modules},
 		{"chatter", (*world).chatter},
@@ -401,7 +403,7 @@ func (w *world) locks() {
 
 func (w *world) nodes() {
 	w.open(w.url + "#nodes")
-	w.shows(".cluster h1", "The node is healthy")
+	w.shows(".cluster h1", "The node is up")
 	w.shows(".card", "leader")
 	w.shows(".ports a", "/metrics", "/readyz")
 }
@@ -416,16 +418,16 @@ func (w *world) cluster() {
 	}
 	for _, n := range nodes {
 		w.open(n.URL() + "/#nodes")
-		w.shows(".cluster h1", "All 3 nodes are healthy")
+		w.shows(".cluster h1", "All 3 nodes are up")
 		behind("up to date", 2)
 	}
 	w.do("fetch('/v1/files/kept', { method: 'PUT', body: 'what it knew' }).then(r => { if (!r.ok) throw new Error(r.status) })")
 	nodes[0].Stop()
-	w.shows(".cluster h1", "2 of 3 nodes are healthy")
+	w.shows(".cluster h1", "2 of 3 nodes are up")
 	w.shows(".card .bad", "has not responded to the leader for")
 	w.shows(".card .remedy", "doozerd --insecure --join")
 	nodes[1].Stop()
-	w.shows(".cluster header", "There is no leader")
+	w.shows(".cluster header", "knows no leader")
 	behind("lag unknown", 1)
 
 	// The data of the last node remains readable, even in a page that is opened
@@ -509,6 +511,12 @@ func (w *world) token() {
 	w.open(w.url + "#token=admin's")
 	w.shows(".tree .row", "ctl")
 	w.until("!location.href.includes('token')")
+	w.shows(".verdict", "All is well")
+
+	// An exception hides files without an error.
+	w.set("/ctl/access/most", "read /**\nexcept /redis/shop/**\ntoken "+access.HashToken("most")+"\n")
+	w.reopen("token=most")
+	w.shows(".verdict", "No problems found", "may not read everything")
 }
 
 // TestFiles checks that the page's policy allows only its own files, and that all

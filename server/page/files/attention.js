@@ -9,7 +9,6 @@ import { gone } from './lines.js'
 import { absence, ownerView, releaseButton } from './locks.js'
 import { margin, membersOf, remedy } from './members.js'
 import { link } from './place.js'
-import { writable } from './redis.js'
 import { kick } from './services.js'
 import { command } from './view.js'
 
@@ -39,8 +38,8 @@ export function nodeProblems() {
     !own.leader && {
       key: 'leader',
       severe: true,
-      title: 'There is no leader',
-      text: 'Writes fail until a majority of the nodes can reach each other.',
+      title: 'This node knows no leader',
+      text: 'It accepts no writes until it reaches a majority of the nodes.',
     },
     ...members.map((m) => {
       if (m.down)
@@ -80,15 +79,15 @@ export const lockProblems = (lines) =>
       })),
   )
 
-export const redisProblems = (masters) =>
-  masters
-    .all()
-    .filter((file) => !writable(objectOf(file)))
-    .map(({ path }) => ({
-      key: path,
-      severe: true,
-      title: ['The Redis group ', name(path.split('/')[2]), ' has no master'],
-      text: 'Its clients can’t write.',
+export const redisProblems = (groups) =>
+  groups
+    .filter((group) => group.troubled)
+    .map(({ name: group, outage, warnings, servers }) => ({
+      key: `/redis/${group}`,
+      severe: Boolean(outage),
+      title: ['The Redis group ', name(group), ` ${outage || 'needs attention'}`],
+      text: warnings.join(' '),
+      more: servers.map(({ id, notes }) => notes.length > 0 && h('p', null, name(id), ': ', prose(notes.join('; ')))),
       action: show('redis', 'Show the group'),
     }))
 

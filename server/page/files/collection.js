@@ -14,7 +14,8 @@ export class Collection {
   // most limits the number of files. A view does not wait for an optional collection.
   // keep selects the files that all and groups return.
   constructor(glob, { values = true, most = 20000, optional = false, keep = () => true } = {}) {
-    Object.assign(this, { glob, values, most, optional, keep, files: new Map(), error: null, cut: false, ready: false })
+    Object.assign(this, { glob, values, most, optional, keep, error: null, cut: false, ready: false })
+    this.files = new Map() // by path
     this.changed = null // the function that draws the view, while it is shown
     this.loading = null // identifies the read in progress
     this.pending = new Map() // the last change of each file that is not applied yet
@@ -22,10 +23,14 @@ export class Collection {
     const matches = matcher(glob)
     on('change', (change) => this.changed && !place.at && matches(change.path) && this.note(change))
     on('reset', () => this.changed && this.load())
-    on(
-      'state',
-      () => feed.state === 'live' && this.changed && this.error && this.error.code !== 'DENIED' && this.load(),
-    )
+    on('state', () => this.retry())
+    on('status', () => !place.at && !this.loading && this.retry())
+  }
+
+  // retry loads the files again if that has failed.
+  retry() {
+    const failed = this.error && this.error.code !== 'DENIED'
+    if (failed && this.changed && feed.state === 'live') this.load()
   }
 
   open(changed) {
@@ -87,9 +92,13 @@ export class Collection {
     if (this.values && changes.filter((change) => !change.del).length > 50) return this.load()
     const loading = (this.loading = {})
     this.pending.clear()
-    const read = (change) =>
-      change.del ? null : this.values ? version(change.path, 0).catch(() => this.files.get(change.path)) : change
-    const files = await Promise.all(changes.map(read))
+    const read = (change) => (change.del ? null : this.values ? version(change.path, 0) : change)
+    let files
+    try {
+      files = await Promise.all(changes.map(read))
+    } catch (error) {
+      return this.finish(loading, () => (this.error = error))
+    }
     this.finish(loading, () =>
       changes.forEach(({ path }, i) => {
         if (!files[i]) this.files.delete(path)

@@ -79,6 +79,10 @@ export function ownerOf(file) {
 // gone reports whether the program of a session no longer runs.
 export const gone = (owner) => !place.at && (owner.state === 'ended' || owner.state === 'silent')
 
+// hasEnded is like gone for the id of a session. It is false if the page could not read all sessions.
+export const hasEnded = (sessions, id) =>
+  !sessions.error && !sessions.cut && gone(ownerOf(sessions.files.get(`/session/${id}`)))
+
 // settle separates holders from waiters. Holders are the first positions, as long
 // as fewer than limit positions block them. Shared positions don't block each
 // other.

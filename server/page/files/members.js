@@ -13,18 +13,15 @@ export function membersOf(own) {
   const last = own.members.find((m) => m.id === own.leader)?.match
   return own.members.map((m) => {
     const self = m.id === own.id
-    const down =
-      m.silent_ms > silentFrom
-        ? `It has not responded to the leader for ${span(m.silent_ms)}.`
-        : self || m.connected
-          ? ''
-          : `${own.name} has no connection to it.`
+    const unlinked = self || m.connected ? '' : `${own.name} has no connection to it.`
+    const silent = m.silent_ms > silentFrom ? `It has not responded to the leader for ${span(m.silent_ms)}.` : ''
+    const down = silent || (m.match ? '' : unlinked) // the leader may still reach it
     return {
       ...m,
       self,
       down,
       role: m.id === own.leader ? 'leader' : m.voter ? 'follower' : 'standby',
-      wrong: down || m.trouble || (self && own.not_ready) || '',
+      wrong: down || m.trouble || unlinked || (self && own.not_ready) || '',
       behind: last && m.match ? Math.max(0, last - m.match) : null,
     }
   })
@@ -34,14 +31,13 @@ export function membersOf(own) {
 export const lagOf = (m) =>
   m.behind === null ? 'lag unknown' : m.behind ? `${count(m.behind, 'entry', 'entries')} behind` : 'up to date'
 
-// margin reports how many more voters the cluster can lose.
+// margin warns of the loss of another voter. It never says that one can be spared, because a
+// node that responds may still be unable to store writes.
 export function margin(members) {
   const voters = members.filter((m) => m.voter)
   const spare = voters.filter((m) => !m.down).length - Math.floor(voters.length / 2) - 1
-  if (spare < 0) return 'Writes fail until a majority of the nodes is back.'
-  return spare
-    ? `The cluster works, and can lose ${count(spare, 'more node')}.`
-    : 'The cluster still works, but stops if another node fails.'
+  if (spare < 0) return 'This node reaches no majority.'
+  return spare ? 'Before you stop another node, run doozer cluster ready.' : 'The cluster stops if another node fails.'
 }
 
 // remedy describes what to do about a node that is down.

@@ -16,10 +16,12 @@ export const nodesView = () =>
     ports(),
   ])
 
-export function health(members) {
-  const well = members.filter((m) => !m.wrong).length
-  if (well < members.length) return `${well} of ${count(members.length, 'node')} ${well === 1 ? 'is' : 'are'} healthy`
-  return well > 1 ? `All ${well} nodes are healthy` : 'The node is healthy'
+// presence counts the nodes that are up. The page can't call them healthy, because it sees only
+// the warnings of its own node.
+export function presence(members) {
+  const up = members.filter((m) => !m.down).length
+  if (up < members.length) return `${up} of ${count(members.length, 'node')} ${up === 1 ? 'is' : 'are'} up`
+  return up > 1 ? `All ${up} nodes are up` : 'The node is up'
 }
 
 function cluster(own) {
@@ -29,7 +31,7 @@ function cluster(own) {
     ? margin(members)
     : [name(leader?.name), ` is the leader in term ${own.term}`]
   return [
-    heading(health(members), leader ? state : 'There is no leader, so writes are not possible'),
+    heading(presence(members), leader ? state : 'This node knows no leader, so it accepts no writes'),
     h(
       'div.cards',
       null,

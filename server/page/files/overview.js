@@ -7,25 +7,33 @@ import { Collection } from './collection.js'
 import { h, icon, name } from './dom.js'
 import { feed } from './feed.js'
 import { clock, count, now, roughlyAgo, span, word } from './format.js'
+import { groupsOf, ofGroup } from './groups.js'
 import { people } from './journal.js'
 import { linesOf } from './lines.js'
 import { isLive } from './livestate.js'
 import { ownerView } from './locks.js'
 import { lagOf, membersOf } from './members.js'
-import { health } from './nodes.js'
+import { presence } from './nodes.js'
 import { link, place } from './place.js'
 import { failoversOf, failoverView } from './redis.js'
+import { verdictOf } from './verdict.js'
 import { command, view } from './view.js'
 
 const most = { changes: 8, problems: 8, locks: 5 }
+
+const past = {
+  mood: 'past',
+  sign: 'clock',
+  title: 'The store in the past',
+  note: 'Files, locks and changes are shown as they were.',
+}
 
 export function overview() {
   const optional = (glob, values = true) => new Collection(glob, { values, optional: true, keep: isLive })
   const files = {
     locks: optional('/lock/**'),
     sessions: optional('/session/*'),
-    masters: optional('/redis/*/master'),
-    failovers: optional('/redis/*/hist/*'),
+    redis: new Collection('/redis/**', { optional: true, keep: ofGroup }),
     runs: optional('/once/*'),
     buried: optional('/queue/*/buried/*', false),
   }
@@ -48,7 +56,7 @@ function content(files, redraw) {
         nodeProblems(),
         ready
           ? [
-              redisProblems(files.masters),
+              files.redis.error || files.redis.cut ? [] : redisProblems(groupsOf(files.redis, files.sessions)),
               files.sessions.error || files.sessions.cut ? [] : lockProblems(lines),
               runProblems(files.runs),
               queueProblems(files.buried),
@@ -57,7 +65,7 @@ function content(files, redraw) {
       ].flat(2)
   const members = feed.status && !feed.statusError && !place.at && membersOf(feed.status)
   return [
-    verdict({ problems, ready, members, unread: all.find((c) => c.error)?.error ?? feed.statusError }),
+    verdict(place.at ? past : verdictOf(problems, all), members),
     problems.length > 0 &&
       h(
         'div.problems',
@@ -70,34 +78,13 @@ function content(files, redraw) {
       'div.columns',
       null,
       changes(redraw),
-      h('div.state', null, members && nodes(members), ready && [waits(lines), failover(files.failovers)]),
+      h('div.state', null, members && nodes(members), ready && [waits(lines), failover(files.redis)]),
     ),
   ]
 }
 
-// verdict says "All is well" only if the page could check everything.
-function verdict({ problems, ready, members, unread }) {
-  const n = problems.length
-  const [mood, sign, title] = place.at
-    ? ['past', 'clock', 'The store in the past']
-    : n
-      ? [
-          problems.some((p) => p.severe) ? 'bad' : 'past',
-          'alert',
-          n > 1 ? `${n} things need attention` : '1 thing needs attention',
-        ]
-      : !ready
-        ? ['', 'clock', 'Checking …']
-        : unread
-          ? ['', 'check', 'No problems found']
-          : ['good', 'check', 'All is well']
-  const partial =
-    unread?.code === 'DENIED'
-      ? 'This token may not read everything, so some checks were skipped.'
-      : unread && `Some checks failed. ${unread.message}`
-  const text = place.at
-    ? 'Files, locks and changes are shown as they were.'
-    : [members && `${health(members)}. `, partial]
+function verdict({ mood, sign, title, note }, members) {
+  const text = [members && `${presence(members)}. `, note]
   return h(
     'header.verdict',
     null,

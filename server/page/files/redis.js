@@ -4,33 +4,27 @@ import { objectOf } from './bytes.js'
 import { Collection } from './collection.js'
 import { h, icon, name, prose } from './dom.js'
 import { clock, count, roughlyAgo, span, took } from './format.js'
-import { gone, ownerOf } from './lines.js'
-import { isLive } from './livestate.js'
+import { groupsOf, ofGroup, writable } from './groups.js'
 import { link } from './place.js'
 import { emptyView, heading, problems, view } from './view.js'
 
 const failovers = 3
 
 export function redisView() {
-  const keep = (file) => isLive(file) || /^\/redis\/[^/]+\/conf$/.test(file.path)
-  const files = new Collection('/redis/**', { keep })
+  const files = new Collection('/redis/**', { keep: ofGroup })
   const sessions = new Collection('/session/*')
   return view([files, sessions], () => {
-    const groups = files.groups().map(([group]) => group)
-    const without = groups.filter((group) => !writable(files.json(`/redis/${group}/master`))).length
-    const masters = without
-      ? `${without} without a master`
-      : groups.length > 1
-        ? 'Each has a master'
-        : 'It has a master'
+    const groups = groupsOf(files, sessions)
+    const troubled = groups.filter((group) => group.troubled).length
+    const summary = troubled > 0 && `${count(troubled, 'needs', 'need')} attention`
     return [
-      groups.length ? heading(count(groups.length, 'Redis group'), masters) : heading('Redis groups'),
+      groups.length ? heading(count(groups.length, 'Redis group'), summary) : heading('Redis groups'),
       problems(files, sessions),
       groups.length
         ? h(
             'div.cards',
             null,
-            groups.map((group) => card({ files, sessions }, group)),
+            groups.map((group) => card(files, group)),
           )
         : !files.error &&
           emptyView(
@@ -43,16 +37,7 @@ export function redisView() {
   })
 }
 
-export const writable = (register) => register.state === 'running' || register.state === 'switching'
-
-function card({ files, sessions }, group) {
-  const register = files.json(`/redis/${group}/master`)
-  const conf = files.json(`/redis/${group}/conf`)
-  const epoch = files.files.get(`/redis/${group}/master`)?.rev
-  const nodes = files
-    .all()
-    .map((file) => file.path)
-    .filter((p) => p.startsWith(`/redis/${group}/node/`))
+function card(files, { name: group, register, conf, epoch, servers, master, outage, warnings }) {
   const state = register.state ?? 'no register'
   return h(
     'article.card',
@@ -61,8 +46,8 @@ function card({ files, sessions }, group) {
       'header',
       null,
       h('h2', null, h('a', { href: link({ path: `/redis/${group}` }) }, name(group))),
-      h(`span.tag.${state === 'running' ? 'good' : 'past'}`, null, String(state)),
-      conf.paused && h('span.tag.past', { title: conf.pause_why }, 'paused'),
+      h(`span.tag.${outage ? 'bad' : state === 'running' ? 'good' : 'past'}`, null, String(state)),
+      conf?.paused && h('span.tag.past', { title: conf.pause_why }, 'paused'),
     ),
     h(
       'p.value',
@@ -71,44 +56,34 @@ function card({ files, sessions }, group) {
       ' ',
       epoch && h('span.dim.number', null, `epoch ${epoch}`),
     ),
+    outage && h('p.note.bad', null, `It ${outage}.`),
+    warnings.map((text) => h('p.note.past', null, text)),
     h(
       'ol.places',
       null,
-      nodes.map((p) => node({ files, sessions }, group, p.split('/').at(-1), register)),
+      servers.map((server) => node(server, server === master)),
     ),
     historyOf(files, group),
   )
 }
 
-function node({ files, sessions }, group, id, register) {
-  const about = files.json(`/redis/${group}/node/${id}`)
-  const stat = files.json(`/redis/${group}/stat/${id}`)
-  const master = register.node === id && writable(register)
-  const silent = !sessions.error && gone(ownerOf(sessions.files.get(`/session/${about.session}`)))
+function node({ id, addr, stat, silent, notes }, master) {
   const role = master ? 'master' : String(stat.role ?? 'unknown')
   const lag = role === 'replica' && stat.lag_ms > 1000 ? `, ${span(stat.lag_ms)} behind` : ''
   return h(
     `li${master ? '.held' : ''}`,
     { 'data-key': id },
-    h(`span.tag${master ? '.good' : role === 'down' || silent ? '.bad' : ''}`, null, master && icon('crown'), role),
+    h(
+      `span.tag${stat.role === 'down' || silent ? '.bad' : master ? '.good' : ''}`,
+      null,
+      master && icon('crown'),
+      role,
+    ),
     h(
       'div',
       null,
-      h(
-        'div',
-        null,
-        name(id, 'bdi.who'),
-        h(
-          'span.dim',
-          null,
-          ' ',
-          name(String(about.addr ?? '')),
-          lag,
-          stat.link === 'down' && ', no link to its master',
-        ),
-      ),
-      silent && h('div.why.wrong', null, 'Its agent sends no heartbeats'),
-      [stat.note, stat.warning].filter(Boolean).map((text) => h('div.why', null, prose(text))),
+      h('div', null, name(id, 'bdi.who'), h('span.dim', null, ' ', name(String(addr ?? '')), lag)),
+      notes.map((text) => h('div.why.wrong', null, prose(text))),
     ),
   )
 }
@@ -126,6 +101,7 @@ export const failoverView = (f) => [
   ' → ',
   name(f.to),
   h('span.dim', null, ` in ${took(f.ended - f.began)} · `, prose(f.why)),
+  (f.lost || f.accepted_loss) && h('span.wrong', null, ' · for lost writes, see doozer redis history'),
 ]
 
 function historyOf(files, group) {

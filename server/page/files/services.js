@@ -4,7 +4,7 @@ import { objectOf, parseObject, textOf } from './bytes.js'
 import { Collection } from './collection.js'
 import { h, name, prose } from './dom.js'
 import { base, clock, count, now, number, roughlyAgo, span, took, who, word } from './format.js'
-import { gone, ownerOf } from './lines.js'
+import { hasEnded } from './lines.js'
 import { isLive } from './livestate.js'
 import { link, place } from './place.js'
 import { command, heading, problems, view } from './view.js'
@@ -95,7 +95,7 @@ function instances(service, files, sessions) {
   return files.map((file, i) => {
     const { addr = '', meta } = objectOf(file)
     const session = /^([0-9a-f]{32})-/.exec(base(file.path))?.[1]
-    const dead = session && !sessions.error && gone(ownerOf(sessions.files.get(`/session/${session}`)))
+    const dead = session && hasEnded(sessions, session)
     return {
       key: file.path,
       cells: [
