@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Chain returns the certificate, followed by those of the authorities on which it depends.
+// Chain returns the certificate, followed by the intermediates and the root on which it depends.
 // The caller must not change it.
 func (f *File) Chain() []*x509.Certificate { return f.chain() }
 

@@ -29,10 +29,10 @@ func (n *Node) registerMetrics() {
 	gauge("doozer_open", "1 if other machines can use the node without a key file, although --insecure is not set.", nil,
 		func() float64 { return flag(n.security.exposed) })
 	gauge("doozer_certificate_overdue",
-		"1 if the certificate of the node or its authority should have been renewed: less than a quarter of its lifetime and less than 30 days remain.", nil,
+		"1 if a certificate in the node's chain should have been renewed: less than a quarter of its lifetime and less than 30 days remain.", nil,
 		func() float64 { return flag(n.security.expiryWarning() != "") })
 	if n.security.pki {
-		gauge("doozer_certificate_expiry_seconds", "Seconds until the certificate of the node or its authority expires. Only with --tls.", nil,
+		gauge("doozer_certificate_expiry_seconds", "Seconds until a certificate in the node's chain expires. Only with --tls.", nil,
 			func() float64 { return time.Until(n.security.keys.File().Expires()).Seconds() })
 	}
 	gauge("doozer_access_expiring", "Key files and access tokens of clients that expire soon, or have expired without a successor.", nil,

@@ -74,7 +74,7 @@ func (k *gatekeeper) awaitShut() {
 }
 
 // infoAtShut returns the INFO of Redis from when it began to reject writes in the history replid,
-// or nil if that is unknown. The last gate must be closed. Its progress can't tell where the
+// or nil if that is unknown. The last gate must be closed. Its progress doesn't show where the
 // writes ended, because a gate may close before it has read them all.
 func (k *gatekeeper) infoAtShut(replid string) info {
 	k.awaitShut()

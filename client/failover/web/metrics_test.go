@@ -39,7 +39,7 @@ func TestLossAndFailsafeMetrics(t *testing.T) {
 	}
 }
 
-// TestVerdictMetrics checks that monitoring sees all that status warns of.
+// TestVerdictMetrics checks that monitoring sees each warning of status.
 func TestVerdictMetrics(t *testing.T) {
 	isSet := regexp.MustCompile(`(?m)^doozer_redis_(can_fail_over|has_master|\w+_warning)\{.*\} 1$`)
 	const healthy = "can_fail_over has_master"

@@ -17,7 +17,7 @@ export const nodesView = () =>
   ])
 
 // presence counts the nodes that are up. The page can't call them healthy, because it sees only
-// the warnings of its own node.
+// its own node's warnings.
 export function presence(members) {
   const up = members.filter((m) => !m.down).length
   if (up < members.length) return `${up} of ${count(members.length, 'node')} ${up === 1 ? 'is' : 'are'} up`
