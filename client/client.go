@@ -143,6 +143,12 @@ func (c *Client) Restored() <-chan struct{} {
 	return c.router.Cluster.Restored()
 }
 
+// Failovers counts how often the client has replaced a node that was down, silent or without a
+// majority. The number rises before a call goes to the next node. Failovers is for recipes.
+func (c *Client) Failovers() uint64 {
+	return c.router.Failovers.Load()
+}
+
 // ClusterID returns the cluster's id, which has 16 bytes, or nil before the first
 // response.
 func (c *Client) ClusterID() []byte {

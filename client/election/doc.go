@@ -15,6 +15,9 @@
 // Campaign returns only after the store has accepted this file. So a candidate
 // whose session has expired never becomes the leader.
 //
+// A leader checks its entry in the queue once per heartbeat. If that was deleted by
+// hand, the leadership is lost.
+//
 // # Observers
 //
 // Observe yields the current leader and every change. Observers need no session. If

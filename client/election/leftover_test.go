@@ -2,6 +2,7 @@ package election
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -162,6 +163,34 @@ func useEverything(ctx context.Context, c *fakestore.Client) {
 		})
 		Run(ctx, s, "x", "p", func(ctx context.Context, l *Leadership) error { return l.Proclaim(ctx, "q") })
 	}
+}
+
+// A leader notices within a heartbeat that its entry was deleted. It reads nothing before the first
+// heartbeat, or after its term.
+func TestEntryDeletedByHand(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		p := sessiontest.Start(t, st)
+		l := campaign(t, p, "p")
+		checkIdle := func(d time.Duration) {
+			t.Helper()
+			before := st.Count().Gets
+			time.Sleep(d)
+			if n := st.Count().Gets - before; n > 0 {
+				t.Errorf("%d reads, want 0", n)
+			}
+		}
+		checkIdle(ttl / 4)
+		time.Sleep(ttl)
+		if !l.Valid() {
+			t.Fatal("the leadership ended early:", context.Cause(l.Context()))
+		}
+		st.Del(l.Path())
+		time.Sleep(ttl / 3)
+		if cause := context.Cause(l.Context()); !errors.Is(cause, session.ErrLost) {
+			t.Errorf("the cause is %v, want ErrLost", cause)
+		}
+		checkIdle(ttl)
+	})
 }
 
 // Clean deletes unused files without waiting for a TTL.

@@ -145,6 +145,25 @@ func TestSessionDeletedByHand(t *testing.T) {
 	}
 }
 
+// A writer also waits for a live reader whose session is deleted if it is not directly ahead.
+func TestReaderDeletedByHand(t *testing.T) {
+	for after := ttl / 7; after < ttl; after += ttl / 7 {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			reader := sessiontest.Start(t, st)
+			reading := acquire(t, reader, "x", Read())
+			nearest := acquire(t, sessiontest.Start(t, st), "x", Read())
+			writing := acquireLater(t, sessiontest.Start(t, st), "x", Write())
+			time.Sleep(after)
+			st.Del(session.PathOf(reader.ID()))
+			release(t, nearest)
+			<-writing
+			if reading.Valid() {
+				t.Errorf("after %v, a reader and a writer hold the lock", after)
+			}
+		})
+	}
+}
+
 // The store is restored from a backup that contains one of two locks. Both locks
 // are lost, and the store rejects writes by their holders. Both can be acquired
 // again at once, with larger tokens.

@@ -23,6 +23,9 @@
 // about the same speed. The program must stop its work when the context is
 // cancelled.
 //
+// If a holder's entry in /lock is deleted by hand, the holder notices only in Check,
+// Set, Txn and Release.
+//
 // # Fencing tokens
 //
 // A paused program may continue after it has lost the lock. Writes that must never

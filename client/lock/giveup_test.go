@@ -3,6 +3,7 @@ package lock
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -56,6 +57,46 @@ func TestManyGiveUp(t *testing.T) {
 			t.Error("abandoned entries block the queue:", len(st.Files("/lock/busy/e/*")))
 		}
 	})
+}
+
+// A service asks for a lock in each request, and five programs ahead have died. The calls overlap,
+// so none of them is the first waiter for long.
+func TestShortDeadlines(t *testing.T) {
+	for name, kind := range map[string]struct{ dead, caller Option }{
+		"mutex":     {Limit(1), Limit(1)},
+		"semaphore": {Limit(2), Limit(2)},
+		"reader":    {Write(), Read()},
+		"writer":    {Read(), Write()},
+	} {
+		for _, deadline := range []time.Duration{90 * time.Millisecond, 500 * time.Millisecond, 3 * time.Second} {
+			t.Run(fmt.Sprint(name, "/", deadline), func(t *testing.T) {
+				fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+					p := sessiontest.Start(t, st)
+					p.Client.Delay(10 * time.Millisecond)
+					for range 5 {
+						dying := sessiontest.Start(t, st)
+						acquireLater(t, dying, "x", kind.dead)
+						dying.Client.Cut()
+					}
+					var granted atomic.Bool
+					var calls sync.WaitGroup
+					defer calls.Wait()
+					for died := time.Now(); !granted.Load(); time.Sleep(deadline / 2) {
+						if time.Since(died) > takeoverBound {
+							t.Fatal("no call has got the lock")
+						}
+						calls.Go(func() {
+							ctx, cancel := context.WithTimeout(t.Context(), deadline)
+							defer cancel()
+							if _, err := Acquire(ctx, p.Session, "x", kind.caller); err == nil {
+								granted.Store(true)
+							}
+						})
+					}
+				})
+			})
+		}
+	}
 }
 
 // The context of Acquire is cancelled at any step, and the request or its reply may

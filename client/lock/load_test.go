@@ -122,7 +122,7 @@ func TestDeathCausesNoReads(t *testing.T) {
 
 		reads := countQueueReads(p)
 		dying.Client.Cut()
-		time.Sleep(takeoverBound(1, 10))
+		time.Sleep(takeoverBound)
 		if n := reads.Load(); n > 0 {
 			t.Errorf("the queue was read %d times, want 0", n)
 		}
@@ -151,23 +151,24 @@ func TestSilentHolderCausesNoReads(t *testing.T) {
 	})
 }
 
-// A writer watches all readers that hold the lock, so their deaths need no new read.
-func TestDeadHoldersCauseNoReads(t *testing.T) {
+// A writer removes dead readers concurrently, so it doesn't read the queue for each.
+func TestDeadReadersCauseFewReads(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		p := sessiontest.Start(t, st)
 		acquire(t, p, "x", Read())
-		for range 5 {
+		for range 30 {
 			dying := sessiontest.Start(t, st)
 			acquire(t, dying, "x", Read())
 			dying.Client.Cut()
 		}
+		p.Client.Delay(time.Millisecond)
 		acquireLater(t, p, "x", Write())
 		time.Sleep(ttl / 4)
 
 		reads := countQueueReads(p)
-		time.Sleep(takeoverBound(1, 1))
-		if n := reads.Load(); n > 0 {
-			t.Errorf("the queue was read %d times, want 0", n)
+		time.Sleep(takeoverBound)
+		if n := reads.Load(); n > 1 {
+			t.Errorf("the queue was read %d times, want at most 1", n)
 		}
 		if left := st.Files("/lock/x/e/*"); len(left) != 2 {
 			t.Errorf("%d entries remain, want 2", len(left))
@@ -200,9 +201,9 @@ func TestReleasedReadersAreNotWatched(t *testing.T) {
 	})
 }
 
-// A dead program had many entries when the waiter read the queue. The waiter deletes only those
-// that remain ahead of it, because each write waits for the disk.
-func TestDeathCausesOneWritePerEntry(t *testing.T) {
+// A dead program had many entries when the waiter read the queue. The waiter deletes those that
+// remain in one transaction, because each write waits for the disk.
+func TestDeathCausesOneWrite(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		busy := sessiontest.Start(t, st)
 		p := sessiontest.Start(t, st)
@@ -230,7 +231,7 @@ func TestDeathCausesOneWritePerEntry(t *testing.T) {
 			return fakestore.None
 		})
 		busy.Client.Cut()
-		time.Sleep(takeoverBound(1, 1))
+		time.Sleep(takeoverBound)
 		if n := writes.Load(); n != 1 {
 			t.Errorf("the waiter sent %d deletions, want 1", n)
 		}

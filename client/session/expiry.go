@@ -116,7 +116,7 @@ type monitor struct {
 	reported ownerState
 
 	rev            int64     // last seen rev of the file; 0 if it was never read
-	unchangedSince time.Time // when rev was first seen, or when contact with the store resumed after a gap
+	unchangedSince time.Time // when rev was first known to be past, or when contact resumed after a gap
 	lastResponse   time.Time // last successful read
 	ttl            time.Duration
 	kept           bool
@@ -177,10 +177,9 @@ func (w *monitor) poll(ctx context.Context) (pause time.Duration, dead bool) {
 	if !w.expired(readStart) {
 		return w.nextPoll(now), false
 	}
-	// The next poll shows whether the file is gone.
 	switch err := w.deleteFile(ctx); {
 	case err == nil:
-		return 0, false
+		return 0, true
 	case w.ownerExited && errors.Is(err, client.ErrDenied):
 		// A node can't observe the exit. If the access rules protect the sessions
 		// of others, it permits the deletion when the TTL has passed.
@@ -234,6 +233,9 @@ func (w *monitor) observe(f client.File, now time.Time) {
 	w.record = r
 	w.kept = r.Kept()
 	w.ttl = max(w.ttl, r.TTL())
+	if d, ok := w.st.(*diary); ok && w.revCount == 1 {
+		w.unchangedSince = d.since(f.Rev, w.times().Gap)
+	}
 }
 
 // expired reports whether the session may be deleted, given that the last read

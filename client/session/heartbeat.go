@@ -115,7 +115,7 @@ func (l *Life) write(ctx context.Context, cond client.Cond, maxDelay time.Durati
 	if l.s.cfg.times.Outage() < minForwardedOutage {
 		ctx = route.Direct(ctx)
 	}
-	return l.s.st.Txn(route.Urgent(ctx), client.Txn{
+	return l.diary.Txn(route.Urgent(ctx), client.Txn{
 		If:       []client.Cond{cond},
 		Do:       []client.Op{client.SetOp(l.path, recipe.JSON(&l.record))},
 		MaxDelay: maxDelay,

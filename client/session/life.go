@@ -31,6 +31,7 @@ type Life struct {
 	id     string
 	path   string
 	record Record // owned by Session.run
+	diary  diary
 
 	// dead is closed when the file is gone, or after Close has tried to delete it.
 	dead chan struct{}
@@ -73,7 +74,7 @@ type Life struct {
 func newLife(s *Session) *Life {
 	id := randomText()
 	l := &Life{
-		s: s, id: id, path: PathOf(id), record: s.cfg.record(),
+		s: s, id: id, path: PathOf(id), record: s.cfg.record(), diary: diary{Store: s.st},
 		dead: make(chan struct{}), poke: make(chan struct{}, 1),
 		attached: make(map[string]struct{}), pending: make(map[string]time.Duration),
 	}
@@ -95,6 +96,10 @@ func (l *Life) ID() string { return l.id }
 
 // Path returns the path of the session file.
 func (l *Life) Path() string { return l.path }
+
+// Store returns the session's store, with a memory of when this life has heard of which rev. With
+// it, AwaitDeath, AwaitOwner and Challenge also count the silence of a session before their call.
+func (l *Life) Store() Store { return &l.diary }
 
 // Rev returns the last acknowledged rev of the session file.
 func (l *Life) Rev() int64 {

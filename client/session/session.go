@@ -61,9 +61,15 @@ type restorable interface {
 	Restored() <-chan struct{}
 }
 
+// failoverCounter is implemented by stores whose nodes can stop; see diary.
+type failoverCounter interface {
+	Failovers() uint64
+}
+
 var (
-	_ Store      = (*client.Client)(nil)
-	_ restorable = (*client.Client)(nil)
+	_ failoverCounter = (*client.Client)(nil)
+	_ Store           = (*client.Client)(nil)
+	_ restorable      = (*client.Client)(nil)
 )
 
 // Session keeps a client's session alive until Close is called. If the session is
@@ -91,10 +97,11 @@ type Session struct {
 	// full is the result of Full, and setFull cancels it.
 	full    context.Context
 	setFull context.CancelCauseFunc
-	// The arguments of AtClose, AfterSweep, Background and Remember, by key.
+	// The arguments of AtClose, AfterSweep, Background, Value and Remember, by key.
 	atClose    map[string]func(context.Context)
 	cleaners   map[string]func(context.Context, Store) error
 	background map[string]bool
+	values     map[string]any
 	cache      map[string]any
 
 	discards discards
@@ -111,7 +118,7 @@ func Open(ctx context.Context, st Store, opts ...Option) (*Session, error) {
 	s := &Session{
 		st: st, cfg: cfg, spanChanged: make(chan struct{}, 1),
 		atClose: map[string]func(context.Context){}, cleaners: map[string]func(context.Context, Store) error{},
-		background: map[string]bool{}, cache: map[string]any{},
+		background: map[string]bool{}, values: map[string]any{}, cache: map[string]any{},
 		discards: discards{added: make(chan struct{}, 1), done: make(chan struct{})},
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -182,6 +189,9 @@ func (s *Session) Store() Store { return s.st }
 
 // TTL returns the session's TTL.
 func (s *Session) TTL() time.Duration { return s.cfg.ttl }
+
+// Interval returns the time between two heartbeats.
+func (s *Session) Interval() time.Duration { return s.cfg.times.Interval }
 
 // Now returns the current time on the session's clock, to compare with deadlines.
 func (s *Session) Now() time.Duration { return s.cfg.clock() }
@@ -385,6 +395,26 @@ func (s *Session) Background(key string, fn func(ctx context.Context)) {
 	}
 	s.background[key] = true
 	s.wg.Go(func() { fn(s.heartbeatCtx) })
+}
+
+// Go is like Background, without a key. It is for recipes.
+func (s *Session) Go(fn func(ctx context.Context)) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.closed {
+		s.wg.Go(func() { fn(s.heartbeatCtx) })
+	}
+}
+
+// Value returns the value that the session keeps under key. The first call gets it from create,
+// which must not use the session. Value is for recipes.
+func (s *Session) Value(key string, create func() any) any {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.values[key] == nil {
+		s.values[key] = create()
+	}
+	return s.values[key]
 }
 
 // runAtClose runs the functions registered with AtClose and waits for them.

@@ -46,6 +46,11 @@ func TestSweepWithFewRights(t *testing.T) {
 		{"lock **", hold("order%d")},
 		{"lock order/*", hold("order/%d")},
 		{"lock shop/order/**", hold("shop/order/%d/items")},
+		{"lock shop/order/*\nlock shop/user/*", func(t *testing.T, s *session.Session, n int) string {
+			first := hold("shop/order/%d")(t, s, n)
+			hold("shop/user/%d")(t, s, n)
+			return first
+		}},
 		{"session\nwrite /barrier/**", create("/barrier/round%d")},
 		{"session\nwrite /flag-seen/web/*", create("/flag-seen/web")},
 	} {

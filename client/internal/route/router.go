@@ -46,6 +46,8 @@ type Router struct {
 	Nodes   *Nodes
 	Cluster *Cluster
 	mode    mode
+	// Failovers counts the replacements of a main that was not healthy. Only run changes it.
+	Failovers atomic.Uint64
 
 	// ctx is canceled when the client closes. wg counts all goroutines of the
 	// client.
@@ -186,6 +188,9 @@ func (r *Router) step(ended *search) time.Time {
 		}
 	}
 	a := r.policy.assign(before)
+	if old := before.main; old.link != nil && old.link != a.main.link && !old.healthy() {
+		r.Failovers.Add(1) // before any call can use the new link
+	}
 	retired := r.publish(a).links()
 
 	after := r.view()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Place is an entry that holds the lock. It is safe for concurrent use.
@@ -84,6 +85,19 @@ func (p *Place) Check(ctx context.Context) error {
 		return context.Cause(p.ctx)
 	}
 	return nil
+}
+
+// KeepChecking calls the Check of a holder once per heartbeat of s, until held is done. The holder
+// then notices if its entry is deleted by hand. A lock that is released sooner costs no request.
+func KeepChecking(held context.Context, s *session.Session, check func(context.Context) error) {
+	s.Go(func(ctx context.Context) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(held, cancel)()
+		for sleep.For(ctx, s.Interval()) == nil {
+			_ = check(ctx) // it cancels held if the lock is lost
+		}
+	})
 }
 
 // lost cancels the context after the store has shown that the lock is not held.

@@ -192,8 +192,8 @@ func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error
 		waiting, cancel = context.WithTimeout(ctx, r.wait)
 		defer cancel()
 	}
-	// A short wait would end before the session of a dead holder expires, every time.
-	// So it begins with a try, which takes the time to find out whether a holder is dead.
+	// A new process needs a whole TTL to prove that a holder is dead, so a short wait would fail
+	// every time. It therefore begins with a try, which takes that time if a holder seems dead.
 	var t turn
 	err := line.ErrHeld
 	if r.wait >= 0 && r.wait < 2*s.TTL() {
@@ -220,8 +220,10 @@ func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error
 // execute runs the command while t is held.
 func (r *holder) execute(ctx context.Context, s *session.Session, t turn) (status int, lost bool, err error) {
 	job := r.job(t)
+	job.Lost = t.Context().Done()
 	if r.keep {
 		job.Hold = nil
+		job.Lost = nil
 	} else if held, err := runner.AwaitMargin(ctx, s, t); !held {
 		return 0, true, err
 	}

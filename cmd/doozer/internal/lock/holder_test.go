@@ -144,6 +144,29 @@ func TestRealHangup(t *testing.T) {
 	}
 }
 
+// TestRealEntryDeleted deletes the files of a lock by hand. The holder's command must stop.
+func TestRealEntryDeleted(t *testing.T) {
+	t.Parallel()
+	c := clitest.StartReal(t, 1)
+	holders := make(map[string]*clitest.Holder)
+	dir := t.TempDir()
+	for verb, args := range holdingVerbs() {
+		args[2] = "20s" // the TTL
+		holders[verb] = clitest.StartHolder(t, c.URI(), filepath.Join(dir, verb), "", args...)
+		clitest.AwaitLog(t, filepath.Join(dir, verb), "begin", 1, holders[verb])
+	}
+	if inv := program.Do(c.URI(), "", "del", "-r", "/lock"); inv.Status != 0 {
+		t.Fatalf("del: status %d, stderr %q", inv.Status, &inv.Stderr)
+	}
+	for _, verb := range []string{"lock", "elect"} {
+		h := holders[verb]
+		if status := h.Status(t); status != cli.StatusLost || !strings.Contains(h.Stderr.String(), "its entry is gone") {
+			t.Errorf("%s: status %d, stderr %q", verb, status, &h.Stderr)
+		}
+	}
+	clitest.AwaitLog(t, filepath.Join(dir, "run"), "begin", 2, holders["run"]) // in a new slot
+}
+
 // TestRealBoot starts verbs before the store, as at boot. lock -w and elect wait
 // for the store as long as -w allows. Without -w, lock gives up after --timeout,
 // and with -w 0 immediately.

@@ -16,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/lock"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 )
 
@@ -201,6 +202,9 @@ func (c *command) lock(ctx context.Context, flags *lockFlags, argv []string) err
 		lk, err := get(ctx, s, c.Subject, opts...)
 		if err != nil {
 			return nil, err
+		}
+		if !flags.keep {
+			line.KeepChecking(lk.Context(), s, lk.Check)
 		}
 		return lk, nil
 	}

@@ -140,6 +140,7 @@ func (s *supervisor) occupy(ctx context.Context, db *client.Client, sess *sessio
 	if err != nil {
 		return err
 	}
+	line.KeepChecking(p.Context(), sess, p.Check)
 	within, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.Context(), cancel)()

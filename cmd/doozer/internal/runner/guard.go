@@ -45,6 +45,8 @@ type order struct {
 	Signal int
 	// Stop sends SIGTERM to the command and, Command.Grace later, SIGKILL.
 	Stop bool
+	// Lost moves the deadline so near that SIGTERM is due.
+	Lost bool
 }
 
 // launch is an order to start a command. Its Env is the whole environment.
@@ -271,6 +273,9 @@ func (g *Guard) Run(j Job) (Exit, error) {
 		case <-j.Stop:
 			j.Stop = nil
 			g.sendOrder(order{Stop: true})
+		case <-j.Lost:
+			j.Lost = nil
+			g.sendOrder(order{Lost: true})
 		case sig := <-j.Signals:
 			if n, ok := sig.(syscall.Signal); ok {
 				g.sendOrder(order{Signal: int(n)})

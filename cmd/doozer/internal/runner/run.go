@@ -51,6 +51,9 @@ type Job struct {
 	// a heartbeat extends the Hold.
 	Hold Hold
 	TTL  time.Duration
+	// Lost, if not nil, is closed if the Hold ends before its deadline. The command then
+	// gets SIGTERM at once, and has the usual time until SIGKILL.
+	Lost <-chan struct{}
 	// Signals are forwarded to the command.
 	Signals <-chan os.Signal
 	// Stop, if not nil, stops the command when it is closed.

@@ -123,6 +123,9 @@ func (w *watchdog) execute(o order) {
 	if o.Stop && w.pid != 0 {
 		w.endWithin(w.start.Grace)
 	}
+	if o.Lost && w.pid != 0 {
+		w.deadline = min(w.deadline, session.BootTime()+w.start.Term)
+	}
 	if o.Start == nil || w.pid != 0 {
 		return
 	}

@@ -1,0 +1,111 @@
+package session_test
+
+import (
+	"bytes"
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/server/restore"
+)
+
+// TestRevsGoBack replaces a node's data while a program has old notes of high revs. A live session
+// then gets a rev below those, and the store passes them before the program's next request.
+func TestRevsGoBack(t *testing.T) {
+	for name, replace := range map[string]func(dir, image, backup string) error{
+		"disk image":  func(dir, image, _ string) error { return os.Rename(image, dir) },
+		"new cluster": func(_, _, _ string) error { return nil },
+		"restore": func(dir, _, backup string) error {
+			_, err := restore.FromBackup(t.Context(), restore.Options{From: backup, DataDir: dir, Name: "a"})
+			return err
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+				node := c.Nodes()[0]
+				db := c.Client()
+				waiter := startLife(t, db, time.Hour) // no heartbeat reveals the change
+				var data bytes.Buffer
+				succeed(t, db.Backup(t.Context(), &data))
+				backup := filepath.Join(t.TempDir(), "backup")
+				succeed(t, os.WriteFile(backup, data.Bytes(), 0o600))
+				node.Stop()
+				image := node.Dir() + ".image"
+				succeed(t, os.CopyFS(image, os.DirFS(node.Dir())))
+				node.Restart()
+				node.WaitReady()
+
+				raiseRev(t, db, 10)
+				for range 20 {
+					time.Sleep(time.Second)
+					_, err := waiter.Store().Get(t.Context(), waiter.Path())
+					succeed(t, err)
+				}
+
+				node.Stop()
+				succeed(t, os.RemoveAll(node.Dir()))
+				succeed(t, replace(node.Dir(), image, backup))
+				node.Restart()
+				node.WaitReady()
+				other := c.Client()
+				owner := startLife(t, other, session.DefaultTTL)
+				raiseRev(t, other, 20)
+
+				ctx, cancel := context.WithTimeout(t.Context(), session.DefaultTTL)
+				defer cancel()
+				if dead, _ := session.Challenge(ctx, waiter.Store(), owner.ID()); dead {
+					t.Error("a live session was ended")
+				}
+			})
+		})
+	}
+}
+
+// A waiter that removes many dead programs becomes busy, and its client moves to the leader. That
+// must not cost it its notes.
+func TestMoveIsNoFailover(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
+		for _, node := range c.Nodes() {
+			db := node.Client()
+			var h client.Header
+			for h.Node == 0 || h.Node != h.Leader {
+				_, err := db.Rev(t.Context(), client.Served(func(got client.Header) { h = got }))
+				succeed(t, err)
+				time.Sleep(10 * time.Millisecond)
+			}
+			if n := db.Failovers(); n != 0 {
+				t.Errorf("the client at %s counts %d failovers, want 0", node.Name(), n)
+			}
+		}
+	})
+}
+
+func startLife(t *testing.T, db *client.Client, ttl time.Duration) *session.Life {
+	t.Helper()
+	s, err := session.Open(t.Context(), db, session.TTL(ttl), session.Anonymous())
+	succeed(t, err)
+	t.Cleanup(func() { s.Close() })
+	l, err := s.Life(t.Context())
+	succeed(t, err)
+	return l
+}
+
+func raiseRev(t *testing.T, db *client.Client, by int) {
+	t.Helper()
+	for range by {
+		_, err := db.Set(t.Context(), "/filler", nil)
+		succeed(t, err)
+	}
+}
+
+func succeed(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
