@@ -131,7 +131,7 @@ func TestLaggingNode(t *testing.T) {
 		defer s.Close()
 		got := acquireLater(t, &sessiontest.Program{Session: s}, "x")
 		holder.Client.Cut()
-		time.Sleep(takeoverBound(1, 1))
+		time.Sleep(takeoverBound)
 		if !acquired(got) {
 			t.Error("the waiter did not get the lock")
 		}
@@ -153,7 +153,7 @@ func TestLostRemoval(t *testing.T) {
 			return fakestore.None
 		})
 		holder.Client.Cut()
-		time.Sleep(takeoverBound(1, 1) + 10*time.Second) // the timeout of the lost request
+		time.Sleep(takeoverBound + 10*time.Second) // the timeout of the lost request
 		if deletions.Load() == 0 {
 			t.Fatal("no request was lost")
 		}
@@ -180,11 +180,11 @@ func TestSessionComesBack(t *testing.T) {
 			return fakestore.None
 		})
 		holder.Client.Cut()
-		time.Sleep(takeoverBound(1, 1))
+		time.Sleep(takeoverBound)
 		if acquired(got) {
 			t.Fatal("the waiter got the lock while the holder's session exists")
 		}
-		time.Sleep(takeoverBound(1, 1))
+		time.Sleep(takeoverBound)
 		if !acquired(got) {
 			t.Error("the waiter did not get the lock")
 		}
@@ -209,7 +209,7 @@ func TestTakeoverWithoutAwait(t *testing.T) {
 		time.Sleep(ttl)
 		giveUp()
 		dying.Client.Cut()
-		time.Sleep(takeoverBound(1, 3))
+		time.Sleep(takeoverBound)
 		if !acquired(got) {
 			t.Error("the waiter did not get the semaphore")
 		}

@@ -88,6 +88,19 @@ type rolling time.Duration
 
 func (r rolling) Deadline() time.Duration { return session.BootTime() + time.Duration(r) }
 
+// A command whose Hold is lost gets SIGTERM without a wait for the deadline.
+func TestLost(t *testing.T) {
+	g, _, _ := start(t)
+	lost := make(chan struct{})
+	exit, err := g.Run(Job{
+		Command: shell(t, "exec sleep 60"), Hold: rolling(time.Hour), TTL: time.Hour,
+		Lost: lost, Started: func(int) { close(lost) },
+	})
+	if err != nil || !exit.Lost || exit.Signal != syscall.SIGTERM {
+		t.Errorf("%+v, %v; want a loss and SIGTERM", exit, err)
+	}
+}
+
 // A command that has to stop leaves no process behind, even in another session. A
 // daemon of an earlier command survives.
 func TestStop(t *testing.T) {
