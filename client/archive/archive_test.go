@@ -277,6 +277,34 @@ func TestWarnsOfMissingChanges(t *testing.T) {
 	}
 }
 
+// The revs that a restore skips are no gap, unless a mark lies among them.
+func TestGapsAroundARestore(t *testing.T) {
+	dir := t.TempDir()
+	record(t, dir, "a", 11, 14)
+	d := open(t, dir, 10, 1000)
+	d.Backups[1].Epoch = 2
+	for rev, want := range map[int64]int{14: 0, 15: 1, 1000: 0} {
+		d.marks = []mark{{Rev: rev}}
+		if got := d.Gaps(); len(got) != want {
+			t.Errorf("with a mark at rev %d, the gaps are %q", rev, got)
+		}
+	}
+}
+
+// A lower rev with a later time proves a fork, except across a restore.
+func TestTimeNeverDecreases(t *testing.T) {
+	dir := t.TempDir()
+	record(t, dir, "a", 21, 24)
+	d := open(t, dir, 10, 20)
+	d.Backups[0].Time = time.Unix(30, 0)
+	for epoch, want := range []error{ErrFork, nil} {
+		d.Backups[0].Epoch = uint64(epoch)
+		if err := d.checkForks(); !errors.Is(err, want) {
+			t.Errorf("with a backup of epoch %d: %v, want %v", epoch, err, want)
+		}
+	}
+}
+
 // A writer notices with its next change that its file was deleted. A file that is
 // being written is not deleted.
 func TestWriterKeepsItsFile(t *testing.T) {

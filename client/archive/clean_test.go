@@ -141,6 +141,10 @@ func TestBackupThatDoesNotLoad(t *testing.T) {
 			t.Errorf("after backup %d: BackupOK is %t, want %t", i, got, want)
 		}
 	}
+	a.verify(t.Context(), d.Backups[0].Path)
+	if err := os.Remove(d.Backups[0].Path); err != nil || a.Health().BackupOK {
+		t.Errorf("BackupOK is still set after the removal of the backup: %v", err)
+	}
 }
 
 // save writes the backup of an empty store.

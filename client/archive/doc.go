@@ -12,14 +12,36 @@
 //	20261223T140459Z-77ab03e2.mark        the time up to which these are complete
 //
 // To restore a state, doozer loads the newest backup before that state and applies
-// the changes between the two, with their original rev, time, author and message. A
-// rev always stands for the same change, so two files may contain the same revs.
-// This happens after an archiver was killed, or while several archivers run.
+// the changes between the two, with their original rev, time, author and message. Two
+// files may contain the same revs. This happens after an archiver was killed, or while
+// several archivers run.
 //
 // Backups never change, change files only grow, and marks are replaced whole. So the files can
 // be copied one by one while an archiver runs. A change file that ends within a block has the
 // changes of the blocks before. It is damaged only if a mark or a later file shows that it had
 // more. So a copy should read the marks first, and write them last.
+//
+// # Forks
+//
+// If all nodes return to older copies of their data, the history forks: the cluster keeps its
+// id and epoch, and issues revs again, for other changes. Only the changes distinguish the
+// two histories. A fingerprint identifies a change by its rev, its time in nanoseconds,
+// and a hash of its operations. Each change file and each mark has the fingerprint of the
+// change before it, in the member "after". Older versions neither write nor read that member.
+//
+// Three checks use fingerprints. None reads a clock.
+//
+//   - An archiver compares the store's last change with the archive, before it continues and
+//     after each outage. If it starts with nothing to compare, it makes a backup at once.
+//   - [Dir.Cluster] compares both ends of each change file, and each mark, with all other files.
+//   - [Plan.Replay] compares the files that it combines, in every rev that they share and that
+//     is still in the history of the restored store.
+//
+// Two histories look alike only if they have the same change at the same nanosecond in each rev
+// that is compared. A rev that one side lacks, such as a discarded heartbeat, can't be compared.
+// But the store's time never decreases, so a lower rev with a later time also proves a fork.
+//
+// An archive can't show which history is the current one, so a fork is an error.
 //
 // # Format of a change file
 //
@@ -42,7 +64,7 @@
 //
 // # Format of a mark file
 //
-//	{"doozer_mark":1,"rev":4711,"time":"2026-12-23T15:04:05Z","sum":"8f0d21c79a4b6e35"}
+//	{"doozer_mark":1,"rev":4711,"time":"2026-12-23T15:04:05Z","after":{...},"sum":"8f0d21c79a4b6e35"}
 //
 // The archive has every change up to the rev, and at the given time the store had
 // no later change. An archiver replaces its mark every two seconds. Versions that

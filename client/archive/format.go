@@ -36,13 +36,21 @@ type Header struct {
 	From int64 `json:"from"`
 	// Begun is the file's creation time by the archiver's clock.
 	Begun time.Time `json:"begun"`
+
+	after fingerprint // the last change before From
+}
+
+// headerLine is a Header as it is stored.
+type headerLine struct {
+	Header
+	After fingerprint `json:"after,omitzero"`
 }
 
 // encode returns the header line. Its last member is the xxhash of everything
 // before it.
 func (h Header) encode() ([]byte, error) {
 	h.Format = format
-	return encodeLine(h)
+	return encodeLine(headerLine{h, h.after})
 }
 
 // encodeLine returns a line with the members of v and their xxhash.
@@ -188,7 +196,11 @@ func readHeader(f *os.File) (h Header, at int64, err error) {
 		return h, 0, errBegun
 	}
 	if err == nil || err == io.EOF {
-		if err = json.Unmarshal(line, &h); err != nil || h.Format == 0 || h.From < 1 || !validSum(line) {
+		var stored headerLine
+		err = json.Unmarshal(line, &stored)
+		h = stored.Header
+		h.after = stored.After
+		if err != nil || h.Format == 0 || h.From < 1 || !validSum(line) {
 			return h, 0, fmt.Errorf("%w: the first line is not a valid header", ErrDamaged)
 		}
 	}
@@ -239,6 +251,16 @@ func (b *block) payload(f *os.File) ([]byte, error) {
 		return nil, fmt.Errorf("%w: the block at offset %d has a wrong checksum", ErrDamaged, b.at)
 	}
 	return raw[blockHead:], nil
+}
+
+// lastChange verifies a block, and returns its last change.
+func (b *block) lastChange(f *os.File, epoch uint64) (fingerprint, error) {
+	payload, err := b.payload(f)
+	if err != nil {
+		return fingerprint{}, err
+	}
+	events, err := eventsOf(payload)
+	return lastOf(events, epoch), err
 }
 
 // eventsOf decodes the changes in a block's payload.

@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/doozer-store/doozer/internal/backup"
@@ -15,13 +16,17 @@ type Health struct {
 	// Confirmed is the last time, by this machine's clock, at which the archive was known
 	// to have all changes. It is zero until the first confirmation.
 	Confirmed time.Time
-	// BackupOK reports whether the last backup that was due was saved, and loads.
+	// BackupOK reports whether the last backup that was due has loaded, and still exists.
 	BackupOK bool
 }
 
 // Health returns the current health. It may be called while Run runs.
 func (a *Archiver) Health() Health {
-	h := Health{BackupOK: a.backupOK.Load()}
+	var h Health
+	if path := a.goodBackup.Load(); path != nil {
+		_, err := os.Stat(*path)
+		h.BackupOK = err == nil
+	}
 	if at := a.confirmed.Load(); at != nil {
 		h.Confirmed = *at
 	}
@@ -38,9 +43,11 @@ func (a *Archiver) verify(ctx context.Context, path string) bool {
 	a.verified = path
 	if err != nil {
 		a.log(fmt.Sprintf("%s does not load, so older backups are kept: %v", path, err))
+		a.goodBackup.Store(nil)
+		return false
 	}
-	a.backupOK.Store(err == nil)
-	return err == nil
+	a.goodBackup.Store(&path)
+	return true
 }
 
 // load builds a store from a backup, as a restore would. A checksum is not enough: it

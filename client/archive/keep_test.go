@@ -129,3 +129,12 @@ func TestEmptiedBetweenChangeFiles(t *testing.T) {
 		q.wantCovered(0)
 	})
 }
+
+// An archiver notices deleted files even if the store does not change.
+func TestDeletedInAQuietStore(t *testing.T) {
+	withQuietStore(t, nil, func(q *quietStore, changeFile string) {
+		q.check(os.Remove(changeFile))
+		pass(15 * time.Second)
+		q.wantCovered(0)
+	})
+}

@@ -24,6 +24,9 @@ const (
 	// markEvery is the interval between marks. If the store is destroyed, a time
 	// after the last mark and the last change can't be restored.
 	markEvery = 2 * time.Second
+	// maxSilence exceeds the longest interval of a watch's progress marks. After a longer
+	// silence, the archiver checks that the nodes have not returned with older data.
+	maxSilence = 6 * time.Second
 	// readClockEvery is the interval at which the store's clock is read. In
 	// between, this machine's clock counts the time.
 	readClockEvery = time.Hour

@@ -20,9 +20,10 @@ import (
 // at Time the store had no later change. Marks distinguish a time without changes
 // from a time without an archiver.
 type mark struct {
-	Format int       `json:"doozer_mark"`
-	Rev    int64     `json:"rev"`
-	Time   time.Time `json:"time"`
+	Format int         `json:"doozer_mark"`
+	Rev    int64       `json:"rev"`
+	Time   time.Time   `json:"time"`
+	After  fingerprint `json:"after,omitzero"` // the last change up to Rev
 
 	path  string
 	asked time.Time // Time, by this machine's clock
@@ -38,18 +39,17 @@ func (m mark) write() error {
 	return wholefile.Write(m.path, m.path+backup.PartSuffix, line)
 }
 
-// addMark reads a mark file. It ignores damaged ones, since they contain no
-// changes.
+// addMark reads a mark file. A damaged one is no error, since it contains no changes.
 func (d *Dir) addMark(path string) error {
 	line, err := wholefile.Read(path)
-	if errors.Is(err, wholefile.ErrTooLarge) {
-		return nil
-	}
-	if err != nil {
+	if err != nil && !errors.Is(err, wholefile.ErrTooLarge) {
 		return err
 	}
 	m := mark{path: path}
-	if validSum(line) && json.Unmarshal(line, &m) == nil && m.Format == format {
+	switch {
+	case !validSum(line), json.Unmarshal(line, &m) != nil, m.Format == 0:
+		d.badMarks = append(d.badMarks, path)
+	case m.Format == format:
 		d.marks = append(d.marks, m)
 	}
 	return nil
@@ -89,6 +89,7 @@ func isPart(name string) bool {
 // all changes up to that rev are in the archive. If the request fails, there is no
 // new mark, and the archive still ends at the last one.
 func (r *recorder) confirm(ctx context.Context) error {
+	var previous int64
 	for sleep.For(ctx, markEvery) == nil {
 		asked := time.Now()
 		now, ok := r.a.now(ctx) // before the rev, so that the store had no later change at this time
@@ -99,6 +100,10 @@ func (r *recorder) confirm(ctx context.Context) error {
 		if err != nil {
 			continue
 		}
+		if rev < previous { // the next session compares the store with the archive
+			return fmt.Errorf("the store has returned from rev %d to rev %d", previous, rev)
+		}
+		previous = rev
 		select {
 		case r.confirmed <- mark{Rev: rev, Time: now.UTC(), asked: asked}:
 		case <-ctx.Done():
@@ -111,14 +116,19 @@ func (r *recorder) confirm(ctx context.Context) error {
 // archive.
 func (r *recorder) writeMark() error {
 	m := r.latest
-	if m.Rev == 0 || r.rev < m.Rev || len(r.pending) > 0 {
+	caughtUp := r.rev >= m.Rev && len(r.pending) == 0
+	if m.Rev == 0 || !caughtUp || time.Since(r.heard) > maxSilence {
 		return nil
 	}
 	r.latest = mark{}
+	if err := r.checkFiles(); err != nil {
+		return err
+	}
 	if r.a.markPath == "" {
 		r.a.markPath = r.a.name() + markSuffix
 	}
 	m.Rev, m.path = r.from-1, r.a.markPath
+	m.After = r.last
 	if err := m.write(); err != nil {
 		return err
 	}

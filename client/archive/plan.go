@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"iter"
@@ -156,6 +157,27 @@ func (p *Plan) Changes() iter.Seq2[Change, error] {
 			}
 		}
 	}
+}
+
+// Replay applies the changes to st, which was loaded from the backup, and returns their
+// number. It fails if the files belong to different histories.
+func (p *Plan) Replay(ctx context.Context, st *store.Store) (n int, err error) {
+	if err := p.dir.CheckBackup(p.Backup, st, p.Backup.Rev); err != nil {
+		return 0, err
+	}
+	for c, err := range p.Changes() {
+		if err == nil {
+			err = ctx.Err()
+		}
+		if err == nil {
+			err = st.Replay(c.Rev, c.Time, &c.Command)
+		}
+		if err != nil {
+			return n, err
+		}
+		n++
+	}
+	return n, p.dir.checkOverlaps(p.Backup, st)
 }
 
 // passed reports whether a change is after the target.
