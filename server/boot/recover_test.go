@@ -25,11 +25,17 @@ const crashWrites = 40
 
 // crashedCluster returns a directory with the data directories a, b and c as a power cut
 // leaves them. Each log has several segments. Only b has a checkpoint, after 3 writes.
-func crashedCluster(t *testing.T) string {
+func crashedCluster(t *testing.T) string { return crashedNodes(t, "a", "b", "c") }
+
+// crashedNodes is like crashedCluster for the node a, or for a, b and c.
+func crashedNodes(t *testing.T, names ...string) string {
 	image := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestCluster(t, new(memnet.Net))
-		for _, name := range []string{"a", "b", "c"} {
+		if len(names) == 1 {
+			c.spec = "a=" + c.addr()
+		}
+		for _, name := range names {
 			cfg := c.config(name)
 			cfg.SegmentBytes = 8 << 10
 			c.startWith(name, cfg)
@@ -39,7 +45,7 @@ func crashedCluster(t *testing.T) string {
 			c.setNumbered(i, i)
 			synctest.Wait() // each write gets its own batch in all logs
 			if i == 3 {
-				if _, err := c.nodes["b"].consensus.CheckpointNow(t.Context()); err != nil {
+				if _, err := c.nodes[names[len(names)/2]].consensus.CheckpointNow(t.Context()); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -16,7 +16,7 @@ import (
 
 // copyFiles copies the checkpoint and the segments of a data directory, as far as they exist
 // and the disk can read them. It returns the names of those that it has not read completely.
-// Their copies are missing or damaged, so that checksums decide what is intact.
+// Their copies are empty or damaged, so that checksums decide what is intact.
 func copyFiles(ctx context.Context, from, to string) (unreadable []string, err error) {
 	if err := os.MkdirAll(filepath.Join(to, datadir.LogDir), 0o700); err != nil {
 		return nil, err
@@ -53,7 +53,7 @@ func copyFiles(ctx context.Context, from, to string) (unreadable []string, err e
 func copyFile(from, to string) (whole bool, err error) {
 	in, err := os.Open(from)
 	if errors.Is(err, syscall.EIO) {
-		return false, nil
+		return false, os.WriteFile(to, nil, 0o600) // without its last segment, a log would look whole
 	}
 	if err != nil {
 		return false, err
