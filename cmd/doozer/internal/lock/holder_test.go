@@ -153,7 +153,9 @@ func TestRealEntryDeleted(t *testing.T) {
 	for verb, args := range holdingVerbs() {
 		args[2] = "20s" // the TTL
 		holders[verb] = clitest.StartHolder(t, c.URI(), filepath.Join(dir, verb), "", args...)
-		clitest.AwaitLog(t, filepath.Join(dir, verb), "begin", 1, holders[verb])
+	}
+	for verb, log := range map[string]string{"lock": "lock", "elect": "elect", "run": "run-1"} {
+		clitest.AwaitLog(t, filepath.Join(dir, log), "begin", 1, holders[verb])
 	}
 	if inv := program.Do(c.URI(), "", "del", "-r", "/lock"); inv.Status != 0 {
 		t.Fatalf("del: status %d, stderr %q", inv.Status, &inv.Stderr)
@@ -164,7 +166,7 @@ func TestRealEntryDeleted(t *testing.T) {
 			t.Errorf("%s: status %d, stderr %q", verb, status, &h.Stderr)
 		}
 	}
-	clitest.AwaitLog(t, filepath.Join(dir, "run"), "begin", 2, holders["run"]) // in a new slot
+	clitest.AwaitLog(t, filepath.Join(dir, "run-1"), "begin", 2, holders["run"])
 }
 
 // TestRealBoot starts verbs before the store, as at boot. lock -w and elect wait
