@@ -33,7 +33,11 @@ of a node with this data.
 
 For the directory of 'doozer archive', it loads every backup, replays the
 changes after it, and compares the result with the next backup. That needs twice
-the memory.`,
+the memory. It fails if the archive shows that its newest files are missing, or
+if it has files of two histories.
+
+The verdict is "whole", or "incomplete" with a warning about what is missing.
+Both can be restored, and have the exit status 0.`,
 		Example: `  doozerd verify store.backup
   doozerd verify /backups/doozer
   doozerd verify --filter 'age -d -i key.txt' store.backup.age`,
@@ -56,7 +60,7 @@ the memory.`,
 				nodes = append(nodes, n.Name)
 			}
 			table(p.stdout, [][2]string{
-				{"backup", "whole, " + strconv.FormatInt(h.Size, 10) + " bytes"},
+				{"backup", fmt.Sprintf("%s, %d bytes", wholeIf(!h.Salvaged), h.Size)},
 				{"cluster", fmt.Sprintf("%s, epoch %d, nodes %s", h.Cluster, h.Epoch, strings.Join(nodes, ", "))},
 				{"files", strconv.FormatInt(h.Files, 10)},
 				{"rev", fmt.Sprintf("%d of %s", h.Rev, formatTime(h.Time))},
@@ -76,11 +80,19 @@ func (p *program) verifyArchive(dir string) error {
 		return err
 	}
 	p.warn(a.Warnings)
-	table(p.stdout, [][2]string{{"archive", fmt.Sprintf("whole, %d backups and %d changes", a.Backups, a.Changes)}})
+	table(p.stdout, [][2]string{{"archive", fmt.Sprintf("%s, %d backups and %d changes", wholeIf(len(a.Warnings) == 0), a.Backups, a.Changes)}})
 	for _, r := range a.Ranges {
 		table(p.stdout, [][2]string{{"revs", fmt.Sprintf("%d to %d, %s to %s", r.From, r.To, formatTime(r.Since), formatTime(r.Until))}})
 	}
 	return nil
+}
+
+// wholeIf returns the verdict of verify for data that can be restored.
+func wholeIf(whole bool) string {
+	if whole {
+		return "whole"
+	}
+	return "incomplete"
 }
 
 // disableGC turns the garbage collector off until the returned function is called.
@@ -215,7 +227,7 @@ revoked since in --revoke, or their key files and access tokens are valid again.
 func (p *program) warnIncomplete(r *restore.Options, out *restore.Restored) {
 	p.warn(out.Warnings)
 	for _, err := range out.Damaged {
-		fmt.Fprintf(p.stderr, "doozerd: %v; skipped, because other files have the same data\n", err)
+		fmt.Fprintf(p.stderr, "doozerd: %v; skipped, because this state does not need it\n", err)
 	}
 	if r.Time.Truncate(time.Second).After(out.Until) { // a time in seconds includes the rest of the second
 		fmt.Fprintf(p.stderr, "doozerd: %s ends at %s: changes between then and --to are missing\n", r.From, formatTime(out.Until))
@@ -362,29 +374,35 @@ each old node.`,
 	return cmd
 }
 
+// recoveryVerdict describes the writes that r has.
+func recoveryVerdict(r *restore.Recovery, lost []string) string {
+	var verdict string
+	switch {
+	case r.Complete:
+		return fmt.Sprintf("Safe: every acknowledged write, up to rev %d.", r.Rev)
+	case r.Restored == nil:
+		return "Compare all surviving nodes. The one with the highest term, and then the highest index, has the most data."
+	case r.Doubtful:
+		verdict = fmt.Sprintf("Not proven: the data up to rev %d may be wrong or incomplete; see the warnings.", r.Rev)
+	case len(lost) == 0, slices.Contains(lost, r.Name):
+		verdict = fmt.Sprintf("Safe: all writes, up to rev %d.", r.Rev)
+	default:
+		verdict = fmt.Sprintf("Safe: all data of this node, up to rev %d.", r.Rev)
+	}
+	if len(lost) == 0 {
+		return verdict + "\nUnknown: whether later writes were acknowledged. A newer backup may have them."
+	}
+	names := strings.Join(slices.Concat(lost, r.Others), " and ")
+	return fmt.Sprintf("%s\nLost: later writes that only %s had. They can't be listed; a newer backup may have them.", verdict, names)
+}
+
 func (p *program) printRecovery(r *restore.Recovery, into string, lost []string) {
 	table(p.stdout, [][2]string{
 		{"node", r.Name},
 		{"log", fmt.Sprintf("ends at term %d, index %d", r.Term, r.Index)},
 		{"rev", fmt.Sprintf("%d of %s", r.Rev, r.Time.Format(time.RFC3339Nano))},
 	})
-	switch names := strings.Join(lost, " and "); {
-	case r.Complete:
-		fmt.Fprintf(p.stdout, "\nSafe: every acknowledged write, up to rev %d.\n", r.Rev)
-	case r.Restored == nil:
-		fmt.Fprintln(p.stdout, "\nCompare all surviving nodes. The one with the highest term, and then the highest index, has the most data.")
-	case len(lost) == 0:
-		fmt.Fprintf(p.stdout, "\nSafe: all data of these nodes, up to rev %d.\n", r.Rev)
-	default:
-		safe := "all data of this node"
-		if slices.Contains(lost, r.Name) {
-			safe = "all writes"
-		}
-		fmt.Fprintf(p.stdout, `
-Safe: %s, up to rev %d.
-Lost: later writes that only %s had. They can't be listed; a newer backup may have them.
-`, safe, r.Rev, names)
-	}
+	fmt.Fprintf(p.stdout, "\n%s\n", recoveryVerdict(r, lost))
 	if r.Restored == nil {
 		return
 	}
@@ -392,7 +410,11 @@ Lost: later writes that only %s had. They can't be listed; a newer backup may ha
 		fmt.Fprintf(p.stdout, "Destroy the disks of %s. Without contact with the new cluster, they would serve old data.\n", strings.Join(gone, " and "))
 	}
 	if len(r.Others) > 0 {
-		fmt.Fprintf(p.stdout, "Start %s with empty directories: their old data is not needed any more.\n", strings.Join(r.Others, " and "))
+		old := "is not needed any more"
+		if !r.Complete {
+			old = "may have later writes, so inspect it with recover first"
+		}
+		fmt.Fprintf(p.stdout, "Start %s with empty directories: their old data %s.\n", strings.Join(r.Others, " and "), old)
 	}
 	fmt.Fprintln(p.stdout)
 	p.printRestored(r.Restored, into)

@@ -73,7 +73,7 @@ func archiveMetrics(a *archive.Archiver, copyStamp string) *prometheus.Registry 
 	})
 	backupOK := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "doozer_archive_backup_ok",
-		Help: "1 if the last backup that was due was saved and loads, otherwise 0.",
+		Help: "1 if the last backup that was due has loaded and still exists, otherwise 0.",
 	}, func() float64 {
 		if a.Health().BackupOK {
 			return 1
@@ -87,10 +87,11 @@ func archiveMetrics(a *archive.Archiver, copyStamp string) *prometheus.Registry 
 	}
 	registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "doozer_archive_copy_lag_seconds",
-		Help: "Age of the file in --copy-stamp, up to which the copy is complete. While the file is missing, seconds since the archiver started.",
+		Help: "Age of the file in --copy-stamp, up to which the copy is complete. " +
+			"While the file is missing or dated in the future, seconds since the archiver started.",
 	}, func() float64 {
 		info, err := os.Stat(copyStamp)
-		if err != nil {
+		if err != nil || time.Until(info.ModTime()) > archive.ClockLimit {
 			return time.Since(started).Seconds()
 		}
 		return max(time.Since(info.ModTime()), 0).Seconds()

@@ -45,7 +45,9 @@ and on disk. It replaces an existing FILE. If the name ends in .gz, the backup
 is compressed. "-" writes to standard output.
 
 A backup contains every secret in the store; use --filter to encrypt it. The
-first line of an unencrypted backup describes its contents in JSON.
+filter's output is not verified. The first line of an unencrypted backup
+describes its contents in JSON.
+
 'doozerd verify FILE' loads a backup to check it. 'doozerd restore --from FILE'
 creates a new cluster from it, in the state of any rev of its history.`,
 		Examples: []string{

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -98,6 +99,24 @@ func TestRealUnreadableFile(t *testing.T) {
 	}
 	if got := written(t, a.Addr(), "/f/*"); got != want {
 		t.Errorf("recovered %q, want %q", got, want)
+	}
+}
+
+// A last segment that can't be opened may have writes, even if no other file names it.
+func TestRealUnreadableLastSegment(t *testing.T) {
+	t.Parallel()
+	need.Strace(t)
+	c := clitest.StartReal(t, 1)
+	clitest.Step{Line: "set /f/1 kept", Stdout: `\d+\n`}.Check(t, program, c.URI())
+	clitest.KillAll(c)
+	dir := c.Node("a").DataDir()
+	last := dir + "/log/0000000000000009-0000000000000099.wal"
+	if err := errors.Join(os.Remove(dir+"/past.json"), os.RemoveAll(dir+"/spare.json"), os.WriteFile(last, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	out, err := underStrace(t, t.TempDir(), "openat:error=EIO", []string{"recover", "--data-dir", dir}, last)
+	if err == nil || !strings.Contains(out, "a may have had later writes") {
+		t.Errorf("recover: %v, %s", err, out)
 	}
 }
 
