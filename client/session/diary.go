@@ -11,7 +11,7 @@ import (
 
 // A diary is a Store that notes when it has heard of which rev. A file whose rev is at most R was
 // written before anyone heard of R. So one read of a session's file shows for how long the session
-// has been silent, even if nobody has watched it.
+// has been silent, even if no client has watched it.
 //
 // For example, this program's heartbeat gets rev 700 at 10 s. At 26 s it first reads another
 // session, which has rev 690. That has sent no heartbeat for 16 s, so a TTL of 15 s is over.

@@ -14,7 +14,7 @@ import (
 // semaphore, and readers in a row.
 //
 // If a waiter waits only for dead programs, it thus watches one of them. It need not look further,
-// because session.Life.Store also counts the silence of a session that nobody has watched. All dead
+// because session.Life.Store also counts the silence of an unwatched session. All dead
 // programs expire together, although they are removed one after the other.
 func suspects(ahead []Entry, limit int) []Entry {
 	if len(ahead) == limit {

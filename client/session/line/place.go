@@ -77,7 +77,7 @@ func (p *Place) Check(ctx context.Context) error {
 	}
 	if _, err := p.st.Get(ctx, p.life.Path()); errors.Is(err, client.ErrNotExist) {
 		p.life.Poke()
-		return p.lost("its session is gone")
+		return p.lost("its file was deleted") // as the next heartbeat would say
 	} else if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // An entry waits for holderWatchDelay before it watches the session of a holder, and for
-// waiterWatchDelay before it watches that of another waiter. Most locks are released sooner.
+// waiterWatchDelay before it watches another waiter's. Most locks are released sooner.
 const (
 	holderWatchDelay = 100 * time.Millisecond
 	waiterWatchDelay = time.Second
