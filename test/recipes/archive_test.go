@@ -104,7 +104,7 @@ func TestArchiveCopy(t *testing.T) {
 	const contents = "rclone lsf --format ps --exclude '*.mark' -R offsite:doozer"
 	before := c.run(contents)
 	c.run("rm " + archiveDir + "/*; ! " + c.upload)
-	c.run("cp older/* " + archiveDir + "; " + c.upload)
+	c.run("cp older/* " + archiveDir + "; ! " + c.upload)
 	if after := c.run(contents); after != before {
 		t.Errorf("an emptied and an older archive changed the bucket from\n%s\nto\n%s", before, after)
 	}
