@@ -1,0 +1,17 @@
+// Package lockcheck runs random Go and HTTP programs against three real nodes, in simulated time.
+// The programs share a mutex, a semaphore, a read-write lock or an election. They try, wait, give
+// up, die or are cut off. Nodes crash, freeze, lag, and have slow or hung disks.
+//
+// A judge knows nothing of the waiter's rules, and checks the promises of docs/locks.md:
+//
+//   - A lock has no more holders than its limit. A holder counts until its deadline.
+//   - The tokens of exclusive holders rise.
+//   - The entry of a holder is never deleted.
+//   - A healthy program in a healthy cluster never loses its lock.
+//   - A waiter wakes when it is its turn, and passes dead programs within the documented time.
+//
+// The second tier has a few short runs. The long tier runs each kind of lock under each condition,
+// with and without keys. It also checks that the judge catches deliberate bugs.
+//
+// DOOZER_TEST_SEED repeats the settings of a run, but not the order of its goroutines.
+package lockcheck

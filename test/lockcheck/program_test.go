@@ -1,0 +1,176 @@
+package lockcheck
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/election"
+	"github.com/doozer-store/doozer/client/lock"
+	"github.com/doozer-store/doozer/client/session"
+)
+
+// retryPause is the time between a failed request and the next.
+const retryPause = 100 * time.Millisecond
+
+// A program has some workers, each of which takes the lock again and again.
+type program struct {
+	w *world
+	identity
+	http bool
+	ttl  time.Duration
+	link *link
+	stop context.CancelFunc
+	dead atomic.Bool
+
+	mu    sync.Mutex
+	waits []context.CancelFunc // end the calls of a Go program; guarded by mu
+}
+
+// A turn is one attempt to take the lock.
+type turn struct {
+	shared   bool
+	patience time.Duration
+}
+
+func (w *world) startProgram(ctx context.Context) {
+	ctx, stop := context.WithCancel(ctx)
+	p := &program{
+		w:        w,
+		identity: w.identities[w.intN(len(w.identities))],
+		http:     w.canary == nil && w.oneIn(3),
+		ttl:      w.ttls[w.intN(len(w.ttls))],
+		link:     &link{ctx: ctx, cluster: w.cluster, wg: &w.wg},
+		stop:     stop,
+	}
+	w.programs = append(w.programs, p)
+	w.wg.Go(func() {
+		if p.http {
+			p.runWorkers(ctx, func(t turn) { p.httpTurn(ctx, t) })
+		} else {
+			p.runGo(ctx)
+		}
+	})
+}
+
+func (p *program) runWorkers(ctx context.Context, take func(turn)) {
+	w := p.w
+	workers := 1
+	if w.condition == crowded {
+		workers += w.intN(7)
+	} else if w.oneIn(3) {
+		workers += w.intN(4)
+	}
+	var wg sync.WaitGroup
+	for range workers {
+		wg.Go(func() {
+			for pause(ctx, w.upTo(p.ttl/2)) {
+				t := turn{shared: w.kind == readWrite && !w.oneIn(3), patience: forever}
+				if w.oneIn(3) {
+					t.patience = w.upTo(3 * p.ttl)
+				}
+				take(t)
+			}
+		})
+	}
+	wg.Wait()
+}
+
+func (p *program) runGo(ctx context.Context) {
+	db, err := client.Open(ctx, p.uri, client.WithoutWait(), client.WithDialOptions(grpc.WithContextDialer(p.link.dial)))
+	if err != nil {
+		p.w.judge.rejected(err)
+		return
+	}
+	defer db.Close()
+	open := session.Open
+	if p.w.canary != nil {
+		open = p.w.canary
+	}
+	register := func(id string, _ time.Duration) { p.w.judge.register(id, p) }
+	for pause(ctx, retryPause) {
+		s, err := open(ctx, db, session.TTL(p.ttl), session.Anonymous(), session.OnBeat(register))
+		p.report(ctx, err)
+		if err == nil {
+			p.runWorkers(ctx, func(t turn) { p.goTurn(ctx, s, t) })
+			s.Close()
+		}
+	}
+}
+
+func (p *program) goTurn(ctx context.Context, s *session.Session, t turn) {
+	waiting, cancel := context.WithTimeout(ctx, t.patience)
+	defer cancel()
+	p.mu.Lock()
+	p.waits = append(p.waits, cancel)
+	p.mu.Unlock()
+
+	campaign, acquire := election.Campaign, lock.Acquire
+	report := p.report
+	if p.w.oneIn(10) {
+		campaign, acquire = election.Try, lock.Try
+		report = func(context.Context, error) {}
+	}
+	if p.w.kind == leadership {
+		leader, err := campaign(waiting, s, lockName, "me")
+		report(waiting, err)
+		if err == nil {
+			p.work(ctx, &hold{owner: p, token: leader.Term(), valid: leader.Valid})
+			leader.Resign(ctx)
+		}
+		return
+	}
+	mode := lock.Limit(p.w.limit)
+	if t.shared {
+		mode = lock.Read()
+	} else if p.w.kind == readWrite {
+		mode = lock.Write()
+	}
+	lk, err := acquire(waiting, s, lockName, mode)
+	report(waiting, err)
+	if err == nil {
+		p.work(ctx, &hold{owner: p, token: lk.Token(), shared: t.shared, valid: lk.Valid})
+		lk.Release(ctx)
+	}
+}
+
+// report tells the judge of an error that neither a fault nor the end of ctx explains.
+func (p *program) report(ctx context.Context, err error) {
+	// A node may notice the deadline an instant before ctx does.
+	if err != nil && p.undisturbed() && pause(ctx, retryPause) {
+		p.w.judge.rejected(err)
+	}
+}
+
+// undisturbed reports whether neither the program nor the nodes have had a fault.
+func (p *program) undisturbed() bool { return p.w.condition != faulty && p.link.cutUntil().IsZero() }
+
+// giveUp ends the current waits of a Go program.
+func (p *program) giveUp() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, cancel := range p.waits {
+		cancel()
+	}
+	p.waits = nil
+}
+
+// work holds the lock for a while. A program that is cut off works until its deadline.
+func (p *program) work(ctx context.Context, h *hold) {
+	p.w.judge.begin(h)
+	defer p.w.judge.end(h)
+	longest := time.Second
+	if p.w.oneIn(6) {
+		longest = 2 * p.ttl
+	}
+	end := time.Now().Add(p.w.upTo(longest))
+	for time.Now().Before(end) || p.link.isCut() {
+		if !h.valid() || !pause(ctx, 50*time.Millisecond) {
+			return
+		}
+	}
+}
