@@ -59,8 +59,18 @@ var canaries = []struct{ name, rule, mistake, search, violates string }{
 		search: "mutex", violates: "exclusion",
 	},
 	{
-		name: "a note dates a later heartbeat, as after revs went back",
-		rule: "each(i) { forget(i, c.owner) };", mistake: "",
+		name: "a lower rev dates a heartbeat",
+		rule: "when(!misled[i],", mistake: "when(false,",
+		search: "mutex", violates: "exclusion",
+	},
+	{
+		name: "notes outlive a failover",
+		rule: "each(i) { forget(p, i) }; misled[p] = false;", mistake: "",
+		search: "mutex", violates: "exclusion",
+	},
+	{
+		name: "a response from before a failover is noted",
+		rule: "Late.undone && Late.owner == p", mistake: "false",
 		search: "mutex", violates: "exclusion",
 	},
 

@@ -19,7 +19,7 @@
 // up to 5 % fast or slow.
 //
 // In the first search, requests and responses are delayed or lost, and any step may take forever.
-// That includes deaths and outages. It checks the first three properties.
+// That includes deaths and outages. Revs may also go back. It checks the first three properties.
 //
 // In the second, programs are also frozen: they miss their deadlines. Exclusion is lost then, but
 // the store's fencing and the order of its grants must hold.
@@ -38,9 +38,10 @@
 //   - Only one call is delayed at a time, for however long. Any number are lost.
 //   - Time passes in ticks of about TTL/3, or TTL/6 in the third search. So the time of a takeover
 //     is checked to within a sixth of the TTL.
-//   - The store is linearizable, and its revs never go back. A canary shows that this matters.
+//   - The store is linearizable. When its revs go back, sessions and entries stay as they are, and
+//     every client fails over.
 //
 // The model omits read-write locks, the values of elections, access rules, deletions by hand, the
 // exit of local processes, and entries whose creation has an unknown outcome. Its waiters watch
-// without a delay, and never merge their notes.
+// without a delay, so they need no last look after giving up. They never merge their notes.
 package model

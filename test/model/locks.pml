@@ -50,6 +50,7 @@ byte quiet[N];  /* ticks since its last response */
  */
 bool heardOf[N * N];
 byte silenceOf[N * N];
+bool misled[N]; /* it has noted a rev that the store has undone */
 #define heard(p, q)   heardOf[p * N + q]
 #define silence(p, q) silenceOf[p * N + q]
 #define forget(p, q)  heard(p, q) = false; silence(p, q) = 0
@@ -72,6 +73,7 @@ typedef Call {
 	byte owner;      /* of the session that Expire deletes; otherwise the caller */
 	byte age;        /* ticks since a Heartbeat was sent */
 	bool applied;
+	bool undone;     /* the store has undone the rev of the response */
 	bool current[N]; /* its rev is at least that of this session file */
 };
 Call calls[2];
@@ -96,6 +98,7 @@ inline drop(c) {
 	c.owner = 0;
 	c.age = 0;
 	each(i) { c.current[i] = false };
+	c.undone = false;
 	c.applied = false
 }
 
@@ -115,8 +118,8 @@ inline send(c, operation, p) {
 inline apply(c) {
 	if
 	:: c.op == Heartbeat && session[c.owner] ->
-		/* The file's new rev is above all that anyone has heard of, or is about to. */
-		each(i) { forget(i, c.owner) };
+		/* The file's new rev is above all others, except undone ones. */
+		each(i) { when(!misled[i], forget(i, c.owner)) };
 		Late.current[c.owner] = false;
 		each(i) { c.current[i] = (i < c.owner && session[i]) }
 	:: c.op == Read ->
@@ -126,7 +129,7 @@ inline apply(c) {
 	:: c.op == Expire && c.current[c.owner] ->
 		require(dead[c.owner] || !PUNCTUAL, "violated: sessions survive\n");
 		session[c.owner] = false;
-		for (j : 0 .. N - 1) { forget(j, c.owner) };
+		each(j) { forget(j, c.owner) };
 		drop(c)
 	:: else -> fail(c)
 	fi;
@@ -135,6 +138,7 @@ inline apply(c) {
 
 inline note(c) {
 	quiet[c.owner] = 0;
+	when(c.undone, misled[c.owner] = true);
 	each(i) { when(c.current[i], heard(c.owner, i) = true) }
 }
 
@@ -167,12 +171,15 @@ inline stop(p) {
 	when(awaits(p), drop(Late))
 }
 
-#define up(p)   (!dead[p] && !down)
+#define up(p) (!dead[p] && !down)
+
+/* A program enters only if that keeps the queue in the order of the numbers. */
 #define last(p) ((p > 0 || state[1] == Out) && (p > 1 || state[2] == Out))
 
+/* Time stands still while a punctual program is busy. Each tick is a time to read. */
 #define beatDue(p)      (session[p] && most(beat[p]) >= INTERVAL)
 #define readDue(p)      (blocked(p) && !polled[p])
-#define awaitDue(p)     (PUNCTUAL && state[p] == Waiting && !blocked(p) && inTime(p))
+#define awaitDue(p)     (state[p] == Waiting && !blocked(p) && inTime(p))
 #define removeDue(p, q) (watches(p, q) && (!session[q] || mustExpire(p, q)))
 #define busy(p) \
 	(up(p) && (beatDue(p) || readDue(p) || awaitDue(p) || removeDue(p, 0) || removeDue(p, 1)))
@@ -189,9 +196,10 @@ inline stop(p) {
 
 active [N] proctype program() {
 	do
-	:: call(beatDue(me) || !PUNCTUAL && me < N - 1, Heartbeat, me)
-	:: call(readDue(me) || !PUNCTUAL && me > 0, Read, me)
-	:: call(awaitDue(me) || !PUNCTUAL && state[me] == Waiting && !awaits(me), Await, me)
+	/* Safety needs no heartbeats of the last program, and no reads of the first: see judges. */
+	:: call((PUNCTUAL -> beatDue(me) : me < N - 1), Heartbeat, me)
+	:: call((PUNCTUAL -> readDue(me) : me > 0), Read, me)
+	:: call((PUNCTUAL -> awaitDue(me) : state[me] == Waiting && !awaits(me)), Await, me)
 	:: call(judges(me, 0) && mayExpire(me, 0), Expire, 0)
 	:: call(judges(me, 1) && mayExpire(me, 1), Expire, 1)
 
@@ -218,11 +226,24 @@ active [N] proctype program() {
 	od
 }
 
-active proctype network() {
+/* At a failover, a program drops its notes, and makes none for a call from before. */
+inline failover(p) {
+	each(i) { forget(p, i) }; misled[p] = false;
+	when(Late.undone && Late.owner == p, each(i) { Late.current[i] = false }; Late.undone = false)
+}
+
+active proctype cluster() {
 	do
 	:: d_step { Late.op && !Late.applied -> apply(Late) }
 	:: d_step { Late.applied -> receive(Late) }
 	:: d_step { Late.op -> drop(Late) }
+
+	/* All nodes return to disk images. These lack some revs, but none of the lock's files. */
+	:: d_step { !PUNCTUAL ->
+		Late.undone = Late.applied;
+		each(j) { misled[j] = true; failover(j) };
+		skip /* spin lets no loop end a d_step */
+	}
 	od
 }
 
