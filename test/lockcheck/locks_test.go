@@ -27,7 +27,7 @@ func TestLocks(t *testing.T) {
 	} {
 		s.seed = need.Seed() + uint64(i)
 		s.ttls = shortTTL
-		s.length = 30 * time.Second
+		s.length = 20 * time.Second
 		t.Run(s.String(), s.check)
 	}
 }

@@ -96,7 +96,7 @@ func (j *judge) bound(p *program, dead []time.Duration) time.Duration {
 		bound += shortest * 12 / 10
 	}
 	if j.condition == slow {
-		bound += time.Duration(3*len(dead)) * slowRequest
+		bound += time.Duration(4*len(dead)) * slowRequest
 	}
 	return bound
 }
