@@ -32,11 +32,7 @@ func (s *Session) AfterSweep(key string, clean func(context.Context, Store) erro
 
 // sweep runs until ctx is done. It ignores errors, because the next sweep tries again.
 func (s *Session) sweep(ctx context.Context) {
-	sessions := func() int {
-		list, _ := recipe.List(ctx, s.st, Dir+"/*", client.NoValues(), client.Local())
-		return len(list)
-	}
-	recipe.Sweep(ctx, sweepInterval, sessions, func() {
+	recipe.Sweep(ctx, sweepInterval, func() int { return s.sweepers(ctx) }, func() {
 		Sweep(ctx, s.st)
 		s.mu.Lock()
 		cleaners := maps.Clone(s.cleaners)
@@ -45,6 +41,18 @@ func (s *Session) sweep(ctx context.Context) {
 			_ = clean(ctx, s.st)
 		}
 	})
+}
+
+// sweepers estimates the number of live sessions from the times of their heartbeats. It may miss
+// those with a longer TTL than that of s, which only makes s sweep more often.
+func (s *Session) sweepers(ctx context.Context) int {
+	list, _ := recipe.List(ctx, s.st, Dir+"/*", client.NoValues(), client.Local())
+	if len(list) == 0 {
+		return 0
+	}
+	newest := slices.MaxFunc(list, func(a, b client.File) int { return a.Time.Compare(b.Time) })
+	silent := func(f client.File) bool { return newest.Time.Sub(f.Time) > s.cfg.times.Gap }
+	return len(slices.DeleteFunc(list, silent))
 }
 
 // Sweep ends the sessions that have expired, by the same rules as AwaitDeath. It
@@ -63,6 +71,7 @@ func Sweep(ctx context.Context, st Store) (int, error) {
 	for _, f := range before {
 		revs[f.Path] = f.Rev
 	}
+	st = &diary{Store: st} // the wait for the first sessions counts for all others
 	return forEach(ctx, st, func(f client.File) error {
 		r, err := ParseRecord(f.Value)
 		if revs[f.Path] != f.Rev || err == nil && r.Kept() {

@@ -135,11 +135,17 @@ func Follow(ctx context.Context, st Store, glob string, use func(View) bool) err
 // programs returns their number. The more there are, the less often each of them
 // sweeps, so that together they sweep about once per interval.
 func Sweep(ctx context.Context, interval time.Duration, programs func() int, sweep func()) {
-	known := 1 // the last result of programs
-	for sleep.For(ctx, time.Duration(float64(known)*(0.5+rand.Float64())*float64(interval))) == nil {
+	known := 1                    // the last result of programs
+	pause := 0.5 + rand.Float64() // in rounds of known intervals
+	for sleep.For(ctx, time.Duration(pause*float64(known)*float64(interval))) == nil {
 		n := programs()
-		if n <= 2*known { // otherwise the pause was too short for so many programs
+		if n <= 2*known {
 			sweep()
+			pause = 0.5 + rand.Float64()
+		} else {
+			// The pause was too short for so many programs. Take any turn in the next round, also
+			// an early one: they may all have just started, and may not run for long.
+			pause = rand.Float64()
 		}
 		known = min(max(n, 1), maxSweepers)
 	}
