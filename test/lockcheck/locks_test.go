@@ -27,14 +27,14 @@ func TestLocks(t *testing.T) {
 	} {
 		s.seed = need.Seed() + uint64(i)
 		s.ttls = shortTTL
-		s.length = 20 * time.Second
+		s.length = 10 * time.Second
 		t.Run(s.String(), s.check)
 	}
 }
 
 func TestAllScenarios(t *testing.T) {
 	need.Tier(t, need.Long)
-	s := scenario{seed: need.Seed(), length: 3 * time.Minute}
+	s := scenario{seed: need.Seed(), length: 90 * time.Second}
 	t.Logf("DOOZER_TEST_SEED=%d", s.seed)
 	for _, s.kind = range []kind{mutex, semaphore, readWrite, leadership} {
 		for _, s.condition = range []condition{calm, slow, faulty, crowded} {

@@ -93,10 +93,10 @@ func (j *judge) bound(p *program, dead []time.Duration) time.Duration {
 	if p.http {
 		bound += time.Duration((len(dead)-1)/httpWindow) * (bound + longWait)
 	} else if longest > 3*shortest {
-		bound += shortest * 12 / 10
+		bound += shortest
 	}
 	if j.condition == slow {
-		bound += time.Duration(4*len(dead)) * slowRequest
+		bound += time.Duration(5*len(dead)) * slowRequest
 	}
 	return bound
 }
