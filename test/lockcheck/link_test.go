@@ -32,7 +32,7 @@ func (l *link) cut(d time.Duration) {
 	}
 }
 
-// cutUntil returns the end of the last cut, or zero if there was none.
+// cutUntil returns the end of the last cut, or zero before the first.
 func (l *link) cutUntil() time.Time {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -96,7 +96,7 @@ func openWith(wrap func(session.Store) session.Store) opener {
 	}
 }
 
-// hasty tells the first waiter that no entry is ahead.
+// hasty reports to the first waiter that no entry is ahead.
 type hasty struct{ session.Store }
 
 func (s hasty) Await(ctx context.Context, a client.Await) (client.Awaited, error) {

@@ -138,7 +138,7 @@ func (p *program) goTurn(ctx context.Context, s *session.Session, t turn) {
 	}
 }
 
-// report tells the judge of an error that neither a fault nor the end of ctx explains.
+// report records an error that neither a fault nor the end of ctx explains.
 func (p *program) report(ctx context.Context, err error) {
 	// A node may notice the deadline an instant before ctx does.
 	if err != nil && p.undisturbed() && pause(ctx, retryPause) {

@@ -14,7 +14,7 @@ const (
 	httpWindow = 128
 )
 
-// A wait is what the judge knows of a healthy waiter.
+// A wait is the progress of a healthy waiter.
 type wait struct {
 	behindDead time.Time       // when dead was set
 	dead       []time.Duration // the result of deadInTheWay

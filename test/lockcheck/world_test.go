@@ -30,7 +30,7 @@ const (
 	leadership kind = "election"
 )
 
-// A condition is what a run adds to the deaths and cuts of programs.
+// A condition is the hardship of a run, besides the deaths and cuts of programs.
 type condition string
 
 const (
