@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -25,7 +26,7 @@ const (
 
 func (p *program) initCommand() *cobra.Command {
 	var dir, key, client string
-	var renew, add bool
+	var renew, add, ifMissing bool
 	cmd := &cobra.Command{
 		Use:   "init NAME=HOST[:PORT]...",
 		Short: "Create the keys of a cluster",
@@ -63,6 +64,8 @@ also updates the addresses of the nodes in ~/.config/doozer/key.`,
 				key = keys.HomeFile(p.getenv)
 			}
 			switch {
+			case ifMissing && (add || renew || client != ""):
+				return errors.New("--if-missing can't be combined with --add, --client or --renew")
 			case add && (renew || client != ""):
 				return errors.New("--add can't be combined with --client or --renew")
 			case add:
@@ -81,10 +84,15 @@ also updates the addresses of the nodes in ~/.config/doozer/key.`,
 			if key == "" {
 				return errors.New("can't find a home directory for the client key: name a file with --key FILE")
 			}
+			if ifMissing && haveKeys(dir, key, members) {
+				fmt.Fprintf(p.stderr, "doozerd: keeping the keys in %s\n", dir)
+				return nil
+			}
 			return p.init(dir, key, members)
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", ".", "`directory` for cluster.key and the files of the nodes")
+	cmd.Flags().BoolVar(&ifMissing, "if-missing", false, "do nothing if the client key and the files of all named nodes exist")
 	cmd.Flags().StringVar(&key, "key", "", "`file` for the client key (default ~/.config/doozer/key)")
 	cmd.Flags().StringVar(&client, "client", "", "create the key of another administrator, with all rights and this `name`")
 	cmd.Flags().BoolVar(&add, "add", false, "create files for new nodes of the cluster whose files are in --dir")
@@ -119,6 +127,18 @@ func (p *program) init(dir, key string, members []keys.Member) error {
 	}
 	fmt.Fprintf(p.stdout, "%s\tfor clients\n%s\tkeep it offline\n", key, filepath.Join(dir, keys.SigningFile))
 	return nil
+}
+
+// haveKeys reports whether the client key and the files of all members exist. The signing
+// key may be offline.
+func haveKeys(dir, key string, members []keys.Member) bool {
+	for _, m := range members {
+		if _, err := os.Stat(filepath.Join(dir, keys.NodeFile(m.Name))); err != nil {
+			return false
+		}
+	}
+	_, err := os.Stat(key)
+	return err == nil
 }
 
 // parseMembers parses the first members of a cluster.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"os"
 	"strings"
 	"testing"
 )
@@ -33,6 +34,35 @@ func TestMembers(t *testing.T) {
 			t.Errorf("%s: %+v", arg, members)
 		case want != "" && (err != nil || members[0].Client != want):
 			t.Errorf("%s: %+v, %v; want %s", arg, members, err, want)
+		}
+	}
+}
+
+func TestInitIfMissing(t *testing.T) {
+	dir := t.TempDir()
+	var first string
+	for _, step := range []struct{ args, wantErr string }{
+		{"--if-missing a=h1", ""},
+		{"--if-missing a=h1", ""},
+		{"a=h1", "nothing was written"},
+		{"--if-missing a=h1 b=h2 c=h3", "nothing was written"},
+		{"--if-missing a=h1 --key " + dir + "/other", "nothing was written"},
+		{"--if-missing --renew", "can't be combined"},
+	} {
+		cmd := (&program{stdout: io.Discard, stderr: io.Discard}).initCommand()
+		cmd.SetOut(io.Discard)
+		cmd.SetErr(io.Discard)
+		cmd.SetArgs(append([]string{"--dir", dir, "--key", dir + "/key"}, strings.Fields(step.args)...))
+		err := cmd.Execute()
+		if (err == nil) != (step.wantErr == "") || err != nil && !strings.Contains(err.Error(), step.wantErr) {
+			t.Errorf("init %s: %v, want %q", step.args, err, step.wantErr)
+		}
+		node, err := os.ReadFile(dir + "/a.node")
+		if first == "" {
+			first = string(node)
+		}
+		if err != nil || string(node) != first {
+			t.Fatalf("after init %s, a.node is missing or has changed: %v", step.args, err)
 		}
 	}
 }
