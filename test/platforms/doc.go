@@ -1,7 +1,11 @@
 // Package platforms starts the builds that no other test runs: the programs for arm64, and
 // the container image. Its tests belong to the long tier, and need Linux on amd64.
 //
-// Neither test needs a container engine or another machine. So qemu stands in for the
-// processor, whose weaker memory model it does not imitate. And a chroot stands in for
-// the container, without its namespaces and limits.
+// For arm64, qemu stands in for the processor, whose weaker memory model it does not imitate.
+//
+// The tests of the image type the commands of docs/install.md, which also lists their
+// limits. They need root or sudo. Each gets its own podman from the script sandbox:
+//
+//	.ci/setup long
+//	DOOZER_TEST_TIER=3 go test -v -timeout 1h -run 'Image|Compose' ./test/platforms
 package platforms

@@ -1,131 +1,85 @@
 package platforms
 
 import (
-	"encoding/json"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
-	"github.com/doozer-store/doozer/drill/cluster"
-	"github.com/doozer-store/doozer/internal/testutil/loopback"
-	"github.com/doozer-store/doozer/internal/testutil/need"
-	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/internal/version"
 )
 
-// image holds the files and settings of packaging/Containerfile.
-type image struct {
-	root            string
-	user            syscall.Credential
-	env             []string
-	entrypoint, cmd []string
-}
-
-// buildContext runs packaging/image, and returns the directory that it gives to its builder.
-func buildContext(t *testing.T) string {
-	dir := t.TempDir()
-	context := filepath.Join(dir, "context")
-	builder := fmt.Sprintf("#!/bin/sh\nfor last; do :; done\ncp -a \"$last\" '%s'\n", context)
-	check(t, os.WriteFile(filepath.Join(dir, "buildah"), []byte(builder), 0o755))
-	cmd := exec.Command("../../packaging/image", "doozer")
-	cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"))
-	run(t, cmd)
-	return context
-}
-
-// buildImage follows the Containerfile. It knows only the instructions that the file uses.
-func buildImage(t *testing.T) *image {
-	context := buildContext(t)
-	img := &image{root: t.TempDir()}
-	check(t, os.Chmod(img.root, 0o755))
-	text, err := os.ReadFile("../../packaging/Containerfile")
-	check(t, err)
-	for line := range strings.Lines(string(text)) {
-		instruction, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
-		switch instruction {
-		case "COPY":
-			img.copy(t, context, strings.Fields(rest))
-		case "USER":
-			_, err = fmt.Sscanf(rest, "%d:%d", &img.user.Uid, &img.user.Gid)
-		case "ENV":
-			img.env = strings.Fields(rest)
-		case "ENTRYPOINT":
-			err = json.Unmarshal([]byte(rest), &img.entrypoint)
-		case "CMD":
-			err = json.Unmarshal([]byte(rest), &img.cmd)
-		case "#", "VOLUME", "EXPOSE":
-		default:
-			if line != "FROM scratch\n" && line != "STOPSIGNAL SIGTERM\n" {
-				t.Fatalf("this test can't follow the line %q", line)
-			}
-		}
-		check(t, err)
-	}
-	return img
-}
-
-func (img *image) copy(t *testing.T, context string, args []string) {
-	owner, owned := strings.CutPrefix(args[0], "--chown=")
-	if owned {
-		args = args[1:]
-	}
-	last := len(args) - 1
-	target := filepath.Join(img.root, args[last])
-	for _, source := range args[:last] {
-		run(t, exec.Command("cp", "-a", filepath.Join(context, source), target))
-	}
-	if owned && os.Getuid() == 0 {
-		run(t, exec.Command("chown", "-R", owner, target))
-	}
-}
-
-// command returns a command that sees only the image's files, as the image's user.
-func (img *image) command(args ...string) *exec.Cmd {
-	attr := &syscall.SysProcAttr{Chroot: img.root, Credential: &img.user, Pdeathsig: syscall.SIGKILL}
-	if os.Getuid() != 0 {
-		// The test's user plays the image's, and so owns all its files.
-		attr.Cloneflags = syscall.CLONE_NEWUSER
-		attr.UidMappings = []syscall.SysProcIDMap{{ContainerID: int(img.user.Uid), HostID: os.Getuid(), Size: 1}}
-		attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: int(img.user.Gid), HostID: os.Getgid(), Size: 1}}
-	}
-	return &exec.Cmd{Path: args[0], Args: args, Env: img.env, Dir: "/", SysProcAttr: attr}
-}
-
-// TestImage starts a node as docs/install.md does, and again with the same volume.
+// TestImage tests the result of make image.
 func TestImage(t *testing.T) {
-	need.Tier(t, need.Long)
-	img := buildImage(t)
-	if help := run(t, img.command(append(img.entrypoint, img.cmd...)...)); !strings.Contains(help, "--data-dir") {
-		t.Errorf("without arguments, the image prints:\n%s", help)
-	}
-	if got := run(t, img.command("/doozer", "version")); !strings.Contains(got, version.Number) {
-		t.Errorf("the version is %q, want %s", got, version.Number)
-	}
-
-	addr := loopback.Addr(t)
-	withNode := func(f func()) {
-		var log output.Buffer
-		node := img.command(append(img.entrypoint, "--data-dir", "/data/node", "--listen", addr, "--web", loopback.Addr(t), "--insecure")...)
-		node.Stderr = &log
-		check(t, node.Start())
-		defer node.Process.Kill()
-		cluster.Eventually(t, cluster.StartLimit, "the node serves", func() (bool, string) {
-			return img.command("/doozer", "-a", addr, "rev").Run() == nil, log.String()
-		})
-		f()
-		check(t, node.Process.Signal(syscall.SIGTERM))
-		if err := node.Wait(); err != nil {
-			t.Fatalf("after SIGTERM: %v\n%s", err, &log)
-		}
-	}
-	withNode(func() { run(t, img.command("/doozer", "-a", addr, "set", "/app/limit", "10")) })
-	withNode(func() {
-		if got := run(t, img.command("/doozer", "-a", addr, "get", "/app/limit")); got != "10" {
-			t.Errorf("get printed %q, want 10", got)
-		}
+	inSandbox(t, func(t *testing.T) {
+		follow(t, "Container")
+		sh(t, "podman cp doozer:/doozer /run/bin/")
+		await(t, "curl -fsS 127.0.0.1:8000/readyz", "")
+		step(t, "programs", testPrograms)
+		step(t, "confinement", func(t *testing.T) { checkConfined(t, "doozer") })
+		step(t, "stop and start", testStopAndStart)
+		step(t, "lock", testLock)
+		sh(t, "podman rm -f doozer")
+		step(t, "memory", testMemory)
+		step(t, "Docker's Compose", testDockerCompose)
 	})
+}
+
+func testPrograms(t *testing.T) {
+	await(t, "podman run --rm localhost/doozer", "--data-dir")
+	await(t, "podman exec doozer doozer version", version.Number)
+}
+
+// checkConfined asks the kernel whether the node in a container is its process 1, with the
+// image's user, no capabilities and a read-only root.
+func checkConfined(t *testing.T, container string) {
+	t.Helper()
+	pid := sh(t, "podman inspect -f {{.State.Pid}} "+container)
+	status := sh(t, "cat /proc/$1/status", pid)
+	for _, want := range []string{"Name:\tdoozerd\n", "NSpid:\t" + pid + "\t1\n", "Uid:\t65532\t", "CapBnd:\t0000000000000000\n"} {
+		if !strings.Contains(status, want) {
+			t.Errorf("the status of %s lacks %q:\n%s", container, want, status)
+		}
+	}
+	expect(t, "findmnt -n -o VFS-OPTIONS --task "+pid+" / | cut -d, -f1", "ro")
+}
+
+func testStopAndStart(t *testing.T) {
+	sh(t, "doozer set /app/limit 10; podman stop -t 120 doozer")
+	expect(t, "podman wait doozer", "0")
+	sh(t, "podman start doozer")
+	await(t, "curl -fsS 127.0.0.1:8000/readyz", "")
+	expect(t, "curl -fsS 127.0.0.1:8000/v1/files/app/limit", "10")
+}
+
+// testLock runs doozer lock as process 1.
+func testLock(t *testing.T) {
+	const lock = " --network host --read-only --cap-drop all --entrypoint doozer localhost/doozer lock "
+	expect(t, "podman run --rm"+lock+"job -- doozer get /missing || echo $?", "3")
+
+	hold := func(ttl string) {
+		sh(t, "podman run -d --replace --name holder"+lock+"--ttl $1 job -- doozer watch --snapshot /app/limit", ttl)
+		await(t, "podman logs holder", "/app/limit")
+		// Neither may take the holder for dead because it can't see its process.
+		expect(t, "doozer lock -w 1s job -- true || echo $?", "75")
+		expect(t, "podman run --rm"+lock+"-w 1s job -- doozer rev || echo $?", "75")
+	}
+	hold("10m")
+	sh(t, "podman stop -t 120 holder; doozer lock -w 0 job -- true")
+	hold("15s")
+	sh(t, "podman kill holder; doozer lock -w 2m job -- true")
+}
+
+// testMemory checks that a node notices limits. The sandbox can't create cgroups, so a plain
+// file stands in for the kernel's.
+func testMemory(t *testing.T) {
+	sh(t, "mkdir /run/cgroup; echo $((512 << 20)) >/run/cgroup/memory.max; chmod -R a+rX /run/cgroup")
+	for _, c := range []struct{ flag, store string }{
+		{"-v /run/cgroup:/sys/fs/cgroup:ro", "128.0 MiB"},
+		// --ulimit replaces all limits of the sandbox.
+		{fmt.Sprint("--ulimit nofile=4096 --ulimit nproc=4096 --ulimit data=", 1<<30), "384.0 MiB"},
+	} {
+		sh(t, "podman run -d --name small --network host $1 localhost/doozer --data-dir /data/node", c.flag)
+		await(t, "doozer get /ctl/cluster/usage", "of "+c.store)
+		sh(t, "podman rm -fv small")
+	}
 }
