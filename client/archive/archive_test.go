@@ -291,6 +291,29 @@ func TestGapsAroundARestore(t *testing.T) {
 	}
 }
 
+// Within an epoch, only revs that no cluster could have written in the time show a restore.
+func TestGapsWithinAnEpoch(t *testing.T) {
+	for _, row := range []struct {
+		name      string
+		rev, mark int64
+		after     time.Duration
+		want      int
+	}{
+		{"a second restore", 41_000_000, 10, 25 * time.Second, 0},
+		{"changes are missing before it", 41_000_000, 11, 25 * time.Second, 1},
+		{"a long gap", 41_000_000, 10, 10 * time.Minute, 1},
+		{"a short gap", 1000, 10, time.Millisecond, 1},
+		{"the clock was set back", 41_000_000, 10, -time.Hour, 1},
+	} {
+		d := open(t, t.TempDir(), 10, row.rev)
+		d.Backups[1].Taken = d.Backups[0].Taken.Add(row.after)
+		d.marks = []mark{{Rev: row.mark}}
+		if got := d.Gaps(); len(got) != row.want {
+			t.Errorf("%s: the gaps are %q", row.name, got)
+		}
+	}
+}
+
 // A lower rev with a later time proves a fork, except across a restore.
 func TestTimeNeverDecreases(t *testing.T) {
 	dir := t.TempDir()
