@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/client/failover/replica"
 )
@@ -60,5 +61,75 @@ func TestRedisTellsWhereWritesEnded(t *testing.T) {
 	}
 	if in := k.infoAtShut("another history"); in != nil {
 		t.Errorf("another history ended at %v", in)
+	}
+}
+
+// Keys that Redis deletes before the gate closes, as after a freeze, are no lost writes.
+func TestExpirationsWhileTheGateIsOpen(t *testing.T) {
+	t.Parallel()
+	for name, row := range map[string]struct {
+		command []any
+		lost    int64
+	}{
+		"no client deletes": {[]any{"GET", "mine"}, 0},
+		"DEL":               {[]any{"DEL", "mine"}, 2},
+		"EXPIRE":            {[]any{"EXPIRE", "mine", "0"}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := newGroup(t, 1, nil)
+			m, v := g.awaitMaster(0)
+			evict := func(key string) { // looks like an expiration, and needs no wait
+				m.redis.Do("CONFIG", "SET", "maxmemory-policy", "volatile-ttl", "maxmemory", "1")
+				m.until("the key is evicted", func() bool { return m.redis.Do("EXISTS", key) == "0" })
+				m.redis.Do("CONFIG", "SET", "maxmemory", "0")
+			}
+			awaitCheck := func() {
+				for range 2 { // the first check may have read an older state
+					m.redis.Do("CONFIG", "SET", "min-replicas-to-write", "0")
+					m.until("the agent checks the gate", func() bool {
+						return m.redis.Do("CONFIG", "GET", "min-replicas-to-write") != "[min-replicas-to-write 0]"
+					})
+				}
+			}
+			m.redis.Do("SET", "mine", "1")
+			m.redis.Do("SET", "cached", "1", "EX", "3600")
+			awaitCheck()
+			if row.lost > 0 {
+				// An eviction that the new master has must not explain a client's deletion.
+				evict("cached")
+				m.redis.Do("SET", "cached", "1", "EX", "3600")
+			}
+			h := &failover.Hist{ReplID: v.Register.ReplID, Offset: parseInfo(m.redis.Do("INFO")).tally().offset}
+			m.redis.Do(row.command...)
+			evict("cached")
+			awaitCheck()
+			r := &m.agent.rescue
+			m.stop()
+			r.env = testEnv(t, replica.Target{Addr: m.redis.Addr})
+			if lost, err := r.saveTail(t.Context(), &v, h); err != nil || lost.Commands != row.lost {
+				t.Errorf("lost %+v, %v; want %d commands", lost, err, row.lost)
+			}
+		})
+	}
+}
+
+func TestTallyExplains(t *testing.T) {
+	const valkey = "valkey_version:8.1.0\n"
+	for change, want := range map[string]bool{
+		"":                                       true,
+		"expired_keys:6":                         false,
+		"expired_keys:8":                         false,
+		"expired_keys:6\nexpired_subkeys:1":      false,
+		"run_id:another":                         false,
+		"rdb_changes_since_last_save:1":          true,
+		valkey:                                   true,
+		valkey + "rdb_changes_since_last_save:1": false,
+		valkey + "rdb_last_save_time:1":          false,
+	} {
+		now := parseInfo("redis_version:7.2.4\nexpired_keys:7\n" + change)
+		if got := (tally{droppedKeys: 5}).explains(2, now); got != want {
+			t.Errorf("with %q, got %v", change, got)
+		}
 	}
 }

@@ -30,6 +30,7 @@ type gatekeeper struct {
 	lastShut chan struct{}
 	// shutInfo is the INFO of Redis from just after it confirmed that request, or nil.
 	shutInfo atomic.Pointer[info]
+	tallies  tallies  // one from each check
 	required int      // the last value of min-replicas-to-write for gate
 	outside  []string // the replicas that are not servers of the group
 }
@@ -194,6 +195,7 @@ func (k *gatekeeper) check(ctx context.Context, v *failover.View) error {
 	if !k.isOpen() {
 		return nil
 	}
+	k.tallies.add(k.state.info.tally())
 	replicas, portless := k.state.info.replicas()
 	for range portless - k.gate.Size() {
 		replicas = append(replicas, failover.UnknownHost+":0")
