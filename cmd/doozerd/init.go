@@ -44,9 +44,9 @@ by default 8046. Nodes use PORT+10 among themselves.
 client key, it has all rights, and no access rule can limit or revoke it. For
 programs, create keys with 'doozer access add' instead.
 
---renew replaces the keys of the named nodes or, without names, of all nodes and
-cluster.key. --client and --renew change the files of the nodes. Copy these to
-their machines; running nodes read them without a restart.
+--renew replaces the keys of the named nodes or, without names, of all nodes. It
+keeps cluster.key, and revokes nothing. --client and --renew change the files of
+the nodes. Copy these to their machines; running nodes need no restart.
 
 --add creates the file of a new node, or of a node that replaces a dead one on
 another host. Started with this file, the node joins the running cluster. --add
@@ -75,7 +75,7 @@ also updates the addresses of the nodes in ~/.config/doozer/key.`,
 			case client != "":
 				return p.addAdmin(dir, client)
 			case renew:
-				return p.printFiles(keys.Renew(dir, args))
+				return p.renew(dir, args)
 			}
 			members, err := parseMembers(args)
 			if err != nil {
@@ -96,8 +96,20 @@ also updates the addresses of the nodes in ~/.config/doozer/key.`,
 	cmd.Flags().StringVar(&key, "key", "", "`file` for the client key (default ~/.config/doozer/key)")
 	cmd.Flags().StringVar(&client, "client", "", "create the key of another administrator, with all rights and this `name`")
 	cmd.Flags().BoolVar(&add, "add", false, "create files for new nodes of the cluster whose files are in --dir")
-	cmd.Flags().BoolVar(&renew, "renew", false, "replace the keys of the named nodes, or of all nodes and cluster.key")
+	cmd.Flags().BoolVar(&renew, "renew", false, "replace the keys of the named nodes, or of all nodes")
 	return cmd
+}
+
+// renew replaces the keys of the named nodes, or of all. In the second case its output
+// begins with the signing key, because scripts may rely on that line.
+func (p *program) renew(dir string, names []string) error {
+	changed, err := keys.Renew(dir, names)
+	if err != nil || len(names) > 0 {
+		return p.printFiles(changed, err)
+	}
+	signing := filepath.Join(dir, keys.SigningFile)
+	fmt.Fprintf(p.stderr, "doozerd: the nodes have new keys; %s has signed them, and is unchanged\n", signing)
+	return p.printFiles(append([]string{signing}, changed...), nil)
 }
 
 // addAdmin creates the key of another administrator.

@@ -201,8 +201,8 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-// TestRenewedKeys replaces all keys of the nodes, and the signing key, while
-// clients write with their old key. No call may fail.
+// TestRenewedKeys replaces all keys of the nodes, while clients write with their old
+// key. No call may fail.
 func TestRenewedKeys(t *testing.T) {
 	need.Slow(t)
 	k := newKeyed(t)

@@ -3,7 +3,6 @@ package keys
 import (
 	"bytes"
 	"crypto/ecdsa"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -21,10 +20,13 @@ import (
 )
 
 // Renew replaces the keys of the named nodes in their files in dir. Without names,
-// it replaces the keys of all nodes there, and the cluster's signing key. The old
-// signing key signs the new one, so clients and nodes that have only the old key
-// trust nodes with new files. Renew returns the files that it has changed. If a
-// file belongs to another cluster than the signing key, Renew changes no file.
+// it replaces the keys of all nodes there. Renew returns the files that it has changed.
+// If a file belongs to another cluster than the signing key, Renew changes no file.
+//
+// The signing key stays. Clients trust it for as long as they keep their files, so a
+// successor would revoke nothing. It would only lengthen the chain that nodes send, and
+// TLS libraries limit that. Signing keys of earlier versions may have such a chain
+// already. Renew keeps it, because older files depend on it.
 func Renew(dir string, names []string) (changed []string, err error) {
 	ca, known, err := readSigner(dir)
 	if err != nil {
@@ -45,23 +47,6 @@ func Renew(dir string, names []string) (changed []string, err error) {
 	nodes, err := readNodes(dir, paths, known)
 	if err != nil {
 		return nil, err
-	}
-	if len(names) == 0 {
-		next, err := newSigner()
-		if err != nil {
-			return nil, err
-		}
-		cross, err := x509.CreateCertificate(rand.Reader, next.cert, ca.cert, &next.key.PublicKey, ca.key)
-		if err != nil {
-			return nil, err
-		}
-		ca = next
-		known = append([][]byte{next.cert.Raw, cross}, known...)
-		path := filepath.Join(dir, SigningFile)
-		if err := replace(path, signingText+ca.keyPEM()+certsPEM(known...)); err != nil {
-			return nil, err
-		}
-		changed = append(changed, path)
 	}
 	for i, path := range paths {
 		leaf := nodes[i].cert.Leaf

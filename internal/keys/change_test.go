@@ -1,6 +1,8 @@
 package keys
 
 import (
+	"crypto/rand"
+	"crypto/x509"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -68,5 +70,51 @@ func TestWebLine(t *testing.T) {
 	check(admin, first+",h4:8000,h5:8000,h6:8000")
 	if changed, err := UpdateClient(dir, admin); changed || err != nil {
 		t.Errorf("update again: changed %v, %v", changed, err)
+	}
+}
+
+// chainSigner replaces the signing key in dir with one that it has signed, as each renewal
+// of all keys did in version 0.2.0.
+func chainSigner(t *testing.T, dir string) {
+	t.Helper()
+	ca, known, err := readSigner(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	next, err := newSigner()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cross, err := x509.CreateCertificate(rand.Reader, next.cert, ca.cert, &next.key.PublicKey, ca.key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := signingText + next.keyPEM() + certsPEM(next.cert.Raw, cross) + certsPEM(known...)
+	if err := replace(filepath.Join(dir, SigningFile), text); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// A renewal gives a node a new key, and adds no certificate to its file or its handshake.
+func TestRenewAddsNothing(t *testing.T) {
+	for _, chained := range []int{0, 2} {
+		dir := cluster(t)
+		for range chained {
+			chainSigner(t, dir)
+		}
+		path := filepath.Join(dir, "a.node")
+		for range 2 {
+			before := open(t, path, Policy{}).File()
+			if _, err := Renew(dir, nil); err != nil {
+				t.Fatal(err)
+			}
+			f := open(t, path, Policy{}).File()
+			if f.Fingerprint() == before.Fingerprint() {
+				t.Error("the key is the same")
+			}
+			if want := 1 + chained; len(f.cert.Certificate) != want || len(f.roots) != want {
+				t.Errorf("the node sends %d certificates and trusts %d, want %d each", len(f.cert.Certificate), len(f.roots), want)
+			}
+		}
 	}
 }

@@ -400,8 +400,8 @@ func TestReload(t *testing.T) {
 }
 
 // TestRenew checks that nodes and clients with old and new files accept each other,
-// even after two changes of the signing key. A new client is accepted only by nodes
-// with changed files.
+// even if version 0.2.0 has changed the signing key twice. A new client is accepted only
+// by nodes with changed files.
 func TestRenew(t *testing.T) {
 	dir := cluster(t)
 	a := filepath.Join(dir, "a.node")
@@ -420,7 +420,8 @@ func TestRenew(t *testing.T) {
 	}
 	rings = append(rings, now())
 	for range 2 {
-		if changed, err := Renew(dir, nil); err != nil || len(changed) != 4 {
+		chainSigner(t, dir)
+		if changed, err := Renew(dir, nil); err != nil || len(changed) != 3 {
 			t.Fatalf("renew changed %v, %v", changed, err)
 		}
 		rings = append(rings, now())
