@@ -41,7 +41,8 @@ file, or writes it to --out. The key file is all that the client needs. Keep it
 secret.
 
 If the identity already has a rule, add gives it more rights. With --new-key it
-also creates another key, so that you can remove the old key later.
+also creates another key, so that you can remove the old key later. A new key or
+access token replaces those that had already expired at the rule's last change.
 
 The right to write includes the right to read. --except takes files away from
 both, and all files below a directory that it matches. Repeat a flag for several
@@ -102,15 +103,18 @@ func (c *command) add(ctx context.Context, db *client.Client, path, name string,
 	if found && len(lines) == 0 && !f.token && !f.newKey {
 		return cli.Usagef("%s already has a rule: choose what to add to it, such as --read or --new-key", name)
 	}
+	text := string(old.Value)
 	var secret []byte
 	switch known := len(f.keys)+len(f.certs) > 0; {
 	case f.token && f.newKey:
 		return cli.Usagef("--token and --new-key can't be combined: run add twice")
 	case f.token:
+		text = withoutExpired(name, old, "token")
 		token := rand.Text()
 		lines = append(lines, f.lifetime.apply("token  "+access.HashToken(token), time.Now()))
 		secret = []byte(token + "\n")
 	case f.newKey || !found && !known:
+		text = withoutExpired(name, old, "key")
 		var key string
 		if secret, key, err = keys.NewClient(client.KeyFile(c.URI), name); err != nil {
 			return err
@@ -119,7 +123,6 @@ func (c *command) add(ctx context.Context, db *client.Client, path, name string,
 	case f.lifetime != 0:
 		return cli.Usagef("--for needs a new key or access token: add --new-key or --token")
 	}
-	text := string(old.Value)
 	if secret == nil && f.out != "" {
 		if _, err := os.Lstat(f.out); err != nil { // an existing file may come from an earlier run
 			return cli.Usagef("no key is created that could be written to %s: add --new-key", f.out)
@@ -163,6 +166,37 @@ func (c *command) add(ctx context.Context, db *client.Client, path, name string,
 // clients with locks needed in earlier versions.
 func (f *addFlags) writesSessions() bool {
 	return slices.Contains(f.write, "/session/**") || slices.Contains(f.write, "/session/*")
+}
+
+// withoutExpired returns the text of a rule without its expired credentials of one kind.
+// They would fill the rule of a client that is renewed often.
+//
+// A credential goes only if it had expired when the rule was last written. So a wrong clock
+// on this machine removes no valid one, and a client that has missed one renewal still
+// learns why it is rejected.
+func withoutExpired(name string, rule client.File, kind string) string {
+	text := string(rule.Value)
+	r, err := access.Parse(name, text)
+	if err != nil {
+		return text // the caller reports it
+	}
+	expired := func(line string) bool {
+		words := strings.Fields(line)
+		if len(words) < 2 || words[0] != kind {
+			return false
+		}
+		until, expires := r.Until[kind+" "+words[1]]
+		return expires && until.Before(rule.Time) && until.Before(time.Now())
+	}
+	var kept []string
+	for line := range strings.Lines(text) {
+		if !expired(line) {
+			kept = append(kept, line)
+		} else if last := len(kept) - 1; last >= 0 && strings.HasPrefix(kept[last], "# issued ") {
+			kept = kept[:last]
+		}
+	}
+	return strings.Join(kept, "")
 }
 
 // missing returns those lines that text does not contain.

@@ -5,6 +5,10 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/server/access"
 )
 
 func TestIsShared(t *testing.T) {
@@ -30,6 +34,37 @@ func TestWritesSessions(t *testing.T) {
 	for glob, want := range map[string]bool{"/session/**": true, "/session/*": true, "/sessions/**": false, "/app/**": false} {
 		if f := (addFlags{write: []string{"/lock/a/**", glob}}); f.writesSessions() != want {
 			t.Errorf("--write %s: %v", glob, !want)
+		}
+	}
+}
+
+func TestWithoutExpired(t *testing.T) {
+	now := time.Now()
+	hash := access.HashToken("a")
+	ending := func(kind string, days time.Duration) string {
+		return lifetime(day).apply(kind+" "+hash, now.Add((days-1)*day)) + "\n"
+	}
+	forever := "token " + hash + "\n"
+	for _, c := range []struct {
+		name, lines string
+		written     time.Time
+		removed     bool
+	}{
+		{"expired", ending("token", -2), now.Add(-day), true},
+		{"a second line must not revive it", forever + ending("token", -2), now, true},
+		{"expired since the last change", ending("token", -1), now.Add(-2 * day), false},
+		{"the leader's clock was ahead", ending("token", 1), now.Add(2 * day), false},
+		{"another kind", ending("key", -2), now, false},
+		{"no expiry", forever, now, false},
+	} {
+		const before, after = "# for CI\n", "read /a\n"
+		want := before + c.lines + after
+		rule := client.File{Value: []byte(want), Time: c.written}
+		if c.removed {
+			want = before + after
+		}
+		if got := withoutExpired("ci", rule, "token"); got != want {
+			t.Errorf("%s: got %q, want %q", c.name, got, want)
 		}
 	}
 }
