@@ -75,7 +75,8 @@
 //
 // Waiting workers queue for the lock queue/<name>. The session that holds the lock
 // queue/<name>/keeper makes reserved and delayed jobs ready again when they are
-// due.
+// due. A session gives that lock up if it has not waited for a job for 15 to 30 s, and
+// no job is reserved or delayed. So a worker can use ever new queues.
 //
 // # Access rights
 //

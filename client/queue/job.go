@@ -55,18 +55,19 @@ type owner struct {
 // client.ErrDenied.
 func (q *Queue) Reserve(ctx context.Context, s *session.Session) (*Job, error) {
 	// Without a keeper, delayed and failed jobs would never become ready.
+	denied, release := q.useKeeper(s)
+	defer release()
 	ctx, cancel := context.WithCancelCause(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer cancel(nil)
 	wg.Go(func() {
 		select {
-		case err := <-q.denied:
+		case err := <-denied:
 			cancel(err)
 		case <-ctx.Done():
 		}
 	})
-	s.Background(q.lockName(), func(ctx context.Context) { q.runKeeper(ctx, s) })
 	for {
 		var job *Job
 		err := recipe.Retry(ctx, func() (err error) {

@@ -22,8 +22,8 @@ const sessionWatchDelay = time.Second
 // runKeeper makes jobs ready again: delayed jobs when their delay has passed, and
 // reserved jobs when their worker has died or is too slow. A lock ensures that only
 // one session does this for a queue, but several would do no harm. runKeeper
-// returns when ctx is done.
-func (q *Queue) runKeeper(ctx context.Context, s *session.Session) {
+// offers refusals of the store to denied, and returns when ctx is done.
+func (q *Queue) runKeeper(ctx context.Context, s *session.Session, denied chan<- error) {
 	for ctx.Err() == nil {
 		lk, full, err := q.lockKeeper(ctx, s, lock.Acquire)
 		if full {
@@ -35,7 +35,7 @@ func (q *Queue) runKeeper(ctx context.Context, s *session.Session) {
 		}
 		if errors.Is(err, client.ErrDenied) {
 			select {
-			case q.denied <- err:
+			case denied <- err:
 			default: // no worker waits; the next attempt reports it
 			}
 		}

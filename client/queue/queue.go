@@ -51,8 +51,6 @@ type Queue struct {
 	st     session.Store
 	name   string
 	limits limits
-	// denied passes a refusal of the store from the keeper to Reserve.
-	denied chan error
 }
 
 // Open returns the queue with the given name. It makes no request, because a queue
@@ -61,7 +59,7 @@ func Open(st session.Store, name string) (*Queue, error) {
 	if err := owned.CheckLockName(name); err != nil {
 		return nil, fmt.Errorf("queue: %w", err)
 	}
-	return &Queue{st: st, name: name, denied: make(chan error)}, nil
+	return &Queue{st: st, name: name}, nil
 }
 
 // BuryAfter returns a copy of q that limits the tries of the jobs that are reserved
