@@ -53,19 +53,33 @@ func (e *Expiry) String() string {
 		verb, or = "expired", ", or remove it from the rule"
 	}
 	return fmt.Sprintf("the %s of %s %s on %s: %s%s",
-		e.Kind, e.Identity, verb, e.Until.UTC().Format(time.DateTime+" UTC"), renewal(e.Kind, e.Identity), or)
+		e.Kind, e.Identity, verb, e.Until.UTC().Format(time.DateTime+" UTC"), e.renewal(), or)
 }
 
-// renewal returns the advice for an admin whose client has an expiring credential of a kind.
-func renewal(kind, identity string) string {
-	switch kind {
+// renewal returns the advice for an admin.
+func (e *Expiry) renewal() string {
+	switch e.Kind {
 	case "key":
-		return fmt.Sprintf("create another with 'doozer access add %s --new-key'", identity)
+		return fmt.Sprintf("create another with 'doozer access add %s --new-key%s'", e.Identity, e.lifetimeFlag())
 	case "token":
-		return fmt.Sprintf("create another with 'doozer access add %s --token'", identity)
+		return fmt.Sprintf("create another with 'doozer access add %s --token%s'", e.Identity, e.lifetimeFlag())
 	}
 	// A new certificate has the same name, so its line must change.
-	return fmt.Sprintf("change its date with 'doozer edit %s/%s'", Dir, identity)
+	return fmt.Sprintf("change its date with 'doozer edit %s/%s'", Dir, e.Identity)
+}
+
+// lifetimeFlag returns the flag that gives a successor the same lifetime. Without it, the
+// successor never expires. The result is empty if the lifetime is unknown or too short.
+func (e *Expiry) lifetimeFlag() string {
+	const day = 24 * time.Hour
+	switch life := e.Until.Sub(e.Changed); {
+	case e.Changed.IsZero() || life < time.Minute:
+		return ""
+	case life%day == 0:
+		return fmt.Sprintf(" --for %dd", life/day)
+	default:
+		return " --for " + life.String()
+	}
 }
 
 // Due returns the credentials that expire soon, in order of their expiry times. One that

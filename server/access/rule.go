@@ -74,7 +74,7 @@ func Parse(name, text string) (*Rule, error) {
 		return nil, err
 	}
 	if len(text) > maxText {
-		return nil, fmt.Errorf("the file has %d bytes; a rule can have at most %d", len(text), maxText)
+		return nil, fmt.Errorf("the file has %d bytes; a rule can have at most %d: remove credentials or rights that are no longer needed", len(text), maxText)
 	}
 	r := &Rule{Name: name, issued: map[string]time.Time{}}
 	var issued time.Time // according to the previous line
