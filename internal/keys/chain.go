@@ -3,6 +3,7 @@ package keys
 import (
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -13,6 +14,37 @@ func (f *File) Chain() []*x509.Certificate { return f.chain() }
 
 // Expires returns the earliest expiry in the Chain.
 func (f *File) Expires() time.Time { return endOf(f.Chain()) }
+
+// maxExpiryMargin bounds the result of expiryMargin.
+const maxExpiryMargin = 30 * 24 * time.Hour
+
+// expiryMargin returns how long before the expiry of a certificate it is overdue:
+// a quarter of the lifetime, but at most 30 days. Certificates with a lifetime of a
+// day or of three months are usually renewed when a third of it remains, or
+// earlier.
+func expiryMargin(c *x509.Certificate) time.Duration {
+	return min(maxExpiryMargin, c.NotAfter.Sub(c.NotBefore)/4)
+}
+
+// Overdue describes the most urgent certificate in the Chain that should have been renewed.
+// It returns "" if there is none.
+func (f *File) Overdue() string {
+	chain := f.Chain()
+	overdue := slices.DeleteFunc(slices.Clone(chain), func(c *x509.Certificate) bool { return time.Until(c.NotAfter) >= expiryMargin(c) })
+	if len(overdue) == 0 {
+		return ""
+	}
+	c := slices.MinFunc(overdue, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	what := "its certificate"
+	if c != chain[0] {
+		what = "the certificate of its authority " + c.Subject.String()
+	}
+	verb := "expires"
+	if time.Now().After(c.NotAfter) {
+		verb = "expired"
+	}
+	return fmt.Sprintf("%s %s on %s", what, verb, c.NotAfter.Format(time.DateTime))
+}
 
 // findChain returns the chain that lasts longest. There are several if the files have both the
 // old and the renewed certificate of an authority. If none is valid, it returns the known part.

@@ -2,12 +2,9 @@ package boot
 
 import (
 	"cmp"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"google.golang.org/grpc/credentials"
 
@@ -86,39 +83,17 @@ func (s *security) shown(c *keys.Client) access.Shown {
 	return shown
 }
 
-// maxExpiryMargin bounds the result of expiryMargin.
-const maxExpiryMargin = 30 * 24 * time.Hour
-
-// expiryMargin returns how long before the expiry of a certificate the node warns:
-// a quarter of the lifetime, but at most 30 days. Certificates with a lifetime of a
-// day or of three months are usually renewed when a third of it remains, or
-// earlier.
-func expiryMargin(c *x509.Certificate) time.Duration {
-	return min(maxExpiryMargin, c.NotAfter.Sub(c.NotBefore)/4)
-}
-
 // expiryWarning returns a warning if the certificate of the node, or of one of its
 // authorities, should have been renewed.
 func (s *security) expiryWarning() string {
 	if s.keys == nil {
 		return ""
 	}
-	chain := s.keys.File().Chain()
-	overdue := slices.DeleteFunc(slices.Clone(chain), func(c *x509.Certificate) bool { return time.Until(c.NotAfter) >= expiryMargin(c) })
-	if len(overdue) == 0 {
+	overdue := s.keys.File().Overdue()
+	if overdue == "" {
 		return ""
 	}
-	c := slices.MinFunc(overdue, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
-	what := "its certificate"
-	if c != chain[0] {
-		what = "the certificate of its authority " + c.Subject.String()
-	}
-	verb := "expires"
-	if time.Now().After(c.NotAfter) {
-		verb = "expired"
-	}
-	return fmt.Sprintf("%s %s on %s: put a new one in %s; the node reads it without a restart",
-		what, verb, c.NotAfter.Format(time.DateTime), s.keys.Path())
+	return fmt.Sprintf("%s: put a new one in %s; the node reads it without a restart", overdue, s.keys.Path())
 }
 
 // openKeys reads the keys in NodeFile or TLS, if one is set. The settings in a

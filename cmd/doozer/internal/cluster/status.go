@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
@@ -82,6 +84,7 @@ func (c *command) repeat(ctx context.Context, show func(context.Context, *client
 }
 
 func (c *command) status(ctx context.Context, db *client.Client, wide bool) error {
+	c.warnOfOwnCertificate()
 	nodes, err := db.Status(ctx)
 	if err != nil {
 		return err
@@ -103,6 +106,21 @@ func (c *command) status(ctx context.Context, db *client.Client, wide bool) erro
 		return err
 	}
 	return found.err()
+}
+
+// warnOfOwnCertificate warns if the certificate of this client expires soon. No node does.
+func (c *command) warnOfOwnCertificate() {
+	path := client.KeyFile(c.URI)
+	if path == "" {
+		return
+	}
+	k, err := keys.Open(path, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return // opening the client reports it
+	}
+	if overdue := k.File().Overdue(); overdue != "" {
+		c.Warn(path + ": " + overdue + ": renew it")
+	}
 }
 
 // patientTimeout is the time that nodes get at a second try, if the command would otherwise
