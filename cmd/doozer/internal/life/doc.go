@@ -5,7 +5,7 @@
 // everything at once, and lasts long enough for the second scrub and the thirtieth reboot.
 // It is here and not in test/ because its people use the verbs of doozer.
 //
-//	make life DAYS=30 SEED=1 NODES=5    a month in simulated time
+//	make life DAYS=14 SEED=1 NODES=5    two weeks in simulated time
 //	make life-real FOR=2h               real processes, in real time and with packet loss
 //
 // Both write their record, their logs and a picture to OUT. The seed selects the events
@@ -41,4 +41,17 @@
 //
 // The checkers keep only the last hours, since their memory counts in the verdict on growth.
 // The canaries in test/canary/testdata/life show that the verdicts can fail.
+//
+// # Months and years
+//
+// Even idle nodes take too long to simulate a year second by second. So TestVolume keeps the
+// changes and omits the time between them, and the TestDates functions do the opposite. They
+// run three nodes for some seconds around each date, and skip the rest in one of two ways:
+//
+//	-run TestDates    the nodes are switched off, and start again
+//	-run TestLeaps    the clock leaps while they run, as if all machines had been suspended
+//
+// After a leap, each timer that is due fires once. So a year of leaps shows what depends on the
+// date, on the age of a process or on a daily routine. It doesn't show what a year of heartbeats
+// would accumulate, and no session survives a leap. All clocks agree, and no alert is evaluated.
 package life

@@ -9,7 +9,7 @@ import (
 
 // Memory and disk rise and fall by design, since a checkpoint empties the log. So a verdict
 // compares floors: the lower quartile of a gauge in the first half of some time, and in the
-// second. The floor may rise by a tenth, and by the gauge's slack.
+// second. The floor may rise by the gauge's slack and, except for the live heap, by a tenth.
 //
 // There are two verdicts. One is about the whole run. But a restart hides what a node has
 // leaked, so the other is about each long time without an event.
@@ -23,9 +23,12 @@ const (
 	cycleDisk   = 128
 )
 
-// historyCost is the most memory that a byte of history may take: a quarter more, and as
-// much again until the garbage collector runs.
-const historyCost = 2.5
+// The most memory that a byte of history may take. The live heap has a quarter more. Resident
+// memory has as much again until the garbage collector runs.
+const (
+	liveHistoryCost     = 1.25
+	residentHistoryCost = 2 * liveHistoryCost
+)
 
 // checkGrowth checks that no gauge has grown. The programs have stopped.
 func (w *world) checkGrowth() {
@@ -37,13 +40,13 @@ func (w *world) checkGrowth() {
 		}
 		early, late := floors(samples, gaugeOf(gauge))
 		w.t.Logf("%s: after %v, the floor is %.0f and then %.0f", gauge, samples[0].At.Round(time.Minute), early, late)
-		if grows(gauge, samples, 0) {
+		if w.grows(gauge, samples, 0) {
 			w.t.Errorf("%s: it keeps growing", gauge)
 		}
 
 		cycle := map[string]float64{memory: cycleMemory * float64(w.nodes), disk: cycleDisk}[gauge]
 		for _, quiet := range w.splitAtEvents(samples) {
-			if len(quiet) >= minSamples && grows(gauge, quiet, cycle) {
+			if len(quiet) >= minSamples && w.grows(gauge, quiet, cycle) {
 				w.t.Errorf("%s: it keeps growing from %v until the next event", gauge, quiet[0].At.Round(time.Minute))
 			}
 		}
@@ -86,14 +89,16 @@ func (w *world) splitAtEvents(samples []sample) [][]sample {
 //
 // A history that is full in revs can still grow to its limit in bytes, for example with
 // each large deletion. Memory and backups may follow it.
-func grows(gauge string, samples []sample, extra float64) bool {
+func (p plan) grows(gauge string, samples []sample, extra float64) bool {
 	early, late := floors(samples, gaugeOf(gauge))
 	earlyHistory, lateHistory := floors(samples, func(s sample) float64 { return s.History })
 	added := max(0, lateHistory-earlyHistory)
 	slack := 10.0
 	switch {
+	case gauge == memory && !p.resident:
+		return late > early+16+liveHistoryCost*added+extra
 	case gauge == memory:
-		slack = 16 + historyCost*added
+		slack = 16 + residentHistoryCost*added
 	case strings.HasSuffix(gauge, memory):
 		slack = 16
 	case gauge == disk:

@@ -45,6 +45,8 @@ type plan struct {
 	events                   []appointment // in order
 	// shifts is set if some programs run only in shifts. See shift_test.go.
 	shifts bool
+	// resident is set if the gauge of memory is the resident memory, and not the live heap.
+	resident bool
 	// failFast ends the run at its first failure. A long run continues, to find more.
 	failFast bool
 }

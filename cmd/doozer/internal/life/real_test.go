@@ -44,7 +44,7 @@ func TestRealLife(t *testing.T) {
 	const day = 24 * time.Minute
 	events := []*event{rollingRestart, crash, frozenMachine, flipAndReboot, newKeys, largeDeletion, leakedSecret, redisCrash}
 	p := plan{
-		nodes: *nodesFlag, seed: *seedFlag,
+		nodes: *nodesFlag, seed: *seedFlag, resident: true,
 		length: *forFlag, day: day, tick: 100 * time.Millisecond,
 		history: 15_000, checkpointBytes: 4 << 20, keep: day, editPeriod: time.Minute,
 		events: inTurn(*seedFlag, *forFlag, events),

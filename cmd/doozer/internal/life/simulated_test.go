@@ -118,7 +118,10 @@ func (s *simulated) archiverMetrics() ([]byte, error) {
 	return fmt.Appendf(nil, "doozer_archive_lag_seconds %f\ndoozer_archive_backup_ok %d\n", time.Since(h.Confirmed).Seconds(), backupOK), nil
 }
 
-func (s *simulated) measure(_ *world, into *sample) {
+func (s *simulated) measure(_ *world, into *sample) { measureProcess(into) }
+
+// measureProcess adds the live heap, the goroutines and the open files of this process.
+func measureProcess(into *sample) {
 	runtime.GC()
 	var stats runtime.MemStats
 	runtime.ReadMemStats(&stats)
