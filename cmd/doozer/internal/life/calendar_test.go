@@ -27,7 +27,7 @@ const wakeTime = 5 * time.Second
 // leapingEnv is set for a test program that leapOverlay has changed.
 const leapingEnv = "DOOZER_TEST_LEAPING"
 
-// leap is what the runtime of such a program adds to the next step of simulated time. The
+// leap lengthens the next step of simulated time in such a program. The
 // runtime reads and clears it while all goroutines of the test wait.
 var leap time.Duration
 

@@ -23,7 +23,7 @@ import (
 	"github.com/doozer-store/doozer/server/boot"
 )
 
-// notice is how early docs/security.md promises to warn of something that lasts a year.
+// notice is the promised time from warning to expiry, for a lifetime of a year.
 const notice = 30 * fullDay
 
 // approach skips to shortly before a date. The warning must begin on time, and stay.
@@ -123,7 +123,7 @@ func TestDatesOfCertificates(t *testing.T) {
 	}
 }
 
-// tryStart returns the error of starting a node on a network of its own.
+// tryStart returns the error of starting a node on a separate network.
 func tryStart(t *testing.T, cfg boot.Config) error {
 	cfg.Network = memoryNetwork{new(memnet.Net)}
 	n, err := boot.Start(cfg)

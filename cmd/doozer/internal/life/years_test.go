@@ -124,7 +124,7 @@ func TestDatesOfTheArchive(t *testing.T) {
 			workAfter(every)
 		}
 		must(t, restoreAt(time.Now().Add(-keep)))
-		c.match(fmt.Sprint(restoreAt(moments[0])), `is not in the archive, which has .*2000-01`)
+		c.match(fmt.Sprint(restoreAt(moments[0])), `it goes back to .* 2000-01-21.*: choose a moment`)
 
 		workAfter(year)
 		for _, at := range moments[len(moments)-int(keep/every):] {
