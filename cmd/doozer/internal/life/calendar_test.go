@@ -36,7 +36,9 @@ func canLeap() bool { return os.Getenv(leapingEnv) != "" }
 // TestLeaps runs the tests of dates again, with a clock that leaps while the nodes run.
 func TestLeaps(t *testing.T) {
 	need.Tier(t, need.Long)
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", leapOverlay(t), "-vet=off", "-count=1", "-v", "-run", "^TestDates")
+	// With one processor, all overdue timers fire before a goroutine can change one. Otherwise
+	// the runtime may find one left, and crash with "time went backwards".
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", leapOverlay(t), "-vet=off", "-count=1", "-cpu=1", "-v", "-run", "^TestDates")
 	cmd.Env = append(os.Environ(), leapingEnv+"=1")
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
