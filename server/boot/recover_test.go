@@ -199,6 +199,26 @@ func TestRecoverDamagedDirectories(t *testing.T) {
 	}
 }
 
+// A node remembers the runs of replaced peers, but their directories can't help.
+func TestRecoverAsksForNoFormerMember(t *testing.T) {
+	t.Parallel()
+	dirs := copyOf(t, crashedCluster(t))
+	for _, dir := range dirs {
+		inWrite(9)(t, dir)
+	}
+	past, err := datadir.OpenPast(dirs[0])
+	if err == nil {
+		err = past.Change(func(f *datadir.Facts) { f.Peers[4] = f.Peers[3] })
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, _, err = recoverNumbered(t, dirs)
+	if err == nil || !strings.Contains(err.Error(), "later writes: restore a backup") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // Clusters whose nodes have the same names have the same bootstrap id.
 func TestRecoverRefusesTwoClusters(t *testing.T) {
 	t.Parallel()

@@ -211,7 +211,7 @@ func decodeIdentity(dir string, data []byte) (*Identity, error) {
 // knownNames reports whether --cluster names this node, and all other names in it
 // are in the node's roster. Members may have changed since the cluster was founded.
 func knownNames(dir, own string, given []string) bool {
-	peers, err := readPeers(dir)
+	peers, err := ReadRoster(dir)
 	if err != nil {
 		return false
 	}

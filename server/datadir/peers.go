@@ -53,7 +53,7 @@ type Roster struct {
 // OpenRoster reads the roster in a data directory. A new roster contains the first
 // members.
 func OpenRoster(dir string, id *Identity) (*Roster, error) {
-	peers, err := readPeers(dir)
+	peers, err := ReadRoster(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -71,8 +71,8 @@ func OpenRoster(dir string, id *Identity) (*Roster, error) {
 	return r, SaveRoster(dir, r.known)
 }
 
-// readPeers reads the file of the roster. It returns nil if the file is missing.
-func readPeers(dir string) (peers map[uint64]KnownPeer, err error) {
+// ReadRoster reads the file of the roster. It returns nil if the file is missing.
+func ReadRoster(dir string) (peers map[uint64]KnownPeer, err error) {
 	data, err := os.ReadFile(filepath.Join(dir, rosterFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -64,7 +64,7 @@ func TestFinishRejoinAfterACrash(t *testing.T) {
 		if got, err := readIdentity(dir); err != nil || got.ID != 4 {
 			t.Errorf("after step %d, the identity is %+v, %v", steps, got, err)
 		}
-		if peers, err := readPeers(dir); len(peers) != 1 {
+		if peers, err := ReadRoster(dir); len(peers) != 1 {
 			t.Errorf("after step %d, the roster is %v, %v", steps, peers, err)
 		}
 		if exists(stage, joinFile) {
