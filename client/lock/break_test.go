@@ -49,6 +49,24 @@ func TestBreak(t *testing.T) {
 	})
 }
 
+// Scripts that only keep and break locks never run long enough to sweep.
+func TestBreakLeavesNoFile(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		a, b := sessiontest.Start(t, st), sessiontest.Start(t, st)
+		lk := acquire(t, a, "x")
+		if err := a.Keep(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		a.Close()
+		if err := Break(t.Context(), b.Client, "x", lk.Token()); err != nil {
+			t.Fatal(err)
+		}
+		if left := st.Files("/lock/**"); len(left) > 0 {
+			t.Error("remaining files:", left)
+		}
+	})
+}
+
 // An entry whose session id has the wrong form never expires, so Break must release it.
 func TestBreakWithoutSession(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {

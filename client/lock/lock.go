@@ -244,5 +244,6 @@ func breakEntry(ctx context.Context, st session.Store, name string, e line.Entry
 	if _, err := st.Txn(ctx, t); err != nil {
 		return fmt.Errorf("lock %s: %w", name, err)
 	}
+	_ = line.Tidy(ctx, st, name) // the lock is released, and a sweep tries again
 	return nil
 }
