@@ -159,8 +159,8 @@ func (id *Identity) UseFlags(c Flags) error {
 			c.DataDir, id.Name, c.Name, c.Name, id.Name)
 	}
 	if c.Name != "" && c.Name != id.Name {
-		return fmt.Errorf("data directory %s belongs to node %s, not to %s: start it with --name %s or use another --data-dir",
-			c.DataDir, id.Name, c.Name, id.Name)
+		return fmt.Errorf("data directory %s belongs to node %s, not to %s: %s",
+			c.DataDir, id.Name, c.Name, id.remedy(c.DataDir, "start it with --name "+id.Name+" or use another --data-dir"))
 	}
 	if c.Cluster != "" {
 		members, err := address.ParseCluster(c.Cluster)
@@ -173,13 +173,22 @@ func (id *Identity) UseFlags(c Flags) error {
 				return fmt.Errorf("--cluster lacks this node's own name: %s is not among %s", id.Name, strings.Join(given, ", "))
 			}
 		} else if !slices.Equal(given, id.Members) && !knownNames(c.DataDir, id.Name, given) {
-			return fmt.Errorf("data directory %s belongs to a cluster of %s, but --cluster names %s: "+
-				"correct --cluster or use another --data-dir; to add nodes, keep --cluster and start them with --join",
-				c.DataDir, strings.Join(id.Members, ", "), strings.Join(given, ", "))
+			const usual = "correct --cluster or use another --data-dir; to add nodes, keep --cluster and start them with --join"
+			return fmt.Errorf("data directory %s belongs to a cluster of %s, but --cluster names %s: %s",
+				c.DataDir, strings.Join(id.Members, ", "), strings.Join(given, ", "), id.remedy(c.DataDir, usual))
 		}
 		id.setAddresses(members, c.PeerListen)
 	}
 	return nil
+}
+
+// remedy returns the advice for flags that don't fit id. It is the usual one, unless the first
+// start has failed before it stored anything. The flags of that start were probably wrong.
+func (id *Identity) remedy(dir, usual string) string {
+	if id.Ready || id.Bootstrap != "" || traceOfUse(dir) != "" {
+		return usual
+	}
+	return fmt.Sprintf("no node has served from it, so delete its files %s and %s, and start again", IdentityFile, rosterFile)
 }
 
 func readIdentity(dir string) (*Identity, error) {

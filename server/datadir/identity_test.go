@@ -62,10 +62,26 @@ func TestIdentityRefusals(t *testing.T) {
 		change func(t *testing.T, dir string, cfg *Flags)
 		want   string
 	}{
-		{"another node", func(_ *testing.T, _ string, c *Flags) { c.Name = "c" }, "belongs to node b, not to c"},
-		{"another cluster", func(_ *testing.T, _ string, c *Flags) { c.Cluster = "b=h:1,x=h:2,y=h:3" }, "belongs to a cluster of a, b, c"},
-		{"a longer list", func(_ *testing.T, _ string, c *Flags) { c.Cluster = three + ",d=h:4,e=h:5" },
-			"to add nodes, keep --cluster and start them with --join"},
+		{"another node", func(_ *testing.T, _ string, c *Flags) { c.Name = "c" }, "belongs to node b, not to c: no node has served"},
+		{"another node, with a log", func(t *testing.T, dir string, c *Flags) {
+			if err := os.CopyFS(dir, fstest.MapFS{LogDir + "/1.wal": {}}); err != nil {
+				t.Fatal(err)
+			}
+			c.Name = "c"
+		}, "start it with --name b"},
+		{"another node, which has joined", func(t *testing.T, dir string, c *Flags) {
+			const random = "00112233445566778899aabbccddeeff"
+			id := Identity{Format: IdentityFormat, Name: "d", ID: 4, First: []uint64{1}, Bootstrap: random, Incarnation: random}
+			if err := id.Save(dir); err != nil {
+				t.Fatal(err)
+			}
+			c.Name = "b"
+		}, "start it with --name d"},
+		{"another cluster", func(_ *testing.T, _ string, c *Flags) { c.Cluster = "b=h:1,x=h:2,y=h:3" }, "belongs to a cluster of a, b, c, but --cluster names b, x, y: no node has served"},
+		{"a longer list", func(t *testing.T, dir string, c *Flags) {
+			edit(t, dir, `"Ready": false`, `"Ready": true`)
+			c.Cluster = three + ",d=h:4,e=h:5"
+		}, "to add nodes, keep --cluster and start them with --join"},
 		{"a directory restored for another node", func(t *testing.T, dir string, c *Flags) {
 			edit(t, dir, `"Ready"`, `"Bootstrap": "00112233445566778899aabbccddeeff", "Ready"`)
 			c.Name = "c"
