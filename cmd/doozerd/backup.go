@@ -204,7 +204,7 @@ revoked since in --revoke, or their key files and access tokens are valid again.
 				return err
 			}
 			p.warnIncomplete(&r, out)
-			p.printRestored(out, r.DataDir)
+			p.printRestored(out, r.DataDir, r.Copy)
 			p.printLiveState(&out.LiveState)
 			p.printIdentities(out)
 			return nil
@@ -240,12 +240,17 @@ func (p *program) warn(warnings []string) {
 	}
 }
 
-func (p *program) printRestored(r *restore.Restored, dir string) {
+func (p *program) printRestored(r *restore.Restored, dir string, isCopy bool) {
+	flags := "its usual --node FILE or flags"
+	if isCopy { // the usual ones have the addresses of the original
+		flags = "--insecure, which serves every user of this machine; " +
+			"beside another node, also choose free ports with --listen, --peer-listen and --web"
+	}
 	table(p.stdout, [][2]string{
 		{"restored", fmt.Sprintf("%d files, as of %s", r.Files, formatTime(r.Time))},
 		{"rev", fmt.Sprintf("%d: every rev is higher by %d", r.Rev, r.Risen)},
 		{"epoch", strconv.FormatUint(r.Epoch, 10)},
-		{"start", fmt.Sprintf("node %s with --data-dir %s and its usual --node FILE or flags", r.Name, dir)},
+		{"start", fmt.Sprintf("node %s with --data-dir %s and %s", r.Name, dir, flags)},
 	})
 	if r.Leases > 0 {
 		fmt.Fprintf(p.stdout, `
@@ -417,6 +422,6 @@ func (p *program) printRecovery(r *restore.Recovery, into string, lost []string)
 		fmt.Fprintf(p.stdout, "Start %s with empty directories: their old data %s.\n", strings.Join(r.Others, " and "), old)
 	}
 	fmt.Fprintln(p.stdout)
-	p.printRestored(r.Restored, into)
+	p.printRestored(r.Restored, into, false)
 	p.printLiveState(&r.Restored.LiveState)
 }

@@ -87,7 +87,9 @@ func TestRealBackup(t *testing.T) {
 	}
 	var last int // number of concurrent writes in the first backup
 	old := filepath.Join(dir, "copy")
-	clitest.Doozerd(t, 0, "restore", "--from", file, "--copy", "--data-dir", old, "--name", "a")
+	if out := clitest.Doozerd(t, 0, "restore", "--from", file, "--copy", "--data-dir", old, "--name", "a"); strings.Contains(out, "--node") {
+		t.Errorf("a copy is to start with the file of the original: %s", out)
+	}
 	if out := clitest.Doozerd(t, 2, "restore", "--from", file, "--data-dir", old); !strings.Contains(out, "is not empty") {
 		t.Errorf("restored into an existing directory: %s", out)
 	}
