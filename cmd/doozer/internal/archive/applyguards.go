@@ -111,8 +111,9 @@ func isSubmodule(dir string) bool {
 	return false
 }
 
-// warnPlaceholders reports the files in plan that a checkout has in place of their real content.
-func (a *applier) warnPlaceholders(plan tree.Plan) {
+// warnValues warns of values that programs probably can't read: broken JSON, and the
+// placeholders that git leaves in a checkout if a filter has not run.
+func (a *applier) warnValues(plan tree.Plan) {
 	for _, d := range plan {
 		switch {
 		case d.A == nil:
@@ -120,6 +121,8 @@ func (a *applier) warnPlaceholders(plan tree.Plan) {
 			a.Warn(a.localName(d.Name) + " is still encrypted; to store its content, run 'git-crypt unlock' first")
 		case bytes.HasPrefix(d.A.Value, []byte("version https://git-lfs.github.com/spec/")):
 			a.Warn(a.localName(d.Name) + " is a pointer of Git LFS; to store its content, run 'git lfs pull' first")
+		default:
+			a.CheckJSON(a.localName(d.Name), d.A.Value)
 		}
 	}
 }

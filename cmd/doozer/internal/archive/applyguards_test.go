@@ -88,3 +88,13 @@ func TestApplyWarnsOfPlaceholders(t *testing.T) {
 		clitest.Step{Line: "apply in /app --yes", Stderr: ".*in/a is still encrypted.*in/b is a pointer.*"}.On(t, n)
 	})
 }
+
+func TestApplyWarnsOfBrokenJSON(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
+		texts{"a.json": `{"n": 1e999}`, "b": "{"}.save(t, "in")
+		clitest.Step{Line: "apply in /app --yes", Stderr: applied}.On(t, n)
+		texts{"a.json": `{"n": 1,}`}.save(t, "in")
+		clitest.Step{Line: "apply in /app --dry-run", Status: cli.StatusCondition, Stdout: "changed /app/a.json\n", Stderr: ".*in/a.json is not valid JSON.*"}.On(t, n)
+		clitest.Step{Line: "apply in /app --yes", Stderr: ".*in/a.json is not valid JSON.*"}.On(t, n)
+	})
+}

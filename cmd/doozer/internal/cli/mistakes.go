@@ -45,7 +45,8 @@ var flagsElsewhere = adviceOf([][2]string{
 	{"cas modify-index", "use --if-rev R to write only if the file has not changed since rev R"},
 	{"json write-out w format", "use -o json"},
 	{"lease ttl ephemeral", "files do not expire: see 'doozer registry' and 'doozer lock'"},
-	{"cacert cert key user password token", "use a key file with -a FILE"},
+	{"cacert cert key user password", "use a key file with -a FILE"},
+	{"token", "use a key file with -a FILE; an admin creates one with 'doozer access add NAME --new-key'"},
 	{"command-timeout dial-timeout", "use --timeout"},
 })
 

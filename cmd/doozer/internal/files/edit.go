@@ -92,6 +92,7 @@ func (c *command) edit(ctx context.Context, name, message string) error {
 			if err != nil {
 				return err
 			}
+			c.CheckJSON(name, value)
 			return c.PrintRev(rev)
 		})
 	}

@@ -20,7 +20,7 @@ func TestRealEdit(t *testing.T) {
 		// The value has no final newline, before and after the edit.
 		`doozer set /e old; EDITOR='echo er >>' doozer edit /e; [ "$(doozer get /e | od -c)" = "$(printf older | od -c)" ]`,
 		`printf 'a\n' | doozer set /e; EDITOR='echo b >>' doozer edit /e; [ "$(doozer get /e | od -c)" = "$(printf 'a\nb\n' | od -c)" ]`,
-		`EDITOR='echo x >' doozer edit /new/file.json; [ "$(doozer get /new/file.json)" = x ]`,
+		`EDITOR='echo x >' doozer edit /new/file.json 2>told; grep "not valid JSON" told; [ "$(doozer get /new/file.json)" = x ]`,
 		`EDITOR=true doozer edit /e 2>told; grep 'edit /e: nothing was changed' told`,
 		`! ls -d doozer-edit-*`, // temporary files are deleted
 		`EDITOR='doozer set /e other; echo mine >' doozer edit /e 2>told || [ $? = 1 ]; [ "$(doozer get /e)" = other ]`,
