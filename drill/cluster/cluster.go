@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -46,6 +48,9 @@ type Options struct {
 	LoseReply func(payload []byte) bool
 	// Keys gives keys to nodes and clients, as 'doozerd init' does.
 	Keys bool
+	// PublicWeb makes the web ports listen on all addresses, as in a deployment. It needs
+	// Keys. The ports then serve only HTTPS, and refuse Node.Metrics.
+	PublicWeb bool
 	// Etcd gives each first node a port for programs that were written for etcd.
 	Etcd bool
 	// Args are additional arguments for every node.
@@ -113,6 +118,9 @@ func Start(t TB, o Options) *Cluster {
 			t.Fatalf("%v", err)
 		}
 	}
+	if o.PublicWeb {
+		c.trustNodes()
+	}
 	if o.BeforeStart != nil {
 		o.BeforeStart(c)
 	}
@@ -147,6 +155,17 @@ func (c *Cluster) makeKeys() error {
 		members = append(members, keys.Member{Name: n.Name, Host: host, Client: n.Addr(), Peer: n.peerAddr, Web: n.webAddr})
 	}
 	return keys.Init(c.opts.Dir, c.KeyFile(), members)
+}
+
+// trustNodes lets Node.Web verify the certificates of the nodes.
+func (c *Cluster) trustNodes() {
+	pem, err := os.ReadFile(c.KeyFile())
+	if err != nil {
+		c.t.Fatalf("%v", err)
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(pem)
+	c.http.Transport.(*http.Transport).TLSClientConfig = &tls.Config{RootCAs: roots, ServerName: "doozer"}
 }
 
 // KeyFile returns the path of the clients' key, which exists only with Options.Keys. It

@@ -76,6 +76,14 @@ func (n *Node) DataDir() string { return n.dataDir }
 // Options.LoseReply and Options.ClientProxy.
 func (n *Node) Front() *proxy.Link { return n.clientLink }
 
+// webListen returns the value of --web.
+func (n *Node) webListen() string {
+	if n.c.opts.PublicWeb {
+		return n.webAddr[strings.LastIndex(n.webAddr, ":"):]
+	}
+	return n.webAddr
+}
+
 // Args returns the node's command-line arguments, followed by extra.
 func (n *Node) Args(extra ...string) []string {
 	o := n.c.opts
@@ -84,7 +92,7 @@ func (n *Node) Args(extra ...string) []string {
 		"--data-dir", n.dataDir,
 		"--listen", n.addr,
 		"--peer-listen", n.peerAddr,
-		"--web", n.webAddr,
+		"--web", n.webListen(),
 	}
 	if n.join != "" {
 		args = append(args, "--join", n.join)
@@ -179,7 +187,11 @@ func (n *Node) WaitReady() {
 func (n *Node) Web(path string) (code int, body string) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.webAddr+path, nil)
+	scheme := "http://"
+	if n.c.opts.PublicWeb {
+		scheme = "https://"
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, scheme+n.webAddr+path, nil)
 	if err != nil {
 		return 0, err.Error()
 	}

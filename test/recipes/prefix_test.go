@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"io"
 	"net/http"
 	"net/url"
@@ -11,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/internal/testutil/loopback"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
@@ -21,6 +23,7 @@ type visitor struct {
 	client   *http.Client
 	page     *url.URL
 	password string
+	token    string // replaces the password
 }
 
 // send sends a request to a URL that is relative to the page.
@@ -38,6 +41,9 @@ func (v *visitor) send(method, ref, body string) *http.Response {
 	req.Header.Set("Origin", "https://ops.example.com")
 	req.Header.Set("Sec-Fetch-Site", "same-origin")
 	req.SetBasicAuth("ann", v.password)
+	if v.token != "" {
+		req.Header.Set("Authorization", "Bearer "+v.token)
+	}
 	r, err := v.client.Do(req)
 	if err != nil {
 		v.t.Fatal(err)
@@ -59,12 +65,20 @@ func (v *visitor) expect(status int, method, ref, body string) string {
 
 // behindNginx runs the recipe, and returns a visitor with the right password.
 func behindNginx(t *testing.T) *visitor {
-	need.Program(t, "nginx")
-	need.Program(t, "openssl")
 	s := newStage(t)
 	addr := loopback.Addr(t)
 	r := s.open("The web UI and the API behind nginx", "listen 443", "listen "+addr, "passwd -6", "passwd -6 secret")
 	s.run(r.commands[0])
+	v := s.visitNginx(addr)
+	v.password = "secret"
+	return v
+}
+
+// visitNginx starts nginx with the open recipe, which listens at addr.
+func (s *stage) visitNginx(addr string) *visitor {
+	t := s.t
+	need.Program(t, "nginx")
+	need.Program(t, "openssl")
 	s.run("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=ops " +
 		"-addext subjectAltName=DNS:ops.example.com -keyout etc/nginx/ops.key -out etc/nginx/ops.crt")
 	// A worker process of root would run as a user who can't read the test's directory.
@@ -75,7 +89,7 @@ func behindNginx(t *testing.T) *visitor {
 	roots.AppendCertsFromPEM([]byte(s.read("etc/nginx/ops.crt")()))
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, ServerName: "ops.example.com"}, ForceAttemptHTTP2: true}
 	t.Cleanup(transport.CloseIdleConnections)
-	return &visitor{t, &http.Client{Transport: transport, Timeout: limit}, &url.URL{Scheme: "https", Host: addr, Path: "/doozer/"}, "secret"}
+	return &visitor{t: t, client: &http.Client{Transport: transport, Timeout: limit}, page: &url.URL{Scheme: "https", Host: addr, Path: "/doozer/"}}
 }
 
 func TestBehindNginx(t *testing.T) {
@@ -117,4 +131,30 @@ func TestBehindNginx(t *testing.T) {
 	}
 	v.password = "guess"
 	v.expect(401, "GET", odd, "")
+}
+
+func TestNginxInFrontOfAllNodes(t *testing.T) {
+	need.Tier(t, need.Long)
+	s := newStageFor(t, "integrations.md", cluster.Options{Keys: true, PublicWeb: true})
+	nodes := s.cluster.Nodes()
+	addr := loopback.Addr(t)
+	r := s.open("nginx in front of all nodes", "listen 443", "listen "+addr,
+		"h1:8000", nodes[0].WebAddr(), "h2:8000", nodes[1].WebAddr(), "h3:8000", nodes[2].WebAddr())
+	s.run("DOOZER_URI=" + s.cluster.KeyFile() + " " + r.commands[0])
+	s.run("doozer access add ann --write '/app/**' --token --out token")
+	v := s.visitNginx(addr)
+	v.expect(200, "GET", "", "")
+	v.expect(403, "PUT", "v1/files/app/limit", "10")
+	v.token = strings.TrimSpace(s.read("token")())
+	v.expect(200, "PUT", "v1/files/app/limit", "10")
+
+	var status struct{ Name string }
+	if err := json.Unmarshal([]byte(v.expect(200, "GET", "v1/status", "")), &status); err != nil {
+		t.Fatal(err)
+	}
+	s.cluster.Node(status.Name).Kill()
+	s.cluster.Leader()
+	if got := v.expect(200, "GET", "v1/files/app/limit", ""); got != "10" {
+		t.Errorf("without node %s, the value is %q", status.Name, got)
+	}
 }
