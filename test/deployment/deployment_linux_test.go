@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/programs"
 )
 
 const (
@@ -21,9 +22,14 @@ const (
 	distEnv = "DOOZER_TEST_DIST"
 	// rcloneEnv names an rclone that can serve S3. Debian's is too old.
 	rcloneEnv = "DOOZER_TEST_RCLONE"
+	// loginEnv names the directory with the programs of test/login/install.
+	loginEnv = "DOOZER_TEST_LOGIN"
 	// isolatedEnv is set in the process that has its own namespaces.
 	isolatedEnv = "DOOZER_TEST_ISOLATED"
 )
+
+// query begins a command that asks Prometheus.
+const query = "promtool query instant http://localhost:9090 "
 
 // site has the machines of docs/deployment.md.
 type site struct {
@@ -31,6 +37,7 @@ type site struct {
 	nodes   []*host // h1, h2 and h3
 	admin   *host   // h4
 	app     *host
+	monitor *host
 	counter *counter
 }
 
@@ -40,13 +47,13 @@ func TestDeployment(t *testing.T) {
 		runIsolated(t)
 		return
 	}
-	hosts := startHosts(t, "h1", "h2", "h3", "h4", "app")
-	s := &site{dist: os.Getenv(distEnv), nodes: hosts[:3], admin: hosts[3], app: hosts[4]}
+	hosts := startHosts(t, "h1", "h2", "h3", "h4", "app", "mon")
+	s := &site{dist: os.Getenv(distEnv), nodes: hosts[:3], admin: hosts[3], app: hosts[4], monitor: hosts[5]}
 	s.app.write(t, "/home/me/worker.py", between(t, "README.md", "```python\n", "```"))
 	for _, h := range []*host{s.admin, s.app} {
 		h.run(t, "git config --system user.name Ann; git config --system user.email ann@example.com")
 	}
-	s.follow(t, strings.ReplaceAll(readFile(t, "../../docs/deployment.md"), "https://s3.example.com", s.startStorage(t)))
+	s.followGuide(t)
 	s.follow(t, between(t, "docs/redis.md", "\n### As a service\n", "\n##"))
 	password := strings.TrimSpace(s.admin.run(t, "cat ~/keys/redis.auth"))
 	s.counter = startCounter(t, s.nodes, password)
@@ -72,6 +79,19 @@ func TestDeployment(t *testing.T) {
 	step("archive", s.testArchive)
 }
 
+// followGuide types docs/deployment.md. It tries Ann's access before and after its removal.
+func (s *site) followGuide(t *testing.T) {
+	guide := strings.NewReplacer(
+		"https://s3.example.com", s.startStorage(t),
+		"https://login.example.com", s.prepareLogin(t),
+	).Replace(readFile(t, "../../docs/deployment.md"))
+	before, after, _ := strings.Cut(guide, "\n### Take access away\n")
+	s.follow(t, before)
+	s.checkAccess(t)
+	s.follow(t, after)
+	s.checkNoAccess(t)
+}
+
 // runIsolated builds the package, and runs the test again as root in new namespaces.
 func runIsolated(t *testing.T) {
 	if runtime.GOARCH != "amd64" {
@@ -88,13 +108,14 @@ func runIsolated(t *testing.T) {
 	t.Setenv("PATH", cache+"/doozer-test/recipes/bin:"+os.Getenv("PATH")) // see test/recipes/install
 	need.Program(t, "rclone")
 	rclone := strings.TrimSpace(shell(t, "command -v rclone"))
+	login := programs.Login(t)
 	dist := os.Getenv(distEnv)
 	if dist == "" {
 		dist = t.TempDir()
 		shell(t, `make -C ../.. dist SYSTEMS=linux/amd64 OUT="$1"`, dist)
 	}
 	args := []string{
-		"env", "DOOZER_TEST_TIER=3", isolatedEnv + "=1", distEnv + "=" + dist, rcloneEnv + "=" + rclone,
+		"env", "DOOZER_TEST_TIER=3", isolatedEnv + "=1", distEnv + "=" + dist, rcloneEnv + "=" + rclone, loginEnv + "=" + login,
 		"unshare", "--net", "--pid", "--mount-proc", "--kill-child", os.Args[0],
 	}
 	for _, name := range []string{"test.run", "test.skip", "test.timeout", "test.v"} {
@@ -116,29 +137,20 @@ func runIsolated(t *testing.T) {
 func (s *site) startStorage(t *testing.T) string {
 	const addr = "127.0.0.1:9000"
 	h := s.admin
-	shell(t, `cp "$1" "$2/usr/local/bin/storage"`, os.Getenv(rcloneEnv), h.root)
-	h.write(t, "/etc/systemd/system/storage.service", `[Service]
-ExecStart=/usr/local/bin/storage serve s3 --addr `+addr+` --auth-key KEY,SECRET /srv/s3
-[Install]
-WantedBy=multi-user.target
-`)
-	h.run(t, "mkdir -p /srv/s3/doozer && systemctl enable --now storage")
+	h.run(t, "mkdir -p /srv/s3/doozer")
+	h.serve(t, "storage", os.Getenv(rcloneEnv), "serve s3 --addr "+addr+" --auth-key KEY,SECRET /srv/s3")
 	h.await(t, "curl --silent http://"+addr)
 	return "http://" + addr
 }
 
-// testWorkingDay checks the web UI, the CI job and the copy of the archive.
+// testWorkingDay checks the CI job and the copy of the archive.
 func (s *site) testWorkingDay(t *testing.T) {
-	token := strings.TrimSpace(s.admin.run(t, "cat ~/keys/ann.token"))
-	const get = "curl --silent --fail --cacert ~me/doozer.crt https://h1:8000/"
-	s.app.await(t, get, "<title>")
-	s.app.await(t, get+"v1/files/worker/limit -H 'authorization: Bearer "+token+"'", "15")
 	s.app.await(t, "tail /home/me/worker.log", "limit: 15")
 	s.admin.await(t, "doozer log /worker/limit | tail -n 1", " ci ", "Ann: Raise the limit")
 	if out, err := s.app.tryAs("me", "~/doozer -a ~/ci.key apply ~/repo/settings /other --yes"); err == nil || !strings.Contains(out, "denied") {
 		t.Errorf("the key of the job applies to another directory: %s", out)
 	}
-	s.admin.await(t, "promtool query instant http://localhost:9090 'doozer_archive_copy_lag_seconds < 900'", "doozer-archive")
+	s.monitor.await(t, query+"'doozer_archive_copy_lag_seconds < 900'", "doozer-archive")
 }
 
 // awaitHealth waits until all nodes and servers work, and the counter rises.
@@ -175,19 +187,16 @@ func (s *site) makeMaster(t *testing.T, name string) {
 
 // testProgramAndAlert checks what the last two sections of the deployment promise.
 func (s *site) testProgramAndAlert(t *testing.T) {
-	const (
-		output = "tail /home/me/worker.log"
-		query  = "promtool query instant http://localhost:9090 "
-	)
+	const output = "tail /home/me/worker.log"
 	s.admin.run(t, "doozer set /worker/limit 20")
 	s.app.await(t, output, "limit: 20")
-	s.admin.await(t, query+`'sum(up{job="doozer"})'`, "=> 3 ")
-	s.admin.await(t, query+`'sum(up{job="doozer-archive"})'`, "=> 1 ")
+	s.monitor.await(t, query+`'sum(up{job="doozer"})'`, "=> 3 ")
+	s.monitor.await(t, query+`'sum(up{job="doozer-archive"})'`, "=> 1 ")
 
 	s.nodes[0].run(t, "systemctl stop doozerd")
 	s.admin.run(t, "doozer set /worker/limit 30")
 	s.app.await(t, output, "limit: 30")
-	s.admin.await(t, query+`'ALERTS{alertname="DoozerNodeDown"}'`, "firing", "h1:8000")
+	s.monitor.await(t, query+`'ALERTS{alertname="DoozerNodeDown"}'`, "firing", "h1:8000")
 	s.nodes[0].run(t, "systemctl start doozerd")
 	s.awaitHealth(t)
 }
@@ -313,7 +322,7 @@ func (s *site) testShutdownAtOnce(t *testing.T) {
 }
 
 // testArchive checks that the archiver still records and the timer still copies, also after a
-// reboot of their host.
+// reboot of their host. While it is off, an alert must fire.
 func (s *site) testArchive(t *testing.T) {
 	h := s.admin
 	awaitPresent := func() {
@@ -323,9 +332,15 @@ func (s *site) testArchive(t *testing.T) {
 		h.await(t, "test $(stat -c %Y /var/lib/doozer-archive-copy/stamp) -gt "+now)
 	}
 	awaitPresent()
+	const alert = `{alertname="DoozerArchiveBehind"}`
+	s.monitor.await(t, query+"'absent(ALERTS"+alert+")'", "=> 1 ")
 	shutDown(t, h)
+	// The alert is pending for two minutes, which is too long for one await.
+	s.monitor.await(t, query+"'time() - ALERTS_FOR_STATE"+alert+" > 60'", "h4:8010")
+	s.monitor.await(t, query+"'ALERTS"+alert+"'", "firing", "h4:8010")
 	h.boot(t)
 	awaitPresent()
+	s.checkNoAccess(t) // the login has started too
 	h.run(t, "doozerd verify /var/lib/doozer-archive")
 	h.run(t, "systemctl stop doozer-archive-copy.timer doozer-archive-copy")
 	h.run(t, "rclone --config /etc/doozer/rclone.conf copy offsite:doozer ~/later && doozerd verify ~/later/*")

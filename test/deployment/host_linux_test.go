@@ -164,7 +164,7 @@ func (h *host) remove(t *testing.T) {
 	if t.Failed() {
 		t.Logf("logs of %s:\n%s", h.name, shell(t, `cd "$1/var/log"
 			journalctl -D journal -o short-precise -n 120 -u 'doozer*' -u redis-server || true
-			tail -n 60 redis/*.log || true`, h.root))
+			tail -n 60 redis/*.log nginx/error.log || true`, h.root))
 	}
 	shell(t, `umount "$1"`, h.root)
 }
@@ -257,6 +257,16 @@ func retry(t *testing.T, what string, f func() error) {
 		}
 		return err
 	})
+}
+
+// serve copies a program to the host, and runs it as the named service, also after a reboot.
+func (h *host) serve(t *testing.T, name, program, args string) {
+	t.Helper()
+	path := "/usr/local/bin/" + name
+	shell(t, `cp "$1" "$2"`, program, h.root+path)
+	h.write(t, "/etc/systemd/system/"+name+".service",
+		"[Service]\nExecStart="+path+" "+args+"\n[Install]\nWantedBy=multi-user.target\n")
+	h.run(t, "systemctl enable --now "+name)
 }
 
 func (h *host) write(t *testing.T, name, text string) {

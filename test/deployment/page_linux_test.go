@@ -1,6 +1,7 @@
 package deployment
 
 import (
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -102,6 +103,10 @@ func (s *site) follow(t *testing.T, text string) {
 				shell(t, `mkdir -p "$2/dist"
 					cp -r "$1" "$2/dist/out"
 					cp -r ../../packaging "$2"`, s.dist, s.admin.root+"/root/doozer")
+			case strings.HasPrefix(c.text, "GOBIN=/usr/local/bin go install "): // likewise
+				shell(t, `cp "$1/oauth2-proxy" "$2/usr/local/bin"`, os.Getenv(loginEnv), s.admin.root)
+			case c.host == "mon":
+				s.monitor.enter(t, c)
 			case c.host == "":
 				s.admin.enter(t, c)
 			case c.host == "app":
