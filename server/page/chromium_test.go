@@ -49,12 +49,13 @@ type response struct {
 
 // openBrowser starts Chromium, and stops it at the end of the test. The test fails
 // if there were errors in the page.
-func openBrowser(t *testing.T) *browser {
+func openBrowser(t *testing.T, flags ...string) *browser {
 	t.Helper()
 	program := need.Browser(t)
 	args := []string{"--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
 		"--disable-component-update", "--disable-sync", "--disable-dev-shm-usage", "--hide-scrollbars",
 		"--remote-debugging-pipe", "--user-data-dir=" + t.TempDir()}
+	args = append(args, flags...)
 	if os.Geteuid() == 0 {
 		args = append(args, "--no-sandbox") // required by Chromium when it runs as root
 	}
@@ -103,8 +104,15 @@ func (b *browser) attach() {
 	b.t.Helper()
 	var target struct{ TargetID string }
 	b.must("Target.createTarget", object{"url": "about:blank"}, &target)
+	b.control(target.TargetID)
+}
+
+// control sends further commands to the tab with the given id.
+func (b *browser) control(id string) {
+	b.t.Helper()
+	b.session = ""
 	var attached struct{ SessionID string }
-	b.must("Target.attachToTarget", object{"targetId": target.TargetID, "flatten": true}, &attached)
+	b.must("Target.attachToTarget", object{"targetId": id, "flatten": true}, &attached)
 	b.session = attached.SessionID
 	b.must("Page.enable", nil, nil)
 	b.must("Runtime.enable", nil, nil)

@@ -6,7 +6,7 @@
 // Handler serves these files, which contain no data. It joins the modules and the
 // style sheets, so that a browser needs one request for each (bundle.go). The page
 // reads all data from the HTTP API, by relative URLs. It uses the token that the user
-// enters, so it shows only what that token may read.
+// enters or a proxy adds, so it shows only what that token may read.
 //
 // # Modules
 //
@@ -41,6 +41,7 @@
 // The tests run nodes and control the page in headless Chromium, using the DevTools
 // protocol over a pipe (chromium_test.go). If DOOZER_SCREENSHOTS is set to a
 // directory, they write screenshots there: dark, light and in phone width.
+// In the long tier, login_test.go puts nginx and oauth2-proxy in front of the nodes.
 //
 // make lint checks the types of the modules that have the line @ts-check. Add it to new ones.
 package page

@@ -61,6 +61,7 @@ func TestPage(t *testing.T) {
 		{"empty", (*world).empty},
 		{"live", (*world).live},
 		{"edit", (*world).edit},
+		{"brokenJSON", (*world).brokenJSON},
 		{"refused", (*world).refused},
 		{"history", (*world).history},
 		{"markup", (*world).markup},
@@ -167,6 +168,20 @@ func (w *world) edit() {
 	w.shows(".pane", "limit=30")
 	if f := w.expectFile("/app/web/config", "limit=30\n"); f.Message != "more room" {
 		w.t.Errorf("the message is %q", f.Message)
+	}
+}
+
+// brokenJSON checks that Save warns of a syntax error, in a new file and in an existing one.
+func (w *world) brokenJSON() {
+	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{}))
+	for _, text := range []string{`{"a": 1,}`, `{"a": 2,}`} {
+		w.reopen("/broken?tab=edit")
+		w.replaceText(text)
+		w.click(".editor button.main", "")
+		w.shows("dialog", "This is not valid JSON")
+		w.click("dialog button.main", "Save")
+		w.shows(".toast", "is saved")
+		w.expectFile("/broken", text)
 	}
 }
 
@@ -491,7 +506,7 @@ func (w *world) token() {
 	w.open(w.url)
 	w.shows("dialog", "A token is needed")
 	w.do("document.querySelector('dialog').close()")
-	w.click(".live button", "Enter a token")
+	w.click(".live button", "Get access")
 	w.shows("dialog", "A token is needed")
 	w.do("document.querySelector('dialog [name=token]').focus()")
 	w.typeText("wrong")

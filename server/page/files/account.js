@@ -4,7 +4,7 @@
 
 import * as api from './api.js'
 import { avatar } from './cards.js'
-import { ask, askToken } from './dialogs.js'
+import { ask, askToken, field } from './dialogs.js'
 import { h, name, patch } from './dom.js'
 import { feed, on, tell } from './feed.js'
 import { below } from './format.js'
@@ -14,9 +14,10 @@ import { setWritable } from './rights.js'
 
 const element = document.querySelector('.account')
 
-/** startAccount shows who is logged in, and asks for a token if the page may not read. */
+/** startAccount shows who is logged in, and asks for access if the page may not read. */
 export function startAccount() {
   on('state', () => feed.state !== 'connecting' && feed.state !== 'lost' && identify())
+  on('login', () => (feed.expired ? askLogin() : findDialog('login')?.close()))
   onPlace(followLink)
 }
 
@@ -41,7 +42,49 @@ async function identify() {
   if (!denied) return followLink()
   // A link with a token names no directory, and a rule may change.
   if (caller?.readable.length && !api.dirAround(caller, api.root())) showRoot(api.bestRoot(caller, place.path))
+  else askAccess()
+}
+
+/** askAccess asks for what the user lacks: a login, a directory that they may read, or a token. */
+export function askAccess() {
+  if (feed.expired) askLogin()
+  else if (known?.identity && !api.hasToken()) askDirectory()
   else askToken()
+}
+
+/**
+ * @param {string} kind
+ * @returns {HTMLDialogElement | null}
+ */
+const findDialog = (kind) => document.querySelector(`dialog.${kind}[open]`)
+
+// askLogin leads to the login of a proxy. That needs another tab, because this one has the drafts.
+function askLogin() {
+  if (findDialog('login')) return
+  ask({
+    title: 'Your login has expired',
+    body: h('p.dim', null, 'The login opens in a new tab. Then come back: this tab keeps your unsaved edits.'),
+    action: 'Log in',
+    submit: async () => window.open(location.pathname, '_blank', 'noopener'),
+  }).classList.add('login')
+}
+
+// askDirectory is for a user whom a proxy or a certificate identifies, so that a token won't help.
+function askDirectory() {
+  if (findDialog('denied')) return
+  ask({
+    title: 'No access',
+    body: [
+      h('p.dim', null, feed.why),
+      h('p.dim', null, 'Ask an administrator for access, or name a directory that you may read.'),
+      field('Directory', { name: 'root', required: true, pattern: '/.*' }),
+    ],
+    action: 'Continue',
+    submit: async (data) => {
+      await api.setToken('', data.get('root').trim())
+      location.reload()
+    },
+  }).classList.add('denied')
 }
 
 /** @param {string} dir */

@@ -156,6 +156,8 @@ async function send(
     .finally(() => patience.end())
   setClock(answer.headers.get('Date'))
   if (answer.ok) return answer
+  // Only a proxy returns 401. A node refuses with 403.
+  if (answer.status === 401) throw new Refusal(401, '', { detail: 'Your login has expired. Log in, and try again.' })
   throw new Refusal(answer.status, answer.headers.get('Doozer-Code'), await answer.json().catch(() => null))
 }
 

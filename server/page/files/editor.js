@@ -150,17 +150,23 @@ export class Editor {
   }
 
   /**
-   * review shows the difference, and writes if the user agrees. A new file has none.
+   * review shows the difference, and writes if the user agrees. A new file has none, so it
+   * needs a review only if it is broken JSON.
    * @param {Uint8Array} bytes
    */
   review(bytes) {
     const { base } = this.draft
-    if (!base) return void this.write(bytes)
+    const flaw = flawOf(textOf(bytes) ?? '')
+    if (!base && !flaw) return void this.write(bytes)
     if (this.button.disabled) return
-    const binary = [base, bytes].map(textOf).includes(null)
+    const binary = base && [base, bytes].map(textOf).includes(null)
     this.dialog = ask({
       title: ['Save ', pathName(this.path), '?'],
-      body: [diffView(base, bytes), binary && h('p.dim', null, `${size(base.length)} → ${size(bytes.length)}`)],
+      body: [
+        flaw && h('p.note.bad', null, flaw),
+        base && diffView(base, bytes),
+        binary && h('p.dim', null, `${size(base.length)} → ${size(bytes.length)}`),
+      ],
       action: 'Save',
       submit: () => {
         this.close() // the editor shows a refusal, and needs the focus for that

@@ -1,11 +1,11 @@
 // The entry point of the page. It connects the views with the address, the feed and
 // the keyboard.
 
-import { startAccount } from './account.js'
+import { askAccess, startAccount } from './account.js'
 import * as api from './api.js'
 import { changeView } from './change.js'
 import { changesView } from './changes.js'
-import { askToken, showKeys } from './dialogs.js'
+import { showKeys } from './dialogs.js'
 import { fill, h, patch } from './dom.js'
 import { feed, follow, heed, on } from './feed.js'
 import { people } from './journal.js'
@@ -72,19 +72,25 @@ const states = {
   connecting: 'Connecting',
   live: 'Live',
   lost: 'No connection',
-  denied: 'Not allowed. Enter a token',
+  denied: 'Not allowed. Get access',
+  expired: 'Logged out. Log in',
   alone: 'No leader, read only',
+}
+
+function shownState() {
+  if (feed.expired) return 'expired'
+  return feed.alone && feed.state !== 'denied' ? 'alone' : feed.state
 }
 
 // showState shows the state of the connection. Screen readers announce each change of it.
 function showState() {
   const live = document.querySelector('.live')
-  const state = feed.alone && feed.state !== 'denied' ? 'alone' : feed.state
+  const state = shownState()
   live.dataset.state = state
   live.title = state === 'alone' ? 'This node has no majority. Its data may be outdated.' : feed.why
   patch(
     live.querySelector('.said'),
-    state === 'denied' ? h('button.link', { onclick: askToken }, states.denied) : states[state],
+    ['denied', 'expired'].includes(state) ? h('button.link', { onclick: askAccess }, states[state]) : states[state],
   )
 }
 

@@ -145,8 +145,8 @@ export class Pane {
         dir &&
           tabs(dirTab(this.shown), {
             '': !gaps && 'Files',
-            changes: 'Changes',
-            all: !ofPrograms(path) && 'All changes',
+            changes: ofPrograms(path) ? 'Changes' : 'Changes by people',
+            all: !ofPrograms(path) && 'By people and programs',
           }),
         !file && !dir && !error && missing(this.shown),
       ],
