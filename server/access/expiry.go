@@ -60,9 +60,9 @@ func (e *Expiry) String() string {
 func (e *Expiry) renewal() string {
 	switch e.Kind {
 	case "key":
-		return fmt.Sprintf("create another with 'doozer access add %s --new-key%s'", e.Identity, e.lifetimeFlag())
+		return fmt.Sprintf("create another with 'doozer access add %s%s --new-key'", e.Identity, e.lifetimeFlag())
 	case "token":
-		return fmt.Sprintf("create another with 'doozer access add %s --token%s'", e.Identity, e.lifetimeFlag())
+		return fmt.Sprintf("create another with 'doozer access add %s%s --token'", e.Identity, e.lifetimeFlag())
 	}
 	// A new certificate has the same name, so its line must change.
 	return fmt.Sprintf("change its date with 'doozer edit %s/%s'", Dir, e.Identity)
