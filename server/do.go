@@ -290,7 +290,7 @@ func (d *doStream) write(responses []wire.Response, groups []*readGroup) error {
 	return d.flushPending()
 }
 
-// writeResponses adds each response to the outgoing message, or else to the backlog.
+// writeResponses adds responses to the outgoing message. Those without room go to the backlog.
 func (d *doStream) writeResponses(responses []wire.Response) error {
 	now := d.s.clock()
 	for i := range responses {

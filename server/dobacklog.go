@@ -23,7 +23,7 @@ type backlog struct {
 	room chan *quota.Reservation
 }
 
-// backlogFor returns the backlog of d. If there is none, it starts one that waits for room for a.
+// backlogFor returns the backlog of d. A new backlog waits for enough room for a.
 func (d *doStream) backlogFor(a *wire.Response) *backlog {
 	if d.backlog == nil {
 		b := &backlog{room: make(chan *quota.Reservation)}

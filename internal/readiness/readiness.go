@@ -2,7 +2,7 @@
 // voters. It uses only what every client can see, at nodes from version 0.1.0 on.
 //
 // The other voters must be a majority, must store entries, and must reach each other without the
-// one that stops. So Check demands that
+// stopped voter. So Check demands that
 //
 //   - there are at least three voters, and the leader has no change of members pending. During
 //     a change, a majority of the old voters is needed too;
@@ -68,7 +68,7 @@ func Check(ctx context.Context, db *client.Client) (voters []string, err error) 
 
 // commitEntry returns the index of a committed entry that did not exist before the call.
 func commitEntry(ctx context.Context, db *client.Client, first *view) (index uint64, err error) {
-	// A status may lag behind the latest commit, but not behind the one before.
+	// A status may lag behind the latest commit, but not behind the previous commit.
 	for range 2 {
 		if err := db.Nop(ctx); err != nil {
 			return 0, fmt.Errorf("a test write has failed: %w", err)

@@ -14,7 +14,7 @@ import (
 // ErrNoAnswer means that no node has answered, so that nothing is known.
 var ErrNoAnswer = errors.New("no node has answered, so the state of the cluster is unknown")
 
-// view is what the nodes have said about themselves at about the same time.
+// view has the statuses of the nodes at about the same time.
 type view struct {
 	leader client.NodeStatus
 	voters []client.Member              // as the leader sees them

@@ -10,7 +10,7 @@ const (
 	// is half the maximum number of RPCs on one gRPC connection. One identity can
 	// use half of them. Further requests get OVERLOADED.
 	maxRequests = 1000
-	// maxDownloads is how many of them may read more than maxGap. Slow readers thus leave the
+	// maxDownloads limits the requests that read more than maxGap. Slow readers thus leave the
 	// rest to heartbeats and small reads. Further ones get OVERLOADED.
 	maxDownloads = maxRequests * 9 / 10
 	// maxWatches is the maximum number of concurrent watches and requests that may

@@ -19,7 +19,7 @@
 // Each is a budget of the identity within a budget of the node. A call first waits for the one,
 // and then for the other. So an identity has at most its own budget in the node's queue.
 //
-// Slow readers can hold the room for as long as they read, so only large responses may depend on
+// Slow readers can hold the room for minutes, so only large responses may depend on
 // it. Each connection has an Allowance for the others.
 //
 // # Who may wait while holding what

@@ -171,7 +171,7 @@ type memberJSON struct {
 	// Trouble describes a problem between the node and the leader, as the leader
 	// sees it.
 	Trouble string `json:"trouble,omitempty"`
-	// Doubt says why the node is not known to be well, even if SilentMs and Behind are 0.
+	// Doubt is the reason why the node is not known to be well, even if SilentMs and Behind are 0.
 	Doubt string `json:"doubt,omitempty"`
 }
 
