@@ -51,7 +51,7 @@ func (s *site) measure() figures {
 	}
 	for _, verb := range []string{"status", "cluster", "access ls", "locks"} {
 		out := fullTable.ReplaceAllString(s.doozer("%s", verb), "")
-		f[gauge{"words in the output of " + verb, 10}] = int64(len(strings.Fields(out)))
+		f[gauge{"words in the output of " + verb, 10}] = countWords(out)
 	}
 	eachFile(keyDir, func(_ string, size int64) { f[gauge{"bytes of key files", textSlack}] += size })
 	eachFile(".", func(path string, _ int64) {
@@ -162,6 +162,18 @@ func (s *site) handshake(n *node) int64 {
 	_, _, err = k.Dial().ClientHandshake(s.t.Context(), n.Client, conn)
 	s.must(err)
 	return m.bytes.Load()
+}
+
+// countWords counts the different words of a text, without numbers. A warning may be printed
+// once for all nodes, or once for each.
+func countWords(text string) int64 {
+	words := map[string]bool{}
+	for word := range strings.FieldsSeq(text) {
+		if word[0] < '0' || word[0] > '9' {
+			words[word] = true
+		}
+	}
+	return int64(len(words))
 }
 
 // fixedLabel matches the labels whose values come from a fixed list. Their series appear at

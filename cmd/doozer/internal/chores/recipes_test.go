@@ -150,11 +150,12 @@ func lockOverHTTP(s *site) func() {
 			Session string
 			Held    bool
 		}
-		s.must(json.Unmarshal([]byte(s.request(n, token, "POST /v1/sessions", `{"ttl_ms": 60000}`)), &got))
+		s.must(json.Unmarshal([]byte(s.request(n, token, "POST /v1/sessions", `{"ttl_ms": 5000}`)), &got))
 		body := fmt.Sprintf(`{"session": %q}`, got.Session)
 		s.must(json.Unmarshal([]byte(s.request(n, token, "PUT /v1/locks/"+s.newName(), body)), &got))
 		s.equal(got.Held, true)
 		s.request(n, token, "DELETE /v1/sessions/"+got.Session, "")
+		time.Sleep(time.Second) // so that the first quarter outlasts the TTL
 	}
 }
 
