@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"sync"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -63,6 +64,7 @@ func launchFeature(s *site) {
 	s.must(err)
 	defer program.Close()
 	feature := program.Bool(name, false)
+	synctest.Wait() // the program announces the flag in the background
 	s.doozer("flag set %s on --wait web", name)
 	s.equal(feature.Get(), true)
 	s.doozer("flag rm %s", name)
