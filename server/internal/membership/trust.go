@@ -175,7 +175,7 @@ func (t *trust) authorizeUnknown(h *peerpb.Hello, by credentials.AuthInfo) error
 	listed := false
 	for _, f := range files {
 		if f.ID == h.GetFrom() {
-			t.transport.SetPeer(f.ID, f.PeerAddr)
+			t.updatePeer(f.ID, f.Name, f.PeerAddr)
 			return nil
 		}
 		listed = listed || f.ID == t.id.ID && t.isListed(f)

@@ -27,6 +27,20 @@ func TestUnknownCaller(t *testing.T) {
 	})
 }
 
+// A new node may call before follow has seen its files. The link to it checks each certificate
+// against the name that the roster had when the link was created.
+func TestEarlyCallerGetsItsName(t *testing.T) {
+	withMember(t, func(t *testing.T, m *Member) {
+		m.write(ctl.Path(4, "name"), "d")
+		m.write(ctl.Path(4, "peer-addr"), "10.0.0.4:8056")
+		own := m.id.BootstrapID()
+		err := m.trust.authorizeUnknown(&peerpb.Hello{From: 4, Name: "d", BootstrapId: own[:]}, nil)
+		if name := m.roster.Name(4); err != nil || name != "d" {
+			t.Errorf("the link expects the key of %q, want d; error: %v", name, err)
+		}
+	})
+}
+
 func TestRefusedHellos(t *testing.T) {
 	withMember(t, func(t *testing.T, m *Member) {
 		own := m.id.BootstrapID()
