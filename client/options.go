@@ -120,23 +120,24 @@ type AnyReadOption interface {
 }
 
 type (
-	atRev    int64
-	local    struct{}
-	noValues struct{}
-	limit    int
-	ifRev    int64
-	ifMiss   struct{}
-	ifExists struct{}
-	message  string
-	from     int64
-	to       int64
-	last     int
-	snapshot struct{}
-	noResync struct{}
-	progress func(int64)
-	resynced func(from, to int64)
-	served   func(Header)
-	thinned  func(int64)
+	atRev       int64
+	local       struct{}
+	noValues    struct{}
+	limit       int
+	ifRev       int64
+	ifMiss      struct{}
+	ifExists    struct{}
+	message     string
+	from        int64
+	to          int64
+	last        int
+	snapshot    struct{}
+	noResync    struct{}
+	progress    func(int64)
+	resynced    func(from, to int64)
+	interrupted func()
+	served      func(Header)
+	thinned     func(int64)
 )
 
 // AtRev reads the store as it was at rev. If rev is older than the history, the
@@ -231,6 +232,10 @@ func Progress(fn func(rev int64)) WatchOption { return progress(fn) }
 // goroutine that requests the next event.
 func Resynced(fn func(from, to int64)) WatchOption { return resynced(fn) }
 
+// Interrupted calls fn whenever a Watch has left its node, before it resumes. fn runs on the
+// goroutine that requests the next event.
+func Interrupted(fn func()) WatchOption { return interrupted(fn) }
+
 func (o atRev) read(c *ReadConfig)      { c.Rev = int64(o) }
 func (local) read(c *ReadConfig)        { c.Local = true }
 func (local) watch(c *WatchConfig)      { c.Local = true }
@@ -253,6 +258,8 @@ func (snapshot) watch(c *WatchConfig)   { c.Snapshot = true }
 func (noResync) watch(c *WatchConfig)   { c.NoResync = true }
 func (o progress) watch(c *WatchConfig) { c.Progress = o }
 func (o resynced) watch(c *WatchConfig) { c.Resynced = o }
+
+func (o interrupted) watch(c *WatchConfig) { c.Interrupted = o }
 
 // The configs hold the values of options in fields. Wrappers and fakes of a Client
 // use them to read the options of their callers. A field is zero if no option sets
@@ -294,6 +301,8 @@ type WatchConfig struct {
 	// Resynced is the function of the option Resynced, which describes when to call
 	// it.
 	Resynced func(from, to int64)
+	// Interrupted is the function of the option Interrupted.
+	Interrupted func()
 }
 
 // LogConfig holds the values of LogOptions.

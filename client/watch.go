@@ -232,6 +232,9 @@ func (w *Watcher) disconnect(err error) error {
 	if w.life.Err() != nil {
 		return ErrClosed
 	}
+	if w.cfg.Interrupted != nil {
+		w.cfg.Interrupted()
+	}
 	if err == errSlow {
 		w.own, w.tries = true, 0
 		w.view.abort(viewChanges)

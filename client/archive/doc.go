@@ -32,7 +32,8 @@
 // Three checks use fingerprints. None reads a clock.
 //
 //   - An archiver compares the store's last change with the archive, before it continues and
-//     after each outage. If it starts with nothing to compare, it makes a backup at once.
+//     whenever its watch resumes. If the archive has later changes, the store must show that it
+//     may have discarded them. With nothing to compare at its start, it makes a backup at once.
 //   - [Dir.Cluster] compares both ends of each change file, and each mark, with all other files.
 //   - [Plan.Replay] compares the files that it combines, in every rev that they share and that
 //     is still in the history of the restored store.

@@ -127,8 +127,8 @@ func (d *Dir) claimsAbout(rev int64) (list []claim) {
 
 // find returns the first change at or after rev, or zero if it can't be read.
 func (c *changes) find(rev int64) (found fingerprint) {
-	c.each(rev, func(f fingerprint) bool {
-		found = f
+	c.each(rev, func(ch Change) bool {
+		found = ch.fingerprint(c.Epoch)
 		return false
 	})
 	return found
@@ -136,7 +136,7 @@ func (c *changes) find(rev int64) (found fingerprint) {
 
 // each calls fn for the changes from rev on, until fn returns false. It stops silently at
 // damage, which a restore reports if it needs these changes.
-func (c *changes) each(rev int64, fn func(fingerprint) bool) {
+func (c *changes) each(rev int64, fn func(Change) bool) {
 	f, err := os.Open(c.path)
 	if err != nil {
 		return
@@ -150,7 +150,7 @@ func (c *changes) each(rev int64, fn func(fingerprint) bool) {
 		}
 		rest.start = b.end()
 	}
-	_, _ = rest.read(rev-1, func(ch Change) bool { return fn(ch.fingerprint(c.Epoch)) }, new(int64))
+	_, _ = rest.read(rev-1, fn, new(int64))
 }
 
 // CheckBackup returns an error if a file that ends at or after rev from contradicts the
@@ -195,9 +195,9 @@ func (c *changes) contradicts(st *store.Store) bool {
 	if differs || c.From > st.Rev() {
 		return differs
 	}
-	c.each(st.Oldest()+1, func(f fingerprint) bool {
-		differs = f.contradicts(fingerprintIn(st, f.Rev))
-		return !differs && f.Rev < st.Rev()
+	c.each(st.Oldest()+1, func(ch Change) bool {
+		differs = ch.fingerprint(c.Epoch).contradicts(fingerprintIn(st, ch.Rev))
+		return !differs && ch.Rev < st.Rev()
 	})
 	return differs
 }

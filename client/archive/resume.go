@@ -7,9 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"strings"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/etcdfile"
+	"github.com/doozer-store/doozer/internal/livestate"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/store"
 )
 
 // startOver is the remedy if the store does not continue the history of the archive.
@@ -89,11 +93,67 @@ func (a *Archiver) checkHistory(ctx context.Context, d *Dir, rev int64) (last fi
 	}
 	for _, c := range append(d.claims(), d.claimsAbout(last.Rev)...) {
 		if c.contradicts(last) {
-			return last, false, &FinalError{fmt.Errorf("%s and the store %w: the store's data was replaced without a restore; %s", c.path, ErrFork, startOver)}
+			return last, false, replacedError(c.path)
 		}
 		shared = shared || c.fingerprint == last
 	}
-	return last, shared, nil
+	return last, shared, a.checkDiscarded(ctx, d, last.Rev+1, rev)
+}
+
+func replacedError(path string) error {
+	return &FinalError{fmt.Errorf("%s and the store %w: the store's data was replaced without a restore; %s", path, ErrFork, startOver)}
+}
+
+// checkDiscarded is for the revs from first to last, in which the store's history has no change. It
+// returns a *FinalError if the archive has a change there that the store can't have discarded.
+// It skips sessions and leases, which are many, and which a restore ends anyway.
+func (a *Archiver) checkDiscarded(ctx context.Context, d *Dir, first, last int64) (err error) {
+	checked := map[string]bool{}
+	check := func(ch Change) bool {
+		if ch.Rev > last {
+			return false
+		}
+		for _, op := range ch.Command.Ops {
+			expires := livestate.KindAt(op.Path) == livestate.Sessions || strings.HasPrefix(op.Path, etcdfile.StateDir)
+			if err == nil && !expires && !checked[op.Path] {
+				checked[op.Path] = true
+				err = a.checkRewrite(ctx, op, ch.Rev)
+			}
+		}
+		return err == nil
+	}
+	for i := range d.changes {
+		if c := &d.changes[i]; c.to >= first && err == nil {
+			c.each(first, check)
+		}
+	}
+	return err
+}
+
+// checkRewrite returns a *FinalError unless op may be a discarded rewrite of a volatile file. Such
+// a file existed at rev, and has changed since.
+func (a *Archiver) checkRewrite(ctx context.Context, op store.Op, rev int64) error {
+	_, err := a.DB.Stat(ctx, op.Path, client.AtRev(rev))
+	switch {
+	case errors.Is(err, client.ErrDenied), errors.Is(err, client.ErrTooLate), isMissing(err) && op.Del:
+		return nil // the store may have hidden or forgotten the change
+	case isMissing(err), err == nil && op.Del:
+		return replacedError(a.Dir)
+	case err != nil:
+		return err
+	}
+	now, err := a.DB.Stat(ctx, op.Path)
+	switch {
+	case isMissing(err):
+		return nil
+	case err == nil && !now.IsDir && now.Rev < rev:
+		return replacedError(a.Dir)
+	}
+	return err
+}
+
+func isMissing(err error) bool {
+	return errors.Is(err, client.ErrNotExist) || errors.Is(err, client.ErrNotDir)
 }
 
 // lastChange returns the store's last change up to rev, or zero if its history has none.

@@ -185,7 +185,7 @@ func TestArchiverOutlivesItsHistory(t *testing.T) {
 	for _, tt := range []struct {
 		outage time.Duration
 		writes string // before the archiver reaches the node again
-	}{{0, ""}, {10 * time.Second, ""}, {10 * time.Second, "bbbbbb"}} {
+	}{{0, ""}, {0, "bbbbbb"}, {10 * time.Second, ""}, {10 * time.Second, "bbbbbb"}} {
 		doozertest.Run(t, doozertest.Options{Configure: smallLog}, func(t *testing.T, c *doozertest.Cluster) {
 			n := c.Nodes()[0]
 			returnTo(t, n, image, 0)
@@ -211,6 +211,66 @@ func TestArchiverOutlivesItsHistory(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The store passes the archive's revs with heartbeats alone, which its history discards.
+func TestHeartbeatsHideNoFork(t *testing.T) {
+	t.Parallel()
+	configure := func(c *boot.Config) {
+		smallLog(c)
+		c.Volatile = []string{"/beat"}
+	}
+	for name, tt := range map[string]struct {
+		lost client.Op
+		want error
+	}{
+		"change":    {client.SetOp("/k/0", nil), archive.ErrFork},
+		"new file":  {client.SetOp("/new", nil), archive.ErrFork},
+		"deletion":  {client.DelOp("/k/0"), archive.ErrFork},
+		"heartbeat": {client.SetOp("/beat", nil), nil},
+	} {
+		doozertest.Run(t, doozertest.Options{Configure: configure}, func(t *testing.T, c *doozertest.Cluster) {
+			write := func(op client.Op, times int) {
+				db := c.Client()
+				for range times {
+					_, err := db.Txn(t.Context(), client.Txn{Do: []client.Op{op}})
+					must(t, err)
+				}
+				time.Sleep(settle)
+			}
+			beat := client.SetOp("/beat", nil)
+			n, dir := c.Nodes()[0], t.TempDir()
+			stop := startArchiver(t, &archive.Archiver{DB: c.Client(), Dir: dir, Every: time.Hour})
+			write(client.SetOp("/k/0", []byte("a")), 1)
+			write(beat, 3)
+			n.Stop()
+			image := merged(t, n.Dir())
+			n.Restart()
+			write(tt.lost, 1)
+			must(t, stop())
+
+			returnTo(t, n, image, 0)
+			write(beat, 5)
+			stop = startArchiver(t, &archive.Archiver{DB: c.Client(), Dir: dir, Every: time.Hour})
+			if err := stop(); !errors.Is(err, tt.want) {
+				t.Errorf("after a lost %s, the archiver ends with %v, want %v", name, err, tt.want)
+			}
+		})
+	}
+}
+
+// A file that a new rule hides from the archiver is no sign of a fork.
+func TestHiddenChangeIsNoFork(t *testing.T) {
+	t.Parallel()
+	doozertest.Run(t, doozertest.Options{Keys: true}, func(t *testing.T, c *doozertest.Cluster) {
+		limited := clientWithRule(t, c, "read /**\nexcept /k/**\n")
+		dir := t.TempDir()
+		stop := startArchiver(t, &archive.Archiver{DB: c.Client(), Dir: dir, Every: time.Hour})
+		writeEach(t, c.Client(), "a")
+		must(t, stop())
+		stop = startArchiver(t, &archive.Archiver{DB: limited, Dir: dir, Every: time.Hour})
+		must(t, stop())
+	})
 }
 
 // Archivers with their own directories and rules record one history, also across an outage.
