@@ -97,7 +97,7 @@ type Limits struct {
 	// because each reads the whole database). One identity can use half of them, and
 	// only one can omit files. Further backups fail with OVERLOADED.
 	// A backup that makes no progress for BackupStall (1 min) is aborted, because
-	// the database grows during a backup.
+	// a backup keeps the data that writes replace.
 	Backups     int
 	BackupStall time.Duration
 
