@@ -1,5 +1,5 @@
 // Command bench compares the speed of doozer with other stores. It runs the same
-// measurements, called works, on doozer, etcd, NATS and ZooKeeper.
+// measurements, called works, on doozer and etcd.
 //
 //	make bench-table REVS=v1,v2                     one table beside etcd; see below
 //	make bench-quick                                the main figures, in minutes
@@ -54,7 +54,7 @@
 //   - system is a store under test, and conn a connection to it. The systems are
 //     doozer (through its client, or as doozer-unary through plain gRPC calls; as
 //     doozer@REV, doozerd of another git revision; as doozer=PATH, any doozerd),
-//     etcd, NATS and ZooKeeper.
+//     and etcd.
 //   - doozer-keys and etcd-tls are doozer and etcd-spread with TLS on the ports of
 //     clients and peers, and certificates on both sides.
 //   - doozer-etcd is doozer through its etcd port, with the clients of etcd-spread.
@@ -70,8 +70,6 @@
 // A measurement starts its callers, watchdog and watches, and waits for all of them
 // before it returns. progress runs a goroutine until it is stopped.
 //
-// All programs are built before the first round. etcd and NATS come from their Go
-// modules. ZooKeeper is Debian's package zookeeper; if it is missing, the run
-// prints a message and skips ZooKeeper. This directory is a separate module, which
-// keeps its dependencies out of doozer's module.
+// All programs are built before the first round. etcd comes from its Go module. This
+// directory is a separate module, which keeps its dependencies out of doozer's module.
 package main

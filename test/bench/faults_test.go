@@ -81,7 +81,7 @@ func TestEachRunKeepsTheOthersBlocks(t *testing.T) {
 }
 
 func TestBadFlagsOfFaults(t *testing.T) {
-	for _, args := range []string{"-systems nats", "-systems etcd-tls", "-for 0", "-docs d -systems etcd", "disk"} {
+	for _, args := range []string{"-systems unknown", "-systems etcd-tls", "-for 0", "-docs d -systems etcd", "disk"} {
 		if _, err := parseFaultRun(strings.Fields(args)); err == nil {
 			t.Errorf("parseFaultRun(%s) succeeded, want an error", args)
 		}

@@ -110,7 +110,7 @@ func (c *comparison) method() []string {
 		and spread over the nodes. The better rate counts. The clients of doozer's etcd port are spread.`,
 		`Memory is the highest resident memory of each process since its start, summed over the three nodes.
 		1000 callers write the $files files.
-		The backup has as many files, and runs while 64 callers write as fast as they can.`,
+		During a backup, 64 callers write as fast as they can. The first read is from a single restored node.`,
 		fmt.Sprintf(`Each idle program has its own client, a watch, and a session or lease with a TTL of %v.
 		They share a process, and are observed for %v.`, lockTTL, c.Idle),
 		`An outage is the longest time between two successful writes of 12 callers. The leader hangs by
