@@ -53,7 +53,8 @@ func TestSketch(t *testing.T) {
 	}
 	silent, lis := listen(), listen()
 	n := startOn(t, quota.Limits{}, lis)
-	cmd := exec.CommandContext(testContext(t), py, "testdata/sketch.py", dir, "../examples/grpc", silent.Addr().String(), lis.Addr().String())
+	cmd := exec.CommandContext(testContext(t), py, "-B", "testdata/sketch.py", silent.Addr().String(), lis.Addr().String())
+	cmd.Env = append(cmd.Environ(), "PYTHONPATH="+dir+":../examples/grpc")
 	var complaints strings.Builder
 	cmd.Stderr = &complaints
 	out, outErr := cmd.StdoutPipe()

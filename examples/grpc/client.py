@@ -13,8 +13,11 @@ It needs the packages grpcio and grpcio-status, and the modules that protoc gene
         --plugin=protoc-gen-grpc=$(which grpc_python_plugin) doozer/v1/doozer.proto
 """
 
+from __future__ import annotations
+
 import threading
 import time
+from typing import Any
 
 import grpc
 from doozer.v1 import doozer_pb2 as pb
@@ -38,7 +41,7 @@ class OutcomeUnknown(Exception):
     """The write may have been applied, or may still be."""
 
 
-def error_of(err):
+def error_of(err: grpc.RpcError) -> pb.Error | None:
     """Return the doozer.v1.Error in a gRPC error, or None."""
     status = rpc_status.from_call(err)
     for detail in status.details if status else []:
@@ -49,9 +52,9 @@ def error_of(err):
 
 
 class Doozer:
-    def __init__(self, addrs, key=None):
+    def __init__(self, addrs: list[str], key: str | None = None) -> None:
         """Connect to the nodes at addrs. key is the path of a key file."""
-        options = [("grpc.max_reconnect_backoff_ms", 1000)]
+        options: list[tuple[str, object]] = [("grpc.max_reconnect_backoff_ms", 1000)]
         if key:  # all nodes have a certificate for the name "doozer"
             with open(key, "rb") as file:
                 pem = file.read()
@@ -64,7 +67,7 @@ class Doozer:
         self.at, self.client, self.seq = 0, 0, 0
         self.lock = threading.Lock()  # one write at a time, so ack is always seq
 
-    def set(self, path, value, timeout=10, **fields):
+    def set(self, path: str, value: bytes, timeout: float = 10, **fields: Any) -> int:
         """Write a file and return the rev. fields are other fields of SetRequest."""
         with self.lock:
             try:
@@ -72,7 +75,9 @@ class Doozer:
             finally:
                 self.seq += 1
 
-    def _set(self, path, value, deadline, fields):
+    def _set(
+        self, path: str, value: bytes, deadline: float, fields: dict[str, Any]
+    ) -> int:
         maybe = False  # an attempt may have been applied
         while (left := deadline - time.monotonic()) > 0:
             stub = self.stubs[self.at % len(self.stubs)]
@@ -84,7 +89,7 @@ class Doozer:
                 id = pb.WriteId(client=self.client, seq=self.seq, ack=self.seq)
                 request = pb.SetRequest(path=path, value=value, id=id, **fields)
                 sent = True
-                return stub.Set(request, timeout=limit).rev
+                return int(stub.Set(request, timeout=limit).rev)
             except grpc.RpcError as err:
                 e = error_of(err)
                 if e is None or e.code in (pb.UNKNOWN_OUTCOME, pb.INTERNAL):

@@ -16,7 +16,7 @@ zk = KazooClient(sys.argv[1])
 zk.start()
 
 
-def dump(path):
+def dump(path: str) -> None:
     value, stat = zk.get(path)
     names = zk.get_children(path)
     for name in names:

@@ -1,20 +1,26 @@
-"""Runs examples/grpc/client.py. Arguments: the directory of the generated modules, that of the client, the nodes' addresses."""
-import sys, types
-from google.protobuf import any_pb2, descriptor_pb2, descriptor_pool, message_factory
+"""Runs examples/grpc/client.py. The arguments are the nodes' addresses.
 
-sys.dont_write_bytecode = True
-sys.path[:0] = sys.argv[1:3]
+PYTHONPATH has the directories of the generated modules and of the client.
+"""
+import sys
+import types
+
 from doozer.v1.doozer_pb2 import Code, If
+from google.protobuf import any_pb2, descriptor_pb2, descriptor_pool, message_factory
 
 
 def status_class():
-    """Makes google.rpc.Status, which is in a package of its own that few machines have."""
-    file = descriptor_pb2.FileDescriptorProto(name="status.proto", package="google.rpc", syntax="proto3")
+    """Makes google.rpc.Status, whose own package few machines have."""
+    file = descriptor_pb2.FileDescriptorProto(
+        name="status.proto", package="google.rpc", syntax="proto3"
+    )
     file.dependency.append(any_pb2.DESCRIPTOR.name)
     message = file.message_type.add(name="Status")
     message.field.add(name="code", number=1, type=5, label=1)
     message.field.add(name="message", number=2, type=9, label=1)
-    message.field.add(name="details", number=3, type=11, label=3, type_name=".google.protobuf.Any")
+    message.field.add(
+        name="details", number=3, type=11, label=3, type_name=".google.protobuf.Any"
+    )
     pool = descriptor_pool.Default()
     pool.AddSerializedFile(file.SerializeToString())
     made = pool.FindMessageTypeByName("google.rpc.Status")
@@ -36,10 +42,11 @@ class rpc_status:
                 return Status.FromString(value)
 
 
+# The client imports this module, so it must be imported afterwards.
 sys.modules["grpc_status"] = types.SimpleNamespace(rpc_status=rpc_status)
-from client import Doozer, NothingDone, OutcomeUnknown, Refused
+from client import Doozer, NothingDone, OutcomeUnknown, Refused  # noqa: E402
 
-doozer = Doozer(sys.argv[3:])
+doozer = Doozer(sys.argv[1:])
 missing = {"if": If(kind=If.MISSING)}
 
 
@@ -60,5 +67,5 @@ tell("set", lambda: doozer.set("/big", b"x" * 500_000, message="why"))
 tell("again", lambda: doozer.set("/big", b"y", **missing))
 tell("directory", lambda: doozer.set("/", b"y"))
 tell("last", lambda: doozer.set("/last", b"z", **missing))
-doozer = Doozer(sys.argv[3:4])
+doozer = Doozer(sys.argv[1:2])
 tell("silent", lambda: doozer.set("/never", b"x", timeout=0.5))

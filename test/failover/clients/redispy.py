@@ -11,7 +11,9 @@ from redis.sentinel import Sentinel
 
 name, addrs = sys.argv[1], [a.split(":") for a in sys.argv[2:]]
 settings = eval(f"dict({os.environ.get('SETTINGS', '')})")
-master = Sentinel([(host, int(port)) for host, port in addrs], **settings).master_for(name)
+master = Sentinel([(host, int(port)) for host, port in addrs], **settings).master_for(
+    name
+)
 while True:
     try:
         master.set("redispy", "x")
