@@ -136,7 +136,7 @@ func testNewAddresses(t *testing.T) {
 }
 
 func testRequireKeys(t *testing.T) {
-	follow(t, "Require keys")
+	follow(t, "Secure the cluster")
 	if _, err := try("doozer get /app/color"); err == nil || !strings.Contains(err.Error(), "key file") {
 		t.Errorf("a read without a key file: %v", err)
 	}

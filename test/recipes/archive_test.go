@@ -135,14 +135,30 @@ func newCopyTest(t *testing.T) *copyTest {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := c.open("Copy the archive to object storage",
-		"https://s3.example.com", c.startStorage(), "de6067969417cb7f4733b084475ba944", fmt.Sprintf("%x", self.ClusterID))
+	c.write("etc/doozer/rclone.conf", rcloneConfig(t, c.startStorage()))
+	r := c.open("Copy the archive to object storage", "de6067969417cb7f4733b084475ba944", fmt.Sprintf("%x", self.ClusterID))
 	c.setup += r.commands[0] + "\n"
 	c.upload, c.download, c.verify, c.restore = r.commands[1], r.commands[3], r.commands[4], r.commands[5]
 	const createBucket = "echo x | RCLONE_CONFIG_OFFSITE_NO_CHECK_BUCKET=false rclone rcat --low-level-retries 1 offsite:doozer/probe"
 	c.until("stored", c.output(createBucket+" && echo stored"))
 	c.run("rclone deletefile offsite:doozer/probe")
 	return c
+}
+
+// rcloneConfig returns the rclone.conf of docs/deployment.md, with another endpoint.
+func rcloneConfig(t *testing.T, endpoint string) string {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/deployment.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rest, _ := strings.Cut(string(page), "/etc/doozer/rclone.conf <<'END'\n")
+	config, _, _ := strings.Cut(rest, "END\n")
+	const example = "https://s3.example.com"
+	if !strings.Contains(config, example) {
+		t.Fatalf("docs/deployment.md has no rclone.conf for %s", example)
+	}
+	return strings.Replace(config, example, endpoint, 1)
 }
 
 // startStorage starts SeaweedFS, and returns the URL of a proxy for it that calls onUpload.
