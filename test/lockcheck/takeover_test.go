@@ -86,7 +86,7 @@ func (j *judge) deadInTheWay(ahead []entry) (ttls []time.Duration) {
 	return ttls
 }
 
-// bound returns the time that docs/locks.md allows p behind dead entries with these TTLs.
+// bound returns the time that the manual allows p behind dead entries with these TTLs.
 func (j *judge) bound(p *program, dead []time.Duration) time.Duration {
 	longest, shortest := slices.Max(dead), slices.Min(dead)
 	bound := longest*12/10 + time.Second
