@@ -7,16 +7,20 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
+
+	"github.com/doozer-store/doozer/internal/testutil/fixtures"
 )
 
 // A page must have the same entries as the generated code finds.
 func FuzzDecodePage(f *testing.F) {
-	b, _ := proto.Marshal(&doozerpb.ListResponse{Rev: 9, More: true, Files: []*doozerpb.File{
+	seed := []*doozerpb.File{
 		{Path: "/a", Value: []byte("v"), Rev: 1, Len: 1, Time: 2, Author: "x", Message: "m", Exists: true},
-		{Path: "/b", Rev: 300, Time: -1, Author: "x"},
+		{Path: "/b", Rev: 300, Time: -1, Author: "x", Created: 3, Version: 200},
 		{Path: "/d", IsDir: true, Len: 3, Hash: 1 << 63},
 		{},
-	}})
+	}
+	fixtures.CheckFields(f, seed)
+	b, _ := proto.Marshal(&doozerpb.ListResponse{Rev: 9, More: true, Files: seed})
 	f.Add(b)
 	f.Add(b[:len(b)-5])
 	f.Fuzz(func(t *testing.T, b []byte) {
