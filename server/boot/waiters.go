@@ -15,7 +15,7 @@ import (
 // and Await every few seconds. These calls stay within the node, so they are cheap, and can't
 // delay the heartbeats on the connection of webSessions.
 //
-// Both methods support only the arguments and results that package sessionweb uses.
+// Both methods return the same results as the client, and leave to it what they can't do.
 type waiterStore struct {
 	session.Store
 	local server.Local
@@ -32,26 +32,36 @@ func (s waiterStore) Get(ctx context.Context, path string, opts ...client.ReadOp
 		return s.Store.Get(ctx, path, opts...)
 	}
 	if cfg.Served != nil {
-		cfg.Served(client.Header{Epoch: res.Header.Epoch})
+		h := res.Header
+		age := time.Duration(h.AgeMs) * time.Millisecond
+		cfg.Served(client.Header{Node: h.Node, Rev: h.Rev, Age: age, Leader: h.Leader, Epoch: h.Epoch})
 	}
 	f := res.File
-	return client.File{Path: path, Value: f.Value, Rev: f.Rev, Time: time.Unix(0, f.Time)}, nil
+	return client.File{
+		Path: path, Value: f.Value, Len: f.Len, Rev: f.Rev, Time: time.Unix(0, f.Time),
+		Author: f.Author, Message: f.Message, Created: f.Created, Version: f.Version,
+	}, nil
 }
 
-// Await takes all conditions as client.Unchanged.
+// Await leaves conditions other than client.Unchanged to the client. It does not retry, and its
+// own errors wrap only ErrRevMismatch, ErrOverloaded or ErrNoQuorum.
 func (s waiterStore) Await(ctx context.Context, a client.Await) (client.Awaited, error) {
 	req := &doozerpb.AwaitRequest{
 		Glob:   a.Glob,
+		Known:  a.Known,
 		WaitMs: uint32(a.For.Milliseconds()),
 		Few:    &doozerpb.AwaitRequest_Few{Before: a.Before, AtMost: uint64(a.AtMost)},
 	}
 	for _, c := range a.If {
+		if c.Kind != client.CondUnchanged {
+			return s.Store.Await(ctx, a)
+		}
 		unchanged := &doozerpb.If{Kind: doozerpb.If_UNCHANGED, Rev: c.Rev}
 		req.Conditions = append(req.Conditions, &doozerpb.Condition{Path: c.Path, If: unchanged})
 	}
 	res, e := s.local.AwaitAsNode(ctx, req)
 	if e == nil {
-		return client.Awaited{Older: int(res.Older)}, nil
+		return awaitedOf(res), nil
 	}
 	kind := client.ErrNoQuorum // the caller should try another node
 	switch e.Code {
@@ -61,4 +71,15 @@ func (s waiterStore) Await(ctx context.Context, a client.Await) (client.Awaited,
 		kind = client.ErrOverloaded
 	}
 	return client.Awaited{}, fmt.Errorf("%w: %s", kind, e.Message)
+}
+
+func awaitedOf(res *doozerpb.AwaitResponse) client.Awaited {
+	a := client.Awaited{Rev: res.Rev, Waited: res.Waited, Older: int(res.Older)}
+	if f := res.Newest; f != nil {
+		a.Newest = &client.Info{
+			Path: f.Path, Len: f.Len, Rev: f.Rev, Time: time.Unix(0, f.Time),
+			Author: f.Author, Message: f.Message, Created: f.Created, Version: f.Version,
+		}
+	}
+	return a
 }
