@@ -201,6 +201,7 @@ func TestIsSweep(t *testing.T) {
 		"/lock/**": true, "/lock/*/**": true, "/lock/shop/order/*/**": true,
 		"/service/*/*": true, "/barrier/*/*": true, "/flag-seen/*/*": true,
 		"/**": false, "/lock/x/**": false, "/service/db/*": false, "/secret/*/**": false,
+		"/*/**": false, "/locker/*/**": false, "/lock//*/**": false, "/lock/*/*/**": false,
 	} {
 		if got := holder.IsSweep(glob); got != want {
 			t.Errorf("IsSweep(%s) = %v, want %v", glob, got, want)

@@ -273,7 +273,7 @@ const (
 //
 // It skips each of Services, Barriers and FlagReports unless the caller may read all of it.
 func DeleteOrphans(ctx context.Context, st session.Store) error {
-	return deleteOrphans(ctx, st, Services+"/*/*", Barriers+"/*/*", FlagReports+"/*/*")
+	return deleteOrphans(ctx, st, livestate.OwnedSweeps()...)
 }
 
 // deleteOrphans is like DeleteOrphans, for the files that match the globs.
