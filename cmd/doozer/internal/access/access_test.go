@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/doozer-store/doozer/cmd/doozer/internal/archive"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/backup"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/bulk"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	clusterverbs "github.com/doozer-store/doozer/cmd/doozer/internal/cluster"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
@@ -23,7 +23,7 @@ import (
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
-var program = clitest.Of(Register, backup.Register, archive.Register, clusterverbs.Register, files.Register, lock.Register)
+var program = clitest.Of(Register, backup.Register, bulk.Register, clusterverbs.Register, files.Register, lock.Register)
 
 func TestMain(m *testing.M) { clitest.Main(m) }
 

@@ -1,34 +1,30 @@
 package archive
 
 import (
-	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/archive"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/bulk"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
-	"github.com/doozer-store/doozer/drill/cluster"
 	"github.com/doozer-store/doozer/internal/backup"
-	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/output"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
 )
 
-var program = clitest.Of(Register, files.Register)
+var program = clitest.Of(Register, bulk.Register, files.Register)
 
 func TestMain(m *testing.M) { clitest.Main(m) }
 
@@ -71,20 +67,14 @@ func TestArchiveAlive(t *testing.T) {
 
 // archiving is a store to which a test writes, while it starts and kills archivers.
 type archiving struct {
-	*cluster.Cluster
+	*clitest.RealStore
 	t   *testing.T
-	db  *client.Client
 	dir string
-	rnd *rand.Rand
 }
 
 func newArchiving(t *testing.T, flags ...string) *archiving {
 	t.Helper()
-	seed := need.Seed()
-	t.Logf("seed %d", seed)
-	a := &archiving{t: t, Cluster: clitest.StartReal(t, 1, flags...), dir: filepath.Join(t.TempDir(), "archive"), rnd: rand.New(rand.NewPCG(seed, 0))}
-	a.db = a.Client()
-	return a
+	return &archiving{RealStore: clitest.StartRealStore(t, flags...), t: t, dir: filepath.Join(t.TempDir(), "archive")}
 }
 
 // TestRealArchive writes an archive under load and kills its archivers at random
@@ -98,19 +88,19 @@ func TestRealArchive(t *testing.T) {
 		if round%4 == 1 {
 			list = append(list, a.start())
 		}
-		a.write(100 + a.rnd.IntN(200))
+		a.Write(100 + a.Rand.IntN(200))
 		if round%2 == 0 {
 			a.caughtUp() // otherwise all archivers might be killed before they write anything
 		}
-		a.write(1 + a.rnd.IntN(100))
+		a.Write(1 + a.Rand.IntN(100))
 		for _, cmd := range list {
 			cmd.Process.Kill()
 			cmd.Wait()
 		}
-		a.write(a.rnd.IntN(100)) // while no archiver runs
+		a.Write(a.Rand.IntN(100)) // while no archiver runs
 	}
 	last := a.start()
-	a.write(100)
+	a.Write(100)
 	a.caughtUp()
 	last.Process.Signal(syscall.SIGTERM)
 	if err := last.Wait(); err != nil || !strings.Contains(fmt.Sprint(last.Stderr), "continuing after rev ") {
@@ -127,16 +117,16 @@ func TestRealArchiveOutrun(t *testing.T) {
 	a := newArchiving(t, "--history", "100")
 	first := a.start()
 	a.caughtUp()
-	a.write(30)
+	a.Write(30)
 	a.caughtUp()
 	first.Process.Kill()
 	first.Wait()
-	end := a.rev()
+	end := a.Rev()
 	var oldest int64
 	for oldest <= end+20 {
-		a.write(90)
+		a.Write(90)
 		var err error
-		if oldest, _, err = a.db.Window(t.Context()); err != nil {
+		if oldest, _, err = a.DB.Window(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -175,33 +165,10 @@ func (a *archiving) start() *exec.Cmd {
 	return cmd
 }
 
-// write makes n changes with three concurrent clients. Rejected changes don't
-// count.
-func (a *archiving) write(n int) {
-	var wg sync.WaitGroup
-	for range 3 {
-		rnd := rand.New(rand.NewPCG(a.rnd.Uint64(), 0))
-		wg.Go(func() {
-			path := func() string { return fmt.Sprintf("/f/%d%s", rnd.IntN(12), []string{"", "/a", "/b/c"}[rnd.IntN(3)]) }
-			for range n / 3 {
-				switch rnd.IntN(4) {
-				case 0:
-					a.db.Del(context.Background(), path())
-				case 1:
-					a.db.Txn(context.Background(), client.Txn{Message: "two", Do: []client.Op{client.SetOp(path(), nil), client.DelOp(path())}})
-				default:
-					a.db.Set(context.Background(), path(), []byte(strings.Repeat("x", rnd.IntN(2000))), client.Message(fmt.Sprint(rnd.IntN(9))))
-				}
-			}
-		})
-	}
-	wg.Wait()
-}
-
 // caughtUp waits until the archive contains the current rev.
 func (a *archiving) caughtUp() {
 	a.t.Helper()
-	rev := a.rev()
+	rev := a.Rev()
 	clitest.Until(a.Cluster, fmt.Sprintf("the archive has rev %d", rev), func() (bool, string) {
 		d, err := archive.Open(a.dir)
 		if err != nil {
@@ -210,15 +177,6 @@ func (a *archiving) caughtUp() {
 		list := d.Ranges()
 		return len(list) > 0 && list[len(list)-1].To >= rev, fmt.Sprint(list)
 	})
-}
-
-func (a *archiving) rev() int64 {
-	a.t.Helper()
-	rev, err := a.db.Rev(a.t.Context())
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	return rev
 }
 
 // restore restores random revs in this process, and one more with doozerd.
@@ -235,7 +193,7 @@ func (a *archiving) restore() {
 	t.Logf("%d backups, revs %d to %d", len(d.Backups), list[0].From, list[0].To)
 	replayed := 0
 	for range 100 {
-		rev := list[0].From + a.rnd.Int64N(list[0].To-list[0].From+1)
+		rev := list[0].From + a.Rand.Int64N(list[0].To-list[0].From+1)
 		st, n := restored(t, d, rev)
 		replayed += n
 		if got, want := treeOf(t, st), a.treeAt(rev); got != want {
@@ -245,7 +203,7 @@ func (a *archiving) restore() {
 	if replayed == 0 {
 		t.Error("no restore needed changes")
 	}
-	rev := list[0].From + a.rnd.Int64N(list[0].To-list[0].From+1)
+	rev := list[0].From + a.Rand.Int64N(list[0].To-list[0].From+1)
 	inv := program.Do(a.URI(), "", "dump", "--plain", "/f/**", "--rev", fmt.Sprint(rev))
 	if out := clitest.Doozerd(t, 0, "verify", a.dir); !strings.HasPrefix(out, fmt.Sprintf("archive  whole, %d backups and ", len(d.Backups))) {
 		t.Errorf("verify: %s", out)
@@ -335,7 +293,7 @@ func treeOf(t *testing.T, st *store.Store) string {
 // treeAt describes all files of the running store at rev.
 func (a *archiving) treeAt(rev int64) string {
 	var out strings.Builder
-	for f, err := range a.db.Walk(a.t.Context(), "/**", client.AtRev(rev)) {
+	for f, err := range a.DB.Walk(a.t.Context(), "/**", client.AtRev(rev)) {
 		if err != nil {
 			a.t.Fatal(err)
 		}

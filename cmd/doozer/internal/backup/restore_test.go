@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/access"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/archive"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/bulk"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cluster"
@@ -22,7 +22,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/render"
 )
 
-var program = clitest.Of(Register, access.Register, archive.Register, cluster.Register, files.Register, lock.Register, render.Register)
+var program = clitest.Of(Register, access.Register, bulk.Register, cluster.Register, files.Register, lock.Register, render.Register)
 
 func TestMain(m *testing.M) { clitest.Main(m) }
 

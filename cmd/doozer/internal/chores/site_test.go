@@ -19,6 +19,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/access"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/archive"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/backup"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/bulk"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cluster"
@@ -139,7 +140,7 @@ func (s *site) connect(key string) *client.Client {
 }
 
 var verbs = clitest.Of(files.Register, cluster.Register, lock.Register, ring.Register, access.Register,
-	services.Register, render.Register, redis.Register, backup.Register, archive.Register)
+	services.Register, render.Register, redis.Register, backup.Register, bulk.Register, archive.Register)
 
 // run runs a command line as the administrator. Spaces separate its words.
 func (s *site) run(ctx context.Context, line string, stdout, stderr io.Writer) (status int) {

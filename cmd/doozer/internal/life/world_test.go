@@ -21,7 +21,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/access"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/archive"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/bulk"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cluster"
@@ -262,7 +262,7 @@ func (w *world) open(key string) *client.Client {
 	return db
 }
 
-var verbs = clitest.Of(files.Register, cluster.Register, access.Register, archive.Register, redis.Register)
+var verbs = clitest.Of(files.Register, cluster.Register, access.Register, bulk.Register, redis.Register)
 
 // doozer runs a command line as the administrator, and returns its output. It must succeed.
 func (w *world) doozer(args ...string) string {

@@ -1,5 +1,5 @@
 // Package tree implements operations on whole directories of a store. The verbs of
-// packages files and archive use it to remove, copy, move, compare, load, revert and
+// packages files and bulk use it to remove, copy, move, compare, load, revert and
 // mirror directories, and to find their rev at a given time.
 //
 // An operation is one transaction if it fits into one. For every file that it replaces or

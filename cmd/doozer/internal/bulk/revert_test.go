@@ -1,4 +1,4 @@
-package archive
+package bulk
 
 import (
 	"fmt"
@@ -94,9 +94,9 @@ func TestRevertUsesStoreTime(t *testing.T) {
 // TestRealRevertToFile reverts a directory to the file that it has replaced.
 func TestRealRevertToFile(t *testing.T) {
 	t.Parallel()
-	a := newArchiving(t)
-	rev := a.txn(client.SetOp("/x/a", []byte("file")))
-	a.txn(client.DelOp("/x/a"), client.SetOp("/x/a/b", nil))
+	a := clitest.StartRealStore(t)
+	rev := a.Txn(client.SetOp("/x/a", []byte("file")))
+	a.Txn(client.DelOp("/x/a"), client.SetOp("/x/a/b", nil))
 	clitest.Step{Line: fmt.Sprint("revert '/x/**' --to ", rev), Stderr: ".*"}.Check(t, program, a.URI())
 	clitest.Step{Line: "get /x/a", Stdout: "file"}.Check(t, program, a.URI())
 }

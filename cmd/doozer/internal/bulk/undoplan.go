@@ -1,4 +1,4 @@
-package archive
+package bulk
 
 // This file decides what an undo does to each file. The web UI's planUndo has the same rules, but
 // also merges text.

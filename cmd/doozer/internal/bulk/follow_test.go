@@ -1,4 +1,4 @@
-package archive
+package bulk
 
 import (
 	"fmt"
@@ -21,14 +21,16 @@ import (
 // copying is a pipeline of dump --follow and load between two stores.
 type copying struct {
 	t          *testing.T
-	from, to   *archiving
+	from, to   *clitest.RealStore
 	web        string
 	dump, load *exec.Cmd
 	stderr     *output.Buffer
 }
 
 func newCopying(t *testing.T) *copying {
-	p := &copying{t: t, from: newArchiving(t, "--history", "100"), to: newArchiving(t), web: loopback.Addr(t), stderr: &output.Buffer{}}
+	from := clitest.StartRealStore(t, "--history", "100")
+	to := clitest.StartRealStore(t)
+	p := &copying{t: t, from: from, to: to, web: loopback.Addr(t), stderr: &output.Buffer{}}
 	t.Cleanup(func() {
 		for _, cmd := range []*exec.Cmd{p.dump, p.load} {
 			if cmd != nil {
@@ -97,21 +99,14 @@ func (p *copying) until(metric string, ok func(float64) bool) {
 // files.
 func (p *copying) caughtUp() {
 	p.t.Helper()
-	rev := p.from.rev()
+	rev := p.from.Rev()
 	p.until("doozer_copy_source_rev", func(v float64) bool { return int64(v) >= rev })
-	dump := func(a *archiving) string { return program.Do(a.URI(), "", "dump", "--plain", "/**").Stdout.String() }
+	dump := func(a *clitest.RealStore) string {
+		return program.Do(a.URI(), "", "dump", "--plain", "/**").Stdout.String()
+	}
 	if want, got := dump(p.from), dump(p.to); got != want || want == "" {
 		p.t.Fatalf("the copy has\n%.2000s\nbut the source has\n%.2000s", got, want)
 	}
-}
-
-func (a *archiving) txn(ops ...client.Op) int64 {
-	a.t.Helper()
-	rev, err := a.db.Txn(a.t.Context(), client.Txn{Do: ops})
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	return rev
 }
 
 // TestRealFollowRestarts kills each command while files change, and starts the
@@ -119,29 +114,29 @@ func (a *archiving) txn(ops ...client.Op) int64 {
 func TestRealFollowRestarts(t *testing.T) {
 	t.Parallel()
 	p := newCopying(t)
-	p.from.txn(client.SetOp("/binary", []byte{0, 0xff}), client.SetOp("/empty", nil),
+	p.from.Txn(client.SetOp("/binary", []byte{0, 0xff}), client.SetOp("/empty", nil),
 		client.SetOp("/swap/a", nil), client.SetOp("/lock/theirs/e/0123456789abcdef0123456789abcdef-1", nil))
-	p.to.txn(client.SetOp("/lock/ours/e/0123456789abcdef0123456789abcdef-1", nil))
+	p.to.Txn(client.SetOp("/lock/ours/e/0123456789abcdef0123456789abcdef-1", nil))
 	p.start()
 	p.caughtUp()
 
 	// A file replaces a directory, in one transaction of the copy too.
-	p.from.txn(client.DelOp("/swap/a"), client.SetOp("/swap", nil), client.SetOp("/twin", nil))
+	p.from.Txn(client.DelOp("/swap/a"), client.SetOp("/swap", nil), client.SetOp("/twin", nil))
 	p.caughtUp()
-	swap, _ := p.to.db.Get(t.Context(), "/swap")
-	if twin, err := p.to.db.Get(t.Context(), "/twin"); err != nil || twin.Rev != swap.Rev {
+	swap, _ := p.to.DB.Get(t.Context(), "/swap")
+	if twin, err := p.to.DB.Get(t.Context(), "/twin"); err != nil || twin.Rev != swap.Rev {
 		t.Errorf("one transaction was copied at the revs %d and %d: %v", swap.Rev, twin.Rev, err)
 	}
 
-	p.from.write(90)
+	p.from.Write(90)
 	p.stop(p.dump, syscall.SIGKILL, -1, 2)
-	p.from.txn(client.DelOp("/twin"))
-	p.from.write(90)
+	p.from.Txn(client.DelOp("/twin"))
+	p.from.Write(90)
 	p.start()
 	p.caughtUp()
-	p.from.write(90)
+	p.from.Write(90)
 	p.stop(p.load, syscall.SIGKILL, 0, -1)
-	p.from.write(90)
+	p.from.Write(90)
 	p.start()
 	p.caughtUp()
 	p.stop(p.load, syscall.SIGTERM, 0, 0)
@@ -153,19 +148,19 @@ func TestRealFollowRestarts(t *testing.T) {
 func TestRealFollowLeasedKeys(t *testing.T) {
 	t.Parallel()
 	p := newCopying(t)
-	putLeased := func(a *archiving, path string) {
-		if _, err := a.db.Set(t.Context(), path, []byte("leased"), client.Message("etcd v1 l5f by patroni")); err != nil {
+	putLeased := func(a *clitest.RealStore, path string) {
+		if _, err := a.DB.Set(t.Context(), path, []byte("leased"), client.Message("etcd v1 l5f by patroni")); err != nil {
 			t.Fatal(err)
 		}
 	}
-	p.from.txn(client.SetOp("/etcd/plain=", nil), client.SetOp("/etcd/later=", nil))
+	p.from.Txn(client.SetOp("/etcd/plain=", nil), client.SetOp("/etcd/later=", nil))
 	putLeased(p.from, "/etcd/theirs=")
 	putLeased(p.to, "/etcd/leader=")
 	p.start()
 	p.caughtUp()
 	putLeased(p.from, "/etcd/later=")
 	putLeased(p.from, "/etcd/leader=")
-	p.from.txn(client.DelOp("/etcd/leader="))
+	p.from.Txn(client.DelOp("/etcd/leader="))
 	p.caughtUp()
 	clitest.Step{Line: "find '/etcd/**'", Stdout: "/etcd/leader=\n/etcd/plain=\n"}.Check(t, program, p.to.URI())
 }
@@ -175,7 +170,7 @@ func TestRealFollowLeasedKeys(t *testing.T) {
 func TestRealFollowOutages(t *testing.T) {
 	t.Parallel()
 	p := newCopying(t)
-	p.from.txn(client.SetOp("/deleted", nil), client.SetOp("/kept", nil))
+	p.from.Txn(client.SetOp("/deleted", nil), client.SetOp("/kept", nil))
 	p.start()
 	p.caughtUp()
 	const lag = "doozer_copy_lag_seconds"
@@ -183,7 +178,7 @@ func TestRealFollowOutages(t *testing.T) {
 	low := func(v float64) bool { return v < 3 }
 
 	clitest.Pause(p.to.Cluster)
-	p.from.txn(client.SetOp("/late", nil))
+	p.from.Txn(client.SetOp("/late", nil))
 	p.until(lag, high)
 	p.to.Node("a").Resume()
 	p.until(lag, low)
@@ -193,10 +188,10 @@ func TestRealFollowOutages(t *testing.T) {
 	p.until(lag, high)
 	p.dump.Process.Signal(syscall.SIGSTOP)
 	p.from.Node("a").Restart()
-	for deleted, oldest := p.from.txn(client.DelOp("/deleted")), int64(0); oldest <= deleted; {
-		p.from.write(90)
+	for deleted, oldest := p.from.Txn(client.DelOp("/deleted")), int64(0); oldest <= deleted; {
+		p.from.Write(90)
 		var err error
-		if oldest, _, err = p.from.db.Window(t.Context()); err != nil {
+		if oldest, _, err = p.from.DB.Window(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,0 +1,18 @@
+package bulk
+
+import (
+	"net/http/httptest"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/doozer-store/doozer/internal/testutil/reference"
+)
+
+// TestReference checks that docs/reference/metrics.md has the metrics of a copy.
+func TestReference(t *testing.T) {
+	registry := newCopyMetrics().registry
+	scrape := httptest.NewRecorder()
+	promhttp.HandlerFor(registry, promhttp.HandlerOpts{}).ServeHTTP(scrape, httptest.NewRequest("GET", "/metrics", nil))
+	reference.Check(t, "metrics.md", "copy", reference.MetricTable(reference.Metrics(scrape.Body.String())))
+}
