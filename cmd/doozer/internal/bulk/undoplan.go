@@ -13,6 +13,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/fileset"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
 )
 
@@ -29,7 +30,7 @@ func (c *command) planUndo(ctx context.Context, now tree.Moment, edits revEdits,
 	}
 	selected := newSelection("", flags.live)
 	for _, arg := range flags.only {
-		selected.globs = append(selected.globs, cli.FilesOf(arg).Globs...)
+		selected.globs = append(selected.globs, fileset.Of(arg).Globs...)
 	}
 	selected.ctl = !slices.ContainsFunc(paths, func(path string) bool { return !isSetting(path) })
 	var plan tree.Plan
@@ -114,7 +115,7 @@ func (c *command) checkUndo(ctx context.Context, now tree.Moment, plan tree.Plan
 		return nil
 	}
 	first := conflicts[0]
-	text := first.describe(c.logOf(ctx, now.DB, cli.Files{Globs: []string{first.path}}))
+	text := first.describe(c.logOf(ctx, now.DB, fileset.Files{Globs: []string{first.path}}))
 	if len(conflicts) > 1 {
 		text += fmt.Sprintf(", and is one of %d such files", len(conflicts))
 	}

@@ -50,10 +50,6 @@ const (
 	ListenEvery = 250 * time.Millisecond
 	ListenLimit = 6500 * time.Millisecond
 
-	// askLogTimeout limits the read of the log that orders the events of a watch. Within
-	// that time, a progress mark gives the same answer.
-	askLogTimeout = time.Second
-
 	// progressEvery is the minimum time between updates of a progress line.
 	progressEvery = 200 * time.Millisecond
 

@@ -81,6 +81,14 @@ func OrDash(s string) string { return cmp.Or(s, "-") }
 // Cell returns text from users as a cell of a table.
 func Cell(s string) string { return OrDash(Plain(s)) }
 
+// Count returns n and the noun, in the plural if needed.
+func Count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
 // Size formats a number of bytes for people, in binary units.
 func Size(n int64) string {
 	if n < 1024 {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/doozer-store/doozer/client"
-	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/fileset"
 )
 
 // Side is one side of a comparison: a file, or all files in a directory, at a rev.
@@ -32,7 +32,7 @@ func (s Side) files(ctx context.Context, db *client.Client) iter.Seq2[client.Fil
 // filesBy is like files, but reads the files of a glob with walk.
 func (s Side) filesBy(ctx context.Context, db *client.Client, walk func(glob string) iter.Seq2[client.File, error]) iter.Seq2[client.File, error] {
 	return func(yield func(client.File, error) bool) {
-		for f, err := range cli.FilesOf(s.Path).WalkBy(ctx, db, walk) {
+		for f, err := range fileset.Of(s.Path).WalkBy(ctx, db, walk) {
 			if err == nil && s.Path == "/" && strings.HasPrefix(f.Path, "/ctl/") {
 				continue
 			}

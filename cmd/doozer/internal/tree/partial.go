@@ -14,6 +14,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/fileset"
 )
 
 // Skipped collects what a partial operation leaves out, because the history no longer has its
@@ -61,9 +62,9 @@ func (s *Skipped) Lines() (lines []string) {
 	return lines
 }
 
-// Walk yields the files that arg names at m, or those that are known. See cli.FilesOf.
+// Walk yields the files that arg names at m, or those that are known. See fileset.Of.
 func (m Moment) Walk(ctx context.Context, arg string) iter.Seq2[client.File, error] {
-	files := cli.FilesOf(arg)
+	files := fileset.Of(arg)
 	switch {
 	case m.Skipped == nil:
 		return files.Walk(ctx, m.DB, client.AtRev(m.Rev))
@@ -195,7 +196,7 @@ func TooOld(err error) bool {
 // their reach, and some reach further, it names the files that are in the way instead, followed
 // by offer.
 func (w *When) Explain(ctx context.Context, db *client.Client, arg string, err error, offer string) error {
-	files := cli.FilesOf(arg)
+	files := fileset.Of(arg)
 	mayBeFile := files.Globs[0] == files.Path
 	if !TooOld(err) || mayBeFile && (Side{Path: files.Path}).IsFileNow(ctx, db) {
 		return err

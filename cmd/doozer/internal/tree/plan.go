@@ -169,7 +169,7 @@ type Moment struct {
 	Skipped *Skipped
 }
 
-// files returns the files that glob names, as in cli.FilesOf, except those for which leave returns true.
+// files returns the files that glob names, as in fileset.Of, except those for which leave returns true.
 func (m Moment) files(ctx context.Context, glob string, leave func(client.File) bool) source {
 	return source{files: func(yield func(client.File, error) bool) {
 		for f, err := range m.Walk(ctx, glob) {

@@ -29,7 +29,7 @@ func (f *ReadFlags) Resolve(ctx context.Context, db *client.Client, glob string)
 	return err
 }
 
-// ResolvePath sets Rev for a read of the files that path names: see cli.FilesOf.
+// ResolvePath sets Rev for a read of the files that path names: see fileset.Of.
 func (f *ReadFlags) ResolvePath(ctx context.Context, db *client.Client, path string) (err error) {
 	f.At.Local = f.Local
 	f.Rev, err = f.At.RevOfPath(ctx, db, path)

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/archive"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/fileset"
 )
 
 // TimeHelp describes the times that a When accepts.
@@ -90,7 +91,7 @@ func (w *When) Given() bool { return w.text != "" }
 
 // FirstRev returns the rev from which to watch files for all changes from w on, or 0 if the flag
 // was not given. If the history may lack one of them, it lacks that rev too.
-func (w *When) FirstRev(ctx context.Context, db *client.Client, files cli.Files) (int64, error) {
+func (w *When) FirstRev(ctx context.Context, db *client.Client, files fileset.Files) (int64, error) {
 	start, err := w.Start(ctx, db)
 	if err != nil || start.IsZero() {
 		return w.Rev, err
@@ -126,9 +127,9 @@ func (w *When) RevOf(ctx context.Context, db *client.Client, glob string) (int64
 	return w.resolve(ctx, db, glob, "")
 }
 
-// RevOfPath is like RevOf for the files that arg names: see cli.FilesOf.
+// RevOfPath is like RevOf for the files that arg names: see fileset.Of.
 func (w *When) RevOfPath(ctx context.Context, db *client.Client, arg string) (int64, error) {
-	globs := cli.FilesOf(arg).Globs
+	globs := fileset.Of(arg).Globs
 	if len(globs) == 1 {
 		return w.RevOf(ctx, db, globs[0])
 	}

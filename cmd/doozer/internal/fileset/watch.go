@@ -1,13 +1,18 @@
-package cli
+package fileset
 
 import (
 	"context"
 	"math"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/doozer-store/doozer/client"
 )
+
+// askLogTimeout limits the read of the log that orders the events of a watch. Within
+// that time, a progress mark gives the same answer.
+const askLogTimeout = time.Second
 
 // Watcher is a watch that has started. Its methods are those of client.Watcher.
 type Watcher interface {

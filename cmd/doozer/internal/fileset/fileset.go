@@ -1,4 +1,8 @@
-package cli
+// Package fileset decides which files a path on the command line names, and reads and watches
+// them. /app means a file or a directory. No glob matches both, so the package merges two reads.
+//
+// A watch of two globs has a goroutine for each, which stops in Close.
+package fileset
 
 import (
 	"cmp"
@@ -12,8 +16,8 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// PathHelp explains FilesOf in the help of a verb.
-const PathHelp = `/app means the file of that name, or all files below that directory. /app/ and
+// Help explains Of in the help of a verb.
+const Help = `/app means the file of that name, or all files below that directory. /app/ and
 '/app/**' mean only the directory. In a glob, ? matches one character of a name,
 * any number of them, and ** any number of characters including slashes. Put a
 glob in quotes, so that the shell does not expand it.`
@@ -28,7 +32,7 @@ type Files struct {
 	Globs []string
 }
 
-// FilesOf decides what a path on the command line means:
+// Of decides what a path on the command line means:
 //
 //	/app            the file /app, and all files below /app
 //	/app/, /app/**  all files below /app
@@ -36,7 +40,7 @@ type Files struct {
 //
 // It doesn't read the store, so the meaning can't depend on what exists. A malformed argument
 // is returned as the only glob, for the store to reject.
-func FilesOf(arg string) Files {
+func Of(arg string) Files {
 	path, onlyBelow := arg, true
 	switch {
 	case arg == "/" || arg == "//" || arg == "/**":
@@ -60,9 +64,9 @@ func FilesOf(arg string) Files {
 	return Files{Path: path, Globs: []string{path, below}}
 }
 
-// DirPath returns the Path of FilesOf, for a verb that takes no other glob. If Path is empty, it
+// DirPath returns the Path of Of, for a verb that takes no other glob. If Path is empty, it
 // returns arg, for the store to reject.
-func DirPath(arg string) string { return cmp.Or(FilesOf(arg).Path, arg) }
+func DirPath(arg string) string { return cmp.Or(Of(arg).Path, arg) }
 
 // Below returns the glob of the files other than Path itself.
 func (f Files) Below() string { return f.Globs[len(f.Globs)-1] }
