@@ -41,7 +41,7 @@ func NewMetrics() *Metrics {
 	m := &Metrics{registry: prometheus.NewRegistry()}
 	seconds := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name:    "doozer_request_seconds",
-		Help:    "Seconds from a request's receipt to its response, by verb. Streams are not included.",
+		Help:    "Seconds from a request's receipt to its response, by type of request. Streams are not included.",
 		Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
 	}, []string{"verb"})
 	for v := range wire.Verbs {
@@ -153,7 +153,7 @@ func counter(name, help string, v *atomic.Uint64) prometheus.Collector {
 type requestCollector struct{ m *Metrics }
 
 func requestDesc() *prometheus.Desc {
-	return prometheus.NewDesc("doozer_requests_total", "Completed requests and streams, by verb and code.", []string{"verb", "code"}, nil)
+	return prometheus.NewDesc("doozer_requests_total", "Completed requests and streams, by type of request and code.", []string{"verb", "code"}, nil)
 }
 
 func (c requestCollector) Describe(ch chan<- *prometheus.Desc) { ch <- requestDesc() }

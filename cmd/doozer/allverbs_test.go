@@ -33,7 +33,7 @@ func allVerbs() map[string]*cobra.Command {
 	var visit func(*cobra.Command)
 	visit = func(parent *cobra.Command) {
 		for _, cmd := range parent.Commands() {
-			if !strings.HasSuffix(cmd.Use, " VERB") {
+			if !strings.HasSuffix(cmd.Use, " SUBCOMMAND") {
 				verbs[strings.TrimPrefix(cmd.CommandPath(), "doozer ")] = cmd
 			}
 			visit(cmd)

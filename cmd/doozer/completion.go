@@ -15,8 +15,8 @@ func addCompletion(c *cli.Env, root *cobra.Command) {
 	cmd := c.Add(root, cli.Verb{
 		Use:   "completion bash|zsh|fish|powershell",
 		Short: "Print a completion script for a shell",
-		Long: `Completion prints a script that makes a shell complete verbs and flags. It also
-completes what is in the store: paths, and the names of locks, nodes,
+		Long: `Completion prints a script that makes a shell complete commands and flags. It
+also completes what is in the store: paths, and the names of locks, nodes,
 identities, rings, Redis groups and their servers.`,
 		Examples: []string{
 			"source <(doozer completion bash)",

@@ -87,7 +87,7 @@ func TestHelp(t *testing.T) {
 	visit(root(cli.New(nil, nil, io.Discard, io.Discard)))
 }
 
-// 'doozer help VERB' prints the same as 'doozer VERB --help'.
+// 'doozer help COMMAND' prints the same as 'doozer COMMAND --help'.
 func TestHelpVerb(t *testing.T) {
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
 		for _, verb := range []string{"get", "watch", "help"} {
@@ -103,7 +103,7 @@ func TestHelpVerb(t *testing.T) {
 func TestNoVerb(t *testing.T) {
 	var stdout, stderr bytes.Buffer
 	status := run(t.Context(), nil, nil, strings.NewReader(""), &stdout, &stderr)
-	if status != cli.StatusUsage || stdout.Len() > 0 || !strings.Contains(stderr.String(), "Common verbs:") {
+	if status != cli.StatusUsage || stdout.Len() > 0 || !strings.Contains(stderr.String(), "Common commands:") {
 		t.Errorf("status %d, stdout %q, stderr %q", status, &stdout, &stderr)
 	}
 }

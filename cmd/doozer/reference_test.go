@@ -41,7 +41,7 @@ func TestReference(t *testing.T) {
 }
 
 // sameForAllVerbs matches the parts of the help that the reference doesn't repeat.
-var sameForAllVerbs = regexp.MustCompile(`(?m)^\nGlobal flags:\n(.+\n)+|^  -h, --help .*\n|^\n'doozer .* explains a verb\.\n`)
+var sameForAllVerbs = regexp.MustCompile(`(?m)^\nGlobal flags:\n(.+\n)+|^  -h, --help .*\n|^\n'doozer .* explains a subcommand\.\n`)
 
 // describeVerb writes a section for cmd and for each of its subcommands.
 func describeVerb(t *testing.T, out io.Writer, cmd *cobra.Command) {
@@ -57,7 +57,7 @@ func describeVerb(t *testing.T, out io.Writer, cmd *cobra.Command) {
 }
 
 func rightsTable() string {
-	table := reference.Head("verbs", "rights")
+	table := reference.Head("commands", "rights")
 	for _, n := range needs {
 		verbs := reference.Code(strings.ReplaceAll(n.verbs, ", ", "`, `"))
 		rights := reference.Code(n.rights)

@@ -1,5 +1,5 @@
-// Package access has the verbs that manage the rights of clients. All are
-// subcommands of access. Rules are files below /ctl/access. These verbs and the
+// Package access has the commands that manage the rights of clients. All are
+// subcommands of access. Rules are files below /ctl/access. These commands and the
 // nodes parse them with package server/access. A node rejects malformed rules.
 package access
 
@@ -26,7 +26,7 @@ type command struct{ *cli.Env }
 func Register(env *cli.Env, root *cobra.Command) {
 	c := &command{env}
 	cmd := c.AddGroup(root, cli.Verb{
-		Use:   "access VERB",
+		Use:   "access SUBCOMMAND",
 		Short: "Manage the rights of clients, in a cluster with keys",
 		Long: `Access manages which files each client of a cluster with keys may read and
 write. The rights of an identity are in one rule, the file /ctl/access/NAME,

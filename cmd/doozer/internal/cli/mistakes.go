@@ -33,7 +33,7 @@ var verbsElsewhere = adviceOf([][2]string{
 	{"lease expire ttl session", "files do not expire: lock, elect and registry delete theirs when the command exits"},
 	{"mkdir", "a directory exists while it contains files"},
 	{"compact compaction defrag sync", "the nodes do that automatically"},
-	{"init demo verify look restore recover", "it is a verb of doozerd"},
+	{"init demo verify look restore recover", "it is a command of doozerd"},
 	{"agent server start", "'doozerd' runs a node"},
 })
 
@@ -88,14 +88,14 @@ func unknownVerb(root *cobra.Command, args []string) error {
 	var names []string
 	for _, verb := range root.Commands() {
 		if slices.Contains(verb.SuggestFor, word) {
-			return Usagef("unknown verb %q; use 'doozer %s'", args[0], verb.Name())
+			return Usagef("unknown command %q; use 'doozer %s'", args[0], verb.Name())
 		}
 		names = append(append(names, verb.Name()), verb.Aliases...)
 	}
 	if advice := verbsElsewhere[word]; advice != "" {
-		return Usagef("unknown verb %q; %s", args[0], advice)
+		return Usagef("unknown command %q; %s", args[0], advice)
 	}
-	return Usagef("unknown verb %q%s", args[0], didYouMean(word, names))
+	return Usagef("unknown command %q%s", args[0], didYouMean(word, names))
 }
 
 // UnknownVerbOf returns an error for a missing or unknown verb of group.
@@ -106,9 +106,9 @@ func UnknownVerbOf(group *cobra.Command, given []string) error {
 	}
 	all := strings.Join(names, ", ")
 	if len(given) == 0 {
-		return Usagef("missing verb: use one of %s", all)
+		return Usagef("missing subcommand: use one of %s", all)
 	}
-	return Usagef("unknown verb %q: use one of %s", given[0], all)
+	return Usagef("unknown subcommand %q: use one of %s", given[0], all)
 }
 
 // flagError adds a hint to an error of the flag parser.

@@ -1,4 +1,4 @@
-// Package cluster has the verbs about nodes. They are status, cluster, forget, key,
+// Package cluster has the commands about nodes. They are status, cluster, forget, key,
 // whoami, check and version.
 package cluster
 
@@ -36,7 +36,7 @@ func Register(env *cli.Env, root *cobra.Command) {
 func (c *command) addCluster(root *cobra.Command) {
 	var watch bool
 	cmd := c.Add(root, cli.Verb{
-		Use:   "cluster [VERB]",
+		Use:   "cluster [SUBCOMMAND]",
 		Short: "Show or change the members of the cluster",
 		Long: `Cluster shows the members, and the membership change that the leader is making
 or the reason why it can't. A voter takes part in elections and stores
@@ -47,11 +47,11 @@ A member is "ok" if it has answered the leader in the last 2 s, and has all of
 its log. Whether you may stop a node is the question of 'doozer cluster ready'.
 
 A new node joins with 'doozerd --join HOST:PORT --name NAME'. With the name of a
-dead node, it replaces that node. The verbs below request other changes. A
+dead node, it replaces that node. The subcommands request other changes. A
 request is stored with its author and message, and the leader fulfills it in
 steps that keep the store available. Repeating a request changes nothing;
-'doozer cluster cancel NAME' cancels it. Where a verb takes a NAME, it also
-takes the ID of the node.`,
+'doozer cluster cancel NAME' cancels it. Where a subcommand takes a NAME, it
+also takes the ID of the node.`,
 		Examples: []string{
 			"doozer cluster",
 			"doozer cluster --watch",

@@ -1,4 +1,4 @@
-// Package files has the verbs that read, write and watch the files of a store.
+// Package files has the commands that read, write and watch the files of a store.
 package files
 
 import (

@@ -1,4 +1,4 @@
-// Package firedrill has the verb firedrill, which tests a temporary cluster under
+// Package firedrill has the command firedrill, which tests a temporary cluster under
 // faults. Package drill injects the faults, and drill/report writes the report.
 package firedrill
 

@@ -3,7 +3,7 @@
 //
 // Other tests hit a young cluster hard, one feature at a time. This one is gentle, has
 // everything at once, and lasts long enough for the second scrub and the thirtieth reboot.
-// It is here and not in test/ because its people use the verbs of doozer.
+// It is here and not in test/ because its people use the commands of doozer.
 //
 //	make life DAYS=14 SEED=1 NODES=5    two weeks in simulated time
 //	make life-real FOR=2h               real processes, in real time and with packet loss

@@ -1,5 +1,5 @@
-// Package redis has the verbs for groups of Redis servers. The verb agent runs next to a
-// server, as long as the server does. The other verbs communicate with the agents through
+// Package redis has the commands for groups of Redis servers. The command agent runs next to a
+// server, as long as the server does. The other commands communicate with the agents through
 // the store. Only if the store can't respond does status ask the agents directly.
 package redis
 
@@ -61,7 +61,7 @@ type command struct {
 func Register(env *cli.Env, root *cobra.Command) {
 	c := &command{Env: env}
 	cmd := c.AddGroup(root, cli.Verb{
-		Use:   "redis VERB",
+		Use:   "redis SUBCOMMAND",
 		Short: "Manage groups of Redis servers with automatic failover",
 		Long: `Redis manages groups of Redis servers. A group has one master, on which all
 clients agree, and replicas. If the master is lost, one of them takes over. An

@@ -1,4 +1,4 @@
-// Package ring has the verb ring, which manages the rings of package client/ring.
+// Package ring has the command ring, which manages the rings of package client/ring.
 package ring
 
 import (

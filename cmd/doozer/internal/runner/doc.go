@@ -1,4 +1,4 @@
-// Package runner runs the commands that users pass to doozer. All verbs use it, so
+// Package runner runs the commands that users pass to doozer. All subcommands use it, so
 // signals, process groups, exit statuses and the environment of a command are the
 // same everywhere.
 //

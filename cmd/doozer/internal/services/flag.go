@@ -30,7 +30,7 @@ type flagJSON struct {
 
 func (c *command) addFlag(root *cobra.Command) {
 	cmd := c.AddGroup(root, cli.Verb{
-		Use:   "flag VERB",
+		Use:   "flag SUBCOMMAND",
 		Short: "Manage settings that running programs follow",
 		Long: `Flag changes settings that programs read while they run, with package
 client/flags. With --wait, it returns when all programs of a group use the new

@@ -28,7 +28,7 @@ const exitPut = `  0   done
 
 func (c *command) addQueue(root *cobra.Command) {
 	cmd := c.AddGroup(root, cli.Verb{
-		Use:   "queue VERB",
+		Use:   "queue SUBCOMMAND",
 		Short: "Manage queues of jobs that must not be lost",
 		Long: `Queue manages work queues, for up to a few hundred jobs per second. 'put' adds a
 job, and 'work' runs a command for each job, on any number of machines. If a

@@ -1,4 +1,4 @@
-// Package tree implements operations on whole directories of a store. The verbs of
+// Package tree implements operations on whole directories of a store. The commands of
 // packages files and bulk use it to remove, copy, move, compare, load, revert and
 // mirror directories, and to find their rev at a given time.
 //
