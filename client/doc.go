@@ -1,7 +1,7 @@
 // Package client connects Go programs to a doozer cluster. Doozer is a consistent,
 // highly available store for small amounts of critical data.
 //
-//	c, err := client.Open(ctx, "/etc/web.key") // or "h1:8046,h2:8046" without keys
+//	c, err := client.Open(ctx, "/etc/web.key") // or "h1:8046,h2:8046" for an open cluster
 //	defer c.Close()
 //	rev, err := c.Set(ctx, "/app/config", value)
 //	rev, err = c.Set(ctx, "/app/config", newValue, client.IfRev(rev))

@@ -25,7 +25,7 @@ import (
 // patience limits every wait of this package. Only a hang exceeds it.
 const patience = 2 * time.Minute
 
-// Options describes a cluster. The zero value is one node without keys.
+// Options describes a cluster. The zero value is an open cluster of one node.
 type Options struct {
 	// Nodes is the number of first members. They are called a, b, c and so on. Zero
 	// means 1.

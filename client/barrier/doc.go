@@ -18,7 +18,7 @@
 //
 // # Access rights
 //
-// In a cluster with keys, a program needs these flags of 'doozer access add':
+// In a secured cluster, a program needs these flags of 'doozer access add':
 //
 //	--write '/barrier/NAME/*' --session
 //

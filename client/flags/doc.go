@@ -56,7 +56,7 @@
 //
 // # Access rights
 //
-// In a cluster with keys, a program needs these flags of 'doozer access add':
+// In a secured cluster, a program needs these flags of 'doozer access add':
 //
 //	--read '/flag/*' --write '/flag-seen/GROUP/*' --session
 //

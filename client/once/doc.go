@@ -36,7 +36,7 @@
 //
 // # Access rights
 //
-// In a cluster with keys, Run and Every need these flags of 'doozer access add':
+// In a secured cluster, Run and Every need these flags of 'doozer access add':
 //
 //	--write /once/NAME --lock once/NAME
 //

@@ -80,7 +80,7 @@
 //
 // # Access rights
 //
-// In a cluster with keys, programs need these flags of 'doozer access add':
+// In a secured cluster, programs need these flags of 'doozer access add':
 //
 //	--write '/queue/NAME/**'                       all programs
 //	--lock queue/NAME --lock queue/NAME/keeper     workers

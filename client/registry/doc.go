@@ -35,7 +35,7 @@
 //
 // # Access rights
 //
-// In a cluster with keys, programs need these flags of 'doozer access add':
+// In a secured cluster, programs need these flags of 'doozer access add':
 //
 //	--write '/service/NAME/*' --session              Join
 //	--read '/service/NAME/*' --read '/session/*'     Watch

@@ -205,7 +205,7 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "cluster level 999", Status: 2, Stderr: `.*node a speaks up to level.*\n`},
 		{Line: "cluster level x", Status: 64},                            // TestRealCluster has more
 		{Line: "forget /never", Status: 3}, {Line: "forget", Status: 64}, // TestForget has more
-		{Line: "access add x --token", Status: 2, Stderr: `.*this cluster has no keys.*`},
+		{Line: "access add x --token", Status: 2, Stderr: `.*this cluster is open.*`},
 		{Line: "ring r", Status: 3}, {Line: "ring r new", Stdout: rev}, {Line: "ring r add n1 x:1 -o json", Stdout: revJSON}, {Line: "ring r new", Status: 1},
 		{Line: "ring r who key", Stdout: "key  owner  n1  x:1\n"}, {Line: "ring r -o json", Stdout: `\{"name":"r","rev":\d+,"algo":"hrw",.*\}\n`},
 		{Line: "registry join web h:80 --meta a=b -- true"}, {Line: "registry join web h:80 -- sh -c 'exit 7'", Status: 7, Stderr: " *"},

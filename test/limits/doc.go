@@ -6,6 +6,6 @@
 // meanwhile. The node must serve a small write all the time, refuse what is past the limit, and
 // start again after kill -9.
 //
-// The node has no keys, so the callers can use its whole limits, not only an identity's half.
+// The node is open, so the callers can use its whole limits, not only an identity's half.
 // TestOneClient in test/cluster checks those shares.
 package limits

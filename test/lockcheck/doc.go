@@ -11,7 +11,7 @@
 //   - A waiter wakes when it is its turn, and passes dead programs within the documented time.
 //
 // The second tier has a few short runs. The long tier runs each kind of lock under each condition,
-// with and without keys. It also checks that the judge catches deliberate bugs.
+// in a secured and an open cluster. It also checks that the judge catches deliberate bugs.
 //
 // DOOZER_TEST_SEED repeats the settings of a run, but not the order of its goroutines.
 package lockcheck

@@ -9,7 +9,7 @@
 //	           slow or hangs; a link to peers or clients is long, thin or broken;
 //	           links drop large packets
 //	nodes      a standby, a follower, the leader; all at once, if they are only slow
-//	clusters   a new one; an aged one, with keys, standbys, a full history and a full
+//	clusters   a new one; an aged, secured one, with standbys, a full history and a full
 //	           store, which was restored once and whose programs renew their key
 //	levels     4; in fewer tests also 2 and 3
 //

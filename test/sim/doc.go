@@ -54,7 +54,7 @@
 // cluster. New nodes join the restored clusters. Package history decides which node
 // may serve.
 //
-// In a third of the seeds the cluster has keys: commands carry the access rules
+// In a third of the seeds the cluster is secured: commands carry the access rules
 // that allowed them, and clients rewrite a rule all the time.
 //
 // Two of seven seeds run at level 4, one at level 3 and one at level 2. In the others, an

@@ -32,8 +32,8 @@ type Config struct {
 	// Open returns the store. It is called at most once, for the first request that
 	// Authorize accepts.
 	Open func() (session.Store, error)
-	// Authorize returns the identity of the caller in ctx, which is "" in a cluster
-	// without keys. It returns an error if the caller lacks the right.
+	// Authorize returns the identity of the caller in ctx, which is "" in an open
+	// cluster. It returns an error if the caller lacks the right.
 	Authorize func(ctx context.Context, right Right, path string) (identity string, err error)
 	// ForWaiters, if not nil, returns the store for the requests that may wait for a lock. Its
 	// argument is the result of Open. A node needs it, because it has more waiters than one

@@ -27,8 +27,8 @@ func Register(env *cli.Env, root *cobra.Command) {
 	c := &command{env}
 	cmd := c.AddGroup(root, cli.Verb{
 		Use:   "access SUBCOMMAND",
-		Short: "Manage the rights of clients, in a cluster with keys",
-		Long: `Access manages which files each client of a cluster with keys may read and
+		Short: "Manage the rights of clients, in a secured cluster",
+		Long: `Access manages which files each client of a secured cluster may read and
 write. The rights of an identity are in one rule, the file /ctl/access/NAME,
 which only admins can change. A client without a rule has no rights; the keys
 that 'doozerd init' creates have all rights. Changes take effect immediately,
@@ -63,11 +63,11 @@ func (c *command) ruleOf(name string) (string, error) {
 	return access.Dir + "/" + name, nil
 }
 
-// withoutKeys explains the read-only error for a rule: only a cluster without keys
+// withoutKeys explains the read-only error for a rule: only an open cluster
 // returns it.
 func withoutKeys(err error) error {
 	if errors.Is(err, client.ErrReadOnly) {
-		return errors.New("this cluster has no keys, so all clients have all rights; create keys with 'doozerd init'")
+		return errors.New("this cluster is open, so all clients have all rights; to secure it, create keys with 'doozerd init'")
 	}
 	return err
 }

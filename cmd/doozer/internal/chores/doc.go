@@ -5,7 +5,7 @@
 //	make chores                                 all routines
 //	make chores ONLY='restore|key' PERCENT=10   some of them, with a tenth of the rounds
 //
-// The routines run one after the other, on one cluster with keys, in simulated time. An
+// The routines run one after the other, on one secured cluster, in simulated time. An
 // application stays connected with the key file of the first day. Redis is real, so its
 // routines have a second cluster, in real time.
 //
@@ -67,7 +67,7 @@
 //
 // These routines of the manual are omitted:
 //
-//   - Moving to keys, moving in from etcd, raising the level and starting over happen once.
+//   - Securing a cluster, moving in from etcd, raising the level and starting over happen once.
 //   - With an own PKI, renewal replaces files that doozer doesn't write.
 //   - The archive's copy never deletes, by design. The copy to a second region and
 //     'doozerd look' need a second cluster.

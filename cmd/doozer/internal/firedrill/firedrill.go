@@ -104,7 +104,7 @@ It writes a report to --out, as text and as JSON.`,
 	cmd.Flags().Var(&flags.seed, "seed", "seed for all random choices (default: a new seed for each run)")
 	cmd.Flags().BoolVar(&flags.list, "list", false, "list the drills without running them")
 	cmd.Flags().StringVar(&flags.out, "out", "", "`directory` for the report (default: firedrill-TIME)")
-	cmd.Flags().BoolVar(&flags.keys, "keys", false, "create the cluster with keys, so that connections are encrypted")
+	cmd.Flags().BoolVar(&flags.keys, "keys", false, "create a secured cluster, so that connections are encrypted")
 	cmd.Flags().BoolVar(&flags.keep, "keep", false, "keep the logs and data of the nodes even if all checks pass")
 	cmd.ValidArgsFunction = func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
 		var names []string
