@@ -15,6 +15,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/internal/pipe"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -153,7 +154,7 @@ func TestLateResponses(t *testing.T) {
 				t.Errorf("late by %v: %d connections are open", late, open)
 			}
 
-			time.Sleep(3 * idleConnTimeout)
+			simtime.Sleep(3 * idleConnTimeout)
 			if _, open := d.count(c.nodes...); open > 2 {
 				t.Errorf("late by %v: %d connections remain open", late, open)
 			}
@@ -200,7 +201,7 @@ func TestTooManyStreams(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(time.Minute)
+		simtime.Sleep(time.Minute)
 		if dials, open := d.count(c.nodes...); dials != 2 || open != 2 {
 			t.Errorf("%d connections, of which %d are open; want one to each node", dials, open)
 		}
@@ -237,12 +238,12 @@ func TestWatchStartsAtBusyNode(t *testing.T) {
 		defer w.Close()
 		started := make(chan error, 1)
 		go func() { started <- w.Start(t.Context()) }()
-		time.Sleep(7 * time.Second)
+		simtime.Sleep(7 * time.Second)
 		if dials, _ := d.count(c.nodes...); dials != 1 {
 			t.Errorf("%d connections, want only the first", dials)
 		}
 		c.set(func() { c.age = 5000 })
-		time.Sleep(7 * time.Second)
+		simtime.Sleep(7 * time.Second)
 		if len(started) > 0 {
 			t.Fatalf("the watch has left its node: %v", <-started)
 		}
@@ -296,7 +297,7 @@ func TestFewerProgressMarks(t *testing.T) {
 				follow(t, cl)
 				follow(t, cl, tt.opts...)
 				c.nodes[0].progressMs.Store(uint32(tt.later.Milliseconds()))
-				time.Sleep(40 * time.Second) // the next read of the members is 20 s away
+				simtime.Sleep(40 * time.Second) // the next read of the members is 20 s away
 				if dials, _ := d.count(c.nodes...); dials != 1 {
 					t.Fatalf("%d connections at a healthy node", dials)
 				}
@@ -335,7 +336,7 @@ func TestCrowdMovesSlowly(t *testing.T) {
 				t.Errorf("a write took %v", d)
 			}
 		}
-		time.Sleep(3 * time.Second)
+		simtime.Sleep(3 * time.Second)
 		if moved := c.nodes[1].dos.Load(); moved > clients/2 {
 			t.Errorf("%d of %d clients moved within three seconds", moved, clients)
 		}
@@ -343,7 +344,7 @@ func TestCrowdMovesSlowly(t *testing.T) {
 			for _, cl := range all {
 				mustSet(t, cl, "/x", "1")
 			}
-			time.Sleep(30 * time.Second)
+			simtime.Sleep(30 * time.Second)
 		}
 		if moved := c.nodes[1].dos.Load(); moved != clients {
 			t.Errorf("%d of %d clients moved within two minutes", moved, clients)
@@ -430,11 +431,11 @@ func TestShedClientsComeBackLater(t *testing.T) {
 				opened = append(opened, time.Since(start))
 			})
 		}
-		time.Sleep(499 * time.Millisecond)
+		simtime.Sleep(499 * time.Millisecond)
 		if got := n.dos.Load(); got != clients {
 			t.Errorf("%d streams before the time that the node named, want %d", got, clients)
 		}
-		time.Sleep(4500 * time.Millisecond)
+		simtime.Sleep(4500 * time.Millisecond)
 		n.shedding.Store(false)
 		if got := n.dos.Load(); got > 6*clients {
 			t.Errorf("%d streams of %d clients in five seconds", got, clients)
@@ -460,7 +461,7 @@ func TestShedByTheLeader(t *testing.T) {
 			if d := timeOfSet(t, cl); d > 0 {
 				t.Fatalf("a write took %v", d)
 			}
-			time.Sleep(100 * time.Millisecond)
+			simtime.Sleep(100 * time.Millisecond)
 		}
 		if got := leader.dos.Load(); got > 10 {
 			t.Errorf("%d streams to the leader in ten seconds", got)
@@ -550,7 +551,7 @@ func TestStaysAtRecoveredNode(t *testing.T) {
 		}
 		synctest.Wait()
 		c.set(func() { c.age = 0 })
-		time.Sleep(time.Second)
+		simtime.Sleep(time.Second)
 		if cl.router.Choose(false) != before {
 			t.Error("the client has left a node that has a majority again")
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // settleTime is the time within which a quiet client has one connection again.
@@ -96,7 +97,7 @@ func TestQuietProgramsSpread(t *testing.T) {
 			}
 			defer s.Close()
 		}
-		time.Sleep(session.DefaultTTL)
+		simtime.Sleep(session.DefaultTTL)
 		byNode := map[string]int{}
 		for _, p := range programs {
 			byNode[p.node(t)]++
@@ -128,13 +129,13 @@ func TestSecondConnectionComesAndGoes(t *testing.T) {
 			t.Fatalf("Rev = %v, want success", err)
 		}
 		release := holdLock(t, start("a short TTL"), 3*time.Second)
-		time.Sleep(time.Millisecond)
+		simtime.Sleep(time.Millisecond)
 		for name, p := range programs {
 			p.want(t, "with "+name, c.Leader(), 2)
 		}
 
 		release()
-		time.Sleep(settleTime)
+		simtime.Sleep(settleTime)
 		for name, p := range programs {
 			p.want(t, "long after "+name, follower, 1)
 		}
@@ -148,7 +149,7 @@ func TestOneConnectionAfterFault(t *testing.T) {
 		p := startProgram(t, c, follower.Addr())
 		follower.HangDisk()
 		mustWrite(t, p.Client, "/a", nil)
-		time.Sleep(settleTime)
+		simtime.Sleep(settleTime)
 		p.want(t, "after the fault", c.Leader(), 1)
 	})
 }
@@ -171,7 +172,7 @@ func TestQuietProgramSurvivesItsNode(t *testing.T) {
 				holder := startProgram(t, c, follower.Addr())
 				release := holdLock(t, holder.Client, ttl)
 				defer release()
-				time.Sleep(time.Second)
+				simtime.Sleep(time.Second)
 				holder.want(t, "before the fault", follower, 1)
 
 				inject(follower)

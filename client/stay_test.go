@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/doozer-store/doozer/internal/testutil/poll"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // stayTarget returns a URI with the given nodes and value of stay.
@@ -127,7 +128,7 @@ func TestStayNamed(t *testing.T) {
 		first := c.nodeOf(t, cl)
 		c.set(func() { c.leader = 2 })
 		change()
-		time.Sleep(time.Minute)
+		simtime.Sleep(time.Minute)
 		if n := c.nodeOf(t, cl); n != first {
 			t.Errorf("calls moved from node %d to %d after an election", first.id, n.id)
 		}
@@ -161,13 +162,13 @@ func TestStayWatchLeavesStaleNode(t *testing.T) {
 		first := c.nodeOf(t, cl)
 		change := follow(t, cl)
 		c.set(func() { c.age = 5000 })
-		time.Sleep(10 * time.Second)
+		simtime.Sleep(10 * time.Second)
 		if _, open := d.count(first); open != 1 {
 			t.Errorf("the client left its node, although no other has a majority")
 		}
 		first.age.Store(5000)
 		c.set(func() { c.age = 0 })
-		time.Sleep(3 * watchProgress)
+		simtime.Sleep(3 * watchProgress)
 		if _, open := d.count(first); open != 0 {
 			t.Errorf("the watch is still at the node without a majority")
 		}
@@ -190,7 +191,7 @@ func TestStayNearest(t *testing.T) {
 			t.Helper()
 			for range 20 {
 				change()
-				time.Sleep(time.Second)
+				simtime.Sleep(time.Second)
 			}
 			_, here := d.count(want)
 			if n := c.nodeOf(t, cl); n != want || here != 1 {
@@ -201,7 +202,7 @@ func TestStayNearest(t *testing.T) {
 		near := c.nodes[3]
 		settlesAt(near)
 		before, _ := d.count(c.nodes...)
-		time.Sleep(5 * time.Minute)
+		simtime.Sleep(5 * time.Minute)
 		if dials, _ := d.count(c.nodes...); dials != before {
 			t.Errorf("a client at a near node made %d more connections", dials-before)
 		}

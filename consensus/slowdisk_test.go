@@ -10,6 +10,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const slowSync = 1200 * time.Millisecond
@@ -205,10 +207,10 @@ func TestHungDiskBoundsQueue(t *testing.T) {
 		f := c.followers()[0]
 		c.slowDisk(f, always(2*HungAfter))
 		c.must(l, "first")
-		time.Sleep(HungAfter + time.Second)
+		simtime.Sleep(HungAfter + time.Second)
 		before, _, _ := c.node(f).QueueLengths()
 		c.must(l, "second")
-		time.Sleep(HungAfter / 2)
+		simtime.Sleep(HungAfter / 2)
 		if after, _, _ := c.node(f).QueueLengths(); after != before {
 			t.Errorf("the writer's queue grew from %d to %d", before, after)
 		}

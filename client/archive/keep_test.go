@@ -8,12 +8,12 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/archive"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const every, keep = time.Minute, time.Minute
@@ -37,7 +37,7 @@ func withQuietStore(t *testing.T, log func(string), f func(q *quietStore, change
 		defer running.Wait()
 		defer cancel()
 
-		pass(time.Second)
+		simtime.Sleep(time.Second)
 		q.write()
 		files := q.files("*.changes")
 		if len(files) != 1 {
@@ -45,13 +45,6 @@ func withQuietStore(t *testing.T, log func(string), f func(q *quietStore, change
 		}
 		f(q, files[0])
 	})
-}
-
-// pass lets d pass, and then waits until the archiver is idle. One of its timers may
-// expire at the same instant, and it would change files while the test looks at them.
-func pass(d time.Duration) {
-	time.Sleep(d)
-	synctest.Wait()
 }
 
 func (q *quietStore) check(err error) {
@@ -72,7 +65,7 @@ func (q *quietStore) write() {
 	rev, err := q.db.Set(q.Context(), "/a", nil)
 	q.check(err)
 	q.last = rev
-	pass(15 * time.Second)
+	simtime.Sleep(15 * time.Second)
 }
 
 // wantCovered checks that the archive is sound, and can restore the given time up to now.
@@ -106,7 +99,7 @@ func TestOldChangesAreDeleted(t *testing.T) {
 				for writes && time.Now().Before(end) {
 					q.write()
 				}
-				pass(time.Until(end))
+				simtime.Sleep(time.Until(end))
 				if _, err := os.Stat(first); !errors.Is(err, os.ErrNotExist) {
 					q.Errorf("the first change file is still there: %v", err)
 				}
@@ -121,7 +114,7 @@ func TestOldChangesAreDeleted(t *testing.T) {
 // If the directory is emptied while no change file is open, the next change brings a new backup.
 func TestEmptiedBetweenChangeFiles(t *testing.T) {
 	withQuietStore(t, nil, func(q *quietStore, _ string) {
-		pass(every)
+		simtime.Sleep(every)
 		for _, path := range q.files("*") {
 			q.check(os.Remove(path))
 		}
@@ -134,7 +127,7 @@ func TestEmptiedBetweenChangeFiles(t *testing.T) {
 func TestDeletedInAQuietStore(t *testing.T) {
 	withQuietStore(t, nil, func(q *quietStore, changeFile string) {
 		q.check(os.Remove(changeFile))
-		pass(15 * time.Second)
+		simtime.Sleep(15 * time.Second)
 		q.wantCovered(0)
 	})
 }

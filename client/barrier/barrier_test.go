@@ -16,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const ttl = sessiontest.TTL
@@ -53,7 +54,7 @@ func TestWait(t *testing.T) {
 				t.Error(err)
 			}
 			b = waitLater(t.Context(), p[1], 3)
-			time.Sleep(time.Hour)
+			simtime.Sleep(time.Hour)
 			if passed(a) || passed(b) {
 				t.Fatal("the barrier opened for two programs")
 			}
@@ -61,7 +62,7 @@ func TestWait(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		time.Sleep(time.Second)
+		simtime.Sleep(time.Second)
 		if left := st.Files("/barrier/**"); len(left) > 0 {
 			t.Error("remaining files:", left)
 		}
@@ -77,7 +78,7 @@ func TestDeadAlone(t *testing.T) {
 		dies.Client.Cut()
 		time.Sleep(2 * ttl)
 		first := waitLater(t.Context(), a, 2)
-		time.Sleep(2 * ttl)
+		simtime.Sleep(2 * ttl)
 		if passed(first) {
 			t.Fatal("the barrier opened for one program")
 		}
@@ -108,7 +109,7 @@ func TestDeath(t *testing.T) {
 			p[dead].Client.Cut()
 			time.Sleep(2 * ttl)
 			third := waitLater(t.Context(), p[2], 3)
-			time.Sleep(ttl)
+			simtime.Sleep(ttl)
 			if passed(third) || passed(waiting[1-dead]) {
 				t.Fatal("a dead program was counted")
 			}
@@ -116,7 +117,7 @@ func TestDeath(t *testing.T) {
 				t.Error(err)
 			}
 			p[dead].Client.Heal()
-			time.Sleep(ttl)
+			simtime.Sleep(ttl)
 			if passed(waiting[dead]) {
 				t.Error("the dead program has passed")
 			}
@@ -210,7 +211,7 @@ func TestSessionLostOnTheWay(t *testing.T) {
 				if !opened {
 					time.Sleep(30 * time.Second) // a creates its next file
 					second := waitLater(t.Context(), b, count)
-					time.Sleep(30 * time.Second)
+					simtime.Sleep(30 * time.Second)
 					if passed(first) || passed(second) {
 						t.Fatal("two programs have passed a barrier of three")
 					}

@@ -16,6 +16,7 @@ import (
 	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // paths lists the files of a store, except for those that belong to the given
@@ -98,8 +99,7 @@ func TestDeadLeaveNothing(t *testing.T) {
 			p.Client.Cut()
 			time.Sleep(2 * ttl)
 		}
-		time.Sleep(time.Hour)
-		synctest.Wait()
+		simtime.Sleep(time.Hour)
 		if got := paths(st); got != stays {
 			t.Errorf("files:\n%s\nwant\n%s", got, stays)
 		}
@@ -135,8 +135,7 @@ func TestKilledAnywhere(t *testing.T) {
 				dead.Go(func() { useEverything(ctx, c) })
 				time.Sleep(3 * ttl)
 			}
-			time.Sleep(time.Hour)
-			synctest.Wait()
+			simtime.Sleep(time.Hour)
 			if got := paths(st); got != stays {
 				t.Errorf("fault %d: files:\n%s\nwant\n%s", fault, got, stays)
 			}
@@ -174,18 +173,18 @@ func TestEntryDeletedByHand(t *testing.T) {
 		checkIdle := func(d time.Duration) {
 			t.Helper()
 			before := st.Count().Gets
-			time.Sleep(d)
+			simtime.Sleep(d)
 			if n := st.Count().Gets - before; n > 0 {
 				t.Errorf("%d reads, want 0", n)
 			}
 		}
 		checkIdle(ttl / 4)
-		time.Sleep(ttl)
+		simtime.Sleep(ttl)
 		if !l.Valid() {
 			t.Fatal("the leadership ended early:", context.Cause(l.Context()))
 		}
 		st.Del(l.Path())
-		time.Sleep(ttl / 3)
+		simtime.Sleep(ttl / 3)
 		if cause := context.Cause(l.Context()); !errors.Is(cause, session.ErrLost) {
 			t.Errorf("the cause is %v, want ErrLost", cause)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // Even without another candidate, ObserveLive detects that the leader has died,
@@ -49,7 +50,7 @@ func TestObserveLive(t *testing.T) {
 		}
 		_, second := lead("b")
 		second.Cut()
-		time.Sleep(time.Minute)
+		simtime.Sleep(time.Minute)
 		if got, want := observe(func() {}), "false"; got != want {
 			t.Errorf("the leader died before the call: %s, want %s", got, want)
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // TestFollower checks that the view has all files of the group and the state of the
@@ -50,19 +51,19 @@ func TestFollower(t *testing.T) {
 		if m, ok := v.Master(); !ok || m.Addr != "h:1" {
 			t.Fatalf("%+v", m)
 		}
-		time.Sleep(time.Minute)
+		simtime.Sleep(time.Minute)
 		if v := f.View(); !v.Fresh || !v.MasterAlive {
 			t.Fatalf("%+v", v)
 		}
 		s.Close()
 		awaitView(t, f, func(v View) bool { return !v.MasterAlive && !v.Nodes[0].Alive })
 		c.Cut()
-		time.Sleep(3 * time.Second)
+		simtime.Sleep(3 * time.Second)
 		if f.View().Fresh {
 			t.Error("fresh without a store")
 		}
 		c.Heal()
-		time.Sleep(3 * time.Second)
+		simtime.Sleep(3 * time.Second)
 		if !f.View().Fresh {
 			t.Error("not fresh with a store")
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const ttl = sessiontest.TTL
@@ -82,18 +83,18 @@ func TestEvery(t *testing.T) {
 		a, b := sessiontest.Start(t, st), sessiontest.Start(t, st)
 		stopA := r.start(t, a, "a", time.Hour)
 		stopB := r.start(t, b, "b", time.Hour)
-		time.Sleep(150 * time.Minute)
+		simtime.Sleep(150 * time.Minute)
 		r.expect(t, "a0 a60 a120")
 		if f := st.Files("/once/x"); len(f) != 1 || !strings.Contains(string(f[0].Value), `"error":"no paper"`) {
 			t.Errorf("%v", f)
 		}
 		stopA()
-		time.Sleep(time.Hour)
+		simtime.Sleep(time.Hour)
 		r.expect(t, "b180")
 		stopB()
 		time.Sleep(5 * time.Hour)
 		defer r.start(t, a, "a", time.Hour)()
-		time.Sleep(time.Hour)
+		simtime.Sleep(time.Hour)
 		r.expect(t, "a510 a540")
 	})
 }
@@ -108,14 +109,14 @@ func TestEveryDeath(t *testing.T) {
 		defer r.start(t, b, "b", time.Hour)()
 		time.Sleep(5 * time.Minute)
 		a.Client.Cut()
-		time.Sleep(time.Hour)
+		simtime.Sleep(time.Hour)
 		r.expect(t, "a0 b5")
 		a.Client.Heal()
 		time.Sleep(20 * time.Minute)
 		b.Client.Cut()
-		time.Sleep(10 * time.Minute)
+		simtime.Sleep(10 * time.Minute)
 		r.expect(t, "b65")
-		time.Sleep(40 * time.Minute)
+		simtime.Sleep(40 * time.Minute)
 		r.expect(t, "a125")
 		b.Client.Heal()
 	})
@@ -154,7 +155,7 @@ func TestTries(t *testing.T) {
 		j := Job{Schedule: schedule(t, hourly, err), Tries: 3, Retry: 5 * time.Minute, Log: func(text string) { log = append(log, text) }}
 		defer r.job(t, st, "a", j)()
 		defer r.job(t, st, "b", j)()
-		time.Sleep(90 * time.Minute)
+		simtime.Sleep(90 * time.Minute)
 		r.expect(t, "a0#1 a5#2 b10#3 b60#1 a65#2 b70#3")
 		if want := []time.Duration{0, 0, 0, time.Hour, time.Hour, time.Hour}; !slices.Equal(r.due, want) {
 			t.Errorf("due at %v, want %v", r.due, want)
@@ -187,7 +188,7 @@ func TestNow(t *testing.T) {
 		if err != nil || s.Output != "the end" || s.Began.Sub(r.began) < time.Hour || s.Next.Sub(r.began) != 150*time.Minute {
 			t.Errorf("%+v, %v", s, err)
 		}
-		time.Sleep(2 * time.Hour)
+		simtime.Sleep(2 * time.Hour)
 		r.expect(t, "a60#1 a150#1")
 	})
 }
@@ -219,7 +220,7 @@ func TestOldFile(t *testing.T) {
 		j := Job{Schedule: schedule(t, hourly, err)}
 		st.Set("/once/x", r.began.Add(-20*time.Minute).UTC().Format(`{"v":1,"due":"2006-01-02T15:04:05Z","took_ms":5,"host":"old"}`))
 		stop := r.job(t, st, "a", j)
-		time.Sleep(time.Hour)
+		simtime.Sleep(time.Hour)
 		r.expect(t, "a40#1")
 		stop()
 		st.Set("/once/x", `{"v":1,"due":"2099-01-02T15:04:05Z","took_ms":5,"host":"wrong"}`)
@@ -304,7 +305,7 @@ func TestValue(t *testing.T) {
 		if v, _ := all(); v["1"] != 100 || made != 1 {
 			t.Error("first call:", v, made)
 		}
-		time.Sleep(2 * time.Minute)
+		simtime.Sleep(2 * time.Minute)
 		if v, slowest := all(); v["1"] != 99 || v["2"] != 1 || slowest > 100*time.Millisecond {
 			t.Error("after it has expired:", v, slowest)
 		}

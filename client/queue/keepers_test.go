@@ -6,6 +6,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // longIdle is enough time for an idle keeper to end, and for a sweep after that.
@@ -24,7 +25,7 @@ func TestIdleKeeperEnds(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			time.Sleep(longIdle)
+			simtime.Sleep(longIdle)
 			if left := st.Files("/lock/**"); len(left) > 0 {
 				t.Fatal("remaining files:", left)
 			}
@@ -43,13 +44,13 @@ func TestNeededKeeperStays(t *testing.T) {
 			}
 		})
 		reserve(t, q, p, "job", longIdle+time.Minute)
-		time.Sleep(longIdle + time.Minute)
+		simtime.Sleep(longIdle + time.Minute)
 		check(t, q, Stats{Ready: 1})
 
 		if err := reserve(t, q, p, "job", time.Second).Release(t.Context(), longIdle); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(longIdle + time.Minute)
+		simtime.Sleep(longIdle + time.Minute)
 		check(t, q, Stats{Ready: 1})
 	})
 }

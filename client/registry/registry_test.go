@@ -15,6 +15,7 @@ import (
 	"github.com/doozer-store/doozer/client/internal/owned"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const ttl = sessiontest.TTL
@@ -104,7 +105,7 @@ func TestWatch(t *testing.T) {
 			t.Error("leave after close:", err)
 		}
 		m3.Leave(t.Context())
-		time.Sleep(time.Hour)
+		simtime.Sleep(time.Hour)
 		w.expect(t, "4")
 		if w.sets != 9 {
 			t.Error(w.sets, "sets, want 9: the first one and 8 changes")
@@ -167,11 +168,11 @@ func TestBrake(t *testing.T) {
 				programs[i].Client.Cut()
 			}
 			count := func() int { return len(strings.Fields(w.String())) }
-			time.Sleep(3 * ttl)
+			simtime.Sleep(3 * ttl)
 			if n := count(); !slices.Contains(c.soon, n) {
 				t.Errorf("%d instances remain, want %v: %q", n, c.soon, w)
 			}
-			time.Sleep(owned.RemovalWindow + ttl)
+			simtime.Sleep(owned.RemovalWindow + ttl)
 			if n := count(); n != 3 {
 				t.Errorf("%d instances remain, want 3: %q", n, w)
 			}

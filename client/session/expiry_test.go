@@ -12,6 +12,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -74,7 +75,7 @@ func TestLateBeatWins(t *testing.T) {
 			c.Cut()
 			time.Sleep(6 * time.Second)
 			c.Heal()
-			time.Sleep(1700 * time.Millisecond)
+			simtime.Sleep(1700 * time.Millisecond)
 		}
 		if expired(died) {
 			t.Error("the session expired although its owner reconnected in time")
@@ -189,11 +190,11 @@ func TestKept(t *testing.T) {
 		st.Set(PathOf("kept"), `{"v":1,"ttl_ms":0}`)
 		st.Set(PathOf("odd"), `?`)
 		kept, odd := awaitDeath(t, st.Client(), "kept"), awaitDeath(t, st.Client(), "odd")
-		time.Sleep(MaxTTL)
+		simtime.Sleep(MaxTTL)
 		if expired(kept) || expired(odd) {
 			t.Error("expired before the longest TTL")
 		}
-		time.Sleep(2 * MaxTTL)
+		simtime.Sleep(2 * MaxTTL)
 		if expired(kept) || !expired(odd) {
 			t.Error("kept:", expired(kept), "odd:", expired(odd))
 		}

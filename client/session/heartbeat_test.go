@@ -4,11 +4,11 @@ import (
 	"context"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -40,8 +40,7 @@ func TestInStep(t *testing.T) {
 			open(t, all[i], TTL(ttl), InStep("g"))
 			time.Sleep(170 * time.Millisecond)
 		}
-		time.Sleep(time.Minute)
-		synctest.Wait()
+		simtime.Sleep(time.Minute)
 		for i, s := range all {
 			n := len(s.at)
 			if last := all[0].at[len(all[0].at)-1]; !s.at[n-1].Equal(last) {
@@ -86,8 +85,7 @@ func TestHeartbeatsSharePhases(t *testing.T) {
 			open(t, all[i], TTL(3*interval))
 			time.Sleep(interval / sessions)
 		}
-		time.Sleep(3 * interval)
-		synctest.Wait()
+		simtime.Sleep(3 * interval)
 		used := map[time.Duration]bool{}
 		for i, s := range all {
 			if d := s.at[1].Sub(s.at[0]); d <= interval*9/10 || d > interval {

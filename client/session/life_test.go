@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // Another client decides to delete a session, but a heartbeat reaches the store
@@ -29,7 +30,7 @@ func TestBeatOvertakesDeletion(t *testing.T) {
 		died := awaitDeath(t, other, l.ID())
 		owner.Cut()
 		for range 100 { // many times the TTL of 10 s plus the expiry allowance
-			time.Sleep(3 * time.Second)
+			simtime.Sleep(3 * time.Second)
 			if len(st.Files(l.Path())) == 0 || expired(died) {
 				t.Fatalf("deleted after %d attempts that came after a heartbeat", overtaken)
 			}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // All recipes of a session share one sweep, which first ends the expired sessions.
@@ -44,7 +45,7 @@ func TestSweepOfManyDead(t *testing.T) {
 		open(t, st.Client(), TTL(3*time.Minute))
 		s := open(t, st.Client())
 		s.AfterSweep("", func(context.Context, Store) error { return nil })
-		time.Sleep(sweepInterval*3/2 + 2*DefaultTTL + time.Second)
+		simtime.Sleep(sweepInterval*3/2 + 2*DefaultTTL + time.Second)
 		if n := len(st.Files(Dir + "/*")); n != 2 {
 			t.Errorf("%d sessions remain, want the two live ones", n)
 		}
@@ -67,7 +68,7 @@ func TestSweepsAreShared(t *testing.T) {
 				return nil
 			})
 		}
-		time.Sleep(2 * sessions * sweepInterval)
+		simtime.Sleep(2 * sessions * sweepInterval)
 		if n := sweeps.Load(); n < sessions || n > 4*sessions {
 			t.Errorf("%d sweeps in %d intervals", n, 2*sessions)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 var colorCode = regexp.MustCompile("\x1b\\[[0-9]*m")
@@ -76,10 +77,10 @@ func TestStatusOnTerminal(t *testing.T) {
 			t.Errorf("--wide shows\n%swant %s", got, want)
 		}
 		n.Cluster.Nodes()[2].Crash()
-		time.Sleep(5 * time.Second)
+		simtime.Sleep(5 * time.Second)
 		check(cli.Yellow, 1)
 		n.Cluster.Nodes()[1].Crash()
-		time.Sleep(5 * time.Second)
+		simtime.Sleep(5 * time.Second)
 		check(cli.Red, 2)
 	})
 }

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/doozer-store/doozer/internal/testutil/output"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/proto/peerpb"
 )
 
@@ -78,7 +79,7 @@ func TestTunnel(t *testing.T) {
 		}
 
 		healed.Store(true)
-		time.Sleep(time.Second) // simulated time
+		simtime.Sleep(time.Second)
 		wantRoute(t, first, 4)
 		for _, n := range ns {
 			if open := n.tunnels.Load(); open != 0 {

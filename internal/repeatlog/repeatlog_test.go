@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 func TestLog(t *testing.T) {
@@ -30,12 +32,12 @@ func TestLog(t *testing.T) {
 		}
 		add("api", "api")
 		expect("web:0 1", "api 1")
-		time.Sleep(Interval + time.Second)
+		simtime.Sleep(Interval + time.Second)
 		expect("web:99 99")
 		add("web", "web")
 		add("api", "api")
 		expect("api 1")
-		time.Sleep(3 * Interval)
+		simtime.Sleep(3 * Interval)
 		expect("web 1")
 
 		for i := range 2 * maxKeys {
@@ -45,7 +47,7 @@ func TestLog(t *testing.T) {
 		l.Close()
 		expect(fmt.Sprint("many ", maxKeys-1))
 		add("web", "late")
-		time.Sleep(3 * Interval)
+		simtime.Sleep(3 * Interval)
 		expect()
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -17,7 +18,7 @@ func TestLocalReadAfterRestart(t *testing.T) {
 		c.start(names...)
 		c.ready()
 		c.set("a", "/x", "last")
-		time.Sleep(time.Minute)
+		simtime.Sleep(time.Minute)
 		for _, name := range names {
 			for call, age := range c.localAges(name, "last") {
 				if age >= time.Second {

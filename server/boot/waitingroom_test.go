@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/consensus"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // instantConsensus completes every call at once.
@@ -47,7 +48,7 @@ func TestWaitingRoom(t *testing.T) {
 			}
 			expect := func(want ...string) {
 				t.Helper()
-				time.Sleep(2 * time.Second)
+				simtime.Sleep(2 * time.Second)
 				mu.Lock()
 				defer mu.Unlock()
 				if !slices.Equal(got, want) {

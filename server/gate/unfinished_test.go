@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/quota"
 )
 
@@ -54,13 +55,13 @@ func TestStaleBytesCloseTheirConnection(t *testing.T) {
 		}
 		send()
 		send().received(size)
-		time.Sleep(2 * staleAfter)
+		simtime.Sleep(2 * staleAfter)
 		if closed.Load() != 0 {
 			t.Error("a connection was closed although memory is plentiful")
 		}
 		send()
 		send()
-		time.Sleep(staleAfter / 2)
+		simtime.Sleep(staleAfter / 2)
 		if closed.Load() != 1 || g.cfg.Shares.Unidentified.RequestsScarce() {
 			t.Errorf("%d connections were closed, want only the stale one", closed.Load())
 		}
@@ -79,7 +80,7 @@ func TestReceivedBytesAreNotStale(t *testing.T) {
 		}
 		u.received(size)
 		u.share.AddUnfinished(4 * size) // other connections make memory scarce
-		time.Sleep(staleAfter + time.Second)
+		simtime.Sleep(staleAfter + time.Second)
 	})
 }
 

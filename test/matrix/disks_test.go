@@ -10,6 +10,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/boot"
 	"github.com/doozer-store/doozer/server/ctl"
 )
@@ -70,11 +71,11 @@ func TestHungDiskIsReplaced(t *testing.T) {
 				n := w.nodeWith(role)
 				n.HangDisk()
 				w.must(w.write())
-				time.Sleep(consensus.HungAfter + time.Second)
+				simtime.Sleep(consensus.HungAfter + time.Second)
 				w.wantHung(n)
 				w.wantStandby("d")
 
-				time.Sleep(swapAfter)
+				simtime.Sleep(swapAfter)
 				w.wantStandby(n.Name())
 				second := w.c.Leader()
 				second.Crash()
@@ -103,14 +104,14 @@ func TestAllDisksHang(t *testing.T) {
 		if w.write() == nil {
 			w.t.Error("a write succeeded without a disk")
 		}
-		time.Sleep(2 * swapAfter)
+		simtime.Sleep(2 * swapAfter)
 		w.wantHung(voters...)
 		_, err := w.db.Get(w.ctx, countFile)
 		w.must(err)
 
 		w.c.Heal()
 		w.must(w.write())
-		time.Sleep(healTime)
+		simtime.Sleep(healTime)
 		w.wantHung()
 		w.wantStandby("d")
 		if got := w.term(); got != term {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // These tests check that what a node says about its health is true.
@@ -125,11 +126,11 @@ func TestNodeThatServesNothing(t *testing.T) {
 					}
 					_, err = w.openOnly(w.others(n)...).Set(w.ctx, "/large", make([]byte, 4096))
 					w.must(err)
-					time.Sleep(warnWithin - time.Since(began))
+					simtime.Sleep(warnWithin - time.Since(began))
 					w.wantStale(n)
 					w.c.Heal()
 					n.WaitReady()
-					time.Sleep(healTime)
+					simtime.Sleep(healTime)
 					w.wantStale(nil)
 				}
 			})
@@ -156,12 +157,12 @@ func TestLeaderThatCommitsNothing(t *testing.T) {
 		if w.write() == nil {
 			w.t.Error("a write succeeded without a majority")
 		}
-		time.Sleep(warnWithin - time.Since(began))
+		simtime.Sleep(warnWithin - time.Since(began))
 		if !warns() {
 			w.t.Error("the leader does not warn")
 		}
 		w.c.Heal()
-		time.Sleep(healTime)
+		simtime.Sleep(healTime)
 		if warns() {
 			w.t.Error("the leader still warns")
 		}
@@ -240,7 +241,7 @@ func TestSlowIsNotStale(t *testing.T) {
 					writers.Go(func() { writeLarge(promise{w, "large values arrive"}) })
 				}
 				for ctx.Err() == nil {
-					time.Sleep(1337 * time.Millisecond)
+					simtime.Sleep(1337 * time.Millisecond)
 					for _, n := range w.c.Nodes() {
 						if s := w.statusOf(n); s.Warning != "" || s.NotReady != "" {
 							w.t.Fatalf("%s warns %q, and is not ready: %q", n.Name(), s.Warning, s.NotReady)

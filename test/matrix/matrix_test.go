@@ -13,6 +13,7 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 const (
@@ -88,7 +89,7 @@ func (w *world) suffer(f fault, who string, nodes ...*doozertest.Node) {
 	for range f.large {
 		writers.Go(func() { writeLarge(promise{w, "large values arrive"}) })
 	}
-	time.Sleep(faultTime)
+	simtime.Sleep(faultTime)
 	writers.Wait()
 	w.check("")
 
@@ -101,7 +102,7 @@ func (w *world) suffer(f fault, who string, nodes ...*doozertest.Node) {
 		}
 		n.WaitReady()
 	}
-	time.Sleep(healTime)
+	simtime.Sleep(healTime)
 	if now := w.term(); leaderStays && now != term {
 		promise{w, "the leader stays"}.broken("the term rose from %d to %d", term, now)
 	}

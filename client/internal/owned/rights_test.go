@@ -18,6 +18,7 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
 	"github.com/doozer-store/doozer/internal/testutil/output"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/boot"
 )
 
@@ -67,7 +68,7 @@ func TestSweepWithFewRights(t *testing.T) {
 				kept := tc.use(t, live, 2)
 
 				const sweeps = 5 * time.Minute
-				time.Sleep(sweeps)
+				simtime.Sleep(sweeps)
 				if _, err := admin.Get(t.Context(), leftover); err == nil {
 					t.Errorf("%s still exists", leftover)
 				}

@@ -14,6 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
+
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 // fakeStream is a pipe's stream without a network. The test plays the node.
@@ -428,8 +430,7 @@ func TestLateCall(t *testing.T) {
 		if !p.Offer(k, time.Now()) {
 			t.Fatal("Offer = false, want true")
 		}
-		time.Sleep(k.Patience)
-		synctest.Wait()
+		simtime.Sleep(k.Patience)
 		if out := p.Withdraw(k); out != Canceled || len(k.Done()) != 0 {
 			t.Errorf("Withdraw = %d and leaves %d outcomes, want Canceled and none", out, len(k.Done()))
 		}

@@ -3,6 +3,8 @@ package route
 import (
 	"testing"
 	"time"
+
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 )
 
 func TestStagger(t *testing.T) {
@@ -13,9 +15,9 @@ func TestStagger(t *testing.T) {
 		r.Go(func() { (&search{r: r.Router}).race(r.ctx, r.Nodes.all) })
 		open := [4]int32{1}
 		for i, pause := range []time.Duration{dialStagger, slowStagger, slowStagger} {
-			time.Sleep(pause - ms)
+			simtime.Sleep(pause - ms)
 			r.wantOpen(open)
-			time.Sleep(ms)
+			simtime.Sleep(ms)
 			open[i+1] = 1
 			r.wantOpen(open)
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -48,7 +49,7 @@ func TestLongQueue(t *testing.T) {
 			if r := n.enqueue(t, id, tt.waiter, crowd, crowd); r.Held || r.Ahead != tt.ahead {
 				t.Errorf("%s: the last waiter got %+v, want %d ahead", tt.waiter, r, tt.ahead)
 			}
-			time.Sleep(listingAge)
+			simtime.Sleep(listingAge)
 
 			before := st.Count()
 			held := make([]bool, crowd+1)
@@ -80,7 +81,7 @@ func TestWriterBehindManyReaders(t *testing.T) {
 		n := startNode(t, st)
 		id, _ := n.live(t)
 		n.enqueue(t, id, `"mode":"read"`, 1, crowd)
-		time.Sleep(listingAge)
+		simtime.Sleep(listingAge)
 		before := st.Count().Gets
 		r := n.enqueue(t, id, `"mode":"write"`, crowd+1, crowd+1)
 		if gets := st.Count().Gets - before; r.Held || gets > 20 {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -101,7 +101,7 @@ func TestSweep(t *testing.T) {
 		first.Close()
 		n := startNode(t, st)
 		n.open(t)
-		time.Sleep(2 * sweepInterval)
+		simtime.Sleep(2 * sweepInterval)
 		if left := st.Files("/**"); len(left) > 0 {
 			t.Errorf("%v remain", left)
 		}

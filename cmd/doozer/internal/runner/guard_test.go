@@ -9,6 +9,7 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/internal/timing"
 )
 
@@ -61,7 +62,7 @@ func TestSessionIsGuarded(t *testing.T) {
 		}
 		defer s.Close()
 		opened := st.Count().Txns
-		time.Sleep(10*timing.Guarded(s.TTL()).Interval + time.Millisecond)
+		simtime.Sleep(10*timing.Guarded(s.TTL()).Interval + time.Millisecond)
 		if n := st.Count().Txns - opened; n != 10 {
 			t.Errorf("%d heartbeats in 10 intervals", n)
 		}
