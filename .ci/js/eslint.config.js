@@ -9,6 +9,10 @@ export default defineConfig([
     rules: {
       eqeqeq: ['error', 'smart'],
       'no-var': 'error',
+      'no-warning-comments': [
+        'error',
+        { terms: ['@ts-nocheck', '@ts-ignore', '@ts-expect-error'], location: 'anywhere' },
+      ],
       'prefer-const': 'error',
     },
   },

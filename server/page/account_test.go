@@ -82,5 +82,5 @@ func (w *world) navigation() {
 	offers("Locks Services Rings")
 	w.open(w.url + "#redis")
 	offers("Locks Services Redis Rings")
-	w.until("!document.querySelector('.account button')") // without keys, nobody is logged in
+	w.until("!document.querySelector('.account button')") // in an open cluster, nobody is logged in
 }

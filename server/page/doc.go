@@ -43,5 +43,9 @@
 // directory, they write screenshots there: dark, light and in phone width.
 // In the long tier, login_test.go puts nginx and oauth2-proxy in front of the nodes.
 //
-// make lint checks the types of the modules that have the line @ts-check. Add it to new ones.
+// # Types
+//
+// make js-lint checks the JSDoc types of all modules with TypeScript in strict mode. types/
+// declares the data of the HTTP API and the JSON that programs store. It is not embedded.
+// Where the checker can't prove a type, use the functions of narrow.js instead of a cast.
 package page

@@ -496,7 +496,7 @@ func (w *world) many() {
 	w.shows(".tree .row", "f050000x")
 }
 
-// token checks that a page for a cluster with keys asks for a token, and shows only
+// token checks that a page for a secured cluster asks for a token, and shows only
 // what the token may read.
 func (w *world) token() {
 	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{Keys: true}))

@@ -16,7 +16,7 @@ import (
 	"github.com/doozer-store/doozer/server/access"
 )
 
-// team is a cluster of three nodes with keys. Ann uses its page, and Bob its HTTP API.
+// team is a secured cluster of three nodes. Ann uses its page, and Bob its HTTP API.
 // Their tokens are their names.
 type team struct {
 	*world

@@ -1,6 +1,4 @@
-// The page reads and writes under one identity, its account. A cluster without keys has none.
-
-// @ts-check
+// The page reads and writes under one identity, its account. An open cluster has none.
 
 import * as api from './api.js'
 import { avatar } from './cards.js'
@@ -8,11 +6,14 @@ import { ask, askToken, field } from './dialogs.js'
 import { h, name, patch } from './dom.js'
 import { feed, on, tell } from './feed.js'
 import { below } from './format.js'
+import { must } from './narrow.js'
 import { pathName } from './paths.js'
 import { go, onPlace, place } from './place.js'
 import { setWritable } from './rights.js'
 
-const element = document.querySelector('.account')
+/** @import { Caller } from '../types/api.js' */
+
+const element = must(document.querySelector('.account'))
 
 /** startAccount shows who is logged in, and asks for access if the page may not read. */
 export function startAccount() {
@@ -21,7 +22,7 @@ export function startAccount() {
   onPlace(followLink)
 }
 
-/** @type {api.Caller | null} */
+/** @type {Caller | null} */
 let known = null
 
 // followLink shows another of the user's directories if the selected path is in it.
@@ -81,7 +82,7 @@ function askDirectory() {
     ],
     action: 'Continue',
     submit: async (data) => {
-      await api.setToken('', data.get('root').trim())
+      await api.setToken('', data.root.trim())
       location.reload()
     },
   }).classList.add('denied')
@@ -93,7 +94,7 @@ function showRoot(dir) {
   location.reload()
 }
 
-/** @param {api.Caller} caller */
+/** @param {Caller} caller */
 const button = (caller) =>
   h(
     'button.quiet',
@@ -102,8 +103,9 @@ const button = (caller) =>
     name(caller.identity, 'bdi.who'),
   )
 
-/** @param {api.Caller} caller */
+/** @param {Caller} caller */
 function showAccount({ identity, readable }) {
+  /** @param {string} dir */
   const choose = (dir) => () => {
     go({ view: 'overview', find: '' })
     showRoot(dir)

@@ -4,25 +4,29 @@
 import { base64 } from './bytes.js'
 import { credit } from './etcd.js'
 import { below, pathOfText, setClock } from './format.js'
+import { must } from './narrow.js'
 
 /**
- * Entry is a file or directory in a list. The len of a directory counts its entries.
- * @typedef {{ path: string, dir?: boolean, rev: number, len: number, time: string, author: string,
- *   message: string, bytes?: Uint8Array }} Entry
+ * @import { Bytes, Caller, Change, Entry, Page, RawEntry, RawList, RawLog, RawProblem, Reach, Status, StoredFile,
+ *   WatchEvent } from '../types/api.js'
  */
 
+/** @typedef {Record<string, string | number | boolean | undefined>} Query */
 /**
- * Caller has an empty identity in a cluster without keys. readable has the directories that it may read,
- * and writable the globs that it may write.
- * @typedef {{ identity: string, readable: string[], writable: string[] }} Caller
+ * @typedef {{ method?: string, query?: Query, headers?: Record<string, string>, body?: BodyInit,
+ *   token?: string | null, patience?: Patience }} Options
  */
 
 // Refusal is an error response of the node, with doozer's code. If there was no
 // response, status is 0.
 class Refusal extends Error {
+  /** @param {number} status @param {string | null} code @param {RawProblem | null} body */
   constructor(status, code, body) {
     super((body?.detail || `The node returned ${status} ${code ?? ''}`).replace(/^\p{Ll}/u, (c) => c.toUpperCase()))
-    Object.assign(this, { status, code: code ?? body?.code ?? '', rev: body?.rev ?? 0, path: body?.path ?? '' })
+    this.status = status
+    this.code = code ?? body?.code ?? ''
+    this.rev = body?.rev ?? 0
+    this.path = body?.path ?? ''
   }
 }
 
@@ -39,10 +43,12 @@ if (brought) {
   history.replaceState(null, '', '#/')
 }
 export const root = () => kept.getItem('doozer.root') || '/'
+/** @param {string} dir */
 export const globBelow = (dir) => (dir === '/' ? '/**' : `${dir}/**`)
 export const scope = () => globBelow(root())
 
 // topOf returns the widest directory around a path that has one history at level 3.
+/** @param {string} path */
 export const topOf = (path) => (root() === '/' && path ? path.split('/', 2).join('/') : root())
 
 /** @param {string} dir */
@@ -69,6 +75,7 @@ export const dirAround = (caller, path) => caller.readable.find((dir) => below(d
 export const bestRoot = (caller, path) => dirAround(caller, path) ?? caller.readable[0]
 
 // setToken stores a token if it may read dir. dir need not exist yet.
+/** @param {string} token @param {string} dir */
 export async function setToken(token, dir) {
   dir = pathOfText(dir)
   await json('v1/list', { query: { dir, limit: 1 }, token }).catch((error) => {
@@ -87,6 +94,7 @@ export function forgetToken() {
 // connection to a node that hangs, or to a machine that has disappeared, would stay
 // open.
 class Patience {
+  /** @param {number} ms */
   constructor(ms) {
     this.control = new AbortController()
     this.ms = ms
@@ -115,11 +123,12 @@ addEventListener('pagehide', () => {
 })
 
 // The first reads don't wait for the watch, so they may be older than its start.
+/** @type {Promise<Response>[] | null} */
 let early = []
 
 // firstRev returns the lowest rev of the reads so far. It works only once.
 export async function firstRev() {
-  const answers = early
+  const answers = must(early)
   early = null
   const revs = await Promise.all(
     answers.map((answer) =>
@@ -132,17 +141,19 @@ export async function firstRev() {
   return Math.min(...revs)
 }
 
+/** @param {string} path @param {Options} [options] */
 function call(path, options) {
   const answer = send(path, options)
   if (path === 'v1/list' || path === 'v1/log') early?.push(answer)
   return answer
 }
 
+/** @param {string} path @param {Options} options */
 async function send(
   path,
   { query = {}, headers = {}, token = kept.getItem('doozer.token'), patience = new Patience(answers), ...options } = {},
 ) {
-  const given = Object.entries(query).filter(([, v]) => v)
+  const given = Object.entries(query).flatMap(([name, value]) => (value ? [[name, String(value)]] : []))
   const signal = AbortSignal.any([patience.control.signal, visit.signal])
   const answer = await fetch(path + (given.length ? `?${new URLSearchParams(given)}` : ''), {
     cache: 'no-store',
@@ -164,28 +175,37 @@ async function send(
 export const hasToken = () => Boolean(kept.getItem('doozer.token'))
 
 // text returns the text of another page on this port, or the error message.
+/** @param {string} path @returns {Promise<string>} */
 export const text = (path) =>
   call(path).then(
     (answer) => answer.text(),
     (error) => error.message,
   )
 
+/** @template T @param {string} path @param {Options} [options] @returns {Promise<T>} */
 const json = async (path, options) => (await call(path, options)).json()
+
+/** @param {Query} query @returns {Promise<RawList>} */
+const listPage = (query) => json('v1/list', { query })
 
 // Without a leader, a node can't contact a majority, but it can still return its
 // own state.
 let alone = false
+/** @param {boolean} value */
 export const setAlone = (value) => {
   alone = value
 }
 const present = () => ({ local: alone && 'true' })
 
+/** @param {number} [at] */
 const moment = (at) => (at ? { rev: at } : present())
 
+/** @param {string} path */
 const pathOf = (path) => `v1/files${path.split('/').map(encodeURIComponent).join('/')}`
 
 // read returns a file with its value as bytes. Names can't contain wildcards, so
 // each path is also a valid glob.
+/** @param {string} path @param {{ at: number }} when */
 export async function read(path, { at }) {
   const file = await find(path, at)
   if (file) return file
@@ -194,12 +214,16 @@ export async function read(path, { at }) {
 }
 
 // find is like read, but returns null if there is no file.
+/** @param {string} path @param {number} at @returns {Promise<StoredFile | null>} */
 export async function find(path, at) {
-  const { files } = await json('v1/list', { query: { glob: path, values: 'true', ...moment(at) } })
-  return files.length ? fileOf(files[0]) : null
+  const { files } = await listPage({ glob: path, values: 'true', ...moment(at) })
+  if (!files.length) return null
+  const file = fileOf(files[0])
+  return { ...file, bytes: must(file.bytes) }
 }
 
 // exists returns whether there is a file or directory at path.
+/** @param {string} path */
 export const exists = (path) =>
   call(pathOf(path), { method: 'HEAD' }).then(
     () => true,
@@ -207,16 +231,24 @@ export const exists = (path) =>
   )
 
 // anyFile returns whether a file matches glob. An error counts as no.
+/** @param {string} glob @param {number} at */
 export const anyFile = (glob, at) =>
-  json('v1/list', { query: { glob, limit: 1, ...moment(at) } }).then(
+  listPage({ glob, limit: 1, ...moment(at) }).then(
     ({ files }) => files.length > 0,
     () => false,
   )
 
+/** @param {number} rev @returns {Record<string, string>} */
 const condition = (rev) => (rev ? { 'If-Match': `"${rev}"` } : { 'If-None-Match': '*' })
 
 // write sets a file if its current rev is rev. If rev is 0, the file must not
-// exist. Like remove and txn, it returns {rev}.
+// exist.
+/**
+ * @param {string} path
+ * @param {Bytes} bytes
+ * @param {{ rev: number, message: string }} options
+ * @returns {Promise<{ rev: number }>}
+ */
 export const write = (path, bytes, { rev, message }) =>
   json(pathOf(path), {
     method: 'PUT',
@@ -225,12 +257,19 @@ export const write = (path, bytes, { rev, message }) =>
     headers: { 'Content-Type': 'application/octet-stream', ...condition(rev) },
   })
 
+/** @param {string} path @param {{ rev: number, message: string }} options @returns {Promise<{ rev: number }>} */
 export const remove = (path, { rev, message }) =>
   json(pathOf(path), { method: 'DELETE', query: { message }, headers: condition(rev) })
 
 // txn applies all steps {path, rev, bytes}, or none. rev is a condition as for write.
 // A step without bytes deletes its file. conditions may name further files, or with dir a
 // directory in which nothing may have changed since rev.
+/**
+ * @param {{ path: string, rev?: number, bytes?: Bytes }[]} steps
+ * @param {string} message
+ * @param {{ path: string, rev?: number, dir?: boolean }[]} conditions
+ * @returns {Promise<{ rev: number }>}
+ */
 export function txn(steps, message, conditions = steps) {
   const body = {
     if: conditions.map(({ path, rev, dir }) =>
@@ -247,53 +286,63 @@ export function txn(steps, message, conditions = steps) {
  * rev. With partial, a page has gaps for the files that are unknown at that rev.
  * @param {{ dir?: string, glob?: string, at?: number, values?: boolean, partial?: boolean,
  *   after?: string, limit?: number }} query
- * @returns {AsyncGenerator<{ rev: number, last: boolean, files: Entry[], gaps: object[] }>}
+ * @returns {AsyncGenerator<Page, undefined>}
  */
 export async function* list({ dir, glob, at, values, partial, after = '', limit = values ? 1000 : pageSize }) {
   for (let more = true; more;) {
-    const page = await json('v1/list', { query: { dir, glob, values, partial, after, limit, ...moment(at) } })
+    const page = await listPage({ dir, glob, values, partial, after, limit, ...moment(at) })
     at = page.rev
-    after = page.files.at(-1)?.path
+    after = page.files.at(-1)?.path ?? ''
     more = page.more
     const files = page.files.filter((file) => !isGap(file)).map(fileOf)
     yield { rev: page.rev, last: !more, files, gaps: page.files.filter(isGap) }
   }
 }
 
+/** @param {RawEntry} entry */
 const isGap = (entry) => entry.kind === 'gap'
 
 // gaps returns the first gaps of glob at a rev or at a time, with the fields rev and more of the
 // list. It fails below level 4, if there would be any.
+/** @param {string} glob @param {{ at?: number, time?: number }} when */
 export async function gaps(glob, { at, time }) {
   const when = time ? { time: new Date(time).toISOString().replace('Z', '999999Z'), ...present() } : { rev: at }
-  const { files, rev, more } = await json('v1/list', {
-    query: { glob, partial: true, gaps_only: true, limit: pageSize, ...when },
-  })
+  const { files, rev, more } = await listPage({ glob, partial: true, gaps_only: true, limit: pageSize, ...when })
   return Object.assign(files, { rev, more })
 }
 
 const encoder = new TextEncoder()
 
 // fileOf converts the value to bytes, if there is one. Like changeOf, it adds the reason.
+/** @param {RawEntry} f @returns {Entry} */
 function fileOf(f) {
-  const { value, value_base64: coded, ...file } = f
+  const { value, value_base64: coded, ...rest } = f
+  /** @type {Entry} */
+  const file = { ...rest, ...credit(rest) }
   if (value !== undefined) file.bytes = encoder.encode(value)
   else if (coded !== undefined) file.bytes = Uint8Array.from(atob(coded), (c) => c.charCodeAt(0))
-  return Object.assign(file, credit(file))
+  return file
 }
 
+/** @param {RawEntry} change */
 const changeOf = (change) => ({ ...change, ...credit(change), del: change.kind === 'del' })
 
 // log returns changes without values, starting with the oldest. oldest is the
 // lowest rev at which the files can be read, and since is its time. thinned includes what
 // remains of the changes up to that rev.
+/**
+ * @param {{ glob: string, from?: number, to?: number, limit?: number, thinned?: boolean }} range
+ * @returns {Promise<Change[] & Reach>}
+ */
 export async function log({ glob, from, to, limit, thinned }) {
   const query = { glob, from, to, limit, thinned, ...present() }
+  /** @type {RawLog} */
   const { changes, oldest, oldest_time: since } = await json('v1/log', { query })
   return Object.assign(changes.map(changeOf), { oldest, since })
 }
 
 // status returns quickly, regardless of the other nodes.
+/** @returns {Promise<Status>} */
 export const status = () => json('v1/status', { patience: new Patience(4000) })
 
 // watch yields {kind, id, rev, changes} for the changes after the event with the id
@@ -301,6 +350,7 @@ export const status = () => json('v1/status', { patience: new Patience(4000) })
 // snapshot. It throws when the page is hidden, because a browser allows only six
 // connections to a node, shared by all tabs and by closed pages. It uses fetch,
 // because an EventSource can't send a token.
+/** @param {string} glob @param {string} last */
 export async function* watch(glob, last, silence = beats) {
   const patience = new Patience(silence)
   const { signal } = patience.control
@@ -316,12 +366,12 @@ export async function* watch(glob, last, silence = beats) {
       patience,
     })
     patience.renew()
-    const text = answer.body.pipeThrough(new TextDecoderStream()).getReader()
+    const text = must(answer.body).pipeThrough(new TextDecoderStream()).getReader()
     let rest = ''
     for (let part = await text.read(); !part.done; part = await text.read()) {
       patience.renew()
       const events = (rest + part.value).split('\n\n')
-      rest = events.pop()
+      rest = must(events.pop())
       for (const event of events) if (!event.startsWith('retry:')) yield messageOf(event) // the first block has no data
     }
   } finally {
@@ -330,13 +380,16 @@ export async function* watch(glob, last, silence = beats) {
   }
 }
 
+/** @param {string} event @returns {WatchEvent} */
 function messageOf(event) {
+  /** @type {Record<string, string>} */
   const fields = { event: 'message', data: '' }
   for (const line of event.split('\n')) {
     const colon = line.indexOf(':')
     if (colon > 0) fields[line.slice(0, colon)] = line.slice(colon + 1).trimStart()
   }
+  /** @type {RawProblem & { changes?: RawEntry[] }} */
   const data = JSON.parse(fields.data || '{}')
-  if (fields.event === 'problem') throw new Refusal(data.status, data.code, data)
+  if (fields.event === 'problem') throw new Refusal(data.status ?? 0, data.code ?? null, data)
   return { kind: fields.event, id: fields.id, rev: data.rev ?? 0, changes: (data.changes ?? []).map(changeOf) }
 }

@@ -1,7 +1,5 @@
-// The problems that need a person. Each is {key, title, text, action}, and severe if
-// the cluster itself is affected.
+// The problems that need a person. One is severe if the cluster itself is affected.
 
-import { objectOf } from './bytes.js'
 import { h, name, prose } from './dom.js'
 import { feed } from './feed.js'
 import { base, count, number, word } from './format.js'
@@ -9,13 +7,25 @@ import { gone } from './lines.js'
 import { absence, ownerView, releaseButton } from './locks.js'
 import { margin, membersOf, remedy } from './members.js'
 import { link } from './place.js'
-import { kick } from './services.js'
+import { kick, runOf } from './services.js'
 import { command } from './view.js'
+
+/** @import { Child } from '../types/elements.js' */
+/** @import { Collection } from './collection.js' */
+/** @import { JudgedGroup } from './groups.js' */
+/** @import { Line } from './lines.js' */
+
+/**
+ * @typedef {{ key: string | number, severe?: boolean, title: Child, text: Child, more?: Child,
+ *   action?: Child }} Problem
+ */
 
 const farBehind = 10000 // log entries
 
+/** @param {string} view @param {string} label */
 const show = (view, label) => h('a.button.small', { href: link({ view }) }, label)
 
+/** @returns {Problem[]} */
 export function nodeProblems() {
   const own = feed.status
   if (feed.statusError) {
@@ -33,6 +43,7 @@ export function nodeProblems() {
   }
   if (!own) return []
   const members = membersOf(own)
+  /** @param {{ name: string }} m @param {string} what */
   const node = (m, what) => ['Node ', name(m.name), what]
   return [
     !own.leader && {
@@ -53,6 +64,7 @@ export function nodeProblems() {
       if (m.wrong && own.leader)
         return { key: m.id, severe: true, title: node(m, ' has a problem'), text: prose(m.wrong) }
       return (
+        m.behind !== null &&
         m.behind > farBehind && {
           key: m.id,
           title: node(m, ' is lagging'),
@@ -61,10 +73,11 @@ export function nodeProblems() {
       )
     }),
     own.warning && { key: 'warning', title: node(own, ' warns'), text: prose(own.warning) },
-  ].filter(Boolean)
+  ].filter((problem) => !!problem)
 }
 
 // lockProblems returns the locks whose holders are gone, and kept locks with waiters.
+/** @param {Line[]} lines @returns {Problem[]} */
 export const lockProblems = (lines) =>
   lines.flatMap((line) =>
     line.holders
@@ -79,6 +92,7 @@ export const lockProblems = (lines) =>
       })),
   )
 
+/** @param {JudgedGroup[]} groups @returns {Problem[]} */
 export const redisProblems = (groups) =>
   groups
     .filter((group) => group.troubled)
@@ -91,18 +105,20 @@ export const redisProblems = (groups) =>
       action: show('redis', 'Show the group'),
     }))
 
+/** @param {Collection} runs @returns {Problem[]} */
 export const runProblems = (runs) =>
   runs
     .all()
-    .filter((file) => objectOf(file).error)
+    .filter((file) => runOf(file).error)
     .map((file) => ({
       key: file.path,
       title: ['The cron job ', name(base(file.path)), ' failed'],
-      text: [prose(objectOf(file).error), '. To run it again:'],
+      text: [prose(runOf(file).error), '. To run it again:'],
       more: command(`doozer once --now ${word(base(file.path))}`),
       action: show('services', 'Show its output'),
     }))
 
+/** @param {Collection} buried @returns {Problem[]} */
 export const queueProblems = (buried) =>
   buried.groups().map(([queue, jobs]) => ({
     key: `/queue/${queue}`,

@@ -1,5 +1,9 @@
 // Values are bytes. These functions convert and compare them.
 
+import { must } from './narrow.js'
+
+/** @import { Bytes, Entry } from '../types/api.js' */
+
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
 const control = /(?![\t\n\r\u0080-\u009f])\p{Cc}/u
 
@@ -17,6 +21,7 @@ export function utf8Of(bytes) {
 }
 
 // textOf returns the bytes as text, or null if they are binary data.
+/** @param {Bytes} bytes */
 export function textOf(bytes) {
   const text = utf8Of(bytes)
   return text === null || control.test(text) ? null : text
@@ -25,20 +30,26 @@ export function textOf(bytes) {
 /** @param {Uint8Array} bytes */
 export const base64 = (bytes) => btoa(Array.from(bytes, (b) => String.fromCharCode(b)).join(''))
 
+/** @param {string} text */
 export const bytesOf = (text) => new TextEncoder().encode(text)
 
 // same reports whether two values are equal, or both missing.
+/** @param {Bytes} [a] @param {Bytes} [b] */
 export const same = (a, b) => (a && b ? a.length === b.length && a.every((x, i) => x === b[i]) : !a && !b)
 
+/** @type {WeakMap<Entry, object>} */
 const objects = new WeakMap()
 
-// objectOf returns the JSON object in a file, or {} if there is no valid one.
+// objectOf returns the JSON object in a file, or {} if there is no valid one. The caller
+// declares the fields that it expects.
+/** @param {Entry} [file] @returns {object} */
 export function objectOf(file) {
   if (!file?.bytes) return {}
-  if (!objects.has(file)) objects.set(file, parseObject(textOf(file.bytes)))
-  return objects.get(file)
+  if (!objects.has(file)) objects.set(file, parseObject(textOf(file.bytes) ?? ''))
+  return must(objects.get(file))
 }
 
+/** @param {string} text @returns {object} */
 export function parseObject(text) {
   try {
     const value = JSON.parse(text)

@@ -5,6 +5,7 @@ import { spoken } from './etcd.js'
 import { on } from './feed.js'
 import { clock, common, count, roughlyAgo, size, stamp, who } from './format.js'
 import { byPeople } from './livestate.js'
+import { must } from './narrow.js'
 import { nameBelow, pathName } from './paths.js'
 import { link, place } from './place.js'
 import { secret, summarize, summaryView } from './summary.js'
@@ -12,22 +13,30 @@ import { mayWrite } from './rights.js'
 import { askUndo } from './undo.js'
 import { sidesOf } from './versions.js'
 
+/** @import { Change, Txn } from '../types/api.js' */
+/** @import { Child } from '../types/elements.js' */
+/** @import { Summary } from './summary.js' */
+
+/** @typedef {{ created?: boolean, failed?: boolean, summary?: Summary }} Detail */
+
 const files = 3 // per card
 const largest = 64 << 10 // bytes of a value that a card summarizes
 const remembered = 2000 // summaries
 
-const details = new Map() // {created, summary} by rev and path; {} while it is being read
+/** @type {Map<string, Detail>} */
+const details = new Map() // by rev and path
 on('reset', () => details.forEach((detail, key) => detail.failed && details.delete(key)))
 on('store', () => details.clear())
 
 // detailOf returns what is known of a change. It calls redraw when it has read more.
+/** @param {Change} change @param {() => void} redraw @returns {Detail} */
 function detailOf(change, redraw) {
   const key = `${change.rev} ${change.path}`
   if (change.del) return {}
   if (secret.test(spoken(change.path))) return { summary: 'value hidden' }
   if (change.len > largest) return { summary: size(change.len) }
-  if (details.has(key)) return details.get(key)
-  if (details.size > remembered) details.delete(details.keys().next().value)
+  if (details.has(key)) return must(details.get(key))
+  if (details.size > remembered) details.delete(must(details.keys().next().value))
   const detail = { summary: '…' }
   details.set(key, detail)
   sidesOf(change)
@@ -39,15 +48,18 @@ function detailOf(change, redraw) {
   return detail
 }
 
+/** @param {string} author */
 export function avatar(author) {
   const text = who(author)
-  const colour = [...text].reduce((sum, c) => sum * 7 + c.codePointAt(0), 0) % 7 || 0
+  const colour = [...text].reduce((sum, c) => sum * 7 + must(c.codePointAt(0)), 0) % 7 || 0
   return h(`span.avatar.colour${colour}`, { 'aria-hidden': 'true' }, /^\p{L}/u.exec(text)?.[0].toUpperCase() ?? '•')
 }
 
+/** @param {string} path @param {boolean} [dir] */
 const pathLink = (path, dir) => h('a.path', { href: link({ path }) }, pathName(path, dir))
 
 // headline returns a sentence such as "ann changed /app/config".
+/** @param {Txn} txn @param {{ created?: boolean, show?: (path: string, dir?: boolean) => Child }} options */
 export function headline({ author, changes }, { created = false, show = pathLink } = {}) {
   const verb = changes.every((change) => change.del) ? 'deleted' : created ? 'created' : 'changed'
   const dir = common(changes.map((change) => change.path))
@@ -59,6 +71,7 @@ export function headline({ author, changes }, { created = false, show = pathLink
 }
 
 // undoButton returns null if the user can undo nothing: live state is never restored.
+/** @param {Txn} txn @param {string} spec @param {string} label */
 export function undoButton(txn, spec, label) {
   const possible = !place.at && txn.changes.some(({ path, message }) => byPeople(path, message) && mayWrite(path))
   return possible ? h(spec, { onclick: () => askUndo(txn) }, label) : null
@@ -66,12 +79,14 @@ export function undoButton(txn, spec, label) {
 
 // card returns the card of a transaction. repeats is the number of similar ones
 // before it that have no card.
+/** @param {Txn} txn @param {number} repeats @param {() => void} redraw */
 export function card(txn, repeats, redraw) {
   const { changes } = txn
   const shown = changes
     .slice(0, changes.length > files + 1 ? files : undefined)
     .map((change) => ({ ...change, ...detailOf(change, redraw) }))
   const dir = common(changes.map((change) => change.path))
+  /** @param {Change & Detail} change */
   const file = ({ path, del, summary }) =>
     h(
       'div.file',

@@ -6,19 +6,25 @@ import { diffView } from './diffview.js'
 import { fill, h, prose } from './dom.js'
 import { on } from './feed.js'
 import { clock, count, stamp } from './format.js'
+import { asFailure } from './narrow.js'
 import { pathName } from './paths.js'
 import { go, link, place } from './place.js'
 import { sidesOf } from './versions.js'
 import { copyButton, emptyView } from './view.js'
 
+/** @import { Change, Txn } from '../types/api.js' */
+/** @import { View } from './view.js' */
+
 const mostShown = 200 // files of a transaction
 
 // txnAt returns the transaction with a rev, or null if the history does not have it.
+/** @param {number} rev */
 export async function txnAt(rev) {
   const changes = await api.log({ glob: api.scope(), from: rev, to: rev, thinned: true })
   return changes.length ? { ...changes[0], changes: [...changes] } : null
 }
 
+/** @returns {View} */
 export function changeView() {
   const element = h('section.cluster.narrow')
   let failed = false
@@ -26,10 +32,11 @@ export function changeView() {
   async function show() {
     const { rev } = place
     fill(element)
-    const result = await txnAt(rev).catch((error) => error)
+    const result = await txnAt(rev).catch(asFailure)
     if (place.rev !== rev) return
-    failed = !result?.changes
-    if (!failed) return fill(element, content(result))
+    const found = result && 'changes' in result
+    failed = !found
+    if (found) return fill(element, content(result))
     const why = !result
       ? 'It does not exist, or this token may not read its files.'
       : result.code === 'TOO_LATE'
@@ -42,6 +49,7 @@ export function changeView() {
   return { element, show, moved: (before) => (place.rev !== before.rev || place.at !== before.at) && show() }
 }
 
+/** @param {Txn} txn */
 function content(txn) {
   return [
     h(
@@ -67,6 +75,7 @@ function content(txn) {
   ]
 }
 
+/** @param {Change} change */
 function difference(change) {
   const tag = h('span')
   const body = h('div', null, h('p.dim', null, 'Reading …'))

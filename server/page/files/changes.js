@@ -10,10 +10,14 @@ import { byPeople, ofPrograms } from './livestate.js'
 import { link, place } from './place.js'
 import { heading, reachNote, thinnedNote } from './view.js'
 
+/** @import { Gap, Txn } from '../types/api.js' */
+/** @import { View } from './view.js' */
+
 const step = 25 // cards
 const longestRun = 3 // similar transactions that get a card each
 
 // similar reports whether two transactions look like a program rewriting its file.
+/** @param {Txn} a @param {Txn} b */
 const similar = (a, b) =>
   a.changes.length === 1 &&
   b.changes.length === 1 &&
@@ -25,6 +29,7 @@ const similar = (a, b) =>
 
 // cardsOf returns the cards of the newest transactions up to the selected rev, whether
 // the journal has more, and the index of the oldest transaction that they show.
+/** @param {Journal} journal @param {number} most @param {() => void} redraw */
 export function cardsOf({ txns }, most, redraw) {
   const cards = []
   let i = txns.findLastIndex((txn) => !place.at || txn.rev <= place.at)
@@ -38,6 +43,7 @@ export function cardsOf({ txns }, most, redraw) {
   return { cards, more: i >= 0, shownFrom: i + 1 }
 }
 
+/** @type {Changes | null} */
 let shown = null // the list that receives changes
 on('change', (change) => shown?.own && shown.journal.apply(change))
 on('reset', () => shown?.own && shown.journal.load())
@@ -47,6 +53,7 @@ on('rights', () => shown?.draw())
 // Changes is the list for one directory. With all, or in a directory of programs, it
 // includes the changes by programs.
 export class Changes {
+  /** @param {string} dir @param {boolean} all */
   constructor(dir, all) {
     all ||= ofPrograms(dir)
     this.own = all || dir !== api.root()
@@ -55,6 +62,9 @@ export class Changes {
       : people
     this.element = h('div.changes')
     this.most = step
+    /** @type {Gap[] | null} */
+    this.gaps = null
+    this.gapsAt = 0 // the rev for which gaps was requested
     this.draw = soon(() => patch(this.element, this.content()))
     this.changed = all ? paced(1000, this.draw) : this.draw // programs write faster than people read
     shown?.close()
@@ -99,8 +109,11 @@ export class Changes {
     const at = Math.max(Math.min(rev, oldest) - 1, 1)
     if (at !== this.gapsAt) {
       this.gapsAt = at
+      /** @param {Gap[] | null} gaps */
       const show = (gaps) => {
-        if (at === this.gapsAt) Object.assign(this, { gaps }).draw()
+        if (at !== this.gapsAt) return
+        this.gaps = gaps
+        this.draw()
       }
       api.gaps(api.globBelow(dir), { at }).then(show, () => show(null))
     }
@@ -110,6 +123,7 @@ export class Changes {
 
 // authorTabs lets the user include the changes by programs.
 function authorTabs() {
+  /** @param {string} id @param {string} text @param {string} [title] */
   const tab = (id, text, title) =>
     h('a', { href: link({ tab: id }), title, 'aria-current': (place.tab === 'all') === (id === 'all') && 'page' }, text)
   return h(
@@ -120,9 +134,11 @@ function authorTabs() {
   )
 }
 
+/** @returns {View} */
 export function changesView() {
   const head = h('div')
   const body = h('div')
+  /** @type {Changes | null} */
   let list = null
   const show = () => {
     patch(head, heading('Changes'), authorTabs())
@@ -133,6 +149,6 @@ export function changesView() {
     element: h('section.cluster.narrow', null, head, body),
     show,
     moved: (before) => (place.at !== before.at || place.tab !== before.tab) && show(),
-    hide: () => list.close(),
+    hide: () => list?.close(),
   }
 }

@@ -7,17 +7,36 @@ import { paced } from './dom.js'
 import { feed, on } from './feed.js'
 import { order } from './format.js'
 import { matcher } from './glob.js'
+import { asFailure, must } from './narrow.js'
 import { place } from './place.js'
 import { version } from './versions.js'
+
+/** @import { Change, Entry, Failure } from '../types/api.js' */
 
 export class Collection {
   // most limits the number of files. A view does not wait for an optional collection.
   // keep selects the files that all and groups return.
+  /**
+   * @param {string} glob
+   * @param {{ values?: boolean, most?: number, optional?: boolean, keep?: (file: Entry) => boolean }} options
+   */
   constructor(glob, { values = true, most = 20000, optional = false, keep = () => true } = {}) {
-    Object.assign(this, { glob, values, most, optional, keep, error: null, cut: false, ready: false })
+    this.glob = glob
+    this.values = values
+    this.most = most
+    this.optional = optional
+    this.keep = keep
+    /** @type {Failure | null} */
+    this.error = null
+    this.cut = false
+    this.ready = false
+    /** @type {Map<string, Entry>} */
     this.files = new Map() // by path
+    /** @type {(() => void) | null} */
     this.changed = null // the function that draws the view, while it is shown
+    /** @type {object | null} */
     this.loading = null // identifies the read in progress
+    /** @type {Map<string, Change>} */
     this.pending = new Map() // the last change of each file that is not applied yet
     this.refresh = paced(150, () => this.applyPending())
     const matches = matcher(glob)
@@ -33,6 +52,7 @@ export class Collection {
     if (failed && this.changed && feed.state === 'live') this.load()
   }
 
+  /** @param {() => void} changed */
   open(changed) {
     this.ready &&= Boolean(this.changed) // files from an earlier visit are outdated
     this.changed = changed
@@ -46,6 +66,7 @@ export class Collection {
   // load reads all files as of the selected rev.
   async load() {
     const loading = (this.loading = {})
+    /** @type {Pick<Collection, 'files' | 'error' | 'cut' | 'ready'>} */
     const result = { files: new Map(), error: null, cut: false, ready: true }
     this.pending.clear()
     try {
@@ -60,19 +81,21 @@ export class Collection {
         if (result.cut) break
       }
     } catch (error) {
-      result.error = error
+      result.error = asFailure(error)
     }
     this.finish(loading, () => Object.assign(this, result))
   }
 
+  /** @param {object} loading @param {() => void} update */
   finish(loading, update) {
     if (loading !== this.loading) return
     this.loading = null
     update()
-    this.changed()
+    this.changed?.()
     if (this.pending.size) this.refresh()
   }
 
+  /** @param {Change} change */
   note(change) {
     const known = this.files.get(change.path)
     // Heartbeats rewrite each session file every few seconds. The view needs only their time and rev.
@@ -92,12 +115,14 @@ export class Collection {
     if (this.values && changes.filter((change) => !change.del).length > 50) return this.load()
     const loading = (this.loading = {})
     this.pending.clear()
+    /** @param {Change} change */
     const read = (change) => (change.del ? null : this.values ? version(change.path, 0) : change)
+    /** @type {(Entry | null)[]} */
     let files
     try {
       files = await Promise.all(changes.map(read))
     } catch (error) {
-      return this.finish(loading, () => (this.error = error))
+      return this.finish(loading, () => (this.error = asFailure(error)))
     }
     this.finish(loading, () =>
       changes.forEach(({ path }, i) => {
@@ -116,15 +141,17 @@ export class Collection {
   // groups returns [name, files] for each name at the second level, such as the queue
   // in /queue/NAME/ready/JOB.
   groups() {
+    /** @type {Map<string, Entry[]>} */
     const groups = new Map()
     for (const file of this.all()) {
       const name = file.path.split('/')[2]
       if (!groups.has(name)) groups.set(name, [])
-      groups.get(name).push(file)
+      must(groups.get(name)).push(file)
     }
     return [...groups]
   }
 
+  /** @param {string} path */
   json(path) {
     return objectOf(this.files.get(path))
   }

@@ -3,6 +3,7 @@
 import * as api from './api.js'
 import { bytesOf } from './bytes.js'
 import { askPath, askToken, showKeys } from './dialogs.js'
+import { query } from './dom.js'
 import { keyOf, spoken } from './etcd.js'
 import { clock } from './format.js'
 import { people } from './journal.js'
@@ -12,9 +13,14 @@ import { travel } from './time.js'
 import { askUndo } from './undo.js'
 import { parseWhen } from './when.js'
 
+/** @import { Child } from '../types/elements.js' */
+
+/** @typedef {{ icon: string, label: Child, topics?: string, deleted?: boolean, run: () => void }} Command */
+
 const mostDeleted = 3
 
 // topics has other words for each view.
+/** @type {Record<string, string>} */
 const topics = {
   overview: 'home health status',
   changes: 'history log',
@@ -25,10 +31,12 @@ const topics = {
   rings: 'hashing',
 }
 
-// commandsFor returns {icon, label, run} for each result of a search.
+// commandsFor returns a command for each result of a search.
+/** @param {string} text @returns {Command[]} */
 export function commandsFor(text) {
   if (!text) return []
   const words = text.toLowerCase().split(/\s+/)
+  /** @param {Command} command */
   const matches = (command) =>
     words.every((word) =>
       `${command.label} ${command.topics ?? ''}`
@@ -45,19 +53,25 @@ export function commandsFor(text) {
   return [...times(text), ...[...views, ...actions()].filter(matches), ...deleted(text.toLowerCase())]
 }
 
+/** @param {string} text */
 function times(text) {
   const when = parseWhen(text)
   if (!when) return []
   return [
     when.rev && { icon: 'changes', label: `Show the change with rev ${when.rev}`, run: () => go({ rev: when.rev }) },
-    { icon: 'clock', label: `Go back to ${when.rev ? `rev ${when.rev}` : clock(when.time)}`, run: () => travel(when) },
-  ].filter(Boolean)
+    {
+      icon: 'clock',
+      label: `Go back to ${when.rev !== undefined ? `rev ${when.rev}` : clock(when.time)}`,
+      run: () => travel(when),
+    },
+  ].filter((command) => !!command)
 }
 
 function actions() {
   const last = people.txns.at(-1)
+  /** @param {string} selector @param {string} label */
   const button = (selector, label) => {
-    const element = document.querySelector(`.pane .buttons ${selector}`)
+    const element = query(`.pane .buttons ${selector}`)
     return element && { icon: 'file', label, run: () => element.click() }
   }
   return [
@@ -71,13 +85,16 @@ function actions() {
     place.at && { icon: 'clock', label: 'Back to now', run: () => go({ at: 0 }) },
     api.hasToken() && { icon: 'locks', label: 'Use another token', run: askToken },
     { icon: 'keys', label: 'Keyboard shortcuts', topics: 'keys help', run: showKeys },
-  ].filter(Boolean)
+  ].filter((command) => !!command)
 }
 
 // deleted finds deleted files whose path contains text. If the text is in the name of
 // a directory, the result is that directory, except for etcd keys.
+/** @param {string} text */
 function deleted(text) {
+  /** @type {Set<string>} */
   const seen = new Set()
+  /** @type {Map<string, boolean>} */
   const found = new Map()
   for (
     let i = people.txns.length - 1;

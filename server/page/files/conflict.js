@@ -1,20 +1,29 @@
 // The choices of a user whose write was rejected because someone else was faster.
 
-import { bytesOf, textOf } from './bytes.js'
+import { bytesOf } from './bytes.js'
 import { diffView } from './diffview.js'
 import { h, name, prose } from './dom.js'
 import { who } from './format.js'
-import { merge } from './merge.js'
+import { mergeValues } from './merge.js'
+import { must } from './narrow.js'
 import { summarize, summaryView } from './summary.js'
+
+/** @import { Bytes, StoredFile } from '../types/api.js' */
+/** @import { Child } from '../types/elements.js' */
 
 // conflictView compares the value mine with the file theirs, which is null if it was
 // deleted. base is the value that the user started with. edit is false if the user
 // can't edit the value as text.
+/**
+ * @param {{ base?: Bytes, mine: Bytes, theirs: StoredFile | null }} versions
+ * @param {{ save: (bytes: Bytes) => void, discard: () => void, edit: false | ((text?: string) => void) }} actions
+ */
 export function conflictView({ base, mine, theirs }, { save, discard, edit }) {
-  const texts = [base, mine, theirs?.bytes].map((bytes) => (bytes ? textOf(bytes) : null))
-  const merged = !texts.includes(null) && merge(...texts)
-  const author = () => name(who(theirs.author))
+  const merged = theirs && mergeValues(base, mine, theirs.bytes)
+  const author = () => name(who(must(theirs).author))
+  /** @param {string} spec @param {string} label @param {() => void} onclick */
   const button = (spec, label, onclick) => h(spec, { type: 'button', onclick }, label)
+  /** @param {Child} title @param {Bytes} bytes @param {string} [message] */
   const side = (title, bytes, message) =>
     h('div', null, h('h3', null, title), message && prose(message, 'p.message'), summaryView(summarize(base, bytes), 6))
   return h(
@@ -35,7 +44,7 @@ export function conflictView({ base, mine, theirs }, { save, discard, edit }) {
     h(
       'div.choices',
       null,
-      merged.clean && button('button.main', 'Save both changes', () => save(bytesOf(merged.text))),
+      merged?.clean && button('button.main', 'Save both changes', () => save(bytesOf(merged.text))),
       edit &&
         button(merged && !merged.clean ? 'button.main' : 'button', merged ? 'Merge by hand' : 'Keep editing', () =>
           edit(merged ? merged.text : undefined),

@@ -4,10 +4,19 @@ import * as api from './api.js'
 import { h } from './dom.js'
 import { fileOfKey, keyOf } from './etcd.js'
 import { feed, on } from './feed.js'
+import { asFailure, must } from './narrow.js'
 import { go, place, titles } from './place.js'
+
+/** @import { Child, Props } from '../types/elements.js' */
+
+/** @typedef {Record<string, string>} Fields */
 
 // ask shows a form. It closes when submit succeeds. Otherwise it stays open and
 // shows the error.
+/**
+ * @param {{ title: Child, body: Child, action?: string | false, kind?: string,
+ *   submit?: (data: Fields) => unknown }} question
+ */
 export function ask({ title, body, action, kind = '', submit }) {
   const wrong = h('p.note.bad', { role: 'alert', hidden: true })
   const form = h(
@@ -23,6 +32,7 @@ export function ask({ title, body, action, kind = '', submit }) {
       action && h(`button.main${kind}`, null, action),
     ),
   )
+  /** @type {HTMLDialogElement} */
   const dialog = h(
     'dialog',
     {
@@ -33,15 +43,17 @@ export function ask({ title, body, action, kind = '', submit }) {
     form,
   )
   let sending = false
+  /** @param {Event} e */
   async function send(e) {
     e.preventDefault()
     if (sending) return
     sending = true
     try {
-      await submit(new FormData(form))
+      const fields = [...new FormData(form)].map(([name, value]) => [name, String(value)])
+      await submit?.(Object.fromEntries(fields))
       dialog.close()
     } catch (error) {
-      wrong.textContent = error.message
+      wrong.textContent = asFailure(error).message
       wrong.hidden = false
     }
     sending = false
@@ -51,6 +63,11 @@ export function ask({ title, body, action, kind = '', submit }) {
   return dialog
 }
 
+// mainButton returns the button for the action of a dialog.
+/** @param {HTMLDialogElement} dialog @returns {HTMLButtonElement} */
+export const mainButton = (dialog) => must(dialog.querySelector('button.main'))
+
+/** @param {string} label @param {Props} props */
 export const field = (label, props) =>
   h(
     'label',
@@ -59,7 +76,8 @@ export const field = (label, props) =>
     h('input', { type: 'text', spellcheck: 'false', autocapitalize: 'off', autocomplete: 'off', ...props }),
   )
 
-on('store', () => document.querySelector('dialog:not(.token)')?.close()) // another store has other files
+// Another store has other files.
+on('store', () => [...document.querySelectorAll('dialog')].find((dialog) => !dialog.matches('.token'))?.close())
 
 // askPath asks for the path of a new file or, beside an etcd key, for a new key.
 export function askPath() {
@@ -73,10 +91,11 @@ export function askPath() {
       field('Path', { name: 'path', value: dir, required: true, pattern: '/.+' }),
     ],
     action: 'Next',
-    submit: async (data) => go({ path: data.get('path'), tab: 'edit', at: 0, find: '' }),
+    submit: async (data) => go({ path: data.path, tab: 'edit', at: 0, find: '' }),
   })
 }
 
+/** @param {string} sibling */
 function askKey(sibling) {
   const prefix = sibling.slice(0, sibling.lastIndexOf('/') + 1)
   const typable = !/[\p{Cc}\p{Cs}]/u.test(prefix)
@@ -84,7 +103,7 @@ function askKey(sibling) {
     title: 'New etcd key',
     body: field('Key', { name: 'key', value: typable ? prefix : '', required: true }),
     action: 'Next',
-    submit: async (data) => go({ path: fileOfKey(data.get('key')), tab: 'edit', at: 0, find: '' }),
+    submit: async (data) => go({ path: fileOfKey(data.key), tab: 'edit', at: 0, find: '' }),
   })
 }
 
@@ -108,9 +127,9 @@ export function askToken() {
     ],
     action: 'Continue',
     submit: async (data) => {
-      const token = data.get('token').trim()
+      const token = data.token.trim()
       // If the rule names no directory, try the root. Its refusal lists the rights of the token.
-      const dir = data.get('root').trim() || (api.bestRoot(await api.whoami(token), place.path) ?? '/')
+      const dir = data.root.trim() || (api.bestRoot(await api.whoami(token), place.path) ?? '/')
       await api.setToken(token, dir)
       location.reload()
     },
@@ -118,6 +137,7 @@ export function askToken() {
   dialog.classList.add('token')
 }
 
+/** @param {string} title @param {string} text */
 export const showText = (title, text) =>
   ask({ title, body: h('pre.page', { tabindex: 0 }, text) }).classList.add('wide')
 

@@ -1,12 +1,15 @@
 // A line-by-line comparison of two texts (Myers: An O(ND) difference algorithm,
 // 1986).
 
+/** @typedef {{ op: string, text: string }} DiffLine */
+
 // maxEdits limits time and memory. If there are more edits, the whole differing
 // part is shown as replaced.
 const maxEdits = 1500
 
 // diff returns [{op, text}], where op is ' ', '-' or '+'. split cuts a text into the
 // parts that are compared.
+/** @param {string} before @param {string} after @returns {DiffLine[]} */
 export function diff(before, after, split = lines) {
   const a = split(before)
   const b = split(after)
@@ -15,14 +18,17 @@ export function diff(before, after, split = lines) {
   let tail = 0
   while (tail < a.length - head && tail < b.length - head && a[a.length - 1 - tail] === b[b.length - 1 - tail]) tail++
   const middle = edits(a.slice(head, a.length - tail), b.slice(head, b.length - tail))
+  /** @param {string} text */
   const same = (text) => ({ op: ' ', text })
   return [...a.slice(0, head).map(same), ...middle, ...a.slice(a.length - tail).map(same)]
 }
 
 // lines keeps the newline of each line, so that a missing last newline counts as a
 // difference.
+/** @param {string} text @returns {string[]} */
 export const lines = (text) => text.match(/[^\n]*\n|[^\n]+$/g) ?? []
 
+/** @param {string[]} a @param {string[]} b */
 function edits(a, b) {
   const trace = a.length && b.length ? search(a, b) : null
   if (!trace) return [...a.map((text) => ({ op: '-', text })), ...b.map((text) => ({ op: '+', text }))]
@@ -31,6 +37,7 @@ function edits(a, b) {
 
 // search returns how far each diagonal got before each number of edits, or null if
 // there are too many edits. Diagonal k is at trace[d][k + d + 1].
+/** @param {string[]} a @param {string[]} b */
 function search(a, b) {
   const most = Math.min(a.length + b.length, maxEdits)
   const furthest = new Int32Array(2 * most + 3)
@@ -49,8 +56,10 @@ function search(a, b) {
   return null
 }
 
+/** @param {Int32Array} before @param {number} k @param {number} d */
 const down = (before, k, d) => k === -d || (k !== d && before[k + d] < before[k + d + 2])
 
+/** @param {string[]} a @param {string[]} b @param {Int32Array[]} trace */
 function walkBack(a, b, trace) {
   const result = []
   let x = a.length
@@ -71,6 +80,7 @@ function walkBack(a, b, trace) {
 }
 
 // middleOf returns how many characters two lines share at the start and at the end.
+/** @param {string} a @param {string} b */
 export function middleOf(a, b) {
   let head = 0
   while (head < a.length && head < b.length && a[head] === b[head]) head++

@@ -6,31 +6,37 @@ import { count } from './format.js'
 import { parse, pretty } from './json.js'
 import { same, textOf } from './bytes.js'
 
+/** @import { Bytes } from '../types/api.js' */
+/** @import { DiffLine } from './diff.js' */
+
 const context = 3
 const most = 2000 // lines
 
 // diffView compares two values. A missing value counts as empty.
+/** @param {Bytes} [before] @param {Bytes} [after] */
 export function diffView(before, after) {
   before ??= new Uint8Array()
   after ??= new Uint8Array()
   const texts = [textOf(before), textOf(after)]
-  if (texts.includes(null)) {
+  if (texts[0] === null || texts[1] === null) {
     return h(
       'p.note',
       null,
       same(before, after) ? 'The values are identical.' : 'The values differ, and at least one of them is not text.',
     )
   }
-  const [a, b] = readable(...texts)
+  const [a, b] = readable(texts[0], texts[1])
   if (texts[0] === texts[1]) return h('p.note', null, 'The values are identical.')
   if (a === b) return h('p.note', null, 'The JSON is identical except for whitespace.')
   // The last newline is worth a remark only if it is new or gone.
+  /** @type {(text: string) => string} */
   const end =
     [a, b].some((text) => text.endsWith('\n')) && a && b ? (text) => text : (text) => text.replace(/(?<=[^\n])$/, '\n')
   return h('div.diff', { tabindex: 0, role: 'group', 'aria-label': 'Difference' }, folded(diff(end(a), end(b))))
 }
 
 // readable formats both texts as JSON if one of them is on a single line.
+/** @param {string} a @param {string} b */
 function readable(a, b) {
   if ([a, b].every((text) => text === '' || text.trim().includes('\n'))) return [a, b]
   const trees = [a, b].map(parse)
@@ -40,6 +46,7 @@ function readable(a, b) {
 
 // folded omits lines that are far from any difference, and the rest of a very long
 // comparison.
+/** @param {DiffLine[]} lines */
 function folded(lines) {
   const near = new Uint8Array(lines.length)
   lines.forEach(({ op }, i) => {
@@ -66,12 +73,14 @@ function folded(lines) {
   return rows
 }
 
+/** @param {DiffLine[]} lines @param {number} i */
 function blockEnd(lines, i) {
   while (i < lines.length && lines[i].op !== ' ') i++
   return i
 }
 
 // block highlights the differences within lines that were replaced one by one.
+/** @param {DiffLine[]} lines */
 function block(lines) {
   const less = lines.filter((l) => l.op === '-')
   const more = lines.filter((l) => l.op === '+')
@@ -80,8 +89,10 @@ function block(lines) {
   return [...less.map((l, i) => row(l, middles[i])), ...more.map((l, i) => row(l, middles[i]))]
 }
 
+/** @type {Record<string, string>} */
 const kinds = { '-': 'div.less', '+': 'div.more', ' ': 'div' }
 
+/** @param {DiffLine} line @param {{ head: number, tail: number }} [middle] */
 function row({ op, text }, middle) {
   const ends = text.endsWith('\n')
   const line = ends ? text.slice(0, -1) : text

@@ -1,16 +1,18 @@
 // The export and the deletion of a whole directory. Each works on the files of a single rev.
 
-// @ts-check
-
 import * as api from './api.js'
 import { base64, utf8Of } from './bytes.js'
-import { ask, field } from './dialogs.js'
+import { ask, field, mainButton } from './dialogs.js'
 import { fill, h } from './dom.js'
 import { base, count, number, size, word } from './format.js'
 import { byPeople, isLive } from './livestate.js'
+import { asFailure, must } from './narrow.js'
 import { nameBelow, pathName } from './paths.js'
 import { toast } from './toast.js'
 import { offerUndo } from './undo.js'
+
+/** @import { Entry } from '../types/api.js' */
+/** @import { Fields } from './dialogs.js' */
 
 // Beyond these limits, the page shows the command that does the same.
 const mostFiles = 65535 // as in one transaction
@@ -19,7 +21,7 @@ const mostBytes = 64 << 20 // of the values in an export, which the browser hold
 const listed = 8 // files that the question before a deletion names
 const downloadTime = 60000 // milliseconds in which the browser must begin to save an export
 
-/** @typedef {{ rev: number, files: api.Entry[] }} Listing */
+/** @typedef {{ rev: number, files: Entry[] }} Listing */
 
 /**
  * listAll returns all files below dir, without values. It returns null if there are too many.
@@ -28,12 +30,14 @@ const downloadTime = 60000 // milliseconds in which the browser must begin to sa
  * @returns {Promise<Listing | null>}
  */
 async function listAll(dir, at) {
+  /** @type {Entry[]} */
   let files = []
   for await (const page of api.list({ glob: api.globBelow(dir), at })) {
     files = files.concat(page.files)
     if (files.length > mostFiles) return null
-    if (page.last) return { rev: page.rev, files }
+    at = page.rev
   }
+  return { rev: at, files }
 }
 
 /**
@@ -51,7 +55,7 @@ export async function exportDir(dir, at) {
     const rest = omitted ? `, without ${count(omitted, 'file')} of running programs` : ''
     toast(`Exported ${count(lines.length, 'file')} as of rev ${rev}${rest}.`)
   } catch (error) {
-    toast(`Nothing was exported. ${error.message}`)
+    toast(`Nothing was exported. ${asFailure(error).message}`)
   }
 }
 
@@ -77,12 +81,14 @@ async function dump(dir, at) {
 /**
  * isDumped follows "doozer dump", which includes live state if the user names its directory. That
  * does not hold for /redis and /etcd, because they have settings too.
- * @param {api.Entry} file
+ * @param {Entry} file
  */
 const isDumped = (file) => !/^\/(redis|etcd)\//.test(file.path) || !isLive(file)
 
-/** @param {api.Entry} file */
-function lineOf({ path, bytes, rev, time }) {
+/** @param {Entry} file */
+function lineOf(file) {
+  const { path, rev, time } = file
+  const bytes = must(file.bytes)
   const value = utf8Of(bytes)
   return `${JSON.stringify({ path, ...(value === null ? { value_base64: base64(bytes) } : { value }), rev, time })}\n`
 }
@@ -100,7 +106,8 @@ export function askDeleteDir(dir) {
     kind: '.danger',
     submit,
   })
-  const button = dialog.querySelector('button.main')
+  const button = mainButton(dialog)
+  /** @type {Listing | null} */
   let shown = null
 
   async function show() {
@@ -112,17 +119,19 @@ export function askDeleteDir(dir) {
       button.textContent = `Delete ${count(shown.files.length, 'file')}`
       button.disabled = !shown.files.length
     } catch (error) {
-      fill(preview, h('p.note.bad', null, error.message))
+      fill(preview, h('p.note.bad', null, asFailure(error).message))
     }
   }
 
+  /** @param {Fields} data */
   async function submit(data) {
-    const { rev } = await deleteAll(dir, shown, data.get('message')).catch(async (error) => {
+    const listing = must(shown)
+    const { rev } = await deleteAll(dir, listing, data.message).catch(async (error) => {
       if (error.code !== 'REV_MISMATCH') throw error
       await show()
       throw new Error('Nothing was deleted, because someone has just changed this directory. Check the list again.')
     })
-    offerUndo([`Deleted ${count(shown.files.length, 'file')} in `, pathName(dir, true), '.'], rev)
+    offerUndo([`Deleted ${count(listing.files.length, 'file')} in `, pathName(dir, true), '.'], rev)
   }
   show()
 }
@@ -132,7 +141,7 @@ const tooLarge = (dir) => new Error(`One transaction can’t delete so many file
 
 /**
  * @param {string} dir
- * @param {api.Entry[]} files
+ * @param {Entry[]} files
  */
 function doomedView(dir, files) {
   if (!files.length) return h('p', null, 'There are no files here.')
@@ -166,7 +175,7 @@ async function deleteAll(dir, { rev, files }, message) {
     return await api.txn(steps, message, [{ path: dir, dir: true, rev }])
   } catch (error) {
     // A condition on a directory needs level 3, and a rule without exceptions in that directory.
-    if (!['DENIED', 'BAD_REQUEST', 'TOO_LARGE'].includes(error.code)) throw error
+    if (!['DENIED', 'BAD_REQUEST', 'TOO_LARGE'].includes(asFailure(error).code ?? '')) throw error
   }
   // Conditions on the files miss a new file. One that appears after this check stays.
   const now = await listAll(dir, 0)

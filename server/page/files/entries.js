@@ -1,17 +1,18 @@
 // The entries of a directory as a table, with the beginning of each value. It holds one page of
 // entries and reads no large values, so all directories cost about the same.
 
-// @ts-check
-
 import * as api from './api.js'
 import { textOf } from './bytes.js'
 import { h, icon, name, paced, patch } from './dom.js'
 import { spoken } from './etcd.js'
 import { below, clock, count, number, roughlyAgo, size, stamp, who } from './format.js'
+import { must } from './narrow.js'
 import { baseName } from './paths.js'
 import { link, place } from './place.js'
 import { secret } from './summary.js'
 import { version } from './versions.js'
+
+/** @import { Entry, Failure } from '../types/api.js' */
 
 const perPage = 100 // entries
 const largest = 16 << 10 // bytes of a value that the table reads; of a larger one it shows the size
@@ -26,9 +27,10 @@ export class Entries {
   constructor(dir, at) {
     this.dir = dir
     this.at = at
-    /** @type {api.Entry[] | null} */
+    /** @type {Entry[] | null} */
     this.files = null
     this.more = false
+    /** @type {Failure | null} */
     this.error = null
     this.element = h('div.entries')
     this.starts = [''] // the path after which each page begins, up to the selected page
@@ -53,7 +55,7 @@ export class Entries {
     while (this.outdated) {
       this.outdated = false
       const { starts } = this
-      const result = await this.read(starts.at(-1)).catch((error) => ({ files: [], more: false, error }))
+      const result = await this.read(must(starts.at(-1))).catch((error) => ({ files: [], more: false, error }))
       if (starts !== this.starts) continue
       if (!result.files.length && !result.error && starts.length > 1) this.turn(starts.slice(0, -1))
       else Object.assign(this, result, { first: (starts.length - 1) * perPage }).draw()
@@ -64,22 +66,26 @@ export class Entries {
   /**
    * read returns the entries after a path. Small files have their bytes.
    * @param {string} after
-   * @returns {Promise<{ files: api.Entry[], more: boolean, error: null }>}
+   * @returns {Promise<{ files: Entry[], more: boolean, error: null }>}
    */
   async read(after) {
+    /** @param {boolean} values */
     const list = async (values) => {
       const { value } = await api.list({ dir: this.dir, at: this.at, after, values, limit: perPage }).next()
-      return { files: value.files, more: !value.last, error: null }
+      const { files, last } = must(value)
+      return { files, more: !last, error: null }
     }
     const page = await list(false)
     const known = new Map(this.files?.map((file) => [file.path, file]))
     const files = page.files.map((file) =>
-      !file.dir && known.get(file.path)?.rev === file.rev ? known.get(file.path) : file,
+      !file.dir && known.get(file.path)?.rev === file.rev ? must(known.get(file.path)) : file,
     )
+    /** @param {Entry} file */
     const wanted = (file) => !file.dir && !file.bytes && !isLarge(file)
     if (files.filter(wanted).length > fewReads && !files.some(isLarge)) return list(true)
+    /** @param {Entry} file */
     const withValue = async (file) => (wanted(file) ? version(file.path, this.at) : file)
-    return { ...page, files: (await Promise.all(files.map(withValue))).filter(Boolean) }
+    return { ...page, files: (await Promise.all(files.map(withValue))).filter((file) => file !== null) }
   }
 
   /** @param {string[]} starts */
@@ -96,15 +102,17 @@ export class Entries {
     const titles = ['Name', 'Value', 'Changed'].map((title) => h('th', null, title))
     patch(
       this.element,
-      this.pager(),
+      this.pager(files),
       h('table.list', null, h('thead', null, h('tr', null, titles)), h('tbody', null, files.map(row))),
     )
   }
 
-  pager() {
-    const { files, first, more } = this
+  /** @param {Entry[]} files */
+  pager(files) {
+    const { first, more } = this
     if (!first && !more) return null
     const starts = this.starts.slice(0, first / perPage + 1)
+    /** @param {string} label @param {boolean} enabled @param {string[]} to */
     const button = (label, enabled, to) =>
       h('button.small', { disabled: !enabled, onclick: () => this.turn(to) }, label)
     return h(
@@ -112,15 +120,15 @@ export class Entries {
       null,
       h('p.dim.number', null, `Entries ${number(first + 1)} to ${number(first + files.length)}`),
       button('Previous', first > 0, starts.slice(0, -1)),
-      button('Next', more, [...starts, files.at(-1).path]),
+      button('Next', more, [...starts, must(files.at(-1)).path]),
     )
   }
 }
 
-/** @param {api.Entry} file */
+/** @param {Entry} file */
 const isLarge = (file) => !file.dir && file.len > largest
 
-/** @param {api.Entry} file */
+/** @param {Entry} file */
 function row(file) {
   const { path, dir, rev, time, author } = file
   return h(
@@ -142,9 +150,10 @@ function row(file) {
 
 /**
  * valueView shows the beginning of a value. Like a summary, it hides what may be a secret.
- * @param {api.Entry} file
+ * @param {Entry} file
  */
 function valueView({ path, dir, len, bytes }) {
+  /** @param {string} text */
   const remark = (text) => h('span.dim', null, text)
   if (dir) return remark(count(len, 'entry', 'entries'))
   if (!len) return remark('empty')

@@ -4,20 +4,26 @@
 // A key is a string here. Each byte that is not part of valid UTF-8 is a lone surrogate:
 // U+DC00 plus the byte.
 
+/** @import { RawEntry } from '../types/api.js' */
+
 const keyDir = '/etcd/'
 const fold = '%/' // ends a name that has foldAt bytes, or stands for a missing leading slash
 const foldAt = 240
 const rawByte = 0xdc00
 
+/** @param {string} path */
 export const inEtcd = (path) => path.startsWith(keyDir)
 
+/** @param {number} byte */
 const percent = (byte) => `%${byte.toString(16).toUpperCase().padStart(2, '0')}`
 
 const encoder = new TextEncoder()
+/** @param {string} key */
 const bytesOfKey = (key) =>
   [...key].flatMap((c) => (/\p{Cs}/u.test(c) ? c.charCodeAt(0) & 0xff : [...encoder.encode(c)]))
 
 // fileOfKey returns the path of a key.
+/** @param {string} key */
 export function fileOfKey(key) {
   let dir = /^[^/]/.test(key) ? keyDir + fold : keyDir
   let name = ''
@@ -41,6 +47,7 @@ export function fileOfKey(key) {
 // character matches an escaped UTF-8 sequence, which may be invalid, or a single escaped byte.
 const character = /%[CD][\dA-F]%[89AB][\dA-F]|%E[\dA-F](?:%[89AB][\dA-F]){2}|%F\d(?:%[89AB][\dA-F]){3}|%[\dA-F]{2}/g
 
+/** @param {string} escapes */
 function decode(escapes) {
   try {
     return decodeURIComponent(escapes)
@@ -50,6 +57,7 @@ function decode(escapes) {
 }
 
 // keyOf returns the key of a file, or '' if it has none.
+/** @param {string} path */
 export function keyOf(path) {
   if (!inEtcd(path)) return ''
   const stem = path.slice(keyDir.length, -1)
@@ -58,13 +66,16 @@ export function keyOf(path) {
 }
 
 // prefixOf returns the beginning of all keys in a directory below /etcd, or ''.
+/** @param {string} dir */
 export const prefixOf = (dir) => (inEtcd(dir) ? keyOf(`${dir}/x=`).slice(0, -1) : '')
 
 // spoken returns a file's etcd key, or the path of an ordinary file.
+/** @param {string} path */
 export const spoken = (path) => keyOf(path) || path
 
 // meantPaths returns the files of the keys that someone may have meant by a path, starting
 // with the most likely. A path outside /etcd may be the key itself.
+/** @param {string} path */
 export function meantPaths(path) {
   if (!inEtcd(path)) return [fileOfKey(path), fileOfKey(path.slice(1))]
   const key = typedKey(path.replace(/=$/, ''))
@@ -74,6 +85,7 @@ export function meantPaths(path) {
 }
 
 // typedKey decodes the names that are encoded correctly, and takes the others literally.
+/** @param {string} stem */
 function typedKey(stem) {
   const bare = stem.startsWith(keyDir + fold)
   const names = stem.split('/').slice(bare ? 3 : 2)
@@ -83,6 +95,7 @@ function typedKey(stem) {
 
 // keyGlob returns a glob, relative to /etcd, for all keys that may match a search, except for
 // foldedKeys. It contains the longest part of the search that has only one encoding.
+/** @param {string} glob */
 export function keyGlob(glob) {
   const parts = glob.replace(/^\/(\*\*)?etcd\//i, '').split(/[*?/.]|(?![a-zA-Z])\p{Cased}/u)
   const longest = parts.reduce((a, b) => (b.length > a.length ? b : a))
@@ -101,6 +114,7 @@ const portMessage = /^etcd(?:((?: [#vcl][0-9a-f]+)*)|( lease [0-9a-f]+ was revok
 // Of the port's entries, only the leases remain. If a node wrote the change for a caller, the
 // caller is the author. Anyone can write such a message, so with another author the caller
 // stays in the text.
+/** @param {RawEntry} change */
 export function credit({ path, author, message = '' }) {
   const match = /^\/etcd(-state)?\//.test(path) && portMessage.exec(message)
   if (!match) return { author, reason: message }

@@ -1,15 +1,13 @@
 // Gaps are the files that don't go back as far as the user has asked. A gap with dir stands for
 // the deleted files below its path, whose names are no longer known.
 
-// @ts-check
-
 import { h } from './dom.js'
 import { clock, number } from './format.js'
 import { pathName } from './paths.js'
 
-const named = 3 // gaps in a note
+/** @import { Gap } from '../types/api.js' */
 
-/** @typedef {{ path: string, dir?: boolean, rev: number, time: string }} Gap */
+const named = 3 // gaps in a note
 
 /** @param {Gap} gap */
 const subject = (gap) => [gap.dir && 'deleted files in ', h('span.path', null, pathName(gap.path, gap.dir))]
@@ -31,7 +29,7 @@ export function gapText(gaps) {
 }
 
 /** @param {Gap[]} [gaps] */
-export const gapNote = (gaps) => gaps?.length > 0 && h('p.note.gaps', null, gapText(gaps))
+export const gapNote = (gaps) => gaps && gaps.length > 0 && h('p.note.gaps', null, gapText(gaps))
 
 /**
  * skippedView shows a gap that a restore leaves out.

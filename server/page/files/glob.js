@@ -3,12 +3,15 @@
 
 // matcher returns a function that reports whether a path matches. For any glob, its
 // time is at most proportional to the product of both lengths.
+/** @param {string} glob @returns {(path: string) => boolean} */
 export function matcher(glob) {
   const parts = parse(glob)
   return (path) => {
+    /** @type {Set<number>} */
     let at = new Set()
     enter(parts, 0, at)
     for (const c of path) {
+      /** @type {Set<number>} */
       const next = new Set()
       for (const i of at) step(parts, i, c, next)
       if (!next.size) return false
@@ -18,17 +21,20 @@ export function matcher(glob) {
   }
 }
 
+/** @param {string} glob */
 function parse(glob) {
   return (glob.match(/\*+|[^*]/gu) ?? []).map((part) => (part.length > 1 && part[0] === '*' ? '**' : part))
 }
 
 // enter adds position i. It also adds the positions after wildcards that can match
 // the empty string.
+/** @param {string[]} parts @param {number} i @param {Set<number>} places */
 function enter(parts, i, places) {
   places.add(i)
   if (parts[i] === '*' || parts[i] === '**') enter(parts, i + 1, places)
 }
 
+/** @param {string[]} parts @param {number} i @param {string} c @param {Set<number>} next */
 function step(parts, i, c, next) {
   const part = parts[i]
   if (part === '**' || (part === '*' && c !== '/')) enter(parts, i, next)
@@ -38,6 +44,7 @@ function step(parts, i, c, next) {
 // globOf returns the glob for a search. A text with a wildcard is a glob, a path
 // finds all paths that start with it, and any other text finds all paths that
 // contain it.
+/** @param {string} text */
 export function globOf(text) {
   text = text.trim()
   if (text === '') return ''
@@ -50,10 +57,12 @@ const byFrequency = 'etaoinsrcldpmuhgfbvwykxjqz'
 // anyCase returns up to eight globs. Together they match all paths that glob matches
 // if case is ignored, and some more. Globs can't ignore case, so the three rarest
 // letters appear in all combinations of cases, and the other letters become "?".
+/** @param {string} glob */
 export function anyCase(glob) {
   const chars = [...glob].map((c) =>
     [...new Set([c, c.toLowerCase(), c.toUpperCase()])].filter((form) => [...form].length === 1),
   )
+  /** @param {number} i */
   const rarity = (i) => byFrequency.indexOf(chars[i][0].toLowerCase()) >>> 0 // other alphabets count as rare
   const rarest = [...chars.keys()]
     .filter((i) => chars[i].length === 2)

@@ -4,23 +4,37 @@ import * as api from './api.js'
 import { diffView } from './diffview.js'
 import { h, name, patch, prose } from './dom.js'
 import { clock, stamp, who } from './format.js'
+import { asFailure, must } from './narrow.js'
 import { link, place } from './place.js'
 import { mayWrite } from './rights.js'
 import { askRestore } from './undo.js'
 import { version } from './versions.js'
 import { reachNote, thinnedNote } from './view.js'
 
+/** @import { Change, Entry, Reach } from '../types/api.js' */
+
+/** @typedef {Entry & { del?: boolean, base?: number }} Version */
+
 const most = 500
 
 export class History {
+  /** @param {string} path */
   constructor(path) {
-    Object.assign(this, { path, versions: [], from: null, to: null, loads: 0 })
+    this.path = path
+    /** @type {Version[] & Reach} */
+    this.versions = Object.assign([], { oldest: 0 })
+    /** @type {Version | null} */
+    this.from = null
+    /** @type {Version | null} */
+    this.to = null
+    this.loads = 0
     this.revs = h('nav.revs', { 'aria-label': 'Versions' })
     this.compared = h('div.compared', null, h('p.dim', null, 'Reading …'))
     this.element = h('div.history', null, this.revs, this.compared)
     this.load()
   }
 
+  /** @param {Change} change */
   apply(change) {
     if (change.path === this.path) this.load()
   }
@@ -31,25 +45,30 @@ export class History {
       const versions = await versionsOf(this.path)
       if (load === this.loads) this.show(versions)
     } catch (error) {
-      patch(this.compared, h('p.note.bad', null, error.message))
+      patch(this.compared, h('p.note.bad', null, asFailure(error).message))
     }
   }
 
   // show selects the newest version, unless the user has chosen or is reading another.
+  /** @param {Version[] & Reach} versions */
   show(versions) {
     const reading =
       this.chosen ||
-      this.compared.contains(getSelection().anchorNode) ||
-      this.compared.querySelector('.diff')?.scrollTop > 0
-    const find = (old) => versions.find((v) => v.rev === old?.rev)
+      this.compared.contains(must(getSelection()).anchorNode) ||
+      (this.compared.querySelector('.diff')?.scrollTop ?? 0) > 0
+    /** @param {Version | null} old */
+    const find = (old) => versions.find((v) => v.rev === old?.rev) ?? null
     this.versions = versions
     if (!versions.length) return patch(this.compared, h('p.dim', null, 'The history has no versions of this file.'))
-    if (reading && find(this.to)) this.choose(find(this.from) ?? null, find(this.to))
+    if (reading && find(this.to)) this.choose(find(this.from), find(this.to))
     else this.choose(versions[1] ?? null, versions[0])
   }
 
+  /** @param {Version | null} from @param {Version | null} to */
   async choose(from, to) {
-    Object.assign(this, { from, to })
+    this.from = from
+    this.to = to
+    /** @param {number} i @returns {(e: MouseEvent) => void} */
     const pick = (i) => (e) => {
       if (e.ctrlKey || e.metaKey) return // opens the change in another tab
       e.preventDefault()
@@ -70,7 +89,7 @@ export class History {
     )
     const values = await Promise.all(
       [from, to].map((v) => (v && !v.del ? version(this.path, v.base ?? v.rev) : null)),
-    ).catch((error) => error)
+    ).catch(asFailure)
     if (this.from !== from || this.to !== to) return
     const thinned = this.versions.some((v) => !v.base && v.rev <= this.versions.oldest)
     patch(
@@ -88,13 +107,15 @@ export class History {
 
   choice() {
     const { from, to, path } = this
+    /** @param {Version | null} selected @param {(version: Version | null) => void} choose */
     const select = (selected, choose) =>
       h(
         'select',
         {
           onchange: (e) => {
             this.chosen = true
-            choose(this.versions.find((v) => String(v.rev) === e.target.value) ?? null)
+            const { value } = /** @type {HTMLSelectElement} */ (e.target)
+            choose(this.versions.find((v) => String(v.rev) === value) ?? null)
           },
         },
         h('option', { value: '', selected: !selected }, 'nothing'),
@@ -133,10 +154,13 @@ export class History {
 // versionsOf returns the changes of a file, starting with the newest. The last one
 // may be older than the history: it is the version that the file had when the
 // history began, and its field base is the rev at which it can be read.
+/** @param {string} path */
 async function versionsOf(path) {
-  const versions = (await api.log({ glob: path, to: place.at, limit: most, thinned: true })).reverse()
+  /** @type {Version[] & Reach} */
+  const versions = await api.log({ glob: path, to: place.at, limit: most, thinned: true })
+  versions.reverse()
   const { oldest } = versions
-  if (!oldest || versions.length === most || versions.at(-1)?.rev <= oldest) return versions
+  if (!oldest || versions.length === most || (versions.at(-1)?.rev ?? Infinity) <= oldest) return versions
   const first = await api.find(path, oldest).catch(() => null)
   if (first && !versions.some((v) => v.rev === first.rev)) versions.push({ ...first, base: oldest })
   return versions

@@ -6,6 +6,11 @@ import * as api from './api.js'
 import { feed, on } from './feed.js'
 import { below } from './format.js'
 import { byPeople } from './livestate.js'
+import { asFailure } from './narrow.js'
+
+/** @import { Change, Failure, Txn } from '../types/api.js' */
+
+/** @typedef {{ next: number, busy: boolean, early: Change[] | null, huge?: boolean, logged?: number }} Run */
 
 const pages = { first: 500, later: 10000, huge: 70000 } // changes per request; no transaction fills the last
 const most = 50000 // transactions that a journal keeps
@@ -13,15 +18,27 @@ const most = 50000 // transactions that a journal keeps
 export class Journal {
   // keep(path, message) selects the changes. The journal starts at the rev to, or at the current rev
   // if that is 0. It reads until it has at least wanted transactions.
+  /**
+   * @param {{ dir: string, keep: (path: string, message?: string) => boolean, to?: number, wanted: number }} options
+   */
   constructor({ dir, keep, to = 0, wanted }) {
-    Object.assign(this, { dir, keep, to, wanted, listeners: new Set() })
-    this.txns = [] // {rev, time, author, reason, changes}, starting with the oldest
+    this.dir = dir
+    this.keep = keep
+    this.to = to
+    this.wanted = wanted
+    /** @type {Set<() => void>} */
+    this.listeners = new Set()
+    /** @type {Txn[]} */
+    this.txns = [] // starting with the oldest
     this.ready = false // the first page has arrived
     this.complete = false // there are no older transactions
     this.oldest = 0 // changes up to this rev may be missing
+    /** @type {string | undefined} */
     this.since = '' // the time of that rev
+    /** @type {Failure | null} */
     this.error = null
-    this.run = null // the current load: {next, busy, early, huge, logged}
+    /** @type {Run | null} */
+    this.run = null // the current load
   }
 
   // load reads the journal from the start. The previous transactions remain until
@@ -33,6 +50,7 @@ export class Journal {
   }
 
   // want reads older transactions until there are n.
+  /** @param {number} n */
   want(n) {
     this.wanted = Math.max(this.wanted, n)
     if (!this.error) this.extend()
@@ -46,11 +64,16 @@ export class Journal {
       while (run === this.run && (run.early || (!this.complete && this.txns.length < Math.min(this.wanted, most))))
         await this.readPage(run)
     } catch (error) {
-      if (run === this.run) Object.assign(this, { error, ready: true }).changed()
+      if (run === this.run) {
+        this.error = asFailure(error)
+        this.ready = true
+        this.changed()
+      }
     }
     run.busy = false
   }
 
+  /** @param {Run} run */
   async readPage(run) {
     const limit = run.early ? pages.first : run.huge ? pages.huge : pages.later
     const page = await api.log({ glob: api.globBelow(this.dir), to: run.next, limit, thinned: true })
@@ -58,6 +81,7 @@ export class Journal {
     const complete = page.length < limit
     run.next = page[0]?.rev // a full page may lack a part of its first transaction
     run.huge = run.next === page.at(-1)?.rev
+    /** @type {Txn[]} */
     const txns = []
     for (const change of page) {
       if ((complete || change.rev > run.next) && this.keep(change.path, change.message)) append(txns, change)
@@ -68,13 +92,19 @@ export class Journal {
       run.logged = page.at(-1)?.rev
       this.txns = txns
     } else this.txns = txns.concat(this.txns)
-    Object.assign(this, { complete, oldest: page.oldest, since: page.since, ready: true, error: null }).changed()
+    this.complete = complete
+    this.oldest = page.oldest
+    this.since = page.since
+    this.ready = true
+    this.error = null
+    this.changed()
   }
 
+  /** @param {Change} change */
   apply(change) {
     if (this.to || !this.run || !below(this.dir, change.path) || !this.keep(change.path, change.message)) return
     if (this.run.early) return void this.run.early.push(change)
-    if (change.rev <= this.run.logged) return // the log was faster
+    if (change.rev <= (this.run.logged ?? 0)) return // the log was faster
     append(this.txns, change)
     if (this.txns.length > most * 1.2) {
       this.txns = this.txns.slice(-most)
@@ -89,9 +119,11 @@ export class Journal {
   }
 }
 
+/** @param {Txn[]} txns @param {Change} change */
 function append(txns, change) {
   const { rev, time, author, reason } = change
-  if (txns.at(-1)?.rev === rev) txns.at(-1).changes.push(change)
+  const last = txns.at(-1)
+  if (last?.rev === rev) last.changes.push(change)
   else txns.push({ rev, time, author, reason, changes: [change] })
 }
 

@@ -3,11 +3,18 @@
 
 import { h } from './dom.js'
 import { number } from './format.js'
+import { asFailure, must } from './narrow.js'
+
+/** @typedef {{ raw: string, kind: string, open?: undefined, items?: undefined }} Scalar */
+/** @typedef {{ open: string, close: string, items: Item[], kind?: undefined }} Container */
+/** @typedef {Scalar | Container} JSONNode */
+/** @typedef {{ key?: string, value: JSONNode }} Item */
 
 const token = /\s*(?:([{}[\],:])|("[^"\\]*(?:\\.[^"\\]*)*")|([^\s{}[\],:"]+))/y
 
 // parse returns the tree of a JSON object or array. It returns null for any other
 // text.
+/** @param {string} text */
 export function parse(text) {
   if (!/^\s*[{[]/.test(text)) return null
   try {
@@ -21,21 +28,24 @@ export function parse(text) {
 
 // flawOf describes the syntax error in text that starts like JSON. It returns '' for
 // valid JSON and for any other text.
+/** @param {string} text */
 export function flawOf(text) {
   if (!/^\s*(\{\s*"|\[\s*[{"])/.test(text)) return ''
   try {
     JSON.parse(text)
     return ''
   } catch (error) {
-    return `This is not valid JSON: ${error.message.replace(/ is not valid JSON$/, '')}`
+    return `This is not valid JSON: ${asFailure(error).message.replace(/ is not valid JSON$/, '')}`
   }
 }
 
+/** @param {string} text */
 function next(text) {
-  const [, mark, string, word] = token.exec(text)
+  const [, mark, string, word] = must(token.exec(text))
   return { mark, raw: mark ?? string ?? word, string: string !== undefined }
 }
 
+/** @param {string} text @param {ReturnType<typeof next>} first @returns {JSONNode} */
 function read(text, first) {
   if (first.mark === undefined) return { raw: first.raw, kind: first.string ? 'string' : 'word' }
   const close = first.mark === '{' ? '}' : ']'
@@ -53,6 +63,7 @@ function read(text, first) {
 }
 
 // pretty formats the tree with one member per line, for comparisons.
+/** @param {JSONNode} node @returns {string} */
 export function pretty(node, indent = '') {
   if (!node.items) return node.raw
   if (!node.items.length) return node.open + node.close
@@ -67,9 +78,17 @@ const chunk = 200
 // view returns the elements for a tree. Only open nodes have elements for their
 // members. The map shown has the number of visible members of each node that the
 // user has opened or closed, so that a new version of the value looks the same.
+/** @param {JSONNode} node @param {Map<string, number>} shown @param {() => void} redraw */
 export const view = (node, shown, redraw) => h('div.json', null, row({ value: node }, [], '', { shown, redraw }))
 
 // row returns a member. path has the keys or indexes that lead to it.
+/**
+ * @param {Item} item
+ * @param {(string | number)[]} path
+ * @param {string} comma
+ * @param {{ shown: Map<string, number>, redraw: () => void }} state
+ * @returns {HTMLElement}
+ */
 function row(item, path, comma, state) {
   const key = item.key && [h('span.key', null, item.key), ': ']
   const { value } = item
@@ -80,6 +99,7 @@ function row(item, path, comma, state) {
   }
   const id = path.join()
   const n = state.shown.get(id) ?? (path.length < openDepth && items.length <= chunk ? chunk : 0)
+  /** @param {number} members @returns {(e: Event) => void} */
   const show = (members) => (e) => {
     e.preventDefault()
     state.shown.set(id, members)

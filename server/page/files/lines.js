@@ -3,17 +3,32 @@
 
 import { objectOf } from './bytes.js'
 import { current } from './feed.js'
-import { now, order } from './format.js'
+import { base, now, order } from './format.js'
+import { must } from './narrow.js'
 import { place } from './place.js'
+
+/** @import { Entry } from '../types/api.js' */
+/** @import { Session } from '../types/records.js' */
+/** @import { Collection } from './collection.js' */
+
+/** @typedef {{ state: string, rev?: number, who?: string, host?: string, pid?: number, beat?: string }} Owner */
+/** @typedef {ReturnType<typeof placeOf>} Position */
+/**
+ * @typedef {{ name: string, mode: string, limit: number, leader: { value?: string } | null, places: Position[] }} Queue
+ */
+/** @typedef {Queue & { holders: Position[], waiting: Position[] }} Line */
 
 const clockError = 2000 // milliseconds by which the page's clock may differ from the leader's
 
 // linesOf returns {name, mode, limit, leader, holders, waiting} for each queue.
 // files and sessions are maps by path.
+/** @param {Map<string, Entry>} files @param {Map<string, Entry>} sessions */
 export function linesOf(files, sessions) {
+  /** @type {Map<string, Queue>} */
   const lines = new Map()
+  /** @param {string} name */
   const of = (name) =>
-    lines.get(name) ?? lines.set(name, { name, mode: '', limit: 1, leader: null, places: [] }).get(name)
+    lines.get(name) ?? must(lines.set(name, { name, mode: '', limit: 1, leader: null, places: [] }).get(name))
   for (const [path, file] of files) {
     const { name, part } = partOf(path)
     if (part === 'e') of(name).places.push(placeOf(file, sessions))
@@ -26,10 +41,12 @@ export function linesOf(files, sessions) {
     .sort((a, b) => order(a.name, b.name))
 }
 
+/** @param {{ mode?: unknown, limit?: unknown }} conf */
 const pick = ({ mode = '', limit = 1 }) => ({ mode: String(mode), limit: Number(limit) || 1 })
 
 // partOf returns the queue to which a file below /lock belongs. Only the first part
 // of a queue's name may be e, conf or val.
+/** @param {string} path @returns {{ name: string, part: string } | { name?: undefined, part?: undefined }} */
 function partOf(path) {
   const parts = path.split('/').slice(2)
   if (!path.startsWith('/lock/')) return {}
@@ -43,16 +60,19 @@ function partOf(path) {
   return {}
 }
 
+/** @param {Entry} file @param {Map<string, Entry>} sessions */
 function placeOf(file, sessions) {
-  const name = file.path.split('/').at(-1)
+  const name = base(file.path)
   const shared = name.endsWith('-r')
   const id = name.replace(/-r$/, '').replace(/-[^-]*$/, '')
+  /** @type {{ why?: string }} */
+  const { why } = objectOf(file)
   return {
     path: file.path,
     token: file.rev,
     since: file.time,
     shared,
-    why: objectOf(file).why,
+    why,
     session: `/session/${id}`,
     owner: ownerOf(sessions.get(`/session/${id}`)),
   }
@@ -60,9 +80,11 @@ function placeOf(file, sessions) {
 
 // ownerOf describes a session. The session is silent if its last heartbeat is older
 // than its TTL. Without a connection, the page can't know that.
+/** @param {Entry} [file] @returns {Owner} */
 export function ownerOf(file) {
   if (!file) return { state: 'ended' }
   if (!file.bytes) return { state: 'alive' } // it has just begun
+  /** @type {Session} */
   const r = objectOf(file)
   const kept = !r.ttl_ms
   const silent = !kept && current() && now() - Date.parse(file.time) > Number(r.ttl_ms) + clockError
@@ -77,17 +99,21 @@ export function ownerOf(file) {
 }
 
 // gone reports whether the program of a session no longer runs.
+/** @param {Owner} owner */
 export const gone = (owner) => !place.at && (owner.state === 'ended' || owner.state === 'silent')
 
 // hasEnded is like gone for the id of a session. It is false if the page could not read all sessions.
+/** @param {Collection} sessions @param {string} [id] */
 export const hasEnded = (sessions, id) =>
   !sessions.error && !sessions.cut && gone(ownerOf(sessions.files.get(`/session/${id}`)))
 
 // settle separates holders from waiters. Holders are the first positions, as long
 // as fewer than limit positions block them. Shared positions don't block each
 // other.
+/** @param {Queue} line @returns {Line} */
 function settle(line) {
   line.places.sort((a, b) => a.token - b.token)
+  /** @param {number} i */
   const ahead = (i) => line.places.slice(0, i).filter((p) => !line.places[i].shared || !p.shared).length
   let holding = line.places.findIndex((_, i) => ahead(i) >= line.limit)
   if (holding < 0) holding = line.places.length

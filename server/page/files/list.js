@@ -1,7 +1,7 @@
 // List displays rows of equal height. Only the visible rows have elements, so
 // 100,000 rows cost as much as forty.
 
-import { soon } from './dom.js'
+import { closest, soon } from './dom.js'
 
 const spare = 6 // additional rows above and below
 
@@ -13,8 +13,19 @@ export class List {
   // box is the scrolling element. size() returns the number of rows. key(i)
   // identifies row i. draw(i, element) fills the element of row i, which is either
   // its previous element or the element of another row.
+  /**
+   * @param {HTMLElement} box
+   * @param {{ size: () => number, key: (i: number) => string | number, make: () => HTMLElement, draw: (i: number,
+   *   row: HTMLElement) => void }} rows
+   */
   constructor(box, { size, key, draw, make }) {
-    Object.assign(this, { box, size, key, drawRow: draw, make, rows: new Map() })
+    this.box = box
+    this.size = size
+    this.key = key
+    this.make = make
+    this.drawRow = draw
+    /** @type {Map<string | number, HTMLElement | undefined>} */
+    this.rows = new Map()
     this.space = document.createElement('div')
     this.space.className = 'space'
     this.space.setAttribute('role', 'presentation')
@@ -46,6 +57,7 @@ export class List {
     this.place(from, to, (i) => top + i * height - offset)
   }
 
+  /** @param {number} from @param {number} to @param {(i: number) => number} topOf */
   place(from, to, topOf) {
     const before = this.rows
     this.rows = new Map()
@@ -59,15 +71,16 @@ export class List {
         row = this.make()
         this.space.append(row)
       }
-      row.dataset.row = i
+      row.dataset.row = String(i)
       row.style.transform = `translateY(${topOf(i)}px)`
       this.drawRow(i, row)
       this.rows.set(key, row)
     }
-    for (const row of free) row.remove()
+    for (const row of free) row?.remove()
   }
 
   // reveal scrolls to row i, but no further than necessary.
+  /** @param {number} i */
   reveal(i) {
     this.draw() // the number of rows may have increased
     const height = this.height()
@@ -83,8 +96,9 @@ export class List {
 
   // rowOf returns the index of the row in which an event happened, or -1. The rows
   // may have changed since they were drawn.
+  /** @param {Event} event */
   rowOf(event) {
-    const element = event.target.closest('[data-row]')
+    const element = closest(event, '[data-row]')
     const key = [...this.rows].find(([, row]) => row === element)?.[0]
     for (let i = 0; element && i < this.size(); i++) if (this.key(i) === key) return i
     return -1

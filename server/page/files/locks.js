@@ -10,6 +10,8 @@ import { link, place } from './place.js'
 import { toast } from './toast.js'
 import { emptyView, heading, problems, view } from './view.js'
 
+/** @import { Line, Position } from './lines.js' */
+
 export function locksView() {
   const files = new Collection('/lock/**')
   const sessions = new Collection('/session/*')
@@ -43,6 +45,7 @@ export function locksView() {
 }
 
 // card shows a queue. known is false if the page could not read all sessions.
+/** @param {Line} line @param {boolean} known */
 function card(line, known) {
   const election = line.mode === 'election'
   const mode = line.limit > 1 ? `${line.mode} of ${line.limit}` : line.mode
@@ -67,21 +70,25 @@ function card(line, known) {
 }
 
 // verb describes a holder.
+/** @param {Line} line @param {Position} position */
 const verb = ({ mode }, { shared }) =>
   mode === 'election' ? 'leads' : mode !== 'rw' ? 'holds' : shared ? 'reads' : 'writes'
 
+/** @param {Position} position */
 export const ownerView = ({ owner }) => [
   name(owner.who || 'a program', 'bdi.who'),
   owner.host && [' on ', name(owner.host)],
 ]
 
 // absence describes why a holder may never release its lock. It returns '' for a live holder.
+/** @param {Position} position */
 export function absence({ owner }) {
   if (gone(owner))
     return owner.beat ? `Its last heartbeat was ${span(now() - Date.parse(owner.beat))} ago.` : 'Its session has ended.'
   return owner.state === 'kept' && !place.at ? 'It was acquired with --keep, so it never expires.' : ''
 }
 
+/** @param {Line} line @param {Position} p @param {boolean} known */
 function row(line, p, known) {
   const held = line.holders.includes(p)
   const absent = known && absence(p)
@@ -109,11 +116,13 @@ function row(line, p, known) {
   )
 }
 
+/** @param {Line} line @param {Position} holder */
 export const releaseButton = (line, holder) =>
   h('button.small', { onclick: () => askRelease(line, holder) }, 'Release the lock')
 
 // askRelease deletes a holder's entry and its session. The write fails if the session
 // has sent another heartbeat since the user saw it.
+/** @param {Line} line @param {Position} holder */
 function askRelease(line, holder) {
   const entry = { path: holder.path, rev: holder.token }
   const session = { path: holder.session, rev: holder.owner.rev }

@@ -4,11 +4,16 @@ import { h, name } from './dom.js'
 import { count, span, word } from './format.js'
 import { command } from './view.js'
 
+/** @import { RawMember, Status } from '../types/api.js' */
+
+/** @typedef {RawMember & { self: boolean, down: string, role: string, wrong: string, behind: number | null }} Member */
+
 const silentFrom = 2000 // milliseconds; the leader sends several heartbeats a second
 
 // membersOf returns the members with their role and state. down describes why a node can't
 // be reached, and wrong names any problem. behind is the number of missing log
 // entries, or null if it is unknown.
+/** @param {Status} own @returns {Member[]} */
 export function membersOf(own) {
   const last = own.members.find((m) => m.id === own.leader)?.match
   return own.members.map((m) => {
@@ -28,11 +33,13 @@ export function membersOf(own) {
 }
 
 // lagOf describes how far a node is behind the leader.
+/** @param {Member} m */
 export const lagOf = (m) =>
   m.behind === null ? 'lag unknown' : m.behind ? `${count(m.behind, 'entry', 'entries')} behind` : 'up to date'
 
 // margin warns of the loss of another voter. It never says that one can be spared, because a
 // node that responds may still be unable to store writes.
+/** @param {Member[]} members */
 export function margin(members) {
   const voters = members.filter((m) => m.voter)
   const spare = voters.filter((m) => !m.down).length - Math.floor(voters.length / 2) - 1
@@ -41,6 +48,7 @@ export function margin(members) {
 }
 
 // remedy describes what to do about a node that is down.
+/** @param {Member} m @param {Status} own */
 export function remedy(m, own) {
   const host = m.addr.replace(/:\d+$/, '')
   const file = word(`${m.name}.node`)
@@ -48,8 +56,8 @@ export function remedy(m, own) {
     .filter((other) => !other.down)
     .map((other) => other.addr)
     .join()
-  const keys = /^[^:]+$/.test(own.identity) // without keys, a caller is known by its address
-  const replace = keys
+  const secured = /^[^:]+$/.test(own.identity) // in an open cluster, a caller is known by its address
+  const replace = secured
     ? [
         command(`rm ${file}; doozerd init --add ${word(`${m.name}=NEW_HOST`)}`),
         h('p', null, 'Then copy ', name(`${m.name}.node`), ' to the new machine, and start the node there:'),
@@ -69,7 +77,7 @@ export function remedy(m, own) {
         h(
           'p',
           null,
-          keys
+          secured
             ? 'If the machine is lost, create a key for a new one. Run this in the directory with cluster.key:'
             : 'If the machine is lost, run this on a new one:',
         ),

@@ -1,14 +1,24 @@
 // A three-way merge: it combines two versions of a text that have a common base.
 
+import { textOf } from './bytes.js'
 import { diff, lines } from './diff.js'
 import { parse } from './json.js'
+import { must } from './narrow.js'
+
+/** @import { Bytes } from '../types/api.js' */
+/** @import { DiffLine } from './diff.js' */
+/** @import { JSONNode } from './json.js' */
+
+/** @typedef {{ from: number, to: number, text: string, side: number }} Edit */
 
 // members cuts JSON after each comma and bracket, and between a value and the next one.
+/** @param {string} text @returns {string[]} */
 const members = (text) => text.match(/(?:"(?:[^"\\]|\\.)*"|[^"{}[\],])+|[^]/g) ?? []
 
 // merge returns {text, clean}. If both versions changed the same lines, clean is
 // false, and text has both versions of these lines between markers. JSON on a single
 // line is merged by its members.
+/** @param {string} base @param {string} mine @param {string} theirs */
 export function merge(base, mine, theirs) {
   const json = [base, mine, theirs].every(parse)
   const split = json && !base.trim().includes('\n') ? members : lines
@@ -32,13 +42,22 @@ export function merge(base, mine, theirs) {
   return { text, clean: clean && (json ? soundJSON : soundLines)(text, [mine, theirs]) }
 }
 
+// mergeValues is like merge for values. It returns null if one of them is missing or binary.
+/** @param {Bytes} [base] @param {Bytes} [mine] @param {Bytes} [theirs] */
+export function mergeValues(base, mine, theirs) {
+  const texts = [base, mine, theirs].map((bytes) => (bytes ? textOf(bytes) : null))
+  return texts.every((text) => text !== null) ? merge(texts[0], texts[1], texts[2]) : null
+}
+
 // soundJSON reports whether a merged text is JSON, and repeats no more keys than its sides.
+/** @param {string} text @param {string[]} sides */
 function soundJSON(text, sides) {
   const tree = parse(text)
-  return Boolean(tree) && sides.some((side) => duplicates(tree) <= duplicates(parse(side)))
+  return tree !== null && sides.some((side) => duplicates(tree) <= duplicates(must(parse(side))))
 }
 
 // soundLines reports whether a merged text repeats only keys that one of its sides repeats.
+/** @param {string} text @param {string[]} sides */
 function soundLines(text, sides) {
   const allowed = new Set(sides.flatMap(repeatedKeys))
   return repeatedKeys(text).every((key) => allowed.has(key))
@@ -46,15 +65,17 @@ function soundLines(text, sides) {
 
 // repeatedKeys returns the keys that occur twice in one [section] or indented block, as in
 // YAML, TOML, INI and .env files. The key of a line is its first word.
+/** @param {string} text */
 function repeatedKeys(text) {
   const repeated = []
+  /** @type {{ indent: number, key: string, seen: Set<string> }[]} */
   const blocks = [{ indent: -2, key: '', seen: new Set() }]
   for (const line of text.split('\n')) {
     const [, space, dash, key] = /^(\s*)(- +)?(?:export +)?["']?(\[.*\]|[^\s"':=#;{}\]]+)/.exec(line) ?? []
     if (!key) continue
     const indent = key[0] === '[' && !space && !dash ? -1 : space.length
-    while (blocks.at(-1).indent >= indent) blocks.pop()
-    const parent = blocks.at(-1)
+    while (must(blocks.at(-1)).indent >= indent) blocks.pop()
+    const parent = must(blocks.at(-1))
     const path = `${parent.key}\n${key}`
     if (parent.seen.has(key) && !dash) repeated.push(path)
     if (!dash) parent.seen.add(key)
@@ -63,11 +84,14 @@ function repeatedKeys(text) {
   return repeated
 }
 
+/** @param {string} text */
 export const hasMarkers = (text) => /^<{7} mine$/m.test(text)
 
+/** @param {string} text */
 const line = (text) => text.replace(/(?<=[^\n])$/, '\n')
 
 // duplicates counts repeated keys. They appear if both versions add the same key.
+/** @param {JSONNode} node @returns {number} */
 const duplicates = ({ open, items = [] }) =>
   items.reduce(
     (n, item) => n + duplicates(item.value),
@@ -75,6 +99,7 @@ const duplicates = ({ open, items = [] }) =>
   )
 
 // editsOf converts a diff to edits. Each replaces the parts from..to of the base.
+/** @param {DiffLine[]} steps @param {number} side */
 function editsOf(steps, side) {
   const edits = []
   let at = 0
@@ -82,7 +107,7 @@ function editsOf(steps, side) {
   for (const { op, text } of steps) {
     if (op === ' ') edit = null
     else if (!edit) edits.push((edit = { from: at, to: at, text: '', side }))
-    if (op === '+') edit.text += text
+    if (op === '+') must(edit).text += text
     else at++
     if (edit) edit.to = at
   }
@@ -90,7 +115,9 @@ function editsOf(steps, side) {
 }
 
 // overlapping groups edits that replace the same parts, or insert at the same place.
+/** @param {Edit[]} edits */
 function overlapping(edits) {
+  /** @type {{ from: number, to: number, edits: Edit[] }[]} */
   const groups = []
   for (const edit of edits.sort((a, b) => a.from - b.from || a.to - b.to)) {
     const last = groups.at(-1)
@@ -102,6 +129,7 @@ function overlapping(edits) {
   return groups
 }
 
+/** @param {string[]} parts @param {{ from: number, to: number }} range @param {Edit[]} edits */
 function apply(parts, { from, to }, edits) {
   let text = ''
   for (const edit of edits) {

@@ -1,11 +1,11 @@
 // The top bar offers a view of programs only once the store has something for it. The view then
 // stays until the page is reloaded, so that short locks don't make the bar flicker.
 
-// @ts-check
-
 import * as api from './api.js'
+import { query } from './dom.js'
 import { feed, on } from './feed.js'
 import { matcher } from './glob.js'
+import { must } from './narrow.js'
 import { onPlace, place } from './place.js'
 
 // contents has the files that each of these views shows.
@@ -19,7 +19,7 @@ const contents = {
 /** startNavigation reveals each view when it has files, or when the user opens it in another way. */
 export function startNavigation() {
   for (const [view, globs] of Object.entries(contents)) {
-    revealWhenUsed(document.querySelector(`.views [data-view=${view}]`), globs)
+    revealWhenUsed(must(query(`.views [data-view=${view}]`)), globs)
   }
 }
 
@@ -29,6 +29,7 @@ export function startNavigation() {
  */
 function revealWhenUsed(tab, globs) {
   const matchers = globs.map(matcher)
+  /** @param {boolean} used */
   const reveal = (used) => {
     if (used) tab.hidden = false
   }

@@ -8,8 +8,13 @@ import { below } from './format.js'
 import { pathName } from './paths.js'
 import { link, place } from './place.js'
 
+/** @import { Entry, Failure } from '../types/api.js' */
+
+/** @typedef {{ path: string, dir: boolean }} NearKey */
+
 // nearKey returns {path, dir} for the key or prefix that a path has probably missed, or null.
 // file or error is the result of reading that path, unless nothing is there.
+/** @param {{ path: string, file?: Entry, error?: Failure }} result @param {number} at */
 export async function nearKey({ path, file, error }, at) {
   if ((file || error) && (keyOf(path) || !inEtcd(path))) return null
   const others = meantPaths(path).filter((other) => other !== path && below(api.root(), other))
@@ -23,6 +28,7 @@ export async function nearKey({ path, file, error }, at) {
 }
 
 // nearKeyNote shows a result of nearKey for a path.
+/** @param {string} path @param {NearKey} near */
 export const nearKeyNote = (path, near) =>
   h(
     'p.note.past.near',

@@ -2,11 +2,15 @@
 
 import * as api from './api.js'
 import { showText } from './dialogs.js'
-import { h, icon, name } from './dom.js'
+import { closest, h, icon, name } from './dom.js'
 import { feed } from './feed.js'
 import { count, now, number, size, span } from './format.js'
 import { lagOf, margin, membersOf, remedy } from './members.js'
+import { must } from './narrow.js'
 import { heading, view } from './view.js'
+
+/** @import { Status } from '../types/api.js' */
+/** @import { Member } from './members.js' */
 
 export const nodesView = () =>
   view([], () => [
@@ -18,12 +22,14 @@ export const nodesView = () =>
 
 // presence counts the nodes that are up. The page can't call them healthy, because it sees only
 // its own node's warnings.
+/** @param {Member[]} members */
 export function presence(members) {
   const up = members.filter((m) => !m.down).length
   if (up < members.length) return `${up} of ${count(members.length, 'node')} ${up === 1 ? 'is' : 'are'} up`
   return up > 1 ? `All ${up} nodes are up` : 'The node is up'
 }
 
+/** @param {Status} own */
 function cluster(own) {
   const members = membersOf(own)
   const leader = members.find((m) => m.role === 'leader')
@@ -41,7 +47,7 @@ function cluster(own) {
 }
 
 function ports() {
-  const links = [...document.getElementById('ports').children].map((element) => element.cloneNode(true))
+  const links = [...must(document.getElementById('ports')).children].map((element) => element.cloneNode(true))
   return h(
     'section.ports',
     null,
@@ -52,13 +58,15 @@ function ports() {
 
 // openWithToken shows the target of a link in a dialog. A plain link would fail,
 // because the browser itself has no token.
+/** @param {Event} e */
 async function openWithToken(e) {
-  const path = e.target.closest('a')?.getAttribute('href')
+  const path = closest(e, 'a')?.getAttribute('href')
   if (!path || !api.hasToken()) return
   e.preventDefault()
   showText(`/${path}`, await api.text(path === 'debug/pprof/' ? 'debug/pprof/goroutine?debug=1' : path))
 }
 
+/** @param {Member} m @param {Status} own */
 function card(m, own) {
   const leads = m.role === 'leader'
   return h(
@@ -93,4 +101,5 @@ function card(m, own) {
   )
 }
 
+/** @param {string} what @param {string | false} value */
 const fact = (what, value) => value && h('div', { 'data-key': what }, h('dt', null, what), h('dd', null, value))

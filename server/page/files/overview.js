@@ -19,6 +19,11 @@ import { failoversOf, failoverView } from './redis.js'
 import { verdictOf } from './verdict.js'
 import { command, view } from './view.js'
 
+/** @import { Child } from '../types/elements.js' */
+/** @import { Problem } from './attention.js' */
+/** @import { Line } from './lines.js' */
+/** @import { Member } from './members.js' */
+
 const most = { changes: 8, problems: 8, locks: 5 }
 
 const past = {
@@ -29,6 +34,7 @@ const past = {
 }
 
 export function overview() {
+  /** @param {string} glob */
   const optional = (glob, values = true) => new Collection(glob, { values, optional: true, keep: isLive })
   const files = {
     locks: optional('/lock/**'),
@@ -46,6 +52,7 @@ export function overview() {
   return result
 }
 
+/** @param {Record<'locks' | 'sessions' | 'redis' | 'runs' | 'buried', Collection>} files @param {() => void} redraw */
 function content(files, redraw) {
   const all = Object.values(files)
   const ready = all.every((c) => c.ready) && (feed.status || feed.statusError)
@@ -83,6 +90,7 @@ function content(files, redraw) {
   ]
 }
 
+/** @param {ReturnType<typeof verdictOf>} verdict @param {Member[] | false | null} members */
 function verdict({ mood, sign, title, note }, members) {
   const text = [members && `${presence(members)}. `, note]
   return h(
@@ -93,6 +101,7 @@ function verdict({ mood, sign, title, note }, members) {
   )
 }
 
+/** @param {Problem} problem */
 const problem = ({ key, severe, title, text, more, action }) =>
   h(
     `article.problem${severe ? '.severe' : ''}`,
@@ -101,6 +110,7 @@ const problem = ({ key, severe, title, text, more, action }) =>
     action,
   )
 
+/** @param {string} title @param {string} target @param {string} label @param {...Child} children */
 const group = (title, target, label, ...children) =>
   h(
     'section.group',
@@ -109,6 +119,7 @@ const group = (title, target, label, ...children) =>
     children,
   )
 
+/** @param {() => void} redraw */
 function changes(redraw) {
   const { cards } = cardsOf(people, most.changes, redraw)
   if (!cards.length && people.complete && !place.at && !people.txns.length && people.oldest <= 1) return firstSteps()
@@ -121,6 +132,7 @@ function changes(redraw) {
 // firstSteps returns three commands for an empty store.
 function firstSteps() {
   const dir = api.root() === '/' ? '/app' : api.root()
+  /** @param {string} text @param {string} line */
   const step = (text, line) => h('li', null, h('p', null, text), command(line))
   return h(
     'section.group.start',
@@ -142,6 +154,7 @@ function firstSteps() {
   )
 }
 
+/** @param {Member[]} members */
 const nodes = (members) =>
   group(
     'Nodes',
@@ -169,10 +182,12 @@ const nodes = (members) =>
 
 // waits lists the locks that programs wait for. Candidates of an election and idle
 // workers of a queue wait by design.
+/** @param {Line[]} lines */
 function waits(lines) {
   const waited = lines.filter(
     (line) => line.waiting.length && line.mode !== 'election' && !/^(queue|once)\//.test(line.name),
   )
+  /** @param {Line} line */
   const row = ({ name: lock, holders, waiting }) =>
     h(
       'li',
@@ -196,6 +211,7 @@ function waits(lines) {
   )
 }
 
+/** @param {Collection} files */
 function failover(files) {
   const [last] = failoversOf(files.all())
   return (

@@ -13,6 +13,7 @@ import { below, clock, roughlyAgo, size, stamp, who } from './format.js'
 import { gapNote } from './gaps.js'
 import { History } from './history.js'
 import { isLive, ofCluster, ofPrograms, viewOf } from './livestate.js'
+import { asFailure } from './narrow.js'
 import { nearKey, nearKeyNote } from './nearkey.js'
 import { crumbs } from './paths.js'
 import { go, link, place, titles } from './place.js'
@@ -21,6 +22,16 @@ import { moment } from './time.js'
 import { askBack, askDelete, askRestore } from './undo.js'
 import { Value } from './value.js'
 
+/** @import { Change, Entry, Failure, Gap, StoredFile } from '../types/api.js' */
+/** @import { NearKey } from './nearkey.js' */
+/** @import { Place } from './place.js' */
+
+/** @typedef {{ element: HTMLElement, apply?: (change: Change) => void, load?: () => void, close?: () => void }} Part */
+/**
+ * @typedef {{ path: string, file?: StoredFile, dir?: boolean, gaps?: Gap[], error?: Failure,
+ *   deleted?: Change & { at: number } | null, near?: NearKey | null }} Shown
+ */
+
 const deletionGap = 60000 // deletions within this many milliseconds of each other belong together
 
 export class Pane {
@@ -28,7 +39,10 @@ export class Pane {
     this.head = h('header')
     this.body = h('div.body')
     this.element = h('section.pane', { 'aria-label': 'Selected', tabindex: -1 }, this.head, this.body)
-    this.part = null // the content of the body. It may have the methods apply, load and close
+    /** @type {Shown | null} */
+    this.shown = null
+    /** @type {Part | null} */
+    this.part = null // the content of the body
     this.key = '' // identifies the part
     this.asked = 0
     this.touched = false // a file below the path has changed since the last show began
@@ -56,15 +70,16 @@ export class Pane {
     })
     const redraw = () => {
       if (!this.element.isConnected || this.shown?.path !== place.path) return
-      this.drawHead()
+      this.drawHead(this.shown)
       if (this.part instanceof Entries) this.part.draw()
     }
     on('status', redraw)
     on('rights', redraw)
   }
 
+  /** @param {Place} before */
   moved(before) {
-    if (['at', 'path', 'tab'].some((key) => place[key] !== before[key])) this.show()
+    if (place.at !== before.at || place.path !== before.path || place.tab !== before.tab) this.show()
   }
 
   hide() {
@@ -83,40 +98,45 @@ export class Pane {
     if (this.touched && !shown.dir) this.again() // the directory may have returned during the read
     const focused = this.element.contains(document.activeElement)
     this.shown = shown
-    this.drawHead()
-    this.drawBody()
+    this.drawHead(shown)
+    this.drawBody(shown)
     if (focused && !this.element.contains(document.activeElement)) this.element.focus({ preventScroll: true }) // so that keyboard navigation continues
   }
 
-  drawBody() {
-    const { path, file, dir, deleted, error } = this.shown
+  /** @param {Shown} shown */
+  drawBody(shown) {
+    const { path, file, dir, deleted, error } = shown
     if (editing() && (this.key === this.keyOf('editor') || (!dir && !error)))
       this.use('editor', () => new Editor(path, file))
     else if (error) this.use(`error ${error.message}`, () => ({ element: h('p.note.bad', null, error.message) }))
-    else if (dir && dirTab(this.shown) === '') this.use('entries', () => new Entries(path, place.at))
+    else if (dir && dirTab(shown) === '') this.use('entries', () => new Entries(path, place.at))
     else if (dir || deleted?.dir) this.use(`changes ${place.tab}`, () => new Changes(path, place.tab === 'all'))
     else if (!file || place.tab === 'history') this.use('history', () => new History(path))
     else this.use('value', () => new Value()).show(file)
   }
 
   // A value stays in place when the rev changes, so that its versions are easy to compare.
+  /** @param {string} kind */
   keyOf(kind) {
     return `${kind} ${place.path} ${kind === 'value' ? '' : place.at}`
   }
 
   // use replaces the part, unless it is already of the right kind.
+  /** @template {Part | null} P @param {string} kind @param {() => P} make */
   use(kind, make) {
-    if (this.key === this.keyOf(kind)) return this.part
-    this.part?.close?.()
-    this.key = this.keyOf(kind)
-    this.part = make()
-    fill(this.body, this.part?.element)
-    this.element.scrollTop = 0
-    return this.part
+    if (this.key !== this.keyOf(kind)) {
+      this.part?.close?.()
+      this.key = this.keyOf(kind)
+      this.part = make()
+      fill(this.body, this.part?.element)
+      this.element.scrollTop = 0
+    }
+    return /** @type {P} */ (this.part)
   }
 
-  drawHead() {
-    const { path, file, dir, deleted, near, gaps, error } = this.shown
+  /** @param {Shown} shown */
+  drawHead(shown) {
+    const { path, file, dir, deleted, near, gaps, error } = shown
     const view = viewOf(path)
     patch(
       this.head,
@@ -135,7 +155,7 @@ export class Pane {
             null,
             view && h('a.button', { href: link({ view }) }, `Show in ${titles[view]}`),
             keyOf(path) && h('button.quiet', { onclick: () => showText('The file of this key', path) }, 'File path'),
-            buttons(this.shown),
+            buttons(shown),
           ),
       ),
       near && nearKeyNote(path, near),
@@ -143,12 +163,12 @@ export class Pane {
       !editing() && [
         file && [about(file), tabs(place.tab === 'history' ? place.tab : '', { '': 'Value', history: 'History' })],
         dir &&
-          tabs(dirTab(this.shown), {
+          tabs(dirTab(shown), {
             '': !gaps && 'Files',
             changes: ofPrograms(path) ? 'Changes' : 'Changes by people',
             all: !ofPrograms(path) && 'By people and programs',
           }),
-        !file && !dir && !error && missing(this.shown),
+        !file && !dir && !error && missing(shown),
       ],
     )
   }
@@ -158,7 +178,7 @@ const editing = () => place.tab === 'edit' && !place.at
 
 /**
  * dirTab returns the tab that a directory shows. One with gaps can't be listed.
- * @param {{ path: string, gaps?: object[] }} shown
+ * @param {Shown} shown
  */
 function dirTab({ path, gaps }) {
   if (place.tab === 'all' && !ofPrograms(path)) return 'all'
@@ -180,10 +200,12 @@ const tabs = (current, labels) =>
 
 // inspect returns what is at a path: {file}, {dir}, {error}, or {deleted} if nothing is. A
 // directory has gaps if only some of its files go back to the rev at.
+/** @param {string} path @param {number} at @returns {Promise<Shown>} */
 async function inspect(path, at) {
   try {
     return { path, file: await api.read(path, { at }) }
-  } catch (error) {
+  } catch (thrown) {
+    const error = asFailure(thrown)
     const gaps = error.code === 'TOO_LATE' && (await gapsBelow(path, at).catch(() => null))
     if (gaps) return { path, dir: true, gaps }
     if (error.code === 'ISDIR' || path === api.root()) return { path, dir: true }
@@ -193,6 +215,7 @@ async function inspect(path, at) {
 }
 
 // gapsBelow returns the gaps of the directory at path, or null if it has none, or is a file now.
+/** @param {string} path @param {number} at */
 async function gapsBelow(path, at) {
   const gaps = await api.gaps(api.globBelow(path), { at })
   const file = await api.find(path, 0).catch(() => null) // a directory is an error
@@ -201,6 +224,7 @@ async function gapsBelow(path, at) {
 
 // deletionOf returns the last change of a missing file or directory, with the rev at
 // before its deletion. A directory may have been deleted in several steps.
+/** @param {string} path @param {number} to */
 async function deletionOf(path, to) {
   const [own, inside] = await Promise.all([
     api.log({ glob: path, to, limit: 1 }),
@@ -211,11 +235,14 @@ async function deletionOf(path, to) {
   let first = changes.length - 1
   while (changes[first - 1]?.del && Date.parse(changes[first].time) - Date.parse(changes[first - 1].time) < deletionGap)
     first--
-  return changes.at(-1)?.del ? { ...changes.at(-1), dir, at: changes[first].rev - 1 } : null
+  const last = changes.at(-1)
+  return last?.del ? { ...last, dir, at: changes[first].rev - 1 } : null
 }
 
+/** @param {string} path @param {Entry} [file] */
 const restorable = (path, file) => (file ? !isLive(file) : !ofCluster(path))
 
+/** @param {Shown} shown */
 function buttons({ path, file, dir, gaps }) {
   if (!file && !dir) return null
   const download =
@@ -231,7 +258,7 @@ function buttons({ path, file, dir, gaps }) {
         h('button.restore', { onclick: restore }, dir ? 'Restore this directory' : 'Restore this file'),
     ]
   }
-  if (dir)
+  if (!file)
     return [download, !ofCluster(path) && h('button.danger.whole', { onclick: () => askDeleteDir(path) }, 'Delete')]
   return [
     h(
@@ -243,6 +270,7 @@ function buttons({ path, file, dir, gaps }) {
   ]
 }
 
+/** @param {StoredFile} file */
 const about = (file) =>
   h(
     'p.about',
@@ -258,6 +286,7 @@ const about = (file) =>
     file.reason && [' · ', h('span', { title: file.reason }, prose(file.reason, 'bdi.message'))],
   )
 
+/** @param {Shown} shown */
 function missing({ path, deleted }) {
   const create =
     !place.at &&

@@ -6,20 +6,25 @@ import { inEtcd, keyOf, prefixOf } from './etcd.js'
 import { base, parent } from './format.js'
 import { link } from './place.js'
 
+/** @param {string} path @param {boolean} [dir] */
 const keyOrPrefix = (path, dir) => (dir ? prefixOf(path) : keyOf(path))
 
+/** @param {string} text @param {string} path */
 const marked = (text, path) => h('span.etcd', { title: path }, name(text))
 
 // pathName shows a whole path. dir reports whether it is a directory.
+/** @param {string} path */
 export function pathName(path, dir = false) {
   const key = keyOrPrefix(path, dir)
   return key ? marked(key, path) : name(path)
 }
 
 // pathText is like pathName, for places that can have only text.
+/** @param {string} path @param {boolean} [dir] */
 export const pathText = (path, dir) => pathName(path, dir).textContent
 
 // nameBelow shows the path of a file without the directory dir.
+/** @param {string} dir @param {string} path */
 export function nameBelow(dir, path) {
   const key = keyOf(path)
   if (dir === '/') return pathName(path)
@@ -28,15 +33,18 @@ export function nameBelow(dir, path) {
 }
 
 // unfolded returns the nearest directory that ends at a slash of its keys.
+/** @param {string} dir */
 function unfolded(dir) {
   while (dir.endsWith('%')) dir = parent(dir)
   return dir
 }
 
 // lastPart returns what a file or directory adds to the prefix of the directory above it.
+/** @param {string} path @param {boolean} [dir] */
 const lastPart = (path, dir) => keyOrPrefix(path, dir).slice(prefixOf(unfolded(parent(path))).length)
 
 // baseName shows the last name of a path.
+/** @param {string} path @param {boolean} [dir] */
 export function baseName(path, dir) {
   if (dir && path === '/etcd/%') return h('span.dim', null, 'keys without a leading slash')
   if (!keyOrPrefix(path, dir)) return name(base(path))
@@ -45,6 +53,7 @@ export function baseName(path, dir) {
 }
 
 // crumbs shows a path with a link to each directory above it.
+/** @param {string} path @param {boolean} [dir] */
 export function crumbs(path, dir) {
   if (keyOrPrefix(path, dir)) return keyCrumbs(path, dir)
   const parts = path.split('/').slice(1)
@@ -56,6 +65,7 @@ export function crumbs(path, dir) {
   ])
 }
 
+/** @param {string} path @param {boolean} [dir] */
 function keyCrumbs(path, dir) {
   const parts = [name(lastPart(path, dir))]
   for (let above = unfolded(parent(path)); inEtcd(above); above = unfolded(parent(above))) {

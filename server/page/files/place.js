@@ -8,8 +8,11 @@
 
 import { pathOfText } from './format.js'
 
+/** @typedef {ReturnType<typeof read>} Place */
+
 // titles has the views that the top bar and the search offer. Small screens show the
 // tree as a separate view.
+/** @type {Record<string, string>} */
 export const titles = {
   overview: 'Overview',
   changes: 'Changes',
@@ -20,7 +23,9 @@ export const titles = {
   rings: 'Rings',
 }
 
+/** @type {((before: Place) => void)[]} */
 const listeners = []
+/** @param {string | null} [text] */
 const whole = (text) => Math.max(0, Math.trunc(Number(text)) || 0)
 
 export const place = read()
@@ -44,6 +49,7 @@ function read() {
 }
 
 // decode also accepts addresses typed by hand.
+/** @param {string} path */
 function decode(path) {
   try {
     path = decodeURIComponent(path)
@@ -53,21 +59,24 @@ function decode(path) {
   return pathOfText(path)
 }
 
+/** @param {string} path */
 const encode = (path) => path.split('/').map(encodeURIComponent).join('/')
 
 // link returns the address of the current place with some changes. path implies the
 // view of a file, and rev the view of a change. Another view resets the tab.
+/** @param {Partial<Place>} changes */
 export function link(changes) {
   const view = 'path' in changes ? 'file' : 'rev' in changes ? 'change' : changes.view
   const to = { ...place, ...(view && { view, tab: '' }), ...('at' in changes && { time: 0 }), ...changes }
-  const query = String(
-    new URLSearchParams(['tab', 'find', 'at', 'time'].filter((key) => to[key]).map((key) => [key, to[key]])),
-  )
+  /** @type {(keyof Place)[]} */
+  const keys = ['tab', 'find', 'at', 'time']
+  const query = String(new URLSearchParams(keys.filter((key) => to[key]).map((key) => [key, String(to[key])])))
   const target = { overview: '/', file: encode(to.path), change: `change/${to.rev}` }[to.view] ?? to.view
   return `#${target}${query && `?${query}`}`
 }
 
 // go changes the place. With replace, the back button skips the previous place.
+/** @param {Partial<Place>} changes */
 export function go(changes, { replace = false } = {}) {
   const to = link(changes)
   if (to === location.hash) return
@@ -82,6 +91,7 @@ function arrive() {
 }
 
 // onPlace registers fn(before), which is called after each change of the place.
+/** @param {(before: Place) => void} fn */
 export const onPlace = (fn) => listeners.push(fn)
 
 addEventListener('popstate', arrive)

@@ -8,6 +8,12 @@ import { groupsOf, ofGroup, writable } from './groups.js'
 import { link } from './place.js'
 import { emptyView, heading, problems, view } from './view.js'
 
+/** @import { Entry } from '../types/api.js' */
+/** @import { RedisFailover } from '../types/records.js' */
+/** @import { JudgedGroup, Server } from './groups.js' */
+
+/** @typedef {RedisFailover & { group: string, began: number, ended: number }} Failover */
+
 const failovers = 3
 
 export function redisView() {
@@ -37,6 +43,7 @@ export function redisView() {
   })
 }
 
+/** @param {Collection} files @param {JudgedGroup} group */
 function card(files, { name: group, register, conf, epoch, servers, master, outage, warnings }) {
   const state = register.state ?? 'no register'
   return h(
@@ -67,9 +74,10 @@ function card(files, { name: group, register, conf, epoch, servers, master, outa
   )
 }
 
+/** @param {Server} server @param {boolean} master */
 function node({ id, addr, stat, silent, notes }, master) {
   const role = master ? 'master' : String(stat.role ?? 'unknown')
-  const lag = role === 'replica' && stat.lag_ms > 1000 ? `, ${span(stat.lag_ms)} behind` : ''
+  const lag = role === 'replica' && stat.lag_ms && stat.lag_ms > 1000 ? `, ${span(stat.lag_ms)} behind` : ''
   return h(
     `li${master ? '.held' : ''}`,
     { 'data-key': id },
@@ -89,13 +97,15 @@ function node({ id, addr, stat, silent, notes }, master) {
 }
 
 // failoversOf returns the completed failovers among some files, starting with the newest.
+/** @param {Entry[]} files @returns {Failover[]} */
 export const failoversOf = (files) =>
   files
     .filter((file) => file.path.split('/')[3] === 'hist')
-    .map((file) => ({ ...objectOf(file), group: file.path.split('/')[2] }))
+    .map((file) => ({ began: 0, ended: 0, ...objectOf(file), group: file.path.split('/')[2] }))
     .filter((f) => f.ended)
     .sort((a, b) => b.began - a.began)
 
+/** @param {Failover} f */
 export const failoverView = (f) => [
   name(f.from || 'none'),
   ' → ',
@@ -104,6 +114,7 @@ export const failoverView = (f) => [
   (f.lost || f.accepted_loss) && h('span.wrong', null, ' · for lost writes, see doozer redis history'),
 ]
 
+/** @param {Collection} files @param {string} group */
 function historyOf(files, group) {
   const past = failoversOf(files.all())
     .filter((f) => f.group === group)

@@ -4,21 +4,32 @@
 // no file that these need.
 
 import * as api from './api.js'
-import { bytesOf, same, textOf } from './bytes.js'
+import { bytesOf, same } from './bytes.js'
 import { count, number, parent, word } from './format.js'
 import { isLive, kindOf, neededBy, ofCluster } from './livestate.js'
-import { merge } from './merge.js'
+import { mergeValues } from './merge.js'
+import { asFailure } from './narrow.js'
 import { readerOf, sidesOf, version } from './versions.js'
+
+/** @import { Bytes, Change, Entry, Gap } from '../types/api.js' */
+
+/** @typedef {Entry & { del?: false } | { del: true }} Later */
+/** @typedef {{ path: string, rev: number, now?: Bytes, bytes?: Bytes, kept?: Later | null, lost?: Later }} Step */
+/** @typedef {Step[] & { skipped?: Gap[], warning?: string | false }} Plan */
+/** @typedef {{ path: string, dir?: boolean, at: number }} Target */
 
 const mostFiles = 65535 // in a plan; as many as the page deletes
 const txnLimit = { steps: 128, bytes: 6 << 20 } // of a plan that one transaction can't hold
 const mostBytes = 8 << 20 // of any transaction
 
+/** @param {string} path @param {Entry | null} file @param {Bytes} [bytes] @returns {Step} */
 const stepOf = (path, file, bytes) => ({ path, rev: file?.rev ?? 0, now: file?.bytes, bytes })
+/** @param {Step} step */
 const needed = (step) => !same(step.now, step.bytes)
 
 // allowed returns the steps that change something, except those that delete a file that is
 // in use, such as the settings of a Redis group.
+/** @param {Step[]} steps */
 async function allowed(steps) {
   const kept = []
   for (const step of steps.filter(needed)) {
@@ -30,8 +41,10 @@ async function allowed(steps) {
 
 // planUndo returns the plan that undoes a transaction. If a file has changed again,
 // its step has the later version as kept, or as lost if the two can't be merged.
+/** @param {{ changes: Change[] }} txn */
 export async function planUndo(txn) {
   const read = readerOf(txn.changes.map((change) => change.path))
+  /** @type {(Step | Step[])[]} */
   const steps = await Promise.all(
     txn.changes
       .filter((change) => !ofCluster(change.path))
@@ -40,9 +53,8 @@ export async function planUndo(txn) {
         if ([previous, { ...change, bytes: after ?? before }, file].some(isLive)) return []
         if (same(file?.bytes, after)) return stepOf(change.path, file, before)
         if (same(before, after)) return stepOf(change.path, file, file?.bytes)
-        const texts = [after, before, file?.bytes].map((bytes) => (bytes ? textOf(bytes) : null))
-        const merged = !texts.includes(null) && merge(...texts)
-        if (merged.clean) return { ...stepOf(change.path, file, bytesOf(merged.text)), kept: file }
+        const merged = mergeValues(after, before, file?.bytes)
+        if (merged?.clean) return { ...stepOf(change.path, file, bytesOf(merged.text)), kept: file }
         return { ...stepOf(change.path, file, before), lost: file ?? { del: true } }
       }),
   )
@@ -51,6 +63,7 @@ export async function planUndo(txn) {
 
 // planPath returns the plan that returns a file or directory to its state at a rev. dir reports
 // whether it was a directory then. If it has since become the other kind, the plan deletes that.
+/** @param {Target} target @param {boolean} [partial] */
 export async function planPath({ path, dir, at }, partial) {
   if (!dir) {
     const [own, isDir] = await Promise.all([planFile(path, at), api.anyFile(api.globBelow(path), 0)])
@@ -63,6 +76,7 @@ export async function planPath({ path, dir, at }, partial) {
 }
 
 // planFile returns the plan that gives a file the value that it had at a rev.
+/** @param {string} path @param {number} at */
 async function planFile(path, at, read = version) {
   const [then, file] = await Promise.all([read(path, at), read(path, 0)])
   return isLive(then) || isLive(file) ? [] : allowed([stepOf(path, file, then?.bytes)])
@@ -71,15 +85,19 @@ async function planFile(path, at, read = version) {
 // planDir returns the plan that returns a directory to its state at a rev. If some of its files
 // don't go back that far, it throws an error with their gaps. With partial, the plan omits them
 // instead, and has them as skipped.
+/** @param {string} dir @param {number} at @param {boolean} [partial] */
 export async function planDir(dir, at, partial) {
   const glob = api.globBelow(dir)
+  /** @type {Map<string, Gap>} */
   const skipped = new Map()
+  /** @param {Gap} gap */
   const skip = (gap) => skipped.set(gap.dir ? `${gap.path}/` : gap.path, gap)
-  const then = await revsOf(dir, at, partial && skip).catch(async (error) => {
+  const then = await revsOf(dir, at, partial ? skip : undefined).catch(async (error) => {
     if (error.code === 'TOO_LATE' && !partial) error.gaps = await api.gaps(glob, { at }).catch(() => null)
     throw error
   })
   const now = await revsOf(dir, 0)
+  /** @param {string} path */
   const differs = (path) => then.get(path) !== now.get(path) && !skipped.has(path)
   const paths = [...new Set([...then.keys(), ...now.keys()])].filter(differs)
   if (paths.length > mostFiles) {
@@ -90,6 +108,7 @@ export async function planDir(dir, at, partial) {
   }
   // A partial list also omits what is unknown, so only planFile proves that a file is new.
   const read = readerOf(paths)
+  /** @param {string} path */
   const planKnown = (path) =>
     planFile(path, at, read).catch(async (error) => {
       if (!partial || error.code !== 'TOO_LATE') throw error
@@ -103,12 +122,15 @@ export async function planDir(dir, at, partial) {
 }
 
 // revsOf returns the revs of the files below dir by path. If skip is given, it gets the gaps.
+/** @param {string} dir @param {number} at @param {(gap: Gap) => void} [skip] */
 async function revsOf(dir, at, skip) {
   const partial = Boolean(skip)
+  /** @type {Map<string, number>} */
   const revs = new Map()
+  /** @type {Set<string>} */
   const doubtful = new Set() // directories in which only the values show what is live state
   for await (const page of api.list({ glob: api.globBelow(dir), at, partial })) {
-    for (const gap of page.gaps) skip(gap)
+    for (const gap of page.gaps) skip?.(gap)
     for (const file of page.files) {
       if (kindOf(file.path)) doubtful.add(dir === '/' ? file.path.split('/', 2).join('/') : dir)
       else if (!ofCluster(file.path)) revs.set(file.path, file.rev)
@@ -124,7 +146,9 @@ async function revsOf(dir, at, skip) {
 
 // conditionsOf returns the steps that can be conditions. A directory that a file replaces is not
 // missing, but the deletions of its files have their own conditions.
+/** @param {Step[]} steps */
 function conditionsOf(steps) {
+  /** @type {Set<string>} */
   const emptied = new Set()
   for (const step of steps.filter(({ bytes }) => !bytes)) {
     for (let dir = parent(step.path); !emptied.has(dir); dir = parent(dir)) emptied.add(dir)
@@ -134,14 +158,16 @@ function conditionsOf(steps) {
 
 // execute applies a plan in as few transactions as possible, and returns their revs.
 // Deletions come first, because a file may replace a directory.
+/** @param {Step[]} plan @param {string} message */
 export async function execute(plan, message) {
   const steps = [...plan.filter((step) => !step.bytes), ...plan.filter((step) => step.bytes)]
   if (steps.reduce((sum, step) => sum + (step.bytes?.length ?? 0), 0) <= mostBytes) {
     try {
       return [(await api.txn(steps, message, conditionsOf(steps))).rev]
-    } catch (error) {
+    } catch (thrown) {
+      const error = asFailure(thrown)
       // The plan is too large, or the cluster is below level 3. Other errors name a file.
-      if (!['BAD_REQUEST', 'TOO_LARGE'].includes(error.code) || error.path) throw error
+      if (!['BAD_REQUEST', 'TOO_LARGE'].includes(error.code ?? '') || error.path) throw error
     }
   }
   const revs = []
@@ -152,7 +178,8 @@ export async function execute(plan, message) {
       .filter((step) => (bytes += step.bytes?.length ?? 0) <= txnLimit.bytes)
     try {
       revs.push((await api.txn(batch, message, conditionsOf(batch))).rev)
-    } catch (error) {
+    } catch (thrown) {
+      const error = asFailure(thrown)
       if (done) error.progress = `${number(done)} of ${count(steps.length, 'file')} were restored.`
       throw error
     }

@@ -1,7 +1,5 @@
 // What the user may write. The page uses it only to omit buttons that the node would refuse.
 
-// @ts-check
-
 import { below } from './format.js'
 import { matcher } from './glob.js'
 

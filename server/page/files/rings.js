@@ -7,6 +7,9 @@ import { ago, base, count, order } from './format.js'
 import { link } from './place.js'
 import { emptyView, heading, problems, view } from './view.js'
 
+/** @import { Entry } from '../types/api.js' */
+/** @import { Ring, RingNode } from '../types/records.js' */
+
 const colours = 8
 
 export function ringsView() {
@@ -29,7 +32,9 @@ export function ringsView() {
   })
 }
 
+/** @param {Entry} file */
 function card(file) {
+  /** @type {Ring} */
   const ring = objectOf(file)
   const nodes = sharesOf(ring)
   const strip = h(
@@ -47,7 +52,7 @@ function card(file) {
       null,
       h('h2', null, h('a', { href: link({ path: file.path }) }, name(base(file.path)))),
       h('span.tag', null, String(ring.algo ?? 'hrw')),
-      ring.copies > 1 && h('span.tag', null, `${ring.copies} copies`),
+      (ring.copies ?? 1) > 1 && h('span.tag', null, `${ring.copies} copies`),
     ),
     h('p.dim.number', null, `epoch ${file.rev}, changed ${ago(file.time)}`),
     nodes.length > 0 && strip,
@@ -76,13 +81,16 @@ function card(file) {
 // sharesOf returns the nodes with their shares of the keys. With slots, a share is
 // the number of slots that a node owns. Otherwise, it is proportional to the
 // weights of the nodes that are up or joining.
+/** @param {Ring} ring */
 function sharesOf(ring) {
   const nodes = Object.entries(ring.nodes ?? {})
     .filter(([, n]) => n)
     .sort(([a], [b]) => order(a, b))
   const slots = ring.algo === 'slots'
   const without = slots ? ['down'] : ['down', 'draining'] // other nodes have their keys
-  const owns = ([id, n]) => (without.includes(n.state) ? 0 : slots ? slotsOf(ring.slots?.[id]) : (n.weight ?? 1))
+  /** @param {[string, RingNode]} node */
+  const owns = ([id, n]) =>
+    without.includes(n.state ?? 'up') ? 0 : slots ? slotsOf(ring.slots?.[id]) : (n.weight ?? 1)
   const total = nodes.reduce((sum, n) => sum + owns(n), 0)
   return nodes.map((n, i) => ({
     name: n[0],
@@ -94,6 +102,7 @@ function sharesOf(ring) {
 }
 
 // slotsOf returns the number of slots in a text such as "0-4,9".
+/** @param {string} [text] */
 function slotsOf(text) {
   if (!text) return 0
   return String(text)

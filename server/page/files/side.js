@@ -3,21 +3,29 @@
 import * as api from './api.js'
 import { commandsFor } from './commands.js'
 import { askPath, askToken } from './dialogs.js'
-import { fill, h, icon, late, paced, patch, soon, tail } from './dom.js'
+import { closest, fill, h, icon, late, paced, patch, query, soon, tail } from './dom.js'
 import { feed, on } from './feed.js'
 import { below } from './format.js'
 import { List } from './list.js'
 import { byPeople, ofPrograms } from './livestate.js'
+import { must } from './narrow.js'
 import { baseName, pathName } from './paths.js'
 import { go, place } from './place.js'
 import { Found } from './search.js'
 import { Tree } from './tree.js'
 
+/** @import { Change } from '../types/api.js' */
+/** @import { Command } from './commands.js' */
+/** @import { Place } from './place.js' */
+/** @import { Row } from './tree.js' */
+
 const freshFor = 2000 // milliseconds for which a changed row is highlighted
 
 export class Side {
   constructor() {
+    /** @type {Set<string>} */
     this.opened = new Set()
+    /** @type {Map<string, number>} */
     this.fresh = new Map() // time of the last change by path
     this.here = 0 // index of the row with the keyboard focus
     const search = late(160, () => this.search())
@@ -47,7 +55,7 @@ export class Side {
       tabindex: 0,
       'aria-label': 'Files',
       onkeydown: (e) => this.key(e),
-      onclick: (e) => this.pick(this.list.rowOf(e), Boolean(e.target.closest('.turn'))),
+      onclick: (e) => this.pick(this.list.rowOf(e), Boolean(closest(e, '.turn'))),
     })
     this.element = h(
       'section.side',
@@ -64,7 +72,7 @@ export class Side {
       this.said,
       this.box,
     )
-    this.element.querySelector('.icon').classList.add('glass')
+    must(this.element.querySelector('.icon')).classList.add('glass')
     this.list = new List(this.box, {
       size: () => this.rows().length,
       key: (i) => this.keyOf(this.rows()[i]),
@@ -78,7 +86,9 @@ export class Side {
       this.said.hidden = !this.found
       patch(this.said, this.found?.said())
     })
+    /** @type {Set<string>} */
     this.doubted = new Set() // directories that may have disappeared
+    /** @type {Set<string>} */
     this.asked = new Set() // directories that askDoubted is checking
     this.settle = paced(400, () => this.askDoubted())
     on('change', (change) => this.apply(change))
@@ -89,7 +99,9 @@ export class Side {
   // load reads the tree and the search results as of the selected rev. The previous
   // rows stay visible until then. If the whole tree does not reach that far back, it shows
   // the widest directory around the selection that does.
+  /** @returns {Promise<void>} */
   async load(root = api.root()) {
+    /** @type {Tree} */
     const tree = new Tree({
       root,
       at: place.at,
@@ -117,11 +129,12 @@ export class Side {
 
   // offer lists the views, times and actions that match the text of the search.
   offer() {
+    /** @param {Command} command */
     const run = (command) => () => {
       this.input.value = ''
       this.search()
       this.offer()
-      document.getElementById('main').focus()
+      must(document.getElementById('main')).focus()
       command.run()
     }
     patch(
@@ -139,6 +152,7 @@ export class Side {
 
   // find replaces the tree with the results of a search. If text is empty, it shows
   // the tree.
+  /** @param {string} text */
   async find(text) {
     const typing = document.activeElement === this.input && this.input.value.trim() !== this.text
     if (!typing && this.input.value.trim() !== text) this.input.value = text
@@ -158,34 +172,38 @@ export class Side {
     this.changed()
   }
 
+  /** @returns {Row[]} */
   rows() {
     return (this.found ?? this.tree)?.rows() ?? []
   }
 
+  /** @param {Row} row */
   keyOf = (row) => (row.entry ? row.entry.path : `${row.dir.path}/`) // no other path ends with a slash
 
+  /** @param {number} i @param {HTMLElement} row */
   drawRow(i, row) {
     const { entry, depth, note, dir } = this.rows()[i]
     row.style.paddingLeft = `calc(4px + min(${depth * 14}px, 45%))` // keeps the name visible at any depth
     row.id = `row${i}`
     row.classList.toggle('here', i === this.here)
     row.classList.toggle('note', Boolean(note))
-    if (note) delete row.dataset.label
-    if (note)
+    if (!entry) {
+      delete row.dataset.label
       return fill(
         row,
         h('span.label', null, note),
         dir.error &&
-          h('button.link', { onclick: () => (feed.state === 'denied' ? askToken() : this.tree.read(dir)) }, 'Again'),
+          h('button.link', { onclick: () => (feed.state === 'denied' ? askToken() : this.tree?.read(dir)) }, 'Again'),
       )
+    }
     const open = entry.dir && this.opened.has(entry.path)
-    if (entry.dir) row.setAttribute('aria-expanded', open)
+    if (entry.dir) row.setAttribute('aria-expanded', String(open))
     else row.removeAttribute('aria-expanded')
     row.classList.toggle('programs', entry.dir ? ofPrograms(entry.path) : !byPeople(entry.path))
-    row.setAttribute('aria-level', depth + 1)
-    row.setAttribute('aria-selected', entry.path === place.path)
+    row.setAttribute('aria-level', String(depth + 1))
+    row.setAttribute('aria-selected', String(entry.path === place.path))
     const lit = this.fresh.get(entry.path)
-    if (lit > performance.now() - freshFor && row.dataset.lit !== String(lit)) glow(row, lit)
+    if (lit && lit > performance.now() - freshFor && row.dataset.lit !== String(lit)) glow(row, lit)
     if (row.dataset.label === entry.name && row.dataset.dir === String(entry.dir)) return
     Object.assign(row.dataset, { label: entry.name, dir: entry.dir })
     const sign = icon(entry.dir ? 'chevron' : 'file')
@@ -199,6 +217,7 @@ export class Side {
 
   // apply updates the rows for a change. It also highlights a closed directory that
   // contains the change.
+  /** @param {Change} change */
   apply(change) {
     if (place.at || !this.tree) return
     for (const part of new Set([this.tree, this.next, this.found, this.coming])) {
@@ -213,6 +232,7 @@ export class Side {
 
   // shownAs returns the path of the row that represents a file: the file itself, or
   // a closed directory.
+  /** @param {string} path */
   shownAs(path) {
     if (this.found) return path
     for (let i = path.indexOf('/', 1); i > 0; i = path.indexOf('/', i + 1))
@@ -220,6 +240,7 @@ export class Side {
     return path
   }
 
+  /** @param {string} path */
   light(path) {
     if (this.fresh.size > 1000) this.fresh.clear()
     this.fresh.set(path, performance.now())
@@ -232,12 +253,13 @@ export class Side {
     this.doubted = new Set()
     for (const path of [...this.asked]) {
       const there = await api.exists(path)
-      if (!there && this.asked.has(path)) this.tree.remove(path)
+      if (!there && this.asked.has(path)) this.tree?.remove(path)
     }
   }
 
   // reveal opens the directories down to a path, and scrolls to the path as soon as
   // it exists.
+  /** @param {string} path */
   async reveal(path) {
     this.sought = path === '/' ? '' : path
     if (!this.found) await this.tree?.openTo(path)
@@ -252,6 +274,7 @@ export class Side {
     this.list.reveal(i)
   }
 
+  /** @param {number} i */
   setHere(i) {
     this.here = i
     this.hereAt = this.rows()[i]?.entry?.path
@@ -272,22 +295,25 @@ export class Side {
   // pick selects a row. This also opens a directory. Picking it again, or clicking
   // its arrow, closes it. On small screens, which show either the tree or a file,
   // picking a directory only opens or closes it.
+  /** @param {number} i */
   pick(i, arrow = false) {
     const { entry } = this.rows()[i] ?? {}
     if (!entry) return
     this.setHere(i)
     const stays = entry.dir && (arrow || matchMedia('(max-width: 760px)').matches)
-    if (stays || (entry.dir && (entry.path === place.path || !this.opened.has(entry.path)))) this.tree.toggle(entry)
+    if (stays || (entry.dir && (entry.path === place.path || !this.opened.has(entry.path)))) this.tree?.toggle(entry)
     if (!stays) go({ path: entry.path })
     this.list.changed()
   }
 
+  /** @param {number} i */
   move(i) {
     this.setHere(Math.max(0, Math.min(i, this.rows().length - 1)))
     this.list.reveal(this.here)
     this.box.setAttribute('aria-activedescendant', `row${this.here}`)
   }
 
+  /** @param {KeyboardEvent} e */
   key(e) {
     const rows = this.rows()
     const { entry, depth } = rows[this.here] ?? {}
@@ -295,15 +321,19 @@ export class Side {
     const up = () => {
       for (let i = this.here; i >= 0; i--) if (rows[i].depth < depth) return this.move(i)
     }
+    /** @type {Record<string, () => void>} */
     const keys = {
       ArrowDown: () => this.move(this.here + 1),
-      ArrowUp: () => (this.here === 0 ? (this.commands.lastChild ?? this.input).focus() : this.move(this.here - 1)),
+      ArrowUp: () =>
+        this.here === 0
+          ? (query(':scope > :last-child', this.commands) ?? this.input).focus()
+          : this.move(this.here - 1),
       PageDown: () => this.move(this.here + this.list.page()),
       PageUp: () => this.move(this.here - this.list.page()),
       Home: () => this.move(0),
       End: () => this.move(rows.length - 1),
-      ArrowRight: () => (open ? this.move(this.here + 1) : entry?.dir && this.tree.toggle(entry, true)),
-      ArrowLeft: () => (open ? this.tree.toggle(entry, false) : up()),
+      ArrowRight: () => (open ? this.move(this.here + 1) : entry?.dir && this.tree?.toggle(entry, true)),
+      ArrowLeft: () => (open ? this.tree?.toggle(entry, false) : up()),
       Enter: () => this.pick(this.here),
       ' ': () => this.pick(this.here),
     }
@@ -314,8 +344,9 @@ export class Side {
 
   // keyInSearch handles a key in the search field. Enter chooses the first result,
   // but prefers an existing file to a deleted one.
+  /** @param {KeyboardEvent} e */
   async keyInSearch(e) {
-    const first = this.commands.firstChild
+    const first = query('button', this.commands)
     if (e.key === 'Escape') return this.clear()
     if (e.key !== 'ArrowDown' && e.key !== 'Enter') return
     e.preventDefault()
@@ -330,10 +361,12 @@ export class Side {
     else first?.click()
   }
 
+  /** @param {KeyboardEvent} e */
   keyInCommands(e) {
     if (e.key === 'Escape') return this.clear()
-    const next = { ArrowDown: e.target.nextSibling ?? this.box, ArrowUp: e.target.previousSibling ?? this.input }[e.key]
-    if (!next) return
+    const { nextSibling, previousSibling } = must(closest(e, 'button'))
+    const next = { ArrowDown: nextSibling ?? this.box, ArrowUp: previousSibling ?? this.input }[e.key]
+    if (!(next instanceof HTMLElement)) return
     e.preventDefault()
     next.focus()
     if (next === this.box) this.move(0)
@@ -348,6 +381,7 @@ export class Side {
 }
 
 // widestAt returns the widest directory below root and around path that can be read at a rev, or ''.
+/** @param {string} root @param {Place} place */
 async function widestAt(root, { path, at }) {
   const names = path.split('/')
   for (let depth = 2; depth <= names.length; depth++) {
@@ -359,8 +393,9 @@ async function widestAt(root, { path, at }) {
   return ''
 }
 
+/** @param {HTMLElement} row @param {number} lit */
 function glow(row, lit) {
-  row.dataset.lit = lit
+  row.dataset.lit = String(lit)
   if (matchMedia('(prefers-reduced-motion: reduce)').matches) return
   row.animate([{ offset: 0, backgroundColor: 'var(--glow)' }], { duration: freshFor, easing: 'ease-out' })
 }

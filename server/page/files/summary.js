@@ -4,6 +4,15 @@ import { same, textOf } from './bytes.js'
 import { h, name, prose } from './dom.js'
 import { count, size } from './format.js'
 import { parse } from './json.js'
+import { must } from './narrow.js'
+
+/** @import { Bytes } from '../types/api.js' */
+/** @import { JSONNode } from './json.js' */
+
+/** @typedef {{ key: string, value: string, bare: boolean }} Setting */
+/** @typedef {{ key: string, before?: string, after?: string, hidden: boolean }} Difference */
+/** @typedef {Difference[] | string} Summary */
+/** @typedef {(key: string, value: string, id?: string) => void} Add */
 
 const longest = 80 // characters of a value
 
@@ -23,13 +32,14 @@ export const secret = new RegExp(
 
 // summarize returns the differences as rows {key, before, after, hidden}, or as a sentence.
 // A missing file is undefined.
+/** @param {Bytes} [before] @param {Bytes} [after] @returns {Summary} */
 export function summarize(before, after) {
   if (same(before, after)) return 'written again with the same value'
   const texts = [before, after].map((bytes) => (bytes ? textOf(bytes) : ''))
-  if (texts.includes(null))
+  if (!texts.every((text) => text !== null))
     return (
       [before, after]
-        .filter(Boolean)
+        .filter((bytes) => bytes !== undefined)
         .map((bytes) => size(bytes.length))
         .join(' → ') + ' of binary data'
     )
@@ -39,7 +49,7 @@ export function summarize(before, after) {
   const rows = [...new Set([...b.keys(), ...a.keys()])]
     .filter((id) => a.get(id)?.value !== b.get(id)?.value)
     .map((id) => ({
-      key: (a.get(id) ?? b.get(id)).key,
+      key: must(a.get(id) ?? b.get(id)).key,
       before: a.get(id)?.value,
       after: b.get(id)?.value,
       hidden: [a.get(id), b.get(id)].some((setting) => setting && isSecret(setting, hasSecret)),
@@ -49,6 +59,7 @@ export function summarize(before, after) {
 
 // isSecret reports whether to hide a setting. If it has no name of its own, the name may be
 // on another line, so any secret in its text counts.
+/** @param {Setting} setting @param {boolean} hasSecret */
 function isSecret({ key, value, bare }, hasSecret) {
   const unnamed = bare || /(^|\.)value$/i.test(key)
   return secret.test(key) || secret.test(value) || (unnamed && hasSecret)
@@ -56,9 +67,13 @@ function isSecret({ key, value, bare }, hasSecret) {
 
 // settingsOf returns the settings {key, value, bare} in a text, by an id that other
 // versions share.
+/** @param {string} text */
 function settingsOf(text) {
+  /** @type {Map<string, Setting>} */
   const settings = new Map()
+  /** @type {Map<string, number>} */
   const seen = new Map()
+  /** @type {Add} */
   const add = (key, value, id = key) => {
     seen.set(id, (seen.get(id) ?? 0) + 1)
     settings.set(`${seen.get(id)} ${id}`, { key, value, bare: id !== key })
@@ -69,8 +84,9 @@ function settingsOf(text) {
   return settings
 }
 
+/** @param {JSONNode} node @param {string} key @param {Add} add */
 function addMembers(node, key, add) {
-  if (!node.items?.length) return add(key, node.raw ?? node.open + node.close)
+  if (!node.items?.length) return add(key, node.items ? node.open + node.close : node.raw)
   node.items.forEach((item, i) => {
     if (item.key) addMembers(item.value, `${key}${key && '.'}${item.key.slice(1, -1)}`, add)
     else if (item.value.items) addMembers(item.value, `${key}[${i}]`, add)
@@ -80,13 +96,15 @@ function addMembers(node, key, add) {
 
 // addLines reads "key: value" and "key=value". Indented lines belong to the key above,
 // and all lines to their [section].
+/** @param {string[]} lines @param {Add} add */
 function addLines(lines, add) {
+  /** @type {{ indent: number, key: string }[]} */
   let parents = []
   for (const line of lines.filter((text) => text.trim())) {
     const [, section] = /^\[+([^\]]+)\]+\s*$/.exec(line) ?? []
     if (section) parents = []
     const indent = line.length - line.trimStart().length
-    while (parents.at(-1)?.indent >= indent) parents.pop()
+    while ((parents.at(-1)?.indent ?? -1) >= indent) parents.pop()
     const path = parents.map((parent) => parent.key)
     const [, key, value] = /^(?:export +)?([\w./-]+)(?::(?=\s|$)| *=)\s*(.*)$/.exec(line.trim()) ?? []
     if (!key) add(path.join('.'), line.trim(), lines.length > 1 ? `${path}\n${line.trim()}` : '')
@@ -96,17 +114,20 @@ function addLines(lines, add) {
   }
 }
 
+/** @param {string} text */
 const cut = (text) => (text.length > longest ? `${text.slice(0, longest)}…` : text)
 
+/** @param {Difference} difference */
 function row({ key, before, after, hidden }) {
   const label = key && [name(cut(key), 'bdi.setting'), ' ']
   if (hidden) return h('div', null, label, h('span.dim', null, 'value hidden'))
-  if (before === undefined) return h('div', null, h('ins.added', null, label, prose(cut(after))))
+  if (before === undefined) return h('div', null, h('ins.added', null, label, prose(cut(must(after)))))
   if (after === undefined) return h('div', null, h('del.removed', null, label, prose(cut(before))))
   return h('div', null, label, prose(cut(before), 'del'), ' → ', prose(cut(after), 'ins'))
 }
 
 // summaryView shows a result of summarize, with at most the given number of rows.
+/** @param {Summary} summary */
 export function summaryView(summary, most = 3) {
   if (typeof summary === 'string') return h('div.summary', null, h('div.dim', null, summary))
   const shown = summary.length > most + 1 ? summary.slice(0, most) : summary

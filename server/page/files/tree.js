@@ -2,6 +2,17 @@
 // It does not create elements.
 
 import { base, join, order } from './format.js'
+import { asFailure, must } from './narrow.js'
+
+/** @import { Change, Entry, Failure, Page } from '../types/api.js' */
+
+/** @typedef {{ path: string, name: string, dir: false, entries?: undefined }} Leaf */
+/**
+ * @typedef {{ path: string, name: string, dir: true, rev: number, entries: (Dir | Leaf)[] | null,
+ *   reading: Promise<void> | null, error: Failure | null, cut: boolean }} Dir
+ */
+/** @typedef {{ depth: number, entry: Dir | Leaf, note?: undefined, dir?: undefined }} EntryRow */
+/** @typedef {EntryRow | { depth: number, entry?: undefined, note: string, dir: Dir }} Row */
 
 // most is the maximum number of entries that are kept for a directory. Users can
 // search for the others.
@@ -13,16 +24,27 @@ export class Tree {
   // list(dir, rev) yields pages {rev, files} of a directory. opened contains the
   // paths of open directories, and is also used by the next tree. If at is 0, the
   // tree shows the current state.
+  /**
+   * @param {{ root: string, at: number, opened: Set<string>, changed: () => void, list: (dir: string,
+   *   at: number) => AsyncIterable<Page> }} options
+   */
   constructor({ root, at, list, opened, changed }) {
-    Object.assign(this, { at, list, opened, changed })
+    this.at = at
+    this.list = list
+    this.opened = opened
+    this.changed = changed
+    /** @type {Dir} */
     this.root = { path: root, name: root, dir: true, ...unread() }
+    /** @type {Row[] | null} */
     this.flat = null
     this.readers = 0
+    /** @type {Change[]} */
     this.arrived = [] // changes since the oldest unfinished read began
   }
 
   // read reads a directory, and the open directories in it. It never throws, but
   // stores the error in the directory.
+  /** @param {Dir} dir @returns {Promise<void>} */
   read(dir) {
     dir.reading ??= this.readAll(dir).finally(() => {
       dir.reading = null
@@ -36,6 +58,7 @@ export class Tree {
     for (const { dir } of this.rows()) if (dir?.error) this.read(dir)
   }
 
+  /** @param {Dir} dir */
   async readAll(dir) {
     this.readers++
     try {
@@ -45,18 +68,21 @@ export class Tree {
       // since the request.
       for (const change of this.arrived) this.apply(change, true)
     } catch (error) {
-      dir.error = error
+      dir.error = asFailure(error)
       dir.entries ??= []
     } finally {
       if (--this.readers === 0) this.arrived = []
     }
     await Promise.all(
-      dir.entries.filter((e) => e.dir && !e.entries && this.opened.has(e.path)).map((e) => this.read(e)),
+      subdirs(dir)
+        .filter((e) => !e.entries && this.opened.has(e.path))
+        .map((e) => this.read(e)),
     )
   }
 
   // readPages shows each page as it arrives, unless the directory already has
   // entries.
+  /** @param {Dir} dir */
   async readPages(dir) {
     const known = new Map((dir.entries ?? []).filter((e) => e.entries).map((e) => [e.name, e]))
     const first = !dir.entries
@@ -75,6 +101,7 @@ export class Tree {
   }
 
   // toggle opens or closes a directory.
+  /** @param {Dir} dir */
   toggle(dir, open = !this.opened.has(dir.path)) {
     if (open) this.opened.add(dir.path)
     else this.opened.delete(dir.path)
@@ -84,13 +111,14 @@ export class Tree {
 
   // openTo opens the directories above a path, and the path itself if it is one.
   // Directories that don't exist yet will open when they appear.
+  /** @param {string} path */
   async openTo(path) {
     if (path !== '/') path += '/'
     let dir = this.root
     for (let i = path.indexOf('/', 1); i > 0; i = path.indexOf('/', i + 1)) this.opened.add(path.slice(0, i))
     while (path.length > dir.path.length) {
       if (!dir.entries || dir.rev === Infinity) await this.read(dir)
-      const next = dir.entries.find((e) => e.dir && path.startsWith(`${e.path}/`))
+      const next = subdirs(dir).find((e) => path.startsWith(`${e.path}/`))
       if (!next) break
       dir = next
     }
@@ -100,25 +128,28 @@ export class Tree {
   // apply applies a change to the directories that are older than the change. If a
   // deletion may have removed a directory that was not read, apply returns that
   // directory.
+  /** @param {Change} change */
   apply(change, again = false) {
     if (this.readers && !again) this.arrived.push(change)
     const names = change.path.slice(this.root.path === '/' ? 1 : this.root.path.length + 1).split('/')
     const way = [this.root]
     for (const [i, name] of names.entries()) {
-      const dir = way.at(-1)
+      const dir = must(way.at(-1))
       if (!dir.entries) return change.del ? dir : null
       const last = i === names.length - 1
       if (change.rev > dir.rev) this.applyTo(dir, name, change, last)
       const next = find(dir.entries, name)
-      if (last || !next.found) break
+      if (last || !next.found?.dir) break
       way.push(next.found)
     }
     if (change.del) this.prune(way)
     return null
   }
 
+  /** @param {Dir} dir @param {string} name @param {Change} change @param {boolean} last */
   applyTo(dir, name, change, last) {
-    const { i, found } = find(dir.entries, name)
+    const entries = must(dir.entries)
+    const { i, found } = find(entries, name)
     if (change.del) {
       if (last && found && !found.dir) this.cutOut(dir, i)
       return
@@ -127,37 +158,43 @@ export class Tree {
       if (last) Object.assign(found, fileOf(change))
       return
     }
-    if (dir.cut && i === dir.entries.length) return
+    if (dir.cut && i === entries.length) return
     const path = join(dir.path, name)
+    /** @type {Dir | Leaf} */
     const entry = last ? { path, name, dir: false, ...fileOf(change) } : { path, name, dir: true, ...unread() }
-    dir.entries.splice(i, found ? 1 : 0, entry)
+    entries.splice(i, found ? 1 : 0, entry)
     if (entry.dir && this.opened.has(path)) this.read(entry)
     this.touch()
   }
 
   // prune removes empty directories, except for the root.
+  /** @param {Dir[]} way */
   prune(way) {
     for (let i = way.length - 1; i > 0 && way[i].entries?.length === 0 && way[i].rev !== Infinity; i--) {
-      const at = find(way[i - 1].entries, way[i].name)
+      const at = find(must(way[i - 1].entries), way[i].name)
       if (at.found) this.cutOut(way[i - 1], at.i)
     }
   }
 
+  /** @param {Dir} dir @param {number} i */
   cutOut(dir, i) {
-    dir.entries.splice(i, 1)
+    must(dir.entries).splice(i, 1)
     this.touch()
   }
 
   // remove removes a directory that no longer exists.
+  /** @param {string} path */
   remove(path) {
-    const way = [this.root]
-    while (way.at(-1).path !== path) {
-      const next = way.at(-1).entries?.find((e) => e.dir && (path === e.path || path.startsWith(`${e.path}/`)))
+    let dir = this.root
+    const way = [dir]
+    while (dir.path !== path) {
+      const next = subdirs(dir).find((e) => path === e.path || path.startsWith(`${e.path}/`))
       if (!next) return
-      way.push(next)
+      dir = next
+      way.push(dir)
     }
-    way.at(-1).entries = []
-    way.at(-1).rev = 0
+    dir.entries = []
+    dir.rev = 0
     this.prune(way)
   }
 
@@ -170,7 +207,9 @@ export class Tree {
   // depth} for a message about a directory.
   rows() {
     if (this.flat) return this.flat
+    /** @type {Row[]} */
     const rows = []
+    /** @param {Dir} dir @param {number} depth */
     const add = (dir, depth) => {
       for (const entry of dir.entries ?? []) {
         rows.push({ entry, depth })
@@ -185,14 +224,20 @@ export class Tree {
   }
 }
 
+/** @param {Dir} dir */
+const subdirs = (dir) => dir.entries?.filter((e) => e.dir) ?? []
+
+/** @param {Entry} file */
 const fileOf = ({ rev, time, len }) => ({ rev, time, len })
 
+/** @param {Entry} f @returns {Dir | Leaf} */
 const entryOf = (f) =>
   f.dir
-    ? { path: f.path, name: base(f.path), dir: true, len: f.len, ...unread() }
+    ? { path: f.path, name: base(f.path), dir: true, ...unread() }
     : { path: f.path, name: base(f.path), dir: false, ...fileOf(f) }
 
 // find returns the index of name, or the index at which to insert it.
+/** @param {(Dir | Leaf)[]} entries @param {string} name */
 function find(entries, name) {
   let from = 0
   let to = entries.length

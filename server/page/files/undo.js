@@ -2,21 +2,27 @@
 // undone.
 
 import * as api from './api.js'
-import { ask, field } from './dialogs.js'
+import { ask, field, mainButton } from './dialogs.js'
 import { fill, h, name } from './dom.js'
 import { spoken } from './etcd.js'
 import { clock, count, number, who } from './format.js'
 import { gapText, skippedView } from './gaps.js'
+import { must } from './narrow.js'
 import { pathName } from './paths.js'
 import { go, place } from './place.js'
 import { execute, planPath, planUndo } from './restore.js'
 import { secret, summarize, summaryView } from './summary.js'
 import { toast } from './toast.js'
 
+/** @import { Entry, Failure, Txn } from '../types/api.js' */
+/** @import { Child } from '../types/elements.js' */
+/** @import { Later, Plan, Step, Target } from './restore.js' */
+
 const listed = 50 // files in a preview
 const nothing = 'There is nothing to do: the files already have these values, or running programs need them.'
 const halfWarning = 'Only some files will be restored. That may undo only half of a transaction.'
 
+/** @param {Txn} txn */
 export const askUndo = (txn) =>
   confirm({
     title: ['Undo this change by ', name(who(txn.author)), '?'],
@@ -28,6 +34,7 @@ export const askUndo = (txn) =>
 
 // planWhole plans the undo of all changes of txn, which may come from the list of one directory.
 // The plan has a warning if there may be more of them.
+/** @param {Txn} txn */
 async function planWhole(txn) {
   const changes = await api.log({ glob: api.scope(), from: txn.rev, to: txn.rev, thinned: true })
   const warning = changes.length
@@ -37,6 +44,7 @@ async function planWhole(txn) {
 }
 
 // askRestore offers to return a file or directory to its state at the rev at.
+/** @param {Target & { time: string | number }} target */
 export const askRestore = ({ path, dir, at, time }) =>
   confirm({
     title: ['Restore ', pathName(path, dir), time ? ` as it was at ${clock(time)}?` : ` as it was at rev ${at}?`],
@@ -46,6 +54,7 @@ export const askRestore = ({ path, dir, at, time }) =>
     plan: (partial) => planPath({ path, dir, at }, partial),
   })
 
+/** @param {Target} target */
 export const askBack = ({ path, dir, at }) =>
   confirm({
     title: ['Bring back ', pathName(path, dir), '?'],
@@ -55,6 +64,7 @@ export const askBack = ({ path, dir, at }) =>
     plan: (partial) => planPath({ path, dir, at }, partial),
   })
 
+/** @param {Entry} file */
 export function askDelete(file) {
   ask({
     title: ['Delete ', pathName(file.path), '?'],
@@ -65,7 +75,7 @@ export function askDelete(file) {
     action: 'Delete',
     kind: '.danger',
     submit: async (data) => {
-      const { rev } = await api.remove(file.path, { rev: file.rev, message: data.get('message') })
+      const { rev } = await api.remove(file.path, { rev: file.rev, message: data.message })
       offerUndo([pathName(file.path), ' is deleted.'], rev)
     },
   })
@@ -73,6 +83,7 @@ export function askDelete(file) {
 
 // offerUndo reports a write of the user, with a button that undoes it. The button
 // asks first only if someone has changed the files again.
+/** @param {Child} text @param {number} rev */
 export function offerUndo(text, rev) {
   toast(text, async () => {
     const changes = await api.log({ glob: api.scope(), from: rev, to: rev })
@@ -86,12 +97,17 @@ export function offerUndo(text, rev) {
 
 // confirm shows a plan, and executes it if the user agrees. If files change in the
 // meantime, it shows a new plan. plan(true) leaves out the files that don't go back far enough.
+/**
+ * @param {{ title: Child, action: string, done: Child, message: string,
+ *   plan: (partial: boolean) => Promise<Plan> }} question
+ */
 function confirm({ title, action, done, message, plan }) {
   const body = h('div.plan', null, h('p.dim', null, 'Comparing …'))
+  /** @type {Plan | undefined} */
   let steps = []
   let partial = false
   const dialog = ask({ title, body, action, submit })
-  const button = dialog.querySelector('button.main')
+  const button = mainButton(dialog)
 
   async function preview() {
     button.disabled = true
@@ -111,6 +127,7 @@ function confirm({ title, action, done, message, plan }) {
     if (!partial && !steps.some((step) => step.lost)) button.focus()
   }
 
+  /** @param {Failure} error @returns {undefined} */
   function refuse({ message, gaps }) {
     if (!gaps) return void fill(body, h('p.note.bad', null, message))
     const others = () => {
@@ -127,7 +144,7 @@ function confirm({ title, action, done, message, plan }) {
   }
 
   async function submit() {
-    const revs = await execute(steps, partial ? `partly ${message}` : message).catch(async (error) => {
+    const revs = await execute(must(steps), partial ? `partly ${message}` : message).catch(async (error) => {
       await preview()
       const why =
         error.code === 'REV_MISMATCH'
@@ -143,7 +160,9 @@ function confirm({ title, action, done, message, plan }) {
   preview()
 }
 
+/** @param {Step} step */
 function stepView({ path, now, bytes, kept, lost }) {
+  /** @param {Later} file */
   const later = (file) =>
     file.del
       ? 'This file was deleted later.'

@@ -1,13 +1,14 @@
 // The overview's verdict. It claims only what the page has checked, and names what it has not.
 
-// @ts-check
-
 import * as api from './api.js'
 import { feed } from './feed.js'
 import { count } from './format.js'
 import { membersOf } from './members.js'
+import { must } from './narrow.js'
 
-/** @typedef {{ready: boolean, cut: boolean, error: {code: string, message: string} | null}} Source */
+/** @import { Collection } from './collection.js' */
+
+/** @typedef {Pick<Collection, 'ready' | 'cut' | 'error'>} Source */
 
 /**
  * verdictOf sums up the problems that were found in the node's status and in some collections.
@@ -20,7 +21,7 @@ export function verdictOf(problems, sources) {
   const ready = answered && sources.every((files) => files.ready)
   const failure = ready ? failureOf(sources) : ''
   const hidden = ready ? hiddenPart(sources) : ''
-  const others = feed.status?.members.length > 1 ? 'For the warnings of the other nodes, run doozer status.' : ''
+  const others = (feed.status?.members.length ?? 0) > 1 ? 'For the warnings of the other nodes, run doozer status.' : ''
   const note = failure || hidden || others
   if (problems.length) {
     const mood = problems.some((p) => p.severe) ? 'bad' : 'past'
@@ -38,10 +39,10 @@ export function verdictOf(problems, sources) {
  */
 function failureOf(sources) {
   const failed = sources.find((files) => files.error && files.error.code !== 'DENIED')
-  if (failed) return failed.error.message
+  if (failed?.error) return failed.error.message
   if (feed.state === 'lost') return 'This page receives no changes, so it may be outdated.'
   if (sources.some((files) => files.cut)) return 'There are too many files to check them all.'
-  const lagUnknown = !feed.statusError && membersOf(feed.status).some((m) => m.behind === null && !m.down)
+  const lagUnknown = !feed.statusError && membersOf(must(feed.status)).some((m) => m.behind === null && !m.down)
   return lagUnknown ? 'The lag of some nodes is unknown.' : ''
 }
 

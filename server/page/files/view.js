@@ -1,15 +1,27 @@
-// The common parts of the views. A view is {element, show, moved, hide}; main.js calls
-// these functions when the place changes.
+// The common parts of the views. main.js calls the functions of a view when the place changes.
 
-import { h, patch, soon } from './dom.js'
+import { closest, h, patch, soon } from './dom.js'
 import { on } from './feed.js'
 import { clock } from './format.js'
 import { gapText } from './gaps.js'
+import { must } from './narrow.js'
 import { place } from './place.js'
 import { toast } from './toast.js'
 
+/** @import { Gap, Reach } from '../types/api.js' */
+/** @import { Child } from '../types/elements.js' */
+/** @import { Collection } from './collection.js' */
+/** @import { Place } from './place.js' */
+
+/** @typedef {{ element: HTMLElement, show: () => void, moved: (before: Place) => void, hide?: () => void }} View */
+
 // view returns a view whose content is render(redraw). It is drawn again when one of
 // the collections changes, and every few seconds for texts such as "3 s ago".
+/**
+ * @param {Collection[]} collections
+ * @param {(redraw: () => void) => Child} render
+ * @returns {View & { draw: () => void }}
+ */
 export function view(collections, render, spec = 'section.cluster') {
   const element = h(spec)
   const draw = soon(
@@ -33,9 +45,11 @@ export function view(collections, render, spec = 'section.cluster') {
   }
 }
 
+/** @param {string} title @param {Child} [more] */
 export const heading = (title, more) => h('header', null, h('h1', null, title), more && h('p.dim', null, more))
 
 // thinnedNote says that a list has only some of the changes up to the rev oldest.
+/** @param {number} oldest */
 export const thinnedNote = (oldest) =>
   h(
     'p.note',
@@ -45,14 +59,16 @@ export const thinnedNote = (oldest) =>
 
 // reachNote describes how far back undo reaches in a directory. Without dir, it describes a file.
 // It names the gaps, if there are any.
+/** @param {Reach & { dir?: string }} reach @param {Gap[] | null} [gaps] */
 export function reachNote({ dir, oldest, since }, gaps) {
   if (oldest && !since) return null // an older node
   const further = dir ? ' Quiet files may reach further.' : ''
-  const text = oldest ? `Undo reaches back to ${clock(since)}.${further}` : 'Undo reaches back to the beginning.'
-  return h('p.dim.reach', null, text, gaps?.length > 0 && [' ', gapText(gaps)])
+  const text = oldest ? `Undo reaches back to ${clock(must(since))}.${further}` : 'Undo reaches back to the beginning.'
+  return h('p.dim.reach', null, text, gaps && gaps.length > 0 && [' ', gapText(gaps)])
 }
 
 // problems returns notes about collections that are incomplete.
+/** @param {...Collection} collections */
 export const problems = (...collections) => [
   [...new Set(collections.map((files) => files.error?.message))]
     .filter(Boolean)
@@ -62,17 +78,20 @@ export const problems = (...collections) => [
     h('p.note', null, 'There are too many files for this view, so it is incomplete.'),
 ]
 
+/** @param {string} title @param {...Child} text */
 export const emptyView = (title, ...text) => h('div.empty', null, h('h2', null, title), h('p', null, text))
 
+/** @param {string} text */
 export function copyButton(text, label = 'Copy') {
+  /** @param {Event} e */
   const copy = async (e) => {
     try {
       await navigator.clipboard.writeText(text)
       toast('Copied.')
     } catch {
       // Browsers offer the clipboard only over HTTPS and on loopback.
-      const code = e.target.closest('.command')?.firstChild
-      if (code) getSelection().selectAllChildren(code)
+      const code = closest(e, '.command')?.firstChild
+      if (code) must(getSelection()).selectAllChildren(code)
       toast(code ? 'Press Ctrl C to copy the command.' : 'Copy the link from the address bar.')
     }
   }
@@ -80,4 +99,5 @@ export function copyButton(text, label = 'Copy') {
 }
 
 // command shows a command line that the user can copy.
+/** @param {string} text */
 export const command = (text) => h('div.command', null, h('code', null, text), copyButton(text))

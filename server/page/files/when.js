@@ -3,35 +3,45 @@
 import * as api from './api.js'
 import { clock, now } from './format.js'
 
+/** @typedef {{ rev: number, time?: undefined } | { rev?: undefined, time: number }} When */
+
+/** @type {Record<string, number>} */
 const units = { s: 1000, m: 60000, h: 3600000, d: 86400000 }
 const duration = /^(\d+(?:\.\d+)?) ?(s|secs?|seconds?|m|mins?|minutes?|h|hours?|d|days?)(?: ago)?$/
 const local = /^(?:(today|yesterday)|(\d{4})-(\d\d?)-(\d\d?))?(?:(?:^|[ t])(\d\d?):(\d\d)(?::(\d\d))?)?$/
 
 // parseWhen returns {rev} or {time} for a text such as "rev 812", "10m", "14:05",
 // "yesterday 14:05" or "2026-12-23 14:05". It returns null for any other text.
+/** @param {string} text @returns {When | null} */
 export function parseWhen(text, present = now()) {
   text = text.trim().toLowerCase().replace(/\s+/g, ' ')
   const rev = /^(?:rev ?)?([1-9]\d{0,14})$/.exec(text)
   if (rev) return { rev: Number(rev[1]) }
   const before = duration.exec(text)
-  if (before) return valid(Math.round(present - before[1] * units[before[2][0]]))
+  if (before) return valid(Math.round(present - Number(before[1]) * units[before[2][0]]))
   if (/^\d{4}-.*:.*(z|[+-]\d\d:?\d\d)$/.test(text)) return valid(Date.parse(text.toUpperCase()) + 999)
-  const [all, day, year, month, date, hours = 0, minutes = 0, seconds] = local.exec(text) ?? []
+  const [all, day, ...digits] = local.exec(text) ?? []
+  const [year, month, date, hours, minutes, seconds] = digits.map((part) => Number(part ?? 0))
+  const hasDate = Boolean(digits[0])
+  const hasSeconds = Boolean(digits[5])
   if (!all || hours > 23 || minutes > 59 || seconds > 59) return null
-  const t = year ? new Date(year, month - 1, date) : new Date(present)
-  if (year && (t.getMonth() !== month - 1 || t.getDate() !== Number(date))) return null
-  t.setHours(hours, minutes, seconds ?? 0, seconds ? 999 : 0) // a time with seconds includes that second
-  if (day === 'yesterday' || (!day && !year && t - present > 999)) t.setDate(t.getDate() - 1)
+  const t = hasDate ? new Date(year, month - 1, date) : new Date(present)
+  if (hasDate && (t.getMonth() !== month - 1 || t.getDate() !== date)) return null
+  t.setHours(hours, minutes, seconds, hasSeconds ? 999 : 0) // a time with seconds includes that second
+  if (day === 'yesterday' || (!day && !hasDate && t.getTime() - present > 999)) t.setDate(t.getDate() - 1)
   return valid(t.getTime())
 }
 
+/** @param {number} time */
 const valid = (time) => (time > 0 ? { time } : null)
 
 // revAt returns the rev of the files of glob at a time. Times never decrease with the rev, so
 // it bisects the log. It throws if the history starts later.
+/** @param {number} time @param {number} newest */
 export async function revAt(time, newest, glob = api.scope()) {
+  /** @param {number} to */
   const upTo = (to) => api.log({ glob, to, limit: 1 })
-  const { oldest, since } = await upTo(0)
+  const { oldest, since = '' } = await upTo(0)
   const known = Date.parse(since) > time && (await partialRevAt(time, glob).catch(() => 0))
   if (known) return known
   let low = oldest // the result is between low and high
@@ -55,6 +65,7 @@ export async function revAt(time, newest, glob = api.scope()) {
 
 // partialRevAt returns a rev at which all files of glob that can be read are as they were at a
 // time. It is for a time before the reach of glob, where the log has holes.
+/** @param {number} time @param {string} glob */
 async function partialRevAt(time, glob) {
   const gaps = await api.gaps(glob, { time })
   return gaps.reduce((rev, gap) => (Date.parse(gap.time) <= time ? Math.max(rev, gap.rev) : rev), gaps.rev)
