@@ -20,6 +20,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/files"
 	"github.com/doozer-store/doozer/internal/backup"
 	"github.com/doozer-store/doozer/internal/testutil/output"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/state"
 	"github.com/doozer-store/doozer/store"
 )
@@ -51,13 +52,13 @@ func TestArchiveAlive(t *testing.T) {
 		for range 2 {
 			a := n.Start(t, "archive", dir)
 			for range 3 {
-				time.Sleep(20 * time.Second) // simulated time
+				simtime.Sleep(20 * time.Second)
 				if got := age(); got < 0 || got > 5*time.Second {
 					t.Errorf("while the archiver runs, the archive ends %v ago", got)
 				}
 			}
 			a.End(t)
-			time.Sleep(time.Minute)
+			simtime.Sleep(time.Minute)
 			if got := age(); got < time.Minute {
 				t.Errorf("a minute after the archiver stopped, the archive ends %v ago", got)
 			}
