@@ -85,7 +85,7 @@ func parseComparison(args []string) (*comparison, error) {
 		return nil, fmt.Errorf("-rows: no name matches %q; see -list", *rows)
 	}
 	if c.docs != "" && (len(c.rows) < len(allRows) && c.onlyPart() == "" || !c.withEtcd || c.profile != "") {
-		return nil, errors.New("-docs needs all rows, all latency- rows or all port- rows, with etcd and without -profile")
+		return nil, errors.New("-docs needs all rows, all backup and restore rows, all latency- rows or all port- rows, with etcd and without -profile")
 	}
 	if c.together && (c.withEtcd || *revs == "") {
 		return nil, errors.New("-together needs -revs and -etcd=false")
@@ -154,7 +154,7 @@ func (c *comparison) run() error {
 		redisErr = c.measureRedis()
 	}
 	fmt.Printf("\n%s, commit %s, in %v\n", c.Machine, c.Revision, time.Since(c.Started).Round(time.Second))
-	for _, table := range []string{c.table(mainPart), c.table(morePart), c.table(latencyPart), c.table(portPart), c.redisTable()} {
+	for _, table := range []string{c.table(mainPart), c.table(backupPart), c.table(morePart), c.table(latencyPart), c.table(portPart), c.redisTable()} {
 		if table != "" {
 			fmt.Print("\n", table)
 		}

@@ -76,9 +76,9 @@ func (c *comparison) block(name, old string) (string, bool) {
 		return old, true
 	case "run":
 		return run, true
-	case mainPart, morePart, latencyPart, portPart:
+	case mainPart, backupPart, morePart, latencyPart, portPart:
 		if name == c.onlyPart() { // the block "run" describes another run
-			return c.table(name) + "\n" + run, true
+			return fmt.Sprintf("%s\n%sRounds: %d.\n", c.table(name), run, c.rounds), true
 		}
 		return c.table(name), true
 	case "redis":
@@ -109,8 +109,7 @@ func (c *comparison) method() []string {
 		`Doozer's callers use the leader. For etcd, rows with many callers run twice: with callers at the leader,
 		and spread over the nodes. The better rate counts. The clients of doozer's etcd port are spread.`,
 		`Memory is the highest resident memory of each process since its start, summed over the three nodes.
-		1000 callers write the $files files.
-		During a backup, 64 callers write as fast as they can. The first read is from a single restored node.`,
+		1000 callers write the $files files.`,
 		fmt.Sprintf(`Each idle program has its own client, a watch, and a session or lease with a TTL of %v.
 		They share a process, and are observed for %v.`, lockTTL, c.Idle),
 		`An outage is the longest time between two successful writes of 12 callers. The leader hangs by
