@@ -83,7 +83,7 @@ groups:
         for: 1m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }}: any program that can connect may read and write everything"}
-      # A certificate of your own PKI was not renewed: that of a node, or of one of its authorities.
+      # In your own PKI, a node's certificate or one of its authorities was not renewed.
       - alert: DoozerCertificateExpires
         # The second condition is for certificates that live for less than a month.
         expr: doozer_certificate_expiry_seconds < 7 * 86400 and on (job, instance) doozer_certificate_overdue == 1
