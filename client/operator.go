@@ -28,15 +28,16 @@ import (
 //
 // If a node fails before anything was written to w, for example because its disk is
 // damaged, Backup asks the next one. After a later error, also one from w, it returns.
-// The next call then prefers the other nodes.
+// The next call then prefers the other nodes. Callers that try again should pass Restartable.
 //
 // The backup is complete only if Backup returns nil. Its first line describes the
 // contents. Its last 32 bytes are a SHA-256 checksum, which doozer and doozerd
 // verify. Only ctx limits the duration. The caller needs the right to read
 // everything.
 func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...ReadOption) error {
-	local := ReadConfigOf(opts...).Local
-	nodes, err := c.reachableNodes(ctx, local)
+	cfg := ReadConfigOf(opts...)
+	req := &doozerpb.BackupRequest{Local: cfg.Local, Restartable: cfg.Restartable}
+	nodes, err := c.reachableNodes(ctx, cfg.Local)
 	if err != nil {
 		return &OpError{Op: "backup", Err: err}
 	}
@@ -49,7 +50,7 @@ func (c *Client) Backup(ctx context.Context, w io.Writer, opts ...ReadOption) er
 	defer context.AfterFunc(c.life, cancel)()
 	for _, n := range nodes {
 		var begun bool
-		if begun, err = c.backupFrom(ctx, n.Addr, w, local); err == nil {
+		if begun, err = c.backupFrom(ctx, n.Addr, w, req); err == nil {
 			c.brokenBackups.reset()
 			return nil
 		}
@@ -133,14 +134,14 @@ func backupRank(n NodeStatus) int {
 // backupFrom requests a backup from one node. It uses a separate connection, so
 // that other calls don't wait behind the backup's messages. begun reports whether
 // anything was written to w.
-func (c *Client) backupFrom(ctx context.Context, addr string, w io.Writer, local bool) (begun bool, err error) {
+func (c *Client) backupFrom(ctx context.Context, addr string, w io.Writer, req *doozerpb.BackupRequest) (begun bool, err error) {
 	pings := grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: backupPing, Timeout: backupSilence})
 	conn, err := c.router.Nodes.Dial(addr, pings)
 	if err != nil {
 		return false, err
 	}
 	defer conn.Close()
-	stream, err := doozerpb.NewOperatorClient(conn).Backup(ctx, &doozerpb.BackupRequest{Local: local})
+	stream, err := doozerpb.NewOperatorClient(conn).Backup(ctx, req)
 	if err != nil {
 		return false, backupError(addr, err)
 	}

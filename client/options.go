@@ -123,6 +123,7 @@ type (
 	atRev       int64
 	local       struct{}
 	noValues    struct{}
+	restartable struct{}
 	limit       int
 	ifRev       int64
 	ifMiss      struct{}
@@ -176,6 +177,11 @@ func NoValues() interface {
 // Limit stops a List or Walk after n entries. The node sends no more than that.
 // Other reads ignore this option, and n <= 0 means no limit.
 func Limit(n int) ReadOption { return limit(n) }
+
+// Restartable declares that the caller starts a Backup again if it fails halfway. A busy
+// node may then send it from memory, which is faster, and abort it with ErrOverloaded if
+// it needs that memory. Other reads ignore this option.
+func Restartable() ReadOption { return restartable{} }
 
 // IfRev makes the write conditional: the file must exist, and its rev must be at
 // most rev. To accept any existing file, use IfExists.
@@ -241,6 +247,7 @@ func (local) read(c *ReadConfig)        { c.Local = true }
 func (local) watch(c *WatchConfig)      { c.Local = true }
 func (local) log(c *LogConfig)          { c.Local = true }
 func (noValues) read(c *ReadConfig)     { c.NoValues = true }
+func (restartable) read(c *ReadConfig)  { c.Restartable = true }
 func (o limit) read(c *ReadConfig)      { c.Limit = max(int(o), 0) }
 func (noValues) log(c *LogConfig)       { c.NoValues = true }
 func (o served) read(c *ReadConfig)     { c.Served = o }
@@ -277,6 +284,8 @@ type ReadConfig struct {
 	Served func(Header)
 	// Partial is the function of the option Partial, which describes when to call it.
 	Partial func(Gap)
+	// Restartable is set by the option Restartable.
+	Restartable bool
 }
 
 // WriteConfig holds the values of WriteOptions.

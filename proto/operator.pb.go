@@ -452,7 +452,10 @@ func (x *WishResponse) GetRev() int64 {
 type BackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Send the node's own state, without asking a majority. It may be out of date.
-	Local         bool `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
+	Local bool `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
+	// The caller starts again if the backup fails halfway. A busy node may then send it from
+	// memory, which is faster, and abort it with OVERLOADED if it needs that memory.
+	Restartable   bool `protobuf:"varint,2,opt,name=restartable,proto3" json:"restartable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -490,6 +493,13 @@ func (*BackupRequest) Descriptor() ([]byte, []int) {
 func (x *BackupRequest) GetLocal() bool {
 	if x != nil {
 		return x.Local
+	}
+	return false
+}
+
+func (x *BackupRequest) GetRestartable() bool {
+	if x != nil {
+		return x.Restartable
 	}
 	return false
 }
@@ -696,9 +706,10 @@ const file_doozer_v1_operator_proto_rawDesc = "" +
 	"\x02in\x18\x02 \x01(\tR\x02in\"K\n" +
 	"\fWishResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12\x10\n" +
-	"\x03rev\x18\x02 \x01(\x03R\x03rev\"%\n" +
+	"\x03rev\x18\x02 \x01(\x03R\x03rev\"G\n" +
 	"\rBackupRequest\x12\x14\n" +
-	"\x05local\x18\x01 \x01(\bR\x05local\"O\n" +
+	"\x05local\x18\x01 \x01(\bR\x05local\x12 \n" +
+	"\vrestartable\x18\x02 \x01(\bR\vrestartable\"O\n" +
 	"\x0eBackupResponse\x12)\n" +
 	"\x06header\x18\x01 \x01(\v2\x11.doozer.v1.HeaderR\x06header\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\f\n" +

@@ -133,7 +133,7 @@ func (c *command) checkMajority(ctx context.Context, db *client.Client) error {
 func (c *command) save(ctx context.Context, db *client.Client, file string) (backup.Header, error) {
 	p := c.NewProgress(false)
 	defer p.End()
-	return backup.Save(ctx, file, c.options(p), c.source(ctx, db))
+	return backup.Save(ctx, file, c.options(p), c.source(ctx, db, client.Restartable()))
 }
 
 func (c *command) toStdout(ctx context.Context, db *client.Client) error {
@@ -170,11 +170,9 @@ func bar(done, total int64) string {
 		strings.Repeat("#", full), strings.Repeat(" ", barWidth-full), done*100/total, cli.Size(done), cli.Size(total))
 }
 
-func (c *command) source(ctx context.Context, db *client.Client) func(io.Writer) error {
-	return func(w io.Writer) error {
-		if c.local {
-			return db.Backup(ctx, w, client.Local())
-		}
-		return db.Backup(ctx, w)
+func (c *command) source(ctx context.Context, db *client.Client, opts ...client.ReadOption) func(io.Writer) error {
+	if c.local {
+		opts = append(opts, client.Local())
 	}
+	return func(w io.Writer) error { return db.Backup(ctx, w, opts...) }
 }

@@ -1,11 +1,15 @@
 package backup
 
 import (
+	"bytes"
+	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 	"github.com/doozer-store/doozer/doozertest"
@@ -35,4 +39,43 @@ func TestTimeout(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A node may abort a backup from memory, and standard output can't be written twice.
+func TestOnlyFilesComeFromMemory(t *testing.T) {
+	clitest.Of(Register).OnNode(t, func(t *testing.T, n *clitest.Node) {
+		var many client.Txn
+		for i := range 5000 {
+			many.Do = append(many.Do, client.SetOp(fmt.Sprint("/d/", i), nil))
+		}
+		if _, err := n.DB.Txn(t.Context(), many); err != nil {
+			t.Fatal(err)
+		}
+		stdout, err := os.Create(filepath.Join(t.TempDir(), "stdout"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer stdout.Close()
+		checkpoint := func() []byte {
+			data, err := os.ReadFile(filepath.Join(n.Cluster.Leader().Dir(), "state.db"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return data
+		}
+		usesDisk := func(name string) bool {
+			before := checkpoint()
+			args := []string{"-a", n.Addr, "backup", name}
+			if status := n.Run(t.Context(), args, nil, strings.NewReader(""), stdout, t.Output()); status != 0 {
+				t.Fatalf("backup %s: status %d", name, status)
+			}
+			return !bytes.Equal(before, checkpoint())
+		}
+		if usesDisk(filepath.Join(t.TempDir(), "store.backup")) {
+			t.Error("the backup to a file has made a checkpoint")
+		}
+		if !usesDisk("-") {
+			t.Error("the backup to standard output came from memory")
+		}
+	})
 }
