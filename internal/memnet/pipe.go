@@ -58,6 +58,9 @@ func (s *stream) close(e *streamEnd) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	e.closed = true
+	if s.reader.closed {
+		s.data = bytes.Buffer{} // a deadline's timer may keep s in memory for a while
+	}
 	s.changed.Broadcast()
 }
 

@@ -1,7 +1,6 @@
 package redistest
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -40,8 +39,18 @@ type Server struct {
 	cmd    *exec.Cmd
 	ended  chan struct{}
 	pid    atomic.Int64 // 0 while the process is not running
-	output bytes.Buffer // read it only after the process has exited
+	output tail         // read it only after the process has exited
 	client *redis.Client
+}
+
+// tail keeps the end of a log, so that a long test doesn't mistake the log for a leak.
+type tail []byte
+
+func (t *tail) Write(p []byte) (int, error) {
+	const keep = 4000
+	all := append(*t, p...)
+	*t = all[max(0, len(all)-keep):]
+	return len(p), nil
 }
 
 // Start starts a master with additional lines of configuration and waits until it
@@ -74,8 +83,7 @@ func Start(t testing.TB, lines ...string) *Server {
 		s.client.Close()
 		s.Kill()
 		if t.Failed() {
-			out := s.output.Bytes()
-			t.Logf("redis at %s, the end of its log:\n%s", s.Addr, out[max(0, len(out)-4000):])
+			t.Logf("redis at %s, the end of its log:\n%s", s.Addr, s.output)
 		}
 	})
 	return s
@@ -87,7 +95,7 @@ func (s *Server) Run() { s.t.Helper(); s.RunWith() }
 // RunWith is like Run, with additional arguments.
 func (s *Server) RunWith(args ...string) {
 	s.t.Helper()
-	s.output.Reset()
+	s.output = nil
 	cmd := exec.Command("redis-server", append([]string{s.conf}, args...)...)
 	ended := make(chan struct{})
 	cmd.Stdout = &s.output
@@ -110,12 +118,12 @@ func (s *Server) RunWith(args ...string) {
 		}
 		select {
 		case <-ended:
-			s.t.Fatalf("redis-server exited: %s", &s.output)
+			s.t.Fatalf("redis-server exited: %s", s.output)
 		case <-time.After(5 * time.Millisecond):
 		}
 		if time.Now().After(deadline) {
 			s.Kill()
-			s.t.Fatalf("redis-server does not respond: %v\n%s", err, &s.output)
+			s.t.Fatalf("redis-server does not respond: %v\n%s", err, s.output)
 		}
 	}
 }
