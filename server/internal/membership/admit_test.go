@@ -21,7 +21,7 @@ func TestAdmittedEarly(t *testing.T) {
 		for _, p := range answer.GetMembers() {
 			told[p.GetId()] = p.GetName() + " " + p.GetPeerAddr()
 		}
-		want := map[uint64]string{1: "a 10.0.0.1:8056", 2: "b 10.0.0.2:8056", 3: "c 10.0.0.3:8056", 4: "d h4:8056"}
+		want := map[uint64]string{1: "a 127.9.9.1:8056", 2: "b 127.9.9.2:8056", 3: "c 127.9.9.3:8056", 4: "d h4:8056"}
 		if !maps.Equal(told, want) || len(answer.GetMembers()) != len(want) {
 			t.Errorf("members %v, want %v", told, want)
 		}

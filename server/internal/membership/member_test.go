@@ -50,6 +50,11 @@ type inMemory struct{ *memnet.Net }
 
 func (m inMemory) Listen(addr string) (net.Listener, error) { return m.ListenAt(addr), nil }
 
+// unreachable keeps a test from dialing the real network.
+func unreachable(_ context.Context, addr string) (net.Conn, error) {
+	return nil, errors.New(addr + " is outside the simulated network")
+}
+
 // withMember calls f, in simulated time, with node a of the founded cluster of a, b and
 // c. The node is not started, and its state is empty. So only the test changes it.
 func withMember(t *testing.T, f func(*testing.T, *Member)) {
@@ -57,9 +62,9 @@ func withMember(t *testing.T, f func(*testing.T, *Member)) {
 		cfg := newMember().cfg
 		cfg.Name = "a"
 		cfg.DataDir = t.TempDir()
-		cfg.Cluster = "a=10.0.0.1:8056,b=10.0.0.2:8056,c=10.0.0.3:8056"
-		cfg.Addrs = &address.Own{Advertise: "10.0.0.1:8046", PeerAdvertise: "10.0.0.1:8056"}
-		cfg.Network.Custom = inMemory{new(memnet.Net)}
+		cfg.Cluster = "a=127.9.9.1:8056,b=127.9.9.2:8056,c=127.9.9.3:8056"
+		cfg.Addrs = &address.Own{Advertise: "127.9.9.1:8046", PeerAdvertise: "127.9.9.1:8056"}
+		cfg.Network.Custom = inMemory{&memnet.Net{Else: unreachable}}
 		cfg.Clock = time.Now
 		cfg.SwapAfter = time.Second
 		cfg.Fail = func(err error) { t.Errorf("the node fails: %v", err) }
@@ -129,7 +134,7 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 		m.write(ctl.LastIDFile, "4")
 		m.write(ctl.Path(1, "incarnation"), m.id.Incarnation)
 
-		m.updatePeer(4, "d", "10.0.0.4:8056")
+		m.updatePeer(4, "d", "127.9.9.4:8056")
 		if len(m.roster.Find("d")) == 0 || m.HasNode("d") || !m.HasNode("b") {
 			t.Errorf("with d in the roster, d is a node: %v, b is: %v", m.HasNode("d"), m.HasNode("b"))
 		}
@@ -141,7 +146,7 @@ func TestRemovedNodeStaysOut(t *testing.T) {
 			if len(m.roster.Find("d")) > 0 {
 				t.Fatal("d is still in the roster")
 			}
-			m.updatePeer(4, "d", "10.0.0.4:8056")
+			m.updatePeer(4, "d", "127.9.9.4:8056")
 		}
 		synctest.Wait()
 	})

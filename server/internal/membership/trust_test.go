@@ -32,7 +32,7 @@ func TestUnknownCaller(t *testing.T) {
 func TestEarlyCallerGetsItsName(t *testing.T) {
 	withMember(t, func(t *testing.T, m *Member) {
 		m.write(ctl.Path(4, "name"), "d")
-		m.write(ctl.Path(4, "peer-addr"), "10.0.0.4:8056")
+		m.write(ctl.Path(4, "peer-addr"), "127.9.9.4:8056")
 		own := m.id.BootstrapID()
 		err := m.trust.authorizeUnknown(&peerpb.Hello{From: 4, Name: "d", BootstrapId: own[:]}, nil)
 		if name := m.roster.Name(4); err != nil || name != "d" {
@@ -49,7 +49,7 @@ func TestRefusedHellos(t *testing.T) {
 			want  string
 			later bool
 		}{
-			{&peerpb.Hello{Name: "d"}, "--join 10.0.0.1:8046", false},
+			{&peerpb.Hello{Name: "d"}, "--join 127.9.9.1:8046", false},
 			{&peerpb.Hello{BootstrapId: own[:], From: 3, Name: "c", Version: "v0", Incarnation: make([]byte, 16)},
 				"node c runs doozerd v0, which is too old", true},
 		} {
