@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9/logging"
 
+	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/redistest"
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
@@ -83,6 +84,16 @@ func (r *server) startAgent(s *site) {
 	r.stopAgent = s.daemon("redis agent -g cache --name %s --dir agents/%[1]s --redis %s", r.name, r.Addr)
 }
 
+// follows reports whether r replicates master, and its agent has said so. Just after a switch,
+// the agent's last report may still be about the link to the old master.
+func (r *server) follows(s *site, master *server) bool {
+	file, err := s.app.Get(s.t.Context(), "/redis/cache/stat/"+r.name)
+	s.must(err)
+	var stat failover.Stat
+	s.must(json.Unmarshal(file.Value, &stat))
+	return r.Linked(master.Addr) && stat.Link == "up" && stat.ReplID == master.Info("master_replid")
+}
+
 func (g *group) start(s *site) {
 	g.servers = []*server{newServer(s), newServer(s), newServer(s)}
 	s.doozer("redis init --group cache %s %s %s", g.servers[0].Addr, g.servers[1].Addr, g.servers[2].Addr)
@@ -130,7 +141,7 @@ func (g *group) status(s *site) (working int) {
 func (g *group) settle(s *site) {
 	s.await("three working servers", func() bool {
 		return g.status(s) == len(g.servers) && !slices.ContainsFunc(g.servers, func(r *server) bool {
-			return r != g.master && !r.Linked(g.master.Addr)
+			return r != g.master && !r.follows(s, g.master)
 		})
 	})
 	if g.value != "" {
