@@ -192,11 +192,7 @@ func webWatches(n *node) {
 	}
 	_, err := n.db.Txn(n.ctx, txn)
 	n.check(err)
-	// All events together take minutes of processor time, which is not a hang.
-	const steps = 4
-	for step := 1; step <= steps; step++ {
-		n.await("doozer_watch_events_total", 8800/steps*step*store.MaxTxnParts)
-	}
+	n.await("doozer_watch_events_total", 8800*store.MaxTxnParts)
 }
 
 // grpcPreface begins a connection to a gRPC port, with empty settings.
