@@ -108,6 +108,15 @@ func TestTable(t *testing.T) {
 	}
 }
 
+func TestTableWithoutCosts(t *testing.T) {
+	c := mustCompare(t, "-rows", "^(set-64|restore)$")
+	for line := range strings.Lines(c.table(backupPart)) {
+		if columns := strings.Count(line, "|") - 1; columns != 4 {
+			t.Errorf("%q has %d columns, want 4", line, columns)
+		}
+	}
+}
+
 func TestRounded(t *testing.T) {
 	tests := map[float64]string{0.587: "0.59", 1.43: "1.4", 9.97: "10", 100.7: "100", 1910295: "1,900,000"}
 	for v, want := range tests {

@@ -17,7 +17,12 @@ var costFigures = map[string]string{"ops/s": "server µs/op", "events/s": "serve
 // table returns a part of the table, or "" if none of its rows was measured.
 func (c *comparison) table(part string) string {
 	first := map[string]string{portPart: "through the etcd port"}[part]
-	lines := [][]string{{first, "doozer", "etcd", "ratio", "doozer, µs", "etcd, µs"}}
+	head := []string{first, "doozer", "etcd", "ratio"}
+	hasCosts := slices.ContainsFunc(c.rows, func(r row) bool { return r.part == part && costFigures[r.figure] != "" })
+	if hasCosts {
+		head = append(head, "doozer, µs", "etcd, µs")
+	}
+	lines := [][]string{head}
 	for _, r := range c.rows {
 		if r.part != part {
 			continue
@@ -25,8 +30,10 @@ func (c *comparison) table(part string) string {
 		doozer := c.cell(r.work.name, r.doozer)
 		etcd := c.bestEtcd(r)
 		line := append([]string{c.expand(r.title)}, sideBySide(r.figure, doozer, etcd, rounded)...)
-		cost := costFigures[r.figure]
-		line = append(line, doozer.format(cost, rounded), etcd.format(cost, rounded))
+		if hasCosts {
+			cost := costFigures[r.figure]
+			line = append(line, doozer.format(cost, rounded), etcd.format(cost, rounded))
+		}
 		lines = append(lines, line)
 	}
 	if len(lines) == 1 {
