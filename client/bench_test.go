@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -66,7 +67,10 @@ func echoClient(b testing.TB) (*Client, *atomic.Int64) {
 	doozerpb.RegisterDoozerServer(srv, echoService{messages: messages})
 	go srv.Serve(lis)
 	b.Cleanup(srv.Stop)
-	return openTarget(b, lis.Addr().String()), messages
+	overTCP := grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	})
+	return openTarget(b, lis.Addr().String(), WithDialOptions(overTCP)), messages
 }
 
 func benchmark(b *testing.B, call func(c *Client) error) {

@@ -3,7 +3,6 @@ package doozertest
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net"
 	"sync"
 	"testing"
@@ -22,9 +21,7 @@ type wires struct {
 }
 
 func inMemory() wires {
-	n := &memnet.Net{Else: func(_ context.Context, addr string) (net.Conn, error) {
-		return nil, fmt.Errorf("dial %s: the address is not in the simulated network", addr)
-	}}
+	n := new(memnet.Net)
 	return wires{n.Free, func(addr string) (net.Listener, error) { return n.ListenAt(addr), nil }, n.Dial}
 }
 

@@ -19,7 +19,7 @@ import (
 // Net connects listeners with dialers. It never reuses an address. The zero value
 // is an empty network.
 type Net struct {
-	// Else dials addresses outside this network. Nil means real connections.
+	// Else dials addresses outside this network. If it is nil, they are unreachable.
 	Else func(ctx context.Context, addr string) (net.Conn, error)
 
 	mu     sync.Mutex
@@ -63,7 +63,7 @@ func (n *Net) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		if n.Else != nil {
 			return n.Else(ctx, addr)
 		}
-		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+		return nil, fmt.Errorf("dial %s: the address is not in the simulated network", addr)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err

@@ -2,6 +2,7 @@ package memnet
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"net"
@@ -40,6 +41,27 @@ func TestListener(t *testing.T) {
 			t.Errorf("Dial without a listener: %v", err)
 		}
 	})
+}
+
+func TestRealAddressNeedsElse(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	var n Net
+	if conn, err := n.Dial(t.Context(), l.Addr().String()); err == nil {
+		conn.Close()
+		t.Error("the zero Net has reached a real listener")
+	}
+	n.Else = func(ctx context.Context, addr string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	}
+	conn, err := n.Dial(t.Context(), l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	conn.Close()
 }
 
 func TestPipe(t *testing.T) {

@@ -2,7 +2,6 @@ package chores
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"sync/atomic"
 
@@ -15,12 +14,6 @@ import (
 
 // network is a boot.Network in memory.
 type network struct{ *memnet.Net }
-
-func newNetwork() network {
-	return network{&memnet.Net{Else: func(_ context.Context, addr string) (net.Conn, error) {
-		return nil, fmt.Errorf("%s is outside the test", addr)
-	}}}
-}
 
 func (n network) Listen(addr string) (net.Listener, error) { return n.ListenAt(addr), nil }
 

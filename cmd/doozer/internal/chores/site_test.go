@@ -29,6 +29,7 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/render"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/ring"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/services"
+	"github.com/doozer-store/doozer/internal/memnet"
 	"github.com/doozer-store/doozer/internal/testutil/poll"
 )
 
@@ -65,7 +66,7 @@ const (
 // newSite follows docs/deployment.md.
 func newSite(t *testing.T, realTime bool) *site {
 	t.Chdir(t.TempDir())
-	s := &site{t: t, network: newNetwork(), realTime: realTime, doing: "the first day"}
+	s := &site{t: t, network: network{new(memnet.Net)}, realTime: realTime, doing: "the first day"}
 	s.clients = &meter{network: s.network}
 	s.web = &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true, DisableCompression: true,
