@@ -37,7 +37,7 @@ func (s *abortedStream) RecvMsg(m any) error {
 	return s.ClientStream.RecvMsg(m)
 }
 
-// The archiver lets nodes send backups from memory, so it must repeat one that is aborted.
+// A node may abort a backup from memory, so the archiver must start it again.
 func TestAbortedBackupIsRepeated(t *testing.T) {
 	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
 		var first abortedStream
