@@ -19,6 +19,7 @@ import (
 
 	"github.com/doozer-store/doozer/consensus"
 	"github.com/doozer-store/doozer/internal/sleep"
+	"github.com/doozer-store/doozer/internal/spool"
 	doozerpb "github.com/doozer-store/doozer/proto"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/audit"
@@ -64,6 +65,8 @@ type Config struct {
 	// DiskFree returns the free bytes on the disk of the data directory, or 0 if
 	// unknown. May be nil.
 	DiskFree func() int64
+	// Spools buffers backups on the disk until their callers read them. May be nil.
+	Spools *spool.Dir
 	// DataAge returns the maximum age of the state: it has all writes that were
 	// acknowledged earlier. If it is nil, the server measures that itself.
 	DataAge func() time.Duration

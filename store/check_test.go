@@ -84,7 +84,7 @@ func TestImageInSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	sameRecords(t, "the image", got, snapshot(t, r.s))
-	if want := len(im.leading) + 2 + len(im.groups); steps != want {
+	if want := len(im.versions); steps != want {
 		t.Errorf("%d steps, want %d", steps, want)
 	}
 	for last := 1; last <= steps; last++ {

@@ -38,11 +38,9 @@ func (s *Store) horizonPaths(yield func(string) bool) {
 			}
 		}
 	}
-	if s.goneDirs > 0 {
-		for path, n := range s.nodes {
-			if n.dir != nil && n.dir.gone.rev > 0 && !yield(path) {
-				return
-			}
+	for n := range s.goneDirs {
+		if !yield(n.path) {
+			return
 		}
 	}
 }

@@ -63,7 +63,7 @@ func (s *Store) meta() meta {
 	if s.level >= 4 {
 		m.floorTime = s.floorTime
 		m.aged = s.aged
-		m.horizons = s.goneDirs
+		m.horizons = int64(len(s.goneDirs))
 		m.changes = s.history.len()
 		m.weight = s.history.weight
 		m.peaks = s.peaks
@@ -203,8 +203,11 @@ type Summary struct {
 // Summarize returns the summary in the meta record. Each state has one such record.
 // For any other record, and for a damaged one, Summarize returns false.
 func Summarize(key, value []byte) (Summary, bool) {
-	var m meta
-	if len(key) != 1 || key[0] != metaKey || m.decode(value) != "" {
+	if len(key) != 1 || key[0] != metaKey {
+		return Summary{}, false
+	}
+	var m meta // on the heap, so only for this record
+	if m.decode(value) != "" {
 		return Summary{}, false
 	}
 	return Summary{Rev: m.rev, Oldest: m.firstComplete(), Time: m.time, Files: m.files, Config: m.config}, true

@@ -1,0 +1,49 @@
+package state
+
+import (
+	"context"
+	"io"
+
+	"github.com/doozer-store/doozer/consensus/checkpoint"
+)
+
+// OpenImage returns nil, which tells the caller to make a checkpoint.
+//
+// Deprecated: Use OpenBackup.
+func (m *Machine) OpenImage(memory int64) io.ReadCloser { return nil }
+
+// Redacted is a snapshot without some files.
+//
+// Deprecated: Use Backup.
+type Redacted struct {
+	backup  *Backup
+	meta    checkpoint.Meta
+	records recordSource
+}
+
+// OpenRedacted returns the last durable checkpoint without the files for which omit
+// returns true, and without their history.
+//
+// Deprecated: Use OpenBackup.
+func (m *Machine) OpenRedacted(omit func(path string) bool) (*Redacted, error) {
+	meta := m.db.Meta()
+	st, err := redact(m.db.Load, meta.Index, omit)
+	if err != nil {
+		return nil, err
+	}
+	in, out := io.Pipe()
+	b := &Backup{m: m, abort: func(error) {}, in: in}
+	b.write(context.Background(), out, meta, st.Records)
+	return &Redacted{b, meta, st.Records}, nil
+}
+
+// Measure returns the length of the stream, and calls visit with each record.
+func (r *Redacted) Measure(visit func(k, v []byte)) (int64, error) {
+	return checkpoint.Length(r.meta, r.records, visit)
+}
+
+// Read implements io.Reader.
+func (r *Redacted) Read(p []byte) (int, error) { return r.backup.Read(p) }
+
+// Close implements io.Closer.
+func (r *Redacted) Close() error { return r.backup.Close() }
