@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/doozer-store/doozer/consensus"
 	doozerpb "github.com/doozer-store/doozer/proto"
@@ -164,5 +165,33 @@ func TestTrailerSize(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// setAllFields sets each field of m, so that a test also covers those that are added later.
+func setAllFields(m protoreflect.Message) {
+	values := map[protoreflect.Kind]any{
+		protoreflect.BoolKind: true, protoreflect.EnumKind: protoreflect.EnumNumber(1),
+		protoreflect.Int64Kind: int64(1), protoreflect.Uint32Kind: uint32(1), protoreflect.Fixed64Kind: uint64(1),
+		protoreflect.StringKind: "text", protoreflect.BytesKind: []byte("bytes"),
+	}
+	fields := m.Descriptor().Fields()
+	for i := range fields.Len() {
+		if f := fields.Get(i); f.Kind() == protoreflect.MessageKind {
+			setAllFields(m.Mutable(f).Message())
+		} else {
+			m.Set(f, protoreflect.ValueOf(values[f.Kind()]))
+		}
+	}
+}
+
+func TestErrorOfLargeFileLosesOnlyTheValue(t *testing.T) {
+	e := new(doozerpb.Error)
+	setAllFields(e.ProtoReflect())
+	e.Present.Value = make([]byte, maxTrailer)
+	got := fitTrailer(e)
+	e.Present.Value = nil
+	if !proto.Equal(got, e) {
+		t.Errorf("got %v, want %v", got, e)
 	}
 }
