@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/netip"
 	"os"
@@ -86,13 +87,14 @@ also updates the addresses of the nodes in ~/.config/doozer/key.`,
 			}
 			if ifMissing && haveKeys(dir, key, members) {
 				fmt.Fprintf(p.stderr, "doozerd: keeping the keys in %s\n", dir)
+				p.warn(otherAddresses(dir, members))
 				return nil
 			}
 			return p.init(dir, key, members)
 		},
 	}
 	cmd.Flags().StringVar(&dir, "dir", ".", "`directory` for cluster.key and the files of the nodes")
-	cmd.Flags().BoolVar(&ifMissing, "if-missing", false, "do nothing if the client key and the files of all named nodes exist")
+	cmd.Flags().BoolVar(&ifMissing, "if-missing", false, "keep the client key and the files of the named nodes if all exist, and warn if their hosts differ")
 	cmd.Flags().StringVar(&key, "key", "", "`file` for the client key (default ~/.config/doozer/key)")
 	cmd.Flags().StringVar(&client, "client", "", "create the key of another administrator, with all rights and this `name`")
 	cmd.Flags().BoolVar(&add, "add", false, "create files for new nodes of the cluster whose files are in --dir")
@@ -151,6 +153,21 @@ func haveKeys(dir, key string, members []keys.Member) bool {
 	}
 	_, err := os.Stat(key)
 	return err == nil
+}
+
+// otherAddresses returns a warning for each member whose file has another address.
+func otherAddresses(dir string, members []keys.Member) (warnings []string) {
+	for _, m := range members {
+		path := filepath.Join(dir, keys.NodeFile(m.Name))
+		k, err := keys.Open(path, slog.New(slog.DiscardHandler))
+		if err != nil {
+			warnings = append(warnings, fmt.Sprintf("can't check the address of node %s: %v", m.Name, err))
+		} else if have := k.File().Listen; have != m.Client {
+			warnings = append(warnings, fmt.Sprintf("%s keeps the address %s, not %s: to replace the node, "+
+				"move that file away, and run 'doozerd init --add %s=%s'", path, have, m.Client, m.Name, m.Client))
+		}
+	}
+	return warnings
 }
 
 // parseMembers parses the first members of a cluster.

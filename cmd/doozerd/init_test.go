@@ -67,6 +67,27 @@ func TestInitIfMissing(t *testing.T) {
 	}
 }
 
+func TestInitIfMissingWarnsOfOtherHosts(t *testing.T) {
+	dir := t.TempDir()
+	for _, step := range []struct{ nodes, want string }{
+		{"a=h1,b=h1,c=h3", ""},
+		{"a=h1,b=h1,c=h3:8046", ""},
+		{"a=h1,b=h1,c=h4", "c.node keeps the address h3:8046, not h4:8046"},
+		{"a=h1:9000,b=h1,c=h3", "a.node keeps the address h1:8046, not h1:9000"},
+	} {
+		var stderr strings.Builder
+		cmd := (&program{stdout: io.Discard, stderr: &stderr}).initCommand()
+		cmd.SetArgs([]string{"--if-missing", step.nodes, "--dir", dir, "--key", dir + "/key"})
+		if err := cmd.Execute(); err != nil {
+			t.Fatal(err)
+		}
+		_, warnings, _ := strings.Cut(stderr.String(), "\n")
+		if (warnings == "") != (step.want == "") || !strings.Contains(warnings, step.want) {
+			t.Errorf("init %s warns %q, want %q", step.nodes, warnings, step.want)
+		}
+	}
+}
+
 func TestInitClientSaysAdministrator(t *testing.T) {
 	dir := t.TempDir()
 	var stderr strings.Builder
