@@ -380,3 +380,40 @@ func TestCheckOrigin(t *testing.T) {
 		}
 	}
 }
+
+// TestReopen overwrites a file with zeros, to see whether the archiver reads it again.
+func TestReopen(t *testing.T) {
+	a := &Archiver{Dir: t.TempDir()}
+	check := func(when string, wantEnd int64) {
+		t.Helper()
+		d, err := a.open()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if end, _ := d.end(10); end != wantEnd {
+			t.Errorf("%s, the archive ends at rev %d, want %d", when, end, wantEnd)
+		}
+	}
+	must := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	old := record(t, a.Dir, "1", 11, 14)
+	info, err := os.Stat(old)
+	must(err)
+	check("at first", 14)
+
+	w, err := newWriter(filepath.Join(a.Dir, "2"+changesSuffix), Header{Cluster: "c", From: 15})
+	must(err)
+	defer w.close()
+	for rev := int64(15); rev <= 16; rev++ {
+		must(w.append(rev, []*doozerpb.Event{event(rev, "/a")}), os.Chtimes(w.f.Name(), time.Time{}, info.ModTime()))
+		check("after a new block", rev)
+	}
+	must(os.WriteFile(old, make([]byte, info.Size()), 0o600), os.Chtimes(old, time.Time{}, info.ModTime()))
+	check("while the old file seems unchanged", 16)
+	must(os.Chtimes(old, time.Time{}, info.ModTime().Add(time.Second)))
+	check("after it has changed", 10)
+}

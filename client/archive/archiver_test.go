@@ -20,13 +20,7 @@ import (
 // the image in its memory.
 type abortedStream struct {
 	grpc.ClientStream
-	restartable bool // from the request
-	begun       bool
-}
-
-func (s *abortedStream) SendMsg(m any) error {
-	s.restartable = m.(*doozerpb.BackupRequest).Restartable
-	return s.ClientStream.SendMsg(m)
+	begun bool
 }
 
 func (s *abortedStream) RecvMsg(m any) error {
@@ -60,9 +54,6 @@ func TestAbortedBackupIsRepeated(t *testing.T) {
 		cancel()
 		running.Wait()
 
-		if !first.restartable {
-			t.Error("the archiver has not asked for a restartable backup")
-		}
 		if !a.Health().BackupOK {
 			t.Error("there is no backup a minute after the first was aborted")
 		}

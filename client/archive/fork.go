@@ -203,7 +203,7 @@ func (c *changes) contradicts(st *store.Store) bool {
 }
 
 // EpochFile is written again in a backup whose history has only hidden changes, because
-// a state needs one change. See state.Machine.OpenRedacted.
+// a state needs one change. See state.Machine.OpenBackup.
 const EpochFile = "/ctl/cluster/epoch"
 
 // fingerprintIn returns the change of rev, or zero if the history in st lacks it.

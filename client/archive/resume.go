@@ -185,7 +185,7 @@ func (a *Archiver) readLog(ctx context.Context, opts ...client.LogOption) (event
 // recheck returns a *FinalError if the store no longer has the history that was recorded
 // up to rev.
 func (a *Archiver) recheck(ctx context.Context, rev int64) error {
-	d, err := Open(a.Dir)
+	d, err := a.open()
 	if err != nil {
 		return err
 	}

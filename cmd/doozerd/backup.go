@@ -33,8 +33,7 @@ of a node with this data.
 
 For the directory of 'doozer archive', it loads every backup, replays the
 changes after it, and compares the result with the next backup. That needs twice
-the memory. It fails if the archive shows that its newest files are missing, or
-if it has files of two histories.
+the memory. It fails if data is damaged, or if there are files of two histories.
 
 The verdict is "whole", or "incomplete" with a warning about what is missing.
 Both can be restored, and have the exit status 0.`,

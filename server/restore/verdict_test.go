@@ -109,7 +109,7 @@ func TestVerifyVerdicts(t *testing.T) {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	l := newLedger(t)
 	changes := filesIn(l.dir, "*.changes")
-	for missing, want := range map[string]string{"nothing": "whole", changes[0]: "incomplete", changes[2]: "refused"} {
+	for missing, want := range map[string]string{"nothing": "whole", changes[0]: "incomplete", changes[2]: "incomplete"} {
 		if got := l.checkVerdicts(t, rand.New(rand.NewPCG(seed, 1)), without(t, l.dir, filepath.Base(missing))); got != want {
 			t.Errorf("without %s, the archive is %s, want %s", missing, got, want)
 		}

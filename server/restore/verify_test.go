@@ -3,6 +3,7 @@ package restore_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/doozer-store/doozer/client/archive"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	"github.com/doozer-store/doozer/server/access"
 	"github.com/doozer-store/doozer/server/boot"
 	"github.com/doozer-store/doozer/server/restore"
@@ -165,4 +167,34 @@ func awaitBackups(t *testing.T, dir string, n int) {
 		time.Sleep(time.Second)
 	}
 	t.Fatalf("the archive has fewer than %d backups", n)
+}
+
+// An ordinary copy of a running archive may have a later mark than its changes.
+func TestCopyWithLaterMark(t *testing.T) {
+	dir := t.TempDir()
+	var copied string
+	var revs []int64
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		db := c.Client()
+		stop := startArchiver(t, &archive.Archiver{DB: db, Dir: dir, Every: time.Hour})
+		for i := range 3 {
+			if i == 1 {
+				copied = merged(t, dir)
+			}
+			rev, err := db.Set(t.Context(), "/a", nil)
+			must(t, err)
+			revs = append(revs, rev)
+			simtime.Sleep(settle)
+		}
+		must(t, stop())
+	})
+	mark := filesIn(dir, "*.mark")[0]
+	must(t, os.Rename(mark, filepath.Join(copied, filepath.Base(mark))))
+
+	got, err := restore.VerifyArchive(copied)
+	must(t, err)
+	want := fmt.Sprintf("the changes from rev %d to %d are missing", revs[1], revs[2])
+	if got.Ranges[0].To != revs[0] || len(got.Warnings) != 1 || !strings.Contains(got.Warnings[0], want) {
+		t.Errorf("VerifyArchive = %+v; want a range up to rev %d, and the warning %q", got, revs[0], want)
+	}
 }
