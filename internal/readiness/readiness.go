@@ -7,6 +7,7 @@
 //   - there are at least three voters, and the leader has no change of members pending. During
 //     a change, a majority of the old voters is needed too;
 //   - each voter serves, follows the same leader, and has a direct link to each other voter;
+//   - each voter has room for the next file of its log;
 //   - each voter has stored and applied an entry that Check has caused. The entry is fixed, so
 //     later writes don't delay the result.
 //
@@ -35,33 +36,39 @@ const (
 	pollInterval = 200 * time.Millisecond
 )
 
-// Check returns the names of the voters if any one of them may be stopped. Otherwise its error
-// says whom the cluster waits for, or why that is unknown. It changes no file.
-func Check(ctx context.Context, db *client.Client) (voters []string, err error) {
+// Ready describes a cluster in which any one voter may be stopped.
+type Ready struct {
+	Voters   []string // their names
+	Warnings []string // of the voters; none of them prevents a stop
+}
+
+// Check succeeds if any one voter may be stopped. Otherwise its error says whom the cluster
+// waits for, or why that is unknown. It changes no file.
+func Check(ctx context.Context, db *client.Client) (Ready, error) {
 	linksKnown := time.Now().Add(linkNotice)
 	first, err := look(ctx, db)
 	if err != nil {
-		return nil, err
+		return Ready{}, err
 	}
 	index, err := commitEntry(ctx, db, first)
 	if err != nil {
-		return nil, err
+		return Ready{}, err
 	}
 	deadline := time.Now().Add(storeTimeout)
 	for pause := time.Until(linksKnown); ; pause = pollInterval {
 		if err := sleep.For(ctx, pause); err != nil {
-			return nil, err
+			return Ready{}, err
 		}
 		now, err := lookAgain(ctx, db, first)
 		if err != nil {
-			return nil, err
+			return Ready{}, err
 		}
 		err = now.checkStored(index)
 		if err == nil {
-			return now.names(), nil
+			return Ready{now.names(), now.warnings()}, nil
 		}
 		if time.Now().After(deadline) {
-			return nil, err
+			return Ready{}, err
 		}
 	}
 }

@@ -14,16 +14,24 @@ import (
 // ErrNoAnswer means that no node has answered, so that nothing is known.
 var ErrNoAnswer = errors.New("no node has answered, so the state of the cluster is unknown")
 
+// ErrTooSmall is part of an error of Check if neither the leader nor the client knows of three
+// nodes. The result stays the same until further nodes join.
+var ErrTooSmall = errors.New("writes need every voter")
+
+// segmentBytes is the room that a node needs for the next file of its log.
+const segmentBytes = 64 << 20
+
 // view has the statuses of the nodes at about the same time.
 type view struct {
 	leader client.NodeStatus
 	voters []client.Member              // as the leader sees them
 	nodes  map[uint64]client.NodeStatus // those that have answered, by id
+	asked  int                          // number of nodes that the client knows
 }
 
 // newView returns the view for a result of Client.Status. It fails without a leader.
 func newView(nodes []client.NodeStatus) (*view, error) {
-	v := &view{nodes: map[uint64]client.NodeStatus{}}
+	v := &view{nodes: map[uint64]client.NodeStatus{}, asked: len(nodes)}
 	var silent []string
 	for _, n := range nodes {
 		if !n.Reachable {
@@ -60,6 +68,9 @@ func (v *view) isForeign(n client.NodeStatus) bool {
 
 // checkVoters returns what shows, without a write, that no voter may be stopped.
 func (v *view) checkVoters() error {
+	if v.asked < 3 && len(v.leader.Members) < 3 {
+		return fmt.Errorf("%w: %s", ErrTooSmall, strings.Join(v.names(), ", "))
+	}
 	problems := v.problems(v.nodeProblem)
 	if len(problems) == 0 { // all links to a node that is down are broken too
 		problems = v.problems(v.linkProblem)
@@ -103,6 +114,8 @@ func (v *view) nodeProblem(m client.Member) string {
 		return "is not ready: " + n.NotReady
 	case n.Term != v.leader.Term:
 		return "does not follow the leader"
+	case n.DiskFree < segmentBytes && n.Warning != "": // without a warning, 0 means that it is unknown
+		return "has a full disk, and may exit at any write"
 	}
 	return ""
 }
@@ -118,6 +131,16 @@ func (v *view) linkProblem(m client.Member) string {
 		}
 	}
 	return ""
+}
+
+// warnings returns the warnings of the voters, each with its node.
+func (v *view) warnings() []string {
+	return v.problems(func(m client.Member) string {
+		if w := v.nodes[m.ID].Warning; w != "" {
+			return "warns: " + w
+		}
+		return ""
+	})
 }
 
 func (v *view) names() []string {

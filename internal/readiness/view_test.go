@@ -1,6 +1,7 @@
 package readiness
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"testing"
@@ -15,7 +16,7 @@ func healthy() []client.NodeStatus {
 	for i, name := range names {
 		n := client.NodeStatus{
 			ID: uint64(i + 1), Name: name, Addr: name + ":1", Reachable: true,
-			Role: client.RoleFollower, Term: 5, AppliedIndex: 10, History: []byte("now"),
+			Role: client.RoleFollower, Term: 5, AppliedIndex: 10, History: []byte("now"), DiskFree: segmentBytes,
 		}
 		for j, name := range names {
 			n.Members = append(n.Members, client.Member{ID: uint64(j + 1), Name: name, Voter: j < 3, Connected: true, Match: 10})
@@ -37,6 +38,10 @@ func TestView(t *testing.T) {
 		{func(n nodes) { n[3].Reachable = false }, yes},
 		{func(n nodes) { n[1].Warning = "the link from b to d at d:2 is broken" }, yes},
 		{func(n nodes) { n[1].Warning = "the link from b to c at c:2 is broken" }, "b (2) has no direct link to c"},
+		{func(n nodes) { n[1].DiskFree = 0 }, yes}, // unknown
+		{func(n nodes) { n[1].DiskFree, n[1].Warning = 0, "make room" }, "b (2) has a full disk, and may exit at any write"},
+		{func(n nodes) { n[1].DiskFree, n[1].Warning = 1<<20, "make room" }, "b (2) has a full disk, and may exit at any write"},
+		{func(n nodes) { n[3].DiskFree, n[3].Warning = 0, "make room" }, yes},
 		{func(n nodes) { n[2].Members[1].Connected = false }, "c (3) has no direct link to b"},
 		{func(n nodes) { n[1].Reachable = false }, "b (2) does not answer this machine"},
 		{func(n nodes) { n[1].ID = 9 }, "b (2) does not answer this machine"},
@@ -61,6 +66,23 @@ func TestView(t *testing.T) {
 		}
 		if got := fmt.Sprint(err); got != c.want {
 			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}
+
+func TestTooSmall(t *testing.T) {
+	for _, c := range []struct {
+		asked, members int
+		want           bool
+	}{{1, 1, true}, {2, 2, true}, {3, 1, false}, {1, 3, false}} {
+		n := healthy()[:c.asked]
+		n[0].Members = n[0].Members[:c.members]
+		v, err := newView(n)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := v.checkVoters(); err == nil || errors.Is(err, ErrTooSmall) != c.want {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

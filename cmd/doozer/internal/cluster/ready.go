@@ -15,14 +15,22 @@ import (
 	"github.com/doozer-store/doozer/internal/sleep"
 )
 
-// readyPause is the time between two checks of cluster ready --wait.
-const readyPause = 500 * time.Millisecond
+const (
+	// readyPause is the time between two checks of cluster ready --wait.
+	readyPause = 500 * time.Millisecond
+	// joinWait limits the wait for a store that is too small. A script may have just started the
+	// other nodes, with --join.
+	joinWait = 5 * time.Second
+)
 
 // readyJSON is the output of cluster ready -o json.
 type readyJSON struct {
-	Ready  bool     `json:"ready"`
-	Voters []string `json:"voters,omitempty"` // only if it is ready
-	Reason string   `json:"reason,omitempty"` // only if it is not
+	Ready    bool     `json:"ready"`
+	Voters   []string `json:"voters,omitempty"`   // only if it is ready
+	Warnings []string `json:"warnings,omitempty"` // likewise
+	Reason   string   `json:"reason,omitempty"`   // only if it is not
+
+	tooSmall bool // see readiness.ErrTooSmall
 }
 
 func (c *command) addReady(root *cobra.Command) {
@@ -35,8 +43,11 @@ voters. Otherwise it says whom it waits for. Run it before each stop of a
 rolling restart or an upgrade.
 
 It makes a test write, which changes no file. Each voter must store that write,
-answer this machine, and have a direct link to each other voter. There must be
-at least three voters, and no pending change of members. Standbys may be down.
+answer this machine, have a direct link to each other voter, and have 64 MiB of
+free disk space. There must be at least three voters, and no pending change of
+members. Standbys may be down. A yes comes with the voters' warnings, on stderr.
+
+A store of one or two nodes is never ready, so --wait gives up there after 5 s.
 
 A yes takes 2.5 s, because nodes need that long to notice a broken link. It
 reserves nothing: two people who both get a yes may not both stop a node.`,
@@ -68,10 +79,19 @@ reserves nothing: two people who both get a yes may not both stop a node.`,
 func (c *command) awaitReady(ctx context.Context, wait time.Duration) (readyJSON, error) {
 	deadline := time.Now().Add(wait)
 	printed := ""
+	var smallSince time.Time // zero unless the store is too small
 	for {
 		verdict, err := c.checkReady(ctx)
 		if err != nil || verdict.Ready || !time.Now().Before(deadline) {
 			return verdict, err
+		}
+		switch {
+		case !verdict.tooSmall:
+			smallSince = time.Time{}
+		case smallSince.IsZero():
+			smallSince = time.Now()
+		case time.Since(smallSince) >= joinWait:
+			return verdict, nil
 		}
 		if verdict.Reason != printed {
 			c.Warn("waiting: " + cli.Plain(verdict.Reason))
@@ -86,8 +106,8 @@ func (c *command) awaitReady(ctx context.Context, wait time.Duration) (readyJSON
 // checkReady uses a new client each time, because the nodes and the timeline may change.
 func (c *command) checkReady(ctx context.Context) (verdict readyJSON, err error) {
 	err = c.WithCalls(ctx, func(ctx context.Context, db *client.Client) error {
-		voters, err := readiness.Check(ctx, db)
-		verdict = readyJSON{Ready: err == nil, Voters: voters}
+		ready, err := readiness.Check(ctx, db)
+		verdict = readyJSON{Ready: err == nil, Voters: ready.Voters, Warnings: ready.Warnings, tooSmall: errors.Is(err, readiness.ErrTooSmall)}
 		if err != nil {
 			verdict.Reason = err.Error()
 		}
@@ -106,6 +126,12 @@ func (c *command) printReady(verdict readyJSON) error {
 		}
 	} else if verdict.Ready {
 		fmt.Fprintf(c.Stdout, "you may stop any one of %s\n", cli.Plain(strings.Join(verdict.Voters, ", ")))
+	}
+	for _, w := range verdict.Warnings {
+		c.Warn(cli.Plain(w))
+	}
+	if verdict.tooSmall {
+		c.Warn("a store of fewer than three nodes can't serve during a restart: accept that pause, or add nodes")
 	}
 	if !verdict.Ready {
 		return cli.Exit(cli.StatusCondition, errors.New("don't stop a node yet: "+cli.Plain(verdict.Reason)))

@@ -12,6 +12,7 @@ import (
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/sleep"
 	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/server/boot"
 )
 
 const mayStop = `you may stop any one of a, b, c\n`
@@ -51,11 +52,41 @@ func TestReadyOfOneNode(t *testing.T) {
 		clitest.Step{
 			Line: "cluster ready --wait 3s -o json", Status: cli.StatusCondition,
 			Stdout: `\{"ready":false,"reason":"writes need every voter: a"\}\n`,
-			Stderr: `[^\n]*waiting: writes need[^\n]*\n[^\n]*don't stop[^\n]*\n`,
+			Stderr: `[^\n]*waiting: writes need[^\n]*\n[^\n]*accept that pause[^\n]*\n[^\n]*don't stop[^\n]*\n`,
 		}.On(t, n)
+		began := time.Now() // simulated
+		clitest.Step{Line: "cluster ready --wait 5m", Status: cli.StatusCondition, Stderr: ".*"}.On(t, n)
+		if took := time.Since(began); took > 2*joinWait {
+			t.Errorf("it gave up after %v", took)
+		}
 		clitest.Step{Line: "cluster ready --wait -1s", Status: cli.StatusUsage}.On(t, n)
 		n.Cluster.Nodes()[0].Crash()
 		clitest.Step{Line: "cluster ready", Status: cli.StatusCondition, Stderr: `.*is unknown.*refused.*DOOZER_URI.*`}.On(t, n)
+	})
+}
+
+// A script may start further nodes just before the command.
+func TestReadyWaitsForNodesThatJoin(t *testing.T) {
+	need.Slow(t)
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		var joins sync.WaitGroup
+		defer joins.Wait()
+		joins.Go(func() {
+			time.Sleep(time.Second) // simulated
+			n.Cluster.Join("b")
+			n.Cluster.Join("c")
+		})
+		clitest.Step{Line: "cluster ready --wait 5m", Stdout: mayStop, Stderr: ".*"}.On(t, n)
+	})
+}
+
+func TestReadyPrintsWarnings(t *testing.T) {
+	options := clitest.Three
+	options.Configure = func(c *boot.Config) { c.Volatile = []string{"/ctl"} }
+	program.OnCluster(t, options, func(t *testing.T, n *clitest.Node) {
+		const warning = `. \(\d\) warns: --volatile /ctl has no effect`
+		clitest.Step{Line: "cluster ready --wait 1m", Stdout: mayStop, Stderr: `.*(doozer: ready: ` + warning + `[^\n]*\n){3}`}.On(t, n)
+		clitest.Step{Line: "cluster ready -o json", Stdout: `\{"ready":true,.*"warnings":\["` + warning + `.*`, Stderr: ".*"}.On(t, n)
 	})
 }
 
