@@ -154,7 +154,10 @@ func (c *comparison) run() error {
 		redisErr = c.measureRedis()
 	}
 	fmt.Printf("\n%s, commit %s, in %v\n", c.Machine, c.Revision, time.Since(c.Started).Round(time.Second))
-	for _, table := range []string{c.table(mainPart), c.table(backupPart), c.table(morePart), c.table(latencyPart), c.table(portPart), c.redisTable()} {
+	tables := []string{
+		c.table(mainPart), c.table(millionPart), c.table(backupPart), c.table(morePart), c.table(latencyPart), c.table(portPart), c.redisTable(),
+	}
+	for _, table := range tables {
 		if table != "" {
 			fmt.Print("\n", table)
 		}

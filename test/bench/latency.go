@@ -21,6 +21,8 @@ const (
 	steadyRate  = 1000
 	// steadySpans is their length without a backup, in multiples of -for.
 	steadySpans = 10
+	// millionSpans is the length of setsOnMillion, in multiples of -for: by default, a minute.
+	millionSpans = 30
 	// loadTxn is the number of files that one transaction loads. It is etcd's limit.
 	loadTxn = 128
 	// remoteGroup is the group of works whose servers are remoteDelay apart in each direction.
@@ -70,6 +72,25 @@ func (o *options) loadSteadyFiles(c conn) (*fileSet, error) {
 	o.steady = p
 	time.Sleep(o.settle)
 	return p, nil
+}
+
+// dialSteadyFiles is loadSteadyFiles with its own connection.
+func (o *options) dialSteadyFiles(s system) (*fileSet, error) {
+	c, err := s.dial(0)
+	if err != nil {
+		return nil, err
+	}
+	defer c.close()
+	return o.loadSteadyFiles(c)
+}
+
+// setsOnMillion measures sets for long enough to include garbage collections and checkpoints.
+func setsOnMillion(s system, o *options) (figures, error) {
+	p, err := o.dialSteadyFiles(s)
+	if err != nil {
+		return nil, err
+	}
+	return p.measure(s, o, "set", 64, 16, millionSpans*o.duration)
 }
 
 // steadyCalls starts sets and gets in turn, at a fixed rate, until during returns. The time of a
