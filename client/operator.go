@@ -28,7 +28,8 @@ import (
 //
 // If a node fails before anything was written to w, for example because its disk is
 // damaged, Backup asks the next one. After a later error, also one from w, it returns.
-// The next call then prefers the other nodes. Callers that try again should pass Restartable.
+// The next call then prefers the other nodes. A node may also abort a backup with
+// ErrOverloaded, if it needs the memory or the disk space.
 //
 // The backup is complete only if Backup returns nil. Its first line describes the
 // contents. Its last 32 bytes are a SHA-256 checksum, which doozer and doozerd

@@ -178,9 +178,9 @@ func NoValues() interface {
 // Other reads ignore this option, and n <= 0 means no limit.
 func Limit(n int) ReadOption { return limit(n) }
 
-// Restartable declares that the caller starts a Backup again if it fails halfway. A busy
-// node may then send it from memory, which is faster, and abort it with ErrOverloaded if
-// it needs that memory. Other reads ignore this option.
+// Restartable has no effect, except that it speeds up a Backup at a node of version 0.3.0.
+//
+// Deprecated: Omit it.
 func Restartable() ReadOption { return restartable{} }
 
 // IfRev makes the write conditional: the file must exist, and its rev must be at

@@ -206,7 +206,7 @@ func Summarize(key, value []byte) (Summary, bool) {
 	if len(key) != 1 || key[0] != metaKey {
 		return Summary{}, false
 	}
-	var m meta // on the heap, so only for this record
+	var m meta // escapes to the heap, so it is declared after the check of the key
 	if m.decode(value) != "" {
 		return Summary{}, false
 	}

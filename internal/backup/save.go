@@ -48,7 +48,7 @@ func Save(ctx context.Context, file string, o Options, from func(io.Writer) erro
 	defer part.Close()
 	var h Header
 	err = wholefile.Replace(file, part, wholefile.Options{KeepOpen: true}, func(io.Writer) (err error) {
-		h, err = write(ctx, part, strings.HasSuffix(file, ".gz"), o, from)
+		h, err = write(ctx, outputFile{part, &wholefile.Paced{File: part}}, strings.HasSuffix(file, ".gz"), o, from)
 		return err
 	})
 	return h, err
@@ -57,7 +57,7 @@ func Save(ctx context.Context, file string, o Options, from func(io.Writer) erro
 // Write writes the backup that from produces to out. If it fails, out contains an
 // incomplete backup.
 func Write(ctx context.Context, out *os.File, o Options, from func(io.Writer) error) (Header, error) {
-	return write(ctx, out, false, o, from)
+	return write(ctx, outputFile{out, out}, false, o, from)
 }
 
 // openPart opens and locks the file, so that no other process writes to it.
@@ -81,11 +81,11 @@ func openPart(name string) (*os.File, error) {
 	}
 }
 
-func write(ctx context.Context, out *os.File, compress bool, o Options, from func(io.Writer) error) (Header, error) {
-	var to io.Writer = outputFile{out}
+func write(ctx context.Context, out outputFile, compress bool, o Options, from func(io.Writer) error) (Header, error) {
+	var to io.Writer = out
 	closeFilter := func() error { return nil }
 	if o.Filter != "" {
-		f, err := filterTo(ctx, o, out)
+		f, err := filterTo(ctx, o, out.File)
 		if err != nil {
 			return Header{}, err
 		}
@@ -122,12 +122,15 @@ func write(ctx context.Context, out *os.File, compress bool, o Options, from fun
 }
 
 // outputFile is the file to write.
-type outputFile struct{ *os.File }
+type outputFile struct {
+	*os.File
+	w io.Writer // writes to File
+}
 
 // Write adds a remedy to the error for a full disk. It also replaces EPIPE, which
 // commands treat as success, because half a backup is useless.
 func (t outputFile) Write(p []byte) (int, error) {
-	n, err := t.File.Write(p)
+	n, err := t.w.Write(p)
 	switch {
 	case wholefile.NoRoom(err):
 		err = fmt.Errorf("%w: free some space there, or write to another disk", err)

@@ -4,8 +4,7 @@
 // A spool shares its disk with a node's log, and yields to it:
 //
 //   - It uses only spare room, and fails if the node comes to need that room.
-//   - It has at most syncBytes that are not on the disk yet. A sync of the log may have to wait
-//     for them.
+//   - It writes and frees its file in small steps, because a sync of the log may wait for each.
 //   - Its file has no name, and is encrypted with a key that is only in memory. So it leaves no
 //     data on the disk that "doozer forget" would have to remove.
 package spool
@@ -22,10 +21,9 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-)
 
-// syncBytes is the number of bytes that a Pipe writes between two syncs.
-const syncBytes = 4 << 20
+	"github.com/doozer-store/doozer/internal/wholefile"
+)
 
 // ErrNoRoom means that the disk has too little spare room for a Pipe, or refuses its data.
 var ErrNoRoom = errors.New("the disk has too little free space")
@@ -55,7 +53,7 @@ func (d *Dir) Pipe(size int64) (*Pipe, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoRoom, err)
 	}
-	p := &Pipe{dir: d, file: f, size: size}
+	p := &Pipe{dir: d, file: f, size: size, out: wholefile.Paced{File: f}}
 	p.changed.L = &p.mu
 	p.encrypt, p.decrypt = newCiphers()
 	d.pipes = append(d.pipes, p)
@@ -112,9 +110,9 @@ type Pipe struct {
 	size int64
 
 	// Owned by the writer.
-	encrypt  cipher.Stream
-	buf      []byte
-	unsynced int
+	encrypt cipher.Stream
+	buf     []byte
+	out     wholefile.Paced
 
 	// Owned by the reader.
 	decrypt cipher.Stream
@@ -131,16 +129,11 @@ type Pipe struct {
 func (p *Pipe) Write(b []byte) (int, error) {
 	p.buf = slices.Grow(p.buf[:0], len(b))[:len(b)]
 	p.encrypt.XORKeyStream(p.buf, b)
-	n, err := p.file.Write(p.buf)
-	p.unsynced += n
-	if err == nil && p.unsynced >= syncBytes {
-		p.unsynced = 0
-		err = p.file.Sync()
-		p.dir.Yield()
-	}
+	n, err := p.out.Write(p.buf)
 	if err != nil {
 		_ = p.close(fmt.Errorf("%w: %w", ErrNoRoom, err)) // the data is no longer needed
 	}
+	p.dir.Yield()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.written += int64(n)
@@ -210,6 +203,7 @@ func (p *Pipe) Close() error { return p.close(io.ErrClosedPipe) }
 func (p *Pipe) close(reason error) error {
 	p.mu.Lock()
 	p.err = cmp.Or(p.err, reason)
+	size := p.written
 	p.changed.Signal()
 	p.mu.Unlock()
 
@@ -222,6 +216,10 @@ func (p *Pipe) close(reason error) error {
 	d.mu.Unlock()
 	if i < 0 {
 		return nil
+	}
+	for size > wholefile.PaceBytes {
+		size -= wholefile.PaceBytes
+		_ = p.file.Truncate(size) // Close frees the rest in any case
 	}
 	return p.file.Close()
 }

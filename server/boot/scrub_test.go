@@ -257,33 +257,15 @@ func (c *testCluster) backup(db *client.Client) (from string, err error) {
 	return h.Node, nil
 }
 
-// TestBackupFindsDamage damages the checkpoints of both followers, which don't scrub.
-func TestBackupFindsDamage(t *testing.T) {
-	t.Parallel()
-	for _, how := range []string{"bit", "emptied"} {
-		t.Run(how, func(t *testing.T) {
-			simulate(t, func(t *testing.T, c *testCluster) {
-				c.scrubbing(0, "a", "b", "c")
-				c.fill()
-				leader, follower := c.roles()
-				for name := range c.nodes {
-					if name != leader {
-						c.harm(name, datadir.StateFile, liveHarms[how])
-					}
-				}
-				c.set(leader, "/after", "1") // the backup needs a checkpoint
-				db := c.open(c.nodes[leader].Addr())
-				if _, err := c.backup(db); err != nil {
-					t.Error(err)
-				}
-				c.repaired(follower, 1)
-				if from, err := c.backup(db); from == leader || err != nil {
-					t.Errorf("after the repair, the backup is from %q: %v", from, err)
-				}
-				c.checkFiles(follower)
-			})
-		})
-	}
+// A backup comes from memory, so a damaged checkpoint doesn't affect it.
+func TestBackupIgnoresDamagedCheckpoint(t *testing.T) {
+	simulate(t, func(t *testing.T, c *testCluster) {
+		db := c.open(c.single(0).Addr())
+		c.harm("a", datadir.StateFile, flipBit)
+		if _, err := c.backup(db); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 // TestBackupAvoidsNode checks that a client turns to other nodes after backups that failed
@@ -359,16 +341,9 @@ func (c *testCluster) single(scrubInterval time.Duration) *Node {
 
 func TestSingleNodeRepairs(t *testing.T) {
 	simulate(t, func(t *testing.T, c *testCluster) {
-		db := c.open(c.single(0).Addr())
+		c.single(time.Second)
 		c.harm("a", "new segment", flipBit)
 		c.harm("a", datadir.StateFile, flipBit)
-		if _, err := c.backup(db); !client.Unavailable(err) || !strings.Contains(err.Error(), "state.db is damaged") {
-			t.Errorf("the first backup: %v", err)
-		}
-		time.Sleep(time.Second) // the pause of 'doozer backup'
-		if _, err := c.backup(db); err != nil {
-			t.Errorf("the second backup: %v", err)
-		}
 		c.repaired("a", 1)
 		c.checkFiles("a")
 	})

@@ -37,11 +37,10 @@ type waitingRoom struct {
 }
 
 // nodeConsensus has the methods of consensus.Node that the server uses, also for
-// metrics and backups.
+// metrics.
 type nodeConsensus interface {
 	server.Consensus
 	QueueLengths() (writer, applier, reader int)
-	CheckpointNow(context.Context) (consensus.Meta, error)
 }
 
 // waitingCall is a call in a waitingRoom. Exactly one of its functions is called.

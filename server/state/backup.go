@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -51,7 +52,7 @@ type Backup struct {
 	Summary store.Summary
 
 	m      *Machine
-	memory int64
+	cfg    BackupConfig
 	abort  context.CancelCauseFunc
 	in     io.ReadCloser
 	writer sync.WaitGroup
@@ -70,19 +71,17 @@ type pipeWriter interface {
 // OpenBackup returns a backup of the current state. The caller must close it. It is aborted if
 // ctx is done before all records are written.
 func (m *Machine) OpenBackup(ctx context.Context, cfg BackupConfig) (*Backup, error) {
-	b := &Backup{m: m, memory: cfg.Memory}
-	if b.memory == 0 {
-		b.memory = assumedMemory
-	}
+	cfg.Memory = cmp.Or(cfg.Memory, assumedMemory)
+	b := &Backup{m: m, cfg: cfg}
 	ctx, b.abort = context.WithCancelCause(ctx)
-	if err := b.open(ctx, cfg); err != nil {
+	if err := b.open(ctx); err != nil {
 		b.release(err)
 		return nil, err
 	}
 	return b, nil
 }
 
-func (b *Backup) open(ctx context.Context, cfg BackupConfig) error {
+func (b *Backup) open(ctx context.Context) error {
 	meta := b.m.db.Meta()
 	image, index := b.begin()
 	meta.Index = max(meta.Index, index)
@@ -91,8 +90,8 @@ func (b *Backup) open(ctx context.Context, cfg BackupConfig) error {
 	}
 	records := until(ctx, image.Records)
 	var copied int64 // bytes in a second store
-	if cfg.Omit != nil {
-		st, err := redact(records, meta.Index, cfg.Omit)
+	if b.cfg.Omit != nil {
+		st, err := redact(records, meta.Index, b.cfg.Omit)
 		if err != nil {
 			return err
 		}
@@ -102,7 +101,7 @@ func (b *Backup) open(ctx context.Context, cfg BackupConfig) error {
 	if err := b.measure(meta, records); err != nil {
 		return err
 	}
-	out, err := b.openPipe(cfg.Spools, copied)
+	out, err := b.openPipe(copied)
 	if err != nil {
 		return err
 	}
@@ -153,13 +152,13 @@ func (b *Backup) measure(meta checkpoint.Meta, records recordSource) (err error)
 
 // openPipe sets b.in, and returns its other end. copied is the size of the second store that the
 // records come from, or 0. A large one must not wait for the reader, so it needs a spool.
-func (b *Backup) openPipe(spools *spool.Dir, copied int64) (pipeWriter, error) {
-	p, err := spools.Pipe(b.Size)
+func (b *Backup) openPipe(copied int64) (pipeWriter, error) {
+	p, err := b.cfg.Spools.Pipe(b.Size)
 	if err == nil {
 		b.in = p
 		return p, nil
 	}
-	if copied > b.memory/retainedShare {
+	if copied > b.cfg.Memory/retainedShare {
 		return nil, err
 	}
 	b.m.mu.Lock()
@@ -227,11 +226,15 @@ func (m *Machine) limitBackups() {
 // wait for its reader ends soon, so it may also use the memory that the store leaves unused. A
 // full store takes at least half of the memory. The caller holds m.mu.
 func (b *Backup) mayRetain() int64 {
-	share := b.memory / retainedShare
+	share := b.cfg.Memory / retainedShare
 	if b.direct {
 		return share
 	}
-	return share + max(0, b.memory/2-sizeOf(b.m.st))
+	used := sizeOf(b.m.st)
+	if b.cfg.Omit != nil {
+		used *= 2
+	}
+	return share + max(0, b.cfg.Memory/2-used)
 }
 
 // until returns a source that fails with the cause of ctx once that is done.

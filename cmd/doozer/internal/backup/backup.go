@@ -133,7 +133,7 @@ func (c *command) checkMajority(ctx context.Context, db *client.Client) error {
 func (c *command) save(ctx context.Context, db *client.Client, file string) (backup.Header, error) {
 	p := c.NewProgress(false)
 	defer p.End()
-	return backup.Save(ctx, file, c.options(p), c.source(ctx, db, client.Restartable()))
+	return backup.Save(ctx, file, c.options(p), c.source(ctx, db))
 }
 
 func (c *command) toStdout(ctx context.Context, db *client.Client) error {
@@ -170,7 +170,8 @@ func bar(done, total int64) string {
 		strings.Repeat("#", full), strings.Repeat(" ", barWidth-full), done*100/total, cli.Size(done), cli.Size(total))
 }
 
-func (c *command) source(ctx context.Context, db *client.Client, opts ...client.ReadOption) func(io.Writer) error {
+func (c *command) source(ctx context.Context, db *client.Client) func(io.Writer) error {
+	var opts []client.ReadOption
 	if c.local {
 		opts = append(opts, client.Local())
 	}
