@@ -453,8 +453,7 @@ type BackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Send the node's own state, without asking a majority. It may be out of date.
 	Local bool `protobuf:"varint,1,opt,name=local,proto3" json:"local,omitempty"`
-	// The caller starts again if the backup fails halfway. A busy node may then send it from
-	// memory, which is faster, and abort it with OVERLOADED if it needs that memory.
+	// Has no effect, except that it speeds up the backup at a node of version 0.3.0.
 	Restartable   bool `protobuf:"varint,2,opt,name=restartable,proto3" json:"restartable,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1,5 +1,5 @@
 // Package wholefile replaces files atomically: after a crash, the old or the new
-// version is complete. It also reads small files.
+// version is complete. It also reads small files, and paces large ones.
 package wholefile
 
 import (

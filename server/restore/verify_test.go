@@ -172,14 +172,14 @@ func awaitBackups(t *testing.T, dir string, n int) {
 // An ordinary copy of a running archive may have a later mark than its changes.
 func TestCopyWithLaterMark(t *testing.T) {
 	dir := t.TempDir()
-	var copied string
+	copied := t.TempDir()
 	var revs []int64
 	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
 		db := c.Client()
 		stop := startArchiver(t, &archive.Archiver{DB: db, Dir: dir, Every: time.Hour})
 		for i := range 3 {
 			if i == 1 {
-				copied = merged(t, dir)
+				must(t, os.CopyFS(copied, os.DirFS(dir)))
 			}
 			rev, err := db.Set(t.Context(), "/a", nil)
 			must(t, err)

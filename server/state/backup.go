@@ -13,7 +13,7 @@ import (
 	"github.com/doozer-store/doozer/store"
 )
 
-// A backup is made in three steps, while Apply goes on:
+// A backup is made in three steps, while Apply keeps running:
 //
 //  1. It lists the versions of the store in an image, a thousand at a time.
 //  2. It measures the image, because the header of a backup has its size.
@@ -201,7 +201,7 @@ func (b *Backup) releaseLocked(reason error) {
 
 // abortBackups aborts the backups that still need the store, with ErrImageDropped. It doesn't
 // wait: each drops its references at its next record, even if its reader is stalled. Backups that
-// are wholly in their spools go on. The caller holds mu, and has not yet changed m.st.
+// are wholly in their spools continue. The caller holds mu, and has not yet changed m.st.
 func (m *Machine) abortBackups() {
 	for len(m.backups) > 0 {
 		m.backups[0].releaseLocked(ErrImageDropped)

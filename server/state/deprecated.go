@@ -7,7 +7,7 @@ import (
 	"github.com/doozer-store/doozer/consensus/checkpoint"
 )
 
-// OpenImage returns nil, which tells the caller to make a checkpoint.
+// OpenImage always returns nil, which means that the caller should make a checkpoint.
 //
 // Deprecated: Use OpenBackup.
 func (m *Machine) OpenImage(memory int64) io.ReadCloser { return nil }
