@@ -41,8 +41,7 @@ func TestTimeout(t *testing.T) {
 	}
 }
 
-// A node may abort a backup from memory, and standard output can't be written twice.
-func TestOnlyFilesComeFromMemory(t *testing.T) {
+func TestBackupMakesNoCheckpoint(t *testing.T) {
 	clitest.Of(Register).OnNode(t, func(t *testing.T, n *clitest.Node) {
 		var many client.Txn
 		for i := range 5000 {
@@ -74,8 +73,8 @@ func TestOnlyFilesComeFromMemory(t *testing.T) {
 		if usesDisk(filepath.Join(t.TempDir(), "store.backup")) {
 			t.Error("the backup to a file has made a checkpoint")
 		}
-		if !usesDisk("-") {
-			t.Error("the backup to standard output came from memory")
+		if usesDisk("-") {
+			t.Error("the backup to standard output has made a checkpoint")
 		}
 	})
 }
