@@ -419,7 +419,9 @@ func runTwin(t *testing.T, r *rand.Rand, steps int, paths []string, first ...Com
 		case 1:
 			s.Uncapture(s.Capture())
 		case 2:
-			s.unsaved.reconcile(s.nodes)
+			c := s.Capture() // fails after it has let go of its versions
+			_ = c.Records(func(_, _ []byte) error { return nil }, ignore)
+			s.Uncapture(c)
 		case 3:
 			save(t, s, disk)
 			loaded, err := disk.load(index)
