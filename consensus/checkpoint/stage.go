@@ -150,6 +150,27 @@ func (s *Stage) commit() error {
 	return nil
 }
 
+// Load is like DB.Load for a committed stage, but does not use the Checker of Watch.
+func (s *Stage) Load(fn func(k, v []byte) error) error {
+	s.db.mu.Lock()
+	closed := s.db.closed
+	s.db.mu.Unlock()
+	if closed || s.closed || !s.committed {
+		return ErrClosed
+	}
+	tx, err := s.b.Begin(false)
+	if err != nil {
+		return fmt.Errorf("checkpoint: read the stage: %w", err)
+	}
+	defer func() { _ = tx.Rollback() }()
+	records, err := s.db.newScan(new(handle), tx)
+	if err != nil {
+		return err
+	}
+	records.checker = nil
+	return records.each(fn)
+}
+
 // Abort removes the stage. After Install or a previous Abort it does nothing.
 func (s *Stage) Abort() error {
 	if s.closed {

@@ -3,7 +3,6 @@ package checkpoint
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"os"
@@ -232,16 +231,4 @@ func (db *DB) ImportFrom(r io.Reader) (*Stage, error) {
 		return nil, errors.Join(err, s.Abort())
 	}
 	return s, nil
-}
-
-// Load reads a committed stage, as DB.Load does, for checks before Install.
-func (s *Stage) Load(fn func(k, v []byte) error) error {
-	if !s.committed || s.closed {
-		return ErrClosed
-	}
-	tx, err := s.b.Begin(false)
-	if err != nil {
-		return fmt.Errorf("checkpoint: read %s: %w", s.db.stagedPath(), err)
-	}
-	return s.db.load(&handle{b: s.b}, tx, fn)
 }

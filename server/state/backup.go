@@ -223,8 +223,8 @@ func (m *Machine) limitBackups() {
 }
 
 // mayRetain returns the bytes that b and the newer backups may retain. A backup that doesn't
-// wait for its reader ends soon, so it may also use the memory that the store leaves unused. A
-// full store takes at least half of the memory. The caller holds m.mu.
+// wait for its reader ends soon, so it may use all memory that the store leaves unused, except
+// for a quarter. The caller holds m.mu.
 func (b *Backup) mayRetain() int64 {
 	share := b.cfg.Memory / retainedShare
 	if b.direct {
@@ -234,7 +234,7 @@ func (b *Backup) mayRetain() int64 {
 	if b.cfg.Omit != nil {
 		used *= 2
 	}
-	return share + max(0, b.cfg.Memory/2-used)
+	return max(share, b.cfg.Memory-b.cfg.Memory/4-used)
 }
 
 // until returns a source that fails with the cause of ctx once that is done.

@@ -166,8 +166,8 @@ func TestMayRetain(t *testing.T) {
 		want int64
 	}{
 		"direct":     {&Backup{cfg: BackupConfig{Memory: 16 * size}, direct: true}, size},
-		"spooled":    {&Backup{cfg: BackupConfig{Memory: 16 * size}}, 8 * size},
-		"copied":     {&Backup{cfg: BackupConfig{Memory: 16 * size, Omit: omit}}, 7 * size},
+		"spooled":    {&Backup{cfg: BackupConfig{Memory: 16 * size}}, 11 * size},
+		"copied":     {&Backup{cfg: BackupConfig{Memory: 16 * size, Omit: omit}}, 10 * size},
 		"full store": {&Backup{cfg: BackupConfig{Memory: size}}, size / 16},
 	} {
 		c.b.m = m

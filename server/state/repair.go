@@ -31,8 +31,10 @@ func markDamage(err error) error {
 func (m *Machine) Rewrite(meta consensus.Meta) func() error {
 	var image *store.Image
 	m.View(func(st *store.Store) { image = st.Image() })
-	return m.capture(meta, func(*store.Capture) error {
-		return replaceRecords(m.db, checkpoint.Meta(meta), checked(image.Records))
+	return m.capture(meta, func(c *store.Capture) error {
+		// The image has all that c has. Reading c makes it let go of its versions.
+		_ = c.Records(func(_, _ []byte) error { return nil }, func([]byte) error { return nil })
+		return replaceRecords(m.db, checkpoint.Meta(meta), checked(image.Drain))
 	})
 }
 
@@ -43,15 +45,19 @@ type recordSource func(put func(k, v []byte) error) error
 func checked(from recordSource) recordSource {
 	return func(put func(k, v []byte) error) error {
 		var c store.Checker
-		err := from(func(k, v []byte) error {
-			if err := c.Add(k, v); err != nil {
-				return err
-			}
-			return put(k, v)
-		})
-		if err != nil {
+		if err := from(through(&c, put)); err != nil {
 			return err
 		}
 		return c.Finish()
+	}
+}
+
+// through returns a function that adds a record to c, and then calls put with it.
+func through(c *store.Checker, put func(k, v []byte) error) func(k, v []byte) error {
+	return func(k, v []byte) error {
+		if err := c.Add(k, v); err != nil {
+			return err
+		}
+		return put(k, v)
 	}
 }

@@ -212,6 +212,16 @@ func (g *stage) Put(k, v []byte) error {
 // Commit implements state.Stage.
 func (g *stage) Commit() error { return nil }
 
+// Load lets a Machine read the stage before it is installed.
+func (g *stage) Load(fn func(k, v []byte) error) error {
+	for _, r := range g.im.records {
+		if err := fn(r.key, r.value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // Abort implements state.Stage.
 func (g *stage) Abort() error {
 	g.s.staging = false

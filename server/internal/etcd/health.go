@@ -28,7 +28,7 @@ func (s *Server) routeProbes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /health", s.serveHealth)
 	probes := map[string][]healthCheck{
 		"/livez": {
-			{"serializable_read", s.checkLocalRead},
+			{"serializable_read", s.checkLive},
 		},
 		"/readyz": {
 			{"data_corruption", s.checkLocalRead}, // a node that differs from the majority refuses all reads
@@ -45,11 +45,23 @@ func (s *Server) routeProbes(mux *http.ServeMux) {
 	}
 }
 
+var errNoReads = errors.New("RANGE ERROR: the node serves no reads; see 'doozer status'")
+
+// checkLive is like checkLocalRead, but passes while reads wait for the load of a snapshot.
+func (s *Server) checkLive(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	if s.cfg.State.Quarantined() != "" || s.cfg.State.Live(ctx) != nil {
+		return errNoReads
+	}
+	return nil
+}
+
 func (s *Server) checkLocalRead(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	if _, err := s.db.Rev(ctx, client.Local()); err != nil {
-		return errors.New("RANGE ERROR: the node serves no reads; see 'doozer status'")
+		return errNoReads
 	}
 	return nil
 }
