@@ -267,7 +267,9 @@ func TestDecodedRequestsCount(t *testing.T) {
 			t.Errorf("%s: %v", first, code)
 		}
 		probe := n.gate.ShareOf(ctx).NewHold()
-		poll.Until(t, "the memory to be free", func() bool { return probe.Resize(3<<19) == nil })
+		other := n.gate.ShareOf(ctx).NewHold()
+		poll.Until(t, "the memory to be free", func() bool { return probe.Resize(1<<20) == nil && other.Resize(1<<19) == nil })
 		probe.Release()
+		other.Release()
 	}
 }

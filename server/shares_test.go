@@ -73,11 +73,11 @@ func TestShares(t *testing.T) {
 }
 
 // TestShareOfBytes: a write larger than the share is accepted if its identity has
-// no other pending write.
+// no other pending write. A small one is always accepted.
 func TestShareOfBytes(t *testing.T) {
 	n := startKeyed(t, quota.Limits{ProposalBytes: 100}, map[string]string{"web": "write /**"})
 	d := openDoAs(t, n, "web")
-	large := string(make([]byte, 1000))
+	large := string(make([]byte, 2*quota.SmallRequest))
 	if r := d.do(setReq(1, "/a", large))[0]; r.GetError() != nil {
 		t.Error(r)
 	}
@@ -86,8 +86,10 @@ func TestShareOfBytes(t *testing.T) {
 	if r := d.recv(1)[0]; r.Tag != 3 || r.GetError().GetCode() != doozerpb.Code_OVERLOADED {
 		t.Errorf("while another is pending: %v", r)
 	}
+	d.send(setReq(4, "/heartbeat", ""))
+	poll.Until(t, "the small write to be pending", func() bool { return n.used(quota.Proposals) == 2 })
 	n.c.set(func(f *fakeConsensus) { f.held = false })
-	d.recv(1)
+	d.recv(2)
 }
 
 // TestShareOfWatches: Watch, Watches and Await count against the same share.

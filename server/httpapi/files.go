@@ -128,11 +128,10 @@ func (h *Handler) set(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	value, release, err := h.body(w, r, maxValue)
+	value, err := h.body(w, r, maxValue)
 	if err != nil {
 		return err
 	}
-	defer release()
 	cond, err := h.condition(r, p)
 	if err != nil {
 		return err
@@ -178,21 +177,17 @@ func (h *Handler) txn(w http.ResponseWriter, r *request) error {
 	if err != nil {
 		return err
 	}
-	body, release, err := h.body(w, r, maxTxn)
+	body, err := h.body(w, r, maxTxn)
 	if err != nil {
 		return err
 	}
-	defer release()
 	if body, err = usertext.Decode(body); err != nil {
 		return badRequest("%v", err)
 	}
 	if parts := jsonsize.Elements(body); parts <= txnjson.MaxParts { // Parse rejects more at once
-		identity := h.cfg.Node.Identity(r.ctx)
-		size := int64(parts * partBytes)
-		if !h.bodies.add(identity, size) {
-			return overloaded("bytes in request bodies")
+		if err := r.count(parts * partBytes); err != nil {
+			return err
 		}
-		defer h.bodies.add(identity, -size)
 	}
 	t, err := txnjson.Parse(body, func(string) {}) // its warnings are harmless
 	if err != nil {

@@ -24,10 +24,6 @@ const (
 	maxTxn   = 16 << 20
 	// maxSessionBody is the maximum size of a request for a session, lock or service.
 	maxSessionBody = 64 << 10
-	// maxBodies is the maximum size of all bodies that are being read or written to
-	// the log, in bytes. It equals the limit for gRPC writes. Further requests get
-	// OVERLOADED.
-	maxBodies = 128 << 20
 	// maxCompressing is the maximum number of responses that are compressed at the
 	// same time. Each needs about 1 MiB. Further responses are sent uncompressed.
 	maxCompressing = 32
@@ -61,7 +57,7 @@ const (
 	// grow sixfold. It is a multiple of 3, which base64 needs.
 	valuePiece = 3 << 10
 	// partBytes is the memory of a condition or an operation of a transaction, in all its forms
-	// between the body and the log. It counts against maxBodies.
+	// between the body and the log. It counts against quota.Limits.RequestBytes.
 	partBytes = 256
 )
 

@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/access"
+	"github.com/doozer-store/doozer/server/quota"
 )
 
 // fakeNode returns the results that a test specifies. All other methods panic.
@@ -66,6 +68,14 @@ func newFake(f *fakeNode) *Handler {
 	return New(Config{Node: f, Caller: func(r *http.Request) (context.Context, error) { return r.Context(), nil }})
 }
 
+// limitBodies gives h the quota of an open node whose requests may use the given bytes.
+func limitBodies(h *Handler, bytes int) *quota.Share {
+	limits := quota.Limits{RequestBytes: bytes / 2}.OrDefault()
+	share := quota.NewShares(&limits, nil, nil).Of(access.Permit{})
+	h.shareOf = func(context.Context) *quota.Share { return share }
+	return share
+}
+
 func ask(h http.Handler, r *http.Request) *httptest.ResponseRecorder {
 	r.Host = "h"
 	w := httptest.NewRecorder()
@@ -82,6 +92,7 @@ func TestBounds(t *testing.T) {
 		<-release
 		return nil
 	}})
+	share := limitBodies(h, 16*maxValue)
 	put := func(size int) *httptest.ResponseRecorder {
 		r := httptest.NewRequest("PUT", "/v1/files/a", strings.NewReader(strings.Repeat("x", size)))
 		r.Header.Set("Content-Length", strconv.Itoa(size))
@@ -105,11 +116,11 @@ func TestBounds(t *testing.T) {
 			t.Fatalf("request %d with %d bytes got status %d", pending, size, code)
 		}
 	}
-	for range maxBodies / maxValue {
+	for range 12 { // three quarters of the limit
 		hold(maxValue)
 	}
-	expectOverload(1)
-	hold(0)
+	expectOverload(maxValue)
+	hold(quota.SmallRequest)
 	for pending < maxRequests {
 		hold(0)
 	}
@@ -120,8 +131,8 @@ func TestBounds(t *testing.T) {
 			t.Errorf("an accepted request got status %d", code)
 		}
 	}
-	if h.requests.total != 0 || h.bodies.total != 0 {
-		t.Errorf("%d requests and %d bytes are still counted", h.requests.total, h.bodies.total)
+	if h.requests.total != 0 || share.AddUnfinished(16*maxValue) {
+		t.Errorf("%d requests, or some of their bytes, are still counted", h.requests.total)
 	}
 }
 
@@ -137,27 +148,29 @@ func TestBodiesOfOneCaller(t *testing.T) {
 		}
 		return caller, nil
 	}})
-	h.bodies.add("a", maxBodies/2)
+	shares := map[string]*quota.Share{"a": limitBodies(h, 16*maxValue), "b": limitBodies(h, 16*maxValue)}
+	h.shareOf = func(context.Context) *quota.Share { return shares[caller] }
+	shares["a"].AddUnfinished(16 * maxValue)
+	large := strings.Repeat("x", 2*quota.SmallRequest)
 	put := func(body io.Reader) int {
 		r := httptest.NewRequest("PUT", "/v1/files/a", body)
 		r.ContentLength = -1
 		r.Header.Set("Transfer-Encoding", "chunked")
 		return ask(h, r).Code
 	}
-	if code := put(strings.NewReader("x")); code != 429 {
+	if code := put(strings.NewReader(large)); code != 429 {
 		t.Errorf("more than a share: status %d", code)
 	}
 	caller = "b"
-	if code := put(strings.NewReader("x")); code != 200 {
+	if code := put(strings.NewReader(large)); code != 200 {
 		t.Errorf("another caller: status %d", code)
 	}
 	caller = ""
 	if code := put(iotest.ErrReader(errors.New("the body was read"))); code != 403 {
 		t.Errorf("without rights: status %d", code)
 	}
-	h.bodies.add("a", -maxBodies/2)
-	if h.bodies.total != 0 || len(h.bodies.byIdentity) != 0 {
-		t.Errorf("%+v still counted", h.bodies.byIdentity)
+	if shares["a"].AddUnfinished(0) {
+		t.Error("the refused body is still counted")
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/quota"
 )
 
 // request is an HTTP request with a valid route and valid parameter names.
@@ -27,6 +28,8 @@ type request struct {
 	err   error  // error of the first invalid parameter
 
 	download download
+	bytes    int        // of the body, in all its forms
+	hold     quota.Hold // for bytes
 }
 
 // newRequest rejects unknown parameters. Otherwise a misspelled parameter would be
@@ -120,65 +123,64 @@ func (r *request) writeID() (*doozerpb.WriteId, error) {
 	return &doozerpb.WriteId{Client: c, Seq: n, Ack: n}, nil
 }
 
-// countedBody counts the bytes that are read from a body.
+// countedBody counts the bytes that are read from the body of a request.
 type countedBody struct {
 	io.Reader
-	in       *usage
-	identity string
-	size     int64
+	r *request
 }
 
-var errBodies = errors.New("too many bytes in request bodies")
-
 // Read implements io.Reader.
-func (c *countedBody) Read(p []byte) (int, error) {
+func (c countedBody) Read(p []byte) (int, error) {
 	n, err := c.Reader.Read(p)
-	if !c.in.add(c.identity, int64(n)) {
-		return 0, errBodies
+	if refused := c.r.count(n); refused != nil {
+		return 0, refused
 	}
-	c.size += int64(n)
 	return n, err
 }
 
-func (c *countedBody) release() { c.in.add(c.identity, -c.size) }
+// count adds n bytes to the memory of r, which counts like that of a gRPC request until r is
+// answered.
+func (r *request) count(n int) error {
+	r.bytes += n
+	if r.hold.Resize(r.bytes) != nil {
+		return overloaded("bytes in request bodies")
+	}
+	return nil
+}
 
-// body reads a request body of at most limit bytes. The caller must call release
-// when it no longer uses the body. Callers without any rights are rejected before
-// their body is read.
-func (h *Handler) body(w http.ResponseWriter, r *request, limit int64) (body []byte, release func(), err error) {
+// body reads a request body of at most limit bytes. Callers without any rights are
+// rejected before their body is read.
+func (h *Handler) body(w http.ResponseWriter, r *request, limit int64) ([]byte, error) {
 	if coding, _ := header(r.Header, "Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
 		w.Header().Set("Accept-Encoding", "identity")
-		return nil, nil, newProblem(http.StatusUnsupportedMediaType, doozerpb.Code_BAD_REQUEST,
+		return nil, newProblem(http.StatusUnsupportedMediaType, doozerpb.Code_BAD_REQUEST,
 			"Content-Encoding: %s: send the body without encoding, because it is stored unchanged", coding)
 	}
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind == "multipart/form-data" {
-		return nil, nil, newProblem(http.StatusUnsupportedMediaType, doozerpb.Code_BAD_REQUEST,
+		return nil, newProblem(http.StatusUnsupportedMediaType, doozerpb.Code_BAD_REQUEST,
 			"the body is a form upload: send only the content of the file; with curl, use -T FILE instead of -F")
 	}
 	tooLarge := newProblem(http.StatusRequestEntityTooLarge, doozerpb.Code_TOO_LARGE, "the body has more than %d bytes", limit)
 	tooLarge.Path = r.path
 	if r.ContentLength > limit {
-		return nil, nil, tooLarge
+		return nil, tooLarge
 	}
-	self, err := h.cfg.Node.Self(r.ctx, &doozerpb.SelfRequest{})
-	if err != nil {
-		return nil, nil, err
+	if _, err := h.cfg.Node.Self(r.ctx, &doozerpb.SelfRequest{}); err != nil {
+		return nil, err
 	}
-	counted := &countedBody{Reader: http.MaxBytesReader(w, r.Body, limit), in: &h.bodies, identity: self.GetIdentity()}
-	body, err = io.ReadAll(transfer.NewReader(counted, func() { confirmProgress(w, r) }))
+	r.hold = h.shareOf(r.ctx).NewHold()
+	counted := countedBody{http.MaxBytesReader(w, r.Body, limit), r}
+	body, err := io.ReadAll(transfer.NewReader(counted, func() { confirmProgress(w, r) }))
 	switch {
 	case err == nil:
 		clearReadDeadline(w)
-		return body, counted.release, nil
+		return body, nil
 	case errors.As(err, new(*http.MaxBytesError)):
-		err = tooLarge
-	case errors.Is(err, errBodies):
-		err = overloaded("bytes in request bodies")
-	default:
-		err = badRequest("read the body: %v", err)
+		return nil, tooLarge
+	case errors.As(err, new(*problem)):
+		return nil, err
 	}
-	counted.release()
-	return nil, nil, err
+	return nil, badRequest("read the body: %v", err)
 }
 
 // confirmProgress gives the client more time for the rest of its body, and sends it a

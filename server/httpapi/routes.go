@@ -123,12 +123,10 @@ func (h *Handler) instances(w http.ResponseWriter, r *request) error {
 func (h *Handler) forward(w http.ResponseWriter, r *request) error {
 	var body []byte
 	if r.Method == http.MethodPost || r.Method == http.MethodPut {
-		var release func()
 		var err error
-		if body, release, err = h.body(w, r, maxSessionBody); err != nil {
+		if body, err = h.body(w, r, maxSessionBody); err != nil {
 			return err
 		}
-		defer release()
 	}
 	code, response, err := h.cfg.Sessions.Serve(r.ctx, r.Method, r.URL.Path, r.query, body)
 	if err != nil {

@@ -15,7 +15,8 @@ import (
 type Limits struct {
 	// State is for the Machine. The server doesn't use it.
 	State state.Limits
-	// Memory is the memory of the node in bytes (0 if unknown). Some limits grow with it.
+	// Memory is the memory of the node in bytes (0 if unknown). The defaults in bytes that
+	// depend on it are given for 2 GiB. A smaller node has proportionally less.
 	Memory int64
 
 	// MaxValue is the maximum size of a file's value in bytes (1 MiB, because
@@ -33,8 +34,8 @@ type Limits struct {
 	DefaultTimeout time.Duration
 	MaxTimeout     time.Duration
 
-	// StreamRequests (4096) and StreamBytes (64 MiB) bound the requests in flight
-	// on a Do stream. At either limit the server stops reading from the stream
+	// StreamRequests (4096) and StreamBytes (64 MiB, by Memory) bound the requests in
+	// flight on a Do stream. At either limit the server stops reading from the stream
 	// until responses have been sent, and HTTP/2 flow control blocks the client. A
 	// request larger than StreamBytes is accepted if it is the only one in flight,
 	// so every valid message can pass.
@@ -54,8 +55,9 @@ type Limits struct {
 	// OVERLOADED.
 	RevWaiters int
 
-	// Proposals (200,000) and ProposalBytes (128 MiB) bound the pending writes in
-	// consensus. In a cluster with keys, one identity can use at most half of
+	// Proposals (200,000) and ProposalBytes (128 MiB, by Memory) bound the pending writes
+	// in consensus. The first SmallRequest bytes of a write don't count, so that large
+	// writes can't keep out heartbeats. In a cluster with keys, one identity can use at most half of
 	// Proposals, ProposalBytes, RevWaiters and Watchers. Further requests fail with
 	// OVERLOADED.
 	Proposals     int
@@ -83,7 +85,7 @@ type Limits struct {
 	// missed events from the store's history at its own pace.
 	WatchEvents int
 	WatchBytes  int
-	// HubBytes bounds the queues of all watches together (256 MiB). An event counts
+	// HubBytes bounds the queues of all watches together (256 MiB, by Memory). An event counts
 	// once for each queue. At the limit, the queue of a watch with new events is
 	// dropped, and the watch reads the history, as above.
 	HubBytes int64
@@ -94,23 +96,23 @@ type Limits struct {
 	MinWatchProgress time.Duration
 
 	// Backups is the maximum number of backups that this node sends at once (4,
-	// because each reads the whole database). One identity can use half of them, and
+	// because each reads the whole store). One identity can use half of them, and
 	// only one can omit files. Further backups fail with OVERLOADED.
 	// A backup that makes no progress for BackupStall (1 min) is aborted, because
-	// a backup keeps the data that writes replace.
+	// it keeps a copy of the store on the disk.
 	Backups     int
 	BackupStall time.Duration
 
 	// ResponseBytes bounds the large responses and watch messages of one identity that
-	// are being built, or that its clients have not read yet (64 MiB). The node has twice
+	// are being built, or that its clients have not read yet (64 MiB, by Memory). The node has twice
 	// as much, or a sixteenth of Memory. Messages above 4 MiB have the same again. Further
 	// ones use the Allowance of their connection, or wait until the clients read or cancel
 	// earlier ones. While some wait, a connection is closed if one of its calls reads nothing
 	// for ResponseStall (5 s: half of DefaultTimeout, so that a waiting call can still succeed).
 	ResponseBytes int
 	ResponseStall time.Duration
-	// RequestBytes bounds the memory of one identity's gRPC requests, from their first
-	// byte until they are answered (a sixteenth of Memory, but from 128 to 256 MiB). The node
+	// RequestBytes bounds the memory of one identity's requests, from their first
+	// byte until they are answered (a sixteenth of Memory, but at most 256 MiB). The node
 	// has twice as much, or an eighth of Memory. From three quarters on, large requests fail
 	// with OVERLOADED. Beyond the limit, a connection that adds to incomplete messages is
 	// closed, unless it has only small ones.
@@ -160,6 +162,12 @@ const (
 	HeavySteps = 1024
 	// callBytes is the memory of an idle stream.
 	callBytes = 24 << 10
+	// ampleMemory is the Memory from which the limits in bytes have their full size. It also
+	// stands in for an unknown Memory.
+	ampleMemory = 2 << 30
+	// leastMemory is the Memory below which they shrink no further. RequestBytes then has room
+	// for two messages of the maximum size.
+	leastMemory = 512 << 20
 )
 
 // OrDefault returns l with defaults for all zero fields.
@@ -169,25 +177,25 @@ func (l Limits) OrDefault() Limits {
 	l.DefaultTimeout = cmp.Or(l.DefaultTimeout, 10*time.Second)
 	l.MaxTimeout = cmp.Or(l.MaxTimeout, 5*time.Minute)
 	l.StreamRequests = cmp.Or(l.StreamRequests, 4096)
-	l.StreamBytes = cmp.Or(l.StreamBytes, 64<<20)
+	l.StreamBytes = cmp.Or(l.StreamBytes, l.scaled(64<<20))
 	l.MessageBytes = cmp.Or(l.MessageBytes, 1<<20)
 	l.PageEntries = cmp.Or(l.PageEntries, 1000)
 	l.RevWaiters = cmp.Or(l.RevWaiters, 100_000)
 	l.Proposals = cmp.Or(l.Proposals, 200_000)
-	l.ProposalBytes = cmp.Or(l.ProposalBytes, 128<<20)
+	l.ProposalBytes = cmp.Or(l.ProposalBytes, l.scaled(128<<20))
 	l.ProposalSteps = cmp.Or(l.ProposalSteps, 1<<19)
 	l.Watchers = cmp.Or(l.Watchers, 100_000)
 	l.GlobCost = cmp.Or(l.GlobCost, 5000)
 	l.WatchEvents = cmp.Or(l.WatchEvents, 1024)
 	l.WatchBytes = cmp.Or(l.WatchBytes, 1<<20)
-	l.HubBytes = cmp.Or(l.HubBytes, 256<<20)
+	l.HubBytes = cmp.Or(l.HubBytes, int64(l.scaled(256<<20)))
 	l.WatchProgress = cmp.Or(l.WatchProgress, 30*time.Second)
 	l.MinWatchProgress = cmp.Or(l.MinWatchProgress, 100*time.Millisecond)
 	l.Backups = cmp.Or(l.Backups, 4)
 	l.BackupStall = cmp.Or(l.BackupStall, time.Minute)
-	l.ResponseBytes = cmp.Or(l.ResponseBytes, 64<<20)
+	l.ResponseBytes = cmp.Or(l.ResponseBytes, l.scaled(64<<20))
 	l.ResponseStall = cmp.Or(l.ResponseStall, 5*time.Second)
-	l.RequestBytes = cmp.Or(l.RequestBytes, min(max(l.partOfMemory(16), 128<<20), 256<<20))
+	l.RequestBytes = cmp.Or(l.RequestBytes, min(max(l.partOfMemory(16), l.scaled(128<<20)), 256<<20))
 	l.Calls = cmp.Or(l.Calls, l.partOfMemory(2*callBytes), 250_000)
 	l.Conns = cmp.Or(l.Conns, 20_000)
 	l.Handshakes = cmp.Or(l.Handshakes, 1000)
@@ -199,6 +207,12 @@ func (l Limits) OrDefault() Limits {
 	l.KeepaliveTimeout = cmp.Or(l.KeepaliveTimeout, 10*time.Second)
 	l.MinPing = cmp.Or(l.MinPing, 5*time.Second)
 	return l
+}
+
+// scaled returns the part of a limit in bytes that fits into Memory.
+func (l *Limits) scaled(full int64) int {
+	memory := min(max(cmp.Or(l.Memory, ampleMemory), leastMemory), ampleMemory)
+	return int(full * memory / ampleMemory)
 }
 
 // partOfMemory returns Memory divided by n.

@@ -24,11 +24,18 @@ func (h *Share) RequestsScarce() bool { return h.requestsExceed(2) }
 // requestsExceed reports whether requests use more than some quarters of h's limit, or of the
 // node's.
 func (h *Share) requestsExceed(quarters int64) bool {
-	used := h.requestBytes.Load()
-	if h.node == nil {
-		return 4*used > quarters*int64(h.of.limits.nodeRequestBytes())
+	if 4*h.requestBytes.Load() > quarters*int64(h.requestLimit()) {
+		return true
 	}
-	return 4*used > quarters*int64(h.of.limits.RequestBytes) || h.node.requestsExceed(quarters)
+	return h.node != nil && h.node.requestsExceed(quarters)
+}
+
+// requestLimit returns the bytes that h's requests may use.
+func (h *Share) requestLimit() int {
+	if h.node == nil {
+		return h.of.limits.nodeRequestBytes()
+	}
+	return h.of.limits.RequestBytes
 }
 
 // Hold is the part of Limits.RequestBytes that a call has for the requests that it has
@@ -44,19 +51,39 @@ func (h *Share) NewHold() Hold { return Hold{share: h} }
 // Resize sets the size of h to n bytes. It returns an error, and changes nothing, if h would
 // grow while requests use three quarters of their limit. The last quarter is for messages that
 // are still arriving, which can only be refused by closing their connection.
+//
+// A Hold counts with at most half of the limit. So the largest request fits on any node, but
+// not twice.
 func (h *Hold) Resize(n int) *doozerpb.Error {
-	growth := max(0, n-SmallRequest) - h.bytes
-	if growth == 0 || h.share == nil {
+	if h.share == nil {
+		return nil
+	}
+	growth := min(max(0, n-SmallRequest), h.share.requestLimit()/2) - h.bytes
+	if growth == 0 {
 		return nil
 	}
 	h.share.AddUnfinished(growth)
 	if growth > 0 && h.share.requestsExceed(3) {
 		h.share.AddUnfinished(-growth)
 		h.share.Refused()
-		return wire.Overloaded("the node has no memory for more large requests at present; nothing was done")
+		return delayResend(wire.Overloaded("the node has no memory for more large requests at present; nothing was done"), growth)
 	}
 	h.bytes += growth
 	return nil
+}
+
+// A client that is refused for lack of memory waits a millisecond longer for each resendBytes of
+// its request, up to maxResendDelay milliseconds. Otherwise the repeated requests of a hundred
+// writers would take the processors from the writes that the node has accepted.
+const (
+	resendBytes    = 2 << 10
+	maxResendDelay = 1000
+)
+
+// delayResend adds that delay to the refusal of a request with the given bytes.
+func delayResend(refusal *doozerpb.Error, bytes int) *doozerpb.Error {
+	refusal.RetryMs += uint32(min(bytes/resendBytes, maxResendDelay))
+	return refusal
 }
 
 // Release returns all bytes of h.

@@ -110,6 +110,14 @@ func (h *Share) Reserve(t Resource, n int) *doozerpb.Error {
 	if h == nil || n == 0 {
 		return nil
 	}
+	e := h.reserve(t, n)
+	if e != nil && t == ProposalBytes {
+		return delayResend(e, n)
+	}
+	return e
+}
+
+func (h *Share) reserve(t Resource, n int) *doozerpb.Error {
 	most := int64(h.of.limits.capacity(t))
 	if h.node == nil {
 		if !h.add(t, n, most) {
@@ -122,7 +130,7 @@ func (h *Share) Reserve(t Resource, n int) *doozerpb.Error {
 		return wire.Overloaded("%s has reached its share of this node's %s, %d, which is half of the limit for all clients; use several identities for more",
 			h.identity, resourceNames[t], most/2)
 	}
-	e := h.node.Reserve(t, n)
+	e := h.node.reserve(t, n)
 	if e != nil {
 		h.used[t].Add(-int64(n))
 	}
