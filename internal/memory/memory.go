@@ -1,4 +1,4 @@
-// Package memory finds out how much memory this process can use.
+// Package memory finds out how much memory this process can use, and keeps it within that.
 package memory
 
 import (
@@ -15,15 +15,38 @@ import (
 // returns 0 if the memory is unknown.
 func Usable() int64 { return usable("/", installed()) }
 
+// LimitRuntime tells Go's runtime how much of the usable memory it has, so that it collects
+// garbage and returns free pages before the process is killed. It does nothing if GOMEMLIMIT
+// is set, or if the memory is unknown.
+func LimitRuntime() {
+	if usable := Usable(); usable > 0 && os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(runtimeShare(usable, dataLimit("/")))
+	}
+}
+
+const (
+	// outsideRuntime is the memory of the program's code and of the kernel's buffers.
+	outsideRuntime = 32 << 20
+	// onlyReserved is what ulimit -d counts although the process doesn't use it.
+	onlyReserved = 128 << 20
+)
+
+// runtimeShare returns the part of usable that is for the runtime. data is the limit of ulimit -d.
+// A sixteenth remains for what the heap grows during a collection.
+func runtimeShare(usable, data int64) int64 {
+	share := min(usable-outsideRuntime, data-onlyReserved) - usable/16
+	return max(share, usable/2)
+}
+
 // usable is Usable for the file system at root. memory is the result of installed.
 func usable(root string, memory int64) int64 {
-	memory = min(memory, debug.SetMemoryLimit(-1)) // math.MaxInt64 without a limit
+	if os.Getenv("GOMEMLIMIT") != "" { // otherwise the runtime has the limit of LimitRuntime
+		memory = min(memory, debug.SetMemoryLimit(-1))
+	}
 	if text, err := os.ReadFile(filepath.Join(root, "proc/meminfo")); err == nil {
 		memory = min(memory, totalMemory(string(text)))
 	}
-	if text, err := os.ReadFile(filepath.Join(root, "proc/self/limits")); err == nil {
-		memory = min(memory, dataLimit(string(text)))
-	}
+	memory = min(memory, dataLimit(root))
 	groups, _ := os.ReadFile(filepath.Join(root, "proc/self/cgroup")) // missing if the kernel has no control groups
 	for line := range strings.Lines(string(groups)) {
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
@@ -56,10 +79,10 @@ func totalMemory(text string) int64 {
 	return math.MaxInt64
 }
 
-// dataLimit returns the soft limit of the data size in the text of /proc/self/limits. Linux
-// counts the heap against it.
-func dataLimit(text string) int64 {
-	_, rest, _ := strings.Cut(text, "Max data size")
+// dataLimit returns the soft limit of the data size. Linux counts the heap against it.
+func dataLimit(root string) int64 {
+	text, _ := os.ReadFile(filepath.Join(root, "proc/self/limits")) // missing on other systems
+	_, rest, _ := strings.Cut(string(text), "Max data size")
 	soft, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
 	if n, err := strconv.ParseInt(soft, 10, 64); err == nil { // "unlimited" is no limit
 		return n

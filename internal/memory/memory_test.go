@@ -53,10 +53,41 @@ func TestUsable(t *testing.T) {
 	if Usable() < 1<<20 {
 		t.Error("the memory of this machine is unknown")
 	}
+	t.Setenv("GOMEMLIMIT", "1TiB") // the runtime has already read it
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(1 << 40))
 	for installed, want := range map[int64]int64{8 << 30: 8 << 30, 1 << 41: 1 << 40, math.MaxInt64: 1 << 40} {
 		if got := usable(t.TempDir(), installed); got != want {
 			t.Errorf("%d bytes without /proc, with GOMEMLIMIT: %d, want %d", installed, got, want)
+		}
+	}
+}
+
+func TestLimitRuntime(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", "")
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(math.MaxInt64))
+	usable := Usable()
+	LimitRuntime()
+	if got := debug.SetMemoryLimit(-1); got != runtimeShare(usable, dataLimit("/")) {
+		t.Errorf("the runtime has %d of %d bytes", got, usable)
+	}
+	if got := Usable(); got != usable {
+		t.Errorf("the limit has lowered the usable memory from %d to %d", usable, got)
+	}
+
+	t.Setenv("GOMEMLIMIT", "1GiB")
+	debug.SetMemoryLimit(1 << 30)
+	LimitRuntime()
+	if got := debug.SetMemoryLimit(-1); got != 1<<30 {
+		t.Errorf("the limit of GOMEMLIMIT has become %d", got)
+	}
+}
+
+func TestRuntimeShare(t *testing.T) {
+	for _, c := range []struct{ usable, data, want int64 }{ // in MiB
+		{64, 1 << 20, 32}, {512, 1 << 20, 448}, {2048, 1 << 20, 1888}, {1024, 1024, 832},
+	} {
+		if got := runtimeShare(c.usable<<20, c.data<<20) >> 20; got != c.want {
+			t.Errorf("%d of %d MiB, with ulimit -d at %d; want %d", got, c.usable, c.data, c.want)
 		}
 	}
 }

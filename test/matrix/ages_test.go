@@ -189,6 +189,7 @@ func (w *world) openAs(key string, stay bool, nodes ...*doozertest.Node) *client
 // small node. It is not part of the matrix, because it limits the whole process.
 func TestSmallNodes(t *testing.T) {
 	const memory, historyMiB = 160 << 20, 8
+	t.Setenv("GOMEMLIMIT", "160MiB") // the runtime has already read it
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(memory))
 	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
 		db := c.Client()
