@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,8 +20,8 @@ import (
 )
 
 const (
-	// memoryKiB is the cap of the node.
-	memoryKiB = 2 << 20
+	// recommendedMemory is that of the node in TestLimits.
+	recommendedMemory = 2 << 30
 	// patience limits the steps that take long because the node is busy. Only a hang exceeds it.
 	patience = 4 * time.Minute
 	// smallWriteTimeout is the default timeout of a call.
@@ -38,17 +37,13 @@ func TestMain(m *testing.M) {
 func TestLimits(t *testing.T) {
 	need.Tier(t, need.Long)
 	need.Linux(t, "ulimit -d")
-	capped := filepath.Join(t.TempDir(), "doozerd")
-	script := fmt.Sprintf("#!/bin/sh\nulimit -d %d\nexec '%s' \"$@\"\n", memoryKiB, programs.Doozerd(t))
-	if err := os.WriteFile(capped, []byte(script), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	capped := ulimit(t, programs.Doozerd(t), recommendedMemory)
 	for _, row := range rows {
 		if row.use == nil {
 			continue
 		}
 		t.Run(row.what, func(t *testing.T) {
-			n := start(t, capped)
+			n := start(t, capped, 1)
 			stop := n.keepWriting()
 			row.use(n)
 			slowest := stop()
@@ -102,9 +97,10 @@ type node struct {
 // smallFile is rewritten all the time. A full store accepts that too.
 const smallFile = "/small"
 
-func start(t *testing.T, binary string) *node {
-	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: 1, Etcd: true})
-	n := &node{Node: c.Nodes()[0], t: t, cluster: c, db: c.Client(client.WithTimeout(patience))}
+// start starts a cluster, and returns its leader.
+func start(t *testing.T, binary string, nodes int) *node {
+	c := cluster.Start(t, cluster.Options{Binary: binary, Nodes: nodes, Etcd: true})
+	n := &node{Node: c.Leader(), t: t, cluster: c, db: c.Client(client.WithTimeout(patience))}
 	n.ctx, n.cancel = context.WithCancel(t.Context())
 	t.Cleanup(n.leave)
 	cluster.Eventually(t, cluster.RecoverLimit, "the store has a limit", func() (bool, string) {

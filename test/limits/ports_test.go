@@ -166,6 +166,11 @@ func (n *node) web(method, path string, body []byte) call {
 	if strings.HasPrefix(path, "/v3/") {
 		addr = n.EtcdAddr()
 	}
+	return httpCall(addr, method, path, body)
+}
+
+// httpCall returns a call that makes an HTTP request on a new connection.
+func httpCall(addr, method, path string, body []byte) call {
 	transport := &http.Transport{DisableKeepAlives: true, DisableCompression: true, ExpectContinueTimeout: patience}
 	return func(ctx context.Context, _ int) error {
 		req, err := http.NewRequestWithContext(ctx, method, "http://"+addr+path, bytes.NewReader(body))

@@ -1,0 +1,236 @@
+package limits
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/drill/cluster"
+	pb "github.com/doozer-store/doozer/internal/etcdapi/etcdserverpb"
+	"github.com/doozer-store/doozer/internal/sleep"
+	doozerpb "github.com/doozer-store/doozer/proto"
+	"github.com/doozer-store/doozer/server/datadir"
+	"github.com/doozer-store/doozer/store"
+)
+
+// many is the number of programs that write or read at once.
+const many = 100
+
+// programs returns a Go client for each of many programs.
+func (f *fullCluster) programs() (clients []*client.Client, closeAll func()) {
+	for range many {
+		clients = append(clients, f.cluster.Client(client.WithTimeout(patience)))
+	}
+	return clients, func() {
+		for _, c := range clients {
+			c.Close()
+		}
+	}
+}
+
+// retrying returns a call that repeats c while the node is busy, as the Go client does.
+func retrying(c call) call {
+	return func(ctx context.Context, i int) error {
+		for {
+			err := c(ctx, i)
+			if err == nil || !busy.MatchString(err.Error()) || sleep.For(ctx, time.Second) != nil {
+				return err
+			}
+		}
+	}
+}
+
+// largeWriters writes values of 1 MiB from many programs, and then through the other ports at once.
+func (f *fullCluster) largeWriters() {
+	value := make([]byte, store.DefaultMaxValue)
+	clients, closeAll := f.programs()
+	defer closeAll()
+	f.serves("Go clients", many, func(ctx context.Context, i int) (err error) {
+		for k := 0; k < 3 && err == nil; k++ {
+			_, err = clients[i].Set(ctx, largeFile(i+k), value)
+		}
+		return err
+	})
+	ways := []call{
+		f.rpc(setMethod, &doozerpb.SetRequest{Path: largeFile(0), Value: value}),
+		f.web("PUT", "/v1/files"+largeFile(0), value),
+		f.rpc(pb.KV_Put_FullMethodName, &pb.PutRequest{Key: []byte("/0"), Value: value}),
+	}
+	f.serves("gRPC, HTTP and etcd", len(ways)*many, retrying(func(ctx context.Context, i int) error {
+		return ways[i%len(ways)](ctx, i/len(ways))
+	}))
+}
+
+// largestRequest sends a transaction with the most parts, and with the most bytes that a full
+// store accepts.
+func (f *fullCluster) largestRequest() {
+	txn := sets(store.MaxTxnParts, dataFile)
+	for _, op := range txn.Ops {
+		op.Value = []byte(strings.Repeat("v", 80))
+		txn.Conditions = append(txn.Conditions, &doozerpb.Condition{Path: op.Path, If: &doozerpb.If{Rev: 1}})
+	}
+	txn.Conditions[0].Path = smallFile // so the store stays as it is
+	for name, c := range map[string]call{"Txn": f.rpc(txnMethod, txn), "Do": f.doTxn(encode(txn))} {
+		f.refuses(name, 3, smallFile, c)
+	}
+}
+
+// largeReaders reads large files and lists on all ports at once, beside readers that have stalled.
+func (f *fullCluster) largeReaders() {
+	get := &doozerpb.GetRequest{Path: largeFile(0)}
+	stalled, leave := context.WithCancel(f.ctx)
+	defer leave()
+	open := f.open(getMethod, same(encode(get)))
+	for i := range many {
+		_, err := open(stalled, i)
+		f.check(err)
+	}
+	clients, closeAll := f.programs()
+	defer closeAll()
+	ways := []call{
+		func(ctx context.Context, i int) error {
+			_, err := clients[i].Get(ctx, largeFile(i))
+			return err
+		},
+		f.rpc(listMethod, &doozerpb.ListRequest{Glob: "/etcd/*", Values: true}),
+		f.web("GET", "/v1/files"+largeFile(0), nil),
+		f.rpc(rangeMethod, allKeys()),
+	}
+	f.serves("Go, gRPC, HTTP and etcd", len(ways)*many, retrying(func(ctx context.Context, i int) error {
+		return ways[i%len(ways)](ctx, i/len(ways))
+	}))
+}
+
+// stalledBackup replaces all data while a reader has stopped after the start of a backup.
+func (f *fullCluster) stalledBackup() {
+	ctx, leave := context.WithCancel(f.ctx)
+	defer leave()
+	stream, err := f.open(doozerpb.Operator_Backup_FullMethodName, same(nil))(ctx, 0)
+	f.check(err)
+	f.check(stream.RecvMsg(nil))
+	f.rewrite(f.memory / 2)
+}
+
+// busyBackup reads a backup while writes replace the data.
+func (f *fullCluster) busyBackup() {
+	defer f.keepRewriting()()
+	f.check(f.db.Backup(f.ctx, io.Discard))
+}
+
+// follower returns a node that gets no calls.
+func (f *fullCluster) follower() *cluster.Node {
+	return f.cluster.Others(f.Node, f.cluster.Leader())[0]
+}
+
+// awaitLog waits until n has logged text since its last start.
+func (f *fullCluster) awaitLog(n *cluster.Node, text string) {
+	cluster.Eventually(f.t, patience, fmt.Sprintf("node %s logs %q", n.Name, text), func() (bool, string) {
+		if !n.Running() {
+			f.t.Fatalf("node %s has died", n.Name)
+		}
+		return strings.Contains(n.Output(), text), n.Tail(1)
+	})
+}
+
+// repair deletes the checkpoint of a running node, which then writes it again from memory.
+func (f *fullCluster) repair() {
+	defer f.keepRewriting()()
+	f.check(os.Remove(filepath.Join(f.DataDir(), datadir.StateFile)))
+	f.awaitLog(f.Node, "repaired the data directory")
+}
+
+// forget makes all nodes write their files again.
+func (f *fullCluster) forget() {
+	defer f.keepRewriting()()
+	f.set(store.ForgetFile, []byte(smallFile))
+	for _, n := range f.cluster.Nodes() {
+		f.awaitLog(n, "removed the forgotten past")
+	}
+}
+
+// startNode starts n under the watchdog, and waits until it serves.
+func (f *fullCluster) startNode(n *cluster.Node) {
+	n.Start()
+	f.watchdog.follow(n.Name, n.Pid())
+	f.awaitLog(n, "msg=serving")
+}
+
+// restart starts a node after a crash.
+func (f *fullCluster) restart() {
+	n := f.follower()
+	n.Kill()
+	f.startNode(n)
+}
+
+// snapshot returns a node to the cluster after the others have dropped the log that it needs.
+func (f *fullCluster) snapshot() {
+	const checkpointBytes = 128 * mib
+	n := f.follower()
+	n.Kill()
+	f.rewrite(4 * checkpointBytes)
+	f.startNode(n)
+
+	var longest time.Duration
+	local := doozerpb.NewDoozerClient(f.dial(n.Addr()))
+	stopReads := every(f.t, 10*time.Millisecond, func() {
+		ctx, cancel := context.WithTimeout(f.ctx, patience)
+		defer cancel()
+		began := time.Now()
+		if _, err := local.Get(ctx, &doozerpb.GetRequest{Path: smallFile, Local: true}); err != nil {
+			f.t.Errorf("a local read during the snapshot: %v", err)
+		}
+		longest = max(longest, time.Since(began))
+	})
+	stopProbes := every(f.t, 100*time.Millisecond, func() {
+		if code, body := n.Web("/livez"); code != http.StatusOK {
+			f.t.Errorf("/livez during the snapshot: %d %s", code, body)
+		}
+		if err := httpCall(n.EtcdAddr(), "GET", "/livez", nil)(f.ctx, 0); err != nil {
+			f.t.Errorf("/livez of the etcd port during the snapshot: %v", err)
+		}
+	})
+	f.awaitLog(n, "snapshot installed")
+	stopProbes()
+	stopReads()
+	f.t.Logf("node %s has served nothing for %v", n.Name, longest.Round(10*time.Millisecond))
+}
+
+// restore runs the operator's tools with the memory of a node.
+func (f *fullCluster) restore() {
+	dir := f.t.TempDir()
+	backup := filepath.Join(dir, "backup")
+	file, err := os.Create(backup)
+	f.check(err)
+	f.check(errors.Join(f.db.Backup(f.ctx, file), file.Close()))
+	f.runTool("restore", "--from", backup, "--data-dir", filepath.Join(dir, "restored"))
+}
+
+// recover combines the directories of all nodes. It ends the cluster.
+func (f *fullCluster) recover() {
+	args := []string{"recover", "--into", filepath.Join(f.t.TempDir(), "recovered")}
+	for _, n := range f.cluster.Nodes() {
+		n.Term()
+		args = append(args, "--data-dir", n.DataDir())
+	}
+	f.runTool(args...)
+}
+
+// runTool runs a command of doozerd under the watchdog.
+func (f *fullCluster) runTool(args ...string) {
+	var log strings.Builder
+	cmd := exec.CommandContext(f.ctx, f.doozerd, args...)
+	cmd.Stderr = &log
+	f.check(cmd.Start())
+	f.watchdog.follow(args[0], cmd.Process.Pid)
+	if err := cmd.Wait(); err != nil {
+		f.t.Errorf("doozerd %s: %v: %.300s", args[0], err, &log)
+	}
+}
