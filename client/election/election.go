@@ -61,7 +61,7 @@ func compete(ctx context.Context, s *session.Session, name, text string,
 		}
 		l := &Leadership{name: name, place: p}
 		if err := l.announce(ctx, text); err == nil && l.Valid() {
-			line.KeepChecking(p.Context(), s, p.Check)
+			line.NoticeDeletion(s, p)
 			return l, nil
 		} else if err != nil && !errors.Is(err, session.ErrLost) {
 			p.Release(context.WithoutCancel(ctx))

@@ -172,9 +172,10 @@ func TestEntryDeletedByHand(t *testing.T) {
 		l := campaign(t, p, "p")
 		checkIdle := func(d time.Duration) {
 			t.Helper()
-			before := st.Count().Gets
+			before := st.Count()
 			simtime.Sleep(d)
-			if n := st.Count().Gets - before; n > 0 {
+			after := st.Count()
+			if n := after.Gets + after.Awaits - before.Gets - before.Awaits; n > 0 {
 				t.Errorf("%d reads, want 0", n)
 			}
 		}

@@ -111,6 +111,14 @@ func (l *Life) Rev() int64 {
 // Dead returns a channel that is closed when the life ends.
 func (l *Life) Dead() <-chan struct{} { return l.dead }
 
+// Kept reports whether Session.Keep was called for this life. The store may not have
+// confirmed that yet.
+func (l *Life) Kept() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.keepRequested
+}
+
 // over reports whether the life is over.
 func (l *Life) over() bool {
 	select {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/sleep"
 )
 
 // Place is an entry that holds the lock. It is safe for concurrent use.
@@ -23,17 +22,35 @@ type Place struct {
 	cancel context.CancelCauseFunc
 	detach func() bool
 
-	mu       sync.Mutex
-	released bool // guarded by mu
+	mu sync.Mutex // held during Release
+	// released is closed by the first call of Release.
+	released chan struct{}
 }
 
 // newPlace returns the Place for an entry that holds the lock during the given
 // span.
-func newPlace(st session.Store, life *session.Life, e Entry, span context.Context) *Place {
-	p := &Place{life: life, st: st, entry: e, span: span}
+func newPlace(s *session.Session, life *session.Life, e Entry, span context.Context) *Place {
+	p := &Place{life: life, st: s.Store(), entry: e, span: span, released: make(chan struct{})}
 	p.ctx, p.cancel = context.WithCancelCause(context.Background())
-	p.detach = context.AfterFunc(span, func() { p.cancel(context.Cause(span)) })
+	p.detach = context.AfterFunc(span, func() {
+		p.cancel(context.Cause(span))
+		s.Go(func(ctx context.Context) { p.discardAfter(ctx, s.TTL()) })
+	})
 	return p
+}
+
+// discardAfter deletes the entry of a lost lock after d, unless the caller releases it first. The
+// session may outlast an outage, and the entry would then block the queue for good.
+func (p *Place) discardAfter(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+		if !p.life.Kept() {
+			p.life.Discard(p.entry.Path, p.entry.Rev)
+		}
+	case <-p.released:
+	case <-p.life.Dead(): // the session deletes the entry
+	case <-ctx.Done():
+	}
 }
 
 // Context returns a context that is cancelled when the lock is released or may be
@@ -85,19 +102,6 @@ func (p *Place) Check(ctx context.Context) error {
 		return context.Cause(p.ctx)
 	}
 	return nil
-}
-
-// KeepChecking calls the Check of a holder once per heartbeat of s, until held is done. The holder
-// then notices if its entry is deleted by hand. A lock that is released sooner costs no request.
-func KeepChecking(held context.Context, s *session.Session, check func(context.Context) error) {
-	s.Go(func(ctx context.Context) {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		defer context.AfterFunc(held, cancel)()
-		for sleep.For(ctx, s.Interval()) == nil {
-			_ = check(ctx) // it cancels held if the lock is lost
-		}
-	})
 }
 
 // lost cancels the context after the store has shown that the lock is not held.
@@ -153,10 +157,12 @@ func (p *Place) conditionFailed(err error) bool {
 func (p *Place) Release(ctx context.Context, ops ...client.Op) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.released {
+	select {
+	case <-p.released:
 		return nil
+	default:
+		close(p.released)
 	}
-	p.released = true
 	p.detach()
 	closed := errors.Is(context.Cause(p.ctx), session.ErrClosed)
 	ctx, cancel := outliveRelease(ctx)

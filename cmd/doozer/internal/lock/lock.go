@@ -204,7 +204,7 @@ func (c *command) lock(ctx context.Context, flags *lockFlags, argv []string) err
 			return nil, err
 		}
 		if !flags.keep {
-			line.KeepChecking(lk.Context(), s, lk.Check)
+			line.NoticeDeletion(s, lk)
 		}
 		return lk, nil
 	}

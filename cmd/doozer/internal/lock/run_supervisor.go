@@ -140,7 +140,7 @@ func (s *supervisor) occupy(ctx context.Context, db *client.Client, sess *sessio
 	if err != nil {
 		return err
 	}
-	line.KeepChecking(p.Context(), sess, p.Check)
+	line.NoticeDeletion(sess, p)
 	within, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(p.Context(), cancel)()

@@ -1,0 +1,183 @@
+package election_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/election"
+	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
+)
+
+// leadAll wins n elections.
+func leadAll(t *testing.T, s *session.Session, n int) []*election.Leadership {
+	t.Helper()
+	all := make([]*election.Leadership, n)
+	var g errgroup.Group
+	g.SetLimit(256)
+	for i := range all {
+		g.Go(func() (err error) {
+			all[i], err = election.Campaign(t.Context(), s, fmt.Sprint("shard/", i), "me")
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		t.Fatal(err)
+	}
+	return all
+}
+
+func countValid(all []*election.Leadership) (n int) {
+	for _, l := range all {
+		if l.Valid() {
+			n++
+		}
+	}
+	return n
+}
+
+// countingClient counts the reads of files, and the Awaits that are pending.
+type countingClient struct {
+	*client.Client
+	reads, pending atomic.Int64
+}
+
+func (c *countingClient) Get(ctx context.Context, path string, opts ...client.ReadOption) (client.File, error) {
+	c.reads.Add(1)
+	return c.Client.Get(ctx, path, opts...)
+}
+
+func (c *countingClient) Await(ctx context.Context, a client.Await) (client.Awaited, error) {
+	c.reads.Add(1)
+	c.pending.Add(1)
+	defer c.pending.Add(-1)
+	return c.Client.Await(ctx, a)
+}
+
+// 128 leaders share one request a minute. They outlast the loss of a node, and each notices
+// within a heartbeat if its entry is deleted.
+func TestManyLeaders(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
+		db := &countingClient{Client: c.Client()}
+		s, err := session.Open(t.Context(), db)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		all := leadAll(t, s, need.Size(400, 10_000))
+		groups := int64(len(all)+127) / 128
+
+		before := db.reads.Load()
+		simtime.Sleep(2 * time.Minute)
+		if n := db.reads.Load() - before; n > 2*groups {
+			t.Errorf("%d reads in two minutes, want at most %d", n, 2*groups)
+		}
+		if n := db.pending.Load(); n != groups {
+			t.Errorf("%d requests are pending, want %d", n, groups)
+		}
+
+		c.Leader().Crash()
+		simtime.Sleep(2 * s.TTL())
+		var deletions client.Txn
+		for i := 0; i < 300; i += 3 {
+			deletions.Do = append(deletions.Do, client.DelOp(all[i].Path()))
+		}
+		if _, err := db.Txn(t.Context(), deletions); err != nil {
+			t.Fatal(err)
+		}
+		simtime.Sleep(s.Interval())
+		for i, l := range all {
+			cause := context.Cause(l.Context())
+			if deleted := i < 300 && i%3 == 0; deleted != errors.Is(cause, session.ErrLost) {
+				t.Fatalf("leader %d: deleted is %t, but the cause is %v", i, deleted, cause)
+			}
+		}
+	})
+}
+
+// A deletion is noticed within a heartbeat at any moment, also right after a leader of the same
+// group has resigned. The resignation itself causes no search.
+func TestDeletionAtAnyMoment(t *testing.T) {
+	for age := time.Duration(0); age < 80*time.Second; age += 1300 * time.Millisecond {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			p := sessiontest.Start(t, st)
+			all := leadAll(t, p.Session, 4)
+			simtime.Sleep(age)
+			before := st.Count().Awaits
+			if err := all[0].Resign(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			simtime.Sleep(0)
+			if n := st.Count().Awaits - before; n > 0 {
+				t.Errorf("after %v: a resignation has caused %d Awaits", age, n)
+			}
+			st.Del(all[2].Path())
+			simtime.Sleep(p.Interval())
+			if all[2].Valid() || countValid(all) != 2 {
+				t.Errorf("after %v: %d lead, want the two whose entries exist", age, countValid(all))
+			}
+		})
+	}
+}
+
+// Leaders that begin one after the other come to share their requests too.
+func TestLateLeadersShareRequests(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		p := sessiontest.Start(t, st)
+		for i := range 100 {
+			if _, err := election.Campaign(t.Context(), p.Session, fmt.Sprint("shard/", i), "me"); err != nil {
+				t.Fatal(err)
+			}
+			simtime.Sleep(7 * time.Second)
+		}
+		before := st.Count().Awaits
+		simtime.Sleep(10 * p.Interval())
+		if n := st.Count().Awaits - before; n > 10 {
+			t.Errorf("%d Awaits during 10 heartbeats", n)
+		}
+	})
+}
+
+// Two copies run the usual loop, and never resign. After an outage, one of them leads again.
+func TestCampaignAgainAfterOutage(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		var terms atomic.Int64
+		for range 2 {
+			s, err := session.Open(t.Context(), c.Client())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Close()
+			go func() {
+				for {
+					l, err := election.Campaign(t.Context(), s, "boss", "me")
+					if err == nil {
+						terms.Add(1)
+						<-l.Context().Done()
+					} else if !client.Unavailable(err) {
+						return
+					}
+				}
+			}()
+		}
+		simtime.Sleep(time.Second)
+		c.Nodes()[0].Freeze()
+		simtime.Sleep(session.DefaultTTL + time.Second)
+		c.Heal()
+		simtime.Sleep(session.DefaultTTL)
+		if n := terms.Load(); n != 2 {
+			t.Errorf("%d terms, want one before and one after the outage", n)
+		}
+	})
+}

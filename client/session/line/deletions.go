@@ -1,0 +1,110 @@
+package line
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/internal/sleep"
+)
+
+const (
+	// maxGroup is the number of entries that share an Await. It takes no more conditions.
+	maxGroup = 128
+	// groupWait is the time for which that Await is pending. A client allows no more.
+	groupWait = time.Minute
+)
+
+// A holder is a Place, or a lock that has one.
+type holder interface {
+	Context() context.Context
+	Path() string
+	Token() int64
+	Check(context.Context) error
+}
+
+// NoticeDeletion makes the holder h lose its lock within a heartbeat of s if its entry is deleted
+// by hand. Up to 128 holders of a session share one pending Await, which is renewed about once a
+// minute. A lock that is released before the next heartbeat usually costs no request.
+func NoticeDeletion(s *session.Session, h holder) {
+	create := func() any { return &checker{s: s} }
+	s.Value("deletions of entries", create).(*checker).add(h)
+}
+
+// KeepChecking calls the Check of a holder once per heartbeat of s, until held is done.
+//
+// Deprecated: Use NoticeDeletion, which sends far fewer requests.
+func KeepChecking(held context.Context, s *session.Session, check func(context.Context) error) {
+	s.Go(func(ctx context.Context) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(held, cancel)()
+		for sleep.For(ctx, s.Interval()) == nil {
+			_ = check(ctx) // it cancels held if the lock is lost
+		}
+	})
+}
+
+// A checker notices the deletions for one session. Each holder is either in a group with a
+// pending Await, or in next. Groups are formed at most once per heartbeat, so few are small.
+type checker struct {
+	s *session.Session
+
+	mu   sync.Mutex
+	next []holder // guarded by mu; formGroups runs while it is not empty
+}
+
+// add puts holders into the next groups.
+func (c *checker) add(holders ...holder) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.next) == 0 {
+		c.s.Go(c.formGroups)
+	}
+	c.next = append(c.next, holders...)
+}
+
+// formGroups collects holders for the time of a heartbeat, and then starts their Awaits.
+func (c *checker) formGroups(ctx context.Context) {
+	if sleep.For(ctx, c.s.Interval()) != nil {
+		return
+	}
+	c.mu.Lock()
+	holders := c.next
+	c.next = nil
+	c.mu.Unlock()
+	for group := range slices.Chunk(slices.DeleteFunc(holders, ended), maxGroup) {
+		c.s.Go(func(ctx context.Context) {
+			c.check(ctx, group, groupWait)
+			c.add(group...)
+		})
+	}
+}
+
+// check waits for the deletion of an entry of the group, for at most the duration wait. It then
+// finds all deleted entries by bisection, and lets their holders check them.
+func (c *checker) check(ctx context.Context, group []holder, wait time.Duration) {
+	request := client.Await{Glob: group[0].Path(), For: wait}
+	for _, h := range group {
+		request.Before = max(request.Before, h.Token()+1) // a node that lags must first get the entry
+		request.If = append(request.If, client.Unchanged(h.Path(), h.Token()))
+	}
+	_, err := c.s.Store().Await(ctx, request)
+	switch {
+	case err == nil || Transient(err) || ctx.Err() != nil:
+	case slices.ContainsFunc(group, ended): // a release, so the next group will show any deletion
+	case len(group) == 1:
+		_ = group[0].Check(ctx) // it cancels the holder's context if the lock is lost
+	default:
+		var wg sync.WaitGroup
+		for half := range slices.Chunk(group, (len(group)+1)/2) {
+			wg.Go(func() { c.check(ctx, half, 0) })
+		}
+		wg.Wait()
+	}
+}
+
+func ended(h holder) bool { return h.Context().Err() != nil }
