@@ -123,12 +123,13 @@ func (p Proc) awaitExit(ctx context.Context) error {
 	file := os.NewFile(uintptr(fd), "pidfd")
 	defer file.Close()
 	// The descriptor refers to the process that has this pid now. If that is
-	// another process, the expected one has exited.
+	// another process, the expected one has exited. A missing file proves nothing,
+	// because /proc may hide the processes of other users.
 	start, err := startTime(p.Pid)
-	if errors.Is(err, os.ErrNotExist) || err == nil && start != p.Start {
+	if err == nil && start != p.Start {
 		return nil
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
 	conn, err := file.SyscallConn()
