@@ -87,17 +87,6 @@ func (c *call) guardServicesOf(f *sessionFile) {
 	}
 }
 
-// sweep periodically deletes the files of programs that died while no other program
-// waited for them. It ignores errors, because the next sweep tries again.
-func sweep(ctx context.Context, st session.Store) {
-	alone := func() int { return 1 } // each node sweeps, however many sessions there are
-	recipe.Sweep(ctx, sweepInterval, alone, func() {
-		_, _ = session.Sweep(ctx, st)
-		_ = line.Clean(ctx, st)
-		_ = owned.DeleteOrphans(ctx, st)
-	})
-}
-
 // runner is the work of a task. run returns when it is complete or ctx is done.
 type runner interface{ run(ctx context.Context) }
 

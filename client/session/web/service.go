@@ -51,7 +51,7 @@ type Service struct {
 	ctx    context.Context // done after Close
 	cancel context.CancelFunc
 	mu     sync.Mutex     // orders wg.Add in begin with cancel in Close
-	wg     sync.WaitGroup // counts requests, tasks and the sweep
+	wg     sync.WaitGroup // counts requests and tasks
 
 	monitors tasks[monitor]      // by session id
 	silences tasks[silence]      // by session id
@@ -67,13 +67,7 @@ func New(cfg Config) *Service {
 	s.silences.ctx, s.silences.wg = s.ctx, &s.wg
 	s.guards.ctx, s.guards.wg = s.ctx, &s.wg
 	s.listings.ctx, s.listings.wg = s.ctx, &s.wg
-	s.store = sync.OnceValues(func() (session.Store, error) {
-		st, err := cfg.Open()
-		if err == nil {
-			s.wg.Go(func() { sweep(s.ctx, st) })
-		}
-		return st, err
-	})
+	s.store = sync.OnceValues(cfg.Open)
 	return s
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/internal/testutil/simtime"
 	doozerpb "github.com/doozer-store/doozer/proto"
 )
 
@@ -87,24 +86,6 @@ func TestRestoreEndsSessions(t *testing.T) {
 		n.fails(t, doozerpb.Code_NOENT, "GET /v1/locks/a?session=%s", id)
 		n.want(t, 200, "DELETE /v1/sessions/%s", id)
 		n.want(t, 200, `PUT /v1/locks/a {"session":%q}`, n.open(t))
-	})
-}
-
-// The files of a program that no other program waits for are deleted too, and the
-// node stops its tasks.
-func TestSweep(t *testing.T) {
-	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		first := startNode(t, st)
-		id := first.open(t)
-		first.want(t, 200, `PUT /v1/locks/a {"session":%q,"mode":"election","value":"x"}`, id)
-		first.want(t, 200, `PUT /v1/services/web {"session":%q,"addr":"h:80"}`, id)
-		first.Close()
-		n := startNode(t, st)
-		n.open(t)
-		simtime.Sleep(2 * sweepInterval)
-		if left := st.Files("/**"); len(left) > 0 {
-			t.Errorf("%v remain", left)
-		}
 	})
 }
 

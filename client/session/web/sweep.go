@@ -1,0 +1,90 @@
+package web
+
+import (
+	"context"
+	"errors"
+	"path"
+	"sync"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/owned"
+	"github.com/doozer-store/doozer/client/internal/recipe"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/line"
+	"github.com/doozer-store/doozer/internal/livestate"
+	"github.com/doozer-store/doozer/internal/sleep"
+)
+
+// Sweep is the cluster's sweep. Once a minute, it ends the sessions that have expired, by the
+// rule of session.Challenge, and deletes the files that they have left behind. It returns when
+// ctx is done, or when due reports false and no such files remain.
+//
+// Unlike session.Sweep, a round doesn't wait for its verdicts. So a session with a TTL of an hour
+// delays the end of no other. Errors are ignored, because the next round tries again.
+func Sweep(ctx context.Context, st session.Store, due func() bool) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	suspects := tasks[suspect]{ctx: ctx, wg: &wg}
+	for more := false; more || due(); {
+		for _, id := range quietSessions(ctx, st) {
+			suspects.keep(id, 2*session.MaxTTL, func() suspect { return suspect{st, id} })
+		}
+		if sleep.For(ctx, sweepInterval-quietTime) != nil {
+			return
+		}
+		more = deleteLeftovers(ctx, st)
+	}
+}
+
+// A suspect is a session that is watched until it sends a heartbeat or expires.
+type suspect struct {
+	st session.Store
+	id string
+}
+
+func (s suspect) run(ctx context.Context) { _, _ = session.Challenge(ctx, s.st, s.id) }
+
+// quietSessions returns the ids of the sessions that can expire, and send no heartbeat in the
+// next quietTime.
+func quietSessions(ctx context.Context, st session.Store) (ids []string) {
+	before, _ := recipe.List(ctx, st, livestate.SessionGlob(), client.NoValues())
+	revs := make(map[string]int64, len(before))
+	for _, f := range before {
+		revs[f.Path] = f.Rev
+	}
+	if sleep.For(ctx, quietTime) != nil {
+		return nil
+	}
+	after, _ := recipe.List(ctx, st, livestate.SessionGlob())
+	for _, f := range after {
+		if revs[f.Path] != f.Rev || livestate.KindOf(f.Path, f.Value) != livestate.Sessions {
+			continue
+		}
+		if r, err := session.ParseRecord(f.Value); err == nil && !r.Kept() {
+			ids = append(ids, path.Base(f.Path))
+		}
+	}
+	return ids
+}
+
+// deleteLeftovers deletes files whose sessions are gone, and reports whether some may remain.
+// Instances of services go a third at a time.
+func deleteLeftovers(ctx context.Context, st session.Store) (more bool) {
+	w := &writeRecorder{Store: st}
+	err := errors.Join(line.DeleteUnused(ctx, st), owned.DeleteOrphans(ctx, w))
+	return w.wrote || err != nil
+}
+
+// A writeRecorder is a store for one goroutine. It records whether a transaction has succeeded.
+type writeRecorder struct {
+	session.Store
+	wrote bool
+}
+
+func (w *writeRecorder) Txn(ctx context.Context, t client.Txn) (int64, error) {
+	rev, err := w.Store.Txn(ctx, t)
+	w.wrote = w.wrote || err == nil
+	return rev, err
+}

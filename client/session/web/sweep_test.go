@@ -1,0 +1,115 @@
+package web
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
+)
+
+// startSweep sweeps while st has files in the directory of sessions. The result is done when
+// the sweep has returned.
+func startSweep(t *testing.T, st *fakestore.Store, c *fakestore.Client) context.Context {
+	running, ended := context.WithCancel(context.Background())
+	go func() {
+		defer ended()
+		Sweep(t.Context(), c, func() bool { return len(st.Files(session.Dir+"/*")) > 0 })
+	}()
+	return running
+}
+
+// The files of a program that no other program waits for are deleted, and then the sweep ends.
+func TestSweep(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		n := startNode(t, st)
+		id := n.open(t)
+		n.want(t, 200, `PUT /v1/locks/a {"session":%q,"mode":"election","value":"x"}`, id)
+		for place := range 3 {
+			n.want(t, 200, `PUT /v1/services/web {"session":%q,"place":%d,"addr":"h:80"}`, id, 1+place)
+		}
+		n.Close()
+		running := startSweep(t, st, st.Client())
+		simtime.Sleep(sweepInterval)
+		if left := st.Files("/**"); len(left) != 2 {
+			t.Errorf("%v remain, want two thirds of the instances", left)
+		}
+		simtime.Sleep(3 * sweepInterval)
+		if left := st.Files("/**"); len(left) > 0 || running.Err() == nil {
+			t.Errorf("%v remain, and the sweep's error is %v", left, running.Err())
+		}
+	})
+}
+
+// A sweep sends no write while nothing is dead, whatever else is in its directories.
+func TestSweepKeeps(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		sessiontest.Start(t, st, session.TTL(time.Minute))
+		kept := strings.Repeat("a", 32)
+		for path, value := range map[string]string{
+			session.PathOf(kept):                    `{"v":1,"ttl_ms":0}`,
+			session.PathOf(strings.Repeat("b", 32)): `{"v":1,"ttl_ms":"a user's file"}`,
+			session.PathOf(strings.Repeat("x", 32)): `{"v":1,"ttl_ms":1000}`,
+			"/session/timeout":                      "30",
+			"/lock/kept/e/" + kept + "-1":           `{"v":1}`,
+			"/lock/made/e/by-hand":                  "",
+			"/lock/run/conf":                        `{"v":1,"mode":"run","limit":1}`,
+			"/lock/run/val/1":                       `{"v":1,"state":"stopped","entry":""}`,
+			"/service/web/by-hand":                  "h:80",
+		} {
+			st.Set(path, value)
+		}
+		c := st.Client()
+		c.Fault(func(op, path string) fakestore.Fault {
+			if op == "txn" {
+				t.Error("a write of", path)
+			}
+			return fakestore.None
+		})
+		startSweep(t, st, c)
+		simtime.Sleep(2 * session.MaxTTL)
+	})
+}
+
+// Sessions with frequent heartbeats cost a sweep no request of their own.
+func TestSweepSkipsLiveSessions(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		sessiontest.Start(t, st)
+		startSweep(t, st, st.Client())
+		simtime.Sleep(3 * sweepInterval)
+		if n := st.Count().Gets; n > 0 {
+			t.Errorf("%d reads of files", n)
+		}
+	})
+}
+
+// Sessions with long TTLs delay the end of no other session, and expire after their own TTL.
+func TestSweepWithLongTTLs(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		const long = 100
+		for i := range long {
+			st.Set(session.PathOf(fmt.Sprintf("%032x", i)), `{"v":1,"ttl_ms":3600000}`)
+		}
+		startSweep(t, st, st.Client())
+		simtime.Sleep(sweepInterval + time.Second)
+		st.Set(session.PathOf(strings.Repeat("f", 32)), `{"v":1,"ttl_ms":15000}`)
+		for _, step := range []struct {
+			after time.Duration
+			want  int
+		}{
+			{sweepInterval + quietTime + ttl, long},
+			{57 * time.Minute, long},
+			{3 * time.Minute, 0},
+		} {
+			simtime.Sleep(step.after)
+			if n := len(st.Files(session.Dir + "/*")); n != step.want {
+				t.Errorf("after another %v: %d sessions, want %d", step.after, n, step.want)
+			}
+		}
+	})
+}

@@ -1,0 +1,173 @@
+package boot_test
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/lock"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/doozertest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
+	"github.com/doozer-store/doozer/internal/testutil/simtime"
+	"github.com/doozer-store/doozer/server/boot"
+)
+
+// sweepBound is the time in which docs/locks.md lets the cluster end a session with the default TTL.
+const sweepBound = 95 * time.Second
+
+// addDeadHolder writes the files of a program that has died with the lock x. It returns the path
+// of the session.
+func addDeadHolder(t *testing.T, db *client.Client) string {
+	t.Helper()
+	id := strings.Repeat("d", 32)
+	_, err := db.Txn(t.Context(), client.Txn{Do: []client.Op{
+		client.SetOp(session.PathOf(id), []byte(`{"v":1,"ttl_ms":15000}`)),
+		client.SetOp("/lock/x/e/"+id+"-1", []byte(`{"v":1}`)),
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return session.PathOf(id)
+}
+
+// Each run of a job opens a session, waits for less than the holder's TTL, and exits.
+func TestSweepServesShortJobs(t *testing.T) {
+	t.Parallel()
+	noWeb := func(c *boot.Config) { c.Web = "false" }
+	doozertest.Run(t, doozertest.Options{Keys: true, Configure: noWeb}, func(t *testing.T, c *doozertest.Cluster) {
+		db := c.Client()
+		job := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+			defer cancel()
+			s, err := session.Open(ctx, db)
+			if err != nil {
+				return err
+			}
+			defer s.Close()
+			_, err = lock.Acquire(ctx, s, "x")
+			return err
+		}
+		addDeadHolder(t, db)
+		died := time.Now()
+		for err := job(); err != nil; err = job() {
+			if time.Since(died) > sweepBound {
+				t.Fatalf("after %v: %v", time.Since(died), err)
+			}
+		}
+	})
+}
+
+var requestCounts = regexp.MustCompile(`(?m)^doozer_requests_total.*$`)
+
+// requests returns the metrics of the requests that a node has served.
+func requests(t *testing.T, web *http.Client, n *doozertest.Node) string {
+	t.Helper()
+	res, err := web.Get(n.URL() + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	text, err := io.ReadAll(res.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return strings.Join(requestCounts.FindAllString(string(text), -1), "\n")
+}
+
+// The sweep causes no request before the first session that can expire, or after the last.
+func TestSweepLeavesIdleClusterAlone(t *testing.T) {
+	t.Parallel()
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		web := c.HTTPClient()
+		db := c.Client()
+		checkIdle := func() {
+			t.Helper()
+			db.Close() // it would ask for the nodes now and then
+			simtime.Sleep(time.Second)
+			defer func() { db = c.Client() }()
+			before := requests(t, web, c.Nodes()[0])
+			simtime.Sleep(3 * time.Minute)
+			if after := requests(t, web, c.Nodes()[0]); before == "" || after != before {
+				t.Errorf("the requests have changed from\n%s\nto\n%s", before, after)
+			}
+		}
+		if _, err := db.Set(t.Context(), session.PathOf(strings.Repeat("a", 32)), []byte(`{"v":1,"ttl_ms":0}`)); err != nil {
+			t.Fatal(err)
+		}
+		checkIdle()
+		addDeadHolder(t, db)
+		simtime.Sleep(3 * time.Minute)
+		for f, err := range db.Walk(t.Context(), "/lock/**") {
+			t.Errorf("%s remains (%v)", f.Path, err)
+		}
+		checkIdle()
+	})
+}
+
+// Each fault begins at several moments of a sweep's round. No live program has to open a new
+// session, and the sweep works afterwards.
+func TestSweepSparesLiveSessions(t *testing.T) {
+	need.Tier(t, need.Long)
+	all := func(harm func(*doozertest.Node)) func(*doozertest.Cluster) {
+		return func(c *doozertest.Cluster) {
+			for _, n := range c.Nodes() {
+				harm(n)
+			}
+		}
+	}
+	for name, begin := range map[string]func(*doozertest.Cluster){
+		"all nodes crash":        all((*doozertest.Node).Crash),
+		"all nodes freeze":       all((*doozertest.Node).Freeze),
+		"no majority":            all((*doozertest.Node).Isolate),
+		"all disks hang":         all((*doozertest.Node).HangDisk),
+		"all disks are slow":     all(func(n *doozertest.Node) { n.SlowDisk(2 * time.Second) }),
+		"the leader freezes":     func(c *doozertest.Cluster) { c.Leader().Freeze() },
+		"the leader is isolated": func(c *doozertest.Cluster) { c.Leader().Isolate() },
+		"its disk hangs":         func(c *doozertest.Cluster) { c.Leader().HangDisk() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
+				ids := make(map[*session.Session]string)
+				for _, ttl := range []time.Duration{3 * time.Second, session.DefaultTTL, 2 * time.Minute} {
+					s, err := session.Open(t.Context(), c.Client(), session.TTL(ttl))
+					if err != nil {
+						t.Fatal(err)
+					}
+					defer s.Close()
+					ids[s] = s.ID()
+				}
+				simtime.Sleep(55 * time.Second)
+				for round := range 6 {
+					length := []time.Duration{40 * time.Second, 19 * time.Second, 150 * time.Second}[round%3]
+					begin(c)
+					simtime.Sleep(length)
+					c.Heal()
+					if name == "all nodes crash" {
+						all((*doozertest.Node).Restart)(c)
+					}
+					simtime.Sleep(77 * time.Second)
+					for s, id := range ids {
+						if s.ID() != id {
+							t.Errorf("round %d has ended the session with the TTL %v", round, s.TTL())
+							ids[s] = s.ID()
+						}
+					}
+				}
+				db := c.Client()
+				dead := addDeadHolder(t, db)
+				simtime.Sleep(sweepBound)
+				if _, err := db.Get(t.Context(), dead); !errors.Is(err, client.ErrNotExist) {
+					t.Errorf("the dead session remains: %v", err)
+				}
+			})
+		})
+	}
+}
