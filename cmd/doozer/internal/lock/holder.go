@@ -192,11 +192,11 @@ func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error
 		waiting, cancel = context.WithTimeout(ctx, r.wait)
 		defer cancel()
 	}
-	// A new process needs a whole TTL to prove that a holder is dead, so a short wait would fail
-	// every time. It therefore begins with a try, which takes that time if a holder seems dead.
+	// A new process needs the holder's whole TTL to prove that it is dead, and the wait may be
+	// shorter. So it begins with a try, which takes that time if a holder seems dead.
 	var t turn
 	err := line.ErrHeld
-	if r.wait >= 0 && r.wait < 2*s.TTL() {
+	if r.wait >= 0 {
 		t, err = r.acquire(ctx, s, true)
 	}
 	if r.wait != 0 && (errors.Is(err, line.ErrHeld) || errors.Is(err, session.ErrLost) || line.Transient(err)) {
