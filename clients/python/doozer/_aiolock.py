@@ -56,8 +56,12 @@ class AsyncLock(BaseLock):
         """Acquire the lock. Return False if others hold it for `timeout` seconds."""
         since, deadline = now(), self._deadline(blocking, timeout)
         gate = self._gate(id(self))
-        if not await acquire_until(gate, deadline):
+        until = self._gate_deadline(asyncio.current_task(), deadline)
+        if not await acquire_until(gate, until):
+            if until < deadline:
+                raise self._unreleased_error()
             return False
+        self._acquirer = asyncio.current_task()
         entry = None
         try:
             entry = await self._take_turn(since, deadline)

@@ -26,6 +26,7 @@ class BaseLock:
         self.timeout = timeout
         self._claim = claim
         self._entry: Entry | None = None
+        self._acquirer: object = None  # the thread or task that acquired _entry
 
     @property
     def token(self) -> int:
@@ -68,6 +69,17 @@ class BaseLock:
             return deadline_after(0)
         return deadline_after(self.timeout if timeout is None else timeout)
 
+    def _gate_deadline(self, caller: object, deadline: float) -> float:
+        """Return until when the caller waits for other users of this object.
+
+        If it has lost the lock without a release, it probably waits for itself. But it
+        may have passed the lock to a worker, so the lock can't be released for it.
+        """
+        entry = self._entry
+        if entry is None or entry.alive or self._acquirer is not caller:
+            return deadline
+        return min(deadline, now() + self._claim.ttl)
+
     def _let_go(self) -> tuple[Entry, bool]:
         """Start the release. Return the entry, and whether it still held the lock."""
         entry = self._acquired()
@@ -97,6 +109,9 @@ class BaseLock:
 
     def _lost_error(self) -> LockLost:
         return LockLost(f"lock {self.name} was lost")
+
+    def _unreleased_error(self) -> LockLost:
+        return LockLost(f"lock {self.name} was lost: release it before acquiring it")
 
     def _busy_error(self) -> Busy:
         return Busy(f"lock {self.name} was not free within {self.timeout} seconds")
@@ -128,9 +143,13 @@ class Lock(BaseLock):
         """Acquire the lock. Return False if others hold it for `timeout` seconds."""
         deadline = self._deadline(blocking, timeout)
         gate = self._gate.get()
-        wait = -1 if deadline == math.inf else max(deadline - now(), 0)
+        until = self._gate_deadline(threading.current_thread(), deadline)
+        wait = -1 if until == math.inf else max(until - now(), 0)
         if not gate.acquire(timeout=wait):
+            if until < deadline:
+                raise self._unreleased_error()
             return False
+        self._acquirer = threading.current_thread()
         entry = None
         try:
             entry = self._entry = self._claim.acquire(deadline, Scope())

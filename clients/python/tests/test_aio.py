@@ -4,6 +4,7 @@ import asyncio
 import functools
 import threading
 from collections.abc import Callable, Coroutine, Iterator
+from contextlib import suppress
 from typing import Any
 
 import pytest
@@ -63,6 +64,19 @@ async def test_callback_runs_in_the_loop(aio: doozer.aio.Client, name: str) -> N
         assert seen.get_nowait() is threading.current_thread()
         await aio.set(f"/{name}", 1)
         assert await seen.get() is threading.current_thread()
+
+
+@in_loop
+async def test_lost_lock_does_not_wait_for_itself(
+    aio: doozer.aio.Client, other: doozer.Client, name: str
+) -> None:
+    lock = aio.lock(name, ttl=1)
+    assert await lock.acquire()
+    with suppress(IndexError, doozer.NotFound):  # It may have expired already.
+        other.delete(session_path(other, name))
+    await lock.lost.wait()
+    with pytest.raises(doozer.LockLost, match="release it"):
+        await lock.acquire()
 
 
 @in_loop

@@ -88,6 +88,21 @@ def test_loss_is_reported_in_every_way(
     assert lock.acquire() and not lock.lost.is_set()
 
 
+def test_lost_lock_does_not_wait_for_itself(
+    store: doozer.Client, other: doozer.Client, name: str
+) -> None:
+    lock = store.lock(name, ttl=1)
+    assert lock.acquire()
+    with suppress(IndexError, doozer.NotFound):  # It may have expired already.
+        other.delete(session_path(other, name))
+    assert lock.lost.wait(PATIENCE)
+    with pytest.raises(doozer.LockLost, match="release it"):
+        lock.acquire()
+    with other.lock(name), pytest.raises(doozer.LockLost):
+        lock.release()
+    assert lock.acquire()
+
+
 def test_loss_does_not_hide_an_exception(store: doozer.Client, name: str) -> None:
     with pytest.raises(KeyError), store.lock(name):
         store.close()
