@@ -120,7 +120,7 @@ module Doozer
 
     def beat_until_released
       @mutex.synchronize do
-        until @released
+        while held? && !@released # heartbeats would keep a lost lock in its queue
           @wake.wait(@mutex, @ttl / 3.0)
           beat unless @released
         end
