@@ -9,9 +9,12 @@
 //   - The entry of a holder is never deleted.
 //   - A healthy program in a healthy cluster never loses its lock.
 //   - A waiter wakes when it is its turn, and passes dead programs within the documented time.
+//   - A lost lock leaves the queue without a release. So does a dead program, even if every
+//     waiter is short-lived.
 //
 // The second tier has a few short runs. The long tier runs each kind of lock under each condition,
-// in a secured and an open cluster. It also checks that the judge catches deliberate bugs.
+// in a secured and an open cluster. It adds programs with bad habits, and keys with a limit. It
+// also checks that the judge catches deliberate bugs.
 //
 // DOOZER_TEST_SEED repeats the settings of a run, but not the order of its goroutines.
 package lockcheck

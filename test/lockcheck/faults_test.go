@@ -12,6 +12,10 @@ const forever = 24 * time.Hour
 
 // disturb is one round of faults. ttl is the longest TTL.
 func (w *world) disturb(ttl time.Duration) {
+	if w.habit == forgetful {
+		w.cutAll(ttl + w.upTo(ttl))
+		time.Sleep(3*ttl + recovery) // no death may help
+	}
 	if w.oneIn(2) {
 		for _, p := range w.victims() {
 			p.link.cut(w.upTo(3 * p.ttl))
@@ -31,6 +35,18 @@ func (w *world) disturb(ttl time.Duration) {
 		w.kill(p)
 	}
 	time.Sleep(ttl + w.upTo(ttl))
+}
+
+// cutAll cuts off all programs for the time d, while one of them holds the lock. So a holder loses
+// the lock, but usually keeps its session.
+func (w *world) cutAll(d time.Duration) {
+	for end := time.Now().Add(d); time.Now().Before(end) && !slices.ContainsFunc(w.programs, w.judge.holds); {
+		time.Sleep(tick)
+	}
+	for _, p := range w.programs {
+		p.link.cut(d)
+		w.judge.count(&w.judge.cuts)
+	}
 }
 
 // victims returns at least one program. It prefers the holders.

@@ -24,6 +24,7 @@ const (
 	order     promise = "order of tokens"
 	service   promise = "service to healthy programs"
 	takeover  promise = "takeover"
+	cleanup   promise = "cleanup"
 )
 
 type result struct {
@@ -35,6 +36,7 @@ type counts struct {
 	grants, httpGrants      int
 	kills, cuts, nodeFaults int
 	longestQueue, takeovers int
+	abandoned               int // lost locks without a release
 	slowestPercent          int // of its bound that a takeover has needed
 }
 
@@ -64,8 +66,10 @@ type judge struct {
 	granted      map[int64]bool // by token
 	lastToken    int64          // of an exclusive holder
 	queue        []entry
-	waits        map[int64]*wait // by token
-	excusedUntil time.Time       // the nodes are healthy from then on
+	waits        map[int64]*wait     // by token
+	lost         map[int64]time.Time // when each abandoned lock was lost, by token
+	deadSince    map[*program]time.Time
+	excusedUntil time.Time // the nodes are healthy from then on
 }
 
 func newJudge(limit int, c condition) *judge {
@@ -77,6 +81,8 @@ func newJudge(limit int, c condition) *judge {
 		holders:   map[*hold]bool{},
 		granted:   map[int64]bool{},
 		waits:     map[int64]*wait{},
+		lost:      map[int64]time.Time{},
+		deadSince: map[*program]time.Time{},
 	}
 }
 
@@ -200,6 +206,7 @@ func (j *judge) checkQueue(queue []entry, holders map[*hold]bool) {
 	}
 	for i, e := range queue {
 		j.checkWaiter(e, queue[:i])
+		j.checkCleanup(e)
 	}
 }
 

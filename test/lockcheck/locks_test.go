@@ -48,6 +48,24 @@ func TestAllScenarios(t *testing.T) {
 	}
 }
 
+func TestHabits(t *testing.T) {
+	need.Tier(t, need.Long)
+	seed := need.Seed()
+	for _, s := range []scenario{
+		{habit: forgetful, condition: calm, length: 90 * time.Second},
+		{habit: forgetful, condition: faulty, length: 90 * time.Second},
+		{habit: brief, condition: calm, length: 4 * time.Minute},
+		{habit: limited, condition: calm, length: 70 * time.Second, keys: true},
+	} {
+		for _, s.kind = range []kind{mutex, semaphore, readWrite, leadership} {
+			seed++
+			s.seed = seed
+			s.ttls = shortTTL
+			t.Run(string(s.habit)+","+s.String(), s.check)
+		}
+	}
+}
+
 func (s scenario) String() string {
 	return fmt.Sprintf("%s,%s,keys=%t", s.kind, s.condition, s.keys)
 }

@@ -2,6 +2,7 @@ package lockcheck
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,7 +43,7 @@ func (w *world) startProgram(ctx context.Context) {
 	p := &program{
 		w:        w,
 		identity: w.identities[w.intN(len(w.identities))],
-		http:     w.canary == nil && w.oneIn(3),
+		http:     w.canary == nil && w.habit != brief && w.oneIn(3),
 		ttl:      w.ttls[w.intN(len(w.ttls))],
 		link:     &link{ctx: ctx, cluster: w.cluster, wg: &w.wg},
 		stop:     stop,
@@ -95,10 +96,15 @@ func (p *program) runGo(ctx context.Context) {
 	for pause(ctx, retryPause) {
 		s, err := open(ctx, db, session.TTL(p.ttl), session.Anonymous(), session.OnBeat(register))
 		p.report(ctx, err)
-		if err == nil {
-			p.runWorkers(ctx, func(t turn) { p.goTurn(ctx, s, t) })
-			s.Close()
+		if err != nil {
+			continue
 		}
+		if p.w.habit == brief {
+			p.goTurn(ctx, s, turn{shared: p.w.kind == readWrite && p.w.oneIn(2), patience: slices.Min(p.w.ttls) * 2 / 3})
+		} else {
+			p.runWorkers(ctx, func(t turn) { p.goTurn(ctx, s, t) })
+		}
+		s.Close()
 	}
 }
 
@@ -119,8 +125,7 @@ func (p *program) goTurn(ctx context.Context, s *session.Session, t turn) {
 		leader, err := campaign(waiting, s, lockName, "me")
 		report(waiting, err)
 		if err == nil {
-			p.work(ctx, &hold{owner: p, token: leader.Term(), valid: leader.Valid})
-			leader.Resign(ctx)
+			p.workAndRelease(ctx, &hold{owner: p, token: leader.Term(), valid: leader.Valid}, leader.Resign)
 		}
 		return
 	}
@@ -133,9 +138,18 @@ func (p *program) goTurn(ctx context.Context, s *session.Session, t turn) {
 	lk, err := acquire(waiting, s, lockName, mode)
 	report(waiting, err)
 	if err == nil {
-		p.work(ctx, &hold{owner: p, token: lk.Token(), shared: t.shared, valid: lk.Valid})
-		lk.Release(ctx)
+		p.workAndRelease(ctx, &hold{owner: p, token: lk.Token(), shared: t.shared, valid: lk.Valid}, lk.Release)
 	}
+}
+
+// workAndRelease is the end of a turn in Go.
+func (p *program) workAndRelease(ctx context.Context, h *hold, release func(context.Context) error) {
+	p.work(ctx, h)
+	if p.w.habit == forgetful && !h.valid() {
+		p.w.judge.abandon(h)
+		return
+	}
+	release(ctx)
 }
 
 // report records an error that neither a fault nor the end of ctx explains.

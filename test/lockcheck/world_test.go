@@ -12,7 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/election"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/doozertest"
 	"github.com/doozer-store/doozer/internal/keys"
@@ -40,6 +43,15 @@ const (
 	crowded condition = "crowded" // over a hundred entries
 )
 
+// A habit is what all programs of a run do differently. The zero value is none.
+type habit string
+
+const (
+	forgetful habit = "forgetful" // they never release a lost lock, and all are cut off at times
+	brief     habit = "brief"     // each wait has a new session, and is shorter than any TTL
+	limited   habit = "limited"   // their keys have a limit, and also lead many other elections
+)
+
 const (
 	lockName = "x"
 
@@ -50,6 +62,10 @@ const (
 
 	// shortHistory is so few revs that watches fall out of the history.
 	shortHistory = 40
+
+	// A limited identity leads so many elections that it could not read each entry per heartbeat.
+	requestLimit   = 100 // per second
+	otherElections = 300
 )
 
 // An opener is session.Open, or a variant with a bug.
@@ -59,6 +75,7 @@ type opener func(context.Context, session.Store, ...session.Option) (*session.Se
 type scenario struct {
 	kind         kind
 	condition    condition
+	habit        habit
 	keys         bool
 	shortHistory bool
 	ttls         []time.Duration // each program has one of them
@@ -103,7 +120,11 @@ func (w *world) play(t *testing.T, c *doozertest.Cluster) {
 	w.cluster = c
 	admin := c.Client()
 	for _, name := range []string{"ann", "bob", "cat"} {
-		w.identities = append(w.identities, w.newIdentity(t, admin, name))
+		id := w.newIdentity(t, admin, name)
+		w.identities = append(w.identities, id)
+		if w.habit == limited {
+			w.leadOthers(ctx, t, id, name)
+		}
 	}
 	if w.condition == slow {
 		for _, n := range c.Nodes() {
@@ -146,6 +167,9 @@ func (w *world) newIdentity(t *testing.T, admin *client.Client, name string) ide
 	}
 	token := "secret-of-" + name
 	rule := fmt.Sprintf("key %s\ntoken %s\nlock %s\n", key, access.HashToken(token), lockName)
+	if w.habit == limited {
+		rule += fmt.Sprintf("lock %s/*\nlimit %d/s\n", name, requestLimit)
+	}
 	if _, err := admin.Set(t.Context(), access.Dir+"/"+name, []byte(rule)); err != nil {
 		t.Fatal(err)
 	}
@@ -154,6 +178,31 @@ func (w *world) newIdentity(t *testing.T, admin *client.Client, name string) ide
 		query.Add("ca", n.Addr())
 	}
 	return identity{uri: "doozer:?" + query.Encode(), token: token}
+}
+
+// leadOthers wins many elections below dir. No term may end before ctx is done.
+func (w *world) leadOthers(ctx context.Context, t *testing.T, id identity, dir string) {
+	db, err := client.Open(ctx, id.uri, client.WithDialOptions(grpc.WithContextDialer(w.cluster.Dial)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	s, err := session.Open(ctx, db, session.TTL(w.ttls[0]))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.Close() })
+	for i := range otherElections {
+		l, err := election.Campaign(ctx, s, fmt.Sprint(dir, "/", i), "me")
+		if err != nil {
+			t.Fatal(err)
+		}
+		context.AfterFunc(l.Context(), func() {
+			if ctx.Err() == nil {
+				w.judge.rejected(context.Cause(l.Context()))
+			}
+		})
+	}
 }
 
 // fillHistory replaces a short history every few seconds. Its writes may fail.
