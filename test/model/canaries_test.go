@@ -98,6 +98,13 @@ var canaries = []struct{ name, rule, mistake, search, violates string }{
 		search: "mutex", violates: "exclusion",
 	},
 
+	// Lost locks.
+	{
+		name: "a lost lock keeps its entry",
+		rule: "stale(p) || beatDue(p)", mistake: "beatDue(p)",
+		search: "punctual mutex", violates: "takeover",
+	},
+
 	// The two rules of the waiter.
 	{
 		name: "the first waiter watches only one holder",

@@ -12,11 +12,14 @@
 //	sessions survive  an outage ends no session of a live program
 //	takeover          a waiter behind only dead programs gets the lock within 1.2 TTL + 1 s
 //
+// For a takeover, a lock that was lost a TTL ago counts as dead, even if its program lives.
+//
 // # Searches
 //
 // Three searches run for a mutex, and for a semaphore with two slots. Each visits all states, so
-// it covers runs of any length. Programs enter, give up and release at any time. Each clock may be
-// up to 5 % fast or slow.
+// it covers runs of any length. Programs enter, give up and release at any time, or never. Any of
+// them may sweep: it ends sessions that it does not wait for. Each clock may be up to 5 % fast or
+// slow.
 //
 // In the first search, requests and responses are delayed or lost, and any step may take forever.
 // That includes deaths and outages. Revs may also go back. It checks the first three properties.

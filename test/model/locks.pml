@@ -7,7 +7,7 @@
  *             1: while the store is up, live programs take each step when it is due.
  *   FROZEN    1: programs miss their deadlines
  *   TICKS     the number of ticks in which the fastest clock measures EXPIRY
- *   LASTS, EXPIRY, INTERVAL, GAP, TAKEOVER   the times of a session, in milliseconds
+ *   TTL, LASTS, EXPIRY, INTERVAL, GAP, TAKEOVER   the times of a session, in milliseconds
  */
 
 #define N       3
@@ -33,15 +33,17 @@ bool down;
 #define ahead(p) ((p > 0 && entry[0]) + (p > 1 && entry[1]))
 
 /* The programs. */
-mtype = { Out, Waiting, Holding, Leaving };
+mtype = { Out, Waiting, Holding, Lost, Leaving };
 mtype state[N] = Out;
 bool dead[N];
 bool polled[N]; /* it has read the sessions that it watches in this tick */
 byte beat[N];   /* ticks since it sent its last acknowledged heartbeat */
 byte quiet[N];  /* ticks since its last response */
+byte lost[N];   /* ticks for which it has been Lost: past its deadline, but without a release */
 
 #define inTime(p) (least(beat[p]) < LASTS)
 #define valid(p)  (inTime(p) || FROZEN)
+#define stale(p)  (least(lost[p]) >= TTL)
 
 /*
  * Revs are only compared, so the model keeps the results and no numbers. heard(p, q) says that
@@ -64,7 +66,7 @@ bool misled[N]; /* it has noted a rev that the store has undone */
 #define watches(p, q) (blocked(p) && q < p && entry[q] && suspect(p, q))
 
 /* Safety must not depend on that choice: sweeps and other clients watch other sessions. */
-#define judges(p, q) (PUNCTUAL -> watches(p, q) : q < p)
+#define judges(p, q) (q < p)
 
 /* The network. A call completes in one step, unless it is the one that is Late. */
 mtype = { Heartbeat, Read, Await, Expire };
@@ -84,11 +86,11 @@ Call calls[2];
 
 /* Only the checks use these. */
 bool overtaken[N]; /* a higher token has acquired the mutex */
-byte waited[N];    /* ticks for which no live program has stood in its way */
+byte waited[N];    /* ticks for which only dead programs and stale locks have stood in its way */
 
 #define holds(p)    (state[p] == Holding)
 #define writes(p)   (holds(p) && entry[p]) /* the store accepts its token */
-#define live(p)     (entry[p] && !dead[p])
+#define live(p)     (entry[p] && !dead[p] && !stale(p))
 #define deserves(p) (state[p] == Waiting && (p > 0 && live(0)) + (p > 1 && live(1)) < LIMIT)
 
 byte i = N, j = N; /* for loops; N between the steps, so they add no states */
@@ -167,6 +169,7 @@ inline receive(c) {
 /* stop ends a call of Acquire, or the work under the lock. */
 inline stop(p) {
 	state[p] = Leaving;
+	lost[p] = 0;
 	overtaken[p] = false;
 	when(awaits(p), drop(Late))
 }
@@ -182,7 +185,7 @@ inline stop(p) {
 #define awaitDue(p)     (state[p] == Waiting && !blocked(p) && inTime(p))
 #define removeDue(p, q) (watches(p, q) && (!session[q] || mustExpire(p, q)))
 #define busy(p) \
-	(up(p) && (beatDue(p) || readDue(p) || awaitDue(p) || removeDue(p, 0) || removeDue(p, 1)))
+	(up(p) && (stale(p) || beatDue(p) || readDue(p) || awaitDue(p) || removeDue(p, 0) || removeDue(p, 1)))
 
 /* The choices of a program that makes a call: it is prompt, or late. */
 #define call(cond, operation, p) \
@@ -213,9 +216,13 @@ active [N] proctype program() {
 	}
 	:: d_step { up(me) && state[me] == Leaving -> entry[me] = false; state[me] = Out }
 
+	/* It may release a lost lock at any time. A punctual session must delete a stale entry. */
+	:: d_step { up(me) && state[me] == Lost -> entry[me] = false; lost[me] = 0; state[me] = Out }
+
 	/* It releases the lock or gives up, or it dies. */
 	:: d_step { state[me] == Waiting || holds(me) -> stop(me) }
 	:: d_step { PUNCTUAL && !dead[me] && me < N - 1 ->
+		each(i) { when(i > me && stale(me), waited[i] = 0) }; /* the bound counts from a death */
 		stop(me);
 		each(i) { forget(me, i) };
 		beat[me] = TICKS;
@@ -250,7 +257,8 @@ active proctype cluster() {
 inline tick(p) {
 	/* Nobody ends the last program's session, so safety can't depend on its deadline. */
 	count(beat[p], inTime(p) && (PUNCTUAL || p < N - 1));
-	when(holds(p) && !valid(p), state[p] = Leaving);
+	count(lost[p], state[p] == Lost && !stale(p));
+	when(holds(p) && !valid(p), state[p] = (PUNCTUAL && p < N - 1 -> Lost : Leaving));
 	polled[p] = false;
 
 	/* A gap only puts off an expiry, and programs that aren't punctual may do that anyway. */

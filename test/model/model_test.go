@@ -72,6 +72,7 @@ func (s search) definitions() string {
 		"TICKS":    s.ticks,
 		"PUNCTUAL": s.punctual,
 		"FROZEN":   s.frozen,
+		"TTL":      session.DefaultTTL.Milliseconds(),
 		"LASTS":    times.Lasts.Milliseconds(),
 		"EXPIRY":   times.Expiry.Milliseconds(),
 		"INTERVAL": times.Interval.Milliseconds(),
