@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"regexp"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -75,7 +78,11 @@ func TestManyLeaders(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		all := leadAll(t, s, need.Size(400, 10_000))
+		size := 400
+		if need.AtLeast(need.Long) {
+			size = 10_000
+		}
+		all := leadAll(t, s, size)
 		groups := int64(len(all)+127) / 128
 
 		before := db.reads.Load()
@@ -87,8 +94,8 @@ func TestManyLeaders(t *testing.T) {
 			t.Errorf("%d requests are pending, want %d", n, groups)
 		}
 
-		c.Leader().Crash()
-		simtime.Sleep(2 * s.TTL())
+		c.Leader().Freeze()
+		simtime.Sleep(s.TTL())
 		var deletions client.Txn
 		for i := 0; i < 300; i += 3 {
 			deletions.Do = append(deletions.Do, client.DelOp(all[i].Path()))
@@ -102,6 +109,43 @@ func TestManyLeaders(t *testing.T) {
 			if deleted := i < 300 && i%3 == 0; deleted != errors.Is(cause, session.ErrLost) {
 				t.Fatalf("leader %d: deleted is %t, but the cause is %v", i, deleted, cause)
 			}
+		}
+	})
+}
+
+var pings = regexp.MustCompile(`doozer_requests_total.*verb="self".* (\d+)`)
+
+// A client pings its node twice a second while an ordinary Await is pending. A leader's doesn't
+// make it do so, but a waiter's still does.
+func TestLeaderSendsNoPings(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{}, func(t *testing.T, c *doozertest.Cluster) {
+		web := c.HTTPClient()
+		count := func() int {
+			res, err := web.Get(c.Nodes()[0].URL() + "/metrics")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer res.Body.Close()
+			text, _ := io.ReadAll(res.Body)
+			n, _ := strconv.Atoi(string(pings.FindSubmatch(text)[1]))
+			return n
+		}
+		s, err := session.Open(t.Context(), c.Client())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		leadAll(t, s, 1)
+		before := count()
+		simtime.Sleep(time.Minute)
+		if n := count() - before; n > 12 {
+			t.Errorf("a leader has sent %d pings in a minute, more than heartbeats", n)
+		}
+		go election.Campaign(t.Context(), s, "shard/0", "rival")
+		before = count()
+		simtime.Sleep(time.Minute)
+		if n := count() - before; n < 60 {
+			t.Errorf("a waiter has sent only %d pings in a minute", n)
 		}
 	})
 }

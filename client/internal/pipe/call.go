@@ -50,6 +50,8 @@ type Call struct {
 	Patience time.Duration
 	// Urgent marks a small request that a full or draining pipe accepts too.
 	Urgent bool
+	// Passive marks a request for which no response is ever due, so it causes no pings.
+	Passive bool
 	// ID is the id of a write. It is zero until an id is assigned.
 	ID WriteID
 	// msg is the encoded request without its WriteID. For Get and Set, it also
@@ -90,7 +92,7 @@ func (k *Call) Reset() {
 func (k *Call) Copy() *Call {
 	return &Call{
 		Verb: k.Verb, Path: k.Path, Local: k.Local, Deadline: k.Deadline, Delay: k.Delay,
-		Urgent: k.Urgent, ID: k.ID, msg: k.msg, value: k.value,
+		Urgent: k.Urgent, Passive: k.Passive, ID: k.ID, msg: k.msg, value: k.value,
 	}
 }
 

@@ -70,6 +70,7 @@ type Pipe struct {
 	free    []uint32
 	serial  uint64
 	pending int
+	passive int // the pending calls that are Passive
 	bytes   int
 	// completed counts the responses since send last removed a chunk.
 	completed int
@@ -268,7 +269,11 @@ func (p *Pipe) add(k *Call, now time.Time) {
 	p.serial++
 	k.tag = p.serial*maxSlots | uint64(slot)
 	p.slots[slot] = k
-	p.monitored.Expect(k.Due(now))
+	if k.Passive {
+		p.passive++
+	} else {
+		p.monitored.Expect(k.Due(now))
+	}
 	k.alarm = k.Deadline
 	if late := k.Due(now).Add(k.Patience); k.Patience > 0 && late.Before(k.Deadline) {
 		k.alarm = late
@@ -288,6 +293,9 @@ func (p *Pipe) remove(k *Call) bool {
 	p.slots[slot] = nil
 	p.free = append(p.free, uint32(slot))
 	p.pending--
+	if k.Passive {
+		p.passive--
+	}
 	p.bytes -= k.size
 	if p.waiting > 0 {
 		sleep.Wake(p.room)
@@ -391,7 +399,7 @@ func (p *Pipe) deliver(b *batch, calls []*Call) []*Call {
 	} else {
 		p.monitored.Responded()
 	}
-	if p.pending > 0 {
+	if p.pending > p.passive {
 		p.monitored.Expect(time.Now())
 	}
 	p.mu.Unlock()
@@ -487,6 +495,7 @@ func (p *Pipe) closeLocked(cause error) {
 	p.slots = nil
 	p.free = nil
 	p.pending = 0
+	p.passive = 0
 	p.expiry.Stop()
 	p.monitored.Remove()
 	close(p.gone)

@@ -9,8 +9,9 @@ import (
 )
 
 type (
-	directKey struct{}
-	urgentKey struct{}
+	directKey  struct{}
+	urgentKey  struct{}
+	passiveKey struct{}
 )
 
 // Direct returns a context for calls that can't wait for the client to leave a follower
@@ -19,6 +20,10 @@ func Direct(ctx context.Context) context.Context { return context.WithValue(ctx,
 
 // Urgent returns a context for small calls that must not wait behind large values.
 func Urgent(ctx context.Context) context.Context { return context.WithValue(ctx, urgentKey{}, true) }
+
+// Passive returns a context for long waits of a client that also sends heartbeats. Those notice a
+// silent node, so the waits need no pings.
+func Passive(ctx context.Context) context.Context { return context.WithValue(ctx, passiveKey{}, true) }
 
 // demand records for how long a client needs the leader. It is safe for concurrent use.
 type demand struct {

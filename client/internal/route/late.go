@@ -33,6 +33,7 @@ func (r *Router) RoundTrip(ctx context.Context, l *Link, k *pipe.Call, now time.
 	due := k.Due(now)
 	patience := min(lateAfter, k.Deadline.Sub(due)/4)
 	k.Patience = patience
+	k.Passive = k.Verb == pipe.VerbAwait && ctx.Value(passiveKey{}) != nil
 	// A heartbeat may be waiting for the client id of a registration.
 	k.Urgent = k.Verb == pipe.VerbRegister || ctx.Value(urgentKey{}) != nil
 	if k.Urgent {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/doozer-store/doozer/client"
+	"github.com/doozer-store/doozer/client/internal/route"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/internal/sleep"
 )
@@ -92,7 +93,7 @@ func (c *checker) check(ctx context.Context, group []holder, wait time.Duration)
 		request.Before = max(request.Before, h.Token()+1) // a node that lags must first get the entry
 		request.If = append(request.If, client.Unchanged(h.Path(), h.Token()))
 	}
-	_, err := c.s.Store().Await(ctx, request)
+	_, err := c.s.Store().Await(route.Passive(ctx), request)
 	switch {
 	case err == nil || Transient(err) || ctx.Err() != nil:
 	case slices.ContainsFunc(group, ended): // a release, so the next group will show any deletion
