@@ -15,8 +15,9 @@
 // Campaign returns only after the store has accepted this file. So a candidate
 // whose session has expired never becomes the leader.
 //
-// A leader checks its entry in the queue once per heartbeat. If that was deleted by
-// hand, the leadership is lost.
+// If a leader's entry in the queue is deleted by hand, the leadership is lost within
+// a heartbeat. After any other loss, the entry leaves the queue with Resign, and
+// otherwise one TTL later. So a program may just campaign again.
 //
 // # Observers
 //

@@ -21,7 +21,7 @@
 // cancelled with a cause that wraps session.ErrLost. This happens before another
 // client can acquire the lock, provided that the clocks of both machines run at
 // about the same speed. The program must stop its work when the context is
-// cancelled.
+// cancelled. A lost lock leaves its queue with Release, and otherwise one TTL later.
 //
 // If a holder's entry in /lock is deleted by hand, the holder notices only in Check,
 // Set, Txn and Release.

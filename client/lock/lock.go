@@ -184,9 +184,9 @@ func (l *Lock) Txn(ctx context.Context, t client.Txn) (int64, error) {
 // Release. Further calls do nothing.
 //
 // If the lock's entry is already gone, another client may have held the lock, and
-// the error wraps session.ErrLost. An outage cancels Context but leaves the entry,
-// so Release can succeed after it. After any other error the release is retried in
-// the background until it succeeds or the session is closed.
+// the error wraps session.ErrLost. An outage cancels Context but leaves the entry
+// for one more TTL, so Release can succeed after it. After any other error the release
+// is retried in the background until it succeeds or the session is closed.
 func (l *Lock) Release(ctx context.Context) error { return l.wrap(l.place.Release(ctx)) }
 
 func (l *Lock) wrap(err error) error {

@@ -15,12 +15,13 @@
 // These writes are its heartbeats. A thousand clients with a TTL of 15 s send the
 // cluster 200 heartbeats per second, however many locks they hold.
 //
-// The server treats session files like all other files and uses no clock for them. A
+// The store treats session files like all other files and uses no clock for them. A
 // client that waits for something the owner holds, such as a lock, reads the session
 // file regularly. If the file has not changed for longer than the TTL, the session has
 // expired, and the waiting client deletes the file. It measures the TTL on its own
 // clock, and only while the store is reachable. If the owner ran on the same host, the
 // waiting client deletes the file as soon as the owner's processes have exited.
+// The cluster's leader ends the expired sessions that no client waits for.
 //
 // Access rules can protect the sessions of other identities. Then a node permits
 // their deletion only after the TTL, even if the owner's processes have exited.

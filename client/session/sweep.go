@@ -17,7 +17,8 @@ import (
 
 // If an owner dies without closing its session, clients that wait for what it holds
 // end the session; see expiry.go. Sweeps end the sessions that no client waits for, and
-// delete what they have left behind.
+// delete what they have left behind. The cluster sweeps too (web.Sweep), but not with
+// nodes of version 0.3.0 or earlier.
 
 // AfterSweep makes the session sweep periodically until it is closed. After each Sweep
 // it calls clean, which deletes the files of sessions that are gone. All sessions

@@ -43,7 +43,7 @@ const (
 	crowded condition = "crowded" // over a hundred entries
 )
 
-// A habit is what all programs of a run do differently. The zero value is none.
+// A habit changes all programs of a run. It is empty in most runs.
 type habit string
 
 const (

@@ -76,7 +76,7 @@ func TestSweepKeeps(t *testing.T) {
 	})
 }
 
-// Sessions with frequent heartbeats cost a sweep no request of their own.
+// A sweep only lists the sessions that send frequent heartbeats.
 func TestSweepSkipsLiveSessions(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		sessiontest.Start(t, st)

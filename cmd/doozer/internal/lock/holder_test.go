@@ -254,7 +254,7 @@ func TestRealObserveHead(t *testing.T) {
 	}
 }
 
-// The wait is far longer than the waiter's TTL, but shorter than that of the dead holder.
+// The wait is far longer than the waiter's TTL, but shorter than the dead holder's.
 func TestWaitPassesDeadHolderWithLongTTL(t *testing.T) {
 	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
 		dead := sessiontest.Start(t, st, session.TTL(time.Hour))
