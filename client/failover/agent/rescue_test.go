@@ -3,7 +3,9 @@ package agent
 import (
 	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -41,4 +43,46 @@ func TestFailedCopy(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(e.cfg.Dir, KeptFile("g", 5))); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("a file remains: %v", err)
 	}
+}
+
+// crashWithLog returns a group whose master has crashed with an append-only file, that
+// server, and the new master. One hash field has a TTL, if the server supports that.
+func crashWithLog(t *testing.T) (g *group, old, next *node) {
+	t.Helper()
+	g = newGroup(t, 2, nil, "appendonly yes", "appendfsync always")
+	old, v := g.awaitMaster(0)
+	old.redis.Do("HSET", "cart", "item", 1)
+	_, _ = old.redis.Try("HEXPIRE", "cart", 3600, "FIELDS", 1, "item")
+	g.awaitReady(old)
+	old.redis.Kill()
+	next, _ = g.awaitMaster(v.Epoch)
+	return g, old, next
+}
+
+func TestCrashedMasterRejoins(t *testing.T) {
+	t.Parallel()
+	g, old, next := crashWithLog(t)
+	old.redis.Run()
+	g.awaitReplicas(next)
+	if files, _ := filepath.Glob(filepath.Join(old.cfg.Dir, "kept-*.rdb")); len(files) != 1 {
+		t.Errorf("saved %q, want one copy", files)
+	}
+}
+
+func TestOperatorSkipsTheCopy(t *testing.T) {
+	t.Parallel()
+	g, old, next := crashWithLog(t)
+	old.redis.Append("rename-command PSYNC \"\"")
+	old.redis.Run()
+	var advice []string
+	command := regexp.MustCompile(`run 'redis-cli (.*)'`)
+	g.await("the note names a command", func(v failover.View) bool {
+		n, _ := v.Node(old.name)
+		advice = command.FindStringSubmatch(n.Stat.Note)
+		return advice != nil
+	})
+	if out, err := exec.Command("redis-cli", strings.Fields(advice[1])...).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", advice[0], err, out)
+	}
+	g.awaitReady(next)
 }

@@ -23,6 +23,11 @@ func Copy(ctx context.Context, t Target, w io.Writer) (size int64, err error) {
 	if _, err := c.Do(ctx, "REPLCONF", "capa", "eof", "capa", "psync2"); err != nil {
 		return 0, err
 	}
+	// Valkey sends a replica without a version an old format, which can't hold all data.
+	// Redis refuses the option.
+	if _, err := c.Do(ctx, "REPLCONF", "version", "255.255.255"); err != nil && !errors.Is(err, ErrRefused) {
+		return 0, err
+	}
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	c.c.SetDeadline(time.Now().Add(silenceLimit))
 	line, err := c.psync("", 0)

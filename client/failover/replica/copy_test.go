@@ -24,6 +24,8 @@ func TestCopy(t *testing.T) {
 			from, to := redistest.Start(t, "repl-diskless-sync "+diskless), redistest.Start(t)
 			from.Do("EVAL", "for i = 1, 3000 do redis.call('SET', i, ARGV[1]) end return 1", 0, strings.Repeat("x", 500))
 			from.Do("EVAL", "redis.call('SELECT', '7') return redis.call('SET', 'a', 'b')", 0)
+			from.Do("HSET", "cart", "item", 1)
+			_, _ = from.Try("HEXPIRE", "cart", 3600, "FIELDS", 1, "item") // older servers lack the command
 			to.Kill()
 			f, err := os.Create(filepath.Join(to.Dir, "dump.rdb"))
 			if err != nil {
@@ -35,7 +37,7 @@ func TestCopy(t *testing.T) {
 			}
 			f.Close()
 			to.Run()
-			if got := to.Info("db0") + " " + to.Info("db7"); !strings.HasPrefix(got, "keys=3000,") || !strings.Contains(got, " keys=1,") {
+			if got := to.Info("db0") + " " + to.Info("db7"); !strings.HasPrefix(got, "keys=3001,") || !strings.Contains(got, " keys=1,") {
 				t.Errorf("it loaded %s", got)
 			}
 		})
@@ -86,7 +88,7 @@ func TestTruncatedCopy(t *testing.T) {
 				return
 			}
 			defer c.Close()
-			io.WriteString(c, "+OK\r\n+FULLRESYNC r 0\r\n"+header+"\r\nREDIS0010")
+			io.WriteString(c, "+OK\r\n-ERR unknown option\r\n+FULLRESYNC r 0\r\n"+header+"\r\nREDIS0010")
 			c.(*net.TCPConn).CloseWrite()
 			io.Copy(io.Discard, c)
 		}()
