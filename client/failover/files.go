@@ -291,6 +291,9 @@ type Hist struct {
 	// Offset. Nodes that had no such data or have not returned yet are missing.
 	// So are those whose data was lost with their process.
 	Lost map[string]Lost `json:"lost,omitempty"`
+	// Deletions is like Lost for the deletions that may be expirations or evictions. They
+	// are in a separate file, and don't count as a loss.
+	Deletions map[string]Lost `json:"deletions,omitempty"`
 
 	Rev int64 `json:"-"`
 }

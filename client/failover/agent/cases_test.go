@@ -169,8 +169,8 @@ func (l *load) end() []string {
 
 // TestLostWritesAreSaved checks a master whose agent loses the store. Redis accepts
 // writes until the agent's session is no longer valid. When the agent reaches the
-// store again, it saves exactly the writes that only this server had. The deletion of a
-// key that Redis drops meanwhile is no such write.
+// store again, it saves exactly the writes that only this server had. Deletions, by a
+// client or by Redis, go to a second file.
 func TestLostWritesAreSaved(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3, func(c *failover.Conf) { c.TTLms = 12_000 })
@@ -193,7 +193,6 @@ func TestLostWritesAreSaved(t *testing.T) {
 	if err := session.AwaitDeath(t.Context(), g.store.Client(), v.Register.Session); err != nil {
 		t.Fatal(err)
 	}
-	m.until("the agent knows where the writes ended", func() bool { return m.agent.gate.shutInfo.Load() != nil })
 	// An eviction looks like an expiration, and needs no wait. Only a master evicts, so this
 	// must happen before the other agents start and make m a replica.
 	m.redis.Do("CONFIG", "SET", "maxmemory-policy", "volatile-ttl", "maxmemory", "1")
@@ -216,15 +215,14 @@ func TestLostWritesAreSaved(t *testing.T) {
 	}).History
 	last := h[len(h)-1]
 	lost := last.Lost[m.name]
-	if lost.Commands != 3 || lost.Why != "" || last.From != m.name || last.To != next.name {
+	if lost.Commands != 2 || last.Deletions[m.name].Commands != 2 || lost.Why != "" || last.From != m.name || last.To != next.name {
 		t.Errorf("%+v", last)
 	}
 	text, err := os.ReadFile(lost.File)
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n*3\r\n$3\r\nSET\r\n$5\r\nalone\r\n$1\r\n1\r\n*4\r\n$5\r\nLPUSH\r\n$4\r\nlist\r\n$1\r\na\r\n$1\r\nb\r\n" +
-		"*2\r\n$3\r\nDEL\r\n$7\r\ndeleted\r\n"
+	want := "*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n*3\r\n$3\r\nSET\r\n$5\r\nalone\r\n$1\r\n1\r\n*4\r\n$5\r\nLPUSH\r\n$4\r\nlist\r\n$1\r\na\r\n$1\r\nb\r\n"
 	if string(text) != want {
 		t.Errorf("saved %q, want %q", text, want)
 	}
@@ -233,6 +231,14 @@ func TestLostWritesAreSaved(t *testing.T) {
 	}
 	if m.redis.Do("EXISTS", "alone") != "0" || m.redis.Do("EXISTS", "both") != "1" {
 		t.Error("the old master did not become a replica")
+	}
+	next.replay(lost.File)
+	if got := next.redis.Do("MGET", "alone", "volatile", "deleted"); got != "[1 1 1]" {
+		t.Errorf("after the replay of the writes: %s", got)
+	}
+	next.replay(last.Deletions[m.name].File)
+	if got := next.redis.Do("MGET", "alone", "volatile", "deleted"); got != "[1 <nil> <nil>]" {
+		t.Errorf("after the replay of the deletions: %s", got)
 	}
 }
 

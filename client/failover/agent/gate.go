@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"sync/atomic"
 	"time"
 
 	"github.com/doozer-store/doozer/client/failover"
@@ -28,9 +27,6 @@ type gatekeeper struct {
 	// lastShut is closed after last, once the request to reject writes is over. It is
 	// nil before the first gate.
 	lastShut chan struct{}
-	// shutInfo is the INFO of Redis from just after it confirmed that request, or nil.
-	shutInfo atomic.Pointer[info]
-	tallies  tallies  // one from each check
 	required int      // the last value of min-replicas-to-write for gate
 	outside  []string // the replicas that are not servers of the group
 }
@@ -74,17 +70,6 @@ func (k *gatekeeper) awaitShut() {
 	}
 }
 
-// infoAtShut returns the INFO of Redis from when it began to reject writes in the history replid,
-// or nil if that is unknown. The last gate must be closed. Its progress doesn't show where the
-// writes ended, because a gate may close before it has read them all.
-func (k *gatekeeper) infoAtShut(replid string) info {
-	k.awaitShut()
-	if in := k.shutInfo.Load(); in != nil && (*in)["master_replid"] == replid {
-		return *in
-	}
-	return nil
-}
-
 // detach returns the gate, which the caller must close, or nil.
 func (k *gatekeeper) detach() *replica.Gate {
 	g := k.gate
@@ -117,7 +102,6 @@ func (k *gatekeeper) open(ctx context.Context, v *failover.View) error {
 	}
 	k.gate = g
 	k.last = g
-	k.shutInfo.Store(nil)
 	k.outside = nil
 	done := make(chan struct{})
 	k.lastShut = done
@@ -144,10 +128,6 @@ func (k *gatekeeper) rejectWrites(ctx context.Context) {
 	defer cancel()
 	if err := k.redis.rejectWrites(ctx); err != nil {
 		k.log.Info("redis has not confirmed that it rejects writes", "err", err)
-		return
-	}
-	if in, err := k.redis.info(ctx, "replication", "stats"); err == nil {
-		k.shutInfo.Store(&in)
 	}
 }
 
@@ -195,7 +175,6 @@ func (k *gatekeeper) check(ctx context.Context, v *failover.View) error {
 	if !k.isOpen() {
 		return nil
 	}
-	k.tallies.add(k.state.info.tally())
 	replicas, portless := k.state.info.replicas()
 	for range portless - k.gate.Size() {
 		replicas = append(replicas, failover.UnknownHost+":0")

@@ -86,3 +86,70 @@ func TestOperatorSkipsTheCopy(t *testing.T) {
 	}
 	g.awaitReady(next)
 }
+
+// replay applies a saved file as the manual says.
+func (n *node) replay(file string) {
+	n.g.t.Helper()
+	cmd := exec.Command("sh", "-c", `redis-cli -u "redis://$0" --pipe <"$1"`, n.redis.Addr, file)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		n.g.t.Fatalf("replay %s: %v: %s", file, err, out)
+	}
+}
+
+// Keys and fields that expire on an old master are no lost writes, and their replay deletes
+// nothing. The deletions have the form that this version of the server gives them.
+func TestExpirationsAreNoLostWrites(t *testing.T) {
+	t.Parallel()
+	for name, writes := range map[string]int64{"idle": 0, "in use": 2} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			old := redistest.Start(t)
+			e := testEnv(t, replica.Target{Addr: old.Addr})
+			if err := e.redis.makeBacklog(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			fill := func(s *redistest.Server) {
+				s.Do("SET", "session", 1)
+				s.Do("HSET", "single", "token", 1)
+				s.Do("HSET", "shared", "token", 1, "other", 1)
+			}
+			fill(old)
+			// While writes are paused, nothing expires.
+			p := old.Client().TxPipeline()
+			p.Do(t.Context(), "PEXPIRE", "session", 50)
+			_, noFieldTTL := old.Try("HTTL", "single", "FIELDS", 1, "token")
+			if noFieldTTL == nil {
+				p.Do(t.Context(), "HPEXPIRE", "single", 50, "FIELDS", 1, "token")
+				p.Do(t.Context(), "HPEXPIRE", "shared", 50, "FIELDS", 1, "token")
+			}
+			p.Do(t.Context(), "CLIENT", "PAUSE", testTimeout.Milliseconds(), "WRITE")
+			if _, err := p.Exec(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			own := parseInfo(old.Do("INFO")).own()
+			old.Do("CLIENT", "UNPAUSE")
+			old.Until("all have expired", func() bool {
+				return old.Info("expired_keys") != "0" && (noFieldTTL != nil || old.Do("DBSIZE")+old.Do("HLEN", "shared") == "11")
+			})
+			if writes > 0 {
+				old.Do("HSET", "shared", "other", "token")
+				old.Do("SADD", "ended", "session")
+			}
+
+			r := rescue{env: e, state: &state{own: own}}
+			lost, deleted, err := r.saveTail(t.Context(), &failover.View{Group: "g"}, &failover.Hist{ReplID: own.ReplID, Offset: own.Offset})
+			if err != nil || lost.Commands != writes || deleted.Commands == 0 {
+				t.Fatalf("lost %+v, deleted %+v, %v", lost, deleted, err)
+			}
+			if writes == 0 {
+				return
+			}
+			next := &node{g: &group{t: t}, redis: redistest.Start(t)}
+			fill(next.redis)
+			next.replay(lost.File)
+			if got := next.redis.Do("EXISTS", "session", "single", "ended") + next.redis.Do("HMGET", "shared", "token", "other"); got != "3[1 token]" {
+				t.Errorf("after the replay: %s", got)
+			}
+		})
+	}
+}

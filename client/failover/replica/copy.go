@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/doozer-store/doozer/client/failover/internal/stream"
 )
 
 // Copy writes all data in Redis to w as an RDB file and returns its size. Redis
@@ -162,6 +164,8 @@ func Parse(stream []byte) (Commands, error) {
 // TrimExpirations removes the end of a stream, if a master that rejects writes could have sent
 // it. Such a master still deletes the keys that expire or are evicted, with the same commands as
 // a client. The first keep bytes remain in any case, and no transaction is split.
+//
+// Deprecated: A stream does not show which deletions are expirations. Agents save them separately.
 func TrimExpirations(stream []byte, keep int64) []byte {
 	end := 0
 	needed := false // a command after end must remain
@@ -192,6 +196,8 @@ func TrimExpirations(stream []byte, keep int64) []byte {
 }
 
 // CountDeletions returns the number of commands in a stream that could be expirations or evictions.
+//
+// Deprecated: See TrimExpirations.
 func CountDeletions(stream []byte) (count int64) {
 	for {
 		name, n, err := command(stream)
@@ -209,46 +215,11 @@ func CountDeletions(stream []byte) (count int64) {
 // command returns the name and size of the first command. The size is 0 if the
 // command is incomplete.
 func command(b []byte) (name string, size int, err error) {
-	n, used, err := number(b, '*')
-	if err != nil || used == 0 {
-		return "", 0, err
+	c, err := stream.First(b)
+	if err != nil {
+		return "", 0, fmt.Errorf("%w: %w", ErrProtocol, err)
 	}
-	size = used
-	for i := range n {
-		length, used, err := number(b[size:], '$')
-		if err != nil || used == 0 {
-			return "", 0, err
-		}
-		size += used
-		if len(b)-size < length+2 {
-			return "", 0, nil
-		}
-		if i == 0 {
-			name = strings.ToUpper(string(b[size : size+length]))
-		}
-		size += length + 2
-	}
-	return name, size, nil
-}
-
-// number parses a line with a mark and a number. used is 0 if the line is
-// incomplete.
-func number(b []byte, mark byte) (n, used int, err error) {
-	end := bytes.Index(b[:min(len(b), 32)], []byte("\r\n"))
-	if end < 0 {
-		if len(b) >= 32 {
-			return 0, 0, fmt.Errorf("%w: %.32q", ErrProtocol, b)
-		}
-		return 0, 0, nil
-	}
-	if b[0] != mark {
-		return 0, 0, fmt.Errorf("%w: %.32q", ErrProtocol, b[:end])
-	}
-	n, err = strconv.Atoi(string(b[1:end]))
-	if err != nil || n < 0 {
-		return 0, 0, fmt.Errorf("%w: %.32q", ErrProtocol, b[:end])
-	}
-	return n, end + 2, nil
+	return c.Name, len(c.Raw), nil
 }
 
 // LastSelect returns the database in the last SELECT of a part of a stream, which

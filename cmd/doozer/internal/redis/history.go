@@ -38,6 +38,9 @@ save it to files on their hosts, which -o json names: commands or, if a server
 may have had more than the master, a copy of all its keys. A '+' after TOOK
 means that an operator accepted the loss.
 
+Redis replicates an expiration like a client's deletion, so history can't tell
+the two apart. It lists them separately, and they have their own file.
+
 LOST is '-' if there was no old master, or if it handed over all of its data.
 It is 'unknown' after any other failover for which no server has reported a
 loss: the last writes of a master that has crashed leave no trace.`,
@@ -75,7 +78,7 @@ func handedOver(h failover.Hist) bool { return h.HandedOver || h.Why == failover
 
 // lostText summarizes the lost data.
 func lostText(h failover.Hist) string {
-	if len(h.Lost) == 0 && h.From != "" && !handedOver(h) {
+	if len(h.Lost)+len(h.Deletions) == 0 && h.From != "" && !handedOver(h) {
 		return "unknown"
 	}
 	var parts []string
@@ -88,6 +91,9 @@ func lostText(h failover.Hist) string {
 		default:
 			parts = append(parts, fmt.Sprintf("%s: %d commands", node, l.Commands))
 		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(h.Deletions)) {
+		parts = append(parts, fmt.Sprintf("%s: %d deletions or expirations (can't tell which)", node, h.Deletions[node].Commands))
 	}
 	return cli.Cell(strings.Join(parts, ", "))
 }

@@ -1,0 +1,54 @@
+package stream
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+)
+
+// parse encodes commands that are separated by commas.
+func parse(text string) (stream []byte) {
+	for command := range strings.SplitSeq(text, ",") {
+		if command != "" {
+			stream = append(stream, Encode(strings.Fields(command)...)...)
+		}
+	}
+	return stream
+}
+
+func TestSplitDeletions(t *testing.T) {
+	for _, tt := range []struct{ name, stream, writes, deletions string }{
+		{"only deletions", "DEL a, UNLINK b, HDEL h f", "", "DEL a, UNLINK b, HDEL h f"},
+		{"between writes", "SET x 1, DEL a, SET y 1", "SET x 1, SET y 1", "DEL a"},
+		{"after a write of the key", "SET a 1, DEL a", "SET a 1", "DEL a"},
+		{"before and after", "DEL a, RPUSH a 1, DEL a", "DEL a, RPUSH a 1", "DEL a"},
+		{"several keys are a client's", "DEL a, DEL a b", "DEL a b", "DEL a"},
+		{"the key is a value", "DEL a, SREM s a, MSET x a, SMOVE s t a", "SREM s a, MSET x a, SMOVE s t a", "DEL a"},
+		{"a value of MSETEX", "DEL a, DEL b, MSETEX 2 x a b 1 NX", "DEL b, MSETEX 2 x a b 1 NX", "DEL a"},
+		{"in a transaction", "MULTI, DEL a, SET x 1, EXEC", "MULTI, SET x 1, EXEC", "DEL a"},
+		{"another database", "DEL a, SELECT 1, SET a 1", "SELECT 1, SET a 1", "DEL a, SELECT 1"},
+		{"the same database", "DEL a, SELECT 0, SET a 1", "DEL a, SELECT 0, SET a 1", "SELECT 0"},
+		{"moved there", "DEL a, SELECT 1, MOVE a 0", "DEL a, SELECT 1, MOVE a 0", "SELECT 1"},
+		{"one of two fields", "HDEL h f g, HSET h f g", "HDEL h f, HSET h f g", "HDEL h g"},
+		{"a field with a TTL", "HDEL h 1 f, HSETEX h PXAT 9 FIELDS 1 f 1", "HDEL h f, HSETEX h PXAT 9 FIELDS 1 f 1", "HDEL h 1"},
+		{"another field's TTL", "HDEL h 1, HPEXPIREAT h 9 FIELDS 1 f", "HPEXPIREAT h 9 FIELDS 1 f", "HDEL h 1"},
+		{"messages", "DEL a, PUBLISH a m, SET x 1, PUBLISH a m", "PUBLISH a m, SET x 1", "DEL a"},
+	} {
+		writes, deletions := SplitDeletions(parse(tt.stream))
+		if !bytes.Equal(writes, parse(tt.writes)) || !bytes.Equal(deletions, parse(tt.deletions)) {
+			t.Errorf("%s: got the writes %q and the deletions %q", tt.name, writes, deletions)
+		}
+	}
+}
+
+func TestDeletionBeforeAWriteOfItsKey(t *testing.T) {
+	for _, write := range []string{
+		"incr a", "RENAME x a", "RENAME a x", "MSET x 1 a 1", "BITOP OR a x", "SORT x STORE a", "SUNIONSTORE x y a",
+		"ZUNIONSTORE a 1 x", "XGROUP CREATE a g 0 MKSTREAM", "HINCRBY a f 1",
+	} {
+		stream := parse("HDEL a f, DEL a, " + write)
+		if writes, deletions := SplitDeletions(stream); !bytes.Equal(writes, stream) || len(deletions) > 0 {
+			t.Errorf("%s: got the writes %q and the deletions %q", write, writes, deletions)
+		}
+	}
+}

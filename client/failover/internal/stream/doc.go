@@ -1,0 +1,2 @@
+// Package stream reads the commands that a Redis master sends to its replicas.
+package stream
