@@ -60,6 +60,25 @@ func TestElect(t *testing.T) {
 			c.Second = 91
 			c.Offset = 200
 		}, ""},
+		{"it has dropped writes", func(_ *View, b, _ *Bid) { dropWrites(b) }, "c"},
+		{"both have dropped writes", func(_ *View, b, c *Bid) { dropWrites(b, c) }, "b"},
+		{"the sound one is below the floor", func(v *View, b, _ *Bid) {
+			dropWrites(b)
+			v.Nodes[0].Held = Held{ReplID: "r", Offset: 100}
+		}, "b"},
+		{"unsound with priority 0", func(v *View, b, c *Bid) {
+			dropWrites(b, c)
+			v.Nodes[1].Priority = 0
+		}, "c"},
+		{"sync, and only an unsound one has the last writes", func(v *View, b, _ *Bid) {
+			dropWrites(b)
+			v.Conf.Sync = 1
+		}, ""},
+		{"sync, and a sound one has them too", func(v *View, b, c *Bid) {
+			dropWrites(b)
+			v.Conf.Sync = 1
+			c.Offset = 100
+		}, "c"},
 		{"enough for sync", func(v *View, _, _ *Bid) { v.Conf.Sync = 1 }, "b"},
 		{"too few for sync", func(v *View, _, c *Bid) {
 			v.Conf.Sync = 1
@@ -91,6 +110,14 @@ func TestElect(t *testing.T) {
 				t.Errorf("elected %q, want %q: %s", got, tt.want, c.Why)
 			}
 		})
+	}
+}
+
+// dropWrites turns bids into those of unsound servers.
+func dropWrites(bids ...*Bid) {
+	for _, b := range bids {
+		b.Unsound = true
+		b.Priority = 0
 	}
 }
 

@@ -129,7 +129,7 @@ func (e *election) guess() *Bid {
 	}
 	// A position that Redis itself reports outweighs the number of keys.
 	behind := !fromLog(first) && !e.unknown(w) && e.position(w) < e.position(first)
-	if w.Short || behind || e.rival(w) != nil {
+	if w.Short || w.Unsound || behind || e.rival(w) != nil {
 		return nil
 	}
 	return w
@@ -141,6 +141,8 @@ func (e *election) describe(b *Bid) string {
 	switch {
 	case b.Partial:
 		return text + " of an incomplete copy"
+	case b.Unsound:
+		return text + " and has dropped writes"
 	case b.Short:
 		return text + " from a shortened append-only file"
 	case b.Keys == 0:

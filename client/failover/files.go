@@ -148,6 +148,12 @@ type Stat struct {
 	// Whole reports that a replica has all of the history ReplID up to Offset, even
 	// if its link is down.
 	Whole bool `json:"whole,omitempty"`
+	// Unsound explains that a replica has dropped writes of its master, although its
+	// offset includes them. It is also the Note, unless there is another one.
+	Unsound string `json:"unsound,omitempty"`
+	// Errors is the value of unexpected_error_replies up to which the server is known
+	// to be sound.
+	Errors int64 `json:"errors,omitempty"`
 	// Loading reports that Redis is loading its data from disk.
 	Loading bool `json:"loading,omitempty"`
 	// Gate is "open" or "closed".
@@ -209,6 +215,9 @@ type Bid struct {
 	Live bool `json:"live,omitempty"`
 	// Partial reports that a full copy was interrupted, so the data is incomplete.
 	Partial bool `json:"partial,omitempty"`
+	// Unsound reports that the node has dropped writes before Offset. Priority is then 0,
+	// so that agents up to 0.3.0 don't elect it. The others use that of the Node.
+	Unsound bool `json:"unsound,omitempty"`
 	// Master reports that the node was a master when it was frozen.
 	Master bool `json:"master,omitempty"`
 	// Keys is the number of keys.
@@ -289,7 +298,8 @@ type Hist struct {
 	HandedOver bool `json:"handed_over,omitempty"`
 	// Lost has, by the name of the node, the data that other nodes had beyond
 	// Offset. Nodes that had no such data or have not returned yet are missing.
-	// So are those whose data was lost with their process.
+	// So are those whose data was lost with their process. If To was unsound, it has an
+	// entry without data.
 	Lost map[string]Lost `json:"lost,omitempty"`
 	// Deletions is like Lost for the deletions that may be expirations or evictions. They
 	// are in a separate file, and don't count as a loss.

@@ -42,17 +42,21 @@ func (v *View) CanFailOver() (ok bool, why string) {
 	}
 	replicas := 0
 	for _, n := range v.Nodes {
-		if n.Alive && n.Stat.Role == RoleReplica {
+		if n.Alive && n.Stat.Role == RoleReplica && n.Stat.Unsound == "" {
 			replicas++
 		}
 	}
 	if need := max(v.Conf.Nodes, len(v.Nodes)) - v.Conf.Sync; v.Conf.Sync > 0 && replicas < need {
 		return false, fmt.Sprintf("sync is %d, so a failover needs %d replicas", v.Conf.Sync, need)
 	}
-	if ok, why := v.CanSwitch(); !ok {
+	s := Situation{View: *v, Name: v.Register.Node}
+	if heir, why := s.heir(); heir == nil {
 		return false, why
 	}
-	recent := func(n NodeView) bool { return n.unfit() == "" && !v.tooFarBehind(&n.Stat) }
+	recent := func(n NodeView) bool {
+		n = n.forgiven()
+		return n.unfit() == "" && !v.tooFarBehind(&n.Stat)
+	}
 	if !slices.ContainsFunc(v.Nodes, recent) {
 		return false, "no replica is within max_lag_s and max_lag_bytes of the master"
 	}

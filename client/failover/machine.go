@@ -405,12 +405,18 @@ func (s *Situation) becomeMaster(bid *Bid) Action {
 		Epoch: r.Election, From: r.Prev, To: s.Name, Why: r.Why, Auto: r.Auto, Began: r.Began, Ended: s.Now,
 		ReplID: own.ReplID, Offset: own.Offset, NewReplID: own.ReplID, AcceptedLoss: r.AcceptedLoss,
 	}
+	unsound := bid != nil && bid.Unsound
 	if r.State == Switching {
+		n, _ := s.View.Node(s.Name)
+		unsound = n.Stat.Unsound != ""
 		next.Prev = r.Node
 		next.Election = s.View.Epoch
 		h.Epoch = s.View.Epoch
 		h.From = r.Node
 		h.HandedOver = true
+	}
+	if unsound {
+		h.Lost = map[string]Lost{s.Name: {Commands: -1, Why: "writes may be lost: it had dropped some as a replica"}}
 	}
 	if e := newElection(&s.View); bid != nil && e.keptAll(bid) {
 		h.Kept = Held{ReplID: r.ReplID, Offset: e.floor.Offset}

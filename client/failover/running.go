@@ -48,7 +48,7 @@ func (s *Situation) runMaster() Action {
 		return s.handleDenied()
 	}
 	if s.Leaving && !v.Conf.Paused {
-		if to, _ := s.successor(""); to != nil {
+		if to, _ := s.heir(); to != nil {
 			return s.switchTo(to.Name, "the agent of "+s.Name+" is stopping")
 		}
 	}
@@ -139,7 +139,7 @@ func (s *Situation) handleDenied() Action {
 	if a, ok := s.postpone(why); ok {
 		return a
 	}
-	to, unfit := s.successor("")
+	to, unfit := s.heir()
 	switch {
 	case to == nil:
 		return idle(why + "; no other server can take over: " + unfit)
@@ -157,7 +157,7 @@ func (s *Situation) handleDenied() Action {
 // exits at once.
 func (s *Situation) handleShutdown() Action {
 	const why = "Redis is shutting down"
-	switch to, _ := s.successor(""); {
+	switch to, _ := s.heir(); {
 	case s.View.Conf.Paused && s.Own.GateOpen:
 		return Action{Kind: CloseGate, Why: why}
 	case s.View.Conf.Paused:
@@ -218,7 +218,7 @@ func (s *Situation) predictElection() Choice {
 		}
 		v.Bids = append(v.Bids, Bid{
 			Node: n.Name, Session: n.Session, RunID: n.Stat.RunID, ReplID: n.Stat.ReplID, Offset: n.Stat.Offset, Second: -1,
-			Priority: n.Priority, Restarted: n.RunID != n.Stat.RunID,
+			Priority: n.Priority, Restarted: n.RunID != n.Stat.RunID, Unsound: n.Stat.Unsound != "",
 			Keys: 1, // unknown, so it must not count as empty
 		})
 	}
@@ -364,6 +364,28 @@ func (s *Situation) successor(name string) (best *NodeView, why string) {
 	return best, why
 }
 
+// heir is like successor, for a master that can't stay. If no node is fit, one that has dropped
+// writes may take over, as in an election.
+func (s *Situation) heir() (best *NodeView, why string) {
+	if best, why = s.successor(""); best != nil || s.View.Conf.Sync > 0 {
+		return best, why
+	}
+	lenient := *s
+	lenient.View.Nodes = slices.Clone(s.View.Nodes)
+	for i, n := range lenient.View.Nodes {
+		lenient.View.Nodes[i] = n.forgiven()
+	}
+	return lenient.successor("")
+}
+
+// forgiven returns n without the note that it has dropped writes.
+func (n NodeView) forgiven() NodeView {
+	if n.Stat.Note == n.Stat.Unsound {
+		n.Stat.Note = ""
+	}
+	return n
+}
+
 // unfit explains why a node can't take over from a live master, based on its
 // agent's last report. It returns "" if the node can take over.
 func (n *NodeView) unfit() string {
@@ -463,8 +485,16 @@ func (s *Situation) handOver() Action {
 		return cancelSwitch("the switch to " + r.To + " failed: Redis has a new replication ID")
 	case !ok || !to.Alive:
 		return cancelSwitch("the switch to " + r.To + " failed: its agent is gone")
+	case to.Stat.Unsound != "" && !s.isLastResort(to.Name):
+		return cancelSwitch("the switch to " + r.To + " failed: it has dropped writes")
 	case !own.GateOpen && !own.Ending && own.Denied == "":
 		return Action{Kind: OpenGate}
 	}
 	return Action{Kind: HandOver, Node: r.To, Addr: to.Addr}
+}
+
+// isLastResort reports whether the master must hand over, and has no better heir than name.
+func (s *Situation) isLastResort(name string) bool {
+	heir, _ := s.heir()
+	return s.View.Register.Why != VerbSwitch && heir != nil && heir.Name == name
 }

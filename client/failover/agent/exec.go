@@ -151,6 +151,10 @@ func (a *Agent) bid(ctx context.Context, v *failover.View) error {
 		Intact: o.Intact, Short: o.Short,
 	}
 	a.state.origins.complete(&b)
+	if a.state.soundness.now.Unsound {
+		b.Unsound = true
+		b.Priority = 0
+	}
 	if b.Restarted && !b.Live && !b.Log && b.Keys > 0 {
 		save, err := a.redis.get(ctx, "save")
 		if err != nil {

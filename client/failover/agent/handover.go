@@ -24,7 +24,8 @@ import (
 func (a *Agent) handOver(ctx context.Context, v *failover.View, act failover.Action) error {
 	target := a.redis.at(act.Addr)
 	defer target.close()
-	own, paused, err := a.handover.transfer(ctx, target, a.probe.get().denied != "")
+	n, _ := v.Node(act.Node)
+	own, paused, err := a.handover.transfer(ctx, target, &n.Stat, a.probe.get().denied != "")
 	if err == nil {
 		// A Redis that is shutting down exits only after the gate is closed. Until
 		// then it can disconnect its clients. It is a replica, so the gate can't make
@@ -110,9 +111,9 @@ func (h *handover) resume(ctx context.Context, over bool) {
 
 // transfer waits until the target has all of this Redis's data, makes this Redis a
 // replica of the target, and promotes the target. It returns the target's new
-// state. paused reports that writes may be paused. cantSave reports that this Redis
-// can't save its data.
-func (h *handover) transfer(ctx context.Context, target *server, cantSave bool) (own failover.Own, paused bool, err error) {
+// state. paused reports that writes may be paused. published is the last report of the
+// target's agent. cantSave reports that this Redis can't save its data.
+func (h *handover) transfer(ctx context.Context, target *server, published *failover.Stat, cantSave bool) (own failover.Own, paused bool, err error) {
 	// Connect to the target before pausing writes.
 	process, err := target.info(ctx)
 	if err != nil {
@@ -138,6 +139,9 @@ func (h *handover) transfer(ctx context.Context, target *server, cantSave bool) 
 	there, err := h.awaitEqual(ctx, target, at)
 	if err != nil {
 		return own, true, err
+	}
+	if published.Unsound == "" && there.replicationErrors() > published.Errors {
+		return own, true, errors.New("the target has dropped writes; its log has the reason")
 	}
 	addr := target.target.Addr
 	if h.state.own.Ending {
@@ -201,7 +205,7 @@ func (h *handover) awaitEqual(ctx context.Context, target *server, own info) (th
 // target's INFO.
 func (h *handover) awaitOffset(ctx context.Context, target *server, own info) (there info, err error) {
 	for {
-		if there, err = target.info(ctx, "replication"); err != nil {
+		if there, err = target.info(ctx, "replication", "stats"); err != nil {
 			return nil, err
 		}
 		left := own.int("master_repl_offset") - there.int("master_repl_offset")

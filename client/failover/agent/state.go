@@ -26,6 +26,7 @@ type state struct {
 	copied    fullCopy
 	positions *positionFile
 	origins   *originFile
+	soundness *soundness
 	// unrecorded is the error of the last attempt to record the position.
 	unrecorded error
 }
@@ -36,6 +37,7 @@ func newState(e *env) *state {
 		copied:    fullCopy{file: filepath.Join(e.cfg.Dir, "copy")},
 		positions: openPositionFile(e.cfg.Dir),
 		origins:   openOriginFile(e.cfg.Dir),
+		soundness: openSoundness(e.cfg.Dir),
 	}
 }
 
@@ -80,6 +82,8 @@ func (s *state) reread(ctx context.Context, v *failover.View) error {
 	s.own.Restarted = s.synced != s.own.RunID
 	s.own.Live = !s.own.Partial && in.received() > 0
 	s.positions.addHeld(&s.own, in.int("aof_current_size"))
+	leads := s.own.Master && v.Register.Writable() && v.Register.RunID == s.own.RunID
+	s.soundness.update(in, leads)
 	return nil
 }
 
@@ -149,7 +153,7 @@ func (s *state) denied() string {
 
 // warning describes a failure to write to the agent's directory, or returns "".
 func (s *state) warning() string {
-	if err := cmp.Or(s.unrecorded, s.copied.unrecorded); err != nil {
+	if err := cmp.Or(s.unrecorded, s.copied.unrecorded, s.soundness.unrecorded); err != nil {
 		return "its agent can't write to --dir: " + err.Error()
 	}
 	return ""

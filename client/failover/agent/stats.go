@@ -143,6 +143,7 @@ func (a *Agent) publish(note string) {
 		s.Role = failover.RoleMaster // writes wait, so its clients should stay
 	}
 	s.NoMaster = a.witness.misses(v.Epoch)
+	a.state.soundness.publish(&s)
 	a.stats.set(s)
 	id, _ := a.tracker.current()
 	if id == "" {

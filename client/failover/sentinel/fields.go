@@ -29,8 +29,10 @@ func sentinelID(group, node string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// down reports whether a Redis is unusable because it or its agent is down.
-func down(n failover.NodeView) bool { return !n.Alive || n.Stat.Role == failover.RoleDown }
+// down reports whether a Redis is unusable: it or its agent is down, or it has dropped writes.
+func down(n failover.NodeView) bool {
+	return !n.Alive || n.Stat.Role == failover.RoleDown || n.Stat.Unsound != ""
+}
 
 // replicasOf returns the nodes except the master.
 func replicasOf(v failover.View) (list []failover.NodeView) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -305,5 +306,13 @@ func TestFailover(t *testing.T) {
 				<-sw.waited
 			}
 		})
+	}
+}
+
+// Clients that read from replicas avoid those with s_down.
+func TestUnsoundReplicaIsDown(t *testing.T) {
+	n := failover.NodeView{Alive: true, Stat: failover.Stat{Role: failover.RoleReplica, Link: "up", Unsound: "dropped"}}
+	if fields := replicaFields(failover.View{}, n); !slices.Contains(fields, field{"flags", "s_down,slave"}) {
+		t.Errorf("the fields are %v", fields)
 	}
 }

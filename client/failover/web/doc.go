@@ -5,7 +5,7 @@
 //	go srv.Serve(lis)
 //
 //	/primary            200: this Redis is the master and accepts writes
-//	/replica            200: this Redis is a replica whose link to its master is up
+//	/replica            200: this Redis is a sound replica whose link to its master is up
 //	/replica?lag=LIMIT  200: and it is no further behind than LIMIT, in bytes (1000,
 //	                    10kB, 5MB, 1GB) or as a time (500ms, 2s)
 //	/read?lag=LIMIT     200: this Redis is the master, or /replica?lag=LIMIT is 200

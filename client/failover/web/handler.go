@@ -184,7 +184,8 @@ func (cfg *Config) answer(w http.ResponseWriter, req *http.Request, test func(*s
 // state is the state at the time of a request.
 type state struct {
 	Answer
-	alive bool
+	alive   bool
+	unsound bool
 }
 
 func (g *Group) state() *state {
@@ -200,6 +201,7 @@ func (g *Group) state() *state {
 	s.Role = n.Stat.Role
 	s.Link = n.Stat.Link
 	s.alive = n.Alive
+	s.unsound = n.Stat.Unsound != ""
 	s.Redis = n.Addr
 	s.Offset = n.Stat.Offset
 	s.Gate = n.Stat.Gate
@@ -260,6 +262,8 @@ func (s *state) replica(most limit) string {
 		return "this Redis is not a replica: " + s.Role
 	case s.Link != "up":
 		return "the link to the master is " + s.Link
+	case s.unsound:
+		return "this Redis has dropped writes of its master"
 	}
 	return most.exceeded(s)
 }

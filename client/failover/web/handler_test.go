@@ -84,6 +84,7 @@ func TestChecks(t *testing.T) {
 		{"a replica without a link", unlinked, "n2", "/health"},
 		{"a replica that is behind", behind, "n2", "/replica /replica?lag=2000 /replica?lag=1s /read /health"},
 		{"a replica that is further behind", both(behind, func(v *failover.View) { v.Nodes[0].Stat.Offset++ }), "n2", "/replica /replica?lag=1s /read /health"},
+		{"a replica that has dropped writes", both(func(v *failover.View) { v.Nodes[1].Stat.Unsound = "dropped" }), "n2", "/health"},
 		{"a node that is not in the view", both(), "n9", ""},
 	}
 	checks := []string{"/primary", "/replica", "/replica?lag=2000", "/replica?lag=1s", "/replica?lag=600ms", "/read", "/health"}

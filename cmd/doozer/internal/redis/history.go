@@ -84,6 +84,8 @@ func lostText(h failover.Hist) string {
 	var parts []string
 	for _, node := range slices.Sorted(maps.Keys(h.Lost)) {
 		switch l := h.Lost[node]; {
+		case node == h.To && l.Bytes == 0:
+			parts = append(parts, node+": writes may be lost (it had dropped some)")
 		case l.Keys > 0:
 			parts = append(parts, fmt.Sprintf("%s: a copy of %d keys", node, l.Keys))
 		case l.Commands < 0:

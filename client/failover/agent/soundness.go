@@ -1,0 +1,113 @@
+package agent
+
+import (
+	"path/filepath"
+
+	"github.com/doozer-store/doozer/client/failover"
+)
+
+// unsoundNote is the note of a replica that has dropped writes.
+const unsoundNote = "it has dropped writes of its master, and its log has the reason; " +
+	"upgrade it or raise its 'databases', and start it without its files"
+
+// soundness finds out whether Redis has dropped writes of a master. A replica skips a command
+// that it can't execute, but advances its offset. Only a full copy repairs that: after a restart
+// with an RDB file, it continues with the same data. Only the loop uses it.
+type soundness struct {
+	path  string
+	now   soundnessRecord
+	saved soundnessRecord // contents of the file
+	// unrecorded is the error that keeps now out of the file.
+	unrecorded error
+}
+
+type soundnessRecord struct {
+	// Errors is the number of commands that the process RunID has failed to execute.
+	RunID  string `json:"run_id,omitempty"`
+	Errors int64  `json:"errors,omitempty"`
+	// Unsound reports that the data lacks writes. Only then are the other fields set.
+	Unsound bool `json:"unsound,omitempty"`
+	// Start is the first offset in the backlog, and Size the limit of its length, when the
+	// process was found to be unsound.
+	Start int64 `json:"start,omitempty"`
+	Size  int64 `json:"size,omitempty"`
+	// Copying reports that the process has begun a full copy, or has no history to continue.
+	Copying bool `json:"copying,omitempty"`
+}
+
+func openSoundness(dir string) *soundness {
+	path := filepath.Join(dir, "soundness.json")
+	r := readJSON[soundnessRecord](path)
+	return &soundness{path: path, now: r, saved: r}
+}
+
+// update is called with each INFO. leads reports that the process is the group's master, whose
+// data is right by definition.
+func (s *soundness) update(in info, leads bool) {
+	s.now = s.now.next(in, leads)
+	if s.now == s.saved {
+		s.unrecorded = nil
+		return
+	}
+	s.unrecorded = writeJSON(s.path, s.now)
+	if s.unrecorded == nil {
+		s.saved = s.now
+	}
+}
+
+// next returns the record that follows r.
+func (r soundnessRecord) next(in info, leads bool) soundnessRecord {
+	o := in.own()
+	if o.Loading && o.Link != "sync" {
+		return r // its position is not known yet
+	}
+	sound := soundnessRecord{}
+	if n := in.replicationErrors(); n > 0 {
+		sound = soundnessRecord{RunID: o.RunID, Errors: n}
+	}
+	// On a master, the counter also includes its error replies to replicas.
+	dropped := !o.Master && sound.Errors > 0 && (o.RunID != r.RunID || sound.Errors != r.Errors)
+	restarted := o.RunID != r.RunID
+	switch {
+	case leads:
+		return sound
+	case dropped, r.Unsound && restarted:
+		r = soundnessRecord{RunID: o.RunID, Unsound: true, Start: in.backlogStart(), Size: in.int("repl_backlog_size")}
+	case !r.Unsound, r.copied(in):
+		return sound
+	}
+	r.Errors = sound.Errors
+	blank := !o.Backlog && o.Offset <= 1
+	r.Copying = o.Link == "sync" || blank || r.Copying && o.Link == "down"
+	return r
+}
+
+// copied reports whether the process has loaded a full copy since r. That begins a new backlog.
+// The start of a backlog also moves when it is full.
+func (r soundnessRecord) copied(in info) bool {
+	full := in.int("repl_backlog_histlen") >= min(r.Size, in.int("repl_backlog_size"))
+	return in.own().Link == "up" && in.backlogStart() != r.Start && (r.Copying || !full)
+}
+
+// backlogStart returns the offset at which the backlog begins, or would begin.
+func (in info) backlogStart() int64 {
+	if in["repl_backlog_active"] != "1" {
+		return in.int("master_repl_offset") + 1
+	}
+	return in.int("repl_backlog_first_byte_offset")
+}
+
+func (in info) replicationErrors() int64 { return in.int("unexpected_error_replies") }
+
+// publish adds the result to the state of a node.
+func (s *soundness) publish(stat *failover.Stat) {
+	switch {
+	case !s.now.Unsound:
+		stat.Errors = s.now.Errors
+	case stat.Role != failover.RoleMaster:
+		stat.Unsound = unsoundNote
+		if stat.Note == "" {
+			stat.Note = unsoundNote
+		}
+	}
+}
