@@ -65,17 +65,20 @@ func startDoozer(t *testing.T, n *network, f fault, dial bool) *group {
 		s.dirs = append(s.dirs, dir)
 		front := n.front(h.name, port)
 		s.fronts = append(s.fronts, front)
-		bin := filepath.Join(bins, "doozer")
+		h.agent = filepath.Join(bins, "doozer")
+		if f.equip != nil {
+			f.equip(h)
+		}
 		args := []string{
 			"-a", uri, "redis", "agent", "--group", groupName, "--name", h.name, "--redis", h.redis.Addr, "--announce", h.front,
 			"--dir", dir, "--sentinel", port, "--announce-sentinel", front,
 			"--web", web, "--announce-web", n.front(h.name, web),
 		}
 		if f.die != "" {
-			bin = os.Args[0]
+			h.agent = os.Args[0]
 			args = []string{mortalAgent, uri, s.fuse, h.name, h.redis.Addr, h.front, dir, port}
 		}
-		h.start = func() (*cluster.Process, error) { return cluster.StartProcess(h.log, bin, args...) }
+		h.start = func() (*cluster.Process, error) { return cluster.StartProcess(h.log, h.agent, args...) }
 		h.startGuard()
 	}
 	g.awaitRecovery()

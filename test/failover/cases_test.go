@@ -36,6 +36,8 @@ type fault struct {
 	// die makes an agent kill itself after it writes this state to the register,
 	// once the trial has called arm.
 	die failover.State
+	// equip changes the programs of a host, before its agent starts.
+	equip func(*host)
 	// before runs before clients start. harm injects the fault, and heal ends it.
 	before, harm, heal func(*trial)
 	// alone requires the system to bring back the old master by itself. Otherwise

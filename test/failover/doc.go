@@ -10,6 +10,7 @@
 //     writes for longer than the gate's bound. Times are logged but not checked.
 //   - stale_test.go leaves servers or doozer with old data. Here and in short_test.go,
 //     no write older than max_lag_s may be lost unless an operator decides so.
+//   - versions_test.go mixes Redis 7.0 with a newer server, and agents with released ones.
 //   - clients_test.go tests clients in another language during a failover and a switch.
 //   - workers_test.go runs workers of Celery and BullMQ through maintenance and failovers.
 //   - silent_linux_test.go runs the clients of the manual while the master's host is silent.
@@ -33,5 +34,6 @@
 // that the last master does not have are lost. An acceptance records how every server
 // responds to probes every few milliseconds. Probes are accepted or rejected like
 // writes but change nothing. They show when two servers accepted writes at the same
-// time.
+// time. In the long tier, clients also write floats, streams and fields that expire, and
+// all servers must have the same data at the end.
 package failover

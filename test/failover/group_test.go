@@ -27,6 +27,8 @@ type host struct {
 	redis *server
 	// front is the address at which others reach the Redis server.
 	front string
+	// agent is the path of the program that runs its agent.
+	agent string
 
 	t     *testing.T
 	log   string
@@ -81,6 +83,8 @@ type group struct {
 	store *store
 	// backup gives the master of each trial a replica outside the group.
 	backup bool
+	// varied adds more kinds of data to each trial, and compares the servers at its end.
+	varied bool
 }
 
 // newHosts creates three hosts with running servers.
@@ -154,6 +158,9 @@ func (g *group) awaitRecovery() {
 		}
 		first = false
 		g.startAll()
+		if s, ok := g.system.(*agents); ok {
+			s.upgradeAsAdvised()
+		}
 		m := g.host(g.master())
 		if m == nil {
 			return false, "there is no master"

@@ -26,7 +26,9 @@ func patient(f fault) fault {
 // start starts a group for faults like f.
 func start(t *testing.T, f fault) *group {
 	t.Helper()
-	return startDoozer(t, newNetwork(t), patient(f), f.wait > 0)
+	g := startDoozer(t, newNetwork(t), patient(f), f.wait > 0)
+	g.varied = cluster.Long()
+	return g
 }
 
 // few are the faults of the short form. Each runs once.

@@ -150,6 +150,9 @@ func (g *group) run(f fault, n int) outcome {
 	}
 	w := &writers{group: g, key: t.key, wait: f.wait, journal: t.journal, pace: t.pace}
 	running.Go(func() { w.run(ctx, t.old) })
+	if g.varied {
+		running.Go(func() { t.writeVariety(ctx) })
+	}
 	stop := func() { cancel(); running.Wait() }
 	defer stop()
 	cluster.Eventually(g.t, outcomeLimit, "there are writes", func() (bool, string) {
@@ -173,6 +176,9 @@ func (g *group) run(f fault, n int) outcome {
 	g.awaitRecovery()
 	if s, ok := g.system.(*sentinels); ok {
 		s.hurry(false)
+	}
+	if g.varied {
+		t.compareData()
 	}
 	o := t.judge(harmed)
 	o.tilted = tilted

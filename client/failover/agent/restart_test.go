@@ -198,6 +198,7 @@ func TestCopyIsRecordedBeforeWrites(t *testing.T) {
 	next.stop()
 	next.redis.Kill()
 	next.redis.Append("rdb-key-save-delay 60000000") // the new file is never complete
+	next.redis.Append("repl-diskless-load swapdb")   // otherwise Valkey makes the copy its new file
 	next.redis.Run()
 
 	held, resume := make(chan struct{}), make(chan struct{})

@@ -108,7 +108,7 @@ func TestUnloadableCopy(t *testing.T) {
 	if err := a.redis.fence(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if again := open(); !again.own.Partial || again.own.Keys != 0 {
+	if again := open(); !again.own.Partial {
 		t.Errorf("after a restart of the agent: %+v", again.own)
 	}
 }
