@@ -175,6 +175,10 @@ func TestMetricsOfBoards(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?m)^# TYPE (\S+)`).FindAllStringSubmatch(string(page), -1) {
 		known[m[1]] = true
 	}
+	// The reference lists the metrics that Redis agents really have.
+	for _, name := range regexp.MustCompile(`doozer_redis_\w+`).FindAllString(distFile(t, "../docs/reference/metrics.md"), -1) {
+		known[name] = true
+	}
 	var rules struct {
 		Groups []struct {
 			Rules []struct{ Alert, Expr string }

@@ -229,3 +229,74 @@ groups:
         for: 10m
         labels: {severity: info}
         annotations: {summary: "Watches at {{ $labels.instance }} are too slow for the history: increase --history"}
+  # Each agent reports its whole group, so these rules ignore agents with a stale view. Without
+  # agents, none of them fires.
+  - name: doozer-redis
+    rules:
+      # No agent knows a master of a Redis group that accepts writes, or all agents are down.
+      - alert: DoozerRedisNoMaster
+        expr: |
+          count by (job, group) (doozer_redis_view_fresh) unless on (job, group) doozer_redis_has_master == 1
+            or sum by (job) (up{job="doozer-redis"}) == 0
+        for: 10s
+        labels: {severity: critical}
+        annotations: {summary: "Redis {{ or $labels.group \"(all groups)\" }} has no master that is known to accept writes"}
+      # Prometheus can't scrape a Redis agent. The agents must be in a job named doozer-redis.
+      - alert: DoozerRedisNotScraped
+        expr: up{job="doozer-redis"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "The Redis agent {{ $labels.instance }} is not scraped"}
+      # A Redis agent has stopped, or can't reach doozer. Its server can't take over.
+      - alert: DoozerRedisAgentDown
+        expr: max by (job, group, node) (doozer_redis_node_alive and on (job, instance, group) doozer_redis_view_fresh == 1) == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "Redis {{ $labels.group }}: the agent of {{ $labels.node }} is gone"}
+      # A Redis server is down, or has no link to its master.
+      - alert: DoozerRedisReplicaLost
+        expr: |
+          count by (job, group, node) (
+            (doozer_redis_node_link_up == 0 or doozer_redis_node_role{role="down"} == 1)
+              and on (job, instance, group) doozer_redis_view_fresh == 1
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Redis {{ $labels.group }}: {{ $labels.node }} does not replicate"}
+      # 'doozer redis status' shows a note. For example, a replica has dropped writes, a boot fence
+      # is missing, or failsafe has no effect.
+      - alert: DoozerRedisWarning
+        expr: |
+          count by (job, group, node) (
+            (doozer_redis_node_warning == 1 or doozer_redis_group_warning == 1)
+              and on (job, instance, group) doozer_redis_view_fresh == 1
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Redis {{ $labels.group }}: {{ or $labels.node \"the group\" }} has a note in 'doozer redis status'"}
+      # No replica would take over from a Redis master, although failover is not paused.
+      - alert: DoozerRedisNoFailover
+        expr: max by (job, group) (doozer_redis_can_fail_over unless doozer_redis_paused == 1) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "Redis {{ $labels.group }}: no replica would take over"}
+      # The failover of a Redis group was paused, and has not been resumed.
+      - alert: DoozerRedisPaused
+        expr: max by (job, group) (doozer_redis_paused and doozer_redis_view_fresh == 1) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "Redis {{ $labels.group }}: failover is still paused"}
+      # In the last hour, it became known that a Redis failover has lost writes, or may have.
+      - alert: DoozerRedisLostWrites
+        expr: max by (job, group) (doozer_redis_history_losses - min_over_time(doozer_redis_history_losses[1h])) > 0
+        labels: {severity: warning}
+        annotations: {summary: "Redis {{ $labels.group }} may have lost writes: see 'doozer redis history'"}
+      # The epoch of a Redis group, except while it has no master. So it changes once per failover.
+      - record: doozer:redis_epoch:serving
+        expr: doozer_redis_epoch unless doozer_redis_has_master == 0
+      # A Redis group had more than three failovers or switches in an hour. Rebooting each of three
+      # hosts takes at most three.
+      - alert: DoozerRedisFailovers
+        expr: max by (job, group) (changes(doozer:redis_epoch:serving[1h])) > 3
+        labels: {severity: warning}
+        annotations: {summary: "Redis {{ $labels.group }} had {{ $value }} failovers or switches in an hour: see 'doozer redis history'"}

@@ -192,6 +192,7 @@ func (s *site) testProgramAndAlert(t *testing.T) {
 	s.app.await(t, output, "limit: 20")
 	s.monitor.await(t, query+`'sum(up{job="doozer"})'`, "=> 3 ")
 	s.monitor.await(t, query+`'sum(up{job="doozer-archive"})'`, "=> 1 ")
+	s.monitor.await(t, query+`'sum(doozer_redis_has_master{job="doozer-redis"})'`, "=> 3 ")
 
 	s.nodes[0].run(t, "systemctl stop doozerd")
 	s.admin.run(t, "doozer set /worker/limit 30")

@@ -2,12 +2,15 @@ package web
 
 import (
 	"net/http/httptest"
+	"os"
+	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/failover/viewtest"
+	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
 func TestLossAndFailsafeMetrics(t *testing.T) {
@@ -78,5 +81,17 @@ func TestVerdictMetrics(t *testing.T) {
 		if strings.Join(got, " ") != tt.want {
 			t.Errorf("%s: %q, want %s", tt.name, got, tt.want)
 		}
+	}
+}
+
+func TestAlertRules(t *testing.T) {
+	need.Program(t, "promtool")
+	// The copy makes the go command notice changes of the files.
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS("../../../packaging/prometheus")); err != nil {
+		t.Fatal(err)
+	}
+	if out, err := exec.Command("promtool", "test", "rules", dir+"/alerts_redis_test.yaml").CombinedOutput(); err != nil {
+		t.Errorf("%v\n%s", err, out)
 	}
 }
