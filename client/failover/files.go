@@ -216,7 +216,7 @@ type Bid struct {
 	// Partial reports that a full copy was interrupted, so the data is incomplete.
 	Partial bool `json:"partial,omitempty"`
 	// Unsound reports that the node has dropped writes before Offset. Priority is then 0,
-	// so that agents up to 0.3.0 don't elect it. The others use that of the Node.
+	// so that agents up to 0.3.0 don't elect it. Newer ones use Node.Priority.
 	Unsound bool `json:"unsound,omitempty"`
 	// Master reports that the node was a master when it was frozen.
 	Master bool `json:"master,omitempty"`

@@ -364,8 +364,8 @@ func (s *Situation) successor(name string) (best *NodeView, why string) {
 	return best, why
 }
 
-// heir is like successor, for a master that can't stay. If no node is fit, one that has dropped
-// writes may take over, as in an election.
+// heir is like successor, for a master that can't stay. If no node is fit, an unsound node
+// may take over, as in an election.
 func (s *Situation) heir() (best *NodeView, why string) {
 	if best, why = s.successor(""); best != nil || s.View.Conf.Sync > 0 {
 		return best, why

@@ -65,7 +65,7 @@ func TestMixedServers(t *testing.T) {
 	}
 }
 
-// TestMixedAgents runs agents beside those of an earlier release, with a master of each kind.
+// TestMixedAgents runs agents beside released agents, with a master of each kind.
 func TestMixedAgents(t *testing.T) {
 	need.Tier(t, need.Long)
 	released := installed(t, "doozer-0.3.0")

@@ -114,7 +114,7 @@ func TestExpirationsAreNoLostWrites(t *testing.T) {
 				s.Do("HSET", "shared", "token", 1, "other", 1)
 			}
 			fill(old)
-			// While writes are paused, nothing expires.
+			// Nothing expires while writes are paused.
 			p := old.Client().TxPipeline()
 			p.Do(t.Context(), "PEXPIRE", "session", 50)
 			_, noFieldTTL := old.Try("HTTL", "single", "FIELDS", 1, "token")

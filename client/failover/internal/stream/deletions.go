@@ -81,8 +81,16 @@ func (c Command) mark(used map[place]bool, db string) {
 	case "MSETEX":
 		n, _ := strconv.Atoi(c.Args[0])
 		keys = pairNames(c.Args[1 : 1+2*n])
-	case "BITOP", "PFMERGE", "SORT", "GEORADIUS", "GEORADIUSBYMEMBER",
-		"SDIFFSTORE", "SINTERSTORE", "SUNIONSTORE", "ZDIFFSTORE", "ZINTERSTORE", "ZUNIONSTORE":
+	case "ZDIFFSTORE", "ZINTERSTORE", "ZUNIONSTORE":
+		n, _ := strconv.Atoi(c.Args[1])
+		keys = slices.Concat(keys, c.Args[2:2+n])
+	case "SORT", "GEORADIUS", "GEORADIUSBYMEMBER":
+		for i, option := range c.Args[:len(c.Args)-1] {
+			if strings.EqualFold(option, "STORE") || strings.EqualFold(option, "STOREDIST") {
+				used[place{db, c.Args[i+1], wholeKey}] = true
+			}
+		}
+	case "BITOP", "PFMERGE", "SDIFFSTORE", "SINTERSTORE", "SUNIONSTORE":
 		keys = c.Args
 	}
 	for _, key := range keys {

@@ -25,6 +25,7 @@ func TestSplitDeletions(t *testing.T) {
 		{"several keys are a client's", "DEL a, DEL a b", "DEL a b", "DEL a"},
 		{"the key is a value", "DEL a, SREM s a, MSET x a, SMOVE s t a", "SREM s a, MSET x a, SMOVE s t a", "DEL a"},
 		{"a value of MSETEX", "DEL a, DEL b, MSETEX 2 x a b 1 NX", "DEL b, MSETEX 2 x a b 1 NX", "DEL a"},
+		{"the key is an option", "DEL 1, ZUNIONSTORE x 1 y, SORT x LIMIT 0 1 STORE y", "ZUNIONSTORE x 1 y, SORT x LIMIT 0 1 STORE y", "DEL 1"},
 		{"in a transaction", "MULTI, DEL a, SET x 1, EXEC", "MULTI, SET x 1, EXEC", "DEL a"},
 		{"another database", "DEL a, SELECT 1, SET a 1", "SELECT 1, SET a 1", "DEL a, SELECT 1"},
 		{"the same database", "DEL a, SELECT 0, SET a 1", "DEL a, SELECT 0, SET a 1", "SELECT 0"},
