@@ -287,7 +287,7 @@ func TestFactGateRefuses(t *testing.T) {
 	} else {
 		t.Logf("EXEC: %v", err)
 	}
-	for _, cmd := range [][]any{{"GET", "x"}, {"PUBLISH", "ch", "m"}, {"CONFIG", "SET", "hz", "10"}} {
+	for _, cmd := range [][]any{{"EXISTS", "x"}, {"PUBLISH", "ch", "m"}, {"CONFIG", "SET", "hz", "10"}} {
 		if _, err := a.Try(cmd...); err != nil {
 			t.Errorf("%q behind a closed gate: %v", cmd, err)
 		}
