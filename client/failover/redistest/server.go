@@ -35,6 +35,7 @@ type Server struct {
 	Dir  string
 
 	t      testing.TB
+	path   string // of the program, so that a later change of PATH has no effect
 	conf   string
 	cmd    *exec.Cmd
 	ended  chan struct{}
@@ -59,6 +60,7 @@ func Start(t testing.TB, lines ...string) *Server {
 	t.Helper()
 	need.Program(t, "redis-server")
 	s := &Server{t: t, Dir: t.TempDir(), Addr: loopback.Addr(t)}
+	s.path, _ = exec.LookPath("redis-server") // need.Program has found it
 	opts := &redis.Options{
 		Addr: s.Addr, MaxRetries: -1, Protocol: 2, DisableIdentity: true, PoolSize: 4,
 		DialTimeout: limit, ReadTimeout: limit, WriteTimeout: limit,
@@ -96,7 +98,7 @@ func (s *Server) Run() { s.t.Helper(); s.RunWith() }
 func (s *Server) RunWith(args ...string) {
 	s.t.Helper()
 	s.output = nil
-	cmd := exec.Command("redis-server", append([]string{s.conf}, args...)...)
+	cmd := exec.Command(s.path, append([]string{s.conf}, args...)...)
 	ended := make(chan struct{})
 	cmd.Stdout = &s.output
 	cmd.Stderr = &s.output
