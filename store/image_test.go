@@ -78,3 +78,47 @@ func TestImageOfChangingStore(t *testing.T) {
 		t.Error("a kind of change never happened")
 	}
 }
+
+// The files of /a-b come before those of /a. A step below /a must not visit them again.
+func TestImageStepSkipsListedDirectories(t *testing.T) {
+	r := newRig(t)
+	for i := range imageStep + 1 {
+		r.must(fmt.Sprintf("/a/%d=v", i))
+	}
+	r.must("/a-b/x=v")
+	im := r.s.BeginImage()
+	r.s.ContinueImage(im)
+	r.s.lookup("/a-b/x").path = "/z" // a second visit would list it again
+	for r.s.ContinueImage(im) {
+	}
+	if im.listed == "/z" || len(slices.Concat(im.versions...)) != int(r.s.versions) {
+		t.Errorf("%d of %d versions are listed, up to %s", len(slices.Concat(im.versions...)), r.s.versions, im.listed)
+	}
+}
+
+func TestDrainedVersionsAreNotRetained(t *testing.T) {
+	r := newRig(t)
+	r.configure(Config{History: 1})
+	paths := []string{"/a", "/b", "/c", "/d"}
+	for _, path := range paths {
+		r.must(path + "=" + strings.Repeat("v", 10_000))
+	}
+	im := r.s.BeginImage()
+	for r.s.ContinueImage(im) {
+	}
+	for range 100 {
+		for _, path := range slices.Backward(paths) {
+			r.must(path + "=")
+		}
+	}
+	var retained []int64
+	_ = im.Drain(func(key, _ []byte) error {
+		if key[0] == versionKey {
+			retained = append(retained, im.Retained()/10_000)
+		}
+		return nil
+	})
+	if want := []int64{4, 4, 3, 2}; !slices.Equal(retained, want) {
+		t.Errorf("it has retained %v versions, want %v", retained, want)
+	}
+}

@@ -19,12 +19,12 @@ import (
 //  2. It measures the image, because the header of a backup has its size.
 //  3. It writes the image to a spool on the disk, at full speed. The reader follows.
 //
-// Until step 3 ends, the image retains the versions that writes remove from the store. If the
+// The image retains the versions that writes remove from the store, until they are written. If the
 // disk has no room for a spool, step 3 has the speed of the reader. In both cases, the backup
 // is aborted before it retains too much: see limitBackups.
 
 const (
-	// retainedShare is the fraction of the node's memory that all backups together may retain.
+	// retainedShare is the fraction of the node's memory that backups may always retain together.
 	retainedShare = 16
 	// assumedMemory replaces an unknown size of the memory.
 	assumedMemory = 1 << 30
@@ -57,9 +57,7 @@ type Backup struct {
 	in     io.ReadCloser
 	writer sync.WaitGroup
 
-	// Guarded by m.mu.
-	image  *store.Image // nil unless the backup is in m.backups
-	direct bool         // there is no spool, so the writer waits for the reader
+	image *store.Image // nil unless the backup is in m.backups; guarded by m.mu
 }
 
 // pipeWriter is the end of a pipe that the records are written to.
@@ -89,13 +87,15 @@ func (b *Backup) open(ctx context.Context) error {
 		return err
 	}
 	records := until(ctx, image.Records)
-	var copied int64 // bytes in a second store
+	drain := until(ctx, image.Drain) // for the last pass over the records
+	var copied int64                 // bytes in a second store
 	if b.cfg.Omit != nil {
-		st, err := redact(records, meta.Index, b.cfg.Omit)
+		st, err := redact(drain, meta.Index, b.cfg.Omit)
 		if err != nil {
 			return err
 		}
 		records = until(ctx, st.Records)
+		drain = records
 		copied = sizeOf(st)
 	}
 	if err := b.measure(meta, records); err != nil {
@@ -105,7 +105,7 @@ func (b *Backup) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.write(ctx, out, meta, records)
+	b.write(ctx, out, meta, drain)
 	return nil
 }
 
@@ -161,9 +161,6 @@ func (b *Backup) openPipe(copied int64) (pipeWriter, error) {
 	if copied > b.cfg.Memory/retainedShare {
 		return nil, err
 	}
-	b.m.mu.Lock()
-	b.direct = true
-	b.m.mu.Unlock()
 	in, out := io.Pipe()
 	b.in = in
 	return out, nil
@@ -222,19 +219,14 @@ func (m *Machine) limitBackups() {
 	}
 }
 
-// mayRetain returns the bytes that b and the newer backups may retain. A backup that doesn't
-// wait for its reader ends soon, so it may use all memory that the store leaves unused, except
-// for a quarter. The caller holds m.mu.
+// mayRetain returns the bytes that b and the newer backups may retain: the memory that the
+// store leaves unused, except for a quarter. The caller holds m.mu.
 func (b *Backup) mayRetain() int64 {
-	share := b.cfg.Memory / retainedShare
-	if b.direct {
-		return share
-	}
 	used := sizeOf(b.m.st)
 	if b.cfg.Omit != nil {
 		used *= 2
 	}
-	return max(share, b.cfg.Memory-b.cfg.Memory/4-used)
+	return max(b.cfg.Memory/retainedShare, b.cfg.Memory-b.cfg.Memory/4-used)
 }
 
 // until returns a source that fails with the cause of ctx once that is done.

@@ -112,7 +112,7 @@ func watchVersion(m *Machine) (p weak.Pointer[store.Event]) {
 
 // Nobody reads these backups. They must still let go of the old versions.
 func TestStalledBackupFreesMemory(t *testing.T) {
-	const memory = retainedShare * 100_000 // a busyMachine has several times that share
+	const memory = 100_000 // a busyMachine has several times as much
 	for name, change := range map[string]func(*testing.T, *Machine){"writes": forgetAll, "snapshot": replaceStore} {
 		for spools, want := range map[*spool.Dir]error{nil: ErrImageDropped, roomySpools(t): nil} {
 			t.Run(fmt.Sprintf("%s/spool=%t", name, spools != nil), func(t *testing.T) {
@@ -147,7 +147,8 @@ func TestBackupsShareMemory(t *testing.T) {
 	m := busyMachine(t)
 	alone := openBackup(t, m, BackupConfig{})
 	forgetAll(t, m)
-	cfg := BackupConfig{Memory: retainedShare * alone.image.Retained()}
+	room := alone.image.Retained() * 3 / 2 // for one, but not for two
+	cfg := BackupConfig{Memory: (sizeOf(m.st) + room) * 4 / 3}
 
 	m = busyMachine(t)
 	older := openBackup(t, m, cfg)
@@ -165,8 +166,7 @@ func TestMayRetain(t *testing.T) {
 		b    *Backup
 		want int64
 	}{
-		"direct":     {&Backup{cfg: BackupConfig{Memory: 16 * size}, direct: true}, size},
-		"spooled":    {&Backup{cfg: BackupConfig{Memory: 16 * size}}, 11 * size},
+		"plain":      {&Backup{cfg: BackupConfig{Memory: 16 * size}}, 11 * size},
 		"copied":     {&Backup{cfg: BackupConfig{Memory: 16 * size, Omit: omit}}, 10 * size},
 		"full store": {&Backup{cfg: BackupConfig{Memory: size}}, size / 16},
 	} {
