@@ -85,7 +85,8 @@ func (c *core) releaseLarge() bool {
 		return false
 	}
 	c.window.update(c.now, c.bytesInFlight())
-	if !c.window.hasRoom() {
+	// Small commands would wait too if the large ones reached the limit of uncommitted bytes.
+	if !c.window.hasRoom() || uint64(c.window.inFlight) > c.limits.UncommittedBytes/2 {
 		return false
 	}
 	if c.queuedCount() > 0 {

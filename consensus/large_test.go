@@ -60,6 +60,17 @@ func TestWaitingLargeCommandsExpire(t *testing.T) {
 	}
 }
 
+// Large commands leave room below the limit of uncommitted bytes, however fast the links are.
+func TestLargeCommandsLeaveRoom(t *testing.T) {
+	h := newHandCore(t).become("leader")
+	h.c.limits.UncommittedBytes = 8 << 20
+	h.c.window = window{at: h.now, arrived: 100 << 20}
+	h.proposeLarge(10)
+	if got := h.c.bytesInFlight() >> 20; got != 4 {
+		t.Errorf("%d MiB are uncommitted, want half of the limit", got)
+	}
+}
+
 // A follower gets a large entry once, however often the leader repeats its probe.
 func TestProbesOmitLargeEntries(t *testing.T) {
 	h := newHandCore(t).become("leader")

@@ -40,6 +40,7 @@ type Node struct {
 	progress     atomic.Pointer[progress]
 	lastContact  atomic.Int64 // ns since start; see Age
 	writingSince atomic.Int64 // ns since start; 0: the writer is idle
+	installing   atomic.Bool  // the writer waits for the install of a snapshot
 	logSize      atomic.Int64 // in bytes; set by the writer, since Log.Size may wait for the disk
 	appliedIndex *watermark
 	now          func() time.Time // the node's clock, to which deadlines refer

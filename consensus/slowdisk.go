@@ -15,8 +15,14 @@ import (
 // and then recover.
 const HungAfter = 10 * time.Second
 
-// Stalled returns how long the current write to the log has taken, or 0 between writes.
-func (n *Node) Stalled() time.Duration { return stalledAt(n, n.now()) }
+// Stalled returns how long the current write to the log has taken, or 0 between writes. It
+// also returns 0 while a snapshot is loaded, which takes long on a healthy disk too.
+func (n *Node) Stalled() time.Duration {
+	if n.installing.Load() {
+		return 0
+	}
+	return stalledAt(n, n.now())
+}
 
 func (c *core) stalled() time.Duration { return stalledAt(c.driver, c.now) }
 

@@ -182,6 +182,38 @@ func TestCrashBetweenInstallAndReset(t *testing.T) {
 	})
 }
 
+// slowInstall is a machine that takes long to load a snapshot.
+type slowInstall struct {
+	*machine
+	loaded func()
+}
+
+func (m slowInstall) StageSnapshot(meta Meta, r io.Reader) (func() error, func(), error) {
+	install, discard, err := m.machine.StageSnapshot(meta, r)
+	return func() error {
+		time.Sleep(HungAfter)
+		m.loaded()
+		return install()
+	}, discard, err
+}
+
+// TestLongInstallIsNoStall checks that the load of a snapshot doesn't count as a hung disk.
+func TestLongInstallIsNoStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c *cluster
+		stalled := make(chan time.Duration, 1)
+		c = newCluster(t, 3, 1, func(cfg *Config) {
+			frequentCheckpoints(cfg)
+			id := cfg.ID
+			cfg.Machine = slowInstall{cfg.Machine.(*machine), func() { stalled <- c.node(id).Stalled() }}
+		})
+		c.start(makeLagging(t, c))
+		if d := <-stalled; d != 0 {
+			t.Errorf("the disk has stalled for %v", d)
+		}
+	})
+}
+
 // TestFailedInstall checks that a node fails if it can't install a snapshot.
 func TestFailedInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -191,6 +191,9 @@ func (w *writer) install(m *raftpb.Message) error {
 	if err != nil {
 		return err
 	}
+	w.n.installing.Store(true)
+	defer w.n.installing.Store(false)
+	defer w.begin() // the next write has not waited for the disk yet
 	job.done = make(chan error, 1)
 	if !w.n.applies.put(job) {
 		job.discard()
