@@ -77,7 +77,7 @@ func TestShares(t *testing.T) {
 func TestShareOfBytes(t *testing.T) {
 	n := startKeyed(t, quota.Limits{ProposalBytes: 100}, map[string]string{"web": "write /**"})
 	d := openDoAs(t, n, "web")
-	large := string(make([]byte, 2*quota.SmallRequest))
+	large := string(make([]byte, 1000))
 	if r := d.do(setReq(1, "/a", large))[0]; r.GetError() != nil {
 		t.Error(r)
 	}

@@ -142,10 +142,13 @@ func (c countedBody) Read(p []byte) (int, error) {
 // answered.
 func (r *request) count(n int) error {
 	r.bytes += n
-	if r.hold.Resize(r.bytes) != nil {
-		return overloaded("bytes in request bodies")
+	refusal := r.hold.Resize(r.bytes)
+	if refusal == nil {
+		return nil
 	}
-	return nil
+	p := overloaded("bytes in request bodies")
+	p.RetryMs = refusal.RetryMs
+	return p
 }
 
 // body reads a request body of at most limit bytes. Callers without any rights are

@@ -56,7 +56,7 @@ type Limits struct {
 	RevWaiters int
 
 	// Proposals (200,000) and ProposalBytes (128 MiB, by Memory) bound the pending writes
-	// in consensus. The first SmallRequest bytes of a write don't count, so that large
+	// in consensus. The first 512 bytes of a write don't count, so that large
 	// writes can't keep out heartbeats. In a cluster with keys, one identity can use at most half of
 	// Proposals, ProposalBytes, RevWaiters and Watchers. Further requests fail with
 	// OVERLOADED.

@@ -66,7 +66,7 @@ func (h *Hold) Resize(n int) *doozerpb.Error {
 	if growth > 0 && h.share.requestsExceed(3) {
 		h.share.AddUnfinished(-growth)
 		h.share.Refused()
-		return delayResend(wire.Overloaded("the node has no memory for more large requests at present; nothing was done"), growth)
+		return delayResend(wire.Overloaded("the node has no memory for more large requests at present; nothing was done"), n)
 	}
 	h.bytes += growth
 	return nil
