@@ -18,9 +18,6 @@ import (
 const (
 	// readyPause is the time between two checks of cluster ready --wait.
 	readyPause = 500 * time.Millisecond
-	// joinWait limits the wait for a store that is too small. A script may have just started the
-	// other nodes, with --join.
-	joinWait = 5 * time.Second
 )
 
 // readyJSON is the output of cluster ready -o json.
@@ -47,7 +44,7 @@ answer this machine, have a direct link to each other voter, and have 64 MiB of
 free disk space. There must be at least three voters, and no pending change of
 members. Standbys may be down. A yes comes with the voters' warnings, on stderr.
 
-A store of one or two nodes is never ready, so --wait gives up there after 5 s.
+A store of one or two nodes is not ready until further nodes have joined.
 
 A yes takes 2.5 s, because nodes need that long to notice a broken link. It
 reserves nothing: two people who both get a yes may not both stop a node.`,
@@ -79,22 +76,14 @@ reserves nothing: two people who both get a yes may not both stop a node.`,
 func (c *command) awaitReady(ctx context.Context, wait time.Duration) (readyJSON, error) {
 	deadline := time.Now().Add(wait)
 	printed := ""
-	var smallSince time.Time // zero unless the store is too small
 	for {
 		verdict, err := c.checkReady(ctx)
 		if err != nil || verdict.Ready || !time.Now().Before(deadline) {
 			return verdict, err
 		}
-		switch {
-		case !verdict.tooSmall:
-			smallSince = time.Time{}
-		case smallSince.IsZero():
-			smallSince = time.Now()
-		case time.Since(smallSince) >= joinWait:
-			return verdict, nil
-		}
 		if verdict.Reason != printed {
 			c.Warn("waiting: " + cli.Plain(verdict.Reason))
+			c.warnTooSmall(verdict)
 			printed = verdict.Reason
 		}
 		if err := sleep.For(ctx, readyPause); err != nil {
@@ -130,11 +119,16 @@ func (c *command) printReady(verdict readyJSON) error {
 	for _, w := range verdict.Warnings {
 		c.Warn(cli.Plain(w))
 	}
-	if verdict.tooSmall {
-		c.Warn("a store of fewer than three nodes can't serve during a restart: accept that pause, or add nodes")
-	}
+	c.warnTooSmall(verdict)
 	if !verdict.Ready {
 		return cli.Exit(cli.StatusCondition, errors.New("don't stop a node yet: "+cli.Plain(verdict.Reason)))
 	}
 	return nil
+}
+
+// warnTooSmall explains a verdict that stays the same until further nodes join.
+func (c *command) warnTooSmall(verdict readyJSON) {
+	if verdict.tooSmall {
+		c.Warn("a store of fewer than three nodes can't serve during a restart: accept that pause, or add nodes")
+	}
 }

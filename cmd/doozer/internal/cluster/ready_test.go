@@ -52,13 +52,8 @@ func TestReadyOfOneNode(t *testing.T) {
 		clitest.Step{
 			Line: "cluster ready --wait 3s -o json", Status: cli.StatusCondition,
 			Stdout: `\{"ready":false,"reason":"writes need every voter: a"\}\n`,
-			Stderr: `[^\n]*waiting: writes need[^\n]*\n[^\n]*accept that pause[^\n]*\n[^\n]*don't stop[^\n]*\n`,
+			Stderr: `[^\n]*waiting: writes need[^\n]*\n([^\n]*accept that pause[^\n]*\n){2}[^\n]*don't stop[^\n]*\n`,
 		}.On(t, n)
-		began := time.Now() // simulated
-		clitest.Step{Line: "cluster ready --wait 5m", Status: cli.StatusCondition, Stderr: ".*"}.On(t, n)
-		if took := time.Since(began); took > 2*joinWait {
-			t.Errorf("it gave up after %v", took)
-		}
 		clitest.Step{Line: "cluster ready --wait -1s", Status: cli.StatusUsage}.On(t, n)
 		n.Cluster.Nodes()[0].Crash()
 		clitest.Step{Line: "cluster ready", Status: cli.StatusCondition, Stderr: `.*is unknown.*refused.*DOOZER_URI.*`}.On(t, n)
@@ -72,7 +67,7 @@ func TestReadyWaitsForNodesThatJoin(t *testing.T) {
 		var joins sync.WaitGroup
 		defer joins.Wait()
 		joins.Go(func() {
-			time.Sleep(time.Second) // simulated
+			time.Sleep(20 * time.Second) // simulated
 			n.Cluster.Join("b")
 			n.Cluster.Join("c")
 		})
