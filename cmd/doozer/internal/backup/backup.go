@@ -133,7 +133,8 @@ func (c *command) checkMajority(ctx context.Context, db *client.Client) error {
 func (c *command) save(ctx context.Context, db *client.Client, file string) (backup.Header, error) {
 	p := c.NewProgress(false)
 	defer p.End()
-	return backup.Save(ctx, file, c.options(p), c.source(ctx, db))
+	//lint:ignore SA1019 nodes of 0.3.0 send from memory only with this option
+	return backup.Save(ctx, file, c.options(p), c.source(ctx, db, client.Restartable()))
 }
 
 func (c *command) toStdout(ctx context.Context, db *client.Client) error {
@@ -170,8 +171,7 @@ func bar(done, total int64) string {
 		strings.Repeat("#", full), strings.Repeat(" ", barWidth-full), done*100/total, cli.Size(done), cli.Size(total))
 }
 
-func (c *command) source(ctx context.Context, db *client.Client) func(io.Writer) error {
-	var opts []client.ReadOption
+func (c *command) source(ctx context.Context, db *client.Client, opts ...client.ReadOption) func(io.Writer) error {
 	if c.local {
 		opts = append(opts, client.Local())
 	}
