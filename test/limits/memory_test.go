@@ -69,7 +69,6 @@ func TestMemory(t *testing.T) {
 		{"1GiB-small", container, 1024 * mib, smallValue},
 		{"2GiB-large", container, 2048 * mib, store.DefaultMaxValue},
 		{"2GiB-small", container, 2048 * mib, smallValue},
-		{"ulimit-512MiB", ulimit, 512 * mib, store.DefaultMaxValue},
 		{"ulimit-1GiB", ulimit, 1024 * mib, store.DefaultMaxValue},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -143,8 +143,13 @@ func (f *fullCluster) awaitLog(n *cluster.Node, text string) {
 // repair deletes the checkpoint of a running node, which then writes it again from memory.
 func (f *fullCluster) repair() {
 	defer f.keepRewriting()()
-	f.check(os.Remove(filepath.Join(f.DataDir(), datadir.StateFile)))
-	f.awaitLog(f.Node, "repaired the data directory")
+	state := filepath.Join(f.DataDir(), datadir.StateFile)
+	f.check(os.Remove(state))
+	cluster.Eventually(f.t, patience, "the checkpoint is back", func() (bool, string) {
+		f.checkAlive()
+		_, err := os.Stat(state)
+		return err == nil, fmt.Sprint(err)
+	})
 }
 
 // forget makes all nodes write their files again.
@@ -213,9 +218,9 @@ func (f *fullCluster) restore() {
 	f.runTool("restore", "--from", backup, "--data-dir", filepath.Join(dir, "restored"))
 }
 
-// recover combines the directories of all nodes. It ends the cluster.
+// recover inspects the directories of all nodes, which combines them. It ends the cluster.
 func (f *fullCluster) recover() {
-	args := []string{"recover", "--into", filepath.Join(f.t.TempDir(), "recovered")}
+	args := []string{"recover"}
 	for _, n := range f.cluster.Nodes() {
 		n.Term()
 		args = append(args, "--data-dir", n.DataDir())
