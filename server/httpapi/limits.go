@@ -57,7 +57,7 @@ const (
 	// grow sixfold. It is a multiple of 3, which base64 needs.
 	valuePiece = 3 << 10
 	// partBytes is the memory of a condition or an operation of a transaction, in all its forms
-	// between the body and the log. It counts against quota.Limits.RequestBytes.
+	// between the body and the log. See Config.Reserve.
 	partBytes = 256
 )
 

@@ -72,8 +72,13 @@ func newFake(f *fakeNode) *Handler {
 func limitBodies(h *Handler, bytes int) *quota.Share {
 	limits := quota.Limits{RequestBytes: bytes / 2}.OrDefault()
 	share := quota.NewShares(&limits, nil, nil).Of(access.Permit{})
-	h.shareOf = func(context.Context) *quota.Share { return share }
+	h.cfg.Reserve = func(context.Context) func(int) *doozerpb.Error { return newResize(share) }
 	return share
+}
+
+func newResize(share *quota.Share) func(int) *doozerpb.Error {
+	hold := share.NewHold()
+	return hold.Resize
 }
 
 func ask(h http.Handler, r *http.Request) *httptest.ResponseRecorder {
@@ -149,7 +154,7 @@ func TestBodiesOfOneCaller(t *testing.T) {
 		return caller, nil
 	}})
 	shares := map[string]*quota.Share{"a": limitBodies(h, 16*maxValue), "b": limitBodies(h, 16*maxValue)}
-	h.shareOf = func(context.Context) *quota.Share { return shares[caller] }
+	h.cfg.Reserve = func(context.Context) func(int) *doozerpb.Error { return newResize(shares[caller]) }
 	shares["a"].AddUnfinished(16 * maxValue)
 	large := strings.Repeat("x", 2*quota.SmallRequest)
 	put := func(body io.Reader) int {

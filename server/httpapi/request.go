@@ -16,7 +16,6 @@ import (
 
 	"github.com/doozer-store/doozer/internal/transfer"
 	doozerpb "github.com/doozer-store/doozer/proto"
-	"github.com/doozer-store/doozer/server/quota"
 )
 
 // request is an HTTP request with a valid route and valid parameter names.
@@ -28,8 +27,8 @@ type request struct {
 	err   error  // error of the first invalid parameter
 
 	download download
-	bytes    int        // of the body, in all its forms
-	hold     quota.Hold // for bytes
+	bytes    int                             // of the body, in all its forms
+	resize   func(bytes int) *doozerpb.Error // from Config.Reserve; may be nil
 }
 
 // newRequest rejects unknown parameters. Otherwise a misspelled parameter would be
@@ -138,17 +137,25 @@ func (c countedBody) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// count adds n bytes to the memory of r, which counts like that of a gRPC request until r is
-// answered.
+// count adds n bytes to the memory of r, until release is called.
 func (r *request) count(n int) error {
+	if r.resize == nil {
+		return nil
+	}
 	r.bytes += n
-	refusal := r.hold.Resize(r.bytes)
+	refusal := r.resize(r.bytes)
 	if refusal == nil {
 		return nil
 	}
 	p := overloaded("bytes in request bodies")
 	p.RetryMs = refusal.RetryMs
 	return p
+}
+
+func (r *request) release() {
+	if r.resize != nil {
+		r.resize(0)
+	}
 }
 
 // body reads a request body of at most limit bytes. Callers without any rights are
@@ -171,7 +178,9 @@ func (h *Handler) body(w http.ResponseWriter, r *request, limit int64) ([]byte, 
 	if _, err := h.cfg.Node.Self(r.ctx, &doozerpb.SelfRequest{}); err != nil {
 		return nil, err
 	}
-	r.hold = h.shareOf(r.ctx).NewHold()
+	if h.cfg.Reserve != nil {
+		r.resize = h.cfg.Reserve(r.ctx)
+	}
 	counted := countedBody{http.MaxBytesReader(w, r.Body, limit), r}
 	body, err := io.ReadAll(transfer.NewReader(counted, func() { confirmProgress(w, r) }))
 	switch {
