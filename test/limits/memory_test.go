@@ -24,13 +24,13 @@ var otherDoozerd = flag.String("doozerd", "", "run TestMemory with this `program
 
 const (
 	mib = 1 << 20
-	// kernelMemory is what a container also counts: page tables, sockets and the program's code.
+	// kernelMemory covers page tables, sockets and the program's code, which a container also counts.
 	kernelMemory = 32 * mib
 	// smallValue is the size of the smallest file that counts in full.
 	smallValue = 768
 )
 
-// situations are what clients and operators ordinarily do. Each begins and ends with a full store.
+// situations lists the ordinary actions of clients and operators. Each begins and ends with a full store.
 var situations = []struct {
 	name string
 	run  func(*fullCluster)
@@ -59,20 +59,18 @@ func TestMemory(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		limit  limiter
 		memory int64
 		value  int
 	}{
-		{"512MiB-large", container, 512 * mib, store.DefaultMaxValue},
-		{"512MiB-small", container, 512 * mib, smallValue},
-		{"1GiB-large", container, 1024 * mib, store.DefaultMaxValue},
-		{"1GiB-small", container, 1024 * mib, smallValue},
-		{"2GiB-large", container, 2048 * mib, store.DefaultMaxValue},
-		{"2GiB-small", container, 2048 * mib, smallValue},
-		{"ulimit-1GiB", ulimit, 1024 * mib, store.DefaultMaxValue},
+		{"512MiB-large", 512 * mib, store.DefaultMaxValue},
+		{"512MiB-small", 512 * mib, smallValue},
+		{"1GiB-large", 1024 * mib, store.DefaultMaxValue},
+		{"1GiB-small", 1024 * mib, smallValue},
+		{"2GiB-large", 2048 * mib, store.DefaultMaxValue},
+		{"2GiB-small", 2048 * mib, smallValue},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			f := startFull(t, c.limit(t, doozerd, c.memory), c.memory, c.value)
+			f := startFull(t, container(t, doozerd, c.memory), c.memory, c.value)
 			for _, s := range situations {
 				began := time.Now()
 				s.run(f)

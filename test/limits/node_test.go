@@ -20,7 +20,7 @@ import (
 )
 
 const (
-	// recommendedMemory is that of the node in TestLimits.
+	// recommendedMemory is the node's memory in TestLimits.
 	recommendedMemory = 2 << 30
 	// patience limits the steps that take long because the node is busy. Only a hang exceeds it.
 	patience = 4 * time.Minute

@@ -13,15 +13,12 @@ import (
 	"github.com/doozer-store/doozer/internal/testutil/need"
 )
 
-// limiter returns a program that runs doozerd with the given bytes of memory.
-type limiter func(t *testing.T, doozerd string, memory int64) string
-
-// ulimit is a limiter that the kernel enforces.
+// ulimit returns a program that runs doozerd with the given bytes of memory, which the kernel enforces.
 func ulimit(t *testing.T, doozerd string, memory int64) string {
 	return script(t, fmt.Sprintf("ulimit -d %d\nexec '%s' \"$@\"", memory>>10, doozerd))
 }
 
-// container is a limiter that shows doozerd the limit of a control group, in a private file
+// container is like ulimit, but shows doozerd the limit of a control group, in a private file
 // system. The machine's control groups don't change, so a watchdog has to enforce the limit.
 func container(t *testing.T, doozerd string, memory int64) string {
 	need.Program(t, "unshare")
