@@ -15,7 +15,7 @@ import (
 // returns 0 if the memory is unknown.
 func Usable() int64 { return usable("/", installed()) }
 
-// LimitRuntime tells Go's runtime how much of the usable memory it has, so that it collects
+// LimitRuntime limits Go's runtime to a part of the usable memory, so that it collects
 // garbage and returns free pages before the process is killed. It does nothing if GOMEMLIMIT
 // is set, or if the memory is unknown.
 func LimitRuntime() {
@@ -27,7 +27,7 @@ func LimitRuntime() {
 const (
 	// outsideRuntime is the memory of the program's code and of the kernel's buffers.
 	outsideRuntime = 32 << 20
-	// onlyReserved is what ulimit -d counts although the process doesn't use it.
+	// onlyReserved is the unused memory that ulimit -d also counts.
 	onlyReserved = 128 << 20
 )
 

@@ -23,7 +23,7 @@ import (
 // StageSnapshot reads a stream of OpenSnapshot into a second database, durably. It returns an
 // error if the stream is damaged. install then replaces the current state with it.
 //
-// Records that match their hashes are those of the sender's store, so they load. If they don't,
+// Records that match their hashes come from the sender's store, so they load. If they don't,
 // the sender has a bug or this machine is failing. install then panics, since it has no store
 // left to serve from. The disk still has the old state.
 func (m *Machine) StageSnapshot(meta consensus.Meta, r io.Reader) (install func() error, discard func(), err error) {
@@ -88,7 +88,7 @@ func (m *Machine) install(stage Stage) error {
 	return nil
 }
 
-// reload replaces the store with one that has the records of from, and returns it. Watches
+// reload builds a new store from the records of from, and returns it. Watches
 // continue from its history, or resync if that begins after the last event that they delivered.
 // The caller holds disk.
 func (m *Machine) reload(index uint64, from recordSource) (*store.Store, error) {
@@ -122,7 +122,7 @@ func (m *Machine) reload(index uint64, from recordSource) (*store.Store, error) 
 	return st, nil
 }
 
-// dropStore lets go of the store, and of all that points into it. The caller holds disk and mu.
+// dropStore lets go of the store, and of the backups and the capture that retain it. The caller holds disk and mu.
 func (m *Machine) dropStore() {
 	m.abortBackups()
 	if m.captured != nil {

@@ -32,7 +32,7 @@ func (m *Machine) Rewrite(meta consensus.Meta) func() error {
 	var image *store.Image
 	m.View(func(st *store.Store) { image = st.Image() })
 	return m.capture(meta, func(c *store.Capture) error {
-		// The image has all that c has. Reading c makes it let go of its versions.
+		// The image includes the changes of c. Reading c makes it let go of its versions.
 		_ = c.Records(func(_, _ []byte) error { return nil }, func([]byte) error { return nil })
 		return replaceRecords(m.db, checkpoint.Meta(meta), checked(image.Drain))
 	})
