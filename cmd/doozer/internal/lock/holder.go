@@ -14,7 +14,6 @@ import (
 
 	"github.com/doozer-store/doozer/client"
 	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/line"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/runner"
 )
@@ -182,39 +181,6 @@ func (r *holder) logJSON(event map[string]any) {
 	}
 	event["name"] = r.c.Subject
 	_ = json.NewEncoder(r.c.Stderr).Encode(event)
-}
-
-// awaitTurn waits for the turn.
-func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error) {
-	waiting := ctx
-	if r.wait > 0 {
-		var cancel context.CancelFunc
-		waiting, cancel = context.WithTimeout(ctx, r.wait)
-		defer cancel()
-	}
-	// A new process needs the holder's whole TTL to prove that it is dead, and the wait may be
-	// shorter. So it begins with a try, which takes that time if a holder seems dead.
-	var t turn
-	err := line.ErrHeld
-	if r.wait >= 0 {
-		t, err = r.acquire(ctx, s, true)
-	}
-	if r.wait != 0 && (errors.Is(err, line.ErrHeld) || errors.Is(err, session.ErrLost) || line.Transient(err)) {
-		t, err = r.acquire(waiting, s, false)
-	}
-	switch {
-	case err == nil:
-		return t, nil
-	case errors.Is(err, line.ErrHeld):
-		return nil, cli.Exit(cli.StatusNotAcquired, errors.New(r.busy))
-	case ctx.Err() != nil:
-		return nil, err
-	case cli.IsUnreachable(err):
-		return nil, cli.Exit(cli.StatusUnreachable, withoutName(err))
-	case waiting.Err() != nil:
-		return nil, cli.Exit(cli.StatusNotAcquired, fmt.Errorf("not acquired within %v", r.wait))
-	}
-	return nil, err
 }
 
 // execute runs the command while t is held.

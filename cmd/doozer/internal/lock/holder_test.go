@@ -2,7 +2,6 @@ package lock
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -12,12 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
-	"github.com/doozer-store/doozer/client/fakestore"
-	"github.com/doozer-store/doozer/client/lock"
-	"github.com/doozer-store/doozer/client/session"
-	"github.com/doozer-store/doozer/client/session/sessiontest"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/clitest"
 )
@@ -252,27 +246,4 @@ func TestRealObserveHead(t *testing.T) {
 	if inv.Status != cli.StatusNotAcquired || !strings.Contains(inv.Stderr.String(), "another client is the leader") {
 		t.Errorf("elect -w 0: status %d, stderr %q", inv.Status, &inv.Stderr)
 	}
-}
-
-// The wait is far longer than the waiter's TTL, but shorter than the dead holder's.
-func TestWaitPassesDeadHolderWithLongTTL(t *testing.T) {
-	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
-		dead := sessiontest.Start(t, st, session.TTL(time.Hour))
-		if _, err := lock.Acquire(t.Context(), dead.Session, "x"); err != nil {
-			t.Fatal(err)
-		}
-		dead.Client.Cut()
-		time.Sleep(40 * time.Minute)
-
-		r := &holder{wait: 10 * time.Minute}
-		r.acquire = func(ctx context.Context, s *session.Session, try bool) (turn, error) {
-			if try {
-				return lock.Try(ctx, s, "x")
-			}
-			return lock.Acquire(ctx, s, "x")
-		}
-		if _, err := r.awaitTurn(t.Context(), sessiontest.Start(t, st).Session); err != nil {
-			t.Error(err)
-		}
-	})
 }

@@ -1,0 +1,99 @@
+package lock
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/doozer-store/doozer/client/fakestore"
+	"github.com/doozer-store/doozer/client/lock"
+	"github.com/doozer-store/doozer/client/session"
+	"github.com/doozer-store/doozer/client/session/sessiontest"
+	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
+)
+
+// waitFor waits as "doozer lock x --wait" does. It returns the time that this took.
+func waitFor(t *testing.T, p *sessiontest.Program, wait time.Duration, opts ...lock.Option) (time.Duration, error) {
+	env := &cli.Env{Subject: "x", Timeout: cli.TimeoutFlag{Limit: 5 * time.Second}}
+	r := &holder{c: &command{env}, wait: wait}
+	r.acquire = func(ctx context.Context, s *session.Session, try bool) (turn, error) {
+		if try {
+			return lock.Try(ctx, s, "x", opts...)
+		}
+		return lock.Acquire(ctx, s, "x", opts...)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
+	defer cancel()
+	began := time.Now()
+	_, err := r.awaitTurn(ctx, p.Session)
+	return time.Since(began), err
+}
+
+// addDeadHolder gives x a holder with a TTL of an hour, which has been silent for 40 minutes.
+func addDeadHolder(t *testing.T, st *fakestore.Store, opts ...lock.Option) {
+	t.Helper()
+	dead := sessiontest.Start(t, st, session.TTL(time.Hour))
+	if _, err := lock.Acquire(t.Context(), dead.Session, "x", opts...); err != nil {
+		t.Fatal(err)
+	}
+	dead.Client.Cut()
+	time.Sleep(40 * time.Minute)
+}
+
+// The wait is far longer than the waiter's TTL, but shorter than the dead holder's. It counts
+// toward that TTL.
+func TestWaitPassesDeadHolderWithLongTTL(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		addDeadHolder(t, st)
+		took, err := waitFor(t, sessiontest.Start(t, st), 10*time.Minute)
+		if err != nil || took > 63*time.Minute {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
+func TestWaitTakesFreeSlotBesideDeadHolder(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		addDeadHolder(t, st, lock.Limit(2))
+		live := sessiontest.Start(t, st)
+		if _, err := lock.Acquire(t.Context(), live.Session, "x", lock.Limit(2)); err != nil {
+			t.Fatal(err)
+		}
+		time.AfterFunc(5*time.Second, func() { live.Close() })
+		took, err := waitFor(t, sessiontest.Start(t, st), 10*time.Minute, lock.Limit(2))
+		if err != nil || took > 6*time.Second {
+			t.Errorf("after %v: %v", took, err)
+		}
+	})
+}
+
+// The outage begins during the wait, just before its end, or during the last try.
+func TestWaitEndsInOutage(t *testing.T) {
+	const wait = 30 * time.Second
+	for _, outage := range []time.Duration{5 * time.Second, wait - time.Second, 2 * wait} {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			addDeadHolder(t, st)
+			p := sessiontest.Start(t, st)
+			time.AfterFunc(outage, p.Client.Cut)
+			took, err := waitFor(t, p, wait)
+			if fmt.Sprint(err) != "not acquired within 30s" || took > max(wait, outage+p.TTL()) {
+				t.Errorf("outage at %v: after %v: %v", outage, took, err)
+			}
+		})
+	}
+}
+
+// The wait runs out at each step of an acquisition.
+func TestShortWaitGetsFreeLock(t *testing.T) {
+	const delay = 100 * time.Millisecond
+	for wait := delay / 4; wait < 5*delay; wait += delay / 2 {
+		fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+			p := sessiontest.Start(t, st)
+			p.Client.Delay(delay)
+			if _, err := waitFor(t, p, wait); err != nil {
+				t.Errorf("wait of %v: %v", wait, err)
+			}
+		})
+	}
+}
