@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path"
+	"slices"
 	"sync"
 
 	"github.com/doozer-store/doozer/client"
@@ -28,7 +29,7 @@ func Sweep(ctx context.Context, st session.Store, due func() bool) {
 	defer cancel()
 	suspects := tasks[suspect]{ctx: ctx, wg: &wg}
 	for more := false; more || due(); {
-		for _, id := range quietSessions(ctx, st) {
+		for _, id := range withoutAgents(ctx, st, quietSessions(ctx, st)) {
 			suspects.keep(id, 2*session.MaxTTL, func() suspect { return suspect{st, id} })
 		}
 		if sleep.For(ctx, sweepInterval-quietTime) != nil {
@@ -67,6 +68,28 @@ func quietSessions(ctx context.Context, st session.Store) (ids []string) {
 		}
 	}
 	return ids
+}
+
+// withoutAgents returns ids without the current sessions of Redis agents, or none after an error.
+// Agents end each other's sessions. If all of them are cut off from the store, their master may
+// still be serving, and the end of its session would close its gate when they return.
+//
+// A group names one session for each server and one for its master, so only those can remain.
+func withoutAgents(ctx context.Context, st session.Store, ids []string) []string {
+	if len(ids) == 0 {
+		return nil
+	}
+	agents := make(map[string]bool)
+	for _, glob := range livestate.AgentGlobs() {
+		files, err := recipe.List(ctx, st, glob)
+		if err != nil {
+			return nil
+		}
+		for _, f := range files {
+			agents[livestate.AgentSession(f.Path, f.Value)] = true
+		}
+	}
+	return slices.DeleteFunc(ids, func(id string) bool { return agents[id] })
 }
 
 // deleteLeftovers deletes files whose sessions are gone, and reports whether some may remain.

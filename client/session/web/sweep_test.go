@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/doozer-store/doozer/client/failover"
 	"github.com/doozer-store/doozer/client/fakestore"
 	"github.com/doozer-store/doozer/client/session"
 	"github.com/doozer-store/doozer/client/session/sessiontest"
@@ -110,6 +111,31 @@ func TestSweepWithLongTTLs(t *testing.T) {
 			if n := len(st.Files(session.Dir + "/*")); n != step.want {
 				t.Errorf("after another %v: %d sessions, want %d", step.after, n, step.want)
 			}
+		}
+	})
+}
+
+// The silent session of a Redis agent stays until its group no longer names it.
+func TestSweepSparesAgents(t *testing.T) {
+	fakestore.Bubble(t, func(t *testing.T, st *fakestore.Store) {
+		first, second := strings.Repeat("a", 32), strings.Repeat("b", 32)
+		st.Set(session.PathOf(first), `{"v":1,"ttl_ms":5000}`)
+		st.Set(session.PathOf(second), `{"v":1,"ttl_ms":5000}`)
+		node := failover.Node{Name: "n", Session: second}
+		register := failover.Register{Node: "n", Session: first}
+		st.Set("/redis/g/node/n", string(node.Encode()))
+		st.Set("/redis/g/master", string(register.Encode()))
+		startSweep(t, st, st.Client())
+		simtime.Sleep(3 * sweepInterval)
+		if left := st.Files(session.Dir + "/*"); len(left) != 2 {
+			t.Errorf("%v remain, want both sessions", left)
+		}
+
+		register.Session = second
+		st.Set("/redis/g/master", string(register.Encode()))
+		simtime.Sleep(2 * sweepInterval)
+		if left := st.Files(session.Dir + "/*"); len(left) != 1 {
+			t.Errorf("%v remain, want only the second session", left)
 		}
 	})
 }
