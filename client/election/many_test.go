@@ -150,6 +150,43 @@ func TestLeaderSendsNoPings(t *testing.T) {
 	})
 }
 
+// A kept session sends no heartbeats, so only pings can show that its node hangs.
+func TestKeptLeaderLeavesSilentNode(t *testing.T) {
+	doozertest.Run(t, doozertest.Options{Nodes: 3}, func(t *testing.T, c *doozertest.Cluster) {
+		db := c.Client()
+		s, err := session.Open(t.Context(), db)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer s.Close()
+		l := leadAll(t, s, 1)[0]
+		simtime.Sleep(2 * s.Interval()) // its Await is pending
+		if err := s.Keep(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		self, err := db.Self(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var other *doozertest.Node
+		for _, n := range c.Nodes() {
+			if n.Name() == self.Name {
+				n.Freeze()
+			} else {
+				other = n
+			}
+		}
+		simtime.Sleep(2 * s.Interval())
+		if _, err := other.Client().Del(t.Context(), l.Path()); err != nil {
+			t.Fatal(err)
+		}
+		simtime.Sleep(s.Interval())
+		if l.Valid() {
+			t.Error("the leader has not noticed the deletion")
+		}
+	})
+}
+
 // A deletion is noticed within a heartbeat at any moment, also right after a leader of the same
 // group has resigned. The resignation itself causes no search.
 func TestDeletionAtAnyMoment(t *testing.T) {

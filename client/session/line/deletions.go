@@ -28,8 +28,9 @@ type holder interface {
 }
 
 // NoticeDeletion makes the holder h lose its lock within a heartbeat of s if its entry is deleted
-// by hand. Up to 128 holders of a session share one pending Await, which is renewed about once a
-// minute. A lock that is released before the next heartbeat usually costs no request.
+// by hand, counted from when the client's node applies the deletion. Up to 128 holders of a session
+// share one pending Await, which is renewed about once a minute. A lock that is released before the
+// next heartbeat usually costs no request.
 func NoticeDeletion(s *session.Session, h holder) {
 	create := func() any { return &checker{s: s} }
 	s.Value("deletions of entries", create).(*checker).add(h)
@@ -93,7 +94,7 @@ func (c *checker) check(ctx context.Context, group []holder, wait time.Duration)
 		request.Before = max(request.Before, h.Token()+1) // a node that lags must first get the entry
 		request.If = append(request.If, client.Unchanged(h.Path(), h.Token()))
 	}
-	_, err := c.s.Store().Await(route.Passive(ctx), request)
+	err := c.await(ctx, request)
 	switch {
 	case err == nil || Transient(err) || ctx.Err() != nil:
 	case slices.ContainsFunc(group, ended): // a release, so the next group will show any deletion
@@ -106,6 +107,32 @@ func (c *checker) check(ctx context.Context, group []holder, wait time.Duration)
 		}
 		wg.Wait()
 	}
+}
+
+// await sends the request. While heartbeats notice a silent node, it needs no pings. A kept session
+// sends no heartbeats, so a request that is pending at Keep is sent again.
+func (c *checker) await(ctx context.Context, request client.Await) error {
+	life, err := c.s.Life(ctx)
+	if err != nil {
+		return err
+	}
+	if !life.Kept() {
+		passive, cancel := context.WithCancel(route.Passive(ctx))
+		defer cancel()
+		c.s.Go(func(context.Context) {
+			defer cancel()
+			for !life.Kept() {
+				if sleep.For(passive, c.s.Interval()) != nil {
+					return
+				}
+			}
+		})
+		if _, err := c.s.Store().Await(passive, request); !life.Kept() {
+			return err
+		}
+	}
+	_, err = c.s.Store().Await(ctx, request)
+	return err
 }
 
 func ended(h holder) bool { return h.Context().Err() != nil }
