@@ -27,3 +27,7 @@ func IsSweep(glob string) bool {
 	allLocks := dirs[Locks] + "**" // clients up to 0.1.0 list this
 	return glob == allLocks || slices.Contains(OwnedSweeps(), glob)
 }
+
+// DisableSweep changes a *boot.Config, so that its node doesn't sweep. Package boot sets the
+// function. This keeps the setting out of that package's API.
+var DisableSweep func(config any)

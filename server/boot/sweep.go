@@ -19,9 +19,16 @@ const (
 	sweepCheckVisits = 1000
 )
 
+func init() {
+	livestate.DisableSweep = func(config any) { config.(*Config).noSweep = true }
+}
+
 // sweepWhenDue removes dead programs while this node leads a cluster that has sessions. It does so
 // as an ordinary client, which exists only during that time. It returns when ctx is done.
 func (n *Node) sweepWhenDue(ctx context.Context) {
+	if n.cfg.noSweep {
+		return
+	}
 	due := func() bool { return n.consensus.Leader() == n.id.ID && n.hasSessions() }
 	for sleep.For(ctx, sweepCheckInterval) == nil {
 		if !due() {
