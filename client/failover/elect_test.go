@@ -79,6 +79,26 @@ func TestElect(t *testing.T) {
 			v.Conf.Sync = 1
 			c.Offset = 100
 		}, "c"},
+		{"sync, and the sound one has confirmed every write", func(v *View, b, _ *Bid) {
+			dropWrites(b)
+			v.Conf.Sync = 2
+		}, "c"},
+		{"the sound one is from an older RDB file", func(_ *View, b, c *Bid) {
+			dropWrites(b)
+			restart(c)
+		}, "b"},
+		{"the sound one is from an RDB file that has as much", func(_ *View, b, c *Bid) {
+			dropWrites(b)
+			restart(c)
+			c.Offset = 100
+		}, "c"},
+		{"the sound one is an empty cache", func(v *View, b, c *Bid) {
+			dropWrites(b)
+			restart(b, c)
+			v.Conf.RestartWaitMs = 0
+			c.ReplID = "other"
+			c.Keys = 0
+		}, "b"},
 		{"enough for sync", func(v *View, _, _ *Bid) { v.Conf.Sync = 1 }, "b"},
 		{"too few for sync", func(v *View, _, c *Bid) {
 			v.Conf.Sync = 1
@@ -118,6 +138,14 @@ func dropWrites(bids ...*Bid) {
 	for _, b := range bids {
 		b.Unsound = true
 		b.Priority = 0
+	}
+}
+
+// restart turns bids into those of servers that have only the data of their disks.
+func restart(bids ...*Bid) {
+	for _, b := range bids {
+		b.Restarted = true
+		b.Live = false
 	}
 }
 

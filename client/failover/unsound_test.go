@@ -104,3 +104,32 @@ func TestElectionWithOnlyAnUnsoundBid(t *testing.T) {
 		t.Errorf("the advice is %q, want %q", c.Why, want)
 	}
 }
+
+// The master a has stepped down, and wins again unless the election ends while it abstains.
+func TestUnsoundBidAfterAStepDown(t *testing.T) {
+	bid := func(name string, unsound bool) Bid {
+		return Bid{Node: name, Session: "s" + name, ReplID: "r", Priority: 100, Live: true, Keys: 3, Unsound: unsound}
+	}
+	for _, tt := range []struct {
+		name  string
+		bids  []Bid
+		waits bool
+		want  string
+	}{
+		{"c is sound", []Bid{bid("b", true), bid("c", false)}, false, "c"},
+		{"neither is sound", []Bid{bid("b", true), bid("c", true)}, false, "b"},
+		{"c does not bid", []Bid{bid("b", true)}, true, "b"},
+	} {
+		s := withUnsound("b")
+		v := &s.View
+		v.Conf.TTLms = 5000
+		v.Register = s.startElection(unreachable, true).Next
+		v.Bids = tt.bids
+		wait := Elect(v, v.Conf.Bid(), v.Conf.Bid()).Wait
+		s.Since = v.Conf.Bid() + wait
+		c := Elect(v, s.Since, s.Since)
+		if (wait > 0) != tt.waits || !s.abstains() || c.Winner == nil || c.Winner.Node != tt.want {
+			t.Errorf("%s: after %v, the result is %+v", tt.name, s.Since, c)
+		}
+	}
+}
