@@ -151,9 +151,10 @@ type Stat struct {
 	// Unsound explains that a replica has dropped writes of its master, although its
 	// offset includes them. It is also the Note, unless there is another one.
 	Unsound string `json:"unsound,omitempty"`
-	// Errors is the value of unexpected_error_replies up to which the server is known
-	// to be sound.
-	Errors int64 `json:"errors,omitempty"`
+	// Errors is the value of unexpected_error_replies up to which the server counts as
+	// sound. It is valid only with CountsErrors, which agents up to 0.3.0 don't set.
+	Errors       int64 `json:"errors,omitempty"`
+	CountsErrors bool  `json:"counts_errors,omitempty"`
 	// Loading reports that Redis is loading its data from disk.
 	Loading bool `json:"loading,omitempty"`
 	// Gate is "open" or "closed".

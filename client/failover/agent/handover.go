@@ -140,7 +140,11 @@ func (h *handover) transfer(ctx context.Context, target *server, published *fail
 	if err != nil {
 		return own, true, err
 	}
-	if published.Unsound == "" && there.replicationErrors() > published.Errors {
+	known := process.replicationErrors()
+	if published.CountsErrors {
+		known = published.Errors
+	}
+	if published.Unsound == "" && there.replicationErrors() > known {
 		return own, true, errors.New("the target has dropped writes; its log has the reason")
 	}
 	addr := target.target.Addr

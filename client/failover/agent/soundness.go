@@ -10,6 +10,10 @@ import (
 const unsoundNote = "it has dropped writes of its master, and its log has the reason; " +
 	"upgrade it or raise its 'databases', and start it without its files"
 
+// inheritedWarning is the warning of a replica that had errors before an agent counted them.
+const inheritedWarning = "it may have dropped writes before its agent began to check; " +
+	"start it without its files, or run CONFIG RESETSTAT if it has had a full copy since"
+
 // soundness finds out whether Redis has dropped writes of a master. A replica skips a command
 // that it can't execute, but advances its offset. Only a full copy repairs that: after a restart
 // with an RDB file, it continues with the same data. Only the loop uses it.
@@ -25,6 +29,9 @@ type soundnessRecord struct {
 	// Errors is the number of commands that the process RunID has failed to execute.
 	RunID  string `json:"run_id,omitempty"`
 	Errors int64  `json:"errors,omitempty"`
+	// Inherited reports that the errors are older than the first record. They prove nothing,
+	// because the counter survives a full copy.
+	Inherited bool `json:"inherited,omitempty"`
 	// Unsound reports that the data lacks writes. Only then are the other fields set.
 	Unsound bool `json:"unsound,omitempty"`
 	// Start is the first offset in the backlog, and Size the limit of its length, when the
@@ -61,15 +68,16 @@ func (r soundnessRecord) next(in info, leads bool) soundnessRecord {
 	if o.Loading && o.Link != "sync" {
 		return r // its position is not known yet
 	}
-	sound := soundnessRecord{}
-	if n := in.replicationErrors(); n > 0 {
-		sound = soundnessRecord{RunID: o.RunID, Errors: n}
-	}
-	// On a master, the counter also includes its error replies to replicas.
-	dropped := !o.Master && sound.Errors > 0 && (o.RunID != r.RunID || sound.Errors != r.Errors)
+	sound := soundnessRecord{RunID: o.RunID, Errors: in.replicationErrors()}
 	restarted := o.RunID != r.RunID
+	// On a master, the counter also includes its error replies to replicas.
+	failed := !o.Master && sound.Errors > 0
+	dropped := failed && (restarted || sound.Errors != r.Errors)
 	switch {
 	case leads:
+		return sound
+	case r.RunID == "", r.Inherited && !dropped:
+		sound.Inherited = failed
 		return sound
 	case dropped, r.Unsound && restarted:
 		r = soundnessRecord{RunID: o.RunID, Unsound: true, Start: in.backlogStart(), Size: in.int("repl_backlog_size")}
@@ -99,8 +107,17 @@ func (in info) backlogStart() int64 {
 
 func (in info) replicationErrors() int64 { return in.int("unexpected_error_replies") }
 
+// warning returns the warning for the state of a node, or "".
+func (s *soundness) warning() string {
+	if s.now.Inherited {
+		return inheritedWarning
+	}
+	return ""
+}
+
 // publish adds the result to the state of a node.
 func (s *soundness) publish(stat *failover.Stat) {
+	stat.CountsErrors = true
 	switch {
 	case !s.now.Unsound:
 		stat.Errors = s.now.Errors

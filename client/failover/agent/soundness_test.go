@@ -27,6 +27,7 @@ func TestSoundness(t *testing.T) {
 	}{
 		{"no errors", []string{""}, false},
 		{"an error", []string{drop}, true},
+		{"an error of the next process", []string{"run_id:next " + drop}, true},
 		{"the counter is reset", []string{drop, "errors:0"}, true},
 		{"a partial resync", []string{drop, "link:down", "link:up"}, true},
 		{"the backlog is full", []string{drop, "start:500 length:1000"}, true},
@@ -44,12 +45,38 @@ func TestSoundness(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		in := parseInfo(names.Replace("run_id:first role:slave offset:50 start:1 length:50 repl_backlog_size:1000 " + link))
+		openSoundness(dir).update(in, false)
 		for _, step := range tt.steps {
 			maps.Copy(in, parseInfo(names.Replace(step)))
 			openSoundness(dir).update(in, false)
 		}
 		if got := openSoundness(dir).now; got.Unsound != tt.unsound {
 			t.Errorf("%s: %+v", tt.name, got)
+		}
+	}
+}
+
+// An agent finds a replica that has had errors, as after an upgrade from 0.3.0.
+func TestInheritedErrors(t *testing.T) {
+	for _, tt := range []struct {
+		errors           string // the counter in each INFO
+		warning, unsound bool
+	}{
+		{"3", true, false},
+		{"3 3", true, false},
+		{"3 0", false, false},
+		{"3 4", false, true},
+		{"3 0 1", false, true},
+	} {
+		dir := t.TempDir()
+		for n := range strings.FieldsSeq(tt.errors) {
+			openSoundness(dir).update(parseInfo("run_id:first\nrole:slave\nunexpected_error_replies:"+n), false)
+		}
+		s := openSoundness(dir)
+		var stat failover.Stat
+		s.publish(&stat)
+		if (s.warning() != "") != tt.warning || (stat.Unsound != "") != tt.unsound || !stat.CountsErrors {
+			t.Errorf("%s: the record is %+v, and the state %+v", tt.errors, s.now, stat)
 		}
 	}
 }
@@ -165,7 +192,7 @@ func TestUnsoundReplicaIsTheLastResort(t *testing.T) {
 	g.awaitReady(master) // it had the group's data, so it has no note
 }
 
-// The target's agent may not have noticed yet, or may be too old to notice.
+// The target's agent may not have noticed yet. If it is of 0.3.0, earlier errors don't count.
 func TestHandOverChecksTheTarget(t *testing.T) {
 	t.Parallel()
 	master, target := redistest.Start(t), redistest.Start(t, "databases 1")
@@ -176,8 +203,12 @@ func TestHandOverChecksTheTarget(t *testing.T) {
 	h := handover{env: e, state: newState(e)}
 	to := e.redis.at(target.Addr)
 	defer to.close()
-	_, _, err := h.transfer(t.Context(), to, &failover.Stat{}, false)
+	_, _, err := h.transfer(t.Context(), to, &failover.Stat{CountsErrors: true}, false)
 	if err == nil || !strings.Contains(err.Error(), "dropped writes") || target.Info("role") != "slave" {
 		t.Errorf("the result is %v, and the target is a %s", err, target.Info("role"))
+	}
+	h.resume(t.Context(), false)
+	if _, _, err := h.transfer(t.Context(), to, &failover.Stat{}, false); err != nil {
+		t.Errorf("with an agent of 0.3.0: %v", err)
 	}
 }

@@ -182,7 +182,7 @@ func nodeOf(v *failover.View, name string) (failover.NodeView, bool) {
 // warnings returns all problems that have to be fixed although the node takes part.
 func (a *Agent) warnings(v *failover.View) string {
 	all := append(a.setup.ignored(), a.setup.fence.warning, a.setup.rights.missing, a.promises.Problem(), a.registration.unreachable(v))
-	all = append(all, a.state.warning(), a.hook.warning())
+	all = append(all, a.state.warning(), a.state.soundness.warning(), a.hook.warning())
 	return strings.Join(slices.DeleteFunc(all, func(s string) bool { return s == "" }), "; ")
 }
 
