@@ -3,20 +3,25 @@ package stream
 import (
 	"bytes"
 	"fmt"
+	"iter"
 	"strconv"
 	"strings"
 )
 
 // Command is a command of a stream.
 type Command struct {
-	Name string // in upper case
-	Args []string
-	Raw  []byte // as it is in the stream
+	Name string   // in upper case
+	Args [][]byte // parts of Raw
+	Raw  []byte   // as it is in the stream
 }
 
 // First returns the first command in b, or the zero Command if it is incomplete. The
 // error quotes the bytes that can't be parsed.
-func First(b []byte) (c Command, err error) {
+func First(b []byte) (Command, error) { return first(b, nil) }
+
+// first is like First, but reuses the memory of args.
+func first(b []byte, args [][]byte) (c Command, err error) {
+	c.Args = args[:0]
 	n, size, err := number(b, '*')
 	if err != nil || size == 0 {
 		return Command{}, err
@@ -30,8 +35,8 @@ func First(b []byte) (c Command, err error) {
 		if len(b)-size-2 < length {
 			return Command{}, nil
 		}
-		if word := string(b[size : size+length]); i == 0 {
-			c.Name = strings.ToUpper(word)
+		if word := b[size : size+length]; i == 0 {
+			c.Name = strings.ToUpper(string(word))
 		} else {
 			c.Args = append(c.Args, word)
 		}
@@ -39,6 +44,20 @@ func First(b []byte) (c Command, err error) {
 	}
 	c.Raw = b[:size]
 	return c, nil
+}
+
+// all yields the commands of a stream, each with the selected database. Their Args are valid
+// only until the next one.
+func all(stream []byte) iter.Seq2[string, Command] {
+	return func(yield func(string, Command) bool) {
+		db := "0"
+		for c, _ := First(stream); c.Raw != nil && yield(db, c); c, _ = first(stream, c.Args) {
+			stream = stream[len(c.Raw):]
+			if c.Name == "SELECT" {
+				db = string(c.Args[0])
+			}
+		}
+	}
 }
 
 // Encode returns a command in the form of a stream.

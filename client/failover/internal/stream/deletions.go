@@ -1,9 +1,7 @@
 package stream
 
 import (
-	"bytes"
-	"slices"
-	"strconv"
+	"math"
 	"strings"
 )
 
@@ -17,91 +15,77 @@ const (
 
 // SplitDeletions separates the deletions that may be expirations or evictions from the other
 // commands that a master has sent. A deletion stays among the writes if a later one uses its
-// key or field, because their order matters.
+// key or field, because their order matters. It also stays if an earlier one has overwritten
+// it, since a replay would otherwise bring back a released lock.
 func SplitDeletions(stream []byte) (writes, deletions []byte) {
-	var commands []Command
-	selected := []string{"0"}
-	for c, _ := First(stream); c.Raw != nil; c, _ = First(stream) {
-		stream = stream[len(c.Raw):]
-		commands = append(commands, c)
-		if c.Name == "SELECT" {
-			selected = append(selected, c.Args[0])
+	// The deletions of a place or database stay if they come before the command with this number.
+	until := make(map[place]int)
+	swapped := make(map[string]int)
+	extend := func(p place, n int) {
+		if _, deleted := until[p]; deleted {
+			until[p] = n
 		}
 	}
-	var kept, moved [][]byte // the last command first
-	used := make(map[place]bool)
-	route := func(raw []byte, p place) {
-		if used[p] || used[place{p.db, p.key, wholeKey}] {
-			kept = append(kept, raw)
-		} else {
-			moved = append(moved, raw)
-		}
-	}
-	for _, c := range slices.Backward(commands) {
-		switch db := selected[len(selected)-1]; {
-		case c.Name == "SELECT":
-			selected = selected[:len(selected)-1]
-			kept = append(kept, c.Raw)
-			moved = append(moved, c.Raw)
+	n, lastWrite := 0, 0
+	for db, c := range all(stream) {
+		n++
+		switch {
+		case c.Name == "SWAPDB":
+			swapped[string(c.Args[0])] = n
+			swapped[string(c.Args[1])] = n
 		case c.Name == "HDEL":
-			for _, field := range slices.Backward(c.Args[1:]) {
-				route(Encode(c.Name, c.Args[0], field), place{db, c.Args[0], ":" + field})
+			key := string(c.Args[0])
+			until[place{db, key, wholeKey}] += 0 // adds the place
+			for _, field := range c.Args[1:] {
+				until[place{db, key, ":" + string(field)}] += 0
 			}
-		case (c.Name == "DEL" || c.Name == "UNLINK") && len(c.Args) == 1: // Redis deletes keys one by one
-			route(c.Raw, place{db, c.Args[0], anyField})
-		case strings.HasSuffix(c.Name, "PUBLISH") && len(used) == 0: // a master that rejects writes accepts it
+		case c.deletesOneKey():
+			until[place{db, string(c.Args[0]), anyField}] += 0
 		default:
-			kept = append(kept, c.Raw)
-			c.mark(used, db)
+			c.uses(db, func(p place, _ bool) {
+				lastWrite = n
+				extend(p, n)
+			})
 		}
 	}
-	slices.Reverse(kept)
-	slices.Reverse(moved)
-	return bytes.Join(kept, nil), bytes.Join(moved, nil)
-}
 
-// mark adds the places that c uses. COMMAND GETKEYS would need another right, and omits fields.
-func (c Command) mark(used map[place]bool, db string) {
-	keys := c.Args[:min(1, len(c.Args))]
-	switch c.Name {
-	case "HSET", "HSETNX", "HSETEX", "HMSET", "HINCRBY", "HINCRBYFLOAT":
-		used[place{db, c.Args[0], anyField}] = true
-		for _, field := range pairNames(c.Args[1:]) {
-			used[place{db, c.Args[0], ":" + field}] = true
+	writes = make([]byte, 0, len(stream))
+	route := func(raw []byte, p place) {
+		if n < max(until[p], until[place{p.db, p.key, wholeKey}], swapped[p.db]) {
+			writes = append(writes, raw...)
+			extend(p, math.MaxInt)
+		} else {
+			deletions = append(deletions, raw...)
 		}
-		return
-	case "HPEXPIREAT", "HPERSIST", "DEL", "UNLINK", "PUBLISH", "SPUBLISH":
-		return // an earlier deletion may as well follow these
-	case "MOVE":
-		used[place{c.Args[1], c.Args[0], wholeKey}] = true
-	case "RENAME", "RENAMENX", "COPY", "SMOVE", "LMOVE", "RPOPLPUSH", "ZRANGESTORE", "GEOSEARCHSTORE", "XGROUP":
-		keys = c.Args[:2]
-	case "MSET", "MSETNX":
-		keys = pairNames(c.Args)
-	case "MSETEX":
-		n, _ := strconv.Atoi(c.Args[0])
-		keys = pairNames(c.Args[1 : 1+2*n])
-	case "ZDIFFSTORE", "ZINTERSTORE", "ZUNIONSTORE":
-		n, _ := strconv.Atoi(c.Args[1])
-		keys = slices.Concat(keys, c.Args[2:2+n])
-	case "SORT", "GEORADIUS", "GEORADIUSBYMEMBER":
-		for i, option := range c.Args[:len(c.Args)-1] {
-			if strings.EqualFold(option, "STORE") || strings.EqualFold(option, "STOREDIST") {
-				used[place{db, c.Args[i+1], wholeKey}] = true
+	}
+	n = 0
+	for db, c := range all(stream) {
+		n++
+		switch {
+		case c.Name == "SELECT":
+			writes = append(writes, c.Raw...)
+			deletions = append(deletions, c.Raw...)
+		case c.Name == "HDEL":
+			key := string(c.Args[0])
+			for _, field := range c.Args[1:] {
+				route(Encode(c.Name, key, string(field)), place{db, key, ":" + string(field)})
 			}
+		case c.deletesOneKey():
+			route(c.Raw, place{db, string(c.Args[0]), anyField})
+		case strings.HasSuffix(c.Name, "PUBLISH") && n > lastWrite: // a master that rejects writes accepts it
+		default:
+			writes = append(writes, c.Raw...)
+			c.uses(db, func(p place, overwrites bool) {
+				if overwrites {
+					extend(p, math.MaxInt)
+				}
+			})
 		}
-	case "BITOP", "PFMERGE", "SDIFFSTORE", "SINTERSTORE", "SUNIONSTORE":
-		keys = c.Args
 	}
-	for _, key := range keys {
-		used[place{db, key, wholeKey}] = true
-	}
+	return writes, deletions
 }
 
-// pairNames returns the names in a list that ends with pairs of a name and a value.
-func pairNames(args []string) (names []string) {
-	for i := len(args) - 2; i >= 0; i -= 2 {
-		names = append(names, args[i])
-	}
-	return names
+// deletesOneKey reports whether c may be the expiration of a key. Redis deletes keys one by one.
+func (c Command) deletesOneKey() bool {
+	return (c.Name == "DEL" || c.Name == "UNLINK") && len(c.Args) == 1
 }

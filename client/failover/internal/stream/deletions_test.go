@@ -2,6 +2,8 @@ package stream
 
 import (
 	"bytes"
+	"runtime"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -20,8 +22,16 @@ func TestSplitDeletions(t *testing.T) {
 	for _, tt := range []struct{ name, stream, writes, deletions string }{
 		{"only deletions", "DEL a, UNLINK b, HDEL h f", "", "DEL a, UNLINK b, HDEL h f"},
 		{"between writes", "SET x 1, DEL a, SET y 1", "SET x 1, SET y 1", "DEL a"},
-		{"after a write of the key", "SET a 1, DEL a", "SET a 1", "DEL a"},
-		{"before and after", "DEL a, RPUSH a 1, DEL a", "DEL a, RPUSH a 1", "DEL a"},
+		{"after a change of the key", "INCR a, HSET h f 1, DEL a, DEL h", "INCR a, HSET h f 1", "DEL a, DEL h"},
+		{"a released lock", "SET a 1, DEL a", "SET a 1, DEL a", ""},
+		{"overwritten keys", "MSET x b a 1, RESTORE r 0 v, DEL a, DEL b, DEL r", "MSET x b a 1, RESTORE r 0 v, DEL a, DEL r", "DEL b"},
+		{"an overwritten field", "HSET h f 1, HDEL h f g", "HSET h f 1, HDEL h f", "HDEL h g"},
+		{"overwritten in another database", "SET a 1, SELECT 1, DEL a", "SET a 1, SELECT 1", "SELECT 1, DEL a"},
+		{"before and after", "DEL a, RPUSH a 1, DEL a", "DEL a, RPUSH a 1, DEL a", ""},
+		{"copied there", "DEL b, SELECT 1, DEL b, COPY a b db 0", "DEL b, SELECT 1, COPY a b db 0", "SELECT 1, DEL b"},
+		{"swapped", "DEL a, HDEL h f, SWAPDB 1 0, DEL b", "DEL a, HDEL h f, SWAPDB 1 0", "DEL b"},
+		{"others are swapped", "DEL a, SWAPDB 1 2", "SWAPDB 1 2", "DEL a"},
+		{"a value of a module", "DEL 1, JSON.MSET x $ 1 y $ 1", "JSON.MSET x $ 1 y $ 1", "DEL 1"},
 		{"several keys are a client's", "DEL a, DEL a b", "DEL a b", "DEL a"},
 		{"the key is a value", "DEL a, SREM s a, MSET x a, SMOVE s t a", "SREM s a, MSET x a, SMOVE s t a", "DEL a"},
 		{"a value of MSETEX", "DEL a, DEL b, MSETEX 2 x a b 1 NX", "DEL b, MSETEX 2 x a b 1 NX", "DEL a"},
@@ -45,11 +55,27 @@ func TestSplitDeletions(t *testing.T) {
 func TestDeletionBeforeAWriteOfItsKey(t *testing.T) {
 	for _, write := range []string{
 		"incr a", "RENAME x a", "RENAME a x", "MSET x 1 a 1", "BITOP OR a x", "SORT x STORE a", "SUNIONSTORE x y a",
-		"ZUNIONSTORE a 1 x", "XGROUP CREATE a g 0 MKSTREAM", "HINCRBY a f 1",
+		"ZUNIONSTORE a 1 x", "XGROUP CREATE a g 0 MKSTREAM", "HINCRBY a f 1", "COPY x a",
+		"JSON.MSET x $ 1 a $ 1", "TS.MADD x 1 1 a 1 1", "TS.CREATERULE x a", "CMS.MERGE x 2 y a", "TDIGEST.MERGE x 1 a",
 	} {
 		stream := parse("HDEL a f, DEL a, " + write)
 		if writes, deletions := SplitDeletions(stream); !bytes.Equal(writes, stream) || len(deletions) > 0 {
 			t.Errorf("%s: got the writes %q and the deletions %q", write, writes, deletions)
 		}
+	}
+}
+
+// The agent shares its host's memory with Redis.
+func TestMemoryOfSplitDeletions(t *testing.T) {
+	stream := parse("DEL a")
+	for i := range 20_000 {
+		stream = append(stream, Encode("SET", "session:"+strconv.Itoa(i), "a value of the usual small size")...)
+	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	SplitDeletions(stream)
+	runtime.ReadMemStats(&after)
+	if used := after.TotalAlloc - before.TotalAlloc; used > 3*uint64(len(stream)) {
+		t.Errorf("allocated %d bytes for a stream of %d", used, len(stream))
 	}
 }
