@@ -233,11 +233,13 @@ groups:
   # agents, none of them fires.
   - name: doozer-redis
     rules:
-      # No agent knows a master of a Redis group that accepts writes, or all agents are down.
+      # No agent knows a master of a Redis group that accepts writes, or all agents are down. A group
+      # counts for an hour after its last scrape, so silence this alert before you retire one.
       - alert: DoozerRedisNoMaster
         expr: |
-          count by (job, group) (doozer_redis_view_fresh) unless on (job, group) doozer_redis_has_master == 1
-            or sum by (job) (up{job="doozer-redis"}) == 0
+          count by (job, group) (last_over_time(doozer_redis_view_fresh[1h]))
+            unless on (job, group) doozer_redis_has_master == 1
+            or on (job) sum by (job) (up{job="doozer-redis"}) == 0
         for: 10s
         labels: {severity: critical}
         annotations: {summary: "Redis {{ or $labels.group \"(all groups)\" }} has no master that is known to accept writes"}
@@ -286,9 +288,12 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations: {summary: "Redis {{ $labels.group }}: failover is still paused"}
+      # The losses in the history of a Redis group. An agent that has just started reports none.
+      - record: doozer:redis_history_losses:fresh
+        expr: doozer_redis_history_losses and doozer_redis_view_fresh == 1
       # In the last hour, it became known that a Redis failover has lost writes, or may have.
       - alert: DoozerRedisLostWrites
-        expr: max by (job, group) (doozer_redis_history_losses - min_over_time(doozer_redis_history_losses[1h])) > 0
+        expr: max by (job, group) (doozer:redis_history_losses:fresh - min_over_time(doozer:redis_history_losses:fresh[1h])) > 0
         labels: {severity: warning}
         annotations: {summary: "Redis {{ $labels.group }} may have lost writes: see 'doozer redis history'"}
       # The epoch of a Redis group, except while it has no master. So it changes once per failover.

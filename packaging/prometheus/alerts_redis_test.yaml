@@ -36,7 +36,7 @@ tests:
   - name: a Redis group loses its master, then doozer, then its agents
     interval: 1m
     input_series:
-      - {series: 'up{job="doozer-redis",instance="a"}', values: "1x5 0x3"}
+      - {series: 'up{job="doozer-redis",instance="a"}', values: "1x5 0x64"}
       - {series: 'doozer_redis_view_fresh{job="doozer-redis",instance="a",group="g"}', values: "1x3 0 0 stale"}
       - {series: 'doozer_redis_has_master{job="doozer-redis",instance="a",group="g"}', values: "1 1 0 0 stale"}
     alert_rule_test:
@@ -54,6 +54,11 @@ tests:
       - eval_time: 8m
         alertname: DoozerRedisNoMaster
         exp_alerts:
+          - exp_labels: {severity: critical, job: doozer-redis, group: g}
+            exp_annotations: {summary: "Redis g has no master that is known to accept writes"}
+      - eval_time: 70m
+        alertname: DoozerRedisNoMaster
+        exp_alerts:
           - exp_labels: {severity: critical, job: doozer-redis}
             exp_annotations: {summary: "Redis (all groups) has no master that is known to accept writes"}
       - eval_time: 8m
@@ -61,6 +66,22 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: doozer-redis, instance: a}
             exp_annotations: {summary: "The Redis agent a is not scraped"}
+
+  - name: one of two Redis groups loses all agents
+    interval: 1m
+    input_series:
+      - {series: 'up{job="doozer-redis",instance="a"}', values: "1x10"}
+      - {series: 'doozer_redis_view_fresh{job="doozer-redis",instance="a",group="g"}', values: "1x10"}
+      - {series: 'doozer_redis_has_master{job="doozer-redis",instance="a",group="g"}', values: "1x10"}
+      - {series: 'up{job="doozer-redis",instance="b"}', values: "1 1 0x8"}
+      - {series: 'doozer_redis_view_fresh{job="doozer-redis",instance="b",group="h"}', values: "1 1 stale"}
+      - {series: 'doozer_redis_has_master{job="doozer-redis",instance="b",group="h"}', values: "1 1 stale"}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: DoozerRedisNoMaster
+        exp_alerts:
+          - exp_labels: {severity: critical, job: doozer-redis, group: h}
+            exp_annotations: {summary: "Redis h has no master that is known to accept writes"}
 
   - name: Redis servers with problems
     interval: 1m
@@ -115,9 +136,18 @@ tests:
           - exp_labels: {severity: warning, job: doozer-redis, group: g}
             exp_annotations: {summary: "Redis g: failover is still paused"}
 
+  - name: a Redis agent restarts long after a loss
+    interval: 1m
+    input_series:
+      - {series: 'doozer_redis_view_fresh{job="doozer-redis",instance="a",group="g"}', values: "1 0 1 1"}
+      - {series: 'doozer_redis_history_losses{job="doozer-redis",instance="a",group="g"}', values: "1 0 1 1"}
+    alert_rule_test:
+      - {eval_time: 3m, alertname: DoozerRedisLostWrites}
+
   - name: lost Redis writes
     interval: 1m
     input_series:
+      - {series: 'doozer_redis_view_fresh{job="doozer-redis",instance="a",group="g"}', values: "1x75"}
       - {series: 'doozer_redis_history_losses{job="doozer-redis",instance="a",group="g"}', values: "1x4 2x70"}
     alert_rule_test:
       - {eval_time: 4m, alertname: DoozerRedisLostWrites}
