@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"hash/maphash"
 	"math"
 	"strings"
 )
@@ -13,19 +14,30 @@ const (
 	anyField = "*"
 )
 
+// digest stands for a place in a large map, at a quarter of its size.
+type digest [2]uint64
+
+var seeds = [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}
+
+func (p place) digest() digest {
+	return digest{maphash.Comparable(seeds[0], p), maphash.Comparable(seeds[1], p)}
+}
+
 // SplitDeletions separates the deletions that may be expirations or evictions from the other
 // commands that a master has sent. A deletion stays among the writes if a later one uses its
 // key or field, because their order matters. It also stays if an earlier one has overwritten
 // it, since a replay would otherwise bring back a released lock.
 func SplitDeletions(stream []byte) (writes, deletions []byte) {
 	// The deletions of a place or database stay if they come before the command with this number.
-	until := make(map[place]int)
+	until := make(map[digest]int)
 	swapped := make(map[string]int)
 	extend := func(p place, n int) {
-		if _, deleted := until[p]; deleted {
-			until[p] = n
+		d := p.digest()
+		if _, deleted := until[d]; deleted {
+			until[d] = n
 		}
 	}
+	track := func(p place) { until[p.digest()] += 0 }
 	n, lastWrite := 0, 0
 	for db, c := range all(stream) {
 		n++
@@ -35,12 +47,12 @@ func SplitDeletions(stream []byte) (writes, deletions []byte) {
 			swapped[string(c.Args[1])] = n
 		case c.Name == "HDEL":
 			key := string(c.Args[0])
-			until[place{db, key, wholeKey}] += 0 // adds the place
+			track(place{db, key, wholeKey})
 			for _, field := range c.Args[1:] {
-				until[place{db, key, ":" + string(field)}] += 0
+				track(place{db, key, ":" + string(field)})
 			}
 		case c.deletesOneKey():
-			until[place{db, string(c.Args[0]), anyField}] += 0
+			track(place{db, string(c.Args[0]), anyField})
 		default:
 			c.uses(db, func(p place, _ bool) {
 				lastWrite = n
@@ -50,8 +62,10 @@ func SplitDeletions(stream []byte) (writes, deletions []byte) {
 	}
 
 	writes = make([]byte, 0, len(stream))
+	deletions = make([]byte, 0, len(stream))
 	route := func(raw []byte, p place) {
-		if n < max(until[p], until[place{p.db, p.key, wholeKey}], swapped[p.db]) {
+		key := place{p.db, p.key, wholeKey}
+		if n < max(until[p.digest()], until[key.digest()], swapped[p.db]) {
 			writes = append(writes, raw...)
 			extend(p, math.MaxInt)
 		} else {

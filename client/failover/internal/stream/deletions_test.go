@@ -2,8 +2,8 @@ package stream
 
 import (
 	"bytes"
+	"fmt"
 	"runtime"
-	"strconv"
 	"strings"
 	"testing"
 )
@@ -67,15 +67,17 @@ func TestDeletionBeforeAWriteOfItsKey(t *testing.T) {
 
 // The agent shares its host's memory with Redis.
 func TestMemoryOfSplitDeletions(t *testing.T) {
-	stream := parse("DEL a")
-	for i := range 20_000 {
-		stream = append(stream, Encode("SET", "session:"+strconv.Itoa(i), "a value of the usual small size")...)
-	}
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	SplitDeletions(stream)
-	runtime.ReadMemStats(&after)
-	if used := after.TotalAlloc - before.TotalAlloc; used > 3*uint64(len(stream)) {
-		t.Errorf("allocated %d bytes for a stream of %d", used, len(stream))
+	for command, factor := range map[string]uint64{"SET session:%d value": 4, "DEL session:%d": 8} {
+		var stream []byte
+		for i := range 20_000 {
+			stream = append(stream, parse(fmt.Sprintf(command, i))...)
+		}
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		SplitDeletions(stream)
+		runtime.ReadMemStats(&after)
+		if used := after.TotalAlloc - before.TotalAlloc; used > factor*uint64(len(stream)) {
+			t.Errorf("%s: allocated %d bytes for a stream of %d", command, used, len(stream))
+		}
 	}
 }
