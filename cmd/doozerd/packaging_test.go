@@ -181,7 +181,7 @@ func TestMetricsOfBoards(t *testing.T) {
 	}
 	var rules struct {
 		Groups []struct {
-			Rules []struct{ Alert, Expr string }
+			Rules []struct{ Alert, Record, Expr string }
 		}
 	}
 	if err := yaml.Unmarshal([]byte(distFile(t, "prometheus/alerts.yaml")), &rules); err != nil {
@@ -199,7 +199,8 @@ func TestMetricsOfBoards(t *testing.T) {
 	exprs := map[string]string{}
 	for _, g := range rules.Groups {
 		for _, r := range g.Rules {
-			exprs["alert "+r.Alert] = r.Expr
+			exprs["rule "+r.Alert+r.Record] = r.Expr
+			known[r.Record] = true
 		}
 	}
 	for _, p := range board.Panels {
@@ -211,7 +212,7 @@ func TestMetricsOfBoards(t *testing.T) {
 		t.Errorf("only %d expressions were found", len(exprs))
 	}
 	for name, expr := range exprs {
-		used := regexp.MustCompile(`\b(doozer|process|go)_\w+`).FindAllString(expr, -1)
+		used := regexp.MustCompile(`\b(doozer|process|go)_\w+|\bdoozer:[\w:]+`).FindAllString(expr, -1)
 		if len(used) == 0 && !strings.Contains(expr, "up{") {
 			t.Errorf("%s uses no metric: %s", name, expr)
 		}
