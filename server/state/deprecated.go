@@ -15,7 +15,10 @@ func (m *Machine) OpenImage(memory int64) io.ReadCloser { return nil }
 // Redacted is a snapshot without some files.
 //
 // Deprecated: Use Backup.
-type Redacted struct {
+type Redacted struct{ *stream }
+
+// stream has the methods that Redacted has released.
+type stream struct {
 	backup  *Backup
 	meta    checkpoint.Meta
 	records recordSource
@@ -34,7 +37,7 @@ func (m *Machine) OpenRedacted(omit func(path string) bool) (*Redacted, error) {
 	in, out := io.Pipe()
 	b := &Backup{m: m, abort: func(error) {}, in: in}
 	b.write(context.Background(), out, meta, st.Records)
-	return &Redacted{b, meta, st.Records}, nil
+	return &Redacted{&stream{b, meta, st.Records}}, nil
 }
 
 // Measure returns the length of the stream, and calls visit with each record.
@@ -43,7 +46,7 @@ func (r *Redacted) Measure(visit func(k, v []byte)) (int64, error) {
 }
 
 // Read implements io.Reader.
-func (r *Redacted) Read(p []byte) (int, error) { return r.backup.Read(p) }
+func (s *stream) Read(p []byte) (int, error) { return s.backup.Read(p) }
 
 // Close implements io.Closer.
-func (r *Redacted) Close() error { return r.backup.Close() }
+func (s *stream) Close() error { return s.backup.Close() }
