@@ -22,14 +22,14 @@ func TestSplitDeletions(t *testing.T) {
 	for _, tt := range []struct{ name, stream, writes, deletions string }{
 		{"only deletions", "DEL a, UNLINK b, HDEL h f", "", "DEL a, UNLINK b, HDEL h f"},
 		{"between writes", "SET x 1, DEL a, SET y 1", "SET x 1, SET y 1", "DEL a"},
-		{"after a change of the key", "INCR a, HSET h f 1, DEL a, DEL h", "INCR a, HSET h f 1", "DEL a, DEL h"},
+		{"after a change of the key", "INCR a, HSET h f 1, DEL a, DEL h", "INCR a, HSET h f 1, DEL a, DEL h", ""},
 		{"a released lock", "SET a 1, DEL a", "SET a 1, DEL a", ""},
 		{"overwritten keys", "MSET x b a 1, RESTORE r 0 v, DEL a, DEL b, DEL r", "MSET x b a 1, RESTORE r 0 v, DEL a, DEL r", "DEL b"},
 		{"an overwritten field", "HSET h f 1, HDEL h f g", "HSET h f 1, HDEL h f", "HDEL h g"},
 		{"overwritten in another database", "SET a 1, SELECT 1, DEL a", "SET a 1, SELECT 1", "SELECT 1, DEL a"},
 		{"before and after", "DEL a, RPUSH a 1, DEL a", "DEL a, RPUSH a 1, DEL a", ""},
 		{"copied there", "DEL b, SELECT 1, DEL b, COPY a b db 0", "DEL b, SELECT 1, COPY a b db 0", "SELECT 1, DEL b"},
-		{"swapped", "DEL a, HDEL h f, SWAPDB 1 0, DEL b", "DEL a, HDEL h f, SWAPDB 1 0", "DEL b"},
+		{"swapped", "DEL a, HDEL h f, SWAPDB 1 0, DEL b", "DEL a, HDEL h f, SWAPDB 1 0, DEL b", ""},
 		{"others are swapped", "DEL a, SWAPDB 1 2", "SWAPDB 1 2", "DEL a"},
 		{"a value of a module", "DEL 1, JSON.MSET x $ 1 y $ 1", "JSON.MSET x $ 1 y $ 1", "DEL 1"},
 		{"several keys are a client's", "DEL a, DEL a b", "DEL a b", "DEL a"},
@@ -43,7 +43,9 @@ func TestSplitDeletions(t *testing.T) {
 		{"one of two fields", "HDEL h f g, HSET h f g", "HDEL h f, HSET h f g", "HDEL h g"},
 		{"a field with a TTL", "HDEL h 1 f, HSETEX h PXAT 9 FIELDS 1 f 1", "HDEL h f, HSETEX h PXAT 9 FIELDS 1 f 1", "HDEL h 1"},
 		{"another field's TTL", "HDEL h 1, HPEXPIREAT h 9 FIELDS 1 f", "HPEXPIREAT h 9 FIELDS 1 f", "HDEL h 1"},
-		{"messages", "DEL a, PUBLISH a m, SET x 1, PUBLISH a m", "PUBLISH a m, SET x 1", "DEL a"},
+		{"messages", "DEL a, PUBLISH a m, SET x 1, PUBLISH a m", "PUBLISH a m, SET x 1, PUBLISH a m", "DEL a"},
+		{"only messages", "PUBLISH a m, MULTI, DEL a, EXEC", "", "DEL a"},
+		{"the key's TTL", "PEXPIREAT h 9, HDEL h f", "PEXPIREAT h 9", "HDEL h f"},
 	} {
 		writes, deletions := SplitDeletions(parse(tt.stream))
 		if !bytes.Equal(writes, parse(tt.writes)) || !bytes.Equal(deletions, parse(tt.deletions)) {

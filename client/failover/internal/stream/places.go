@@ -1,0 +1,92 @@
+package stream
+
+import (
+	"hash/maphash"
+	"strconv"
+	"strings"
+)
+
+// places is a set of databases, keys and fields. It holds only their hashes, to save memory.
+type places map[uint64]struct{}
+
+// The part of a place is one of these, or ":" and a field.
+const wholeDB, wholeKey, anyField = "db", "key", "*"
+
+var seed = maphash.MakeSeed()
+
+func (s places) add(db, key, part string) {
+	s[maphash.Comparable(seed, [3]string{db, key, part})] = struct{}{}
+}
+
+func (s places) has(db, key, part string) bool {
+	_, ok := s[maphash.Comparable(seed, [3]string{db, key, part})]
+	return ok
+}
+
+// record adds the places that c touches. For an unknown command, that is its first argument.
+// COMMAND GETKEYS would need another right, and omits fields.
+func (s places) record(db string, c Command) {
+	args := c.Args
+	// keys adds the first of each step arguments.
+	keys := func(db string, args [][]byte, step int) {
+		for i := 0; i < len(args); i += step {
+			s.add(db, string(args[i]), wholeKey)
+		}
+	}
+	switch c.Name {
+	case "SELECT", "PEXPIREAT", "PERSIST", "HPEXPIREAT", "HPERSIST", "DEL", "UNLINK", "HDEL", "PUBLISH", "SPUBLISH":
+		// A deletion may as well follow these.
+	case "SWAPDB":
+		s.add(string(args[0]), "", wholeDB)
+		s.add(string(args[1]), "", wholeDB)
+	case "HSET", "HSETNX", "HSETEX", "HMSET", "HINCRBY", "HINCRBYFLOAT":
+		s.add(db, string(args[0]), anyField)
+		for i := len(args) - 2; i > 0; i -= 2 {
+			s.add(db, string(args[0]), ":"+string(args[i]))
+		}
+	case "MSET", "MSETNX":
+		keys(db, args, 2)
+	case "MSETEX":
+		keys(db, counted(args, 2), 2)
+	case "JSON.MSET", "TS.MADD":
+		keys(db, args, 3)
+	case "MOVE":
+		keys(db, args[:1], 1)
+		keys(string(args[1]), args[:1], 1)
+	case "COPY":
+		keys(db, args[:1], 1)
+		if to := option(args[2:], "DB"); to != nil {
+			db = string(to[0])
+		}
+		keys(db, args[1:2], 1)
+	case "RENAME", "RENAMENX", "SMOVE", "LMOVE", "RPOPLPUSH", "ZRANGESTORE", "GEOSEARCHSTORE", "XGROUP", "TS.CREATERULE", "TS.DELETERULE":
+		keys(db, args[:2], 1)
+	case "ZDIFFSTORE", "ZINTERSTORE", "ZUNIONSTORE", "CMS.MERGE", "TDIGEST.MERGE":
+		keys(db, args[:1], 1)
+		keys(db, counted(args[1:], 1), 1)
+	case "SORT", "GEORADIUS", "GEORADIUSBYMEMBER":
+		keys(db, args[:1], 1)
+		keys(db, option(args[1:], "STORE"), 1)
+		keys(db, option(args[1:], "STOREDIST"), 1)
+	case "BITOP", "PFMERGE", "SDIFFSTORE", "SINTERSTORE", "SUNIONSTORE":
+		keys(db, args, 1)
+	default:
+		keys(db, args[:min(1, len(args))], 1)
+	}
+}
+
+// counted returns the list that follows its length in args. Each item has size arguments.
+func counted(args [][]byte, size int) [][]byte {
+	n, _ := strconv.Atoi(string(args[0]))
+	return args[1 : 1+size*n]
+}
+
+// option returns the one argument that follows the last option with a name, or nil.
+func option(args [][]byte, name string) [][]byte {
+	for i := len(args) - 2; i >= 0; i-- {
+		if strings.EqualFold(string(args[i]), name) {
+			return args[i+1 : i+2]
+		}
+	}
+	return nil
+}
