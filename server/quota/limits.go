@@ -55,11 +55,11 @@ type Limits struct {
 	// OVERLOADED.
 	RevWaiters int
 
-	// Proposals (200,000) and ProposalBytes (128 MiB, by Memory) bound the pending writes
-	// in consensus. The first 512 bytes of a write don't count, so that large
-	// writes can't keep out heartbeats. In a cluster with keys, one identity can use at most half of
-	// Proposals, ProposalBytes, RevWaiters and Watchers. Further requests fail with
-	// OVERLOADED.
+	// Proposals (200,000) and ProposalBytes (a 64th of Memory, from 32 to 128 MiB) bound the
+	// pending writes in consensus. A leader holds several copies of them, and also those that
+	// other nodes forward. The first 512 bytes of a write don't count, so that large writes can't
+	// keep out heartbeats. In a cluster with keys, one identity can use at most half of Proposals,
+	// ProposalBytes, RevWaiters and Watchers. Further requests fail with OVERLOADED.
 	Proposals     int
 	ProposalBytes int
 	// ProposalSteps bounds the cost of the pending writes (2^19 steps, which take about a
@@ -182,7 +182,7 @@ func (l Limits) OrDefault() Limits {
 	l.PageEntries = cmp.Or(l.PageEntries, 1000)
 	l.RevWaiters = cmp.Or(l.RevWaiters, 100_000)
 	l.Proposals = cmp.Or(l.Proposals, 200_000)
-	l.ProposalBytes = cmp.Or(l.ProposalBytes, l.scaled(128<<20))
+	l.ProposalBytes = cmp.Or(l.ProposalBytes, l.proposalBytes())
 	l.ProposalSteps = cmp.Or(l.ProposalSteps, 1<<19)
 	l.Watchers = cmp.Or(l.Watchers, 100_000)
 	l.GlobCost = cmp.Or(l.GlobCost, 5000)
@@ -213,6 +213,15 @@ func (l Limits) OrDefault() Limits {
 func (l *Limits) scaled(full int64) int {
 	memory := min(max(cmp.Or(l.Memory, ampleMemory), leastMemory), ampleMemory)
 	return int(full * memory / ampleMemory)
+}
+
+// proposalBytes returns the default of ProposalBytes.
+func (l *Limits) proposalBytes() int {
+	const least, most = 32 << 20, 128 << 20
+	if l.Memory == 0 {
+		return most
+	}
+	return min(max(l.partOfMemory(64), least), most)
 }
 
 // partOfMemory returns Memory divided by n.
