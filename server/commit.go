@@ -51,13 +51,13 @@ func (s *Server) commit(ctx context.Context, permit access.Permit, cmd *store.Co
 	}
 	to := make(responseChan, 1)
 	c := &pendingWrite{s: s, to: to, verb: wire.VerbTxn}
+	if e := c.reserve(permit, cmd); e != nil {
+		return 0, e
+	}
 	c.Proposal = consensus.Proposal{
 		Data:     cmd.Append(make([]byte, 0, cmd.Size())),
 		Deadline: deadline,
 		Done:     func(result any, err error) { c.deliver(c.response(result, err)) },
-	}
-	if e := c.reserve(permit, cmd); e != nil {
-		return 0, e
 	}
 	if c.mustWait() {
 		if e := c.awaitSteps(ctx); e != nil {

@@ -157,13 +157,13 @@ func (in *intake) write(r *wire.Request) {
 	}
 	c := in.newWrite()
 	*c = pendingWrite{s: s, who: &in.d.who, to: in.d, tag: r.Tag, verb: r.Verb, size: r.Size, start: in.now}
-	c.Proposal = consensus.Proposal{
-		Data: in.encode(r), Deadline: s.timeOf(in.deadline(r)), Done: c.done,
-		MaxDelay: maxDelay(r, s.limits.Timeout(r.Timeout)),
-	}
 	if e := c.reserve(permit, &in.cmd); e != nil {
 		in.respond(r, wire.Response{Err: e})
 		return
+	}
+	c.Proposal = consensus.Proposal{
+		Data: in.encode(r), Deadline: s.timeOf(in.deadline(r)), Done: c.done,
+		MaxDelay: maxDelay(r, s.limits.Timeout(r.Timeout)),
 	}
 	if c.permitted(permit, &in.cmd) {
 		in.writes = append(in.writes, &c.Proposal)
