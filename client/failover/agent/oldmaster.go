@@ -62,11 +62,12 @@ func (o *oldMaster) run(ctx context.Context) {
 }
 
 // abandoned reports whether the server of a node has no agent, while another one is the master.
-// During a pause, the operator may be assigning roles by hand.
+// During a pause, the operator may be assigning roles by hand. After a restore, the register may
+// name a master that this server has replaced.
 func abandoned(v *failover.View, name string) bool {
 	r := &v.Register
 	n, ok := v.Node(name)
-	led := r.State == failover.Running && v.MasterAlive && !v.Conf.Paused
+	led := r.State == failover.Running && v.MasterAlive && !v.Conf.Paused && !v.Restored()
 	return led && ok && !n.Alive && n.Addr != r.Addr
 }
 

@@ -104,6 +104,11 @@ func TestAbandoned(t *testing.T) {
 		"the master has no agent": func(v *failover.View) { v.MasterAlive = false },
 		"the group is paused":     func(v *failover.View) { v.Conf.Paused = true },
 		"there is a switch":       func(v *failover.View) { v.Register.State = failover.Switching },
+		"the store was restored": func(v *failover.View) {
+			v.Epoch = 1 << 50
+			v.Register.ReplID = "r"
+			v.History = []failover.Hist{{Rev: v.Epoch, Epoch: 1}}
+		},
 	} {
 		v := failover.View{
 			Register: failover.Register{State: failover.Running, Addr: "b:1"}, MasterAlive: true,
