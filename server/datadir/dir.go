@@ -35,7 +35,7 @@ func CheckPath(flag, path string) error {
 // unusable data directory.
 func FlagError(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
-		return fmt.Errorf("--data-dir: %w: make the directory for this user (mkdir, chown), or use another one", err)
+		return fmt.Errorf("--data-dir: %w: make the directory for user %d (mkdir, chown), or use another one", err, os.Getuid())
 	}
 	return fmt.Errorf("--data-dir: %w", err)
 }

@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -15,7 +16,7 @@ func TestDirError(t *testing.T) {
 		err  error
 		want string
 	}{
-		{syscall.EACCES, "--data-dir: mkdir /var/lib/doozer: permission denied: make the directory for this user"},
+		{syscall.EACCES, fmt.Sprintf("--data-dir: mkdir /var/lib/doozer: permission denied: make the directory for user %d ", os.Getuid())},
 		{syscall.EROFS, "--data-dir: mkdir /var/lib/doozer: read-only file system"},
 	} {
 		if got := FlagError(&fs.PathError{Op: "mkdir", Path: "/var/lib/doozer", Err: c.err}).Error(); !strings.HasPrefix(got, c.want) {
