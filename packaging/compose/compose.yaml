@@ -21,15 +21,15 @@ x-node: &node
     DOOZERD_LISTEN: ":8046"
     DOOZERD_PEER_LISTEN: ":8056"
     DOOZERD_WEB: ":8000"
-    # Callers need no key by default, so publish ports only on 127.0.0.1.
+    # Callers need no key by default, so publish ports only on 127.0.0.1. To secure
+    # the cluster, set this variable in the file .env of this directory.
     DOOZERD_INSECURE: ${DOOZERD_INSECURE:-true}
     DOOZER_URI: /keys/admin.key
-  # Succeeds if this node serves a read, for which it needs a majority.
-  healthcheck:
-    test: [CMD, /doozer, rev, --timeout=3s, "--uri=doozer:?ca=127.0.0.1&stay=named&key=/keys/admin.key"]
-    interval: 5s
-    timeout: 5s
-    start_period: 1m
+  # Old versions of podman-compose must skip the health check: they would run it in a shell,
+  # which the image lacks. They don't expand ":+" either, so they find no service to extend.
+  extends:
+    file: healthcheck.yaml
+    service: ${PATH:+checked}
 
 services:
   # Creates the keys at the first start, and exits.

@@ -14,6 +14,9 @@ const (
 
 	containers = "doozer-a doozer-b doozer-c"
 
+	// envFile has the setting that secures the cluster.
+	envFile = "packaging/compose/.env"
+
 	// The values of DOOZER_URI in the manual.
 	hostURI    = "127.0.0.1:8046,127.0.0.1:8047,127.0.0.1:8048"
 	hostWebURI = "127.0.0.1:8000,127.0.0.1:8001,127.0.0.1:8002"
@@ -46,6 +49,8 @@ func TestCompose(t *testing.T) {
 		step(t, "kill", testKill)
 		step(t, "new addresses", testNewAddresses)
 		step(t, "require keys", testRequireKeys)
+		step(t, "stays secured", testStaysSecured)
+		sh(t, "rm "+envFile)
 		step(t, "upgrade", testUpgrade)
 		step(t, "late keys", testLateKeys)
 	})
@@ -65,13 +70,18 @@ func awaitNodes(t *testing.T) {
 
 func testREADME(t *testing.T) {
 	start := time.Now()
-	// podman-compose exits with 0 after a failure. If cp fails, the test shows the output of both.
-	sh(t, sh(t, "grep ^podman-compose README.md")+"\npodman cp doozer-a:/doozer /run/bin/")
-	t.Logf("the containers run after %v", time.Since(start))
+	// podman-compose exits with 0 after a failure. If cp fails, the test shows the output of all.
+	sh(t, sh(t, "grep ^podman README.md")+"\npodman cp doozer-a:/doozer /run/bin/")
+	t.Logf("the first value is set after %v", time.Since(start))
+	expect(t, "doozer get /app/limit", "10")
 	sh(t, "doozer set /app/color teal")
-	t.Logf("the value is set after %v", time.Since(start))
 	awaitPage(t, "http://127.0.0.1:8000/#/app", "teal")
 	t.Logf("the browser shows it after %v", time.Since(start))
+
+	awaitNodes(t)
+	if out := sh(t, "podman healthcheck run doozer-a 2>&1 || true"); strings.Contains(out, "unhealthy") {
+		t.Errorf("the health check of a working node says: %s", out)
+	}
 }
 
 func testConfinement(t *testing.T) {
@@ -137,11 +147,34 @@ func testNewAddresses(t *testing.T) {
 
 func testRequireKeys(t *testing.T) {
 	follow(t, "Secure the cluster")
-	if _, err := try("doozer get /app/color"); err == nil || !strings.Contains(err.Error(), "key file") {
-		t.Errorf("a read without a key file: %v", err)
-	}
-	expect(t, "curl -ks -o /dev/null -w %{http_code} https://127.0.0.1:8000/v1/files/app/color", "403")
+	checkSecured(t)
+}
+
+// checkSecured waits for the nodes, and checks that each refuses a caller without a key.
+func checkSecured(t *testing.T) {
+	t.Helper()
 	await(t, "podman exec doozer-a doozer status", "3 of 3 reachable")
+	for addr := range strings.SplitSeq(hostURI, ",") {
+		if _, err := try("doozer get /app/color -a " + addr); err == nil || !strings.Contains(err.Error(), "key file") {
+			t.Errorf("a read at %s without a key file: %v", addr, err)
+		}
+	}
+	for addr := range strings.SplitSeq(hostWebURI, ",") {
+		expect(t, "curl -ks -o /dev/null -w %{http_code} https://"+addr+"/v1/files/app/color", "403")
+	}
+}
+
+// testStaysSecured types each printed command that starts nodes, in a new shell.
+func testStaysSecured(t *testing.T) {
+	// An update of the checkout may stash or delete the files that git does not ignore.
+	sh(t, "git init -q; git check-ignore "+envFile)
+	commands := sh(t, "grep -rhoE 'podman-compose -[^#`]* up[^#`]*' README.md docs | sed 's/ *$//' | sort -u")
+	for command := range strings.Lines(commands) {
+		t.Log(command)
+		sh(t, podmanCompose+"down")
+		sh(t, command)
+		checkSecured(t)
+	}
 }
 
 // testUpgrade founds a cluster with the image of oldRelease.
@@ -204,6 +237,10 @@ func testDockerCompose(t *testing.T) {
 	sh(t, up)
 	awaitNodes(t)
 	testConfinement(t)
+
+	sh(t, sh(t, "grep -o 'echo .*"+envFile+"' docs/install.md"))
+	sh(t, up)
+	checkSecured(t)
 
 	sh(t, dockerCompose+"stop doozer-b doozer-c")
 	expect(t, "podman wait doozer-b doozer-c", "0\n0")
