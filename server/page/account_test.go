@@ -17,6 +17,24 @@ func (w *world) logIn(token, dir string) {
 		quote(token), quote(dir)))
 }
 
+// withoutDenial fails the test if a page that f opens shows a denial, however briefly.
+func (w *world) withoutDenial(f func()) {
+	w.t.Helper()
+	const observer = `new MutationObserver(() => {
+		const denial = document.querySelector('.live[data-state=denied], .note.bad, .tree .note button')
+		if (denial) sessionStorage.setItem('test.denial', denial.outerHTML)
+	}).observe(document, { subtree: true, childList: true, attributes: true })`
+	var script struct{ Identifier string }
+	w.must("Page.addScriptToEvaluateOnNewDocument", object{"source": observer}, &script)
+	f()
+	w.must("Page.removeScriptToEvaluateOnNewDocument", object{"identifier": script.Identifier}, nil)
+	var denial string
+	w.check(w.eval("sessionStorage.getItem('test.denial') ?? ''", &denial))
+	if denial != "" {
+		w.t.Errorf("the page showed %s", denial)
+	}
+}
+
 // account checks that the page names its user, and finds the directories that the user may read.
 func (w *world) account() {
 	w = newWorld(w.browser, doozertest.Start(w.t, doozertest.Options{Keys: true}))
@@ -25,9 +43,11 @@ func (w *world) account() {
 	for _, path := range []string{"/app/workers", "/shop/limit", "/team/red/members"} {
 		w.set(path, "10")
 	}
-	w.reopen("token=ann's")
-	w.shows(".account", "ann")
-	w.shows(".tree .row", "workers")
+	w.withoutDenial(func() {
+		w.reopen("token=ann's")
+		w.shows(".account", "ann")
+		w.shows(".tree .row", "workers")
+	})
 	w.click(".account button", "ann")
 	w.shows("dialog", "Logged in as ann", "/app")
 	w.screenshots("account")

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -21,6 +22,7 @@ type company struct {
 	*world
 	cluster  *cluster.Cluster
 	provider string // its URL
+	plain    string // the address that stands for port 80
 	dir      string // has the files of nginx and oauth2-proxy
 	profile  string // the id of the current browser context
 }
@@ -30,12 +32,15 @@ const nginxMain = `daemon off; master_process off; pid nginx.pid; error_log stde
 http {
 	access_log off;
 	client_body_temp_path t; proxy_temp_path t; fastcgi_temp_path t; uwsgi_temp_path t; scgi_temp_path t;
-	include nginx.conf;
+	include conf.d/*.conf;
 }`
 
+// otherConf is the file of another site. Its map is the usual one for WebSockets.
+const otherConf = `map $http_upgrade $connection_upgrade { default upgrade; "" close; }`
+
 // startCompany starts a company with the given access rules, by name. Each person has the
-// address NAME@example.com and the token NAME-token.
-func startCompany(t *testing.T, rules map[string]string) *company {
+// address NAME@example.com and the token NAME-token. Logins are refreshed at the given interval.
+func startCompany(t *testing.T, refresh string, rules map[string]string) *company {
 	bin := programs.Login(t)
 	t.Setenv("PATH", os.Getenv("PATH")+":/usr/sbin")
 	need.Program(t, "nginx")
@@ -45,6 +50,7 @@ func startCompany(t *testing.T, rules map[string]string) *company {
 	c := &company{
 		cluster:  cluster.Start(t, cluster.Options{Binary: programs.Doozerd(t), Keys: true, PublicWeb: true}),
 		provider: "http://" + provider,
+		plain:    loopback.Addr(t),
 		dir:      t.TempDir(),
 	}
 	b := openBrowser(t, "--ignore-certificate-errors", "--host-resolver-rules=MAP doozer.company.localhost "+ip)
@@ -57,7 +63,7 @@ func startCompany(t *testing.T, rules map[string]string) *company {
 	c.serve(bin+"/provider", provider)
 	loopback.Await(t, provider)
 
-	c.configure("oauth2-proxy.cfg", "/run/doozer-login", c.dir, `"5m"`, `"2s"`)
+	c.writeFile("oauth2-proxy.cfg", c.packaged("oauth2-proxy.cfg", "/run/doozer-login", c.dir, `"5m"`, quote(refresh)))
 	c.serve(bin+"/oauth2-proxy", "--config=oauth2-proxy.cfg", "--oidc-issuer-url="+c.provider+"/oidc",
 		"--client-id=ID", "--client-secret=SECRET", "--redirect-url="+c.url+"oauth2/callback", "--cookie-secret="+strings.Repeat("0", 32))
 	poll.Retry(t, "the socket of oauth2-proxy", func() error {
@@ -73,6 +79,7 @@ func (c *company) startNginx(addr string) {
 	c.check(exec.Command("openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost",
 		"-keyout", c.dir+"/doozer-web.key", "-out", c.dir+"/doozer-web.crt").Run())
 	replace := []string{
+		"listen 80", "listen " + c.plain,
 		"listen 443", "listen " + addr,
 		"/run/doozer-login", c.dir,
 		"/etc/ssl/private", c.dir,
@@ -83,17 +90,22 @@ func (c *company) startNginx(addr string) {
 	for i, n := range c.cluster.Nodes() {
 		replace = append(replace, fmt.Sprintf("h%d:8000", i+1), n.WebAddr())
 	}
-	c.configure("nginx.conf", replace...)
+	manual, err := os.ReadFile("../../docs/deployment.md")
+	c.check(err)
+	installed := regexp.MustCompile(`conf\.d/\S+`).Find(manual)
+	c.check(os.Mkdir(c.dir+"/conf.d", 0o700))
+	c.writeFile(string(installed), c.packaged("nginx.conf", replace...))
+	c.writeFile("conf.d/chat.conf", otherConf)
 	c.writeFile("main.conf", nginxMain)
 	c.serve("nginx", "-p", c.dir, "-c", "main.conf")
 	loopback.Await(c.t, addr)
 }
 
-// configure copies a file of packaging/login. replace has pairs of a text and its replacement.
-func (c *company) configure(name string, replace ...string) {
+// packaged returns a file of packaging/login. replace has pairs of a text and its replacement.
+func (c *company) packaged(name string, replace ...string) string {
 	text, err := os.ReadFile("../../packaging/login/" + name)
 	c.check(err)
-	c.writeFile(name, strings.NewReplacer(replace...).Replace(string(text)))
+	return strings.NewReplacer(replace...).Replace(string(text))
 }
 
 func (c *company) writeFile(name, text string) {

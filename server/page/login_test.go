@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"github.com/doozer-store/doozer/internal/testutil/poll"
+	"github.com/doozer-store/doozer/server/access"
 )
 
 // TestCompanyLogin uses the page through the login of docs/deployment.md.
 func TestCompanyLogin(t *testing.T) {
-	c := startCompany(t, map[string]string{"ann": "write /app/**", "bob": "read /**", "cat": "read /team/*/**"})
+	c := startCompany(t, "2s", map[string]string{"ann": "write /app/**", "bob": "read /**", "cat": "read /team/*/**"})
 	for _, part := range []struct {
 		name string
 		run  func(*company)
@@ -23,6 +24,7 @@ func TestCompanyLogin(t *testing.T) {
 		{"strangers", (*company).strangers},
 		{"otherSite", (*company).otherSite},
 		{"rights", (*company).rights},
+		{"plainHTTP", (*company).plainHTTP},
 		{"deadNode", (*company).deadNode},
 	} {
 		t.Run(part.name, func(t *testing.T) {
@@ -33,6 +35,39 @@ func TestCompanyLogin(t *testing.T) {
 			part.run(c)
 		})
 	}
+}
+
+// TestCompanyLogout logs out while the provider remembers the person. No refresh is due during
+// this test, because a pending one could set the cookie again.
+func TestCompanyLogout(t *testing.T) {
+	c := startCompany(t, "1h", map[string]string{"ann": "write /app/**"})
+	c.set("/app/limit", "10")
+	loggedOut := func() {
+		t.Helper()
+		c.shows("h1", "You have logged out")
+		c.claimAnn("GET", "/v1/whoami", 401, "Log in at")
+	}
+	c.visit("ann", 85) // her cookie has three parts
+	c.showLimit()
+	var copied object
+	c.must("Network.getCookies", nil, &copied)
+	c.click(".account button", "ann")
+	c.click("dialog button", "Log out")
+	loggedOut()
+
+	// The limits in the manual: a copy of the cookie works, and the provider shows no form.
+	c.must("Network.setCookies", copied, nil)
+	c.claimAnn("GET", "/v1/whoami", 200, `"identity":"ann"`)
+	c.open(c.url + "oauth2/sign_out")
+	loggedOut()
+	c.click("a", "Log in again")
+	c.showLimit()
+
+	_, err := c.db.Del(t.Context(), "/ctl/access/ann")
+	c.check(err)
+	c.shows("dialog", "Your access to doozer has ended")
+	c.click("dialog button", "Log out")
+	loggedOut()
 }
 
 // newProfile continues in a profile without cookies. To delete them would not be enough: a
@@ -91,8 +126,12 @@ func (c *company) expectLive(value string) {
 }
 
 func (c *company) editAndUndo() {
-	c.visit("Ann", 0) // providers differ in the case of addresses
-	c.showLimit()
+	c.newProfile()
+	c.withoutDenial(func() {
+		c.open(c.url)
+		c.signIn("Ann", 0) // providers differ in the case of addresses
+		c.showLimit()
+	})
 	c.press("e")
 	c.replaceText("20")
 	c.save()
@@ -288,7 +327,29 @@ func (c *company) rights() {
 	c.shows(".account", "cat")
 	_, err := c.db.Del(c.t.Context(), "/ctl/access/cat")
 	c.check(err)
-	c.shows("dialog", "No access")
+	c.shows("dialog", "No access", "has ended")
+
+	c.visit("cat", 0)
+	c.shows("dialog", "No access", "has ended")
+	c.click("dialog button", "Cancel")
+	c.click(".tree .note button", "Again")
+	c.shows("dialog", "No access", "has ended")
+
+	c.set("/ctl/access/cat", "read /**\ntoken "+access.HashToken("cat-token")+" until 2020-01-01T00:00:00Z\n")
+	c.visit("cat", 0)
+	c.shows("dialog", "No access", "expired on")
+}
+
+// plainHTTP checks that port 80 redirects to HTTPS.
+func (c *company) plainHTTP() {
+	req, err := http.NewRequest("GET", "http://"+c.plain+"/v1/list?dir=/app", nil)
+	c.check(err)
+	r, err := new(http.Transport).RoundTrip(req)
+	c.check(err)
+	r.Body.Close()
+	if got, want := r.Header.Get("Location"), "https://doozer.example.com/v1/list?dir=/app"; got != want {
+		c.t.Errorf("port 80 redirects to %q, want %q", got, want)
+	}
 }
 
 // deadNode kills the node that serves the page.

@@ -4,7 +4,8 @@
 //	provider ADDRESS
 //
 // Its issuer is http://ADDRESS/oidc, and its only client is ID with the secret SECRET. Its
-// login form accepts any email address. POST /revoke ends all logins.
+// login form accepts any email address. Like a company's provider, it remembers the login in a
+// cookie, and does not show the form to that browser again. POST /revoke ends all logins.
 package main
 
 import (
@@ -19,6 +20,8 @@ import (
 
 	"github.com/oauth2-proxy/mockoidc"
 )
+
+const cookieName = "provider_login"
 
 const form = `<!doctype html><title>Company login</title>
 <form method="post">
@@ -39,21 +42,36 @@ func main() {
 	m.ClientSecret = "SECRET"
 	m.AccessTTL = time.Hour
 
+	remembered := map[string]*mockoidc.MockUser{} // by the value of the cookie
+	authorize := func(w http.ResponseWriter, r *http.Request, user *mockoidc.MockUser) {
+		m.QueueUser(user)
+		scope := r.FormValue("scope")
+		r.Form.Set("scope", scope+" groups") // some providers send them unasked
+		m.Authorize(w, r)
+	}
+
 	mux := http.NewServeMux()
 	mux.HandleFunc(mockoidc.DiscoveryEndpoint, m.Discovery)
 	mux.HandleFunc(mockoidc.JWKSEndpoint, m.JWKS)
 	mux.HandleFunc(mockoidc.TokenEndpoint, m.Token)
 	mux.HandleFunc(mockoidc.UserinfoEndpoint, m.Userinfo)
-	mux.HandleFunc("GET "+mockoidc.AuthorizationEndpoint, func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprint(w, form)
+	mux.HandleFunc("GET "+mockoidc.AuthorizationEndpoint, func(w http.ResponseWriter, r *http.Request) {
+		cookie, err := r.Cookie(cookieName)
+		if err != nil || remembered[cookie.Value] == nil {
+			fmt.Fprint(w, form)
+			return
+		}
+		authorize(w, r, remembered[cookie.Value])
 	})
 	mux.HandleFunc("POST "+mockoidc.AuthorizationEndpoint, func(w http.ResponseWriter, r *http.Request) {
-		m.QueueUser(userOf(r))
-		r.Form.Set("scope", r.FormValue("scope")+" groups") // some providers send them unasked
-		m.Authorize(w, r)
+		id := rand.Text()
+		remembered[id] = userOf(r)
+		http.SetCookie(w, &http.Cookie{Name: cookieName, Value: id})
+		authorize(w, r, remembered[id])
 	})
 	mux.HandleFunc("POST /revoke", func(http.ResponseWriter, *http.Request) {
 		m.SessionStore = mockoidc.NewSessionStore()
+		clear(remembered)
 	})
 	m.Server = &http.Server{Addr: os.Args[1], Handler: serial(mux)}
 	log.Fatal(m.Server.ListenAndServe())

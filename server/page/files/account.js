@@ -20,10 +20,27 @@ export function startAccount() {
   on('state', () => feed.state !== 'connecting' && feed.state !== 'lost' && identify())
   on('login', () => (feed.expired ? askLogin() : findDialog('login')?.close()))
   onPlace(followLink)
+  /** @type {Promise<void> | undefined} */
+  let checked
+  api.delayDenials(() => (checked ??= checkFirstRoot()))
 }
 
 /** @type {Caller | null} */
 let known = null
+let rejected = false // whether the last request for the identity was refused
+
+// checkFirstRoot moves a new page to a directory that the user may read. It then never
+// returns, so that no view shows a denial before the reload.
+async function checkFirstRoot() {
+  if (feed.rev || api.root() !== '/') return
+  const caller = await api.whoami().catch(() => null)
+  if (!caller || !needsOtherRoot(caller)) return
+  showRoot(api.bestRoot(caller, place.path))
+  await new Promise(() => {})
+}
+
+/** @param {Caller} caller */
+const needsOtherRoot = (caller) => caller.readable.length > 0 && !api.dirAround(caller, api.root())
 
 // followLink shows another of the user's directories if the selected path is in it.
 function followLink() {
@@ -33,7 +50,11 @@ function followLink() {
 
 async function identify() {
   const denied = feed.state === 'denied'
-  const caller = await api.whoami().catch(() => null)
+  rejected = false
+  const caller = await api.whoami().catch((error) => {
+    rejected = error.status === 403
+    return null
+  })
   if (caller || denied) patch(element, caller?.identity && button(caller))
   if (caller) {
     known = caller
@@ -41,15 +62,17 @@ async function identify() {
     tell('rights')
   }
   if (!denied) return followLink()
-  // A link with a token names no directory, and a rule may change.
-  if (caller?.readable.length && !api.dirAround(caller, api.root())) showRoot(api.bestRoot(caller, place.path))
+  // The user's rule may have changed.
+  if (caller && needsOtherRoot(caller)) showRoot(api.bestRoot(caller, place.path))
   else askAccess()
 }
 
-/** askAccess asks for what the user lacks: a login, a directory that they may read, or a token. */
+/** askAccess asks for what the user lacks: a login, an administrator's help, a directory, or a token. */
 export function askAccess() {
+  const identified = known?.identity && !api.hasToken()
   if (feed.expired) askLogin()
-  else if (known?.identity && !api.hasToken()) askDirectory()
+  else if (api.logoutURL() && rejected) showNoAccess()
+  else if (api.logoutURL() || identified) askDirectory()
   else askToken()
 }
 
@@ -70,6 +93,20 @@ function askLogin() {
   }).classList.add('login')
 }
 
+// showNoAccess is for a user whose token comes from a proxy, and is revoked or has expired.
+function showNoAccess() {
+  if (findDialog('denied')) return
+  ask({
+    title: 'No access',
+    body: [
+      h('p.dim', null, 'Your access to doozer has ended. Ask an administrator to renew it.'),
+      h('p.dim', null, feed.why),
+    ],
+    action: 'Log out',
+    submit: logOut,
+  }).classList.add('denied')
+}
+
 // askDirectory is for a user whom a proxy or a certificate identifies, so that a token won't help.
 function askDirectory() {
   if (findDialog('denied')) return
@@ -86,6 +123,12 @@ function askDirectory() {
       location.reload()
     },
   }).classList.add('denied')
+}
+
+function logOut() {
+  api.forgetToken()
+  if (api.logoutURL()) location.assign(api.logoutURL())
+  else location.reload()
 }
 
 /** @param {string} dir */
@@ -132,10 +175,7 @@ function showAccount({ identity, readable }) {
           ),
         ),
     ],
-    action: api.hasToken() && 'Log out',
-    submit: async () => {
-      api.forgetToken()
-      location.reload()
-    },
+    action: (api.logoutURL() || api.hasToken()) && 'Log out',
+    submit: logOut,
   })
 }

@@ -166,13 +166,31 @@ async function send(
     })
     .finally(() => patience.end())
   setClock(answer.headers.get('Date'))
+  proxyLogout = answer.headers.get('Doozer-Logout') ?? proxyLogout
   if (answer.ok) return answer
   // Only a proxy returns 401. A node refuses with 403.
   if (answer.status === 401) throw new Refusal(401, '', { detail: 'Your login has expired. Log in, and try again.' })
-  throw new Refusal(answer.status, answer.headers.get('Doozer-Code'), await answer.json().catch(() => null))
+  const refusal = new Refusal(answer.status, answer.headers.get('Doozer-Code'), await answer.json().catch(() => null))
+  if (refusal.code === 'DENIED' && path !== 'v1/whoami') await beforeDenial()
+  throw refusal
 }
 
-export const hasToken = () => Boolean(kept.getItem('doozer.token'))
+let beforeDenial = async () => {}
+
+// delayDenials makes each denied request wait for fn before it fails.
+/** @param {() => Promise<void>} fn */
+export function delayDenials(fn) {
+  beforeDenial = fn
+}
+
+// A proxy that logs people in, and adds their tokens, sends the header Doozer-Logout.
+let proxyLogout = ''
+
+// logoutURL returns the address that ends the proxy's login, or '' if there is no such proxy.
+export const logoutURL = () => proxyLogout
+
+// hasToken reports whether the node gets a token that the user has entered.
+export const hasToken = () => !proxyLogout && Boolean(kept.getItem('doozer.token'))
 
 // text returns the text of another page on this port, or the error message.
 /** @param {string} path @returns {Promise<string>} */

@@ -1,8 +1,9 @@
 // The side has the search, and shows the tree or the results of the search.
 
+import { askAccess } from './account.js'
 import * as api from './api.js'
 import { commandsFor } from './commands.js'
-import { askPath, askToken } from './dialogs.js'
+import { askPath } from './dialogs.js'
 import { closest, fill, h, icon, late, paced, patch, query, soon, tail } from './dom.js'
 import { feed, on } from './feed.js'
 import { below } from './format.js'
@@ -193,7 +194,7 @@ export class Side {
         row,
         h('span.label', null, note),
         dir.error &&
-          h('button.link', { onclick: () => (feed.state === 'denied' ? askToken() : this.tree?.read(dir)) }, 'Again'),
+          h('button.link', { onclick: () => (feed.state === 'denied' ? askAccess() : this.tree?.read(dir)) }, 'Again'),
       )
     }
     const open = entry.dir && this.opened.has(entry.path)
