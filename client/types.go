@@ -77,6 +77,19 @@ type Self struct {
 	Rev    int64
 	Leader uint64
 	Age    time.Duration
+	// Rights is nil if the node has version 0.3.0 or earlier.
+	Rights *Rights
+}
+
+// Rights describes the files that a caller may read and write, apart from those of its locks
+// and sessions.
+type Rights struct {
+	// Readable has the widest directories that it may read. "/" is the whole store.
+	Readable []string
+	// Writable has the globs of the files that it may write, and so also read.
+	Writable []string
+	// Excepted has the globs of the files that both exclude, with all files below them.
+	Excepted []string
 }
 
 // Header describes the node that sent a response. The option Served provides it.

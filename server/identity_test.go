@@ -12,6 +12,7 @@ import (
 	reflectpb "google.golang.org/grpc/reflection/grpc_reflection_v1"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/doozer-store/doozer/consensus"
@@ -89,8 +90,16 @@ func TestIdentity(t *testing.T) {
 	if err != nil || got.File.Author != "web" {
 		t.Errorf("the author of a change: %v, %v", got, err)
 	}
-	if self, err := web.Self(ctx, &doozerpb.SelfRequest{}); err != nil || self.Identity != "web" {
+	if self, err := web.Self(ctx, &doozerpb.SelfRequest{}); err != nil || self.Identity != "web" || self.Rights != nil {
 		t.Errorf("self: %v, %v", self, err)
+	}
+	for who, want := range map[doozerpb.DoozerClient]*doozerpb.Rights{
+		web: {Readable: []string{"/app"}, Writable: []string{"/app/**"}},
+		ops: {Readable: []string{"/"}, Writable: []string{"/**"}},
+	} {
+		if self, err := who.Self(ctx, &doozerpb.SelfRequest{Rights: true}); err != nil || !proto.Equal(self.Rights, want) {
+			t.Errorf("self: %v, %v; want the rights %v", self, err, want)
+		}
 	}
 	for who, whole := range map[string]doozerpb.DoozerClient{"web": web, "ops": ops} {
 		if st, err := whole.Status(ctx, &doozerpb.StatusRequest{}); err != nil || (st.Hash != 0) != (who == "ops") {

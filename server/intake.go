@@ -112,7 +112,7 @@ func (in *intake) serve(r *wire.Request) {
 		in.respond(r, wire.Response{Err: e})
 		return
 	}
-	if r.Verb != wire.VerbSelf { // clients connect with self, so it is exempt
+	if r.Verb != wire.VerbSelf || r.Rights { // clients connect with a plain self, so it is exempt
 		if e := in.share.Request(in.limit); e != nil {
 			in.respond(r, wire.Response{Err: e})
 			return
@@ -126,7 +126,7 @@ func (in *intake) serve(r *wire.Request) {
 	case wire.VerbAwait:
 		in.await(r)
 	case wire.VerbSelf:
-		m, e := s.self(in.d.who)
+		m, e := s.self(in.d.who, r.Rights)
 		in.respond(r, wire.Response{Msg: m, Err: e})
 	case wire.VerbStatus:
 		m, e := s.statusResponse(in.d.who)

@@ -39,8 +39,8 @@ var needs = map[string]string{
 	"WatchRequest.glob": "glob", "WatchRequest.from": "", "WatchRequest.snapshot": "", "WatchRequest.progress_ms": "",
 	"WatchRequest.local": "", "WatchRequest.no_resync": "", "WatchRequest.max_progress_ms": "",
 	"WatchesRequest.close": "", "Open.id": "",
-	"StatusRequest.ask_leader": "",
-	"Request.tag":              "", "Request.timeout_ms": "",
+	"StatusRequest.ask_leader": "", "SelfRequest.rights": "",
+	"Request.tag": "", "Request.timeout_ms": "",
 }
 
 // TestEveryFieldHasANeed checks the request messages of all methods, including

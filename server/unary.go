@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -188,9 +189,9 @@ func (s *Server) Await(ctx context.Context, req *doozerpb.AwaitRequest) (*doozer
 }
 
 // Self implements doozerpb.DoozerServer.
-func (s *Server) Self(ctx context.Context, _ *doozerpb.SelfRequest) (*doozerpb.SelfResponse, error) {
+func (s *Server) Self(ctx context.Context, req *doozerpb.SelfRequest) (*doozerpb.SelfResponse, error) {
 	return unary(s, wire.VerbSelf, func() (*doozerpb.SelfResponse, *doozerpb.Error) {
-		r, e := s.self(s.gate.Caller(ctx))
+		r, e := s.self(s.gate.Caller(ctx), req.GetRights())
 		if e != nil {
 			return nil, e
 		}
@@ -200,16 +201,22 @@ func (s *Server) Self(ctx context.Context, _ *doozerpb.SelfRequest) (*doozerpb.S
 }
 
 // self returns the names of this node and of the caller, without a header.
-func (s *Server) self(who access.Caller) (*doozerpb.SelfResponse, *doozerpb.Error) {
+func (s *Server) self(who access.Caller, withRights bool) (*doozerpb.SelfResponse, *doozerpb.Error) {
 	permit := s.machine.Permit(who)
 	if err := permit.Known(); err != nil {
 		return nil, wire.ErrorOf(err)
 	}
 	s.fresh.Hurry() // clients send self when a call is late, to learn whether they should leave
-	return &doozerpb.SelfResponse{
+	res := &doozerpb.SelfResponse{
 		Name: s.cfg.Name, Version: s.cfg.Version, Identity: permit.Who(),
 		ProgressMs: uint32(s.hub.Crowding().Milliseconds()),
-	}, nil
+	}
+	if withRights {
+		res.Rights = &doozerpb.Rights{
+			Readable: permit.Readable(), Writable: permit.Writable(), Excepted: strings.Fields(permit.Exceptions()),
+		}
+	}
+	return res, nil
 }
 
 // Status implements doozerpb.DoozerServer.

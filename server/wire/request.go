@@ -51,6 +51,7 @@ type Request struct {
 	Rev     int64  // get, stat
 	Local   bool   // get, stat, rev
 	Limits  bool   // rev
+	Rights  bool   // self
 	Value   []byte // of a set; points into the received message
 	Cond    doozerpb.If_Kind
 	CondRev int64
@@ -154,6 +155,13 @@ func (r *Request) decodeOp(b []byte) error {
 				r.Limits = f.Varint != 0
 			case 3:
 				r.Path = string(f.Bytes)
+			}
+			return nil
+		})
+	case VerbSelf:
+		return frame.EachField(b, func(f frame.Field) error {
+			if f.Num == 1 {
+				r.Rights = f.Varint != 0
 			}
 			return nil
 		})

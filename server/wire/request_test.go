@@ -27,6 +27,7 @@ func requests() *doozerpb.DoRequest {
 		{Tag: 6, Op: &doozerpb.Request_List{List: &doozerpb.ListRequest{Glob: "/**", Limit: 3, After: "/a", Values: true}}},
 		{Tag: 80, Op: &doozerpb.Request_List{List: &doozerpb.ListRequest{Glob: "/**", Rev: -1, Partial: true, GapsOnly: true, Time: 5}}},
 		{Tag: 14, Op: &doozerpb.Request_List{List: &doozerpb.ListRequest{Dir: "/a", Rev: 3, Local: true}}},
+		{Tag: 7, Op: &doozerpb.Request_Self{Self: &doozerpb.SelfRequest{Rights: true}}},
 		{Tag: 7, Op: &doozerpb.Request_Rev{Rev: &doozerpb.RevRequest{Local: true, Limits: true, Glob: "/a/**"}}},
 		{Tag: 8, Op: &doozerpb.Request_Self{Self: &doozerpb.SelfRequest{}}},
 		{Tag: 9, Op: &doozerpb.Request_Nop{Nop: &doozerpb.NopRequest{}}},
@@ -68,7 +69,7 @@ func toProto(r *Request) *doozerpb.Request {
 	case VerbRev:
 		out.Op = &doozerpb.Request_Rev{Rev: &doozerpb.RevRequest{Local: r.Local, Limits: r.Limits, Glob: r.Path}}
 	case VerbSelf:
-		out.Op = &doozerpb.Request_Self{Self: &doozerpb.SelfRequest{}}
+		out.Op = &doozerpb.Request_Self{Self: &doozerpb.SelfRequest{Rights: r.Rights}}
 	case VerbNop:
 		out.Op = &doozerpb.Request_Nop{Nop: &doozerpb.NopRequest{}}
 	case VerbRegister:
