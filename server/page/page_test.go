@@ -162,11 +162,13 @@ func (w *world) edit() {
 	w.expectFile("/app/web/config", "limit=20\n")
 	w.press("Enter")
 	w.until("document.activeElement.matches('dialog button.main')")
+	w.do("{ const reason = document.querySelector('dialog input'); reason.focus(); reason.setSelectionRange(99, 99) }")
+	w.typeText(" today")
 	w.press("Enter")
-	w.shows(".pane .about", "more room")
+	w.shows(".pane .about", "more room today")
 	w.until("document.activeElement.matches('.pane')") // so that keyboard navigation continues
 	w.shows(".pane", "limit=30")
-	if f := w.expectFile("/app/web/config", "limit=30\n"); f.Message != "more room" {
+	if f := w.expectFile("/app/web/config", "limit=30\n"); f.Message != "more room today" {
 		w.t.Errorf("the message is %q", f.Message)
 	}
 }

@@ -54,6 +54,10 @@ func (w *world) undo() {
 	w.click("button", "Undo this")
 	w.shows("dialog", "That change stays", "That will be undone too", "comes back", "will be deleted")
 
+	w.until("document.activeElement.matches('dialog button.quiet')") // Enter must not lose a change
+	w.do("document.querySelector('dialog input').focus()")
+	w.typeText("too many")
+
 	w.set("/undo/b", "4") // after the preview
 	w.click("dialog button.main", "Undo")
 	w.shows("dialog", "Someone has just changed", "4 → 1")
@@ -61,7 +65,10 @@ func (w *world) undo() {
 	w.click("dialog button.main", "Undo")
 	w.shows(".toast", "undone")
 	w.expectFile("/undo/a", "x: 1\ny: 3\n")
-	w.expectFile("/undo/b", "1")
+	// The reason of the undone change is not copied, because it may have the mark of an apply.
+	if f := w.expectFile("/undo/b", "1"); f.Message != fmt.Sprintf("undo rev %d: too many", rev) {
+		w.t.Errorf("the reason is %q", f.Message)
+	}
 	w.expectFile("/undo/gone", "old")
 	w.expectFile("/sequence/undo", "7")
 	w.expectMissing("/undo/new")

@@ -3,7 +3,7 @@
 
 import * as api from './api.js'
 import { ask, field, mainButton } from './dialogs.js'
-import { fill, h, name } from './dom.js'
+import { fill, h, name, query } from './dom.js'
 import { spoken } from './etcd.js'
 import { clock, count, number, who } from './format.js'
 import { gapText, skippedView } from './gaps.js'
@@ -28,7 +28,7 @@ export const askUndo = (txn) =>
     title: ['Undo this change by ', name(who(txn.author)), '?'],
     action: 'Undo',
     done: 'The change is undone.',
-    message: `undo rev ${txn.rev}${txn.reason && `: ${txn.reason.slice(0, 200)}`}`,
+    message: `undo rev ${txn.rev}`,
     plan: () => planWhole(txn),
   })
 
@@ -106,8 +106,10 @@ function confirm({ title, action, done, message, plan }) {
   /** @type {Plan | undefined} */
   let steps = []
   let partial = false
-  const dialog = ask({ title, body, action, submit })
+  const reason = field('Reason (optional)', { name: 'reason', maxlength: 1000 })
+  const dialog = ask({ title, body: [body, reason], action, submit })
   const button = mainButton(dialog)
+  query('button.quiet', dialog)?.focus() // in the field, Enter would accept a plan that loses changes
 
   async function preview() {
     button.disabled = true
@@ -124,7 +126,8 @@ function confirm({ title, action, done, message, plan }) {
       skipped.length > listed && h('p.dim', null, `and ${number(skipped.length - listed)} more are skipped`),
     )
     button.disabled = !steps.length
-    if (!partial && !steps.some((step) => step.lost)) button.focus()
+    const typing = reason.contains(document.activeElement)
+    if (!partial && !typing && !steps.some((step) => step.lost)) button.focus()
   }
 
   /** @param {Failure} error @returns {undefined} */
@@ -143,8 +146,10 @@ function confirm({ title, action, done, message, plan }) {
     )
   }
 
-  async function submit() {
-    const revs = await execute(must(steps), partial ? `partly ${message}` : message).catch(async (error) => {
+  /** @param {Record<string, string>} data */
+  async function submit(data) {
+    const what = partial ? `partly ${message}` : message
+    const revs = await execute(must(steps), data.reason ? `${what}: ${data.reason}` : what).catch(async (error) => {
       await preview()
       const why =
         error.code === 'REV_MISMATCH'
