@@ -96,6 +96,18 @@ func (n number) Format(s fmt.State, verb rune) {
 	fmt.Fprintf(s, fmt.FormatString(s, verb), v)
 }
 
+// length is the function len. That of a number is the length of its text, or 0 for zero.
+func length(v any) (int, error) {
+	if n, ok := v.(number); ok {
+		return len(n.text), nil
+	}
+	switch value := reflect.ValueOf(v); value.Kind() {
+	case reflect.String, reflect.Slice, reflect.Map:
+		return value.Len(), nil
+	}
+	return 0, errors.New("the argument is not a text, a list or an object")
+}
+
 // The comparisons below replace those of package template, which don't know number.
 
 // precision is the number of bits with which numbers are compared: over 70 digits.

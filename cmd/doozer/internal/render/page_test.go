@@ -55,6 +55,8 @@ func TestStoreFunctions(t *testing.T) {
 			{`{{services}}`, `["web","web-2"]`, ""},
 			{`{{find "/d/a" | values}} {{find "/d/a/" | values}} {{find "/d/a/x" | values}}`, `["1"] ["1"] ["1"]`, ""},
 			{`{{find "/d/a" | toJson}}`, `[{"Path":"/d/a/x","Name":"x","Value":"1"}]`, ""},
+			{`{{find "/d" | toString}} {{find "/none" | toString}}`, "[{/d/a-b a-b né} {/d/a/x x 1}] []", ""},
+			{`{{service "web" | toString}}`, "[{h:1 h 1 map[zone:a]} {h:2 h 2 map[]}]", ""},
 			{`{{find "/d"}}`, "", fileFields},
 			{`{{range find "/d"}}{{.}}{{end}}`, "", fileFields},
 			{`{{find "/d" | join ","}}`, "", fileFields},

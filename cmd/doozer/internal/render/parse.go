@@ -27,6 +27,7 @@ func parseTemplate(name, text string) (t *template.Template, warnings []string, 
 	for _, part := range parts {
 		walk(part.Root, func(node parse.Node) {
 			if pipe, ok := node.(*parse.PipeNode); ok {
+				warnings = append(warnings, checkOrder(part.Tree, pipe.Cmds[0])...)
 				warnings = append(warnings, checkPipe(part.Tree, pipe)...)
 			}
 		})
@@ -102,6 +103,20 @@ func instrument(tree *parse.Tree) {
 	})
 }
 
+// checkOrder returns a warning if cmd seems to have its value first, as in confd's split $s ",".
+func checkOrder(tree *parse.Tree, cmd *parse.CommandNode) []string {
+	call := cmd.Args
+	if len(call) != 3 || !slices.Contains([]string{"split", "contains", "trimSuffix"}, call[0].String()) {
+		return nil
+	}
+	if call[1].Type() == parse.NodeString || call[2].Type() != parse.NodeString {
+		return nil
+	}
+	where, _ := tree.ErrorContext(cmd)
+	meant := &parse.CommandNode{Args: []parse.Node{call[0], call[2], call[1]}}
+	return []string{fmt.Sprintf("%s: %s takes its value last, unlike that of confd; you probably want {{%s}}", where, call[0], meant)}
+}
+
 // checkPipe returns a warning for each command of pipe that seems to get the piped value in the
 // wrong place.
 func checkPipe(tree *parse.Tree, pipe *parse.PipeNode) (warnings []string) {
@@ -112,7 +127,7 @@ func checkPipe(tree *parse.Tree, pipe *parse.PipeNode) (warnings []string) {
 			value = pipe.Cmds[0].Args[0]
 		}
 		meant := meantCall(call, value)
-		if meant == nil {
+		if meant == nil || testsEmptiness(pipe.Cmds[i-1], pipe.Cmds[i]) {
 			continue
 		}
 		where, _ := tree.ErrorContext(pipe.Cmds[i])
@@ -121,6 +136,12 @@ func checkPipe(tree *parse.Tree, pipe *parse.PipeNode) (warnings []string) {
 			where, &parse.CommandNode{Args: actual}, call[0], &parse.CommandNode{Args: meant}))
 	}
 	return warnings
+}
+
+// testsEmptiness reports whether two commands are len | lt 0 or len | ge 0. In the other order,
+// their result would not depend on the length.
+func testsEmptiness(first, second *parse.CommandNode) bool {
+	return first.Args[0].String() == "len" && (second.String() == "lt 0" || second.String() == "ge 0")
 }
 
 // meantCall inserts a piped value where a function takes it. call has the function and its other

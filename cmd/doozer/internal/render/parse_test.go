@@ -17,6 +17,9 @@ func TestPipeWarnings(t *testing.T) {
 		`{{block "b" 7 | mod 4}}{{end}}`:                 "3",
 		`{{define "d"}}{{list 1 | append 2}}{{end}}`:     "[1,2]",
 		`{{range list 1 2 | without 1}}{{end}}`:          "[2]",
+		`{{range split (print "a,b") ","}}{{end}}`:       `["a","b"]`,
+		`{{contains (print "ab") "a" | not}}`:            "true",
+		`{{trimSuffix (print "a.b") ".b"}}`:              "a",
 		`{{(dict "a" 1 "b" 2 | pick "a").a}}`:            `{"a":1}`,
 	} {
 		_, warnings, err := parseTemplate("t", text)
@@ -36,6 +39,9 @@ func TestWhichPipesWarn(t *testing.T) {
 		`{{env "A" | getOr "/a"}} {{env "A" | getOr .Path}}`:    0,
 		`{{sub 5 1 | add 1}} {{2 | regexSplit "," .Value}}`:     0,
 		`{{"a" | hasKey .Meta}} {{1 | append (list)}}`:          0,
+		`{{list 1 | len | lt 0}} {{len "a" | ge 0}}`:            0,
+		`{{list 1 | len | gt 0}} {{1 | lt 0}}`:                  2,
+		`{{split "," "a,b"}} {{contains .Name .Value}}`:         0,
 		`{{template "t"}} {{regexReplaceAll "a" . "b" | trim}}`: 0,
 	} {
 		if _, warnings, err := parseTemplate("t", text); err != nil || len(warnings) != want {

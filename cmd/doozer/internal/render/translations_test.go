@@ -53,7 +53,7 @@ var translations = map[string][]translation{
 	`trimSpace $s |`:                                    {{value: "\t a b\n", want: "a b"}},
 	`toUpper $s, toLower $s | the same`:                 {{value: "Value", want: "VALUE value"}},
 	`contains "x" $list |`:                              {{value: "a,x", want: "true"}, {value: "ax", want: "false"}},
-	`| contains $s "x"`:                                 {{value: "ax", want: "true"}, {value: "", want: "false"}},
+	`| contains $s "x", trimSuffix $s "x"`:              {{value: "ax", want: "true a"}, {value: "", want: "false "}},
 	`base64Encode $s, base64Decode $s | the same`:       {{value: "aGVsbG8=", want: "YUdWc2JHOD0= hello"}},
 	`parseInt $s, parseBool $b | atoi $s, parseBool $b`: {{value: "010", want: "10 true"}},
 	`add 1 2, subtract 1 5 |`:                           {{want: "3 4"}},
