@@ -38,7 +38,7 @@ func (c *command) addElect(root *cobra.Command) {
 command, and resigns when the command exits. If it loses the leadership, it
 stops the command and exits. Start it again to campaign again. It also waits for
 a store that is not running yet, for example while the machine boots. --wait
-limits both waits.
+limits both waits. On a terminal, elect says after a second whom it waits for.
 
 With --observe it prints the term and value of the leader, now and after each
 change, until it is interrupted or its output is closed. Without a leader it

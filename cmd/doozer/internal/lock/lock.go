@@ -94,7 +94,7 @@ func (c *command) addLock(root *cobra.Command) {
 		Short: "Run a command while holding a lock",
 		Long: `Lock waits until it holds the lock NAME, runs the command, and releases the lock
 when the command exits. Waiting clients get the lock in the order of their
-arrival.
+arrival. On a terminal, lock says after a second whom it waits for.
 
 ` + turnHelp + `
 

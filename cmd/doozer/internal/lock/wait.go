@@ -17,6 +17,8 @@ const withdrawalPoll = 20 * time.Millisecond
 
 // awaitTurn waits for the turn.
 func (r *holder) awaitTurn(ctx context.Context, s *session.Session) (turn, error) {
+	stopNotice := r.c.startNotice(ctx, s)
+	defer stopNotice()
 	waiting := ctx
 	if r.wait > 0 {
 		var cancel context.CancelFunc
