@@ -156,14 +156,19 @@ func (r *reader) enter(sh *shell, command, shown string) {
 	default:
 		sh.wait(t)
 		if strings.HasPrefix(command, "doozer set ") || strings.HasPrefix(command, "doozer undo ") {
-			if rev := strings.TrimSpace(sh.printed()); number.FindString(rev) == rev && rev != "" {
-				r.revs[strings.TrimSpace(shown)] = rev
+			if rev := lastLine(sh.printed()); number.FindString(rev) == rev && rev != "" {
+				r.revs[lastLine(shown)] = rev
 			}
 		}
 		if err := r.compare(sh, shown); err != nil {
 			t.Fatalf("%s: %v", command, err)
 		}
 	}
+}
+
+func lastLine(text string) string {
+	text = strings.TrimSpace(text)
+	return text[strings.LastIndexByte(text, '\n')+1:]
 }
 
 // expect waits until a running command has printed what the page shows.

@@ -137,15 +137,15 @@ func prepareMany(t *testing.T, n *clitest.Node, line string) string {
 	output := func(line string) string { return n.Do("", clitest.Words(t, line)...).Stdout.String() }
 	switch strings.Fields(line)[0] {
 	case "apply":
-		clitest.Step{Line: "load dump --under /from"}.On(t, n)
+		clitest.Step{Line: "load dump --under /from", Stderr: ".*"}.On(t, n)
 		clitest.Step{Line: "dump --dir files /from"}.On(t, n)
 	case "cp", "mv", "del":
-		clitest.Step{Line: "load dump --under /from"}.On(t, n)
+		clitest.Step{Line: "load dump --under /from", Stderr: ".*"}.On(t, n)
 	case "revert":
 		line = strings.Replace(line, "REV", strings.TrimSpace(output("load dump --under /to")), 1)
 		clitest.Step{Line: "del -r /to", Stderr: ".*deleted.*"}.On(t, n)
 	case "undo":
-		clitest.Step{Line: "load dump --under /to"}.On(t, n)
+		clitest.Step{Line: "load dump --under /to", Stderr: ".*"}.On(t, n)
 		_, revs, _ := strings.Cut(n.Do("", "del", "-r", "/to").Stderr.String(), "' undo ")
 		line = strings.Replace(line, "REVS", strings.TrimSpace(revs), 1)
 	case "queue":

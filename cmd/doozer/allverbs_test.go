@@ -88,6 +88,9 @@ func flagsWhere(applies func(*pflag.Flag) bool) (names []string) {
 	return names
 }
 
+// unchanged matches what a verb says if it has changed nothing.
+const unchanged = `doozer: [^\n]*: nothing to change\n`
+
 // withKeys calls f with a node that has keys, in an empty working directory. Command
 // lines use the administrator's key.
 func withKeys(t *testing.T, configure func(*boot.Config), f func(t *testing.T, n *clitest.Node)) {
@@ -111,7 +114,7 @@ func saveAs(t *testing.T, name, text string) {
 func TestRealVerbs(t *testing.T) {
 	t.Parallel()
 	c := clitest.StartReal(t, 1)
-	const rev, revJSON = `\d+\n`, `\{"rev":\d+\}\n`
+	const rev, revJSON = `\d+\n`, `\{"rev":\d+,"revs":\[\d+\]\}\n`
 	watches := []clitest.Step{ // interrupted after this output
 		{Line: "elect --observe y", Stdout: `0\n`}, {Line: "elect --observe y -o json", Stdout: `\{"name":"y","term":0,.*\}\n`},
 		{Line: "watch /a --from 1", Stdout: `/a \d+ set 1\nx\n/a \d+ set 1\ny\n/a \d+ del 0\n\n`},
@@ -138,7 +141,7 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "find /?", Stdout: "/a\n/b\n/c\n"}, {Line: "find -l /? -o json", Stdout: `(\{"path":"/.","dir":false,"rev":\d+,"len":1,.*\}\n){3}`},
 		{Line: "find /none", Stdout: ""},
 		{Line: "log /c", Stdout: `\d+  \S+  127\.0\.0\.1:\d+  set  /c  1\n`}, {Line: "log /c -o json", Stdout: `\{"rev":.*"path":"/c","len":1,.*\}\n`},
-		{Line: "rev", Stdout: rev}, {Line: "rev -o json", Stdout: revJSON},
+		{Line: "rev", Stdout: rev}, {Line: "rev -o json", Stdout: `\{"rev":\d+\}\n`},
 		{Line: "check"}, {Line: "nop -o json"},
 		{Line: "key", Status: 2, Stderr: `doozer: key: .* is not a key file: name one .*\n`},
 		{Line: "whoami", Stdout: `node: +1\nname: +a\n.*`}, {Line: "self -o json", Stdout: `\{"node":1,"name":"a",.*\}\n`},
@@ -148,7 +151,8 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "wait /a --from 1", Stdout: `/a \d+ set 1\nx\n`}, {Line: "wait /a --from 1 -o json", Stdout: `\{"path":"/a",.*\}\n`},
 		{Line: "wait /none --timeout 100ms", Status: 2},
 		{Line: "watch /a --from 1 --exec-stop -- false", Status: 2},
-		{Line: "cp /a /copy", Stdout: rev}, {Line: "cp /a /copy -o json", Stdout: revJSON}, {Line: "cp /none /copy", Status: 3},
+		{Line: "cp /a /copy", Stdout: rev}, {Line: "cp /a /copy -o json", Stdout: `\{"rev":0,"revs":\[\]\}\n`, Stderr: unchanged},
+		{Line: "cp /none /copy", Status: 3},
 		{Line: "mv /copy /moved", Stdout: rev},
 		{Line: "mv /moved /copy -o json", Stdout: revJSON},
 		{Line: "mv /copy /a", Status: 1},
@@ -159,7 +163,7 @@ func TestRealVerbs(t *testing.T) {
 		{Line: "diff /a", Status: 64},
 		{Line: "diff /a /b -o json", Status: 1, Stdout: `\{"kind":"changed","a":\{"path":"/a",.*,"b":\{.*\n`, Stderr: " *"}, {Line: "edit /", Status: 2},
 		{Line: "dump --plain /a", Stdout: `\{"path":"/a","value":"y"\}\n`}, {Line: "dump /none", Status: 3},
-		{Line: "load -", Stdin: `{"path":"/a","value":"y"}`, Stdout: rev},
+		{Line: "load -", Stdin: `{"path":"/a","value":"y"}`, Stderr: unchanged},
 		{Line: "load - --dry-run -o json", Stdin: `{"path":"/x","value":""}`, Stdout: `\{"rev":0,"written":1,.*\}\n`},
 		{Line: "load -", Stdin: `{"path":"/a","value":"z"}`, Status: 1}, {Line: "load -", Stdin: "x", Status: 64}, {Line: "load /none", Status: 2},
 		{Line: "apply testdata /x --dry-run -o json", Status: 1, Stdout: `(\{"kind":"added",[^\n]*\n)+`}, {Line: "apply /none /x", Status: 64},
@@ -357,7 +361,8 @@ func TestSavedText(t *testing.T) {
 			{`{"do":[{"set":"/a","value":"é"}]}` + "\n", []clitest.Step{{Line: "txn --json in/web"}, {Line: "get /a", Stdout: "é"}, {Line: "del /a"}}},
 		},
 		"access apply": {{"# é\nread /é\n", []clitest.Step{
-			{Line: "access apply in --yes", Stdout: `.*`}, {Line: "access apply in"}, {Line: "access can web read /é"}, {Line: "access rm web"},
+			{Line: "access apply in --yes", Stdout: `.*`}, {Line: "access apply in", Stderr: unchanged},
+			{Line: "access can web read /é"}, {Line: "access rm web"},
 		}}},
 		"set --file": {
 			{limits, []clitest.Step{{Line: "set /ctl/cluster/limits --file in/web"}, {Line: "get /ctl/cluster/limits", Stdout: stored}}},

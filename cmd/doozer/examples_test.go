@@ -397,7 +397,7 @@ func typed(t *testing.T, block string) (script string, shown []string) {
 
 // masked replaces revs, times and authors in text.
 func masked(text string) string {
-	return regexp.MustCompile(`(?m)^\d+\b|\bat (rev )?\d+|\(rev \d+\)|(--to|undo) \d+|^/\S+ \d+|\d{4}-\d\d-\d\dT[\d:]+Z|127\.0\.0\.1:\d+|\badmin\b`).ReplaceAllString(text, "N")
+	return regexp.MustCompile(`(?m)^\d+\b|\bat (rev )?\d+|\(rev \d+\)|(--to|undo|: rev) \d+|^/\S+ \d+|\d{4}-\d\d-\d\dT[\d:]+Z|127\.0\.0\.1:\d+|\badmin\b`).ReplaceAllString(text, "N")
 }
 
 // example describes the effect of an example in a verb's help.

@@ -22,6 +22,9 @@ func dumpOf(dir string, count int, value string) string {
 	return dump.String()
 }
 
+// undoOfAll matches what a verb says after several transactions.
+const undoOfAll = `.*several transactions.* undo \d+-\d+\n`
+
 // wantChanges runs a step, and checks how many changes it makes in how many revs.
 func wantChanges(t *testing.T, n *clitest.Node, step clitest.Step, changes, revs int) {
 	t.Helper()
@@ -51,6 +54,8 @@ func TestLargeChanges(t *testing.T) {
 				t.Helper()
 				if level >= 3 {
 					revs = 1
+				} else if step.Stderr == "" {
+					step.Stderr = undoOfAll
 				}
 				wantChanges(t, n, step, changes, revs)
 			}
@@ -94,19 +99,19 @@ func TestLargeChanges(t *testing.T) {
 func TestBeyondOneTransaction(t *testing.T) {
 	need.Slow(t)
 	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
-		wantChanges(t, n, clitest.Step{Line: "load -", Stdin: dumpOf("/a", 9, strings.Repeat("x", 1<<20))}, 9, 9)
-		wantChanges(t, n, clitest.Step{Line: "mv /a /b"}, 18, 9)
+		wantChanges(t, n, clitest.Step{Line: "load -", Stdin: dumpOf("/a", 9, strings.Repeat("x", 1<<20)), Stderr: undoOfAll}, 9, 9)
+		wantChanges(t, n, clitest.Step{Line: "mv /a /b", Stderr: undoOfAll}, 18, 9)
 		// These exceed the limit only together with their author.
 		line := "load - -m " + strings.Repeat("m", 4096)
-		wantChanges(t, n, clitest.Step{Line: line, Stdin: dumpOf("/c", 2148, "x")}, 2148, 17)
+		wantChanges(t, n, clitest.Step{Line: line, Stdin: dumpOf("/c", 2148, "x"), Stderr: undoOfAll}, 2148, 17)
 		local := t.TempDir()
 		for i := range 2300 {
 			saveAs(t, fmt.Sprint(local, "/", i), "x")
 		}
 		line = "apply --yes " + local + " /d -m " + strings.Repeat("m", 4096)
-		wantChanges(t, n, clitest.Step{Line: line, Stderr: ".*several transactions.* undo \\d+-\\d+\n"}, 2300, 10)
+		wantChanges(t, n, clitest.Step{Line: line, Stderr: undoOfAll}, 2300, 10)
 		last := currentRev(t, n.DB)
-		wantChanges(t, n, clitest.Step{Line: fmt.Sprintf("undo %d-%d", last-9, last)}, 2300, 1)
+		wantChanges(t, n, clitest.Step{Line: fmt.Sprintf("undo %d-%d", last-9, last), Stderr: undone}, 2300, 1)
 	})
 }
 
@@ -148,6 +153,9 @@ func TestWriteMeanwhile(t *testing.T) {
 			step := clitest.Step{Line: strings.NewReplacer("REV", fmt.Sprint(good), "LAST", fmt.Sprint(last)).Replace(tt.line), Stdout: ".*"}
 			if strings.HasPrefix(tt.line, "del") {
 				step.Stderr = ".*deleted 1 file;.*"
+			}
+			if strings.HasPrefix(tt.line, "undo") {
+				step.Stderr = undone
 			}
 			if tt.changes > 0 {
 				wantChanges(t, n, step, 1+tt.changes, 2)

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"fmt"
+	"os/signal"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -109,5 +112,49 @@ func TestForgetAsks(t *testing.T) {
 				t.Errorf("%s with the answer %q shows %q, and a read of the past returns %v", tt.line, tt.answer, shown, err)
 			}
 		}
+	})
+}
+
+func TestUndoAsksBeforeRangeOfSeveralAuthors(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		stderrOf(t, n, "access add ann --write '/db/**' --out ann.key")
+		for _, tt := range []struct {
+			args, answer string
+			asks, undoes bool
+		}{
+			{"%d-%d", "n", true, false},
+			{"%d-%d", "y", true, true},
+			{"%d-%d --yes", "n", false, true},
+			{"%d-%d --only /app", "n", false, true},
+			{"%d-%d --dry-run", "y", false, false},
+			{"%d %d", "n", false, true},
+		} {
+			first := n.Write(t, "/app/a", tt.args+tt.answer)
+			n.Do(tt.args+tt.answer, "-a", "ann.key", "set", "/db/password")
+			shown := n.Answer(t, "undo "+fmt.Sprintf(tt.args, first, first+1), tt.answer)
+			asks := regexp.MustCompile(`(?s)by ann: would \w+ /db/password.*\[y/N\]`).MatchString(shown)
+			undoes := currentRev(t, n.DB) > first+1
+			if asks != tt.asks || undoes != tt.undoes {
+				t.Errorf("%+v: asks %t, undoes %t: %s", tt, asks, undoes, shown)
+			}
+		}
+	})
+}
+
+func TestWaiterSaysWhomItWaitsFor(t *testing.T) {
+	// lock handles signals, and the first handler of a process must not begin in simulated time.
+	_, stop := signal.NotifyContext(t.Context(), syscall.SIGHUP)
+	stop()
+	program.OnNode(t, func(t *testing.T, n *clitest.Node) {
+		if shown := n.OnTerminal(t, 80, "lock x --keep --why 'rack 7'"); strings.Contains(shown, "waiting") {
+			t.Errorf("a free lock: %q", shown)
+		}
+		notice := regexp.MustCompile(`waiting for doozer lock on .* \(token \d+\), which has held it since .*: rack 7\n`)
+		for line, want := range map[string]int{"lock x --keep -w 5s": 1, "lock x --keep -w 500ms": 0, "lock x --keep -w 5s -o json": 0} {
+			if shown := n.OnTerminal(t, 80, line); len(notice.FindAllString(shown, -1)) != want {
+				t.Errorf("%s: %q, want %d notices", line, shown, want)
+			}
+		}
+		clitest.Step{Line: "lock x --keep -w 5s", Status: cli.StatusNotAcquired}.On(t, n) // a script gets only the error
 	})
 }

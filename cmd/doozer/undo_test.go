@@ -16,6 +16,9 @@ import (
 	"github.com/doozer-store/doozer/server/boot"
 )
 
+// undone matches what undo says about the revs of one author.
+const undone = `doozer: undo [^\n]* by [^\n]*: (restored|deleted) [^\n]*\n`
+
 func atLevel2(c *boot.Config) { c.Level = 2 }
 
 // stderrOf runs a line that must succeed.
@@ -42,10 +45,11 @@ func TestUndoWithKeys(t *testing.T) {
 			rights string
 			own    clitest.Step // the undo of the key's own rev
 		}{
-			{"--write '/app/**' --read '/x/**' --lock l", clitest.Step{Stderr: `.*only where you may write: /app/\*\*\n`}},
+			{"--write '/app/**' --read '/x/**' --lock l", clitest.Step{Stderr: `.*only where you may write: /app/\*\*\n.* by k0: restored /app/a\n`}},
 			{"--write '/a*/*' --write '/app/**' --session", clitest.Step{Stderr: ".*only where.*"}},
-			{"--write '/**' --except '/db/**'", clitest.Step{Stderr: ".*rule excepts\n"}},
-			{"--write /1 --write /2 --write /3 --write /4 --write /5 --write '/app/**'", clitest.Step{Status: 2, Stderr: ".*with --only\n"}},
+			{"--write '/**' --except '/db/**'", clitest.Step{Stderr: ".*rule excepts\n.*"}},
+			{"--write '/app/**' --write /db/b --except '/db/**'", clitest.Step{Stderr: ".*rule excepts\n.*"}},
+			{"--write /1 --write /2 --write /3 --write /4 --write /5 --write '/app/**'", clitest.Step{Stderr: ".*only where.*"}},
 		} {
 			clitest.Step{Line: fmt.Sprintf("access add k%d --out %[1]d.key %s", i, tt.rights)}.On(t, n)
 			key := fmt.Sprintf("-a %d.key ", i)
@@ -57,7 +61,7 @@ func TestUndoWithKeys(t *testing.T) {
 			tt.own.On(t, n)
 		}
 		clitest.Step{Line: "access add all --read '/**' --write '/app/**' --out all.key"}.On(t, n)
-		wantChanges(t, n, clitest.Step{Line: fmt.Sprint("-a all.key undo ", n.Write(t, "/app/c", ""))}, 1, 1)
+		wantChanges(t, n, clitest.Step{Line: fmt.Sprint("-a all.key undo ", n.Write(t, "/app/c", "")), Stderr: undone}, 1, 1)
 		both := transact(t, n, client.DelOp("/app/a"), client.DelOp("/db/b"))
 		changesNothing(t, n, fmt.Sprint("-a all.key undo ", both), ".*/db/b: .*denied.*")
 	})
@@ -72,8 +76,8 @@ func TestUndoBesideBusyFile(t *testing.T) {
 			n.Write(t, "/app/count", "1")
 		}
 		changesNothing(t, n, fmt.Sprint("undo --overwrite ", both), ".*may have lost changes.*")
-		wantChanges(t, n, clitest.Step{Line: fmt.Sprint("undo --only /app/limit ", both)}, 1, 1)
-		wantChanges(t, n, clitest.Step{Line: fmt.Sprint("undo ", quiet)}, 40, 1)
+		wantChanges(t, n, clitest.Step{Line: fmt.Sprint("undo --only /app/limit ", both), Stderr: undone}, 1, 1)
+		wantChanges(t, n, clitest.Step{Line: fmt.Sprint("undo ", quiet), Stderr: undone}, 40, 1)
 	})
 }
 
@@ -97,7 +101,7 @@ func TestUndoInLargeDirectory(t *testing.T) {
 		for i := 360; i < 400; i++ {
 			ops = append(ops, client.DelOp(fmt.Sprintf("/app/%04d", i)))
 		}
-		wantChanges(t, n, clitest.Step{Line: fmt.Sprint("undo ", transact(t, n, ops...))}, 40, 1)
+		wantChanges(t, n, clitest.Step{Line: fmt.Sprint("undo ", transact(t, n, ops...)), Stderr: undone}, 40, 1)
 	})
 }
 
@@ -114,9 +118,9 @@ func TestEarlierRuleNamesItsKeys(t *testing.T) {
 		other := n.Write(t, "/x", "")
 		for _, step := range []clitest.Step{
 			{Line: fmt.Sprint("revert /ctl/access/web --dry-run --to ", good), Stderr: keys},
-			{Line: fmt.Sprintf("undo %d-%d", good+1, other), Stderr: "[^\n]*omitted /ctl/access/web[^\n]*\n"},
+			{Line: fmt.Sprintf("undo %d-%d", good+1, other), Stderr: "[^\n]*omitted /ctl/access/web[^\n]*\n" + undone},
 			{Line: "rev -a stolen.key", Status: cli.StatusError},
-			{Line: fmt.Sprintf("undo %d-%d", good+1, other-1), Stderr: keys},
+			{Line: fmt.Sprintf("undo %d-%d", good+1, other-1), Stderr: keys + undone},
 			{Line: "rev -a stolen.key"},
 		} {
 			step.On(t, n)
@@ -129,7 +133,7 @@ func TestEarlierRuleNamesItsKeys(t *testing.T) {
 func TestUndoAfterInterrupt(t *testing.T) {
 	withKeys(t, atLevel2, func(t *testing.T, n *clitest.Node) {
 		empty := n.Write(t, "/app/secret", "x")
-		clitest.Step{Line: "load -", Stdin: dumpOf("/app", manyFiles, "old")}.On(t, n)
+		clitest.Step{Line: "load -", Stdin: dumpOf("/app", manyFiles, "old"), Stderr: undoOfAll}.On(t, n)
 		good := currentRev(t, n.DB)
 		for i := range manyFiles {
 			saveAs(t, fmt.Sprintf("in/%04d", i), "new")
@@ -214,6 +218,81 @@ func TestDelWarnsOfLiveHolder(t *testing.T) {
 			if regexp.MustCompile("db/1 was held.*lock --break").MatchString(got) != tt.warns || strings.Contains(got, "undo") {
 				t.Errorf("del %s after %s without a heartbeat: %q", tt.args, tt.silence, got)
 			}
+		}
+	})
+}
+
+// asOlderNode makes the node of n look like one of 0.3.0, which doesn't report rights.
+func asOlderNode(n *clitest.Node) {
+	n.Intercept(func(m any) {
+		if res, ok := m.(*doozerpb.Response); ok && res.GetSelf() != nil {
+			res.GetSelf().Rights = nil
+		}
+	})
+}
+
+func TestUndoWithOlderNode(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		stderrOf(t, n, "access add app --write '/app/**' --out app.key")
+		asOlderNode(n)
+		stderrOf(t, n, "-a app.key set /app/a 1")
+		rev := currentRev(t, n.DB)
+		changesNothing(t, n, fmt.Sprint("-a app.key undo ", rev), ".*too old.* --only\n")
+		changesNothing(t, n, fmt.Sprint("-a app.key log ", rev), ".*name a path.*")
+		wantChanges(t, n, clitest.Step{Line: fmt.Sprint("undo ", rev), Stderr: undone}, 1, 1)
+	})
+}
+
+// The undo of an apply includes the revs of an unfinished one, which another key may have begun.
+func TestUndoOfApplyThatAnotherKeyBegan(t *testing.T) {
+	withKeys(t, atLevel2, func(t *testing.T, n *clitest.Node) {
+		stderrOf(t, n, "access add app --write '/app/**' --out app.key")
+		for i := range manyFiles {
+			saveAs(t, fmt.Sprintf("in/%04d", i), "new")
+		}
+		interrupt(t, n, "apply in /app --yes")
+		stderrOf(t, n, printedUndo(t, stderrOf(t, n, "apply in /app --yes -a app.key")))
+		clitest.Step{Line: "stat /app", Status: cli.StatusNoFile}.On(t, n)
+	})
+}
+
+func TestUndoNamesEachAuthor(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		stderrOf(t, n, "access add ann --write '/**' --out ann.key")
+		stderrOf(t, n, "access add bob --write '/**' --out bob.key")
+		n.Write(t, "/z", "leaked")
+		clitest.Step{Line: "load -", Stdin: dumpOf("/app", 8, "x")}.On(t, n)
+		first := currentRev(t, n.DB)
+		stderrOf(t, n, "-a ann.key set /z rotated")
+		stderrOf(t, n, "-a ann.key set /app/0000 later")
+		stderrOf(t, n, "-a bob.key set /app/0001 later")
+		want := ".*/app/0000 was changed by ann .*/app/0001 was changed by bob .*" +
+			fmt.Sprintf(": rev %d by admin: deleted /app/0000, /app/0001, /app/0002, /app/0003, /app/0004 and 3 more\n", first) +
+			fmt.Sprintf(".*: rev %d by ann: restored /z\n", first+1)
+		clitest.Step{Line: fmt.Sprintf("undo %d-%d --overwrite", first, first+1), Stdout: `\d+\n`, Stderr: want}.On(t, n)
+	})
+}
+
+func TestRangeWithHeartbeat(t *testing.T) {
+	withKeys(t, func(c *boot.Config) { c.Volatile = []string{"/beat"} }, func(t *testing.T, n *clitest.Node) {
+		first := n.Write(t, "/app/a", "1")
+		for range 3 {
+			n.Write(t, "/beat", "")
+		}
+		undo := fmt.Sprintf("undo %d-%d", first, n.Write(t, "/app/b", "1"))
+		changesNothing(t, n, undo, ".*heartbeat.* --only PATH\n")
+		clitest.Step{Line: fmt.Sprint("log ", first+2), Stderr: ".*heartbeat\n"}.On(t, n)
+		wantChanges(t, n, clitest.Step{Line: undo + " --only /app", Stderr: undone}, 2, 1)
+	})
+}
+
+func TestLogOfRevWithLimitedKey(t *testing.T) {
+	withKeys(t, nil, func(t *testing.T, n *clitest.Node) {
+		stderrOf(t, n, "access add app --read '/app/**' --write /app/a --write /motd --out app.key")
+		rev := transact(t, n, client.SetOp("/app/a", nil), client.SetOp("/db/b", nil), client.SetOp("/motd", nil))
+		for _, line := range []string{"log", fmt.Sprint("log ", rev)} {
+			const changes = `[^\n]* /app/a  0\n[^\n]* /motd  0\n`
+			clitest.Step{Line: "-a app.key " + line, Stdout: changes, Stderr: `.*only at /app/\*\* /motd\n`}.On(t, n)
 		}
 	})
 }

@@ -61,7 +61,7 @@ func TestRealAccess(t *testing.T) {
 		{"admin", clitest.Step{Line: "access can web read /app/*"}},
 		{"admin", clitest.Step{Line: "access can web write /app/*", Status: 64}},
 		{"admin", clitest.Step{Line: "access add web --write /app/b", Stdout: `\d+\n`}},
-		{"admin", clitest.Step{Line: "access add web --write /app/b --out " + web, Stdout: `\d+\n`}}, // no change
+		{"admin", clitest.Step{Line: "access add web --write /app/b --out " + web, Stderr: ".*nothing to change.*"}},
 		{"admin", clitest.Step{Line: "access add web --write /app/b --out " + ops, Status: 64, Stderr: `.*no key is created .*: add --new-key\n.*`}},
 		{"web", clitest.Step{Line: "set /app/b x", Stdout: `\d+\n`}},
 
@@ -244,7 +244,7 @@ func rulesInDir(t *testing.T, dir, admin string, run func([]sharingRow)) {
 		{"mail", clitest.Step{Line: "lock mail -- true"}},
 		{"shop", clitest.Step{Line: "access apply --yes " + rules, Status: 2, Stderr: `.*denied.*`}},
 		{"admin", clitest.Step{Line: "access apply --yes " + rules, Stdout: diff + `\d+\n`}},
-		{"admin", clitest.Step{Line: "access apply " + rules}},
+		{"admin", clitest.Step{Line: "access apply " + rules, Stderr: ".*nothing to change\n"}},
 		{"admin", clitest.Step{Line: "access show mail", Status: 3}},
 		{"mail", clitest.Step{Line: "rev", Status: 2, Stderr: `.*this cluster does not know the key.*`}},
 	})

@@ -130,7 +130,7 @@ func (c *command) add(ctx context.Context, db *client.Client, path, name string,
 	}
 	lines = missing(text, lines)
 	if len(lines) == 0 {
-		return c.PrintRev(old.Rev)
+		return c.PrintResult(cli.Result{Summary: "nothing to change: the rule already has these lines"})
 	}
 	if text != "" && !strings.HasSuffix(text, "\n") {
 		text += "\n"

@@ -202,7 +202,7 @@ func TestApplyPrintsItsPlan(t *testing.T) {
 			usesNoRev(t, n, clitest.Step{Line: "apply in /app " + flags, Status: 1, Stdout: regexp.QuoteMeta(want), Stderr: ".*add --yes to change.*"})
 		}
 		usesNoRev(t, n, clitest.Step{Line: "apply in /app --yes --dry-run", Status: 1, Stdout: ".*", Stderr: ".*would change 4 files\n"})
-		clitest.Step{Line: "apply in /app --yes -o json", Stdout: `(\{"kind"[^\n]*\n){4}\{"rev":13\}\n`, Stderr: applied}.On(t, n)
+		clitest.Step{Line: "apply in /app --yes -o json", Stdout: `(\{"kind"[^\n]*\n){4}\{"rev":13,"revs":\[13\]\}\n`, Stderr: applied}.On(t, n)
 	})
 }
 

@@ -2,8 +2,10 @@ package bulk
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"testing"
 
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
@@ -97,4 +99,25 @@ func TestApplyWarnsOfBrokenJSON(t *testing.T) {
 		clitest.Step{Line: "apply in /app --dry-run", Status: cli.StatusCondition, Stdout: "changed /app/a.json\n", Stderr: ".*in/a.json is not valid JSON.*"}.On(t, n)
 		clitest.Step{Line: "apply in /app --yes", Stderr: ".*in/a.json is not valid JSON.*"}.On(t, n)
 	})
+}
+
+func TestApplyAcceptsJSONWithByteOrderMark(t *testing.T) {
+	inEmptyDir(t, func(t *testing.T, n *clitest.Node) {
+		texts{"in/a.json": "\ufeff{}\r\n"}.save(t, ".")
+		clitest.Step{Line: "apply in /app --yes", Stderr: "[^\n]*changed 1 file[^\n]*\n"}.On(t, n)
+	})
+}
+
+func TestApplyRefusesMoreThanFitsInMemory(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for i := range 10 {
+		name := fmt.Sprint(i)
+		if err := errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, 4<<20)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	t.Setenv("GOMEMLIMIT", "64MiB")
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(64 << 20))
+	step := clitest.Step{Line: "apply . /app --yes", Status: cli.StatusUsage, Stderr: ".*more than 32.0 MiB, which is half of the memory.*"}
+	step.Check(t, program, "127.0.0.1:1")
 }

@@ -17,12 +17,9 @@ import (
 	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
 )
 
-// planUndo returns the changes that take back edits in now.
-func (c *command) planUndo(ctx context.Context, now tree.Moment, edits revEdits, flags *undoFlags) (tree.Plan, error) {
-	byPath, err := readBefore(ctx, now.DB, edits)
-	if err != nil {
-		return nil, err
-	}
+// planUndo returns the changes that take back the edits in now. byPath is from readBefore, and
+// since is the first of the revs.
+func (c *command) planUndo(ctx context.Context, now tree.Moment, byPath map[string][]*edit, since int64, flags *undoFlags) (tree.Plan, error) {
 	paths := slices.Sorted(maps.Keys(byPath))
 	current, err := now.Versions(ctx, paths)
 	if err != nil {
@@ -44,7 +41,6 @@ func (c *command) planUndo(ctx context.Context, now tree.Moment, edits revEdits,
 		}
 	}
 	c.warnSettings(plan, selected)
-	since := slices.Min(slices.Collect(maps.Keys(edits)))
 	plan, err = c.keepLiveState(ctx, now.DB, plan, selected, since)
 	if err != nil {
 		return nil, err
@@ -114,16 +110,28 @@ func (c *command) checkUndo(ctx context.Context, now tree.Moment, plan tree.Plan
 	if conflicts == nil {
 		return nil
 	}
-	first := conflicts[0]
-	text := first.describe(c.logOf(ctx, now.DB, fileset.Files{Globs: []string{first.path}}))
-	if len(conflicts) > 1 {
-		text += fmt.Sprintf(", and is one of %d such files", len(conflicts))
+	describe := func(group []*conflict) string {
+		text := group[0].describe(c.logOf(ctx, now.DB, fileset.Files{Globs: []string{group[0].path}}))
+		if len(group) > 1 {
+			text += fmt.Sprintf(", and is one of %d such files", len(group))
+		}
+		return text
 	}
-	if overwrite {
-		c.Warn(text + "; --overwrite discards that")
-		return nil
+	if !overwrite {
+		return cli.Exit(cli.StatusCondition, fmt.Errorf("%s; nothing was undone; to discard later changes, add --overwrite", describe(conflicts)))
 	}
-	return cli.Exit(cli.StatusCondition, fmt.Errorf("%s; nothing was undone; to discard later changes, add --overwrite", text))
+	byAuthor := map[string][]*conflict{} // a deleted file has none
+	for _, found := range conflicts {
+		author := ""
+		if found.file != nil {
+			author = found.file.Author
+		}
+		byAuthor[author] = append(byAuthor[author], found)
+	}
+	for _, author := range slices.Sorted(maps.Keys(byAuthor)) {
+		c.Warn(describe(byAuthor[author]) + "; --overwrite discards that")
+	}
+	return nil
 }
 
 // conflict is a state of a file that an undo would discard, although another rev has made it.

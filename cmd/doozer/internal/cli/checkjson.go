@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+
+	"github.com/doozer-store/doozer/internal/usertext"
 )
 
 // CheckJSON warns if the name of a file ends with .json, but its value is not JSON. That is no
@@ -12,7 +14,11 @@ func (c *Env) CheckJSON(name string, value []byte) {
 	if !strings.HasSuffix(name, ".json") {
 		return
 	}
-	if err := json.Unmarshal(value, new(json.RawMessage)); err != nil {
+	text, err := usertext.Decode(value)
+	if err == nil {
+		err = json.Unmarshal(text, new(json.RawMessage))
+	}
+	if err != nil {
 		c.Warn(fmt.Sprintf("%s is not valid JSON: %v", name, err))
 	}
 }

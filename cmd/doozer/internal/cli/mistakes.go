@@ -139,6 +139,8 @@ func (c *Env) flagError(cmd *cobra.Command, err error) error {
 		advice = "a directory stands for all files below it"
 	case len(name) > 1 && cmd.Flags().Lookup(name) != nil:
 		advice = "use --" + name
+	case name == "force" && cmd.Flags().Lookup("overwrite") != nil:
+		advice = "use --overwrite"
 	case timeFlag(cmd, name) != "":
 		advice = "use --" + timeFlag(cmd, name)
 	}

@@ -116,15 +116,6 @@ func Span(d time.Duration) string {
 // HashText formats a tree's hash. Users compare the hashes of nodes.
 func HashText(h uint64) string { return fmt.Sprintf("%016x", h) }
 
-// PrintRev prints the rev of a write. If printing fails, the error still reports
-// that the write succeeded.
-func (c *Env) PrintRev(rev int64) error {
-	c.Done = fmt.Sprintf("the change was made, at rev %d", rev)
-	return c.Print(strconv.FormatInt(rev, 10), struct {
-		Rev int64 `json:"rev"`
-	}{rev})
-}
-
 // Widths are counted in characters, so text in wide scripts is not aligned.
 
 // Table writes rows in aligned columns, two spaces apart. It buffers at most

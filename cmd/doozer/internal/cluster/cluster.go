@@ -146,8 +146,8 @@ func (c *command) request(ctx context.Context, db *client.Client, w client.Membe
 		c.Warn("already requested or in effect; nothing was written")
 		return nil
 	}
-	fmt.Fprintln(c.Stdout, rev)
-	return nil
+	number := func(revs cli.RevsJSON) any { return revs.Rev } // scripts expect no object here
+	return c.PrintResult(cli.Result{Revs: []int64{rev}, JSON: number})
 }
 
 // membersJSON is the output of cluster -o json.

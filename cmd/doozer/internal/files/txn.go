@@ -30,8 +30,8 @@ func (c *command) addTxn(root *cobra.Command) {
 		Short: "Change several files in one transaction",
 		Long: `Txn reads a transaction from FILE. Without FILE, or if it is "-", txn reads
 stdin. If all conditions of the transaction hold, txn makes all changes at the
-same rev and prints that rev. Otherwise it changes nothing. These are the
-possible lines:
+same rev and prints that rev. Otherwise it changes nothing. A transaction with
+only conditions prints no rev. These are the possible lines:
 
     if PATH missing      the file does not exist
     if PATH exists       the file exists
@@ -88,6 +88,9 @@ With --json the input is a single object:
 					if !op.Del && len(op.Value) == 0 {
 						c.warnEmptied(ctx, db, op.Path, rev)
 					}
+				}
+				if len(t.Do) == 0 { // rev is that of the store's last change
+					return c.PrintResult(cli.Result{Summary: "the conditions hold; nothing to change"})
 				}
 				return c.PrintRev(rev)
 			})

@@ -11,6 +11,7 @@ import (
 	"github.com/doozer-store/doozer/client/archive"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/cli"
 	"github.com/doozer-store/doozer/cmd/doozer/internal/tree"
+	"github.com/doozer-store/doozer/internal/livestate"
 )
 
 // Exit statuses of verbs that write.
@@ -79,13 +80,29 @@ func (c *command) withTree(ctx context.Context, fn func(ctx context.Context, db 
 	return c.WithCalls(ctx, fn)
 }
 
-// printDone prints the rev of the last of several transactions.
-func (c *command) printDone(done tree.Done, err error) error {
+// undoFlagsFor returns the flags that undo the changes of dirs. They include the live state that
+// the names of dirs select, unless it can't be restored.
+func undoFlagsFor(ctx context.Context, db *client.Client, dirs ...string) (tree.UndoFlags, error) {
+	live := false
+	for _, dir := range dirs {
+		kind := kindIn(dir)
+		if isFinal(kind) {
+			return tree.UndoFlags{}, nil // --only would include it too
+		}
+		live = live || kind != livestate.None
+	}
+	flags, err := tree.UndoFlagsFor(ctx, db, dirs...)
+	flags.Live = live
+	return flags, err
+}
+
+// printDone prints the result of an operation on a directory, which err may have stopped.
+func (c *command) printDone(done tree.Done, result cli.Result, err error) error {
 	if err == nil {
-		return c.PrintRev(done.Rev)
+		return c.PrintResult(result)
 	}
 	if exists, ok := errors.AsType[*tree.ExistsError](err); ok && done.Files == 0 {
 		return cli.Exit(cli.StatusCondition, exists)
 	}
-	return done.Stopped(err, "files were changed", "repeat the command")
+	return tree.WithUndo(done.Stopped(err, "files were changed", "repeat the command"), err, result.Undo)
 }

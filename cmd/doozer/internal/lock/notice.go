@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -70,9 +71,10 @@ func (c *command) whoIsAhead(ctx context.Context, s *session.Session) (string, e
 	}
 	o := owners[first.Session]
 	text := fmt.Sprintf("token %d", first.Rev)
-	if o.Who != "" {
-		text = fmt.Sprintf("%s on %s (pid %s, %s)", o.Who, cli.OrDash(o.Host), numberCell(o.Pid), text)
+	if o.Pid > 0 {
+		text += fmt.Sprintf(", pid %d", o.Pid)
 	}
+	text = fmt.Sprintf("%s on %s (%s)", cmp.Or(o.Who, "a client"), cmp.Or(o.Host, "an unknown host"), text)
 	text += ", which has held it since " + c.Stamp(first.Since)
 	if first.Why != "" {
 		text += ": " + first.Why

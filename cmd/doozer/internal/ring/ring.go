@@ -2,6 +2,7 @@
 package ring
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -244,6 +245,19 @@ func (c *command) ringNew(ctx context.Context, r *ringCall) error {
 	})
 }
 
+// errUnchanged stops a ring.Edit that would return the rev of someone else's change.
+var errUnchanged = errors.New("the ring is unchanged")
+
+// checkChanged returns errUnchanged if two rings are valid and the same.
+func checkChanged(before, after *ring.File) error {
+	was, _ := before.Encode() // nil if it is invalid
+	now, err := after.Encode()
+	if err == nil && bytes.Equal(was, now) {
+		return errUnchanged
+	}
+	return err
+}
+
 // ringEdit changes a ring.
 func (c *command) ringEdit(ctx context.Context, r *ringCall) error {
 	if err := r.check(); err != nil {
@@ -254,8 +268,14 @@ func (c *command) ringEdit(ctx context.Context, r *ringCall) error {
 		var before, after *ring.File
 		rev, err := ring.Edit(ctx, db, r.name, func(f *ring.File) error {
 			before, after = f.Clone(), f
-			return r.action.edit(r.flags, r.args)(f)
+			if err := r.action.edit(r.flags, r.args)(f); err != nil {
+				return err
+			}
+			return checkChanged(before, after)
 		}, client.Message(r.flags.message))
+		if errors.Is(err, errUnchanged) {
+			return c.PrintResult(cli.Result{})
+		}
 		if err != nil {
 			return err
 		}

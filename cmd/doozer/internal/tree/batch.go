@@ -24,13 +24,20 @@ const (
 // Done counts the changes that were made, even if a later one failed.
 type Done struct {
 	Files int
-	Rev   int64 // of the last transaction; Copy sets it to the rev of its target if nothing has changed
-	// Revs has the revs of all transactions. A Loader doesn't set it.
+	Rev   int64 // of the last transaction
+	// Revs has the revs of all transactions.
 	Revs Revs
 	// Failed is the number of files in the transaction that has failed, if it is known.
 	Failed int
 	// History estimates the bytes that the changes take in the history. Only Remove sets it.
 	History int64
+}
+
+// add counts a transaction.
+func (d *Done) add(files int, rev int64) {
+	d.Files += files
+	d.Rev = rev
+	d.Revs = append(d.Revs, rev)
 }
 
 // batch groups changes into transactions.
@@ -194,7 +201,7 @@ func (b *batch) flush(ctx context.Context) error {
 		b.done.Failed = b.steps
 		return err
 	}
-	b.done = Done{Files: b.done.Files + b.steps, Rev: rev, Revs: append(b.done.Revs, rev)}
+	b.done.add(b.steps, rev)
 	b.txn.If = nil
 	b.txn.Do = nil
 	b.steps = 0

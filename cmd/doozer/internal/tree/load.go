@@ -97,8 +97,8 @@ func (l *Loader) AtOnce(ctx context.Context, p Plan) error {
 	if errors.Is(err, ErrNeedsBatches) {
 		return err
 	}
-	l.Done = done
 	if !errors.Is(err, client.ErrRevMismatch) {
+		l.Done = done
 		return err
 	}
 	// The store has accepted the size, so Flush can compare all files again.
@@ -135,9 +135,9 @@ func (l *Loader) Flush(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		rev := l.Done.Rev
+		var rev int64
 		if len(t.Do) > 0 {
-			rev, err = l.db.Txn(ctx, t)
+			rev, err = finishTxn(ctx, l.db, t)
 		}
 		if errors.Is(err, client.ErrRevMismatch) {
 			continue
@@ -145,7 +145,9 @@ func (l *Loader) Flush(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		l.Done = Done{Files: l.Done.Files + len(t.Do), Rev: rev}
+		if rev != 0 {
+			l.Done.add(len(t.Do), rev)
+		}
 		l.Same, l.Kept = l.Same+same, l.Kept+kept
 		l.files, l.bytes = l.files[:0], 0
 		return nil

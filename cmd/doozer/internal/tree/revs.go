@@ -72,17 +72,49 @@ func (r Revs) String() string {
 	return strings.Join(words, " ")
 }
 
-// UndoCommand returns the command line that takes back the revs, or "" if r is empty. live
-// makes it include live state.
-func (r Revs) UndoCommand(env *cli.Env, live bool) string {
+// UndoFlags are the flags of a printed undo.
+type UndoFlags struct {
+	Only []string
+	Live bool
+}
+
+// String returns the flags for a shell, each after a space.
+func (f UndoFlags) String() string {
+	text := ""
+	for _, path := range f.Only {
+		text += " --only " + cli.ShellQuote(path)
+	}
+	if f.Live {
+		text += " --live-state"
+	}
+	return text
+}
+
+// UndoCommand returns the command line that takes back the revs, or "" if r is empty.
+func (r Revs) UndoCommand(env *cli.Env, flags UndoFlags) string {
 	if len(r) == 0 {
 		return ""
 	}
-	command := fmt.Sprintf("%s undo %s", env.Invocation(), r)
-	if live {
-		command += " --live-state"
+	return fmt.Sprintf("%s undo %s%s", env.Invocation(), r, flags)
+}
+
+// Summary says how many files were changed.
+func (d Done) Summary() string {
+	text := "changed " + cli.Count(d.Files, "file")
+	if len(d.Revs) > 1 {
+		text += fmt.Sprintf(" in several transactions, from rev %d on", d.Revs[0])
 	}
-	return command
+	return text
+}
+
+// Result returns what to print for d. After several transactions, the last rev is only a part of
+// the change, so it has a summary with the undo of all.
+func (d Done) Result(env *cli.Env, flags UndoFlags) cli.Result {
+	r := cli.Result{Revs: d.Revs, Undo: d.Revs.UndoCommand(env, flags)}
+	if len(d.Revs) > 1 {
+		r.Summary = d.Summary()
+	}
+	return r
 }
 
 // WithUndo adds undo, a result of UndoCommand, to the error that Done.Stopped has made of cause.
