@@ -104,7 +104,8 @@ func CheckListen(addr string) error {
 // or doozer:?ca=HOST:PORT.
 func ParseJoin(s string) ([]string, error) {
 	list := strings.Split(s, ",")
-	if rest, ok := strings.CutPrefix(s, "doozer:"); ok {
+	rest, hasScheme := strings.CutPrefix(s, "doozer:")
+	if hasScheme && Check(list[0]) != nil { // doozer:8046 is an address
 		q, err := url.ParseQuery(strings.TrimPrefix(rest, "?"))
 		if err != nil || len(q["ca"]) == 0 {
 			return nil, fmt.Errorf("--join %q has no ca=HOST:PORT", s)

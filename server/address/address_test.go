@@ -5,6 +5,24 @@ import (
 	"testing"
 )
 
+func TestParseJoin(t *testing.T) {
+	for in, want := range map[string]string{
+		"h1:1,h2:2":               "h1:1 h2:2",
+		"doozer:8046":             "doozer:8046",
+		"doozer:8046,h2:2":        "doozer:8046 h2:2",
+		"doozer:?ca=h1:1&ca=h2:2": "h1:1 h2:2",
+		"doozer:ca=h1:1":          "h1:1",
+		"doozer:":                 "", // an error
+		"doozer:?srv=doozer":      "",
+		"doozer:8046,h2":          "",
+	} {
+		got, err := ParseJoin(in)
+		if strings.Join(got, " ") != want || (err != nil) != (want == "") {
+			t.Errorf("ParseJoin(%q) = %q, %v; want %q", in, got, err, want)
+		}
+	}
+}
+
 func TestParseCluster(t *testing.T) {
 	for _, c := range []struct {
 		in, want string // names in order of id, or part of the error

@@ -44,7 +44,7 @@ func ParseTarget(target string) (t Target, err error) {
 		return Target{Key: target}, nil
 	}
 	list := strings.Split(target, ",")
-	if rest, ok := strings.CutPrefix(target, "doozer:"); ok {
+	if rest, ok := strings.CutPrefix(target, "doozer:"); ok && !beginsWithPort(rest) {
 		list, err = t.uri(rest)
 	}
 	if err == nil && (len(list) > 0 || len(t.SRV) == 0 && t.Key == "") {
@@ -55,6 +55,9 @@ func ParseTarget(target string) (t Target, err error) {
 	}
 	return t, nil
 }
+
+// beginsWithPort reports whether the text after "doozer:" makes that a host, as in doozer:8046.
+func beginsWithPort(rest string) bool { return strings.IndexAny(rest, "0123456789") == 0 }
 
 // isFile reports whether a target is a file name. That is the case if it starts
 // with /, ./ or ../, if it has the suffix of a key file, or if it has no colon and

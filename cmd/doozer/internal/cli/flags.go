@@ -130,7 +130,7 @@ func withPorts(target string) string {
 		}
 		return "doozer:?" + strings.Join(params, "&")
 	}
-	if strings.Contains(target, "/") || strings.HasPrefix(target, "doozer:") || strings.Contains(target, "-----BEGIN") || client.KeyFile(target) != "" {
+	if strings.Contains(target, "/") || strings.Contains(target, "-----BEGIN") || client.KeyFile(target) != "" {
 		return target
 	}
 	list := strings.Split(target, ",")

@@ -84,6 +84,8 @@ func TestWithPorts(t *testing.T) {
 		"web.key":                     "web.key",
 		"web.node":                    "web.node",
 		"http://a":                    "http://a",
+		"doozer":                      "doozer:8046",
+		"doozer:8046,b":               "doozer:8046,b:8046",
 		"doozer:":                     "doozer:",
 		"doozer:?ca=a&ca=b:2&key=k":   "doozer:?ca=a:8046&ca=b:2&key=k",
 		"doozer:?ca=%5B%3A%3A1%5D:80": "doozer:?ca=%5B%3A%3A1%5D:80",
