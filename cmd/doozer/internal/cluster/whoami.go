@@ -117,9 +117,9 @@ need separate files. Other programs can read the key file itself, which is PEM.`
 }
 
 func (c *command) key(dir string) error {
-	path := c.Target()
-	if strings.Contains(path, ":") {
-		return fmt.Errorf("%s is not a key file: name one with -a or DOOZER_URI", path)
+	path := client.KeyFile(c.Target())
+	if path == "" {
+		return fmt.Errorf("%s is not a key file: name one with -a or DOOZER_URI", c.Target())
 	}
 	k, err := keys.Open(path, slog.New(slog.NewTextHandler(c.Stderr, nil)))
 	if err != nil {
