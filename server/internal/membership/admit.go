@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -36,7 +37,11 @@ func (m *Member) Join(ctx context.Context, by string, r *doozerpb.JoinRequest) (
 		if err := address.Check(a.addr); err != nil {
 			return nil, badRequest("%s: %v", a.flag, err)
 		}
-		if e := m.checkReachable(ctx, r, a.flag, a.addr); e != nil {
+		e := m.checkReachable(ctx, r, a.flag, a.addr)
+		if e != nil && dependsOnDNS(a.addr) {
+			e.Code = doozerpb.Code_NO_QUORUM // nodes of all versions ask again, and log the message
+		}
+		if e != nil {
 			return nil, e
 		}
 	}
@@ -124,6 +129,14 @@ func (m *Member) checkReachable(ctx context.Context, r *doozerpb.JoinRequest, fl
 		return badRequest("at %s another node, not the new one, answers: correct %s", addr, flag)
 	}
 	return nil
+}
+
+// dependsOnDNS reports whether a node that does not answer at addr may do so later, without a
+// change of its flags. The name of a new pod is unknown at first, or still has the address of
+// the old pod, at which another node may run by now.
+func dependsOnDNS(addr string) bool {
+	_, err := netip.ParseAddr(address.Host(addr))
+	return err != nil && !address.IsLoopback(addr)
 }
 
 // addrIfRunning returns the address at which a node answers, or "" if it does not

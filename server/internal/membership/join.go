@@ -26,6 +26,10 @@ import (
 // joinTimeout limits all attempts to join a cluster.
 const joinTimeout = 30 * time.Second
 
+// dnsLag is added to joinTimeout if the new node has a host name. A cache may keep the old
+// answer for that long: 30 s are usual in Kubernetes, after the name server has the new one.
+const dnsLag = time.Minute
+
 // joinCluster makes a node with an empty data directory join the cluster in --join.
 // Meanwhile, it serves Who on both ports, because a member calls back to check the
 // addresses.
@@ -77,7 +81,11 @@ func (m *Member) requestJoin(r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, e
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), joinTimeout)
+	timeout := joinTimeout
+	if dependsOnDNS(r.Addr) || dependsOnDNS(r.PeerAddr) {
+		timeout += dnsLag
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	m.log.Info("joining a cluster", "node", r.Name, "by", m.cfg.Join, "clients", r.Addr, "peers", r.PeerAddr)
 	lastErrs := map[string]string{} // by address
@@ -91,7 +99,7 @@ func (m *Member) requestJoin(r *doozerpb.JoinRequest) (*doozerpb.JoinResponse, e
 				return nil, fmt.Errorf("--join: the node at %s refuses: %s%s", addr, plainMessage(err), m.joinHint(r, code))
 			case ctx.Err() == nil && plainMessage(err) != lastErrs[addr]:
 				lastErrs[addr] = plainMessage(err)
-				m.log.Warn("can't join the cluster yet", "by", addr, "err", lastErrs[addr], "tries_for", joinTimeout)
+				m.log.Warn("can't join the cluster yet", "by", addr, "err", lastErrs[addr], "tries_for", timeout)
 			}
 		}
 		select {
