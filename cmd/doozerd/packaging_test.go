@@ -83,7 +83,7 @@ func understands(t *testing.T, args ...string) {
 }
 
 // TestKubernetes starts a node with the flags of the manifest and a key made by the
-// command in its comment. It also checks that the manifest has three probes.
+// command in the manual. It also checks that the manifest has three probes.
 func TestKubernetes(t *testing.T) {
 	text := distFile(t, "kubernetes/doozer.yaml")
 	dir := t.TempDir()
@@ -120,10 +120,11 @@ func TestKubernetes(t *testing.T) {
 	if len(args) == 0 || len(probes) != 3 {
 		t.Fatalf("the manifest has the arguments %q and the probes %q", args, probes)
 	}
-	init := regexp.MustCompile(`doozerd (init .*)`).FindStringSubmatch(text)
+	page := strings.ReplaceAll(distFile(t, "../docs/kubernetes.md"), "\\\n", "")
+	init := regexp.MustCompile(`doozerd (init .*)`).FindStringSubmatch(page)
 	var stdout, stderr output.Buffer
 	command := strings.ReplaceAll(init[1], "$svc", "doozer.default.svc.cluster.local")
-	line := strings.Fields(strings.Replace(command, "--key key", "--dir "+dir+" --key "+dir+"/key", 1))
+	line := strings.Fields(strings.ReplaceAll(command, "~/doozer-keys", dir))
 	if status := run(line, nil, &stdout, &stderr, nil); status != 0 {
 		t.Fatalf("%q: %s", line, stderr.String())
 	}

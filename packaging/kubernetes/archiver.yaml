@@ -1,0 +1,66 @@
+# The archiver. Its pod starts once the Secret doozer-archive exists. See docs/kubernetes.md.
+apiVersion: v1
+kind: Service
+metadata:
+  name: doozer-archive
+  labels: {app: doozer-archive}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app: doozer-archive}
+  ports:
+    - {name: web, port: 8010}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: doozer-archive
+spec:
+  serviceName: doozer-archive
+  replicas: 1
+  # Otherwise a pod that can't start would not be replaced after a change.
+  podManagementPolicy: Parallel
+  # With the label of the nodes, the disruption budget would count it as one.
+  selector:
+    matchLabels: {app: doozer-archive}
+  template:
+    metadata:
+      labels: {app: doozer-archive}
+    spec:
+      automountServiceAccountToken: false
+      securityContext:
+        runAsUser: 65532
+        runAsGroup: 65532
+        runAsNonRoot: true
+        fsGroup: 65532
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: archive
+          image: localhost/doozer:latest
+          imagePullPolicy: IfNotPresent
+          command: [doozer, archive, /archive/doozer, --every=6h, --keep=30d, "--web=:8010"]
+          env:
+            - {name: DOOZER_URI, value: /etc/doozer/key}
+          ports:
+            - {name: web, containerPort: 8010}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources:
+            # It loads each backup, so it needs as much memory as a node.
+            requests: {cpu: 50m, memory: 2Gi}
+            limits: {memory: 2Gi}
+          volumeMounts:
+            - {name: archive, mountPath: /archive}
+            - {name: key, mountPath: /etc/doozer, readOnly: true}
+      volumes:
+        - name: key
+          secret: {secretName: doozer-archive, defaultMode: 0400}
+  volumeClaimTemplates:
+    - metadata:
+        name: archive
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 50Gi}
