@@ -1,0 +1,24 @@
+// Package kubernetes types the commands of docs/kubernetes.md in real Kubernetes. Its test belongs
+// to the long tier, takes about a quarter of an hour, and needs Linux, and root or sudo:
+//
+//	.ci/setup long
+//	DOOZER_TEST_TIER=3 go test -v -timeout 1h ./test/kubernetes
+//
+// The script sandbox provides the cluster. Most of the time goes to waiting for DNS, so the test
+// uses several namespaces side by side. Each has a doozer cluster, and a pod that writes and holds
+// a lock. After each step, all pods must vote, none may have crashed, and the store must have
+// every acknowledged file. Unless the page announces an outage, no write may fail, and the lock
+// must be kept. The test prints the failed writes and the longest pause of each step.
+//
+// Each machine has its own DNS cache of 30 s, and the caches expire at different times. So some
+// nodes reach a new pod long before the others do. The readiness probe of 0.3.0 lets the next pod
+// stop during that time. With that probe, the test must fail:
+//
+//	DOOZER_TEST_TIER=3 go test -v -timeout 1h ./test/kubernetes -run Kubernetes/round -old-probe
+//
+// The sandbox can't show:
+//
+//   - Enforced limits on memory and processors, because it has no control groups.
+//   - A CSI driver. Volumes are directories in memory that follow their pod at once.
+//   - Services with a cluster IP, network policies and service meshes.
+package kubernetes

@@ -1,0 +1,230 @@
+package kubernetes
+
+import (
+	"crypto/tls"
+	"encoding/pem"
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/doozer-store/doozer/internal/testutil/need"
+)
+
+const oldImage = "registry.example.com/doozer:0.3.0"
+
+var oldProbe = flag.Bool("old-probe", false, "use the readiness probe of 0.3.0 in the rounds, which must then fail")
+
+func TestKubernetes(t *testing.T) {
+	need.Tier(t, need.Long)
+	if *oldSource == "" {
+		enterSandbox(t)
+		return
+	}
+	checkSealed(t)
+	buildImages(t)
+	// The writer of each round finds the nodes in another way.
+	t.Run("round-1", func(t *testing.T) { testRound(newNamespace(t, 1, 2, 3), keyFile) })
+	t.Run("round-2", func(t *testing.T) { testRound(newNamespace(t, 2, 4, 5), "doozer:?srv=doozer&key="+keyFile) })
+	t.Run("round-3", func(t *testing.T) { testRound(newNamespace(t, 3, 4, 5), "doozer:?ca=doozer:8046&key="+keyFile) })
+	t.Run("upgrade", func(t *testing.T) { testUpgrade(newNamespace(t, 4, 3, 5)) })
+	t.Run("machines", func(t *testing.T) { testMachines(newNamespace(t, 1, 2, 6)) })
+	t.Run("laptop", func(t *testing.T) { testLaptop(newNamespace(t, 5)) })
+}
+
+func (n namespace) install(target string) {
+	n.step("start", func(n namespace) {
+		n.follow("Start the nodes")
+		n.startWriter(target)
+	})
+}
+
+func oldManifest(n namespace) string {
+	return shell{T: n.T, dir: *oldSource}.read("packaging/kubernetes/doozer.yaml")
+}
+
+// testRound replaces all pods by the rollout of a new tag, and then by evictions.
+func testRound(n namespace, target string) {
+	if *oldProbe {
+		probe := regexp.MustCompile(`(?s)readinessProbe:.*?securityContext:`)
+		n.replace("doozer.yaml", probe, probe.FindString(oldManifest(n)))
+	}
+	n.install(target)
+	n.withoutOutage("rollout", func(n namespace) {
+		n.replacePods(func() {
+			n.edit("image/kustomization.yaml", n.section("Build the image", "v1", "v2")[1])
+			n.follow("Upgrade")
+		}, threePods...)
+	})
+	n.withoutOutage("evictions", func(n namespace) { n.replacePods(n.evictAll, threePods...) })
+}
+
+// evictAll evicts each pod as soon as the disruption budget allows it, as drains of their machines do.
+func (n namespace) evictAll() {
+	refused := false
+	for _, pod := range threePods {
+		n.retry(func() error {
+			_, err := n.try(`kubectl create --raw /api/v1/namespaces/%s/pods/%s/eviction -f - <<<'
+				{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "%[2]s"}}'`, n.name, pod)
+			if err != nil && strings.Contains(err.Error(), "disruption budget") {
+				refused = true
+			}
+			return err
+		})
+	}
+	if !refused {
+		n.Error("the disruption budget has refused no eviction")
+	}
+}
+
+// testUpgrade begins with the manifest and the programs of 0.3.0.
+func testUpgrade(n namespace) {
+	n.step("start 0.3.0", func(n namespace) {
+		manifest := strings.ReplaceAll(oldManifest(n), ".default.", "."+n.name+".")
+		n.write("old.yaml", strings.ReplaceAll(manifest, "localhost/doozer:latest", oldImage))
+		n.run(`PATH=%s/0.3.0:$PATH bash -ec "$(sed -n 's/^#   //p' old.yaml)"
+			kubectl apply -f old.yaml
+			kubectl rollout status statefulset doozer`, os.Getenv("HOME"))
+		n.startWriter(keyFile)
+	})
+	n.withoutOutage("upgrade", func(n namespace) {
+		n.replacePods(func() { n.follow("Upgrade from 0.3.0's manifest") }, threePods...)
+		n.follow("Start the archiver")
+		n.run("mkdir ~/doozer-keys; mv cluster.key *.node ~/doozer-keys; mv key ~/doozer-keys/admin.key")
+	})
+	n.withoutOutage("lost volume", func(n namespace) {
+		n.replacePods(func() { n.enter(n.section("Lost volumes and dead machines")[1]) }, "doozer-1")
+	})
+	n.withoutOutage("renew keys", renewKeys)
+	n.withOutage("restart all", func(n namespace) {
+		n.replacePods(func() { n.run("kubectl delete pods -l app=doozer") }, threePods...)
+	})
+}
+
+func renewKeys(n namespace) {
+	hasCurrentKey := func(pod string) error {
+		conn, err := tls.Dial("tcp", n.host(pod)+":8000", &tls.Config{InsecureSkipVerify: true})
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		served := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: conn.ConnectionState().PeerCertificates[0].Raw})
+		if !strings.Contains(n.read("../doozer-keys/"+pod+".node"), string(served)) {
+			return fmt.Errorf("the certificate of %s is not in its key file", pod)
+		}
+		return nil
+	}
+	old := n.read("../doozer-keys/doozer-0.node")
+	n.follow("Renew keys")
+	if n.read("../doozer-keys/doozer-0.node") == old {
+		n.Fatal("the key file has not changed")
+	}
+	for _, pod := range threePods {
+		n.retry(func() error { return hasCurrentKey(pod) })
+	}
+}
+
+// testMachines changes the machines and the voters. No other test uses n6.
+func testMachines(n namespace) {
+	n.install(keyFile)
+	onN6 := func(n namespace) string {
+		return n.run("kubectl get pods -l app=doozer --field-selector spec.nodeName=n6 -o jsonpath='{.items[0].metadata.name}'")
+	}
+	n.withoutOutage("drain", func(n namespace) {
+		n.replacePods(func() { n.run("kubectl drain n6; kubectl uncordon n6") }, onN6(n))
+	})
+	n.withoutOutage("dead machine", func(n namespace) {
+		pod := onN6(n)
+		n.addMachines(3)
+		shell{T: n.T}.run("./sandbox --cut 6")
+		n.replacePods(func() { n.enter(n.section("Lost volumes and dead machines", "worker-2", "n6", "doozer-1", pod)...) }, pod)
+	})
+	blocks := n.section("Five voters and back")
+	n.withoutOutage("five voters", func(n namespace) {
+		n.addMachines(4, 5)
+		n.enter(blocks[:3]...)
+		n.run("kubectl get pods doozer-{3,4}")
+	})
+	n.withoutOutage("three voters", func(n namespace) {
+		n.enter(blocks[3:]...)
+		n.run("kubectl wait --for delete pods doozer-{3,4} --timeout 5m")
+	})
+}
+
+// testLaptop follows the rest of the page on a single machine.
+func testLaptop(n namespace) {
+	n.follow("On a laptop")
+	n.install(keyFile)
+	n.withoutOutage("archiver and client", func(n namespace) {
+		n.follow("Start the archiver")
+		n.follow("Run a client")
+	})
+	n.withoutOutage("web UI", openWebUI)
+	n.withoutOutage("Prometheus", scrape)
+	n.withOutage("restore a file", restoreFile)
+	n.withOutage("restore the archive", restoreArchive)
+}
+
+func openWebUI(n namespace) {
+	blocks := n.section("Open the web UI")
+	token := n.run("%s", blocks[0].script)
+	n.start("%s", blocks[1].script)
+	n.await("<title>", "curl -fsSk https://localhost:8000/")
+	n.await("teal", "curl -fsSk -H 'authorization: Bearer %s' https://localhost:8000/v1/files/app/color", token)
+}
+
+// scrape runs Prometheus outside the cluster, with the files of the Secret in a directory.
+func scrape(n namespace) {
+	dir := n.TempDir()
+	blocks := n.section("Monitor with Prometheus", "/etc/doozer", dir)
+	n.enter(blocks[0])
+	n.run(`for file in token ca.crt; do
+			kubectl get secret doozer-prometheus -o json | jq -r --arg file $file '.data[$file]' | base64 -d >%s/$file
+		done`, dir)
+	n.write("prometheus.yml", "global: {scrape_interval: 2s}\n"+blocks[1].settings)
+	n.start("prometheus --config.file prometheus.yml --storage.tsdb.path %s/data --web.listen-address 127.0.0.1:9090", dir)
+	n.await("=> 3 @", `promtool query instant http://127.0.0.1:9090 'sum(up{job="doozer"})'`)
+	n.await("=> 1 @", `promtool query instant http://127.0.0.1:9090 'sum(up{job="doozer-archive"})'`)
+}
+
+// restoreFile loses all volumes, and checks that the new pods start no store before the restore.
+func restoreFile(n namespace) {
+	saved := len(n.events())
+	n.follow("Back up")
+	n.run(inPod + "set /app/color red")
+	n.run("kubectl delete pvc,pods -l app=doozer")
+	for i, pod := range threePods {
+		n.await("about to join, too", "kubectl logs %s | grep by=%s", pod, threePods[(i+1)%3])
+	}
+	if out, err := n.try(inPod + "rev"); err == nil {
+		n.Fatalf("three empty pods serve a store at rev %s", out)
+	}
+	n.restore(n.section("Restore")[1], saved, "teal")
+}
+
+func restoreArchive(n namespace) {
+	const inArchiver = "kubectl exec doozer-archive-0 -- "
+	saved := len(n.events())
+	blue := n.run(inPod + "set /app/color blue")
+	red := n.run(inPod + "set /app/color red")
+	n.await("true", inArchiver+"doozer archive /archive/doozer --list -o json | jq '.to >= %s'", red)
+	n.replace("restore-archive/job.yaml", regexp.MustCompile(`# - --to=.*`), "- --to="+blue)
+	n.restore(n.section("Restore")[2], saved, "blue")
+	n.await("whole", inArchiver+"doozerd verify /archive/doozer")
+}
+
+// restore follows the page's steps with one of its sources. That has the writes in the first saved
+// events, and the given color.
+func (n namespace) restore(source block, saved int, color string) {
+	blocks := n.section("Restore")
+	n.enter(blocks[0])
+	for _, w := range only(n.events()[saved:], "wrote") {
+		n.undone[w.detail] = true
+	}
+	n.enter(source, blocks[3])
+	if got := n.run(inPod + "get /app/color"); got != color {
+		n.Errorf("after the restore, the color is %q, want %q", got, color)
+	}
+}
