@@ -1,24 +1,30 @@
 package stream
 
 // SplitDeletions separates the deletions that may be expirations or evictions from the other
-// commands that a master has sent. A deletion stays among the writes if one of them touches
-// its key or field, because their order matters.
+// commands that a master has sent. A deletion stays among the writes if a later one touches its
+// key or field, because their order matters. It also stays if an earlier one has overwritten
+// it, since a replay would otherwise bring back a released lock.
 func SplitDeletions(stream []byte) (writes, deletions []byte) {
 	touched := make(places)
+	n := 0
 	for db, c := range all(stream) {
-		touched.record(db, c)
+		n++
+		touched.record(db, c, n)
 	}
 	writes = make([]byte, 0, len(stream))
 	deletions = make([]byte, 0, len(stream))
 	changesData := false
 	route := func(raw []byte, db, key, part string) {
-		if touched.has(db, key, part) || touched.has(db, key, wholeKey) || touched.has(db, "", wholeDB) {
+		if n < max(touched.last(db, key, part), touched.last(db, key, wholeKey), touched.last(db, "", wholeDB)) {
 			writes = append(writes, raw...)
+			touched.add(db, key, part, forever)
 		} else {
 			deletions = append(deletions, raw...)
 		}
 	}
+	n = 0
 	for db, c := range all(stream) {
+		n++
 		switch {
 		case c.Name == "SELECT":
 			writes = append(writes, c.Raw...)

@@ -2,47 +2,59 @@ package stream
 
 import (
 	"hash/maphash"
+	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
 
-// places is a set of databases, keys and fields. It holds only their hashes, to save memory.
-type places map[uint64]struct{}
+// places has the number of the last command that touches each database, key or field. It holds
+// only their hashes, to save memory.
+type places map[uint64]int
+
+// forever replaces the number of a command that overwrites a place.
+const forever = math.MaxInt
+
+var overwriting = []string{"SET", "SETNX", "SETEX", "PSETEX", "GETSET", "RESTORE", "MSET", "MSETNX", "MSETEX", "HSET", "HSETNX", "HSETEX", "HMSET"}
 
 // The part of a place is one of these, or ":" and a field.
 const wholeDB, wholeKey, anyField = "db", "key", "*"
 
 var seed = maphash.MakeSeed()
 
-func (s places) add(db, key, part string) {
-	s[maphash.Comparable(seed, [3]string{db, key, part})] = struct{}{}
+func (s places) add(db, key, part string, n int) {
+	h := maphash.Comparable(seed, [3]string{db, key, part})
+	s[h] = max(s[h], n)
 }
 
-func (s places) has(db, key, part string) bool {
-	_, ok := s[maphash.Comparable(seed, [3]string{db, key, part})]
-	return ok
+func (s places) last(db, key, part string) int {
+	return s[maphash.Comparable(seed, [3]string{db, key, part})]
 }
 
-// record adds the places that c touches. For an unknown command, that is its first argument.
-// COMMAND GETKEYS would need another right, and omits fields.
-func (s places) record(db string, c Command) {
+// record adds the places that c, the nth command, touches. For an unknown command, that is its
+// first argument. COMMAND GETKEYS would need another right, and omits fields.
+func (s places) record(db string, c Command, n int) {
 	args := c.Args
+	until := n
+	if slices.Contains(overwriting, c.Name) {
+		until = forever
+	}
 	// keys adds the first of each step arguments.
 	keys := func(db string, args [][]byte, step int) {
 		for i := 0; i < len(args); i += step {
-			s.add(db, string(args[i]), wholeKey)
+			s.add(db, string(args[i]), wholeKey, until)
 		}
 	}
 	switch c.Name {
 	case "SELECT", "PEXPIREAT", "PERSIST", "HPEXPIREAT", "HPERSIST", "DEL", "UNLINK", "HDEL", "PUBLISH", "SPUBLISH":
 		// A deletion may as well follow these.
 	case "SWAPDB":
-		s.add(string(args[0]), "", wholeDB)
-		s.add(string(args[1]), "", wholeDB)
+		s.add(string(args[0]), "", wholeDB, n)
+		s.add(string(args[1]), "", wholeDB, n)
 	case "HSET", "HSETNX", "HSETEX", "HMSET", "HINCRBY", "HINCRBYFLOAT":
-		s.add(db, string(args[0]), anyField)
+		s.add(db, string(args[0]), anyField, n)
 		for i := len(args) - 2; i > 0; i -= 2 {
-			s.add(db, string(args[0]), ":"+string(args[i]))
+			s.add(db, string(args[0]), ":"+string(args[i]), until)
 		}
 	case "MSET", "MSETNX":
 		keys(db, args, 2)
