@@ -57,7 +57,7 @@ type Limits struct {
 
 	// Proposals (200,000) and ProposalBytes (a 64th of Memory, from 32 to 128 MiB) bound the
 	// pending writes in consensus. A leader holds several copies of them, and also those that
-	// other nodes forward. The first 512 bytes of a write don't count, so that large writes can't
+	// other nodes forward. The first 768 bytes of a write don't count, so that large writes can't
 	// keep out heartbeats. In a cluster with keys, one identity can use at most half of Proposals,
 	// ProposalBytes, RevWaiters and Watchers. Further requests fail with OVERLOADED.
 	Proposals     int
